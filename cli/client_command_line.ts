@@ -1,18 +1,19 @@
 import { utf8Decode } from "../src/base/bytes.ts";
 import { readFileSync } from "node:fs";
+import process from "node:process";
 import { hostPort } from "../src/runtime/addresses.ts";
 import {
+  type Environment,
   type FlagTable,
   parseCommandLine,
   type ParsedCommandLine,
-  type Settings,
   type SettingSources,
 } from "./flags.ts";
 import { parseTokens } from "./parse_tokens.ts";
 import { clientHost } from "./peer_address.ts";
-import type { SERVE_FLAGS } from "./serve/flags.ts";
+import type { ServeSettings } from "./serve/flags.ts";
 
-type NodeSettings = Settings<typeof SERVE_FLAGS> & { readonly unixsocket?: string };
+type NodeSettings = ServeSettings & { readonly unixsocket?: string };
 type GivenFlags = ReadonlyMap<string, string | undefined>;
 
 /** The variables that say how to connect to a node. */
@@ -24,9 +25,10 @@ const LISTENER_VARIABLE = /^BALSA_(HOST|PORT|UNIXSOCKET|TLS_.*)$/;
  */
 export async function parseClientCommandLine<const T extends FlagTable>(
   table: T,
-  sources: SettingSources,
+  options: SettingSources,
 ): Promise<ParsedCommandLine<T>> {
-  const { args, mixed, takesAnyValue, environment = {} } = sources;
+  const sources = { environment: process.env, ...options };
+  const { args, mixed, takesAnyValue, environment } = sources;
   const { values: given, help } = parseTokens(table, args, mixed, takesAnyValue);
   const { BALSA_HOST = "", BALSA_PORT, ...others } = environment;
   const differs = environment.BALSA_TLS_PORT || BALSA_PORT === "0" || /[, ]/.test(BALSA_HOST);
@@ -54,16 +56,15 @@ export async function parseClientCommandLine<const T extends FlagTable>(
 
 async function nodeSettings(
   file: string | undefined,
-  environment: Readonly<Record<string, string | undefined>>,
+  environment: Environment,
 ): Promise<NodeSettings> {
-  const { SERVE_FLAGS } = await import("./serve/flags.ts");
-  const { PARAMETER_FLAGS } = await import("./serve/parameter_flags.ts");
+  const { NODE_FLAGS } = await import("./serve/parameter_flags.ts");
   const { boundAddresses } = await import("./serve/bind.ts");
   const variables = Object.entries(environment).filter(([name]) => LISTENER_VARIABLE.test(name));
-  const { settings } = parseCommandLine({ ...SERVE_FLAGS, ...PARAMETER_FLAGS }, {
+  const { settings } = parseCommandLine(NODE_FLAGS, {
     args: file === undefined ? [] : [`--config=${file}`],
     environment: Object.fromEntries(variables),
-    readFile: (path) => readFileSync(path),
+    readFile: readFileSync,
   });
   return { ...settings, host: boundAddresses(settings.host).main };
 }

@@ -3,14 +3,7 @@ import { dirname, resolve } from "node:path";
 import { decodeText } from "../src/base/decode_text.ts";
 import { messageOf } from "../src/base/errors.ts";
 import { parseJsonText } from "../src/base/json_text.ts";
-import {
-  type Directive,
-  DirectiveError,
-  directivesOf,
-  filesOf,
-  isDirectives,
-  settingsOf,
-} from "./directives.ts";
+import { type Directive, directivesOf, filesOf, isDirectives, settingsOf } from "./directives.ts";
 import type { FlagTable } from "./flags.ts";
 import { nearest } from "./nearest.ts";
 import { UsageError } from "./usage_error.ts";
@@ -47,7 +40,7 @@ export function readConfigFile(
   return settings;
 }
 
-/** The directives of `--include PATTERN`. Throws DirectiveError or UsageError. */
+/** The directives of `--include PATTERN`. Throws UsageError. */
 export function includedDirectives(table: FlagTable, pattern: string): readonly Directive[] {
   const readText = (path: string) => decodeFile(path, (path) => readFileSync(path), "--include");
   return filesOf(pattern).flatMap((path) => {
@@ -80,25 +73,21 @@ function readDirectives(
   readText: (path: string) => string,
   report: (name: string, difference: string) => void,
 ): Record<string, unknown> {
-  try {
-    const directives = directivesOf(path, text, readText);
-    const given = settingsOf(directives, (warning) => report("", warning));
-    // If a parameter is set under several of its names, the last line wins.
-    const last = new Map(directives.map(({ name }) => [table[name], name]));
-    const counts = (name: string) => {
-      const other = last.get(table[name]);
-      return !isSetting(table, name) || other === undefined || other === name || !given.has(other);
-    };
-    return Object.fromEntries(
-      [...given].filter(([name]) => counts(name)).map(([name, { value, where, difference }]) => {
-        if (!isSetting(table, name)) throw unknownName(table, name, `${where}: unknown directive`);
-        if (difference !== undefined) report(name, difference);
-        return [name, checkedValue(table[name], value, `${where}: "${name}"`)];
-      }),
-    );
-  } catch (error) {
-    throw error instanceof DirectiveError ? new UsageError(error.message) : error;
-  }
+  const directives = directivesOf(path, text, readText);
+  const given = settingsOf(directives, (warning) => report("", warning));
+  // If a parameter is set under several of its names, the last line wins.
+  const last = new Map(directives.map(({ name }) => [table[name], name]));
+  const counts = (name: string) => {
+    const other = last.get(table[name]);
+    return !isSetting(table, name) || other === undefined || other === name || !given.has(other);
+  };
+  return Object.fromEntries(
+    [...given].filter(([name]) => counts(name)).map(([name, { value, where, difference }]) => {
+      if (!isSetting(table, name)) throw unknownName(table, name, `${where}: unknown directive`);
+      if (difference !== undefined) report(name, difference);
+      return [name, checkedValue(table[name], value, `${where}: "${name}"`)];
+    }),
+  );
 }
 
 function isSetting(table: FlagTable, name: string): boolean {

@@ -5,11 +5,12 @@ import { utf8Decode, utf8Encode } from "../src/base/bytes.ts";
 import { globMatches } from "../src/commands/glob.ts";
 import { DATABASES_MAX } from "../src/constants.ts";
 import { splitInline } from "../src/resp/inline.ts";
+import { UsageError } from "./usage_error.ts";
 
 /** A line of a redis.conf: the name of a parameter and its value. */
 export interface Directive {
   readonly name: string;
-  readonly words: readonly string[];
+  readonly args: readonly string[];
   /** File and line. */
   readonly where: string;
 }
@@ -35,10 +36,8 @@ const RENAMED: ReadonlyMap<string, string> = new Map([
 /** Lines that add to earlier ones of the same name. */
 const ADDING: ReadonlySet<string> = new Set(["save", "client-output-buffer-limit", "db"]);
 const LISTS: ReadonlySet<string> = new Set(["join"]);
+const INCLUDE_DEPTH_MAX = 16;
 const LINE_END = /\r\n?|\n/;
-
-/** Why a directive cannot be used. */
-export class DirectiveError extends Error {}
 
 /** Whether the text is a redis.conf rather than JSON: its first word is a name. */
 export function isDirectives(text: string): boolean {
@@ -57,29 +56,31 @@ export function directivesOf(
   return text.split(LINE_END).flatMap((line, i) => {
     const where = `${path}, line ${i + 1}`;
     if (/^\s*(#|$)/.test(line)) return [];
-    const words = splitInline(utf8Encode(line))?.map(utf8Decode);
-    if (words === undefined) throw new DirectiveError(`${where}: a quote is not closed`);
+    const args = splitInline(utf8Encode(line))?.map(utf8Decode);
+    if (args === undefined) throw new UsageError(`${where}: a quote is not closed`);
     // In the rules of a user, "#" begins the hash of a password.
-    if (/\s#/.test(line) && words.slice(2).some((word) => /^#(?![0-9a-f]{64}$)/.test(word))) {
-      throw new DirectiveError(`${where}: a comment needs a line of its own`);
+    if (/\s#/.test(line) && args.slice(2).some((arg) => /^#(?![0-9a-f]{64}$)/.test(arg))) {
+      throw new UsageError(`${where}: a comment needs a line of its own`);
     }
     // The error for an unknown name would show the value, which may be a secret.
     const joined = /^\s*([\w.-]+)[^\w. \t-]/.exec(line.trimEnd())?.[1];
     if (joined !== undefined) {
-      throw new DirectiveError(`${where}: write "${joined} VALUE", with only a space between them`);
+      throw new UsageError(`${where}: write "${joined} VALUE", with only a space between them`);
     }
-    const directive = { name: words[0].toLowerCase(), words: words.slice(1), where };
+    const directive = { name: args[0].toLowerCase(), args: args.slice(1), where };
     if (directive.name !== "include") return [directive];
-    if (depth === 16) throw new DirectiveError(`${where}: too many files include each other`);
-    return directive.words.flatMap((each) => includedFiles(path, each)).flatMap((
-      file,
-    ) => directivesOf(file, readText(file), readText, depth + 1));
+    if (depth === INCLUDE_DEPTH_MAX) {
+      throw new UsageError(`${where}: too many files include each other`);
+    }
+    const files = directive.args.flatMap((each) => includedFiles(path, each));
+    return files.flatMap((file) => directivesOf(file, readText(file), readText, depth + 1));
   });
 }
 
 /** A relative path is resolved from the including file, or else from the working directory. */
 function includedFiles(path: string, included: string): readonly string[] {
-  const [beside, inRedis] = [resolve(dirname(path), included), resolve(included)].map(filesOf);
+  const beside = filesOf(resolve(dirname(path), included));
+  const inRedis = filesOf(resolve(included));
   return !beside.some(existsSync) && inRedis.some(existsSync) ? inRedis : beside;
 }
 
@@ -116,58 +117,56 @@ export function settingsOf(
   warn: (warning: string) => void = () => {},
 ): ReadonlyMap<string, DirectiveSetting> {
   const settings = new Map<string, DirectiveSetting>();
-  const password = directives.findLast(({ name }) => name === "requirepass")?.words.join(" ") ?? "";
-  for (const { name: given, words, where } of directives) {
+  const password = directives.findLast(({ name }) => name === "requirepass")?.args.join(" ") ?? "";
+  for (const { name: given, args, where } of directives) {
     const name = RENAMED.get(given) ?? given;
-    if (name === "user" && isDefaultUser(words, password)) continue;
+    const earlier = settings.get(name)?.value ?? "";
+    const addLine = (line: readonly string[]) =>
+      settings.set(name, { value: `${earlier}${line.join(" ")}\n`, where });
+    if (name === "user" && isDefaultUser(args, password)) continue;
     if (name === "user") {
-      const line = words.map(withoutPassword).join(" ");
-      settings.set(name, { value: `${settings.get(name)?.value ?? ""}${line}\n`, where });
+      addLine(args.map(withoutPassword));
       continue;
     }
     if (name === "rename-command") {
-      if (words.length !== 2) {
-        throw new DirectiveError(`${where}: "${name}" takes a command, and its new name or ""`);
+      if (args.length !== 2) {
+        throw new UsageError(`${where}: "${name}" takes a command, and its new name or ""`);
       }
-      settings.set(name, {
-        value: `${settings.get(name)?.value ?? ""}${words.join(" ")}\n`,
-        where,
-      });
+      addLine(args);
       continue;
     }
     if (name === "loadmodule") {
-      checkModule(words[0] ?? "", where, warn);
+      checkModule(args[0] ?? "", where, warn);
       continue;
     }
     if (name === "unixsocketgroup") {
-      if (!words[0]) continue;
-      throw new DirectiveError(
+      if (!args[0]) continue;
+      throw new UsageError(
         `${where}: ${name} cannot be enforced: run the node in that group, and remove the setting`,
       );
     }
-    const reason = name === "dbfilename" && words[0] === "" ? "it is empty" : whyIgnored(name);
+    const reason = name === "dbfilename" && args[0] === "" ? "it is empty" : whyIgnored(name);
     if (reason !== undefined) {
       warn(`${name} has no effect: ${reason}`);
       continue;
     }
     const greatest = GREATEST.get(name) ?? Infinity;
-    if (Number(words.join(" ")) > greatest) {
-      const difference = `${name} ${words[0]} is reduced to ${greatest}, the greatest value`;
+    if (Number(args.join(" ")) > greatest) {
+      const difference = `${name} ${args[0]} is reduced to ${greatest}, the greatest value`;
       settings.set(name, { value: `${greatest}`, where, difference });
       continue;
     }
     if (name === "bind") {
       // Alone, "*" and "::" are values of --host for IPv4 and IPv6.
-      const value = words.join(" ").replace(/^\*$/, "0.0.0.0").replace(/^::$/, "::*") ||
+      const value = args.join(" ").replace(/^\*$/, "0.0.0.0").replace(/^::$/, "::*") ||
         "127.0.0.1";
       settings.set(name, { value, where });
       continue;
     }
-    const former = ADDING.has(name) ? settings.get(name)?.value ?? "" : "";
-    const value = words.join(LISTS.has(name) ? "," : " ");
+    const value = args.join(LISTS.has(name) ? "," : " ");
     // `save ""` cancels the lines before it.
-    const isAdded = former !== "" && value !== "";
-    settings.set(name, { value: isAdded ? `${former} ${value}` : value, where });
+    const isAdded = ADDING.has(name) && earlier !== "" && value !== "";
+    settings.set(name, { value: isAdded ? `${earlier} ${value}` : value, where });
   }
   return settings;
 }
@@ -178,7 +177,7 @@ function checkModule(path: string, where: string, warn: (warning: string) => voi
   if (BUNDLED_MODULE.test(path)) {
     return warn(`loadmodule ${path} has no effect: only the built-in commands are available`);
   }
-  throw new DirectiveError(
+  throw new UsageError(
     `${where}: "loadmodule" cannot be used here: there are no modules; those of Redis 8 are built in`,
   );
 }
@@ -206,12 +205,12 @@ export function editDirectives(text: string, values: ReadonlyMap<string, string>
   const newline = text.includes("\r\n") ? "\r\n" : "\n";
   const lines = text.replace(/\r?\n$|\r$/, "").split(LINE_END);
   const left = new Map(values);
-  const wordsOf = (line = "") => splitInline(utf8Encode(line))?.slice(1).map(utf8Decode) ?? [];
-  const password = wordsOf(lines.findLast((line) => nameOf(line) === "requirepass")).join(" ");
+  const argsOf = (line = "") => splitInline(utf8Encode(line))?.slice(1).map(utf8Decode) ?? [];
+  const password = argsOf(lines.findLast((line) => nameOf(line) === "requirepass")).join(" ");
   const edited = lines.flatMap((line) => {
     const name = nameOf(line);
     // Drop a `user default` line that only repeats the former password.
-    if (name === "user" && values.has("requirepass") && isDefaultUser(wordsOf(line), password)) {
+    if (name === "user" && values.has("requirepass") && isDefaultUser(argsOf(line), password)) {
       return [];
     }
     if (name === undefined || !values.has(name)) return [line];
@@ -237,8 +236,8 @@ function nameOf(line: string): string | undefined {
 
 /** Formats a value for a redis.conf, with quotes where needed. */
 export function written(value: string): string {
-  const words = splitInline(utf8Encode(value))?.map(utf8Decode);
-  if (value !== "" && words?.join(" ") === value) return value;
+  const args = splitInline(utf8Encode(value))?.map(utf8Decode);
+  if (value !== "" && args?.join(" ") === value) return value;
   const escaped = value.replace(/[\\"]/g, "\\$&").replaceAll("\n", "\\n").replaceAll("\r", "\\r")
     .replaceAll("\t", "\\t");
   return `"${escaped}"`;

@@ -1,10 +1,8 @@
-import { environmentName, variablesOf } from "./flags.ts";
+import { type Environment, environmentName, variablesOf } from "./flags.ts";
 import { nearest } from "./nearest.ts";
 import { SERVE_FLAGS } from "./serve/flags.ts";
-import { PARAMETER_FLAGS } from "./serve/parameter_flags.ts";
+import { NODE_FLAGS } from "./serve/parameter_flags.ts";
 import { isOfService } from "./service_variables.ts";
-
-type Environment = Readonly<Record<string, string | undefined>>;
 
 /** Variables of other commands than `balsa serve`, and of tests. */
 const OTHERS = /^BALSA_(HISTORY|PROXY_.*|STOP_AT_STDIN_END|TEST_.*)$/;
@@ -20,7 +18,7 @@ export interface UnknownVariable {
  * Returns the unknown variables. Without a warning, a misspelt setting would be ignored silently.
  */
 export function unknownVariables(environment: Environment): UnknownVariable[] {
-  const names = variablesOf({ ...SERVE_FLAGS, ...PARAMETER_FLAGS });
+  const names = variablesOf(NODE_FLAGS);
   const found: UnknownVariable[] = [];
   for (const [name, value] of Object.entries(environment)) {
     const upper = name.toUpperCase();

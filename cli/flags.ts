@@ -5,7 +5,7 @@ import { parseTokens } from "./parse_tokens.ts";
 import { readSecret } from "./secret_file.ts";
 import { isOfService } from "./service_variables.ts";
 import { HelpRequest } from "./usage_error.ts";
-import { checkedValue, type ValueKind } from "./value_kinds.ts";
+import { checkedValue, toggle, type ValueKind } from "./value_kinds.ts";
 
 /** A setting: `--NAME` on the command line, BALSA_NAME in the environment, "NAME" in a file. */
 export interface Flag<T> {
@@ -32,6 +32,13 @@ export interface Flag<T> {
   readonly notInEnvironment?: boolean;
 }
 
+/** A flag without a value, which is off unless the command line has it. */
+export function switchFlag(help: string): Flag<boolean> & { readonly default: boolean } {
+  return { kind: toggle(), default: false, help, notInEnvironment: true };
+}
+
+export type Environment = Readonly<Record<string, string | undefined>>;
+
 export type FlagTable = Readonly<Record<string, Flag<unknown>>>;
 
 type ValueOf<F> = F extends { kind: ValueKind<infer T> } ? T : never;
@@ -44,7 +51,7 @@ export type Settings<T extends FlagTable> = {
 
 export interface SettingSources {
   readonly args: readonly string[];
-  readonly environment?: Readonly<Record<string, string | undefined>>;
+  readonly environment?: Environment;
   /** Precedes the flags' names in their variables: with "proxy-", as in BALSA_PROXY_PORT. */
   readonly variablePrefix?: string;
   /** Reads a configuration file. Called when the flag `config` is set. */
@@ -57,8 +64,10 @@ export interface SettingSources {
   readonly mixed?: boolean;
   /** Gets a warning for each flag or variable that is ignored. By default, they go to stderr. */
   readonly warn?: (text: string) => void;
-  /** With it, --help throws a HelpRequest with this text. */
-  readonly helpText?: () => string;
+  /** With it, --help throws a HelpRequest with this text, followed by the flags. */
+  readonly helpText?: string;
+  /** Follows the flags in the help. */
+  readonly helpFooter?: string;
 }
 
 export interface ParsedCommandLine<T extends FlagTable> {
@@ -93,38 +102,21 @@ export function parseCommandLine<const T extends FlagTable>(
     sources.takesAnyValue,
   );
   const settings: Record<string, unknown> = {};
-  // --help must work even if the environment has invalid settings.
   const differences: string[] = [];
   const given = new Map<string, "before file" | "file or lower">();
   const parsed = { settings: settings as Settings<T>, positionals, help, differences, given };
-  if (help && sources.helpText !== undefined) throw new HelpRequest(sources.helpText());
+  // --help must work even if the environment has invalid settings.
+  if (help && sources.helpText !== undefined) {
+    const sections = [sources.helpText, flagHelp(table), sources.helpFooter];
+    throw new HelpRequest(sections.filter((each) => each !== undefined).join("\n\n"));
+  }
   if (help) return parsed;
-  const { environment = {}, warn = warnOnce } = sources;
+  const { warn = warnOnce } = sources;
   for (const name of replaced) {
     warn(`--${name} is given more than once: only the last value counts`);
   }
   for (const [name, flag] of Object.entries(table)) {
-    const names = namesOf(name, flag);
-    const [first, ...otherFlags] = names.filter((each) => values.has(each));
-    const [variable, ...otherVariables] = names
-      .map((each) => environmentName((sources.variablePrefix ?? "") + each))
-      .filter((each) => isSetting(each, environment[each]));
-    for (const other of otherFlags.filter((each) => values.get(each) !== values.get(first))) {
-      warn(`--${other} is ignored: --${first} is the same setting`);
-    }
-    for (
-      const other of otherVariables.filter((each) => environment[each] !== environment[variable])
-    ) {
-      warn(`${other} is ignored: ${variable} is the same setting`);
-    }
-    if (first !== undefined) {
-      settings[name] = checkedValue(flag, values.get(first) ?? "true", `--${first}`);
-    } else if (variable !== undefined && !flag.notInEnvironment) {
-      settings[name] = checkedValue(flag, environment[variable], variable);
-    } else {
-      const named = fileVariables(name, flag).find((each) => environment[each]);
-      if (named) settings[name] = checkedValue(flag, readSecret(named, environment[named]!), named);
-    }
+    settings[name] = fromFlagOrVariable(name, flag, values, sources);
   }
   const beforeFile = new Set(
     Object.keys(table).filter((name) =>
@@ -157,6 +149,35 @@ export function parseCommandLine<const T extends FlagTable>(
     else for (const each of namesOf(name, flag)) given.set(each, rank);
   }
   return parsed;
+}
+
+/** Returns a setting from the command line, or else from the environment, or undefined. */
+function fromFlagOrVariable(
+  name: string,
+  flag: Flag<unknown>,
+  values: ReadonlyMap<string, string | undefined>,
+  { environment = {}, variablePrefix = "", warn = warnOnce }: SettingSources,
+): unknown {
+  const names = namesOf(name, flag);
+  const [first, ...otherFlags] = names.filter((each) => values.has(each));
+  const [variable, ...otherVariables] = names
+    .map((each) => environmentName(variablePrefix + each))
+    .filter((each) => isSetting(each, environment[each]));
+  for (const other of otherFlags) {
+    if (values.get(other) === values.get(first)) continue;
+    warn(`--${other} is ignored: --${first} is the same setting`);
+  }
+  for (const other of otherVariables) {
+    if (environment[other] === environment[variable]) continue;
+    warn(`${other} is ignored: ${variable} is the same setting`);
+  }
+  if (first !== undefined) return checkedValue(flag, values.get(first) ?? "true", `--${first}`);
+  if (variable !== undefined && !flag.notInEnvironment) {
+    return checkedValue(flag, environment[variable], variable);
+  }
+  const fileVariable = fileVariables(name, flag).find((each) => environment[each]);
+  if (fileVariable === undefined) return undefined;
+  return checkedValue(flag, readSecret(fileVariable, environment[fileVariable]!), fileVariable);
 }
 
 const warned = new Set<string>();

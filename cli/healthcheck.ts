@@ -8,12 +8,12 @@ import { ErrorReply } from "../src/resp/reply.ts";
 import { readPemBlocks } from "../src/runtime/text_file.ts";
 import { connectTls, type TlsDial } from "../src/sockets/tls.ts";
 import { RespClient } from "./client/resp_client.ts";
-import { flagHelp, parseCommandLine } from "./flags.ts";
+import { parseCommandLine } from "./flags.ts";
 import { clientHost } from "./peer_address.ts";
 import { HTTP_PORT_DEFAULT, SERVE_FLAGS } from "./serve/flags.ts";
 import { type Listeners, recordedListeners } from "./serve/listeners_file.ts";
 import { isLoading, isRunning, recordedVolume, wasRemoved } from "./serve/marker_files.ts";
-import { givenParameters, PARAMETER_FLAGS } from "./serve/parameter_flags.ts";
+import { givenParameters, NODE_FLAGS } from "./serve/parameter_flags.ts";
 import { dataDirectoryIn, importDirectoryIn } from "./serve/volume.ts";
 import { UsageError } from "./usage_error.ts";
 import * as kinds from "./value_kinds.ts";
@@ -35,6 +35,12 @@ const FLAGS = {
     notInEnvironment: true,
   },
 };
+const HELP = `Usage: balsa healthcheck [FLAGS]
+
+Exits with 0 if the node on this machine answers clients, waits for its peers,
+or is still importing or converting its data. A removed node is unhealthy.
+Needs no password. Finds the ports in the node's data directory, or else in
+the settings of balsa serve.`;
 const TIMEOUT_MS = 10_000;
 const PAUSE_MS = 200;
 
@@ -48,17 +54,7 @@ interface Health {
  * waits for its peers or makes progress in loading its data, and else 1.
  */
 export async function healthcheck(args: readonly string[]): Promise<number> {
-  const { settings, help, positionals } = parseCommandLine(FLAGS, { args });
-  if (help) {
-    console.log(
-      "Usage: balsa healthcheck [FLAGS]\n\nExits with 0 if the node on this machine answers " +
-        "clients, waits for its peers,\nor is still importing or converting its data. A removed " +
-        "node is unhealthy.\nNeeds no password. Finds the ports in the node's data directory, or " +
-        "else in\n" +
-        `the settings of balsa serve.\n\n${flagHelp(FLAGS)}`,
-    );
-    return 0;
-  }
+  const { settings, positionals } = parseCommandLine(FLAGS, { args, helpText: HELP });
   if (positionals.length > 0) {
     throw new UsageError(`healthcheck takes flags only: ${positionals[0]}`);
   }
@@ -114,10 +110,10 @@ async function examine(place: readonly string[], pid: number | undefined): Promi
 }
 
 function findNode(args: readonly string[]): { data: string; listeners: Listeners } {
-  const { settings } = parseCommandLine({ ...SERVE_FLAGS, ...PARAMETER_FLAGS }, {
+  const { settings } = parseCommandLine(NODE_FLAGS, {
     args,
     environment: process.env,
-    readFile: (path) => readFileSync(path),
+    readFile: readFileSync,
   });
   const httpPort = settings["http-port"] ?? HTTP_PORT_DEFAULT;
   const listeners = recordedListeners(dataDirectoryIn(settings.data)) ?? {

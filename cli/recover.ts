@@ -3,37 +3,33 @@ import process from "node:process";
 import { messageOf } from "../src/base/errors.ts";
 import type { Recovery as OpenRecovery, RecoverySummary } from "../src/node/recover.ts";
 import { replacementLine } from "./backups/texts.ts";
-import { type Flag, flagHelp, type FlagTable, parseCommandLine } from "./flags.ts";
+import { type FlagTable, parseCommandLine, switchFlag } from "./flags.ts";
 import { SERVE_FLAGS } from "./serve/flags.ts";
 import { dataDirectoryIn } from "./serve/volume.ts";
 import { keepOwner } from "./keep_owner.ts";
 import { UsageError } from "./usage_error.ts";
-import * as kinds from "./value_kinds.ts";
 import { confirmed } from "./confirm.ts";
 
 const RECOVER_FLAGS = {
   data: SERVE_FLAGS.data,
-  "force-new-cluster": {
-    kind: kinds.toggle(),
-    default: false,
-    help: "make this node the only member of a new cluster",
-    notInEnvironment: true,
-  },
-  yes: {
-    kind: kinds.toggle(),
-    default: false,
-    help: "skip the confirmation (implied without a terminal)",
-    notInEnvironment: true,
-  },
+  "force-new-cluster": switchFlag("make this node the only member of a new cluster"),
+  yes: switchFlag("skip the confirmation (implied without a terminal)"),
   "sqlite-driver": SERVE_FLAGS["sqlite-driver"],
-} as const satisfies FlagTable & Record<string, Flag<unknown>>;
+} as const satisfies FlagTable;
+
+const HELP = `Usage: balsa recover --force-new-cluster [FLAGS]
+
+Use this when the majority of a cluster is permanently lost. It makes one remaining node the
+only member of a new cluster, with the data that it has. Stop the node first. If several
+nodes remain, use the one with the highest last index, shown before the confirmation.
+If the old majority comes back, it stops serving when it reaches the new cluster.`;
 
 /** `balsa recover`. Returns the exit code. */
 export async function recover(args: readonly string[]): Promise<number> {
   const { settings, positionals } = parseCommandLine(RECOVER_FLAGS, {
     args,
     environment: process.env,
-    helpText: recoverHelp,
+    helpText: HELP,
   });
   if (positionals.length > 0) throw new UsageError(`recover takes flags only: ${positionals[0]}`);
   if (!settings["force-new-cluster"]) {
@@ -68,20 +64,6 @@ export async function recover(args: readonly string[]): Promise<number> {
   } finally {
     await recovery?.close();
   }
-}
-
-/** The text of `balsa recover --help`. */
-function recoverHelp(): string {
-  return [
-    "Usage: balsa recover --force-new-cluster [FLAGS]",
-    "",
-    "Use this when the majority of a cluster is permanently lost. It makes one remaining node the",
-    "only member of a new cluster, with the data that it has. Stop the node first. If several",
-    "nodes remain, use the one with the highest last index, shown before the confirmation.",
-    "If the old majority comes back, it stops serving when it reaches the new cluster.",
-    "",
-    flagHelp(RECOVER_FLAGS),
-  ].join("\n");
 }
 
 function consequences(summary: RecoverySummary): string[] {

@@ -2,8 +2,7 @@ import type { ServeConfig } from "../src/server/config.ts";
 import { isLoopback } from "./peer_address.ts";
 import { UsageError } from "./usage_error.ts";
 import { readSecretFile, type SecretFile } from "./secret_file.ts";
-
-type Environment = Readonly<Record<string, string | undefined>>;
+import type { Environment } from "./flags.ts";
 
 const YES = /^(yes|true|1)$/i;
 const NO = /^(no|false|0)$/i;

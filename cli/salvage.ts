@@ -2,32 +2,32 @@ import process from "node:process";
 import { replacementLine } from "./backups/texts.ts";
 import { quoteBytes } from "./client/format_reply.ts";
 import { keyCount } from "./data/tally.ts";
-import { flagHelp, type FlagTable, parseCommandLine } from "./flags.ts";
+import { type FlagTable, parseCommandLine, switchFlag } from "./flags.ts";
 import { SERVE_FLAGS } from "./serve/flags.ts";
 import { dataDirectoryIn } from "./serve/volume.ts";
 import { keepOwner } from "./keep_owner.ts";
 import { UsageError } from "./usage_error.ts";
-import * as kinds from "./value_kinds.ts";
 import { withSqlite } from "./with_sqlite.ts";
 
 const SALVAGE_FLAGS = {
   data: { ...SERVE_FLAGS.data, help: "the damaged data directory" },
   to: { kind: SERVE_FLAGS.data.kind, help: "a new data directory", notInEnvironment: true },
-  "allow-loss": {
-    kind: kinds.toggle(),
-    default: false,
-    help: "exit with 0 although data are lost",
-    notInEnvironment: true,
-  },
+  "allow-loss": switchFlag("exit with 0 although data are lost"),
   "sqlite-driver": SERVE_FLAGS["sqlite-driver"],
 } as const satisfies FlagTable;
+
+const HELP = `Usage: balsa salvage --data DAMAGED --to NEW
+
+Copies all intact data of a stopped node into the directory of a new cluster, and lists what
+is lost. DAMAGED is not changed. NEW needs free space for three times its size.
+Use it only if no member and no backup has the data.`;
 
 /** `balsa salvage`. Returns the exit code: 1 if data are lost, or no new directory was made. */
 export async function salvage(args: readonly string[]): Promise<number> {
   const { settings, positionals } = parseCommandLine(SALVAGE_FLAGS, {
     args,
     environment: process.env,
-    helpText: salvageHelp,
+    helpText: HELP,
   });
   const { data, to } = settings;
   if (positionals.length > 0 || to === undefined) {
@@ -61,16 +61,4 @@ export async function salvage(args: readonly string[]): Promise<number> {
     console.error(`balsa: ${to} does not have all data. --allow-loss accepts that`);
     return 1;
   }, `cannot salvage ${data}`);
-}
-
-function salvageHelp(): string {
-  return [
-    "Usage: balsa salvage --data DAMAGED --to NEW",
-    "",
-    "Copies all intact data of a stopped node into the directory of a new cluster, and lists what",
-    "is lost. DAMAGED is not changed. NEW needs free space for three times its size.",
-    "Use it only if no member and no backup has the data.",
-    "",
-    flagHelp(SALVAGE_FLAGS),
-  ].join("\n");
 }

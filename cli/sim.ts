@@ -1,69 +1,71 @@
 import { availableParallelism } from "node:os";
 import process from "node:process";
 import type { SimulationOptions } from "../src/simulator/options.ts";
-import { type Flag, flagHelp, type FlagTable, parseCommandLine } from "./flags.ts";
+import { type FlagTable, parseCommandLine, switchFlag } from "./flags.ts";
 import { UsageError } from "./usage_error.ts";
 import * as kinds from "./value_kinds.ts";
 
-const own = { notInEnvironment: true };
 const SEED_MAX = 2 ** 31;
 
 const SIM_FLAGS = {
   seed: {
-    ...own,
     kind: kinds.integer("N", 0, SEED_MAX),
     defaultText: "random",
     help: "first seed, or the only one",
+    notInEnvironment: true,
   },
   seeds: {
-    ...own,
     kind: kinds.integer("N", 1, 10_000_000),
     defaultText: "1 with --seed, else 20",
     help: "number of consecutive seeds",
+    notInEnvironment: true,
   },
   ticks: {
-    ...own,
     kind: kinds.integer("N", 100, 100_000_000),
     default: 20_000,
     help: "virtual milliseconds of fault injection per seed",
+    notInEnvironment: true,
   },
   nodes: {
-    ...own,
     kind: kinds.integer("N", 3, 7),
     defaultText: "chosen by the seed",
     help: "initial number of nodes: 3..7",
+    notInEnvironment: true,
   },
   shards: {
-    ...own,
     kind: kinds.integer("N", 2, 256),
     defaultText: "one Raft group",
     help: "simulate this many shards, and moves of slots between them",
+    notInEnvironment: true,
   },
   jobs: {
-    ...own,
     kind: kinds.integer("N", 1, 256),
     default: availableParallelism(),
     defaultText: "one per core",
     help: "number of parallel processes",
+    notInEnvironment: true,
   },
-  trace: { ...own, kind: kinds.toggle(), default: false, help: "print every step" },
-  child: {
-    ...own,
-    kind: kinds.toggle(),
-    default: false,
-    help: "internal: report to a parent process as JSON",
-  },
-} as const satisfies FlagTable & Record<string, Flag<unknown>>;
+  trace: switchFlag("print every step"),
+  child: switchFlag("internal: report to a parent process as JSON"),
+} as const satisfies FlagTable;
 
 /** The time between two progress lines. */
 const PROGRESS_MS = 2000;
+
+const HELP = `Usage: balsa sim [--seed N] [--seeds N] [--ticks N] [--nodes 3..7] [--shards N]
+
+Runs clusters of this program in one process, in virtual time, with networks, disks and
+clocks that fail, and checks data and replies after every step. The same seed always gives
+the same run.
+
+Exit code 0: no violation. Exit code 1: a violation, with its seed and the end of its trace.`;
 
 /** `balsa sim`. Returns the exit code: 1 when an invariant was violated. */
 export async function sim(args: readonly string[]): Promise<number> {
   const { settings, positionals } = parseCommandLine(SIM_FLAGS, {
     args,
     environment: process.env,
-    helpText: simHelp,
+    helpText: HELP,
   });
   if (positionals.length > 0) throw new UsageError(`sim takes flags only: ${positionals[0]}`);
   const { ticks, nodes, shards, jobs } = settings;
@@ -110,19 +112,4 @@ async function printTrace(options: Omit<SimulationOptions, "real">): Promise<num
   if (violation === undefined) return 0;
   console.log(`${violation.invariant}: ${violation.detail}`);
   return 1;
-}
-
-/** The text of `balsa sim --help`. */
-function simHelp(): string {
-  return [
-    "Usage: balsa sim [--seed N] [--seeds N] [--ticks N] [--nodes 3..7] [--shards N]",
-    "",
-    "Runs clusters of this program in one process, in virtual time, with networks, disks and",
-    "clocks that fail, and checks data and replies after every step. The same seed always gives",
-    "the same run.",
-    "",
-    "Exit code 0: no violation. Exit code 1: a violation, with its seed and the end of its trace.",
-    "",
-    flagHelp(SIM_FLAGS),
-  ].join("\n");
 }

@@ -1,10 +1,8 @@
-import process from "node:process";
 import { messageOf } from "../src/base/errors.ts";
 import type { ClusterStatus } from "../src/commands/server/cluster_view.ts";
-import { STATUS_FLAGS } from "./admin/flags.ts";
-import { AnswerError, ClusterClient, nodeAddress } from "./admin/cluster_client.ts";
-import { answerWithin, ConnectionError } from "./client/resp_client.ts";
-import { flagHelp } from "./flags.ts";
+import { CONNECTION_HELP, STATUS_FLAGS } from "./admin/flags.ts";
+import { ClusterClient, isNodeError, nodeAddress } from "./admin/cluster_client.ts";
+import { answerWithin } from "./client/resp_client.ts";
 import { listenerName, type ServerAddress } from "./client/server_address.ts";
 import { reportOf, reportText } from "./admin/status_report.ts";
 import { clientHost, parseAddress, PEER_PORT_OFFSET } from "./peer_address.ts";
@@ -16,6 +14,14 @@ import { parseClientCommandLine } from "./client_command_line.ts";
 
 const GUESS_MS = 1000;
 
+const HELP = `Usage: balsa status [FLAGS] [HOST:PORT…]
+
+Shows the members, the leader and the replication lag, as one node sees them. For each
+additional RESP address, it shows the applied index and a digest of the data, which is equal
+at equal indexes. Without a password, all members are queried automatically.
+With several shards, it shows all of them, their slots and the running moves.
+The last lines are the cluster's problems, each with its code and a remedy.`;
+
 /**
  * `balsa status`. Returns the exit code: 1 without a leader or without an answer, and with --check
  * for any problem.
@@ -23,9 +29,9 @@ const GUESS_MS = 1000;
 export async function status(args: readonly string[]): Promise<number> {
   const { settings, positionals } = await parseClientCommandLine(STATUS_FLAGS, {
     args,
-    environment: process.env,
     mixed: true,
-    helpText: statusHelp,
+    helpText: HELP,
+    helpFooter: CONNECTION_HELP,
   });
   const node = nodeAddress(settings);
   const others = positionals.map((text) => {
@@ -45,30 +51,13 @@ export async function status(args: readonly string[]): Promise<number> {
     const askedAt = listenerName(node);
     if (settings.json) console.log(JSON.stringify(report, null, 2));
     else console.log(sharded ? shardedText(sharded, askedAt) : reportText(own, askedAt));
-    const lacksLeader = own.leader === 0 || shards.some(({ status }) => !status?.leader);
-    return lacksLeader || (settings.check && report.problems.length > 0) ? 1 : 0;
+    const isLeaderless = own.leader === 0 || shards.some(({ status }) => !status?.leader);
+    return isLeaderless || (settings.check && report.problems.length > 0) ? 1 : 0;
   } catch (error) {
-    if (!(error instanceof ConnectionError || error instanceof AnswerError)) throw error;
+    if (!isNodeError(error)) throw error;
     console.error(error.message);
     return 1;
   }
-}
-
-/** The text of `balsa status --help`. */
-function statusHelp(): string {
-  return [
-    "Usage: balsa status [FLAGS] [HOST:PORT…]",
-    "",
-    "Shows the members, the leader and the replication lag, as one node sees them. For each",
-    "additional RESP address, it shows the applied index and a digest of the data, which is equal",
-    "at equal indexes. Without a password, all members are queried automatically.",
-    "With several shards, it shows all of them, their slots and the running moves.",
-    "The last lines are the cluster's problems, each with its code and a remedy.",
-    "",
-    flagHelp(STATUS_FLAGS),
-    "",
-    "BALSA_HOST, BALSA_PORT and BALSA_PASSWORD are read from the environment.",
-  ].join("\n");
 }
 
 async function ask(address: ServerAddress): Promise<ClusterStatus> {

@@ -1,13 +1,16 @@
-import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
 import { minOf } from "../src/base/arrays.ts";
 import type { Verification } from "../src/commands/server/verification.ts";
 import type { ServeConfig } from "../src/server/config.ts";
-import { AnswerError, ClusterClient, nodeAddress } from "./admin/cluster_client.ts";
-import { VERIFY_FLAGS } from "./admin/flags.ts";
-import { ConnectionError } from "./client/resp_client.ts";
+import {
+  AnswerError,
+  ClusterClient,
+  isNodeError,
+  nodeAddress,
+  reportFailure,
+} from "./admin/cluster_client.ts";
+import { CONNECTION_HELP, VERIFY_FLAGS } from "./admin/flags.ts";
 import { Progress } from "./data/progress.ts";
-import { flagHelp } from "./flags.ts";
 import { dataDirectoryIn } from "./serve/volume.ts";
 import { keepOwner } from "./keep_owner.ts";
 import { UsageError } from "./usage_error.ts";
@@ -27,12 +30,18 @@ const SUMMARIES = {
   running: "it has not ended",
 } as const;
 
+const HELP = `Usage: balsa verify [FLAGS]
+
+Verifies the checksums of all members, and compares their data at one log index, while they
+serve. A damaged member then repairs itself. The exit code is 1 for damage, a difference, or a
+member that could not be verified. With several shards, it verifies all of them.`;
+
 /** `balsa verify`. Returns the exit code: 0 only if everything was verified and is intact. */
 export async function verify(args: readonly string[]): Promise<number> {
   const { settings, positionals } = await parseClientCommandLine(VERIFY_FLAGS, {
     args,
-    environment: process.env,
-    helpText: verifyHelp,
+    helpText: HELP,
+    helpFooter: CONNECTION_HELP,
   });
   if (positionals.length > 0) throw new UsageError(`verify takes flags only: ${positionals[0]}`);
   const { data, json } = settings;
@@ -52,9 +61,7 @@ export async function verify(args: readonly string[]): Promise<number> {
     return ok ? 0 : 1;
   } catch (error) {
     if (!isNodeError(error)) throw error;
-    if (json) console.log(JSON.stringify({ ok: false, error: error.message }));
-    else console.error(error.message);
-    return 1;
+    return reportFailure(error.message, settings);
   }
 }
 
@@ -65,10 +72,6 @@ function describe(verification: Verification): Verified {
   );
   lines.push(`index ${index}: ${SUMMARIES[result]}`);
   return { fields: { ...verification }, lines };
-}
-
-function isNodeError(error: unknown): error is Error {
-  return error instanceof ConnectionError || error instanceof AnswerError;
 }
 
 /** Starts a verification and polls for its result. Reconnects if the node restarts meanwhile. */
@@ -127,18 +130,4 @@ async function verifyFiles(
   }
   console.log(json ? JSON.stringify({ ok, ...report }) : lines.join("\n"));
   return ok ? 0 : 1;
-}
-
-function verifyHelp(): string {
-  return [
-    "Usage: balsa verify [FLAGS]",
-    "",
-    "Verifies the checksums of all members, and compares their data at one log index, while they",
-    "serve. A damaged member then repairs itself. The exit code is 1 for damage, a difference, or a",
-    "member that could not be verified. With several shards, it verifies all of them.",
-    "",
-    flagHelp(VERIFY_FLAGS),
-    "",
-    "BALSA_HOST, BALSA_PORT and BALSA_PASSWORD are read from the environment.",
-  ].join("\n");
 }

@@ -1,13 +1,16 @@
-import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
 import { utf8Encode } from "../../src/base/bytes.ts";
 import type { ClusterStatus, MemberView } from "../../src/commands/server/cluster_view.ts";
 import { TWO_VOTERS } from "../../src/node/health/problems.ts";
-import { ADMIN_FLAGS, REMOVE_FLAGS } from "./flags.ts";
-import { AnswerError, ClusterClient, nodeAddress } from "./cluster_client.ts";
-import { flagHelp } from "../flags.ts";
+import { ADMIN_FLAGS, CONNECTION_HELP, REMOVE_FLAGS } from "./flags.ts";
+import {
+  AnswerError,
+  ClusterClient,
+  isNodeError,
+  nodeAddress,
+  reportFailure,
+} from "./cluster_client.ts";
 import { parseAddress } from "../peer_address.ts";
-import { ConnectionError } from "../client/resp_client.ts";
 import { UsageError } from "../usage_error.ts";
 import { parseClientCommandLine } from "../client_command_line.ts";
 
@@ -22,10 +25,8 @@ interface Outcome {
 
 /** A management task for a cluster. */
 interface Task {
-  /** The arguments after the name in the usage line. */
-  readonly operands: string;
-  readonly operandsMin: number;
-  readonly operandsMax: number;
+  /** The one argument, as in the usage line: in brackets if it is optional, "" for none. */
+  readonly operand: string;
   readonly help: readonly string[];
   /** By default, ADMIN_FLAGS. */
   readonly flags?: typeof REMOVE_FLAGS;
@@ -40,9 +41,7 @@ export type TaskName = "add" | "remove" | "transfer" | "snapshot" | "clear" | "r
 
 const TASKS: Readonly<Record<TaskName, Task>> = {
   add: {
-    operands: "HOST:PEERPORT",
-    operandsMin: 1,
-    operandsMax: 1,
+    operand: "HOST:PEERPORT",
     help: [
       "Adds a node as a learner, by its peer address. It is promoted to voter automatically",
       "once it has caught up. A node that is started with --join needs no balsa add.",
@@ -50,9 +49,7 @@ const TASKS: Readonly<Record<TaskName, Task>> = {
     run: add,
   },
   remove: {
-    operands: "NODE",
-    operandsMin: 1,
-    operandsMax: 1,
+    operand: "NODE",
     help: [
       "Removes a member, named by its id or by its peer address. Its data stay on its disk.",
       "It is refused if a majority of the remaining voters cannot be reached.",
@@ -61,9 +58,7 @@ const TASKS: Readonly<Record<TaskName, Task>> = {
     run: remove,
   },
   transfer: {
-    operands: "[NODE]",
-    operandsMin: 0,
-    operandsMax: 1,
+    operand: "[NODE]",
     help: [
       "Transfers leadership to a voter, given by its ID or peer address. The default is the voter",
       "with the most up-to-date log.",
@@ -71,16 +66,12 @@ const TASKS: Readonly<Record<TaskName, Task>> = {
     run: transfer,
   },
   snapshot: {
-    operands: "",
-    operandsMin: 0,
-    operandsMax: 0,
+    operand: "",
     help: ["Takes a snapshot on the connected node, and compacts its log."],
     run: snapshot,
   },
   clear: {
-    operands: "",
-    operandsMin: 0,
-    operandsMax: 0,
+    operand: "",
     help: [
       "Clears the problems writes_lost and writes_possibly_lost of the connected node's shard. It",
       "deletes no files, and brings no writes back.",
@@ -88,9 +79,7 @@ const TASKS: Readonly<Record<TaskName, Task>> = {
     run: clear,
   },
   resume: {
-    operands: "",
-    operandsMin: 0,
-    operandsMax: 0,
+    operand: "",
     help: [
       "Lets a cluster that has stopped as a second cluster serve again. It never stops for the same",
       "cluster again, and does not stop that one: shut the other down unless both are to serve.",
@@ -102,14 +91,17 @@ const TASKS: Readonly<Record<TaskName, Task>> = {
 /** Runs one of the tasks, as `balsa NAME`. Returns the exit code. */
 export async function admin(name: TaskName, args: readonly string[]): Promise<number> {
   const task = TASKS[name];
+  const usage = `balsa ${name} [FLAGS] ${task.operand}`.trimEnd();
   const { settings, positionals } = await parseClientCommandLine(task.flags ?? ADMIN_FLAGS, {
     args,
-    environment: process.env,
     mixed: true,
-    helpText: () => adminHelp(name),
+    helpText: `Usage: ${usage}\n\n${task.help.join("\n")}`,
+    helpFooter: CONNECTION_HELP,
   });
-  if (positionals.length < task.operandsMin || positionals.length > task.operandsMax) {
-    throw new UsageError(`usage: ${usage(name)}`);
+  const operandsMax = task.operand === "" ? 0 : 1;
+  const operandsMin = task.operand.startsWith("[") ? 0 : operandsMax;
+  if (positionals.length < operandsMin || positionals.length > operandsMax) {
+    throw new UsageError(`usage: ${usage}`);
   }
   let client: ClusterClient | undefined;
   try {
@@ -120,30 +112,11 @@ export async function admin(name: TaskName, args: readonly string[]): Promise<nu
     else for (const line of lines) console.log(line);
     return 0;
   } catch (error) {
-    if (!(error instanceof ConnectionError || error instanceof AnswerError)) throw error;
-    if (settings.json) console.log(JSON.stringify({ ok: false, error: error.message }));
-    else console.error(error.message);
-    return 1;
+    if (!isNodeError(error)) throw error;
+    return reportFailure(error.message, settings);
   } finally {
     client?.close();
   }
-}
-
-/** The text of `balsa NAME --help`. */
-function adminHelp(name: TaskName): string {
-  return [
-    `Usage: ${usage(name)}`,
-    "",
-    ...TASKS[name].help,
-    "",
-    flagHelp(TASKS[name].flags ?? ADMIN_FLAGS),
-    "",
-    "BALSA_HOST, BALSA_PORT and BALSA_PASSWORD are read from the environment.",
-  ].join("\n");
-}
-
-function usage(name: TaskName): string {
-  return `balsa ${name} [FLAGS] ${TASKS[name].operands}`.trimEnd();
 }
 
 async function add(client: ClusterClient, [address]: readonly string[]): Promise<Outcome> {

@@ -8,7 +8,7 @@ import type {
 } from "../../src/commands/server/cluster_view.ts";
 import type { Verification, VerifiedMember } from "../../src/commands/server/verification.ts";
 import { ErrorReply, type Reply } from "../../src/resp/reply.ts";
-import type { RespClient } from "../client/resp_client.ts";
+import { ConnectionError, type RespClient } from "../client/resp_client.ts";
 import {
   openClient,
   type ServerAddress,
@@ -23,6 +23,18 @@ export const PASSWORD_REMEDY = "Pass the password with -a, or set BALSA_PASSWORD
 /** An error reply of the node; the message is its text. */
 export class AnswerError extends Error {
   override name = "AnswerError";
+}
+
+/** Whether a node could not be reached, or answered with an error. */
+export function isNodeError(error: unknown): error is Error {
+  return error instanceof ConnectionError || error instanceof AnswerError;
+}
+
+/** Prints why a command has failed, and returns its exit code. */
+export function reportFailure(text: string, { json }: { readonly json: boolean }): number {
+  if (json) console.log(JSON.stringify({ ok: false, error: text }));
+  else console.error(text);
+  return 1;
 }
 
 /** Like `serverAddress`, but ignores the password variables of Redis. Throws UsageError. */
@@ -147,16 +159,16 @@ function backupOf(reply: Reply): BackupStatus {
 
 function memberOf(reply: Reply): MemberView {
   const map = fieldsOf(reply);
-  const optional = (name: string) => map.get(name) === null ? undefined : map.get(name);
+  const isKnown = (name: string) => map.has(name) && map.get(name) !== null;
   return {
     id: number(map, "id"),
     address: text(map, "address"),
     role: ROLES.find((role) => role === text(map, "role")) ?? "voter",
     isLeader: number(map, "leader") === 1,
     isConnected: number(map, "connected") === 1,
-    ...(optional("match") === undefined ? {} : { match: number(map, "match") }),
-    ...(optional("lag") === undefined ? {} : { lag: number(map, "lag") }),
-    ...(optional("state") === undefined ? {} : { state: text(map, "state") }),
+    ...(isKnown("match") && { match: number(map, "match") }),
+    ...(isKnown("lag") && { lag: number(map, "lag") }),
+    ...(isKnown("state") && { state: text(map, "state") }),
     ...(number(map, "knows") === 0 ? {} : { knows: number(map, "knows") }),
     ...(number(map, "port") === 0 ? {} : { clientPort: number(map, "port") }),
     ...(number(map, "tls_port") === 0 ? {} : { clientTlsPort: number(map, "tls_port") }),

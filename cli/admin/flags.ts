@@ -1,7 +1,7 @@
 import { CLI_FLAGS } from "../client/flags.ts";
 import { SERVER_FLAGS } from "../data/flags.ts";
 import { TLS_FLAGS } from "../client/tls_flags.ts";
-import type { FlagTable } from "../flags.ts";
+import { type FlagTable, switchFlag } from "../flags.ts";
 import { SQLITE_DRIVER_FLAG } from "../sqlite_driver_flag.ts";
 import * as kinds from "../value_kinds.ts";
 
@@ -15,34 +15,19 @@ export const ADMIN_FLAGS = {
   uri: SERVER_FLAGS.uri,
   config: CLI_FLAGS.config,
   ...TLS_FLAGS,
-  json: {
-    kind: kinds.toggle(),
-    default: false,
-    help: "print JSON",
-    notInEnvironment: true,
-  },
+  json: switchFlag("print JSON"),
 } as const satisfies FlagTable;
 
 /** The flags of `balsa remove`. */
 export const REMOVE_FLAGS = {
   ...ADMIN_FLAGS,
-  force: {
-    kind: kinds.toggle(),
-    default: false,
-    help: "remove the node even if no reachable majority remains",
-    notInEnvironment: true,
-  },
+  force: switchFlag("remove the node even if no reachable majority remains"),
 } as const satisfies FlagTable;
 
 /** The flags of `balsa status`. */
 export const STATUS_FLAGS = {
   ...ADMIN_FLAGS,
-  check: {
-    kind: kinds.toggle(),
-    default: false,
-    help: "exit with code 1 if the cluster has a problem",
-    notInEnvironment: true,
-  },
+  check: switchFlag("exit with code 1 if the cluster has a problem"),
 } as const satisfies FlagTable;
 
 /** The flags of `balsa verify`. */
@@ -55,3 +40,7 @@ export const VERIFY_FLAGS = {
   },
   "sqlite-driver": SQLITE_DRIVER_FLAG,
 } as const satisfies FlagTable;
+
+/** The end of the help of the commands with these flags. */
+export const CONNECTION_HELP =
+  "BALSA_HOST, BALSA_PORT and BALSA_PASSWORD are read from the environment.";

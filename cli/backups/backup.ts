@@ -7,39 +7,32 @@ import { serverAddress } from "../client/server_address.ts";
 import type { Progress } from "../data/progress.ts";
 import { type SaveSettings, saveToFile } from "../data/save_to_file.ts";
 import type { Output } from "../data/write_whole.ts";
-import { flagHelp, type Settings } from "../flags.ts";
+import type { Settings } from "../flags.ts";
 import { readKeys } from "../serve/backup_config.ts";
 import { readEachShard } from "../client/shards/each_shard.ts";
 import { dialAs, ShardClients } from "../client/shards/shard_clients.ts";
 import { BACKUP_FLAGS } from "./flags.ts";
-import { acceptShards, awaitWrites, copyPieces, copyRefusal } from "../data/read_copy.ts";
+import { acceptShards, awaitWrites, copyChunks, copyRefusal } from "../data/read_copy.ts";
+
+const HELP = `Usage: balsa backup FILE [FLAGS]
+
+Writes a consistent copy of a running node's data to a file, including all earlier writes.
+The node keeps serving. balsa restore FILE creates a new cluster from the file.
+The shards of a cluster are copied one after the other, which needs --allow-non-atomic.
+The file is encrypted with --backup-key-file, or with the key that --config names.`;
 
 /** `balsa backup FILE`. Returns the exit code. */
 export function backup(args: readonly string[]): Promise<number> {
   return saveToFile({
     name: "backup",
     operand: "FILE",
-    help: backupHelp,
+    helpText: HELP,
     flags: BACKUP_FLAGS,
     allDatabases: "a backup has all databases",
     write: writeBackup,
     report: ({ what, bytes }, path, seconds) =>
       console.log(`data ${what} saved to ${path} (${sizeText(bytes)}, ${seconds} s)`),
   }, args);
-}
-
-/** The text of `balsa backup --help`. */
-function backupHelp(): string {
-  return [
-    "Usage: balsa backup FILE [FLAGS]",
-    "",
-    "Writes a consistent copy of a running node's data to a file, including all earlier writes.",
-    "The node keeps serving. balsa restore FILE creates a new cluster from the file.",
-    "The shards of a cluster are copied one after the other, which needs --allow-non-atomic.",
-    "The file is encrypted with --backup-key-file, or with the key that --config names.",
-    "",
-    flagHelp(BACKUP_FLAGS),
-  ].join("\n");
 }
 
 interface Saved {
@@ -90,7 +83,7 @@ async function copy(
   if (!Array.isArray(opened)) throw copyRefusal(opened);
   const [id, bytes, index] = opened as [Bytes, number, number];
   let written = 0;
-  for await (const chunk of copyPieces(client, id, bytes)) {
+  for await (const chunk of copyChunks(client, id, bytes)) {
     await file.write(toBuffer(chunk));
     written += chunk.length;
     progress.update(written / bytes, sizeText(written));

@@ -1,23 +1,25 @@
-import process from "node:process";
 import { messageOf } from "../../src/base/errors.ts";
 import { sizeText } from "../../src/base/size_text.ts";
 import type { ListedChain } from "../../src/node/backups/overview.ts";
 import type { ShardSet } from "../../src/node/backups/shard_sets.ts";
 import { parseClientCommandLine } from "../client_command_line.ts";
-import { flagHelp } from "../flags.ts";
 import { formatTable } from "../format_table.ts";
 import { UsageError } from "../usage_error.ts";
 import { BACKUPS_FLAGS } from "./flags.ts";
 import { sourceOf } from "./source.ts";
 import { timeText } from "./texts.ts";
 
+const HELP = `Usage: balsa backups FROM [FLAGS]
+
+Lists the time ranges, log indexes and sizes that can be restored from a backup location
+(the value of --backup-to).`;
+
 /** `balsa backups FROM`. Returns the exit code: 1 if there is none, or a shard has none. */
 export async function backups(args: readonly string[]): Promise<number> {
   const { settings, positionals } = await parseClientCommandLine(BACKUPS_FLAGS, {
     args,
-    environment: process.env,
     mixed: true,
-    helpText: backupsHelp,
+    helpText: HELP,
   });
   const [from] = positionals;
   if (positionals.length !== 1) {
@@ -52,18 +54,6 @@ export async function backups(args: readonly string[]): Promise<number> {
     console.error(`balsa: cannot read ${from}: ${messageOf(error)}`);
   }
   return 1;
-}
-
-/** The text of `balsa backups --help`. */
-function backupsHelp(): string {
-  return [
-    "Usage: balsa backups FROM [FLAGS]",
-    "",
-    "Lists the time ranges, log indexes and sizes that can be restored from a backup location",
-    "(the value of --backup-to).",
-    "",
-    flagHelp(BACKUPS_FLAGS),
-  ].join("\n");
 }
 
 function shardsText({ id, shards, stored }: ShardSet, backups: readonly ListedChain[]): string {

@@ -1,7 +1,6 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import process from "node:process";
 import { sizeText } from "../../src/base/size_text.ts";
 import type { BackupObjects } from "../../src/node/backups/objects.ts";
 import type { NewDirectory } from "../../src/node/restores/new_directory.ts";
@@ -9,7 +8,6 @@ import type { BackupLocation } from "../../src/server/config.ts";
 import { Progress } from "../data/progress.ts";
 import { keyCount, tenantCount } from "../data/tally.ts";
 import { parseClientCommandLine } from "../client_command_line.ts";
-import { flagHelp } from "../flags.ts";
 import { UsageError } from "../usage_error.ts";
 import { CHECK_FLAGS } from "./flags.ts";
 import { type Choice, restoreSource, sourceOf } from "./source.ts";
@@ -17,13 +15,18 @@ import { withSqlite } from "../with_sqlite.ts";
 import { messageOf } from "../../src/base/errors.ts";
 import { timeText } from "./texts.ts";
 
+const HELP = `Usage: balsa backup-check FROM [FLAGS]
+
+Verifies a backup by restoring it into a temporary directory in TMPDIR.
+Replaying the log must give the cluster's data, and each row must have its checksum. Without
+--at, the hashes of all other objects are checked too, for each cluster in FROM.`;
+
 /** `balsa backup-check FROM`. Returns the exit code: 1 if it cannot be restored. */
 export async function checkBackup(args: readonly string[]): Promise<number> {
   const { settings, positionals } = await parseClientCommandLine(CHECK_FLAGS, {
     args,
-    environment: process.env,
     mixed: true,
-    helpText: checkHelp,
+    helpText: HELP,
   });
   const [from] = positionals;
   if (positionals.length !== 1) {
@@ -133,17 +136,4 @@ async function tryRestore(source: ReturnType<typeof sourceOf>, choice: Choice): 
     progress.clear();
     rmSync(directory, { recursive: true, force: true });
   }
-}
-
-/** The text of `balsa backup-check --help`. */
-function checkHelp(): string {
-  return [
-    "Usage: balsa backup-check FROM [FLAGS]",
-    "",
-    "Verifies a backup by restoring it into a temporary directory in TMPDIR.",
-    "Replaying the log must give the cluster's data, and each row must have its checksum. Without",
-    "--at, the hashes of all other objects are checked too, for each cluster in FROM.",
-    "",
-    flagHelp(CHECK_FLAGS),
-  ].join("\n");
 }

@@ -6,7 +6,7 @@ import {
   parseMoment,
 } from "../../src/node/restores/given_moment.ts";
 import { SAVE_FLAGS, SERVER_FLAGS, TENANT_FLAG } from "../data/flags.ts";
-import type { FlagTable } from "../flags.ts";
+import { type FlagTable, switchFlag } from "../flags.ts";
 import { SERVE_FLAGS } from "../serve/flags.ts";
 import type { ValueKind } from "../value_kinds.ts";
 import * as kinds from "../value_kinds.ts";
@@ -50,7 +50,7 @@ const CHAIN = {
 
 /** The flags of `balsa backups`. */
 export const BACKUPS_FLAGS = {
-  json: { kind: kinds.toggle(), default: false, help: "print JSON", notInEnvironment: true },
+  json: switchFlag("print JSON"),
   ...LOCATION_FLAGS,
 } as const satisfies FlagTable;
 
@@ -93,12 +93,7 @@ export const RESTORE_FLAGS = {
     help: "replace this tenant in a running cluster, or its keys with --key",
     defaultText: undefined,
   },
-  yes: {
-    kind: kinds.toggle(),
-    default: false,
-    help: "with --tenant or --key: replace existing data without asking",
-    notInEnvironment: true,
-  },
+  yes: switchFlag("with --tenant or --key: replace existing data without asking"),
   key: {
     kind: kinds.name("PATTERN"),
     help: "restore matching keys into a running cluster",

@@ -1,7 +1,6 @@
-import process from "node:process";
 import { serverAddress } from "../client/server_address.ts";
 import { Progress } from "../data/progress.ts";
-import { flagHelp, parseCommandLine, type Settings } from "../flags.ts";
+import { parseCommandLine, type Settings } from "../flags.ts";
 import { keepOwner } from "../keep_owner.ts";
 import { UsageError } from "../usage_error.ts";
 import { RESTORE_FLAGS } from "./flags.ts";
@@ -14,13 +13,26 @@ import { replacementLine, restoredShardsText, timeText } from "./texts.ts";
 type RestoreSettings = Settings<typeof RESTORE_FLAGS>;
 type Source = ReturnType<typeof sourceOf>;
 
+const HELP = `Usage: balsa restore FROM [FLAGS]
+
+Restores a backup to a new data directory. FROM is a file from balsa backup, or a location of
+continuous backups, which allows point-in-time restore (see balsa backups). balsa serve
+--data DIR then runs a new cluster of one node; others may join it. The directory must be new
+or empty. A sharded cluster gets one directory for each shard below it.
+
+With --key, only matching keys are restored, into the running cluster at --host and --port.
+Existing keys stay, unless you pass --yes. --key '*' also creates missing search indexes.
+
+With --tenant, that tenant of the running cluster is replaced atomically: its keys, indexes and
+functions. A tenant that was removed is created again. With --key too, only those keys change.
+Without a terminal, replacing a tenant needs --yes.`;
+
 /** `balsa restore FROM`. Returns the exit code. */
 export async function restore(args: readonly string[]): Promise<number> {
   const { settings, positionals } = await parseClientCommandLine(RESTORE_FLAGS, {
     args,
-    environment: process.env,
     mixed: true,
-    helpText: restoreHelp,
+    helpText: HELP,
   });
   const [from] = positionals;
   if (positionals.length !== 1) {
@@ -51,27 +63,6 @@ export async function restore(args: readonly string[]): Promise<number> {
 function namesDirectory(args: readonly string[]): boolean {
   const flags = { ...RESTORE_FLAGS, data: { ...RESTORE_FLAGS.data, default: undefined } };
   return parseCommandLine(flags, { args, mixed: true }).settings.data !== undefined;
-}
-
-/** The text of `balsa restore --help`. */
-function restoreHelp(): string {
-  return [
-    "Usage: balsa restore FROM [FLAGS]",
-    "",
-    "Restores a backup to a new data directory. FROM is a file from balsa backup, or a location of",
-    "continuous backups, which allows point-in-time restore (see balsa backups). balsa serve",
-    "--data DIR then runs a new cluster of one node; others may join it. The directory must be new",
-    "or empty. A sharded cluster gets one directory for each shard below it.",
-    "",
-    "With --key, only matching keys are restored, into the running cluster at --host and --port.",
-    "Existing keys stay, unless you pass --yes. --key '*' also creates missing search indexes.",
-    "",
-    "With --tenant, that tenant of the running cluster is replaced atomically: its keys, indexes and",
-    "functions. A tenant that was removed is created again. With --key too, only those keys change.",
-    "Without a terminal, replacing a tenant needs --yes.",
-    "",
-    flagHelp(RESTORE_FLAGS),
-  ].join("\n");
 }
 
 async function restoreAll(source: Source, settings: RestoreSettings): Promise<number> {

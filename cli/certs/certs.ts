@@ -2,7 +2,7 @@ import { isIP } from "node:net";
 import { join } from "node:path";
 import * as v from "valibot";
 import { DAY_MS } from "../../src/base/dates.ts";
-import { type Flag, flagHelp, type FlagTable, parseCommandLine } from "../flags.ts";
+import { type FlagTable, parseCommandLine, switchFlag } from "../flags.ts";
 import { ClusterFolder } from "./cluster_folder.ts";
 import { UsageError } from "../usage_error.ts";
 import * as kinds from "../value_kinds.ts";
@@ -35,32 +35,29 @@ const CERTS_FLAGS = {
     help: "validity of the certificates, in days",
     notInEnvironment: true,
   },
-  renew: {
-    kind: kinds.toggle(),
-    default: false,
-    help: "replace the certificates in DIR: all, or those of --host",
-    notInEnvironment: true,
-  },
-  "new-ca": {
-    kind: kinds.toggle(),
-    default: false,
-    help: "begin to replace the CA: add a new one to ca.pem",
-    notInEnvironment: true,
-  },
-  "drop-old-ca": {
-    kind: kinds.toggle(),
-    default: false,
-    help: "finish replacing the CA: remove the old one from ca.pem",
-    notInEnvironment: true,
-  },
-} as const satisfies FlagTable & Record<string, Flag<unknown>>;
+  renew: switchFlag("replace the certificates in DIR: all, or those of --host"),
+  "new-ca": switchFlag("begin to replace the CA: add a new one to ca.pem"),
+  "drop-old-ca": switchFlag("finish replacing the CA: remove the old one from ca.pem"),
+} as const satisfies FlagTable;
+
+const HELP = `Usage: balsa certs --out DIR --host NAME,ADDRESS [--host NAME,ADDRESS …]
+
+Creates a CA (ca.pem, ca.key), a certificate and key for each node (named after its first
+NAME), and a pair for clients (client.pem, client.key). An existing CA in DIR is reused.
+Files are replaced only with --renew, which keeps a node's names unless several are given.
+In a directory of balsa init, the folders of nodes and proxies get the new files too,
+and --renew adds the addresses that each node's balsa.conf advertises or announces.
+Running nodes and proxies reload changed files automatically.
+
+To replace the CA, run --new-ca, --renew and --drop-old-ca. After each of them, install the
+changed files on all nodes, proxies and clients.`;
 
 /** `balsa certs`. Returns the exit code. */
 export async function certs(args: readonly string[]): Promise<number> {
   const { settings, positionals } = parseCommandLine(CERTS_FLAGS, {
     args,
     mixed: true,
-    helpText: certsHelp,
+    helpText: HELP,
   });
   const { out, renew, days } = settings;
   if (out === undefined) throw new UsageError("certs needs --out DIR");
@@ -114,25 +111,6 @@ async function issue(
   if (!isNew && folder.authorityEnd.getTime() < Date.now() + days * DAY_MS) {
     console.error("balsa: the certificates end early, with their CA: --new-ca replaces it");
   }
-}
-
-/** The text of `balsa certs --help`. */
-function certsHelp(): string {
-  return [
-    "Usage: balsa certs --out DIR --host NAME,ADDRESS [--host NAME,ADDRESS …]",
-    "",
-    "Creates a CA (ca.pem, ca.key), a certificate and key for each node (named after its first",
-    "NAME), and a pair for clients (client.pem, client.key). An existing CA in DIR is reused.",
-    "Files are replaced only with --renew, which keeps a node's names unless several are given.",
-    "In a directory of balsa init, the folders of nodes and proxies get the new files too,",
-    "and --renew adds the addresses that each node's balsa.conf advertises or announces.",
-    "Running nodes and proxies reload changed files automatically.",
-    "",
-    "To replace the CA, run --new-ca, --renew and --drop-old-ca. After each of them, install the",
-    "changed files on all nodes, proxies and clients.",
-    "",
-    flagHelp(CERTS_FLAGS),
-  ].join("\n");
 }
 
 function usageOf(out: string, name: string): string {

@@ -2,9 +2,8 @@ import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
 import { certificatesIn } from "../../src/sockets/certificates.ts";
 import { readPemFile, readTextFile } from "../../src/runtime/text_file.ts";
-import { DirectiveError, directivesOf } from "../directives.ts";
+import { directivesOf } from "../directives.ts";
 import { hostOf } from "../peer_address.ts";
-import { UsageError } from "../usage_error.ts";
 
 /** The folder of the CA. */
 export const CERTIFICATES = "certs";
@@ -83,12 +82,8 @@ function settingsIn(folder: string): Map<string, string> {
   const path = join(folder, NODE_FILE);
   // An included file may exist only on the node's machine.
   const readIncluded = (file: string) => existsSync(file) ? readTextFile(file) : "";
-  try {
-    const directives = directivesOf(path, readTextFile(path), readIncluded);
-    return new Map(directives.map(({ name, words }) => [name, words.join(" ")]));
-  } catch (error) {
-    throw error instanceof DirectiveError ? new UsageError(error.message) : error;
-  }
+  const directives = directivesOf(path, readTextFile(path), readIncluded);
+  return new Map(directives.map(({ name, args }) => [name, args.join(" ")]));
 }
 
 function authoritiesIn(folder: string): string[] {

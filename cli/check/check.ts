@@ -1,16 +1,15 @@
-import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
 import { pushAll } from "../../src/base/arrays.ts";
 import { explain, type Verdict } from "../../src/checker/check.ts";
 import type { Recorder } from "../../src/checker/recorder.ts";
 import { ErrorReply } from "../../src/resp/reply.ts";
-import { AnswerError, nodeAddress } from "../admin/cluster_client.ts";
+import { AnswerError, isNodeError, nodeAddress, reportFailure } from "../admin/cluster_client.ts";
 import { CLI_FLAGS } from "../client/flags.ts";
 import { ConnectionError } from "../client/resp_client.ts";
 import { TLS_FLAGS } from "../client/tls_flags.ts";
 import { parseClientCommandLine } from "../client_command_line.ts";
 import { SERVER_FLAGS } from "../data/flags.ts";
-import { flagHelp, type FlagTable, type Settings } from "../flags.ts";
+import { type FlagTable, type Settings, switchFlag } from "../flags.ts";
 import { parseAddress } from "../peer_address.ts";
 import { stopRequested } from "../serve/stop_signals.ts";
 import { UsageError } from "../usage_error.ts";
@@ -18,46 +17,44 @@ import * as kinds from "../value_kinds.ts";
 import { CheckClients } from "./clients.ts";
 import { callWithin, Connections, Endpoint } from "./endpoint.ts";
 
-const own = { notInEnvironment: true };
-
 /** The flags of `balsa check`. */
 const CHECK_FLAGS = {
   addr: {
-    ...own,
     kind: kinds.addresses("HOST:PORT[,…]", 6379),
     default: ["127.0.0.1:6379"],
     help: "RESP addresses of the store, ideally of every node",
+    notInEnvironment: true,
   },
   seconds: {
-    ...own,
     kind: kinds.integer("N", 1, 86_400),
     default: 10,
     help: "duration of the check",
+    notInEnvironment: true,
   },
   clients: {
-    ...own,
     kind: kinds.integer("N", 1, 1000),
     default: 12,
     help: "number of concurrent clients",
+    notInEnvironment: true,
   },
   timeout: {
-    ...own,
     kind: kinds.duration(10),
     default: 3000,
     defaultText: "3s",
     help: "reply timeout, after which the outcome is unknown",
+    notInEnvironment: true,
   },
   seed: {
-    ...own,
     kind: kinds.integer("N", 0, 2 ** 32 - 1),
     defaultText: "random",
     help: "seed for the generated commands",
+    notInEnvironment: true,
   },
   durability: {
-    ...own,
     kind: kinds.choice("disk", "memory"),
     defaultText: "that of the store",
     help: "durability level of the writes (Balsa only)",
+    notInEnvironment: true,
   },
   socket: { ...CLI_FLAGS.socket, help: "Unix socket, instead of --addr" },
   uri: SERVER_FLAGS.uri,
@@ -65,7 +62,7 @@ const CHECK_FLAGS = {
   user: CLI_FLAGS.user,
   config: CLI_FLAGS.config,
   ...TLS_FLAGS,
-  json: { ...own, kind: kinds.toggle(), default: false, help: "print JSON" },
+  json: switchFlag("print JSON"),
 } as const satisfies FlagTable;
 
 const PROGRESS_MS = 1000;
@@ -74,6 +71,18 @@ const DENIED = /^NOAUTH /;
 /** The interval for checking whether a violation was found. */
 const POLL_MS = 50;
 
+const HELP = `Usage: balsa check --addr HOST:PORT[,…] --seconds N
+
+Checks whether a store is linearizable: sends commands to all its addresses from many
+clients at once, and looks for one order of them that explains all replies. Kill, stop and
+partition nodes during the run. The store may be any RESP server. A node that
+refuses writes is only read. Keys begin with balsa-check: and are removed at the end.
+In a sharded cluster it follows MOVED, so one address reaches all shards.
+
+Exit code 0: linearizable. Exit code 1: not linearizable, with the smallest part of the
+history that shows it; or undecided, because nothing was written or read, some keys could
+not be read at the end, or the store gave errors that no store should give.`;
+
 /**
  * `balsa check`: runs commands on a live store and checks its replies. Returns the exit code: 0 if
  * all replies are linearizable; 1 if not, if the check could not decide, or without any reply.
@@ -81,8 +90,7 @@ const POLL_MS = 50;
 export async function check(args: readonly string[]): Promise<number> {
   const { settings, positionals } = await parseClientCommandLine(CHECK_FLAGS, {
     args,
-    environment: process.env,
-    helpText: checkHelp,
+    helpText: HELP,
   });
   if (positionals.length > 0) throw new UsageError(`check takes flags only: ${positionals[0]}`);
   const endpoints = endpointsOf(settings);
@@ -91,34 +99,13 @@ export async function check(args: readonly string[]): Promise<number> {
   try {
     lists = await Promise.race([hasLists(endpoints, settings.timeout), stop.then(neverBegun)]);
   } catch (error) {
-    if (!(error instanceof ConnectionError || error instanceof AnswerError)) throw error;
-    if (settings.json) console.log(JSON.stringify({ ok: false, error: error.message }));
-    else console.error(error.message);
-    return 1;
+    if (!isNodeError(error)) throw error;
+    return reportFailure(error.message, settings);
   }
   const result = await run(settings, endpoints, { lists, stop });
   const { text, isGood } = checkSummary(result, settings.json);
   console.log(text);
   return isGood ? 0 : 1;
-}
-
-/** The text of `balsa check --help`. */
-export function checkHelp(): string {
-  return [
-    "Usage: balsa check --addr HOST:PORT[,…] --seconds N",
-    "",
-    "Checks whether a store is linearizable: sends commands to all its addresses from many",
-    "clients at once, and looks for one order of them that explains all replies. Kill, stop and",
-    "partition nodes during the run. The store may be any RESP server. A node that",
-    "refuses writes is only read. Keys begin with balsa-check: and are removed at the end.",
-    "In a sharded cluster it follows MOVED, so one address reaches all shards.",
-    "",
-    "Exit code 0: linearizable. Exit code 1: not linearizable, with the smallest part of the",
-    "history that shows it; or undecided, because nothing was written or read, some keys could",
-    "not be read at the end, or the store gave errors that no store should give.",
-    "",
-    flagHelp(CHECK_FLAGS),
-  ].join("\n");
 }
 
 function endpointsOf(settings: Settings<typeof CHECK_FLAGS>): Endpoint[] {

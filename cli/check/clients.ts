@@ -10,11 +10,16 @@ import {
   Workload,
 } from "../../src/checker/workload.ts";
 import { callWithin, Connections, Endpoint } from "./endpoint.ts";
-import { AnswerError } from "../admin/cluster_client.ts";
-import { ConnectionError, type RespClient } from "../client/resp_client.ts";
+import { AnswerError, isNodeError } from "../admin/cluster_client.ts";
+import type { RespClient } from "../client/resp_client.ts";
 import { ErrorReply } from "../../src/resp/reply.ts";
 import type { PeerAddress } from "../peer_address.ts";
 import { redirectOf } from "../client/shards/topology.ts";
+
+/** The number of keys that are deleted together at the end. */
+const DELETE_BATCH = 100;
+const DELETE_TIMEOUT_MS = 2000;
+const COMPLAINTS_MAX = 10;
 
 export interface CheckClientsOptions {
   /** The addresses of the store, which may change during the check. */
@@ -115,16 +120,19 @@ export class CheckClients {
       const client = await this.#connections[0].to(endpoint).catch(() => undefined);
       if (client === undefined) continue;
       let reply: unknown;
-      for (let i = 0; i < keys.length; i += 100) {
-        reply = await callWithin(client, ["DEL", ...keys.slice(i, i + 100)], 2000);
+      for (let i = 0; i < keys.length; i += DELETE_BATCH) {
+        const batch = keys.slice(i, i + DELETE_BATCH);
+        reply = await callWithin(client, ["DEL", ...batch], DELETE_TIMEOUT_MS);
         if (typeof reply !== "number") break;
       }
       if (typeof reply === "number") break;
       if (!(reply instanceof ErrorReply && /^(CROSSSLOT|MOVED) /.test(reply.text))) continue;
       // A shard deletes its own keys, and refuses the others.
-      for (let i = 0; i < keys.length; i += 100) {
+      for (let i = 0; i < keys.length; i += DELETE_BATCH) {
         await Promise.all(
-          keys.slice(i, i + 100).map((key) => callWithin(client, ["DEL", key], 2000)),
+          keys.slice(i, i + DELETE_BATCH).map((key) =>
+            callWithin(client, ["DEL", key], DELETE_TIMEOUT_MS)
+          ),
         );
       }
     }
@@ -191,7 +199,7 @@ export class CheckClients {
       const client = await connections.to(endpoint);
       return await this.#send(client, endpoint, request);
     } catch (error) {
-      if (!(error instanceof ConnectionError || error instanceof AnswerError)) throw error;
+      if (!isNodeError(error)) throw error;
       if (error instanceof AnswerError) this.#complain(error.message);
       endpoint.markSilent();
       return false;
@@ -235,6 +243,6 @@ export class CheckClients {
   }
 
   #complain(text: string): void {
-    if (this.complaints.length < 10) this.complaints.push(text);
+    if (this.complaints.length < COMPLAINTS_MAX) this.complaints.push(text);
   }
 }

@@ -40,7 +40,7 @@ const REDIS_CLI_FLAGS = {
 export async function cli(args: readonly string[], isRedisCli = false): Promise<number> {
   const { settings, positionals, help } = await parseClientCommandLine(
     isRedisCli ? REDIS_CLI_FLAGS : CLI_FLAGS,
-    { args, environment: process.env, takesAnyValue: isRedisCli },
+    { args, takesAnyValue: isRedisCli },
   );
   if (help || settings.version) {
     const name = isRedisCli ? `redis-cli ${REDIS_VERSION} ` : "";
@@ -116,20 +116,17 @@ async function runAsked(
   return true;
 }
 
-/** The text of `balsa cli --help`. */
 function cliHelp(): string {
-  return [
-    "Usage: balsa cli [FLAGS] [COMMAND [ARGUMENT…]]",
-    "",
-    "Sends one command and exits (code 1 after an error reply), runs the lines of standard input",
-    "if it is not a terminal, or opens a prompt.",
-    "With several shards, changes of users, --scan, --bigkeys and --memkeys cover all of them.",
-    "",
-    flagHelp(CLI_FLAGS),
-    "",
-    "BALSA_HOST, BALSA_PORT and BALSA_PASSWORD (or REDISCLI_AUTH) are read from the environment,",
-    "and REDIS_PASSWORD for a server on this machine.",
-  ].join("\n");
+  return `Usage: balsa cli [FLAGS] [COMMAND [ARGUMENT…]]
+
+Sends one command and exits (code 1 after an error reply), runs the lines of standard input
+if it is not a terminal, or opens a prompt.
+With several shards, changes of users, --scan, --bigkeys and --memkeys cover all of them.
+
+${flagHelp(CLI_FLAGS)}
+
+BALSA_HOST, BALSA_PORT and BALSA_PASSWORD (or REDISCLI_AUTH) are read from the environment,
+and REDIS_PASSWORD for a server on this machine.`;
 }
 
 function sessionOptions(settings: CliSettings): SessionOptions {
@@ -154,9 +151,9 @@ function outputFormat(settings: CliSettings): OutputFormat {
   return settings.raw || !isForPeople ? "raw" : "formatted";
 }
 
-function unquoted(word: Bytes): Bytes {
-  if (!/^["']/.test(word)) return word;
-  const args = splitInline(word);
+function unquoted(arg: Bytes): Bytes {
+  if (!/^["']/.test(arg)) return arg;
+  const args = splitInline(arg);
   if (args?.length !== 1) throw new UsageError("--quoted-input: the quotes do not match");
   return args[0];
 }

@@ -30,16 +30,17 @@ export function csvReply(reply: Reply): Bytes {
 
 /** Formats a reply as redis-cli --json does. The bytes of strings are not changed. */
 export function jsonReply(reply: Reply): Bytes {
-  if (reply instanceof ErrorReply) return `error:${jsonText(reply.text)}`;
+  // Each byte is one Latin-1 character here, which JSON.stringify keeps.
+  if (reply instanceof ErrorReply) return `error:${JSON.stringify(reply.text)}`;
   const text = textOf(reply);
-  if (text !== undefined) return jsonText(text);
+  if (text !== undefined) return JSON.stringify(text);
   const items = itemsOf(reply);
   if (items !== undefined) return `[${items.map(jsonReply).join(",")}]`;
   const entries = entriesOf(reply);
   if (entries === undefined) return plain(reply, "null");
   const members = entries.map(([key, value]) => {
     const name = textOf(key) ?? jsonReply(key);
-    return `${jsonText(name)}:${jsonReply(value)}`;
+    return `${JSON.stringify(name)}:${jsonReply(value)}`;
   });
   return `{${members.join(",")}}`;
 }
@@ -68,9 +69,4 @@ function itemsOf(reply: Reply): readonly Reply[] | undefined {
 
 function entriesOf(reply: Reply): readonly (readonly [Reply, Reply])[] | undefined {
   return reply instanceof MapReply || reply instanceof KeyedReply ? reply.entries : undefined;
-}
-
-function jsonText(bytes: Bytes): Bytes {
-  // Each byte is one Latin-1 character here, which JSON.stringify keeps.
-  return JSON.stringify(bytes);
 }

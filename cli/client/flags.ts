@@ -1,4 +1,4 @@
-import type { FlagTable } from "../flags.ts";
+import { type FlagTable, switchFlag } from "../flags.ts";
 import { TLS_FLAGS } from "./tls_flags.ts";
 import * as kinds from "../value_kinds.ts";
 
@@ -55,20 +55,8 @@ export const CLI_FLAGS = {
     help: "database number",
     notInEnvironment: true,
   },
-  resp3: {
-    kind: kinds.toggle(),
-    short: "3",
-    default: false,
-    help: "use RESP3",
-    notInEnvironment: true,
-  },
-  resp2: {
-    kind: kinds.toggle(),
-    short: "2",
-    default: false,
-    help: "use RESP2, also with --json",
-    notInEnvironment: true,
-  },
+  resp3: { ...switchFlag("use RESP3"), short: "3" },
+  resp2: { ...switchFlag("use RESP2, also with --json"), short: "2" },
   repeat: {
     kind: kinds.integer("N", -1, 2 ** 31 - 1),
     short: "r",
@@ -83,49 +71,13 @@ export const CLI_FLAGS = {
     help: "delay between repetitions",
     notInEnvironment: true,
   },
-  stdin: {
-    kind: kinds.toggle(),
-    short: "x",
-    default: false,
-    help: "read the last argument from standard input",
-    notInEnvironment: true,
-  },
-  "quoted-input": {
-    kind: kinds.toggle(),
-    default: false,
-    help: "parse quotes and escapes in arguments: '\"caf\\xe9\"'",
-    notInEnvironment: true,
-  },
-  raw: {
-    kind: kinds.toggle(),
-    default: false,
-    help: "plain output, also on a terminal",
-    notInEnvironment: true,
-  },
-  "no-raw": {
-    kind: kinds.toggle(),
-    default: false,
-    help: "formatted output, also into a pipe",
-    notInEnvironment: true,
-  },
-  csv: {
-    kind: kinds.toggle(),
-    default: false,
-    help: "output as CSV",
-    notInEnvironment: true,
-  },
-  json: {
-    kind: kinds.toggle(),
-    default: false,
-    help: "output as JSON",
-    notInEnvironment: true,
-  },
-  scan: {
-    kind: kinds.toggle(),
-    default: false,
-    help: "list keys with SCAN",
-    notInEnvironment: true,
-  },
+  stdin: { ...switchFlag("read the last argument from standard input"), short: "x" },
+  "quoted-input": switchFlag("parse quotes and escapes in arguments: '\"caf\\xe9\"'"),
+  raw: switchFlag("plain output, also on a terminal"),
+  "no-raw": switchFlag("formatted output, also into a pipe"),
+  csv: switchFlag("output as CSV"),
+  json: switchFlag("output as JSON"),
+  scan: switchFlag("list keys with SCAN"),
   pattern: {
     kind: kinds.text("PATTERN"),
     default: "*",
@@ -138,41 +90,16 @@ export const CLI_FLAGS = {
     help: "COUNT of each SCAN",
     notInEnvironment: true,
   },
-  bigkeys: {
-    kind: kinds.toggle(),
-    default: false,
-    help: "find the largest key of each type",
-    notInEnvironment: true,
-  },
-  memkeys: {
-    kind: kinds.toggle(),
-    default: false,
-    help: "the same by memory usage",
-    notInEnvironment: true,
-  },
-  stat: {
-    kind: kinds.toggle(),
-    default: false,
-    help: "print keys, memory, clients and requests every second, or every -i",
-    notInEnvironment: true,
-  },
-  latency: {
-    kind: kinds.toggle(),
-    default: false,
-    help: "measure the round trip of PING; into a pipe, for 1s or -i",
-    notInEnvironment: true,
-  },
+  bigkeys: switchFlag("find the largest key of each type"),
+  memkeys: switchFlag("the same by memory usage"),
+  stat: switchFlag("print keys, memory, clients and requests every second, or every -i"),
+  latency: switchFlag("measure the round trip of PING; into a pipe, for 1s or -i"),
   eval: {
     kind: kinds.name("FILE"),
     help: "run the Lua script in a file: KEY… , ARGUMENT…",
     notInEnvironment: true,
   },
-  pipe: {
-    kind: kinds.toggle(),
-    default: false,
-    help: "send raw RESP requests from standard input",
-    notInEnvironment: true,
-  },
+  pipe: switchFlag("send raw RESP requests from standard input"),
   "exit-code": {
     kind: kinds.toggle(),
     short: "e",
@@ -180,19 +107,8 @@ export const CLI_FLAGS = {
     help: "exit with 1 after an error reply",
     notInEnvironment: true,
   },
-  "no-auth-warning": {
-    kind: kinds.toggle(),
-    default: false,
-    help: "ignored; accepted for redis-cli compatibility",
-    notInEnvironment: true,
-  },
-  version: {
-    kind: kinds.toggle(),
-    short: "v",
-    default: false,
-    help: "print the version",
-    notInEnvironment: true,
-  },
+  "no-auth-warning": switchFlag("ignored; accepted for redis-cli compatibility"),
+  version: { ...switchFlag("print the version"), short: "v" },
   history: {
     kind: kinds.text("FILE"),
     defaultText: "~/.balsa_history",

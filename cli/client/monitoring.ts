@@ -55,7 +55,9 @@ export async function latency(
 ): Promise<boolean> {
   const client = await session.connect();
   const endMs = performance.now() + (intervalMs || INTERVAL_MS);
-  let [minMs, maxMs, totalMs] = [Infinity, 0, 0];
+  let minMs = Infinity;
+  let maxMs = 0;
+  let totalMs = 0;
   for (let count = 1;; count++) {
     const startMs = performance.now();
     const reply = await client.call("PING");

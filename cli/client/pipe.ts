@@ -89,7 +89,8 @@ class RequestSender {
     let requests = "";
     this.#decoder.push(chunk);
     try {
-      for (let argv; (argv = this.#decoder.next()) !== undefined; this.#sent++) {
+      for (let argv = this.#decoder.next(); argv !== undefined; argv = this.#decoder.next()) {
+        this.#sent++;
         requests += encodeRequest(argv);
         if (/^multi$/i.test(argv[0])) this.#isInTransaction = true;
         else if (/^(exec|discard|reset)$/i.test(argv[0])) this.#isInTransaction = false;

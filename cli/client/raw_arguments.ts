@@ -10,7 +10,7 @@ const REPLACEMENT = "\ufffd";
  * UTF-8 and lose other bytes, but Linux provides the original. Throws UsageError on other systems.
  */
 export function rawArguments(args: readonly string[]): Bytes[] {
-  if (!args.some((word) => word.includes(REPLACEMENT))) return args.map(utf8Encode);
+  if (!args.some((arg) => arg.includes(REPLACEMENT))) return args.map(utf8Encode);
   const raw = commandLine().slice(-args.length);
   if (raw.length === args.length && raw.every((bytes, at) => utf8Decode(bytes) === args[at])) {
     return raw;
@@ -26,9 +26,9 @@ export function rawValue(flag: string, value: string): Bytes {
   if (!value.includes(REPLACEMENT)) return utf8Encode(value);
   const args = commandLine();
   const start = `--${flag}=`;
-  for (const [at, word] of args.entries()) {
-    const raw = word.startsWith(start) ? word.slice(start.length) : args[at + 1] ?? "";
-    const isFlag = word.startsWith(start) || word === `--${flag}`;
+  for (const [at, arg] of args.entries()) {
+    const raw = arg.startsWith(start) ? arg.slice(start.length) : args[at + 1] ?? "";
+    const isFlag = arg.startsWith(start) || arg === `--${flag}`;
     if (isFlag && utf8Decode(raw) === value) return raw;
   }
   throw new UsageError(

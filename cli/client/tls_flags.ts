@@ -1,14 +1,14 @@
 import type { Buffer } from "node:buffer";
 import type { TlsClientOptions } from "../../src/sockets/types.ts";
 import { messageOf } from "../../src/base/errors.ts";
-import type { FlagTable, Settings } from "../flags.ts";
+import { type FlagTable, type Settings, switchFlag } from "../flags.ts";
 import * as kinds from "../value_kinds.ts";
 import { UsageError } from "../usage_error.ts";
 import { readPemBlocks } from "../../src/runtime/text_file.ts";
 
 /** The TLS flags of a client, named as in redis-cli. */
 export const TLS_FLAGS = {
-  tls: { kind: kinds.toggle(), default: false, help: "connect with TLS", notInEnvironment: true },
+  tls: switchFlag("connect with TLS"),
   cacert: {
     kind: kinds.text("FILE"),
     help: "CA certificates to verify the server (PEM)",
@@ -25,12 +25,7 @@ export const TLS_FLAGS = {
     help: "private key of the certificate (PEM)",
     notInEnvironment: true,
   },
-  insecure: {
-    kind: kinds.toggle(),
-    default: false,
-    help: "with --tls: accept any certificate",
-    notInEnvironment: true,
-  },
+  insecure: switchFlag("with --tls: accept any certificate"),
 } as const satisfies FlagTable;
 
 export type TlsSettings = Settings<typeof TLS_FLAGS>;

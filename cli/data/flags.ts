@@ -2,7 +2,7 @@ import { RDB_TARGETS } from "../../src/commands/rdb/value.ts";
 import { DATABASE_COUNT, DATABASES_MAX } from "../../src/constants.ts";
 import { CLI_FLAGS } from "../client/flags.ts";
 import { TLS_FLAGS } from "../client/tls_flags.ts";
-import type { FlagTable } from "../flags.ts";
+import { type FlagTable, switchFlag } from "../flags.ts";
 import { SQLITE_DRIVER_FLAG } from "../sqlite_driver_flag.ts";
 import * as kinds from "../value_kinds.ts";
 
@@ -25,18 +25,12 @@ export const SERVER_FLAGS = {
 /** The flags of the commands that save a server's data to a file. */
 export const SAVE_FLAGS = {
   ...SERVER_FLAGS,
-  "allow-stale": {
-    kind: kinds.toggle(),
-    default: false,
-    help: "accept a copy that may lack writes, from a node that is cut off or removed",
-    notInEnvironment: true,
-  },
-  "allow-non-atomic": {
-    kind: kinds.toggle(),
-    default: false,
-    help: "accept a copy whose keys are from different moments, as with several shards",
-    notInEnvironment: true,
-  },
+  "allow-stale": switchFlag(
+    "accept a copy that may lack writes, from a node that is cut off or removed",
+  ),
+  "allow-non-atomic": switchFlag(
+    "accept a copy whose keys are from different moments, as with several shards",
+  ),
 } as const satisfies FlagTable;
 
 /** `--tenant` of the commands that move data. */
@@ -63,12 +57,7 @@ export const IMPORT_FLAGS = {
     notInEnvironment: true,
   },
   "sqlite-driver": SQLITE_DRIVER_FLAG,
-  replace: {
-    kind: kinds.toggle(),
-    default: false,
-    help: "overwrite keys and libraries that exist",
-    notInEnvironment: true,
-  },
+  replace: switchFlag("overwrite keys and libraries that exist"),
   db: {
     kind: kinds.integer("N", 0, 2 ** 31 - 1),
     short: "n",
@@ -80,18 +69,8 @@ export const IMPORT_FLAGS = {
     help: "only keys that match, as KEYS does: 'user:*'",
     notInEnvironment: true,
   },
-  "skip-modules": {
-    kind: kinds.toggle(),
-    default: false,
-    help: "skip the data of other modules without an error",
-    notInEnvironment: true,
-  },
-  "dry-run": {
-    kind: kinds.toggle(),
-    default: false,
-    help: "read and check the whole file, and change nothing; needs no server",
-    notInEnvironment: true,
-  },
+  "skip-modules": switchFlag("skip the data of other modules without an error"),
+  "dry-run": switchFlag("read and check the whole file, and change nothing; needs no server"),
 } as const satisfies FlagTable;
 
 /** The flags of `balsa export`. */

@@ -61,7 +61,7 @@ export async function awaitWrites(
 }
 
 /** Yields the chunks of a RAFT.BACKUP copy, `bytes` in total. Throws CopyError. */
-export async function* copyPieces(
+export async function* copyChunks(
   client: Pick<RespClient, "call">,
   id: Bytes,
   bytes: number,
@@ -69,29 +69,29 @@ export async function* copyPieces(
   let roundTripMs = Infinity;
   const read = async (offset: number, length?: number): Promise<Bytes> => {
     const startMs = performance.now();
-    const piece = await client.call("RAFT.BACKUP", id, String(offset));
+    const chunk = await client.call("RAFT.BACKUP", id, String(offset));
     roundTripMs = Math.min(roundTripMs, performance.now() - startMs);
-    if (typeof piece !== "string") throw copyRefusal(piece);
-    const fits = piece !== "" && offset + piece.length <= bytes;
-    if (length === undefined ? fits : piece.length === length) return piece;
+    if (typeof chunk !== "string") throw copyRefusal(chunk);
+    const fits = chunk !== "" && offset + chunk.length <= bytes;
+    if (length === undefined ? fits : chunk.length === length) return chunk;
     throw new CopyError("the node sent an incomplete copy");
   };
   // The first chunk may be a header. The second has the size of all others except the last.
   let offset = 0;
-  let pieceBytes = 0;
+  let chunkBytes = 0;
   for (let left = 2; left > 0 && offset < bytes; left--) {
-    const piece = await read(offset);
-    pieceBytes = piece.length;
-    offset += pieceBytes;
-    yield piece;
+    const chunk = await read(offset);
+    chunkBytes = chunk.length;
+    offset += chunkBytes;
+    yield chunk;
   }
   const requested: Promise<Bytes>[] = [];
   while (offset < bytes || requested.length > 0) {
     const ahead = Math.min(AHEAD.max, AHEAD.min + Math.floor(roundTripMs * AHEAD.perRoundTripMs));
-    for (; offset < bytes && requested.length < ahead; offset += pieceBytes) {
-      const piece = read(offset, Math.min(pieceBytes, bytes - offset));
-      piece.catch(() => {}); // It is awaited below.
-      requested.push(piece);
+    for (; offset < bytes && requested.length < ahead; offset += chunkBytes) {
+      const chunk = read(offset, Math.min(chunkBytes, bytes - offset));
+      chunk.catch(() => {}); // It is awaited below.
+      requested.push(chunk);
     }
     yield await requested.shift()!;
   }

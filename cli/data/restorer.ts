@@ -194,12 +194,9 @@ export class Restorer implements Destination {
       reply = await this.#call([this.#replaces ? "RENAME" : "RENAMENX", temporary, key]);
     }
     const isExpired = reply instanceof ErrorReply && (expireAtMs ?? Infinity) <= Date.now();
+    const outcome = reply === 0 ? EXISTS : reply;
     if (isExpired) this.#tally.expired++;
-    else {this.#count(
-        { name: keyName(key, db), type },
-        reply === 0 ? EXISTS : reply,
-        /* mayRetry */ false,
-      );}
+    else this.#count({ name: keyName(key, db), type }, outcome, /* mayRetry */ false);
     await this.#dropIncomplete();
   }
 

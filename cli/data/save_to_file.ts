@@ -1,4 +1,3 @@
-import process from "node:process";
 import { lowerPriority } from "../../src/runtime/priority.ts";
 import type { FlagTable, Settings } from "../flags.ts";
 import { CopyError } from "./read_copy.ts";
@@ -20,7 +19,7 @@ export interface SaveCommand<Flags extends SaveFlags, Summary> {
   readonly name: string;
   /** The file in the usage line. */
   readonly operand: string;
-  readonly help: () => string;
+  readonly helpText: string;
   readonly flags: Flags;
   /** Why an address may not name a database. */
   readonly allDatabases: string;
@@ -36,15 +35,12 @@ export interface SaveCommand<Flags extends SaveFlags, Summary> {
 
 /** Runs such a command. Returns the exit code. The file is created atomically. */
 export async function saveToFile<Flags extends SaveFlags, Summary>(
-  { name, operand, help: helpText, flags, allDatabases, write, report }: SaveCommand<
-    Flags,
-    Summary
-  >,
+  command: SaveCommand<Flags, Summary>,
   args: readonly string[],
 ): Promise<number> {
+  const { name, operand, helpText, flags, allDatabases, write, report } = command;
   const { settings, positionals } = await parseClientCommandLine(flags, {
     args,
-    environment: process.env,
     mixed: true,
     helpText,
   });

@@ -1,7 +1,7 @@
 import process from "node:process";
 import { hostPort } from "../../src/runtime/addresses.ts";
 import { createLogger } from "../../src/server/log.ts";
-import { flagHelp, parseCommandLine, type Settings } from "../flags.ts";
+import { parseCommandLine, type Settings } from "../flags.ts";
 import { hideSecrets } from "../process_list.ts";
 import { stopRequested } from "../serve/stop_signals.ts";
 import { addShard } from "../shards/add.ts";
@@ -18,13 +18,22 @@ import { LeaderWatch } from "./watch.ts";
 const STOP_MS = 15_000;
 const RESTART_MS = 1000;
 
+const HELP = `Usage: balsa dev [FLAGS]
+
+Runs a local cluster, with one process per node on consecutive ports, and reports leader
+changes. Ctrl-C stops all nodes. Starting again with the same directory keeps the data.
+With --shards, it is a Redis Cluster whose slots are spread evenly.`;
+const HELP_FOOTER = `Other settings of the nodes are read from the environment, as balsa serve does:
+BALSA_CACHE_MB, BALSA_TOKEN, BALSA_SQLITE_DRIVER and so on.`;
+
 /** `balsa dev`: runs a cluster on this machine until it is stopped. Returns the exit code. */
 export async function dev(args: readonly string[]): Promise<number> {
   for (const warning of hideSecrets(DEV_FLAGS, args)) console.error(`balsa: ${warning}`);
   const { settings, positionals } = parseCommandLine(DEV_FLAGS, {
     args,
     environment: process.env,
-    helpText: devHelp,
+    helpText: HELP,
+    helpFooter: HELP_FOOTER,
   });
   if (positionals.length > 0) throw new UsageError(`dev takes flags only: ${positionals[0]}`);
   const plan = planDev(settings);
@@ -54,29 +63,12 @@ async function startDevProxy(plan: DevPlan, settings: Settings<typeof DEV_FLAGS>
   );
 }
 
-/** The text of `balsa dev --help`. */
-function devHelp(): string {
-  return [
-    "Usage: balsa dev [FLAGS]",
-    "",
-    "Runs a local cluster, with one process per node on consecutive ports, and reports leader",
-    "changes. Ctrl-C stops all nodes. Starting again with the same directory keeps the data.",
-    "With --shards, it is a Redis Cluster whose slots are spread evenly.",
-    "",
-    flagHelp(DEV_FLAGS),
-    "",
-    "Other settings of the nodes are read from the environment, as balsa serve does:",
-    "BALSA_CACHE_MB, BALSA_TOKEN, BALSA_SQLITE_DRIVER and so on.",
-  ].join("\n");
-}
-
 function nodeLines(plan: DevPlan): string[] {
   const width = plan.shards.at(-1)![0].name.length;
   return plan.nodes.map(({ name, respPort, httpPort, peerPort }) => {
     const http = httpPort === 0 ? "" : `  HTTP http://${hostPort(HOST, httpPort)}`;
-    return `  ${name.padEnd(width)}  RESP ${hostPort(HOST, respPort)}${http}  peers ${
-      hostPort(HOST, peerPort)
-    }`;
+    const peers = hostPort(HOST, peerPort);
+    return `  ${name.padEnd(width)}  RESP ${hostPort(HOST, respPort)}${http}  peers ${peers}`;
   });
 }
 

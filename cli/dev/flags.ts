@@ -1,4 +1,4 @@
-import type { Flag, FlagTable } from "../flags.ts";
+import { type FlagTable, switchFlag } from "../flags.ts";
 import * as kinds from "../value_kinds.ts";
 
 const DEV_NODES_MAX = 9;
@@ -50,10 +50,5 @@ export const DEV_FLAGS = {
     default: "warn",
     help: "lowest level of the nodes' logs to show",
   },
-  restart: {
-    kind: kinds.toggle(),
-    default: false,
-    help: "restart nodes that have died",
-    notInEnvironment: true,
-  },
-} as const satisfies FlagTable & Record<string, Flag<unknown>>;
+  restart: switchFlag("restart nodes that have died"),
+} as const satisfies FlagTable;

@@ -8,6 +8,8 @@ const POLL_MS = 250;
  * The timeout for a node's answer, so that a suspended node (SIGSTOP) does not block the others.
  */
 const ANSWER_MS = 1000;
+/** After this many rounds without a leader, its loss is reported. */
+const MISSED_ROUNDS = 2;
 
 /** The current leader, as the nodes report it. */
 export interface Leadership {
@@ -70,7 +72,7 @@ export class LeaderWatch {
     this.#missed = leader === undefined ? this.#missed + 1 : 0;
     const before = this.#leader;
     if (leader === undefined) {
-      if (before === undefined || this.#missed < 2) return;
+      if (before === undefined || this.#missed < MISSED_ROUNDS) return;
     } else if (before?.node === leader.node && before.term === leader.term) {
       return;
     } else if (before !== undefined && leader.term < before.term) {

@@ -30,14 +30,14 @@ import {
   accept,
   acceptShards,
   awaitWrites,
+  copyChunks,
   CopyError,
-  copyPieces,
   copyRefusal,
 } from "../data/read_copy.ts";
 import { saveToFile } from "../data/save_to_file.ts";
 import { keyCount, tenantCount } from "../data/tally.ts";
 import type { Output } from "../data/write_whole.ts";
-import { flagHelp, type Settings } from "../flags.ts";
+import type { Settings } from "../flags.ts";
 import { JoinedRdb } from "../shards/joined_rdb.ts";
 
 type ExportSettings = Settings<typeof EXPORT_FLAGS>;
@@ -46,12 +46,19 @@ const PREPARING = "the node writes the file";
 const ONE_BY_ONE = "keys can only be read one by one, at different moments";
 const POLL_MS = 250;
 
+const HELP = `Usage: balsa export FILE [FLAGS]
+
+Writes the keys of all databases and the functions of a running node or cluster to an RDB file:
+a consistent copy with all earlier writes. Prints which Redis and Valkey versions can load it.
+A file has one tenant. Two cases need --allow-non-atomic: with only a tenant's password, the keys
+are read one by one, and shards go into the file one after the other.`;
+
 /** `balsa export FILE`. Returns the exit code. */
 export function exportData(args: readonly string[]): Promise<number> {
   return saveToFile({
     name: "export",
     operand: "FILE.rdb",
-    help: exportHelp,
+    helpText: HELP,
     flags: EXPORT_FLAGS,
     allDatabases: "export takes all databases",
     write: writeForTarget,
@@ -69,25 +76,10 @@ function report(
   for (const line of limitsOf(counts, target)) console.error(line);
   if (tenantsLeftOut) {
     console.error(
-      `The file leaves out ${
-        tenantCount(tenantsLeftOut)
-      }: --tenant NAME exports one, and balsa backup copies all`,
+      `The file leaves out ${tenantCount(tenantsLeftOut)}: ` +
+        "--tenant NAME exports one, and balsa backup copies all",
     );
   }
-}
-
-/** The text of `balsa export --help`. */
-function exportHelp(): string {
-  return [
-    "Usage: balsa export FILE [FLAGS]",
-    "",
-    "Writes the keys of all databases and the functions of a running node or cluster to an RDB file:",
-    "a consistent copy with all earlier writes. Prints which Redis and Valkey versions can load it.",
-    "A file has one tenant. Two cases need --allow-non-atomic: with only a tenant's password, the keys",
-    "are read one by one, and shards go into the file one after the other.",
-    "",
-    flagHelp(EXPORT_FLAGS),
-  ].join("\n");
 }
 
 interface Summary {
@@ -132,7 +124,7 @@ async function writeCluster(
     joined.endPart();
   });
   await joined.end();
-  if (joined.lacksLibraries) {
+  if (joined.omitsLibraries) {
     const defect = "the shards have different functions (see balsa shard sync), and the file has " +
       "only those of one";
     accept(settings, "allow-non-atomic", defect);
@@ -189,9 +181,9 @@ async function writeData(
   }
   const { id, bytes, counts } = decodeRdbCopy(made);
   let written = 0;
-  for await (const piece of copyPieces(client, id, bytes)) {
-    await file.write(toBuffer(piece));
-    written += piece.length;
+  for await (const chunk of copyChunks(client, id, bytes)) {
+    await file.write(toBuffer(chunk));
+    written += chunk.length;
     const keys = Math.round(counts.keys * written / bytes);
     progress.update(written / bytes, `${keyCount(keys)} received`);
   }

@@ -13,7 +13,7 @@ import { parseClientCommandLine } from "../client_command_line.ts";
 import { IMPORT_FLAGS } from "../data/flags.ts";
 import { Progress } from "../data/progress.ts";
 import { keyCount, Tally } from "../data/tally.ts";
-import { flagHelp, type Settings } from "../flags.ts";
+import type { Settings } from "../flags.ts";
 import { keepOwner } from "../keep_owner.ts";
 import { UsageError } from "../usage_error.ts";
 import { withSqlite } from "../with_sqlite.ts";
@@ -23,13 +23,19 @@ import { Selection, transfer } from "./transfer.ts";
 type ImportSettings = Settings<typeof IMPORT_FLAGS>;
 type Driver = ImportSettings["sqlite-driver"];
 
+const HELP = `Usage: balsa import FILE|DIR… [FLAGS]
+
+Imports keys and functions from Redis or Valkey into a running node or cluster, or with --data
+into a new data directory: from an RDB file, an append-only file, or the directory with the
+data of a redis-server. - reads standard input. Exits with code 1 if anything was skipped.
+For a Redis Cluster, name the file or directory of each master. Keys go to their shards.`;
+
 /** `balsa import FILE|DIR`. Returns the exit code: 1 when something was left out. */
 export async function importData(args: readonly string[]): Promise<number> {
   const { settings, positionals } = await parseClientCommandLine(IMPORT_FLAGS, {
     args,
-    environment: process.env,
     mixed: true,
-    helpText: importHelp,
+    helpText: HELP,
   });
   if (positionals.length === 0) {
     throw new UsageError("import takes one file or directory: balsa import FILE|DIR");
@@ -68,20 +74,6 @@ async function addressOf(settings: ImportSettings): Promise<ServerAddress | unde
   const isOffline = settings.data !== undefined || settings["dry-run"];
   if (isOffline && settings.uri === undefined) return undefined;
   return (await import("../client/server_address.ts")).serverAddress(settings);
-}
-
-/** The text of `balsa import --help`. */
-function importHelp(): string {
-  return [
-    "Usage: balsa import FILE|DIR… [FLAGS]",
-    "",
-    "Imports keys and functions from Redis or Valkey into a running node or cluster, or with --data",
-    "into a new data directory: from an RDB file, an append-only file, or the directory with the",
-    "data of a redis-server. - reads standard input. Exits with code 1 if anything was skipped.",
-    "For a Redis Cluster, name the file or directory of each master. Keys go to their shards.",
-    "",
-    flagHelp(IMPORT_FLAGS),
-  ].join("\n");
 }
 
 /** One import, which prints its progress and its result. */

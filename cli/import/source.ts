@@ -316,10 +316,10 @@ function refuseOthers(start: Buffer, name: string): void {
 async function peek(
   chunks: AsyncIterable<Uint8Array>,
 ): Promise<{ readonly start: Uint8Array; readonly chunks: AsyncIterable<Uint8Array> }> {
-  const pieces = chunks[Symbol.asyncIterator]();
-  const first = pieces.next();
+  const iterator = chunks[Symbol.asyncIterator]();
+  const first = iterator.next();
   async function* all() {
-    for (let next = await first; !next.done; next = await pieces.next()) yield next.value;
+    for (let next = await first; !next.done; next = await iterator.next()) yield next.value;
   }
   // The next read throws the error.
   const result = await first.catch(() => undefined);

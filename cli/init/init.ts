@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { hostPort } from "../../src/runtime/addresses.ts";
 import { readTextFile } from "../../src/runtime/text_file.ts";
 import { CertificateFolder, DAYS_DEFAULT } from "../certs/folder.ts";
-import { flagHelp, type FlagTable, parseCommandLine } from "../flags.ts";
+import { type FlagTable, parseCommandLine } from "../flags.ts";
 import { readKeys } from "../serve/backup_config.ts";
 import { SERVE_FLAGS, VOTERS_MAX } from "../serve/flags.ts";
 import { UsageError } from "../usage_error.ts";
@@ -52,12 +52,20 @@ const PROXY_PORT_BESIDE_NODE = 7379;
 /** Offsets from a proxy's RESP port to its HTTP port. 8080 is often taken by the application. */
 const PROXY_HTTP_OFFSETS = [2000, -2000];
 
+const HELP = `Usage: balsa init --out DIR --nodes A,B,C
+       balsa init --out DIR --add-node HOST
+       balsa init --out DIR --add-proxy HOST
+
+Prepares a cluster with a password and TLS. Writes a folder for each machine, with its
+settings and certificates, and prints the next steps. It replaces no folder.
+balsa certs --out DIR --renew renews the certificates in all of them.`;
+
 /** `balsa init`. Returns the exit code. */
 export async function init(args: readonly string[]): Promise<number> {
   const { settings, positionals } = parseCommandLine(INIT_FLAGS, {
     args,
     mixed: true,
-    helpText: initHelp,
+    helpText: HELP,
   });
   const { nodes, out, "add-node": node, "add-proxy": proxy, "backup-to": backupTo } = settings;
   const tasks = [nodes, node, proxy].filter((each) => each !== undefined);
@@ -84,20 +92,6 @@ export async function init(args: readonly string[]): Promise<number> {
   if (node !== undefined) await addNodes(cluster, node, ports);
   if (proxy !== undefined) addProxy(cluster, proxy, ports);
   return 0;
-}
-
-function initHelp(): string {
-  return [
-    "Usage: balsa init --out DIR --nodes A,B,C",
-    "       balsa init --out DIR --add-node HOST",
-    "       balsa init --out DIR --add-proxy HOST",
-    "",
-    "Prepares a cluster with a password and TLS. Writes a folder for each machine, with its",
-    "settings and certificates, and prints the next steps. It replaces no folder.",
-    "balsa certs --out DIR --renew renews the certificates in all of them.",
-    "",
-    flagHelp(INIT_FLAGS),
-  ].join("\n");
 }
 
 /** Creates the folders of a new cluster. After a failure, removes what it has written. */

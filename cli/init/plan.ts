@@ -7,8 +7,7 @@ import { ownerOf } from "../certs/certs.ts";
 import type { Owner } from "../certs/folder.ts";
 import { parseCommandLine } from "../flags.ts";
 import { hostOf, isLoopback, parseAddress, PORT_MAX } from "../peer_address.ts";
-import { SERVE_FLAGS } from "../serve/flags.ts";
-import { PARAMETER_FLAGS } from "../serve/parameter_flags.ts";
+import { NODE_FLAGS } from "../serve/parameter_flags.ts";
 import { UsageError } from "../usage_error.ts";
 import { CERTIFICATES, NODE_FILE } from "../certs/cluster_folder.ts";
 
@@ -84,9 +83,9 @@ export function addressList(nodes: readonly PlannedNode[], port: "resp" | "peer"
 /** The node of an existing folder, whose settings may have been edited. Throws UsageError. */
 export function nodeIn(folder: string): PlannedNode {
   const file = join(folder, NODE_FILE);
-  const { settings } = parseCommandLine({ ...SERVE_FLAGS, ...PARAMETER_FLAGS }, {
+  const { settings } = parseCommandLine(NODE_FLAGS, {
     args: [`--config=${file}`],
-    readFile: (path) => readFileSync(path),
+    readFile: readFileSync,
   });
   const { advertise, "tls-port": resp, "https-port": https, "peer-port": peer } = settings;
   if (!advertise || !resp || !peer) {

@@ -54,7 +54,7 @@ export class ClusterProcess {
     });
     this.#child = child;
     child.stdin.on("error", () => {}); // the process may have ended already
-    return this.#ready = new Promise((resolve, reject) => {
+    this.#ready = new Promise((resolve, reject) => {
       const lines: string[] = [];
       const take = (text: string) => {
         for (const line of text.split("\n").filter((each) => each !== "")) {
@@ -77,6 +77,7 @@ export class ClusterProcess {
         child.on("exit", (code, signal) => end(signal ?? `exit code ${code}`));
       });
     });
+    return this.#ready;
   }
 
   /** Freezes the process. Its connections stay open. */

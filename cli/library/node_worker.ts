@@ -6,8 +6,7 @@ import { createLogger } from "../../src/server/log.ts";
 import { parseCommandLine } from "../flags.ts";
 import { clientHost } from "../peer_address.ts";
 import { configureNode } from "../serve/configure_node.ts";
-import { SERVE_FLAGS } from "../serve/flags.ts";
-import { PARAMETER_FLAGS } from "../serve/parameter_flags.ts";
+import { NODE_FLAGS } from "../serve/parameter_flags.ts";
 import type { Invocation } from "./settings.ts";
 
 /** The settings of the node. */
@@ -57,14 +56,8 @@ run(workerData).then(
 async function run(task: NodeTask): Promise<void> {
   // Environment variables of the host process are not settings of the node.
   const { args, environment } = task;
-  const { settings, differences, given } = parseCommandLine(
-    { ...SERVE_FLAGS, ...PARAMETER_FLAGS },
-    {
-      args,
-      environment,
-      readFile: (path) => readFileSync(path),
-    },
-  );
+  const sources = { args, environment, readFile: readFileSync };
+  const { settings, differences, given } = parseCommandLine(NODE_FLAGS, sources);
   const { config, volume, warnings } = await configureNode(settings, {
     environment,
     given,

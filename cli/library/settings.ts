@@ -1,10 +1,9 @@
 import { environmentName, type Flag, type FlagTable } from "../flags.ts";
 import { nearest } from "../nearest.ts";
-import { SERVE_FLAGS } from "../serve/flags.ts";
-import { PARAMETER_FLAGS } from "../serve/parameter_flags.ts";
+import { NODE_FLAGS } from "../serve/parameter_flags.ts";
 import { checkedValue } from "../value_kinds.ts";
 
-const FLAGS: FlagTable = { ...SERVE_FLAGS, ...PARAMETER_FLAGS };
+const FLAGS: FlagTable = NODE_FLAGS;
 /** The name of the flag for each name and alias. */
 const NAMES: ReadonlyMap<string, string> = new Map(
   Object.entries(FLAGS).flatMap(([name, { aliases = [] }]) =>

@@ -18,7 +18,6 @@ import { createLogger } from "../../src/server/log.ts";
 import { TLS_FLAGS, tlsOptions } from "../client/tls_flags.ts";
 import {
   environmentName,
-  flagHelp,
   type FlagTable,
   parseCommandLine,
   type Settings,
@@ -116,6 +115,13 @@ export const PROXY_FLAGS = {
  */
 const REQUEST_TIMEOUT_MS_MAX = 60_000;
 
+const HELP = `Usage: balsa proxy --nodes HOST:PORT[,…] [FLAGS]
+
+Gives the applications on this machine one address for a cluster. When a node fails, their
+connections stay open, and each command takes effect once. Clients log in as at a node.`;
+const HELP_FOOTER =
+  "Each flag is also an environment variable: --http-port is BALSA_PROXY_HTTP_PORT.";
+
 /** `balsa proxy`: serves clients until it is stopped. Returns the exit code. */
 export async function proxy(args: readonly string[]): Promise<number> {
   const ignored = unknownVariables();
@@ -124,7 +130,8 @@ export async function proxy(args: readonly string[]): Promise<number> {
     environment: process.env,
     variablePrefix: "proxy-",
     warn: (text) => ignored.push(text),
-    helpText: proxyHelp,
+    helpText: HELP,
+    helpFooter: HELP_FOOTER,
   });
   if (positionals.length > 0) throw new UsageError(`proxy takes flags only: ${positionals[0]}`);
   const logger = createLogger({ level: settings["log-level"], format: settings["log-format"] });
@@ -218,17 +225,4 @@ function certificatesOf(settings: Settings<typeof PROXY_FLAGS>): ProxyCertificat
     if (error instanceof UsageError) throw error;
     throw new UsageError(`cannot use the files of --cacert, --cert and --key: ${messageOf(error)}`);
   }
-}
-
-function proxyHelp(): string {
-  return [
-    "Usage: balsa proxy --nodes HOST:PORT[,…] [FLAGS]",
-    "",
-    "Gives the applications on this machine one address for a cluster. When a node fails, their",
-    "connections stay open, and each command takes effect once. Clients log in as at a node.",
-    "",
-    flagHelp(PROXY_FLAGS),
-    "",
-    "Each flag is also an environment variable: --http-port is BALSA_PROXY_HTTP_PORT.",
-  ].join("\n");
 }

@@ -4,12 +4,9 @@ import { resolve } from "node:path";
 import { DAY_MS } from "../../src/base/dates.ts";
 import { asUtf8 } from "../../src/base/decode_text.ts";
 import type { BackupConfig, BackupLocation } from "../../src/server/config.ts";
-import type { Settings } from "../flags.ts";
-import type { SERVE_FLAGS } from "../serve/flags.ts";
 import { UsageError } from "../usage_error.ts";
 import { messageOf } from "../../src/base/errors.ts";
-
-type ServeSettings = Settings<typeof SERVE_FLAGS>;
+import type { ServeSettings } from "./flags.ts";
 
 const KEY_BYTES = 32;
 const KEEP_DEFAULT = [{ count: 7, periodMs: DAY_MS }, { count: 4, periodMs: 7 * DAY_MS }];

@@ -21,13 +21,13 @@ export interface BoundAddresses {
  */
 export function boundAddresses(text: string): BoundAddresses {
   if (text === "*") return { main: "*", others: [] };
-  const words = text.match(/[^\s,]+/g);
-  if (words === null) throw new UsageError(`--host "${text}" has no address`);
-  const all = words.map((word) => {
-    const host = bareHost(word.replace(/^-/, ""));
+  const addresses = text.match(/[^\s,]+/g);
+  if (addresses === null) throw new UsageError(`--host "${text}" has no address`);
+  const all = addresses.map((address) => {
+    const host = bareHost(address.replace(/^-/, ""));
     return {
       host: host === "*" ? ANY_IPV4 : host === "::*" ? ANY : host,
-      isOptional: word[0] === "-",
+      isOptional: address[0] === "-",
     };
   });
   const has = (wanted: string) => all.some(({ host }) => host === wanted);

@@ -3,9 +3,8 @@ import { isIP } from "node:net";
 import type { ServeConfig, SourceTls, TlsConfig } from "../../src/server/config.ts";
 import { isWildcard } from "../../src/base/wildcard.ts";
 import { memoryBytes, valueBytesMax } from "../../src/runtime/memory.ts";
-import type { Settings } from "../flags.ts";
 import { hostOf, isLoopback, parseAddress, PEER_PORT_OFFSET, PORT_MAX } from "../peer_address.ts";
-import { HTTP_PORT_DEFAULT, SERVE_FLAGS } from "./flags.ts";
+import { HTTP_PORT_DEFAULT, type ServeSettings } from "./flags.ts";
 import { givenParameters } from "./parameter_flags.ts";
 import { UsageError } from "../usage_error.ts";
 import { backupConfig } from "./backup_config.ts";
@@ -21,7 +20,7 @@ const MIB = 1024 * 1024;
  * `isLibrary`: the ports 0 and auto ask for free ports, and were not chosen by the user.
  */
 export function serveConfig(
-  given: Settings<typeof SERVE_FLAGS>,
+  given: ServeSettings,
   isLibrary = false,
 ): ServeConfig {
   const settings = { ...given, host: boundAddresses(given.host).main };
@@ -104,7 +103,7 @@ function httpPort(port: number | "auto"): number | "off" {
 
 /** Whether the plaintext RESP port is off. As in Redis, 0 means that if clients have another way in. */
 function isPlainRespOff(
-  settings: Settings<typeof SERVE_FLAGS>,
+  settings: ServeSettings,
   isLibrary: boolean,
 ): boolean {
   if (settings.port !== 0) return false;
@@ -116,7 +115,7 @@ const TLS_FILES = ["tls-cert-file", "tls-key-file", "tls-ca-cert-file"] as const
 
 /** Returns overrides that unset unused TLS files, because Redis starts despite such settings. */
 export function unusedTlsFiles(
-  settings: Settings<typeof SERVE_FLAGS>,
+  settings: ServeSettings,
   warnings: string[],
 ): Partial<Record<typeof TLS_FILES[number], undefined>> {
   const isUsed = settings["tls-port"] || settings["https-port"] ||
@@ -127,7 +126,7 @@ export function unusedTlsFiles(
 }
 
 /** TLS for clients and other nodes; undefined without both. */
-function tlsConfig(settings: Settings<typeof SERVE_FLAGS>): TlsConfig | undefined {
+function tlsConfig(settings: ServeSettings): TlsConfig | undefined {
   const port = settings["tls-port"] || "off";
   const httpPort = settings["https-port"] || "off";
   const peers = settings["tls-peers"];
@@ -155,23 +154,15 @@ function tlsConfig(settings: Settings<typeof SERVE_FLAGS>): TlsConfig | undefine
   if (authClients !== "no" && caFile === "") {
     throw new UsageError(`--tls-auth-clients ${authClients} needs --tls-ca-cert-file`);
   }
-  return {
-    port,
-    httpPort,
-    certFile,
-    keyFile,
-    caFile,
-    authClients,
-    peers,
-  };
+  return { port, httpPort, certFile, keyFile, caFile, authClients, peers };
 }
 
 /** Whether replication from a Redis server uses TLS at startup. */
-function followsByTls(settings: Settings<typeof SERVE_FLAGS>): boolean {
+function followsByTls(settings: ServeSettings): boolean {
   return givenParameters(settings)["tls-replication"] === "yes";
 }
 
-function sourceTls(settings: Settings<typeof SERVE_FLAGS>): SourceTls {
+function sourceTls(settings: ServeSettings): SourceTls {
   const [certFile, keyFile, caFile] = tlsFiles(settings);
   if ((certFile === "") !== (keyFile === "")) {
     throw new UsageError("--tls-cert-file and --tls-key-file must be given together");
@@ -180,7 +171,7 @@ function sourceTls(settings: Settings<typeof SERVE_FLAGS>): SourceTls {
 }
 
 /** Absolute paths, as the files are read again when the working directory may be gone. */
-function tlsFiles(settings: Settings<typeof SERVE_FLAGS>): string[] {
+function tlsFiles(settings: ServeSettings): string[] {
   const files = [settings["tls-cert-file"], settings["tls-key-file"], settings["tls-ca-cert-file"]];
   return files.map((file) => file ? resolve(file) : "");
 }
@@ -195,12 +186,12 @@ function defaultPeerPort(port: number | "off"): number {
 }
 
 /** Without a cluster secret, only this machine may connect to the peer listener. */
-function peerHost(settings: Settings<typeof SERVE_FLAGS>): string {
+function peerHost(settings: ServeSettings): string {
   return settings["cluster-secret"] || isLoopback(settings.host) ? settings.host : "127.0.0.1";
 }
 
 /** The secret that this node uses, followed by the old secret that it also accepts. */
-function clusterSecrets(settings: Settings<typeof SERVE_FLAGS>): readonly string[] {
+function clusterSecrets(settings: ServeSettings): readonly string[] {
   const secret = settings["cluster-secret"] ?? "";
   const old = settings["old-cluster-secret"];
   if (old === undefined) return [secret];
@@ -216,7 +207,7 @@ function clusterSecrets(settings: Settings<typeof SERVE_FLAGS>): readonly string
 }
 
 /** The address of --feed-from; "" without it. */
-function feedFrom(settings: Settings<typeof SERVE_FLAGS>): string {
+function feedFrom(settings: ServeSettings): string {
   const address = settings["feed-from"];
   if (address === undefined) return "";
   if (!settings.replica) throw new UsageError("--feed-from is for read replicas: add --replica");
@@ -280,7 +271,7 @@ function refuseWildcards(config: ServeConfig, hasPeers: boolean): void {
   }
 }
 
-function refuseOpenDoor(settings: Settings<typeof SERVE_FLAGS>): void {
+function refuseOpenDoor(settings: ServeSettings): void {
   if (isLoopback(settings.host) || settings.insecure) return;
   if (!settings.password) {
     throw new UsageError(
@@ -324,9 +315,8 @@ function trustedProxies(text: string | undefined): readonly string[] | undefined
   const wrong = networks?.find((network) => parseNetwork(network) === undefined);
   if (wrong === undefined) return networks;
   throw new UsageError(
-    `--trusted-proxies: ${
-      JSON.stringify(wrong)
-    } is not an IP address, or a network such as 10.0.0.0/8`,
+    `--trusted-proxies: ${JSON.stringify(wrong)} is not an IP address, ` +
+      "or a network such as 10.0.0.0/8",
   );
 }
 

@@ -1,4 +1,4 @@
 /** Whether an argument names a configuration file, and is not a mistyped command. */
-export function isConfigPath(word: string): boolean {
-  return word === "-" || (!word.startsWith("-") && /[/\\]|\.(conf|json)$/.test(word));
+export function isConfigPath(arg: string): boolean {
+  return arg === "-" || (!arg.startsWith("-") && /[/\\]|\.(conf|json)$/.test(arg));
 }

@@ -5,7 +5,7 @@ import type { RenamedCommands } from "../../src/commands/renamed.ts";
 import { findCommand } from "../../src/commands/table.ts";
 import type { PasswordAlias } from "../../src/server/features/access_control/access_control.ts";
 import type { GivenSettings, OtherHost, ServeConfig } from "../../src/server/config.ts";
-import type { FlagTable, Settings } from "../flags.ts";
+import type { Environment, FlagTable } from "../flags.ts";
 import { hostOf, isLoopback } from "../peer_address.ts";
 import {
   allowsEmptyPassword,
@@ -16,7 +16,7 @@ import {
 import { UsageError } from "../usage_error.ts";
 import { allAddresses, boundAddresses } from "./bind.ts";
 import { serveConfig, unusedTlsFiles } from "./config.ts";
-import { SERVE_FLAGS } from "./flags.ts";
+import { SERVE_FLAGS, type ServeSettings } from "./flags.ts";
 import { recordMembership } from "./marker_files.ts";
 import { givenParameters } from "./parameter_flags.ts";
 import { dumpPlace } from "./redis_files.ts";
@@ -27,7 +27,7 @@ import { settingsWithoutEffect } from "./without_effect.ts";
 
 /** How a node was started. */
 export interface Caller {
-  readonly environment: Readonly<Record<string, string | undefined>>;
+  readonly environment: Environment;
   readonly given?: GivenSettings;
   readonly isRedisServer?: boolean;
   /** Whether `startBalsa` runs the node in a thread of another program. */
@@ -48,7 +48,7 @@ export interface ConfiguredNode {
 
 /** Completes a node's configuration with its parameters, users and files. Throws UsageError. */
 export async function configureNode(
-  settings: Settings<typeof SERVE_FLAGS>,
+  settings: ServeSettings,
   {
     environment,
     given = new Map(),
@@ -152,8 +152,6 @@ function hostWarnings({ host, advertise, join }: ServeConfig): readonly string[]
   ];
 }
 
-type ServeSettings = Settings<typeof SERVE_FLAGS>;
-
 /**
  * A node's password. Stray characters, such as spaces or a byte order mark, are kept, because
  * applications that read the same file may send them.
@@ -170,7 +168,7 @@ interface GivenPassword {
 /** The password of the settings, or else of a Redis image's variables. Throws UsageError. */
 export function givenPassword(
   settings: ServeSettings,
-  environment: Readonly<Record<string, string | undefined>>,
+  environment: Environment,
   mayBeEmpty: boolean,
 ): GivenPassword {
   const { password, config } = settings;

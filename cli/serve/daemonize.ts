@@ -9,8 +9,11 @@ import { READY_TEXT } from "./banner.ts";
  */
 export function daemonize(args: readonly string[]): Promise<number> {
   const self = selfCommand();
-  const words = [...self.args, "redis-server", ...args, "--daemonize", "no"];
-  const child = spawn(self.program, words, { detached: true, stdio: ["ignore", "pipe", "pipe"] });
+  const childArgs = [...self.args, "redis-server", ...args, "--daemonize", "no"];
+  const child = spawn(self.program, childArgs, {
+    detached: true,
+    stdio: ["ignore", "pipe", "pipe"],
+  });
   child.stderr.pipe(process.stderr);
   return new Promise((resolve, reject) => {
     let output = "";

@@ -1,5 +1,5 @@
 import { MAXCLIENTS_DEFAULT, REQUEST_TIMEOUT_MS } from "../../src/constants.ts";
-import type { Flag, FlagTable } from "../flags.ts";
+import type { FlagTable, Settings } from "../flags.ts";
 import { SQLITE_DRIVER_FLAG } from "../sqlite_driver_flag.ts";
 import * as kinds from "../value_kinds.ts";
 
@@ -308,7 +308,9 @@ export const SERVE_FLAGS = {
     default: "text",
     help: "log format",
   },
-} as const satisfies FlagTable & Record<string, Flag<unknown>>;
+} as const satisfies FlagTable;
+
+export type ServeSettings = Settings<typeof SERVE_FLAGS>;
 
 /** The sections of `balsa serve --help`, by heading. Each flag is in exactly one. */
 export const SERVE_FLAG_GROUPS: Readonly<Record<string, readonly (keyof typeof SERVE_FLAGS)[]>> = {

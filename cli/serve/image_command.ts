@@ -6,11 +6,10 @@ import { variablesOf, withAliases } from "../flags.ts";
 import { parseTokens } from "../parse_tokens.ts";
 import { isOfService } from "../service_variables.ts";
 import { UsageError } from "../usage_error.ts";
-import { SERVE_FLAGS } from "./flags.ts";
-import { PARAMETER_FLAGS } from "./parameter_flags.ts";
+import { NODE_FLAGS } from "./parameter_flags.ts";
 import { redisArguments } from "./redis_arguments.ts";
 
-const FLAGS = withAliases({ ...SERVE_FLAGS, ...PARAMETER_FLAGS });
+const FLAGS = withAliases(NODE_FLAGS);
 const OWN_PARAMETERS: readonly string[] = [
   "command-memory-limit",
   "db",

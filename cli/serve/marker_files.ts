@@ -1,6 +1,5 @@
 // The files by which a node tells `balsa healthcheck` what the health check cannot ask the node.
-import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import * as fs from "node:fs";
+import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
 import { errnoOf } from "../../src/base/errors.ts";
@@ -15,23 +14,23 @@ const STALL_MS = 120_000;
 export async function whileLoading<T>(directory: string, load: () => Promise<T>): Promise<T> {
   const path = join(directory, LOADING_MARKER);
   try {
-    fs.writeFileSync(path, `${process.pid}`);
+    writeFileSync(path, `${process.pid}`);
   } catch {
     // Ignore the error, because a node must start on a full disk.
   }
   try {
     return await load();
   } finally {
-    if (fs.existsSync(path)) fs.rmSync(path);
+    if (existsSync(path)) rmSync(path);
   }
 }
 
 /** Whether a running process has marked this directory, and has recently written to it. */
 export function isLoading(directory: string): boolean {
   try {
-    if (!isRunning(Number(fs.readFileSync(join(directory, LOADING_MARKER), "utf8")))) return false;
-    return fs.readdirSync(directory, { recursive: true, encoding: "utf8" }).some((name) => {
-      const stats = fs.statSync(join(directory, name), { throwIfNoEntry: false });
+    if (!isRunning(Number(readFileSync(join(directory, LOADING_MARKER), "utf8")))) return false;
+    return readdirSync(directory, { recursive: true, encoding: "utf8" }).some((name) => {
+      const stats = statSync(join(directory, name), { throwIfNoEntry: false });
       return stats !== undefined && Date.now() - stats.mtimeMs < STALL_MS;
     });
   } catch {

@@ -52,6 +52,9 @@ export const PARAMETER_FLAGS: Readonly<Record<string, Flag<Bytes>>> = Object.fro
   }),
 );
 
+/** All flags of `balsa serve`. */
+export const NODE_FLAGS = { ...SERVE_FLAGS, ...PARAMETER_FLAGS };
+
 /** The parameters that accept more than one value and have an effect. */
 export const CHANGEABLE: readonly string[] = CONFIG_PARAMETERS
   .filter((parameter) => !isFixed(parameter) && !TAKEN.has(parameter.name))

@@ -1,15 +1,14 @@
-import { type Directive, DirectiveError, isSpecialDirective, settingsOf } from "../directives.ts";
+import { type Directive, isSpecialDirective, settingsOf } from "../directives.ts";
 import { UsageError } from "../usage_error.ts";
 import { includedDirectives } from "../config_file.ts";
 import { withAliases } from "../flags.ts";
 import { isConfigPath } from "./config_path.ts";
-import { SERVE_FLAGS } from "./flags.ts";
-import { PARAMETER_FLAGS } from "./parameter_flags.ts";
+import { NODE_FLAGS } from "./parameter_flags.ts";
 
-const FLAGS = withAliases({ ...SERVE_FLAGS, ...PARAMETER_FLAGS });
+const FLAGS = withAliases(NODE_FLAGS);
 
-/** Redis's parameters whose values have several words. */
-const SEVERAL_WORDS = new Set([
+/** Redis's parameters that take several values. */
+const SEVERAL_VALUES = new Set([
   ...["save", "bind", "client-output-buffer-limit", "replicaof", "slaveof", "tls-protocols"],
   ...["oom-score-adj-values", "latency-tracking-info-percentiles", "ignore-warnings"],
   ...["shutdown-on-sigint", "shutdown-on-sigterm", "user"],
@@ -34,22 +33,22 @@ export interface RedisArguments {
 export function redisArguments(given: readonly string[], isRedisServer: boolean): RedisArguments {
   const [first = "--"] = given;
   const hasFile = isConfigPath(first) || (isRedisServer && !first.startsWith("-"));
-  const words = given.slice(hasFile ? 1 : 0).flatMap(splitFlag);
+  const tokens = given.slice(hasFile ? 1 : 0).flatMap(splitFlag);
   const args: string[] = [];
   const directives: Directive[] = [];
-  const lastInclude = words.findLastIndex((word) => word.toLowerCase() === "--include");
-  for (let at = 0; at < words.length; at++) {
-    const name = words[at].startsWith("--") ? words[at].slice(2).toLowerCase() : "";
+  const lastInclude = tokens.findLastIndex((token) => token.toLowerCase() === "--include");
+  for (let at = 0; at < tokens.length; at++) {
+    const name = tokens[at].startsWith("--") ? tokens[at].slice(2).toLowerCase() : "";
     let end = at + 1;
-    while (end < words.length && !words[end].startsWith("--")) end++;
-    const values = words.slice(at + 1, end);
+    while (end < tokens.length && !tokens[end].startsWith("--")) end++;
+    const values = tokens.slice(at + 1, end);
     const isWhole = values.length > 0 || name === "save";
-    if ((SEVERAL_WORDS.has(name) && isWhole) || isSpecialDirective(name)) {
+    if ((SEVERAL_VALUES.has(name) && isWhole) || isSpecialDirective(name)) {
       // The password of a user may have blanks.
       const split = values.flatMap((value) => /^>/.test(value) ? value : value.trim().split(/\s+/))
         // No shell has removed the quotes of '--rename-command FLUSHALL ""'.
-        .map((word) => name === "rename-command" && /^(""|'')$/.test(word) ? "" : word);
-      directives.push({ name, words: split, where: "the command line" });
+        .map((token) => name === "rename-command" && /^(""|'')$/.test(token) ? "" : token);
+      directives.push({ name, args: split, where: "the command line" });
       at = end - 1;
     } else if (name === "include" && values.length !== 1) {
       throw new UsageError("--include takes one file: repeat it for several");
@@ -57,29 +56,25 @@ export function redisArguments(given: readonly string[], isRedisServer: boolean)
       (ANY_TEXT.has(name) || at <= lastInclude && /^[\w-]+$/.test(name)) && values.length > 0
     ) {
       // An included file overrides the flags before it.
-      directives.push({ name, words: [words[++at]], where: "the command line" });
-    } else args.push(/^[\w-]+$/.test(name) ? `--${name}` : words[at]);
+      directives.push({ name, args: [tokens[++at]], where: "the command line" });
+    } else args.push(/^[\w-]+$/.test(name) ? `--${name}` : tokens[at]);
   }
-  try {
-    const differences: string[] = [];
-    const all = directives.flatMap((each) =>
-      each.name === "include" ? includedDirectives(FLAGS, each.words[0]) : each
-    );
-    const settings = settingsOf(all, (warning) => differences.push(warning));
-    const flags = [...settings].map(([name, { value, difference }]) => {
-      if (difference !== undefined) differences.push(difference);
-      return `--${name}=${value}`;
-    });
-    const file = hasFile ? first : undefined;
-    const config = file === undefined ? [] : [`--config=${file}`];
-    return { args: [...config, ...flags, ...args], file, differences };
-  } catch (error) {
-    throw error instanceof DirectiveError ? new UsageError(error.message) : error;
-  }
+  const differences: string[] = [];
+  const all = directives.flatMap((each) =>
+    each.name === "include" ? includedDirectives(FLAGS, each.args[0]) : each
+  );
+  const settings = settingsOf(all, (warning) => differences.push(warning));
+  const flags = [...settings].map(([name, { value, difference }]) => {
+    if (difference !== undefined) differences.push(difference);
+    return `--${name}=${value}`;
+  });
+  const file = hasFile ? first : undefined;
+  const config = file === undefined ? [] : [`--config=${file}`];
+  return { args: [...config, ...flags, ...args], file, differences };
 }
 
 /** Splits "--requirepass x", which is a common item in the command of a Compose file. */
-function splitFlag(word: string): string[] {
-  const match = /^(--[\w-]+)\s+(.*)$/s.exec(word) ?? /^(--include)=(.*)$/s.exec(word);
-  return match === null ? [word] : [match[1], match[2].replace(/^(["'])(.*)\1$/s, "$2")];
+function splitFlag(token: string): string[] {
+  const match = /^(--[\w-]+)\s+(.*)$/s.exec(token) ?? /^(--include)=(.*)$/s.exec(token);
+  return match === null ? [token] : [match[1], match[2].replace(/^(["'])(.*)\1$/s, "$2")];
 }

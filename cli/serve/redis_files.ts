@@ -44,7 +44,8 @@ export function reportUnloaded({ dataDirectory, files }: Volume, logger: Logger)
     if (path === undefined) continue;
     const remedy =
       "To replace the data with it, move it away, send FLUSHALL, and run balsa import on it";
-    const [now, then] = [stampOf(path), known[kind]];
+    const now = stampOf(path);
+    const then = known[kind];
     if (then === undefined || now?.content !== then.content || now.modifiedS !== then.modifiedS) {
       logger.warn(
         `${path} is NOT loaded: it is not the file that this node last wrote or imported, and ` +

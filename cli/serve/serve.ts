@@ -5,9 +5,9 @@ import { selfCommand } from "../../src/runtime/self_command.ts";
 import type { ServeConfig } from "../../src/server/config.ts";
 import { describeUnknown, unknownVariables } from "../environment.ts";
 import { groupedFlagHelp, parseCommandLine } from "../flags.ts";
-import { SERVE_FLAG_GROUPS, SERVE_FLAGS } from "./flags.ts";
+import { SERVE_FLAG_GROUPS } from "./flags.ts";
 import { recordVolume } from "./marker_files.ts";
-import { CHANGEABLE, DESCRIBED_PARAMETERS, PARAMETER_FLAGS } from "./parameter_flags.ts";
+import { CHANGEABLE, DESCRIBED_PARAMETERS, NODE_FLAGS } from "./parameter_flags.ts";
 import { ACCEPTED_PARAMETERS } from "../../src/commands/config/accepted.ts";
 import { stopRequested } from "./stop_signals.ts";
 import { type ConfiguredNode, configureNode } from "./configure_node.ts";
@@ -60,19 +60,16 @@ async function serveWith(
   isRedisServer: boolean,
   isVolume: boolean,
 ): Promise<number> {
-  const visibleSecrets = hideSecrets({ ...SERVE_FLAGS, ...PARAMETER_FLAGS }, args);
+  const visibleSecrets = hideSecrets(NODE_FLAGS, args);
   const line = redisArguments(args, isRedisServer);
   const ignored: string[] = [];
-  const { settings, positionals, help, differences, given } = parseCommandLine(
-    { ...SERVE_FLAGS, ...PARAMETER_FLAGS },
-    {
-      args: line.args,
-      environment: { ...(isRedisServer && REDIS_SERVER_DEFAULTS), ...process.env },
-      readFile: (path) => readFileSync(path === "-" && line.file === "-" ? 0 : path),
-      prefersFile: line.file !== undefined,
-      warn: (text) => ignored.push(text),
-    },
-  );
+  const { settings, positionals, help, differences, given } = parseCommandLine(NODE_FLAGS, {
+    args: line.args,
+    environment: { ...(isRedisServer && REDIS_SERVER_DEFAULTS), ...process.env },
+    readFile: (path) => readFileSync(path === "-" && line.file === "-" ? 0 : path),
+    prefersFile: line.file !== undefined,
+    warn: (text) => ignored.push(text),
+  });
   if (help) {
     console.log(serveHelp());
     return 0;
@@ -132,7 +129,7 @@ export function serveHelp(): string {
     "",
     "Runs a node. Defaults are in parentheses. -h or --help shows this help.",
     "",
-    groupedFlagHelp({ ...SERVE_FLAGS, ...PARAMETER_FLAGS }, {
+    groupedFlagHelp(NODE_FLAGS, {
       General,
       "Guarantees (CONFIG SET changes them for the cluster)": described,
       ...groups,

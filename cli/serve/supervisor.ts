@@ -40,7 +40,8 @@ export class Supervisor {
 
   /** Resolves when the node has stopped for good. Rejects if it has failed. */
   async run(signalled: Promise<string>): Promise<void> {
-    const [config, logger] = [this.#config, this.#logger];
+    const config = this.#config;
+    const logger = this.#logger;
     void signalled.then((reason) => {
       logger.info("stopping", { reason });
       this.#stop.abort();

@@ -3,6 +3,7 @@ import { join, resolve } from "node:path";
 import process from "node:process";
 import { errnoOf } from "../../src/base/errors.ts";
 import { UsageError } from "../usage_error.ts";
+import type { Environment } from "../flags.ts";
 
 /** The name of the node's data directory within a directory that has Redis's or other files. */
 const INNER = "balsa-data";
@@ -85,7 +86,7 @@ export function examineVolume(
  */
 export function requireRailwayVolume(
   { path }: Volume,
-  environment: Readonly<Record<string, string | undefined>>,
+  environment: Environment,
 ): void {
   const { RAILWAY_DEPLOYMENT_ID: deployment, RAILWAY_VOLUME_MOUNT_PATH: mount } = environment;
   if (!deployment || (mount && `${path}/`.startsWith(join(mount, "/")))) return;

@@ -3,7 +3,7 @@ import { CONFIG_PARAMETERS } from "../../src/commands/config/parameters.ts";
 import type { IneffectiveSetting } from "../../src/commands/config/types.ts";
 import type { FlagTable, Settings } from "../flags.ts";
 import { SERVE_FLAGS } from "./flags.ts";
-import { PARAMETER_FLAGS } from "./parameter_flags.ts";
+import { NODE_FLAGS } from "./parameter_flags.ts";
 
 type ServeSettings = Settings<typeof SERVE_FLAGS> & Readonly<Record<string, unknown>>;
 
@@ -66,7 +66,7 @@ export function settingsWithoutEffect(settings: ServeSettings): readonly Ineffec
     // The value of tls-key-file-pass is a secret.
     return [{ name, reason, ...(name.endsWith("-pass") ? {} : { value: utf8Decode(value!) }) }];
   });
-  const table: FlagTable = { ...SERVE_FLAGS, ...PARAMETER_FLAGS };
+  const table: FlagTable = NODE_FLAGS;
   const flags = Object.keys(table).flatMap((name) => {
     if (settings[name] === table[name].default) return [];
     const unmet = DEPENDENT.find(({ names, isMet }) => names.test(name) && !isMet(settings));

@@ -30,12 +30,11 @@ export async function rebalance({ admin, options, print }: ShardRequest): Promis
   const moves = await new Rebalancer(admin, print).run({ isDry });
   const status = await patiently(() => admin.status());
   const count = countSlots(moves.flatMap(({ slots }) => slots));
+  const moved = `${count} ${count === 1 ? "slot" : "slots"} moved`;
   if (status.shards.length === 1) print("nothing to move: balsa shard add adds a second shard");
   else if (count === 0) print("nothing to move: the shards are as even as their slots allow");
   else if (isDry) print(DRY_RUN);
-  else {print(
-      [`${count} ${count === 1 ? "slot" : "slots"} moved`, ...shardLines(status)].join("\n"),
-    );}
+  else print([moved, ...shardLines(status)].join("\n"));
   differenceLines(status).forEach((line) => print(line));
   return { dryRun: isDry, moves };
 }

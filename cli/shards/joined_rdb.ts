@@ -13,7 +13,7 @@ const TRAILER_BYTES = 9;
 /** Joins the RDB files of shards: the header and the functions of the first, and the keys of all. */
 export class JoinedRdb implements Output {
   /** Whether a later part has a library that the first lacks. */
-  lacksLibraries = false;
+  omitsLibraries = false;
   readonly #output: Output;
   readonly #checksum = new Crc64();
   #libraries: readonly Bytes[] | undefined;
@@ -36,7 +36,7 @@ export class JoinedRdb implements Output {
       const taken = this.#take(header.length);
       if (this.#libraries === undefined) await this.#put(taken);
       const written = this.#libraries ??= header.libraries;
-      this.lacksLibraries ||= header.libraries.some((code) => !written.includes(code));
+      this.omitsLibraries ||= header.libraries.some((code) => !written.includes(code));
     }
     await this.#put(this.#take(Math.max(0, this.#held.length - TRAILER_BYTES)));
   }

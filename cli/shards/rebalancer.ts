@@ -46,11 +46,8 @@ export class Rebalancer {
       this.#progress.beginPhase();
       for (const [at, move] of moves.entries()) {
         const position = `${at + 1}/${moves.length}`;
-        this.#print(
-          `${position} ${isDry ? "would move" : "moving"} ${moveText(move)} (${
-            sizeText(move.bytes)
-          })`,
-        );
+        const verb = isDry ? "would move" : "moving";
+        this.#print(`${position} ${verb} ${moveText(move)} (${sizeText(move.bytes)})`);
         if (isDry) continue;
         await this.#move(move, (sentBytes) => {
           const bytes = done + Math.min(sentBytes, move.bytes);

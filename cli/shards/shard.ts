@@ -1,12 +1,10 @@
 import process from "node:process";
-import { AnswerError, PASSWORD_REMEDY } from "../admin/cluster_client.ts";
+import { isNodeError, PASSWORD_REMEDY, reportFailure } from "../admin/cluster_client.ts";
 import { ADMIN_FLAGS } from "../admin/flags.ts";
-import { ConnectionError } from "../client/resp_client.ts";
 import { serverAddress } from "../client/server_address.ts";
 import { SERVER_FLAGS } from "../data/flags.ts";
-import { flagHelp, type FlagTable, parseCommandLine } from "../flags.ts";
+import { flagHelp, type FlagTable, parseCommandLine, switchFlag } from "../flags.ts";
 import { parseAddress } from "../peer_address.ts";
-import { option } from "../tenants/flags.ts";
 import { UsageError } from "../usage_error.ts";
 import * as kinds from "../value_kinds.ts";
 import {
@@ -33,9 +31,9 @@ interface Action {
 const SHARD_FLAGS = {
   ...SERVER_FLAGS,
   json: ADMIN_FLAGS.json,
-  yes: option("skip any confirmation"),
+  yes: switchFlag("skip any confirmation"),
 } as const satisfies FlagTable;
-const DRY_RUN_FLAGS: FlagTable = { "dry-run": option("print the moves, and change nothing") };
+const DRY_RUN_FLAGS: FlagTable = { "dry-run": switchFlag("print the moves, and change nothing") };
 const REPEATABLE = "It can be interrupted and repeated: a move that has begun ends by itself.";
 
 const ACTIONS: Readonly<Record<string, Action>> = {
@@ -93,16 +91,16 @@ const ACTIONS: Readonly<Record<string, Action>> = {
 export async function shard(args: readonly string[]): Promise<number> {
   // Flags may come before the action too.
   const all = { ...SHARD_FLAGS, ...DRY_RUN_FLAGS, ...ACTIONS.add.flags };
-  const { positionals: [word = "", ...operands], help } = parseCommandLine(all, {
+  const { positionals: [verb = "", ...operands], help } = parseCommandLine(all, {
     args,
     mixed: true,
   });
-  const action = Object.hasOwn(ACTIONS, word) ? ACTIONS[word] : undefined;
+  const action = Object.hasOwn(ACTIONS, verb) ? ACTIONS[verb] : undefined;
   const flags = { ...action?.flags, ...SHARD_FLAGS };
   if (help) {
     console.log(
       action
-        ? [`Usage: ${usage(word)}`, "", ...action.help, "", flagHelp(flags)].join("\n")
+        ? [`Usage: ${usage(verb)}`, "", ...action.help, "", flagHelp(flags)].join("\n")
         : shardHelp(),
     );
     return 0;
@@ -110,50 +108,39 @@ export async function shard(args: readonly string[]): Promise<number> {
   if (action === undefined) {
     throw new UsageError(`usage: balsa shard ${Object.keys(ACTIONS).join("|")} [FLAGS]`);
   }
-  const { settings } = await parseClientCommandLine(flags, {
-    args,
-    environment: process.env,
-    mixed: true,
-  });
-  checkUsage(word, operands, settings);
+  const { settings } = await parseClientCommandLine(flags, { args, mixed: true });
+  checkUsage(verb, operands, settings);
   const address = serverAddress(settings);
   let admin: ShardAdmin | undefined;
   try {
     admin = await ShardAdmin.connect(address);
     const print = settings.json ? console.error : console.log;
-    const fields = await action.run({
-      admin,
-      operands,
-      options: settings,
-      print,
-    });
+    const fields = await action.run({ admin, operands, options: settings, print });
     if (settings.json) console.log(JSON.stringify({ ok: true, ...fields }));
     return 0;
   } catch (error) {
-    if (!(error instanceof ConnectionError || error instanceof AnswerError)) throw error;
+    if (!isNodeError(error)) throw error;
     const text = error.message +
       (!admin && error.message.includes("NOAUTH ") ? ` ${PASSWORD_REMEDY}` : "");
-    if (settings.json) console.log(JSON.stringify({ ok: false, error: text }));
-    else console.error(text);
-    return 1;
+    return reportFailure(text, settings);
   } finally {
     admin?.close();
   }
 }
 
 function checkUsage(
-  word: string,
+  verb: string,
   operands: readonly string[],
   { replace, yes }: ShardOptions,
 ): void {
-  const { operand } = ACTIONS[word];
+  const { operand } = ACTIONS[verb];
   const count = replace?.split(" ").length ?? (operand ? 1 : 0);
-  if (operands.length !== count) throw new UsageError(`usage: ${usage(word)}`);
+  if (operands.length !== count) throw new UsageError(`usage: ${usage(verb)}`);
   const wrong = operands.find((each) => operand === "HOST:PORT" && !parseAddress(each));
   if (wrong !== undefined) {
     throw new UsageError(`${JSON.stringify(wrong)} is not a HOST:PORT of a node`);
   }
-  if (word === "fix" && !yes && !process.stdin.isTTY) {
+  if (verb === "fix" && !yes && !process.stdin.isTTY) {
     throw new UsageError("fix needs --yes without a terminal: it gives up the keys of lost slots");
   }
   if (replace !== undefined && !yes && !process.stdin.isTTY) {
@@ -161,8 +148,8 @@ function checkUsage(
   }
 }
 
-function usage(word: string): string {
-  return ["balsa shard", word, ACTIONS[word].operand ?? [], "[FLAGS]"].flat().join(" ");
+function usage(verb: string): string {
+  return ["balsa shard", verb, ACTIONS[verb].operand ?? [], "[FLAGS]"].flat().join(" ");
 }
 
 function shardHelp(): string {
@@ -171,7 +158,7 @@ function shardHelp(): string {
     "",
     "A shard is a cluster that serves some of the 16384 hash slots. Clients see a Redis Cluster.",
     "",
-    ...Object.entries(ACTIONS).map(([word, { help }]) => `  ${word.padEnd(10)} ${help[0]}`),
+    ...Object.entries(ACTIONS).map(([verb, { help }]) => `  ${verb.padEnd(10)} ${help[0]}`),
     "",
     "balsa shard ACTION --help shows the flags. -h and -p name any node of any shard.",
   ].join("\n");

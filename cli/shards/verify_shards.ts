@@ -35,7 +35,7 @@ export async function verifyShards(
     };
   }));
   // Shards answer at different moments, so a whole move may lie between two answers.
-  const isMisowned = lacksOwners(shards) && lacksOwners((await admin.status()).shards);
+  const isMisowned = hasWrongOwners(shards) && hasWrongOwners((await admin.status()).shards);
   const results = verified.map(({ fields }) => fields.result);
   const intact = results.filter((each) => each === "ok").length;
   const result = isMisowned || results.includes("failed")
@@ -75,7 +75,7 @@ function unverified(error: string): Verified {
   return { fields: { result: "incomplete", error }, lines: [`not verified: ${error}`] };
 }
 
-function lacksOwners(shards: readonly ShardStatus[]): boolean {
+function hasWrongOwners(shards: readonly ShardStatus[]): boolean {
   return shards.every(({ moves }) => moves?.length === 0) &&
     !hasEachSlotOnce(shards.flatMap(({ slots }) => slots));
 }

@@ -16,11 +16,6 @@ function limit(placeholder: string, help: string, initial: string | number): Fla
   };
 }
 
-/** A flag without a value. */
-export function option(help: string): Flag<boolean> {
-  return { kind: kinds.toggle(), default: false, help, notInEnvironment: true };
-}
-
 /** The flags of all subcommands of `balsa tenant`. */
 export const TENANT_FLAGS = {
   ...SERVER_FLAGS,

@@ -1,15 +1,20 @@
 import process from "node:process";
-import { AnswerError, PASSWORD_REMEDY } from "../admin/cluster_client.ts";
-import { ConnectionError, type RespClient } from "../client/resp_client.ts";
+import {
+  AnswerError,
+  isNodeError,
+  PASSWORD_REMEDY,
+  reportFailure,
+} from "../admin/cluster_client.ts";
+import type { RespClient } from "../client/resp_client.ts";
 import { connectTo, type ServerAddress, serverAddress } from "../client/server_address.ts";
 import { confirmed } from "../confirm.ts";
 import { keyCount } from "../data/tally.ts";
-import { flagHelp, type FlagTable, parseCommandLine } from "../flags.ts";
+import { flagHelp, type FlagTable, parseCommandLine, switchFlag } from "../flags.ts";
 import { formatTable } from "../format_table.ts";
 import { UsageError } from "../usage_error.ts";
 import { callTenant, listTenantsOfShards } from "./admin_client.ts";
 import { credentialLines, issueCredentials, warnIfUnprotected } from "./credentials.ts";
-import { LIMIT_FLAGS, option, TENANT_FLAGS } from "./flags.ts";
+import { LIMIT_FLAGS, TENANT_FLAGS } from "./flags.ts";
 import { parseClientCommandLine } from "../client_command_line.ts";
 
 type Options = Readonly<Record<string, unknown>>;
@@ -33,7 +38,7 @@ interface Action {
   readonly summary: string;
   readonly flags?: FlagTable;
   /** Returns what is missing from the command line, or false. */
-  readonly lacks?: (options: Options) => string | false;
+  readonly missing?: (options: Options) => string | false;
   readonly run: (request: Request) => Promise<Outcome>;
 }
 
@@ -49,15 +54,15 @@ const ACTIONS: Readonly<Record<string, Action>> = {
     operand: "NAME",
     summary: "Changes the given limits of a tenant.",
     flags: LIMIT_FLAGS,
-    lacks: (options) => limitsOf(options).length === 0 && "a limit, such as --maxmemory 500mb",
+    missing: (options) => limitsOf(options).length === 0 && "a limit, such as --maxmemory 500mb",
     run: set,
   },
   rotate: {
     operand: "NAME",
     summary: "Replaces the password of a tenant, and prints the new URL and token.",
     flags: {
-      readonly: option("create or replace the read-only password"),
-      "keep-old": option("keep the earlier passwords valid, until balsa tenant revoke --old"),
+      readonly: switchFlag("create or replace the read-only password"),
+      "keep-old": switchFlag("keep the earlier passwords valid, until balsa tenant revoke --old"),
     },
     run: rotate,
   },
@@ -65,17 +70,17 @@ const ACTIONS: Readonly<Record<string, Action>> = {
     operand: "NAME",
     summary: "Revokes the earlier or the read-only passwords of a tenant.",
     flags: {
-      old: option("the passwords that rotate --keep-old has kept"),
-      readonly: option("all read-only passwords"),
+      old: switchFlag("the passwords that rotate --keep-old has kept"),
+      readonly: switchFlag("all read-only passwords"),
     },
-    lacks: ({ old, readonly }) => old === readonly && "either --old or --readonly",
+    missing: ({ old, readonly }) => old === readonly && "either --old or --readonly",
     run: revoke,
   },
   remove: {
     operand: "NAME",
     summary: "Deletes a tenant with all its data, and closes its connections.",
-    flags: { yes: option("skip the confirmation (required without a terminal)") },
-    lacks: ({ yes }) =>
+    flags: { yes: switchFlag("skip the confirmation (required without a terminal)") },
+    missing: ({ yes }) =>
       !yes && !process.stdin.isTTY && "--yes without a terminal: it deletes all data of the tenant",
     run: remove,
   },
@@ -88,10 +93,10 @@ export async function tenant(args: readonly string[]): Promise<number> {
   // Flags may come before the action too.
   const all = Object.values(ACTIONS)
     .reduce<FlagTable>((table, { flags }) => ({ ...table, ...flags }), TENANT_FLAGS);
-  const { positionals: [word = "", ...names], help } = parseCommandLine(all, { args, mixed: true });
-  const action = Object.hasOwn(ACTIONS, word) ? ACTIONS[word] : undefined;
+  const { positionals: [verb = "", ...names], help } = parseCommandLine(all, { args, mixed: true });
+  const action = Object.hasOwn(ACTIONS, verb) ? ACTIONS[verb] : undefined;
   if (help) {
-    console.log(action === undefined ? tenantHelp() : actionHelp(word));
+    console.log(action === undefined ? tenantHelp() : actionHelp(verb));
     return 0;
   }
   if (action === undefined) {
@@ -99,14 +104,13 @@ export async function tenant(args: readonly string[]): Promise<number> {
   }
   const { settings } = await parseClientCommandLine({ ...action.flags, ...TENANT_FLAGS }, {
     args,
-    environment: process.env,
     mixed: true,
   });
   if (names.length > 1 || (names.length === 0 && action.operand === "NAME")) {
-    throw new UsageError(`usage: ${usage(word)}`);
+    throw new UsageError(`usage: ${usage(verb)}`);
   }
-  const lacking = action.lacks?.(settings);
-  if (lacking) throw new UsageError(`tenant ${word} needs ${lacking}`);
+  const missing = action.missing?.(settings);
+  if (missing) throw new UsageError(`tenant ${verb} needs ${missing}`);
   const address = serverAddress(settings);
   let client: RespClient | undefined;
   try {
@@ -116,18 +120,16 @@ export async function tenant(args: readonly string[]): Promise<number> {
     console.log(settings.json ? JSON.stringify({ ok: true, ...fields }) : lines.join("\n"));
     return 0;
   } catch (error) {
-    if (!(error instanceof ConnectionError || error instanceof AnswerError)) throw error;
+    if (!isNodeError(error)) throw error;
     const text = error.message + (error.message.includes("NOAUTH ") ? ` ${PASSWORD_REMEDY}` : "");
-    if (settings.json) console.log(JSON.stringify({ ok: false, error: text }));
-    else console.error(text);
-    return 1;
+    return reportFailure(text, settings);
   } finally {
     client?.close();
   }
 }
 
-function usage(word: string): string {
-  return `balsa tenant ${word} ${ACTIONS[word].operand} [FLAGS]`;
+function usage(verb: string): string {
+  return `balsa tenant ${verb} ${ACTIONS[verb].operand} [FLAGS]`;
 }
 
 function tenantHelp(): string {
@@ -136,15 +138,15 @@ function tenantHelp(): string {
     "",
     "A tenant has its own databases, channels, functions and indexes. Its password selects it.",
     "",
-    ...Object.entries(ACTIONS).map(([word, { summary }]) => `  ${word.padEnd(7)} ${summary}`),
+    ...Object.entries(ACTIONS).map(([verb, { summary }]) => `  ${verb.padEnd(7)} ${summary}`),
     "",
     "balsa tenant ACTION --help shows the flags. All actions need an administrator's password.",
   ].join("\n");
 }
 
-function actionHelp(word: string): string {
-  const { summary, flags } = ACTIONS[word];
-  return [`Usage: ${usage(word)}`, summary, flagHelp({ ...flags, ...TENANT_FLAGS })].join("\n\n");
+function actionHelp(verb: string): string {
+  const { summary, flags } = ACTIONS[verb];
+  return [`Usage: ${usage(verb)}`, summary, flagHelp({ ...flags, ...TENANT_FLAGS })].join("\n\n");
 }
 
 function limitsOf(options: Options): string[] {
@@ -180,10 +182,10 @@ async function set({ client, name, options }: Request): Promise<Outcome> {
 }
 
 async function rotate({ client, address, name, options }: Request): Promise<Outcome> {
-  const words = ["ROTATE", name];
-  if (options.readonly) words.push("READONLY");
-  if (options["keep-old"]) words.push("KEEP");
-  const fields = await issueCredentials(client, address, words);
+  const args = ["ROTATE", name];
+  if (options.readonly) args.push("READONLY");
+  if (options["keep-old"]) args.push("KEEP");
+  const fields = await issueCredentials(client, address, args);
   return { fields, lines: credentialLines(fields) };
 }
 

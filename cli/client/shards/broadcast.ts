@@ -9,7 +9,7 @@ export function userChangeOf(args: readonly Bytes[]): readonly Bytes[] | undefin
   const name = nameOf(args);
   if (FOR_ALL_SHARDS.get(name)?.cli !== "repeat") return undefined;
   if (name !== "config|set") return args;
-  const at = args.findIndex((word, i) => i % 2 === 0 && word.toLowerCase() === "requirepass");
+  const at = args.findIndex((arg, i) => i % 2 === 0 && arg.toLowerCase() === "requirepass");
   return at < 0 ? undefined : ["CONFIG", "SET", ...args.slice(at, at + 2)];
 }
 

@@ -22,11 +22,7 @@ import {
   type StateLosses,
 } from "../../storage/salvage/state.ts";
 import { loadSqlite } from "../../storage/sqlite/load.ts";
-import {
-  type SqlDatabase,
-  type SqliteDriver,
-  type SqliteDriverName,
-} from "../../storage/sqlite/types.ts";
+import type { SqlDatabase, SqliteDriver, SqliteDriverName } from "../../storage/sqlite/types.ts";
 import { openStoppedNode } from "../verify/directory.ts";
 import { endLog, NewDirectory } from "./new_directory.ts";
 import { Replay, type ReplayObserver } from "./replay.ts";

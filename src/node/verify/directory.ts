@@ -17,7 +17,7 @@ import type { RaftLog } from "../../storage/log/raft_log.ts";
 import { DAMAGE_HISTORY } from "../../storage/repair_records.ts";
 import { loadSqlite } from "../../storage/sqlite/load.ts";
 import { checkStructure } from "../../storage/sqlite/structure.ts";
-import { type SqliteDriver, type SqliteDriverName } from "../../storage/sqlite/types.ts";
+import type { SqliteDriver, SqliteDriverName } from "../../storage/sqlite/types.ts";
 import { asStateDamage, checkLog, checkState } from "../../storage/verify/at_start.ts";
 import { Inspection } from "../../storage/verify/inspection.ts";
 import { scanState } from "../../storage/verify/scan.ts";

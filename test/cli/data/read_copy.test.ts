@@ -1,11 +1,11 @@
 import { expect, test } from "bun:test";
 import { setImmediate } from "node:timers/promises";
-import { copyPieces } from "../../../cli/data/read_copy.ts";
+import { copyChunks } from "../../../cli/data/read_copy.ts";
 import { err, type Reply } from "../../../src/resp/reply.ts";
 
-const PIECE_BYTES = 10;
+const CHUNK_BYTES = 10;
 
-/** Answers as a node does: the header is a piece of its own, and the end closes the copy. */
+/** Answers as a node does: the header is a chunk of its own, and the end closes the copy. */
 class CopyServer {
   readonly content: string;
   readonly #headerBytes: number;
@@ -27,12 +27,12 @@ class CopyServer {
     if (at >= this.failsAt) throw new Error("connection lost");
     if (this.isClosed) return err("no such backup");
     this.isClosed = at >= this.content.length;
-    return this.content.slice(at, at < this.#headerBytes ? this.#headerBytes : at + PIECE_BYTES);
+    return this.content.slice(at, at < this.#headerBytes ? this.#headerBytes : at + CHUNK_BYTES);
   }
 }
 
 async function read(server: CopyServer, bytes = server.content.length): Promise<string> {
-  return (await Array.fromAsync(copyPieces(server, "1", bytes))).join("");
+  return (await Array.fromAsync(copyChunks(server, "1", bytes))).join("");
 }
 
 test("a copy of any size arrives whole, and is closed", async () => {

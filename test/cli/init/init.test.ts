@@ -52,7 +52,7 @@ test("each folder has all that its node needs, wherever it is copied", async () 
   });
   expect(new X509Certificate(readFile(config.tls!.certFile)).checkIP("fd00::3")).toBeDefined();
   expect(stdout).not.toContain(config.password);
-  expect((await parseClientCommandLine(STATUS_FLAGS, { args: file })).settings)
+  expect((await parseClientCommandLine(STATUS_FLAGS, { args: file, environment: {} })).settings)
     .toMatchObject({ tls: true, password: config.password, cacert: join(folder, "ca.pem") });
 });
 

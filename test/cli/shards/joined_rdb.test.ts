@@ -25,7 +25,7 @@ async function join(parts: readonly string[]): Promise<{ items: string[]; lacks:
   const items = [...reader.push(file), ...reader.end()].map((item) =>
     item.kind === "key" ? item.db + item.key : item.kind
   );
-  return { items, lacks: joined.lacksLibraries };
+  return { items, lacks: joined.omitsLibraries };
 }
 
 test("JoinedRdb writes one header and all keys, from chunks of any size", async () => {
