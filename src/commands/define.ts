@@ -3,6 +3,7 @@ import { ErrorReply, type Reply } from "../resp/reply.ts";
 import type { DataCommand, KeyPositions } from "./command.ts";
 import type { DataContext } from "./data_context.ts";
 import { parsePositive } from "./parse.ts";
+import { verbatim } from "./rewrite.ts";
 
 /** The key is the first argument. */
 export const FIRST_KEY: KeyPositions = { first: 1, last: 1, step: 1 };
@@ -28,6 +29,11 @@ export type NoopReply = (context: DataContext, argv: readonly Bytes[]) => Reply 
 
 /** The optional fields of a data command's entry. */
 export type DataTraits = Omit<DataCommand, "name" | "arity" | "path" | "run">;
+
+/** The traits of a write that changes its first key, and that replicas receive verbatim. */
+export const CHANGES_KEY: DataTraits = { keys: FIRST_KEY, rewrite: verbatim };
+/** Like CHANGES_KEY, for a write that adds data. */
+export const ADDS_TO_KEY: DataTraits = { ...CHANGES_KEY, denyOom: true };
 
 /** Defines a command that changes nothing. */
 export function readCommand(

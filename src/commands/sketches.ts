@@ -2,12 +2,13 @@
 
 import type { Bytes } from "../base/bytes.ts";
 import { uint32At } from "../base/fixed_integers.ts";
-import { ErrorReply, MapReply, type Reply, Status } from "../resp/reply.ts";
+import { ErrorReply } from "../resp/reply.ts";
 import type { Collections } from "../storage/collections/types.ts";
+import type { PagedSketch } from "../storage/sketches/sketch.ts";
+import { fail, orFail } from "./command_error.ts";
 import type { DataContext } from "./data_context.ts";
 import type { ModuleType } from "./module_type.ts";
 import { parseOffset } from "./parse.ts";
-import { SearchError } from "./search/arguments.ts";
 
 type SketchType = "MBbloomCF" | "CMSk-TYPE" | "TopK-TYPE" | "TDIS-TYPE";
 
@@ -15,9 +16,9 @@ type SketchType = "MBbloomCF" | "CMSk-TYPE" | "TopK-TYPE" | "TDIS-TYPE";
 export const DEPTH_MAX = 4096;
 export const UINT32_MAX: number = 2 ** 32 - 1;
 
-/** Ends the command with an error. Call it only before the first change. */
-export function fail(error: Bytes | ErrorReply): never {
-  throw new SearchError(typeof error === "string" ? new ErrorReply(error) : error);
+/** Like `fail`, but a text gets no error code, because most errors of RedisBloom have none. */
+export function refuse(error: Bytes | ErrorReply): never {
+  fail(typeof error === "string" ? new ErrorReply(error) : error);
 }
 
 /** The sketch at a key, if there is one. Fails for another type. */
@@ -26,8 +27,7 @@ export function sketchAt<T extends SketchType>(
   key: Bytes,
   type: T,
 ): Collections[T] | undefined {
-  const found = context.read(key, type);
-  return found instanceof ErrorReply ? fail(found) : found;
+  return orFail(context.read(key, type));
 }
 
 /** Returns an empty sketch to fill, for a key that does not exist yet. */
@@ -36,18 +36,21 @@ export function newSketch<T extends SketchType>(
   key: Bytes,
   type: T,
 ): Collections[T] {
-  const found = context.edit(key, type);
-  return found instanceof ErrorReply ? fail(found) : found;
+  return orFail(context.edit(key, type));
 }
 
 /** An integer from `least` to `most`. Fails for any other text. */
 export function integerIn(text: Bytes, least: number, most: number, error: Bytes): number {
   const value = parseOffset(text);
-  return value !== undefined && value >= least && value <= most ? value : fail(error);
+  return value !== undefined && value >= least && value <= most ? value : refuse(error);
 }
 
-export function namedValues(values: Readonly<Record<string, Reply>>): Reply {
-  return new MapReply(Object.entries(values).map(([name, value]) => [new Status(name), value]));
+/** Writes consecutive parts of a sketch, from byte `offset` on. */
+export function writeParts(sketch: PagedSketch, parts: Iterable<Bytes>, offset = 0): void {
+  for (const part of parts) {
+    sketch.write(offset, part);
+    offset += part.length;
+  }
 }
 
 /** Sends the keyspace event of a change. The event has the name of the command. */

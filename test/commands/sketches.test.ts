@@ -2,6 +2,7 @@
 
 import { expect, test } from "bun:test";
 import { Prng } from "../../src/base/prng.ts";
+import { argumentsOf } from "../../src/commands/command_docs/arguments.ts";
 import { MODULE_DESCRIPTIONS } from "../../src/commands/module_types.ts";
 import { withFooter } from "../../src/commands/rdb/footer.ts";
 import { SINCE } from "../../src/state_versions.ts";
@@ -199,7 +200,7 @@ test("CF.COMPACT visits only the parts of a filter that have entries", () => {
 test("COMMAND DOCS has the names of the modules' arguments", () => {
   const described = (name: string) => {
     const { since, arguments: all } = MODULE_DESCRIPTIONS[name];
-    return [since, ...all!.map((argument) => argument.name)].join(" ");
+    return [since, ...argumentsOf(all!).map((argument) => argument.name)].join(" ");
   };
   expect(["cms.merge", "tdigest.merge", "topk.reserve", "cf.insert", "ts.del"].map(described))
     .toEqual([
@@ -210,7 +211,7 @@ test("COMMAND DOCS has the names of the modules' arguments", () => {
       "1.6.0 key fromTimestamp toTimestamp",
     ]);
   for (const name in MODULE_DESCRIPTIONS) {
-    expect(() => MODULE_DESCRIPTIONS[name].arguments).not.toThrow();
+    expect(() => argumentsOf(MODULE_DESCRIPTIONS[name].arguments ?? "")).not.toThrow();
   }
 });
 

@@ -3,6 +3,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { INT64_MAX, INT64_MIN, parseInt64, toInt64 } from "../../base/int64.ts";
 import { type Reply, wrongArity } from "../../resp/reply.ts";
+import { fail } from "../command_error.ts";
 import type { DataContext } from "../data_context.ts";
 import {
   addLongDoubles,
@@ -14,7 +15,7 @@ import {
 } from "../numbers/long_double.ts";
 import { optionName } from "../parse.ts";
 import { inlineDouble } from "./formats.ts";
-import { arrayAt, ascending, parseIndex, refuse } from "./indexes.ts";
+import { arrayAt, ascending, parseIndex } from "./indexes.ts";
 
 /** Safe integers are kept as numbers, because they do not need the slow 80-bit arithmetic. */
 type Value = number | LongDouble;
@@ -94,8 +95,8 @@ function format(value: Value): Bytes {
 export function arop(context: DataContext, argv: readonly Bytes[]): Reply {
   const [low, high] = ascending(parseIndex(argv[2]), parseIndex(argv[3]));
   const name = optionName(argv[4]);
-  if (!/^(sum|min|max|and|or|xor|match|used)$/.test(name)) refuse("unknown operation");
-  if (name === "match" && argv.length !== 6) refuse("MATCH requires a value argument");
+  if (!/^(sum|min|max|and|or|xor|match|used)$/.test(name)) fail("unknown operation");
+  if (name === "match" && argv.length !== 6) fail("MATCH requires a value argument");
   if (name !== "match" && argv.length !== 5) return wrongArity("arop");
   const array = arrayAt(context, argv[1]);
   if (name === "used") return array?.countIn(low, high) ?? 0;

@@ -5,6 +5,7 @@ import { addUint64, parseInt64, type Uint64, UINT64_MAX } from "../../base/int64
 import { type Reply, wrongArity } from "../../resp/reply.ts";
 import type { PagedArray } from "../../storage/arrays/array.ts";
 import { ITEM_BYTES } from "../../storage/meters/memory_meter.ts";
+import { fail } from "../command_error.ts";
 import type { DataContext } from "../data_context.ts";
 import {
   arrayAt,
@@ -15,7 +16,6 @@ import {
   INDEX_MAX,
   indexReply,
   parseIndex,
-  refuse,
   remainder,
 } from "./indexes.ts";
 
@@ -35,7 +35,7 @@ function setFrom(array: PagedArray, start: Uint64, values: readonly Bytes[]): nu
 /** ARSET key index value [value ...] */
 export function arset(context: DataContext, argv: readonly Bytes[]): Reply {
   const start = parseIndex(argv[2]);
-  if (overflows(start, argv.length - 3)) refuse("array index overflow");
+  if (overflows(start, argv.length - 3)) fail("array index overflow");
   const added = setFrom(arrayToEdit(context, argv[1]), start, argv.slice(3));
   context.notify("array", "arset", argv[1]);
   return added;
@@ -90,7 +90,7 @@ export function nextIndex({ insertedAt }: PagedArray): Uint64 {
 export function arinsert(context: DataContext, argv: readonly Bytes[]): Reply {
   const array = arrayToEdit(context, argv[1]);
   const start = nextIndex(array);
-  if (overflows(start, argv.length - 2)) refuse("insert index overflow");
+  if (overflows(start, argv.length - 2)) fail("insert index overflow");
   setFrom(array, start, argv.slice(2));
   const last = addUint64(start, argv.length - 3);
   array.setInsertedAt(last);
@@ -110,8 +110,8 @@ export function arseek(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** ARRING key size value [value ...] */
 export function arring(context: DataContext, argv: readonly Bytes[]): Reply {
-  const size = parseInt64(argv[2]) ?? refuse("invalid size");
-  if (size <= 0) refuse("size must be positive");
+  const size = parseInt64(argv[2]) ?? fail("invalid size");
+  if (size <= 0) fail("size must be positive");
   const array = arrayToEdit(context, argv[1]);
   const { length } = array;
   let next = nextIndex(array);

@@ -1,27 +1,20 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { INT64_MAX, toUint64, type Uint64, UINT64_MAX } from "../../base/int64.ts";
-import { BigNumberReply, ErrorReply, type Reply } from "../../resp/reply.ts";
+import { BigNumberReply, type Reply } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
 import { ARRAY, type PagedArray } from "../../storage/arrays/array.ts";
+import { fail, orFail } from "../command_error.ts";
 import type { DataContext } from "../data_context.ts";
-import { SearchError } from "../search/arguments.ts";
 
 /** The highest index of an array. */
 export const INDEX_MAX: bigint = UINT64_MAX - 1n;
 const INDEX = /^[ \t-\r]*\+?0*(\d{1,20})$/;
 
-/**
- * Ends the command with an error. A text gets the code ERR. Call it only before the first change.
- */
-export function refuse(error: Bytes | ErrorReply): never {
-  throw new SearchError(error);
-}
-
 /** Parses an index as C's strtoull does, but without a minus sign. */
 export function parseIndex(text: Bytes, most = INDEX_MAX): Uint64 {
   const digits = INDEX.exec(text)?.[1];
   if (digits !== undefined && digits.length < 16) return Number(digits);
-  if (digits === undefined || BigInt(digits) > most) refuse("invalid array index");
+  if (digits === undefined || BigInt(digits) > most) fail("invalid array index");
   return toUint64(BigInt(digits));
 }
 
@@ -46,14 +39,12 @@ export function ascending(a: Uint64, b: Uint64): [low: Uint64, high: Uint64] {
 
 /** The array at a key, if there is one. Refuses another type. */
 export function arrayAt(context: DataContext, key: Bytes): PagedArray | undefined {
-  const array = context.read(key, ARRAY);
-  return array instanceof ErrorReply ? refuse(array) : array;
+  return orFail(context.read(key, ARRAY));
 }
 
 /** The array at a key, which is empty if the key is missing. Refuses another type. */
 export function arrayToEdit(context: DataContext, key: Bytes): PagedArray {
-  const array = context.edit(key, ARRAY);
-  return array instanceof ErrorReply ? refuse(array) : array;
+  return orFail(context.edit(key, ARRAY));
 }
 
 /** Yields the indexes in descending order from `from`, and wraps from 0 to the last index. */

@@ -4,7 +4,6 @@ import { lowerAscii } from "../../base/byte_text.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { addUint64, toUint64, type Uint64 } from "../../base/int64.ts";
 import {
-  DoubleReply,
   MapReply,
   NO_SUCH_KEY,
   NOT_INTEGER,
@@ -14,9 +13,10 @@ import {
 } from "../../resp/reply.ts";
 import type { PagedArray } from "../../storage/arrays/array.ts";
 import type { WorkMeter } from "../../storage/meters/work_meter.ts";
+import { fail } from "../command_error.ts";
 import type { DataContext } from "../data_context.ts";
 import { globMatches } from "../glob.ts";
-import { formatShortDouble } from "../numbers/double.ts";
+import { shortDoubleReply } from "../numbers/double.ts";
 import { OptionParser } from "../option_parser.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import { nextIndex } from "./change.ts";
@@ -28,7 +28,6 @@ import {
   INDEX_MAX,
   indexReply,
   parseIndex,
-  refuse,
 } from "./indexes.ts";
 import { Regex } from "./regex.ts";
 
@@ -43,9 +42,18 @@ function valueAt(context: DataContext, array: PagedArray | undefined, index: Uin
 /** ARMGET key index [index ...] */
 export function armget(context: DataContext, argv: readonly Bytes[]): Reply[] {
   const array = arrayAt(context, argv[1]);
-  return argv.slice(2).map((text) => parseIndex(text)).map((index) =>
-    valueAt(context, array, index)
-  );
+  const indexes = argv.slice(2).map((text) => parseIndex(text));
+  return indexes.map((index) => valueAt(context, array, index));
+}
+
+/** ARGET key index */
+export function arget(context: DataContext, argv: readonly Bytes[]): Reply {
+  return armget(context, argv)[0];
+}
+
+/** ARLEN key */
+export function arlen(context: DataContext, argv: readonly Bytes[]): Reply {
+  return indexReply(context, arrayAt(context, argv[1])?.length ?? 0);
 }
 
 /** ARGETRANGE key start end */
@@ -56,7 +64,7 @@ export function argetrange(context: DataContext, argv: readonly Bytes[]): Reply 
   const offsetOf = (index: Uint64) =>
     typeof index === "number" ? index - Number(low) : Number(index - BigInt(low));
   const count = offsetOf(high) + 1;
-  if (count > RANGE_ITEMS_MAX) refuse(`range exceeds maximum of ${RANGE_ITEMS_MAX} items`);
+  if (count > RANGE_ITEMS_MAX) fail(`range exceeds maximum of ${RANGE_ITEMS_MAX} items`);
   context.take(count * 8);
   context.ops.work.spend(count / 8);
   const values = new Array<Reply>(count).fill(null);
@@ -68,8 +76,8 @@ export function argetrange(context: DataContext, argv: readonly Bytes[]): Reply 
 }
 
 function parseLimit(text: Bytes): number {
-  const limit = parseOffset(text) ?? refuse(NOT_INTEGER);
-  return limit > 0 ? limit : refuse("LIMIT must be positive");
+  const limit = parseOffset(text) ?? fail(NOT_INTEGER);
+  return limit > 0 ? limit : fail("LIMIT must be positive");
 }
 
 /** ARSCAN key start end [LIMIT limit] */
@@ -81,7 +89,8 @@ export function arscan(context: DataContext, argv: readonly Bytes[]): Reply {
   const found: Reply[] = [];
   for (const [index, value] of arrayAt(context, argv[1])?.elements(start, end) ?? []) {
     context.take(value.length + 32);
-    if (found.push([indexReply(context, index), value]) === limit) break;
+    found.push([indexReply(context, index), value]);
+    if (found.length === limit) break;
   }
   return found;
 }
@@ -95,7 +104,7 @@ export function arnext(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** ARLASTITEMS key count [REV] */
 export function arlastitems(context: DataContext, argv: readonly Bytes[]): Reply {
-  const count = parseOffset(argv[2]) ?? refuse("invalid COUNT");
+  const count = parseOffset(argv[2]) ?? fail("invalid COUNT");
   if (count <= 0) return [];
   if (argv.length > 4) return wrongArity("arlastitems");
   if (argv.length === 4 && optionName(argv[3]) !== "rev") return SYNTAX_ERROR;
@@ -151,8 +160,7 @@ export function arinfo(context: DataContext, argv: readonly Bytes[]): Reply {
   }
   const isFlat = slice < BLOCK_SLICES;
   const next = nextIndex(array);
-  const ratio = (sum: number, count: number) =>
-    new DoubleReply(formatShortDouble(sum / (count || 1)));
+  const ratio = (sum: number, count: number) => shortDoubleReply(sum / (count || 1));
   return new MapReply(Object.entries<Reply>({
     "count": array.size,
     "len": indexReply(context, array.length),
@@ -185,7 +193,7 @@ type Test = (value: Bytes, folded: Bytes) => boolean;
 
 function testOf(kind: string, text: Bytes, ignoresCase: boolean, work: WorkMeter): Test {
   if (kind === "re") {
-    if (text === "") refuse("regular expression is empty");
+    if (text === "") fail("regular expression is empty");
     const regex = new Regex(text, ignoresCase, work);
     return (value) => regex.isIn(value);
   }
@@ -217,11 +225,11 @@ export function argrep(context: DataContext, argv: readonly Bytes[]): Reply {
     else if (/^(exact|match|glob|re)$/.test(name) && parser.accept(name, 1)) {
       const text = parser.take();
       if (predicates.push([name, text]) > PREDICATES_MAX) {
-        refuse(`too many predicates, maximum is ${PREDICATES_MAX}`);
+        fail(`too many predicates, maximum is ${PREDICATES_MAX}`);
       }
       if (name !== "re") continue;
       if (text.length > REGEX_BYTES_MAX) {
-        refuse(`regular expression is too long, maximum is ${REGEX_BYTES_MAX} bytes`);
+        fail(`regular expression is too long, maximum is ${REGEX_BYTES_MAX} bytes`);
       }
       context.take(text.length * STEP_BYTES);
     } else return SYNTAX_ERROR;
@@ -239,10 +247,9 @@ export function argrep(context: DataContext, argv: readonly Bytes[]): Reply {
     const passes = (test: Test) => test(value, folded);
     if (!(needsAll ? tests.every(passes) : tests.some(passes))) continue;
     context.take(withValues ? value.length + 32 : 0);
-    if (
-      found.push(withValues ? [indexReply(context, index), value] : indexReply(context, index)) ===
-        limit
-    ) break;
+    const position = indexReply(context, index);
+    found.push(withValues ? [position, value] : position);
+    if (found.length === limit) break;
   }
   return found;
 }

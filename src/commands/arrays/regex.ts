@@ -3,7 +3,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { WorkMeter } from "../../storage/meters/work_meter.ts";
 import { type Assertion, Automaton, type Bounds, isWordChar, type Part } from "../automaton.ts";
-import { refuse } from "./indexes.ts";
+import { fail } from "../command_error.ts";
 
 /** The highest count in `{n,m}`. */
 const REPETITIONS_MAX = 255;
@@ -48,7 +48,7 @@ const ASSERTIONS: Readonly<Record<string, Assertion>> = {
 };
 
 function invalid(reason: string): never {
-  refuse(`invalid regular expression: ${reason}`);
+  fail(`invalid regular expression: ${reason}`);
 }
 
 /**
@@ -165,7 +165,7 @@ export class Regex {
 
   #escape(): Part {
     const char = this.#source[this.#at++] ?? invalid("Trailing backslash");
-    if (/\d/.test(char)) refuse("regular expression backreferences are not supported");
+    if (/\d/.test(char)) fail("regular expression backreferences are not supported");
     const pattern = ESCAPED_CLASSES[char.toLowerCase()];
     if (pattern !== undefined) return this.#reading((byte) => pattern.test(byte), char < "a");
     let literal = CONTROLS[char] ?? char;

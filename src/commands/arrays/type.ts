@@ -8,8 +8,18 @@ import { commandsOfType, reads, type TypeCommand, writes } from "../type_command
 import { arop } from "./aggregate.ts";
 import { ardel, ardelrange, arinsert, armset, arring, arseek, arset } from "./change.ts";
 import { type ArrayContents, readRdb, writeRdb } from "./formats.ts";
-import { arrayAt, INDEX_MAX, indexReply } from "./indexes.ts";
-import { argetrange, argrep, arinfo, arlastitems, armget, arnext, arscan } from "./query.ts";
+import { INDEX_MAX } from "./indexes.ts";
+import {
+  arget,
+  argetrange,
+  argrep,
+  arinfo,
+  arlastitems,
+  arlen,
+  armget,
+  arnext,
+  arscan,
+} from "./query.ts";
 
 /** Describes a command of Redis itself. */
 function entry(
@@ -45,7 +55,7 @@ export const arrayType: ModuleType<typeof ARRAY, ArrayContents> = {
     entry(writes("ardel", -3, ardel, FREES), "fast", "index#...", "Deletes elements."),
     entry(writes("ardelrange", -4, ardelrange, FREES), "slow", `(${RANGE})...`, "Deletes ranges."),
     entry(
-      reads("arget", 3, (context, argv) => armget(context, argv)[0]),
+      reads("arget", 3, arget),
       "fast",
       "index#",
       "Returns an element.",
@@ -81,7 +91,7 @@ export const arrayType: ModuleType<typeof ARRAY, ArrayContents> = {
       reads(
         "arlen",
         2,
-        (context, argv) => indexReply(context, arrayAt(context, argv[1])?.length ?? 0),
+        arlen,
       ),
       "fast",
       "",

@@ -14,13 +14,12 @@ import { type KeyRecord, NO_EXPIRY } from "../../storage/redis_operations.ts";
 import { parseBitOffset } from "./bitmap.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
-import { FIRST_KEY, readCommand, writeCommand } from "../define.ts";
+import { ADDS_TO_KEY, FIRST_KEY, readCommand, writeCommand } from "../define.ts";
 import { type FoundKey, READS, READS_AND_WRITES } from "../found_key.ts";
 import { OptionParser } from "../option_parser.ts";
 import { parseOffset } from "../parse.ts";
 import { readPart, writePart } from "../strings/parts.ts";
 import { STRING_BYTES_MAX, TOO_LONG } from "../strings/ranges.ts";
-import { verbatim } from "../rewrite.ts";
 
 const INVALID_TYPE = err(
   "Invalid bitfield type. Use something like i16 u8. " +
@@ -210,11 +209,6 @@ function bitfieldKeys(argv: readonly Bytes[]): readonly FoundKey[] {
 
 /** The commands on integers of any width inside a string. */
 export const bitfieldCommands: readonly Command[] = [
-  writeCommand("bitfield", -2, bitfield, {
-    keys: FIRST_KEY,
-    denyOom: true,
-    rewrite: verbatim,
-    keysAndFlags: bitfieldKeys,
-  }),
+  writeCommand("bitfield", -2, bitfield, { ...ADDS_TO_KEY, keysAndFlags: bitfieldKeys }),
   readCommand("bitfield_ro", -2, bitfieldRo, { keys: FIRST_KEY }),
 ];

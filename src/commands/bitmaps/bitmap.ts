@@ -14,9 +14,9 @@ import { PART_BYTES } from "../../storage/collections/long_string.ts";
 import { type KeyRecord, NO_EXPIRY } from "../../storage/redis_operations.ts";
 import type { Command, KeyPositions } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
-import { FIRST_KEY, readCommand, writeCommand } from "../define.ts";
+import { ADDS_TO_KEY, FIRST_KEY, readCommand, writeCommand } from "../define.ts";
 import { optionName, parseOffset } from "../parse.ts";
-import { type Commands, verbatim } from "../rewrite.ts";
+import { type Commands } from "../rewrite.ts";
 import { lengthOf, readPart, writePart } from "../strings/parts.ts";
 import { STRING_BYTES_MAX, TOO_LONG } from "../strings/ranges.ts";
 
@@ -322,7 +322,7 @@ function rewriteBitop(argv: readonly Bytes[]): Commands | undefined {
 
 /** The commands on bitmaps, except BITFIELD. */
 export const bitmapCommands: readonly Command[] = [
-  writeCommand("setbit", 4, setbit, { keys: FIRST_KEY, denyOom: true, rewrite: verbatim }),
+  writeCommand("setbit", 4, setbit, ADDS_TO_KEY),
   readCommand("getbit", 3, getbit, { keys: FIRST_KEY }),
   readCommand("bitcount", -2, bitcount, { keys: FIRST_KEY }),
   readCommand("bitpos", -3, bitpos, { keys: FIRST_KEY }),

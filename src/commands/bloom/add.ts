@@ -5,7 +5,8 @@ import type { DataCommand } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { parseDouble } from "../numbers/double.ts";
 import { optionName, parseOffset } from "../parse.ts";
-import { bloomWrite, existingFilter, missingFilter, NOT_FOUND } from "./filters.ts";
+import { writes } from "../type_commands.ts";
+import { existingFilter, missingFilter, NOT_FOUND } from "./filters.ts";
 import { type AddResult, BloomItems } from "./items.ts";
 import { type BloomOptions, newHeader } from "./sizing.ts";
 
@@ -162,8 +163,8 @@ function setNumber(options: BloomOptions, arg: Bytes, text: Bytes): Bytes | unde
 
 /** The commands that create filters and add items. */
 export const bloomAddCommands: readonly DataCommand[] = [
-  bloomWrite("bf.reserve", -4, reserve),
-  bloomWrite("bf.add", 3, add),
-  bloomWrite("bf.madd", -3, madd),
-  bloomWrite("bf.insert", -4, insert),
+  writes("bf.reserve", -4, reserve),
+  writes("bf.add", 3, add),
+  writes("bf.madd", -3, madd),
+  writes("bf.insert", -4, insert),
 ];

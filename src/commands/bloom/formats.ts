@@ -14,10 +14,12 @@ import {
   readUnsignedField,
   stringFieldHead,
   unsignedField,
+  unsignedFields,
 } from "../rdb/module.ts";
 import { BadDump, Reader } from "../rdb/reader.ts";
 import { writeDouble } from "../rdb/writer.ts";
-import { bloomRead, bloomWrite, existingFilter, missingFilter, NOT_FOUND } from "./filters.ts";
+import { reads, writes } from "../type_commands.ts";
+import { existingFilter, missingFilter, NOT_FOUND } from "./filters.ts";
 import { FILTERS_MAX, isValid, totalOf } from "./sizing.ts";
 
 /** A filter's contents, detached from its key. */
@@ -36,7 +38,7 @@ const EARLIER_EXPANSION = 2;
 
 export function* writeRdb({ header, bits }: BloomContents): Generator<Bytes> {
   const { flags, expansion, filters } = header;
-  yield [totalOf(header, "items"), filters.length, flags, expansion].map(unsignedField).join("");
+  yield unsignedFields([totalOf(header, "items"), filters.length, flags, expansion]);
   for (const [index, filter] of filters.entries()) {
     yield unsignedField(filter.capacity) + doubleField(filter.errorRate) +
       unsignedField(filter.hashes) + doubleField(filter.bitsPerItem) +
@@ -180,6 +182,6 @@ function loadchunk(context: DataContext, [, key, iteratorText, chunk]: readonly 
 
 /** The commands that move a filter in chunks. */
 export const bloomChunkCommands: readonly DataCommand[] = [
-  bloomRead("bf.scandump", 3, scandump),
-  bloomWrite("bf.loadchunk", 4, loadchunk),
+  reads("bf.scandump", 3, scandump),
+  writes("bf.loadchunk", 4, loadchunk),
 ];

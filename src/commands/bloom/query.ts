@@ -11,7 +11,8 @@ import {
 import type { DataCommand } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { optionName } from "../parse.ts";
-import { bloomRead, existingFilter, NOT_FOUND } from "./filters.ts";
+import { reads } from "../type_commands.ts";
+import { existingFilter, NOT_FOUND } from "./filters.ts";
 import { BloomItems } from "./items.ts";
 import { isScaling, memoryBytesOf, totalOf } from "./sizing.ts";
 
@@ -71,9 +72,9 @@ function formatRate(rate: number): Bytes {
 
 /** The commands that look up items and describe filters. */
 export const bloomQueryCommands: readonly DataCommand[] = [
-  bloomRead("bf.exists", 3, (context, argv) => mexists(context, argv)[0]),
-  bloomRead("bf.mexists", -3, mexists),
-  bloomRead("bf.card", 2, card),
-  bloomRead("bf.info", -2, info),
-  bloomRead("bf.debug", 2, debug),
+  reads("bf.exists", 3, (context, argv) => mexists(context, argv)[0]),
+  reads("bf.mexists", -3, mexists),
+  reads("bf.card", 2, card),
+  reads("bf.info", -2, info),
+  reads("bf.debug", 2, debug),
 ];

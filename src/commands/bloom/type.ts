@@ -1,5 +1,5 @@
 import { SINCE } from "../../state_versions.ts";
-import { KEY, oneOf, OPTIONAL, token } from "../command_docs/arguments.ts";
+import { oneOf } from "../command_docs/arguments.ts";
 import type { Description, Descriptions } from "../command_docs/describe.ts";
 import type { ReplyDataObject } from "../command_docs/types.ts";
 import type { ModuleType } from "../module_type.ts";
@@ -18,31 +18,30 @@ import {
 import { bloomQueryCommands } from "./query.ts";
 import { memoryBytesOf } from "./sizing.ts";
 
-const ITEM: ReplyDataObject = { name: "item", type: "string" };
-const ITEMS: ReplyDataObject = { ...ITEM, flags: { "~+": ["multiple"] } };
-const ERROR_RATE: ReplyDataObject = { name: "error_rate", type: "double" };
-const CAPACITY: ReplyDataObject = { name: "capacity", type: "integer" };
-const ITERATOR: ReplyDataObject = { name: "iterator", type: "integer" };
-const EXPANSION = { name: "expansion", type: "integer", token: "EXPANSION", ...OPTIONAL };
-const NONSCALING: ReplyDataObject = { ...token("NONSCALING"), ...OPTIONAL };
-
 const CONSTANT = "O(1)";
 const PER_ITEM = "O(K) for each item, where K is the number of hash functions of all sub-filters.";
 const PER_BYTE = "O(N) where N is the size of the chunk.";
+
+// The longer syntaxes, after the key.
+const RESERVE = "error_rate% capacity# [EXPANSION expansion#] [NONSCALING]";
+const INSERT = "[CAPACITY capacity#] [ERROR error%] [EXPANSION expansion#] [NOCREATE] " +
+  "[NONSCALING] (ITEMS) item...";
+const INFO = oneOf("single_value", "CAPACITY|SIZE|FILTERS|ITEMS|EXPANSION");
+const CHUNK = "iterator# data";
 
 function bloom(
   access: "@read" | "@write",
   since: string,
   summary: string,
   complexity: string,
-  args: readonly ReplyDataObject[],
+  afterKey: string | ReplyDataObject = "",
 ): Description {
   return {
     summary,
     since,
     group: "module",
     complexity,
-    arguments: [KEY, ...args],
+    arguments: ["key@", afterKey],
     flags: access === "@read" ? ["module", "fast"] : ["module"],
     categories: ["@bloom", access, ...complexity === CONSTANT ? ["@fast"] : []],
   };
@@ -50,38 +49,23 @@ function bloom(
 
 /** The Bloom filter commands of RedisBloom, which Redis has from version 8 on. */
 const bloomDescriptions: Descriptions = {
-  "bf.reserve": bloom("@write", "1.0.0", "Creates an empty Bloom filter.", CONSTANT, [
-    ERROR_RATE,
-    CAPACITY,
-    EXPANSION,
-    NONSCALING,
-  ]),
-  "bf.add": bloom("@write", "1.0.0", "Adds an item to a Bloom filter.", PER_ITEM, [ITEM]),
-  "bf.madd": bloom("@write", "1.0.0", "Adds items to a Bloom filter.", PER_ITEM, [ITEMS]),
-  "bf.insert": bloom("@write", "1.0.0", "Adds items, with options for a new filter.", PER_ITEM, [
-    { ...CAPACITY, token: "CAPACITY", ...OPTIONAL },
-    { ...ERROR_RATE, name: "error", token: "ERROR", ...OPTIONAL },
-    EXPANSION,
-    { ...token("NOCREATE"), ...OPTIONAL },
-    NONSCALING,
-    token("ITEMS"),
-    ITEMS,
-  ]),
-  "bf.exists": bloom("@read", "1.0.0", "Tests whether an item may be present.", PER_ITEM, [ITEM]),
-  "bf.mexists": bloom("@read", "1.0.0", "Tests whether items may be present.", PER_ITEM, [ITEMS]),
-  "bf.card": bloom("@read", "2.4.4", "Returns the number of added items.", CONSTANT, []),
-  "bf.info": bloom("@read", "1.0.0", "Returns the size and settings of a filter.", CONSTANT, [
-    {
-      ...oneOf("single_value", ["CAPACITY", "SIZE", "FILTERS", "ITEMS", "EXPANSION"].map(token)),
-      ...OPTIONAL,
-    },
-  ]),
-  "bf.debug": bloom("@read", "1.0.0", "Describes each sub-filter.", "O(N) for N sub-filters.", []),
-  "bf.scandump": bloom("@read", "1.0.0", "Returns a chunk of a filter.", PER_BYTE, [ITERATOR]),
-  "bf.loadchunk": bloom("@write", "1.0.0", "Restores a chunk from BF.SCANDUMP.", PER_BYTE, [
-    ITERATOR,
-    { name: "data", type: "string" },
-  ]),
+  "bf.reserve": bloom("@write", "1.0.0", "Creates an empty Bloom filter.", CONSTANT, RESERVE),
+  "bf.add": bloom("@write", "1.0.0", "Adds an item to a Bloom filter.", PER_ITEM, "item"),
+  "bf.madd": bloom("@write", "1.0.0", "Adds items to a Bloom filter.", PER_ITEM, "item..."),
+  "bf.insert": bloom(
+    "@write",
+    "1.0.0",
+    "Adds items, with options for a new filter.",
+    PER_ITEM,
+    INSERT,
+  ),
+  "bf.exists": bloom("@read", "1.0.0", "Tests whether an item may be present.", PER_ITEM, "item"),
+  "bf.mexists": bloom("@read", "1.0.0", "Tests whether items may be present.", PER_ITEM, "item..."),
+  "bf.card": bloom("@read", "2.4.4", "Returns the number of added items.", CONSTANT),
+  "bf.info": bloom("@read", "1.0.0", "Returns the size and settings of a filter.", CONSTANT, INFO),
+  "bf.debug": bloom("@read", "1.0.0", "Describes each sub-filter.", "O(N) for N sub-filters."),
+  "bf.scandump": bloom("@read", "1.0.0", "Returns a chunk of a filter.", PER_BYTE, "iterator#"),
+  "bf.loadchunk": bloom("@write", "1.0.0", "Restores a chunk from BF.SCANDUMP.", PER_BYTE, CHUNK),
 };
 
 /** Bloom filters, as RedisBloom has them. */

@@ -1,8 +1,25 @@
+import { assert } from "../../base/assert.ts";
 import type { Description } from "./describe.ts";
-import type { ReplyDataObject } from "./types.ts";
+import { type ReplyDataObject, type Statuses } from "./types.ts";
 
-/** The first key of a command. */
-export const KEY: ReplyDataObject = { name: "key", type: "key", key_spec_index: 0 };
+/**
+ * The arguments of a command, as a line such as `key@ [COUNT count#] <A|B> (name value)...`.
+ *
+ * - A name in upper case is a keyword. The suffixes #, % and @ mark an integer, a double and a key.
+ * - `[…]` is optional, `<…|…>` is a choice, `(…)` is a group, and "..." repeats what it follows.
+ * - `name:` before an argument or a group gives it that name.
+ *
+ * A list may mix such lines with arguments that are described already.
+ */
+export type Syntax = string | readonly (string | ReplyDataObject)[];
+
+/** The type of an argument by its suffix. */
+const TYPES: Readonly<Record<string, string>> = { "#": "integer", "%": "double", "@": "key" };
+
+/** Marks an argument as optional. */
+export const OPTIONAL = { flags: { "~+": ["optional"] } };
+/** Marks an argument as repeatable. */
+export const MULTIPLE = { flags: { "~+": ["multiple"] } };
 
 /** For `destination numkeys source [source ...]`. */
 export const DESTINATION_AND_SOURCES: Partial<Description> = {
@@ -12,47 +29,87 @@ export const DESTINATION_AND_SOURCES: Partial<Description> = {
   },
 };
 
-/** Describes a keyword argument, as NX. */
-export function token(word: string): ReplyDataObject {
-  return { name: word.toLowerCase(), type: "pure-token", token: word };
+/** Describes an optional argument with several choices, which `|` separates in a line. */
+export function oneOf(name: string, choices: Syntax): ReplyDataObject {
+  const list = typeof choices === "string" ? choices.split("|") : choices;
+  return { name, type: "oneof", ...OPTIONAL, arguments: argumentsOf(list) };
 }
 
-/** Describes an optional argument with several choices. */
-export function oneOf(name: string, choices: readonly ReplyDataObject[]): ReplyDataObject {
-  return { name, type: "oneof", flags: { "~+": ["optional"] }, arguments: choices };
+/** Describes a group of arguments. `traits` are its keyword or its flags. */
+export function block(name: string, traits: ReplyDataObject, syntax: Syntax): ReplyDataObject {
+  return { name, type: "block", ...traits, arguments: argumentsOf(syntax) };
 }
 
 /** Describes the expiry options. `last` is the keyword without a time, as KEEPTTL. */
 export function expiration(last: string): ReplyDataObject {
   return oneOf("expiration", [
-    { name: "seconds", type: "integer", token: "EX" },
-    { name: "milliseconds", type: "integer", token: "PX" },
+    "EX seconds# PX milliseconds#",
     { name: "unix-time-seconds", type: "unix-time", token: "EXAT" },
     { name: "unix-time-milliseconds", type: "unix-time", token: "PXAT" },
-    token(last),
+    last,
   ]);
 }
 
 /** The comparisons of SET and DELEX. */
-export const COMPARISONS: readonly ReplyDataObject[] = [
-  { name: "ifeq-value", type: "string", token: "IFEQ" },
-  { name: "ifne-value", type: "string", token: "IFNE" },
-  { name: "ifdeq-digest", type: "string", token: "IFDEQ" },
-  { name: "ifdne-digest", type: "string", token: "IFDNE" },
-];
+export const COMPARISONS = "IFEQ ifeq-value|IFNE ifne-value|IFDEQ ifdeq-digest|IFDNE ifdne-digest";
 
 /** What happens to the references of consumer groups to deleted entries. */
-export const REFERENCES = oneOf("condition", ["KEEPREF", "DELREF", "ACKED"].map(token));
+export const REFERENCES = oneOf("condition", "KEEPREF|DELREF|ACKED");
 
-/** Marks an argument as optional. */
-export function optional(argument: ReplyDataObject): ReplyDataObject {
-  return { ...argument, flags: { "~+": ["optional"] } };
+/** The arguments of a syntax, as COMMAND DOCS reports them. */
+export function argumentsOf(syntax: Syntax): ReplyDataObject[] {
+  if (typeof syntax === "string") return parseLine(syntax);
+  return syntax.flatMap((part) => typeof part === "string" ? parseLine(part) : [part]);
 }
 
-/** An optional number after a keyword of the same name. */
-export function limit(name: string): ReplyDataObject {
-  return { name, type: "integer", token: name.toUpperCase(), flags: { "~+": ["optional"] } };
+/** Parses a line by recursive descent. */
+function parseLine(line: string): ReplyDataObject[] {
+  const tokens = line.match(/\.\.\.|[[\]<>()|]|\w[\w.-]*\w:|\w+(?:[.-]\w+)*[#%@]?/g) ?? [];
+  let at = 0;
+
+  function sequence(): ReplyDataObject[] {
+    const items: ReplyDataObject[] = [];
+    while (at < tokens.length && !"])>|".includes(tokens[at])) {
+      const next = item();
+      const isRepeated = tokens[at] === "...";
+      if (isRepeated) at++;
+      items.push(isRepeated ? flagged(next, "multiple") : next);
+    }
+    return items;
+  }
+
+  function item(): ReplyDataObject {
+    const token = tokens[at++];
+    if (token.endsWith(":")) return { ...item(), name: token.slice(0, -1) };
+    if ("[(<".includes(token)) {
+      const choices = [grouped("block", sequence())];
+      while (tokens[at++] === "|") choices.push(grouped("block", sequence()));
+      const group = grouped("oneof", choices);
+      return token === "[" ? flagged(group, "optional") : group;
+    }
+    const name = token.replace(/\W$/, "");
+    if (/^[A-Z]/.test(token)) {
+      const hasValue = /^[a-z]/.test(tokens[at] ?? "");
+      if (hasValue) return { ...item(), token };
+      return { name: name.toLowerCase(), type: "pure-token", token };
+    }
+    const type = TYPES[token.slice(-1)] ?? "string";
+    return type === "key" ? { name, type, key_spec_index: 0 } : { name, type };
+  }
+
+  const all = sequence();
+  assert(at === tokens.length, "the brackets of a syntax match");
+  return all;
 }
 
-/** Marks an argument as optional. */
-export const OPTIONAL = { flags: { "~+": ["optional"] } };
+/** Groups several arguments. A single argument needs no group. */
+function grouped(type: "block" | "oneof", items: readonly ReplyDataObject[]): ReplyDataObject {
+  if (items.length === 1) return items[0];
+  return { name: `${items[0].name}-${type}`, type, arguments: items };
+}
+
+function flagged(argument: ReplyDataObject, flag: "optional" | "multiple"): ReplyDataObject {
+  const before = (argument.flags as Statuses | undefined)?.["~+"] ?? [];
+  const flags = flag === "optional" ? [flag, ...before] : [...before, flag];
+  return { ...argument, flags: { "~+": flags } };
+}

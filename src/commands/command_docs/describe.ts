@@ -1,5 +1,6 @@
 import type { Command } from "../command.ts";
-import type { CommandMetadata, KeySpec, ReplyDataObject, Statuses } from "./types.ts";
+import { argumentsOf, type Syntax } from "./arguments.ts";
+import type { CommandMetadata, KeySpec, Statuses } from "./types.ts";
 
 /** What COMMAND and COMMAND DOCS report beyond the fields of a command's entry in the table. */
 export interface Description {
@@ -8,7 +9,7 @@ export interface Description {
   readonly since: string;
   readonly group: string;
   readonly complexity: string;
-  readonly arguments?: readonly ReplyDataObject[];
+  readonly arguments?: Syntax;
   /** Flags besides `write`, `readonly` and `denyoom`, which follow from the entry. */
   readonly flags?: readonly string[];
   /** ACL categories. Default: @write or @read, the group, and @fast or @slow. */
@@ -61,7 +62,7 @@ export function describe(command: Command, description: Description): CommandMet
       since,
       group,
       complexity,
-      ...(description.arguments === undefined ? {} : { arguments: description.arguments }),
+      ...description.arguments !== undefined && { arguments: argumentsOf(description.arguments) },
     },
   };
 }
@@ -83,6 +84,6 @@ function fixedKeys({ keys }: Command): Omit<KeySpec, "flags"> | undefined {
   };
 }
 
-function statuses(words: readonly string[]): Statuses {
-  return words.length === 0 ? { "~": [] } : { "~+": words };
+function statuses(texts: readonly string[]): Statuses {
+  return texts.length === 0 ? { "~": [] } : { "~+": texts };
 }

@@ -1,8 +1,6 @@
-import { OPTIONAL } from "./arguments.ts";
+import { block, MULTIPLE, oneOf, OPTIONAL, type Syntax } from "./arguments.ts";
 import type { Description, Descriptions } from "./describe.ts";
 import { valkeyCommands } from "./valkey.ts";
-
-const ADMIN = ["@admin", "@slow", "@dangerous"];
 
 /** By default, a command of Balsa's own administers the cluster. */
 function own(description: Partial<Description> & Pick<Description, "summary">): Description {
@@ -11,23 +9,17 @@ function own(description: Partial<Description> & Pick<Description, "summary">): 
     group: "cluster",
     complexity: "O(1)",
     flags: ["admin", "noscript", "loading", "stale"],
-    categories: ADMIN,
+    categories: ["@admin", "@slow", "@dangerous"],
     ...description,
   };
 }
 
-const ID = { name: "id", type: "integer" };
-const ADDRESS = { name: "address", type: "string" };
-const MASTER = { name: "master-name", type: "string" };
-const FORCE = { name: "force", type: "pure-token", token: "FORCE", ...OPTIONAL };
-const TENANT = { name: "name", type: "string" };
-const PARAMETERS = {
-  name: "data",
-  type: "block",
-  flags: { "~+": ["multiple"] },
-  arguments: [{ name: "parameter", type: "string" }, { name: "value", type: "string" }],
-};
-const READONLY = { name: "readonly", type: "pure-token", token: "READONLY" };
+/** A subcommand of SENTINEL. */
+function sentinel(summary: string, syntax?: Syntax): Description {
+  return own({ group: "sentinel", summary, arguments: syntax });
+}
+
+const PARAMETERS = block("data", MULTIPLE, "parameter value");
 const CONTAINER = { flags: [], categories: ["@slow"] };
 const HELP = {
   flags: ["loading", "stale"],
@@ -41,52 +33,29 @@ export const ownCommands: Descriptions = {
   "acl|resttoken": own({
     group: "server",
     flags: ["noscript", "loading", "stale"],
-    categories: ADMIN,
     summary: "Return a token by which HTTP requests run as a user",
-    arguments: [{ name: "username", type: "string" }, { name: "password", type: "string" }],
+    arguments: "username password",
   }),
   "client|durability": own({
     group: "connection",
     flags: ["noscript", "loading", "stale"],
     categories: ["@slow", "@connection"],
     summary: "Show or set the durability level of the connection",
-    arguments: [{
-      name: "level",
-      type: "oneof",
-      ...OPTIONAL,
-      arguments: [
-        { name: "disk", type: "pure-token", token: "DISK" },
-        { name: "memory", type: "pure-token", token: "MEMORY" },
-      ],
-    }],
+    arguments: [oneOf("level", "DISK|MEMORY")],
   }),
   "client|consistency": own({
     group: "connection",
     flags: ["noscript", "loading", "stale"],
     categories: ["@slow", "@connection"],
     summary: "Show or set the consistency level of the connection",
-    arguments: [{
-      name: "level",
-      type: "oneof",
-      ...OPTIONAL,
-      arguments: [
-        { name: "linearizable", type: "pure-token", token: "LINEARIZABLE" },
-        { name: "lease", type: "pure-token", token: "LEASE" },
-        { name: "stale", type: "pure-token", token: "STALE" },
-      ],
-    }, { name: "age", type: "string", ...OPTIONAL }],
+    arguments: [oneOf("level", "LINEARIZABLE|LEASE|STALE"), "[age]"],
   }),
   "idempotent": own({
     group: "generic",
     flags: ["denyoom", "noscript", "movablekeys"],
     categories: ["@write", "@slow"],
     summary: "Run a write once for a key: repeated, it answers the reply of the first time",
-    arguments: [
-      { name: "key", type: "string" },
-      { name: "ttl-ms", type: "integer" },
-      { name: "command", type: "string" },
-      { name: "arg", type: "string", flags: { "~+": ["optional", "multiple"] } },
-    ],
+    arguments: "key ttl-ms# command [arg]...",
   }),
   "restorepart": own({
     group: "generic",
@@ -94,41 +63,33 @@ export const ownCommands: Descriptions = {
     flags: [],
     categories: ["@keyspace", "@write", "@slow", "@dangerous"],
     summary: "Add a part to a value that is too large for RESTORE. Used by imports and restores",
-    arguments: [{ name: "key", type: "key", key_spec_index: 0 }, { name: "data", type: "string" }],
+    arguments: "key@ data",
   }),
   "tenant": own({ ...CONTAINER, summary: "A container for commands on tenants" }),
   "tenant|add": own({
     summary: "Create a tenant, and return its password",
-    arguments: [TENANT, { ...PARAMETERS, flags: { "~+": ["optional", "multiple"] } }],
+    arguments: ["name", { ...PARAMETERS, flags: { "~+": ["optional", "multiple"] } }],
   }),
   "tenant|list": own({
     summary: "Get the limits and the usage of tenants",
     complexity: "O(N) where N is the number of tenants",
-    arguments: [{ ...TENANT, ...OPTIONAL }],
+    arguments: "[name]",
   }),
-  "tenant|set": own({ summary: "Set the limits of a tenant", arguments: [TENANT, PARAMETERS] }),
+  "tenant|set": own({ summary: "Set the limits of a tenant", arguments: ["name", PARAMETERS] }),
   "tenant|rotate": own({
     summary: "Give a tenant a new password",
-    arguments: [
-      TENANT,
-      { ...READONLY, ...OPTIONAL },
-      { name: "keep", type: "pure-token", token: "KEEP", ...OPTIONAL },
-    ],
+    arguments: "name [READONLY] [KEEP]",
   }),
   "tenant|revoke": own({
     summary: "Revoke the old or the read-only passwords of a tenant",
-    arguments: [TENANT, {
-      name: "which",
-      type: "oneof",
-      arguments: [{ name: "old", type: "pure-token", token: "OLD" }, READONLY],
-    }],
+    arguments: "name which:<OLD|READONLY>",
   }),
-  "tenant|remove": own({ summary: "Delete a tenant with its data", arguments: [TENANT] }),
+  "tenant|remove": own({ summary: "Delete a tenant with its data", arguments: "name" }),
   "tenant|replace": own({
     summary: "Replace the data of a tenant by those of another, which is removed",
-    arguments: [TENANT, { name: "source", type: "string" }],
+    arguments: "name source",
   }),
-  "tenant|use": own({ summary: "Make the connection one of a tenant", arguments: [TENANT] }),
+  "tenant|use": own({ summary: "Make the connection one of a tenant", arguments: "name" }),
   "tenant|help": own(HELP),
   "raft.cluster": own({
     ...CONTAINER,
@@ -136,15 +97,13 @@ export const ownCommands: Descriptions = {
   }),
   "raft.cluster|init": own({
     summary: "Get the id of the cluster that this node has founded",
-    arguments: [{ name: "cluster-id", type: "string", ...OPTIONAL }],
+    arguments: "[cluster-id]",
   }),
   "raft.cluster|join": own({
     summary: "Answers how a node joins a cluster: when it starts",
-    arguments: [{ ...ADDRESS, flags: { "~+": ["multiple"] } }],
+    arguments: "address...",
   }),
-  "raft.cluster|status": own({
-    summary: "Get what this node knows of the cluster",
-  }),
+  "raft.cluster|status": own({ summary: "Get what this node knows of the cluster" }),
   "raft.cluster|verify": own({ summary: "Begin to compare the data of all members" }),
   "raft.cluster|clear": own({ summary: "Clear the reports of lost writes" }),
   "raft.cluster|resume": own({ summary: "Serve again after a stop as a second cluster" }),
@@ -153,41 +112,29 @@ export const ownCommands: Descriptions = {
     ...CONTAINER,
     summary: "A container for commands on the members of the cluster",
   }),
-  "raft.node|add": own({
-    summary: "Admit a node as a learner",
-    arguments: [ID, ADDRESS],
-  }),
+  "raft.node|add": own({ summary: "Admit a node as a learner", arguments: "id# address" }),
   "raft.node|list": own({ summary: "Get the members of the cluster" }),
-  "raft.node|promote": own({
-    summary: "Make a learner a voter",
-    arguments: [ID, FORCE],
-  }),
-  "raft.node|remove": own({ summary: "Remove a member", arguments: [ID, FORCE] }),
+  "raft.node|promote": own({ summary: "Make a learner a voter", arguments: "id# [FORCE]" }),
+  "raft.node|remove": own({ summary: "Remove a member", arguments: "id# [FORCE]" }),
   "raft.node|help": own(HELP),
   "raft.shard": own({ ...CONTAINER, summary: "A container for commands on shards" }),
-  "raft.shard|add": own({ summary: "Add an empty cluster as a shard", arguments: [ADDRESS] }),
+  "raft.shard|add": own({ summary: "Add an empty cluster as a shard", arguments: "address" }),
   "raft.shard|fix": own({ summary: "Give this shard the slots that have no owner" }),
-  "raft.shard|remove": own({
-    summary: "Remove a shard that has no slots",
-    arguments: [{ name: "shard-id", type: "string" }],
-  }),
+  "raft.shard|remove": own({ summary: "Remove a shard that has no slots", arguments: "shard-id" }),
   "raft.shard|sizes": own({
     summary: "Get the number and size of keys by slot",
-    arguments: [{ name: "cursor", type: "string" }],
+    arguments: "cursor",
   }),
   "raft.shard|status": own({ summary: "Get the status of all shards" }),
   "raft.shard|sync": own({
     summary: "Give all shards the users, functions and settings of this one",
   }),
   "raft.shard|help": own(HELP),
-  "raft.transfer_leader": own({
-    summary: "Hand leadership to another voter",
-    arguments: [{ ...ID, ...OPTIONAL }],
-  }),
+  "raft.transfer_leader": own({ summary: "Hand leadership to another voter", arguments: "[id#]" }),
   "raft.snapshot": own({ summary: "Take a snapshot on this node" }),
   "raft.backup": own({
     summary: "Copy the data of this node, and read the copy in pieces",
-    arguments: [{ ...ID, ...OPTIONAL }, { name: "offset", type: "integer", ...OPTIONAL }],
+    arguments: "[id#] [offset#]",
   }),
   "scannames": own({
     group: "generic",
@@ -195,11 +142,9 @@ export const ownCommands: Descriptions = {
     categories: ["@keyspace", "@read", "@slow"],
     summary: "Iterate over the key names in their order, or over one level of their tree",
     arguments: [
-      { name: "cursor", type: "string" },
+      "cursor",
       { name: "pattern", type: "pattern", token: "MATCH", ...OPTIONAL },
-      { name: "count", type: "integer", token: "COUNT", ...OPTIONAL },
-      { name: "type", type: "string", token: "TYPE", ...OPTIONAL },
-      { name: "delimiter", type: "string", token: "DELIMITER", ...OPTIONAL },
+      "[COUNT count#] [TYPE type] [DELIMITER delimiter]",
     ],
   }),
   "sentinel": own({
@@ -207,73 +152,23 @@ export const ownCommands: Descriptions = {
     group: "sentinel",
     summary: "A container for the questions that clients ask of Redis Sentinel",
   }),
-  "sentinel|get-master-addr-by-name": own({
-    group: "sentinel",
-    summary: "Get the address of the leader",
-    arguments: [MASTER],
-  }),
-  "sentinel|masters": own({
-    group: "sentinel",
-    summary: "Get the state of the leader under each known name",
-  }),
-  "sentinel|master": own({
-    group: "sentinel",
-    summary: "Get the state of the leader",
-    arguments: [MASTER],
-  }),
-  "sentinel|replicas": own({
-    group: "sentinel",
-    summary: "Get the other nodes",
-    arguments: [MASTER],
-  }),
-  "sentinel|slaves": own({
-    group: "sentinel",
-    summary: "Get the other nodes",
-    arguments: [MASTER],
-  }),
-  "sentinel|sentinels": own({
-    group: "sentinel",
-    summary: "Get the other nodes as Sentinels",
-    arguments: [MASTER],
-  }),
-  "sentinel|ckquorum": own({
-    group: "sentinel",
-    summary: "Check whether a leader can be elected",
-    arguments: [MASTER],
-  }),
-  "sentinel|failover": own({
-    group: "sentinel",
-    summary: "Hand leadership to another voter",
-    arguments: [MASTER],
-  }),
-  "sentinel|myid": own({
-    group: "sentinel",
-    summary: "Get the id of this node",
-  }),
-  "sentinel|reset": own({
-    group: "sentinel",
-    summary: "Count the names that match a pattern",
-    arguments: [{ name: "pattern", type: "pattern" }],
-  }),
-  "sentinel|pending-scripts": own({
-    group: "sentinel",
-    summary: "Get no scripts: there are none",
-  }),
-  "sentinel|flushconfig": own({
-    group: "sentinel",
-    summary: "Do nothing: there is no configuration file",
-  }),
-  "sentinel|monitor": own({
-    group: "sentinel",
-    summary: "Refused: the cluster manages its members",
-  }),
-  "sentinel|remove": own({
-    group: "sentinel",
-    summary: "Refused: the cluster manages its members",
-  }),
-  "sentinel|set": own({
-    group: "sentinel",
-    summary: "Refused: the cluster manages its members",
-  }),
+  "sentinel|get-master-addr-by-name": sentinel("Get the address of the leader", "master-name"),
+  "sentinel|masters": sentinel("Get the state of the leader under each known name"),
+  "sentinel|master": sentinel("Get the state of the leader", "master-name"),
+  "sentinel|replicas": sentinel("Get the other nodes", "master-name"),
+  "sentinel|slaves": sentinel("Get the other nodes", "master-name"),
+  "sentinel|sentinels": sentinel("Get the other nodes as Sentinels", "master-name"),
+  "sentinel|ckquorum": sentinel("Check whether a leader can be elected", "master-name"),
+  "sentinel|failover": sentinel("Hand leadership to another voter", "master-name"),
+  "sentinel|myid": sentinel("Get the id of this node"),
+  "sentinel|reset": sentinel("Count the names that match a pattern", [{
+    name: "pattern",
+    type: "pattern",
+  }]),
+  "sentinel|pending-scripts": sentinel("Get no scripts: there are none"),
+  "sentinel|flushconfig": sentinel("Do nothing: there is no configuration file"),
+  "sentinel|monitor": sentinel("Refused: the cluster manages its members"),
+  "sentinel|remove": sentinel("Refused: the cluster manages its members"),
+  "sentinel|set": sentinel("Refused: the cluster manages its members"),
   "sentinel|help": own(HELP),
 };

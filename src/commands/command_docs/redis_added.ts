@@ -1,68 +1,13 @@
-import {
-  COMPARISONS,
-  expiration,
-  KEY,
-  limit,
-  oneOf,
-  optional,
-  REFERENCES,
-  token,
-} from "./arguments.ts";
+import { block, COMPARISONS, expiration, MULTIPLE, oneOf, REFERENCES } from "./arguments.ts";
 import type { Description, Descriptions } from "./describe.ts";
 import type { ReplyDataObject } from "./types.ts";
 
-const ON_OFF = [{
-  name: "enabled",
-  type: "oneof",
-  arguments: [
-    { name: "on", type: "pure-token", token: "ON" },
-    { name: "off", type: "pure-token", token: "OFF" },
-  ],
-}];
-
-const LIMIT: ReplyDataObject = {
-  name: "limit",
-  type: "integer",
-  token: "LIMIT",
-  flags: { "~+": ["optional"] },
-};
-const APPROX: ReplyDataObject = optional(token("APPROX"));
-
-const IDS: ReplyDataObject = {
-  name: "ids",
-  type: "block",
-  token: "IDS",
-  arguments: [
-    { name: "numids", type: "integer" },
-    { name: "id", type: "string", flags: { "~+": ["multiple"] } },
-  ],
-};
-
-const FIELDS: ReplyDataObject = {
-  name: "fields",
-  type: "block",
-  token: "FIELDS",
-  arguments: [
-    { name: "numfields", type: "integer" },
-    { name: "field", type: "string", flags: { "~+": ["multiple"] } },
-  ],
-};
-const FIELDS_AND_VALUES: ReplyDataObject = {
-  name: "fields",
-  type: "block",
-  token: "FIELDS",
-  arguments: [
-    { name: "numfields", type: "integer" },
-    {
-      name: "data",
-      type: "block",
-      flags: { "~+": ["multiple"] },
-      arguments: [{ name: "field", type: "string" }, { name: "value", type: "string" }],
-    },
-  ],
-};
-const CONDITION = oneOf("condition", [token("NX"), token("XX"), token("GT"), token("LT")]);
-const FIELD_CONDITION = oneOf("condition", [token("FNX"), token("FXX")]);
+const IDS = block("ids", { token: "IDS" }, "numids# id...");
+const FIELDS = block("fields", { token: "FIELDS" }, "numfields# field...");
+const FIELDS_AND_VALUES = block("fields", { token: "FIELDS" }, [
+  "numfields#",
+  block("data", MULTIPLE, "field value"),
+]);
 
 const ADMIN = {
   since: "8.6.0",
@@ -78,7 +23,6 @@ const OF_HASH = {
   complexity: "O(1)",
   categories: ["@hash", "@slow"],
 } as const;
-const FIELDSET: ReplyDataObject = { name: "fieldset-name", type: "string" };
 const ALL_SHARDS = ["request_policy:all_shards"];
 
 /** For `NAME numkeys key …`, with `keystep` arguments for each key. */
@@ -89,26 +33,30 @@ function countedKeys(keystep: number): Description["movableKeys"] {
   };
 }
 
-function countsSet(summary: string, options: readonly ReplyDataObject[]): Description {
-  const keys = { ...KEY, flags: { "~+": ["multiple"] } };
+function countsSet(summary: string, options: string): Description {
   return {
     summary,
     since: "8.10.0",
     group: "set",
     complexity: "O(N) where N is the number of members of all sets.",
-    arguments: [{ name: "numkeys", type: "integer" }, keys, ...options],
+    arguments: `numkeys# key@... ${options}`,
     movableKeys: countedKeys(1),
   };
 }
 
-function onFields(summary: string, since: string, args: readonly ReplyDataObject[]): Description {
+function onFields(
+  summary: string,
+  since: string,
+  afterKey: (string | ReplyDataObject)[],
+): Description {
   const complexity = "O(N) where N is the number of specified fields";
-  return { summary, since, group: "hash", complexity, arguments: [KEY, ...args], flags: ["fast"] };
+  const syntax = ["key@", ...afterKey];
+  return { summary, since, group: "hash", complexity, arguments: syntax, flags: ["fast"] };
 }
 
-function setsExpiry(summary: string, time: ReplyDataObject): Description {
+function setsExpiry(summary: string, time: string | ReplyDataObject): Description {
   return {
-    ...onFields(summary, "7.4.0", [time, CONDITION, FIELDS]),
+    ...onFields(summary, "7.4.0", [time, oneOf("condition", "NX|XX|GT|LT"), FIELDS]),
     access: ["RW", "update"],
   };
 }
@@ -130,21 +78,10 @@ export const addedCommands: Descriptions = {
     arguments: [{
       name: "filter",
       type: "oneof",
-      arguments: [{
-        name: "slotsrange",
-        type: "block",
-        token: "SLOTSRANGE",
-        arguments: ["start-slot", "end-slot"].map((name) => ({ name, type: "integer" })),
-      }, {
-        name: "orderby",
-        type: "block",
-        token: "ORDERBY",
-        arguments: [
-          { name: "metric", type: "string" },
-          optional({ name: "limit", type: "integer", token: "LIMIT" }),
-          optional({ name: "order", type: "oneof", arguments: [token("ASC"), token("DESC")] }),
-        ],
-      }],
+      arguments: [
+        block("slotsrange", { token: "SLOTSRANGE" }, "start-slot# end-slot#"),
+        block("orderby", { token: "ORDERBY" }, "metric [LIMIT limit#] order:[ASC|DESC]"),
+      ],
     }],
   },
   delex: {
@@ -152,7 +89,7 @@ export const addedCommands: Descriptions = {
     since: "8.4.0",
     group: "string",
     complexity: "O(1), with IFDEQ and IFDNE O(N) where N is the length of the value.",
-    arguments: [KEY, oneOf("condition", COMPARISONS)],
+    arguments: ["key@", oneOf("condition", COMPARISONS)],
     flags: ["fast"],
     access: ["RW", "delete", "variable_flags"],
   },
@@ -161,7 +98,7 @@ export const addedCommands: Descriptions = {
     since: "8.4.0",
     group: "string",
     complexity: "O(N) where N is the length of the value.",
-    arguments: [KEY],
+    arguments: "key@",
     flags: ["fast"],
   },
   increx: {
@@ -170,16 +107,11 @@ export const addedCommands: Descriptions = {
     group: "string",
     complexity: "O(1)",
     arguments: [
-      KEY,
-      oneOf("increment", [
-        { name: "float", type: "double", token: "BYFLOAT" },
-        { name: "integer", type: "integer", token: "BYINT" },
-      ]),
-      optional(token("SATURATE")),
-      { name: "lowerbound", type: "string", token: "LBOUND", flags: { "~+": ["optional"] } },
-      { name: "upperbound", type: "string", token: "UBOUND", flags: { "~+": ["optional"] } },
+      "key@",
+      oneOf("increment", "BYFLOAT float%|BYINT integer#"),
+      "[SATURATE] [LBOUND lowerbound] [UBOUND upperbound]",
       expiration("PERSIST"),
-      optional(token("ENX")),
+      "[ENX]",
     ],
     flags: ["fast"],
   },
@@ -189,28 +121,23 @@ export const addedCommands: Descriptions = {
     group: "string",
     complexity: "O(N) where N is the number of keys.",
     arguments: [
-      { name: "numkeys", type: "integer" },
-      {
-        name: "data",
-        type: "block",
-        flags: { "~+": ["multiple"] },
-        arguments: [KEY, { name: "value", type: "string" }],
-      },
-      oneOf("condition", [token("NX"), token("XX")]),
+      "numkeys#",
+      block("data", MULTIPLE, "key@ value"),
+      oneOf("condition", "NX|XX"),
       expiration("KEEPTTL"),
     ],
     access: ["OW", "update"],
     tips: ["request_policy:multi_shard", "response_policy:all_succeeded"],
     movableKeys: countedKeys(2),
   },
-  sunioncard: countsSet("Counts the members of the union of sets.", [APPROX, LIMIT]),
-  sdiffcard: countsSet("Counts the members of the first set that no other has.", [LIMIT]),
+  sunioncard: countsSet("Counts the members of the union of sets.", "[APPROX] [LIMIT limit#]"),
+  sdiffcard: countsSet("Counts the members of the first set that no other has.", "[LIMIT limit#]"),
   xdelex: {
     summary: "Deletes entries of a stream, with regard to its consumer groups.",
     since: "8.2.0",
     group: "stream",
     complexity: "O(1) for each entry.",
-    arguments: [KEY, REFERENCES, IDS],
+    arguments: ["key@", REFERENCES, IDS],
     flags: ["fast"],
     access: ["RW", "delete"],
   },
@@ -219,7 +146,7 @@ export const addedCommands: Descriptions = {
     since: "8.2.0",
     group: "stream",
     complexity: "O(1) for each entry.",
-    arguments: [KEY, { name: "group", type: "string" }, REFERENCES, IDS],
+    arguments: ["key@ group", REFERENCES, IDS],
     flags: ["fast"],
     access: ["RW", "update", "delete"],
   },
@@ -228,14 +155,7 @@ export const addedCommands: Descriptions = {
     since: "8.8.0",
     group: "stream",
     complexity: "O(1) for each entry.",
-    arguments: [
-      KEY,
-      { name: "group", type: "string" },
-      { name: "mode", type: "oneof", arguments: ["SILENT", "FAIL", "FATAL"].map(token) },
-      IDS,
-      { name: "count", type: "integer", token: "RETRYCOUNT", flags: { "~+": ["optional"] } },
-      optional(token("FORCE")),
-    ],
+    arguments: ["key@ group mode:<SILENT|FAIL|FATAL>", IDS, "[RETRYCOUNT count#] [FORCE]"],
     flags: ["fast"],
     access: ["RW", "update"],
   },
@@ -244,11 +164,7 @@ export const addedCommands: Descriptions = {
     since: "8.6.0",
     group: "stream",
     complexity: "O(1)",
-    arguments: [
-      KEY,
-      limit("idmp-duration"),
-      limit("idmp-maxsize"),
-    ],
+    arguments: "key@ [IDMP-DURATION idmp-duration#] [IDMP-MAXSIZE idmp-maxsize#]",
     flags: ["fast"],
     access: ["RW", "update"],
   },
@@ -257,33 +173,25 @@ export const addedCommands: Descriptions = {
     since: "8.6.2",
     group: "stream",
     complexity: "O(1)",
-    arguments: [
-      KEY,
-      { name: "pid", type: "string" },
-      { name: "iid", type: "string" },
-      { name: "stream-id", type: "string" },
-    ],
+    arguments: "key@ pid iid stream-id",
     flags: ["fast"],
     access: ["RW", "update"],
   },
-  hexpire: setsExpiry("Set expiry for hash field using relative time to expire (seconds)", {
-    name: "seconds",
-    type: "integer",
-  }),
-  hpexpire: setsExpiry("Set expiry for hash field using relative time to expire (milliseconds)", {
-    name: "milliseconds",
-    type: "integer",
-  }),
+  hexpire: setsExpiry(
+    "Set expiry for hash field using relative time to expire (seconds)",
+    "seconds#",
+  ),
+  hpexpire: setsExpiry(
+    "Set expiry for hash field using relative time to expire (milliseconds)",
+    "milliseconds#",
+  ),
   hexpireat: setsExpiry("Set expiry for hash field using an absolute Unix timestamp (seconds)", {
     name: "unix-time-seconds",
     type: "unix-time",
   }),
   hpexpireat: setsExpiry(
     "Set expiry for hash field using an absolute Unix timestamp (milliseconds)",
-    {
-      name: "unix-time-milliseconds",
-      type: "unix-time",
-    },
+    { name: "unix-time-milliseconds", type: "unix-time" },
   ),
   hpersist: {
     ...onFields("Removes the expiration time for each specified field", "7.4.0", [FIELDS]),
@@ -310,7 +218,7 @@ export const addedCommands: Descriptions = {
     ...onFields(
       "Set the value of one or more fields of a given hash key, and optionally set their expiration.",
       "8.0.0",
-      [FIELD_CONDITION, expiration("KEEPTTL"), FIELDS_AND_VALUES],
+      [oneOf("condition", "FNX|FXX"), expiration("KEEPTTL"), FIELDS_AND_VALUES],
     ),
     access: ["RW", "update"],
   },
@@ -325,29 +233,12 @@ export const addedCommands: Descriptions = {
     ...ADMIN,
     summary: "Begins to count which keys are used most.",
     arguments: [
-      {
-        name: "metrics",
-        type: "block",
-        token: "METRICS",
-        arguments: [
-          { name: "count", type: "integer" },
-          optional(token("CPU")),
-          optional(token("NET")),
-        ],
-      },
-      optional({ name: "k", type: "integer", token: "COUNT" }),
-      optional({ name: "seconds", type: "integer", token: "DURATION" }),
-      optional({ name: "ratio", type: "integer", token: "SAMPLE" }),
+      block("metrics", { token: "METRICS" }, "count# [CPU] [NET]"),
+      "[COUNT k#] [DURATION seconds#] [SAMPLE ratio#]",
     ],
   },
-  "hotkeys|stop": {
-    ...ADMIN,
-    summary: "Stops counting.",
-  },
-  "hotkeys|reset": {
-    ...ADMIN,
-    summary: "Drops what was counted.",
-  },
+  "hotkeys|stop": { ...ADMIN, summary: "Stops counting." },
+  "hotkeys|reset": { ...ADMIN, summary: "Drops what was counted." },
   "hotkeys|get": {
     ...ADMIN,
     summary: "Returns the keys that were used most.",
@@ -372,7 +263,7 @@ export const addedCommands: Descriptions = {
     summary: "Gives a name to a list of fields, for this connection.",
     tips: ALL_SHARDS,
     complexity: "O(N) where N is the number of fields.",
-    arguments: [FIELDSET, { name: "field", type: "string", flags: { "~+": ["multiple"] } }],
+    arguments: "fieldset-name field...",
   },
   "himport|set": {
     ...OF_HASH,
@@ -380,13 +271,13 @@ export const addedCommands: Descriptions = {
     categories: ["@write", "@hash", "@slow"],
     access: ["OW", "update"],
     complexity: "O(N) where N is the number of fields.",
-    arguments: [KEY, FIELDSET, { name: "value", type: "string", flags: { "~+": ["multiple"] } }],
+    arguments: "key@ fieldset-name value...",
   },
   "himport|discard": {
     ...OF_HASH,
     summary: "Forgets a list of fields.",
     tips: ALL_SHARDS,
-    arguments: [FIELDSET],
+    arguments: "fieldset-name",
   },
   "himport|discardall": {
     ...OF_HASH,
@@ -400,19 +291,8 @@ export const addedCommands: Descriptions = {
     categories: ["@keyspace", "@write", "@slow", "@dangerous"],
     complexity: "O(N) where N is the number of keys.",
     arguments: [
-      {
-        name: "data",
-        type: "block",
-        flags: { "~+": ["multiple"] },
-        arguments: [
-          { name: "slot-start", type: "integer" },
-          { name: "slot-last", type: "integer" },
-        ],
-      },
-      {
-        ...optional({ name: "flush-type", type: "oneof" }),
-        arguments: ["ASYNC", "SYNC"].map(token),
-      },
+      block("data", MULTIPLE, "slot-start# slot-last#"),
+      oneOf("flush-type", "ASYNC|SYNC"),
     ],
   },
   waitaof: {
@@ -421,11 +301,7 @@ export const addedCommands: Descriptions = {
     since: "7.2.0",
     group: "generic",
     complexity: "O(1)",
-    arguments: [
-      { name: "numlocal", type: "integer" },
-      { name: "numreplicas", type: "integer" },
-      { name: "timeout", type: "integer" },
-    ],
+    arguments: "numlocal# numreplicas# timeout#",
     flags: ["blocking"],
     categories: ["@slow", "@blocking", "@connection"],
     tips: ["request_policy:all_shards", "response_policy:agg_min"],
@@ -443,7 +319,7 @@ export const addedCommands: Descriptions = {
     since: "7.2.0",
     group: "connection",
     complexity: "O(1)",
-    arguments: ON_OFF,
+    arguments: "enabled:<ON|OFF>",
     flags: ["noscript", "loading", "stale"],
     categories: ["@slow", "@connection"],
   },
@@ -452,14 +328,7 @@ export const addedCommands: Descriptions = {
     since: "7.2.0",
     group: "connection",
     complexity: "O(1)",
-    arguments: [{
-      name: "attr",
-      type: "oneof",
-      arguments: [
-        { name: "libname", type: "string", token: "LIB-NAME" },
-        { name: "libver", type: "string", token: "LIB-VER" },
-      ],
-    }],
+    arguments: "attr:<LIB-NAME libname|LIB-VER libver>",
     flags: ["noscript", "loading", "stale"],
     categories: ["@slow", "@connection"],
     tips: ["request_policy:all_nodes", "response_policy:all_succeeded"],

@@ -1,4 +1,12 @@
-import { COMPARISONS, limit, oneOf, optional, REFERENCES, token } from "./arguments.ts";
+import {
+  argumentsOf,
+  block,
+  COMPARISONS,
+  oneOf,
+  OPTIONAL,
+  REFERENCES,
+  type Syntax,
+} from "./arguments.ts";
 import type { CommandMetadata, Metadata, ReplyData, ReplyDataObject, Statuses } from "./types.ts";
 
 const MAX_AGE: ReplyDataObject = {
@@ -6,70 +14,18 @@ const MAX_AGE: ReplyDataObject = {
   type: "integer",
   token: "MAXAGE",
   since: "7.4.0",
-  flags: { "~+": ["optional"] },
+  ...OPTIONAL,
 };
-const CLAIM: ReplyDataObject = {
-  name: "min-idle-time",
-  type: "integer",
-  token: "CLAIM",
-  flags: { "~+": ["optional"] },
-};
-const HOW_MANY: ReplyDataObject = {
-  name: "how-many",
-  type: "block",
-  flags: { "~+": ["optional"] },
-  arguments: [
-    {
-      name: "selector",
-      type: "oneof",
-      arguments: [
-        { name: "count", type: "integer", token: "COUNT" },
-        { name: "exactly", type: "integer", token: "EXACTLY" },
-      ],
-    },
-    { name: "ordering", type: "oneof", arguments: [token("OBO"), token("BULK")] },
-  ],
-};
-const BIT_OPERATION: ReplyDataObject = {
-  name: "operation",
-  type: "oneof",
-  arguments: ["AND", "OR", "XOR", "NOT", "DIFF", "DIFF1", "ANDOR", "ONE"].map(token),
-};
+
+const HOW_MANY = block(
+  "how-many",
+  OPTIONAL,
+  "selector:<COUNT count#|EXACTLY exactly#> ordering:<OBO|BULK>",
+);
+const BIT_OPERATION = "operation:<AND|OR|XOR|NOT|DIFF|DIFF1|ANDOR|ONE>";
 
 /** What makes XADD idempotent. */
-const IDEMPOTENT = oneOf("idmp", [
-  { name: "pid", type: "string", token: "IDMPAUTO" },
-  {
-    name: "idmp",
-    type: "block",
-    token: "IDMP",
-    arguments: [{ name: "pid", type: "string" }, { name: "iid", type: "string" }],
-  },
-]);
-
-/** Bounds for all streams that XREAD or XREADGROUP reads. */
-const READ_BOUNDS: readonly ReplyDataObject[] = [limit("maxcount"), limit("maxsize")];
-
-/** A command of Redis 7.0 that gained another argument in a later version. */
-function withArgument(
-  { info, docs }: CommandMetadata,
-  since: string,
-  note: string,
-  argument: ReplyDataObject,
-): CommandMetadata {
-  const [arity, ...otherInfo] = info;
-  const { history, arguments: before, ...rest } = docs;
-  const changes = (history as { "~"?: readonly ReplyData[] } | undefined)?.["~"] ?? [];
-  const added = optional(argument);
-  return {
-    info: [-Math.abs(arity), ...otherInfo],
-    docs: {
-      ...rest,
-      history: { "~": [...changes, [since, note]] },
-      arguments: [...before as readonly ReplyData[], added],
-    },
-  };
-}
+const IDEMPOTENT = oneOf("idmp", ["IDMPAUTO pid", block("idmp", { token: "IDMP" }, "pid iid")]);
 
 /** A command of Redis 7.0 with its arguments updated by `change`. */
 function changed(
@@ -90,25 +46,35 @@ function changed(
   };
 }
 
-/** XREAD or XREADGROUP with the bounds that they have had since 8.10. */
+/** A `change` that inserts arguments after the argument with this name. */
+function after(name: string, added: Syntax): (argument: ReplyDataObject) => ReplyDataObject[] {
+  return (argument) => argument.name === name ? [argument, ...argumentsOf(added)] : [argument];
+}
+
+/** ZRANK or ZREVRANK with the argument that they have had since 7.2. */
+function withScore({ info: [arity, ...otherInfo], docs }: CommandMetadata): CommandMetadata {
+  const command: CommandMetadata = { info: [-Math.abs(arity), ...otherInfo], docs };
+  const note = "Added the optional `WITHSCORE` argument.";
+  return changed(command, "7.2.0", note, after("member", "[WITHSCORE]"));
+}
+
+/** XREAD or XREADGROUP with the bounds for all streams, which they have had since 8.10. */
 function withBounds(command: CommandMetadata): CommandMetadata {
+  const note = "Added the `MAXCOUNT` and `MAXSIZE` options.";
   return changed(
     command,
     "8.10.0",
-    "Added the `MAXCOUNT` and `MAXSIZE` options.",
-    (argument) => argument.name === "count" ? [argument, ...READ_BOUNDS] : [argument],
+    note,
+    after("count", "[MAXCOUNT maxcount#] [MAXSIZE maxsize#]"),
   );
 }
 
 /** Derives the metadata of LMOVEM or BLMOVEM from that of the command that moves one element. */
 function movingMany({ info, docs }: CommandMetadata, summary: string): CommandMetadata {
+  const [arity, flags, ...otherInfo] = info;
   return {
     // Scripts may call both commands, which do not block in a script.
-    info: [
-      -Math.abs(info[0]),
-      withoutFlag(info[1], "noscript"),
-      ...info.slice(2),
-    ] as unknown as CommandMetadata["info"],
+    info: [-Math.abs(arity), withoutFlag(flags, "noscript"), ...otherInfo],
     docs: {
       summary,
       since: "8.10.0",
@@ -173,22 +139,19 @@ function changedIn72(before: Metadata): Metadata {
 export function changedCommands(before: Metadata): Metadata {
   const { zrank, zrevrank, set, bitop, xadd, xtrim, xread, xreadgroup, lmove, blmove } = before;
   const references = "Added the `KEEPREF`, `DELREF` and `ACKED` options.";
-  const note = "Added the optional `WITHSCORE` argument.";
-  const withScore = { name: "withscore", type: "pure-token", token: "WITHSCORE" };
+  const comparisons = argumentsOf(COMPARISONS.split("|")).map((each) => ({
+    ...each,
+    since: "8.4.0",
+  }));
   return {
     ...changedIn72(before),
-    zrank: withArgument(zrank, "7.2.0", note, withScore),
-    zrevrank: withArgument(zrevrank, "7.2.0", note, withScore),
+    zrank: withScore(zrank),
+    zrevrank: withScore(zrevrank),
     xadd: changed(
-      changed(
-        xadd,
-        "8.2.0",
-        references,
-        (argument) => argument.name === "nomkstream" ? [argument, REFERENCES] : [argument],
-      ),
+      changed(xadd, "8.2.0", references, after("nomkstream", [REFERENCES])),
       "8.6.0",
       "Added the `IDMP` and `IDMPAUTO` options.",
-      (argument) => argument === REFERENCES ? [argument, IDEMPOTENT] : [argument],
+      after("condition", [IDEMPOTENT]),
     ),
     xread: withBounds(xread),
     xtrim: changed(
@@ -206,7 +169,7 @@ export function changedCommands(before: Metadata): Metadata {
       xreadgroup,
       "8.4.0",
       "Added the `CLAIM` option.",
-      (argument) => argument.name === "milliseconds" ? [argument, CLAIM] : [argument],
+      after("milliseconds", "[CLAIM min-idle-time#]"),
     )),
     "client|kill": changed(
       before["client|kill"],
@@ -223,16 +186,13 @@ export function changedCommands(before: Metadata): Metadata {
       bitop,
       "8.2.0",
       "Added the `DIFF`, `DIFF1`, `ANDOR` and `ONE` operations.",
-      (argument) => [argument.name === "operation" ? BIT_OPERATION : argument],
+      (argument) => argument.name === "operation" ? argumentsOf(BIT_OPERATION) : [argument],
     ),
     set: changed(
       set,
       "8.4.0",
       "Added the `IFEQ`, `IFNE`, `IFDEQ` and `IFDNE` options.",
-      (argument) =>
-        argument.name === "condition"
-          ? [withChoices(argument, COMPARISONS.map((choice) => ({ ...choice, since: "8.4.0" })))]
-          : [argument],
+      (argument) => [argument.name === "condition" ? withChoices(argument, comparisons) : argument],
     ),
   };
 }

@@ -1,11 +1,7 @@
-import { KEY, token } from "./arguments.ts";
+import { block, MULTIPLE } from "./arguments.ts";
 import type { Description, Descriptions } from "./describe.ts";
 
-const LOG_TYPE = {
-  name: "type",
-  type: "oneof",
-  arguments: ["SLOW", "LARGE-REQUEST", "LARGE-REPLY"].map(token),
-};
+const LOG_TYPE = "type:<SLOW|LARGE-REQUEST|LARGE-REPLY>";
 
 function ofCommandLog(summary: string, more: Partial<Description>): Description {
   return {
@@ -30,24 +26,12 @@ function ofMigration(summary: string, more: Partial<Description> = {}): Descript
   });
 }
 
-const MULTIPLE = { type: "block", flags: { "~+": ["multiple"] } };
+const SLOT_RANGES = block("range", MULTIPLE, "start-slot# end-slot#");
 
 /** Commands that Valkey has and Redis does not. `since` is a version of Valkey. */
 export const valkeyCommands: Descriptions = {
   "cluster|migrateslots": ofMigration("Moves slots from this shard to others.", {
-    arguments: [{
-      name: "migration",
-      ...MULTIPLE,
-      arguments: [
-        token("SLOTSRANGE"),
-        {
-          name: "range",
-          ...MULTIPLE,
-          arguments: ["start-slot", "end-slot"].map((name) => ({ name, type: "integer" })),
-        },
-        { name: "node-id", type: "string", token: "NODE" },
-      ],
-    }],
+    arguments: [block("migration", MULTIPLE, ["SLOTSRANGE", SLOT_RANGES, "NODE node-id"])],
   }),
   "cluster|getslotmigrations": ofMigration("Returns the running and recent moves of slots."),
   "cluster|cancelslotmigrations": ofMigration("Cancels the moves of slots from this shard."),
@@ -56,7 +40,7 @@ export const valkeyCommands: Descriptions = {
     since: "9.0.0",
     group: "string",
     complexity: "O(1)",
-    arguments: [KEY, { name: "value", type: "string" }],
+    arguments: "key@ value",
     flags: ["fast"],
     access: ["RW", "access", "delete"],
   },
@@ -65,7 +49,7 @@ export const valkeyCommands: Descriptions = {
     since: "8.0.0",
     group: "scripting",
     complexity: "O(1)",
-    arguments: [{ name: "sha1", type: "string" }],
+    arguments: "sha1",
     flags: ["noscript"],
     categories: ["@slow", "@scripting"],
   },
@@ -74,7 +58,7 @@ export const valkeyCommands: Descriptions = {
     since: "8.0.0",
     group: "connection",
     complexity: "O(1)",
-    arguments: [{ name: "capability", type: "string", flags: { "~+": ["multiple"] } }],
+    arguments: "capability...",
     flags: ["noscript", "loading", "stale"],
     categories: ["@slow", "@connection"],
   },
@@ -83,10 +67,10 @@ export const valkeyCommands: Descriptions = {
     categories: ["@slow"],
   }),
   "commandlog|get": ofCommandLog("Returns the latest entries of a log.", {
-    arguments: [{ name: "count", type: "integer" }, LOG_TYPE],
+    arguments: `count# ${LOG_TYPE}`,
   }),
-  "commandlog|len": ofCommandLog("Returns the length of a log.", { arguments: [LOG_TYPE] }),
-  "commandlog|reset": ofCommandLog("Removes all entries of a log.", { arguments: [LOG_TYPE] }),
+  "commandlog|len": ofCommandLog("Returns the length of a log.", { arguments: LOG_TYPE }),
+  "commandlog|reset": ofCommandLog("Removes all entries of a log.", { arguments: LOG_TYPE }),
   "commandlog|help": ofCommandLog("Returns help on the subcommands.", {
     flags: ["loading", "stale"],
     categories: ["@slow"],

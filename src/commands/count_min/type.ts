@@ -23,22 +23,23 @@ import {
   stringField,
   stringFieldHead,
   unsignedField,
+  unsignedFields,
 } from "../rdb/module.ts";
 import { BadDump } from "../rdb/reader.ts";
 import { usedChunks } from "../rdb/runs.ts";
 import {
   announce,
   DEPTH_MAX,
-  fail,
   inRedisBloom,
   integerIn,
   murmurHash32,
-  namedValues,
   newSketch,
+  refuse,
   sketchAt,
   UINT32_MAX,
+  writeParts,
 } from "../sketches.ts";
-import { commandsOfType, FAST_IN_MODULE, reads, writes } from "../type_commands.ts";
+import { commandsOfType, FAST_IN_MODULE, namedValues, reads, writes } from "../type_commands.ts";
 
 const TYPE = "CMSk-TYPE";
 const COUNTER_BYTES = 4;
@@ -63,15 +64,15 @@ function fits(header: readonly number[]): boolean {
 }
 
 function existing(context: DataContext, key: Bytes): PagedCountMin {
-  return sketchAt(context, key, TYPE) ?? fail("CMS: key does not exist");
+  return sketchAt(context, key, TYPE) ?? refuse("CMS: key does not exist");
 }
 
 /** Creates a sketch. `size` parses the width and the depth, after the key has been checked. */
 function init(context: DataContext, argv: readonly Bytes[], size: () => number[]): Reply {
-  if (context.find(argv[1]) !== undefined) fail("CMS: key already exists");
+  if (context.find(argv[1]) !== undefined) refuse("CMS: key already exists");
   const header = [...size(), 0];
   if (!fits(header)) {
-    fail(`CMS: a sketch may have at most 16 GiB (4 bytes a counter) and a depth of ${DEPTH_MAX}`);
+    refuse(`CMS: a sketch may have at most 16 GiB (4 bytes a counter) and a depth of ${DEPTH_MAX}`);
   }
   newSketch(context, argv[1], TYPE).create(header, bytesOf(header));
   announce(context, argv);
@@ -90,8 +91,8 @@ function initByDimensions(context: DataContext, argv: readonly Bytes[]): Reply {
 function initByProbability(context: DataContext, argv: readonly Bytes[]): Reply {
   return init(context, argv, () => {
     const [error, probability] = [parseDouble(argv[2]) ?? 0, parseDouble(argv[3]) ?? 0];
-    if (error <= 0 || error >= 1) fail("CMS: invalid overestimation value");
-    if (probability <= 0 || probability >= 1) fail("CMS: invalid prob value");
+    if (error <= 0 || error >= 1) refuse("CMS: invalid overestimation value");
+    if (probability <= 0 || probability >= 1) refuse("CMS: invalid prob value");
     let depth = 0;
     for (let reached = 1; reached > probability; reached /= 2) depth++;
     return [Math.ceil(2 / error), depth];
@@ -121,8 +122,8 @@ function incrby(context: DataContext, argv: readonly Bytes[]): Reply {
   if (argv.length % 2 !== 0) return wrongArity("cms.incrby");
   const sketch = existing(context, argv[1]);
   const amounts = argv.filter((_, at) => at > 1 && at % 2 === 1).map((text) => {
-    const amount = parseOffset(text) ?? fail("CMS: Cannot parse number");
-    return amount < 0 ? fail("CMS: Number cannot be negative") : amount;
+    const amount = parseOffset(text) ?? refuse("CMS: Cannot parse number");
+    return amount < 0 ? refuse("CMS: Number cannot be negative") : amount;
   });
   const { header } = sketch;
   const replies = amounts.map((amount, at) => {
@@ -145,22 +146,22 @@ function query(context: DataContext, argv: readonly Bytes[]): Reply {
 /** CMS.MERGE destination numkeys source [source ...] [WEIGHTS weight [weight ...]] */
 function merge(context: DataContext, argv: readonly Bytes[]): Reply {
   const target = existing(context, argv[1]);
-  const keyCount = parseOffset(argv[2]) ?? fail("CMS: invalid numkeys");
-  if (keyCount <= 0) fail("CMS: Number of keys must be positive");
+  const keyCount = parseOffset(argv[2]) ?? refuse("CMS: invalid numkeys");
+  if (keyCount <= 0) refuse("CMS: Number of keys must be positive");
   const weightsAt = argv.findIndex((arg, at) => at > 2 && optionName(arg) === "weights");
-  if (weightsAt < 0 && keyCount !== argv.length - 3) fail("CMS: wrong number of keys");
+  if (weightsAt < 0 && keyCount !== argv.length - 3) refuse("CMS: wrong number of keys");
   if (weightsAt >= 0 && (weightsAt !== 3 + keyCount || argv.length !== 4 + 2 * keyCount)) {
-    fail("CMS: wrong number of keys/weights");
+    refuse("CMS: wrong number of keys/weights");
   }
   const [width, depth] = target.header;
   const sources = argv.slice(3, 3 + keyCount).map((key, at) => {
     const weight = weightsAt < 0
       ? 1
-      : parseOffset(argv[weightsAt + 1 + at]) ?? fail("CMS: invalid weight value");
+      : parseOffset(argv[weightsAt + 1 + at]) ?? refuse("CMS: invalid weight value");
     const sketch = existing(context, key);
     const { header } = sketch;
     if (header[FIELD.width] !== width || header[FIELD.depth] !== depth) {
-      fail("CMS: width/depth is not equal");
+      refuse("CMS: width/depth is not equal");
     }
     return { sketch, weight, total: header[FIELD.total] };
   });
@@ -174,7 +175,7 @@ function merge(context: DataContext, argv: readonly Bytes[]): Reply {
       ? sources.reduce((sum, { weight }, at) => sum + weight * valueOf(at), 0)
       : Number(exact.reduce((sum, weight, at) => sum + weight * BigInt(valueOf(at)), 0n));
   const total = sumOf((at) => sources[at].total);
-  if (total < 0 || total > Number.MAX_SAFE_INTEGER) fail("CMS: MERGE overflow");
+  if (total < 0 || total > Number.MAX_SAFE_INTEGER) refuse("CMS: MERGE overflow");
   const sketches = [target, ...sources.map(({ sketch }) => sketch)];
   const offsets = [...new Set(sketches.flatMap((sketch) => sketch.usedOffsets()))];
   context.hold(offsets.length * SKETCH_PART_BYTES);
@@ -184,7 +185,7 @@ function merge(context: DataContext, argv: readonly Bytes[]): Reply {
       { length: SKETCH_PART_BYTES / COUNTER_BYTES },
       (_, at) => sumOf((source) => uint32At(read[source], at * COUNTER_BYTES)),
     );
-    if (sums.some((sum) => sum < 0 || sum > UINT32_MAX)) fail("CMS: MERGE overflow");
+    if (sums.some((sum) => sum < 0 || sum > UINT32_MAX)) refuse("CMS: MERGE overflow");
     context.ops.work.spend(sums.length);
     return sums.map(uint32Bytes).join("");
   });
@@ -241,11 +242,7 @@ export const countMinType: ModuleType<typeof TYPE, Contents> = {
   }),
   fill(sketch, { header, counters }) {
     sketch.create(header, bytesOf(header));
-    let offset = 0;
-    for (const part of counters()) {
-      sketch.write(offset, part);
-      offset += part.length;
-    }
+    writeParts(sketch, counters());
   },
   read(reader, version) {
     const header = [0, 1, 2].map(() =>
@@ -273,7 +270,7 @@ export const countMinType: ModuleType<typeof TYPE, Contents> = {
     sketch.save(header.with(FIELD.total, total));
   },
   *write({ header, counters }) {
-    yield header.map(unsignedField).join("") + stringFieldHead(bytesOf(header));
+    yield unsignedFields(header) + stringFieldHead(bytesOf(header));
     yield* counters();
   },
 };

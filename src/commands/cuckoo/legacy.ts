@@ -7,5 +7,9 @@ export function* legacyUsedParts(
   start: number,
   end: number,
 ): Generator<[offset: number, part: Bytes]> {
-  for (const part of sketch.parts(start, end)) yield [(start += part.length) - part.length, part];
+  let offset = start;
+  for (const part of sketch.parts(start, end)) {
+    yield [offset, part];
+    offset += part.length;
+  }
 }

@@ -19,19 +19,20 @@ import {
   readUnsignedField,
   stringFieldHead,
   unsignedField,
+  unsignedFields,
 } from "../rdb/module.ts";
 import { BadDump, Reader } from "../rdb/reader.ts";
 import { usedChunks } from "../rdb/runs.ts";
 import {
   announce,
-  fail,
   inRedisBloom,
   integerIn,
-  namedValues,
   newSketch,
+  refuse,
   sketchAt,
+  writeParts,
 } from "../sketches.ts";
-import { commandsOfType, FAST_IN_MODULE, reads, writes } from "../type_commands.ts";
+import { commandsOfType, FAST_IN_MODULE, namedValues, reads, writes } from "../type_commands.ts";
 import {
   CuckooFilter,
   isValid,
@@ -64,7 +65,7 @@ interface Contents {
 }
 
 function existing(context: DataContext, key: Bytes): CuckooFilter {
-  return new CuckooFilter(sketchAt(context, key, TYPE) ?? fail(NOT_FOUND));
+  return new CuckooFilter(sketchAt(context, key, TYPE) ?? refuse(NOT_FOUND));
 }
 
 /** As in RedisBloom, a key of another type counts as missing. */
@@ -96,25 +97,21 @@ function create(context: DataContext, key: Bytes, settings: typeof DEFAULTS): Pa
 /** CF.RESERVE key capacity [BUCKETSIZE size] [MAXITERATIONS iterations] [EXPANSION expansion] */
 function reserve(context: DataContext, argv: readonly Bytes[]): Reply {
   if (argv.length % 2 === 0) return wrongArity("cf.reserve");
-  const capacity = parseOffset(argv[2]) ?? fail("Bad capacity");
+  const capacity = parseOffset(argv[2]) ?? refuse("Bad capacity");
   const option = (name: string, least: number, most: number) => {
     const at = argv.findIndex((arg, at) => at > 2 && optionName(arg) === name.toLowerCase());
     if (at < 0) return undefined;
-    if (parseOffset(argv[at + 1] ?? "") === undefined) fail(`Couldn't parse ${name}`);
-    return integerIn(
-      argv[at + 1],
-      least,
-      most,
-      `${name}: value must be in the range [${least}, ${most}]`,
-    );
+    if (parseOffset(argv[at + 1] ?? "") === undefined) refuse(`Couldn't parse ${name}`);
+    const outOfRange = `${name}: value must be in the range [${least}, ${most}]`;
+    return integerIn(argv[at + 1], least, most, outOfRange);
   };
   const iterations = option("MAXITERATIONS", 1, 65_535) ?? DEFAULTS.iterations;
   const bucketSize = option("BUCKETSIZE", 1, 255) ?? DEFAULTS.bucketSize;
   const expansion = option("EXPANSION", 0, 32_768) ?? DEFAULTS.expansion;
   if (capacity < 2 * bucketSize || capacity > CAPACITY_MAX) {
-    fail(`Capacity must be in the range [2 * BUCKETSIZE, ${CAPACITY_MAX}]`);
+    refuse(`Capacity must be in the range [2 * BUCKETSIZE, ${CAPACITY_MAX}]`);
   }
-  if (sketchAt(context, argv[1], TYPE) !== undefined) fail(EXISTS);
+  if (sketchAt(context, argv[1], TYPE) !== undefined) refuse(EXISTS);
   create(context, argv[1], { capacity, bucketSize, iterations, expansion });
   announce(context, argv);
   return OK;
@@ -129,9 +126,9 @@ function addItems(
 ): number[] {
   const filter = new CuckooFilter(
     sketchAt(context, argv[1], TYPE) ??
-      create(context, argv[1], { ...DEFAULTS, capacity: capacity ?? fail(NOT_FOUND) }),
+      create(context, argv[1], { ...DEFAULTS, capacity: capacity ?? refuse(NOT_FOUND) }),
   );
-  if (filter.shape.filters >= EXPANSIONS_MAX) fail("Maximum expansions reached");
+  if (filter.shape.filters >= EXPANSIONS_MAX) refuse("Maximum expansions reached");
   const results = items.map((item) =>
     isUnique && filter.count(item) > 0 ? 0 : filter.add(item) ? 1 : -1
   );
@@ -164,15 +161,15 @@ function insert(isUnique: boolean): DataRun {
     let capacity = DEFAULTS.capacity;
     let creates = true;
     let at = 2;
-    const next = () => argv[at++] ?? fail(tooFew);
+    const next = () => argv[at++] ?? refuse(tooFew);
     for (;;) {
       const name = insertOption(context, next());
       if (name === "items") break;
       if (name === "nocreate") creates = false;
-      else if (name !== "capacity") fail("Unknown argument received");
-      else capacity = parseOffset(next()) ?? fail("Bad capacity");
+      else if (name !== "capacity") refuse("Unknown argument received");
+      else capacity = parseOffset(next()) ?? refuse("Bad capacity");
       if (capacity < 2 * DEFAULTS.bucketSize || capacity > CAPACITY_MAX) {
-        fail(`Capacity must be in the range [cf-bucket-size * 2, ${CAPACITY_MAX}]`);
+        refuse(`Capacity must be in the range [cf-bucket-size * 2, ${CAPACITY_MAX}]`);
       }
     }
     if (at === argv.length) return tooFew;
@@ -191,7 +188,7 @@ function mexists(context: DataContext, argv: readonly Bytes[]): Reply[] {
 
 /** CF.DEL key item */
 function del(context: DataContext, argv: readonly Bytes[]): Reply {
-  const filter = ifPresent(context, argv[1]) ?? fail("Not found");
+  const filter = ifPresent(context, argv[1]) ?? refuse("Not found");
   if (!filter.delete(argv[2], context.version)) return new BooleanReply(false);
   filter.save();
   announce(context, argv);
@@ -200,7 +197,7 @@ function del(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** CF.COMPACT key */
 function compact(context: DataContext, argv: readonly Bytes[]): Reply {
-  const filter = ifPresent(context, argv[1]) ?? fail("Cuckoo filter was not found");
+  const filter = ifPresent(context, argv[1]) ?? refuse("Cuckoo filter was not found");
   filter.compact(/* isThorough */ true, context.version);
   filter.save();
   announce(context, argv);
@@ -237,6 +234,15 @@ function headerChunk(shape: Shape): Bytes {
   return [...longs, ...shorts].join("");
 }
 
+/** The inverse of `headerChunk`. */
+function readHeaderChunk(chunk: Bytes): Shape {
+  const reader = new Reader(chunk);
+  const long = () => reader.little(4) + reader.little(4) * 2 ** 32;
+  const short = () => reader.little(2);
+  const counts = { items: long(), buckets: long(), deletions: long(), filters: long() };
+  return { ...counts, bucketSize: short(), iterations: short(), expansion: short() };
+}
+
 /** CF.SCANDUMP key iterator. The iterator of a chunk is 1 plus the offset of its end. */
 function scandump(context: DataContext, argv: readonly Bytes[]): Reply {
   const iterator = integerIn(argv[2], 0, Infinity, "Invalid position");
@@ -254,24 +260,15 @@ function loadchunk(context: DataContext, argv: readonly Bytes[]): Reply {
   const [, key, , chunk] = argv;
   const iterator = integerIn(argv[2], 1, Infinity, "Invalid position");
   if (iterator === 1) {
-    if (sketchAt(context, key, TYPE) !== undefined) fail(EXISTS);
-    if (chunk.length !== HEADER_CHUNK_BYTES) fail("Invalid header");
-    const reader = new Reader(chunk);
-    const [items, buckets, deletions, filters] = [0, 1, 2, 3]
-      .map(() => reader.little(4) + reader.little(4) * 2 ** 32);
-    const shape = shapeOf([
-      filters,
-      buckets,
-      items,
-      deletions,
-      ...[0, 1, 2].map(() => reader.little(2)),
-    ]);
-    if (!isValid(shape)) fail("Couldn't create filter!");
+    if (sketchAt(context, key, TYPE) !== undefined) refuse(EXISTS);
+    if (chunk.length !== HEADER_CHUNK_BYTES) refuse("Invalid header");
+    const shape = readHeaderChunk(chunk);
+    if (!isValid(shape)) refuse("Couldn't create filter!");
     createIn(newSketch(context, key, TYPE), shape);
   } else {
     const filter = existing(context, key);
     const start = iterator - 1 - chunk.length;
-    if (chunk === "" || start < 0 || iterator - 1 > filter.bytes) fail("Couldn't load chunk!");
+    if (chunk === "" || start < 0 || iterator - 1 > filter.bytes) refuse("Couldn't load chunk!");
     filter.sketch.write(start, chunk);
     filter.save();
   }
@@ -358,11 +355,9 @@ export const cuckooType: ModuleType<typeof TYPE, Contents> = {
   },
   fill(sketch, { shape, bytes }) {
     createIn(sketch, shape);
-    for (let [filter, offset] = [0, 0]; filter < shape.filters; filter++) {
-      for (const part of bytes(filter)) {
-        sketch.write(offset, part);
-        offset += part.length;
-      }
+    const offsets = offsetsOf(shape);
+    for (let filter = 0; filter < shape.filters; filter++) {
+      writeParts(sketch, bytes(filter), offsets[filter]);
     }
   },
   read,
@@ -375,7 +370,7 @@ export const cuckooType: ModuleType<typeof TYPE, Contents> = {
     }
   },
   *write({ shape, bytes }) {
-    yield numbersOf(shape).map(unsignedField).join("");
+    yield unsignedFields(numbersOf(shape));
     const offsets = offsetsOf(shape);
     for (let filter = 0; filter < shape.filters; filter++) {
       const size = offsets[filter + 1] - offsets[filter];

@@ -4,14 +4,13 @@ import { SINCE } from "../../state_versions.ts";
 import type { SortedSetOperations } from "../../storage/collections/types.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
-import { FIRST_KEY, readCommand, writeCommand } from "../define.ts";
+import { ADDS_TO_KEY, FIRST_KEY, readCommand, writeCommand } from "../define.ts";
 import { formatHumanDouble } from "../numbers/format_float.ts";
 import { parsePosition, parseUnit } from "./arguments.ts";
 import { distanceMeters } from "./distance.ts";
 import { geohashText, type Position, positionOf, scoreOf } from "./geohash.ts";
 import { OptionParser } from "../option_parser.ts";
 import { addMembers } from "../sorted_sets/members.ts";
-import { verbatim } from "../rewrite.ts";
 import { formatShortDouble } from "../numbers/double.ts";
 
 /** GEOADD key [NX|XX] [CH] longitude latitude member [longitude latitude member ...] */
@@ -100,7 +99,7 @@ function roundHalfEven(value: number): number {
 
 /** The commands on positions, except searches. */
 export const geoCommands: readonly Command[] = [
-  writeCommand("geoadd", -5, geoadd, { keys: FIRST_KEY, denyOom: true, rewrite: verbatim }),
+  writeCommand("geoadd", -5, geoadd, ADDS_TO_KEY),
   readCommand("geodist", -4, geodist, { keys: FIRST_KEY }),
   readCommand("geohash", -2, geohash, { keys: FIRST_KEY }),
   readCommand("geopos", -2, geopos, { keys: FIRST_KEY }),

@@ -14,12 +14,11 @@ import type { HashOperations } from "../../storage/collections/types.ts";
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
-import { FIRST_KEY, readCommand, writeCommand } from "../define.ts";
+import { ADDS_TO_KEY, CHANGES_KEY, FIRST_KEY, readCommand, writeCommand } from "../define.ts";
 import { formatLongDouble } from "../numbers/format_float.ts";
 import { NOT_FINITE, OVERFLOW } from "../strings/numbers.ts";
 import { findField, livingFields } from "./living_field.ts";
 import { addLongDoubles, isInfinite, parseLongDouble, ZERO } from "../numbers/long_double.ts";
-import { verbatim } from "../rewrite.ts";
 import { rewriteIncrement } from "./rewrites.ts";
 
 const HASH_NOT_INTEGER = err("hash value is not an integer");
@@ -199,24 +198,19 @@ function hincrbyfloat(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** The commands on hashes, except iteration and field expiry. */
 export const hashCommands: readonly Command[] = [
-  writeCommand("hset", -4, hset, { keys: FIRST_KEY, denyOom: true, rewrite: verbatim }),
-  writeCommand("hmset", -4, hmset, { keys: FIRST_KEY, denyOom: true, rewrite: verbatim }),
-  writeCommand("hsetnx", 4, hsetnx, {
-    keys: FIRST_KEY,
-    denyOom: true,
-    rewrite: verbatim,
-    noopReply: hsetnxNoop,
-  }),
+  writeCommand("hset", -4, hset, ADDS_TO_KEY),
+  writeCommand("hmset", -4, hmset, ADDS_TO_KEY),
+  writeCommand("hsetnx", 4, hsetnx, { ...ADDS_TO_KEY, noopReply: hsetnxNoop }),
   readCommand("hget", 3, hget, { keys: FIRST_KEY }),
   readCommand("hmget", -3, hmget, { keys: FIRST_KEY }),
-  writeCommand("hdel", -3, hdel, { keys: FIRST_KEY, rewrite: verbatim, noopReply: hdelNoop }),
+  writeCommand("hdel", -3, hdel, { ...CHANGES_KEY, noopReply: hdelNoop }),
   readCommand("hexists", 3, hexists, { keys: FIRST_KEY }),
   readCommand("hlen", 2, hlen, { keys: FIRST_KEY }),
   readCommand("hstrlen", 3, hstrlen, { keys: FIRST_KEY }),
   readCommand("hkeys", 2, hkeys, { keys: FIRST_KEY }),
   readCommand("hvals", 2, hvals, { keys: FIRST_KEY }),
   readCommand("hgetall", 2, hgetall, { keys: FIRST_KEY }),
-  writeCommand("hincrby", 4, hincrby, { keys: FIRST_KEY, denyOom: true, rewrite: verbatim }),
+  writeCommand("hincrby", 4, hincrby, ADDS_TO_KEY),
   writeCommand("hincrbyfloat", 4, hincrbyfloat, {
     keys: FIRST_KEY,
     denyOom: true,

@@ -4,9 +4,9 @@ import { type KeyRecord, NO_EXPIRY } from "../../storage/redis_operations.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import {
+  ADDS_TO_KEY,
   ALL_KEYS,
   type DataRun,
-  FIRST_KEY,
   readCommand,
   SUBCOMMAND_KEY,
   writeCommand,
@@ -183,12 +183,7 @@ function guarded(run: DataRun): DataRun {
 
 /** The commands that estimate the number of distinct elements. */
 export const hyperloglogCommands: readonly Command[] = [
-  writeCommand("pfadd", -2, guarded(pfadd), {
-    keys: FIRST_KEY,
-    denyOom: true,
-    rewrite: verbatim,
-    noopReply: pfaddNoop,
-  }),
+  writeCommand("pfadd", -2, guarded(pfadd), { ...ADDS_TO_KEY, noopReply: pfaddNoop }),
   readCommand("pfcount", -2, guarded(pfcount), { keys: ALL_KEYS, countsAsWrite: true }),
   writeCommand("pfmerge", -2, guarded(pfmerge), {
     keys: ALL_KEYS,

@@ -5,15 +5,16 @@ import type { JsonOperations } from "../../storage/json/document.ts";
 import { areEqual, copyValue, heldBytesOf, type JsonValue } from "../../storage/json/value.ts";
 import { writeJson } from "../../storage/json/write.ts";
 import type { Command } from "../command.ts";
+import { fail } from "../command_error.ts";
 import type { DataContext } from "../data_context.ts";
-import { FIRST_KEY, readCommand, writeCommand } from "../define.ts";
 import { parseOffset } from "../parse.ts";
 import { changeMatches, type ValueChange } from "./change_matches.ts";
 import {
   answering,
   checkDepth,
   eachReply,
-  JsonError,
+  jsonRead,
+  jsonWrite,
   NO_PATH,
   pathOf,
   readDocument,
@@ -23,16 +24,13 @@ import {
 } from "./documents.ts";
 import { lastStep } from "./paths/path.ts";
 import { locationOf } from "./paths/select.ts";
-import { verbatim } from "../rewrite.ts";
 
 export const NO_ARRAY = err("Path does not exist or not an array");
 const OUT_OF_BOUNDS = err("index out of bounds");
 const NOT_INTEGER = new ErrorReply("Couldn't parse as integer");
 
 function integerOf(text: Bytes): number {
-  const value = parseOffset(text);
-  if (value === undefined) throw new JsonError(NOT_INTEGER);
-  return value;
+  return parseOffset(text) ?? fail(NOT_INTEGER);
 }
 
 /** The index of an element counted from the end if it is negative. It may be out of range. */
@@ -61,7 +59,7 @@ function adding(
       for (const match of matches) {
         const { length } = match.value as JsonValue[];
         const at = indexIn(length);
-        if (at < 0 || at > length) throw new JsonError(OUT_OF_BOUNDS);
+        if (at < 0 || at > length) fail(OUT_OF_BOUNDS);
         const steps = locationOf(match).length + 1;
         for (const value of values) checkDepth(steps, value);
       }
@@ -90,12 +88,8 @@ function arrappend(context: DataContext, argv: readonly Bytes[]): Reply {
   if (argv.length < 4) return wrongArity("json.arrappend");
   const path = pathOf(context, argv[2]);
   const values = argv.slice(3).map((text) => valueOf(context, text));
-  return changeMatches(
-    context,
-    argv[1],
-    path,
-    adding("json.arrappend", values, (length) => length),
-  );
+  const change = adding("json.arrappend", values, (length) => length);
+  return changeMatches(context, argv[1], path, change);
 }
 
 /** JSON.ARRINSERT key path index value [value ...] */
@@ -184,24 +178,9 @@ function arrindex(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** The JSON commands on arrays. */
 export const jsonArrayCommands: readonly Command[] = [
-  writeCommand("json.arrappend", -3, answering(arrappend), {
-    keys: FIRST_KEY,
-    denyOom: true,
-    rewrite: verbatim,
-  }),
-  writeCommand("json.arrinsert", -4, answering(arrinsert), {
-    keys: FIRST_KEY,
-    denyOom: true,
-    rewrite: verbatim,
-  }),
-  writeCommand("json.arrpop", -2, answering(arrpop), {
-    keys: FIRST_KEY,
-    noopReply: answering(arrpopNoop),
-    rewrite: verbatim,
-  }),
-  writeCommand("json.arrtrim", 5, answering(arrtrim), {
-    keys: FIRST_KEY,
-    rewrite: verbatim,
-  }),
-  readCommand("json.arrindex", -4, answering(arrindex), { keys: FIRST_KEY }),
+  jsonWrite("json.arrappend", -3, arrappend, { denyOom: true }),
+  jsonWrite("json.arrinsert", -4, arrinsert, { denyOom: true }),
+  jsonWrite("json.arrpop", -2, arrpop, { noopReply: answering(arrpopNoop) }),
+  jsonWrite("json.arrtrim", 5, arrtrim),
+  jsonRead("json.arrindex", -4, arrindex),
 ];

@@ -17,7 +17,7 @@ export interface ValueChange {
   /** An upper bound for the bytes of memory that the change adds to each value. */
   readonly addedBytes: number;
   readonly accepts: (value: JsonValue) => boolean;
-  /** Checks all values before the first change. May throw a JsonError. */
+  /** Checks all values before the first change. May throw a CommandError. */
   readonly check?: (matches: readonly Match[]) => void;
   /** Whether a value changes at all; true when absent. */
   readonly isChange?: (value: JsonValue) => boolean;

@@ -11,7 +11,17 @@ import {
   parseJson,
 } from "../../storage/json/parse.ts";
 import { depthOf, isContainer, isInteger, type JsonValue } from "../../storage/json/value.ts";
+import type { DataCommand } from "../command.ts";
+import { CommandError, fail } from "../command_error.ts";
 import type { DataContext } from "../data_context.ts";
+import {
+  CHANGES_KEY,
+  type DataRun,
+  type DataTraits,
+  FIRST_KEY,
+  readCommand,
+  writeCommand,
+} from "../define.ts";
 import { parsePath } from "./paths/parse.ts";
 import { type JsonPath, PathError } from "./paths/path.ts";
 import { type Match, select } from "./paths/select.ts";
@@ -33,16 +43,27 @@ const TOO_DEEP = err("recursion limit exceeded");
 const DOCUMENT_BYTES_MAX = 480 * 1024 * 1024;
 const TOO_LARGE = err(`the document would take more than ${DOCUMENT_BYTES_MAX / 2 ** 20} MiB`);
 
-/** Thrown to answer a command with an error. Throw it only before the first change. */
-export class JsonError extends Error {
-  readonly reply: ErrorReply;
-  constructor(reply: ErrorReply) {
-    super(reply.text);
-    this.reply = reply;
-  }
+/** Defines a read of the document at the first key. */
+export function jsonRead(
+  name: string,
+  arity: number,
+  run: DataRun,
+  traits: DataTraits = {},
+): DataCommand {
+  return readCommand(name, arity, answering(run), { keys: FIRST_KEY, ...traits });
 }
 
-/** Wraps a handler so that a JsonError or PathError becomes an error reply. */
+/** Defines a write to the document at the first key. */
+export function jsonWrite(
+  name: string,
+  arity: number,
+  run: DataRun,
+  traits: DataTraits = {},
+): DataCommand {
+  return writeCommand(name, arity, answering(run), { ...CHANGES_KEY, ...traits });
+}
+
+/** Wraps a handler so that a CommandError or PathError becomes an error reply. */
 export function answering<Result>(
   run: (context: DataContext, argv: readonly Bytes[]) => Result,
 ): (context: DataContext, argv: readonly Bytes[]) => Result | ErrorReply {
@@ -50,7 +71,7 @@ export function answering<Result>(
     try {
       return run(context, argv);
     } catch (error) {
-      if (error instanceof JsonError) return error.reply;
+      if (error instanceof CommandError) return error.reply;
       // The message of an invalid path has no code word, as in RedisJSON.
       if (error instanceof PathError) return new ErrorReply(error.message);
       throw error;
@@ -61,8 +82,7 @@ export function answering<Result>(
 /** Returns the document of a key; undefined when there is none. */
 export function readDocument(context: DataContext, key: Bytes): JsonOperations | undefined {
   const found = context.read(key, JSON_TYPE);
-  if (found instanceof ErrorReply) throw new JsonError(WRONG_TYPE);
-  return found;
+  return found instanceof ErrorReply ? fail(WRONG_TYPE) : found;
 }
 
 /**
@@ -81,33 +101,32 @@ export function rootToReplaceIn(
 
 /** Returns the document of a key for changes. */
 export function editDocument(context: DataContext, key: Bytes): JsonOperations {
-  if (readDocument(context, key) === undefined) throw new JsonError(NO_KEY);
+  if (readDocument(context, key) === undefined) fail(NO_KEY);
   return newDocument(context, key);
 }
 
 /** Like `editDocument`, but the key may be new. */
 export function newDocument(context: DataContext, key: Bytes): JsonOperations {
   const found = context.edit(key, JSON_TYPE);
-  if (found instanceof ErrorReply) throw new JsonError(WRONG_TYPE);
-  return found;
+  return found instanceof ErrorReply ? fail(WRONG_TYPE) : found;
 }
 
 /** Parses a JSON value in an argument. */
 export function valueOf(context: DataContext, text: Bytes): JsonValue {
   if (text.length > SMALL_BYTES) context.ops.work.memory.need(parsedBytes(text));
   context.ops.work.charge(text.length / 4);
-  if (!isUtf8(text)) throw new JsonError(NOT_UTF8);
+  if (!isUtf8(text)) fail(NOT_UTF8);
   try {
     return parseJson(text);
   } catch (error) {
-    if (error instanceof JsonSyntaxError) throw new JsonError(new ErrorReply(error.message));
+    if (error instanceof JsonSyntaxError) fail(new ErrorReply(error.message));
     throw error;
   }
 }
 
 /** Parses a path. Without one, it is the legacy root. */
 export function pathOf({ ops, version }: DataContext, text: Bytes = "."): JsonPath {
-  if (!isUtf8(text)) throw new JsonError(NOT_UTF8);
+  if (!isUtf8(text)) fail(NOT_UTF8);
   if (text.length > SMALL_BYTES) {
     ops.work.memory.hold(estimate("jsonPathPart", version) * countChars(text, ".,[&|\\"));
   }
@@ -152,13 +171,13 @@ export function wrongType(expected: Bytes, found: JsonValue): ErrorReply {
 
 /** Refuses values of `bytes` that would make a document too large. */
 export function checkSize(context: DataContext, bytes: number): void {
-  if (bytes > DOCUMENT_BYTES_MAX) throw new JsonError(TOO_LARGE);
+  if (bytes > DOCUMENT_BYTES_MAX) fail(TOO_LARGE);
   context.ops.work.memory.need(bytes / 2);
 }
 
 /** Refuses a value that would be nested too deep below a location with this many steps. */
 export function checkDepth(steps: number, value: JsonValue): void {
-  if (steps + depthOf(value) > JSON_DEPTH_MAX) throw new JsonError(TOO_DEEP);
+  if (steps + depthOf(value) > JSON_DEPTH_MAX) fail(TOO_DEEP);
 }
 
 /** Changes a value at a location, which may be the root. */

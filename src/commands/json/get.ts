@@ -1,5 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { DoubleReply, err, ErrorReply, type Reply, Status, wrongArity } from "../../resp/reply.ts";
+import { err, ErrorReply, type Reply, Status, wrongArity } from "../../resp/reply.ts";
 import {
   heldBytesOf,
   isInteger,
@@ -9,15 +9,14 @@ import {
 } from "../../storage/json/value.ts";
 import { type JsonLayout, layOut, layoutBytes, writeJson } from "../../storage/json/write.ts";
 import type { Command } from "../command.ts";
+import { fail } from "../command_error.ts";
 import type { DataContext } from "../data_context.ts";
-import { FIRST_KEY, readCommand } from "../define.ts";
-import { formatShortDouble } from "../numbers/double.ts";
+import { shortDoubleReply } from "../numbers/double.ts";
 import { OptionParser } from "../option_parser.ts";
 import {
-  answering,
   eachReply,
   JSON_TYPE,
-  JsonError,
+  jsonRead,
   NO_PATH,
   pathOf,
   readDocument,
@@ -43,10 +42,10 @@ function parseGet(argv: readonly Bytes[]): GetOptions {
   for (const parser = new OptionParser(argv, 2); !parser.isDone;) {
     const { name } = parser;
     if (name === "indent" || name === "newline" || name === "space") {
-      if (!parser.accept(name, 1)) throw new JsonError(wrongArity("json.get"));
+      if (!parser.accept(name, 1)) fail(wrongArity("json.get"));
       layout[name] = parser.take();
     } else if (parser.accept("format")) {
-      if (!parser.accept("string")) throw new JsonError(WRONG_FORMAT);
+      if (!parser.accept("string")) fail(WRONG_FORMAT);
     } else if (!parser.accept("noescape")) paths.push(parser.take());
   }
   return { layout, paths: paths.length === 0 ? ["."] : paths };
@@ -149,12 +148,12 @@ function respOf(value: JsonValue): Reply {
     const members = value.names.flatMap((name, at) => [name, respOf(value.values[at])]);
     return [new Status("{"), ...members];
   }
-  return isInteger(value) ? value : new DoubleReply(formatShortDouble(Number(numberOf(value))));
+  return isInteger(value) ? value : shortDoubleReply(Number(numberOf(value)));
 }
 
 /** The JSON commands that return values. */
 export const jsonGetCommands: readonly Command[] = [
-  readCommand("json.get", -2, answering(get), { keys: FIRST_KEY }),
-  readCommand("json.mget", -3, answering(mget), { keys: { first: 1, last: -2, step: 1 } }),
-  readCommand("json.resp", -2, answering(resp), { keys: FIRST_KEY }),
+  jsonRead("json.get", -2, get),
+  jsonRead("json.mget", -3, mget, { keys: { first: 1, last: -2, step: 1 } }),
+  jsonRead("json.resp", -2, resp),
 ];

@@ -1,14 +1,14 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { ByProtocolReply, err, type ErrorReply, type Reply, wrongArity } from "../../resp/reply.ts";
 import { heldBytesOf, JsonObject, type JsonValue } from "../../storage/json/value.ts";
-import type { Command, DataCommand } from "../command.ts";
+import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
-import { type DataRun, FIRST_KEY, readCommand } from "../define.ts";
+import { type DataRun } from "../define.ts";
 import { optionName } from "../parse.ts";
 import { NO_ARRAY } from "./arrays.ts";
 import {
-  answering,
   eachReply,
+  jsonRead,
   NO_KEY,
   NO_PATH,
   pathOf,
@@ -34,7 +34,7 @@ interface Measure {
 
 /** A command that inspects values of one type. */
 function measuring({ of, noKey, noPath, wrongType }: Measure): DataRun {
-  return answering((context, argv) => {
+  return (context, argv) => {
     const path = pathOf(context, argv[2]);
     const root = readDocument(context, argv[1])?.root;
     if (root === undefined) return path.isLegacy ? null : noKey;
@@ -43,7 +43,7 @@ function measuring({ of, noKey, noPath, wrongType }: Measure): DataRun {
       return reply !== undefined ? reply : path.isLegacy ? wrongType(value) : null;
     };
     return eachReply(selectIn(context, root, path), path, noPath, replyTo);
-  });
+  };
 }
 
 /** JSON.ARRLEN key [path] */
@@ -109,16 +109,15 @@ function debug(context: DataContext, argv: readonly Bytes[]): Reply {
   });
 }
 
-const debugCommand: DataCommand = readCommand("json.debug", -2, answering(debug), {
-  findKeys: (argv) => optionName(argv[1]) === "memory" ? argv.slice(2, 3) : [],
-});
-
 /** The JSON commands that inspect values. */
 export const jsonInspectCommands: readonly Command[] = [
-  readCommand("json.type", -2, answering(type), { keys: FIRST_KEY }),
-  readCommand("json.arrlen", -2, arrlen, { keys: FIRST_KEY }),
-  readCommand("json.strlen", -2, strlen, { keys: FIRST_KEY }),
-  readCommand("json.objlen", -2, objlen, { keys: FIRST_KEY }),
-  readCommand("json.objkeys", -2, objkeys, { keys: FIRST_KEY }),
-  debugCommand,
+  jsonRead("json.type", -2, type),
+  jsonRead("json.arrlen", -2, arrlen),
+  jsonRead("json.strlen", -2, strlen),
+  jsonRead("json.objlen", -2, objlen),
+  jsonRead("json.objkeys", -2, objkeys),
+  jsonRead("json.debug", -2, debug, {
+    keys: undefined,
+    findKeys: (argv) => optionName(argv[1]) === "memory" ? argv.slice(2, 3) : [],
+  }),
 ];

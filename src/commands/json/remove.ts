@@ -4,11 +4,10 @@ import type { JsonLocation } from "../../storage/json/change.ts";
 import { isContainer, JsonObject, type JsonValue, numberOf } from "../../storage/json/value.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
-import { FIRST_KEY, writeCommand } from "../define.ts";
 import {
   announce,
-  answering,
   editDocument,
+  jsonWrite,
   newDocument,
   pathOf,
   rootToReplaceIn,
@@ -16,7 +15,6 @@ import {
   setAt,
 } from "./documents.ts";
 import { outermost, valueAt } from "./paths/locations.ts";
-import { verbatim } from "../rewrite.ts";
 
 /**
  * JSON.DEL key [path], also JSON.FORGET. Removing the last value of the root array or object
@@ -61,11 +59,8 @@ function clear(context: DataContext, argv: readonly Bytes[]): Reply {
   const locations = outermost(matches);
   for (const location of locations) {
     const value = valueAt(json.root as JsonValue, location);
-    setAt(
-      json,
-      location,
-      Array.isArray(value) ? [] : value instanceof JsonObject ? new JsonObject() : 0,
-    );
+    const cleared = Array.isArray(value) ? [] : value instanceof JsonObject ? new JsonObject() : 0;
+    setAt(json, location, cleared);
   }
   if (locations.length > 0) announce(context, "json.clear", argv[1]);
   return locations.length;
@@ -73,16 +68,7 @@ function clear(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** The commands that remove values. */
 export const jsonRemoveCommands: readonly Command[] = [
-  writeCommand("json.del", -2, answering(del), {
-    keys: FIRST_KEY,
-    rewrite: verbatim,
-  }),
-  writeCommand("json.forget", -2, answering(del), {
-    keys: FIRST_KEY,
-    rewrite: verbatim,
-  }),
-  writeCommand("json.clear", -2, answering(clear), {
-    keys: FIRST_KEY,
-    rewrite: verbatim,
-  }),
+  jsonWrite("json.del", -2, del),
+  jsonWrite("json.forget", -2, del),
+  jsonWrite("json.clear", -2, clear),
 ];

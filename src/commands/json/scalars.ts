@@ -1,5 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { ByProtocolReply, DoubleReply, err, type Reply } from "../../resp/reply.ts";
+import { ByProtocolReply, err, type Reply } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
 import {
   doubleValue,
@@ -10,16 +10,15 @@ import {
 } from "../../storage/json/value.ts";
 import { writeJson } from "../../storage/json/write.ts";
 import type { Command, DataCommand } from "../command.ts";
+import { fail } from "../command_error.ts";
 import type { DataContext } from "../data_context.ts";
-import { FIRST_KEY, writeCommand } from "../define.ts";
-import { formatShortDouble } from "../numbers/double.ts";
+import { shortDoubleReply } from "../numbers/double.ts";
 import { power } from "../numbers/exact_math.ts";
 import { changeMatches } from "./change_matches.ts";
 import {
   announce,
-  answering,
   editDocument,
-  JsonError,
+  jsonWrite,
   pathOf,
   selectIn,
   setAt,
@@ -28,7 +27,6 @@ import {
 } from "./documents.ts";
 import { changeEach } from "./paths/locations.ts";
 import type { Match } from "./paths/select.ts";
-import { verbatim } from "../rewrite.ts";
 
 const NO_NUMBER = err("Path does not exist or does not contains a number");
 const NO_STRING = err("Path does not exist or not a string");
@@ -51,7 +49,7 @@ const MULTIPLY: Operation = { ofIntegers: (a, b) => a * b, ofDoubles: (a, b) => 
 const POWER: Operation = {
   ofIntegers(a, b) {
     // RedisJSON accepts 32-bit exponents. Above 64, every base except -1, 0 and 1 overflows.
-    if (b < 0n || b >= 2n ** 32n || (b > 64n && a * a > 1n)) throw new JsonError(OVERFLOW);
+    if (b < 0n || b >= 2n ** 32n || (b > 64n && a * a > 1n)) fail(OVERFLOW);
     return a ** (b > 64n ? 2n + b % 2n : b);
   },
   ofDoubles: power,
@@ -72,12 +70,12 @@ function calculate(
   if (isInteger(a) && isInteger(b) && (isUnsigned || (isSigned(a) && isSigned(b)))) {
     const result = operation.ofIntegers(BigInt(a), BigInt(b));
     const end = isUnsigned ? UNSIGNED_END : SIGNED_END;
-    if (result < -SIGNED_END || result >= end) throw new JsonError(OVERFLOW);
+    if (result < -SIGNED_END || result >= end) fail(OVERFLOW);
     const small = Number(result);
     return Number.isSafeInteger(small) ? small : result;
   }
   const result = operation.ofDoubles(Number(x), Number(y));
-  if (!Number.isFinite(result)) throw new JsonError(NOT_FINITE);
+  if (!Number.isFinite(result)) fail(NOT_FINITE);
   return doubleValue(result);
 }
 
@@ -111,7 +109,7 @@ function isSigned(value: number | bigint): boolean {
 
 /** JSON.NUMINCRBY|JSON.NUMMULTBY|JSON.NUMPOWBY key path number */
 function calculation(name: string, operation: Operation): DataCommand {
-  const run = answering((context, argv) => {
+  return jsonWrite(name, 4, (context, argv) => {
     const path = pathOf(context, argv[2]);
     const by = valueOf(context, argv[3]);
     if (numberOf(by) === undefined) return BAD_NUMBER;
@@ -129,26 +127,19 @@ function calculation(name: string, operation: Operation): DataCommand {
     if (numbers.length > 0) announce(context, name, argv[1]);
     return numbersReply(results, path.isLegacy);
   });
-  return writeCommand(name, 4, run, {
-    keys: FIRST_KEY,
-    rewrite: verbatim,
-  });
 }
 
 /** In RESP2 the numbers are JSON text, for a legacy path only the last one. */
 function numbersReply(results: readonly JsonValue[], isLegacy: boolean): Reply {
   const last = results.findLast((result) => result !== null);
-  const old = !isLegacy
-    ? writeJson([...results])
-    : last === undefined
-    ? NO_NUMBER
-    : writeJson(last);
-  return new ByProtocolReply(old, results.map(numberReply));
+  const resp3 = results.map(numberReply);
+  if (!isLegacy) return new ByProtocolReply(writeJson([...results]), resp3);
+  return new ByProtocolReply(last === undefined ? NO_NUMBER : writeJson(last), resp3);
 }
 
 function numberReply(value: JsonValue): Reply {
   if (value === null || (isInteger(value) && isSigned(value))) return value;
-  return new DoubleReply(formatShortDouble(Number(numberOf(value))));
+  return shortDoubleReply(Number(numberOf(value)));
 }
 
 /** JSON.STRAPPEND key [path] value */
@@ -190,13 +181,6 @@ export const jsonScalarCommands: readonly Command[] = [
   calculation("json.numincrby", ADD),
   calculation("json.nummultby", MULTIPLY),
   calculation("json.numpowby", POWER),
-  writeCommand("json.strappend", -3, answering(strappend), {
-    keys: FIRST_KEY,
-    denyOom: true,
-    rewrite: verbatim,
-  }),
-  writeCommand("json.toggle", 3, answering(toggle), {
-    keys: FIRST_KEY,
-    rewrite: verbatim,
-  }),
+  jsonWrite("json.strappend", -3, strappend, { denyOom: true }),
+  jsonWrite("json.toggle", 3, toggle),
 ];

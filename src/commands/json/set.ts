@@ -5,16 +5,14 @@ import type { JsonLocation } from "../../storage/json/change.ts";
 import type { JsonOperations } from "../../storage/json/document.ts";
 import { copyValue, heldBytesOf, JsonObject, type JsonValue } from "../../storage/json/value.ts";
 import type { Command } from "../command.ts";
+import { CommandError, fail } from "../command_error.ts";
 import type { DataContext } from "../data_context.ts";
-import { FIRST_KEY, writeCommand } from "../define.ts";
 import { OptionParser } from "../option_parser.ts";
-import { verbatim } from "../rewrite.ts";
 import {
   announce,
-  answering,
   checkDepth,
   checkSize,
-  JsonError,
+  jsonWrite,
   newDocument,
   NOT_AT_ROOT,
   pathOf,
@@ -61,8 +59,8 @@ function targetsOf(context: DataContext, root: JsonValue, path: JsonPath, all = 
     return { existing: all ? matches.map(locationOf) : outermost(matches), added: undefined };
   }
   const last = lastStep(path);
-  if (last === undefined) throw new JsonError(DYNAMIC);
-  if (typeof last === "number") throw new JsonError(NO_ELEMENT);
+  if (last === undefined) fail(DYNAMIC);
+  if (typeof last === "number") fail(NO_ELEMENT);
   const [parent] = selectIn(context, root, { ...path, segments: path.segments.slice(0, -1) });
   const isObject = parent !== undefined && parent.value instanceof JsonObject;
   return { existing: [], added: isObject ? [...locationOf(parent), last] : undefined };
@@ -101,10 +99,10 @@ function conditionOf({ version }: DataContext, argv: readonly Bytes[]): string {
     if (condition === "" && parser.accept("nx")) condition = "nx";
     else if (condition === "" && parser.accept("xx")) condition = "xx";
     else if (hasHints && parser.accept("format", 1)) {
-      if (!["JSON", "STRING"].includes(parser.take())) throw new JsonError(err("wrong format"));
+      if (!["JSON", "STRING"].includes(parser.take())) fail(err("wrong format"));
     } else if (hasHints && parser.accept("fpha", 1)) {
-      if (!PACKINGS.includes(parser.takeName())) throw new JsonError(err("invalid FPHA type"));
-    } else throw new JsonError(SYNTAX_ERROR);
+      if (!PACKINGS.includes(parser.takeName())) fail(err("invalid FPHA type"));
+    } else fail(SYNTAX_ERROR);
   }
   return condition;
 }
@@ -123,8 +121,9 @@ function set(context: DataContext, argv: readonly Bytes[]): Reply {
     assignRoot(context, assignment);
   } else {
     if (root === undefined) return condition === "xx" ? null : NOT_AT_ROOT;
-    if (condition !== "" && selectIn(context, root, path).length > 0 !== (condition === "xx")) {
-      return null;
+    if (condition !== "") {
+      const exists = selectIn(context, root, path).length > 0;
+      if (exists !== (condition === "xx")) return null;
     }
     const targets = targetsOf(context, root, path);
     if (!put(context, newDocument(context, key), targets, value)) return null;
@@ -176,7 +175,7 @@ function putOrSkip(context: DataContext, assignment: Assignment): boolean {
     const json = newDocument(context, key);
     return put(context, json, targetsOf(context, json.root as JsonValue, path), value);
   } catch (error) {
-    if (error instanceof JsonError) return false;
+    if (error instanceof CommandError) return false;
     throw error;
   }
 }
@@ -210,21 +209,9 @@ function merge(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** The JSON commands that set values. */
 export const jsonSetCommands: readonly Command[] = [
-  writeCommand("json.set", -4, answering(set), {
-    keys: FIRST_KEY,
-    denyOom: true,
-    rewrite: verbatim,
-  }),
-  writeCommand("json.mset", -4, answering(mset), {
-    keys: { first: 1, last: -1, step: 3 },
-    denyOom: true,
-    rewrite: verbatim,
-  }),
-  writeCommand("json.merge", 4, answering(merge), {
-    keys: FIRST_KEY,
-    denyOom: true,
-    rewrite: verbatim,
-  }),
+  jsonWrite("json.set", -4, set, { denyOom: true }),
+  jsonWrite("json.mset", -4, mset, { denyOom: true, keys: { first: 1, last: -1, step: 3 } }),
+  jsonWrite("json.merge", 4, merge, { denyOom: true }),
 ];
 
 /**

@@ -14,7 +14,15 @@ import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { KEY_TYPES } from "../../storage/types.ts";
 import { moduleType } from "../module_types.ts";
-import { ALL_KEYS, FIRST_KEY, ifMissing, readCommand, TWO_KEYS, writeCommand } from "../define.ts";
+import {
+  ALL_KEYS,
+  CHANGES_KEY,
+  FIRST_KEY,
+  ifMissing,
+  readCommand,
+  TWO_KEYS,
+  writeCommand,
+} from "../define.ts";
 import { OptionParser } from "../option_parser.ts";
 import { optionName, parseInt32 } from "../parse.ts";
 import { verbatim } from "../rewrite.ts";
@@ -229,7 +237,7 @@ export const keyspaceCommands: readonly Command[] = [
       return type?.isCopiedByRedis === false ? undefined : [argv];
     },
   }),
-  writeCommand("move", 3, move, { keys: FIRST_KEY, rewrite: verbatim }),
+  writeCommand("move", 3, move, CHANGES_KEY),
   readCommand("randomkey", 1, randomkey, { readOnlyToken: false }),
   readCommand("dbsize", 1, dbsize),
   writeCommand("flushdb", -1, flushdb, { rewrite: verbatim }),

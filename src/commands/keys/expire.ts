@@ -4,7 +4,7 @@ import { err, ErrorReply, NOT_INTEGER, type Reply } from "../../resp/reply.ts";
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 import type { Command, DataCommand } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
-import { type DataRun, FIRST_KEY, readCommand, writeCommand } from "../define.ts";
+import { CHANGES_KEY, type DataRun, FIRST_KEY, readCommand, writeCommand } from "../define.ts";
 import {
   EX,
   EXAT,
@@ -18,7 +18,6 @@ import {
 } from "./expiry_time.ts";
 import { errQuoting, quoted } from "../help.ts";
 import { OptionParser } from "../option_parser.ts";
-import { verbatim } from "../rewrite.ts";
 
 const NX_CONFLICT = err("NX and XX, GT or LT options at the same time are not compatible");
 const GT_LT_CONFLICT = err("GT and LT options at the same time are not compatible");
@@ -165,9 +164,5 @@ export const expireCommands: readonly Command[] = [
   readCommand("pttl", 2, pttl, { keys: FIRST_KEY }),
   readCommand("expiretime", 2, expiretime, { keys: FIRST_KEY }),
   readCommand("pexpiretime", 2, pexpiretime, { keys: FIRST_KEY }),
-  writeCommand("persist", 2, persist, {
-    keys: FIRST_KEY,
-    rewrite: verbatim,
-    noopReply: persistNoop,
-  }),
+  writeCommand("persist", 2, persist, { ...CHANGES_KEY, noopReply: persistNoop }),
 ];

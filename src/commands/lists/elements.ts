@@ -18,6 +18,8 @@ import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import {
+  ADDS_TO_KEY,
+  CHANGES_KEY,
   type DataRun,
   FIRST_KEY,
   ifMissing,
@@ -26,7 +28,6 @@ import {
   writeCommand,
 } from "../define.ts";
 import { NOT_NEGATABLE, optionName, parseOffset, parsePositive } from "../parse.ts";
-import { verbatim } from "../rewrite.ts";
 import { putBackElements } from "../put_back.ts";
 
 const INDEX_OUT_OF_RANGE = err("index out of range");
@@ -264,47 +265,33 @@ function lremNoop(context: DataContext, argv: readonly Bytes[]): Reply | undefin
 
 /** The commands on lists, except those of search.ts, move.ts and blocking.ts. */
 export const listCommands: readonly Command[] = [
-  writeCommand("lpush", -3, push("head", /* onlyExisting */ false), {
-    keys: FIRST_KEY,
-    denyOom: true,
-    rewrite: verbatim,
-  }),
-  writeCommand("rpush", -3, push("tail", /* onlyExisting */ false), {
-    keys: FIRST_KEY,
-    denyOom: true,
-    rewrite: verbatim,
-  }),
+  writeCommand("lpush", -3, push("head", /* onlyExisting */ false), ADDS_TO_KEY),
+  writeCommand("rpush", -3, push("tail", /* onlyExisting */ false), ADDS_TO_KEY),
   writeCommand("lpushx", -3, push("head", /* onlyExisting */ true), {
-    keys: FIRST_KEY,
-    denyOom: true,
-    rewrite: verbatim,
+    ...ADDS_TO_KEY,
     noopReply: ifMissing(0),
   }),
   writeCommand("rpushx", -3, push("tail", /* onlyExisting */ true), {
-    keys: FIRST_KEY,
-    denyOom: true,
-    rewrite: verbatim,
+    ...ADDS_TO_KEY,
     noopReply: ifMissing(0),
   }),
   writeCommand("lpop", -2, pop("head"), {
-    keys: FIRST_KEY,
+    ...CHANGES_KEY,
     putBack: putBackElements("LPUSH"),
-    rewrite: verbatim,
     noopReply: ifNothingToPop(null, NIL_ARRAY),
   }),
   writeCommand("rpop", -2, pop("tail"), {
-    keys: FIRST_KEY,
+    ...CHANGES_KEY,
     putBack: putBackElements("RPUSH"),
-    rewrite: verbatim,
     noopReply: ifNothingToPop(null, NIL_ARRAY),
   }),
   readCommand("llen", 2, llen, { keys: FIRST_KEY }),
   readCommand("lindex", 3, lindex, { keys: FIRST_KEY }),
-  writeCommand("lset", 4, lset, { keys: FIRST_KEY, denyOom: true, rewrite: verbatim }),
+  writeCommand("lset", 4, lset, ADDS_TO_KEY),
   readCommand("lrange", 4, lrange, { keys: FIRST_KEY }),
-  writeCommand("ltrim", 4, ltrim, { keys: FIRST_KEY, rewrite: verbatim, noopReply: ltrimNoop }),
-  writeCommand("linsert", 5, linsert, { keys: FIRST_KEY, denyOom: true, rewrite: verbatim }),
-  writeCommand("lrem", 4, lrem, { keys: FIRST_KEY, rewrite: verbatim, noopReply: lremNoop }),
+  writeCommand("ltrim", 4, ltrim, { ...CHANGES_KEY, noopReply: ltrimNoop }),
+  writeCommand("linsert", 5, linsert, ADDS_TO_KEY),
+  writeCommand("lrem", 4, lrem, { ...CHANGES_KEY, noopReply: lremNoop }),
 ];
 
 /** The elements that LTRIM stores again as a new list; undefined if they need too much memory. */

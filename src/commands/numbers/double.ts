@@ -147,6 +147,11 @@ export function formatShortDouble(value: number): Bytes {
   return recentTexts[slot];
 }
 
+/** A reply with the text of `formatShortDouble`. */
+export function shortDoubleReply(value: number): Reply {
+  return new DoubleReply(formatShortDouble(value));
+}
+
 function integerText(value: number): Bytes {
   if (Object.is(value, -0)) return "-0";
   // Convert to int32 first, because the runtime formats a double more slowly than a small integer.

@@ -109,6 +109,10 @@ export function unsignedField(value: Uint64): Bytes {
   return writeLength(MODULE_UNSIGNED) + writeLength(value);
 }
 
+export function unsignedFields(values: readonly Uint64[]): Bytes {
+  return values.map(unsignedField).join("");
+}
+
 export function readDoubleField(reader: Reader): number {
   return expectKind(reader, MODULE_DOUBLE).double();
 }

@@ -1,28 +1,8 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { ErrorReply, type Reply } from "../../resp/reply.ts";
+import { ErrorReply } from "../../resp/reply.ts";
+import { CommandError, fail } from "../command_error.ts";
 import { errQuoting, quoted } from "../help.ts";
 import { parseDouble } from "../numbers/double.ts";
-
-/** Thrown to answer a search command with an error. Throw it only before the first change. */
-export class SearchError extends Error {
-  readonly reply: ErrorReply;
-
-  /** A reply given as a plain string gets the error code ERR. */
-  constructor(reply: Bytes | ErrorReply) {
-    super(typeof reply === "string" ? reply : reply.text);
-    this.reply = typeof reply === "string" ? errQuoting(reply) : reply;
-  }
-}
-
-/** Returns the reply of `run`, or that of a SearchError that it throws. */
-export function orRefusal<T extends Reply | Promise<Reply>>(run: () => T): T | ErrorReply {
-  try {
-    return run();
-  } catch (error) {
-    if (error instanceof SearchError) return error.reply;
-    throw error;
-  }
-}
 
 /** An error without an error code, like the errors of RediSearch. */
 export function withoutCode(text: Bytes): ErrorReply {
@@ -30,16 +10,16 @@ export function withoutCode(text: Bytes): ErrorReply {
 }
 
 /** Quotes a client's argument for an error message. */
-export function shown(word: Bytes): Bytes {
-  return `'${quoted(word, 128)}'`;
+export function shown(arg: Bytes): Bytes {
+  return `'${quoted(arg, 128)}'`;
 }
 
 /** The error for an option that RediSearch has and Balsa does not. */
-export function unsupported(what: Bytes): SearchError {
-  return new SearchError(`${what} is not supported: see the manual's page on search`);
+export function unsupported(what: Bytes): CommandError {
+  return new CommandError(`${what} is not supported: see the manual's page on search`);
 }
 
-/** Reads the arguments of a search command in order. All methods throw SearchError. */
+/** Reads the arguments of a search command in order. All methods throw CommandError. */
 export class Arguments {
   readonly #argv: readonly Bytes[];
   #at: number;
@@ -67,7 +47,7 @@ export class Arguments {
 
   /** Consumes the next argument. `option` is the name for the error if the argument is missing. */
   text(option: string): Bytes {
-    if (this.isEnd) throw new SearchError(`Bad arguments for ${option}: an argument is missing`);
+    if (this.isEnd) fail(`Bad arguments for ${option}: an argument is missing`);
     return this.#argv[this.#at++];
   }
 
@@ -80,32 +60,58 @@ export class Arguments {
     const text = this.text(option);
     const number = parseDouble(text);
     if (number !== undefined && number >= min && number <= max) return number;
-    const range = max < Infinity
-      ? ` from ${min} to ${max}`
-      : min > -Infinity
-      ? ` of ${min} or more`
-      : "";
-    throw new SearchError(`Bad arguments for ${option}: ${shown(text)} is not a number${range}`);
+    let range = "";
+    if (max < Infinity) range = ` from ${min} to ${max}`;
+    else if (min > -Infinity) range = ` of ${min} or more`;
+    fail(`Bad arguments for ${option}: ${shown(text)} is not a number${range}`);
   }
 
   integer(option: string, min = 0, max = Infinity): number {
     const number = this.number(option, min, max);
     if (Number.isSafeInteger(number)) return number;
-    throw new SearchError(`Bad arguments for ${option}: ${number} is not an integer`);
+    fail(`Bad arguments for ${option}: ${number} is not an integer`);
   }
 
-  /** Consumes a count, followed by that many arguments. */
-  list(option: string): Bytes[] {
+  /** Consumes a keyword that must be one of the choices. */
+  oneOf<T extends string>(option: string, choices: readonly T[]): T {
+    const keyword = this.keyword(option);
+    const found = choices.find((choice) => choice === keyword);
+    if (found !== undefined) return found;
+    fail(
+      `Bad arguments for ${option}: ${shown(keyword)} is not supported; use ${
+        choices.join(" or ")
+      }`,
+    );
+  }
+
+  /** Consumes the name of a property, and removes its leading "@". */
+  property(option: string): Bytes {
+    return this.text(option).replace(/^@/, "");
+  }
+
+  /** Consumes `AS name` if it comes next, and returns the name. */
+  alias(): Bytes | undefined {
+    return this.accept("AS") ? this.text("AS") : undefined;
+  }
+
+  /** Consumes ASC or DESC if it comes next. Returns 1 for ascending (the default), or -1. */
+  direction(): 1 | -1 {
+    return !this.accept("ASC") && this.accept("DESC") ? -1 : 1;
+  }
+
+  /** Consumes a count of at most `max`, followed by that many arguments. */
+  list(option: string, max = Infinity): Bytes[] {
     const count = this.integer(option);
     if (count > this.#argv.length - this.#at) {
-      throw new SearchError(`Bad arguments for ${option}: expected ${count} arguments`);
+      fail(`Bad arguments for ${option}: expected ${count} arguments`);
     }
+    if (count > max) fail(`${option} takes at most ${max} arguments`);
     this.#at += count;
     return this.#argv.slice(this.#at - count, this.#at);
   }
 
   /** The error for the next argument, which the command does not know. */
-  unknown(): SearchError {
-    return new SearchError(`Unknown argument ${shown(this.#argv[this.#at] ?? "")}`);
+  unknown(): CommandError {
+    return new CommandError(`Unknown argument ${shown(this.#argv[this.#at] ?? "")}`);
   }
 }

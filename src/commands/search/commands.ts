@@ -3,12 +3,12 @@ import { ErrorReply, OK } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
 import type { Command, DataCommand, LocalCommand } from "../command.ts";
 import type { Description, Descriptions } from "../command_docs/describe.ts";
+import { catchingErrors } from "../command_error.ts";
 import type { DataContext } from "../data_context.ts";
 import { type DataRun, type DataTraits, writeCommand } from "../define.ts";
 import { localCommand, type LocalRun } from "../define_local.ts";
 import { since } from "../since.ts";
 import { ftAggregate, ftCursor } from "./aggregate/commands.ts";
-import { orRefusal } from "./arguments.ts";
 import {
   ftAliasadd,
   ftAliasdel,
@@ -58,8 +58,9 @@ export function indexWrite(
   run: DataRun,
   traits: DataTraits = {},
 ): DataCommand {
+  const change = catchingErrors(run);
   const answer: DataRun = (context, argv) =>
-    indexRefusal(context, command, argv) ?? orRefusal(() => run(context, argv));
+    indexRefusal(context, command, argv) ?? change(context, argv);
   // Creating an index needs no check of key permissions, because it changes no other index, and
   // searches return only the keys that their user may read.
   const checksUser = !name.includes("create");
@@ -73,8 +74,10 @@ export function indexWrite(
  * runs without yielding.
  */
 export function indexRead(name: string, arity: number, run: LocalRun): LocalCommand {
-  const answer: LocalRun = (context, argv) => orRefusal(() => run(context, argv));
-  return localCommand(name, arity, answer, { inMulti: "one step", readOnlyToken: true });
+  return localCommand(name, arity, catchingErrors(run), {
+    inMulti: "one step",
+    readOnlyToken: true,
+  });
 }
 
 /** As `indexRead`, for a command whose reply may name keys. A read-only token may not list keys. */
@@ -101,7 +104,7 @@ function olderDrop(name: string, run: DataRun): DataCommand {
  */
 function ignoring(text: Bytes, run: DataRun): DataRun {
   return (context, argv) => {
-    const reply = orRefusal(() => run(context, argv));
+    const reply = catchingErrors(run)(context, argv);
     return reply instanceof ErrorReply && reply.text.includes(text) ? OK : reply;
   };
 }

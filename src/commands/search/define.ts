@@ -1,10 +1,12 @@
 import { SINCE } from "../../state_versions.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { ErrorReply, OK, type Reply } from "../../resp/reply.ts";
+import { READ_ONLY } from "../command.ts";
+import { fail } from "../command_error.ts";
 import type { DataContext } from "../data_context.ts";
 import { JSON_TYPE } from "../json/documents.ts";
 import { limitError } from "../tenants/limits.ts";
-import { Arguments, SearchError } from "./arguments.ts";
+import { Arguments } from "./arguments.ts";
 import type { SearchCatalog } from "./index/catalog.ts";
 import { parseDefinition, withFields } from "./index/parse_schema.ts";
 import type { Definition } from "./index/schema.ts";
@@ -26,19 +28,19 @@ const ALIAS_EXISTS = new ErrorReply("Alias already exists");
 const NO_ALIAS = new ErrorReply("Alias does not exist");
 
 export function catalogOf({ search }: DataContext): SearchCatalog {
-  if (search === undefined) throw new SearchError("Indexes cannot be changed here");
+  if (search === undefined) fail("Indexes cannot be changed here");
   return search;
 }
 
 function indexOf(context: DataContext, name: Bytes): SearchIndex {
   const index = catalogOf(context).find(context.db, name);
-  if (index === undefined) throw new SearchError(UNKNOWN_INDEX);
+  if (index === undefined) fail(UNKNOWN_INDEX);
   return index;
 }
 
 function checkSize(bytes: number): void {
   if (bytes > DEFINITION_BYTES_MAX) {
-    throw new SearchError(`The definition of an index may have ${DEFINITION_BYTES_MAX} bytes`);
+    fail(`The definition of an index may have ${DEFINITION_BYTES_MAX} bytes`);
   }
 }
 
@@ -49,7 +51,7 @@ export function definitionArguments({ version }: DataContext, argv: readonly Byt
 }
 
 /**
- * Returns a new or altered definition if it fits the size and memory limits. Throws SearchError.
+ * Returns a new or altered definition if it fits the size and memory limits. Throws CommandError.
  */
 function checked(context: DataContext, definition: Definition): Definition {
   checkSize(jsonLength(definition));
@@ -60,32 +62,28 @@ function checked(context: DataContext, definition: Definition): Definition {
   const catalog = catalogOf(context);
   const before = catalog.find(definition.db, definition.name)?.definitionBytes ?? 0;
   const refusal = context.refusedGrowth("indexes", catalog.definitionBytes, bytes - before);
-  if (refusal !== undefined) throw new SearchError(refusal);
+  if (refusal !== undefined) fail(refusal);
   return definition;
 }
 
-/** Adds an index. Throws SearchError. */
+/** Adds an index. Throws CommandError. */
 export function createIndex(context: DataContext, definition: Definition): void {
   const catalog = catalogOf(context);
-  if (catalog.find(definition.db, definition.name)) throw new SearchError(INDEX_EXISTS);
+  if (catalog.find(definition.db, definition.name)) fail(INDEX_EXISTS);
   const { tenant } = context;
   const count = catalog.countOf(tenant.id);
   if (count >= tenant.limits["max-indexes"]) {
-    throw new SearchError(limitError("ERR Too many indexes", tenant, "max-indexes"));
+    fail(limitError("ERR Too many indexes", tenant, "max-indexes"));
   }
-  if (count >= INDEXES_MAX) {
-    throw new SearchError(`A cluster has at most ${INDEXES_MAX} indexes: drop one first`);
-  }
+  if (count >= INDEXES_MAX) fail(`A cluster has at most ${INDEXES_MAX} indexes: drop one first`);
   catalog.create(checked(context, definition), !definition.flags.includes("SKIPINITIALSCAN"));
 }
 
 /** FT.CREATE index [option …] SCHEMA field … */
 export function ftCreate(context: DataContext, argv: readonly Bytes[]): Reply {
   if (catalogOf(context).find(context.db, argv[1])) return INDEX_EXISTS;
-  createIndex(
-    context,
-    parseDefinition(context.db, argv[1], definitionArguments(context, argv), context.version),
-  );
+  const args = definitionArguments(context, argv);
+  createIndex(context, parseDefinition(context.db, argv[1], args, context.version));
   return OK;
 }
 
@@ -95,13 +93,10 @@ export function ftAlter(context: DataContext, argv: readonly Bytes[]): Reply {
   const args = definitionArguments(context, argv);
   const scans = !args.accept("SKIPINITIALSCAN");
   if (!args.accept("SCHEMA") || !args.accept("ADD")) {
-    throw new SearchError("FT.ALTER must be followed by SCHEMA ADD");
+    fail("FT.ALTER must be followed by SCHEMA ADD");
   }
-  catalogOf(context).alter(
-    index,
-    checked(context, withFields(index.definition, args, context.version)),
-    scans,
-  );
+  const altered = withFields(index.definition, args, context.version);
+  catalogOf(context).alter(index, checked(context, altered), scans);
   return OK;
 }
 
@@ -126,9 +121,7 @@ export function ftDrop(context: DataContext, argv: readonly Bytes[]): Reply {
 }
 
 function drop(context: DataContext, index: SearchIndex, deletesKeys: boolean): Reply {
-  if (deletesKeys && context.isReplica && !context.isFromSource) {
-    throw new SearchError(new ErrorReply("READONLY You can't write against a read only replica."));
-  }
+  if (deletesKeys && context.isReplica && !context.isFromSource) fail(READ_ONLY);
   catalogOf(context).drop(index);
   if (deletesKeys) deleteKeys(context, index);
   return OK;
@@ -163,9 +156,7 @@ export function ftAliasupdate(context: DataContext, [, alias, name]: readonly By
   const { definition } = indexOf(context, name);
   if (catalog.find(context.db, alias)?.definition.name === alias) return INDEX_EXISTS;
   if (definition.aliases.includes(alias)) return OK;
-  if (definition.aliases.length >= ALIASES_MAX) {
-    throw new SearchError(`An index has at most ${ALIASES_MAX} aliases`);
-  }
+  if (definition.aliases.length >= ALIASES_MAX) fail(`An index has at most ${ALIASES_MAX} aliases`);
   const altered = checked(context, { ...definition, aliases: [...definition.aliases, alias] });
   ftAliasdel(context, ["", alias]);
   catalog.alter(indexOf(context, definition.name), altered, /* scans */ false);

@@ -1,7 +1,8 @@
+import { fail } from "../command_error.ts";
 import { INDEXED_BYTES_MAX } from "./index/document.ts";
 import { withoutEscapes } from "../../base/byte_text.ts";
 import type { Bytes } from "../../base/bytes.ts";
-import { type Arguments, SearchError } from "./arguments.ts";
+import { type Arguments } from "./arguments.ts";
 import type { TextField } from "./index/schema.ts";
 import type { SearchIndex } from "./index/search_index.ts";
 import { foldCase, WORD } from "./index/text.ts";
@@ -46,28 +47,30 @@ export class Excerpts {
     if (args.accept("HIGHLIGHT")) {
       this.#highlighted = fields();
       if (args.accept("TAGS")) {
-        [this.#open, this.#close] = [short(args, "TAGS"), short(args, "TAGS")];
+        this.#open = shortText(args, "TAGS");
+        this.#close = shortText(args, "TAGS");
       }
       return true;
     }
     if (!args.accept("SUMMARIZE")) return false;
-    for (this.#summarized = fields();;) {
+    this.#summarized = fields();
+    for (;;) {
       if (args.accept("FRAGS")) this.#fragments = args.integer("FRAGS", 1);
       else if (args.accept("LEN")) this.#fragmentWords = args.integer("LEN", 1);
-      else if (args.accept("SEPARATOR")) this.#separator = short(args, "SEPARATOR");
+      else if (args.accept("SEPARATOR")) this.#separator = shortText(args, "SEPARATOR");
       else return true;
     }
   }
 
   /**
    * Returns the function that highlights and summarizes texts for this query, or undefined if
-   * neither option was given. `hold` counts the bytes that are added to a text. Throws SearchError.
+   * neither option was given. `hold` counts the bytes that are added to a text. Throws CommandError.
    */
   of(index: SearchIndex, query: Query, hold: (bytes: number) => void): Excerpt | undefined {
     if (this.#highlighted === undefined && this.#summarized === undefined) return undefined;
     const flag = index.definition.flags.find((each) => each === "NOHL" || each === "NOOFFSETS");
     if (flag !== undefined) {
-      throw new SearchError(
+      fail(
         `HIGHLIGHT and SUMMARIZE need an index that was created without ${flag}`,
       );
     }
@@ -114,7 +117,10 @@ export class Excerpts {
       const last = all.at(-1);
       if (last === undefined || at - last.first >= length) {
         all.push({ first: at, end: at + 1, matches: 1 });
-      } else [last.end, last.matches] = [at + 1, last.matches + 1];
+      } else {
+        last.end = at + 1;
+        last.matches++;
+      }
     }
     const best = all.sort((a, b) => b.matches - a.matches).slice(0, this.#fragments)
       .sort((a, b) => a.first - b.first);
@@ -127,10 +133,10 @@ export class Excerpts {
   }
 }
 
-function short(args: Arguments, option: string): Bytes {
+function shortText(args: Arguments, option: string): Bytes {
   const text = args.text(option);
   if (text.length <= TAG_BYTES_MAX) return text;
-  throw new SearchError(`${option} takes texts of at most ${TAG_BYTES_MAX} bytes`);
+  fail(`${option} takes texts of at most ${TAG_BYTES_MAX} bytes`);
 }
 
 /** Splits a text into words, and flags the words that one of the queries selects. */

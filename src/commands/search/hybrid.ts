@@ -3,14 +3,15 @@
 // (RRF), the sum of 1 / (constant + rank). With LINEAR it is a weighted sum of the two scores.
 
 import type { Bytes } from "../../base/bytes.ts";
-import { ByProtocolReply, DoubleReply, MapReply, type Reply } from "../../resp/reply.ts";
+import { ByProtocolReply, DoubleReply, type Reply } from "../../resp/reply.ts";
+import { fail } from "../command_error.ts";
 import type { LocalContext } from "../local_context.ts";
+import { namedValues } from "../type_commands.ts";
 import { Aggregation, type Match, type Matches } from "./aggregate/aggregation.ts";
 import { Pipeline } from "./aggregate/pipeline.ts";
 import { limitStep } from "./aggregate/steps.ts";
-import { type Row, toReply } from "./aggregate/values.ts";
-import { Arguments, SearchError, shown, unsupported } from "./arguments.ts";
-import { oneOf } from "./index/parse_schema.ts";
+import { type Row, rowReply } from "./aggregate/values.ts";
+import { Arguments, shown, unsupported } from "./arguments.ts";
 import type { SearchIndex } from "./index/search_index.ts";
 import { readIndex } from "./lookup.ts";
 import { scorerOf, search } from "./query/execute.ts";
@@ -18,7 +19,6 @@ import type { Candidate } from "./query/match.ts";
 import { checkNearestCount, parseQuery, probeOf } from "./query/parse_query.ts";
 import { ALL, joined, type Query, type VectorTerm } from "./query/query.ts";
 import { type ScorerName, SCORERS } from "./query/score.ts";
-import { statusMap } from "./results.ts";
 import { mapped, sorted } from "./sliced.ts";
 import { COST, type Task, type TaskContext } from "./task.ts";
 
@@ -29,7 +29,7 @@ const MATCH_BYTES = 300;
 /** A match of one of the two searches. A higher score is better. */
 type Ranked = readonly [id: number, score: number];
 
-/** The clauses SEARCH, VSIM and COMBINE. The constructor throws SearchError. */
+/** The clauses SEARCH, VSIM and COMBINE. The constructor throws CommandError. */
 class Fusion {
   readonly text: Bytes;
   scorer: ScorerName = "BM25STD";
@@ -53,13 +53,15 @@ class Fusion {
   combinedName = "__score";
 
   constructor(args: Arguments) {
-    if (!args.accept("SEARCH")) throw new SearchError("FT.HYBRID needs SEARCH after the index");
-    for (this.text = args.text("SEARCH"); !args.accept("VSIM");) {
-      if (args.accept("SCORER")) this.scorer = oneOf("SCORER", args, SCORERS);
+    if (!args.accept("SEARCH")) fail("FT.HYBRID needs SEARCH after the index");
+    this.text = args.text("SEARCH");
+    while (!args.accept("VSIM")) {
+      if (args.accept("SCORER")) this.scorer = args.oneOf("SCORER", SCORERS);
       else if (args.accept("YIELD_SCORE_AS")) this.scoreNames[0] = args.text("YIELD_SCORE_AS");
-      else throw args.isEnd ? new SearchError("FT.HYBRID needs VSIM after SEARCH") : args.unknown();
+      else if (args.isEnd) fail("FT.HYBRID needs VSIM after SEARCH");
+      else throw args.unknown();
     }
-    this.field = args.text("VSIM").replace(/^@/, "");
+    this.field = args.property("VSIM");
     this.vector = args.text("VSIM");
     if (args.accept("KNN")) this.#takeMethod(new Arguments(args.list("KNN")), "K");
     else if (args.accept("RANGE")) this.#takeMethod(new Arguments(args.list("RANGE")), "RADIUS");
@@ -81,7 +83,7 @@ class Fusion {
         args.number(args.keyword(""), 0);
       } else throw args.unknown();
     }
-    if (value === undefined) throw new SearchError(`Missing required argument ${required}`);
+    if (value === undefined) fail(`Missing required argument ${required}`);
     if (required === "K") this.count = value;
     else this.radius = value;
   }
@@ -97,7 +99,7 @@ class Fusion {
   }
 
   #takeCombination(outer: Arguments): void {
-    this.isLinear = oneOf("COMBINE", outer, ["RRF", "LINEAR"]) === "LINEAR";
+    this.isLinear = outer.oneOf("COMBINE", ["RRF", "LINEAR"]) === "LINEAR";
     const args = new Arguments(/^\d+$/.test(outer.peek()) ? outer.list("COMBINE") : []);
     while (!args.isEnd) {
       if (args.accept("WINDOW")) this.window = args.integer("WINDOW", 1);
@@ -127,18 +129,14 @@ export function ftHybrid(local: LocalContext, argv: readonly Bytes[]): Reply | P
     const matches = new FusedMatches(context, index, fusion, pipeline);
     const aggregation = new Aggregation(context, index, matches, pipeline);
     const rows = yield* aggregation.read(context, Infinity);
-    const results = yield* mapped(
-      rows,
-      (row) => new MapReply(Array.from(row, ([name, value]) => [name, toReply(value)])),
-      context,
-    );
-    const entries: [string, Reply][] = [
-      ["total_results", aggregation.total ?? matches.total],
-      ["results", results],
-      ["warnings", []],
-      ["execution_time", new DoubleReply(String(local.node.monotonicMs() - startMs))],
-    ];
-    return new ByProtocolReply(entries.flat(1), statusMap(entries));
+    const results = yield* mapped(rows, rowReply, context);
+    const values = {
+      total_results: aggregation.total ?? matches.total,
+      results,
+      warnings: [],
+      execution_time: new DoubleReply(String(local.node.monotonicMs() - startMs)),
+    };
+    return new ByProtocolReply(Object.entries<Reply>(values).flat(), namedValues(values));
   }, { timeoutMs: pipeline.timeoutMs, namesFields: true });
 }
 
@@ -159,19 +157,14 @@ class FusedMatches implements Matches {
     const parse = (text: Bytes) => {
       const { query, nearest } = parseQuery(index, text, options);
       if (nearest === undefined) return query;
-      throw new SearchError("A query of FT.HYBRID cannot have KNN: use VSIM");
+      fail("A query of FT.HYBRID cannot have KNN: use VSIM");
     };
-    const field = index.field(fusion.field);
-    if (field.type !== "VECTOR") {
-      throw new SearchError(`${shown(field.name)} is not a VECTOR field`);
-    }
+    const field = index.vectorField(fusion.field);
     const name = /^\$(\w+)$/.exec(fusion.vector)?.[1];
     const blob = name === undefined ? fusion.vector : options.params.get(name);
-    if (blob === undefined) throw new SearchError(`No such parameter ${shown(name!)}`);
-    checkNearestCount(
-      Math.max(fusion.count, Math.min(fusion.window, index.progress.documents)),
-      context.resultsMax,
-    );
+    if (blob === undefined) fail(`No such parameter ${shown(name!)}`);
+    const windowCount = Math.min(fusion.window, index.progress.documents);
+    checkNearestCount(Math.max(fusion.count, windowCount), context.resultsMax);
     this.#index = index;
     this.#fusion = fusion;
     this.#text = parse(fusion.text);
@@ -198,11 +191,8 @@ class FusedMatches implements Matches {
       }
     }
     this.total = found.size;
-    const best = yield* sorted(
-      [...found.values()],
-      (a, b) => b.score - a.score || a.id - b.id,
-      context,
-    );
+    const all = [...found.values()];
+    const best = yield* sorted(all, (a, b) => b.score - a.score || a.id - b.id, context);
     return best.map(({ id, row }) => ({ id, rowOf: () => row }));
   }
 

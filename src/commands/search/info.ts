@@ -1,14 +1,14 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { ByProtocolReply, DoubleReply, type Reply, SetReply, Status } from "../../resp/reply.ts";
 import type { LocalContext } from "../local_context.ts";
+import { namedValues } from "../type_commands.ts";
 import { POSTINGS, VECTORS } from "./index/layout.ts";
 import type { Field } from "./index/schema.ts";
 import type { SearchIndex } from "./index/search_index.ts";
 import { UNKNOWN_INDEX } from "./lookup.ts";
-import { statusMap } from "./results.ts";
 import type { Task, TaskContext } from "./task.ts";
 
-type Entries = (readonly [string, Reply])[];
+type Values = Record<string, Reply>;
 
 /** Runs a short read of the definitions, which does not wait for an index to be complete. */
 export function readCatalog(
@@ -41,8 +41,8 @@ export function ftInfo(local: LocalContext, argv: readonly Bytes[]): Reply | Pro
 }
 
 /** Fields for internals of RediSearch, included because some clients find fields by position. */
-function zeros(names: string): Entries {
-  return names.split(" ").map((name) => [name, 0]);
+function zeros(names: string): Values {
+  return Object.fromEntries(names.split(" ").map((name) => [name, 0]));
 }
 
 function infoOf(index: SearchIndex, context: TaskContext): Reply {
@@ -51,74 +51,59 @@ function infoOf(index: SearchIndex, context: TaskContext): Reply {
   const share = progress.scannedKeys / Math.max(1, index.ops.size(definition.db));
   const last = progress.lastFailure;
   const [failedKey, failure] = last && context.isVisible(last[0]) ? last : ["N/A", "N/A"];
-  const optional = (name: string, value: Reply | undefined): Entries =>
-    value === undefined ? [] : [[name, value]];
-  return statusMap([
-    ["index_name", definition.name],
-    ["index_options", definition.flags],
-    [
-      "index_definition",
-      statusMap([
-        ["key_type", definition.on],
-        ["prefixes", definition.prefixes],
-        ["default_language", definition.language],
-        ["default_score", new DoubleReply(String(definition.score))],
-        ...optional("score_field", scoreField),
-      ]),
-    ],
-    ["attributes", definition.fields.map(fieldReply)],
-    ["num_docs", progress.documents],
+  return namedValues({
+    index_name: definition.name,
+    index_options: definition.flags,
+    index_definition: namedValues({
+      key_type: definition.on,
+      prefixes: definition.prefixes,
+      default_language: definition.language,
+      default_score: new DoubleReply(String(definition.score)),
+      ...scoreField !== undefined && { score_field: scoreField },
+    }),
+    attributes: definition.fields.map(fieldReply),
+    num_docs: progress.documents,
     ...zeros("max_doc_id num_terms"),
-    ["num_records", tree.rankOf(VECTORS + 1) - tree.rankOf(POSTINGS)],
+    num_records: tree.rankOf(VECTORS + 1) - tree.rankOf(POSTINGS),
     ...zeros(
       "inverted_sz_mb vector_index_sz_mb total_inverted_index_blocks offset_vectors_sz_mb " +
         "doc_table_size_mb sortable_values_size_mb key_table_size_mb records_per_doc_avg " +
         "bytes_per_record_avg offsets_per_term_avg offset_bits_per_record_avg",
     ),
-    ["hash_indexing_failures", progress.failures],
-    ["indexing", Number(isScanning)],
-    ["percent_indexed", new DoubleReply(String(isScanning ? Math.min(0.99, share) : 1))],
-    [
-      "gc_stats",
-      statusMap(zeros(
-        "bytes_collected total_ms_run total_cycles average_cycle_time_ms last_run_time_ms " +
-          "gc_numeric_trees_missed gc_blocks_denied",
-      )),
-    ],
-    ["cursor_stats", statusMap(zeros("global_idle global_total index_capacity index_total"))],
-    ...optional("stopwords_list", stopWords),
+    hash_indexing_failures: progress.failures,
+    indexing: Number(isScanning),
+    percent_indexed: new DoubleReply(String(isScanning ? Math.min(0.99, share) : 1)),
+    gc_stats: namedValues(zeros(
+      "bytes_collected total_ms_run total_cycles average_cycle_time_ms last_run_time_ms " +
+        "gc_numeric_trees_missed gc_blocks_denied",
+    )),
+    cursor_stats: namedValues(zeros("global_idle global_total index_capacity index_total")),
+    ...stopWords !== undefined && { stopwords_list: stopWords },
     ...zeros(
       "cleaning number_of_uses total_indexing_time geoshapes_sz_mb tag_overhead_sz_mb " +
         "text_overhead_sz_mb total_index_memory_sz_mb",
     ),
-    ["aliases", definition.aliases],
-    [
-      "Index Errors",
-      statusMap([
-        ["indexing failures", progress.failures],
-        ["last indexing error", failure],
-        ["last indexing error key", failedKey],
-        ["background indexing status", progress.defect === undefined ? "OK" : "stopped"],
-      ]),
-    ],
-  ]);
+    aliases: definition.aliases,
+    "Index Errors": namedValues({
+      "indexing failures": progress.failures,
+      "last indexing error": failure,
+      "last indexing error key": failedKey,
+      "background indexing status": progress.defect === undefined ? "OK" : "stopped",
+    }),
+  });
 }
 
 function fieldReply(field: Field): Reply {
-  const entries: Entries = [
-    ["identifier", field.identifier],
-    ["attribute", field.name],
-    ["type", field.type],
-  ];
-  if (field.type === "TEXT") entries.push(["WEIGHT", new DoubleReply(String(field.weight))]);
-  if (field.type === "TAG") entries.push(["SEPARATOR", field.separator]);
+  const values: Values = { identifier: field.identifier, attribute: field.name, type: field.type };
+  if (field.type === "TEXT") values.WEIGHT = new DoubleReply(String(field.weight));
+  if (field.type === "TAG") values.SEPARATOR = field.separator;
   if (field.type === "VECTOR") {
-    entries.push(["algorithm", field.algorithm], ["data_type", field.components ?? "FLOAT32"]);
-    entries.push(["dim", field.dimensions], ["distance_metric", field.metric]);
+    values.algorithm = field.algorithm;
+    values.data_type = field.components ?? "FLOAT32";
+    values.dim = field.dimensions;
+    values.distance_metric = field.metric;
   }
   const flags = field.flags.map((flag) => new Status(flag));
-  return new ByProtocolReply(
-    [...entries.flat(), ...flags],
-    statusMap([...entries, ["flags", flags]]),
-  );
+  const flat = [...Object.entries(values).flat(), ...flags];
+  return new ByProtocolReply(flat, namedValues({ ...values, flags }));
 }

@@ -1,8 +1,9 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
+import { fail } from "../command_error.ts";
 import { quoted } from "../help.ts";
 import type { LocalContext } from "../local_context.ts";
-import { SearchError, withoutCode } from "./arguments.ts";
+import { withoutCode } from "./arguments.ts";
 import type { Field } from "./index/schema.ts";
 import type { SearchIndex } from "./index/search_index.ts";
 import { Outdated, type Task, type TaskContext } from "./task.ts";
@@ -44,7 +45,7 @@ export function readIndex(
         const index = search.catalog.find(db, name);
         if (index === undefined) return noSuchIndex(name);
         if (index.progress.defect !== undefined) {
-          throw new SearchError(
+          fail(
             "An internal error has stopped the index on this node (see its server log): drop it " +
               "and create it again",
           );

@@ -1,4 +1,4 @@
-import { SearchError } from "./arguments.ts";
+import { fail } from "../command_error.ts";
 import type { QueryReader } from "./query/query_reader.ts";
 
 const OPERANDS_MAX = 256;
@@ -16,7 +16,7 @@ export interface Grammar<Term, Operation> {
 
 /**
  * Parses a whole text by recursive descent: an expression of FT.AGGREGATE, or a filter of VSIM.
- * Throws SearchError.
+ * Throws CommandError.
  */
 export function parseOperators<Term, Operation>(
   reader: QueryReader,
@@ -36,9 +36,7 @@ export function parseOperators<Term, Operation>(
   }
 
   function operand(): Term {
-    if (++operands > OPERANDS_MAX) {
-      throw new SearchError(`An expression has at most ${OPERANDS_MAX} operands`);
-    }
+    if (++operands > OPERANDS_MAX) fail(`An expression has at most ${OPERANDS_MAX} operands`);
     if (!reader.accept("(")) return grammar.operand({ operand, expression });
     const inner = expression();
     reader.expect(")");

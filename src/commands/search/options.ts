@@ -1,7 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { stemmerOf } from "../../base/stemmer.ts";
-import { type Arguments, SearchError, shown } from "./arguments.ts";
-import { oneOf } from "./index/parse_schema.ts";
+import { fail } from "../command_error.ts";
+import { type Arguments, shown } from "./arguments.ts";
 import type { SearchIndex } from "./index/search_index.ts";
 import { parseLanguage } from "./index/text.ts";
 import type { QueryOptions } from "./query/parse_query.ts";
@@ -33,18 +33,16 @@ export class CommonOptions {
     else if (args.accept("DIALECT")) this.dialect = args.integer("DIALECT", 1, 4);
     else if (args.accept("TIMEOUT")) this.timeoutMs = args.integer("TIMEOUT") || undefined;
     else if (args.accept("PARAMS")) this.#addParams(args.list("PARAMS"));
-    else if (args.accept("SCORER")) this.scorer = oneOf("SCORER", args, SCORERS);
+    else if (args.accept("SCORER")) this.scorer = args.oneOf("SCORER", SCORERS);
     else return args.accept("WITHCOUNT") || args.accept("WITHOUTCOUNT");
     return true;
   }
 
-  #addParams(words: readonly Bytes[]): void {
-    if (words.length % 2 !== 0) throw new SearchError("PARAMS takes pairs of a name and a value");
-    for (let at = 0; at < words.length; at += 2) {
-      if (this.#params.has(words[at])) {
-        throw new SearchError(`Duplicate parameter ${shown(words[at])}`);
-      }
-      this.#params.set(words[at], words[at + 1]);
+  #addParams(values: readonly Bytes[]): void {
+    if (values.length % 2 !== 0) fail("PARAMS takes pairs of a name and a value");
+    for (let at = 0; at < values.length; at += 2) {
+      if (this.#params.has(values[at])) fail(`Duplicate parameter ${shown(values[at])}`);
+      this.#params.set(values[at], values[at + 1]);
     }
   }
 

@@ -1,6 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { type JsonValue, numberOf } from "../../storage/json/value.ts";
 import { writeJson } from "../../storage/json/write.ts";
+import { fail } from "../command_error.ts";
 import { PathError } from "../json/paths/path.ts";
 import { numberText } from "./aggregate/values.ts";
 import type { SearchIndex } from "./index/search_index.ts";
@@ -9,7 +10,6 @@ import { foldCase } from "./index/text.ts";
 import type { SortKey } from "./query/execute.ts";
 import type { Candidate } from "./query/match.ts";
 import { partsOf, type Selection, type VectorTerm } from "./query/query.ts";
-import { SearchError } from "./arguments.ts";
 import { QUERY_BYTES_MAX } from "./query/parse_query.ts";
 
 /** The vector terms of a query whose distances have names, by these names. */
@@ -34,7 +34,7 @@ export function valuesOf(index: SearchIndex, source: Source, name: Bytes): reado
     if (index.findField(name) === undefined) return [];
   }
   if (index.definition.on !== "HASH" && identifier.length > QUERY_BYTES_MAX) {
-    throw new SearchError(`A path is longer than ${QUERY_BYTES_MAX} bytes`);
+    fail(`A path is longer than ${QUERY_BYTES_MAX} bytes`);
   }
   try {
     return source.valuesAt(identifier);

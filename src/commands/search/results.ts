@@ -1,7 +1,8 @@
-/** The replies that FT.SEARCH, FT.AGGREGATE and FT.INFO have in common. */
+/** The replies that FT.SEARCH and FT.AGGREGATE have in common. */
 
 import { ByProtocolReply, MapReply, type Reply, Status } from "../../resp/reply.ts";
 import type { ClientView } from "../client_view.ts";
+import { namedValues } from "../type_commands.ts";
 import { COST, type Task, type TaskContext } from "./task.ts";
 
 /** The parts of a result. Their names are shown only in RESP3. */
@@ -26,19 +27,12 @@ export function* resultsReply<Row>(
     if (context.shouldYield(COST.small)) yield;
   }
   if (protocol === 2) return flat;
-  return new ByProtocolReply(
-    flat,
-    statusMap([
-      ["attributes", []],
-      ["format", new Status("STRING")],
-      ["results", results],
-      ["total_results", total],
-      ["warning", []],
-    ]),
-  );
-}
-
-/** A map whose keys are simple strings. */
-export function statusMap(entries: readonly (readonly [string, Reply])[]): MapReply {
-  return new MapReply(entries.map(([name, value]) => [new Status(name), value]));
+  const map = namedValues({
+    attributes: [],
+    format: new Status("STRING"),
+    results,
+    total_results: total,
+    warning: [],
+  });
+  return new ByProtocolReply(flat, map);
 }

@@ -1,9 +1,10 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { REPLY_STRING_BYTES } from "../../constants.ts";
 import { DoubleReply, MapReply, type Reply, SetReply, Status } from "../../resp/reply.ts";
+import { fail } from "../command_error.ts";
 import type { LocalContext } from "../local_context.ts";
 import { numberText } from "./aggregate/values.ts";
-import { Arguments, SearchError, shown, unsupported } from "./arguments.ts";
+import { Arguments, shown, unsupported } from "./arguments.ts";
 import { type Excerpt, Excerpts } from "./excerpts.ts";
 import { postingsWithPrefix, termList } from "./index/layout.ts";
 import type { SearchIndex } from "./index/search_index.ts";
@@ -11,7 +12,13 @@ import { readIndex, untilIndexed } from "./lookup.ts";
 import { CommonOptions } from "./options.ts";
 import { distancesOf, distanceText, propertyText, sortKeyOf, valuesOf } from "./properties.ts";
 import { geoQuery, rangeQuery } from "./query/conditions.ts";
-import { scorerOf, search, type SearchRequest, type SortKey } from "./query/execute.ts";
+import {
+  countMatches,
+  scorerOf,
+  search,
+  type SearchRequest,
+  type SortKey,
+} from "./query/execute.ts";
 import type { Candidate } from "./query/match.ts";
 import { parseQuery } from "./query/parse_query.ts";
 import { ifIndexed, joined, type Query, type Selection, type VectorTerm } from "./query/query.ts";
@@ -22,11 +29,7 @@ import { COST, Outdated, type Task, type TaskContext } from "./task.ts";
 /** The approximate memory of a match in a reply, without its strings. */
 const ROW_BYTES = 400;
 
-const UNSUPPORTED = [
-  "EXPLAINSCORE",
-  "PAYLOAD",
-  "EXPANDER",
-];
+const UNSUPPORTED = ["EXPLAINSCORE", "PAYLOAD", "EXPANDER"];
 
 /** The options of FT.SEARCH. */
 class SearchOptions extends CommonOptions {
@@ -50,7 +53,7 @@ class SearchOptions extends CommonOptions {
   }
 
   #take(args: Arguments): void {
-    const words = (option: string, count: number) =>
+    const operands = (option: string, count: number) =>
       Array.from({ length: count }, () => args.text(option));
     if (args.accept("NOCONTENT")) this.hasContent = false;
     else if (args.accept("WITHSCORES")) this.withScores = true;
@@ -58,25 +61,25 @@ class SearchOptions extends CommonOptions {
     else if (args.accept("WITHSORTKEYS")) this.withSortKeys = true;
     else if (args.accept("INFIELDS")) this.inFields = args.list("INFIELDS");
     else if (args.accept("LIMIT")) {
-      [this.offset, this.count] = [args.integer("LIMIT"), args.integer("LIMIT")];
+      this.offset = args.integer("LIMIT");
+      this.count = args.integer("LIMIT");
     } else if (args.accept("SORTBY")) {
-      const name = args.text("SORTBY").replace(/^@/, "");
-      this.sortBy = { name, isDescending: !args.accept("ASC") && args.accept("DESC") };
+      this.sortBy = { name: args.property("SORTBY"), isDescending: args.direction() < 0 };
     } else if (args.accept("RETURN")) {
       this.returned = [];
       for (const list = new Arguments(args.list("RETURN")); !list.isEnd;) {
         const property = list.text("RETURN");
-        this.returned.push([property, list.accept("AS") ? list.text("AS") : property]);
+        this.returned.push([property, list.alias() ?? property]);
       }
       if (this.returned.length === 0) this.hasContent = false;
     } else if (args.accept("INKEYS")) {
       const keys = new Set(args.list("INKEYS"));
       this.filters.push(() => ({ kind: "keys", keys }));
     } else if (args.accept("FILTER")) {
-      const [name, ...bounds] = words("FILTER", 3);
+      const [name, ...bounds] = operands("FILTER", 3);
       this.filters.push((index) => ifIndexed(rangeQuery(index.field(name), bounds)));
     } else if (args.accept("GEOFILTER")) {
-      const [name, ...circle] = words("GEOFILTER", 5);
+      const [name, ...circle] = operands("GEOFILTER", 5);
       this.filters.push((index) => ifIndexed(geoQuery(index.field(name), circle)));
     } else throw UNSUPPORTED.includes(args.peek()) ? unsupported(args.peek()) : args.unknown();
   }
@@ -112,9 +115,7 @@ function selectionOf(
 ): Selection {
   const fields = options.inFields?.map((name) => {
     const field = index.field(name);
-    if (field.type !== "TEXT") {
-      throw new SearchError(`INFIELDS: ${shown(name)} is not a TEXT field`);
-    }
+    if (field.type !== "TEXT") fail(`INFIELDS: ${shown(name)} is not a TEXT field`);
     return field;
   });
   const { query, nearest } = parseQuery(index, text, {
@@ -136,7 +137,7 @@ function requestOf(
   if (
     offset + count > resultsMax && index.progress.documents > resultsMax && !selection.nearest
   ) {
-    throw new SearchError(
+    fail(
       `LIMIT exceeds maximum of ${resultsMax}: use FT.AGGREGATE WITHCURSOR, or raise ` +
         "'search-max-search-results'",
     );
@@ -144,7 +145,7 @@ function requestOf(
   const distances = distancesOf(selection);
   const sortedDistance = sortBy && distances.get(sortBy.name);
   if (sortBy !== undefined && sortedDistance === undefined && !index.findField(sortBy.name)) {
-    throw new SearchError(`Property ${shown(sortBy.name)} not loaded nor in schema`);
+    fail(`Property ${shown(sortBy.name)} not loaded nor in schema`);
   }
   const sort = sortBy && {
     isDescending: sortBy.isDescending,
@@ -210,9 +211,10 @@ function contentOf(
   return content;
 }
 
-const [ID, SCORE, PAYLOAD, SORT_KEY] = ["id", "score", "payload", "sortkey"].map((name) =>
-  new Status(name)
-);
+const ID = new Status("id");
+const SCORE = new Status("score");
+const PAYLOAD = new Status("payload");
+const SORT_KEY = new Status("sortkey");
 
 function partsOf({ key, score, sortKey, content }: Row, options: SearchOptions): ResultParts {
   const parts: [Status, Reply][] = [[ID, key]];
@@ -231,13 +233,12 @@ function partsOf({ key, score, sortKey, content }: Row, options: SearchOptions):
 export function ftTagvals(local: LocalContext, argv: readonly Bytes[]): Reply | Promise<Reply> {
   return readIndex(local, argv[1], function* (context, index): Task<Reply> {
     const field = index.field(argv[2]);
-    if (field.type !== "TAG") throw new SearchError(`${shown(field.name)} is not a TAG field`);
+    if (field.type !== "TAG") fail(`${shown(field.name)} is not a TAG field`);
     yield* untilIndexed(index, [field]);
     const tags: Bytes[] = [];
     for (const term of termsIn(index.tree, postingsWithPrefix(termList(field), ""))) {
       const query: Query = { kind: "tag", field, pattern: { kind: "exact", term } };
-      const request = { query, offset: 0, count: 0, load: () => null };
-      if (context.seesAll || (yield* search(context, index, request)).total > 0) {
+      if (context.seesAll || (yield* countMatches(context, index, query)) > 0) {
         context.hold(term.length + REPLY_STRING_BYTES);
         tags.push(term);
       }

@@ -34,9 +34,12 @@ export function* sorted<T>(
   }
   const left = yield* sorted(items.slice(0, items.length >> 1), compare, slice);
   const right = yield* sorted(items.slice(items.length >> 1), compare, slice);
-  for (let [at, l, r] = [0, 0, 0]; at < items.length; at++) {
-    const isLeft = r === right.length || (l < left.length && compare(left[l], right[r]) <= 0);
-    items[at] = isLeft ? left[l++] : right[r++];
+  let leftAt = 0;
+  let rightAt = 0;
+  for (let at = 0; at < items.length; at++) {
+    const isLeft = rightAt === right.length ||
+      (leftAt < left.length && compare(left[leftAt], right[rightAt]) <= 0);
+    items[at] = isLeft ? left[leftAt++] : right[rightAt++];
     if (slice.shouldYield()) yield;
   }
   return items;

@@ -29,7 +29,7 @@ export interface TaskContext {
   /** Whether the client may read an existing key, and it has not expired. */
   isVisible(key: Bytes): boolean;
   /**
-   * Counts memory for the reply or for intermediate results. Throws SearchError above the limit.
+   * Counts memory for the reply or for intermediate results. Throws CommandError above the limit.
    */
   hold(bytes: number): void;
 }
@@ -47,14 +47,14 @@ export interface LongRead {
   readonly timeoutMs?: number;
   /** The advice in the timeout error, for reads other than searches. */
   readonly remedy?: string;
-  /** May throw SearchError. If it throws `Outdated`, it is called again. */
+  /** May throw CommandError. If it throws `Outdated`, it is called again. */
   run(context: TaskContext): Task<Reply>;
 }
 
 /** Thrown by a task that must start over, because the index or value it reads has been replaced. */
 export class Outdated extends Error {}
 
-/** Checks that a temporary allocation of `bytes` fits the limit. Throws SearchError. */
+/** Checks that a temporary allocation of `bytes` fits the limit. Throws CommandError. */
 export function need(context: Pick<TaskContext, "hold">, bytes: number): void {
   context.hold(bytes);
   context.hold(-bytes);

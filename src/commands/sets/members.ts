@@ -16,6 +16,8 @@ import type { Run } from "../../storage/pages/run.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import {
+  ADDS_TO_KEY,
+  CHANGES_KEY,
   FIRST_KEY,
   ifMissing,
   ifNothingToPop,
@@ -273,13 +275,8 @@ function* namesIn(runs: Iterable<Run>): Iterable<Bytes> {
 
 /** The commands on a single set. */
 export const setCommands: readonly Command[] = [
-  writeCommand("sadd", -3, sadd, {
-    keys: FIRST_KEY,
-    denyOom: true,
-    rewrite: verbatim,
-    noopReply: saddNoop,
-  }),
-  writeCommand("srem", -3, srem, { keys: FIRST_KEY, rewrite: verbatim, noopReply: sremNoop }),
+  writeCommand("sadd", -3, sadd, { ...ADDS_TO_KEY, noopReply: saddNoop }),
+  writeCommand("srem", -3, srem, { ...CHANGES_KEY, noopReply: sremNoop }),
   writeCommand("smove", 4, smove, { keys: TWO_KEYS, rewrite: verbatim, noopReply: ifMissing(0) }),
   readCommand("sismember", 3, sismember, { keys: FIRST_KEY }),
   readCommand("smismember", -3, smismember, { keys: FIRST_KEY }),

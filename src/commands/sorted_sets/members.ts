@@ -13,7 +13,14 @@ import { scoreAt } from "../../storage/collections/layout.ts";
 import type { SortedSetOperations } from "../../storage/collections/types.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
-import { type DataRun, FIRST_KEY, readCommand, writeCommand } from "../define.ts";
+import {
+  ADDS_TO_KEY,
+  CHANGES_KEY,
+  type DataRun,
+  FIRST_KEY,
+  readCommand,
+  writeCommand,
+} from "../define.ts";
 import {
   doubleReply,
   formatCompactDouble,
@@ -25,7 +32,6 @@ import { optionName } from "../parse.ts";
 import { elementsAt, parseCursor, parseScanOptions } from "../keys/scan.ts";
 import { elementsReply } from "../keys/scan_elements.ts";
 import { notifyRemoved } from "./store.ts";
-import { verbatim } from "../rewrite.ts";
 
 const NX_AND_XX = err("XX and NX options at the same time are not compatible");
 const GT_LT_NX = err("GT, LT, and/or NX options at the same time are not compatible");
@@ -262,14 +268,9 @@ function isCompact({ ops }: DataContext, zset: SortedSetOperations): boolean {
 
 /** The commands on single members of a sorted set. */
 export const zsetCommands: readonly Command[] = [
-  writeCommand("zadd", -4, zadd, {
-    keys: FIRST_KEY,
-    denyOom: true,
-    rewrite: verbatim,
-    noopReply: zaddNoop,
-  }),
-  writeCommand("zincrby", 4, zincrby, { keys: FIRST_KEY, denyOom: true, rewrite: verbatim }),
-  writeCommand("zrem", -3, zrem, { keys: FIRST_KEY, rewrite: verbatim, noopReply: zremNoop }),
+  writeCommand("zadd", -4, zadd, { ...ADDS_TO_KEY, noopReply: zaddNoop }),
+  writeCommand("zincrby", 4, zincrby, ADDS_TO_KEY),
+  writeCommand("zrem", -3, zrem, { ...CHANGES_KEY, noopReply: zremNoop }),
   readCommand("zcard", 2, zcard, { keys: FIRST_KEY }),
   readCommand("zscore", 3, zscore, { keys: FIRST_KEY }),
   readCommand("zmscore", -3, zmscore, { keys: FIRST_KEY }),

@@ -4,8 +4,8 @@ import { SINCE } from "../../state_versions.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import {
+  CHANGES_KEY,
   type DataRun,
-  FIRST_KEY,
   ifNothingToPop,
   KEYS_BEFORE_TIMEOUT,
   writeCommand,
@@ -13,7 +13,7 @@ import {
 import { doubleReply } from "../numbers/double.ts";
 import { optionName, parsePositive } from "../parse.ts";
 import { putBackKeyedMembers, putBackMembers } from "../put_back.ts";
-import { type Commands, rewriteMultiPop, textsOf, verbatim } from "../rewrite.ts";
+import { type Commands, rewriteMultiPop, textsOf } from "../rewrite.ts";
 import {
   blockingCommand,
   type MultiPop,
@@ -130,15 +130,13 @@ function rewriteAsZrem(_argv: readonly Bytes[], reply: Reply): Commands {
 /** The commands that pop members from one end of a sorted set, or block until they can. */
 export const zsetPopCommands: readonly Command[] = [
   writeCommand("zpopmin", -2, zpop("min"), {
-    keys: FIRST_KEY,
+    ...CHANGES_KEY,
     putBack: putBackMembers,
-    rewrite: verbatim,
     noopReply: nothingToPop,
   }),
   writeCommand("zpopmax", -2, zpop("max"), {
-    keys: FIRST_KEY,
+    ...CHANGES_KEY,
     putBack: putBackMembers,
-    rewrite: verbatim,
     noopReply: nothingToPop,
   }),
   writeCommand("zmpop", -4, zmpop, {

@@ -26,7 +26,7 @@ import {
 import type { StreamOperations } from "../../storage/streams/types.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
-import { FIRST_KEY, readCommand, writeCommand } from "../define.ts";
+import { CHANGES_KEY, FIRST_KEY, readCommand, writeCommand } from "../define.ts";
 import { OptionParser } from "../option_parser.ts";
 import { parseOffset } from "../parse.ts";
 import { following, type NewId, parseId, parseIds, parseRangeEnd, parseRangeStart } from "./id.ts";
@@ -34,7 +34,7 @@ import { EntriesReply } from "./entries_reply.ts";
 import { trimWithReferences } from "./references.ts";
 import { knownEntry, setInitialLimits, withIid } from "./produced.ts";
 import { type AddOrTrim, parseAddOrTrim } from "./trim.ts";
-import { type Changes, type Commands, verbatim } from "../rewrite.ts";
+import { type Changes, type Commands } from "../rewrite.ts";
 import { withIds } from "./rewrites.ts";
 
 const ID_ZERO_ERROR = err("The ID specified in XADD must be greater than 0-0");
@@ -341,7 +341,7 @@ export const streamCommands: readonly Command[] = [
   readCommand("xlen", 2, xlen, { keys: FIRST_KEY }),
   readCommand("xrange", -4, xrange, { keys: FIRST_KEY }),
   readCommand("xrevrange", -4, xrevrange, { keys: FIRST_KEY }),
-  writeCommand("xdel", -3, xdel, { keys: FIRST_KEY, rewrite: verbatim, noopReply: xdelNoop }),
+  writeCommand("xdel", -3, xdel, { ...CHANGES_KEY, noopReply: xdelNoop }),
   writeCommand("xtrim", -4, xtrim, {
     keys: FIRST_KEY,
     rewrite: rewriteTrim,

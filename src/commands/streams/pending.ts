@@ -4,12 +4,11 @@ import { compareIds, idText, type StreamId } from "../../storage/streams/id.ts";
 import type { StreamGroup } from "../../storage/streams/types.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
-import { FIRST_KEY, readCommand, writeCommand } from "../define.ts";
+import { CHANGES_KEY, FIRST_KEY, readCommand, writeCommand } from "../define.ts";
 import { noGroup, quoted } from "../help.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import { signedOf } from "./counters.ts";
 import { parseIds, parseRangeEnd, parseRangeStart } from "./id.ts";
-import { verbatim } from "../rewrite.ts";
 
 /** Redis's error for a missing key or group. */
 export function noKeyOrGroup(key: Bytes, group: Bytes): ErrorReply {
@@ -120,6 +119,6 @@ function listPending(context: DataContext, group: StreamGroup, range: PendingRan
 
 /** The commands on pending entries. */
 export const streamPendingCommands: readonly Command[] = [
-  writeCommand("xack", -4, xack, { keys: FIRST_KEY, rewrite: verbatim, noopReply: xackNoop }),
+  writeCommand("xack", -4, xack, { ...CHANGES_KEY, noopReply: xackNoop }),
   readCommand("xpending", -3, xpending, { keys: FIRST_KEY }),
 ];

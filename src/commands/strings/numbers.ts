@@ -4,10 +4,9 @@ import { err, NOT_FLOAT, NOT_INTEGER, type Reply, WRONG_TYPE } from "../../resp/
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
-import { FIRST_KEY, writeCommand } from "../define.ts";
+import { ADDS_TO_KEY, FIRST_KEY, writeCommand } from "../define.ts";
 import { formatLongDouble } from "../numbers/format_float.ts";
 import { addLongDoubles, parseLongDouble, ZERO } from "../numbers/long_double.ts";
-import { verbatim } from "../rewrite.ts";
 
 export const OVERFLOW = err("increment or decrement would overflow");
 const DECREMENT_OVERFLOW = err("decrement would overflow");
@@ -66,26 +65,10 @@ function incrbyfloat(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** The commands that increment or decrement a string value. */
 export const stringNumberCommands: readonly Command[] = [
-  writeCommand("incr", 2, incr, {
-    keys: FIRST_KEY,
-    denyOom: true,
-    rewrite: verbatim,
-  }),
-  writeCommand("decr", 2, decr, {
-    keys: FIRST_KEY,
-    denyOom: true,
-    rewrite: verbatim,
-  }),
-  writeCommand("incrby", 3, incrby, {
-    keys: FIRST_KEY,
-    denyOom: true,
-    rewrite: verbatim,
-  }),
-  writeCommand("decrby", 3, decrby, {
-    keys: FIRST_KEY,
-    denyOom: true,
-    rewrite: verbatim,
-  }),
+  writeCommand("incr", 2, incr, ADDS_TO_KEY),
+  writeCommand("decr", 2, decr, ADDS_TO_KEY),
+  writeCommand("incrby", 3, incrby, ADDS_TO_KEY),
+  writeCommand("decrby", 3, decrby, ADDS_TO_KEY),
   writeCommand("incrbyfloat", 3, incrbyfloat, {
     keys: FIRST_KEY,
     denyOom: true,

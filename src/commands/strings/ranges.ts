@@ -4,10 +4,9 @@ import { err, NOT_INTEGER, type Reply, WRONG_TYPE } from "../../resp/reply.ts";
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
-import { FIRST_KEY, readCommand, writeCommand } from "../define.ts";
+import { ADDS_TO_KEY, FIRST_KEY, readCommand, writeCommand } from "../define.ts";
 import { parseOffset } from "../parse.ts";
 import { lengthOf, readPart, writePart } from "./parts.ts";
-import { verbatim } from "../rewrite.ts";
 
 /**
  * The longest string value. Redis allows 64 bytes more. The longest string in V8 is 24 bytes
@@ -75,8 +74,8 @@ function getrange(context: DataContext, argv: readonly Bytes[]): Reply {
 /** The commands on parts of string values. */
 export const stringRangeCommands: readonly Command[] = [
   readCommand("strlen", 2, strlen, { keys: FIRST_KEY }),
-  writeCommand("append", 3, append, { keys: FIRST_KEY, denyOom: true, rewrite: verbatim }),
-  writeCommand("setrange", 4, setrange, { keys: FIRST_KEY, denyOom: true, rewrite: verbatim }),
+  writeCommand("append", 3, append, ADDS_TO_KEY),
+  writeCommand("setrange", 4, setrange, ADDS_TO_KEY),
   readCommand("getrange", 4, getrange, { keys: FIRST_KEY }),
   readCommand("substr", 4, getrange, { keys: FIRST_KEY }),
 ];

@@ -107,7 +107,8 @@ export class Digest {
       centroids.every(({ mean }) => mean >= least);
     if (!fits) return false;
     this.#write(count, centroids);
-    [this.mergedCount, this.mergedWeight] = [count + centroids.length, weight];
+    this.mergedCount += centroids.length;
+    this.mergedWeight = weight;
     return true;
   }
 
@@ -120,13 +121,17 @@ export class Digest {
   /** Replaces all centroids by merged ones. */
   assign(centroids: readonly Centroid[], compressions: number): void {
     this.#write(0, centroids);
-    [this.mergedCount, this.mergedWeight] = [centroids.length, totalWeight(centroids)];
-    [this.unmergedCount, this.unmergedWeight, this.compressions] = [0, 0, compressions];
+    this.mergedCount = centroids.length;
+    this.mergedWeight = totalWeight(centroids);
+    this.unmergedCount = 0;
+    this.unmergedWeight = 0;
+    this.compressions = compressions;
   }
 
   reset(): void {
     this.assign([], 0);
-    [this.min, this.max] = [Number.MAX_VALUE, -Number.MAX_VALUE];
+    this.min = Number.MAX_VALUE;
+    this.max = -Number.MAX_VALUE;
   }
 
   #merged(): Centroid[] {

@@ -119,7 +119,8 @@ export function cumulative({ centroids, total, min, max }: Distribution, value: 
 /** The mean of the observations between two fractions. */
 export function trimmedMean({ centroids, total }: Distribution, low: number, high: number): number {
   const [from, to] = [Math.floor(total * low), Math.ceil(total * high)];
-  let [reached, sum] = [0, 0];
+  let reached = 0;
+  let sum = 0;
   for (const { mean, weight } of centroids) {
     sum += mean * Math.max(0, Math.min(reached + weight, to) - Math.max(reached, from));
     reached += weight;

@@ -2,17 +2,18 @@ import type { Bytes } from "../../base/bytes.ts";
 import { DoubleReply, OK, type Reply, wrongArity } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
 import { DESTINATION_AND_SOURCES } from "../command_docs/arguments.ts";
+import { fail } from "../command_error.ts";
 import type { DataContext } from "../data_context.ts";
 import type { DataRun } from "../define.ts";
 import type { ModuleType } from "../module_type.ts";
 import { formatShortDouble, parseDouble } from "../numbers/double.ts";
 import { OptionParser } from "../option_parser.ts";
 import { optionName, parseOffset } from "../parse.ts";
-import { doubleField, readDoubleField, readUnsignedField, unsignedField } from "../rdb/module.ts";
+import { doubleField, readDoubleField, readUnsignedField, unsignedFields } from "../rdb/module.ts";
 import { BadDump, type Reader } from "../rdb/reader.ts";
 import { runsOf } from "../rdb/runs.ts";
-import { announce, fail, inRedisBloom, namedValues, newSketch, sketchAt } from "../sketches.ts";
-import { commandsOfType, FAST_IN_MODULE, reads, writes } from "../type_commands.ts";
+import { announce, inRedisBloom, newSketch, sketchAt } from "../sketches.ts";
+import { commandsOfType, FAST_IN_MODULE, namedValues, reads, writes } from "../type_commands.ts";
 import {
   capacityOf,
   CENTROID_BYTES,
@@ -43,7 +44,7 @@ interface Contents {
 }
 
 function refuse(text: Bytes): never {
-  fail(`ERR T-Digest: ${text}`);
+  fail(`T-Digest: ${text}`);
 }
 
 function existing(context: DataContext, key: Bytes): Digest {
@@ -231,7 +232,8 @@ function info(context: DataContext, argv: readonly Bytes[]): Reply {
 }
 
 function read(reader: Reader, version: number): Contents {
-  const [double, unsigned] = [() => readDoubleField(reader), () => readUnsignedField(reader)];
+  const double = () => readDoubleField(reader);
+  const unsigned = () => readUnsignedField(reader);
   const [compression, min, max] = [double(), double(), double()];
   const [, count, unmerged, compressions] = [0, 1, 2, 3].map(unsigned);
   // The weights follow from the centroids.
@@ -350,13 +352,8 @@ export const tDigestType: ModuleType<typeof TYPE, Contents> = {
     const digest = new Digest(sketch);
     const { compression, min, max, unmergedCount } = digest;
     const compressions = digest.compressions + Number(unmergedCount > 0);
-    return {
-      compression,
-      min,
-      max,
-      compressions,
-      centroids: digest.distribution()?.centroids ?? [],
-    };
+    const centroids = digest.distribution()?.centroids ?? [];
+    return { compression, min, max, compressions, centroids };
   },
   fill(sketch, { compression, min, max, compressions, centroids }) {
     const digest = Digest.create(sketch, compression);
@@ -384,9 +381,7 @@ export const tDigestType: ModuleType<typeof TYPE, Contents> = {
   },
   *write({ compression, min, max, compressions, centroids }) {
     yield [compression, min, max].map(doubleField).join("") +
-      [redisCapacityOf(compression), centroids.length, 0, compressions].map(unsignedField).join(
-        "",
-      ) +
+      unsignedFields([redisCapacityOf(compression), centroids.length, 0, compressions]) +
       doubleField(totalWeight(centroids)) + doubleField(0);
     yield centroids.map(({ mean }) => doubleField(mean)).join("");
     yield centroids.map(({ weight }) => doubleField(weight)).join("");

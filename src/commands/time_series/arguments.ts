@@ -1,9 +1,9 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, wrongArity } from "../../resp/reply.ts";
 import type { Label, SeriesSettings } from "../../storage/time_series/series.ts";
+import { fail } from "../command_error.ts";
 import { parseDouble } from "../numbers/double.ts";
 import { optionName, parseOffset } from "../parse.ts";
-import { SearchError } from "../search/arguments.ts";
 
 /** The duplicate policies, at the numbers that RDB files give them. */
 export const POLICIES = ["", "block", "last", "first", "min", "max", "sum"] as const;
@@ -30,7 +30,7 @@ export function tsError(text: Bytes): ErrorReply {
 
 /** Ends the command with an error. Call it only before the first change. */
 export function refuse(reason: Bytes | ErrorReply): never {
-  throw new SearchError(typeof reason === "string" ? tsError(reason) : reason);
+  fail(typeof reason === "string" ? tsError(reason) : reason);
 }
 
 /** A request whose options may come in any order. As in Redis, unknown arguments are ignored. */

@@ -87,11 +87,10 @@ function addSample(
   if (time < series.oldestKept) return TOO_OLD;
   const mayIgnore = policy === LAST &&
     (settings.policy === LAST || context.version >= SINCE.moduleArguments);
-  if (
-    mayIgnore && !isEmpty && time >= lastTime &&
+  const isIgnored = mayIgnore && !isEmpty && time >= lastTime &&
     time - lastTime <= settings.ignoredMs &&
-    Math.abs(value - series.lastValue) <= settings.ignoredChange && series.source === undefined
-  ) return lastTime;
+    Math.abs(value - series.lastValue) <= settings.ignoredChange && series.source === undefined;
+  if (isIgnored) return lastTime;
   if (isEmpty || time > lastTime) {
     series.append(time, value);
     if (series.hasRules) compactAppended(context, series, { time, value });

@@ -33,7 +33,7 @@ export type Filter = (reading: Reading) => readonly Condition[];
 
 /** Parses a filter. A long filter is parsed lazily, once the query can count its memory. */
 export function parseFilter(args: readonly Bytes[]): Filter {
-  const values = args.reduce((sum, word) => sum + 1 + countChars(word, ","), 0);
+  const values = args.reduce((sum, arg) => sum + 1 + countChars(arg, ","), 0);
   const parsed = values > UNCOUNTED_VALUES ? undefined : parseConditions(args);
   return (reading) => {
     if (parsed !== undefined) return parsed;
@@ -56,12 +56,12 @@ function isMatcher({ isWanted, values }: Condition): boolean {
   return isWanted && values !== undefined;
 }
 
-function parseCondition(word: Bytes): Condition {
-  const at = word.indexOf("=");
+function parseCondition(arg: Bytes): Condition {
+  const at = arg.indexOf("=");
   if (at < 0) refuse("failed parsing labels");
-  const isNegated = word[at - 1] === "!";
-  const name = word.slice(0, isNegated ? at - 1 : at);
-  const text = word.slice(at + 1);
+  const isNegated = arg[at - 1] === "!";
+  const name = arg.slice(0, isNegated ? at - 1 : at);
+  const text = arg.slice(at + 1);
   if (text === "" || name === "") return { name, values: undefined, isWanted: isNegated };
   if (text[0] !== "(") return { name, values: [text], isWanted: !isNegated };
   const values = text === "()" ? [] : text.slice(1, -1).split(",");

@@ -12,6 +12,7 @@ import {
   stringField,
   stringFieldHead,
   unsignedField,
+  unsignedFields,
 } from "../rdb/module.ts";
 import { BadDump, Reader } from "../rdb/reader.ts";
 import { type RebuildStep, runsOf } from "../rdb/runs.ts";
@@ -38,10 +39,10 @@ const UNCOMPRESSED = 1;
 const COMPRESSED = 2;
 const SAMPLE_BYTES = 16;
 /**
- * The most samples in one piece when `rebuild` splits a chunk. A chunk from Redis may have
+ * `rebuild` splits a chunk into slices of at most this many samples. A chunk from Redis may have
  * millions, which would not fit into one part.
  */
-const PIECE_SAMPLES = 1024;
+const SLICE_SAMPLES = 1024;
 /** The stored start of a rule's open bucket if the rule has seen no sample yet. */
 const NO_BUCKET = 2n ** 64n - 1n;
 
@@ -94,22 +95,24 @@ export function* rebuild(
   bytesMax: number,
 ): Generator<RebuildStep<SeriesContents>> {
   yield { first: { ...contents, sampleCount: 0, chunkCount: 0, chunks: () => [] } };
-  function* pieces(): Generator<Samples> {
+  function* slices(): Generator<Samples> {
     for (const { times, values } of contents.chunks()) {
-      for (let at = 0; at < times.length; at += PIECE_SAMPLES) {
-        const end = at + PIECE_SAMPLES;
+      for (let at = 0; at < times.length; at += SLICE_SAMPLES) {
+        const end = at + SLICE_SAMPLES;
         yield { times: times.slice(at, end), values: values.slice(at, end) };
       }
     }
   }
-  for (const run of runsOf(pieces(), bytesMax, ({ times }) => times.length * SAMPLE_BYTES)) {
+  for (const run of runsOf(slices(), bytesMax, ({ times }) => times.length * SAMPLE_BYTES)) {
     yield { part: run.map((samples) => writeCompressed(samples, 0)).join("") };
   }
 }
 
 export function addPart(series: PagedSeries, reader: Reader): void {
   const chunks: Samples[] = [];
-  for (let [before, count] = [series.isEmpty ? -1 : series.lastTime, 0]; !reader.isAtEnd;) {
+  let before = series.isEmpty ? -1 : series.lastTime;
+  let count = 0;
+  while (!reader.isAtEnd) {
     const samples = readCompressed(reader)();
     count += samples.times.length;
     reader.need(count * SAMPLE_BYTES);
@@ -124,9 +127,9 @@ export function* writeRdb(contents: SeriesContents): Generator<Bytes> {
   const { settings, labels, source, rules, last, chunkCount } = contents;
   const { retentionMs, chunkBytes, isCompressed, policy } = settings;
   yield stringField(contents.name) +
-    unsigneds([retentionMs, chunkBytes, isCompressed ? COMPRESSED : UNCOMPRESSED, last.time]) +
+    unsignedFields([retentionMs, chunkBytes, isCompressed ? COMPRESSED : UNCOMPRESSED, last.time]) +
     doubleField(last.value) +
-    unsigneds([contents.sampleCount, policy, Number(source !== undefined)]) +
+    unsignedFields([contents.sampleCount, policy, Number(source !== undefined)]) +
     (source === undefined ? "" : stringField(source)) +
     unsignedField(settings.ignoredMs) + doubleField(settings.ignoredChange) +
     unsignedField(labels.length) + labels.flat().map(stringField).join("") +
@@ -144,21 +147,17 @@ export function* writeRdb(contents: SeriesContents): Generator<Bytes> {
   }
 }
 
-function unsigneds(values: readonly (number | bigint)[]): Bytes {
-  return values.map(unsignedField).join("");
-}
-
 function writeUncompressed({ times, values }: Samples, sizeMin: number): Bytes {
   const size = Math.max(sizeMin, times.length * SAMPLE_BYTES);
   const data = times.map((time, at) => littleEndian(time, 8) + writeDouble(values[at])).join("");
-  return unsigneds([times[0] ?? 0, times.length, size]) + stringFieldHead(size) +
+  return unsignedFields([times[0] ?? 0, times.length, size]) + stringFieldHead(size) +
     data.padEnd(size, "\0");
 }
 
 function writeRule({ destination, durationMs, alignment, aggregator, open }: Rule): Bytes {
   const bucket = open ?? new Bucket(0);
   const start = Math.max(0, bucket.start);
-  const head = stringField(destination) + unsigneds([
+  const head = stringField(destination) + unsignedFields([
     durationMs,
     alignment,
     AGGREGATORS.indexOf(aggregator),
@@ -186,23 +185,21 @@ function writeRule({ destination, durationMs, alignment, aggregator, open }: Rul
     case "var.s":
       return doubles([sum, squares + origin * (2 * deviations + count * origin)]) +
         unsignedField(count);
-    case "twa":
+    case "twa": {
+      const end = open === undefined ? 0 : bucket.start + durationMs;
+      const startsLate = Number(isEmpty || firstTime > start);
       return doubles([bucket.area]) + unsignedField(lastTime) +
         doubleField(isEmpty ? 0 : bucket.last) +
-        unsigneds([
-          start,
-          open === undefined ? 0 : bucket.start + durationMs,
-          firstTime,
-          lastTime,
-        ]) +
-        unsigneds([Number(isEmpty || firstTime > start), count, 0]);
+        unsignedFields([start, end, firstTime, lastTime, startsLate, count, 0]);
+    }
     default:
       return doubles([bucket.valueOf(aggregator)]);
   }
 }
 
 function readRuleFields(reader: Reader, version: number, position: number): Rule {
-  const [unsigned, double] = [() => readUnsignedField(reader), () => readDoubleField(reader)];
+  const unsigned = () => readUnsignedField(reader);
+  const double = () => readDoubleField(reader);
   const destination = readStringField(reader);
   const grid = { durationMs: unsigned(), alignment: version >= VERSION.alignment ? unsigned() : 0 };
   const aggregator = AGGREGATORS[unsigned()];
@@ -243,7 +240,8 @@ function readRuleFields(reader: Reader, version: number, position: number): Rule
       break;
     case "twa":
       [bucket.area, bucket.lastTime, bucket.last] = [double(), unsigned(), double()];
-      bucket.firstTime = [0, 1, 2, 3, 4, 5, 6].map(unsigned)[2];
+      // Of the seven numbers that follow, only the third is needed: see `writeRule`.
+      bucket.firstTime = Array.from({ length: 7 }, unsigned)[2];
       break;
     case "sum":
       bucket.sum = double();
@@ -295,7 +293,8 @@ function checkTimes(times: readonly number[], before: number): void {
 export function readRdb(reader: Reader, version: number): SeriesContents {
   const { readsAllModuleForms: readsAll } = reader;
   if (version > RDB_VERSION || (version < VERSION.withoutResets && !readsAll)) throw new BadDump();
-  const [unsigned, text] = [() => readUnsignedField(reader), () => readStringField(reader)];
+  const unsigned = () => readUnsignedField(reader);
+  const text = () => readStringField(reader);
   const several = <T>(read: (at: number) => T): T[] => {
     const items: T[] = [];
     for (let left = unsigned(); left > 0; left--) items.push(read(items.length));
@@ -306,7 +305,11 @@ export function readRdb(reader: Reader, version: number): SeriesContents {
   const chunkBytes = unsigned() * (hasChunks ? 1 : SAMPLE_BYTES);
   const flags = version >= VERSION.encodings ? unsigned() : UNCOMPRESSED;
   // The last sample and the count follow from the samples.
-  if (hasChunks) [unsigned, () => readDoubleField(reader), unsigned].forEach((read) => read());
+  if (hasChunks) {
+    unsigned();
+    readDoubleField(reader);
+    unsigned();
+  }
   const policy = (version >= VERSION.policies && unsigned()) || DEFAULT_SETTINGS.policy;
   if (policy >= POLICIES.length || (chunkBytes > CHUNK_BYTES_MAX && !readsAll)) throw new BadDump();
   const source = hasChunks && unsigned() !== 0 ? text() : undefined;
@@ -326,7 +329,8 @@ export function readRdb(reader: Reader, version: number): SeriesContents {
   function* chunks(): Generator<Samples> {
     for (const decode of decoders) yield decode();
   }
-  let [last, sampleCount] = [{ time: 0, value: 0 }, 0];
+  let last = { time: 0, value: 0 };
+  let sampleCount = 0;
   for (const { times, values } of chunks()) {
     checkTimes(times, sampleCount === 0 ? -1 : last.time);
     if (times.length > 0) last = { time: times.at(-1)!, value: values.at(-1)! };

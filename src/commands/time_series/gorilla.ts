@@ -11,7 +11,7 @@ import {
   readUnsignedField,
   readWideField,
   stringFieldHead,
-  unsignedField,
+  unsignedFields,
 } from "../rdb/module.ts";
 import { BadDump, type Reader } from "../rdb/reader.ts";
 
@@ -93,9 +93,11 @@ export function writeCompressed({ times, values }: Samples, sizeMin: number): By
   const out = new BitWriter(Math.max(sizeMin, (times.length + 1) * SAMPLE_BYTES_MAX));
   let step = 0;
   // The zero bits before and after the window. At first it is empty.
-  let [leading, trailing] = [32, 32];
+  let leading = 32;
+  let trailing = 32;
   const first = bitsOf(values[0] ?? 0);
-  let [high, low] = [DOUBLE.getInt32(0), DOUBLE.getInt32(4)];
+  let high = DOUBLE.getInt32(0);
+  let low = DOUBLE.getInt32(4);
   for (let at = 1; at < times.length; at++) {
     const change = times[at] - times[at - 1] - step;
     step += change;
@@ -132,8 +134,8 @@ export function writeCompressed({ times, values }: Samples, sizeMin: number): By
   const size = Math.max(sizeMin, (Math.floor(out.at / 64) + 1) * 8);
   const last = bitsOf(values.at(-1) ?? 0);
   const lastTime = times.at(-1) ?? 0;
-  return [size, times.length, out.at, first, times[0] ?? 0, lastTime, step, last, leading, trailing]
-    .map(unsignedField).join("") +
+  const head = [size, times.length, out.at, first, times[0] ?? 0];
+  return unsignedFields([...head, lastTime, step, last, leading, trailing]) +
     stringFieldHead(size) + fromUint8Array(out.bytes.subarray(0, size));
 }
 
@@ -161,7 +163,8 @@ function decode(bits: BitReader, count: number, time: number, first: bigint): Sa
   const samples: Samples = { times: [], values: [] };
   let step = 0;
   // The zero bits before and after the window. At first it is empty.
-  let [leading, trailing] = [32, 32];
+  let leading = 32;
+  let trailing = 32;
   for (let at = 0; at < count; at++) {
     if (at > 0) {
       let size = 0;

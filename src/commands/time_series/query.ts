@@ -1,13 +1,13 @@
 /** The commands that read one series. */
 
 import type { Bytes } from "../../base/bytes.ts";
-import { DoubleReply, MapReply, type Reply, Status, wrongArity } from "../../resp/reply.ts";
+import { MapReply, type Reply, Status, wrongArity } from "../../resp/reply.ts";
 import { indexOfTime } from "../../storage/time_series/chunk.ts";
 import type { PagedSeries } from "../../storage/time_series/series.ts";
 import type { DataContext } from "../data_context.ts";
-import { formatShortDouble, parseDouble } from "../numbers/double.ts";
+import { parseDouble, shortDoubleReply } from "../numbers/double.ts";
 import { optionName } from "../parse.ts";
-import { namedValues } from "../sketches.ts";
+import { namedValues } from "../type_commands.ts";
 import { Options, parseBound, parseBounds, POLICIES, refuse } from "./arguments.ts";
 import { parseAggregator, type Sample } from "./bucket.ts";
 import { type Aggregation, type Range, Scanner } from "./range.ts";
@@ -84,7 +84,9 @@ function parseTimes(options: Options): number[] | undefined {
   const start = options.indexOf("filter_by_ts");
   if (start < 0) return undefined;
   const times = new Set<number>();
-  for (let at = start + 1, time; (time = parseBound(options.argv[at] ?? "")) !== undefined; at++) {
+  for (let at = start + 1; at < options.argv.length; at++) {
+    const time = parseBound(options.argv[at]);
+    if (time === undefined) break;
     times.add(time);
   }
   if (times.size === 0) refuse("FILTER_BY_TS one or more arguments are missing");
@@ -127,12 +129,8 @@ export function info(context: DataContext, argv: readonly Bytes[]): Reply {
   const series = existingSeries(context, argv[1]);
   const { settings } = series;
   const labels = series.labels();
-  const rules = rulesOf(context, series).map((rule) =>
-    [rule.destination, [
-      rule.durationMs,
-      new Status(rule.aggregator.toUpperCase()),
-      rule.alignment,
-    ]] as const
+  const rules = rulesOf(context, series).map(({ destination, durationMs, aggregator, alignment }) =>
+    [destination, [durationMs, new Status(aggregator.toUpperCase()), alignment]] as const
   );
   const isDebug = argv.length === 3 && optionName(argv[2]) === "debug";
   return namedValues({
@@ -151,7 +149,7 @@ export function info(context: DataContext, argv: readonly Bytes[]): Reply {
       protocol === 2 ? rules.map(([key, rest]) => [key, ...rest]) : new MapReply(rules)
     ),
     ignoreMaxTimeDiff: settings.ignoredMs,
-    ignoreMaxValDiff: new DoubleReply(formatShortDouble(settings.ignoredChange)),
+    ignoreMaxValDiff: shortDoubleReply(settings.ignoredChange),
     ...isDebug && { keySelfName: argv[1], Chunks: chunksOf(context, series) },
   });
 }
@@ -171,7 +169,7 @@ function chunksOf(context: DataContext, series: PagedSeries): Reply[] {
     size: number,
   ) => {
     context.take(CHUNK_REPLY_BYTES);
-    const bytesPerSample = new DoubleReply(formatShortDouble(size / (samples || 1)));
+    const bytesPerSample = shortDoubleReply(size / (samples || 1));
     return namedValues({ startTimestamp, endTimestamp, samples, size, bytesPerSample });
   };
   const chunks: Reply[] = series.isEmpty ? [describe(-1, -1, 0, 0)] : [];

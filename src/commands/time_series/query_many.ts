@@ -89,11 +89,8 @@ export const mget: Query = (argv) => {
   return function* (reading) {
     const found: Found<Sample | undefined>[] = [];
     yield* eachMatch(reading, conditions, (series, labels) => {
-      found.push({
-        name: series.name,
-        labels,
-        data: lastOf(reading, series, options.has("latest")),
-      });
+      const data = lastOf(reading, series, options.has("latest"));
+      found.push({ name: series.name, labels, data });
     });
     return yield* byKey(reading, found, ({ labels, data }, protocol) => [
       labelsReply(shownLabels(reading, labels, shown), protocol),

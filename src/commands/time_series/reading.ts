@@ -7,10 +7,10 @@ import { isExpiredAt } from "../../storage/expiry_rule.ts";
 import type { KeyRecord, RedisOperations } from "../../storage/redis_operations.ts";
 import { type PagedSeries, TIME_SERIES } from "../../storage/time_series/series.ts";
 import { type DataCommand, inOneShape, type LocalCommand } from "../command.ts";
+import { catchingErrors } from "../command_error.ts";
 import type { DataContext } from "../data_context.ts";
-import type { DataTraits } from "../define.ts";
+import { type DataRun, type DataTraits } from "../define.ts";
 import { localCommand, type LocalRun } from "../define_local.ts";
-import { orRefusal } from "../search/arguments.ts";
 import type { Task, TaskContext } from "../search/task.ts";
 import { reads } from "../type_commands.ts";
 import { refuse, tsError } from "./arguments.ts";
@@ -84,24 +84,20 @@ export function queryCommand(
   isLong: (ops: RedisOperations, db: number, argv: readonly Bytes[]) => boolean,
   traits: DataTraits = {},
 ): DataCommand {
-  const command = reads(
-    name,
-    arity,
-    (context, argv) => finish(query(argv)(inOneStep(context, (bytes) => context.take(bytes)))),
-    traits,
-  );
+  const runWhole: DataRun = (context, argv) =>
+    finish(query(argv)(inOneStep(context, (bytes) => context.take(bytes))));
+  const command = reads(name, arity, runWhole, traits);
   const { keys, readOnlyToken = true } = command;
-  const run: LocalRun = ({ client, node }, argv) =>
-    orRefusal(() => {
-      const task = query(argv);
-      return node.search.run(client, {
-        remedy: "narrow the range, query a compaction, or raise --request-timeout",
-        key: keys && argv[1],
-        covers: (key) => keys === undefined || key === argv[1],
-        run: (context) =>
-          task(inSlices(context, client.takesBothProtocols ? undefined : client.protocol)),
-      });
+  const run: LocalRun = catchingErrors(({ client, node }, argv) => {
+    const task = query(argv);
+    return node.search.run(client, {
+      remedy: "narrow the range, query a compaction, or raise --request-timeout",
+      key: keys && argv[1],
+      covers: (key) => keys === undefined || key === argv[1],
+      run: (context) =>
+        task(inSlices(context, client.takesBothProtocols ? undefined : client.protocol)),
     });
+  });
   const sliced: LocalCommand = inOneShape({
     ...localCommand(name, arity, run, { keys, readOnlyToken }),
     slicesOf: command,

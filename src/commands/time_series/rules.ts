@@ -128,7 +128,8 @@ export function compactAppended(context: DataContext, series: PagedSeries, sampl
       }
       if (closed.count > 0) rule.before = { time: closed.lastTime, value: closed.last };
     }
-    const open = rule.open = closed?.start === start ? closed : new Bucket(start);
+    const open = closed?.start === start ? closed : new Bucket(start);
+    rule.open = open;
     open.add(sample.time, sample.value);
     if (isNumber && open.count === 1) extend(rule);
   });

@@ -1,19 +1,12 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { uint32At, uint32Bytes } from "../../base/fixed_integers.ts";
-import {
-  BooleanReply,
-  DoubleReply,
-  ErrorReply,
-  OK,
-  type Reply,
-  wrongArity,
-} from "../../resp/reply.ts";
+import { BooleanReply, ErrorReply, OK, type Reply, wrongArity } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
 import { SKETCH_BYTES_MAX } from "../../storage/sketches/sketch.ts";
 import type { PagedTopK, RankedItem } from "../../storage/sketches/top_k.ts";
 import type { DataContext } from "../data_context.ts";
 import type { ModuleType } from "../module_type.ts";
-import { formatShortDouble, parseDouble } from "../numbers/double.ts";
+import { parseDouble, shortDoubleReply } from "../numbers/double.ts";
 import { parseOffset } from "../parse.ts";
 import {
   doubleField,
@@ -23,21 +16,22 @@ import {
   stringField,
   stringFieldHead,
   unsignedField,
+  unsignedFields,
 } from "../rdb/module.ts";
 import { BadDump, type Reader } from "../rdb/reader.ts";
 import { type RebuildStep, runsOf, usedChunks } from "../rdb/runs.ts";
 import {
   announce,
   DEPTH_MAX,
-  fail,
   inRedisBloom,
   integerIn,
-  namedValues,
   newSketch,
+  refuse,
   sketchAt,
   UINT32_MAX,
+  writeParts,
 } from "../sketches.ts";
-import { commandsOfType, FAST_IN_MODULE, reads, writes } from "../type_commands.ts";
+import { commandsOfType, FAST_IN_MODULE, namedValues, reads, writes } from "../type_commands.ts";
 import { BUCKET_BYTES, fingerprintOf, HeavyKeeper } from "./heavy_keeper.ts";
 
 const TYPE = "TopK-TYPE";
@@ -75,14 +69,14 @@ function fits(header: readonly number[]): boolean {
 }
 
 function existing(context: DataContext, key: Bytes): HeavyKeeper {
-  return new HeavyKeeper(sketchAt(context, key, TYPE) ?? fail("TopK: key does not exist"));
+  return new HeavyKeeper(sketchAt(context, key, TYPE) ?? refuse("TopK: key does not exist"));
 }
 
 /** TOPK.RESERVE key k [width depth decay] */
 function reserve(context: DataContext, argv: readonly Bytes[]): Reply {
   if (argv.length !== 3 && argv.length !== 6) return wrongArity("topk.reserve");
   const [, key, k, width = "8", depth = "7", decay = "0.9"] = argv;
-  if (context.find(key) !== undefined) fail("TopK: key already exists");
+  if (context.find(key) !== undefined) refuse("TopK: key already exists");
   const header = [
     integerIn(k, 1, UINT32_MAX, "TopK: invalid k"),
     integerIn(width, 1, UINT32_MAX, "TopK: invalid width"),
@@ -90,10 +84,10 @@ function reserve(context: DataContext, argv: readonly Bytes[]): Reply {
     parseDouble(decay) ?? 0,
   ];
   if (header[FIELD.decay] <= 0 || header[FIELD.decay] > 1) {
-    fail("TopK: invalid decay value. must be '<= 1' & '> 0'");
+    refuse("TopK: invalid decay value. must be '<= 1' & '> 0'");
   }
   if (!fits(header)) {
-    fail(`TopK: a sketch may have at most 16 GiB (8 bytes a bucket) and a depth of ${DEPTH_MAX}`);
+    refuse(`TopK: a sketch may have at most 16 GiB (8 bytes a bucket) and a depth of ${DEPTH_MAX}`);
   }
   newSketch(context, key, TYPE).create(header, bytesOf(header));
   announce(context, argv);
@@ -134,7 +128,7 @@ function list(context: DataContext, argv: readonly Bytes[]): Reply {
   if (argv.length > 3) return wrongArity("topk.list");
   const option = argv[2]?.toLowerCase() ?? "withcount";
   const isShortened = context.version >= SINCE.moduleArguments && "withcount".startsWith(option);
-  if (option !== "withcount" && !isShortened) fail("WITHCOUNT keyword expected");
+  if (option !== "withcount" && !isShortened) refuse("WITHCOUNT keyword expected");
   const items: RankedItem[] = [];
   for (const [, ranked] of existing(context, argv[1]).sketch.items()) {
     context.take(ranked.item.length);
@@ -147,13 +141,13 @@ function list(context: DataContext, argv: readonly Bytes[]): Reply {
 /** TOPK.INFO key */
 function info(context: DataContext, argv: readonly Bytes[]): Reply {
   const { k, width, depth, decay } = existing(context, argv[1]);
-  return namedValues({ k, width, depth, decay: new DoubleReply(formatShortDouble(decay)) });
+  return namedValues({ k, width, depth, decay: shortDoubleReply(decay) });
 }
 
 /** Writes RedisBloom's format: the header, the buckets, the heap, and the heap's items. */
 function* write({ header, buckets, itemAt }: Contents): Generator<Bytes> {
   const [k, width, depth, decay] = header;
-  yield [k, width, depth].map(unsignedField).join("") + doubleField(decay) +
+  yield unsignedFields([k, width, depth]) + doubleField(decay) +
     stringFieldHead(bucketBytes(header));
   yield* buckets();
   yield stringFieldHead(k * POSITION_BYTES);
@@ -269,11 +263,8 @@ export const topKType: ModuleType<typeof TYPE, Contents> = {
   }),
   fill(sketch, { header, buckets, itemAt }) {
     sketch.create(header, bytesOf(header));
-    let [offset, itemBytes] = [0, 0];
-    for (const part of buckets()) {
-      sketch.write(offset, part);
-      offset += part.length;
-    }
+    writeParts(sketch, buckets());
+    let itemBytes = 0;
     for (let position = 0; position < header[FIELD.k]; position++) {
       sketch.place(position, itemAt(position));
       itemBytes += 2 * (itemAt(position)?.item.length ?? 0);

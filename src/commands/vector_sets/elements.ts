@@ -1,22 +1,15 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { parseInt64 } from "../../base/int64.ts";
-import {
-  BooleanReply,
-  DoubleReply,
-  err,
-  ErrorReply,
-  type Reply,
-  Status,
-} from "../../resp/reply.ts";
+import { BooleanReply, err, ErrorReply, type Reply, Status } from "../../resp/reply.ts";
 import type { VectorSetHeader, VectorSetOperations } from "../../storage/vectors/vector_set.ts";
-import type { Command, DataCommand } from "../command.ts";
+import type { Command } from "../command.ts";
+import { fail } from "../command_error.ts";
 import type { DataContext } from "../data_context.ts";
-import { type DataRun, FIRST_KEY, readCommand, writeCommand } from "../define.ts";
-import { formatShortDouble } from "../numbers/double.ts";
-import { verbatim } from "../rewrite.ts";
+import { type DataRun } from "../define.ts";
+import { shortDoubleReply } from "../numbers/double.ts";
 import { sampleCount, takeSample } from "../sample.ts";
-import { Arguments, orRefusal, SearchError } from "../search/arguments.ts";
-import { statusMap } from "../search/results.ts";
+import { Arguments } from "../search/arguments.ts";
+import { namedValues, reads, writes } from "../type_commands.ts";
 import {
   fitted,
   integerOf,
@@ -43,13 +36,15 @@ function vadd(context: DataContext, argv: readonly Bytes[]): Reply {
   const args = new Arguments(argv, 2);
   const reduced = args.accept("REDUCE") ? integerOf(args, "invalid vector specification") : 0;
   const vector = vectorOf(args);
-  if (reduced > vector.length) throw new SearchError("invalid vector specification");
+  if (reduced > vector.length) fail("invalid vector specification");
   if (reduced * vector.length > PROJECTION_SIZE_MAX) {
-    throw new SearchError(`REDUCE times the input dimension may be at most ${PROJECTION_SIZE_MAX}`);
+    fail(`REDUCE times the input dimension may be at most ${PROJECTION_SIZE_MAX}`);
   }
   if (args.isEnd) return err("wrong number of arguments for 'VADD' command");
   const name = args.text("");
-  let [quantization, links, attribute]: [number, number, Bytes?] = [Q8, LINKS_DEFAULT];
+  let quantization = Q8;
+  let links = LINKS_DEFAULT;
+  let attribute: Bytes | undefined;
   while (!args.isEnd) {
     const option = args.keyword("");
     if (QUANTIZATION_OPTIONS.includes(option)) quantization = QUANTIZATION_OPTIONS.indexOf(option);
@@ -75,17 +70,15 @@ function vadd(context: DataContext, argv: readonly Bytes[]): Reply {
 
 function checkHeader(header: VectorSetHeader, asked: VectorSetHeader): void {
   if (header.quantization !== asked.quantization) {
-    throw new SearchError("asked quantization mismatch with existing vector set");
+    fail("asked quantization mismatch with existing vector set");
   }
-  if (header.links !== asked.links) {
-    throw new SearchError("asked M value mismatch with existing vector set");
-  }
+  if (header.links !== asked.links) fail("asked M value mismatch with existing vector set");
   if (asked.inputDimensions === 0) return;
   if (header.inputDimensions === 0) {
-    throw new SearchError("cannot add projection to existing set without projection");
+    fail("cannot add projection to existing set without projection");
   }
   if (header.dimensions !== asked.dimensions) {
-    throw new SearchError("asked dimension reduction mismatch with existing vector set");
+    fail("asked dimension reduction mismatch with existing vector set");
   }
 }
 
@@ -100,11 +93,6 @@ function onSet(
   };
 }
 
-/** A distance, score or component as a reply. */
-export function numberReply(value: number): Reply {
-  return new DoubleReply(formatShortDouble(value));
-}
-
 /** VEMB key element [RAW] */
 function vemb(set: VectorSetOperations, [, , name, option, more]: readonly Bytes[]): Reply {
   if (more !== undefined || (option ?? "RAW").toUpperCase() !== "RAW") return err("invalid option");
@@ -112,29 +100,29 @@ function vemb(set: VectorSetOperations, [, , name, option, more]: readonly Bytes
   if (id === 0) return null;
   const [header, vector] = [set.header(), set.vector(id)];
   const { quantization } = header;
-  if (option === undefined) return Array.from(restored(vector, quantization), numberReply);
+  if (option === undefined) return Array.from(restored(vector, quantization), shortDoubleReply);
   const numbers = quantization === Q8 ? [vector.norm, vector.range] : [vector.norm];
   return [
     new Status(QUANTIZATION_NAMES[quantization]),
     toRaw(vector, header),
-    ...numbers.map(numberReply),
+    ...numbers.map(shortDoubleReply),
   ];
 }
 
 /** VINFO key. There is no graph, so it has one level. */
 function vinfo(set: VectorSetOperations): Reply {
   const { quantization, links, dimensions, inputDimensions, attributes } = set.header();
-  return statusMap([
-    ["quant-type", new Status(QUANTIZATION_NAMES[quantization])],
-    ["hnsw-m", links],
-    ["vector-dim", dimensions],
-    ["projection-input-dim", inputDimensions],
-    ["size", set.size],
-    ["max-level", 0],
-    ["attributes-count", attributes],
-    ["vset-uid", 0],
-    ["hnsw-max-node-uid", set.record!.lastInsertion],
-  ]);
+  return namedValues({
+    "quant-type": new Status(QUANTIZATION_NAMES[quantization]),
+    "hnsw-m": links,
+    "vector-dim": dimensions,
+    "projection-input-dim": inputDimensions,
+    "size": set.size,
+    "max-level": 0,
+    "attributes-count": attributes,
+    "vset-uid": 0,
+    "hnsw-max-node-uid": set.record!.lastInsertion,
+  });
 }
 
 /** VRANDMEMBER key [count] */
@@ -183,31 +171,20 @@ function vrange(context: DataContext, argv: readonly Bytes[]): Reply {
   })(context, argv);
 }
 
-function write(name: string, arity: number, run: DataRun, denyOom = false): DataCommand {
-  const answer: DataRun = (context, argv) => orRefusal(() => run(context, argv));
-  return writeCommand(name, arity, answer, { keys: FIRST_KEY, denyOom, rewrite: verbatim });
-}
-
-function read(name: string, arity: number, run: DataRun): DataCommand {
-  return readCommand(name, arity, run, { keys: FIRST_KEY });
-}
+const vrem = onSet(FALSE, (set, argv) => new BooleanReply(set.remove(argv[2])));
+const vsetattr = onSet(FALSE, (set, argv) => new BooleanReply(set.setAttribute(argv[2], argv[3])));
 
 /** The commands on vector sets, except searches. */
 export const vectorElementCommands: readonly Command[] = [
-  write("vadd", -5, vadd, /* denyOom */ true),
-  write("vrem", 3, onSet(FALSE, (set, argv) => new BooleanReply(set.remove(argv[2])))),
-  write(
-    "vsetattr",
-    4,
-    onSet(FALSE, (set, argv) => new BooleanReply(set.setAttribute(argv[2], argv[3]))),
-    /* denyOom */ true,
-  ),
-  read("vcard", 2, onSet(0, (set) => set.size)),
-  read("vdim", 2, onSet(err("key does not exist"), (set) => set.header().dimensions)),
-  read("vemb", -3, onSet(null, vemb)),
-  read("vgetattr", 3, onSet(null, (set, argv) => set.attribute(argv[2]) || null)),
-  read("vinfo", 2, onSet(null, vinfo)),
-  read("vismember", 3, onSet(FALSE, (set, argv) => new BooleanReply(set.idOf(argv[2]) !== 0))),
-  read("vrandmember", -2, vrandmember),
-  read("vrange", -4, vrange),
+  writes("vadd", -5, vadd),
+  writes("vrem", 3, vrem, { denyOom: false }),
+  writes("vsetattr", 4, vsetattr),
+  reads("vcard", 2, onSet(0, (set) => set.size)),
+  reads("vdim", 2, onSet(err("key does not exist"), (set) => set.header().dimensions)),
+  reads("vemb", -3, onSet(null, vemb)),
+  reads("vgetattr", 3, onSet(null, (set, argv) => set.attribute(argv[2]) || null)),
+  reads("vinfo", 2, onSet(null, vinfo)),
+  reads("vismember", 3, onSet(FALSE, (set, argv) => new BooleanReply(set.idOf(argv[2]) !== 0))),
+  reads("vrandmember", -2, vrandmember),
+  reads("vrange", -4, vrange),
 ];

@@ -2,9 +2,9 @@ import { withoutEscapes } from "../../base/byte_text.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { JsonSyntaxError, parsedBytes, parseJson } from "../../storage/json/parse.ts";
 import { JsonObject, type JsonValue, numberOf } from "../../storage/json/value.ts";
+import { CommandError, fail } from "../command_error.ts";
 import { quoted } from "../help.ts";
 import { isTrue, toNumber, type Value } from "../search/aggregate/values.ts";
-import { SearchError } from "../search/arguments.ts";
 import { parseOperators } from "../search/operators.ts";
 import { QueryReader, QUOTED } from "../search/query/query_reader.ts";
 import { need, type TaskContext } from "../search/task.ts";
@@ -61,7 +61,7 @@ export type Filter = (context: TaskContext) => (name: Bytes, attribute: Bytes) =
 
 /**
  * Parses the FILTER of VSIM. A long filter is parsed lazily, once the search can count its memory.
- * Throws SearchError.
+ * Throws CommandError.
  */
 export function parseFilter(text: Bytes): Filter {
   const parsed = text.length > QUERY_BYTES_MAX ? undefined : parseTest(text);
@@ -80,8 +80,8 @@ function parseTest(text: Bytes): (attribute: Bytes) => boolean {
   try {
     term = parseTerm(new QueryReader(text));
   } catch (error) {
-    if (!(error instanceof SearchError)) throw error;
-    throw new SearchError(`syntax error in FILTER expression near: ${quoted(text, 128)}`);
+    if (!(error instanceof CommandError)) throw error;
+    fail(`syntax error in FILTER expression near: ${quoted(text, 128)}`);
   }
   return (attribute) => {
     try {

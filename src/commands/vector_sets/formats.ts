@@ -8,6 +8,7 @@ import {
   readWideField,
   stringField,
   unsignedField,
+  unsignedFields,
 } from "../rdb/module.ts";
 import { BadDump, type Reader } from "../rdb/reader.ts";
 import { PROJECTION_SIZE_MAX } from "./parse.ts";
@@ -39,7 +40,7 @@ const PAIR_BITS = new BigUint64Array(PAIR.buffer);
 export function* writeRdb({ header, size, elements }: VectorSetContents): Iterable<Bytes> {
   const { dimensions, quantization, links, inputDimensions } = header;
   const flags = HAS_ATTRIBUTES | (inputDimensions > 0 ? HAS_PROJECTION : 0);
-  yield [dimensions, size, quantization | links << 8, flags].map(unsignedField).join("");
+  yield unsignedFields([dimensions, size, quantization | links << 8, flags]);
   if (inputDimensions > 0) yield unsignedField(inputDimensions);
   for (const [name, vector, attribute] of elements()) {
     PAIR.set([vector.norm, vector.range]);
@@ -63,10 +64,7 @@ export function readRdb(reader: Reader, version: number): VectorSetContents {
     header.quantization < QUANTIZATION_NAMES.length;
   if (!isValid) throw new BadDump();
   if (flags & HAS_PROJECTION && version === 0) checkProjection(readStringField(reader), header);
-  const stored = new Map<
-    Bytes,
-    readonly [raw: Bytes, norm: number, range: number, attribute: Bytes]
-  >();
+  const stored = new Map<Bytes, { raw: Bytes; norm: number; range: number; attribute: Bytes }>();
   while (stored.size < size) {
     const name = readStringField(reader);
     const attribute = flags & HAS_ATTRIBUTES ? readStringField(reader) : "";
@@ -76,13 +74,13 @@ export function readRdb(reader: Reader, version: number): VectorSetContents {
     for (; count > 0; count--) PAIR_BITS[0] = BigInt(readWideField(reader));
     const [norm, range] = PAIR;
     if (!Number.isFinite(norm + range + normOf(fromRaw(raw, range, header)))) throw new BadDump();
-    stored.set(name, [raw, norm, range, attribute]);
+    stored.set(name, { raw, norm, range, attribute });
   }
   return {
     header,
     size,
     *elements() {
-      for (const [name, [raw, norm, range, attribute]] of stored) {
+      for (const [name, { raw, norm, range, attribute }] of stored) {
         yield [name, { direction: fromRaw(raw, range, header), norm, range }, attribute];
       }
     },

@@ -3,8 +3,9 @@ import { parseInt64 } from "../../base/int64.ts";
 import { floatsOf, normOf } from "../../storage/vectors/encoding.ts";
 import { DIMENSIONS_MAX } from "../../storage/vectors/kernels.ts";
 import type { VectorSetHeader } from "../../storage/vectors/vector_set.ts";
+import { CommandError, fail } from "../command_error.ts";
 import { parseDouble } from "../numbers/double.ts";
-import { type Arguments, SearchError } from "../search/arguments.ts";
+import { type Arguments } from "../search/arguments.ts";
 import { projected } from "./quantize.ts";
 
 export const VECTOR_SET = "vectorset";
@@ -12,14 +13,14 @@ export const VECTOR_SET = "vectorset";
 /** The maximum number of multiplications in a projection. */
 export const PROJECTION_SIZE_MAX = 2 ** 22;
 
-/** Consumes an integer from `min` to `max`. Throws SearchError with Redis's text `error`. */
+/** Consumes an integer from `min` to `max`. Throws CommandError with Redis's text `error`. */
 export function integerOf(args: Arguments, error: Bytes, min = 1, max = Infinity): number {
   const number = args.isEnd ? undefined : parseInt64(args.text(""));
-  if (number === undefined || number < min || number > max) throw new SearchError(error);
+  if (number === undefined || number < min || number > max) fail(error);
   return Number(number);
 }
 
-/** Consumes `FP32 blob` or `VALUES count value …`. Throws SearchError. */
+/** Consumes `FP32 blob` or `VALUES count value …`. Throws CommandError. */
 export function vectorOf(args: Arguments): Float32Array {
   const error = "invalid vector specification";
   let vector: Float32Array | undefined;
@@ -34,26 +35,29 @@ export function vectorOf(args: Arguments): Float32Array {
     const isWhole = blob.length % 4 === 0 && blob.length > 0 && blob.length <= 4 * DIMENSIONS_MAX;
     if (isWhole) vector = floatsOf(blob);
   }
-  if (vector === undefined || !Number.isFinite(normOf(vector))) throw new SearchError(error);
+  if (vector === undefined || !Number.isFinite(normOf(vector))) fail(error);
   return vector;
 }
 
-export function lengthMismatch(vector: Float32Array, { dimensions }: VectorSetHeader): SearchError {
-  return new SearchError(
+export function lengthMismatch(
+  vector: Float32Array,
+  { dimensions }: VectorSetHeader,
+): CommandError {
+  return new CommandError(
     `Vector dimension mismatch - got ${vector.length} but set has ${dimensions}`,
   );
 }
 
-/** Checks the length of a client's vector, and projects it. Throws SearchError. */
+/** Checks the length of a client's vector, and projects it. Throws CommandError. */
 export function fitted(vector: Float32Array, header: VectorSetHeader): Float32Array {
   const { dimensions, inputDimensions } = header;
   if (inputDimensions === 0 && vector.length !== dimensions) throw lengthMismatch(vector, header);
   if (inputDimensions !== 0 && vector.length !== inputDimensions) {
-    throw new SearchError(
+    fail(
       `Input dimension mismatch for projection - got ${vector.length} but projection expects ${inputDimensions}`,
     );
   }
   const result = projected(vector, header);
-  if (!Number.isFinite(normOf(result))) throw new SearchError("invalid vector specification");
+  if (!Number.isFinite(normOf(result))) fail("invalid vector specification");
   return result;
 }

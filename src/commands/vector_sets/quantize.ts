@@ -83,12 +83,11 @@ export function projection(row: number, column: number, inputDimensions: number)
 export function projected(vector: Float32Array, header: VectorSetHeader): Float32Array {
   const { dimensions: length, inputDimensions } = header;
   if (inputDimensions === 0) return vector;
-  return Float32Array.from(
-    { length },
-    (_, row) =>
-      vector.reduce(
-        (sum, each, at) => fround(sum + fround(each * projection(row, at, inputDimensions))),
-        0,
-      ),
-  );
+  return Float32Array.from({ length }, (_, row) => {
+    let sum = 0;
+    for (let at = 0; at < vector.length; at++) {
+      sum = fround(sum + fround(vector[at] * projection(row, at, inputDimensions)));
+    }
+    return sum;
+  });
 }

@@ -4,10 +4,11 @@ import { ByProtocolReply, MapReply, type Reply, WRONG_TYPE } from "../../resp/re
 import { Probe } from "../../storage/vectors/probe.ts";
 import type { VectorSetOperations } from "../../storage/vectors/vector_set.ts";
 import type { Command } from "../command.ts";
+import { fail } from "../command_error.ts";
 import { FIRST_KEY } from "../define.ts";
 import type { LocalContext } from "../local_context.ts";
-import { parseDouble } from "../numbers/double.ts";
-import { Arguments, SearchError } from "../search/arguments.ts";
+import { parseDouble, shortDoubleReply } from "../numbers/double.ts";
+import { Arguments } from "../search/arguments.ts";
 import { indexRead } from "../search/commands.ts";
 import { RESULTS_MAX } from "../search/query/parse_query.ts";
 import { scanNearest, type Scanner, takeAll } from "../search/query/scan.ts";
@@ -17,7 +18,6 @@ import { Outdated, type Task, type TaskContext } from "../search/task.ts";
 import { type Filter, parseFilter } from "./filter.ts";
 import { fitted, integerOf, VECTOR_SET, vectorOf } from "./parse.ts";
 import { quantize } from "./quantize.ts";
-import { numberReply } from "./elements.ts";
 
 /** The minimum number of elements for approximate search. Below it, exact search is fast enough. */
 const APPROXIMATED_MIN = 1000;
@@ -128,7 +128,19 @@ function readSet(
 }
 
 function scoreOf({ distance }: Neighbor): Reply {
-  return numberReply(1 - distance / 2);
+  return shortDoubleReply(1 - distance / 2);
+}
+
+/** The direction of the element with this name, or of a client's vector. Throws CommandError. */
+function directionOf(set: VectorSetOperations, origin: Bytes | Float32Array): Float32Array {
+  const header = set.header();
+  if (typeof origin === "string") {
+    const id = set.idOf(origin);
+    return id === 0 ? fail("element not found in set") : set.vector(id).direction;
+  }
+  // A vector of the reduced length, as VEMB returns it, is not projected again.
+  const isReduced = origin.length === header.dimensions && origin.length !== header.inputDimensions;
+  return quantize(isReduced ? origin : fitted(origin, header), header.quantization).direction;
 }
 
 /** VSIM key ELE element | FP32 blob | VALUES count value … [option …] */
@@ -147,39 +159,22 @@ function vsim(local: LocalContext, argv: readonly Bytes[]): Reply | Promise<Repl
     else if (option === "WITHATTRIBS") withAttributes = true;
     else if (option === "TRUTH") isExact = true;
     else if (option === "NOTHREAD") continue;
-    else if (args.isEnd) throw new SearchError("syntax error in VSIM command");
+    else if (args.isEnd) fail("syntax error in VSIM command");
     else if (option === "COUNT") count = integerOf(args, "invalid COUNT");
     else if (option === "EF") integerOf(args, "invalid EF", 1, 1_000_000);
     else if (option === "FILTER-EF") integerOf(args, "invalid FILTER-EF", 0);
     else if (option === "FILTER") filter = parseFilter(args.text(""));
     else if (option === "EPSILON") {
       distanceMax = 2 * (parseDouble(args.text("")) ?? 0);
-      if (!(distanceMax > 0)) throw new SearchError("invalid EPSILON");
-    } else throw new SearchError("syntax error in VSIM command");
+      if (!(distanceMax > 0)) fail("invalid EPSILON");
+    } else fail("syntax error in VSIM command");
   }
   return readSet(local, argv[1], [], function* (context, set) {
-    if (Math.min(count, set.size) > RESULTS_MAX) {
-      throw new SearchError(`COUNT may be at most ${RESULTS_MAX}`);
-    }
-    const header = set.header();
-    const id = typeof origin === "string" ? set.idOf(origin) : undefined;
-    if (id === 0) throw new SearchError("element not found in set");
-    // A vector of the reduced length, as VEMB returns it, is not projected again.
-    const given = origin as Float32Array;
-    const { direction } = id !== undefined ? set.vector(id) : quantize(
-      given.length === header.dimensions && given.length !== header.inputDimensions
-        ? given
-        : fitted(given, header),
-      header.quantization,
-    );
+    if (Math.min(count, set.size) > RESULTS_MAX) fail(`COUNT may be at most ${RESULTS_MAX}`);
+    const direction = directionOf(set, origin);
     const accepts = filter?.(context);
-    const found = yield* nearest(context, argv[1], set, {
-      direction,
-      count,
-      distanceMax,
-      isExact,
-      accepts,
-    });
+    const request = { direction, count, distanceMax, isExact, accepts };
+    const found = yield* nearest(context, argv[1], set, request);
     if (!withScores && !withAttributes) return found.map(({ name }) => name);
     const flat: Reply[] = [];
     const entries = yield* mapped(found, (each): [Reply, Reply] => {
@@ -199,7 +194,7 @@ function vlinks(
   [, key, name, option, more]: readonly Bytes[],
 ): Reply | Promise<Reply> {
   if (more !== undefined || (option ?? "WITHSCORES").toUpperCase() !== "WITHSCORES") {
-    throw new SearchError("syntax error");
+    fail("syntax error");
   }
   return readSet(local, key, null, function* (context, set) {
     const id = set.idOf(name);

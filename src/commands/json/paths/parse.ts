@@ -143,24 +143,24 @@ class PathParser {
   #or(): Condition {
     if (++this.#depth > CONDITION_DEPTH_MAX) this.#fail("a shorter filter");
     const parts = [this.#and()];
-    while (this.#takeWord("||")) parts.push(this.#and());
+    while (this.#takeSymbol("||")) parts.push(this.#and());
     this.#depth--;
     return parts.length === 1 ? parts[0] : { kind: "or", parts };
   }
 
   #and(): Condition {
     const parts = [this.#term()];
-    while (this.#takeWord("&&")) parts.push(this.#term());
+    while (this.#takeSymbol("&&")) parts.push(this.#term());
     return parts.length === 1 ? parts[0] : { kind: "and", parts };
   }
 
   #term(): Condition {
     let isNegated = false;
-    while (this.#takeWord("!")) isNegated = !isNegated;
+    while (this.#takeSymbol("!")) isNegated = !isNegated;
     let condition: Condition;
-    if (this.#takeWord("(")) {
+    if (this.#takeSymbol("(")) {
       condition = this.#or();
-      if (!this.#takeWord(")")) this.#fail("')'");
+      if (!this.#takeSymbol(")")) this.#fail("')'");
     } else {
       condition = this.#comparison();
     }
@@ -204,15 +204,15 @@ class PathParser {
     }
   }
 
-  #take(word: string): boolean {
-    if (!this.#text.startsWith(word, this.#at)) return false;
-    this.#at += word.length;
+  #take(symbol: string): boolean {
+    if (!this.#text.startsWith(symbol, this.#at)) return false;
+    this.#at += symbol.length;
     return true;
   }
 
-  #takeWord(word: string): boolean {
+  #takeSymbol(symbol: string): boolean {
     this.#match(SPACES);
-    return this.#take(word);
+    return this.#take(symbol);
   }
 
   #match(pattern: RegExp): string | undefined {

@@ -55,14 +55,14 @@ export class Selection {
   readonly root: JsonValue;
   readonly version: number;
   readonly work: WorkMeter | undefined;
-  readonly #options: SelectOptions;
+  readonly #deepestFirst: boolean;
   #matchesLeft = MATCHES_MAX;
 
   constructor(root: JsonValue, options: SelectOptions) {
     this.root = root;
     this.version = options.version ?? STATE_VERSION_NEWEST;
     this.work = options.work;
-    this.#options = options;
+    this.#deepestFirst = options.deepestFirst ?? false;
   }
 
   from(value: JsonValue, segments: readonly Segment[]): Match[] {
@@ -79,9 +79,8 @@ export class Selection {
   }
 
   #deep(match: Match, selectors: readonly Selector[], found: Match[]): void {
-    const { deepestFirst = false, work } = this.#options;
-    work?.spend(VISIT_UNITS);
-    if (!deepestFirst) this.#all(match, selectors, found);
+    this.work?.spend(VISIT_UNITS);
+    if (!this.#deepestFirst) this.#all(match, selectors, found);
     const { value } = match;
     const inner = valuesIn(value);
     for (let at = 0; at < inner.length; at++) {
@@ -89,7 +88,7 @@ export class Selection {
       const step = value instanceof JsonObject ? value.names[at] : at;
       this.#deep({ value: inner[at], parent: match, step }, selectors, found);
     }
-    if (deepestFirst) this.#all(match, selectors, found);
+    if (this.#deepestFirst) this.#all(match, selectors, found);
   }
 
   #all(match: Match, selectors: readonly Selector[], found: Match[]): void {
@@ -111,7 +110,7 @@ export class Selection {
       return;
     }
     const inner = valuesIn(value);
-    this.#options.work?.spend(inner.length);
+    this.work?.spend(inner.length);
     for (let at = 0; at < inner.length; at++) {
       if (selector.kind === "filter" && !holds(selector.condition, inner[at], this)) continue;
       const step = value instanceof JsonObject ? value.names[at] : at;
@@ -124,7 +123,8 @@ export class Selection {
       throw new PathError(`ERR the path matches more than ${MATCHES_MAX} values`);
     }
     this.work?.charge(1);
-    if (found.push({ value, parent, step }) % COUNTED_MATCHES !== 0) return;
+    found.push({ value, parent, step });
+    if (found.length % COUNTED_MATCHES !== 0) return;
     const memory = this.work?.memory;
     const match = memory?.isWriting ? "jsonWriteMatch" : "jsonReadMatch";
     memory?.need(found.length * estimate(match, this.version));

@@ -1,8 +1,9 @@
 import type { Bytes } from "../../../base/bytes.ts";
-import { SearchError, shown } from "../arguments.ts";
+import { fail } from "../../command_error.ts";
+import { shown } from "../arguments.ts";
 import type { SearchIndex } from "../index/search_index.ts";
 import { distancesOf, propertyText, valuesOf } from "../properties.ts";
-import { scorerOf, search } from "../query/execute.ts";
+import { matchingIds, scorerOf } from "../query/execute.ts";
 import { Candidate } from "../query/match.ts";
 import { parseQuery } from "../query/parse_query.ts";
 import { COST, Outdated, type Task, type TaskContext } from "../task.ts";
@@ -25,7 +26,7 @@ export interface Matches {
   find(context: TaskContext): Task<Iterable<Match>>;
 }
 
-/** All matches of a query. Throws SearchError. */
+/** All matches of a query. Throws CommandError. */
 export function matchesOf(
   context: TaskContext,
   index: SearchIndex,
@@ -41,8 +42,7 @@ export function matchesOf(
       const scorer = addsScores
         ? yield* scorerOf(context, index, selection, pipeline.scorer)
         : undefined;
-      const request = { ...selection, offset: 0, count: 0, load: () => null };
-      const { ids } = yield* search(context, index, request, /* listsAll */ true);
+      const ids = yield* matchingIds(context, index, selection);
       const rowOf = (candidate: Candidate): Row => {
         const row: Row = new Map();
         for (const [name, term] of distances) row.set(name, candidate.distance(term));
@@ -50,7 +50,7 @@ export function matchesOf(
         return row;
       };
       return (function* () {
-        for (const id of ids!) yield { id, rowOf };
+        for (const id of ids) yield { id, rowOf };
       })();
     },
   };
@@ -77,7 +77,7 @@ export class Aggregation implements StepContext {
   /** The output of the last step; undefined until the first `read` has run the search. */
   #rows: Rows | undefined;
 
-  /** Throws SearchError. */
+  /** Throws CommandError. */
   constructor(context: TaskContext, index: SearchIndex, matches: Matches, pipeline: Pipeline) {
     this.#context = context;
     this.index = index;
@@ -86,7 +86,7 @@ export class Aggregation implements StepContext {
     for (const name of pipeline.loadsAll ? [] : pipeline.implicit) {
       const isKnown = index.findField(name) !== undefined || matches.names.includes(name) ||
         name === "__key";
-      if (!isKnown) throw new SearchError(`Property ${shown(name)} not loaded nor in schema`);
+      if (!isKnown) fail(`Property ${shown(name)} not loaded nor in schema`);
     }
   }
 

@@ -1,14 +1,15 @@
 import type { Bytes } from "../../../base/bytes.ts";
-import { MapReply, OK, type Reply } from "../../../resp/reply.ts";
+import { OK, type Reply } from "../../../resp/reply.ts";
 import { tenantOf } from "../../../storage/databases.ts";
+import { fail } from "../../command_error.ts";
 import type { LocalContext } from "../../local_context.ts";
-import { Arguments, SearchError, shown } from "../arguments.ts";
+import { Arguments, shown } from "../arguments.ts";
 import { readIndex } from "../lookup.ts";
-import { ATTRIBUTES, type ResultParts, resultsReply } from "../results.ts";
+import { ATTRIBUTES, resultsReply } from "../results.ts";
 import { Outdated, type Task, type TaskContext } from "../task.ts";
 import { Aggregation, matchesOf } from "./aggregation.ts";
 import { Pipeline } from "./pipeline.ts";
-import { type Row, toReply } from "./values.ts";
+import { rowReply } from "./values.ts";
 
 /** FT.AGGREGATE index query [option or step …] */
 export function ftAggregate(local: LocalContext, argv: readonly Bytes[]): Reply | Promise<Reply> {
@@ -30,7 +31,7 @@ export function ftCursor(local: LocalContext, argv: readonly Bytes[]): Reply | P
   const { client, node } = local;
   const action = argv[1].toUpperCase();
   if (action !== "READ" && action !== "DEL") {
-    throw new SearchError(`Unknown subcommand ${shown(argv[1])}: use READ or DEL`);
+    fail(`Unknown subcommand ${shown(argv[1])}: use READ or DEL`);
   }
   const args = new Arguments(argv, 3);
   const id = args.integer("the cursor");
@@ -44,16 +45,11 @@ export function ftCursor(local: LocalContext, argv: readonly Bytes[]): Reply | P
     *run(context) {
       try {
         context.hold(aggregation.heldBytes);
-        return yield* readPart(
-          local,
-          context,
-          aggregation,
-          id,
-          count ?? aggregation.pipeline.cursor!.count,
-        );
+        const rowCount = count ?? aggregation.pipeline.cursor!.count;
+        return yield* readPart(local, context, aggregation, id, rowCount);
       } catch (error) {
         if (!(error instanceof Outdated)) throw error;
-        throw new SearchError("The index was changed or dropped while the cursor was open");
+        fail("The index was changed or dropped while the cursor was open");
       }
     },
   });
@@ -76,16 +72,9 @@ function* readPart(
   if (aggregation.isDone) return [reply, 0];
   const expiresAtMs = node.monotonicMs() + aggregation.pipeline.cursor!.idleMs;
   const { heldBytes } = aggregation;
-  return [
-    reply,
-    node.search.cursors.put(id, {
-      owner: ownerOf(local),
-      tenant: tenantOf(context.db),
-      aggregation,
-      heldBytes,
-      expiresAtMs,
-    }),
-  ];
+  const tenant = tenantOf(context.db);
+  const cursor = { owner: ownerOf(local), tenant, aggregation, heldBytes, expiresAtMs };
+  return [reply, node.search.cursors.put(id, cursor)];
 }
 
 function ownerOf({ client }: LocalContext): Bytes {
@@ -101,9 +90,10 @@ function* readRows(
 ): Task<Reply> {
   const rows = yield* aggregation.read(context, count);
   const total = aggregation.total ?? rows.length;
-  return yield* resultsReply(context, client, { total, rows }, partsOf);
-}
-
-function partsOf(row: Row): ResultParts {
-  return [[ATTRIBUTES, new MapReply(Array.from(row, ([name, value]) => [name, toReply(value)]))]];
+  return yield* resultsReply(
+    context,
+    client,
+    { total, rows },
+    (row) => [[ATTRIBUTES, rowReply(row)]],
+  );
 }

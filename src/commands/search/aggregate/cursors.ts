@@ -1,6 +1,6 @@
 import type { Bytes } from "../../../base/bytes.ts";
 import type { TenantId } from "../../../storage/databases.ts";
-import { SearchError } from "../arguments.ts";
+import { fail } from "../../command_error.ts";
 
 /** The maximum number of open cursors of one tenant on one node. */
 const CURSORS_MAX = 128;
@@ -34,12 +34,12 @@ export class Cursors<T> {
   }
 
   /**
-   * Stores a cursor under this id, or the next free one. Returns the id used. Throws SearchError.
+   * Stores a cursor under this id, or the next free one. Returns the id used. Throws CommandError.
    */
   put(id: number, cursor: Cursor<T>): number {
     const own = [...this.#cursors.values()].filter(({ tenant }) => tenant === cursor.tenant);
     if (own.length >= CURSORS_MAX) {
-      throw new SearchError(
+      fail(
         `A node has at most ${CURSORS_MAX} cursors: read them to their end, or use FT.CURSOR DEL`,
       );
     }
@@ -48,11 +48,11 @@ export class Cursors<T> {
     return id;
   }
 
-  /** Removes a cursor and returns it. Throws SearchError. */
+  /** Removes a cursor and returns it. Throws CommandError. */
   take(id: number, owner: Bytes, nowMs: number): Cursor<T> {
     const cursor = this.#cursors.get(id);
     if (cursor?.owner !== owner || cursor.expiresAtMs <= nowMs) {
-      throw new SearchError(
+      fail(
         `Cursor not found, id: ${id}. A cursor exists only on the node that opened it`,
       );
     }

@@ -1,8 +1,9 @@
 import { SMALL_BYTES } from "../../../storage/meters/memory_meter.ts";
+import { fail } from "../../command_error.ts";
 import { need, type TaskContext } from "../task.ts";
 import { withoutEscapes } from "../../../base/byte_text.ts";
 import type { Bytes } from "../../../base/bytes.ts";
-import { SearchError, shown } from "../arguments.ts";
+import { shown } from "../arguments.ts";
 import { parseOperators } from "../operators.ts";
 import { QueryReader, QUOTED } from "../query/query_reader.ts";
 import { FUNCTIONS } from "./functions.ts";
@@ -16,7 +17,7 @@ import {
   type Value,
 } from "./values.ts";
 
-/** Computes a value from a row. May throw SearchError. */
+/** Computes a value from a row. May throw CommandError. */
 export type Expression = (row: Row, context: Pick<TaskContext, "hold">) => Value;
 
 type Operation = (a: Value, b: Value) => Value;
@@ -24,7 +25,7 @@ type Operation = (a: Value, b: Value) => Value;
 function arithmetic(run: (a: number, b: number) => number): Operation {
   const numberIn = (value: Value) => {
     if (typeof value === "number" || !Number.isNaN(toNumber(value))) return toNumber(value);
-    throw new SearchError(`Could not convert the value ${shown(toText(value))} to a number`);
+    fail(`Could not convert the value ${shown(toText(value))} to a number`);
   };
   return (a, b) => a === null || b === null ? null : run(numberIn(a), numberIn(b));
 }
@@ -93,14 +94,14 @@ export function parseExpression(text: Bytes, uses: (property: Bytes) => void): E
   function call(name: string, expression: () => Expression): Expression {
     if (name === "null") return () => null;
     const builtin = FUNCTIONS.get(name);
-    if (builtin === undefined) throw new SearchError(`Unknown function name ${shown(name)}`);
+    if (builtin === undefined) fail(`Unknown function name ${shown(name)}`);
     const args: Expression[] = [];
     reader.expect("(");
     do args.push(expression()); while (reader.accept(","));
     reader.expect(")");
     const [min, max, run] = builtin;
     if (args.length < min || args.length > max) {
-      throw new SearchError(`Wrong number of arguments for the function ${shown(name)}`);
+      fail(`Wrong number of arguments for the function ${shown(name)}`);
     }
     return (row, context) => {
       const value = run(args.map((each) => each(row, context)));

@@ -1,8 +1,9 @@
 import { upperAscii } from "../../../base/byte_text.ts";
 import { type Bytes, isUtf8, utf8Decode, utf8Encode } from "../../../base/bytes.ts";
 import { type UtcTime, utcTime } from "../../../base/dates.ts";
+import { fail } from "../../command_error.ts";
 import { distanceMeters } from "../../geo/distance.ts";
-import { SearchError, shown } from "../arguments.ts";
+import { shown } from "../arguments.ts";
 import { foldCase } from "../index/text.ts";
 import { isTrue, toNumber, toText, type Value } from "./values.ts";
 
@@ -54,10 +55,8 @@ export const FUNCTIONS: ReadonlyMap<string, Builtin> = new Map(Object.entries<Bu
   contains: ofText(2, 2, (text, [part]) => occurrences(text, toText(part))),
   substr: ofText(3, 3, (text, [offset, count]) => {
     const rest = toNumber(offset) < -text.length ? "" : text.slice(toNumber(offset));
-    return rest.slice(
-      0,
-      toNumber(count) < 0 ? Math.max(0, rest.length + toNumber(count)) : toNumber(count),
-    );
+    const length = toNumber(count);
+    return rest.slice(0, length < 0 ? Math.max(0, rest.length + length) : length);
   }),
   split: ofText(
     1,
@@ -76,8 +75,9 @@ export const FUNCTIONS: ReadonlyMap<string, Builtin> = new Map(Object.entries<Bu
   dayofyear: ofTime(({ dayOfYear }) => dayOfYear),
   timefmt: [1, 2, ([time, form = "%FT%TZ"]) => formatTime(toNumber(time), toText(form))],
   geodistance: [2, 4, (args) => {
-    const [a, b, c, d] = args.flatMap((value) => toText(value).split(",", 4)).map(toNumber);
-    const meters = distanceMeters({ longitude: a, latitude: b }, { longitude: c, latitude: d });
+    const numbers = args.flatMap((value) => toText(value).split(",", 4)).map(toNumber);
+    const from = { longitude: numbers[0], latitude: numbers[1] };
+    const meters = distanceMeters(from, { longitude: numbers[2], latitude: numbers[3] });
     return Math.round(meters * 100) / 100;
   }],
 }));
@@ -95,13 +95,14 @@ function occurrences(text: Bytes, part: Bytes): number {
 
 function split(text: Bytes, separators: Bytes, stripped: Bytes): Value {
   const parts: Bytes[] = [];
-  for (let [start, at] = [0, 0]; at <= text.length; at++) {
+  let start = 0;
+  for (let at = 0; at <= text.length; at++) {
     if (at < text.length && !separators.includes(text[at])) continue;
     let end = at;
     while (start < end && stripped.includes(text[start])) start++;
     while (end > start && stripped.includes(text[end - 1])) end--;
     if (end > start) parts.push(text.slice(start, end));
-    if (parts.length > PARTS_MAX) throw new SearchError(`split makes at most ${PARTS_MAX} parts`);
+    if (parts.length > PARTS_MAX) fail(`split makes at most ${PARTS_MAX} parts`);
     start = at + 1;
   }
   return parts;
@@ -110,13 +111,11 @@ function split(text: Bytes, separators: Bytes, stripped: Bytes): Value {
 function format(form: Bytes, args: Value[]): Bytes {
   const texts = args.map(toText);
   if (texts.reduce((sum, { length }) => sum + length, form.length) > TEXT_BYTES_MAX) {
-    throw new SearchError(`format makes at most ${TEXT_BYTES_MAX} bytes`);
+    fail(`format makes at most ${TEXT_BYTES_MAX} bytes`);
   }
   return form.replace(/%([^]?)/g, (_, letter) => {
     const text = letter === "%" ? "%" : letter === "s" ? texts.shift() : undefined;
-    if (text === undefined) {
-      throw new SearchError("format takes %% and %s, with an argument for each %s");
-    }
+    if (text === undefined) fail("format takes %% and %s, with an argument for each %s");
     return text;
   });
 }
@@ -125,7 +124,7 @@ function formatTime(seconds: number, form: Bytes): Value {
   const time = utcTime(seconds);
   if (time === undefined || form === "") return null;
   if (form.length > TIME_FORMAT_BYTES_MAX) {
-    throw new SearchError(`A format of timefmt may have ${TIME_FORMAT_BYTES_MAX} bytes`);
+    fail(`A format of timefmt may have ${TIME_FORMAT_BYTES_MAX} bytes`);
   }
   const [, Y, m, d, H, M, S] = /^(.+)-(..)-(..)T(..):(..):(..)/.exec(time.iso)!;
   const parts = new Map(Object.entries({
@@ -135,7 +134,7 @@ function formatTime(seconds: number, form: Bytes): Value {
   }));
   return form.replace(/%([^]?)/g, (found, letter) => {
     const text = parts.get(letter);
-    if (text === undefined) throw new SearchError(`${shown(found)} is not supported in timefmt`);
+    if (text === undefined) fail(`${shown(found)} is not supported in timefmt`);
     return text;
   });
 }

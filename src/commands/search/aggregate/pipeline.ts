@@ -1,9 +1,10 @@
+import { fail } from "../../command_error.ts";
 import { QUERY_BYTES_MAX } from "../query/parse_query.ts";
 import type { Bytes } from "../../../base/bytes.ts";
-import { Arguments, SearchError, shown } from "../arguments.ts";
+import { Arguments, shown } from "../arguments.ts";
 import { CommonOptions } from "../options.ts";
 import { parseExpression } from "./expression.ts";
-import { parseReducer } from "./reducers.ts";
+import { type Accumulator, parseReducer } from "./reducers.ts";
 import { applyStep, filterStep, groupStep, limitStep, sortStep, type Step } from "./steps.ts";
 
 const STEPS_MAX = 64;
@@ -18,7 +19,18 @@ const CURSOR_ROWS_DEFAULT = 1000;
 /** The default and the maximum of MAXIDLE. */
 const CURSOR_IDLE_MS_MAX = 300_000;
 
-/** The parsed options and steps of FT.AGGREGATE or FT.HYBRID. The constructor throws SearchError. */
+/** Parses the options after WITHCURSOR. */
+function parseCursorOptions(args: Arguments): { count: number; idleMs: number } {
+  let count = CURSOR_ROWS_DEFAULT;
+  let idleMs = CURSOR_IDLE_MS_MAX;
+  for (;;) {
+    if (args.accept("COUNT")) count = args.integer("COUNT", 1);
+    else if (args.accept("MAXIDLE")) idleMs = args.integer("MAXIDLE", 1);
+    else return { count, idleMs: Math.min(idleMs, CURSOR_IDLE_MS_MAX) };
+  }
+}
+
+/** The parsed options and steps of FT.AGGREGATE or FT.HYBRID. The constructor throws CommandError. */
 export class Pipeline extends CommonOptions {
   readonly steps: Step[] = [];
   /** The key's properties that are loaded into each row, by their names in the row. */
@@ -53,9 +65,7 @@ export class Pipeline extends CommonOptions {
       // NOSORT permits any order, so it can be ignored.
       if (takesNoSort && args.accept("NOSORT")) continue;
       if (!this.accept(args)) this.#take(args);
-      if (this.steps.length > STEPS_MAX) {
-        throw new SearchError(`An aggregation has at most ${STEPS_MAX} steps`);
-      }
+      if (this.steps.length > STEPS_MAX) fail(`An aggregation has at most ${STEPS_MAX} steps`);
     }
   }
 
@@ -65,53 +75,42 @@ export class Pipeline extends CommonOptions {
     if (args.accept("LOAD")) this.#load(args);
     else if (args.accept("ADDSCORES")) this.addsScores = true;
     else if (args.accept("FILTER")) steps.push(filterStep(expression(args.text("FILTER"))));
-    else if (args.accept("LIMIT")) {
-      this.#limit(args.integer("LIMIT"), args.integer("LIMIT"));
-    } else if (args.accept("GROUPBY")) this.#group(args);
+    else if (args.accept("LIMIT")) this.#limit(args.integer("LIMIT"), args.integer("LIMIT"));
+    else if (args.accept("GROUPBY")) this.#group(args);
     else if (args.accept("SORTBY")) this.#sort(args);
     else if (args.accept("APPLY")) {
       const text = args.text("APPLY");
       const computed = expression(text);
-      const name = args.accept("AS") ? args.text("AS") : text;
+      const name = args.alias() ?? text;
       this.#made.add(name);
       steps.push(applyStep(name, computed));
-    } else if (args.accept("WITHCURSOR")) {
-      const cursor = this.cursor = { count: CURSOR_ROWS_DEFAULT, idleMs: CURSOR_IDLE_MS_MAX };
-      for (;;) {
-        if (args.accept("COUNT")) cursor.count = args.integer("COUNT", 1);
-        else if (!args.accept("MAXIDLE")) break;
-        else cursor.idleMs = Math.min(args.integer("MAXIDLE", 1), CURSOR_IDLE_MS_MAX);
-      }
-    } else throw args.unknown();
+    } else if (args.accept("WITHCURSOR")) this.cursor = parseCursorOptions(args);
+    else throw args.unknown();
   }
 
   #list(args: Arguments, option: string): Arguments {
-    const words = args.list(option);
-    if (words.length > 3 * PROPERTIES_MAX) {
-      throw new SearchError(`${option} has too many arguments`);
-    }
-    return new Arguments(words);
+    const items = args.list(option);
+    if (items.length > 3 * PROPERTIES_MAX) fail(`${option} has too many arguments`);
+    return new Arguments(items);
   }
 
   #load(outer: Arguments): void {
-    if (this.#isGrouped) throw new SearchError("LOAD must come before GROUPBY");
+    if (this.#isGrouped) fail("LOAD must come before GROUPBY");
     this.hasLoad = true;
     if (outer.accept("*")) {
       this.loadsAll = true;
       return;
     }
     for (const args = this.#list(outer, "LOAD"); !args.isEnd;) {
-      const property = args.text("LOAD").replace(/^@/, "");
-      this.loaded.set(args.accept("AS") ? args.text("AS") : property, property);
+      const property = args.property("LOAD");
+      this.loaded.set(args.alias() ?? property, property);
     }
   }
 
   /** Notes that a step reads a property. Returns its name. */
   #use(name: Bytes): Bytes {
     if (this.#made.has(name)) return name;
-    if (this.#isGrouped) {
-      throw new SearchError(`Property ${shown(name)} not loaded nor in pipeline`);
-    }
+    if (this.#isGrouped) fail(`Property ${shown(name)} not loaded nor in pipeline`);
     if (!this.loaded.has(name)) {
       this.loaded.set(name, name);
       this.implicit.push(name);
@@ -119,30 +118,24 @@ export class Pipeline extends CommonOptions {
     return name;
   }
 
-  #property(args: Arguments, option: string): Bytes {
-    return this.#use(args.text(option).replace(/^@/, ""));
-  }
-
   #group(outer: Arguments): void {
     const properties: Bytes[] = [];
     for (const args = this.#list(outer, "GROUPBY"); !args.isEnd;) {
-      properties.push(this.#property(args, "GROUPBY"));
+      properties.push(this.#use(args.property("GROUPBY")));
     }
-    const reducers: Parameters<typeof groupStep>[1][number][] = [];
+    const reducers: [name: Bytes, make: () => Accumulator][] = [];
     while (outer.accept("REDUCE")) {
-      if (reducers.length === PROPERTIES_MAX) {
-        throw new SearchError("GROUPBY has too many reducers");
-      }
+      if (reducers.length === PROPERTIES_MAX) fail("GROUPBY has too many reducers");
       const name = outer.keyword("REDUCE");
-      const words = outer.list(name);
-      if (words.some(({ length }) => length > QUERY_BYTES_MAX)) {
-        throw new SearchError(`An argument of REDUCE may have ${QUERY_BYTES_MAX} bytes`);
+      const items = outer.list(name);
+      if (items.some(({ length }) => length > QUERY_BYTES_MAX)) {
+        fail(`An argument of REDUCE may have ${QUERY_BYTES_MAX} bytes`);
       }
-      const args = new Arguments(words);
-      const make = parseReducer(name, args, () => this.#property(args, name));
+      const args = new Arguments(items);
+      const make = parseReducer(name, args, () => this.#use(args.property(name)));
       if (!args.isEnd) throw args.unknown();
-      const generated = `__generated_alias${name}${words.join().replaceAll("@", "")}`.toLowerCase();
-      reducers.push([outer.accept("AS") ? outer.text("AS") : generated, make]);
+      const generated = `__generated_alias${name}${items.join().replaceAll("@", "")}`.toLowerCase();
+      reducers.push([outer.alias() ?? generated, make]);
     }
     this.steps.push(groupStep(properties, reducers));
     this.#made = new Set([...properties, ...reducers.map(([name]) => name)]);
@@ -155,19 +148,15 @@ export class Pipeline extends CommonOptions {
     for (const args = this.#list(outer, "SORTBY"); !args.isEnd;) {
       // Some clients count MAX among these arguments.
       if (args.accept("MAX")) max = args.integer("MAX");
-      else {keys.push([
-          this.#property(args, "SORTBY"),
-          !args.accept("ASC") && args.accept("DESC") ? -1 : 1,
-        ]);}
+      else keys.push([this.#use(args.property("SORTBY")), args.direction()]);
     }
     if (outer.accept("MAX")) max = outer.integer("MAX");
-    const limit = outer.accept("LIMIT")
-      ? [outer.integer("LIMIT"), outer.integer("LIMIT")]
-      : undefined;
-    this.steps.push(
-      sortStep(keys, limit === undefined ? max || this.#sortedRows : limit[0] + limit[1]),
-    );
-    if (limit !== undefined) this.#limit(limit[0], limit[1]);
+    if (outer.accept("LIMIT")) {
+      const offset = outer.integer("LIMIT");
+      const count = outer.integer("LIMIT");
+      this.steps.push(sortStep(keys, offset + count));
+      this.#limit(offset, count);
+    } else this.steps.push(sortStep(keys, max || this.#sortedRows));
   }
 
   #limit(offset: number, count: number): void {

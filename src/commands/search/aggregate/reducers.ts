@@ -1,6 +1,7 @@
 import type { Bytes } from "../../../base/bytes.ts";
 import { Prng } from "../../../base/prng.ts";
-import { type Arguments, SearchError, unsupported } from "../arguments.ts";
+import { fail } from "../../command_error.ts";
+import { type Arguments, unsupported } from "../arguments.ts";
 import { type Slice, sorted } from "../sliced.ts";
 import { bytesOf, compareValues, identityOf, type Row, toNumber, type Value } from "./values.ts";
 
@@ -16,104 +17,119 @@ export interface Accumulator {
 /** The largest size of RANDOM_SAMPLE. */
 const SAMPLE_MAX = 1000;
 
-/** Parses the arguments of a reducer. `property` takes the name of a property from them. */
+/** Parses the arguments of a reducer. `takeProperty` takes the name of a property from them. */
 export function parseReducer(
   name: string,
   args: Arguments,
-  property: () => Bytes,
+  takeProperty: () => Bytes,
 ): () => Accumulator {
-  if (name === "COUNT") return () => folding(undefined, 0, (count) => count + 1);
-  const of = args.isEnd ? "" : property();
-  const reducer = reducerOf(name, of, args, property);
-  if (of === "") throw new SearchError(`Missing arguments for the reducer ${name}`);
+  if (name === "COUNT") return counting;
+  const property = args.isEnd ? "" : takeProperty();
+  const reducer = reducerOf(name, property, args, takeProperty);
+  if (property === "") fail(`Missing arguments for the reducer ${name}`);
   return reducer;
 }
 
-/** Returns a factory for the accumulators of a reducer. `of` is the property that it reduces. */
+/** Returns a factory for the accumulators of a reducer. It reduces `property`. */
 function reducerOf(
   name: string,
-  of: Bytes,
+  property: Bytes,
   args: Arguments,
-  property: () => Bytes,
+  takeProperty: () => Bytes,
 ): () => Accumulator {
   switch (name) {
     case "SUM":
-      return () => folding(of, 0, (sum, number) => sum + number);
+      return () => folding(property, 0, (sum, number) => sum + number);
     case "MIN":
-      return () => folding(of, Infinity, Math.min);
+      return () => folding(property, Infinity, Math.min);
     case "MAX":
-      return () => folding(of, -Infinity, Math.max);
+      return () => folding(property, -Infinity, Math.max);
     case "AVG":
     case "STDDEV":
-      return () => moments(of, name === "AVG");
+      return () => moments(property, name === "AVG");
     case "COUNT_DISTINCT":
     case "COUNT_DISTINCTISH":
     case "TOLIST":
-      return () => distinct(of, name === "TOLIST");
+      return () => distinct(property, name === "TOLIST");
     case "QUANTILE": {
       const share = args.number(name, 0, 1);
       if (!args.isEnd) args.integer(name, 1);
-      return () => quantile(of, share);
+      return () => quantile(property, share);
     }
     case "FIRST_VALUE": {
-      const by = args.accept("BY") ? property() : undefined;
-      const direction = !args.accept("ASC") && args.accept("DESC") ? -1 : 1;
-      return () => firstValue(of, by, direction);
+      const by = args.accept("BY") ? takeProperty() : undefined;
+      const direction = args.direction();
+      return () => firstValue(property, by, direction);
     }
     case "RANDOM_SAMPLE": {
       const size = args.integer(name, 0, SAMPLE_MAX);
-      return () => sample(of, size);
+      return () => sample(property, size);
     }
   }
   throw unsupported(`The reducer ${name}`);
 }
 
-/**
- * Calls `take` with the number in the property `of`, if there is one. Returns 0, the memory growth
- * for `Accumulator.add`.
- */
-function withNumber(row: Row, of: Bytes, take: (number: number) => void): number {
-  const number = toNumber(row.get(of) ?? null);
-  if (!Number.isNaN(number)) take(number);
-  return 0;
+/** The number in a property of a row; NaN if there is none. */
+function numberIn(row: Row, property: Bytes): number {
+  return toNumber(row.get(property) ?? null);
 }
 
-/** Folds the numbers of the property `of` into one. Without `of`, folds a 0 for each row. */
-function folding(
-  of: Bytes | undefined,
-  state: number,
-  fold: (state: number, number: number) => number,
-): Accumulator {
-  const take = (number: number) => void (state = fold(state, number));
+function counting(): Accumulator {
+  let count = 0;
   return {
-    add: (row) => of === undefined ? take(0) ?? 0 : withNumber(row, of, take),
+    add() {
+      count++;
+      return 0;
+    },
+    result: () => count,
+  };
+}
+
+/** Folds the numbers of a property into one. */
+function folding(
+  property: Bytes,
+  state: number,
+  fold: (a: number, b: number) => number,
+): Accumulator {
+  return {
+    add(row) {
+      const number = numberIn(row, property);
+      if (!Number.isNaN(number)) state = fold(state, number);
+      return 0;
+    },
     result: () => state,
   };
 }
 
 /** The mean or the sample standard deviation, by Welford's method. */
-function moments(of: Bytes, isMean: boolean): Accumulator {
+function moments(property: Bytes, isMean: boolean): Accumulator {
   let count = 0;
   let sum = 0;
   let mean = 0;
   let squares = 0;
   return {
-    add: (row) =>
-      withNumber(row, of, (number) => {
-        const difference = number - mean;
-        sum += number;
-        mean += difference / ++count;
-        squares += difference * (number - mean);
-      }),
-    result: () => isMean ? sum / (count || 1) : count > 1 ? Math.sqrt(squares / (count - 1)) : 0,
+    add(row) {
+      const number = numberIn(row, property);
+      if (Number.isNaN(number)) return 0;
+      const difference = number - mean;
+      count++;
+      sum += number;
+      mean += difference / count;
+      squares += difference * (number - mean);
+      return 0;
+    },
+    result() {
+      if (isMean) return sum / (count || 1);
+      return count > 1 ? Math.sqrt(squares / (count - 1)) : 0;
+    },
   };
 }
 
-function distinct(of: Bytes, isList: boolean): Accumulator {
+function distinct(property: Bytes, isList: boolean): Accumulator {
   const items = new Map<Bytes, Value>();
   return {
     add(row) {
-      const value = row.get(of) ?? [];
+      const value = row.get(property) ?? [];
       const { size } = items;
       for (const item of typeof value === "object" ? value : [value]) {
         items.set(identityOf(item), item);
@@ -124,16 +140,20 @@ function distinct(of: Bytes, isList: boolean): Accumulator {
   };
 }
 
-function quantile(of: Bytes, share: number): Accumulator {
+function quantile(property: Bytes, share: number): Accumulator {
   const numbers: number[] = [];
   return {
-    add: (row) => 16 + withNumber(row, of, (number) => numbers.push(number)),
+    add(row) {
+      const number = numberIn(row, property);
+      if (!Number.isNaN(number)) numbers.push(number);
+      return bytesOf(number);
+    },
     finish: (slice) => sorted(numbers, (a, b) => a - b || 0, slice),
     result: () => numbers[Math.max(0, Math.ceil(share * numbers.length) - 1)] ?? NaN,
   };
 }
 
-function firstValue(of: Bytes, by: Bytes | undefined, direction: number): Accumulator {
+function firstValue(property: Bytes, by: Bytes | undefined, direction: number): Accumulator {
   let best: { readonly value: Value; readonly key: Value } | undefined;
   return {
     add(row) {
@@ -142,7 +162,7 @@ function firstValue(of: Bytes, by: Bytes | undefined, direction: number): Accumu
         key !== null && (best.key === null || direction * compareValues(key, best.key) < 0);
       if (!isBetter) return 0;
       const before = best === undefined ? 0 : bytesOf(best.value);
-      best = { value: row.get(of) ?? null, key };
+      best = { value: row.get(property) ?? null, key };
       return bytesOf(best.value) - before;
     },
     result: () => best?.value ?? null,
@@ -150,12 +170,13 @@ function firstValue(of: Bytes, by: Bytes | undefined, direction: number): Accumu
 }
 
 /** Reservoir sampling. */
-function sample(of: Bytes, size: number): Accumulator {
-  const [values, prng]: [Value[], Prng] = [[], new Prng(size)];
+function sample(property: Bytes, size: number): Accumulator {
+  const values: Value[] = [];
+  const prng = new Prng(size);
   let seen = 0;
   return {
     add(row) {
-      const value = row.get(of) ?? null;
+      const value = row.get(property) ?? null;
       if (value === null) return 0;
       const at = ++seen <= size ? seen - 1 : prng.below(seen);
       if (at >= size) return 0;

@@ -36,7 +36,7 @@ const SORTED_ROWS_MIN = 1024;
 /** The approximate memory of a group, and of each reducer in it. */
 const GROUP_BYTES = 256;
 
-/** Sets a property. Throws SearchError if a long value makes the row too large. */
+/** Sets a property. Throws CommandError if a long value makes the row too large. */
 export function setCounted(context: StepContext, row: Row, name: Bytes, value: Value): void {
   row.set(name, value);
   if (bytesOf(value) > SMALL_BYTES) need(context, rowBytes(row));

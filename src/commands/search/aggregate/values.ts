@@ -1,5 +1,5 @@
 import type { Bytes } from "../../../base/bytes.ts";
-import type { Reply } from "../../../resp/reply.ts";
+import { MapReply, type Reply } from "../../../resp/reply.ts";
 import { parseDouble } from "../../numbers/double.ts";
 
 /** The value of a property or an expression. Null if it is missing. */
@@ -37,7 +37,12 @@ export function identityOf(value: Value): Bytes {
   return typeof value === "number" && Number.isFinite(value) ? numberText(value) : toText(value);
 }
 
-export function toReply(value: Value): Reply {
+/** A row as a map from the names of its properties to their values. */
+export function rowReply(row: Row): Reply {
+  return new MapReply(Array.from(row, ([name, value]) => [name, toReply(value)]));
+}
+
+function toReply(value: Value): Reply {
   return value === null ? null : typeof value === "object" ? value.map(toReply) : toText(value);
 }
 

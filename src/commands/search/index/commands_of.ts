@@ -7,12 +7,12 @@ export function commandsOf(definition: Definition): Bytes[][] {
   const head = [name, "ON", on, ...counted("PREFIX", prefixes), "LANGUAGE", language];
   const typed = fields.filter(({ valueType }) => valueType !== undefined);
   // FT.ALTER may have added fields to an index of SEARCH.CREATE.
-  const plain = fields.slice(typed.length).flatMap(fieldWords);
+  const plain = fields.slice(typed.length).flatMap(fieldArguments);
   const aliases = definition.aliases.map((alias) => ["FT.ALIASADD", alias, name]);
   if (typed.length > 0) {
     const added = plain.length === 0 ? [] : [["FT.ALTER", name, "SCHEMA", "ADD", ...plain]];
     return [
-      ["SEARCH.CREATE", ...head, "SCHEMA", ...typed.flatMap(typedWords)],
+      ["SEARCH.CREATE", ...head, "SCHEMA", ...typed.flatMap(typedArguments)],
       ...added,
       ...aliases,
     ];
@@ -30,7 +30,7 @@ function counted(option: string, args: readonly Bytes[]): Bytes[] {
   return [option, String(args.length), ...args];
 }
 
-function fieldWords(field: Field): Bytes[] {
+function fieldArguments(field: Field): Bytes[] {
   const args = [field.identifier, "AS", field.name, field.type];
   if (field.type === "TEXT") args.push("WEIGHT", String(field.weight));
   if (field.type === "TAG" && field.separator !== "") args.push("SEPARATOR", field.separator);
@@ -41,7 +41,7 @@ function fieldWords(field: Field): Bytes[] {
   return [...args, ...field.flags];
 }
 
-function typedWords({ name, valueType, flags, from }: Field): Bytes[] {
+function typedArguments({ name, valueType, flags, from }: Field): Bytes[] {
   const options = flags.filter((flag) => flag !== "CASESENSITIVE");
   return [name, valueType!, ...options, ...from === undefined ? [] : ["FROM", from]];
 }

@@ -49,7 +49,8 @@ export function extract(
 ): Extracted {
   const isJson = definition.on !== "HASH";
   const vectors = new Map<VectorField, Float32Array[]>();
-  let [length, bytes] = [0, 0];
+  let length = 0;
+  let bytes = 0;
   const values = definition.fields.map((field): FieldValues => {
     const found = source.valuesAt(field.identifier).filter((value) => value !== null);
     if (found.length === 0) return null;

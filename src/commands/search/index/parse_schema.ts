@@ -2,9 +2,10 @@ import { type Bytes, isUtf8 } from "../../../base/bytes.ts";
 import { SINCE } from "../../../state_versions.ts";
 import { COMPONENT_TYPES, type ComponentName } from "../../../storage/vectors/components.ts";
 import { DIMENSIONS_MAX } from "../../../storage/vectors/kernels.ts";
+import { fail } from "../../command_error.ts";
 import { parsePath } from "../../json/paths/parse.ts";
 import { PathError } from "../../json/paths/path.ts";
-import { Arguments, SearchError, shown, unsupported } from "../arguments.ts";
+import { Arguments, shown, unsupported } from "../arguments.ts";
 import type { Definition, Field, VectorField } from "./schema.ts";
 import { foldCase, parseLanguage } from "./text.ts";
 
@@ -52,7 +53,7 @@ const VAMANA_TUNING = [
 ];
 const COMPRESSIONS = ["LVQ4", "LVQ8", "LVQ4X4", "LVQ4X8", "LEANVEC4X8", "LEANVEC8X8"];
 
-/** Parses the arguments of FT.CREATE after the name of the index. Throws SearchError. */
+/** Parses the arguments of FT.CREATE after the name of the index. Throws CommandError. */
 export function parseDefinition(
   db: number,
   name: Bytes,
@@ -60,23 +61,24 @@ export function parseDefinition(
   version: number,
 ): Definition {
   let on: Definition["on"] = "HASH";
-  let [prefixes, language, score]: [Bytes[], string, number] = [[], "english", 1];
+  let prefixes: Bytes[] = [];
+  let language = "english";
+  let score = 1;
   let scoreField: Bytes | undefined;
   let stopWords: Bytes[] | undefined;
   const flags: string[] = [];
   while (!args.accept("SCHEMA")) {
-    if (args.isEnd) throw new SearchError("No schema found");
-    if (args.accept("ON")) on = oneOf("ON", args, ["HASH", "JSON"]);
-    else if (args.accept("PREFIX")) prefixes = limited("PREFIX", args, PREFIXES_MAX);
+    if (args.isEnd) fail("No schema found");
+    if (args.accept("ON")) on = args.oneOf("ON", ["HASH", "JSON"]);
+    else if (args.accept("PREFIX")) prefixes = args.list("PREFIX", PREFIXES_MAX);
     else if (args.accept("LANGUAGE")) language = parseLanguage(args.text("LANGUAGE"));
     else if (args.accept("SCORE")) score = args.number("SCORE", 0, 1);
     else if (args.accept("SCORE_FIELD")) scoreField = args.text("SCORE_FIELD");
     else if (args.accept("STOPWORDS")) {
-      stopWords = limited("STOPWORDS", args, STOP_WORDS_MAX).map(foldCase);
+      stopWords = args.list("STOPWORDS", STOP_WORDS_MAX).map(foldCase);
     } else if (INDEX_FLAGS.includes(args.peek())) flags.push(args.keyword(""));
-    else {throw UNSUPPORTED_OPTIONS.includes(args.peek())
-        ? unsupported(args.peek())
-        : args.unknown();}
+    else if (UNSUPPORTED_OPTIONS.includes(args.peek())) throw unsupported(args.peek());
+    else throw args.unknown();
   }
   if (prefixes.length === 0) prefixes = [""];
   if (on === "JSON" && scoreField !== undefined) checkPath(scoreField);
@@ -86,15 +88,13 @@ export function parseDefinition(
 
 /** Returns the definition with the fields that the remaining arguments describe. */
 export function withFields(definition: Definition, args: Arguments, version: number): Definition {
-  if (args.isEnd) throw new SearchError("Fields arguments are missing");
+  if (args.isEnd) fail("Fields arguments are missing");
   const fields = [...definition.fields];
   while (!args.isEnd) {
-    if (fields.length === FIELDS_MAX) {
-      throw new SearchError(`Schema is limited to ${FIELDS_MAX} fields`);
-    }
+    if (fields.length === FIELDS_MAX) fail(`Schema is limited to ${FIELDS_MAX} fields`);
     const field = parseField(args, fields.length, definition.on, version);
     if (fields.some(({ name }) => name === field.name)) {
-      throw new SearchError(`Duplicate field in schema - ${field.name}`);
+      fail(`Duplicate field in schema - ${field.name}`);
     }
     fields.push(field);
   }
@@ -104,14 +104,15 @@ export function withFields(definition: Definition, args: Arguments, version: num
 function parseField(args: Arguments, number: number, on: Definition["on"], version: number): Field {
   const identifier = args.text("SCHEMA");
   if (on !== "HASH") checkPath(identifier);
-  const name = args.accept("AS") ? args.text("AS") : identifier;
-  if (args.isEnd) throw new SearchError(`Field ${shown(name)} does not have a type`);
+  const name = args.alias() ?? identifier;
+  if (args.isEnd) fail(`Field ${shown(name)} does not have a type`);
   const type = args.keyword("SCHEMA");
   if (type === "GEOSHAPE") throw unsupported(type);
   const allowed = FIELD_FLAGS.get(type);
-  if (allowed === undefined) throw new SearchError(`Invalid field type for field ${shown(name)}`);
+  if (allowed === undefined) fail(`Invalid field type for field ${shown(name)}`);
   const vector = type === "VECTOR" ? parseVector(args, version >= SINCE.searchExtended) : undefined;
-  let [weight, separator] = [1, on === "HASH" ? "," : ""];
+  let weight = 1;
+  let separator = on === "HASH" ? "," : "";
   const flags: string[] = [];
   for (;;) {
     if (allowed.includes(args.peek())) flags.push(args.keyword(""));
@@ -119,7 +120,7 @@ function parseField(args: Arguments, number: number, on: Definition["on"], versi
     else if (type === "TEXT" && args.accept("PHONETIC")) throw unsupported("PHONETIC");
     else if (type === "TAG" && args.accept("SEPARATOR")) {
       separator = args.text("SEPARATOR");
-      if (separator.length !== 1) throw new SearchError("Tag separator must be a single character");
+      if (separator.length !== 1) fail("Tag separator must be a single character");
     } else break;
   }
   // As in RediSearch, only the texts of hashes are sorted in lower case.
@@ -136,54 +137,37 @@ function parseVector(
   outer: Arguments,
   hasAllTypes: boolean,
 ): Pick<VectorField, "algorithm" | "components" | "dimensions" | "metric"> {
-  const algorithm = oneOf(
-    "VECTOR",
-    outer,
-    hasAllTypes ? ["FLAT", "HNSW", "SVS-VAMANA"] : ["FLAT", "HNSW"],
-  );
+  const algorithms: VectorField["algorithm"][] = ["FLAT", "HNSW"];
+  if (hasAllTypes) algorithms.push("SVS-VAMANA");
+  const algorithm = outer.oneOf("VECTOR", algorithms);
   const types = (hasAllTypes ? Object.keys(COMPONENT_TYPES) : ["FLOAT32"]) as ComponentName[];
   const isVamana = algorithm === "SVS-VAMANA";
   const tuning = isVamana ? [...VECTOR_TUNING, ...VAMANA_TUNING] : VECTOR_TUNING;
   const args = new Arguments(outer.list("VECTOR"));
-  let [type, dimensions, metric]: [ComponentName?, number?, VectorField["metric"]?] = [];
+  let type: ComponentName | undefined;
+  let dimensions: number | undefined;
+  let metric: VectorField["metric"] | undefined;
   const given = new Set<string>();
   while (!args.isEnd) {
     given.add(args.peek());
-    if (args.accept("TYPE")) type = oneOf("TYPE", args, types);
+    if (args.accept("TYPE")) type = args.oneOf("TYPE", types);
     else if (args.accept("DIM")) dimensions = args.integer("DIM", 1, DIMENSIONS_MAX);
     else if (args.accept("DISTANCE_METRIC")) {
-      metric = oneOf("DISTANCE_METRIC", args, ["L2", "IP", "COSINE"] as const);
+      metric = args.oneOf("DISTANCE_METRIC", ["L2", "IP", "COSINE"] as const);
     } else if (tuning.includes(args.peek())) args.number(args.keyword(""), 0);
-    else if (isVamana && args.accept("COMPRESSION")) oneOf("COMPRESSION", args, COMPRESSIONS);
-    else if (hasAllTypes && args.accept("RERANK")) oneOf("RERANK", args, ["TRUE", "FALSE"]);
+    else if (isVamana && args.accept("COMPRESSION")) args.oneOf("COMPRESSION", COMPRESSIONS);
+    else if (hasAllTypes && args.accept("RERANK")) args.oneOf("RERANK", ["TRUE", "FALSE"]);
     else throw args.unknown();
   }
   if (type === undefined || dimensions === undefined || metric === undefined) {
-    throw new SearchError(
+    fail(
       "Missing mandatory parameter: VECTOR needs TYPE, DIM and DISTANCE_METRIC",
     );
   }
   if (given.has("TRAINING_THRESHOLD") && !given.has("COMPRESSION")) {
-    throw new SearchError("TRAINING_THRESHOLD needs COMPRESSION");
+    fail("TRAINING_THRESHOLD needs COMPRESSION");
   }
   return { algorithm, dimensions, metric, ...type !== "FLOAT32" && { components: type } };
-}
-
-/** Consumes a keyword that must be one of the choices. */
-export function oneOf<T extends string>(option: string, args: Arguments, choices: readonly T[]): T {
-  const word = args.keyword(option);
-  const found = choices.find((choice) => choice === word);
-  if (found !== undefined) return found;
-  throw new SearchError(
-    `Bad arguments for ${option}: ${shown(word)} is not supported; use ${choices.join(" or ")}`,
-  );
-}
-
-/** Consumes a count of at most `max`, followed by that many arguments. */
-export function limited(option: string, args: Arguments, max: number): Bytes[] {
-  const words = args.list(option);
-  if (words.length > max) throw new SearchError(`${option} takes at most ${max} arguments`);
-  return words;
 }
 
 function checkPath(path: Bytes): void {
@@ -192,6 +176,6 @@ function checkPath(path: Bytes): void {
     parsePath(path);
   } catch (error) {
     if (!(error instanceof PathError)) throw error;
-    throw new SearchError(`Invalid JSONPath ${shown(path)}: ${error.message}`);
+    fail(`Invalid JSONPath ${shown(path)}: ${error.message}`);
   }
 }

@@ -8,8 +8,9 @@ import type { RedisOperations } from "../../../storage/redis_operations.ts";
 import { setCode } from "../../../storage/vectors/code_blocks.ts";
 import { CODED_DIMENSIONS_MIN, encodeVector } from "../../../storage/vectors/encoding.ts";
 import { idName } from "../../../storage/vectors/vector_set.ts";
+import { fail } from "../../command_error.ts";
 import { PathError } from "../../json/paths/path.ts";
-import { SearchError, shown } from "../arguments.ts";
+import { shown } from "../arguments.ts";
 import { type Document, extract, type Extracted, IndexingError } from "./document.ts";
 import {
   NO_ID,
@@ -151,11 +152,17 @@ export class SearchIndex {
     return this.definition.fields.find((field) => field.name === name);
   }
 
-  /** Like `findField`, but throws SearchError. */
+  /** Like `findField`, but throws CommandError. */
   field(name: Bytes): Field {
     const field = this.findField(name);
     if (field !== undefined) return field;
-    throw new SearchError(`Unknown field ${shown(name)}: FT.INFO lists the fields of the index`);
+    fail(`Unknown field ${shown(name)}: FT.INFO lists the fields of the index`);
+  }
+
+  /** Like `field`, for a field that must be a VECTOR field. */
+  vectorField(name: Bytes): VectorField {
+    const field = this.field(name);
+    return field.type === "VECTOR" ? field : fail(`${shown(name)} is not a VECTOR field`);
   }
 
   document(id: number): Document | undefined {

@@ -1,7 +1,8 @@
 import { lowerAscii, withoutEscapes } from "../../../base/byte_text.ts";
 import { type Bytes, isAscii, isUtf8, utf8Decode, utf8Encode } from "../../../base/bytes.ts";
 import { LANGUAGES } from "../../../base/stemmer.ts";
-import { SearchError, shown } from "../arguments.ts";
+import { fail } from "../../command_error.ts";
+import { shown } from "../arguments.ts";
 
 /** The default stop words of RediSearch. */
 export const STOP_WORDS: readonly Bytes[] = (
@@ -36,9 +37,9 @@ export function firstStopWord(
   return [...text.matchAll(WORD)].find(([found]) => stopWords.has(foldCase(withoutEscapes(found))));
 }
 
-/** Returns the name of a language that has a stemmer. Throws SearchError. */
+/** Returns the name of a language that has a stemmer. Throws CommandError. */
 export function parseLanguage(text: Bytes): string {
   const language = text.toLowerCase();
   if (LANGUAGES.includes(language)) return language;
-  throw new SearchError(`Invalid language ${shown(text)}: use ${LANGUAGES.join(", ")}`);
+  fail(`Invalid language ${shown(text)}: use ${LANGUAGES.join(", ")}`);
 }

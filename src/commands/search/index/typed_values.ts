@@ -17,11 +17,13 @@ export function typedValues(
   isJson: boolean,
 ): FieldValues {
   const texts = items.filter((item) => typeof item === "string");
-  const values = field.type === "NUMERIC"
-    ? items.flatMap((item) => typedNumber(field.valueType!, item, !isJson) ?? [])
-    : field.type === "TEXT"
-    ? texts.map((text) => tokensOf(field, text))
-    : [...new Set(texts)].filter((text) => field.valueType !== "FACET" || text.startsWith("/"));
+  let values: FieldValues;
+  if (field.type === "NUMERIC") {
+    values = items.flatMap((item) => typedNumber(field.valueType!, item, !isJson) ?? []);
+  } else if (field.type === "TEXT") values = texts.map((text) => tokensOf(field, text));
+  else {values = [...new Set(texts)].filter((text) =>
+      field.valueType !== "FACET" || text[0] === "/"
+    );}
   return values.length === 0 ? null : values;
 }
 

@@ -1,7 +1,8 @@
 import type { Bytes } from "../../../base/bytes.ts";
+import { fail } from "../../command_error.ts";
 import { LATITUDE_MAX, LONGITUDE_MAX } from "../../geo/geohash.ts";
 import { parseDouble } from "../../numbers/double.ts";
-import { Arguments, SearchError, shown } from "../arguments.ts";
+import { Arguments, shown } from "../arguments.ts";
 import { finite } from "../index/document.ts";
 import type { Field } from "../index/schema.ts";
 import type { Query } from "./query.ts";
@@ -12,7 +13,7 @@ const UNIT_METERS = new Map([["M", 1], ["KM", 1000], ["MI", 1609.34], ["FT", 0.3
 export function rangeQuery(field: Field, bounds: readonly Bytes[]): Query {
   requireType(field, "NUMERIC");
   if (bounds.length !== 1 && bounds.length !== 2) {
-    throw new SearchError(`Syntax error: the range of ${shown(field.name)} needs two bounds`);
+    fail(`Syntax error: the range of ${shown(field.name)} needs two bounds`);
   }
   const [min, max = min] = bounds;
   return { kind: "range", field, min: boundOf(min, 1), max: boundOf(max, -1) };
@@ -27,23 +28,21 @@ export function comparison(field: Field, operator: string, value: Bytes): Query 
 }
 
 /** The positions in a circle: longitude, latitude, radius and unit. */
-export function geoQuery(field: Field, words: readonly Bytes[]): Query {
+export function geoQuery(field: Field, values: readonly Bytes[]): Query {
   requireType(field, "GEO");
-  const args = new Arguments(words);
+  const args = new Arguments(values);
   const longitude = args.number("the longitude", -LONGITUDE_MAX, LONGITUDE_MAX);
   const latitude = args.number("the latitude", -LATITUDE_MAX, LATITUDE_MAX);
   const radius = args.number("the radius", 0, 1e12);
   const unitMeters = UNIT_METERS.get(args.keyword("the unit"));
-  if (unitMeters === undefined) {
-    throw new SearchError("Invalid GeoFilter unit: use m, km, mi or ft");
-  }
+  if (unitMeters === undefined) fail("Invalid GeoFilter unit: use m, km, mi or ft");
   if (!args.isEnd) throw args.unknown();
   const shape = { longitude, latitude, unitMeters, radius, width: 0, height: 0 };
   return { kind: "geo", field, shape };
 }
 
 function requireType({ name, type }: Field, wanted: Field["type"]): void {
-  if (type !== wanted) throw new SearchError(`${shown(name)} is not a ${wanted} field`);
+  if (type !== wanted) fail(`${shown(name)} is not a ${wanted} field`);
 }
 
 const DOUBLE = new Float64Array(1);
@@ -53,7 +52,7 @@ const BITS = new BigInt64Array(DOUBLE.buffer);
 function boundOf(text: Bytes, inward: 1 | -1): number {
   const isExcluded = text.startsWith("(");
   const parsed = parseDouble(isExcluded ? text.slice(1) : text);
-  if (parsed === undefined) throw new SearchError(`Syntax error: ${shown(text)} is not a number`);
+  if (parsed === undefined) fail(`Syntax error: ${shown(text)} is not a number`);
   return isExcluded ? adjacent(finite(parsed), inward) : finite(parsed);
 }
 

@@ -6,7 +6,7 @@ import { untilIndexed } from "../lookup.ts";
 import { COST, Outdated, type Task, type TaskContext } from "../task.ts";
 import { Candidate } from "./match.ts";
 import { type IdSource, type Plan, planOf } from "./plan.ts";
-import { fieldsOf, type Selection, type VectorTerm } from "./query.ts";
+import { fieldsOf, type Query, type Selection } from "./query.ts";
 import { scanNearest, type Scanner, scanRange, takeAll, termsIn } from "./scan.ts";
 import { isScored, Scorer, type ScorerName } from "./score.ts";
 import { Top } from "./top.ts";
@@ -64,6 +64,8 @@ const DOCUMENT_STEPS = 16;
  * The minimum number of documents for approximate vector search. Below it, exact search is fast.
  */
 const APPROXIMATED_MIN = 1000;
+/** The part of a request that asks for no rows. */
+const NO_PAGE = { offset: 0, count: 0, load: () => null };
 
 /**
  * Runs a search in time slices. The result reflects the moment when the search ends, because a
@@ -88,6 +90,24 @@ export function* search<Row>(
       index.watchers.delete(run.changed);
     }
   }
+}
+
+/** The number of matches of a query. */
+export function* countMatches(
+  context: TaskContext,
+  index: SearchIndex,
+  query: Query,
+): Task<number> {
+  return (yield* search(context, index, { query, ...NO_PAGE })).total;
+}
+
+/** The ids of all matches, as of one log index. */
+export function* matchingIds(
+  context: TaskContext,
+  index: SearchIndex,
+  selection: Selection,
+): Task<Iterable<number>> {
+  return (yield* search(context, index, { ...selection, ...NO_PAGE }, /* listsAll */ true)).ids!;
 }
 
 /** The scorer for the matches of a query; undefined if all scores are 0. */
@@ -249,11 +269,7 @@ class SearchRun<Row> implements Scanner {
     const isUnordered = nearest === undefined && sort === undefined && this.#scorer === undefined;
     if (!isUnordered || !this.#context.seesAll || count > VISITED_MAX) return undefined;
     const rows = new Map<number, Row>();
-    for (
-      ;
-      plan.isCounted && plan.size > VISITED_MAX;
-      plan = yield* planOf(this.#index, query, this)
-    ) {
+    while (plan.isCounted && plan.size > VISITED_MAX) {
       for (const id of drained(this.#changed)) rows.delete(id);
       const { section, key, from } = (plan.sources[0] as { range: EntryRange }).range;
       const walk = this.tree.walk(section, this.tree.rankOf(section, key, from) + offset);
@@ -264,8 +280,10 @@ class SearchRun<Row> implements Scanner {
         rows.set(id, load(new Candidate(this.#index, id), 0));
         if (this.shouldYield(DOCUMENT_STEPS)) yield* this.pause();
       }
-      if (this.#changed.size > 0) continue;
-      return { total: plan.size, rows: ids.map((id) => rows.get(id) as Row), ids: undefined };
+      if (this.#changed.size === 0) {
+        return { total: plan.size, rows: ids.map((id) => rows.get(id) as Row), ids: undefined };
+      }
+      plan = yield* planOf(this.#index, query, this);
     }
     return undefined;
   }
@@ -278,13 +296,15 @@ class SearchRun<Row> implements Scanner {
     const { nearest, query } = this.#request;
     if (nearest !== undefined && size * SEEK_COST >= this.#index.progress.documents) {
       this.#isExact = query.kind === "all";
-      const distanceMax = () => this.#top.bound?.distance ?? Infinity;
-      return yield* this.#scanVectors(
-        nearest,
-        nearest.count,
-        distanceMax,
-        /* mayApproximate */ true,
-      );
+      const { field, probe, count } = nearest;
+      const isApproximate = hasCodes(field) && this.#index.progress.documents >= APPROXIMATED_MIN;
+      return yield* scanNearest(this, {
+        probe,
+        vectors: vectorRange(VECTORS, field),
+        codes: isApproximate ? vectorRange(CODES, field) : undefined,
+        count,
+        distanceMax: () => this.#top.bound?.distance ?? Infinity,
+      });
     }
     this.#isExact = isExact;
     for (const source of sources) yield* this.#scanSource(source);
@@ -292,12 +312,9 @@ class SearchRun<Row> implements Scanner {
 
   *#scanSource(source: IdSource): Task<void> {
     if ("near" in source) {
-      return yield* this.#scanVectors(
-        source.near,
-        0,
-        () => source.near.radius,
-        /* mayApproximate */ false,
-      );
+      const { field, probe, radius } = source.near;
+      const scan = { probe, vectors: vectorRange(VECTORS, field), codes: undefined, count: 0 };
+      return yield* scanNearest(this, { ...scan, distanceMax: () => radius });
     }
     const { range, test } = source;
     if (test === undefined) return yield* scanRange(this, range);
@@ -305,19 +322,6 @@ class SearchRun<Row> implements Scanner {
       if (test(term)) yield* scanRange(this, postings(range.key, term));
       if (this.shouldYield(COST.medium)) yield* this.pause();
     }
-  }
-
-  #scanVectors(
-    { field, probe }: VectorTerm,
-    count: number,
-    distanceMax: () => number,
-    mayApproximate: boolean,
-  ): Task<void> {
-    const isCoded = mayApproximate && hasCodes(field) &&
-      this.#index.progress.documents >= APPROXIMATED_MIN;
-    const codes = isCoded ? vectorRange(CODES, field) : undefined;
-    const vectors = vectorRange(VECTORS, field);
-    return scanNearest(this, { probe, vectors, codes, count, distanceMax });
   }
 }
 

@@ -1,7 +1,8 @@
 import type { Bytes } from "../../../base/bytes.ts";
+import { fail } from "../../command_error.ts";
 import { ShapeTest } from "../../geo/distance.ts";
 import { positionOf } from "../../geo/geohash.ts";
-import { SearchError, shown } from "../arguments.ts";
+import { shown } from "../arguments.ts";
 import type { Document } from "../index/document.ts";
 import { vectorName, VECTORS } from "../index/layout.ts";
 import type { TextField } from "../index/schema.ts";
@@ -100,7 +101,7 @@ export class Candidate {
   #count(comparisons: number): void {
     this.#comparisons += comparisons;
     if (this.#comparisons <= COMPARISONS_MAX) return;
-    throw new SearchError(
+    fail(
       `The query needs more than ${COMPARISONS_MAX} comparisons for the key ${shown(this.key)}: ` +
         "use fewer or shorter phrases, and fewer prefixes, fuzzy words, tags or ranges",
     );
@@ -113,7 +114,7 @@ export class Candidate {
     return selects(query.pattern, word, isStemmed ? this.index.stem : undefined);
   }
 
-  /** Whether the document matches a query. Throws SearchError above COMPARISONS_MAX. */
+  /** Whether the document matches a query. Throws CommandError above COMPARISONS_MAX. */
   matches(query: Query): boolean {
     this.#count(1);
     switch (query.kind) {

@@ -4,8 +4,9 @@ import type { Stemmer } from "../../../base/stemmer.ts";
 import { COMPONENT_TYPES } from "../../../storage/vectors/components.ts";
 import { wideNormOf } from "../../../storage/vectors/encoding.ts";
 import { Probe } from "../../../storage/vectors/probe.ts";
+import { fail } from "../../command_error.ts";
 import { parseDouble } from "../../numbers/double.ts";
-import { SearchError, shown, unsupported } from "../arguments.ts";
+import { shown, unsupported } from "../arguments.ts";
 import { normalTag } from "../index/document.ts";
 import type { Field, TagField, TextField, VectorField } from "../index/schema.ts";
 import type { SearchIndex } from "../index/search_index.ts";
@@ -125,10 +126,10 @@ const VECTOR_TUNING = [
 ];
 const VECTOR_POLICIES = ["HYBRID_POLICY", "USE_SEARCH_HISTORY"];
 
-/** Parses a query of RediSearch. Throws SearchError. */
+/** Parses a query of RediSearch. Throws CommandError. */
 export function parseQuery(index: SearchIndex, text: Bytes, options: QueryOptions): Selection {
   if (text.length > QUERY_BYTES_MAX) {
-    throw new SearchError(
+    fail(
       `The query is longer than ${QUERY_BYTES_MAX} bytes: use PARAMS for values`,
     );
   }
@@ -178,7 +179,8 @@ class QueryParser {
       if (token === "" || token === ")" || token === "=") break;
       const next = token === "|" ? "or" : "and";
       if ((next === "or" ? precedence.or : precedence.ofOperand(token)) <= weakest) break;
-      if (next !== kind) [parts, kind] = [[joinedParts(kind, parts)], next];
+      if (next !== kind) parts = [joinedParts(kind, parts)];
+      kind = next;
       if (next === "or") this.#reader.expect("|");
       parts.push(this.#expression(fields, depth, precedence[next]));
     }
@@ -187,7 +189,7 @@ class QueryParser {
 
   #unary(fields: readonly TextField[], depth: number): Query | undefined {
     const reader = this.#reader;
-    if (depth > DEPTH_MAX) throw new SearchError(`The query is nested more than ${DEPTH_MAX} deep`);
+    if (depth > DEPTH_MAX) fail(`The query is nested more than ${DEPTH_MAX} deep`);
     reader.nextToken();
     const kind = reader.accept("-") ? "not" : reader.accept("~") ? "optional" : undefined;
     if (kind !== undefined) {
@@ -224,9 +226,7 @@ class QueryParser {
   }
 
   #countTerm(): void {
-    if (++this.#terms > TERMS_MAX) {
-      throw new SearchError(`The query has more than ${TERMS_MAX} terms`);
-    }
+    if (++this.#terms > TERMS_MAX) fail(`The query has more than ${TERMS_MAX} terms`);
   }
 
   /** Parses `@field…`. In nested field lists, only fields that are also in `outer` are searched. */
@@ -246,7 +246,7 @@ class QueryParser {
       const common = outer.filter((each) => fields.includes(each) && isSearchedText(each));
       return this.#expression(common, depth + 1, this.#precedence.field);
     }
-    if (fields.length > 1) throw new SearchError("Only TEXT fields can be searched together");
+    if (fields.length > 1) fail("Only TEXT fields can be searched together");
     return ifIndexed(this.#condition(field));
   }
 
@@ -280,10 +280,10 @@ class QueryParser {
 
   #parameter(name: Bytes): Bytes {
     const value = this.#options.params.get(name);
-    if (value === undefined) throw new SearchError(`No such parameter ${shown(name)}`);
+    if (value === undefined) fail(`No such parameter ${shown(name)}`);
     this.#parameterBytes += value.length;
     if (this.#parameterBytes > PARAMETER_BYTES_MAX) {
-      throw new SearchError(`A query may use ${PARAMETER_BYTES_MAX} bytes of parameters`);
+      fail(`A query may use ${PARAMETER_BYTES_MAX} bytes of parameters`);
     }
     return value;
   }
@@ -405,18 +405,12 @@ class QueryParser {
     const count = numberIn("KNN", this.#value());
     checkNearestCount(count, this.#options.resultsMax);
     reader.expect("@");
-    const field = this.#index.field(withoutEscapes(reader.require(FIELD_NAME)));
-    if (field.type !== "VECTOR") {
-      throw new SearchError(`${shown(field.name)} is not a VECTOR field`);
-    }
+    const field = this.#index.vectorField(withoutEscapes(reader.require(FIELD_NAME)));
     let term: VectorTerm = { field, probe: this.#probe(field), as: `__${field.name}_score` };
     while (!reader.accept("]")) {
       const name = reader.require(KEYWORD).toLowerCase();
-      term = withVectorOption(
-        term,
-        name === "as" ? "yield_distance_as" : name,
-        withoutEscapes(this.#value()),
-      );
+      const value = withoutEscapes(this.#value());
+      term = withVectorOption(term, name === "as" ? "yield_distance_as" : name, value);
     }
     for (const [name, value] of this.#attributes()) term = withVectorOption(term, name, value);
     return { ...term, count };
@@ -427,27 +421,25 @@ class QueryParser {
   }
 }
 
-/** Throws SearchError unless a query may ask for this many nearest vectors. */
+/** Throws CommandError unless a query may ask for this many nearest vectors. */
 export function checkNearestCount(count: number, resultsMax: number): void {
   if (Number.isInteger(count) && count <= resultsMax) return;
-  throw new SearchError(
+  fail(
     `KNN takes an integer from 0 to ${resultsMax}: 'search-max-search-results' sets that limit`,
   );
 }
 
-/** Reads the vector of a query. Throws SearchError. */
+/** Reads the vector of a query. Throws CommandError. */
 export function probeOf({ dimensions, metric, components }: VectorField, blob: Bytes): Probe {
   const { bytes, decode } = COMPONENT_TYPES[components ?? "FLOAT32"];
   if (blob.length !== bytes * dimensions) {
-    throw new SearchError(
+    fail(
       `Error parsing vector similarity query: query vector blob size (${blob.length}) does not ` +
         `match index's expected size (${bytes * dimensions}).`,
     );
   }
   const vector = decode(blob);
-  if (!Number.isFinite(wideNormOf(vector))) {
-    throw new SearchError("The query vector must be finite");
-  }
+  if (!Number.isFinite(wideNormOf(vector))) fail("The query vector must be finite");
   return new Probe(vector, metric);
 }
 
@@ -468,7 +460,7 @@ function joinedParts(kind: "and" | "or", parts: readonly (Query | undefined)[]):
 /** Client libraries look for the words "Use `FLAG` in field creation". */
 function requireFlag({ name, flags }: Field, flag: string, what: string): void {
   if (!flags.includes(flag)) {
-    throw new SearchError(
+    fail(
       `Use \`${flag}\` in field creation to search ${shown(name)} with ${what}`,
     );
   }
@@ -477,7 +469,7 @@ function requireFlag({ name, flags }: Field, flag: string, what: string): void {
 function numberIn(what: string, text: Bytes): number {
   const number = parseDouble(text);
   if (number !== undefined && number >= 0 && number < Infinity) return number;
-  throw new SearchError(`Invalid value ${shown(text)} for ${what}: expected a number of 0 or more`);
+  fail(`Invalid value ${shown(text)} for ${what}: expected a number of 0 or more`);
 }
 
 /** Combines the words among the operands of an "and" into a phrase. */
@@ -504,7 +496,7 @@ function withAttribute(query: Query, name: string, value: Bytes): Query {
   if (name === "phonetic" && value.toLowerCase() === "false") return query;
   if (name !== "slop" && name !== "inorder") throw unsupported(`The attribute $${name}`);
   if (name === "inorder" && !/^(true|false)$/i.test(value)) {
-    throw new SearchError(`Invalid value ${shown(value)} for $inorder: expected true or false`);
+    fail(`Invalid value ${shown(value)} for $inorder: expected true or false`);
   }
   const option = name === "slop"
     ? { slop: value === "-1" ? Infinity : numberIn("$slop", value) }

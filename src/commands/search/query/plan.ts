@@ -52,22 +52,25 @@ export function* planOf(index: SearchIndex, query: Query, pacer: Pacer): Task<Pl
     }
     return plans;
   }
-  const of = (sources: readonly IdSource[], isExact: boolean, isUnique = false): Plan => {
+  /** `isUnique`: no document has more than one entry in a source. */
+  const scanning = (
+    sources: readonly IdSource[],
+    { isExact = true, isUnique = false } = {},
+  ): Plan => {
     let size = 0;
     for (const source of sources) {
       size += "near" in source ? index.progress.documents : index.count(source.range);
     }
     return { sources, size, isExact, isCounted: isUnique && isExact && sources.length === 1 };
   };
-  const isSingle = ({ number }: Field) => !index.progress.multiValued.includes(number);
   switch (query.kind) {
     case "all":
     case "optional":
-      return of([{ range: ALL_DOCUMENTS }], /* isExact */ true, /* isUnique */ true);
+      return scanning([{ range: ALL_DOCUMENTS }], { isUnique: true });
     case "not":
     case "missing":
     case "keys":
-      return of([{ range: ALL_DOCUMENTS }], /* isExact */ false);
+      return scanning([{ range: ALL_DOCUMENTS }], { isExact: false });
     case "weighted":
     case "constant":
       return yield* planOf(index, query.part, pacer);
@@ -90,27 +93,22 @@ export function* planOf(index: SearchIndex, query: Query, pacer: Pacer): Task<Pl
       };
     }
     case "word":
-      return of(
-        query.fields.flatMap((field) => termSources(field, query.pattern)),
-        /* isExact */ true,
-      );
-    case "tag":
-      return of(
-        termSources(query.field, query.pattern),
-        /* isExact */ true,
-        query.pattern.kind === "exact",
-      );
+      return scanning(query.fields.flatMap((field) => termSources(field, query.pattern)));
+    case "tag": {
+      const isUnique = query.pattern.kind === "exact";
+      return scanning(termSources(query.field, query.pattern), { isUnique });
+    }
     case "range": {
       const ranges = query.min > query.max ? [] : [numbers(query.field, query.min, query.max)];
-      return of(ranges, /* isExact */ true, isSingle(query.field));
+      const isUnique = !index.progress.multiValued.includes(query.field.number);
+      return scanning(ranges, { isUnique });
     }
-    case "geo":
-      return of(
-        spansOf(query.shape).map(({ from, to }) => numbers(query.field, from, to)),
-        /* isExact */ false,
-      );
+    case "geo": {
+      const ranges = spansOf(query.shape).map(({ from, to }) => numbers(query.field, from, to));
+      return scanning(ranges, { isExact: false });
+    }
     case "near":
-      return of([{ near: query }], /* isExact */ true);
+      return scanning([{ near: query }]);
   }
 }
 
@@ -119,10 +117,7 @@ function numbers(field: Field, min: number, max: number): IdSource {
 }
 
 /** The postings of the terms that a pattern selects in a field. */
-function termSources(
-  field: Field,
-  pattern: TermPattern,
-): (IdSource & { range: EntryRange })[] {
+function termSources(field: Field, pattern: TermPattern): IdSource[] {
   const list = termList(field);
   if (pattern.kind === "expanded") {
     return [{ range: postingsWithPrefix(list, pattern.prefix), test: pattern.test }];

@@ -1,6 +1,7 @@
 import type { Bytes } from "../../../base/bytes.ts";
+import { CommandError } from "../../command_error.ts";
 import { quoted } from "../../help.ts";
-import { SearchError, withoutCode } from "../arguments.ts";
+import { withoutCode } from "../arguments.ts";
 
 const SPACES = /[\t-\r ]*/y;
 const SPACES_AND_QUOTES = /[\t-\r ']*/y;
@@ -76,14 +77,14 @@ export class QueryReader {
     return found;
   }
 
-  syntaxError(hint?: Bytes): SearchError {
+  syntaxError(hint?: Bytes): CommandError {
     const rest = quoted(this.#text.slice(this.#at, this.#at + 32));
     const near = rest === "" ? "the end" : rest;
     return syntaxError(this.#at, hint ? `${near}: ${hint}` : near);
   }
 
   /** The syntax error for a word that begins `bytes` before the position, in Redis's exact text. */
-  unexpected(word: Bytes, bytes: number): SearchError {
+  unexpected(word: Bytes, bytes: number): CommandError {
     return syntaxError(this.#at - bytes, word);
   }
 
@@ -95,7 +96,7 @@ export class QueryReader {
   }
 }
 
-function syntaxError(offset: number, near: Bytes): SearchError {
+function syntaxError(offset: number, near: Bytes): CommandError {
   // Client libraries check the beginning of this error.
-  return new SearchError(withoutCode(`Syntax error at offset ${offset} near ${near}`));
+  return new CommandError(withoutCode(`Syntax error at offset ${offset} near ${near}`));
 }

@@ -189,7 +189,8 @@ function highestFrequency(candidate: Candidate): number {
 
 /** The square root of the sum of the squared minimum distances between consecutive query words. */
 function spreadOf(candidate: Candidate, query: Query): number {
-  let [squares, before]: [number, number[]] = [0, []];
+  let squares = 0;
+  let before: number[] = [];
   for (const part of partsOf(query)) {
     if (part.kind !== "word") continue;
     const positions: number[] = [];
@@ -199,7 +200,7 @@ function spreadOf(candidate: Candidate, query: Query): number {
     });
     if (positions.length === 0) continue;
     let least = before.length === 0 ? 0 : Infinity;
-    for (let [a, b] = [0, 0]; a < before.length && b < positions.length;) {
+    for (let a = 0, b = 0; a < before.length && b < positions.length;) {
       least = Math.min(least, Math.abs(before[a] - positions[b]));
       if (before[a] < positions[b]) a++;
       else b++;

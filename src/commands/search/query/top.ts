@@ -29,7 +29,8 @@ export class Top<T extends { readonly id: number }> {
     const items = this.#items;
     this.delete(item.id);
     if (this.bound !== undefined && this.#compare(item, this.bound) > 0) return;
-    let [low, high] = [0, items.length];
+    let low = 0;
+    let high = items.length;
     while (low < high) {
       const middle = low + high >> 1;
       if (this.#compare(items[middle], item) > 0) high = middle;

@@ -1,8 +1,9 @@
 import type { Bytes } from "../../../base/bytes.ts";
 import { MapReply, type Reply } from "../../../resp/reply.ts";
+import { fail } from "../../command_error.ts";
 import type { LocalContext } from "../../local_context.ts";
-import { SearchError, shown } from "../arguments.ts";
-import { compareKeys, search } from "../query/execute.ts";
+import { shown } from "../arguments.ts";
+import { compareKeys, matchingIds } from "../query/execute.ts";
 import { sorted } from "../sliced.ts";
 import { COST, Outdated, type Task } from "../task.ts";
 import { type Aggregator, Bucket, type Named, Operand, type Shared } from "./aggregator.ts";
@@ -30,11 +31,13 @@ export function searchAggregate(
     const { context } = regexes;
     const { query } = parseFilter(index, regexes, argv[2]);
     const shared = { index, regexes, aggregations: 0, buckets: 0 };
-    const all = new Bucket(
-      parseAggregations(shared, new Members(what, given), /* isOutermost */ true),
+    const aggregations = parseAggregations(
+      shared,
+      new Members(what, given),
+      /* isOutermost */ true,
     );
-    const request = { query, offset: 0, count: 0, load: () => null };
-    for (const id of (yield* search(context, index, request, /* listsAll */ true)).ids!) {
+    const all = new Bucket(aggregations);
+    for (const id of yield* matchingIds(context, index, { query })) {
       if (context.shouldYield(COST.medium)) yield;
       if (index.isClosed) throw new Outdated();
       const document = index.document(id);
@@ -48,7 +51,7 @@ export function searchAggregate(
 function parseAggregations(shared: Shared, members: Members, isOutermost: boolean): Named[] {
   return members.rest().map(([name, value]) => {
     if (++shared.aggregations > AGGREGATIONS_MAX) {
-      throw new SearchError(`A command may have ${AGGREGATIONS_MAX} aggregations`);
+      fail(`A command may have ${AGGREGATIONS_MAX} aggregations`);
     }
     const what = `Aggregation ${shown(name)}`;
     const parts = new Members(what, value);
@@ -58,19 +61,15 @@ function parseAggregations(shared: Shared, members: Members, isOutermost: boolea
     const parse = grouping ?? (operator === "$facet" ? facet : METRICS.get(operator));
     if (parse === undefined || others.length > 0) {
       const known = [...METRICS.keys(), ...GROUPINGS.keys(), "$facet"];
-      throw new SearchError(`${what} needs exactly one of the operators ${known.join(", ")}`);
+      fail(`${what} needs exactly one of the operators ${known.join(", ")}`);
     }
     if (inner !== undefined && grouping === undefined) {
-      throw new SearchError(`${what} cannot have $aggs, as ${operator} has no buckets for them`);
+      fail(`${what} cannot have $aggs, as ${operator} has no buckets for them`);
     }
-    if (operator === "$facet" && !isOutermost) {
-      throw new SearchError(`${what} cannot use $facet within $aggs`);
-    }
+    if (operator === "$facet" && !isOutermost) fail(`${what} cannot use $facet within $aggs`);
     const operand = new Operand(shared, new Members(what, options));
-    const aggregator = parse(
-      operand,
-      inner ? parseAggregations(shared, inner, /* isOutermost */ false) : [],
-    );
+    const nested = inner ? parseAggregations(shared, inner, /* isOutermost */ false) : [];
+    const aggregator = parse(operand, nested);
     operand.options.end();
     return { name, operator, aggregator };
   });

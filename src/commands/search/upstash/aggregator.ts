@@ -3,7 +3,7 @@
 import type { Bytes } from "../../../base/bytes.ts";
 import type { Reply } from "../../../resp/reply.ts";
 import type { JsonValue } from "../../../storage/json/value.ts";
-import { SearchError } from "../arguments.ts";
+import { fail } from "../../command_error.ts";
 import type { Document } from "../index/document.ts";
 import type { Field } from "../index/schema.ts";
 import type { SearchIndex } from "../index/search_index.ts";
@@ -50,7 +50,7 @@ export interface Shared {
   buckets: number;
 }
 
-/** The options of an operator, with its field. All methods throw SearchError. */
+/** The options of an operator, with its field. All methods throw CommandError. */
 export class Operand {
   readonly options: Members;
   readonly regexes: Regexes;
@@ -98,7 +98,7 @@ export class Operand {
     const number = typedNumber("F64", value, /* readsText */ false);
     if (this.field.type === "NUMERIC") return number ?? numberIn(this.field, value);
     if (typeof value === "string" || number !== undefined) return String(number ?? value);
-    throw new SearchError(`${this.options.what} takes strings for a KEYWORD field`);
+    fail(`${this.options.what} takes strings for a KEYWORD field`);
   }
 
   /** Counts the memory of collectors or buckets. */
@@ -110,7 +110,7 @@ export class Operand {
   returnBuckets(count: number): void {
     this.#shared.buckets += count;
     if (this.#shared.buckets <= BUCKETS_MAX) return;
-    throw new SearchError(
+    fail(
       `The aggregations have more than ${BUCKETS_MAX} buckets: use a larger interval, a smaller ` +
         "size or a narrower filter",
     );

@@ -85,12 +85,11 @@ class Buckets<Key extends Scalar> {
 /** A value of the field under a name. A date or boolean is also given as a string. */
 function described({ field: { valueType } }: Operand, name: Bytes, value: Scalar): Entries {
   if (typeof value === "string") return [[name, value]];
-  const text = valueType === "DATE"
-    ? formatTimestamp(value)
-    : valueType === "BOOL"
-    ? String(value !== 0)
-    : undefined;
-  return [[name, numberReply(value)], ...text ? [[`${name}AsString`, text] as const] : []];
+  const entries: Entries = [[name, numberReply(value)]];
+  let text: Bytes | undefined;
+  if (valueType === "DATE") text = formatTimestamp(value);
+  else if (valueType === "BOOL") text = String(value !== 0);
+  return text ? [...entries, [`${name}AsString`, text]] : entries;
 }
 
 function terms(operand: Operand, inner: readonly Named[]): Aggregator {

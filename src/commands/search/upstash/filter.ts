@@ -2,7 +2,8 @@
 
 import type { Bytes } from "../../../base/bytes.ts";
 import { JsonObject, type JsonValue } from "../../../storage/json/value.ts";
-import { SearchError, shown } from "../arguments.ts";
+import { CommandError, fail } from "../../command_error.ts";
+import { shown } from "../arguments.ts";
 import { normalTag } from "../index/document.ts";
 import type { Field, TagField, TextField, ValueType } from "../index/schema.ts";
 import type { SearchIndex } from "../index/search_index.ts";
@@ -28,13 +29,13 @@ export interface Filter {
 /** A bound of a range. */
 type Bound = readonly [operator: Bytes, value: JsonValue];
 
-/** Throws SearchError. */
+/** Throws CommandError. */
 export function parseFilter(index: SearchIndex, regexes: Regexes, text: Bytes): Filter {
   let terms = 0;
   const count = (more: number) => {
     terms += more;
     if (terms <= TERMS_MAX) return;
-    throw new SearchError(`The filter has more than ${TERMS_MAX} terms`);
+    fail(`The filter has more than ${TERMS_MAX} terms`);
   };
   const query = filterOf({ index, regexes, count }, parseArgument("The filter", text));
   return query.kind === "constant" && ![...partsOf(query)].some(({ kind }) => kind === "word")
@@ -46,7 +47,8 @@ function filterOf(context: FilterContext, value: JsonValue): Query {
   const members = new Members("A filter", value);
   const boost = members.number("$boost");
   const required: Query[] = [];
-  let [preferred, excluded]: (Query | undefined)[] = [];
+  let preferred: Query | undefined;
+  let excluded: Query | undefined;
   for (const [name, operand] of members.rest()) {
     if (name === "$must" || name === "$and") {
       for (const each of Array.isArray(operand) ? operand : [operand]) {
@@ -56,7 +58,7 @@ function filterOf(context: FilterContext, value: JsonValue): Query {
     else if (name === "$should") preferred = anyOf(context, operand);
     else if (name === "$mustNot") excluded = anyOf(context, operand);
     else if (name.startsWith("$")) {
-      throw new SearchError(
+      fail(
         `Unknown operator ${shown(name)}: use $must, $should, $mustNot, $and, $or or $boost`,
       );
     } else required.push(conditionOf(context, name, operand));
@@ -100,7 +102,7 @@ function conditionOf(context: FilterContext, name: Bytes, value: JsonValue): Que
     const field = fieldFor(bounds[0][0], context.index, name, RANGE_TYPES);
     parts.push(constant(field.type === "TAG" ? tagRange(field, bounds) : range(field, bounds)));
   }
-  if (parts.length === 0) throw new SearchError(`${members.what} needs an operator, such as $eq`);
+  if (parts.length === 0) fail(`${members.what} needs an operator, such as $eq`);
   return boosted(joined("and", parts), boost);
 }
 
@@ -117,8 +119,7 @@ function operatorOf(context: FilterContext, name: Bytes, operator: Bytes, value:
     case "$eq":
       return anyEqual([value]);
     case "$in":
-      if (Array.isArray(value)) return anyEqual(value);
-      throw new SearchError("$in takes an array of values");
+      return Array.isArray(value) ? anyEqual(value) : fail("$in takes an array of values");
     case "$smart":
       return field.type === "TEXT" ? text().smart(value) : anyEqual([value]);
     case "$phrase":
@@ -128,7 +129,7 @@ function operatorOf(context: FilterContext, name: Bytes, operator: Bytes, value:
     case "$regex":
       return text().regex(value);
   }
-  throw new SearchError(
+  fail(
     `Unknown field operator: ${operator.slice(0, 128)}; use $eq, $in, $gt, $gte, $lt, $lte, ` +
       "$smart, $phrase, $fuzzy or $regex",
   );
@@ -145,7 +146,8 @@ function equal(field: Field, value: JsonValue): Query {
 }
 
 function range(field: Field, bounds: readonly Bound[]): Query {
-  let [min, max] = [-Number.MAX_VALUE, Number.MAX_VALUE];
+  let min = -Number.MAX_VALUE;
+  let max = Number.MAX_VALUE;
   for (const [operator, value] of bounds) {
     const number = numberIn(field, value);
     if (operator === "$gte") min = Math.max(min, number);
@@ -174,7 +176,7 @@ function tagIn(field: TagField, value: JsonValue): Bytes {
   throw invalidValue(field, isFacet ? "a path that begins with /" : "a string");
 }
 
-/** The number by which a value is indexed. Throws SearchError. */
+/** The number by which a value is indexed. Throws CommandError. */
 export function numberIn(field: Field, value: JsonValue): number {
   const type = typeOf(field) as ValueType;
   const isInteger = type === "U64" || type === "I64";
@@ -187,8 +189,8 @@ export function numberIn(field: Field, value: JsonValue): number {
   throw invalidValue(field, "below 2^53: index larger integers as strings in a KEYWORD field");
 }
 
-function invalidValue(field: Field, expected: string): SearchError {
-  return new SearchError(
+function invalidValue(field: Field, expected: string): CommandError {
+  return new CommandError(
     `A value for the ${typeOf(field)} field ${shown(field.name)} must be ${expected}`,
   );
 }

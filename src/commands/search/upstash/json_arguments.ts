@@ -1,33 +1,32 @@
 import { type Bytes, isUtf8 } from "../../../base/bytes.ts";
 import { JsonSyntaxError, parseJson } from "../../../storage/json/parse.ts";
 import { JsonObject, type JsonValue, numberOf } from "../../../storage/json/value.ts";
-import { SearchError, shown } from "../arguments.ts";
+import { CommandError, fail } from "../../command_error.ts";
+import { shown } from "../arguments.ts";
 import { DEPTH_MAX, QUERY_BYTES_MAX } from "../query/parse_query.ts";
 
-/** Parses an argument that holds JSON. `what` names it in errors. Throws SearchError. */
+/** Parses an argument that holds JSON. `what` names it in errors. Throws CommandError. */
 export function parseArgument(what: string, text: Bytes): JsonValue {
-  if (text.length > QUERY_BYTES_MAX) {
-    throw new SearchError(`${what} is longer than ${QUERY_BYTES_MAX} bytes`);
-  }
-  if (!isUtf8(text)) throw new SearchError(`${what} is not UTF-8`);
+  if (text.length > QUERY_BYTES_MAX) fail(`${what} is longer than ${QUERY_BYTES_MAX} bytes`);
+  if (!isUtf8(text)) fail(`${what} is not UTF-8`);
   try {
     return parseJson(text, DEPTH_MAX);
   } catch (error) {
     if (!(error instanceof JsonSyntaxError)) throw error;
-    throw new SearchError(
+    fail(
       `${what} must be JSON that is nested at most ${DEPTH_MAX} deep: ${error.message}`,
     );
   }
 }
 
-/** Reads the members of a JSON object, each once. All methods throw SearchError. */
+/** Reads the members of a JSON object, each once. All methods throw CommandError. */
 export class Members {
   /** Names the object in errors. */
   readonly what: Bytes;
   readonly #left: Map<Bytes, JsonValue>;
 
   constructor(what: Bytes, value: JsonValue) {
-    if (!(value instanceof JsonObject)) throw new SearchError(`${what} must be a JSON object`);
+    if (!(value instanceof JsonObject)) fail(`${what} must be a JSON object`);
     this.what = what;
     this.#left = new Map(value.names.map((name, at) => [name, value.values[at]]));
   }
@@ -88,17 +87,17 @@ export class Members {
 
   /** Throws the error for a required member. */
   missing(name: Bytes): never {
-    throw new SearchError(`${this.what} is missing required '${name}' property`);
+    fail(`${this.what} is missing required '${name}' property`);
   }
 
-  invalid(name: Bytes, expected: string): SearchError {
-    return new SearchError(`'${name}' of ${this.what} must be ${expected}`);
+  invalid(name: Bytes, expected: string): CommandError {
+    return new CommandError(`'${name}' of ${this.what} must be ${expected}`);
   }
 
   /** Throws if a member was not consumed. */
   end(): void {
     for (const name of this.#left.keys()) {
-      throw new SearchError(`${this.what} has the unknown property ${shown(name)}`);
+      fail(`${this.what} has the unknown property ${shown(name)}`);
     }
   }
 }

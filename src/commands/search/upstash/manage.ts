@@ -3,11 +3,12 @@
 import type { Bytes } from "../../../base/bytes.ts";
 import { ErrorReply, MapReply, type Reply } from "../../../resp/reply.ts";
 import { tenantOf } from "../../../storage/databases.ts";
+import { fail } from "../../command_error.ts";
 import type { DataContext } from "../../data_context.ts";
 import { globMatches } from "../../glob.ts";
 import { quoted } from "../../help.ts";
 import type { LocalContext } from "../../local_context.ts";
-import { Arguments, SearchError, shown } from "../arguments.ts";
+import { Arguments, shown } from "../arguments.ts";
 import {
   catalogOf,
   createIndex,
@@ -28,11 +29,8 @@ const DANGLING_BYTES_MAX = 256 * 1024;
 
 /** SEARCH.CREATE index ON type PREFIX count prefix … [option …] SCHEMA field type [option …] … */
 export function create(context: DataContext, argv: readonly Bytes[]): Reply {
-  const { definition, mayExist } = parseCreate(
-    context.db,
-    argv[1],
-    definitionArguments(context, argv),
-  );
+  const args = definitionArguments(context, argv);
+  const { definition, mayExist } = parseCreate(context.db, argv[1], args);
   const existing = catalogOf(context).find(context.db, argv[1])?.definition;
   if (existing === undefined) {
     createIndex(context, definition);
@@ -40,7 +38,7 @@ export function create(context: DataContext, argv: readonly Bytes[]): Reply {
   }
   if (mayExist && essenceOf(existing) === essenceOf(definition)) return 0;
   const reason = mayExist ? " with another definition: drop it first" : "";
-  throw new SearchError(`Index ${quoted(argv[1], 128)} already exists${reason}`);
+  fail(`Index ${quoted(argv[1], 128)} already exists${reason}`);
 }
 
 /**
@@ -76,11 +74,12 @@ export function reindex(context: DataContext, [, name]: readonly Bytes[]): Reply
 
 /** SEARCH.ALIASADD alias index. The index need not exist. Returns 2 if the alias existed. */
 export function addAlias(context: DataContext, argv: readonly Bytes[]): Reply {
-  const [{ db }, [, alias, target]] = [context, argv];
+  const { db } = context;
+  const [, alias, target] = argv;
   const catalog = catalogOf(context);
   const present = catalog.find(db, alias);
   if (alias === target || present?.definition.name === alias) {
-    throw new SearchError(`${shown(alias)} is the name of an index: choose another alias`);
+    fail(`${shown(alias)} is the name of an index: choose another alias`);
   }
   const others = catalog.danglingAliases.filter((each) => each.db !== db || each.alias !== alias);
   const existed = present !== undefined || others.length < catalog.danglingAliases.length;
@@ -96,7 +95,7 @@ function setDangling(context: DataContext, all: readonly DanglingAlias[]): void 
   const aliases = all.filter(({ db }) => tenantOf(db) === context.tenantId);
   const bytes = aliases.reduce((sum, { alias, target }) => sum + alias.length + target.length, 0);
   if (aliases.length > DANGLING_ALIASES_MAX || bytes > DANGLING_BYTES_MAX) {
-    throw new SearchError(
+    fail(
       `At most ${DANGLING_ALIASES_MAX} aliases, of ${DANGLING_BYTES_MAX} bytes together, may ` +
         "have no index: delete some with SEARCH.ALIASDEL",
     );

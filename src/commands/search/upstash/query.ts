@@ -3,15 +3,16 @@ import { REPLY_STRING_BYTES } from "../../../constants.ts";
 import type { Reply } from "../../../resp/reply.ts";
 import { JsonObject, type JsonValue } from "../../../storage/json/value.ts";
 import { writeJson } from "../../../storage/json/write.ts";
+import { fail } from "../../command_error.ts";
 import type { LocalContext } from "../../local_context.ts";
-import { Arguments, SearchError, shown } from "../arguments.ts";
+import { Arguments, shown } from "../arguments.ts";
 import { type Document, finite, INDEXED_BYTES_MAX } from "../index/document.ts";
-import { FIELDS_MAX, limited, oneOf } from "../index/parse_schema.ts";
+import { FIELDS_MAX } from "../index/parse_schema.ts";
 import type { TextField } from "../index/schema.ts";
 import type { SearchIndex } from "../index/search_index.ts";
 import { replaceTokens } from "../index/typed_values.ts";
 import { sortKeyOf } from "../properties.ts";
-import { search, type SearchRequest } from "../query/execute.ts";
+import { countMatches, search, type SearchRequest } from "../query/execute.ts";
 import type { Candidate } from "../query/match.ts";
 import { RESULTS_MAX } from "../query/parse_query.ts";
 import { selects } from "../query/patterns.ts";
@@ -41,7 +42,7 @@ class QueryOptions {
       if (args.accept("LIMIT")) this.count = args.integer("LIMIT", 1, LIMIT_MAX);
       else if (args.accept("OFFSET")) this.offset = args.integer("OFFSET", 0, RESULTS_MAX);
       else if (args.accept("NOCONTENT")) this.hasContent = false;
-      else if (args.accept("SELECT")) this.selected = limited("SELECT", args, FIELDS_MAX);
+      else if (args.accept("SELECT")) this.selected = args.list("SELECT", FIELDS_MAX);
       else if (args.accept("SCOREFUNC")) this.scoreFunction = new ScoreFunction(args);
       else if (args.accept("HIGHLIGHT")) this.highlight = new Highlight(args);
       else if (this.orderBy === undefined && args.accept("ORDERBY")) {
@@ -49,14 +50,12 @@ class QueryOptions {
         this.orderBy = { name, isDescending: args.accept("DESC") || !args.accept("ASC") };
       } else {
         const hint = this.orderBy === undefined ? "" : "; ORDERBY takes one field";
-        throw new SearchError(`Unknown argument ${shown(args.text(""))}${hint}`);
+        fail(`Unknown argument ${shown(args.text(""))}${hint}`);
       }
     }
-    if (this.orderBy && this.scoreFunction) {
-      throw new SearchError("SCOREFUNC cannot be combined with ORDERBY");
-    }
+    if (this.orderBy && this.scoreFunction) fail("SCOREFUNC cannot be combined with ORDERBY");
     if (!this.hasContent && (this.selected || this.highlight)) {
-      throw new SearchError("NOCONTENT cannot be combined with SELECT or HIGHLIGHT");
+      fail("NOCONTENT cannot be combined with SELECT or HIGHLIGHT");
     }
   }
 }
@@ -86,8 +85,7 @@ export function searchCount(local: LocalContext, argv: readonly Bytes[]): Reply 
   return readIndexOr(-1, local, argv[1], function* (context, index) {
     const regexes = new Regexes(context);
     const { query } = parseFilter(index, regexes, argv[2]);
-    const request = { query, offset: 0, count: 0, load: () => null };
-    return (yield* search(regexes.context, index, request)).total;
+    return yield* countMatches(regexes.context, index, query);
   });
 }
 
@@ -136,10 +134,15 @@ function contentReader(
   };
   return (key) => {
     const source = index.source(key)!;
-    return identifiers?.flatMap(([name, identifier]) =>
+    if (identifiers === undefined) {
+      return Array.from(
+        source.entries(),
+        ([name, value]) => pair(name, on === "HASH" ? name : "", value),
+      );
+    }
+    return identifiers.flatMap(([name, identifier]) =>
       source.valuesAt(identifier).map((value) => pair(name, name, value))
-    ) ?? Array.from(source.entries(), ([name, value]) =>
-      pair(name, on === "HASH" ? name : "", value));
+    );
   };
 }
 
@@ -177,25 +180,25 @@ class ScoreFunction {
   #combine = MODES.MULTIPLY;
   #apply = MODES.MULTIPLY;
 
-  /** Consumes the arguments after SCOREFUNC. Throws SearchError. */
+  /** Consumes the arguments after SCOREFUNC. Throws CommandError. */
   constructor(args: Arguments) {
     const number = (option: string) => args.number(option, -Number.MAX_VALUE, Number.MAX_VALUE);
     for (let last: FieldValue | undefined;;) {
       if (args.accept("SCOREMODE")) {
-        this.#apply = MODES[oneOf("SCOREMODE", args, ["MULTIPLY", "SUM", "REPLACE"] as const)];
+        this.#apply = MODES[args.oneOf("SCOREMODE", ["MULTIPLY", "SUM", "REPLACE"] as const)];
       } else if (args.accept("COMBINEMODE")) {
-        this.#combine = MODES[oneOf("COMBINEMODE", args, ["MULTIPLY", "SUM"] as const)];
+        this.#combine = MODES[args.oneOf("COMBINEMODE", ["MULTIPLY", "SUM"] as const)];
       } else if (args.accept("FIELDVALUE")) {
         last = { name: args.text("FIELDVALUE"), modify: MODIFIERS.NONE, factor: 1, missing: 0 };
         this.#values.push(last);
       } else if (last && args.accept("MODIFIER")) {
-        last.modify = MODIFIERS[oneOf("MODIFIER", args, Object.keys(MODIFIERS))];
+        last.modify = MODIFIERS[args.oneOf("MODIFIER", Object.keys(MODIFIERS))];
       } else if (last && args.accept("FACTOR")) last.factor = number("FACTOR");
       else if (last && args.accept("MISSING")) last.missing = number("MISSING");
       else break;
     }
     if (this.#values.length === 0 || this.#values.length > SCORE_FIELDS_MAX) {
-      throw new SearchError(`SCOREFUNC takes 1 to ${SCORE_FIELDS_MAX} FIELDVALUE options`);
+      fail(`SCOREFUNC takes 1 to ${SCORE_FIELDS_MAX} FIELDVALUE options`);
     }
   }
 
@@ -233,13 +236,13 @@ class Highlight {
   readonly #names: ReadonlySet<Bytes>;
   readonly #tags: readonly [open: Bytes, close: Bytes];
 
-  /** Consumes the arguments after HIGHLIGHT. Throws SearchError. */
+  /** Consumes the arguments after HIGHLIGHT. Throws CommandError. */
   constructor(args: Arguments) {
-    if (!args.accept("FIELDS")) throw new SearchError("HIGHLIGHT must be followed by FIELDS");
-    this.#names = new Set(limited("FIELDS", args, FIELDS_MAX));
+    if (!args.accept("FIELDS")) fail("HIGHLIGHT must be followed by FIELDS");
+    this.#names = new Set(args.list("FIELDS", FIELDS_MAX));
     this.#tags = args.accept("TAGS") ? [args.text("TAGS"), args.text("TAGS")] : ["<em>", "</em>"];
     if (this.#tags.some(({ length }) => length > TAG_BYTES_MAX)) {
-      throw new SearchError(`Each of the TAGS may have ${TAG_BYTES_MAX} bytes`);
+      fail(`Each of the TAGS may have ${TAG_BYTES_MAX} bytes`);
     }
   }
 
@@ -283,7 +286,7 @@ class Highlight {
     for (const name of this.#names) {
       const field = fieldFor("HIGHLIGHT", index, name, ["TEXT"]) as TextField;
       if (field.valueType === undefined) {
-        throw new SearchError(`HIGHLIGHT needs a field of SEARCH.CREATE, unlike ${shown(name)}`);
+        fail(`HIGHLIGHT needs a field of SEARCH.CREATE, unlike ${shown(name)}`);
       }
       const path = field.from ?? name;
       for (const { fields, pattern } of words) {

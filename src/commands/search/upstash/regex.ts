@@ -1,6 +1,7 @@
 import { type Bytes, utf8Decode } from "../../../base/bytes.ts";
+import { fail } from "../../command_error.ts";
 import { Pattern, PATTERN_STEPS_MAX } from "../../json/paths/pattern.ts";
-import { SearchError, shown } from "../arguments.ts";
+import { shown } from "../arguments.ts";
 import type { TaskContext } from "../task.ts";
 
 const PATTERN_BYTES_MAX = 1024;
@@ -17,9 +18,7 @@ const KNOWN_BYTES_MAX = 64;
  * advance. The cost counts toward the time slice, and is limited between two checks of the clock.
  */
 export class Regexes {
-  /**
-   * The task's context, with an `shouldYield` that includes the cost of matching. Use it in the task.
-   */
+  /** The context for the task to use. Its `shouldYield` includes the cost of matching. */
   readonly context: TaskContext;
   /** The cost of the matches since the last call of `shouldYield`. */
   #steps = 0;
@@ -34,10 +33,10 @@ export class Regexes {
     this.context = { ...context, shouldYield };
   }
 
-  /** Returns a test of whether a whole term matches. This method and the test throw SearchError. */
+  /** Returns a test of whether a whole term matches. This method and the test throw CommandError. */
   compile(source: Bytes, ignoresCase: boolean): (term: Bytes) => boolean {
     if (source.length > PATTERN_BYTES_MAX || ++this.#count > PATTERNS_MAX) {
-      throw new SearchError(
+      fail(
         `A command may have ${PATTERNS_MAX} regular expressions of ${PATTERN_BYTES_MAX} bytes each`,
       );
     }
@@ -46,7 +45,7 @@ export class Regexes {
     // that is wrapped around it.
     const pattern = Pattern.of(text) && Pattern.of(`^(?${ignoresCase ? "i" : ""}:${text})$`);
     if (pattern === undefined) {
-      throw new SearchError(
+      fail(
         `The regular expression ${shown(source)} is invalid or repeats too much; lookaround, ` +
           "backreferences and \\p are not supported",
       );
@@ -58,7 +57,7 @@ export class Regexes {
       if (matches !== undefined) return matches;
       this.#steps += 1 + term.length * stepsPerByte;
       if (this.#steps > STEPS_MAX) {
-        throw new SearchError(
+        fail(
           `The regular expression ${shown(source)} takes too long for the text of one key: ` +
             "simplify it, or begin it with literal characters",
         );

@@ -1,6 +1,7 @@
 import type { Bytes } from "../../../base/bytes.ts";
 import type { JsonValue } from "../../../storage/json/value.ts";
-import { SearchError, shown } from "../arguments.ts";
+import { fail } from "../../command_error.ts";
+import { shown } from "../arguments.ts";
 import type { TextField } from "../index/schema.ts";
 import type { SearchIndex } from "../index/search_index.ts";
 import { wordsOf } from "../index/text.ts";
@@ -27,7 +28,7 @@ const FUZZY_BYTES_MIN = 3;
 export interface FilterContext {
   readonly index: SearchIndex;
   readonly regexes: Regexes;
-  /** Counts terms for the limit. Throws SearchError. */
+  /** Counts terms for the limit. Throws CommandError. */
   count(terms: number): void;
 }
 
@@ -44,7 +45,7 @@ export function boosted(part: Query, weight = 1): Query {
     : { kind: "weighted", part, weight };
 }
 
-/** Translates the operators on one TEXT field. All methods throw SearchError. */
+/** Translates the operators on one TEXT field. All methods throw CommandError. */
 export class TextConditions {
   readonly #context: FilterContext;
   readonly #field: TextField;
@@ -112,7 +113,7 @@ export class TextConditions {
 
   #text(value: JsonValue): Bytes {
     if (typeof value === "string") return value;
-    throw new SearchError(`A value for the TEXT field ${shown(this.#field.name)} must be a string`);
+    fail(`A value for the TEXT field ${shown(this.#field.name)} must be a string`);
   }
 
   #words(value: JsonValue): Bytes[] {

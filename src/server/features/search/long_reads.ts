@@ -3,11 +3,11 @@ import type { Clock } from "../../../base/clock.ts";
 import { keySlot } from "../../../base/slots.ts";
 import { mayReadAllKeys, mayReadKey } from "../../../commands/acl/check.ts";
 import type { DataCommand } from "../../../commands/command.ts";
+import { CommandError } from "../../../commands/command_error.ts";
 import type { DataContext } from "../../../commands/data_context.ts";
 import type { Budget, SearchView } from "../../../commands/local_context.ts";
 import { tooMuchMemory } from "../../../commands/memory_limit.ts";
 import { Cursors } from "../../../commands/search/aggregate/cursors.ts";
-import { SearchError } from "../../../commands/search/arguments.ts";
 import type { SearchCatalog } from "../../../commands/search/index/catalog.ts";
 import {
   type LongRead,
@@ -103,7 +103,7 @@ export class LongReads implements SearchView {
     const shouldYield = (steps = 1) => {
       budget.spent += steps;
       if (budget.spent <= TRANSACTION_STEPS_MAX) return false;
-      throw new SearchError(TOO_MUCH_WORK);
+      throw new CommandError(TOO_MUCH_WORK);
     };
     const task = read.run({ ...this.#contextOf(running, context.nowMs), shouldYield });
     try {
@@ -111,7 +111,7 @@ export class LongReads implements SearchView {
       const step = task.next();
       return step.done ? step.value : INCOMPLETE;
     } catch (error) {
-      if (error instanceof SearchError) return error.reply;
+      if (error instanceof CommandError) return error.reply;
       throw error;
     } finally {
       task.return(null);
@@ -218,7 +218,7 @@ export class LongReads implements SearchView {
       if (step.value === "idle") this.#options.clock.after(IDLE_MS, () => this.#add(running));
       else this.#add(running);
     } catch (error) {
-      if (error instanceof SearchError) return error.reply;
+      if (error instanceof CommandError) return error.reply;
       if (!(error instanceof Outdated)) return this.#options.threw(error);
       this.#end(running);
       running.task = this.#start(running);
@@ -294,7 +294,7 @@ export class LongReads implements SearchView {
         running.heldBytes += bytes;
         this.#heldBytes += bytes;
         if (this.#heldBytes <= bytesMax) return;
-        throw new SearchError(running.heldBytes > bytesMax ? tooMuchMemory(bytesMax) : BUSY);
+        throw new CommandError(running.heldBytes > bytesMax ? tooMuchMemory(bytesMax) : BUSY);
       },
     };
   }
