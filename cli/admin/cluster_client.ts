@@ -1,4 +1,4 @@
-import { type Bytes, utf8Decode, utf8Encode } from "../../src/base/bytes.ts";
+import { type Bytes, utf8Decode } from "../../src/base/bytes.ts";
 import type {
   BackupStatus,
   ClusterStatus,
@@ -10,6 +10,7 @@ import type { Verification, VerifiedMember } from "../../src/commands/server/ver
 import { ErrorReply, type Reply } from "../../src/resp/reply.ts";
 import { ConnectionError, type RespClient } from "../client/resp_client.ts";
 import {
+  authRequest,
   openClient,
   type ServerAddress,
   serverAddress,
@@ -55,7 +56,7 @@ export class ClusterClient {
     const { password, user } = address;
     const client = new ClusterClient(await openClient(address));
     try {
-      if (password) await client.call("AUTH", ...[user || [], password].flat().map(utf8Encode));
+      if (password) await client.call(...authRequest(user, password));
       return client;
     } catch (error) {
       client.close();

@@ -10,7 +10,7 @@ import { keyCount, tenantCount } from "../data/tally.ts";
 import { parseClientCommandLine } from "../client_command_line.ts";
 import { UsageError } from "../usage_error.ts";
 import { CHECK_FLAGS } from "./flags.ts";
-import { type Choice, restoreSource, sourceOf } from "./source.ts";
+import { type BackupSource, type Choice, restoreSource, sourceOf } from "./source.ts";
 import { withSqlite } from "../with_sqlite.ts";
 import { messageOf } from "../../src/base/errors.ts";
 import { timeText } from "./texts.ts";
@@ -115,7 +115,7 @@ async function selectClusters(
 }
 
 /** Restores into a temporary directory, and describes the data. */
-async function tryRestore(source: ReturnType<typeof sourceOf>, choice: Choice): Promise<string> {
+async function tryRestore(source: BackupSource, choice: Choice): Promise<string> {
   const progress = new Progress();
   const directory = mkdtempSync(join(tmpdir(), "balsa-check-"));
   const { countKeys } = await import("../../src/node/restores/saved_keys.ts");

@@ -5,13 +5,12 @@ import { keepOwner } from "../keep_owner.ts";
 import { UsageError } from "../usage_error.ts";
 import { RESTORE_FLAGS } from "./flags.ts";
 import { restoreKeys } from "./restore_keys.ts";
-import { restoreSource, sourceOf } from "./source.ts";
+import { type BackupSource, restoreSource, sourceOf } from "./source.ts";
 import { withSqlite } from "../with_sqlite.ts";
 import { parseClientCommandLine } from "../client_command_line.ts";
 import { replacementLine, restoredShardsText, timeText } from "./texts.ts";
 
 type RestoreSettings = Settings<typeof RESTORE_FLAGS>;
-type Source = ReturnType<typeof sourceOf>;
 
 const HELP = `Usage: balsa restore FROM [FLAGS]
 
@@ -45,18 +44,13 @@ export async function restore(args: readonly string[]): Promise<number> {
     throw new UsageError("--tenant: only into a running cluster; --data restores all tenants");
   }
   const source = sourceOf(from, settings);
-  const run = settings.key !== undefined
-    ? restoreKeys
-    : settings.tenant !== undefined
-    ? restoreTenant
-    : restoreAll;
-  const { "sqlite-driver": driver } = settings;
-  return await withSqlite(
-    driver,
-    ["restore", ...args],
-    () => run(source, settings),
-    `cannot restore ${from}`,
-  );
+  const run = () => {
+    if (settings.key !== undefined) return restoreKeys(source, settings);
+    if (settings.tenant !== undefined) return restoreTenant(source, settings);
+    return restoreAll(source, settings);
+  };
+  const what = `cannot restore ${from}`;
+  return await withSqlite(settings["sqlite-driver"], ["restore", ...args], run, what);
 }
 
 /** Whether the command line itself has --data. */
@@ -65,16 +59,12 @@ function namesDirectory(args: readonly string[]): boolean {
   return parseCommandLine(flags, { args, mixed: true }).settings.data !== undefined;
 }
 
-async function restoreAll(source: Source, settings: RestoreSettings): Promise<number> {
+async function restoreAll(source: BackupSource, settings: RestoreSettings): Promise<number> {
   keepOwner(settings.data);
   const progress = new Progress();
   try {
-    const { clusterId, index, timeMs, shard, shards } = await restoreSource(
-      source,
-      settings.data,
-      settings,
-      progress,
-    );
+    const result = await restoreSource(source, settings.data, settings, progress);
+    const { clusterId, index, timeMs, shard, shards } = result;
     progress.clear();
     if (shards !== undefined) {
       console.log(restoredShardsText(shards));
@@ -89,7 +79,7 @@ async function restoreAll(source: Source, settings: RestoreSettings): Promise<nu
   }
 }
 
-async function restoreTenant(source: Source, settings: RestoreSettings): Promise<number> {
+async function restoreTenant(source: BackupSource, settings: RestoreSettings): Promise<number> {
   const { TenantRestore } = await import("./restore_tenant.ts");
   await new TenantRestore({
     name: settings.tenant!,

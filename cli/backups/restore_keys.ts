@@ -16,7 +16,7 @@ import type { Settings } from "../flags.ts";
 import { routed } from "../shards/key_router.ts";
 import type { RESTORE_FLAGS } from "./flags.ts";
 import { restoreIndexes } from "./restore_indexes.ts";
-import { restoreSource, type sourceOf } from "./source.ts";
+import { type BackupSource, restoreSource } from "./source.ts";
 import { timeText } from "./texts.ts";
 
 /** The keys of a backup that are restored. */
@@ -33,14 +33,11 @@ interface Selection {
  * cluster. Returns the exit code.
  */
 export async function restoreKeys(
-  source: ReturnType<typeof sourceOf>,
+  source: BackupSource,
   settings: Settings<typeof RESTORE_FLAGS>,
 ): Promise<number> {
   const progress = new Progress();
-  const tally = new Tally((line) => {
-    progress.clear();
-    console.error(line);
-  }, "--yes");
+  const tally = new Tally((line) => progress.warn(line), "--yes");
   const address = serverAddress({ ...settings, key: settings["cert-key"] });
   const client = await connectTo(address);
   const directory = mkdtempSync(join(tmpdir(), "balsa-restore-"));

@@ -25,7 +25,7 @@ import { routed } from "../shards/key_router.ts";
 import { callTenant, listTenants } from "../tenants/admin_client.ts";
 import { credentialLines, issueCredentials } from "../tenants/credentials.ts";
 import { restoreIndexes } from "./restore_indexes.ts";
-import { type Choice, restoreSource, type sourceOf } from "./source.ts";
+import { type BackupSource, type Choice, restoreSource } from "./source.ts";
 import { timeText } from "./texts.ts";
 
 export interface TenantRestoreOptions {
@@ -42,7 +42,7 @@ export interface TenantRestoreOptions {
 export class TenantRestore {
   readonly #options: TenantRestoreOptions;
   readonly #progress = new Progress();
-  readonly #tally = new Tally((line) => this.#warn(line));
+  readonly #tally = new Tally((line) => this.#progress.warn(line));
   /** The name prefix that the temporary tenants of all restores of this tenant share. */
   readonly #prefix: string;
   /** The temporary tenant's name. It is unique, so a restore never switches to another's data. */
@@ -54,14 +54,15 @@ export class TenantRestore {
   #isInterrupted = false;
 
   constructor(options: TenantRestoreOptions) {
-    const { name } = this.#options = options;
+    this.#options = options;
+    const { name } = options;
     const hash = createHash("sha256").update(name).digest("hex").slice(0, 8);
     this.#prefix = `${name.slice(0, 32)}.restoring-${hash}`;
     this.#temporary = this.#prefix + randomBytes(4).toString("hex");
   }
 
   /** Prints the result. Throws if the restore fails. */
-  async run(source: ReturnType<typeof sourceOf>, choice: Choice): Promise<void> {
+  async run(source: BackupSource, choice: Choice): Promise<void> {
     const { name } = this.#options;
     const target = await this.#connected((client) => this.#checkTarget(client));
     const directory = mkdtempSync(join(tmpdir(), "balsa-restore-"));
@@ -129,7 +130,9 @@ export class TenantRestore {
     } catch (error) {
       if (this.#saved === undefined) throw error;
       await this.#connected((client) => this.#removeAll(client, this.#temporary)).catch(() =>
-        this.#warn(`Repeat the restore, or clean up with: balsa tenant remove ${this.#temporary}`)
+        this.#progress.warn(
+          `Repeat the restore, or clean up with: balsa tenant remove ${this.#temporary}`,
+        )
       );
       throw error;
     } finally {
@@ -173,7 +176,8 @@ export class TenantRestore {
       await callTenant(client, ["ADD", this.#temporary, ...limits.map(String)]);
     }
     // An interruption does not cancel TENANT ADD above, so the cleanup always finds the tenant.
-    const loader = this.#loader = await routed(client, this.#options.address, this.#temporary);
+    const loader = await routed(client, this.#options.address, this.#temporary);
+    this.#loader = loader;
     if (this.#isInterrupted) loader.close();
     const restorer = await Restorer.open(loader, this.#tally, /* replaces */ true);
     await enterTenant(client, this.#options.address.password, this.#temporary);
@@ -209,7 +213,7 @@ export class TenantRestore {
     }
     await callTenant(client, ["REPLACE", name, this.#temporary]);
     if (Number(usedBytes) > (Number(present?.maxmemory) || Infinity)) {
-      this.#warn(
+      this.#progress.warn(
         `warning: its ${usedBytes} bytes exceed its maxmemory, so keys are evicted or writes ` +
           `are refused (balsa tenant set ${name} --maxmemory)`,
       );
@@ -220,10 +224,5 @@ export class TenantRestore {
     for (const { name } of await listTenants(client)) {
       if (name.startsWith(prefix)) await callTenant(client, ["REMOVE", name]);
     }
-  }
-
-  #warn(line: string): void {
-    this.#progress.clear();
-    console.error(line);
   }
 }

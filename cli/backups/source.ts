@@ -26,16 +26,15 @@ export interface Choice {
   readonly "sqlite-driver": RestoreOptions["driver"];
 }
 
+export type BackupSource = BackupLocation | BackupFile;
+
 type LocationSettings = Parameters<typeof backupLocation>[1];
 
 /**
  * Resolves FROM: a file from `balsa backup`, or a backup location, given as a URL or a directory
  * path. Throws UsageError if there is none.
  */
-export function sourceOf(
-  from: string,
-  settings: LocationSettings,
-): BackupLocation | BackupFile {
+export function sourceOf(from: string, settings: LocationSettings): BackupSource {
   if (/^s3:|^file:/.test(from)) {
     checkedValue({ kind: backupUrl(), help: "" }, from, "FROM");
     return backupLocation(from, settings);
@@ -53,7 +52,7 @@ export interface Result extends RestoredMoment {
 
 /** Restores a source into a new directory. `look` is called for each shard. */
 export async function restoreSource(
-  source: BackupLocation | BackupFile,
+  source: BackupSource,
   path: string,
   choice: Choice,
   progress: Progress,

@@ -1,8 +1,7 @@
-import { utf8Encode } from "../../src/base/bytes.ts";
 import { ErrorReply, type Reply } from "../../src/resp/reply.ts";
 import { AnswerError } from "../admin/cluster_client.ts";
 import { ConnectionError, type RespClient } from "../client/resp_client.ts";
-import { type Listener, listenerName, openClient } from "../client/server_address.ts";
+import { authRequest, type Listener, listenerName, openClient } from "../client/server_address.ts";
 
 export interface EndpointOptions extends Listener {
   readonly password?: string;
@@ -91,7 +90,7 @@ async function connect(options: EndpointOptions): Promise<RespClient> {
   const { password, user, durability } = options;
   const client = await openClient(options);
   const requests: string[][] = [];
-  if (password) requests.push(["AUTH", ...[user || [], password].flat().map(utf8Encode)]);
+  if (password) requests.push(authRequest(user, password));
   if (durability !== undefined) requests.push(["CLIENT", "DURABILITY", durability]);
   for (const args of requests) {
     const reply = await callWithin(client, args, SIGN_IN_TIMEOUT_MS);

@@ -1,5 +1,5 @@
 import process from "node:process";
-import { utf8Encode } from "../../src/base/bytes.ts";
+import { type Bytes, utf8Encode } from "../../src/base/bytes.ts";
 import { ErrorReply } from "../../src/resp/reply.ts";
 import { hostPort } from "../../src/runtime/addresses.ts";
 import type { TlsClientOptions } from "../../src/sockets/types.ts";
@@ -82,14 +82,17 @@ export function openClient({ host, port, socket, tls }: Listener): Promise<RespC
     : RespClient.connectToSocket(socket);
 }
 
+/** The AUTH command. Without a name, it logs in as the default user. */
+export function authRequest(user: string | undefined, password: string): Bytes[] {
+  return (user ? ["AUTH", user, password] : ["AUTH", password]).map(utf8Encode);
+}
+
 /** Connects and logs in. Throws ConnectionError, also when the server refuses the password. */
 export async function connectTo(address: ServerAddress): Promise<RespClient> {
   const { user, password } = address;
   const client = await openClient(address);
-  const names = user === "" ? [] : [utf8Encode(user)];
-  const reply = password === ""
-    ? await client.call("PING")
-    : await client.call("AUTH", ...names, utf8Encode(password));
+  const request = password === "" ? ["PING"] : authRequest(user, password);
+  const reply = await client.call(...request);
   if (!(reply instanceof ErrorReply)) return client;
   client.close();
   throw new ConnectionError(`The server refuses: ${reply.text}`);

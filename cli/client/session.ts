@@ -1,13 +1,13 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Bytes } from "../../src/base/bytes.ts";
-import { utf8Decode, utf8Encode } from "../../src/base/bytes.ts";
+import { utf8Decode } from "../../src/base/bytes.ts";
 import { isTenantPassword } from "../../src/commands/tenants/passwords.ts";
 import { ErrorReply, type Reply, Status } from "../../src/resp/reply.ts";
 import { csvReply, jsonReply } from "./data_formats.ts";
 import { formatReply, rawReply } from "./format_reply.ts";
 import { missingDatabase, OUT_OF_RANGE } from "./missing_database.ts";
 import { ConnectionError, type RespClient } from "./resp_client.ts";
-import { type Listener, listenerName, openClient } from "./server_address.ts";
+import { authRequest, type Listener, listenerName, openClient } from "./server_address.ts";
 import { broadcast, coversOneShard, userChangeOf } from "./shards/broadcast.ts";
 import { readEachShard } from "./shards/each_shard.ts";
 import { ShardClients } from "./shards/shard_clients.ts";
@@ -73,7 +73,8 @@ export class CliSession {
    */
   async connect(isLogin = false): Promise<RespClient> {
     if (this.#client?.open) return this.#client;
-    this.#inTransaction = this.#isPinned = false;
+    this.#inTransaction = false;
+    this.#isPinned = false;
     this.#client = await this.#open(isLogin);
     return this.#client;
   }
@@ -83,9 +84,7 @@ export class CliSession {
     const client = await openClient(options);
     client.onMessage = (reply) => write(this.#format(reply, false));
     const greetings: Bytes[][] = [];
-    if (password !== "") {
-      greetings.push(["AUTH", ...(user === "" ? [] : [utf8Encode(user)]), utf8Encode(password)]);
-    }
+    if (password !== "") greetings.push(authRequest(user, password));
     if (this.#resp3) greetings.push(["HELLO", "3"]);
     if (this.#tenant !== undefined) greetings.push(["TENANT", "USE", this.#tenant]);
     if (this.#db !== 0) greetings.push(["SELECT", String(this.#db)]);
@@ -200,7 +199,7 @@ export class CliSession {
       }
     }
     this.#follow(args, reply);
-    this.#options.write(this.#format(reply, showsText(args)));
+    this.write(this.#format(reply, showsText(args)));
     if (!streams(args) || reply instanceof ErrorReply) return !(reply instanceof ErrorReply);
     // Messages arrive until the connection ends.
     await client.closed;

@@ -45,6 +45,12 @@ export class Progress {
     this.#isShown = false;
   }
 
+  /** Prints a line to standard error, in place of the progress line. */
+  warn(line: string): void {
+    this.clear();
+    console.error(line);
+  }
+
   get seconds(): string {
     return ((performance.now() - this.#startedAtMs) / 1000).toFixed(1);
   }

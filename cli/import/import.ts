@@ -62,11 +62,9 @@ export async function importData(args: readonly string[]): Promise<number> {
   }
   if (settings.data !== undefined) keepOwner(settings.data);
   const what = `cannot import ${positionals.join(", ")}`;
-  return await withSqlite(settings["sqlite-driver"], process.argv.slice(2), async (driver) => {
-    return hasAof
-      ? await run.convert(sources, driver)
-      : await run.read(joinSources(sources), driver);
-  }, what);
+  const load = async (driver: Driver) =>
+    await (hasAof ? run.convert(sources, driver) : run.read(joinSources(sources), driver));
+  return await withSqlite(settings["sqlite-driver"], process.argv.slice(2), load, what);
 }
 
 /** The target server, if any. Without one, the client modules are not loaded. */
@@ -86,7 +84,7 @@ export class Import {
   readonly #settings: ImportSettings;
   readonly #address: ServerAddress | undefined;
   readonly #progress = new Progress();
-  readonly #tally = new Tally((line) => this.#print(line));
+  readonly #tally = new Tally((line) => this.#progress.warn(line));
   /** Whether the end of an append-only file is missing. */
   #isCut = false;
 
@@ -154,7 +152,7 @@ export class Import {
       if (!(error instanceof StaleLogError)) {
         return this.#fail(error.message, "nothing was imported");
       }
-      this.#print(`balsa: ${error.message}; nothing was imported`);
+      this.#progress.warn(`balsa: ${error.message}; nothing was imported`);
       return 1;
     } finally {
       process.off("exit", remove);
@@ -178,7 +176,7 @@ export class Import {
       refused: (what, reason) => this.#tally.omit("refused", what, reason),
       cut: (line) => {
         this.#isCut = true;
-        this.#print(line);
+        this.#progress.warn(line);
       },
     });
     if (source.laterDump !== undefined) await refuseStaleLog(source.laterDump, path);
@@ -195,13 +193,10 @@ export class Import {
 
   /** A starting node only warns of module data other than keys, because it needs only the keys. */
   #selection(): Selection {
-    const warn = this.#scratch === undefined ? undefined : (line: string) => this.#print(line);
+    const warn = this.#scratch === undefined
+      ? undefined
+      : (line: string) => this.#progress.warn(line);
     return new Selection(this.#settings, this.#tally, warn);
-  }
-
-  #print(line: string): void {
-    this.#progress.clear();
-    console.error(line);
   }
 
   /** Writes the summary; returns the exit code. */
@@ -217,9 +212,7 @@ export class Import {
     }
     if (!this.#settings["dry-run"]) console.log(`${STANDALONE_HINT}.`);
     const isModuleError = !this.#settings["skip-modules"] && tally.omitted("module") > 0;
-    if (isModuleError) {
-      console.error("balsa: --skip-modules leaves them out without error");
-    }
+    if (isModuleError) console.error("balsa: --skip-modules leaves them out without error");
     const isLeftOut = tally.omitted("exists") + tally.omitted("refused") > 0;
     this.isComplete = !isModuleError && !isLeftOut;
     return this.isComplete && !this.#isCut ? 0 : 1;

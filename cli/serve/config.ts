@@ -19,13 +19,10 @@ const MIB = 1024 * 1024;
  * Converts the settings to the server's configuration. Throws UsageError if they conflict.
  * `isLibrary`: the ports 0 and auto ask for free ports, and were not chosen by the user.
  */
-export function serveConfig(
-  given: ServeSettings,
-  isLibrary = false,
-): ServeConfig {
+export function serveConfig(given: ServeSettings, isLibrary = false): ServeConfig {
   const settings = { ...given, host: boundAddresses(given.host).main };
   const { password } = settings;
-  refuseOpenDoor(settings);
+  refuseUnprotected(settings);
   const tls = tlsConfig(settings);
   const policy = tls || followsByTls(settings) ? tlsPolicy(givenParameters(settings)) : undefined;
   const port = isPlainRespOff(settings, isLibrary) ? "off" : settings.port;
@@ -102,10 +99,7 @@ function httpPort(port: number | "auto"): number | "off" {
 }
 
 /** Whether the plaintext RESP port is off. As in Redis, 0 means that if clients have another way in. */
-function isPlainRespOff(
-  settings: ServeSettings,
-  isLibrary: boolean,
-): boolean {
+function isPlainRespOff(settings: ServeSettings, isLibrary: boolean): boolean {
   if (settings.port !== 0) return false;
   if (settings["tls-port"]) return true;
   return !isLibrary && Boolean(settings["https-port"] || givenParameters(settings).unixsocket);
@@ -172,8 +166,7 @@ function sourceTls(settings: ServeSettings): SourceTls {
 
 /** Absolute paths, as the files are read again when the working directory may be gone. */
 function tlsFiles(settings: ServeSettings): string[] {
-  const files = [settings["tls-cert-file"], settings["tls-key-file"], settings["tls-ca-cert-file"]];
-  return files.map((file) => file ? resolve(file) : "");
+  return TLS_FILES.map((name) => settings[name]).map((file) => file ? resolve(file) : "");
 }
 
 /**
@@ -271,7 +264,8 @@ function refuseWildcards(config: ServeConfig, hasPeers: boolean): void {
   }
 }
 
-function refuseOpenDoor(settings: ServeSettings): void {
+/** Refuses to serve other machines without a password or a token, unless --insecure allows it. */
+function refuseUnprotected(settings: ServeSettings): void {
   if (isLoopback(settings.host) || settings.insecure) return;
   if (!settings.password) {
     throw new UsageError(

@@ -76,7 +76,8 @@ export function recordedVolume(): string | undefined {
 
 /** Records whether the node in this data directory is a member of its cluster. */
 export function recordMembership(dataDirectory: string, isMember: boolean): void {
-  if (wasRemoved(dataDirectory) !== isMember) return;
+  const isRecordedAsMember = !wasRemoved(dataDirectory);
+  if (isRecordedAsMember === isMember) return;
   try {
     if (isMember) rmSync(join(dataDirectory, REMOVED_MARKER));
     else writeFileSync(join(dataDirectory, REMOVED_MARKER), "", { mode: 0o600 });
