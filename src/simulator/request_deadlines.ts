@@ -2,13 +2,11 @@ import type { DataCommand } from "../commands/command.ts";
 import { resolve } from "../commands/table.ts";
 import { ErrorReply } from "../resp/reply.ts";
 import { KeySet } from "../server/admission/key_set.ts";
-import { STATE_VERSION_NEWEST } from "../state_versions.ts";
 import type { Operation } from "./clients/workload.ts";
 import type { OpenSession, World } from "./world.ts";
 
 const CHECK_INTERVAL_MS = 100;
-/** How long a request may wait for the state machine version that it needs, and for disk space. */
-const VERSION_WAIT_MS = 5000;
+/** How long a request may wait for disk space. */
 const SPACE_WAIT_MS = 3000;
 /** The time for a node's periodic checks, and for the key reservations of a lost node to lapse. */
 const MARGIN_MS = 2000;
@@ -97,18 +95,15 @@ export class RequestDeadlines {
     );
   }
 
-  #limitMs({ node, operations: [operation] }: OpenSession, phase: Phase): number {
+  #limitMs({ operations: [operation] }: OpenSession, phase: Phase): number {
     const timeoutMs = this.#requestTimeoutMs;
-    const isUpgrading = node.storage?.ops.applied.version !== STATE_VERSION_NEWEST;
-    const versionMs = isUpgrading ? VERSION_WAIT_MS : 0;
     switch (phase) {
       case "waiting for admission":
         // The request timeout bounds the wait for memory while that queue makes no progress.
-        return versionMs + SPACE_WAIT_MS + timeoutMs;
+        return SPACE_WAIT_MS + timeoutMs;
       case "running":
-        // A request may take two steps, such as a pop and the release of its element. A local
-        // command, such as CONFIG SET, waits for its version only now.
-        return 2 * timeoutMs + (dataCommandOf(operation) === undefined ? versionMs : 0);
+        // A request may take two steps, such as a pop and the release of its element.
+        return 2 * timeoutMs;
       case "blocked":
         // A blocked command ends with an entry that cancels or releases it.
         return blockingMs(operation) + timeoutMs;
@@ -170,7 +165,8 @@ export class RequestDeadlines {
   #keysOf(operation: Operation): KeySet {
     let keys = this.#keys.get(operation);
     if (keys === undefined) {
-      this.#keys.set(operation, keys = KeySet.of(operation.arrival!.commands));
+      keys = KeySet.of(operation.arrival!.commands);
+      this.#keys.set(operation, keys);
     }
     return keys;
   }
