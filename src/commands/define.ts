@@ -35,6 +35,13 @@ export const CHANGES_KEY: DataTraits = { keys: FIRST_KEY, rewrite: verbatim };
 /** Like CHANGES_KEY, for a write that adds data. */
 export const ADDS_TO_KEY: DataTraits = { ...CHANGES_KEY, denyOom: true };
 
+/** The traits of a command that scripts may not call. */
+export const NOT_IN_SCRIPTS: DataTraits = { noScript: true };
+/** The traits of a command that runs a read-only script. */
+export const READING_SCRIPT: DataTraits = { ...NOT_IN_SCRIPTS, runsScript: true };
+/** The traits of a command that runs a script that may write. */
+export const WRITING_SCRIPT: DataTraits = { ...READING_SCRIPT, refusedOnReplica: false };
+
 /** Defines a command that changes nothing. */
 export function readCommand(
   name: string,

@@ -29,21 +29,23 @@ export function localCommand(
   return { name, arity, path: "local", run, ...traits };
 }
 
+/** Defines a container. The names of its subcommands have the form "container|subcommand". */
+export function container(
+  name: string,
+  subcommands: readonly (DataCommand | LocalCommand)[],
+): ContainerCommand {
+  const byName = new Map(subcommands.map((each) => [each.name.slice(name.length + 1), each]));
+  return { name, arity: -2, path: "container", subcommands: byName };
+}
+
 /** Defines a container of local subcommands. `more` adds subcommands that are defined already. */
 export function localContainer(
   name: string,
   subcommands: readonly Subcommand[],
-  more: readonly (readonly [name: string, command: DataCommand | LocalCommand])[] = [],
+  more: readonly (DataCommand | LocalCommand)[] = [],
 ): ContainerCommand {
-  return {
-    name,
-    arity: -2,
-    path: "container",
-    subcommands: new Map<string, DataCommand | LocalCommand>([
-      ...subcommands.map(([sub, arity, run, traits]) =>
-        [sub, localCommand(`${name}|${sub}`, arity, run, traits)] as const
-      ),
-      ...more,
-    ]),
-  };
+  const local = subcommands.map(([subcommand, arity, run, traits]) =>
+    localCommand(`${name}|${subcommand}`, arity, run, traits)
+  );
+  return container(name, [...local, ...more]);
 }

@@ -1,8 +1,7 @@
 import type { Bytes } from "../base/bytes.ts";
 import { INT64_MAX, parseInt64 } from "../base/int64.ts";
 import { err, type ErrorReply, NOT_INTEGER } from "../resp/reply.ts";
-
-const RANGE = err(`value is out of range, value must between -${INT64_MAX} and ${INT64_MAX}`);
+import { NOT_NEGATABLE } from "./parse.ts";
 
 /**
  * The limit on the size of a sample with repeats (a negative count). Redis has no limit and would
@@ -20,7 +19,7 @@ export const SPARSE = 3;
 export function sampleCount(text: Bytes): number | ErrorReply {
   const count = parseInt64(text);
   if (count === undefined) return NOT_INTEGER;
-  if (count < -INT64_MAX) return RANGE;
+  if (count < -INT64_MAX) return NOT_NEGATABLE;
   return count < -REPEATS_MAX ? TOO_MANY : Number(count);
 }
 

@@ -1,5 +1,5 @@
 import { parseInt64 } from "../base/int64.ts";
-import { err, ErrorReply, type Reply, SYNTAX_ERROR, WRONG_TYPE } from "../resp/reply.ts";
+import { err, ErrorReply, NIL_ARRAY, type Reply, SYNTAX_ERROR, WRONG_TYPE } from "../resp/reply.ts";
 import { OptionParser } from "./option_parser.ts";
 import { COUNT_NOT_POSITIVE, NUMKEYS_NOT_POSITIVE, parseAtLeast } from "./parse.ts";
 import { type TryServe, Waiting, type WaitingPart } from "./waiting_part.ts";
@@ -8,7 +8,7 @@ import { SINCE } from "../state_versions.ts";
 import type { KeyType } from "../storage/types.ts";
 import type { DataCommand } from "./command.ts";
 import type { DataContext } from "./data_context.ts";
-import type { DataTraits } from "./define.ts";
+import { type DataTraits, type NoopReply } from "./define.ts";
 import { withEffects } from "./effects_view.ts";
 import { parseLongDouble } from "./numbers/long_double.ts";
 
@@ -119,6 +119,16 @@ export interface MultiPop<End> {
   readonly keys: readonly Bytes[];
   readonly end: End;
   readonly count: number;
+}
+
+/** The no-op check of LMPOP and ZMPOP: none of the keys exists. */
+export function multiPopNoop<End>(parseEnd: (text: Bytes) => End | ErrorReply): NoopReply {
+  return (context, argv) => {
+    const request = parseMultiPop(argv, 1, parseEnd);
+    if (request instanceof ErrorReply) return request;
+    const isMissing = request.keys.every((key) => context.find(key) === undefined);
+    return isMissing ? NIL_ARRAY : undefined;
+  };
 }
 
 /** Parses `numkeys key [key ...] end [COUNT count]` from argv[at] on. */

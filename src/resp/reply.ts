@@ -72,6 +72,12 @@ export class MapReply {
   }
 }
 
+/** A map of the properties that are not undefined, in their order. No name may be a number. */
+export function mapOf(fields: Readonly<Record<string, Reply | undefined>>): MapReply {
+  const entries = Object.entries(fields);
+  return new MapReply(entries.filter((entry): entry is [string, Reply] => entry[1] !== undefined));
+}
+
 /** A set; in RESP2 an array. */
 export class SetReply {
   declare readonly kind: "set";

@@ -49,7 +49,7 @@ type Resolve = (argv: readonly Bytes[]) => RunnableCommand | ErrorReply;
 function genPass({ node }: LocalContext, argv: readonly Bytes[]): Reply {
   if (argv.length > 3) return unknownSubcommandOrArity("acl", argv[1]);
   const bits = argv.length === 2 ? GENPASS_BITS_DEFAULT : parseOffset(argv[2]);
-  if (bits === undefined) return err("value is not an integer or out of range");
+  if (bits === undefined) return NOT_INTEGER;
   if (bits <= 0 || bits > GENPASS_BITS_MAX) {
     return err(
       "ACL GENPASS argument must be the number of bits for the output password, a positive " +
@@ -157,7 +157,7 @@ export function aclCommand(table: () => Table, resolve: Resolve): Command {
     return denial === undefined ? OK : dryRunText(denial, argv[2]);
   };
 
-  const container = localContainer("acl", [
+  const acl = localContainer("acl", [
     ["cat", -2, cat],
     ["dryrun", -4, dryRun],
     ["genpass", -2, genPass],
@@ -171,7 +171,7 @@ export function aclCommand(table: () => Table, resolve: Resolve): Command {
     ["users", 2, ({ node }) => node.acl.names],
     ["whoami", 2, ({ client }) => client.user],
   ], aclChangeCommands(table));
-  return { ...container, redact };
+  return { ...acl, redact };
 }
 
 function redact(argv: readonly Bytes[]): readonly Bytes[] {

@@ -18,29 +18,19 @@ import {
 } from "./user.ts";
 import type { Command, DataCommand } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
-import { writeCommand } from "../define.ts";
+import { type DataRun, writeCommand } from "../define.ts";
 import { errQuoting, quoted } from "../help.ts";
 import type { NodeView } from "../local_context.ts";
 import { SMALL_BYTES } from "../../storage/meters/memory_meter.ts";
 import { estimate } from "../../storage/meters/estimates.ts";
 
 /** ACL SETUSER and ACL DELUSER. They go through the log, so every node has the same users. */
-export function aclChangeCommands(
-  table: () => ReadonlyMap<string, Command>,
-): readonly (readonly [name: string, command: DataCommand])[] {
+export function aclChangeCommands(table: () => ReadonlyMap<string, Command>): DataCommand[] {
   const traits = { refusedOnReplica: false, noScript: true, needsDisks: () => true };
-  const setUser = writeCommand(
-    "acl|setuser",
-    -3,
-    (context, argv) => change(table(), context, argv),
-    traits,
-  );
+  const setUser: DataRun = (context, argv) => change(table(), context, argv);
   return [
-    ["setuser", { ...setUser, prepare: prepared }],
-    [
-      "deluser",
-      writeCommand("acl|deluser", -3, deleteUsers, traits),
-    ],
+    writeCommand("acl|setuser", -3, setUser, { ...traits, prepare: prepared }),
+    writeCommand("acl|deluser", -3, deleteUsers, traits),
   ];
 }
 

@@ -75,7 +75,8 @@ function readElement(reader: Reader): Bytes {
 
 /** Throws BadDump. */
 export function readRdb(reader: Reader): ArrayContents {
-  const [count, hasCursor] = [reader.length(), reader.length()];
+  const count = reader.length();
+  const hasCursor = reader.length();
   const insertedAt = hasCursor === 1 ? reader.wideLength() : undefined;
   if (count === 0 || hasCursor > 1 || (insertedAt ?? 0) > INDEX_MAX) throw new BadDump();
   const elements: Element[] = [];

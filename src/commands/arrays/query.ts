@@ -58,7 +58,8 @@ export function arlen(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** ARGETRANGE key start end */
 export function argetrange(context: DataContext, argv: readonly Bytes[]): Reply {
-  const [start, end] = [parseIndex(argv[2]), parseIndex(argv[3])];
+  const start = parseIndex(argv[2]);
+  const end = parseIndex(argv[3]);
   const array = arrayAt(context, argv[1]);
   const [low, high] = ascending(start, end);
   const offsetOf = (index: Uint64) =>
@@ -82,7 +83,8 @@ function parseLimit(text: Bytes): number {
 
 /** ARSCAN key start end [LIMIT limit] */
 export function arscan(context: DataContext, argv: readonly Bytes[]): Reply {
-  const [start, end] = [parseIndex(argv[2]), parseIndex(argv[3])];
+  const start = parseIndex(argv[2]);
+  const end = parseIndex(argv[3]);
   if (argv.length !== 4 && argv.length !== 6) return wrongArity("arscan");
   if (argv.length === 6 && optionName(argv[4]) !== "limit") return SYNTAX_ERROR;
   const limit = argv.length === 6 ? parseLimit(argv[5]) : Infinity;

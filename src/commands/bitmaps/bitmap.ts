@@ -82,7 +82,8 @@ function bitcount(context: DataContext, argv: readonly Bytes[]): Reply {
   if (record.type !== "string") return WRONG_TYPE;
   const bits = lengthOf(record) * 8;
   if (argv.length === 2) return countBitsOf(context, record, 0, bits - 1);
-  const [start, end] = [parseOffset(argv[2])!, parseOffset(argv[3])!];
+  const start = parseOffset(argv[2])!;
+  const end = parseOffset(argv[3])!;
   if (start < 0 && end < 0 && start > end) return 0;
   const unit = bitsOfUnit(argv[4])!;
   const [first, last] = clampRange(start, end, bits / unit);

@@ -54,7 +54,9 @@ export function readRdb(reader: Reader, version: number): BloomContents {
   if (version < FLAGS_VERSION || version > RDB_VERSION) throw new BadDump();
   const unsigned = () => readUnsignedField(reader);
   const double = () => readDoubleField(reader);
-  const [items, count, flags] = [unsigned(), unsigned(), unsigned()];
+  const items = unsigned();
+  const count = unsigned();
+  const flags = unsigned();
   const expansion = version === RDB_VERSION ? unsigned() : EARLIER_EXPANSION;
   const arrays: Bytes[] = [];
   const filters = readFilters(count, () => {
@@ -97,8 +99,11 @@ export function readHeaderChunk(chunk: Bytes): BloomHeader | undefined {
     const flags = int();
     const expansion = int();
     const filters = readFilters(count, () => {
-      const [bytes, bits, items] = [long(), long(), long()];
-      const [errorRate, bitsPerItem] = [reader.double(), reader.double()];
+      const bytes = long();
+      const bits = long();
+      const items = long();
+      const errorRate = reader.double();
+      const bitsPerItem = reader.double();
       const hashes = int();
       const capacity = long();
       const log2Bits = reader.byte();

@@ -282,22 +282,20 @@ function above(defaultBytes: bigint): ConfigParameter["whyNoEffect"] {
 
 /** A host name or an IP address, or "" for none. */
 function hostName(): ConfigType {
-  return {
-    parse: (text) =>
-      /^([\w.-]{0,255}|[\da-f.]*(:[\da-f.]*){2,7})$/i.test(text)
-        ? { value: text }
-        : { error: "argument must be a host name or an IP address, without port or brackets" },
-  };
+  return matching(
+    /^([\w.-]{0,255}|[\da-f.]*(:[\da-f.]*){2,7})$/i,
+    "argument must be a host name or an IP address, without port or brackets",
+  );
 }
 
 /** The name is a value of INFO, so it must stay on one line. */
 function zoneName(): ConfigType {
-  return {
-    parse: (text) =>
-      /^[!-~]{0,255}$/.test(text)
-        ? { value: text }
-        : { error: "argument must have at most 255 printable ASCII characters, without spaces" },
-  };
+  const error = "argument must have at most 255 printable ASCII characters, without spaces";
+  return matching(/^[!-~]{0,255}$/, error);
+}
+
+function matching(pattern: RegExp, error: string): ConfigType {
+  return { parse: (text) => pattern.test(text) ? { value: text } : { error } };
 }
 
 /** The dump is stored in the data directory, so its name must not clash with the node's files. */

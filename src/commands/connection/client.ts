@@ -1,5 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { err, ErrorReply, OK, type Reply } from "../../resp/reply.ts";
+import { err, ErrorReply, NOT_INTEGER, OK, type Reply } from "../../resp/reply.ts";
 import { SYNTAX_ERROR, VerbatimReply } from "../../resp/reply.ts";
 import { clientKill, parseClientFilter } from "./client_filter.ts";
 import { clientInfoLine } from "./client_info.ts";
@@ -146,7 +146,7 @@ function unblock({ node }: LocalContext, argv: readonly Bytes[]): Reply | Promis
     return err("CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
   }
   const id = parseOffset(argv[2]);
-  if (id === undefined) return err("value is not an integer or out of range");
+  if (id === undefined) return NOT_INTEGER;
   return node.unblockClient(id, mode).then((isUnblocked) => isUnblocked ? 1 : 0);
 }
 

@@ -4,7 +4,7 @@ import {
   DB_OUT_OF_RANGE,
   err,
   ErrorReply,
-  MapReply,
+  mapOf,
   OK,
   PONG,
   type Reply,
@@ -108,16 +108,16 @@ function greeting({ client, node }: LocalContext): Reply {
     client.reportedRole = (client.isProxied ? node.proxiedRole : node.role).role;
   }
   const zone = node.configGet("availability-zone")[0][1];
-  return new MapReply([
-    ["server", "redis"],
-    ["version", REDIS_VERSION],
-    ["proto", client.protocol],
-    ["id", client.id],
-    ["mode", client.isSentinel ? "sentinel" : mode],
-    ["role", client.reportedRole === "slave" ? "replica" : "master"],
-    ["modules", MODULE_LIST],
-    ...(zone === "" ? [] : [["availability_zone", zone] as const]),
-  ]);
+  return mapOf({
+    server: "redis",
+    version: REDIS_VERSION,
+    proto: client.protocol,
+    id: client.id,
+    mode: client.isSentinel ? "sentinel" : mode,
+    role: client.reportedRole === "slave" ? "replica" : "master",
+    modules: MODULE_LIST,
+    availability_zone: zone === "" ? undefined : zone,
+  });
 }
 
 function parseHelloOptions(argv: readonly Bytes[]): { login?: Login; name?: Bytes } | ErrorReply {

@@ -1,4 +1,3 @@
-import { pushAll } from "../../base/arrays.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, MapReply, NOT_INTEGER, OK, type Reply } from "../../resp/reply.ts";
 import { SetReply, SYNTAX_ERROR } from "../../resp/reply.ts";
@@ -15,8 +14,10 @@ function tracking({ client, node }: LocalContext, argv: readonly Bytes[]): Reply
   const options = parseOptions(node, argv);
   if (options instanceof ErrorReply) return options;
   const mode = optionName(argv[2]);
-  if (mode === "off") node.tracking.disable(client);
-  if (mode === "off") return OK;
+  if (mode === "off") {
+    node.tracking.disable(client);
+    return OK;
+  }
   if (mode !== "on") return SYNTAX_ERROR;
   const error = conflictOf(client, options);
   if (error !== undefined) return err(error);
@@ -113,8 +114,10 @@ function trackingInfo({ client }: LocalContext): Reply {
   const state = client.tracking;
   const flags = state === undefined ? ["off"] : ["on"];
   if (state?.bcast) flags.push("bcast");
-  if (state?.optin) pushAll(flags, ["optin", ...(state.isCaching ? ["caching-yes"] : [])]);
-  if (state?.optout) pushAll(flags, ["optout", ...(state.isCaching ? ["caching-no"] : [])]);
+  if (state?.optin) flags.push("optin");
+  if (state?.optin && state.isCaching) flags.push("caching-yes");
+  if (state?.optout) flags.push("optout");
+  if (state?.optout && state.isCaching) flags.push("caching-no");
   if (state?.noloop) flags.push("noloop");
   if (state?.isBroken) flags.push("broken_redirect");
   return new MapReply([

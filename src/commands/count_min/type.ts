@@ -90,7 +90,8 @@ function initByDimensions(context: DataContext, argv: readonly Bytes[]): Reply {
 /** CMS.INITBYPROB key error probability */
 function initByProbability(context: DataContext, argv: readonly Bytes[]): Reply {
   return init(context, argv, () => {
-    const [error, probability] = [parseDouble(argv[2]) ?? 0, parseDouble(argv[3]) ?? 0];
+    const error = parseDouble(argv[2]) ?? 0;
+    const probability = parseDouble(argv[3]) ?? 0;
     if (error <= 0 || error >= 1) refuse("CMS: invalid overestimation value");
     if (probability <= 0 || probability >= 1) refuse("CMS: invalid prob value");
     let depth = 0;
@@ -260,7 +261,8 @@ export const countMinType: ModuleType<typeof TYPE, Contents> = {
     for (const chunk of usedChunks(counters(), bytesMax)) yield { part: part(...chunk) };
   },
   addPart(sketch, reader) {
-    const [total, offset] = [readUnsignedField(reader), readUnsignedField(reader)];
+    const total = readUnsignedField(reader);
+    const offset = readUnsignedField(reader);
     const chunk = readStringField(reader);
     const { header } = sketch;
     if (!Number.isSafeInteger(total) || offset + chunk.length > bytesOf(header)) {

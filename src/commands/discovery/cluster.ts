@@ -3,6 +3,7 @@ import { countSlots, formatRanges, keySlot, rangesOf, slotMask, SLOTS } from "..
 import {
   err,
   ErrorReply,
+  mapOf,
   MapReply,
   NOT_INTEGER,
   OK,
@@ -118,19 +119,19 @@ function slots(context: LocalContext): Reply {
 function shards(context: LocalContext): Reply {
   const type = parameter(context, "cluster-preferred-endpoint-type");
   const describe = (endpoint: Endpoint, i: number, applied: number) =>
-    new MapReply([
-      ["id", endpoint.id],
-      ["port", endpoint.port],
-      ...(context.client.isSecure ? [["tls-port", endpoint.port] as const] : []),
-      ["ip", endpoint.host],
-      ["endpoint", preferredHost(type, endpoint) ?? ""],
-      ...(hostnameOf(endpoint) === "" ? [] : [["hostname", hostnameOf(endpoint)] as const]),
-      ["role", i === 0 ? "master" : "replica"],
+    mapOf({
+      id: endpoint.id,
+      port: endpoint.port,
+      "tls-port": context.client.isSecure ? endpoint.port : undefined,
+      ip: endpoint.host,
+      endpoint: preferredHost(type, endpoint) ?? "",
+      hostname: hostnameOf(endpoint) || undefined,
+      role: i === 0 ? "master" : "replica",
       // Only a leader knows each member's offset. Clients treat 0 as a replica that is still
       // loading.
-      ["replication-offset", endpoint.member.isLoading ? 0 : endpoint.member.match || applied],
-      ["health", healthOf(endpoint.member)],
-    ]);
+      "replication-offset": endpoint.member.isLoading ? 0 : endpoint.member.match || applied,
+      health: healthOf(endpoint.member),
+    });
   return listShards(context).map(({ slots, endpoints, applied }) =>
     new MapReply([
       ["slots", slots.flat()],
@@ -364,9 +365,9 @@ export const clusterCommands: readonly Command[] = [
     ...MANAGING.map(([name, arity]) => [name, arity, refuse] as const),
     ["help", 2, () => helpReply("CLUSTER", HELP)],
   ], [
-    ["countkeysinslot", onKeys("cluster|countkeysinslot", 3, countKeys)],
-    ["getkeysinslot", onKeys("cluster|getkeysinslot", 4, keysInSlot)],
-    ["slot-stats", onKeys("cluster|slot-stats", -4, slotStats)],
+    onKeys("cluster|countkeysinslot", 3, countKeys),
+    onKeys("cluster|getkeysinslot", 4, keysInSlot),
+    onKeys("cluster|slot-stats", -4, slotStats),
   ]),
   // Reads are linearizable on every node, unless CLIENT CONSISTENCY says otherwise.
   localCommand("readonly", 1, markReadOnly(/* isReadOnly */ true), { noHttp: true }),

@@ -21,7 +21,8 @@ const ABSOLUTE_MARGIN = 1e-20;
 export function distanceMeters(a: Position, b: Position): number {
   const v = sin((b.longitude * RADIANS - a.longitude * RADIANS) / 2);
   if (v === 0) return latitudeMeters(a.latitude, b.latitude);
-  const [latitudeA, latitudeB] = [a.latitude * RADIANS, b.latitude * RADIANS];
+  const latitudeA = a.latitude * RADIANS;
+  const latitudeB = b.latitude * RADIANS;
   const u = sin((latitudeB - latitudeA) / 2);
   const haversine = u * u + cos(latitudeA) * cos(latitudeB) * v * v;
   return 2 * EARTH_RADIUS_METERS * asin(Math.sqrt(haversine));

@@ -42,7 +42,8 @@ function geodist(context: DataContext, argv: readonly Bytes[]): Reply {
   if (argv.length > 5) return SYNTAX_ERROR;
   const zset = context.read(argv[1], "zset");
   if (zset instanceof ErrorReply) return zset;
-  const [from, to] = [memberPosition(zset, argv[2]), memberPosition(zset, argv[3])];
+  const from = memberPosition(zset, argv[2]);
+  const to = memberPosition(zset, argv[3]);
   if (from === undefined || to === undefined) return null;
   return formatDistance(distanceMeters(from, to) / unitMeters);
 }

@@ -6,7 +6,14 @@ import type { SortedSetOperations } from "../../storage/collections/types.ts";
 import { estimate } from "../../storage/meters/estimates.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
-import { type DataRun, FIRST_KEY, readCommand, TWO_KEYS, writeCommand } from "../define.ts";
+import {
+  type DataRun,
+  type DataTraits,
+  FIRST_KEY,
+  readCommand,
+  TWO_KEYS,
+  writeCommand,
+} from "../define.ts";
 import { type FoundKey, sourceAndTarget } from "../found_key.ts";
 import { OptionParser } from "../option_parser.ts";
 import { optionName, parseInt32, parseOffset } from "../parse.ts";
@@ -54,7 +61,9 @@ function isInPolygon(vertices: readonly Position[], position: Position): boolean
 
 /** The position that distances are measured from: the mean of the vertices on the sphere. */
 function centerOf(vertices: readonly Position[]): Position {
-  let [x, y, z] = [0, 0, 0];
+  let x = 0;
+  let y = 0;
+  let z = 0;
   for (const { longitude, latitude } of vertices) {
     x += cos(latitude * RADIANS) * cos(longitude * RADIANS);
     y += cos(latitude * RADIANS) * sin(longitude * RADIANS);
@@ -67,7 +76,8 @@ function centerOf(vertices: readonly Position[]): Position {
 function degreesOf(y: number, x: number): number {
   const length = Math.sqrt(x * x + y * y);
   if (length === 0) return 0;
-  const [across, up] = [Math.abs(x) / length, Math.abs(y) / length];
+  const across = Math.abs(x) / length;
+  const up = Math.abs(y) / length;
   // The arc sine is most exact for small values.
   const acute = up < across ? asin(up) / RADIANS : 90 - asin(across) / RADIANS;
   return (x < 0 ? 180 - acute : acute) * (y < 0 ? -1 : 1);
@@ -416,6 +426,14 @@ function rewriteSearch(argv: readonly Bytes[]): Commands | undefined {
   return hasWord(argv, 2, /^(count|storedist|bypolygon)$/i) ? undefined : [argv];
 }
 
+const MAY_STORE: DataTraits = {
+  keys: FIRST_KEY,
+  denyOom: true,
+  copiesData: "with STORE",
+  rewrite: rewriteSearch,
+  keysAndFlags: georadiusKeys,
+};
+
 /** The commands that search by position. */
 export const geoSearchCommands: readonly Command[] = [
   readCommand("geosearch", -7, search(GEOSEARCH), { keys: FIRST_KEY }),
@@ -425,20 +443,8 @@ export const geoSearchCommands: readonly Command[] = [
     copiesData: "always",
     rewrite: rewriteSearch,
   }),
-  writeCommand("georadius", -6, search(GEORADIUS), {
-    keys: FIRST_KEY,
-    denyOom: true,
-    copiesData: "with STORE",
-    rewrite: rewriteSearch,
-    keysAndFlags: georadiusKeys,
-  }),
+  writeCommand("georadius", -6, search(GEORADIUS), MAY_STORE),
   readCommand("georadius_ro", -6, search(GEORADIUS_RO), { keys: FIRST_KEY }),
-  writeCommand("georadiusbymember", -5, search(BY_MEMBER), {
-    keys: FIRST_KEY,
-    denyOom: true,
-    copiesData: "with STORE",
-    rewrite: rewriteSearch,
-    keysAndFlags: georadiusKeys,
-  }),
+  writeCommand("georadiusbymember", -5, search(BY_MEMBER), MAY_STORE),
   readCommand("georadiusbymember_ro", -5, search(BY_MEMBER_RO), { keys: FIRST_KEY }),
 ];

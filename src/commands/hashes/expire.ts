@@ -5,7 +5,7 @@ import type { HashField, HashOperations } from "../../storage/collections/types.
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
-import { FIRST_KEY, readCommand, writeCommand } from "../define.ts";
+import { type DataTraits, FIRST_KEY, readCommand, writeCommand } from "../define.ts";
 import {
   EX,
   EXAT,
@@ -211,28 +211,16 @@ const hpttl = fieldTimes((atMs, nowMs) => Math.max(0, atMs - nowMs));
 const hexpiretime = fieldTimes((atMs) => Math.ceil(atMs / 1000));
 const hpexpiretime = fieldTimes((atMs) => atMs);
 
+/** The traits of a write that changes the expiry of fields, or deletes fields. */
+export const CHANGES_EXPIRIES: DataTraits = { keys: FIRST_KEY, rewrite: rewriteExpiries };
+
 /** The commands on the expiry of hash fields. */
 export const hashExpireCommands: readonly Command[] = [
-  writeCommand("hexpire", -6, hexpire(EX, "hexpire"), {
-    keys: FIRST_KEY,
-    rewrite: rewriteExpiries,
-  }),
-  writeCommand("hpexpire", -6, hexpire(PX, "hpexpire"), {
-    keys: FIRST_KEY,
-    rewrite: rewriteExpiries,
-  }),
-  writeCommand("hexpireat", -6, hexpire(EXAT, "hexpireat"), {
-    keys: FIRST_KEY,
-    rewrite: rewriteExpiries,
-  }),
-  writeCommand("hpexpireat", -6, hexpire(PXAT, "hpexpireat"), {
-    keys: FIRST_KEY,
-    rewrite: rewriteExpiries,
-  }),
-  writeCommand("hpersist", -5, hpersist, {
-    keys: FIRST_KEY,
-    rewrite: rewriteExpiries,
-  }),
+  writeCommand("hexpire", -6, hexpire(EX, "hexpire"), CHANGES_EXPIRIES),
+  writeCommand("hpexpire", -6, hexpire(PX, "hpexpire"), CHANGES_EXPIRIES),
+  writeCommand("hexpireat", -6, hexpire(EXAT, "hexpireat"), CHANGES_EXPIRIES),
+  writeCommand("hpexpireat", -6, hexpire(PXAT, "hpexpireat"), CHANGES_EXPIRIES),
+  writeCommand("hpersist", -5, hpersist, CHANGES_EXPIRIES),
   readCommand("httl", -5, httl, { keys: FIRST_KEY }),
   readCommand("hpttl", -5, hpttl, { keys: FIRST_KEY }),
   readCommand("hexpiretime", -5, hexpiretime, { keys: FIRST_KEY }),

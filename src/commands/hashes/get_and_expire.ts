@@ -6,6 +6,7 @@ import type { DataContext } from "../data_context.ts";
 import { FIRST_KEY, writeCommand } from "../define.ts";
 import { EXPIRY_UNITS } from "../keys/expiry_time.ts";
 import {
+  CHANGES_EXPIRIES,
   fieldExpiry,
   MISSING_FIELDS,
   parseFields,
@@ -16,7 +17,7 @@ import {
 import { findField } from "./living_field.ts";
 import { OptionParser } from "../option_parser.ts";
 import { parseOffset } from "../parse.ts";
-import { rewriteExpiries, rewriteSetFields } from "./rewrites.ts";
+import { rewriteSetFields } from "./rewrites.ts";
 
 const ONE_OF_GETEX = err("Only one of EX, PX, EXAT, PXAT or PERSIST arguments can be specified");
 const ONE_OF_SETEX = err("Only one of EX, PX, EXAT, PXAT or KEEPTTL arguments can be specified");
@@ -111,9 +112,9 @@ export function parseOptions(
       if (parser.isDone) return wrongArity(command);
       const count = parseOffset(parser.take());
       if (count === undefined || count < 1 || count >= 2 ** 31) return BAD_COUNT;
-      const words = count * (pairs ? 2 : 1);
-      if (words > parser.left) return WRONG_NUMBER;
-      options.fields = parser.takeMany(words);
+      const argumentCount = count * (pairs ? 2 : 1);
+      if (argumentCount > parser.left) return WRONG_NUMBER;
+      options.fields = parser.takeMany(argumentCount);
     } else return unknownArgument(word);
   }
   return options.fields === undefined ? MISSING_FIELDS : options;
@@ -176,18 +177,7 @@ function hsetex(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** The commands that get or set fields together with their expiry. */
 export const hashGetSetCommands: readonly Command[] = [
-  writeCommand("hgetdel", -5, hgetdel, {
-    keys: FIRST_KEY,
-    noopReply: hgetdelNoop,
-    rewrite: rewriteExpiries,
-  }),
-  writeCommand("hgetex", -5, hgetex, {
-    keys: FIRST_KEY,
-    rewrite: rewriteExpiries,
-  }),
-  writeCommand("hsetex", -6, hsetex, {
-    keys: FIRST_KEY,
-    denyOom: true,
-    rewrite: rewriteSetFields,
-  }),
+  writeCommand("hgetdel", -5, hgetdel, { ...CHANGES_EXPIRIES, noopReply: hgetdelNoop }),
+  writeCommand("hgetex", -5, hgetex, CHANGES_EXPIRIES),
+  writeCommand("hsetex", -6, hsetex, { keys: FIRST_KEY, denyOom: true, rewrite: rewriteSetFields }),
 ];

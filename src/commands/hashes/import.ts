@@ -121,5 +121,5 @@ export const hashImportCommands: readonly Command[] = [
     ["prepare", -4, prepare, { denyOom: true }],
     ["discard", 3, discard],
     ["discardall", 2, discardAll],
-  ], [["set", SET]]),
+  ], [SET]),
 ];

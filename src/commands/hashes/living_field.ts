@@ -66,7 +66,8 @@ function addFields(
   to: number,
 ): void {
   const { bytes, nameStarts, nameEnds, valueStarts, valueEnds } = run;
-  const [hasNames, hasValues] = [parts !== "values", parts !== "names"];
+  const hasNames = parts !== "values";
+  const hasValues = parts !== "names";
   for (let at = from; at < to; at++) {
     if (hasNames) writer.add(bytes, nameStarts[at], nameEnds[at]);
     if (hasValues) writer.add(bytes, valueStarts[at], valueEnds[at]);

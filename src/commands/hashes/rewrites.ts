@@ -20,17 +20,12 @@ export function rewriteExpiries(
   _: Reply,
   context: DataContext,
 ): Commands {
-  const { present, removal } = fieldsNow(
-    context,
-    argv[1],
-    namedFields(argv, 1),
-    /* withValues */ false,
-  );
-  const lasting = present.filter(({ expireAtMs }) => expireAtMs === NO_EXPIRY).map(({ name }) =>
-    name
-  );
-  const persist = lasting.length === 0 ? [] : [["HPERSIST", argv[1], ...fieldList(lasting)]];
-  return [...removal, ...persist, ...expiries(argv[1], present)];
+  const key = argv[1];
+  const names = namedFields(argv, 1);
+  const { present, removal } = fieldsNow(context, key, names, /* withValues */ false);
+  const lasting = present.filter(({ expireAtMs }) => expireAtMs === NO_EXPIRY);
+  const persist = lasting.length === 0 ? [] : [["HPERSIST", key, ...fieldList(lasting)]];
+  return [...removal, ...persist, ...expiries(key, present)];
 }
 
 /** Replicates HSETEX as the current values and expiries of its fields. */
@@ -98,20 +93,11 @@ function assignments(key: Bytes, fields: readonly DumpedField[]): Commands {
 }
 
 function expiries(key: Bytes, fields: readonly DumpedField[]): Commands {
-  const byTime = new Map<number, Bytes[]>();
-  for (const { name, expireAtMs } of fields) {
-    if (expireAtMs === NO_EXPIRY) continue;
-    const atMs = Math.floor(expireAtMs);
-    const names = byTime.get(atMs);
-    if (names === undefined) byTime.set(atMs, [name]);
-    else names.push(name);
-  }
-  return Array.from(
-    byTime,
-    ([atMs, names]) => ["HPEXPIREAT", key, String(atMs), ...fieldList(names)],
-  );
+  const expiring = fields.filter(({ expireAtMs }) => expireAtMs !== NO_EXPIRY);
+  const byTime = Map.groupBy(expiring, ({ expireAtMs }) => Math.floor(expireAtMs));
+  return Array.from(byTime, ([atMs, due]) => ["HPEXPIREAT", key, String(atMs), ...fieldList(due)]);
 }
 
-function fieldList(names: readonly Bytes[]): readonly Bytes[] {
-  return ["FIELDS", String(names.length), ...names];
+function fieldList(fields: readonly DumpedField[]): readonly Bytes[] {
+  return ["FIELDS", String(fields.length), ...fields.map(({ name }) => name)];
 }

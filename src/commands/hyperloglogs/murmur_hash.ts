@@ -77,7 +77,8 @@ class Uint64 {
 
   /** Multiplies by the constant, modulo 2^64. */
   multiply(): void {
-    const [a0, a1] = [this.low & 0xffff, this.low >>> 16];
+    const a0 = this.low & 0xffff;
+    const a1 = this.low >>> 16;
     const b0 = MULTIPLIER_LOW & 0xffff;
     const b1 = MULTIPLIER_LOW >>> 16;
     const low = a0 * b0;

@@ -135,7 +135,8 @@ function arrpopNoop(context: DataContext, argv: readonly Bytes[]): Reply | undef
 /** JSON.ARRTRIM key path start stop. The element at `stop` stays. */
 function arrtrim(context: DataContext, argv: readonly Bytes[]): Reply {
   const path = pathOf(context, argv[2]);
-  const [start, stop] = [integerOf(argv[3]), integerOf(argv[4])];
+  const start = integerOf(argv[3]);
+  const stop = integerOf(argv[4]);
   return changeMatches(context, argv[1], path, {
     ...ARRAYS,
     event: "json.arrtrim",

@@ -203,7 +203,8 @@ function swapdb(context: DataContext, argv: readonly Bytes[]): Reply {
   if (first instanceof ErrorReply) return err("invalid first DB index");
   const second = parseInt32(argv[2]);
   if (second instanceof ErrorReply) return err("invalid second DB index");
-  const [dbA, dbB] = [context.database(first), context.database(second)];
+  const dbA = context.database(first);
+  const dbB = context.database(second);
   if (dbA === undefined || dbB === undefined) return DB_OUT_OF_RANGE;
   if (dbA === dbB) return OK;
   context.ops.swap(dbA, dbB);

@@ -22,27 +22,11 @@ import { OptionParser } from "../option_parser.ts";
 const NX_CONFLICT = err("NX and XX, GT or LT options at the same time are not compatible");
 const GT_LT_CONFLICT = err("GT and LT options at the same time are not compatible");
 
-/** EXPIRE key seconds [NX|XX|GT|LT] */
-function expire(context: DataContext, argv: readonly Bytes[]): Reply {
-  return expireBy(context, argv, EX, "expire");
-}
-
-/** PEXPIRE key milliseconds [NX|XX|GT|LT] */
-function pexpire(context: DataContext, argv: readonly Bytes[]): Reply {
-  return expireBy(context, argv, PX, "pexpire");
-}
-
-/** EXPIREAT key unix-time-seconds [NX|XX|GT|LT] */
-function expireat(context: DataContext, argv: readonly Bytes[]): Reply {
-  return expireBy(context, argv, EXAT, "expireat");
-}
-
-/** PEXPIREAT key unix-time-milliseconds [NX|XX|GT|LT] */
-function pexpireat(context: DataContext, argv: readonly Bytes[]): Reply {
-  return expireBy(context, argv, PXAT, "pexpireat");
-}
-
-function expireBy(
+/**
+ * EXPIRE key seconds [NX|XX|GT|LT], and the same with another unit: PEXPIRE (milliseconds),
+ * EXPIREAT (Unix time in seconds) and PEXPIREAT (Unix time in milliseconds).
+ */
+function expire(
   context: DataContext,
   argv: readonly Bytes[],
   unit: ExpiryUnit,
@@ -145,7 +129,8 @@ function persistNoop(context: DataContext, argv: readonly Bytes[]): Reply | unde
 }
 
 /** Defines EXPIRE or a variant of it. A request for a missing key is a no-op. */
-function expireCommand(name: string, run: DataRun): DataCommand {
+function expireCommand(name: string, unit: ExpiryUnit): DataCommand {
+  const run: DataRun = (context, argv) => expire(context, argv, unit, name);
   return writeCommand(name, -3, run, {
     keys: FIRST_KEY,
     changesExpiryOnly: true,
@@ -156,10 +141,10 @@ function expireCommand(name: string, run: DataRun): DataCommand {
 
 /** The commands on the expiry of keys. */
 export const expireCommands: readonly Command[] = [
-  expireCommand("expire", expire),
-  expireCommand("pexpire", pexpire),
-  expireCommand("expireat", expireat),
-  expireCommand("pexpireat", pexpireat),
+  expireCommand("expire", EX),
+  expireCommand("pexpire", PX),
+  expireCommand("expireat", EXAT),
+  expireCommand("pexpireat", PXAT),
   readCommand("ttl", 2, ttl, { keys: FIRST_KEY }),
   readCommand("pttl", 2, pttl, { keys: FIRST_KEY }),
   readCommand("expiretime", 2, expiretime, { keys: FIRST_KEY }),

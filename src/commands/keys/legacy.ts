@@ -37,13 +37,13 @@ export function legacyHscan(context: DataContext, argv: readonly Bytes[], run: D
 
 /** Translates a request to one that has the same meaning in the current version. */
 function translated(argv: readonly Bytes[], cursorAt: number): readonly Bytes[] {
-  const words = argv.with(cursorAt, cursorOfRedis7(argv[cursorAt]));
-  for (let at = cursorAt + 1; at < words.length; at++) {
-    const name = optionName(words[at]);
-    if (name === "novalues" || name === "noscores") words[at] = INVALID_WORD;
+  const args = argv.with(cursorAt, cursorOfRedis7(argv[cursorAt]));
+  for (let at = cursorAt + 1; at < args.length; at++) {
+    const name = optionName(args[at]);
+    if (name === "novalues" || name === "noscores") args[at] = INVALID_WORD;
     if (name !== "withtype") at++;
   }
-  return words;
+  return args;
 }
 
 /** Redis 7.0's cursor: no leading space, empty means 0, and a negative number wraps around. */

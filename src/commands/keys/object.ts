@@ -4,10 +4,11 @@ import { parseInt64 } from "../../base/int64.ts";
 import { err, NOT_INTEGER, type Reply, SYNTAX_ERROR } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
 import type { KeyRecord } from "../../storage/redis_operations.ts";
-import type { Command, ContainerCommand, DataCommand, LocalCommand } from "../command.ts";
+import type { Command, DataCommand } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { dataType, type MemoryEstimate } from "../data_types.ts";
 import { readCommand, SUBCOMMAND_KEY } from "../define.ts";
+import { container, localCommand } from "../define_local.ts";
 import { helpReply } from "../help.ts";
 import { OptionParser } from "../option_parser.ts";
 import { parseOffset } from "../parse.ts";
@@ -173,20 +174,13 @@ export const memoryUsage: DataCommand = readCommand("memory|usage", -3, memoryUs
   keys: SUBCOMMAND_KEY,
 });
 
-const help: LocalCommand = { name: "object|help", arity: 2, path: "local", run: () => HELP };
-
-const objectCommand: ContainerCommand = {
-  name: "object",
-  arity: -2,
-  path: "container",
-  subcommands: new Map<string, DataCommand | LocalCommand>([
-    ["encoding", readCommand("object|encoding", 3, encoding, { keys: SUBCOMMAND_KEY })],
-    ["freq", readCommand("object|freq", 3, freq, { keys: SUBCOMMAND_KEY })],
-    ["idletime", readCommand("object|idletime", 3, idletime, { keys: SUBCOMMAND_KEY })],
-    ["refcount", readCommand("object|refcount", 3, refcount, { keys: SUBCOMMAND_KEY })],
-    ["help", help],
-  ]),
-};
-
 /** The commands that inspect a value. */
-export const objectCommands: readonly Command[] = [objectCommand];
+export const objectCommands: readonly Command[] = [
+  container("object", [
+    readCommand("object|encoding", 3, encoding, { keys: SUBCOMMAND_KEY }),
+    readCommand("object|freq", 3, freq, { keys: SUBCOMMAND_KEY }),
+    readCommand("object|idletime", 3, idletime, { keys: SUBCOMMAND_KEY }),
+    readCommand("object|refcount", 3, refcount, { keys: SUBCOMMAND_KEY }),
+    localCommand("object|help", 2, () => HELP),
+  ]),
+];

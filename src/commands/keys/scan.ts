@@ -50,7 +50,8 @@ function keys(context: DataContext, argv: readonly Bytes[]): Reply {
 function keysByName(context: DataContext, pattern: Bytes, prefix: Bytes, part: Bytes): Reply {
   const { ops, db } = context;
   const matching: Bytes[] = [];
-  const [to, size] = [nameAfter(prefix), ops.size(db)];
+  const to = nameAfter(prefix);
+  const size = ops.size(db);
   for (const group of ops.allNames(db, { from: prefix, to, part, count: NAMES_PER_PAGE })) {
     ops.work.list(db, Math.min(NAMES_PER_PAGE, size), size);
     let count = 0;

@@ -32,11 +32,9 @@ export function elementsReply(
       if (isLiving !== undefined && !isLiving(run, at)) continue;
       const start = nameStarts[at];
       const end = nameEnds[at];
-      if (
-        pattern !== undefined && !globMatches(pattern, text, work, start - offset, end - offset)
-      ) {
-        continue;
-      }
+      const isMatch = pattern === undefined ||
+        globMatches(pattern, text, work, start - offset, end - offset);
+      if (!isMatch) continue;
       writer.add(bytes, start, end);
       addValue?.(writer, run, at);
       count++;

@@ -38,7 +38,7 @@ function scanNames(context: DataContext, argv: readonly Bytes[]): Reply {
   const { pattern = "*", type, withTypes } = options;
   if (withTypes) return SYNTAX_ERROR;
   // SQLite makes several copies of the pattern's literals.
-  if (context.isLocal) context.hold(4 * pattern.length);
+  context.hold(4 * pattern.length);
   const { prefix, part, isWhole } = literalsOf(pattern);
   const from = cursor === "0" ? "" : cursor.slice(1);
   const range: NameRange = {

@@ -5,7 +5,7 @@ import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { ifMissing, TWO_KEYS, writeCommand } from "../define.ts";
 import { optionName } from "../parse.ts";
-import { type MultiPop, parseMultiPop } from "../waiting.ts";
+import { type MultiPop, multiPopNoop, parseMultiPop } from "../waiting.ts";
 import { notifyPop, notifyPush, popMany } from "./elements.ts";
 import { rewriteMultiPop, verbatim } from "../rewrite.ts";
 import { putBackMultiPop } from "../put_back.ts";
@@ -84,14 +84,6 @@ function lmpop(context: DataContext, argv: readonly Bytes[]): Reply {
   return request instanceof ErrorReply ? request : popFirst(context, request);
 }
 
-/** The no-op check of LMPOP: none of the lists exists. */
-function lmpopNoop(context: DataContext, argv: readonly Bytes[]): Reply | undefined {
-  const request = parseMultiPop(argv, 1, parseEnd);
-  if (request instanceof ErrorReply) return request;
-  const isMissing = request.keys.every((key) => context.find(key) === undefined);
-  return isMissing ? NIL_ARRAY : undefined;
-}
-
 /** The commands that move an element between lists, or pop from one of several lists. */
 export const listMoveCommands: readonly Command[] = [
   writeCommand("lmove", 5, lmove, {
@@ -109,7 +101,7 @@ export const listMoveCommands: readonly Command[] = [
   writeCommand("lmpop", -4, lmpop, {
     changesOnlyKeys: true,
     rewrite: rewriteMultiPop(1),
-    noopReply: lmpopNoop,
+    noopReply: multiPopNoop(parseEnd),
     putBack: putBackMultiPop(1),
   }),
 ];

@@ -24,7 +24,8 @@ interface HowMany {
 function parseHowMany(args: readonly Bytes[]): HowMany | ErrorReply {
   if (args.length === 0) return { count: 1, isExact: false, isBulk: false };
   if (args.length !== 3) return SYNTAX_ERROR;
-  const [selector, order] = [optionName(args[0]), optionName(args[2])];
+  const selector = optionName(args[0]);
+  const order = optionName(args[2]);
   if (selector !== "count" && selector !== "exactly") return SYNTAX_ERROR;
   if (order !== "obo" && order !== "bulk") return SYNTAX_ERROR;
   const count = parseAtLeast(1, args[1], COUNT_NOT_POSITIVE);

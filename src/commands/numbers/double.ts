@@ -133,13 +133,13 @@ const recentValues = new Float64Array(2 ** RECENT_BITS);
 const recentTexts: Bytes[] = new Array(2 ** RECENT_BITS).fill("");
 const MIXER = 0x9e3779b1;
 const double = new Float64Array(1);
-const words = new Int32Array(double.buffer);
+const halves = new Int32Array(double.buffer);
 
 /** Formats a double as Redis 7.2 does: with about as few digits as distinguish it from others. */
 export function formatShortDouble(value: number): Bytes {
   if (Number.isSafeInteger(value)) return integerText(value);
   double[0] = value;
-  const slot = Math.imul(Math.imul(words[0], MIXER) ^ words[1], MIXER) >>> (32 - RECENT_BITS);
+  const slot = Math.imul(Math.imul(halves[0], MIXER) ^ halves[1], MIXER) >>> (32 - RECENT_BITS);
   if (recentValues[slot] !== value) {
     recentTexts[slot] = shortText(value);
     recentValues[slot] = value;

@@ -41,26 +41,22 @@ export const ZERO: LongDouble = { negative: false, mantissa: 0n, exponent: 0 };
 export function parseLongDouble(text: Bytes): LongDouble | undefined {
   if (text.length === 0 || text.length >= TEXT_BYTES_MAX) return undefined;
   const decimal = DECIMAL.exec(text);
-  if (decimal !== null) {
-    return parseDecimal(decimal[1] === "-", decimal[2], decimal[3] ?? "", decimal[4]);
-  }
+  if (decimal !== null) return parseDecimal(decimal);
   const hex = HEXADECIMAL.exec(text);
-  if (hex !== null) return parseHex(hex[1] === "-", hex[2], hex[3] ?? "", hex[4]);
+  if (hex !== null) return parseHex(hex);
   const infinite = INFINITE.exec(text);
   return infinite === null ? undefined : infinity(infinite[1] === "-");
 }
 
 function parseDecimal(
-  negative: boolean,
-  whole: string,
-  fraction: string,
-  power: string | undefined,
+  [, sign, whole, fraction = "", power = "0"]: string[],
 ): LongDouble | undefined {
+  const negative = sign === "-";
   const digits = whole + fraction;
   if (digits === "") return undefined;
   const value = BigInt(digits);
   if (value === 0n) return { negative, mantissa: 0n, exponent: 0 };
-  const exponent = Number(power ?? 0) - fraction.length;
+  const exponent = Number(power) - fraction.length;
   const leading = exponent + value.toString().length - 1;
   if (leading > DECIMAL_EXPONENT_MAX || leading < DECIMAL_EXPONENT_MIN) return undefined;
   const rounded = exponent >= 0
@@ -69,17 +65,13 @@ function parseDecimal(
   return usable(rounded);
 }
 
-function parseHex(
-  negative: boolean,
-  whole: string,
-  fraction: string,
-  power: string | undefined,
-): LongDouble | undefined {
+function parseHex([, sign, whole, fraction = "", power = "0"]: string[]): LongDouble | undefined {
+  const negative = sign === "-";
   const digits = whole + fraction;
   if (digits === "") return undefined;
   const value = BigInt("0x" + digits);
   if (value === 0n) return { negative, mantissa: 0n, exponent: 0 };
-  const exponent = Number(power ?? 0) - 4 * fraction.length;
+  const exponent = Number(power) - 4 * fraction.length;
   const leading = exponent + bitLength(value);
   if (leading > BITS_MAX + 1 || leading < EXPONENT_MIN - 1) return undefined;
   return usable(round(negative, value, 1n, exponent));
@@ -94,12 +86,12 @@ function usable(number: LongDouble): LongDouble | undefined {
 
 /** Returns the rounded sum; undefined when it is infinite or not a number. */
 export function addLongDoubles(a: LongDouble, b: LongDouble): LongDouble | undefined {
-  if (a.mantissa < 0n || b.mantissa < 0n) return undefined;
+  if (isInfinite(a) || isInfinite(b)) return undefined;
   const exponent = Math.min(a.exponent, b.exponent);
   const sum = aligned(a, exponent) + aligned(b, exponent);
   if (sum === 0n) return ZERO;
   const rounded = round(sum < 0n, sum < 0n ? -sum : sum, 1n, exponent);
-  return rounded.mantissa < 0n ? undefined : rounded;
+  return isInfinite(rounded) ? undefined : rounded;
 }
 
 /** The largest finite number. */

@@ -4,7 +4,13 @@ import { err, PushReply, type Reply, SequenceReply } from "../../resp/reply.ts";
 import { tenantOf } from "../../storage/databases.ts";
 import type { Command } from "../command.ts";
 import { ALL_KEYS, FIRST_KEY } from "../define.ts";
-import { IN_TURN, localCommand, localContainer, type LocalRun } from "../define_local.ts";
+import {
+  IN_TURN,
+  localCommand,
+  localContainer,
+  type LocalRun,
+  type LocalTraits,
+} from "../define_local.ts";
 import { globMatches } from "../glob.ts";
 import { helpReply, unknownSubcommandOrArity } from "../help.ts";
 import type { LocalContext } from "../local_context.ts";
@@ -52,26 +58,19 @@ function subscriptionCount(subscription: SubscriptionView, space: ChannelSpace):
     : subscription.count("channel") + subscription.count("pattern");
 }
 
+const SUBSCRIPTION: LocalTraits = { allowedWhileSubscribed: true, noHttp: true };
+const SHARD_SUBSCRIPTION: LocalTraits = { ...SUBSCRIPTION, keys: ALL_KEYS };
+const PUBLICATION: LocalTraits = { ...IN_TURN, countsAsWrite: true };
+
 const MESSAGE_TOO_LONG = err(`message exceeds the limit of ${PUBLISH_BYTES_MAX} bytes`);
 
-/** PUBLISH channel message */
-function publish(context: LocalContext, argv: readonly Bytes[]): Reply {
-  return publishTo("channel", context, argv);
-}
-
-/** SPUBLISH shardchannel message */
-function spublish(context: LocalContext, argv: readonly Bytes[]): Reply {
-  return publishTo("shard", context, argv);
-}
-
-function publishTo(
-  space: "channel" | "shard",
-  { client, node }: LocalContext,
-  [, channel, message]: readonly Bytes[],
-): Reply {
-  if (channel.length + message.length > PUBLISH_BYTES_MAX) return MESSAGE_TOO_LONG;
-  if (space === "channel") node.shards.publish(tenantOf(client.db), channel, message);
-  return node.pubsub.publish(space, channel, message);
+/** PUBLISH channel message, and SPUBLISH shardchannel message */
+function publish(space: "channel" | "shard"): LocalRun {
+  return ({ client, node }, [, channel, message]) => {
+    if (channel.length + message.length > PUBLISH_BYTES_MAX) return MESSAGE_TOO_LONG;
+    if (space === "channel") node.shards.publish(tenantOf(client.db), channel, message);
+    return node.pubsub.publish(space, channel, message);
+  };
 }
 
 const NO_SUBSCRIBERS: SubscriberCounts = { names: () => [], nameCount: () => 0, count: () => 0 };
@@ -128,34 +127,14 @@ const HELP_LINES = [
 
 /** The commands for Pub/Sub. */
 export const pubsubCommands: readonly Command[] = [
-  localCommand("subscribe", -2, subscribe("subscribe", "channel"), {
-    allowedWhileSubscribed: true,
-    noHttp: true,
-  }),
-  localCommand("psubscribe", -2, subscribe("psubscribe", "pattern"), {
-    allowedWhileSubscribed: true,
-    noHttp: true,
-  }),
-  localCommand("ssubscribe", -2, subscribe("ssubscribe", "shard"), {
-    allowedWhileSubscribed: true,
-    noHttp: true,
-    keys: ALL_KEYS,
-  }),
-  localCommand("unsubscribe", -1, unsubscribe("unsubscribe", "channel"), {
-    allowedWhileSubscribed: true,
-    noHttp: true,
-  }),
-  localCommand("punsubscribe", -1, unsubscribe("punsubscribe", "pattern"), {
-    allowedWhileSubscribed: true,
-    noHttp: true,
-  }),
-  localCommand("sunsubscribe", -1, unsubscribe("sunsubscribe", "shard"), {
-    allowedWhileSubscribed: true,
-    noHttp: true,
-    keys: ALL_KEYS,
-  }),
-  localCommand("publish", 3, publish, { ...IN_TURN, countsAsWrite: true }),
-  localCommand("spublish", 3, spublish, { ...IN_TURN, countsAsWrite: true, keys: FIRST_KEY }),
+  localCommand("subscribe", -2, subscribe("subscribe", "channel"), SUBSCRIPTION),
+  localCommand("psubscribe", -2, subscribe("psubscribe", "pattern"), SUBSCRIPTION),
+  localCommand("ssubscribe", -2, subscribe("ssubscribe", "shard"), SHARD_SUBSCRIPTION),
+  localCommand("unsubscribe", -1, unsubscribe("unsubscribe", "channel"), SUBSCRIPTION),
+  localCommand("punsubscribe", -1, unsubscribe("punsubscribe", "pattern"), SUBSCRIPTION),
+  localCommand("sunsubscribe", -1, unsubscribe("sunsubscribe", "shard"), SHARD_SUBSCRIPTION),
+  localCommand("publish", 3, publish("channel"), PUBLICATION),
+  localCommand("spublish", 3, publish("shard"), { ...PUBLICATION, keys: FIRST_KEY }),
   localContainer("pubsub", [
     ["channels", -2, channels("channel"), IN_TURN],
     ["numsub", -2, counts("channel"), IN_TURN],

@@ -7,9 +7,9 @@ import { RdbFileError, RdbFileReader, type RdbItem } from "./file_reader.ts";
  */
 const LINE_BYTES_MAX = 64 * 1024;
 /** The maximum number of arguments of a command. */
-const WORDS_MAX = 2 ** 24;
+const ARGUMENTS_MAX = 2 ** 24;
 /** The maximum length of one argument. */
-const WORD_BYTES_MAX = 512 * 2 ** 20;
+const ARGUMENT_BYTES_MAX = 512 * 2 ** 20;
 
 /** Thrown when the bytes end within a command. */
 class CommandCut extends Error {
@@ -79,8 +79,8 @@ class AofReader {
     const first = this.#line();
     if (first[0] === "#") return [];
     const argv: Bytes[] = [];
-    for (let left = this.#number(first, "*", WORDS_MAX); left > 0; left--) {
-      const length = this.#number(this.#line(), "$", WORD_BYTES_MAX);
+    for (let left = this.#number(first, "*", ARGUMENTS_MAX); left > 0; left--) {
+      const length = this.#number(this.#line(), "$", ARGUMENT_BYTES_MAX);
       const end = this.#at + length;
       if (end + 2 > this.#bytes.length) throw new CommandCut(end + 2);
       argv.push(this.#bytes.slice(this.#at, end));

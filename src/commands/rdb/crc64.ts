@@ -30,7 +30,8 @@ function fillTables(): void {
     LOW[byte] = low;
   }
   for (let at = 256; at < 8 * 256; at++) {
-    const [high, low] = [HIGH[at - 256], LOW[at - 256]];
+    const high = HIGH[at - 256];
+    const low = LOW[at - 256];
     HIGH[at] = (high >>> 8) ^ HIGH[low & 0xff];
     LOW[at] = ((low >>> 8) | (high << 24)) ^ LOW[low & 0xff];
   }
@@ -74,10 +75,8 @@ export class Crc64 {
       const f = ((high >>> 8) ^ bytes[at + 5]) & 0xff | 0x200;
       const g = ((high >>> 16) ^ bytes[at + 6]) & 0xff | 0x100;
       const h = (high >>> 24) ^ bytes[at + 7];
-      low = LOW[a] ^ LOW[b] ^ LOW[c] ^ LOW[d] ^ LOW[e] ^ LOW[f] ^
-        LOW[g] ^ LOW[h];
-      high = HIGH[a] ^ HIGH[b] ^ HIGH[c] ^ HIGH[d] ^ HIGH[e] ^ HIGH[f] ^
-        HIGH[g] ^ HIGH[h];
+      low = LOW[a] ^ LOW[b] ^ LOW[c] ^ LOW[d] ^ LOW[e] ^ LOW[f] ^ LOW[g] ^ LOW[h];
+      high = HIGH[a] ^ HIGH[b] ^ HIGH[c] ^ HIGH[d] ^ HIGH[e] ^ HIGH[f] ^ HIGH[g] ^ HIGH[h];
     }
     for (; at < bytes.length; at++) {
       const index = (low ^ bytes[at]) & 0xff;

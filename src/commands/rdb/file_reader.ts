@@ -87,15 +87,6 @@ const NO_CHECKSUM = "\0".repeat(CHECKSUM_BYTES);
 /** The first RDB version whose files end with a checksum. */
 const CHECKSUM_VERSION = 5;
 
-/**
- * For the types that Redis 7.0 lacks, in descending order: the first type of each range of types,
- * and the RDB version that the range needs.
- */
-const TYPE_VERSIONS: readonly (readonly [firstType: number, version: number])[] = [
-  [RDB_TYPE.hashWithTimes, VERSION_EXPIRIES],
-  [RDB_TYPE.setListpack, VERSION + 1],
-];
-
 /** The type of a module's value in the release candidates of Redis 4.0. */
 const MODULE_OF_CANDIDATE = 6;
 
@@ -340,7 +331,8 @@ export class RdbFileReader {
   }
 
   #readKey(reader: Reader, type: number): RdbItem {
-    const key = this.#key = reader.string();
+    const key = reader.string();
+    this.#key = key;
     if (this.#wholeBytesMax < Infinity && DIVISIBLE_TYPES.has(type)) {
       return this.#readElements(reader, key, type, reader.length());
     }
@@ -352,17 +344,16 @@ export class RdbFileReader {
     const module = type === RDB_TYPE.module ? readModuleFormat(reader).name : undefined;
     if (module === undefined) skipValue(reader, type, this.#maker);
     else skipModuleData(reader);
-    if (module !== undefined && !isModuleType(module)) {
-      this.#expireAtMs = undefined;
-      return { kind: "module", name: module, db, key };
-    }
     const expireAtMs = this.#expireAtMs;
     this.#expireAtMs = undefined;
+    if (module !== undefined && !isModuleType(module)) {
+      return { kind: "module", name: module, db, key };
+    }
     return {
       kind: "key",
       db,
       key,
-      type: module !== undefined && isModuleType(module) ? module : typeName(type),
+      type: module ?? typeName(type),
       content: String.fromCharCode(type) + reader.since(start),
       version: this.#versionOf(type),
       expireAtMs,
@@ -395,9 +386,9 @@ export class RdbFileReader {
 
   /** The lowest RDB version that has the type, so that older servers accept the value too. */
   #versionOf(type: number): number {
-    const found = TYPE_VERSIONS.find(([first]) => type >= first);
-    if (found === undefined) return VERSION;
-    return found[1] === VERSION_EXPIRIES ? Math.max(found[1], this.#version) : found[1];
+    if (type >= RDB_TYPE.hashWithTimes) return Math.max(VERSION_EXPIRIES, this.#version);
+    // The types from `setListpack` on came with Redis 7.2, one version after that of Redis 7.0.
+    return type >= RDB_TYPE.setListpack ? VERSION + 1 : VERSION;
   }
 
   #readEnd(reader: Reader): undefined {
@@ -430,12 +421,7 @@ function skipKeyMetadata(reader: Reader): void {
 
 const TYPES: Partial<Record<DumpedValue["type"], readonly number[]>> = {
   string: [RDB_TYPE.string],
-  list: [
-    RDB_TYPE.list,
-    RDB_TYPE.listZiplist,
-    RDB_TYPE.listQuicklist,
-    RDB_TYPE.listQuicklist2,
-  ],
+  list: [RDB_TYPE.list, RDB_TYPE.listZiplist, RDB_TYPE.listQuicklist, RDB_TYPE.listQuicklist2],
   set: [RDB_TYPE.set, RDB_TYPE.setIntset, RDB_TYPE.setListpack],
   zset: [RDB_TYPE.zset, RDB_TYPE.zset2, RDB_TYPE.zsetZiplist, RDB_TYPE.zsetListpack],
   array: [RDB_TYPE.array],

@@ -16,8 +16,8 @@ export class RdbFileWriter {
   #db: number | undefined;
 
   /** The header, with metadata fields such as `redis-ver`. */
-  header(facts: Readonly<Record<string, string>>): Bytes {
-    const parts = Object.entries(facts).map(([name, value]) =>
+  header(auxFields: Readonly<Record<string, string>>): Bytes {
+    const parts = Object.entries(auxFields).map(([name, value]) =>
       opcode(OPCODE.aux) + writeString(name) + writeString(value)
     );
     return this.#counted(`REDIS${String(VERSION).padStart(4, "0")}${parts.join("")}`);

@@ -1,3 +1,4 @@
+import { pushAll } from "../../base/arrays.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { parseInt64 } from "../../base/int64.ts";
 import { NameMap } from "../../base/name_hash.ts";
@@ -116,21 +117,15 @@ function readTyped(reader: Reader, type: number, stateVersion: number): DumpedVa
     case RDB_TYPE.streamListpacks4:
     case RDB_TYPE.streamListpacks5:
       return { type: "stream", contents: readStream(reader, type) };
-    case RDB_TYPE.module:
-      return readModuleValue(reader, stateVersion);
-    default:
-      return readDescribed(
-        reader,
-        MODULE_TYPES.find(({ rdbType }) => rdbType === type),
-        0,
-        stateVersion,
-      );
+    case RDB_TYPE.module: {
+      const { name, version } = readModuleFormat(reader);
+      return readDescribed(reader, moduleType(name), version, stateVersion);
+    }
+    default: {
+      const described = MODULE_TYPES.find(({ rdbType }) => rdbType === type);
+      return readDescribed(reader, described, /* version */ 0, stateVersion);
+    }
   }
-}
-
-function readModuleValue(reader: Reader, stateVersion: number): DumpedValue {
-  const { name, version } = readModuleFormat(reader);
-  return readDescribed(reader, moduleType(name), version, stateVersion);
 }
 
 function readDescribed(
@@ -154,16 +149,17 @@ function strings(reader: Reader, each: number): Bytes[] {
   return items;
 }
 
-function quicklist(reader: Reader, isNewer: boolean): Bytes[] {
+function quicklist(reader: Reader, hasListpacks: boolean): Bytes[] {
   const items: Bytes[] = [];
   for (let left = reader.length(); left > 0; left--) {
-    const kind = isNewer ? reader.length() : PACKED_NODE;
+    const kind = hasListpacks ? reader.length() : PACKED_NODE;
     const node = reader.string();
     if (kind === PLAIN_NODE) items.push(node);
     else if (kind !== PACKED_NODE) throw new BadDump();
-    else {for (
-        const item of isNewer ? readListpack(node, reader.readsShortForm) : readZiplist(node)
-      ) items.push(item);}
+    else {pushAll(
+        items,
+        hasListpacks ? readListpack(node, reader.readsShortForm) : readZiplist(node),
+      );}
   }
   return items;
 }
@@ -189,22 +185,20 @@ function scoreOf(text: Bytes): number {
   return score;
 }
 
-function sortedSetOf(words: readonly Bytes[]): DumpedValue {
-  return {
-    type: "zset",
-    members: inPairs(words, (name, score) => ({ name, score: scoreOf(score) })),
-  };
+function sortedSetOf(items: readonly Bytes[]): DumpedValue {
+  const members = inPairs(items, (name, score) => ({ name, score: scoreOf(score) }));
+  return { type: "zset", members };
 }
 
-function hashOf(words: readonly Bytes[]): DumpedValue {
-  const fields = inPairs(words, (name, value) => ({ name, value, expireAtMs: NO_EXPIRY }));
+function hashOf(items: readonly Bytes[]): DumpedValue {
+  const fields = inPairs(items, (name, value) => ({ name, value, expireAtMs: NO_EXPIRY }));
   return { type: "hash", fields };
 }
 
-function inPairs<T>(words: readonly Bytes[], make: (first: Bytes, second: Bytes) => T): T[] {
-  if (words.length % 2 !== 0) throw new BadDump();
+function inPairs<T>(items: readonly Bytes[], make: (first: Bytes, second: Bytes) => T): T[] {
+  if (items.length % 2 !== 0) throw new BadDump();
   const pairs: T[] = [];
-  for (let i = 0; i < words.length; i += 2) pairs.push(make(words[i], words[i + 1]));
+  for (let i = 0; i < items.length; i += 2) pairs.push(make(items[i], items[i + 1]));
   return pairs;
 }
 
@@ -221,7 +215,8 @@ function expiringFields(reader: Reader, earliestMs: number): DumpedField[] {
   const fields: DumpedField[] = [];
   for (let left = reader.length(); left > 0; left--) {
     const later = reader.length();
-    const [name, value] = [reader.string(), reader.string()];
+    const name = reader.string();
+    const value = reader.string();
     fields.push({ name, value, expireAtMs: later === 0 ? NO_EXPIRY : earliestMs + later - 1 });
   }
   return fields;
@@ -229,11 +224,11 @@ function expiringFields(reader: Reader, earliestMs: number): DumpedField[] {
 
 /** Reads the fields of a small hash of Redis 7.4: name, value and expiry, which is 0 for none. */
 function packedFields(reader: Reader): DumpedField[] {
-  const words = nextListpack(reader);
-  if (words.length % 3 !== 0) throw new BadDump();
+  const items = nextListpack(reader);
+  if (items.length % 3 !== 0) throw new BadDump();
   const fields: DumpedField[] = [];
-  for (let i = 0; i < words.length; i += 3) {
-    const [name, value, time] = words.slice(i, i + 3);
+  for (let i = 0; i < items.length; i += 3) {
+    const [name, value, time] = items.slice(i, i + 3);
     const expireAtMs = parseInt64(time);
     if (typeof expireAtMs !== "number" || expireAtMs < 0) throw new BadDump();
     fields.push({ name, value, expireAtMs: expireAtMs === 0 ? NO_EXPIRY : expireAtMs });
@@ -246,7 +241,8 @@ function readOfValkey(reader: Reader, type: number): DumpedValue {
   if (type !== VALKEY_HASH) throw new BadDump();
   const fields: DumpedField[] = [];
   for (let left = reader.length(); left > 0; left--) {
-    const [name, value] = [reader.string(), reader.string()];
+    const name = reader.string();
+    const value = reader.string();
     const expireAtMs = Number(reader.signed(8));
     fields.push({ name, value, expireAtMs: expireAtMs < 0 ? NO_EXPIRY : expireAtMs });
   }

@@ -178,12 +178,17 @@ export class Reader {
   /** Skips a string in any encoding. */
   skipString(): void {
     const first = this.byte();
-    const isPlain = first >> 6 !== 3;
+    if (first >> 6 !== 3) return this.#skipStored(this.#lengthFrom(first));
     const form = first & 0x3f;
-    if (!isPlain && form > COMPRESSED) throw new BadDump();
-    const isCompressed = !isPlain && form === COMPRESSED;
-    const size = isPlain ? this.#lengthFrom(first) : isCompressed ? this.length() : 2 ** form;
-    this.countSkipped(ITEM_BYTES + (isCompressed ? this.length() : size));
+    if (form > COMPRESSED) throw new BadDump();
+    // An integer has 1, 2 or 4 bytes.
+    if (form !== COMPRESSED) return this.#skipStored(2 ** form);
+    const size = this.length();
+    this.#skipStored(size, /* fullSize */ this.length());
+  }
+
+  #skipStored(size: number, fullSize = size): void {
+    this.countSkipped(ITEM_BYTES + fullSize);
     this.skip(size);
   }
 

@@ -18,12 +18,14 @@ export function* runsOf<T>(
   bytesMax: number,
   bytesOf: (item: T) => number,
 ): Generator<T[]> {
-  let [run, bytes]: [T[], number] = [[], 0];
+  let run: T[] = [];
+  let bytes = 0;
   for (const item of items) {
     const more = ITEM_BYTES + bytesOf(item);
     if (run.length > 0 && bytes + more > bytesMax) {
       yield run;
-      [run, bytes] = [[], 0];
+      run = [];
+      bytes = 0;
     }
     run.push(item);
     bytes += more;
@@ -33,11 +35,11 @@ export function* runsOf<T>(
 
 /** Splits a byte array that begins at `offset` into chunks, and omits chunks of only zeros. */
 export function* usedChunks(
-  pieces: Iterable<Bytes>,
+  parts: Iterable<Bytes>,
   bytesMax: number,
   offset = 0,
 ): Generator<readonly [offset: number, chunk: Bytes]> {
-  for (const run of runsOf(pieces, bytesMax, ({ length }) => length)) {
+  for (const run of runsOf(parts, bytesMax, ({ length }) => length)) {
     const bytes = run.join("");
     for (let at = 0; at < bytes.length; at += bytesMax) {
       const chunk = bytes.slice(at, at + bytesMax);

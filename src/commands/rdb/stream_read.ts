@@ -59,7 +59,8 @@ export function readStream(reader: Reader, type: number): StreamContents {
 
 /** The ids that producers gave XADD. Undefined if there were never any. */
 function readProduced(reader: Reader): ProducedContents | undefined {
-  const [durationS, sizeMax] = [reader.length(), reader.length()];
+  const durationS = reader.length();
+  const sizeMax = reader.length();
   const ids: ProducedId[] = [];
   for (let left = reader.length(); left > 0; left--) {
     const producer = reader.string();
@@ -69,7 +70,8 @@ function readProduced(reader: Reader): ProducedContents | undefined {
   }
   const names = new Set(ids.map(({ producer, iid }) => `${producer.length}:${producer}${iid}`));
   if (names.size < ids.length || ids.some(({ producer }) => producer === "")) throw new BadDump();
-  const [added, duplicates] = [Number(reader.wideLength()), Number(reader.wideLength())];
+  const added = Number(reader.wideLength());
+  const duplicates = Number(reader.wideLength());
   // Redis 8.8 writes all streams in this format.
   const isUsed = added + duplicates + ids.length > 0 ||
     durationS !== PRODUCED_LIMITS.durationS || sizeMax !== PRODUCED_LIMITS.sizeMax;
@@ -95,7 +97,8 @@ function readNode(id: StreamId, reader: Reader, entries: StreamEntry[]): StreamN
     if (at >= items.length) throw new BadDump();
     return items[at++];
   };
-  const [live, deleted] = [count(next()), count(next())];
+  const live = count(next());
+  const deleted = count(next());
   const fields: Bytes[] = [];
   for (let left = count(next()); left > 0; left--) fields.push(next());
   if (next() !== "0") throw new BadDump();
@@ -136,6 +139,14 @@ function readMembers(reader: Reader, type: number): Pick<DumpedGroup, "consumers
     if (unowned.has(raw)) throw new BadDump();
     unowned.set(raw, { ...id, deliveredAtMs: time(reader), deliveries: reader.wideLength() });
   }
+  /** Reads the ID of a pending entry, and takes that entry out of `unowned`. */
+  const takeEntry = () => {
+    const raw = reader.take(RAW_ID_BYTES);
+    const entry = unowned.get(raw);
+    if (entry === undefined) throw new BadDump();
+    unowned.delete(raw);
+    return entry;
+  };
   const consumers: Omit<StreamConsumer, "pendingCount">[] = [];
   const pending: PendingEntry[] = [];
   for (let left = reader.length(); left > 0; left--) {
@@ -144,21 +155,13 @@ function readMembers(reader: Reader, type: number): Pick<DumpedGroup, "consumers
     const activeAtMs = type >= RDB_TYPE.streamListpacks3 ? time(reader) : seenAtMs;
     consumers.push({ name, seenAtMs, activeAtMs });
     for (let own = reader.length(); own > 0; own--) {
-      const raw = reader.take(RAW_ID_BYTES);
-      const entry = unowned.get(raw);
-      if (entry === undefined) throw new BadDump();
-      unowned.delete(raw);
-      pending.push({ ...entry, consumer: name });
+      pending.push({ ...takeEntry(), consumer: name });
     }
   }
   if (type >= RDB_TYPE.streamListpacks5) {
     const count = reader.length();
     for (let at = 0; at < count; at++) {
-      const raw = reader.take(RAW_ID_BYTES);
-      const entry = unowned.get(raw);
-      if (entry === undefined) throw new BadDump();
-      unowned.delete(raw);
-      pending.push({ ...entry, consumer: undefined, deliveredAtMs: RELEASED_FIRST + at });
+      pending.push({ ...takeEntry(), consumer: undefined, deliveredAtMs: RELEASED_FIRST + at });
     }
   }
   const names = new Set(consumers.map(({ name }) => name));

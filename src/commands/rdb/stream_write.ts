@@ -109,7 +109,8 @@ export function* streamParts(contents: StreamSource, work?: WorkMeter): Generato
   yield writeLength(nodes.length);
   let first: StreamId | undefined;
   let length = 0;
-  let [at, own]: [number, StreamEntry[]] = [0, []];
+  let at = 0;
+  let own: StreamEntry[] = [];
   for (const entry of contents.entries) {
     first ??= entry;
     own.push(entry);
@@ -220,15 +221,11 @@ function* groupParts(group: WrittenGroup, type: number, shiftMs: number): Genera
 function writeProduced(produced: StreamContents["produced"]): Bytes {
   const { durationS, sizeMax, ids, added, duplicates } = produced ??
     { ...PRODUCED_LIMITS, ids: [], added: 0, duplicates: 0 };
-  const byProducer = new Map<Bytes, Bytes[]>();
-  for (const { producer, iid, ...id } of ids) {
-    const own = byProducer.get(producer) ?? [];
-    own.push(writeString(iid) + writeId(id));
-    byProducer.set(producer, own);
-  }
+  const byProducer = Map.groupBy(ids, ({ producer }) => producer);
   let parts = writeLength(durationS) + writeLength(sizeMax) + writeLength(byProducer.size);
   for (const [producer, own] of byProducer) {
-    parts += writeString(producer) + writeLength(own.length) + own.join("");
+    parts += writeString(producer) + writeLength(own.length);
+    for (const id of own) parts += writeString(id.iid) + writeId(id);
   }
   return parts + writeLength(added) + writeLength(duplicates);
 }

@@ -25,6 +25,8 @@ const COMPACT_BYTES_MAX = 64;
 const INTSET_ENTRIES_MAX = 512;
 /** The most bytes of list elements in one listpack, unless a single element is larger. */
 const NODE_BYTES_MAX = 8192;
+/** The bytes that a list element counts for in its listpack, besides its string. */
+const LIST_ITEM_BYTES = 8;
 /** The number of elements that `typedRows` writes into one part. */
 const JOINED_AT_ONCE = 1024;
 
@@ -154,9 +156,9 @@ function typedRows<T>(
 }
 
 /** Whether the elements are few and short. Each element consists of `each` strings. */
-function isCompact(words: readonly Bytes[], each: number): boolean {
-  return words.length <= COMPACT_ENTRIES_MAX * each &&
-    words.every(({ length }) => length <= COMPACT_BYTES_MAX);
+function isCompact(strings: readonly Bytes[], each: number): boolean {
+  return strings.length <= COMPACT_ENTRIES_MAX * each &&
+    strings.every(({ length }) => length <= COMPACT_BYTES_MAX);
 }
 
 function writeList(
@@ -167,32 +169,25 @@ function writeList(
   const nodes: Bytes[] = [];
   const out = beginListpack();
   let bytes = 0;
-  const endNode = () => nodes.push(writeLength(PACKED_NODE) + writeString(out.take()));
-  const makeSpace = (length: number) => {
-    if (bytes > 0 && bytes + length + 8 > NODE_BYTES_MAX) {
-      endNode();
-      bytes = 0;
-    }
-    bytes += length + 8;
-    work?.pressure.copies(2 * length);
-    work?.step();
-  };
-  // Neither listpack form of such an element is readable by all servers, so use a plain node.
-  const isPlain = (length: number) => !packsAll && isAmbiguousLength(length);
-  const addPlain = (item: Bytes) => {
-    if (bytes > 0) endNode();
+  const endNode = () => {
+    if (bytes > 0) nodes.push(writeLength(PACKED_NODE) + writeString(out.take()));
     bytes = 0;
-    nodes.push(writeLength(PLAIN_NODE) + writeString(item));
   };
   for (const item of items) {
-    if (isPlain(item.length)) {
-      addPlain(item);
+    // Neither listpack form of such an element is readable by all servers, so use a plain node.
+    if (!packsAll && isAmbiguousLength(item.length)) {
+      endNode();
+      nodes.push(writeLength(PLAIN_NODE) + writeString(item));
       continue;
     }
-    makeSpace(item.length);
+    const itemBytes = item.length + LIST_ITEM_BYTES;
+    if (bytes + itemBytes > NODE_BYTES_MAX) endNode();
+    bytes += itemBytes;
+    work?.pressure.copies(2 * item.length);
+    work?.step();
     out.string(item);
   }
-  if (bytes > 0) endNode();
+  endNode();
   return typed(RDB_TYPE.listQuicklist2, [writeLength(nodes.length), ...nodes]);
 }
 

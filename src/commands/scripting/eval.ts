@@ -15,7 +15,14 @@ import { SINCE } from "../../state_versions.ts";
 import type { Tenant } from "../../storage/metadata/tenants.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
-import { type DataRun, readCommand, writeCommand } from "../define.ts";
+import {
+  type DataRun,
+  NOT_IN_SCRIPTS,
+  readCommand,
+  READING_SCRIPT,
+  writeCommand,
+  WRITING_SCRIPT,
+} from "../define.ts";
 import { localContainer } from "../define_local.ts";
 import { errQuoting, helpReply, oneLine } from "../help.ts";
 import { NUMKEYS_TOO_LARGE, optionName, parseOffset } from "../parse.ts";
@@ -294,49 +301,22 @@ const HELP_LINES = [
 
 /** EVAL and its variants. A script is one command in the log, or a read with the _RO variants. */
 export function scriptCommands(commands: CommandTable): readonly Command[] {
+  const changesScripts = { ...NOT_IN_SCRIPTS, countsAsWrite: false, refusedOnReplica: false };
   return [
-    writeCommand("eval", -3, evaluate(ofText, /* isRead */ false, commands), {
-      refusedOnReplica: false,
-      runsScript: true,
-      noScript: true,
-    }),
-    writeCommand("evalsha", -3, evaluate(ofSha1, /* isRead */ false, commands), {
-      refusedOnReplica: false,
-      runsScript: true,
-      noScript: true,
-    }),
-    readCommand("eval_ro", -3, evaluate(ofText, /* isRead */ true, commands), {
-      runsScript: true,
-      noScript: true,
-    }),
-    readCommand("evalsha_ro", -3, evaluate(ofSha1, /* isRead */ true, commands), {
-      runsScript: true,
-      noScript: true,
-    }),
+    writeCommand("eval", -3, evaluate(ofText, /* isRead */ false, commands), WRITING_SCRIPT),
+    writeCommand("evalsha", -3, evaluate(ofSha1, /* isRead */ false, commands), WRITING_SCRIPT),
+    readCommand("eval_ro", -3, evaluate(ofText, /* isRead */ true, commands), READING_SCRIPT),
+    readCommand("evalsha_ro", -3, evaluate(ofSha1, /* isRead */ true, commands), READING_SCRIPT),
     localContainer("script", [
       // Scripts block all other commands until they end, so there is never a script to kill.
       ["kill", 2, () => NOT_BUSY],
       ["debug", 3, (_context, argv) => debug(argv)],
       ["help", 2, () => helpReply("SCRIPT", HELP_LINES)],
     ], [
-      [
-        "load",
-        writeCommand("script|load", 3, load, {
-          countsAsWrite: false,
-          refusedOnReplica: false,
-          noScript: true,
-        }),
-      ],
-      ["show", readCommand("script|show", 3, show, { noScript: true })],
-      ["exists", readCommand("script|exists", -3, exists, { noScript: true })],
-      [
-        "flush",
-        writeCommand("script|flush", -2, flush, {
-          countsAsWrite: false,
-          refusedOnReplica: false,
-          noScript: true,
-        }),
-      ],
+      writeCommand("script|load", 3, load, changesScripts),
+      readCommand("script|show", 3, show, NOT_IN_SCRIPTS),
+      readCommand("script|exists", -3, exists, NOT_IN_SCRIPTS),
+      writeCommand("script|flush", -2, flush, changesScripts),
     ]),
   ];
 }

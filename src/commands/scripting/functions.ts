@@ -1,8 +1,15 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { err, ErrorReply, MapReply, OK, type Reply, SetReply, Status } from "../../resp/reply.ts";
+import { err, ErrorReply, mapOf, OK, type Reply, SetReply, Status } from "../../resp/reply.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
-import { type DataRun, readCommand, writeCommand } from "../define.ts";
+import {
+  type DataRun,
+  NOT_IN_SCRIPTS,
+  readCommand,
+  READING_SCRIPT,
+  writeCommand,
+  WRITING_SCRIPT,
+} from "../define.ts";
 import { localContainer } from "../define_local.ts";
 import { hasRightFooter, WRONG_FOOTER } from "../keys/dump.ts";
 import { FOOTER_BYTES, withFooter } from "../rdb/footer.ts";
@@ -37,12 +44,8 @@ function load(context: DataContext, argv: readonly Bytes[]): Reply {
     if (optionName(option) !== "replace") return errQuoting(`Unknown option given: ${option}`);
     replaces = true;
   }
-  return librariesOf(context).load(
-    argv[argv.length - 1],
-    replaces,
-    context.version,
-    chargesOf(context),
-  );
+  const code = argv[argv.length - 1];
+  return librariesOf(context).load(code, replaces, context.version, chargesOf(context));
 }
 
 /** FUNCTION DELETE library-name */
@@ -79,30 +82,21 @@ function list(context: DataContext, argv: readonly Bytes[]): Reply {
 }
 
 function describe({ name, code, functions }: Library, withCode: boolean): Reply {
-  const described = functions.map((each) =>
-    new MapReply([
-      ["name", each.name],
-      ["description", each.description],
-      ["flags", new SetReply(each.flags.map((flag) => new Status(flag)))],
-    ])
-  );
-  const entries: [Reply, Reply][] = [
-    ["library_name", name],
-    ["engine", "LUA"],
-    ["functions", described],
-  ];
-  if (withCode) entries.push(["library_code", code]);
-  return new MapReply(entries);
+  return mapOf({
+    library_name: name,
+    engine: "LUA",
+    functions: functions.map(({ name, description, flags }) =>
+      mapOf({ name, description, flags: new SetReply(flags.map((flag) => new Status(flag))) })
+    ),
+    library_code: withCode ? code : undefined,
+  });
 }
 
 /** FUNCTION STATS: `running_script` is always nil, as functions block other commands. */
 function stats(context: DataContext): Reply {
-  const libraries = librariesOf(context);
-  const lua = new MapReply([
-    ["libraries_count", libraries.all.length],
-    ["functions_count", libraries.functionCount],
-  ]);
-  return new MapReply([["running_script", null], ["engines", new MapReply([["LUA", lua]])]]);
+  const { all, functionCount } = librariesOf(context);
+  const lua = mapOf({ libraries_count: all.length, functions_count: functionCount });
+  return mapOf({ running_script: null, engines: mapOf({ LUA: lua }) });
 }
 
 /** FUNCTION DUMP */
@@ -124,12 +118,7 @@ function restore(context: DataContext, argv: readonly Bytes[]): Reply {
   if (!hasRightFooter(context, argv[2])) return WRONG_FOOTER;
   const codes = readCodes(new Reader(argv[2].slice(0, -FOOTER_BYTES), 0, compileMeterOf(context)));
   if (codes instanceof ErrorReply) return codes;
-  return librariesOf(context).restore(
-    codes,
-    policy,
-    context.version,
-    chargesOf(context),
-  ) ?? OK;
+  return librariesOf(context).restore(codes, policy, context.version, chargesOf(context)) ?? OK;
 }
 
 function readCodes(reader: Reader): Bytes[] | ErrorReply {
@@ -158,13 +147,8 @@ function call(isRead: boolean, commands: CommandTable): DataRun {
     // FCALL runs as a read if the function has the flag no-writes.
     if ((isRead || context.isLocal) && !isReadOnly) return WRITES;
     const { source } = library;
-    return runLua(
-      context,
-      argv,
-      keyCount,
-      { source, isReadOnly, slots: slotRuleOf(flags), name, isFunction: true },
-      commands,
-    );
+    const script = { source, isReadOnly, slots: slotRuleOf(flags), name, isFunction: true };
+    return runLua(context, argv, keyCount, script, commands);
   };
 }
 
@@ -213,57 +197,21 @@ const HELP_LINES = [
 
 /** FUNCTION and FCALL. The libraries of functions are a part of the replicated state. */
 export function functionCommands(commands: CommandTable): readonly Command[] {
+  const changesLibraries = { ...NOT_IN_SCRIPTS, rewrite: verbatim, changesFunctions: true };
   return [
-    writeCommand("fcall", -3, call(/* isRead */ false, commands), {
-      refusedOnReplica: false,
-      runsScript: true,
-      noScript: true,
-    }),
-    readCommand("fcall_ro", -3, call(/* isRead */ true, commands), {
-      runsScript: true,
-      noScript: true,
-    }),
+    writeCommand("fcall", -3, call(/* isRead */ false, commands), WRITING_SCRIPT),
+    readCommand("fcall_ro", -3, call(/* isRead */ true, commands), READING_SCRIPT),
     localContainer("function", [
       ["kill", 2, () => NOT_BUSY],
       ["help", 2, () => helpReply("FUNCTION", HELP_LINES)],
     ], [
-      [
-        "load",
-        writeCommand("function|load", -3, load, {
-          denyOom: true,
-          rewrite: verbatim,
-          changesFunctions: true,
-          noScript: true,
-        }),
-      ],
-      [
-        "delete",
-        writeCommand("function|delete", 3, remove, {
-          rewrite: verbatim,
-          changesFunctions: true,
-          noScript: true,
-        }),
-      ],
-      [
-        "flush",
-        writeCommand("function|flush", -2, flush, {
-          rewrite: verbatim,
-          changesFunctions: true,
-          noScript: true,
-        }),
-      ],
-      [
-        "restore",
-        writeCommand("function|restore", -3, restore, {
-          denyOom: true,
-          rewrite: verbatim,
-          changesFunctions: true,
-          noScript: true,
-        }),
-      ],
-      ["list", readCommand("function|list", -2, list, { noScript: true })],
-      ["stats", readCommand("function|stats", 2, stats, { noScript: true })],
-      ["dump", readCommand("function|dump", 2, dump, { noScript: true })],
+      writeCommand("function|load", -3, load, { ...changesLibraries, denyOom: true }),
+      writeCommand("function|delete", 3, remove, changesLibraries),
+      writeCommand("function|flush", -2, flush, changesLibraries),
+      writeCommand("function|restore", -3, restore, { ...changesLibraries, denyOom: true }),
+      readCommand("function|list", -2, list, NOT_IN_SCRIPTS),
+      readCommand("function|stats", 2, stats, NOT_IN_SCRIPTS),
+      readCommand("function|dump", 2, dump, NOT_IN_SCRIPTS),
     ]),
   ];
 }

@@ -13,7 +13,7 @@ import type { WorkMeter } from "../../storage/meters/work_meter.ts";
 import { errQuoting } from "../help.ts";
 import { compile } from "./metering.ts";
 import { decodeFromScript, decodeStrings, decodeTagged } from "./values.ts";
-import { atVersion, hasLongHead, LONG_HEAD } from "./source.ts";
+import { atVersion, FLAGS, hasLongHead, LONG_HEAD } from "./source.ts";
 
 /** A function that a library has registered. */
 export interface LibraryFunction {
@@ -43,16 +43,6 @@ const BAD_NAME = err(
     "character long",
 );
 const FULL = new ErrorReply("OOM the libraries of functions take too much memory");
-
-/** The order in which FUNCTION LIST shows flags. */
-const FLAGS: readonly Bytes[] = [
-  "no-writes",
-  "allow-oom",
-  "allow-stale",
-  "no-cluster",
-  "allow-cross-slot-keys",
-  "allow-key-locking",
-];
 
 /** Parses the first line, `#!lua name=NAME`. Returns the name and the length of the line. */
 function parseHead(code: Bytes): { name: Bytes; length: number } | ErrorReply {

@@ -26,7 +26,8 @@ export interface ScriptHead {
   readonly length: number;
 }
 
-const FLAGS: ReadonlySet<Bytes> = new Set([
+/** The flags of scripts and functions, in the order in which FUNCTION LIST shows them. */
+export const FLAGS: readonly Bytes[] = [
   "no-writes",
   "allow-oom",
   "allow-stale",
@@ -34,7 +35,7 @@ const FLAGS: ReadonlySet<Bytes> = new Set([
   "allow-cross-slot-keys",
   // A flag of Upstash, which @upstash/ratelimit sets: lock only the declared keys.
   "allow-key-locking",
-]);
+];
 
 /**
  * The maximum length of a `#!` line. It is limited because parsing the line needs many times its
@@ -74,7 +75,7 @@ export function parseHead(text: Bytes): ScriptHead | ErrorReply {
     if (!option.startsWith("flags=")) return errQuoting(`Unknown lua shebang option: ${option}`);
     const flags = option.slice(6);
     for (const flag of flags === "" ? [] : flags.split(",")) {
-      if (!FLAGS.has(flag)) return errQuoting(`Unexpected flag in script shebang: ${flag}`);
+      if (!FLAGS.includes(flag)) return errQuoting(`Unexpected flag in script shebang: ${flag}`);
       given.push(flag);
     }
   }

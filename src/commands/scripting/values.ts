@@ -69,7 +69,9 @@ function encodeItems(tag: string, items: readonly Reply[], protocol: 2 | 3): Byt
 
 /** The buffer for converting a chunk of a BulkArray. Conversion grows a chunk by less than 10 %. */
 const CONVERTED = uninitializedBuffer(2 * CHUNK_BYTES);
-const [CR, DOLLAR, ZERO] = [13, 36, 48];
+const CR = 13;
+const DOLLAR = 36;
+const ZERO = 48;
 
 /** Converts RESP to the script format, which has the same tags but binary lengths and no CRLF. */
 function encodeBulkArray(reply: BulkArray, protocol: 2 | 3): Bytes {

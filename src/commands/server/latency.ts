@@ -101,7 +101,8 @@ const RULE = "-".repeat(80);
 /** The graph of an event for LATENCY GRAPH, as Redis draws it. */
 function latencyGraph(name: string, event: LatencyEvent, nowSeconds: number): string {
   const durations = event.samples.map(({ durationMs }) => durationMs);
-  const [high, low] = [maxOf(durations), minOf(durations)];
+  const high = maxOf(durations);
+  const low = minOf(durations);
   const points = event.samples.map(({ atSeconds, durationMs }) => ({
     value: durationMs,
     label: ago(nowSeconds - atSeconds),

@@ -37,7 +37,8 @@ function stats({ node }: LocalContext): Reply {
     .map(metric);
   const net = total - metric("used_memory_startup");
   const data = metric("used_memory_dataset");
-  const [allocated, active] = [metric("allocator_allocated"), metric("allocator_active")];
+  const allocated = metric("allocator_allocated");
+  const active = metric("allocator_active");
   return new MapReply([
     ...BEFORE_DATABASES.map(([name, infoName]): [Bytes, Reply] => [name, metric(infoName)]),
     ["functions.caches", 0],
@@ -102,4 +103,4 @@ export const memoryCommand = localContainer("memory", [
   ["purge", 2, () => OK],
   ["stats", 2, stats],
   ["help", 2, () => helpReply("MEMORY", HELP_LINES)],
-], [["usage", memoryUsage]]);
+], [memoryUsage]);

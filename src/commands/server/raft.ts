@@ -4,6 +4,7 @@ import { utf8Encode } from "../../base/bytes.ts";
 import { isWildcard } from "../../base/wildcard.ts";
 import {
   err,
+  mapOf,
   MapReply,
   OK,
   type Reply,
@@ -12,7 +13,7 @@ import {
   wrongArity,
 } from "../../resp/reply.ts";
 import type { Command } from "../command.ts";
-import { localCommand, localContainer } from "../define_local.ts";
+import { localCommand, localContainer, type LocalRun } from "../define_local.ts";
 import { errQuoting, helpReply, quoted } from "../help.ts";
 import type { LocalContext } from "../local_context.ts";
 import { optionName, parseOffset } from "../parse.ts";
@@ -74,34 +75,29 @@ function clusterResume({ node }: LocalContext): Reply {
 }
 
 function statusReply(status: ClusterStatus): Reply {
-  return new MapReply([
-    ["cluster_id", status.clusterId],
-    ["node_id", status.nodeId],
-    ["role", status.role],
-    ["term", status.term],
-    ["leader", status.leader],
-    ["commit", status.commit],
-    ["applied", status.applied],
-    ["last_index", status.lastIndex],
-    ["snapshot_index", status.snapshotIndex],
-    ["digest", status.digest],
-    ["version", status.version],
-    ["members", status.members.map(memberReply)],
-    ...(status.durability === undefined
-      ? []
-      : [["durability", durabilityReply(status.durability)] as const]),
-    ...(status.backup === undefined ? [] : [["backup", backupReply(status.backup)] as const]),
-    ...(["verification", "verifying"] as const).flatMap((name) =>
-      status[name] === undefined ? [] : [[name, verificationReply(status[name])] as const]
-    ),
-    ...(status.problems === undefined
-      ? []
-      : [["problems", status.problems.map(problemReply)] as const]),
-  ]);
+  return mapOf({
+    cluster_id: status.clusterId,
+    node_id: status.nodeId,
+    role: status.role,
+    term: status.term,
+    leader: status.leader,
+    commit: status.commit,
+    applied: status.applied,
+    last_index: status.lastIndex,
+    snapshot_index: status.snapshotIndex,
+    digest: status.digest,
+    version: status.version,
+    members: status.members.map(memberReply),
+    durability: status.durability && durabilityReply(status.durability),
+    backup: status.backup && backupReply(status.backup),
+    verification: status.verification && verificationReply(status.verification),
+    verifying: status.verifying && verificationReply(status.verifying),
+    problems: status.problems?.map(problemReply),
+  });
 }
 
 function durabilityReply({ level, path, unsyncedMs }: DurabilityStatus): Reply {
-  return new MapReply([["level", level], ["path", path], ["unsynced_ms", unsyncedMs]]);
+  return mapOf({ level, path, unsynced_ms: unsyncedMs });
 }
 
 function problemReply({ code, severity, node, message, remedy }: Problem): Reply {
@@ -170,16 +166,14 @@ async function nodeAdd({ node }: LocalContext, argv: readonly Bytes[]): Promise<
  * RAFT.NODE PROMOTE id [FORCE] makes a learner a voter, and RAFT.NODE REMOVE id [FORCE] removes a
  * member. Without FORCE, a change that would leave no reachable majority is refused.
  */
-function nodeChange(
-  kind: "promote" | "remove",
-  context: LocalContext,
-  argv: readonly Bytes[],
-): Reply | Promise<Reply> {
-  const id = parseId(argv[2], 1);
-  if (id === undefined) return INVALID_NODE_ID;
-  if (argv.length === 3) return carryOut(context, { kind, id });
-  if (argv.length > 4 || optionName(argv[3]) !== "force") return SYNTAX_ERROR;
-  return carryOut(context, { kind, id, force: true });
+function nodeChange(kind: "promote" | "remove"): LocalRun {
+  return (context, argv) => {
+    const id = parseId(argv[2], 1);
+    if (id === undefined) return INVALID_NODE_ID;
+    if (argv.length === 3) return carryOut(context, { kind, id });
+    if (argv.length > 4 || optionName(argv[3]) !== "force") return SYNTAX_ERROR;
+    return carryOut(context, { kind, id, force: true });
+  };
 }
 
 /**
@@ -286,8 +280,8 @@ export const raftCommands: readonly Command[] = [
   localContainer("raft.node", [
     ["add", 4, nodeAdd],
     ["list", 2, nodeList],
-    ["promote", -3, nodeChange.bind(undefined, "promote")],
-    ["remove", -3, nodeChange.bind(undefined, "remove")],
+    ["promote", -3, nodeChange("promote")],
+    ["remove", -3, nodeChange("remove")],
     ["help", 2, () => helpReply("RAFT.NODE", NODE_HELP)],
   ]),
   localCommand("raft.transfer_leader", -1, transferLeader),

@@ -1,5 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { err, ErrorReply, OK, type Reply } from "../../resp/reply.ts";
+import { err, OK, type Reply } from "../../resp/reply.ts";
 import { localContainer, type LocalRun } from "../define_local.ts";
 import { helpReply, unknownSubcommandOrArity } from "../help.ts";
 import { type CommandLogView, type LocalContext, type SlowLogEntry } from "../local_context.ts";
@@ -12,16 +12,15 @@ const BAD_TYPE = err("type should be one of the following: slow, large-request, 
 /** SLOWLOG GET [count] */
 function get({ node }: LocalContext, argv: readonly Bytes[]): Reply {
   if (argv.length > 3) return unknownSubcommandOrArity("slowlog", argv[1]);
-  const entries = latest(node.slowLog, argv[2] ?? COUNT_DEFAULT);
-  if (entries instanceof ErrorReply) return entries;
-  return entries.map(entryReply);
+  return latest(node.slowLog, argv[2] ?? COUNT_DEFAULT);
 }
 
 /** Returns this many of the latest entries; -1: all. */
-function latest(log: CommandLogView, countText: Bytes): readonly SlowLogEntry[] | ErrorReply {
+function latest(log: CommandLogView, countText: Bytes): Reply {
   const count = parseOffset(countText);
   if (count === undefined || count < -1) return BAD_COUNT;
-  return count === -1 ? log.entries : log.entries.slice(0, count);
+  const entries = count === -1 ? log.entries : log.entries.slice(0, count);
+  return entries.map(entryReply);
 }
 
 function reset(log: CommandLogView): Reply {
@@ -37,12 +36,6 @@ function onLog(run: (log: CommandLogView, argv: readonly Bytes[]) => Reply): Loc
     if (type === "large-request") return run(node.largeCommands.requests, argv);
     return type === "large-reply" ? run(node.largeCommands.replies, argv) : BAD_TYPE;
   };
-}
-
-/** COMMANDLOG GET count type */
-function getOfType(log: CommandLogView, argv: readonly Bytes[]): Reply {
-  const entries = latest(log, argv[2]);
-  return entries instanceof ErrorReply ? entries : entries.map(entryReply);
 }
 
 function entryReply(entry: SlowLogEntry): readonly Reply[] {
@@ -88,7 +81,7 @@ const COMMAND_LOG_HELP_LINES = [
 
 /** The command COMMANDLOG of Valkey. */
 export const commandLogCommand = localContainer("commandlog", [
-  ["get", 4, onLog(getOfType)],
+  ["get", 4, onLog((log, argv) => latest(log, argv[2]))],
   ["len", 3, onLog((log) => log.entries.length)],
   ["reset", 3, onLog(reset)],
   ["help", 2, () => helpReply("COMMANDLOG", COMMAND_LOG_HELP_LINES)],

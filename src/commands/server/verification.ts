@@ -1,5 +1,5 @@
 import { utf8Encode } from "../../base/bytes.ts";
-import { MapReply, type Reply } from "../../resp/reply.ts";
+import { mapOf, type Reply } from "../../resp/reply.ts";
 
 /** "failed": a member is damaged, or differs. "incomplete": a member could not be verified. */
 export const VERIFICATION_RESULTS = ["running", "ok", "failed", "incomplete"] as const;
@@ -35,8 +35,6 @@ export interface Verification {
 /** A verification as RAFT.CLUSTER STATUS shows it. */
 export function verificationReply({ index, timeMs, result, members }: Verification): Reply {
   const memberReply = ({ id, result, percent, detail }: VerifiedMember): Reply =>
-    new MapReply(Object.entries({ id, result, percent, detail: utf8Encode(detail) }));
-  return new MapReply(
-    Object.entries({ index, time_ms: timeMs, result, members: members.map(memberReply) }),
-  );
+    mapOf({ id, result, percent, detail: utf8Encode(detail) });
+  return mapOf({ index, time_ms: timeMs, result, members: members.map(memberReply) });
 }

@@ -2,6 +2,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, NOT_INTEGER, type Reply } from "../../resp/reply.ts";
 import type { LocalContext, WaitAofArguments } from "../local_context.ts";
 import { parseOffset } from "../parse.ts";
+import { TIMEOUT_NEGATIVE } from "../waiting.ts";
 
 interface WaitArguments {
   readonly wanted: number;
@@ -31,7 +32,7 @@ export function parseWaitAof(argv: readonly Bytes[]): WaitAofArguments | ErrorRe
 function parseWaitTimeout(text: Bytes): number | ErrorReply {
   const timeoutMs = parseOffset(text);
   if (timeoutMs === undefined) return err("timeout is not an integer or out of range");
-  return timeoutMs < 0 ? err("timeout is negative") : timeoutMs;
+  return timeoutMs < 0 ? TIMEOUT_NEGATIVE : timeoutMs;
 }
 
 /**

@@ -13,9 +13,11 @@ import type { CombinedInput, SetOperations } from "../../storage/collections/typ
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import {
+  ADDS_TO_KEY,
   ALL_KEYS,
   countedReadCommand,
   type DataRun,
+  type DataTraits,
   readCommand,
   writeCommand,
 } from "../define.ts";
@@ -24,7 +26,6 @@ import { OptionParser } from "../option_parser.ts";
 import { LIMIT_NEGATIVE, NUMKEYS_NOT_POSITIVE, NUMKEYS_TOO_LARGE, parseAtLeast } from "../parse.ts";
 import { setInReplyOrder } from "./members.ts";
 import { storeCombination } from "./store.ts";
-import { verbatim } from "../rewrite.ts";
 
 /** The sets at several keys; undefined for a missing key. */
 type Sets = readonly (SetOperations | undefined)[];
@@ -137,29 +138,16 @@ function parseCounting(context: DataContext, argv: readonly Bytes[]): Counting |
   return { sets, limit: limit === 0 ? Infinity : limit, isApproximate };
 }
 
+const STORES: DataTraits = { ...ADDS_TO_KEY, keys: ALL_KEYS, copiesData: "always" };
+
 /** The commands that combine sets. */
 export const setAlgebraCommands: readonly Command[] = [
   readCommand("sinter", -2, combined("inter"), { keys: ALL_KEYS }),
   readCommand("sunion", -2, combined("union"), { keys: ALL_KEYS }),
   readCommand("sdiff", -2, combined("diff"), { keys: ALL_KEYS }),
-  writeCommand("sinterstore", -3, stored("sinterstore", "inter"), {
-    keys: ALL_KEYS,
-    denyOom: true,
-    copiesData: "always",
-    rewrite: verbatim,
-  }),
-  writeCommand("sunionstore", -3, stored("sunionstore", "union"), {
-    keys: ALL_KEYS,
-    denyOom: true,
-    copiesData: "always",
-    rewrite: verbatim,
-  }),
-  writeCommand("sdiffstore", -3, stored("sdiffstore", "diff"), {
-    keys: ALL_KEYS,
-    denyOom: true,
-    copiesData: "always",
-    rewrite: verbatim,
-  }),
+  writeCommand("sinterstore", -3, stored("sinterstore", "inter"), STORES),
+  writeCommand("sunionstore", -3, stored("sunionstore", "union"), STORES),
+  writeCommand("sdiffstore", -3, stored("sdiffstore", "diff"), STORES),
   countedReadCommand("sintercard", -3, counted("inter")),
   countedReadCommand("sunioncard", -3, sunioncard),
   countedReadCommand("sdiffcard", -3, counted("diff")),

@@ -186,7 +186,9 @@ export class ScriptSlots {
     }
     if (typeof route !== "number") return route;
     if (!shards.owns(route)) return NON_LOCAL;
-    return this.#isOneSlot && (this.#slot ??= route) !== route ? SECOND_SLOT : undefined;
+    if (!this.#isOneSlot) return undefined;
+    this.#slot ??= route;
+    return this.#slot === route ? undefined : SECOND_SLOT;
   }
 }
 

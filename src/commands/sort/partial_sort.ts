@@ -75,7 +75,8 @@ function pivotOf<T>(items: T[], start: number, end: number, compare: Compare<T>)
   };
   let middle = start + (size >> 1);
   if (size === QUICKSORT_SIZE_MIN) return middle;
-  let [first, last] = [start, end - 1];
+  let first = start;
+  let last = end - 1;
   if (size > MEDIAN_OF_THREE_SIZE_MAX) {
     const step = size >> 3;
     first = median(first, first + step, first + 2 * step);

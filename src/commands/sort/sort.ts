@@ -215,7 +215,8 @@ function sortByNumber(
 
 /** Maps numbers to integers of the same order, equal for equal numbers. May overwrite `weights`. */
 function ranksOf(weights: Float64Array, descending: boolean): Float64Array {
-  let [low, high] = [Infinity, -Infinity];
+  let low = Infinity;
+  let high = -Infinity;
   let areIntegers = true;
   for (let at = 0; at < weights.length; at++) {
     low = Math.min(low, weights[at]);

@@ -24,7 +24,7 @@ import type {
 } from "../../storage/collections/types.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
-import { countedReadCommand, type DataRun, FIRST_KEY, writeCommand } from "../define.ts";
+import { ADDS_TO_KEY, countedReadCommand, type DataRun, writeCommand } from "../define.ts";
 import { parseDouble, replyFormat } from "../numbers/double.ts";
 import { OptionParser } from "../option_parser.ts";
 import { LIMIT_NEGATIVE, parseAtLeast, parseOffset } from "../parse.ts";
@@ -198,29 +198,26 @@ function rewriteStore(argv: readonly Bytes[]): Commands | undefined {
   return !aggregatesByCount(argv) && (kind !== "sum" || count <= 2) ? [argv] : undefined;
 }
 
+/** Defines ZUNION, ZINTER or ZDIFF, and its variant that stores the result. */
+function commandsOf(operation: "union" | "inter" | "diff"): Command[] {
+  const name = `z${operation}`;
+  const store = combined({ name: `${name}store`, operation, result: "store" });
+  return [
+    countedReadCommand(name, -3, combined({ name, operation, result: "reply" })),
+    writeCommand(`${name}store`, -4, store, {
+      ...ADDS_TO_KEY,
+      copiesData: "always",
+      rewrite: operation === "diff" ? verbatim : rewriteStore,
+    }),
+  ];
+}
+
+const zintercard = combined({ name: "zintercard", operation: "inter", result: "count" });
+
 /** The commands on several sorted sets. */
-export const zsetCombineCommands: readonly Command[] = (["union", "inter", "diff"] as const)
-  .flatMap((operation) => [
-    countedReadCommand(
-      `z${operation}`,
-      -3,
-      combined({ name: `z${operation}`, operation, result: "reply" }),
-    ),
-    writeCommand(
-      `z${operation}store`,
-      -4,
-      combined({ name: `z${operation}store`, operation, result: "store" }),
-      {
-        keys: FIRST_KEY,
-        denyOom: true,
-        copiesData: "always",
-        rewrite: operation === "diff" ? verbatim : rewriteStore,
-      },
-    ),
-  ]).concat(
-    countedReadCommand(
-      "zintercard",
-      -3,
-      combined({ name: "zintercard", operation: "inter", result: "count" }),
-    ),
-  );
+export const zsetCombineCommands: readonly Command[] = [
+  ...commandsOf("union"),
+  ...commandsOf("inter"),
+  ...commandsOf("diff"),
+  countedReadCommand("zintercard", -3, zintercard),
+];

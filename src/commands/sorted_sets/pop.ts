@@ -17,6 +17,7 @@ import { type Commands, rewriteMultiPop, textsOf } from "../rewrite.ts";
 import {
   blockingCommand,
   type MultiPop,
+  multiPopNoop,
   parseMultiPop,
   parseTimeout,
   popFromFirst,
@@ -87,14 +88,6 @@ export function popFirst(context: DataContext, request: MultiPop<ZsetEnd>): Repl
   return undefined;
 }
 
-/** The no-op check of ZMPOP: none of the sorted sets exists. */
-function zmpopNoop(context: DataContext, argv: readonly Bytes[]): Reply | undefined {
-  const request = parseMultiPop(argv, 1, parseEnd);
-  if (request instanceof ErrorReply) return request;
-  const isMissing = request.keys.every((key) => context.find(key) === undefined);
-  return isMissing ? NIL_ARRAY : undefined;
-}
-
 const nothingToPop = ifNothingToPop([], new PairsReply([]));
 
 /** BZPOPMIN|BZPOPMAX key [key ...] timeout */
@@ -127,22 +120,16 @@ function rewriteAsZrem(_argv: readonly Bytes[], reply: Reply): Commands {
   return [["ZREM", ...textsOf(reply).slice(0, 2)]];
 }
 
+const POPS = { ...CHANGES_KEY, putBack: putBackMembers, noopReply: nothingToPop };
+
 /** The commands that pop members from one end of a sorted set, or block until they can. */
 export const zsetPopCommands: readonly Command[] = [
-  writeCommand("zpopmin", -2, zpop("min"), {
-    ...CHANGES_KEY,
-    putBack: putBackMembers,
-    noopReply: nothingToPop,
-  }),
-  writeCommand("zpopmax", -2, zpop("max"), {
-    ...CHANGES_KEY,
-    putBack: putBackMembers,
-    noopReply: nothingToPop,
-  }),
+  writeCommand("zpopmin", -2, zpop("min"), POPS),
+  writeCommand("zpopmax", -2, zpop("max"), POPS),
   writeCommand("zmpop", -4, zmpop, {
     changesOnlyKeys: true,
     rewrite: rewriteMultiPop(1),
-    noopReply: zmpopNoop,
+    noopReply: multiPopNoop(parseEnd),
     putBack: putBackKeyedMembers,
   }),
   blockingCommand("bzpopmin", -3, bzpop("min"), {

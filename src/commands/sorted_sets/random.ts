@@ -1,18 +1,15 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { INT64_MAX, parseInt64 } from "../../base/int64.ts";
-import { err, ErrorReply, NOT_INTEGER, type Reply, SYNTAX_ERROR } from "../../resp/reply.ts";
+import { ErrorReply, NOT_INTEGER, type Reply, SYNTAX_ERROR } from "../../resp/reply.ts";
 import type { SortedSetOperations } from "../../storage/collections/types.ts";
 import type { Run } from "../../storage/pages/run.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { FIRST_KEY, readCommand } from "../define.ts";
-import { optionName } from "../parse.ts";
+import { NOT_NEGATABLE, optionName } from "../parse.ts";
 import { TOO_MANY } from "../sample.ts";
 import { membersReply } from "./range.ts";
 
-const OUT_OF_LONG_RANGE = err(
-  `value is out of range, value must between ${-INT64_MAX} and ${INT64_MAX}`,
-);
 /** The maximum number of members in a reply with repeated members. */
 const REPEATED_MAX = 10_000_000;
 
@@ -21,7 +18,7 @@ function zrandmember(context: DataContext, argv: readonly Bytes[]): Reply {
   if (argv.length === 2) return oneMember(context, argv[1]);
   const count = parseInt64(argv[2]);
   if (count === undefined) return NOT_INTEGER;
-  if (count < -INT64_MAX) return OUT_OF_LONG_RANGE;
+  if (count < -INT64_MAX) return NOT_NEGATABLE;
   const withScores = argv.length === 4;
   if (argv.length > 4 || (withScores && optionName(argv[3]) !== "withscores")) return SYNTAX_ERROR;
   const most = INT64_MAX / 2n;

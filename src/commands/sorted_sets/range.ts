@@ -128,7 +128,8 @@ function parseRangeOptions(argv: readonly Bytes[], form: RangeForm): RangeOption
   for (const parser = new OptionParser(argv, stores ? 5 : 4); !parser.isDone;) {
     if (!stores && parser.accept("withscores")) withScores = true;
     else if (parser.accept("limit", 2)) {
-      const [from, count] = [parseOffset(parser.take()), parseOffset(parser.take())];
+      const from = parseOffset(parser.take());
+      const count = parseOffset(parser.take());
       if (from === undefined || count === undefined) return NOT_INTEGER;
       [offset, limit] = [from, count];
     } else if (reverse === undefined && parser.accept("rev")) reverse = true;
@@ -147,9 +148,11 @@ function parseSelection(
   keyAt: number,
   { kind, reverse, offset, limit }: RangeOptions,
 ): Selection | ErrorReply {
-  const [first, second] = [argv[keyAt + 1], argv[keyAt + 2]];
+  const first = argv[keyAt + 1];
+  const second = argv[keyAt + 2];
   if (kind === "rank") {
-    const [start, stop] = [parseOffset(first), parseOffset(second)];
+    const start = parseOffset(first);
+    const stop = parseOffset(second);
     if (start === undefined || stop === undefined) return NOT_INTEGER;
     return (zset) => membersByRank(zset, start, stop, reverse);
   }

@@ -76,12 +76,7 @@ interface ClaimRequest {
 function parseClaim(context: DataContext, argv: readonly Bytes[]): ClaimRequest | ErrorReply {
   const minIdleMs = parseMinIdle(argv[4], "XCLAIM");
   if (minIdleMs instanceof ErrorReply) return minIdleMs;
-  const ids: StreamId[] = [];
-  for (let i = 5; i < argv.length; i++) {
-    const id = parseId(argv[i]);
-    if (id instanceof ErrorReply) break;
-    ids.push(id);
-  }
+  const ids = leadingIds(argv.slice(5));
   const options = parseClaimOptions(argv, 5 + ids.length, context);
   return options instanceof ErrorReply ? options : { minIdleMs, ids, options };
 }
@@ -145,7 +140,8 @@ function parseClaimOptions(
   start: number,
   { nowMs, wall }: DataContext,
 ): ClaimOptions | ErrorReply {
-  let [force, justId] = [false, false];
+  let force = false;
+  let justId = false;
   let deliveredAtMs = -1;
   let deliveries: Int64 | undefined;
   let lastId: StreamId | ErrorReply = ID_ZERO;
@@ -242,8 +238,8 @@ function xautoclaim(context: DataContext, argv: readonly Bytes[]): Reply {
   noteAttempt(context, argv[1], argv[2], argv[3]);
   const { stream, group } = found;
   const [, key, , consumer] = argv;
-  const claim = { context, key, ...found, consumer, minIdleMs, justId, isSeen: false };
-  const how = { ...claim, deliveredAtMs: context.nowMs, deliveries: undefined };
+  const options = { justId, deliveredAtMs: context.nowMs, deliveries: undefined };
+  const claim = { context, key, ...found, consumer, minIdleMs, ...options, isSeen: false };
   const claimed: Reply[] = [];
   const deleted: Reply[] = [];
   let attempts = count * ATTEMPTS_PER_ENTRY;
@@ -251,9 +247,11 @@ function xautoclaim(context: DataContext, argv: readonly Bytes[]): Reply {
   for (; next !== undefined && attempts > 0 && count > 0; attempts--) {
     const after = idAfter(next);
     if (stream.has(next)) {
-      const reply = take(how, next, next);
-      if (reply !== undefined) claimed.push(reply);
-      if (reply !== undefined) count--;
+      const reply = take(claim, next, next);
+      if (reply !== undefined) {
+        claimed.push(reply);
+        count--;
+      }
     } else {
       group.acknowledge(next);
       deleted.push(idText(next));

@@ -8,10 +8,10 @@ import {
   type StreamOperations,
 } from "../../storage/streams/types.ts";
 import { ID_ZERO, type StreamId } from "../../storage/streams/id.ts";
-import type { Command, ContainerCommand, DataCommand, LocalCommand } from "../command.ts";
+import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
-import { SUBCOMMAND_KEY, writeCommand } from "../define.ts";
-import { localCommand } from "../define_local.ts";
+import { type DataTraits, SUBCOMMAND_KEY, writeCommand } from "../define.ts";
+import { container, localCommand } from "../define_local.ts";
 import { helpReply, noGroup, quoted, unknownSubcommandOrArity } from "../help.ts";
 import { OptionParser } from "../option_parser.ts";
 import { parseId, parseIdOrEnd } from "./id.ts";
@@ -188,45 +188,27 @@ export function noGroupOf(key: Bytes, name: Bytes): ErrorReply {
   return noGroup(`No such consumer group '${quoted(name)}' for key name '${quoted(key)}'`);
 }
 
-const xgroup: ContainerCommand = {
-  name: "xgroup",
-  arity: -2,
-  path: "container",
-  subcommands: new Map<string, DataCommand | LocalCommand>([
-    [
-      "create",
-      writeCommand("xgroup|create", -5, create, {
-        keys: SUBCOMMAND_KEY,
-        noopReply: createNoop,
-        denyOom: true,
-        rewrite: verbatim,
-      }),
-    ],
-    ["setid", writeCommand("xgroup|setid", -5, setId, { keys: SUBCOMMAND_KEY, rewrite: verbatim })],
-    [
-      "destroy",
-      writeCommand("xgroup|destroy", 4, destroy, { keys: SUBCOMMAND_KEY, rewrite: verbatim }),
-    ],
-    [
-      "createconsumer",
-      writeCommand("xgroup|createconsumer", 5, createConsumer, {
-        keys: SUBCOMMAND_KEY,
-        noopReply: createConsumerNoop,
-        denyOom: true,
-        rewrite: verbatim,
-      }),
-    ],
-    [
-      "delconsumer",
-      writeCommand("xgroup|delconsumer", 5, deleteConsumer, {
-        keys: SUBCOMMAND_KEY,
-        noopReply: deleteConsumerNoop,
-        rewrite: verbatim,
-      }),
-    ],
-    ["help", localCommand("xgroup|help", 2, () => helpReply("XGROUP", HELP_LINES))],
-  ]),
-};
+const CHANGES_GROUP: DataTraits = { keys: SUBCOMMAND_KEY, rewrite: verbatim };
 
 /** The command XGROUP. */
-export const streamGroupCommands: readonly Command[] = [xgroup];
+export const streamGroupCommands: readonly Command[] = [
+  container("xgroup", [
+    writeCommand("xgroup|create", -5, create, {
+      ...CHANGES_GROUP,
+      noopReply: createNoop,
+      denyOom: true,
+    }),
+    writeCommand("xgroup|setid", -5, setId, CHANGES_GROUP),
+    writeCommand("xgroup|destroy", 4, destroy, CHANGES_GROUP),
+    writeCommand("xgroup|createconsumer", 5, createConsumer, {
+      ...CHANGES_GROUP,
+      noopReply: createConsumerNoop,
+      denyOom: true,
+    }),
+    writeCommand("xgroup|delconsumer", 5, deleteConsumer, {
+      ...CHANGES_GROUP,
+      noopReply: deleteConsumerNoop,
+    }),
+    localCommand("xgroup|help", 2, () => helpReply("XGROUP", HELP_LINES)),
+  ]),
+];

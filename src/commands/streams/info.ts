@@ -12,10 +12,10 @@ import {
   type StreamGroup,
   type StreamOperations,
 } from "../../storage/streams/types.ts";
-import type { Command, ContainerCommand, DataCommand, LocalCommand } from "../command.ts";
+import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { readCommand, SUBCOMMAND_KEY } from "../define.ts";
-import { localCommand } from "../define_local.ts";
+import { container, localCommand } from "../define_local.ts";
 import { helpReply, unknownSubcommandOrArity } from "../help.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import { lagOf, signedOf } from "./counters.ts";
@@ -224,17 +224,12 @@ function firstOf<T>(items: Iterable<T>, count: number, replyOf: (item: T) => Rep
   return first;
 }
 
-const xinfo: ContainerCommand = {
-  name: "xinfo",
-  arity: -2,
-  path: "container",
-  subcommands: new Map<string, DataCommand | LocalCommand>([
-    ["stream", readCommand("xinfo|stream", -3, streamInfo, { keys: SUBCOMMAND_KEY })],
-    ["groups", readCommand("xinfo|groups", 3, groupsInfo, { keys: SUBCOMMAND_KEY })],
-    ["consumers", readCommand("xinfo|consumers", 4, consumersInfo, { keys: SUBCOMMAND_KEY })],
-    ["help", localCommand("xinfo|help", 2, () => helpReply("XINFO", HELP_LINES))],
-  ]),
-};
-
 /** The command XINFO. */
-export const streamInfoCommands: readonly Command[] = [xinfo];
+export const streamInfoCommands: readonly Command[] = [
+  container("xinfo", [
+    readCommand("xinfo|stream", -3, streamInfo, { keys: SUBCOMMAND_KEY }),
+    readCommand("xinfo|groups", 3, groupsInfo, { keys: SUBCOMMAND_KEY }),
+    readCommand("xinfo|consumers", 4, consumersInfo, { keys: SUBCOMMAND_KEY }),
+    localCommand("xinfo|help", 2, () => helpReply("XINFO", HELP_LINES)),
+  ]),
+];

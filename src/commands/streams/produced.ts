@@ -63,7 +63,8 @@ export function withIid(
 
 /** The digest of Redis 8.8, so that ids stay known when a stream moves between the servers. */
 function digestOf(words: readonly Bytes[]): Bytes {
-  const [sum, xor] = [{ low: 0n, high: 0n }, { low: 0n, high: 0n }];
+  const sum = { low: 0n, high: 0n };
+  const xor = { low: 0n, high: 0n };
   for (let i = 0; i < words.length; i += 2) {
     const { low, high } = xxh128(words[i] + littleEndian(words[i].length, 8) + words[i + 1]);
     sum.low += low;

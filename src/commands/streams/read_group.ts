@@ -260,9 +260,10 @@ function claim(
   const deliveries = oneMore(pending.deliveries, version);
   group.setPending({ ...pending, consumer, deliveredAtMs: nowMs, deliveries });
   const idleMs = pending.consumer === undefined ? wallMs : nowMs - pending.deliveredAtMs;
-  const facts = [Math.max(0, Math.floor(idleMs)), signedOf(pending.deliveries)];
-  bounds.add(entry, headerBytes(facts[0]) + headerBytes(facts[1]));
-  return [idText(entry), entry.words, ...facts];
+  const shownIdleMs = Math.max(0, Math.floor(idleMs));
+  const earlierDeliveries = signedOf(pending.deliveries);
+  bounds.add(entry, headerBytes(shownIdleMs) + headerBytes(earlierDeliveries));
+  return [idText(entry), entry.words, shownIdleMs, earlierDeliveries];
 }
 
 /**

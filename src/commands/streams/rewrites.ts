@@ -48,6 +48,6 @@ export function claimCommands(
   }
   const { consumer, deliveredAtMs, deliveries } = pending;
   const atMs = consumer === undefined ? 0 : Math.floor(deliveredAtMs + wall.offsetMs);
-  const facts = ["TIME", String(atMs), "RETRYCOUNT", String(deliveries), "FORCE", "JUSTID"];
-  return [["XCLAIM", key, group.name, consumer ?? "", "0", idOfEntry, ...facts]];
+  const options = ["TIME", String(atMs), "RETRYCOUNT", String(deliveries), "FORCE", "JUSTID"];
+  return [["XCLAIM", key, group.name, consumer ?? "", "0", idOfEntry, ...options]];
 }

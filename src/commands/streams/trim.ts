@@ -145,7 +145,8 @@ function parseProduced(name: string, parser: OptionParser): Produced | ErrorRepl
 /** Parses the node limits; undefined when they are missing or invalid. */
 function parseNodeLimits(argv: readonly Bytes[]): NodeLimits | undefined {
   if (argv[2] !== NODE_LIMITS_OPTION || argv.length < 5) return undefined;
-  const [entries, bytes] = [parseOffset(argv[3]), parseOffset(argv[4])];
+  const entries = parseOffset(argv[3]);
+  const bytes = parseOffset(argv[4]);
   if (entries === undefined || bytes === undefined || entries < 0 || bytes < 0) return undefined;
   return { entries, bytes };
 }

@@ -61,7 +61,8 @@ function between(low: number, lowWeight: number, high: number, highWeight: numbe
 /** The value below which a fraction of the observations lie. */
 export function quantile({ centroids, total, min, max }: Distribution, fraction: number): number {
   const index = fraction * total;
-  const [first, last] = [centroids[0], centroids.at(-1)!];
+  const first = centroids[0];
+  const last = centroids.at(-1)!;
   if (index < 1) return min;
   if (index < first.weight / 2) {
     return min + (index - 1) / (first.weight / 2 - 1) * (first.mean - min);
@@ -88,7 +89,8 @@ export function quantile({ centroids, total, min, max }: Distribution, fraction:
 
 /** The fraction of the observations below a value, plus half of those equal to it. */
 export function cumulative({ centroids, total, min, max }: Distribution, value: number): number {
-  const [first, last] = [centroids[0], centroids.at(-1)!];
+  const first = centroids[0];
+  const last = centroids.at(-1)!;
   if (value < min) return 0;
   if (value > max) return 1;
   if (centroids.length === 1) return min === max ? 0.5 : (value - min) / (max - min);
@@ -118,7 +120,8 @@ export function cumulative({ centroids, total, min, max }: Distribution, value: 
 
 /** The mean of the observations between two fractions. */
 export function trimmedMean({ centroids, total }: Distribution, low: number, high: number): number {
-  const [from, to] = [Math.floor(total * low), Math.ceil(total * high)];
+  const from = Math.floor(total * low);
+  const to = Math.ceil(total * high);
   let reached = 0;
   let sum = 0;
   for (const { mean, weight } of centroids) {

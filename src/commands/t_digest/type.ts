@@ -234,7 +234,9 @@ function info(context: DataContext, argv: readonly Bytes[]): Reply {
 function read(reader: Reader, version: number): Contents {
   const double = () => readDoubleField(reader);
   const unsigned = () => readUnsignedField(reader);
-  const [compression, min, max] = [double(), double(), double()];
+  const compression = double();
+  const min = double();
+  const max = double();
   const [, count, unmerged, compressions] = [0, 1, 2, 3].map(unsigned);
   // The weights follow from the centroids.
   for (let field = 0; field < 2; field++) double();

@@ -66,7 +66,8 @@ function add(context: DataContext, name: Bytes, [hash, ...pairs]: readonly Bytes
 function set(context: DataContext, tenant: TenantDefinition, pairs: readonly Bytes[]): Reply {
   let { limits, settings } = tenant;
   for (let at = 0; at < pairs.length; at += 2) {
-    const [name, value] = [pairs[at], pairs[at + 1]];
+    const name = pairs[at];
+    const value = pairs[at + 1];
     if (Object.hasOwn(limits, name)) limits = { ...limits, [name]: Number(value) };
     else if (!resetsLevel(name, value)) settings = { ...settings, [name]: value };
     else settings = Object.fromEntries(Object.entries(settings).filter(([each]) => each !== name));

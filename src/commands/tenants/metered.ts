@@ -81,11 +81,13 @@ export function runMetered(
 function runFreeing(context: DataContext, command: DataCommand, argv: readonly Bytes[]): Reply {
   const { work } = context.ops;
   const { left, changes, unitsMax, owedMax } = work;
-  work.left = work.owedMax = unitsMax;
+  work.left = unitsMax;
+  work.owedMax = unitsMax;
   const reply = command.run(context, argv);
   const units = unitsMax - work.left + work.owed + argv.length * ARGUMENT_UNITS;
   const removed = Math.max(work.changes - changes, typeof reply === "number" ? reply : 0);
-  [work.left, work.owedMax] = [left, owedMax];
+  work.left = left;
+  work.owedMax = owedMax;
   settle(work, Math.max(0, units - (work.changes > changes ? removed * REMOVAL_UNITS : 0)));
   return reply;
 }

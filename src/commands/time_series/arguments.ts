@@ -150,7 +150,8 @@ export function parseSettings(options: Options): Partial<SeriesSettings> {
   if (policy !== undefined) settings.policy = policy;
   const ignore = options.after("ignore", 2, "Couldn't parse IGNORE");
   if (ignore !== undefined) {
-    const [ms, change] = [parseOffset(ignore[0]), parseDouble(ignore[1])];
+    const ms = parseOffset(ignore[0]);
+    const change = parseDouble(ignore[1]);
     if (ms === undefined || change === undefined) refuse("Couldn't parse IGNORE");
     if (ms < 0 || change < 0) refuse("IGNORE arguments cannot be negative");
     settings.ignoredMs = Math.min(ms, TIME_MAX);
@@ -166,7 +167,8 @@ export function parseLabels(options: Options): Label[] | undefined {
   const start = options.indexOf("labels");
   if (start < 0) return undefined;
   for (let at = start + 1; at + 1 < argv.length; at += 2) {
-    const [name, value] = [argv[at], argv[at + 1]];
+    const name = argv[at];
+    const value = argv[at + 1];
     if (name === "" || value === "" || /[(),]/.test(value)) refuse("Couldn't parse LABELS");
     labels.push([name, value]);
   }

@@ -54,7 +54,8 @@ export function create(context: DataContext, argv: readonly Bytes[]): Reply {
 /** TS.ALTER key [option ...] [LABELS name value ...] */
 export function alter(context: DataContext, argv: readonly Bytes[]): Reply {
   const options = new Options(argv, 2);
-  const [labels, settings] = [parseLabels(options), parseSettings(options)];
+  const labels = parseLabels(options);
+  const settings = parseSettings(options);
   delete settings.isCompressed;
   existingSeries(context, argv[1]).alter(settings, labels);
   context.notify("module", "ts.alter", argv[1]);
@@ -63,7 +64,8 @@ export function alter(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** The value to store for a duplicate timestamp; undefined if the policy rejects the duplicate. */
 function merged(policy: Policy, before: number, value: number): number | undefined {
-  const [wasNan, isNan] = [Number.isNaN(before), Number.isNaN(value)];
+  const wasNan = Number.isNaN(before);
+  const isNan = Number.isNaN(value);
   if (policy === "first") return wasNan ? value : before;
   if (policy === "last") return isNan ? before : value;
   if (policy === "block" || wasNan !== isNan) return undefined;

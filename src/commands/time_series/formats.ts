@@ -301,7 +301,8 @@ export function readRdb(reader: Reader, version: number): SeriesContents {
     return items;
   };
   const hasChunks = version >= VERSION.chunks;
-  const [name, retentionMs] = [text(), unsigned()];
+  const name = text();
+  const retentionMs = unsigned();
   const chunkBytes = unsigned() * (hasChunks ? 1 : SAMPLE_BYTES);
   const flags = version >= VERSION.encodings ? unsigned() : UNCOMPRESSED;
   // The last sample and the count follow from the samples.

@@ -110,7 +110,8 @@ export function writeCompressed({ times, values }: Samples, sizeMin: number): By
     out.writeWide(Math.floor(change / WORD), change % WORD, 0, CHANGE_BITS[size]);
 
     setDouble(DOUBLE, 0, values[at]);
-    const [highBits, lowBits] = [high ^ DOUBLE.getInt32(0), low ^ DOUBLE.getInt32(4)];
+    const highBits = high ^ DOUBLE.getInt32(0);
+    const lowBits = low ^ DOUBLE.getInt32(4);
     high ^= highBits;
     low ^= lowBits;
     if ((highBits | lowBits) === 0) {

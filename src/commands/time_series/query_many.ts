@@ -121,7 +121,8 @@ function parseGrouping(options: Options, at: number, range: Range): Grouping {
 export function manyRanges(isReverse: boolean): Query {
   return (argv) => {
     const all = new Options(argv, 3);
-    const [filterAt, groupAt] = [all.indexOf("filter"), all.indexOf("groupby")];
+    const filterAt = all.indexOf("filter");
+    const groupAt = all.indexOf("groupby");
     const options = new Options(argv, 3, filterAt < 0 ? argv.length : filterAt);
     const range = parseRange(options, 1, isReverse);
     if (filterAt < 0) refuse("missing FILTER argument");

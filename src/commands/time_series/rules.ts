@@ -269,7 +269,8 @@ export function createRule(context: DataContext, argv: readonly Bytes[]): Reply 
 
 /** TS.DELETERULE source destination */
 export function deleteRule(context: DataContext, [, from, to]: readonly Bytes[]): Reply {
-  const [source, destination] = [existingSeries(context, from), existingSeries(context, to)];
+  const source = existingSeries(context, from);
+  const destination = existingSeries(context, to);
   const rule = rulesOf(context, source).find((rule) => rule.destination === to) ??
     refuse("compaction rule does not exist");
   source.deleteRule(rule.position, to);

@@ -166,7 +166,8 @@ function* write({ header, buckets, itemAt }: Contents): Generator<Bytes> {
 function read(reader: Reader, version: number): Contents {
   const [k, width, depth] = [0, 1, 2].map(() => readUnsignedField(reader));
   const header = [k, width, depth, readDoubleField(reader)];
-  const [buckets, heap] = [readStringField(reader), readStringField(reader)];
+  const buckets = readStringField(reader);
+  const heap = readStringField(reader);
   const isValid = version === 0 && header.every((value) => value > 0) && header[FIELD.decay] <= 1 &&
     fits(header) && buckets.length === bucketBytes(header) && heap.length === k * POSITION_BYTES;
   if (!isValid) throw new BadDump();
@@ -207,11 +208,13 @@ function* rebuild(
 /** Stores a part that `rebuild` has made. Throws BadDump. */
 function addPart(sketch: PagedTopK, reader: Reader): void {
   const { header } = sketch;
-  const [offset, chunk] = [readUnsignedField(reader), readStringField(reader)];
+  const offset = readUnsignedField(reader);
+  const chunk = readStringField(reader);
   if (offset + chunk.length > bucketBytes(header)) throw new BadDump();
   const items = new Map<number, RankedItem>();
   while (!reader.isAtEnd) {
-    const [position, count] = [readUnsignedField(reader), readUnsignedField(reader)];
+    const position = readUnsignedField(reader);
+    const count = readUnsignedField(reader);
     if (position >= header[FIELD.k] || count > UINT32_MAX || sketch.itemAt(position)) {
       throw new BadDump();
     }

@@ -48,9 +48,9 @@ export function idempotentCommand(resolve: Resolve): Command {
     prepare: (argv, node, client) => {
       const inner = argv.slice(3);
       const command = resolve(inner);
-      const isPrepared = !(command instanceof ErrorReply) && command.path === "write" &&
-        command.name !== NAME && command.prepare !== undefined;
-      return isPrepared ? [...argv.slice(0, 3), ...command.prepare!(inner, node, client)] : argv;
+      if (command instanceof ErrorReply || command.path !== "write") return argv;
+      if (command.name === NAME || command.prepare === undefined) return argv;
+      return [...argv.slice(0, 3), ...command.prepare(inner, node, client)];
     },
   });
 }

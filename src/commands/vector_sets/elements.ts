@@ -98,7 +98,8 @@ function vemb(set: VectorSetOperations, [, , name, option, more]: readonly Bytes
   if (more !== undefined || (option ?? "RAW").toUpperCase() !== "RAW") return err("invalid option");
   const id = set.idOf(name);
   if (id === 0) return null;
-  const [header, vector] = [set.header(), set.vector(id)];
+  const header = set.header();
+  const vector = set.vector(id);
   const { quantization } = header;
   if (option === undefined) return Array.from(restored(vector, quantization), shortDoubleReply);
   const numbers = quantization === Q8 ? [vector.norm, vector.range] : [vector.norm];

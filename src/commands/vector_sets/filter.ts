@@ -128,7 +128,8 @@ function parseTerm(reader: QueryReader): Term {
     levels: LEVELS,
     isLastRightToLeft: true,
     combine: (operation, left, right) => (attributes) => {
-      const [a, b] = [left(attributes), right(attributes)];
+      const a = left(attributes);
+      const b = right(attributes);
       return a === undefined || b === undefined ? undefined : Number(operation(a, b));
     },
     operand,

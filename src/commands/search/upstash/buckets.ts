@@ -101,7 +101,8 @@ function terms(operand: Operand, inner: readonly Named[]): Aggregator {
   options.integer("segmentSize", 1);
   const error: Entries = [["docCountErrorUpperBound", 0]];
   const bucketError = options.boolean("showTermDocCountError") ? error : [];
-  const [includes, excludes] = [termTest(operand, "include"), termTest(operand, "exclude")];
+  const includes = termTest(operand, "include");
+  const excludes = termTest(operand, "exclude");
   const keysOf = (value: Scalar) => includes?.(value) === false || excludes?.(value) ? [] : [value];
   const metrics = inner.filter(({ operator }) => SINGLE_METRICS.has(operator));
   const [by, direction] = operand.order(["count", "key", ...metrics.map(({ name }) => name)]);

@@ -145,7 +145,8 @@ function percentiles(operand: Operand): Aggregator {
         const ordered = yield* sorted(numbers, (a, b) => a - b, context);
         const valueAt = (percent: number) => {
           const rank = percent * (ordered.length - 1) / 100;
-          const [below, above] = [ordered[Math.floor(rank)], ordered[Math.ceil(rank)]];
+          const below = ordered[Math.floor(rank)];
+          const above = ordered[Math.ceil(rank)];
           return numberReply(below + (above - below) * (rank % 1));
         };
         const values = isKeyed
