@@ -337,18 +337,16 @@ export class DataContext {
     this.callObserver = callObserver;
     this.replyBytesLeft = Infinity;
     this.seenExpireAtMs = NO_EXPIRY;
-    this.dueSeen =
-      this.hasSeenExpired =
-      this.isFromSource =
-      this.isInScript =
-      this.isOwnScriptRead =
-      this.isFull =
-        false;
-    this.wokenBy =
-      this.scriptUser =
-      this.subscribers =
-      this.onScriptRead =
-        undefined;
+    this.dueSeen = false;
+    this.hasSeenExpired = false;
+    this.isFromSource = false;
+    this.isInScript = false;
+    this.isOwnScriptRead = false;
+    this.isFull = false;
+    this.wokenBy = undefined;
+    this.scriptUser = undefined;
+    this.subscribers = undefined;
+    this.onScriptRead = undefined;
   }
 
   /**
@@ -550,11 +548,8 @@ export class DataContext {
       const use = this.ops.usage.use;
       if (use.isReported) use.read(key);
     }
-    return this.#counted(
-      db,
-      key,
-      this.noTouch ? this.ops.findWithoutUse(db, key) : this.ops.find(db, key),
-    );
+    const record = this.noTouch ? this.ops.findWithoutUse(db, key) : this.ops.find(db, key);
+    return this.#counted(db, key, record);
   }
 
   /** `find` without updating the key's last use. */

@@ -1,7 +1,7 @@
 import { parseInt64 } from "../base/int64.ts";
 import { err, ErrorReply, NIL_ARRAY, type Reply, SYNTAX_ERROR, WRONG_TYPE } from "../resp/reply.ts";
 import { OptionParser } from "./option_parser.ts";
-import { COUNT_NOT_POSITIVE, NUMKEYS_NOT_POSITIVE, parseAtLeast } from "./parse.ts";
+import { COUNT_NOT_POSITIVE, NUMKEYS_NOT_POSITIVE, parseAtLeast, parseOffset } from "./parse.ts";
 import { type TryServe, Waiting, type WaitingPart } from "./waiting_part.ts";
 import type { Bytes } from "../base/bytes.ts";
 import { SINCE } from "../state_versions.ts";
@@ -100,7 +100,7 @@ export function popFromFirst(
 }
 
 const TIMEOUT_NOT_A_FLOAT = err("timeout is not a float or out of range");
-export const TIMEOUT_NEGATIVE = err("timeout is negative");
+const TIMEOUT_NEGATIVE = err("timeout is negative");
 const TIMEOUT_OUT_OF_RANGE = err("timeout is out of range");
 
 /**
@@ -119,6 +119,13 @@ export interface MultiPop<End> {
   readonly keys: readonly Bytes[];
   readonly end: End;
   readonly count: number;
+}
+
+/** Parses a timeout in whole milliseconds, as WAIT and XREAD take it. */
+export function parseTimeoutMs(text: Bytes): number | ErrorReply {
+  const timeoutMs = parseOffset(text);
+  if (timeoutMs === undefined) return err("timeout is not an integer or out of range");
+  return timeoutMs < 0 ? TIMEOUT_NEGATIVE : timeoutMs;
 }
 
 /** The no-op check of LMPOP and ZMPOP: none of the keys exists. */

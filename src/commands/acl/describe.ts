@@ -22,11 +22,11 @@ export function flagsOf({ isOn, noPass, sanitize }: User): Bytes[] {
 }
 
 function describeSelector(selector: Selector): Bytes {
-  const parts = [selector.allKeys ? "~*" : describeKeys(selector)];
+  const parts = [describeKeys(selector)];
   parts.push(selector.allChannels ? "&*" : "resetchannels", describeChannels(selector));
   if (selector.databases !== undefined) parts.push(describeDatabases(selector));
   parts.push(describeCommands(selector));
-  return parts.filter((part) => part !== "" && part !== undefined).join(" ");
+  return parts.filter((part) => part !== "").join(" ");
 }
 
 /** Returns the key patterns; "~*" when all keys are allowed. */

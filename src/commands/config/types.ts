@@ -91,12 +91,9 @@ export function integer(min: bigint, max: bigint): ConfigType {
 export function memory(min: bigint, max: bigint, kinds = "memory"): ConfigType {
   return {
     parse: (text) => {
-      const match = MEMORY.exec(text.toLowerCase());
-      const unit = match === null ? undefined : UNIT_BYTES.get(match[2]);
-      if (match === null || unit === undefined) {
-        return { error: `argument must be a ${kinds} value` };
-      }
-      return inRange(BigInt(match[1]) * unit, min, max);
+      const bytes = parseMemory(text);
+      if (bytes === undefined) return { error: `argument must be a ${kinds} value` };
+      return inRange(bytes, min, max);
     },
   };
 }
@@ -242,14 +239,14 @@ export function outputLimits(defaults: Bytes): ConfigType {
         if (found === undefined) {
           return { error: "Invalid client class specified in buffer limit configuration." };
         }
-        const [hardBytes, softBytes] = words.slice(at + 1, at + 3).map(memoryBytes);
+        const [hard, soft] = words.slice(at + 1, at + 3).map(parseMemory);
         const softSeconds = INTEGER.test(words[at + 3]) ? Number(words[at + 3]) : -1;
-        if (hardBytes === undefined || softBytes === undefined || softSeconds < 0) {
+        if (hard === undefined || soft === undefined || softSeconds < 0) {
           return {
             error: "Error in hard, soft or soft_seconds setting in buffer limit configuration.",
           };
         }
-        limits.set(found[0], { hardBytes, softBytes, softSeconds });
+        limits.set(found[0], { hardBytes: Number(hard), softBytes: Number(soft), softSeconds });
       }
       const parts = CLIENT_CLASSES.map(([name]) => {
         const { hardBytes, softBytes, softSeconds } = limits.get(name) ?? NO_OUTPUT_LIMIT;
@@ -261,10 +258,10 @@ export function outputLimits(defaults: Bytes): ConfigType {
 }
 
 /** Parses a number of bytes with or without a unit; undefined when invalid. */
-function memoryBytes(text: Bytes): number | undefined {
+function parseMemory(text: Bytes): bigint | undefined {
   const match = MEMORY.exec(text.toLowerCase());
   const unit = match === null ? undefined : UNIT_BYTES.get(match[2]);
-  return match === null || unit === undefined ? undefined : Number(BigInt(match[1]) * unit);
+  return match === null || unit === undefined ? undefined : BigInt(match[1]) * unit;
 }
 
 /** The event classes that "A" includes, in the order that CONFIG GET shows. */
@@ -277,13 +274,10 @@ const NEW_KEYS = "noc";
 export function eventClasses(): ConfigType {
   return {
     parse: (text) => {
-      const letters = new Set<string>();
-      for (const letter of text) {
-        if (letter === "A") { for (const each of ALL_CLASSES) letters.add(each); }
-        else if ((ALL_CLASSES + OTHER_CLASSES + NEW_KEYS).includes(letter)) letters.add(letter);
-        else {
-          return { error: "Invalid event class character. Use 'Ag$lshzxeKEtmdnocaSTIV'." };
-        }
+      const letters = new Set(text.replaceAll("A", () => ALL_CLASSES));
+      const known = ALL_CLASSES + OTHER_CLASSES + NEW_KEYS;
+      if ([...letters].some((letter) => !known.includes(letter))) {
+        return { error: "Invalid event class character. Use 'Ag$lshzxeKEtmdnocaSTIV'." };
       }
       const kept = (of: string) => [...of].filter((letter) => letters.has(letter)).join("");
       const classes = kept(ALL_CLASSES) === ALL_CLASSES ? "A" : kept(ALL_CLASSES);

@@ -1,9 +1,10 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, NOT_INTEGER, OK, type Reply } from "../../resp/reply.ts";
 import { SYNTAX_ERROR, VerbatimReply } from "../../resp/reply.ts";
+import { parseTimeoutMs } from "../waiting.ts";
 import { clientKill, parseClientFilter } from "./client_filter.ts";
 import { clientInfoLine } from "./client_info.ts";
-import { IN_TURN, localContainer } from "../define_local.ts";
+import { IN_TURN, localContainer, type LocalRun } from "../define_local.ts";
 import { errQuoting, helpReply, quoted, unknownSubcommandOrArity } from "../help.ts";
 import type { LocalContext } from "../local_context.ts";
 import { optionName, parseOffset } from "../parse.ts";
@@ -87,26 +88,14 @@ function capa({ client }: LocalContext, argv: readonly Bytes[]): Reply {
   return OK;
 }
 
-/** Parses ON or OFF in any case; undefined for other words. */
-function parseSwitch(text: Bytes): boolean | undefined {
-  const arg = optionName(text);
-  return arg === "on" ? true : arg === "off" ? false : undefined;
-}
-
-/** CLIENT NO-EVICT <ON | OFF> */
-function noEvict({ client }: LocalContext, argv: readonly Bytes[]): Reply {
-  const on = parseSwitch(argv[2]);
-  if (on === undefined) return SYNTAX_ERROR;
-  client.noEvict = on;
-  return OK;
-}
-
-/** CLIENT NO-TOUCH <ON | OFF> (Redis 7.2) */
-function noTouch({ client }: LocalContext, argv: readonly Bytes[]): Reply {
-  const on = parseSwitch(argv[2]);
-  if (on === undefined) return SYNTAX_ERROR;
-  client.noTouch = on;
-  return OK;
+/** CLIENT NO-EVICT <ON | OFF>, and CLIENT NO-TOUCH <ON | OFF> (Redis 7.2) */
+function setSwitch(name: "noEvict" | "noTouch"): LocalRun {
+  return ({ client }, argv) => {
+    const mode = optionName(argv[2]);
+    if (mode !== "on" && mode !== "off") return SYNTAX_ERROR;
+    client[name] = mode === "on";
+    return OK;
+  };
 }
 
 /**
@@ -154,9 +143,8 @@ function unblock({ node }: LocalContext, argv: readonly Bytes[]): Reply | Promis
 function pause({ node }: LocalContext, argv: readonly Bytes[]): Reply {
   const mode = optionName(argv[3] ?? "all");
   if (mode !== "write" && mode !== "all") return err("CLIENT PAUSE mode must be WRITE or ALL");
-  const timeoutMs = parseOffset(argv[2]);
-  if (timeoutMs === undefined) return err("timeout is not an integer or out of range");
-  if (timeoutMs < 0) return err("timeout is negative");
+  const timeoutMs = parseTimeoutMs(argv[2]);
+  if (timeoutMs instanceof ErrorReply) return timeoutMs;
   node.pauseClients(timeoutMs, mode);
   return OK;
 }
@@ -241,8 +229,8 @@ export const clientCommand = localContainer("client", [
   ["info", 2, info],
   ["list", -2, list],
   ["kill", -3, clientKill],
-  ["no-evict", 3, noEvict],
-  ["no-touch", 3, noTouch],
+  ["no-evict", 3, setSwitch("noEvict")],
+  ["no-touch", 3, setSwitch("noTouch")],
   ["consistency", -2, consistency],
   ["durability", -2, durability, {
     needsDisks: (argv) => parseDurability(argv[2] ?? "") === "disk",

@@ -41,13 +41,19 @@ export function idleSecondsOf({ lastActiveMs }: ClientView, nowMs: number): numb
 
 /** Returns the letters that CLIENT LIST shows as the client's flags. */
 export function flagsOf(client: ClientView): string {
-  const flags = (client.monitor === undefined ? "" : "O") + (client.type === "pubsub" ? "P" : "") +
-    (client.type === "slave" ? "S" : "") +
-    (client.transaction === undefined ? "" : "x") + (client.blocked === undefined ? "" : "b") +
-    (client.tracking === undefined ? "" : "t") + (client.tracking?.isBroken ? "R" : "") +
-    (client.tracking?.bcast ? "B" : "") + (client.watches?.isDirty ? "d" : "") +
-    (client.isReadOnly ? "r" : "") + (client.noEvict ? "e" : "") +
-    (client.noTouch ? "T" : "");
+  let flags = "";
+  if (client.monitor !== undefined) flags += "O";
+  if (client.type === "pubsub") flags += "P";
+  if (client.type === "slave") flags += "S";
+  if (client.transaction !== undefined) flags += "x";
+  if (client.blocked !== undefined) flags += "b";
+  if (client.tracking !== undefined) flags += "t";
+  if (client.tracking?.isBroken) flags += "R";
+  if (client.tracking?.bcast) flags += "B";
+  if (client.watches?.isDirty) flags += "d";
+  if (client.isReadOnly) flags += "r";
+  if (client.noEvict) flags += "e";
+  if (client.noTouch) flags += "T";
   return flags || "N";
 }
 
@@ -83,26 +89,18 @@ export function clientInfoLine(client: ClientView, nowMs: number, request?: Requ
   const requestBytes = argv.length > 0 ? bytesOf(argv) : 0;
   const argvBytes = argv.reduce((sum, arg) => sum + arg.length, 0);
   const queryBytes = client.queryBufferBytes + requestBytes;
-  const ageSeconds = ageSecondsOf(client, nowMs);
-  const idleSeconds = idleSecondsOf(client, nowMs);
-  const { traffic } = client;
+  const { traffic, subscription, transaction, watches, tracking } = client;
   const omem = client.outputBufferBytes;
   return `id=${client.id} addr=${client.remoteAddress} laddr=${client.localAddress} fd=-1` +
-    ` name=${client.name} age=${ageSeconds} idle=${idleSeconds} flags=${flagsOf(client)}` +
-    ` db=${databaseNumber(client.db)} sub=${client.subscription?.count("channel") ?? 0}` +
-    ` psub=${client.subscription?.count("pattern") ?? 0}` +
-    ` ssub=${client.subscription?.count("shard") ?? 0} multi=${
-      client.transaction?.commands.length ?? -1
-    }` +
-    ` watch=${
-      client.watches?.keys.length ?? 0
-    } qbuf=${queryBytes} qbuf-free=0 argv-mem=${argvBytes}` +
-    ` multi-mem=${client.transaction?.bytes ?? 0} rbs=0 rbp=0` +
+    ` name=${client.name} age=${ageSecondsOf(client, nowMs)} idle=${idleSecondsOf(client, nowMs)}` +
+    ` flags=${flagsOf(client)} db=${databaseNumber(client.db)}` +
+    ` sub=${subscription?.count("channel") ?? 0} psub=${subscription?.count("pattern") ?? 0}` +
+    ` ssub=${subscription?.count("shard") ?? 0} multi=${transaction?.commands.length ?? -1}` +
+    ` watch=${watches?.keys.length ?? 0} qbuf=${queryBytes} qbuf-free=0 argv-mem=${argvBytes}` +
+    ` multi-mem=${transaction?.bytes ?? 0} rbs=0 rbp=0` +
     ` obl=0 oll=${omem > 0 ? 1 : 0} omem=${omem} omem-shared=0 omem-unshared=0` +
-    ` tot-mem=${requestBytes + memoryOf(client)}` +
-    ` events=r cmd=${client.lastCommand} user=${client.user} redir=${
-      client.tracking?.redirect ?? -1
-    } resp=${client.protocol}` +
+    ` tot-mem=${requestBytes + memoryOf(client)} events=r cmd=${client.lastCommand}` +
+    ` user=${client.user} redir=${tracking?.redirect ?? -1} resp=${client.protocol}` +
     ` lib-name=${client.libName} lib-ver=${client.libVersion} io-thread=0` +
     ` tot-net-in=${traffic.bytesIn} tot-net-out=${traffic.bytesOut} tot-cmds=${traffic.commands}` +
     ` read-events=${traffic.reads} avg-pipeline-len-sum=${traffic.requests}` +

@@ -78,39 +78,29 @@ function move(
   return moved === null ? new Waiting([argv[1]], timeoutMs) : moved;
 }
 
+/** The traits of the commands that pop from one of several lists, and of those that move. */
+const POPS = { keys: KEYS_BEFORE_TIMEOUT, type: "list", nil: NIL_ARRAY, noHttp: true } as const;
+const MOVES = { keys: TWO_KEYS, type: "list", nil: null, denyOom: true, noHttp: true } as const;
+
 /** The commands that block until a list has an element. */
 export const listBlockingCommands: readonly Command[] = [
   blockingCommand("blpop", -3, pop("head"), {
-    keys: KEYS_BEFORE_TIMEOUT,
-    type: "list",
-    nil: NIL_ARRAY,
+    ...POPS,
     rewrite: (_, reply) => [["LPOP", textsOf(reply)[0]]],
     putBack: putBackKeyed("LPUSH"),
-    noHttp: true,
   }),
   blockingCommand("brpop", -3, pop("tail"), {
-    keys: KEYS_BEFORE_TIMEOUT,
-    type: "list",
-    nil: NIL_ARRAY,
+    ...POPS,
     rewrite: (_, reply) => [["RPOP", textsOf(reply)[0]]],
     putBack: putBackKeyed("RPUSH"),
-    noHttp: true,
   }),
   blockingCommand("blmove", 6, blmove, {
-    keys: TWO_KEYS,
-    type: "list",
-    nil: null,
-    denyOom: true,
+    ...MOVES,
     rewrite: (argv) => [["LMOVE", ...argv.slice(1, 5)]],
-    noHttp: true,
   }),
   blockingCommand("brpoplpush", 4, brpoplpush, {
-    keys: TWO_KEYS,
-    type: "list",
-    nil: null,
-    denyOom: true,
+    ...MOVES,
     rewrite: (argv) => [["RPOPLPUSH", ...argv.slice(1, 3)]],
-    noHttp: true,
   }),
   blockingCommand("blmpop", -5, blmpop, {
     changesOnlyKeys: true,

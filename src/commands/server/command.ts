@@ -10,10 +10,9 @@ import {
 } from "../../resp/reply.ts";
 import { findKeys, mayHaveKeys } from "../command_keys.ts";
 import type { Command, RunnableCommand } from "../command.ts";
-import { localCommand, localContainer, type LocalRun } from "../define_local.ts";
+import { localCommand, localContainer, type LocalRun, type Subcommand } from "../define_local.ts";
 import { globMatches } from "../glob.ts";
 import { helpReply } from "../help.ts";
-import type { LocalContext } from "../local_context.ts";
 import { loadMetadata } from "../command_docs/metadata.ts";
 import type { Metadata } from "../command_docs/types.ts";
 import { statusesOf, toReply } from "../command_docs/metadata.ts";
@@ -28,12 +27,12 @@ export function introspectionCommands(table: () => Table): readonly Command[] {
     infoReply(table(), await loadMetadata(table()), argv);
   const getKeys = (withFlags: boolean): LocalRun => async (_context, argv) =>
     keysReply(table(), await loadMetadata(table()), argv.slice(2), withFlags);
-  const subcommands: readonly (readonly [string, number, LocalRun])[] = [
+  const subcommands: readonly Subcommand[] = [
     ["count", 2, () => table().size],
     ["docs", -2, async (_context, argv) => docsReply(table(), await loadMetadata(table()), argv)],
     ["getkeys", -3, getKeys(/* withFlags */ false)],
     ["getkeysandflags", -3, getKeys(/* withFlags */ true)],
-    ["help", 2, help],
+    ["help", 2, () => helpReply("COMMAND", HELP_LINES)],
     ["info", -2, info],
     ["list", -2, async (_context, argv) => listReply(table(), await loadMetadata(table()), argv)],
   ];
@@ -45,37 +44,34 @@ export function introspectionCommands(table: () => Table): readonly Command[] {
   }];
 }
 
-function help(_context: LocalContext): Reply {
-  return helpReply("COMMAND", [
-    "(no subcommand)",
-    "    Return details about all Redis commands.",
-    "COUNT",
-    "    Return the total number of commands in this Redis server.",
-    "LIST",
-    "    Return a list of all commands in this Redis server.",
-    "INFO [<command-name> ...]",
-    "    Return details about multiple Redis commands.",
-    "    If no command names are given, documentation details for all",
-    "    commands are returned.",
-    "DOCS [<command-name> ...]",
-    "    Return documentation details about multiple Redis commands.",
-    "    If no command names are given, documentation details for all",
-    "    commands are returned.",
-    "GETKEYS <full-command>",
-    "    Return the keys from a full Redis command.",
-    "GETKEYSANDFLAGS <full-command>",
-    "    Return the keys and the access flags from a full Redis command.",
-  ]);
-}
+const HELP_LINES = [
+  "(no subcommand)",
+  "    Return details about all Redis commands.",
+  "COUNT",
+  "    Return the total number of commands in this Redis server.",
+  "LIST",
+  "    Return a list of all commands in this Redis server.",
+  "INFO [<command-name> ...]",
+  "    Return details about multiple Redis commands.",
+  "    If no command names are given, documentation details for all",
+  "    commands are returned.",
+  "DOCS [<command-name> ...]",
+  "    Return documentation details about multiple Redis commands.",
+  "    If no command names are given, documentation details for all",
+  "    commands are returned.",
+  "GETKEYS <full-command>",
+  "    Return the keys from a full Redis command.",
+  "GETKEYSANDFLAGS <full-command>",
+  "    Return the keys and the access flags from a full Redis command.",
+];
 
 /** Finds a command by its full name in any case, as "get" or "Client|List". */
 function lookUp(table: Table, name: Bytes): Command | undefined {
   const [first, second, ...rest] = name.toLowerCase().split("|", 3);
+  if (rest.length > 0) return undefined;
   const command = table.get(first);
-  if (second === undefined || command === undefined || rest.length > 0) {
-    return rest.length > 0 ? undefined : command;
-  }
-  return command.path === "container" ? command.subcommands.get(second) : undefined;
+  if (second === undefined) return command;
+  return command?.path === "container" ? command.subcommands.get(second) : undefined;
 }
 
 /** COMMAND; COMMAND INFO [command-name …] */
@@ -116,16 +112,11 @@ function docsReply(table: Table, metadata: Metadata, argv: readonly Bytes[]): Re
 
 function docsOf(metadata: Metadata, command: Command): Reply {
   const { docs } = metadata[command.name];
-  const entries: [Reply, Reply][] = Object.entries(docs).map(([key, value]) => [
-    key,
-    toReply(value),
-  ]);
+  const entries = Object.entries(docs).map(([key, value]): [Reply, Reply] => [key, toReply(value)]);
   if (command.path === "container") {
     const subcommands = [...command.subcommands.values()];
-    entries.push([
-      "subcommands",
-      new MapReply(subcommands.map((sub) => [sub.name, docsOf(metadata, sub)])),
-    ]);
+    const described = new MapReply(subcommands.map((sub) => [sub.name, docsOf(metadata, sub)]));
+    entries.push(["subcommands", described]);
   }
   return new MapReply(entries);
 }

@@ -2,7 +2,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, NOT_INTEGER, type Reply } from "../../resp/reply.ts";
 import type { LocalContext, WaitAofArguments } from "../local_context.ts";
 import { parseOffset } from "../parse.ts";
-import { TIMEOUT_NEGATIVE } from "../waiting.ts";
+import { parseTimeoutMs } from "../waiting.ts";
 
 interface WaitArguments {
   readonly wanted: number;
@@ -13,7 +13,7 @@ interface WaitArguments {
 export function parseWait(argv: readonly Bytes[]): WaitArguments | ErrorReply {
   const wanted = parseOffset(argv[1]);
   if (wanted === undefined) return NOT_INTEGER;
-  const timeoutMs = parseWaitTimeout(argv[2]);
+  const timeoutMs = parseTimeoutMs(argv[2]);
   return timeoutMs instanceof ErrorReply ? timeoutMs : { wanted, timeoutMs };
 }
 
@@ -25,14 +25,8 @@ export function parseWaitAof(argv: readonly Bytes[]): WaitAofArguments | ErrorRe
   const wanted = parseOffset(argv[2]);
   if (wanted === undefined) return NOT_INTEGER;
   if (wanted < 0) return err("value is out of range, must be positive");
-  const timeoutMs = parseWaitTimeout(argv[3]);
+  const timeoutMs = parseTimeoutMs(argv[3]);
   return timeoutMs instanceof ErrorReply ? timeoutMs : { local, wanted, timeoutMs };
-}
-
-function parseWaitTimeout(text: Bytes): number | ErrorReply {
-  const timeoutMs = parseOffset(text);
-  if (timeoutMs === undefined) return err("timeout is not an integer or out of range");
-  return timeoutMs < 0 ? TIMEOUT_NEGATIVE : timeoutMs;
 }
 
 /**

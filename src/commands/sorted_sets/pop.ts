@@ -13,7 +13,7 @@ import {
 import { doubleReply } from "../numbers/double.ts";
 import { optionName, parsePositive } from "../parse.ts";
 import { putBackKeyedMembers, putBackMembers } from "../put_back.ts";
-import { type Commands, rewriteMultiPop, textsOf } from "../rewrite.ts";
+import { rewriteMultiPop, textsOf } from "../rewrite.ts";
 import {
   blockingCommand,
   type MultiPop,
@@ -116,8 +116,16 @@ function bzmpop(context: DataContext, argv: readonly Bytes[]): Reply | Waiting {
   }) ?? new Waiting(keys, timeoutMs);
 }
 
-function rewriteAsZrem(_argv: readonly Bytes[], reply: Reply): Commands {
-  return [["ZREM", ...textsOf(reply).slice(0, 2)]];
+/** Defines BZPOPMIN or BZPOPMAX. */
+function bzpopCommand(end: ZsetEnd): Command {
+  return blockingCommand(`bzpop${end}`, -3, bzpop(end), {
+    keys: KEYS_BEFORE_TIMEOUT,
+    type: "zset",
+    nil: NIL_ARRAY,
+    rewrite: (_, reply) => [["ZREM", ...textsOf(reply).slice(0, 2)]],
+    putBack: putBackKeyedMembers,
+    noHttp: true,
+  });
 }
 
 const POPS = { ...CHANGES_KEY, putBack: putBackMembers, noopReply: nothingToPop };
@@ -132,22 +140,8 @@ export const zsetPopCommands: readonly Command[] = [
     noopReply: multiPopNoop(parseEnd),
     putBack: putBackKeyedMembers,
   }),
-  blockingCommand("bzpopmin", -3, bzpop("min"), {
-    keys: KEYS_BEFORE_TIMEOUT,
-    type: "zset",
-    nil: NIL_ARRAY,
-    rewrite: rewriteAsZrem,
-    putBack: putBackKeyedMembers,
-    noHttp: true,
-  }),
-  blockingCommand("bzpopmax", -3, bzpop("max"), {
-    keys: KEYS_BEFORE_TIMEOUT,
-    type: "zset",
-    nil: NIL_ARRAY,
-    rewrite: rewriteAsZrem,
-    putBack: putBackKeyedMembers,
-    noHttp: true,
-  }),
+  bzpopCommand("min"),
+  bzpopCommand("max"),
   blockingCommand("bzmpop", -5, bzmpop, {
     changesOnlyKeys: true,
     type: "zset",

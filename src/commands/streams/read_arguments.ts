@@ -2,9 +2,8 @@ import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, NOT_INTEGER, SYNTAX_ERROR } from "../../resp/reply.ts";
 import { OptionParser } from "../option_parser.ts";
 import { parseOffset } from "../parse.ts";
-import { TIMEOUT_NEGATIVE } from "../waiting.ts";
+import { parseTimeoutMs } from "../waiting.ts";
 
-const TIMEOUT_NOT_INTEGER = err("timeout is not an integer or out of range");
 export const UNBALANCED = err(
   "Unbalanced 'xread' list of streams: for each stream key an ID, '+', or '$' must be specified.",
 );
@@ -70,7 +69,7 @@ function parseAnew(argv: readonly Bytes[], ofGroup: boolean): ReadRequest | Erro
   while (!parser.accept("streams", 1)) {
     const { name } = parser;
     if (parser.accept("block", 1)) {
-      const parsed = parseBlock(parser.take());
+      const parsed = parseTimeoutMs(parser.take());
       if (parsed instanceof ErrorReply) return parsed;
       blockMs = parsed;
     } else if (parser.accept("count", 1)) {
@@ -114,13 +113,6 @@ function parseAnew(argv: readonly Bytes[], ofGroup: boolean): ReadRequest | Erro
     group: group ?? "",
     consumer,
   };
-}
-
-/** Parses a timeout in milliseconds. */
-function parseBlock(text: Bytes): number | ErrorReply {
-  const timeoutMs = parseOffset(text);
-  if (timeoutMs === undefined) return TIMEOUT_NOT_INTEGER;
-  return timeoutMs < 0 ? TIMEOUT_NEGATIVE : timeoutMs;
 }
 
 /** Whether BLOCK comes before STREAMS. The request need not be valid. */
