@@ -36,3 +36,15 @@ export function minOf(numbers: Iterable<number>, ceiling = Infinity): number {
 export function* mapped<T, R>(items: Iterable<T>, convert: (item: T) => R): Generator<R> {
   for (const item of items) yield convert(item);
 }
+
+/** The index of the first of ascending `numbers` that is at least `value`, or their length. */
+export function lowerBound(numbers: readonly number[], value: number): number {
+  let low = 0;
+  let high = numbers.length;
+  while (low < high) {
+    const middle = (low + high) >> 1;
+    if (numbers[middle] < value) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}

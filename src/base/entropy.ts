@@ -1,4 +1,5 @@
 import { randomBytes } from "node:crypto";
+import { asBuffer } from "./bytes.ts";
 
 /** The source of random bytes, passed in so that a test can repeat them. */
 export interface Entropy {
@@ -7,13 +8,9 @@ export interface Entropy {
 
 export const SYSTEM_ENTROPY: Entropy = { bytes: (count) => randomBytes(count) };
 
-const HEX = "0123456789abcdef";
-
 /** `count` random bytes, in hex. */
 export function randomHex(entropy: Entropy, count: number): string {
-  let text = "";
-  for (const byte of entropy.bytes(count)) text += HEX[byte >> 4] + HEX[byte & 15];
-  return text;
+  return asBuffer(entropy.bytes(count)).toString("hex");
 }
 
 /** An integer, 0..2^32-1. */

@@ -3,6 +3,9 @@ import type { Bytes } from "./bytes.ts";
 /** A signed 64-bit integer: a number when it is a safe one, otherwise a bigint. */
 export type Int64 = number | bigint;
 
+const MINUS = 45;
+const DIGIT_0 = 48;
+
 export const INT64_MAX = 9223372036854775807n;
 export const INT64_MIN = -9223372036854775808n;
 
@@ -13,14 +16,14 @@ export const INT64_MIN = -9223372036854775808n;
 export function parseInt64(text: Bytes): Int64 | undefined {
   const length = text.length;
   if (length === 0 || length > 20) return undefined;
-  const negative = text.charCodeAt(0) === 45;
+  const negative = text.charCodeAt(0) === MINUS;
   let index = negative ? 1 : 0;
-  if (text.charCodeAt(index) === 48) return length === 1 ? 0 : undefined;
+  if (text.charCodeAt(index) === DIGIT_0) return length === 1 ? 0 : undefined;
   if (index === length) return undefined;
   const digits = length - index;
   let value = 0;
   for (; index < length; index++) {
-    const digit = text.charCodeAt(index) - 48;
+    const digit = text.charCodeAt(index) - DIGIT_0;
     if (digit < 0 || digit > 9) return undefined;
     value = value * 10 + digit;
   }

@@ -1,3 +1,5 @@
+import { countChars } from "./bytes.ts";
+
 /** A JSON text that cannot be read: the message says where, and what to change. */
 class JsonTextError extends Error {
   override name = "JsonTextError";
@@ -59,10 +61,8 @@ export function jsonProblem(text: string): string {
 /** The position of the character at index `at`, such as "line 3, column 12". */
 export function positionIn(text: string, at: number): string {
   const before = text.slice(0, at).replaceAll("\r\n", "\n").replaceAll("\r", "\n");
-  let line = 1;
-  let start = 0;
-  for (let next; (next = before.indexOf("\n", start)) >= 0; start = next + 1) line++;
-  return `line ${line}, column ${before.length - start + 1}`;
+  const line = countChars(before, "\n") + 1;
+  return `line ${line}, column ${before.length - before.lastIndexOf("\n")}`;
 }
 
 /** The index of the quote that closes the string starting at `start`; else the text's length. */

@@ -23,11 +23,12 @@ export interface KeyOrderOptions {
 export function orderByKeys(
   keys: Float64Array,
   to: number,
-  { from = 0, tie, step }: KeyOrderOptions = {},
+  options: KeyOrderOptions = {},
 ): Int32Array {
+  const { from = 0 } = options;
   const order = new Int32Array(to - from);
   for (let i = 0; i < order.length; i++) order[i] = from + i;
-  new KeySorter(keys, order, tie, step).sort(0, order.length, DISTRIBUTIONS_MAX);
+  new KeySorter(keys, order, options).sort(0, order.length, DISTRIBUTIONS_MAX);
   return order;
 }
 
@@ -39,12 +40,7 @@ class KeySorter {
   /** Temporary space for the part of `#order` that is being rearranged. */
   #spare: Int32Array | undefined;
 
-  constructor(
-    keys: Float64Array,
-    order: Int32Array,
-    tie: KeyOrderOptions["tie"],
-    step: KeyOrderOptions["step"],
-  ) {
+  constructor(keys: Float64Array, order: Int32Array, { tie, step }: KeyOrderOptions) {
     this.#keys = keys;
     this.#order = order;
     this.#tie = tie;

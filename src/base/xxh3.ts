@@ -86,7 +86,8 @@ function wideUpTo16(input: DataView): Hash128 {
 
 function wideUpTo240(input: DataView): Hash128 {
   const length = input.byteLength;
-  let [a, b] = [BigInt(length) * PRIME64_1, 0n];
+  let a = BigInt(length) * PRIME64_1;
+  let b = 0n;
   const word = (at: number) => input.getBigUint64(at, true);
   const mix = (sum: bigint, at: number, otherAt: number, secretAt: number) =>
     wrap(sum + folded(word(at) ^ secret(secretAt), word(at + 8) ^ secret(secretAt + 8))) ^

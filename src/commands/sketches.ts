@@ -66,7 +66,7 @@ export function inRedisBloom(
   return {
     isCopiedByRedis: false,
     exported: { loadedBy: ["Redis"], plural, note, moduleLabel: "Bloom" },
-    memoryBytes: (sketch) => sketch.memoryBytes,
+    memoryBytes: (sketch) => sketch.elementBytes,
   };
 }
 

@@ -90,7 +90,7 @@ export class HttpApp {
     const { executor, cluster, budget, requests } = parts;
     this.#mount(monitoringRoutes(executor, cluster));
     this.#mount(backupRoutes(parts));
-    this.#mount(restoreRoutes({ ...parts, restores: options.restores }));
+    this.#mount(restoreRoutes(parts, options.restores));
     this.#mount(tenantRoutes(parts));
     const waitingCharsMax = () => options.subscriberBytesMax?.() || OUTPUT_LIMIT_BYTES;
     this.#mount(eventRoutes({ ...parts, waitingCharsMax, messages: budget.messages }));
@@ -263,10 +263,7 @@ function monitoringRoutes(
       );
       return c.json(executor.state().isSharded ? { ...status, isSharded: true } : status);
     })
-    .get(
-      "/shards",
-      async (c) => c.json(orRefuse(await executor.shards() ?? NO_CLUSTER)),
-    )
+    .get("/shards", async (c) => c.json(orRefuse(await executor.shards() ?? NO_CLUSTER)))
     .get("/metrics", async (c) => {
       const { text, contentType } = await executor.metrics();
       return c.body(text, 200, { "Content-Type": contentType });

@@ -4,7 +4,7 @@ import { type ConsoleServices } from "./console/api.ts";
 import type { ConsoleFiles } from "./console/files.ts";
 import type { KeyRestores } from "./console/restore_state.ts";
 import { EventStreams } from "./event_streams/streams.ts";
-import { Authorizer } from "./http/auth.ts";
+import { Authorizer, type Tokens } from "./http/auth.ts";
 import { BodyReader } from "./http/body.ts";
 import { ClusterWatch } from "./http/cluster_watch.ts";
 import { CommandRequests } from "./http/command_routes.ts";
@@ -18,13 +18,7 @@ import { SYSTEM_CLOCK } from "../base/clock.ts";
 import { AMPLE_MEMORY } from "../server/memory/plan.ts";
 import { MemoryBudget } from "../server/memory/budget.ts";
 
-export interface HttpOptions {
-  /** Tokens with full access. Without any, only ACL users can authenticate. */
-  readonly tokens: readonly string[];
-  /** Tokens with read-only access. */
-  readonly readonlyTokens?: readonly string[];
-  /** Tokens for /metrics alone. */
-  readonly metricsTokens?: readonly string[];
+export interface HttpOptions extends Tokens {
   /** The addresses and networks of proxies whose X-Forwarded-For counts. */
   readonly trustedProxies?: readonly string[];
   /** Longer request bodies are refused with 413 and not kept in memory. */

@@ -184,17 +184,22 @@ export class OutputQueue implements Outflow {
       const [part] = this.#parts;
       if (part === undefined) return [];
       if (isRun(part)) return [this.#sliceOfRun(part)];
-      const slice = typeof part === "string"
-        ? [part.slice(this.#at, this.#at += OUTPUT_CHUNK_BYTES)]
-        : part.slices.nextParts(OUTPUT_CHUNK_BYTES);
-      const isOver = typeof part === "string" ? this.#at >= part.length : slice.length === 0;
-      if (isOver) {
-        this.#release(part);
-        this.#parts.shift();
-        this.#at = 0;
-      }
+      if (typeof part === "string") return [this.#sliceOfText(part)];
+      const slice = part.slices.nextParts(OUTPUT_CHUNK_BYTES);
       if (slice.length > 0) return slice;
+      this.#release(part);
+      this.#parts.shift();
     }
+  }
+
+  #sliceOfText(text: Bytes): Bytes {
+    const slice = text.slice(this.#at, this.#at + OUTPUT_CHUNK_BYTES);
+    this.#at += slice.length;
+    if (this.#at === text.length) {
+      this.#parts.shift();
+      this.#at = 0;
+    }
+    return slice;
   }
 }
 

@@ -72,9 +72,9 @@ export class Buffers<T extends Holder> {
 
   /** Whether a buffer of this size may grow. If not, `throttle` is called when it may. */
   mayGrow(holder: T, bytes: number): boolean {
-    if (!this.#isShort || bytes < this.windowBytes || (this.#turn ??= holder) === holder) {
-      return true;
-    }
+    if (!this.#isShort || bytes < this.windowBytes) return true;
+    this.#turn ??= holder;
+    if (this.#turn === holder) return true;
     this.#waiting.add(holder);
     return false;
   }

@@ -151,11 +151,8 @@ export class BulkPool {
     const { all } = this.connections;
     do this.#lastId = this.#lastId % ID_MAX + 1; while (all.has(this.#lastId));
     const socket = connect();
-    const connection = new BulkConnection(
-      this.#lastId,
-      socket,
-      new FrameOutput(socket, shared.options),
-    );
+    const output = new FrameOutput(socket, shared.options);
+    const connection = new BulkConnection(this.#lastId, socket, output);
     const frames = new FrameInput(Infinity);
     all.set(connection.id, connection);
     this.#heardMs.set(connection, this.#nowMs);
@@ -163,11 +160,7 @@ export class BulkPool {
     socket.on("error", () => this.#lost(connection));
     socket.on("close", () => this.#lost(connection));
     socket.write(MAGIC, "latin1");
-    connection.output.control({
-      type: BULK.join,
-      flags: connection.id,
-      payload: Buffer.from(token),
-    });
+    output.control({ type: BULK.join, flags: connection.id, payload: Buffer.from(token) });
   }
 
   #receive(connection: BulkConnection, frames: FrameInput, chunk: Buffer): void {

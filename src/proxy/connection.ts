@@ -125,9 +125,7 @@ export class NodeConnection {
       refused: () =>
         this.#outside.logger.warn(
           "cannot open a bulk connection: large values may delay other clients",
-          {
-            node: hostPort(address.host, address.port),
-          },
+          { node: hostPort(address.host, address.port) },
         ),
     });
   }
@@ -135,9 +133,9 @@ export class NodeConnection {
   /** Opens a stream. The node learns of the stream from its first frame. */
   open(reader: StreamReader): StreamOutput {
     assert(this.#phase === "open", "a stream needs a node that has answered");
-    do this.#lastStream = this.#lastStream % STREAM_MAX + 1; while (
-      this.#streams.has(this.#lastStream)
-    );
+    do {
+      this.#lastStream = this.#lastStream % STREAM_MAX + 1;
+    } while (this.#streams.has(this.#lastStream));
     this.#streams.set(this.#lastStream, reader);
     return new StreamOutput(this.#output, this.#lastStream);
   }

@@ -95,16 +95,20 @@ export class Nodes {
   }
 
   /** Why a node would not serve a new client or a new connection, in printable ASCII. */
-  problemOf({ name, report, failure, isSilent }: Node): string | undefined {
-    const reason = report === undefined || isSilent
-      ? (failure ?? SILENT).reason
-      : this.clusterId !== "" && report.clusterId !== this.clusterId
-      ? "it belongs to another cluster: restart the proxy to use that"
-      : report.reason || (report.isFull ? FULL.reason : failure?.reason);
-    const isUnused = report?.isReplica && this.#options.route === "leader" && !this.isServing;
-    const text = reason ??
+  problemOf(node: Node): string | undefined {
+    const reason = this.#reasonAgainst(node);
+    return reason && `${node.name}: ${reason}`.replace(/[^ -~]/g, " ");
+  }
+
+  #reasonAgainst({ report, failure, isSilent }: Node): string | undefined {
+    if (report === undefined || isSilent) return (failure ?? SILENT).reason;
+    if (this.clusterId !== "" && report.clusterId !== this.clusterId) {
+      return "it belongs to another cluster: restart the proxy to use that";
+    }
+    const reason = report.reason || (report.isFull ? FULL.reason : failure?.reason);
+    const isUnused = report.isReplica && this.#options.route === "leader" && !this.isServing;
+    return reason ??
       (isUnused ? "it is a read replica, which only --route nearest uses" : undefined);
-    return text && `${name}: ${text}`.replace(/[^ -~]/g, " ");
   }
 
   /** Whether clients should leave a node even in the middle of a command. */

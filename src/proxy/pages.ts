@@ -48,10 +48,8 @@ function responseOf(page: string, sources: PageSources): Bytes {
   if (page === "health") { for (const node of nodes.all) node.verify(VERIFIED_MS); }
   const isStopping = page === "ready" && sources.isDraining;
   if (isStopping || !sources.isReady) {
-    const error = `not ready: ${
-      isStopping ? "the proxy stops" : `no node serves (${nodes.reasons})`
-    }`;
-    return errorResponse("http", error);
+    const reason = isStopping ? "the proxy stops" : `no node serves (${nodes.reasons})`;
+    return errorResponse("http", `not ready: ${reason}`);
   }
   const problems = page === "health" ? problemsOf(sources) : [];
   const body = problems.length > 0

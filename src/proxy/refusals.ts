@@ -73,7 +73,7 @@ export function refuseResp(
 function isWait(argv: readonly Bytes[], flags: number): boolean {
   const [name] = argv;
   return (flags & FLAG.blocked) !== 0 || WAITS.test(name) || isScriptDebug(argv) ||
-    (/^xread(group)?$/i.test(name) && argv.some((word) => /^block$/i.test(word))) ||
+    (/^xread(group)?$/i.test(name) && argv.some((argument) => /^block$/i.test(argument))) ||
     ((flags & FLAG.subscribed) !== 0 && /^ping$/i.test(name));
 }
 
@@ -93,7 +93,7 @@ export function timeoutMsOf(input: Buffer): number {
     const argv = decoder.next();
     if (argv === undefined || !isWait(argv, 0) || /subscribe$/i.test(argv[0])) return 0;
     if (/^x/i.test(argv[0])) {
-      return Number(argv[argv.findIndex((word) => /^block$/i.test(word)) + 1]) || 0;
+      return Number(argv[argv.findIndex((argument) => /^block$/i.test(argument)) + 1]) || 0;
     }
     return 1000 * Number(argv.at(/mpop$/i.test(argv[0]) ? 1 : -1)) || 0;
   } catch (error) {

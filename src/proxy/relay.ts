@@ -208,6 +208,15 @@ export class Relay implements LinkEvents, Holder {
     return this.#answered === this.#input.end;
   }
 
+  /** Whether the client's connection is closed. The relay may still have to inform the log. */
+  get #isClosed(): boolean {
+    return this.#phase === "leaving" || this.#phase === "over";
+  }
+
+  get #isSubscribed(): boolean {
+    return (this.#flags & FLAG.subscribed) !== 0;
+  }
+
   /**
    * Advances the timeouts: closes an idle client, refuses requests that have waited too long, and
    * leaves a failed node. Call it regularly.
@@ -259,7 +268,7 @@ export class Relay implements LinkEvents, Holder {
     const timeoutMs = this.#about.protocol === "http"
       ? HTTP_IDLE_TIMEOUT_MS
       : this.#options.nodes.idleTimeoutMs;
-    if (timeoutMs === 0 || this.#flags & FLAG.subscribed) return 0;
+    if (timeoutMs === 0 || this.#isSubscribed) return 0;
     return Math.min(this.#quietMs, this.#answeredMs) / timeoutMs;
   }
 
@@ -297,7 +306,7 @@ export class Relay implements LinkEvents, Holder {
   }
 
   marked(mark: Mark, output: readonly Buffer[], change: StateChange | undefined): void {
-    if (this.#phase === "leaving" || this.#phase === "over") return;
+    if (this.#isClosed) return;
     assert(
       mark.answered <= Math.max(this.#sent, this.#answered),
       "a node answers what it was sent",
@@ -336,7 +345,7 @@ export class Relay implements LinkEvents, Holder {
   }
 
   closed(): void {
-    if (this.#phase === "leaving" || this.#phase === "over") return;
+    if (this.#isClosed) return;
     this.#phase = "leaving";
     this.#stalledMs = 0;
     this.#handover?.next.close();
@@ -364,15 +373,14 @@ export class Relay implements LinkEvents, Holder {
     const link = this.#link;
     assert(link !== undefined, "only the present attempt can be lost");
     if (this.#completeHandover(link, ending)) return;
-    const isSubscribed = (this.#flags & FLAG.subscribed) !== 0;
     // A planned stop must not lose messages silently, so such a subscriber is closed.
-    const hasGap = isSubscribed && (closesSubscribers || link.owesHandover);
+    const hasGap = this.#isSubscribed && (closesSubscribers || link.owesHandover);
     const isRefused = ending === "refused" || ending === "full";
     this.#unlink();
     if (isRefused) this.#sent = link.sentBefore;
     else if (!this.#hasFailed) {
       counts.moves++;
-      if (isSubscribed) counts.movedSubscribers++;
+      if (this.#isSubscribed) counts.movedSubscribers++;
     }
     this.#hasFailed = true;
     if (this.#phase === "leaving" && !this.#owesLog) return this.left();
@@ -391,7 +399,7 @@ export class Relay implements LinkEvents, Holder {
     const { buffers, tooLarge } = this.#options;
     const client = this.#client;
     const link = this.#link;
-    const isOpen = this.#phase === "open" || this.#phase === "ended";
+    const isOpen = !this.#isClosed;
     const inputBytes = this.#input.length;
     const isAhead = this.#input.end - (link?.sent ?? this.#answered) > UNSENT_BYTES_MAX;
     // The turn is the right of one client at a time to exceed its share of memory (buffers.ts).
@@ -457,23 +465,16 @@ export class Relay implements LinkEvents, Holder {
 
   /** Whether the oldest unanswered request belongs to input that has already timed out. */
   get #hasTimedOut(): boolean {
-    return this.#phase !== "leaving" && this.#phase !== "over" &&
-      this.#answered < (this.#timedOut?.end ?? 0);
+    return !this.#isClosed && this.#answered < (this.#timedOut?.end ?? 0);
   }
 
   #receive(chunk: Buffer): void {
-    if (this.#phase !== "open") {
-      if (this.#phase !== "ended" && (this.#discardedBytes += chunk.length) > DISCARDED_BYTES_MAX) {
-        this.#client.socket.destroy();
-      }
-      return;
+    if (this.#isClosed) {
+      this.#discardedBytes += chunk.length;
+      if (this.#discardedBytes > DISCARDED_BYTES_MAX) this.#client.socket.destroy();
     }
-    // Refuse connections from proxies: --nodes may point at a proxy, even at this one.
-    const own = this.#input.end === 0 && beginsWith(chunk, MAGIC)
-      ? "-it is a proxy, and not a node\r\n"
-      : this.#about.protocol === "http" && this.isIdle
-      ? this.#options.ownResponse(chunk)
-      : undefined;
+    if (this.#phase !== "open") return;
+    const own = this.#ownAnswer(chunk);
     if (own !== undefined) {
       this.#client.write(toBuffer(own));
       return this.closed();
@@ -484,6 +485,16 @@ export class Relay implements LinkEvents, Holder {
     this.#input.push(chunk);
     this.#pump(nowMs);
     this.throttle();
+  }
+
+  /** The answer to a chunk that is not relayed, after which the connection closes. */
+  #ownAnswer(chunk: Buffer): Bytes | undefined {
+    // Refuse connections from proxies: --nodes may point at a proxy, even at this one.
+    if (this.#input.end === 0 && beginsWith(chunk, MAGIC)) {
+      return "-it is a proxy, and not a node\r\n";
+    }
+    const beginsRequest = this.#about.protocol === "http" && this.isIdle;
+    return beginsRequest ? this.#options.ownResponse(chunk) : undefined;
   }
 
   #clientEnded(): void {
@@ -533,7 +544,7 @@ export class Relay implements LinkEvents, Holder {
     if (!isNeeded || this.#phase === "over" || !this.#mayReconnect || best === undefined) {
       return undefined;
     }
-    if (!(this.#flags & FLAG.subscribed) && !nodes.admit()) return undefined;
+    if (!this.#isSubscribed && !nodes.admit()) return undefined;
     this.#clusterId ||= clusterId;
     if (this.#clusterId !== clusterId) return undefined;
     // At most two attempts begin between two ticks.
@@ -551,7 +562,6 @@ export class Relay implements LinkEvents, Holder {
     const isLeaving = this.#phase === "leaving";
     const state = toBuffer(isLeaving ? "" : this.#state.requests);
     const { id, blocked } = this.#state;
-    const isSubscribed = (this.#flags & FLAG.subscribed) !== 0;
     const kept = isLeaving ? this.#answered : this.#input.start;
     assert(kept <= this.#answered && this.#answered <= this.#input.end, "unanswered input is kept");
     assert(this.#confirmed <= this.#answered, "only replies that were passed on are confirmed");
@@ -572,8 +582,8 @@ export class Relay implements LinkEvents, Holder {
       flags: this.#flags,
       waitedMs: this.isIdle ? undefined : Math.floor(clock.monotonicMs() - this.#waitingMs),
       position: this.#position,
-      hasGap: (isSubscribed && !this.#link?.owesHandover) || undefined,
-      delivered: isSubscribed ? this.#delivered : undefined,
+      hasGap: (this.#isSubscribed && !this.#link?.owesHandover) || undefined,
+      delivered: this.#isSubscribed ? this.#delivered : undefined,
       overlaps: this.#link !== undefined || undefined,
       consistency,
     };
@@ -703,7 +713,6 @@ export class Relay implements LinkEvents, Holder {
   #refuse(): void {
     const { nodes, counts, closesSubscribers, consistency } = this.#options;
     if (this.#phase === "leaving") return this.left();
-    const isSubscribed = (this.#flags & FLAG.subscribed) !== 0;
     const isInTransaction = this.#input.start < this.#answered;
     const isStale = this.#flags & FLAG.stale || consistency?.startsWith("stale");
     const timedOut = this.#hasTimedOut
@@ -725,7 +734,7 @@ export class Relay implements LinkEvents, Holder {
     // connection cannot move.
     const isUncounted = this.#flags & (FLAG.silent | FLAG.pinned) || this.#link?.isAmidReply;
     const isOver = next === "close" || this.#phase === "ended" || isInTransaction || isUncounted ||
-      (closesSubscribers && isSubscribed);
+      (closesSubscribers && this.#isSubscribed);
     this.#stalledMs = 0;
     this.#timedOut = isFirstOnly && count > 0 ? timedOut : undefined;
     if (count === 0 && next === "wait" && !isOver) return;

@@ -121,11 +121,8 @@ export async function startProxy(config: ProxyConfig, logger: Logger): Promise<R
   };
   const stop = async (drainMs = 0): Promise<void> => {
     core.isDraining = true;
-    for (
-      let [leftMs, unusedMs] = [drainMs, 0];
-      leftMs > 0 && unusedMs < UNUSED_MS;
-      leftMs -= DRAIN_STEP_MS
-    ) {
+    let unusedMs = 0;
+    for (let leftMs = drainMs; leftMs > 0 && unusedMs < UNUSED_MS; leftMs -= DRAIN_STEP_MS) {
       await sleep(SYSTEM_CLOCK, DRAIN_STEP_MS);
       unusedMs = core.mayHaveWorkers ? 0 : unusedMs + DRAIN_STEP_MS;
     }

@@ -1,4 +1,5 @@
 import type { Deadlines } from "../base/deadlines.ts";
+import type { RaftLog } from "../storage/log/raft_log.ts";
 import type { PasswordAlias } from "./features/access_control/access_control.ts";
 import type { RenamedCommands } from "../commands/renamed.ts";
 import type { ConfigStore } from "../commands/config/store.ts";
@@ -12,7 +13,6 @@ import type { RdbSource } from "./features/replication/replicas.ts";
 import type { SourceSetup } from "./features/replication/source_link.ts";
 import type { Logger } from "../base/log.ts";
 import type { NodeId, RaftCore } from "../raft/types.ts";
-import type { LogStore } from "../storage/log/types.ts";
 import type { StateStorage } from "../storage/redis_operations.ts";
 import type { UnwrittenData } from "../storage/flush/unwritten_data.ts";
 import type { Clock } from "../base/clock.ts";
@@ -29,7 +29,7 @@ import type { MemoryBudget } from "./memory/budget.ts";
 export interface GroupOptions {
   readonly config: ConfigStore;
   readonly raft: RaftCore;
-  readonly log: LogStore;
+  readonly log: RaftLog;
   readonly ops: StateStorage;
   /** Belongs to the same state as `ops`. */
   readonly metadata: Metadata;

@@ -1,23 +1,22 @@
 import {
   accessSync,
   chmodSync,
-  closeSync,
   constants,
   mkdirSync,
-  openSync,
   readdirSync,
   readFileSync,
   realpathSync,
   rmSync,
   statSync,
   truncateSync,
-  writeSync,
 } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import process from "node:process";
+import { toBuffer } from "../base/bytes.ts";
 import { errnoOf } from "../base/errors.ts";
 import { isOutdated, STATE_VERSION_NEWEST, STATE_VERSION_PREVIOUS } from "../state_versions.ts";
 import { SYSTEM_DISK } from "./disk.ts";
+import { writeWhole } from "./files.ts";
 import { readLogWitness } from "./log/witness.ts";
 import { isOfKnownRelease, MEMBERSHIP } from "./repair_records.ts";
 import { type SqlDatabase, type SqliteDriver, SqliteError } from "./sqlite/types.ts";
@@ -245,13 +244,7 @@ function mark(real: string, version: number): void {
   const format = Math.min(version, FORMAT);
   if (hasValidMarker(real) && markedVersion(real)! >= format) return;
   const temporary = join(real, `${MARKER}.${process.pid}.tmp`);
-  const fd = openSync(temporary, "w", 0o600);
-  try {
-    writeSync(fd, `balsa data directory, format ${format}\n`);
-    SYSTEM_DISK.sync(fd);
-  } finally {
-    closeSync(fd);
-  }
+  writeWhole(SYSTEM_DISK, temporary, toBuffer(`balsa data directory, format ${format}\n`));
   SYSTEM_DISK.rename(temporary, join(real, MARKER));
   SYSTEM_DISK.syncDirectory(real);
 }

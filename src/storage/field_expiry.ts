@@ -15,11 +15,15 @@ type Rules = { readonly version: number; readonly wall: WallOffsets };
 export function countExpiredFields(rules: Rules, hash: HashOperations, logTimeMs: number): number {
   const { fromMs, toMs } = uncertainExpiries(rules, logTimeMs);
   let count = hash.countExpiringBefore(fromMs);
-  for (let endMs = toMs, atMs; (atMs = hash.expiryBefore(endMs)) >= fromMs; endMs = atMs) {
-    if (!isExpiredAt(rules, atMs, logTimeMs)) continue;
-    count += hash.countExpiringBefore(endMs) - hash.countExpiringBefore(atMs);
+  // Visit each distinct expiry in the uncertain range, latest first.
+  for (let endMs = toMs;;) {
+    const atMs = hash.expiryBefore(endMs);
+    if (atMs < fromMs) return count;
+    if (isExpiredAt(rules, atMs, logTimeMs)) {
+      count += hash.countExpiringBefore(endMs) - hash.countExpiringBefore(atMs);
+    }
+    endMs = atMs;
   }
-  return count;
 }
 
 /** Whether all fields have expired at `logTimeMs`, so that the hash no longer exists. */
@@ -30,7 +34,7 @@ export function haveAllFieldsExpired(
 ): boolean {
   const { fromMs, toMs } = uncertainExpiries(rules, logTimeMs);
   if (hash.countExpiringBefore(toMs) < hash.size) return false;
-  for (let atMs = toMs; (atMs = hash.expiryBefore(atMs)) >= fromMs;) {
+  for (let atMs = hash.expiryBefore(toMs); atMs >= fromMs; atMs = hash.expiryBefore(atMs)) {
     if (!isExpiredAt(rules, atMs, logTimeMs)) return false;
   }
   return true;
@@ -44,7 +48,8 @@ function uncertainExpiries(
   { version, wall }: Rules,
   logTimeMs: number,
 ): { readonly fromMs: number; readonly toMs: number } {
-  let [leastMs, mostMs] = [wall.offsetMs, wall.offsetMs];
+  let leastMs = wall.offsetMs;
+  let mostMs = wall.offsetMs;
   for (const { offsetMs } of wall.past) {
     leastMs = Math.min(leastMs, offsetMs);
     mostMs = Math.max(mostMs, offsetMs);

@@ -13,14 +13,42 @@ export function isOutOfDescriptors(error: unknown): boolean {
   return ["EMFILE", "ENFILE"].includes(errnoOf(error) ?? "");
 }
 
-/** Makes a file's data durable. */
-export function syncFile(disk: Disk, path: string): void {
-  const fd = disk.open(path, "r+");
+/** Opens a file, passes its descriptor to `use`, and closes it. */
+export function withFile<T>(
+  disk: Disk,
+  path: string,
+  flags: "r" | "r+" | "w",
+  use: (fd: number) => T,
+): T {
+  const fd = disk.open(path, flags);
   try {
-    disk.sync(fd);
+    return use(fd);
   } finally {
     disk.close(fd);
   }
+}
+
+/** Writes all of `bytes` at `position`, because one write may take only a part. */
+export function writeAll(disk: Disk, fd: number, bytes: Uint8Array, position: number): void {
+  for (let done = 0; done < bytes.length;) {
+    done += disk.write(fd, bytes, done, bytes.length - done, position + done);
+  }
+}
+
+/** Fills `into` from `position` on. Returns the bytes read: fewer only at the end of the file. */
+export function readAll(disk: Disk, fd: number, into: Uint8Array, position: number): number {
+  let done = 0;
+  while (done < into.length) {
+    const count = disk.read(fd, into, done, into.length - done, position + done);
+    if (count === 0) break;
+    done += count;
+  }
+  return done;
+}
+
+/** Makes a file's data durable. */
+export function syncFile(disk: Disk, path: string): void {
+  withFile(disk, path, "r+", (fd) => disk.sync(fd));
 }
 
 /** Like `syncFile`, without blocking the event loop. A missing file needs no fsync. */
@@ -36,15 +64,10 @@ export async function syncFileInBackground(disk: Disk, path: string): Promise<vo
 
 /** Writes a whole file. Its data are durable when this returns, but its name may not be. */
 export function writeWhole(disk: Disk, path: string, content: Uint8Array): void {
-  const fd = disk.open(path, "w");
-  try {
-    for (let done = 0; done < content.length;) {
-      done += disk.write(fd, content, done, content.length - done, done);
-    }
+  withFile(disk, path, "w", (fd) => {
+    writeAll(disk, fd, content, 0);
     disk.sync(fd);
-  } finally {
-    disk.close(fd);
-  }
+  });
 }
 
 /** Replaces a file atomically. The new file is durable when this returns. */

@@ -1,6 +1,7 @@
 import type { Bytes } from "../base/bytes.ts";
 import { STATE_VERSION_FIRST } from "../state_versions.ts";
-import type { Collections, CollectionType, LongString } from "./collections/types.ts";
+import type { PagedString } from "./collections/long_string.ts";
+import type { Collections, CollectionType } from "./collections/types.ts";
 import type { TenantId } from "./databases.ts";
 import type { KeyUsage } from "./keys/key_usage.ts";
 import type { RawKeys } from "./keys/raw_keys.ts";
@@ -34,7 +35,7 @@ export interface KeyRecord {
   /** The value of a string. "" for collections, whose elements have their own operations. */
   readonly value: Bytes;
   /** Access to the parts of a long string. Reading `value` joins all parts. */
-  readonly long?: LongString;
+  readonly long?: PagedString;
   /** A point in log time (see wall_offsets.ts), or NO_EXPIRY. Storage compares it with no clock. */
   readonly expireAtMs: number;
   /** For a hash: the earliest expiry of a field, or NO_EXPIRY. */
@@ -150,8 +151,6 @@ export interface RedisOperations {
    * not part of the state and differs between nodes.
    */
   idleSeconds(db: number, key: Bytes): number;
-  /** The value of a string. Undefined when the key does not exist or has another type. */
-  getBinary(db: number, key: Bytes): Bytes | undefined;
   /**
    * Makes `key` a string with this value and replaces any old value. `encoding` is the reply of
    * OBJECT ENCODING if it differs from that for a value from SET.

@@ -1,7 +1,7 @@
 import { join } from "node:path";
 import { Prng } from "../base/prng.ts";
 import type { Disk } from "./disk_interface.ts";
-import { isDiskFull } from "./files.ts";
+import { isDiskFull, withFile, writeAll } from "./files.ts";
 
 /** The size of a full reserve, unless SHARE_MAX makes it smaller. */
 const BYTES_MAX = 4 * 1024 * 1024;
@@ -133,7 +133,8 @@ export class DiskReserve {
       this.#cut();
       return false;
     }
-    this.#left[USES.find((use) => this.#left[use] < SHARES[use])!]++;
+    const refilled = USES.find((use) => this.#left[use] < SHARES[use])!;
+    this.#left[refilled]++;
     if (this.#parts === PARTS) {
       this.isSpent = false;
       this.#filling = undefined;
@@ -142,27 +143,17 @@ export class DiskReserve {
   }
 
   #grow(): void {
-    const fd = this.#disk.open(this.#path, this.#parts === 0 ? "w" : "r+");
-    const from = this.#parts * this.#partBytes;
-    const part = this.#filling ??= noise(this.#partBytes);
-    try {
-      for (let done = 0; done < part.length;) {
-        done += this.#disk.write(fd, part, done, part.length - done, from + done);
-      }
-    } finally {
-      this.#disk.close(fd);
-    }
+    withFile(this.#disk, this.#path, this.#parts === 0 ? "w" : "r+", (fd) => {
+      this.#filling ??= noise(this.#partBytes);
+      writeAll(this.#disk, fd, this.#filling, this.#parts * this.#partBytes);
+    });
   }
 
   /** Truncates the file to the parts that are left. */
   #cut(): void {
     if (this.#parts === 0) return this.#disk.remove(this.#path);
-    const fd = this.#disk.open(this.#path, "r+");
-    try {
-      this.#disk.truncate(fd, this.#parts * this.#partBytes);
-    } finally {
-      this.#disk.close(fd);
-    }
+    const bytes = this.#parts * this.#partBytes;
+    withFile(this.#disk, this.#path, "r+", (fd) => this.#disk.truncate(fd, bytes));
   }
 }
 

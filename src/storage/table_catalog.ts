@@ -26,6 +26,11 @@ const OF_KEYS = {
   salvagedAs: undefined,
 } as const;
 
+const SMALL_SIDE_TABLE = { isSideTable: true, isLarge: false } as const;
+
+/** A table of numbered byte strings: see metadata/rows_table.ts. */
+const NUMBERED_ROWS = { ...SMALL_SIDE_TABLE, columns: "position data tenant" } as const;
+
 /** The tables of state.db, small ones first. */
 const DECLARATIONS = {
   applied: {
@@ -47,74 +52,43 @@ const DECLARATIONS = {
     salvagedAs: undefined,
   },
   acl_user: {
+    ...SMALL_SIDE_TABLE,
     columns: "name rules",
-    isSideTable: true,
-    isLarge: false,
     compared: ["name", "rules"],
     salvagedAs: "users (check ACL LIST before clients connect)",
   },
   setting: {
+    ...SMALL_SIDE_TABLE,
     columns: "name value",
-    isSideTable: true,
-    isLarge: false,
     compared: ["name", "value"],
     salvagedAs: "settings of CONFIG SET",
   },
   tenant: {
+    ...SMALL_SIDE_TABLE,
     columns: "name definition",
-    isSideTable: true,
-    isLarge: false,
     compared: ["name", "definition"],
     salvagedAs: "tenants (check balsa tenant list)",
   },
-  library: {
-    columns: "position data tenant",
-    isSideTable: true,
-    isLarge: false,
-    compared: ["data"],
-    salvagedAs: "function libraries",
-  },
-  script: {
-    columns: "position data tenant",
-    isSideTable: true,
-    isLarge: false,
-    compared: ["data"],
-    salvagedAs: "cached scripts",
-  },
-  waiter: {
-    columns: "position data tenant",
-    isSideTable: true,
-    isLarge: false,
-    compared: ["data"],
-    salvagedAs: "blocked commands",
-  },
+  library: { ...NUMBERED_ROWS, compared: ["data"], salvagedAs: "function libraries" },
+  script: { ...NUMBERED_ROWS, compared: ["data"], salvagedAs: "cached scripts" },
+  waiter: { ...NUMBERED_ROWS, compared: ["data"], salvagedAs: "blocked commands" },
   held: {
-    columns: "position data tenant",
-    isSideTable: true,
-    isLarge: false,
+    ...NUMBERED_ROWS,
     compared: ["data"],
     salvagedAs: "popped elements that await their delivery",
   },
   // Each node keeps the replies that it has memory for.
-  session: {
-    columns: "position data tenant",
-    isSideTable: true,
-    isLarge: false,
-    compared: [],
-    salvagedAs: "sessions of proxies",
-  },
+  session: { ...NUMBERED_ROWS, compared: [], salvagedAs: "sessions of proxies" },
   piece: {
+    ...SMALL_SIDE_TABLE,
     columns: "node start total data",
-    isSideTable: true,
-    isLarge: false,
     compared: [],
     salvagedAs: "parts of an unfinished large command",
   },
   purge_owner: { ...OF_KEYS, columns: "owner" },
   idempotency: {
+    ...SMALL_SIDE_TABLE,
     columns: "id key fingerprint expire_at_ms reply tenant",
-    isSideTable: true,
-    isLarge: false,
     compared: ["key", "fingerprint", "reply"],
     salvagedAs: "idempotency keys",
   },

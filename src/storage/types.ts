@@ -5,7 +5,7 @@ import type { JsonOperations } from "./json/document.ts";
 import type { PagedCountMin, PagedCuckoo, PagedTDigest } from "./sketches/sketch.ts";
 import type { PagedTopK } from "./sketches/top_k.ts";
 import type { PagedSeries } from "./time_series/series.ts";
-import type { VectorSetOperations } from "./vectors/vector_set.ts";
+import type { PagedVectorSet } from "./vectors/vector_set.ts";
 
 /**
  * The overhead that maxmemory counts for a key besides its name and value, and for an element
@@ -18,7 +18,7 @@ export const ELEMENT_BYTES = 32;
 export interface ModuleValues {
   readonly "ReJSON-RL": JsonOperations;
   readonly "MBbloom--": BloomOperations;
-  readonly vectorset: VectorSetOperations;
+  readonly vectorset: PagedVectorSet;
   readonly "TSDB-TYPE": PagedSeries;
   readonly array: PagedArray;
   readonly MBbloomCF: PagedCuckoo;

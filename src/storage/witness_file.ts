@@ -50,9 +50,9 @@ export class WitnessFile<T> {
     this.#isWritten = false;
     try {
       this.#bytes.fill(" ", this.#bytes.write(recordText(value), "latin1"));
-      return this.#isWritten =
-        this.#disk.write(this.#fd ?? this.#open(), this.#bytes, 0, FILE_BYTES, 0) ===
-          FILE_BYTES;
+      const fd = this.#fd ?? this.#open();
+      this.#isWritten = this.#disk.write(fd, this.#bytes, 0, FILE_BYTES, 0) === FILE_BYTES;
+      return this.#isWritten;
     } catch (error) {
       if (isDiskFull(error) || isOutOfDescriptors(error)) return false;
       throw error;

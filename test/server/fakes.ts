@@ -7,7 +7,7 @@ import { type Clock, SYSTEM_CLOCK, type Timer } from "../../src/base/clock.ts";
 import type { Logger } from "../../src/base/log.ts";
 import type { PeerLink } from "../../src/server/peer_link.ts";
 import { LogClock } from "../../src/server/cluster/log_clock.ts";
-import type { LogStore } from "../../src/storage/log/types.ts";
+import type { RaftLog } from "../../src/storage/log/raft_log.ts";
 import type { RedisOperations } from "../../src/storage/redis_operations.ts";
 import type { LocalBlocking } from "../../src/server/features/blocked_clients/waiting_commands.ts";
 import { type Pending, Session } from "../../src/server/clients/session.ts";
@@ -104,7 +104,7 @@ export function fakeTime(
   const time = new LogClock({
     clock,
     ops: ops as RedisOperations,
-    log: { betweenAppends: (write) => write() } as Partial<LogStore> as LogStore,
+    log: { betweenAppends: (write) => write() } as Partial<RaftLog> as RaftLog,
     logger: { debug() {}, info() {}, warn() {}, error() {} },
     uptime: () => undefined,
   });

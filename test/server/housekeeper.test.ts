@@ -57,7 +57,7 @@ test("memory is released after a period without key accesses, and after a start"
   expect(givenBack).toEqual([5000, 100_000]);
   // Scans yield only while keys are used.
   expect([9000, 30_000, 70_000].map((ms) => paces.get(ms))).toEqual([false, true, false]);
-  for (let i = 0; i < 100; i++) expect(ops.getBinary(0, `k${i}`)).toBe("59000");
+  for (let i = 0; i < 100; i++) expect(ops.find(0, `k${i}`)?.value).toBe("59000");
   // A few uses, as those of a program that watches the node, keep nothing awake.
   run(180_000, () => void ops.find(0, "k1"));
   expect(givenBack).toEqual([5000, 100_000, 160_000]);

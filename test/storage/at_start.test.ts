@@ -238,7 +238,7 @@ test.each(["state.db", "log.db"])(
         change(path, name, (bytes) => bytes[at] ^= bit);
         try {
           const opened = open(path);
-          expect(opened.ops.getBinary(0, "key7")).toBe("a".repeat(100));
+          expect(opened.ops.find(0, "key7")?.value).toBe("a".repeat(100));
           write(opened, "b");
           await opened.close();
         } catch (error) {
@@ -300,7 +300,7 @@ test("a start installs the snapshot at which the log begins, also beside a newer
   await Promise.all([leader.close(), follower.close()]);
   let started!: NodeStorage;
   expect(() => started = open(path)).not.toThrow();
-  expect([started.ops.applied.index, started.ops.getBinary(0, "key0")])
+  expect([started.ops.applied.index, started.ops.find(0, "key0")?.value])
     .toEqual([wanted.index, "a".repeat(100)]);
   await started.close();
 });

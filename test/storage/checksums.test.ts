@@ -94,7 +94,7 @@ test("rows of 0.2.0 are readable immediately, and get their checksums in the bac
   expect(unchecked()).toBeGreaterThan(2500);
   for (let restarts = 0; unchecked() > 0; restarts++) {
     const ops = new SqlRedisOperations(sql, OPTIONS);
-    expect([restarts < 10, ops.getBinary(0, "key2999")]).toEqual([true, "value2999"]);
+    expect([restarts < 10, ops.find(0, "key2999")?.value]).toEqual([true, "value2999"]);
     expect(scanState(sql, { withDigest: true }).digest).toBe(digest);
     for (let step = 0; step < 20; step++) ops.flushStep(0);
   }

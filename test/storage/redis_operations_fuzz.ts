@@ -307,7 +307,7 @@ class Fuzz {
         const record = ops.find(db, key);
         if (record === undefined) return "absent";
         const { type, value, expireAtMs, size } = record;
-        return JSON.stringify([type, value, String(expireAtMs), size, ops.getBinary(db, key)]);
+        return JSON.stringify([type, value, String(expireAtMs), size]);
       };
       this.#compare(`find ${db} ${JSON.stringify(key)}`, found);
       this.#compare(`size ${db}`, (ops) => `${ops.size(db)} ${ops.sizeWithExpiry(db)}`);

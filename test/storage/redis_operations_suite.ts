@@ -62,7 +62,7 @@ function oneKey(check: Check, get: () => StateStorage): void {
     const values = ["", "a", ALL_BYTES, "\0", "caf\xe9", "x".repeat(100_000), "123", "1.50"];
     for (const value of values) {
       ops.set(0, value, value, NO_EXPIRY);
-      expect(ops.getBinary(0, value) === value).toBe(true);
+      expect(ops.find(0, value)?.value === value).toBe(true);
     }
     expect(ops.size(0)).toBe(values.length);
     for (const value of values) expect(ops.find(0, value)?.value === value).toBe(true);
@@ -82,7 +82,7 @@ function oneKey(check: Check, get: () => StateStorage): void {
     const ops = get();
     ops.set(2, "a", "old", 5000);
     ops.mset(2, [["a", "1"], ["b", "2"], ["a", "3"]]);
-    expect(["a", "b"].map((key) => ops.getBinary(2, key))).toEqual(["3", "2"]);
+    expect(["a", "b"].map((key) => ops.find(2, key)?.value)).toEqual(["3", "2"]);
     expect(ops.find(2, "a")!.expireAtMs).toBe(NO_EXPIRY);
   });
   check("del: true once; a key made again has a new version", () => {
@@ -124,7 +124,7 @@ function oneKey(check: Check, get: () => StateStorage): void {
     ops.set(0, "a", "2", NO_EXPIRY);
     expect(ops.find(0, "b")).toMatchObject({ value: "1", expireAtMs: 4000 });
     expect(ops.copy(0, "absent", 0, "b")).toBe(false);
-    expect(ops.getBinary(0, "b")).toBe("1");
+    expect(ops.find(0, "b")?.value).toBe("1");
   });
 }
 
@@ -260,7 +260,7 @@ function oneDatabase(check: Check, get: () => Subject): void {
     ops.set(5, "b", "5", NO_EXPIRY);
     ops.swap(0, 5);
     ops.swap(3, 3);
-    expect([ops.getBinary(0, "a"), ops.getBinary(5, "a")]).toEqual(["5", "0"]);
+    expect([ops.find(0, "a")?.value, ops.find(5, "a")?.value]).toEqual(["5", "0"]);
     expect([ops.size(0), ops.size(5), ops.sizeWithExpiry(5)]).toEqual([2, 1, 1]);
     expect(ops.expired(100, 10)).toEqual([{ db: 5, key: "a" }]);
     settle();

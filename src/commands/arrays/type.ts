@@ -133,5 +133,5 @@ export const arrayType: ModuleType<typeof ARRAY, ArrayContents> = {
     }
     if (insertedAt !== undefined) yield { command: ["ARSEEK", key, `${BigInt(insertedAt) + 1n}`] };
   },
-  memoryBytes: (array) => array.memoryBytes,
+  memoryBytes: (array) => array.elementBytes,
 };

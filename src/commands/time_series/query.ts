@@ -1,8 +1,8 @@
 /** The commands that read one series. */
 
+import { lowerBound } from "../../base/arrays.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { MapReply, type Reply, Status, wrongArity } from "../../resp/reply.ts";
-import { indexOfTime } from "../../storage/time_series/chunk.ts";
 import type { PagedSeries } from "../../storage/time_series/series.ts";
 import type { DataContext } from "../data_context.ts";
 import { parseDouble, shortDoubleReply } from "../numbers/double.ts";
@@ -135,7 +135,7 @@ export function info(context: DataContext, argv: readonly Bytes[]): Reply {
   const isDebug = argv.length === 3 && optionName(argv[2]) === "debug";
   return namedValues({
     totalSamples: series.sampleCount,
-    memoryUsage: series.memoryBytes,
+    memoryUsage: series.elementBytes,
     firstTimestamp: firstTimeOf(series),
     lastTimestamp: series.lastTime,
     retentionTime: settings.retentionMs,
@@ -158,7 +158,7 @@ function firstTimeOf(series: PagedSeries): number {
   const start = series.chunkFor(series.oldestKept);
   if (start === undefined || start >= series.oldestKept) return start ?? 0;
   const { times } = series.chunk(start);
-  return times[indexOfTime(times, series.oldestKept)] ?? series.chunkAfter(start)!;
+  return times[lowerBound(times, series.oldestKept)] ?? series.chunkAfter(start)!;
 }
 
 function chunksOf(context: DataContext, series: PagedSeries): Reply[] {

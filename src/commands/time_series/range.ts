@@ -1,6 +1,7 @@
 /** Reads a range of one series, with filters and aggregation. */
 
-import { indexOfTime, type Samples } from "../../storage/time_series/chunk.ts";
+import { lowerBound } from "../../base/arrays.ts";
+import { type Samples } from "../../storage/time_series/chunk.ts";
 import { type PagedSeries, TIME_SERIES } from "../../storage/time_series/series.ts";
 import { COST, Outdated, type Task } from "../search/task.ts";
 import { TIME_MAX } from "./arguments.ts";
@@ -82,7 +83,7 @@ export class Scanner {
       if (start === undefined || start > high) break;
       const chunk = series.chunk(start);
       const { times } = chunk;
-      if (!visit(chunk, indexOfTime(times, low), indexOfTime(times, high + 1))) return false;
+      if (!visit(chunk, lowerBound(times, low), lowerBound(times, high + 1))) return false;
       if (isReverse) high = start - 1;
       else low = series.chunkAfter(start) ?? Infinity;
       if (this.#reading.shouldYield(COST.medium + times.length / 32)) yield* this.#pause();

@@ -170,7 +170,7 @@ export const timeSeriesType: ModuleType<typeof TIME_SERIES, SeriesContents> = {
   write: writeRdb,
   rebuild,
   addPart,
-  memoryBytes: (series) => series.memoryBytes,
+  memoryBytes: (series) => series.elementBytes,
   renamed: renameInRules,
   copied: dropRules,
 };

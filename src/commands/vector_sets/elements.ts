@@ -1,7 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { parseInt64 } from "../../base/int64.ts";
 import { BooleanReply, err, ErrorReply, type Reply, Status } from "../../resp/reply.ts";
-import type { VectorSetHeader, VectorSetOperations } from "../../storage/vectors/vector_set.ts";
+import type { PagedVectorSet, VectorSetHeader } from "../../storage/vectors/vector_set.ts";
 import type { Command } from "../command.ts";
 import { fail } from "../command_error.ts";
 import type { DataContext } from "../data_context.ts";
@@ -85,7 +85,7 @@ function checkHeader(header: VectorSetHeader, asked: VectorSetHeader): void {
 /** A command on an existing set. `missing` is the reply without the key. */
 function onSet(
   missing: Reply,
-  run: (set: VectorSetOperations, argv: readonly Bytes[], context: DataContext) => Reply,
+  run: (set: PagedVectorSet, argv: readonly Bytes[], context: DataContext) => Reply,
 ): DataRun {
   return (context, argv) => {
     const set = context.read(argv[1], VECTOR_SET);
@@ -94,7 +94,7 @@ function onSet(
 }
 
 /** VEMB key element [RAW] */
-function vemb(set: VectorSetOperations, [, , name, option, more]: readonly Bytes[]): Reply {
+function vemb(set: PagedVectorSet, [, , name, option, more]: readonly Bytes[]): Reply {
   if (more !== undefined || (option ?? "RAW").toUpperCase() !== "RAW") return err("invalid option");
   const id = set.idOf(name);
   if (id === 0) return null;
@@ -111,7 +111,7 @@ function vemb(set: VectorSetOperations, [, , name, option, more]: readonly Bytes
 }
 
 /** VINFO key. There is no graph, so it has one level. */
-function vinfo(set: VectorSetOperations): Reply {
+function vinfo(set: PagedVectorSet): Reply {
   const { quantization, links, dimensions, inputDimensions, attributes } = set.header();
   return namedValues({
     "quant-type": new Status(QUANTIZATION_NAMES[quantization]),

@@ -2,7 +2,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import { REPLY_STRING_BYTES } from "../../constants.ts";
 import { ByProtocolReply, MapReply, type Reply, WRONG_TYPE } from "../../resp/reply.ts";
 import { Probe } from "../../storage/vectors/probe.ts";
-import type { VectorSetOperations } from "../../storage/vectors/vector_set.ts";
+import type { PagedVectorSet } from "../../storage/vectors/vector_set.ts";
 import type { Command } from "../command.ts";
 import { fail } from "../command_error.ts";
 import { FIRST_KEY } from "../define.ts";
@@ -50,7 +50,7 @@ interface Neighbor {
 function* nearest(
   context: TaskContext,
   key: Bytes,
-  set: VectorSetOperations,
+  set: PagedVectorSet,
   request: Request,
   spare = SPARE,
 ): Task<Neighbor[]> {
@@ -112,7 +112,7 @@ function readSet(
   { client, node }: LocalContext,
   key: Bytes,
   missing: Reply,
-  read: (context: TaskContext, set: VectorSetOperations) => Task<Reply>,
+  read: (context: TaskContext, set: PagedVectorSet) => Task<Reply>,
 ): Reply | Promise<Reply> {
   return node.search.run(client, {
     key,

@@ -101,5 +101,5 @@ export const vectorSetType: ModuleType<typeof VECTOR_SET, VectorSetContents> = {
     }
     addAll(set, elements());
   },
-  memoryBytes: (set) => set.dataBytes,
+  memoryBytes: (set) => set.elementBytes,
 };

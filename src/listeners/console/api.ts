@@ -5,21 +5,18 @@ import { ErrorReply, type MapReply, type Reply, Status } from "../../resp/reply.
 import { VERSION_NAME } from "../../server/clients/versions.ts";
 import { isDiagnostic, type PeerCommands } from "../../server/features/monitoring/peer_commands.ts";
 import { senderTenant } from "../http/auth.ts";
-import type { BodyReader } from "../http/body.ts";
-import type { HttpCommands } from "../http/commands.ts";
 import { type HttpContext, type HttpEnv, orRefuse, Refused, send } from "../http/context.ts";
 import { jsonOf } from "../http/json.ts";
-import type { HttpResponses } from "../http/response.ts";
-import type { Sender, Senders } from "../http/senders.ts";
+import type { Sender } from "../http/senders.ts";
 import { reportOf } from "../http/tenant_routes.ts";
 import {
-  type HttpExecutor,
   HttpProblem,
   type HttpRefusal,
   NO_BACKUPS,
   NO_CLUSTER,
   NOT_FOR_TENANTS,
 } from "../http/types.ts";
+import type { HttpParts } from "../http_parts.ts";
 import type {
   Argv,
   EarlierValuesRequest,
@@ -86,12 +83,7 @@ export interface ConsoleServices {
   readonly earlierValues?: EarlierValues;
 }
 
-export interface ConsoleApiOptions {
-  readonly executor: HttpExecutor;
-  readonly commands: HttpCommands;
-  readonly responses: HttpResponses;
-  readonly senders: Senders;
-  readonly bodies: BodyReader;
+export interface ConsoleApiOptions extends HttpParts {
   /** Absent without a console. */
   readonly services: ConsoleServices | undefined;
 }

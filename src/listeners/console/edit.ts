@@ -22,9 +22,8 @@ const READS: ReadonlySet<Bytes> = new Set(
 );
 const WRITES: ReadonlySet<Bytes> = new Set(
   ("UNLINK RENAMENX RESTORE EXPIRE PEXPIREAT PERSIST SET JSON.SET LPUSH RPUSH LPOP RPOP LSET " +
-    "LINSERT LREM HSET HSETEX HDEL HPEXPIREAT SADD SREM ZADD ZREM XADD XDEL XACK XCLAIM").split(
-      " ",
-    ),
+    "LINSERT LREM HSET HSETEX HDEL HPEXPIREAT SADD SREM ZADD ZREM XADD XDEL XACK XCLAIM")
+    .split(" "),
 );
 
 /**
@@ -119,13 +118,13 @@ function asChecked(argv: Argv): Argv {
 }
 
 function scriptOf(conditions: readonly Condition[], writes: readonly Argv[]): Argv {
-  const words = ["EVAL", COMPARE_AND_SET, "1", writes[0][1], `${conditions.length}`];
-  const addList = (list: Argv) => pushAll(words, [`${list.length}`, ...list]);
+  const argv = ["EVAL", COMPARE_AND_SET, "1", writes[0][1], `${conditions.length}`];
+  const addList = (list: Argv) => pushAll(argv, [`${list.length}`, ...list]);
   for (const { read, path = [], reply, isNegated } of conditions) {
     addList(read);
     addList(path.map(String));
-    words.push(reply, isNegated ? "1" : "0");
+    argv.push(reply, isNegated ? "1" : "0");
   }
   writes.forEach(addList);
-  return words;
+  return argv;
 }

@@ -2,11 +2,11 @@ import { Hono } from "hono";
 import { type Bytes, fromUint8Array, utf8Decode } from "../../base/bytes.ts";
 import { queryArguments } from "../http/arguments.ts";
 import type { Access } from "../http/auth.ts";
-import type { BodyReader } from "../http/body.ts";
 import { type HttpEnv, orRefuse, Refused } from "../http/context.ts";
-import { type Senders, UNAUTHORIZED } from "../http/senders.ts";
-import { type HttpExecutor, HttpProblem, NO_BACKUPS } from "../http/types.ts";
+import { UNAUTHORIZED } from "../http/senders.ts";
+import { HttpProblem, NO_BACKUPS } from "../http/types.ts";
 import { BACKUP_COMMAND } from "../http/route_access.ts";
+import type { HttpParts } from "../http_parts.ts";
 import type { KeyRestores } from "./restore_state.ts";
 
 const FIND = "/backups/restore";
@@ -28,20 +28,14 @@ const EVENTS: Readonly<Record<string, string>> = {
   [CANCEL]: "restore cancelled",
 };
 
-export interface RestoreRoutesOptions {
-  /** Absent where restores cannot run. */
-  readonly restores: KeyRestores | undefined;
-  readonly executor: Pick<HttpExecutor, "audit">;
-  readonly senders: Senders;
-  readonly bodies: BodyReader;
-}
-
 /**
  * A restore of keys, for users who may make a backup and write keys. GET reports its state. POST
- * takes its parameters from the query or, as forms send them, from the body.
+ * takes its parameters from the query or, as forms send them, from the body. `restores` is
+ * undefined where restores cannot run.
  */
 export function restoreRoutes(
-  { executor, restores, senders, bodies }: RestoreRoutesOptions,
+  { executor, senders, bodies }: HttpParts,
+  restores: KeyRestores | undefined,
 ): Hono<HttpEnv> {
   return new Hono<HttpEnv>()
     .get(FIND, (c) => c.json(orRefuse(restores ?? NO_BACKUPS).state))
@@ -56,20 +50,20 @@ export function restoreRoutes(
       };
       if (access() === "none") throw new Refused(UNAUTHORIZED);
       if (restores === undefined) throw new Refused(NO_BACKUPS);
-      const page = c.req.path;
+      const route = c.req.path;
       const given = orRefuse(
-        parametersOf(`${target.query}&${fromUint8Array(body)}`, PARAMETERS[page]),
+        parametersOf(`${target.query}&${fromUint8Array(body)}`, PARAMETERS[route]),
       );
       orRefuse(databaseProblem(given.get("db") ?? "", senders.databaseCount(sender.access)));
-      orRefuse(ask(restores, page, given, access));
-      executor.audit.record(EVENTS[page], sender.client, { route: page });
+      orRefuse(runRoute(restores, route, given, access));
+      executor.audit.record(EVENTS[route], sender.client, { route });
       return c.json(restores.state);
     });
 }
 
-function ask(
+function runRoute(
   restores: KeyRestores,
-  page: string,
+  route: string,
   given: ReadonlyMap<string, Bytes>,
   access: () => Access,
 ): HttpProblem | undefined {
@@ -77,10 +71,10 @@ function ask(
     const value = given.get(name) ?? "";
     return value === "" ? undefined : utf8Decode(value);
   };
-  if (page !== FIND) {
+  if (route !== FIND) {
     const id = textOf("id");
     if (id === undefined) return NO_ID;
-    if (page === CANCEL) return restores.cancel(id);
+    if (route === CANCEL) return restores.cancel(id);
     const existing = textOf("existing") ?? "keep";
     if (existing !== "keep" && existing !== "replace" && existing !== "unchanged") {
       return WRONG_EXISTING;

@@ -70,8 +70,7 @@ export class ChangeStream implements EventSource {
   isDropped = false;
   readonly #changes: ChangeSource;
   readonly #filter: ChangeFilter;
-  readonly #onClose: () => void;
-  readonly #hasSpace: (bytes: number) => boolean;
+  readonly #owner: ChangeStreamOwner;
   #cursor: ChangeCursor;
   #isOpened = false;
 
@@ -79,13 +78,12 @@ export class ChangeStream implements EventSource {
     changes: ChangeSource,
     cursor: ChangeCursor,
     filter: ChangeFilter,
-    { onClose, hasSpace }: ChangeStreamOwner,
+    owner: ChangeStreamOwner,
   ) {
-    this.#hasSpace = hasSpace;
     this.#changes = changes;
     this.#cursor = cursor;
     this.#filter = filter;
-    this.#onClose = onClose;
+    this.#owner = owner;
   }
 
   next(): string {
@@ -130,7 +128,7 @@ export class ChangeStream implements EventSource {
   }
 
   close(): void {
-    this.#onClose();
+    this.#owner.onClose();
   }
 
   /** The next events of an entry, up to about `CHUNK_CHARS`. */
@@ -143,7 +141,7 @@ export class ChangeStream implements EventSource {
     for (; at < changes.length && text.length < CHUNK_CHARS; at++) {
       if (!concerns(changes[at], this.#filter)) continue;
       const { key } = changes[at];
-      if (key.length >= LONG_KEY_BYTES && !this.#hasSpace(conversionBytes(key))) {
+      if (key.length >= LONG_KEY_BYTES && !this.#owner.hasSpace(conversionBytes(key))) {
         this.isOver = this.isDropped = true;
         text += dropped("a key is too large for the free memory of this node");
         break;

@@ -39,7 +39,7 @@ export interface EventSource {
 export type SourceMaker = (wake: () => void, queue: EventQueue) => EventSource;
 
 /** The callbacks to the owner of a stream. */
-interface Keeper {
+interface StreamOwner {
   readonly sent: (bytes: number) => void;
   readonly closed: (stream: EventStream, isDropped: boolean) => void;
 }
@@ -51,7 +51,7 @@ interface Keeper {
 export class EventStream implements BodyStream, MessageReader {
   readonly isEndless = true;
   readonly #source: EventSource;
-  readonly #keeper: Keeper;
+  readonly #owner: StreamOwner;
   readonly #messages: SharedMessages;
   readonly #queue: EventQueue;
   /** Set while the client waits for more events. */
@@ -67,8 +67,8 @@ export class EventStream implements BodyStream, MessageReader {
   /** Whether there are events that the client has not read. */
   #isBehind = false;
 
-  constructor(make: SourceMaker, messages: SharedMessages, keeper: Keeper) {
-    this.#keeper = keeper;
+  constructor(make: SourceMaker, messages: SharedMessages, owner: StreamOwner) {
+    this.#owner = owner;
     this.#messages = messages;
     this.#queue = new EventQueue(messages);
     this.#source = make(() => this.wake(), this.#queue);
@@ -172,7 +172,7 @@ export class EventStream implements BodyStream, MessageReader {
     this.#silentBeats = 0;
     this.#messages.onAllocate(2 * text.length);
     const bytes = utf8Encode(text);
-    this.#keeper.sent(bytes.length);
+    this.#owner.sent(bytes.length);
     return bytes;
   }
 
@@ -180,6 +180,6 @@ export class EventStream implements BodyStream, MessageReader {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#source.close();
-    this.#keeper.closed(this, this.#source.isDropped);
+    this.#owner.closed(this, this.#source.isDropped);
   }
 }

@@ -17,24 +17,16 @@ import { noPermission } from "../http/permissions.ts";
 import type { HttpRequest } from "../http/protocol/request_body.ts";
 import type { BodyStream } from "../http/protocol/response.ts";
 import { asksForStale } from "../http/request_options.ts";
-import type { HttpResponses } from "../http/response.ts";
 import { ROUTE_ACCESS } from "../http/route_access.ts";
-import { type Senders, UNAUTHORIZED } from "../http/senders.ts";
-import { type ChangeSource, type HttpExecutor, HttpProblem, NOT_STARTED } from "../http/types.ts";
+import { UNAUTHORIZED } from "../http/senders.ts";
+import { type ChangeSource, HttpProblem, NOT_STARTED } from "../http/types.ts";
+import type { HttpParts } from "../http_parts.ts";
 import { ChangeStream, goneProblem, NO_FEED, parseCursor } from "./change_stream.ts";
 import { channelStream } from "./channel_stream.ts";
-import type { EventSource, SourceMaker } from "./event_stream.ts";
+import type { SourceMaker } from "./event_stream.ts";
 import { LineStream, type LineStreamOptions } from "./line_stream.ts";
-import type { EventStreams } from "./streams.ts";
 
-export interface EventRoutesOptions {
-  readonly executor: Pick<
-    HttpExecutor,
-    "audit" | "users" | "state" | "changes" | "pubsub" | "monitors"
-  >;
-  readonly senders: Senders;
-  readonly responses: HttpResponses;
-  readonly streams: EventStreams;
+export interface EventRoutesOptions extends HttpParts {
   /** The most output that may wait for a subscriber or monitor. */
   readonly waitingCharsMax: () => number;
   readonly messages: SharedMessages;
@@ -158,7 +150,7 @@ function changesSource(
   query: string,
   headers: HttpRequest["headers"],
   { appliedIndex, replacedAt, sees, hasSpace }: ChangesReader,
-): ((wake: () => void) => EventSource) | HttpProblem {
+): SourceMaker | HttpProblem {
   if (changes === undefined) return NOT_STARTED;
   if (changes.isSharded) return NO_FEED;
   const given = parameters(query);

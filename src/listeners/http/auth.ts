@@ -79,7 +79,7 @@ export function defaultDatabase(access: Access): number {
 }
 
 export interface Tokens {
-  /** Tokens with full access. */
+  /** Tokens with full access. Without any, only ACL users can authenticate. */
   readonly tokens: readonly string[];
   /** Tokens with read-only access. */
   readonly readonlyTokens?: readonly string[];

@@ -3,28 +3,19 @@ import type { Bytes } from "../../base/bytes.ts";
 import type { CopyFormat } from "../../commands/server/cluster_view.ts";
 import { ErrorReply } from "../../resp/reply.ts";
 import { DATA_DOWNLOADED } from "../../server/clients/audit_log.ts";
-import type { HttpCounts } from "../../server/metrics/metrics.ts";
+import type { HttpParts } from "../http_parts.ts";
 import { queryArguments } from "./arguments.ts";
 import { type HttpEnv, orRefuse, Refused, send, sendJson } from "./context.ts";
 import { backupBody } from "./reply_body.ts";
-import { BINARY_TYPE, type HttpResponses } from "./response.ts";
-import type { Senders } from "./senders.ts";
-import { type HttpExecutor, HttpProblem, NO_BACKUPS, NOT_STARTED, notWithShards } from "./types.ts";
+import { BINARY_TYPE } from "./response.ts";
+import { HttpProblem, NO_BACKUPS, NOT_STARTED, notWithShards } from "./types.ts";
 import { BACKUP_COMMAND } from "./route_access.ts";
-
-export interface BackupRoutesOptions {
-  readonly executor: Pick<HttpExecutor, "audit" | "execute" | "state" | "copies" | "backups">;
-  readonly senders: Senders;
-  readonly responses: HttpResponses;
-  readonly counts: HttpCounts;
-}
 
 /**
  * `GET /backup` sends a copy of this node's data, with all that was written before the request.
  * `GET /backups` reports what can be restored from the location of the continuous backup.
  */
-export function backupRoutes(options: BackupRoutesOptions): Hono<HttpEnv> {
-  const { executor, senders, responses, counts } = options;
+export function backupRoutes({ executor, senders, responses, counts }: HttpParts): Hono<HttpEnv> {
   return new Hono<HttpEnv>()
     .get("/backup", async (c) => {
       const format = orRefuse(formatOf(c.get("target").query));
@@ -62,8 +53,8 @@ export function backupRoutes(options: BackupRoutesOptions): Hono<HttpEnv> {
 /** What `?format=` asks for. */
 function formatOf(query: Bytes): CopyFormat | HttpProblem {
   const args = queryArguments(query);
-  const at = args instanceof HttpProblem ? -1 : args.indexOf("format");
-  const format = args instanceof HttpProblem || at < 0 ? "backup" : args[at + 1];
+  if (args instanceof HttpProblem || !args.includes("format")) return "backup";
+  const format = args[args.indexOf("format") + 1];
   return format === "backup" || format === "rdb" ? format : UNKNOWN_FORMAT;
 }
 
@@ -75,8 +66,5 @@ function maybeStale({ text }: ErrorReply): HttpProblem {
   );
 }
 
-const ONE_SHARD = notWithShards(
-  "This file",
-  "use balsa backup or balsa export",
-);
+const ONE_SHARD = notWithShards("This file", "use balsa backup or balsa export");
 const UNKNOWN_FORMAT = new HttpProblem(400, "ERR the format of a backup is backup or rdb");

@@ -4,18 +4,17 @@ import { pushAll } from "../../base/arrays.ts";
 import { type Bytes, freeMemory, fromUint8Array } from "../../base/bytes.ts";
 import { resolve } from "../../commands/table.ts";
 import { ErrorReply } from "../../resp/reply.ts";
+import type { HttpParts } from "../http_parts.ts";
 import { pathArguments, queryArguments, type RequestTarget } from "./arguments.ts";
 import { senderTenant } from "./auth.ts";
-import type { BodyProgress, BodyReader } from "./body.ts";
-import type { HttpCommands } from "./commands.ts";
+import type { BodyProgress } from "./body.ts";
 import { type HttpEnv, isRefusal, Refused, send } from "./context.ts";
 import { withPathExamples } from "./examples.ts";
 import { parseCommand, parseFirstStrings, parsePipeline } from "./json.ts";
 import type { HttpRequest } from "./protocol/request_body.ts";
 import type { HttpResponse } from "./protocol/response.ts";
-import type { HttpResponses } from "./response.ts";
-import type { Sender, Senders } from "./senders.ts";
-import { type HttpExecutor, HttpProblem } from "./types.ts";
+import type { Sender } from "./senders.ts";
+import { HttpProblem } from "./types.ts";
 
 /** The paths that take commands as JSON, with POST. */
 export const JSON_PATHS: readonly string[] = ["/", "/pipeline", "/multi-exec"];
@@ -24,13 +23,7 @@ export const PATH_METHODS: readonly string[] = ["GET", "POST", "PUT"];
 
 type Answer = HttpResponse | Promise<HttpResponse>;
 
-export interface CommandRequestsOptions {
-  readonly executor: Pick<HttpExecutor, "reservations">;
-  readonly commands: HttpCommands;
-  readonly bodies: BodyReader;
-  readonly senders: Senders;
-  readonly responses: HttpResponses;
-}
+type CommandRequestsOptions = Omit<HttpParts, "requests" | "cluster">;
 
 /** `POST /`, `POST /pipeline` and `POST /multi-exec`. */
 export function jsonCommandRoutes(requests: CommandRequests, hasConsole: boolean): Hono<HttpEnv> {

@@ -28,7 +28,7 @@ export class HttpCommands {
     const refused = this.#refusal(argv, sender);
     if (refused !== undefined) return this.#responses.reply(refused, requestOptions.format);
     const command = withIdempotency(argv, requestOptions, "");
-    return this.#senders.execute(sender, [command], how(sender)).then((
+    return this.#senders.execute(sender, [command], executeOptions(sender)).then((
       { replies, position },
     ) =>
       this.#responses.reply(
@@ -42,7 +42,7 @@ export class HttpCommands {
   /** Runs one command for a route that makes its own response. */
   async run(argv: readonly Bytes[], sender: Sender): Promise<Reply> {
     return this.#refusal(argv, sender) ??
-      (await this.#senders.execute(sender, [argv], how(sender))).replies[0];
+      (await this.#senders.execute(sender, [argv], executeOptions(sender))).replies[0];
   }
 
   /** Runs several commands in order. A refused command gets an error in its place. */
@@ -60,7 +60,7 @@ export class HttpCommands {
         allowed.push(withIdempotency(commands[at], requestOptions, `\0${at}`));
       } else refused.set(at, refusedNow);
     }
-    return this.#senders.execute(sender, allowed, how(sender)).then(
+    return this.#senders.execute(sender, allowed, executeOptions(sender)).then(
       ({ replies, position }) => {
         let next = 0;
         const all = refused.size === 0
@@ -78,11 +78,10 @@ export class HttpCommands {
   async transaction(
     commands: readonly (readonly Bytes[])[],
     sender: Sender,
-    format: ReplyFormat = sender.requestOptions.format === "resp2"
-      ? "json"
-      : sender.requestOptions.format,
+    format?: ReplyFormat,
   ): Promise<HttpResponse> {
     const { requestOptions } = sender;
+    format ??= requestOptions.format === "resp2" ? "json" : requestOptions.format;
     for (const argv of commands) {
       const refused = this.#refusal(argv, sender);
       if (refused !== undefined) return this.#responses.reply(refused, format);
@@ -90,7 +89,11 @@ export class HttpCommands {
     // Each write has its own key. All are stored in one log entry, or none.
     const queue = commands.map((argv, at) => withIdempotency(argv, requestOptions, `\0${at}`));
     const batch = [["MULTI"], ...queue, ["EXEC"]];
-    const { replies, position } = await this.#senders.execute(sender, batch, how(sender));
+    const { replies, position } = await this.#senders.execute(
+      sender,
+      batch,
+      executeOptions(sender),
+    );
     const executed = replies[replies.length - 1];
     if (executed instanceof TransactionReply) {
       return this.#responses.batch(executed.replies, format, position);
@@ -110,22 +113,12 @@ export class HttpCommands {
 }
 
 /** Returns the options for running the commands of a request. */
-function how(
-  { requestOptions: { consistency, durability, db }, client, access, accessNow, connection }:
-    Sender,
-): ExecuteOptions {
+function executeOptions(sender: Sender): ExecuteOptions {
+  const { requestOptions: { consistency, durability, db }, client, access, connection } = sender;
   const tenant = senderTenant(access);
   const user = userOf(access);
-  return {
-    client,
-    consistency,
-    durability,
-    db,
-    tenant,
-    user,
-    userNow: () => userOf(accessNow()),
-    connection,
-  };
+  const userNow = () => userOf(sender.accessNow());
+  return { client, consistency, durability, db, tenant, user, userNow, connection };
 }
 
 function userOf(access: Access): Bytes | undefined {

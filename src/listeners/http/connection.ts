@@ -25,7 +25,7 @@ import type { ConnectedRequest } from "./types.ts";
 export type HttpHandler = (request: HttpRequest) => HttpResponse | Promise<HttpResponse>;
 
 /** What all connections of a server share. */
-export interface HttpSurroundings {
+export interface HttpShared {
   readonly answer: HttpHandler;
   /** The current time in the format of the Date header. */
   readonly date: () => string;
@@ -55,14 +55,14 @@ export type Waiting = "request" | "head" | "answer" | "reader" | "end";
 export class HttpConnection implements ClientConnection {
   readonly createdAtMs: number = SYSTEM_CLOCK.monotonicMs();
   /** The number of timeout checks since the connection made progress. The server increases it. */
-  looks = 0;
+  idleChecks = 0;
   readonly attempt: ClientConnection["attempt"];
   readonly adopt: ClientConnection["adopt"];
   onEnd: ClientConnection["onEnd"];
   readonly #proxied: ProxiedRequests | undefined;
   readonly #socket: StreamSocket;
   readonly #origin: HttpOrigin;
-  readonly #surroundings: HttpSurroundings;
+  readonly #shared: HttpShared;
   readonly #reader: RequestReader;
   readonly #output: HttpOutput;
   readonly #onSettled = (response: HttpResponse) => this.#answer(this.#request!, response);
@@ -73,7 +73,7 @@ export class HttpConnection implements ClientConnection {
   #isLast = false;
   /** Whether the client's proxy is stopping, so that the connection ends after this response. */
   #isFinishing = false;
-  /** Guards `#work` against reentry from a response that completes synchronously. */
+  /** Guards `#answerRequests` against reentry from a response that completes synchronously. */
   #isWorking = false;
   #isPaused = false;
   #inputEnded = false;
@@ -91,21 +91,23 @@ export class HttpConnection implements ClientConnection {
   /** The bytes that have arrived since the last response. */
   #receivedBytes = 0;
 
-  constructor(socket: StreamSocket, surroundings: HttpSurroundings) {
+  constructor(socket: StreamSocket, shared: HttpShared) {
     this.#socket = socket;
     this.#origin = originOf(socket);
-    this.#surroundings = surroundings;
+    this.#shared = shared;
     this.#reader = new RequestReader((isAwaited) => {
-      if (isAwaited) socket.write("HTTP/1.1 100 Continue\r\n\r\n");
-      if (isAwaited) this.#proxied?.continued();
-      this.#readOn();
+      if (isAwaited) {
+        socket.write("HTTP/1.1 100 Continue\r\n\r\n");
+        this.#proxied?.continued();
+      }
+      this.#resumeReading();
     });
-    this.#output = new HttpOutput(socket, surroundings.scheduler);
+    this.#output = new HttpOutput(socket, shared.scheduler);
     if (!(socket instanceof Tunnel)) return;
     this.#proxied = new ProxiedRequests(socket);
     this.attempt = socket.attempt;
     this.adopt = this.#proxied.adopt;
-    socket.onEnding = () => socket.movesAtEnd = surroundings.isStopping() && !this.#isLast;
+    socket.onEnding = () => socket.movesAtEnd = shared.isStopping() && !this.#isLast;
     socket.onFinish = () => this.#isFinishing = true;
   }
 
@@ -133,10 +135,10 @@ export class HttpConnection implements ClientConnection {
     // connection, and the client could lose the response.
     if (this.#isClosing) return;
     // The time limit for a head starts at its first byte, even if it arrives slowly.
-    if (this.#reader.heldBytes === 0) this.looks = 0;
+    if (this.#reader.heldBytes === 0) this.idleChecks = 0;
     this.#receivedBytes += chunk.length;
     this.#reader.push(chunk);
-    this.#work();
+    this.#answerRequests();
   }
 
   /** The client has closed its side. Its requests are still answered, but streams end. */
@@ -145,18 +147,18 @@ export class HttpConnection implements ClientConnection {
     this.onEnd?.();
     this.#reader.end();
     if (this.#output.isEndless) this.#socket.destroy();
-    else this.#work();
+    else this.#answerRequests();
   }
 
   /** The socket has sent the written data. */
   drained(): void {
-    this.looks = 0;
+    this.idleChecks = 0;
     this.#output.drained();
   }
 
   /** The socket has also sent the end of the server's side. */
   finished(): void {
-    this.looks = 0;
+    this.idleChecks = 0;
     this.#isClosed = true;
   }
 
@@ -176,7 +178,7 @@ export class HttpConnection implements ClientConnection {
 
   /** Closes the connection immediately. */
   cut(): void {
-    if (this.#socket instanceof Tunnel && this.#surroundings.isStopping()) this.#socket.move();
+    if (this.#socket instanceof Tunnel && this.#shared.isStopping()) this.#socket.move();
     else this.#socket.destroy();
   }
 
@@ -188,17 +190,17 @@ export class HttpConnection implements ClientConnection {
   }
 
   /** Answers the received requests as far as possible. */
-  #work(): void {
+  #answerRequests(): void {
     if (this.#isWorking) return;
     this.#isWorking = true;
     while (this.#request === undefined && !this.#isLast && !this.#isClosing) {
       const request = this.#next();
       if (request === undefined) break;
       this.#request = request;
-      this.looks = 0;
+      this.idleChecks = 0;
       request.origin = this.#origin;
       request.connection = this;
-      const answer = this.#surroundings.answer(request);
+      const answer = this.#shared.answer(request);
       if (answer instanceof Promise) answer.then(this.#onSettled);
       else this.#answer(request, answer);
     }
@@ -222,9 +224,9 @@ export class HttpConnection implements ClientConnection {
   refuse(status: number, why: string): void {
     const body = utf8Encode(errorJson(`ERR ${why}`));
     const response = new HttpResponse(status, { "Content-Type": "application/json" }, body);
-    const form = { isHead: false, isOld: false, staysOpen: false };
+    const form = { isHead: false, isHttp10: false, staysOpen: false };
     this.#isLast = true;
-    this.#output.send(response, this.#surroundings.date(), form, () => {
+    this.#output.send(response, this.#shared.date(), form, () => {
       this.#proxied?.responded(0, /* isLast */ true);
       this.#end();
     });
@@ -235,22 +237,22 @@ export class HttpConnection implements ClientConnection {
       if (typeof response.body === "object") response.body.cancel();
       return;
     }
-    const { method, isOld, keepsAlive } = request;
+    const { method, isHttp10, keepsAlive } = request;
     // HTTP/1.0 has no chunked encoding, so the end of the connection marks the end of the body.
-    const isUnframed = isOld && typeof response.body === "object";
+    const isUnframed = isHttp10 && typeof response.body === "object";
     const isDismissed = this.#proxied === undefined
-      ? this.#surroundings.isStopping() || this.#surroundings.dismisses?.(request)
+      ? this.#shared.isStopping() || this.#shared.dismisses?.(request)
       : this.#isFinishing || this.#reader.isInBody;
     const staysOpen = keepsAlive && !isUnframed && !isDismissed && this.#reader.skipBody();
     this.#isLast = !staysOpen;
     // Keep reading even past an unread body, because an event stream must notice a disconnect.
     if (this.#isLast) this.throttle();
-    this.looks = 0;
-    const form = { isHead: method === "HEAD", isOld, staysOpen };
+    this.idleChecks = 0;
+    const form = { isHead: method === "HEAD", isHttp10, staysOpen };
     if (form.isHead || response.status !== 200) this.#pops?.replyLost();
     else this.#pops?.queued(this.#responses + 1);
     this.#proxied?.responds(response, this.#reader.heldBytes);
-    this.#output.send(response, this.#surroundings.date(), form, this.#onSent);
+    this.#output.send(response, this.#shared.date(), form, this.#onSent);
     if (this.#isPaused) this.throttle();
   }
 
@@ -266,16 +268,16 @@ export class HttpConnection implements ClientConnection {
     this.#receivedBytes = 0;
     this.#proxied?.responded(this.#reader.heldBytes, this.#isLast);
     this.#request = undefined;
-    this.looks = 0;
-    if (this.#isLast || this.#isFinishing || this.#surroundings.isStopping()) this.#end();
-    else this.#work();
+    this.idleChecks = 0;
+    if (this.#isLast || this.#isFinishing || this.#shared.isStopping()) this.#end();
+    else this.#answerRequests();
   }
 
   /** Closes the server's side after the written data. */
   #end(): void {
     if (this.#isClosing) return;
     this.#isClosing = true;
-    this.#readOn();
+    this.#resumeReading();
     this.#socket.end();
   }
 
@@ -285,13 +287,13 @@ export class HttpConnection implements ClientConnection {
       (this.#reader.isBodyWaiting && !this.#isLast);
     // A client may write its whole pipeline before it reads. This buffering requires no login.
     const buffers = isAhead && !this.#isLast && this.#output.isBehind &&
-      this.#reader.heldBytes < HTTP_BODY_BYTES_MAX && this.#surroundings.mayBuffer?.();
-    if (this.#isClosing || !isAhead || buffers) return this.#readOn();
+      this.#reader.heldBytes < HTTP_BODY_BYTES_MAX && this.#shared.mayBuffer?.();
+    if (this.#isClosing || !isAhead || buffers) return this.#resumeReading();
     this.#isPaused = true;
     this.#socket.pause();
   }
 
-  #readOn(): void {
+  #resumeReading(): void {
     if (!this.#isPaused) return;
     this.#isPaused = false;
     this.#socket.resume();
@@ -324,12 +326,8 @@ class ProxiedRequests {
     const attempt = session.attempt = this.#tunnel.attempt;
     attempt.logsReads = attempt.isFollowed = keepsReads;
     return (argv) => {
-      const isTaken = attempt.execute(
-        session,
-        argv,
-        this.#start + this.#begun + 1,
-        /* takesNewNames */ false,
-      );
+      const offset = this.#start + this.#begun + 1;
+      const isTaken = attempt.execute(session, argv, offset, /* takesNewNames */ false);
       if (isTaken) this.#begun++;
       return isTaken;
     };
@@ -357,13 +355,8 @@ class ProxiedRequests {
   }
 
   #mark(answered: number, flags: number): void {
-    this.#tunnel.mark({
-      flags,
-      output: this.#tunnel.written,
-      answered,
-      kept: answered,
-      sinceMs: 0,
-    });
-    this.#tunnel.flush();
+    const tunnel = this.#tunnel;
+    tunnel.mark({ flags, output: tunnel.written, answered, kept: answered, sinceMs: 0 });
+    tunnel.flush();
   }
 }

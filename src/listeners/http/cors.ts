@@ -6,27 +6,21 @@ import type { HttpRequest } from "./protocol/request_body.ts";
  * undefined: only pages from the listener's own origin.
  */
 export class CorsPolicy {
-  readonly #any: boolean;
+  /** Whether pages of all origins may send requests. */
+  readonly allowsAll: boolean;
   readonly #origins: ReadonlySet<string>;
 
   constructor(origins: string | undefined) {
-    const names = (origins ?? "").split(",").map((name) => name.trim()).filter((name) =>
-      name !== ""
-    );
-    this.#any = names.includes("*");
+    const names = (origins ?? "").split(",").map((name) => name.trim()).filter(Boolean);
+    this.allowsAll = names.includes("*");
     this.#origins = new Set(names);
-  }
-
-  /** Whether pages of all origins may send requests. */
-  get allowsAll(): boolean {
-    return this.#any;
   }
 
   /**
    * Whether pages of any other origin may send requests. If not, responses need no CORS headers.
    */
   get enabled(): boolean {
-    return this.#any || this.#origins.size > 0;
+    return this.allowsAll || this.#origins.size > 0;
   }
 
   /**
@@ -38,18 +32,18 @@ export class CorsPolicy {
     const origin = headers.get("origin");
     if (origin !== null) return !this.#allows(origin) && !isOwnOrigin(origin, headers);
     const site = headers.get("sec-fetch-site");
-    return !this.#any && (site === "cross-site" || site === "same-site");
+    return !this.allowsAll && (site === "cross-site" || site === "same-site");
   }
 
   /** The headers that allow the requesting page to read the response. */
   headersFor(request: HttpRequest["headers"]): Record<string, Bytes> {
-    const vary: Record<string, Bytes> = this.#any ? {} : { "Vary": "Origin" };
+    const vary: Record<string, Bytes> = this.allowsAll ? {} : { "Vary": "Origin" };
     const origin = request.get("origin");
     if (origin === null || !this.#allows(origin)) return vary;
     return {
       ...vary,
-      "Access-Control-Allow-Origin": this.#any ? "*" : origin,
-      ...this.#any ? {} : { "Access-Control-Allow-Credentials": "true" },
+      "Access-Control-Allow-Origin": this.allowsAll ? "*" : origin,
+      ...this.allowsAll ? {} : { "Access-Control-Allow-Credentials": "true" },
       "Access-Control-Expose-Headers": EXPOSED_HEADERS,
     };
   }
@@ -69,7 +63,7 @@ export class CorsPolicy {
   }
 
   #allows(origin: string): boolean {
-    return this.#any || this.#origins.has(origin);
+    return this.allowsAll || this.#origins.has(origin);
   }
 }
 

@@ -95,16 +95,16 @@ const pipelineSchema = v.pipe(
 
 function commandOfAny(value: unknown, numbers: Iterator<string>): Bytes[] | HttpProblem {
   const result = v.safeParse(commandSchema, value, { abortEarly: true });
-  return result.success ? wordsOf(result.output, numbers) : schemaProblem(result.issues[0]);
+  return result.success ? argvOf(result.output, numbers) : schemaProblem(result.issues[0]);
 }
 
 function pipelineOfAny(value: unknown, numbers: Iterator<string>): Bytes[][] | HttpProblem {
   const result = v.safeParse(pipelineSchema, value, { abortEarly: true });
   if (!result.success) return schemaProblem(result.issues[0]);
-  return result.output.map((row) => wordsOf(row, numbers));
+  return result.output.map((row) => argvOf(row, numbers));
 }
 
-function wordsOf(row: readonly Argument[], numbers: Iterator<string>): Bytes[] {
+function argvOf(row: readonly Argument[], numbers: Iterator<string>): Bytes[] {
   return row.map((each) => typeof each === "number" ? numbers.next().value : String(each));
 }
 

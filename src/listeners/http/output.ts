@@ -11,7 +11,7 @@ export interface AnswerForm {
   /** Whether to leave out the body, for a HEAD request. */
   readonly isHead: boolean;
   /** Whether the client uses HTTP/1.0, which has no chunked encoding. */
-  readonly isOld: boolean;
+  readonly isHttp10: boolean;
   /** Whether the connection stays open for another request. */
   readonly staysOpen: boolean;
 }
@@ -59,9 +59,9 @@ export class HttpOutput {
     let framing = `Date: ${date}\r\n`;
     if (typeof body === "string") framing += `Content-Length: ${body.length}\r\n`;
     else if (body?.bytes !== undefined) framing += `Content-Length: ${body.bytes}\r\n`;
-    else if (body !== undefined && !form.isOld) framing += "Transfer-Encoding: chunked\r\n";
+    else if (body !== undefined && !form.isHttp10) framing += "Transfer-Encoding: chunked\r\n";
     if (!form.staysOpen) framing += "Connection: close\r\n";
-    else if (form.isOld) framing += "Connection: keep-alive\r\n";
+    else if (form.isHttp10) framing += "Connection: keep-alive\r\n";
     const head = encodeHead(response, framing);
     if (typeof body !== "string" || form.isHead) writeShort(this.#socket, head);
     else if (head.length + body.length < LONG_OUTPUT_BYTES) writeShort(this.#socket, head + body);
@@ -70,7 +70,7 @@ export class HttpOutput {
       body.cancel();
     } else if (typeof body === "object") {
       this.#stream = body;
-      this.#inChunks = !form.isOld && body.bytes === undefined;
+      this.#inChunks = !form.isHttp10 && body.bytes === undefined;
     }
     this.#proceed();
   }
@@ -133,8 +133,9 @@ export class HttpOutput {
   #write(parts: readonly Bytes[]): void {
     const bytes = parts.reduce((sum, part) => sum + part.length, 0);
     // A busy event stream goes through the scheduler too, so that it cannot block other clients.
-    const hasHadTurn = this.isEndless && (this.#burstBytes += bytes) > OUTPUT_HIGH_WATER_BYTES;
-    if (bytes > 2 * OUTPUT_CHUNK_BYTES || hasHadTurn) this.#queue.pushAll(parts);
+    if (this.isEndless) this.#burstBytes += bytes;
+    const isBusy = this.isEndless && this.#burstBytes > OUTPUT_HIGH_WATER_BYTES;
+    if (bytes > 2 * OUTPUT_CHUNK_BYTES || isBusy) this.#queue.pushAll(parts);
     else this.#queue.writeNow(parts, bytes);
   }
 }

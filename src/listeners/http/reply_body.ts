@@ -26,7 +26,7 @@ export function isLong(reply: Reply): boolean {
   return approximateBytes(reply) > STREAMED_BYTES_MIN;
 }
 
-/** The same for all replies of a pipeline together. */
+/** Whether all replies of a pipeline together are so long that they should be streamed. */
 export function areLong(replies: readonly Reply[]): boolean {
   let bytes = 0;
   for (const reply of replies) {

@@ -248,12 +248,15 @@ export class Senders {
     ) {
       return known;
     }
-    const foreign = this.#cors.isForeign(headers)
-      ? FOREIGN_ORIGIN
-      : this.#hostNames.allows(pageHost(headers) ?? headers.get("host"))
-      ? undefined
-      : FOREIGN_HOST;
+    const foreign = this.#foreignProblem(headers);
     return headers.derived = new ParsedHeaders(headers, foreign, clusterId, defaultConsistency);
+  }
+
+  /** Why a server that asks for no token refuses the request: for its origin or its host name. */
+  #foreignProblem(headers: HttpRequest["headers"]): HttpProblem | undefined {
+    if (this.#cors.isForeign(headers)) return FOREIGN_ORIGIN;
+    const host = pageHost(headers) ?? headers.get("host");
+    return this.#hostNames.allows(host) ? undefined : FOREIGN_HOST;
   }
 }
 
@@ -305,7 +308,7 @@ class HostNames {
 
   /** `names` are allowed in addition to IP addresses and private names; "*": any name. */
   constructor(names: readonly string[]) {
-    this.#known = new Set(names.map(plain));
+    this.#known = new Set(names.map(normalized));
   }
 
   /** Whether a request with this Host header is allowed. A missing header is allowed. */
@@ -319,13 +322,13 @@ class HostNames {
 
   #check(host: Bytes | null): boolean {
     if (host === null || host === "" || this.#known.has("*")) return true;
-    const name = plain(host.replace(/:\d*$/, ""));
+    const name = normalized(host.replace(/:\d*$/, ""));
     if (IP_ADDRESS.test(name) || this.#known.has(name)) return true;
     const lastDot = name.lastIndexOf(".");
     return lastDot < 0 || PRIVATE_ENDS.has(name.slice(lastDot + 1)) || PRIVATE_NAME.test(name);
   }
 }
 
-function plain(name: string): string {
+function normalized(name: string): string {
   return name.trim().toLowerCase().replace(/\.$/, "");
 }

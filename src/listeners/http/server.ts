@@ -12,12 +12,7 @@ import type { StreamSocket, TlsMaterial } from "../../sockets/types.ts";
 import { type ConnectionLimits, noConnectionLimits } from "../connection_limit.ts";
 import { OpenConnections } from "../open_connections.ts";
 import { OutputScheduler } from "../output_scheduler.ts";
-import {
-  HttpConnection,
-  type HttpHandler,
-  type HttpSurroundings,
-  type Waiting,
-} from "./connection.ts";
+import { HttpConnection, type HttpHandler, type HttpShared, type Waiting } from "./connection.ts";
 import { errorJson } from "./reply.ts";
 import type { Logger } from "../../base/log.ts";
 import { dropLargest, type MemoryBudget } from "../../server/memory/budget.ts";
@@ -31,7 +26,7 @@ export interface HttpServerOptions {
   /** 0: any free port. */
   readonly port: number;
   readonly answer: HttpHandler;
-  readonly dismisses?: HttpSurroundings["dismisses"];
+  readonly dismisses?: HttpShared["dismisses"];
   /** The scheduler for long output, shared with the RESP listener. */
   readonly scheduler?: OutputScheduler;
   readonly timeouts?: Partial<HttpTimeouts>;
@@ -69,7 +64,7 @@ export class HttpServer {
   readonly #connections: OpenConnections<HttpConnection>;
   /** The connections that may have buffers. Idle ones are removed when the buffers are counted. */
   readonly #active = new Set<HttpConnection>();
-  readonly #surroundings: HttpSurroundings;
+  readonly #shared: HttpShared;
   readonly #checkMs: number;
   #date = { second: 0, text: "" };
   #isStopping = false;
@@ -78,7 +73,7 @@ export class HttpServer {
   constructor(options: HttpServerOptions) {
     this.#options = options;
     this.#timeouts = { ...TIMEOUTS, ...options.timeouts };
-    this.#surroundings = {
+    this.#shared = {
       answer: options.answer,
       date: () => this.#dateHeader(),
       scheduler: options.scheduler ?? new OutputScheduler(),
@@ -97,7 +92,13 @@ export class HttpServer {
   /** Starts listening. Rejects with a ListenError. */
   static async listen(options: HttpServerOptions): Promise<HttpServer> {
     const server = new HttpServer(options);
-    await server.#listen();
+    const { host, otherHosts, port, tls, logger, connections = noConnectionLimits() } = options;
+    server.#net = await openClientPort({ host, otherHosts, port, tls, logger, failed: () => {} }, {
+      limits: connections,
+      accept: (socket) => server.accept(socket),
+      refusal: () => TOO_MANY,
+      evict: () => server.#evict(),
+    });
     return server;
   }
 
@@ -126,7 +127,9 @@ export class HttpServer {
       else if (this.#connections.size > 0) this.#onEmpty = resolve;
       else resolve();
     });
-    for (const connection of this.#connections) if (connection.looks > 1) connection.endIfIdle();
+    for (const connection of this.#connections) {
+      if (connection.idleChecks > 1) connection.endIfIdle();
+    }
     await Promise.race([closed, sleep(SYSTEM_CLOCK, LAST_REQUEST_MS)]);
     for (const connection of this.#connections) connection.endIfIdle();
     const finished = Promise.race(enough === undefined ? [closed] : [closed, enough()]);
@@ -141,19 +144,8 @@ export class HttpServer {
     for (const connection of this.#connections) connection.cut();
   }
 
-  async #listen(): Promise<void> {
-    const { host, otherHosts, port, tls, logger, connections = noConnectionLimits() } =
-      this.#options;
-    this.#net = await openClientPort({ host, otherHosts, port, tls, logger, failed: () => {} }, {
-      limits: connections,
-      accept: (socket) => this.accept(socket),
-      refusal: () => TOO_MANY,
-      evict: () => this.#evict(),
-    });
-  }
-
   accept(socket: StreamSocket): void {
-    const connection = new HttpConnection(socket, this.#surroundings);
+    const connection = new HttpConnection(socket, this.#shared);
     socket.on("data", (chunk: Buffer) => {
       this.#options.budget?.receives(chunk.length);
       connection.receive(chunk);
@@ -177,7 +169,7 @@ export class HttpServer {
     let oldest: HttpConnection | undefined;
     for (const connection of this.#connections) {
       if (connection.waitsFor !== "request" && connection.waitsFor !== "end") continue;
-      if (oldest === undefined || connection.looks > oldest.looks) oldest = connection;
+      if (oldest === undefined || connection.idleChecks > oldest.idleChecks) oldest = connection;
     }
     if (oldest === undefined) return false;
     this.#drop(oldest);
@@ -211,11 +203,11 @@ export class HttpServer {
 
   /** Closes a connection that has exceeded its time limit. */
   #checkTimeouts(connection: HttpConnection): void {
-    connection.looks++;
+    connection.idleChecks++;
     const { waitsFor } = connection;
     if (waitsFor === "answer") return;
     if (waitsFor === "reader") connection.throttle();
-    if (connection.looks * this.#checkMs <= this.#timeouts[waitsFor]) return;
+    if (connection.idleChecks * this.#checkMs <= this.#timeouts[waitsFor]) return;
     if (waitsFor === "request") connection.endIfIdle();
     else if (waitsFor === "head") connection.refuse(408, "the request's head came too slowly");
     else connection.cut();

@@ -3,14 +3,12 @@ import * as v from "valibot";
 import { type Bytes, utf8Decode, utf8Encode } from "../../base/bytes.ts";
 import type { ClusterStatus } from "../../commands/server/cluster_view.ts";
 import { ErrorReply, type MapReply, type Reply } from "../../resp/reply.ts";
+import type { HttpParts } from "../http_parts.ts";
 import { pathArguments } from "./arguments.ts";
-import type { BodyReader } from "./body.ts";
-import type { HttpCommands } from "./commands.ts";
 import { type HttpContext, type HttpEnv, orRefuse, Refused } from "./context.ts";
 import { jsonOf } from "./json.ts";
-import type { Senders } from "./senders.ts";
 import type { TenantCredentials, TenantReport } from "./tenant_types.ts";
-import { type HttpExecutor, HttpProblem } from "./types.ts";
+import { HttpProblem } from "./types.ts";
 
 const ParameterSchema = v.union([v.string(), v.number()]);
 const AddSchema = v.objectWithRest({ name: v.string() }, ParameterSchema);
@@ -21,13 +19,6 @@ const RotateSchema = v.strictObject({
 });
 const RevokeSchema = v.strictObject({ passwords: v.picklist(["old", "readonly"]) });
 
-export interface TenantRoutesOptions {
-  readonly executor: Pick<HttpExecutor, "cluster">;
-  readonly commands: HttpCommands;
-  readonly senders: Senders;
-  readonly bodies: BodyReader;
-}
-
 /** Returns the route for a path with a tenant's name; undefined for other paths. */
 export function tenantRouteOf(path: string): string | undefined {
   if (!path.startsWith("/tenants/")) return undefined;
@@ -36,9 +27,7 @@ export function tenantRouteOf(path: string): string | undefined {
 }
 
 /** The routes under /tenants. Each runs one TENANT command as its sender, so ACL rules apply. */
-export function tenantRoutes(options: TenantRoutesOptions): Hono<HttpEnv> {
-  const { executor, commands, senders, bodies } = options;
-
+export function tenantRoutes({ executor, commands, senders, bodies }: HttpParts): Hono<HttpEnv> {
   async function run(c: HttpContext, args: readonly Bytes[]): Promise<Reply> {
     const sender = orRefuse(senders.renew(c.get("sender")));
     const reply = await commands.run(["TENANT", ...args], sender);
@@ -73,12 +62,12 @@ export function tenantRoutes(options: TenantRoutesOptions): Hono<HttpEnv> {
     .get("/tenants", async (c) => c.json(await list(c, [])))
     .post("/tenants", async (c) => {
       const { name, ...limits } = await read(c, AddSchema, '{"name":"shop","maxmemory":"500mb"}');
-      return c.json(await issue(c, ["ADD", utf8Encode(name), ...wordsOf(limits)]), 201);
+      return c.json(await issue(c, ["ADD", utf8Encode(name), ...argumentsOf(limits)]), 201);
     })
     .get("/tenants/:name", async (c) => c.json((await list(c, [nameOf(c)]))[0]))
     .patch("/tenants/:name", async (c) => {
       const limits = await read(c, SetSchema, '{"maxmemory":"500mb"}');
-      await run(c, ["SET", nameOf(c), ...wordsOf(limits)]);
+      await run(c, ["SET", nameOf(c), ...argumentsOf(limits)]);
       return c.json({ name: nameOf(c) });
     })
     .delete("/tenants/:name", async (c) => {
@@ -107,7 +96,7 @@ function nameOf(c: HttpContext): Bytes {
   return orRefuse(pathArguments(c.get("target").path))[1];
 }
 
-function wordsOf(parameters: Readonly<Record<string, string | number>>): Bytes[] {
+function argumentsOf(parameters: Readonly<Record<string, string | number>>): Bytes[] {
   return Object.entries(parameters).flat().map((word) => utf8Encode(String(word)));
 }
 

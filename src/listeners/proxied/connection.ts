@@ -221,9 +221,9 @@ export class ProxyConnection {
   #open(stream: number, hello: Hello | undefined): void {
     const { proxies, server, limit } = this.#options;
     if (hello === undefined || this.tunnels.has(stream)) return this.destroy();
-    const now = proxies.node.standing();
-    const isDown = hello.clusterId !== now.clusterId || now.standing === "down" ||
-      now.standing === "unsupported" || proxies.isClosing;
+    const status = proxies.node.standing();
+    const isDown = hello.clusterId !== status.clusterId || status.standing === "down" ||
+      status.standing === "unsupported" || proxies.isClosing;
     if (this.#phase === "unused") proxies.replaceBy(this);
     const isFull = limit.reaches(hello.sent > 0 ? MOVED_CLIENTS_FACTOR : 1);
     if (!isDown && !isFull) {
@@ -231,7 +231,7 @@ export class ProxyConnection {
       return this.#accept(stream, hello);
     }
     if (!isDown) server.metrics.connectionsRejected++;
-    this.report(now);
+    this.report(status);
     this.#output.control({ stream, type: TO_PROXY.refused, flags: Number(!isDown) });
   }
 

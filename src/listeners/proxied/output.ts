@@ -219,7 +219,8 @@ export class StreamOutput {
     }
     queue.splice(0, count);
     if (queue.length > 0) {
-      return void (this.#mayWrite(queue[0]) && this.#connection.waiting.add(this));
+      if (this.#mayWrite(queue[0])) this.#connection.waiting.add(this);
+      return;
     }
     assert(this.queuedBytes === 0, "frames are uncounted as they were counted");
     this.#queue = undefined;

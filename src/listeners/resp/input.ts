@@ -109,7 +109,8 @@ export class Input {
 
   /** Whether to keep reading from a client whose buffered input exceeds `#freeBytes`. */
   #mayRead(): boolean {
-    const [session, { budget, admission }] = [this.#session, this.#server];
+    const session = this.#session;
+    const { budget, admission } = this.#server;
     if (!session.authenticated) return false;
     if (session.outputBlocked) {
       return budget.mayBuffer && this.decoder.heldBytes < this.#limits.queryBufferBytesMax;

@@ -61,15 +61,11 @@ export class RespListener {
   readonly #sessions: OpenConnections<RespSession>;
   readonly #proxies: ReadonlySet<ProxyConnection>;
 
-  private constructor(
-    net: ClientPort,
-    o: RespListenerOptions,
-    { sessions, proxies }: Accepted,
-  ) {
+  private constructor(net: ClientPort, host: string, { sessions, proxies }: Accepted) {
     this.#net = net;
     this.#sessions = sessions;
     this.#proxies = proxies;
-    this.host = o.host;
+    this.host = host;
     this.port = net.port;
   }
 
@@ -96,7 +92,7 @@ export class RespListener {
       },
     });
     openAccount(options.budget, accepted.proxies);
-    return new RespListener(net, options, accepted);
+    return new RespListener(net, host, accepted);
   }
 
   /** New connections get this certificate. */
@@ -208,15 +204,12 @@ function sessionOptions(
   socket: StreamSocket,
 ): SessionOptions {
   const isRemote = path === undefined && !isLoopback(socket.remoteAddress ?? "");
+  const unixAddress = path === undefined ? undefined : `${path}:0`;
   return {
     id: nextSessionId(),
     nowMs: server.monotonicMs(),
-    remoteAddress: path === undefined
-      ? addressOf(socket.remoteAddress, socket.remotePort)
-      : `${path}:0`,
-    localAddress: path === undefined
-      ? addressOf(socket.localAddress, socket.localPort)
-      : `${path}:0`,
+    remoteAddress: unixAddress ?? addressOf(socket.remoteAddress, socket.remotePort),
+    localAddress: unixAddress ?? addressOf(socket.localAddress, socket.localPort),
     isSecure: tls !== undefined,
     isRemote,
     passwordRequired: () => server.access.needsPassword({ isRemote }),

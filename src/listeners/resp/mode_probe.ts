@@ -29,6 +29,6 @@ export class ModeProbe {
   }
 }
 
-function is(word: Bytes | undefined, name: string): boolean {
-  return word?.length === name.length && word.toLowerCase() === name;
+function is(argument: Bytes | undefined, name: string): boolean {
+  return argument?.length === name.length && argument.toLowerCase() === name;
 }

@@ -33,8 +33,8 @@ interface Begun {
  * which all requests are answered, together with any change of the connection's state. After a
  * failure, the proxy replays that state and the input after the last mark at another node.
  *
- * A session begins with its attempt's `isRestoring` set. It runs the replayed requests up to the last mark, and
- * discards their replies, because the client already has them.
+ * A session begins with its attempt's `isRestoring` set. It runs the replayed requests up to the
+ * last mark, and discards their replies, because the client already has them.
  */
 export class ProxiedSession extends RespSession {
   readonly #server: Server;
@@ -107,6 +107,10 @@ export class ProxiedSession extends RespSession {
     };
   }
 
+  get #isRestoring(): boolean {
+    return this.#tunnel.attempt.isRestoring;
+  }
+
   protected override execute(argv: readonly Bytes[]): boolean {
     this.#isHeld = true;
     this.#review();
@@ -114,20 +118,16 @@ export class ProxiedSession extends RespSession {
     // Input that comes after a close is not counted.
     const end = hello.start + this.traffic.bytesIn - this.queryBufferBytes;
     const command = this.#server.commandOf(argv);
-    const isOfState = this.#state.isChangedBy(command);
+    const affectsState = this.#state.isChangedBy(command);
     // SELECT and CLIENT SETNAME do not interrupt a pipeline.
-    const isInLine = isOfState && command?.path === "local" &&
+    const isPipelined = affectsState && command?.path === "local" &&
       (command.ignoresEarlierCommands || command.runsInTurn) &&
-      this.replyMode === "on" && !this.tracking?.isCaching && !this.#tunnel.attempt.isRestoring;
-    const joins = !this.#tunnel.attempt.isRestoring && command !== undefined &&
+      this.replyMode === "on" && !this.tracking?.isCaching && !this.#isRestoring;
+    const joins = !this.#isRestoring && command !== undefined &&
       this.mayJoin(command);
-    const changes = isOfState && !isInLine && !joins;
-    if (
-      !this.idle && !joins &&
-      (changes || this.#changing !== undefined || this.#tunnel.attempt.isRestoring)
-    ) {
-      return false;
-    }
+    const changes = affectsState && !isPipelined && !joins;
+    const runsAlone = changes || this.#changing !== undefined || this.#isRestoring;
+    if (runsAlone && !joins && !this.idle) return false;
     if (changes) {
       this.#mark();
       if (this.type !== "pubsub") this.#subscribedAt = endOfEntry(this.#server.seenPosition);
@@ -150,8 +150,8 @@ export class ProxiedSession extends RespSession {
     if (this.transaction === undefined) this.#kept = end;
     const flags = (this.mayWatch ? FLAG.watches : 0) |
       (this.transaction?.isBroken ? FLAG.broken : 0);
-    if (!this.#tunnel.attempt.isRestoring) {
-      if (isInLine) this.#changes++;
+    if (!this.#isRestoring) {
+      if (isPipelined) this.#changes++;
       this.#begun.push({
         end,
         kept: this.#kept,
@@ -166,16 +166,16 @@ export class ProxiedSession extends RespSession {
 
   override deliver(reply: Reply, onNoSpace?: OnNoSpace): boolean {
     // Queue workers recover from a closed connection, but not from an unknown error.
-    if (reply === NOT_KEPT && this.#mayWait) this.close(true);
+    if (reply === NOT_KEPT && this.#mayWait) this.close(/* now */ true);
     if (reply instanceof ErrorReply && this.#changing !== undefined) {
       this.#changing.hasFailed = true;
       // An error during a restore means that the client's password or permissions have changed.
       // SCRIPT DEBUG is exempt, because it takes effect despite its error.
-      if (this.#tunnel.attempt.isRestoring && this.#changing.name !== "script|debug") {
-        this.close(true);
+      if (this.#isRestoring && this.#changing.name !== "script|debug") {
+        this.close(/* now */ true);
       }
     }
-    if (this.#tunnel.attempt.isRestoring) return true;
+    if (this.#isRestoring) return true;
     if (this.#moved === undefined || !(reply instanceof PushReply)) {
       return super.deliver(reply, onNoSpace);
     }
@@ -277,12 +277,12 @@ export class ProxiedSession extends RespSession {
       const { name, argv, hasFailed } = this.#changing;
       this.#changing = undefined;
       this.#state.noteEnded(name, argv, hasFailed);
-      if (!this.#tunnel.attempt.isRestoring) {
+      if (!this.#isRestoring) {
         this.#mark(this.#withJoined(this.#state.changed(name, argv, hasFailed)));
       }
     }
     const { answered, flags } = this.#tunnel.hello;
-    if (!this.#tunnel.attempt.isRestoring || this.#end < answered) return;
+    if (!this.#isRestoring || this.#end < answered) return;
     this.#tunnel.attempt.isRestoring = false;
     if (flags & FLAG.broken && this.transaction !== undefined) this.transaction.isBroken = true;
     if (flags & FLAG.watches) {
@@ -295,7 +295,7 @@ export class ProxiedSession extends RespSession {
 
   /** Sets a mark after the last answered request. `change`: the state change up to that mark. */
   #mark(change?: StateChange): void {
-    if (this.#tunnel.attempt.isRestoring || this.#hasSilent) return;
+    if (this.#isRestoring || this.#hasSilent) return;
     const { attempt, hello, received } = this.#tunnel;
     const count = this.#begun.length - this.unanswered;
     if (count > 0) {

@@ -145,7 +145,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
   }
 
   dropForMemory(): void {
-    this.#cutOff();
+    this.#closeForUnreadOutput();
   }
 
   get outputBlocked(): boolean {
@@ -180,7 +180,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     this.#server.budget.receives(INPUT_FACTOR * chunk.length);
     input.isExhausted = false;
     if (wasBlocked && !this.outputBlocked) this.#server.resumeReads(this);
-    this.#work();
+    this.#runRequests();
     if (input.isExhausted) freeMemory(chunk);
     if (input.isExhausted && !input.decoder.isBetweenRequests) this.#arrives(beforeBytes);
     // A client that is still sending its request is not idle.
@@ -207,7 +207,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     this.inputEnded = true;
     // A blocked client can't be served any more.
     if (this.blocked !== undefined) return this.close(/* now */ true);
-    this.#work();
+    this.#runRequests();
   }
 
   /** The socket has sent all written data. */
@@ -222,7 +222,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
   #proceed(): void {
     if (this.closed || this.outputBlocked) return;
     this.#server.resumeReads(this);
-    this.#work();
+    this.#runRequests();
     if (this.#input.isClosing) this.#endIfDone();
   }
 
@@ -272,14 +272,14 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     const { budget, sessions, metrics } = this.#server;
     const copiedBytes = Math.max(COPIED_BYTES_MIN, budget.plan.limits.messages / 2 / sessions.size);
     const isShort = size < OUTPUT_CHUNK_BYTES / 2;
-    if (
-      isShort && this.#queue.bytes === 0 && this.outputBufferBytes + size <= copiedBytes
-    ) return false;
+    const hasLittleOutput = this.#queue.bytes === 0 && this.outputBufferBytes + size <= copiedBytes;
+    if (isShort && hasLittleOutput) return false;
     this.#send();
     if (this.#isAborted) return true;
     if (this.messageBytes === 0) budget.messages.readers.add(this);
     this.#queue.messageSliceBytes = Math.floor(copiedBytes);
-    let [bytes, allocatedBytes] = [0, 0];
+    let bytes = 0;
+    let allocatedBytes = 0;
     for (const part of messageParts(push, this.protocol)) {
       const message = budget.messages.hold(part);
       this.#queue.pushMessage(budget.messages, message);
@@ -353,7 +353,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
   }
 
   override resume(): void {
-    this.#work();
+    this.#runRequests();
   }
 
   override close(now = false): void {
@@ -381,7 +381,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
   }
 
   /** Runs requests until one must wait or no complete one is left. */
-  #work(): void {
+  #runRequests(): void {
     const input = this.#input;
     this.onActivity?.();
     input.decoder.authenticated = this.authenticated;
@@ -417,12 +417,8 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     const input = this.#input;
     // A request that has not begun does not run after `close`.
     if (this.closed || !this.idle || (input.held !== undefined && !input.isClosing)) return;
-    if (
-      (this.inputEnded || this.isFinishing) && input.isExhausted &&
-      this.#protocolError === undefined
-    ) {
-      input.isClosing = true;
-    }
+    const isLastInput = this.inputEnded || this.isFinishing;
+    input.isClosing ||= isLastInput && input.isExhausted && this.#protocolError === undefined;
     if (!input.isClosing) return;
     this.#send();
     if (this.#queue.bytes > 0) return;
@@ -460,7 +456,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
 
   #send(): void {
     if (this.#turn.bytes === 0 || this.closed) return;
-    if (this.outputBufferBytes > this.#hardOutputBytes) return this.#cutOff();
+    if (this.outputBufferBytes > this.#hardOutputBytes) return this.#closeForUnreadOutput();
     const { bytes } = this.#turn;
     const { metrics } = this.#server;
     metrics.bytesOut += bytes;
@@ -484,7 +480,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     const bytes = this.outputBufferBytes;
     this.#server.metrics.recentOutputBytes.add(bytes);
     const besideReplies = bytes - this.#queue.replyBytes;
-    if (besideReplies > limitBytes || bytes > this.#hardOutputBytes) this.#cutOff();
+    if (besideReplies > limitBytes || bytes > this.#hardOutputBytes) this.#closeForUnreadOutput();
     else this.#server.clientMemory.grew(addedBytes);
   }
 
@@ -517,7 +513,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     if (stalledMs < STALL.closeMs) return;
     this.#stall.read(undefined, nowMs);
     if (isStuck) this.#endPipeline();
-    else this.#cutOff();
+    else this.#closeForUnreadOutput();
   }
 
   /** Drops the rest of a pipeline, so that its client can finish writing, and read the reason. */
@@ -528,18 +524,18 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     // Start below zero, so that the client may send the rest of its pipeline without being cut off.
     this.#discardedBytes = -this.#limits.queryBufferBytesMax;
     this.#input.clear();
-    this.#work();
+    this.#runRequests();
   }
 
   #checkSoftLimit(nowMs: number): void {
     const { softBytes, softSeconds } = this.#outputLimit;
     if (softBytes === 0 || this.outputBufferBytes <= softBytes) this.#overSoftSinceMs = Infinity;
     else if (this.#overSoftSinceMs === Infinity) this.#overSoftSinceMs = nowMs;
-    else if (nowMs - this.#overSoftSinceMs >= softSeconds * 1000) this.#cutOff();
+    else if (nowMs - this.#overSoftSinceMs >= softSeconds * 1000) this.#closeForUnreadOutput();
   }
 
   /** Drops the output and closes the connection, because the client left too much unread. */
-  #cutOff(): void {
+  #closeForUnreadOutput(): void {
     if (!this.#isAborted) this.#server.metrics.largeOutputs++;
     this.close(/* now */ true);
   }

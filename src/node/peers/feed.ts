@@ -8,7 +8,7 @@ import type { AppendRequest, NodeId } from "../../raft/types.ts";
 import { DecodeError } from "../../raft/wire.ts";
 import { hostPort } from "../../runtime/addresses.ts";
 import type { RaftGroup } from "../../server/group.ts";
-import type { LogStore } from "../../storage/log/types.ts";
+import type { RaftLog } from "../../storage/log/raft_log.ts";
 import { splitAddress } from "../../transport/address.ts";
 import { FRAME } from "../../transport/frame.ts";
 import type { Peers } from "../../transport/peers.ts";
@@ -40,7 +40,7 @@ const REST_MS = 10_000;
 export interface FeedOptions {
   /** The address of the node that feeds this one; "": the leader does. */
   readonly from: string;
-  readonly log: Pick<LogStore, "term" | "entries" | "snapshot">;
+  readonly log: Pick<RaftLog, "term" | "entries" | "snapshot">;
   readonly snapshots: Pick<
     Snapshots,
     "catchUps" | "feed" | "holds" | "isSendingTo" | "isReceiving" | "isInstalling"

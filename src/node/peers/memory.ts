@@ -2,7 +2,8 @@ import { Buffer } from "node:buffer";
 import * as v from "valibot";
 import type { Message, NodeId } from "../../raft/types.ts";
 import { isDiskFull } from "../../storage/files.ts";
-import type { LogStore, PeerRecord } from "../../storage/log/types.ts";
+import type { RaftLog } from "../../storage/log/raft_log.ts";
+import type { PeerRecord } from "../../storage/log/types.ts";
 import type { PeerIdentity } from "../../transport/handshake.ts";
 import { CountSchema, parseJson } from "../../transport/json.ts";
 
@@ -18,7 +19,7 @@ const RecordsSchema = v.record(v.string(), RecordSchema);
 
 /** The part of the log's store that keeps these records durable. */
 export type PeerRecordStore = Pick<
-  LogStore,
+  RaftLog,
   "identity" | "peerRecords" | "setPeerRecords" | "betweenAppends"
 >;
 

@@ -133,7 +133,7 @@ async function fill(
     const time = new Date(logTimeMs + wall.offsetMs).toISOString();
     if (log.lastIndex > index) {
       losses.others.push(`entries ${index + 1} to ${log.lastIndex}: all writes after ${time}`);
-    } else if (log.mayLackEnd) {
+    } else if (log.mayMissEnd) {
       losses.others.push(`any writes after ${time} (entry ${index}), if there were some`);
     }
     const lostKeys = losses.keys.map((lost) => ({

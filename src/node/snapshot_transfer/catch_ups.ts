@@ -1,7 +1,7 @@
 import { minOf } from "../../base/arrays.ts";
 import { CAUGHT_UP_MS } from "../../constants.ts";
 import type { NodeId } from "../../raft/types.ts";
-import type { LogStore } from "../../storage/log/types.ts";
+import type { RaftLog } from "../../storage/log/raft_log.ts";
 
 /**
  * A peer counts as slow only after a round of this length, and as gone after a silence this long.
@@ -33,10 +33,10 @@ interface CatchUp {
  * the writes. The peer has caught up after a round of at most CAUGHT_UP_MS.
  */
 export class CatchUps {
-  readonly #log: Pick<LogStore, "firstIndex" | "lastIndex">;
+  readonly #log: Pick<RaftLog, "firstIndex" | "lastIndex">;
   readonly #peers = new Map<NodeId, CatchUp>();
 
-  constructor(log: Pick<LogStore, "firstIndex" | "lastIndex">) {
+  constructor(log: Pick<RaftLog, "firstIndex" | "lastIndex">) {
     this.#log = log;
   }
 

@@ -2,7 +2,7 @@ import type { Clock } from "../../base/clock.ts";
 import type { Logger } from "../../base/log.ts";
 import type { Uptime } from "../../base/uptime.ts";
 import { SINCE } from "../../state_versions.ts";
-import type { LogStore } from "../../storage/log/types.ts";
+import type { RaftLog } from "../../storage/log/raft_log.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
 import { isDiskFull } from "../../storage/files.ts";
 import { takeOffset, timeOfDayUs, type WallOffsets } from "../../storage/wall_offsets.ts";
@@ -11,7 +11,7 @@ import type { Leadership } from "./role.ts";
 export interface LogClockOptions {
   readonly clock: Clock;
   readonly ops: RedisOperations;
-  readonly log: LogStore;
+  readonly log: RaftLog;
   readonly logger: Logger;
   readonly uptime: () => Uptime | undefined;
 }

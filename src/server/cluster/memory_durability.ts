@@ -1,5 +1,5 @@
 import type { Entry, Message, RaftCore } from "../../raft/types.ts";
-import type { LogStore } from "../../storage/log/types.ts";
+import type { RaftLog } from "../../storage/log/raft_log.ts";
 import type { AppliedState, RedisOperations } from "../../storage/redis_operations.ts";
 import type { Metadata } from "../metadata.ts";
 import type { RaftDriver } from "./raft_driver.ts";
@@ -9,7 +9,7 @@ const IDLE_MS = 60_000;
 
 export interface MemoryDurabilityOptions {
   readonly raft: RaftCore;
-  readonly log: Pick<LogStore, "hasUnsynced" | "setHasUnsynced">;
+  readonly log: Pick<RaftLog, "hasUnsynced" | "setHasUnsynced">;
   readonly ops: Pick<RedisOperations, "applied" | "shards">;
   readonly metadata: Pick<Metadata, "stream">;
   readonly driver: () => Pick<RaftDriver, "diskFull">;

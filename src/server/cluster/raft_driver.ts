@@ -13,7 +13,8 @@ import type {
   SnapshotMeta,
 } from "../../raft/types.ts";
 import { crashPoint } from "../../storage/crash_point.ts";
-import type { AppendOutcome, LogStore } from "../../storage/log/types.ts";
+import type { RaftLog } from "../../storage/log/raft_log.ts";
+import type { AppendOutcome } from "../../storage/log/types.ts";
 import { SqliteError } from "../../storage/sqlite/types.ts";
 import type { LocalDisk } from "../disk/disk_guard.ts";
 import type { LoopTime } from "./loop_time.ts";
@@ -87,7 +88,7 @@ export class RaftDriver {
   isLogSlow = false;
   readonly #clock: Pick<Clock, "monotonicMs">;
   readonly #loopTime: Pick<LoopTime, "lag" | "listenedMs">;
-  readonly #log: LogStore;
+  readonly #log: RaftLog;
   readonly #events: RaftEvents;
   readonly #localDisk: Pick<LocalDisk, "takes">;
   /** The work that is not durable yet, in order. */
@@ -115,7 +116,7 @@ export class RaftDriver {
 
   constructor(
     raft: RaftCore,
-    log: LogStore,
+    log: RaftLog,
     events: RaftEvents,
     clock: Pick<Clock, "monotonicMs">,
     loopTime: Pick<LoopTime, "lag" | "listenedMs">,

@@ -22,12 +22,8 @@ export class PagedArray extends PagedValue {
     return ARRAY;
   }
 
-  protected get firstEncoding(): Bytes {
+  protected override get firstEncoding(): Bytes {
     return "sliced-array";
-  }
-
-  get memoryBytes(): number {
-    return this.record!.elementBytes;
   }
 
   /** The highest index plus 1. */

@@ -1,5 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { PART_BYTES, storedPart } from "../collections/long_string.ts";
+import { PART_BYTES, patchedPart, storedPart } from "../collections/long_string.ts";
 import { packNumbers, unpackNumbers } from "../pages/numbers.ts";
 import { PagedValue } from "../pages/paged_value.ts";
 import { ELEMENT_BYTES } from "../types.ts";
@@ -71,10 +71,6 @@ export class PagedBloom extends PagedValue implements BloomOperations {
     return "MBbloom--";
   }
 
-  protected get firstEncoding(): Bytes {
-    return "raw";
-  }
-
   header(): BloomHeader {
     const [flags, expansion] = numbersOf(this.valueAt(SETTINGS, 0, "") as Bytes, 2);
     const filters: SubFilter[] = [];
@@ -97,7 +93,8 @@ export class PagedBloom extends PagedValue implements BloomOperations {
   }
 
   bits(): (position: number) => boolean {
-    let [number, part] = [-1, ""];
+    let number = -1;
+    let part = "";
     return (position) => {
       this.work.spend(ENTRY_UNITS);
       const wanted = Math.floor(position / PART_BITS);
@@ -137,8 +134,7 @@ export class PagedBloom extends PagedValue implements BloomOperations {
       const from = (offset + done) % PART_BYTES;
       const chunk = bytes.slice(done, done + PART_BYTES - from);
       const before = this.#part(number);
-      const head = before.slice(0, from).padEnd(from, "\0");
-      const part = storedPart(head + chunk + before.slice(from + chunk.length));
+      const part = storedPart(patchedPart(before, from, chunk));
       if (part !== before) this.#putPart(number, part);
       done += chunk.length;
     }

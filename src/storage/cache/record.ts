@@ -1,7 +1,7 @@
 import { UNCOUNTED_BYTES } from "../groups.ts";
 import { type Bytes, sliceBytes } from "../../base/bytes.ts";
 import { KEY_BYTES, KEY_TYPES, type KeyType } from "../types.ts";
-import type { Attachment, Segment } from "./segment.ts";
+import { aligned, type Attachment, Segment } from "./segment.ts";
 
 /*
  * A record is a key or a page in the cache:
@@ -299,4 +299,9 @@ export class CacheRecord {
   get dataBytes(): number {
     return KEY_BYTES + this.nameLength + this.valueBytes;
   }
+}
+
+/** A record outside of any cache, with space for a value of this size. */
+export function recordFor(bytes: number): CacheRecord {
+  return new CacheRecord(new Segment(new ArrayBuffer(aligned(HEADER_BYTES + bytes))), 0);
 }

@@ -9,8 +9,11 @@ import {
 import { assert } from "../../base/assert.ts";
 import type { Disk } from "../disk_interface.ts";
 import { DamagedStateError } from "../errors.ts";
-import { isDiskFull } from "../files.ts";
+import { isDiskFull, readAll, writeAll } from "../files.ts";
 import { type CacheRecord, PAGE } from "./record.ts";
+
+/** The minimum space that a value takes in the file. */
+const SLOT_BYTES = 4096;
 
 /**
  * Holds changed pages and strings that do not fit in the cache, until a flush has written them. The
@@ -53,7 +56,8 @@ export class SpillFile {
 
   /** Writes the string of a key. Returns its position; undefined if the disk is full. */
   writeText(text: Bytes): number | undefined {
-    const [bytes, position] = [toBuffer(text), this.bytes];
+    const bytes = toBuffer(text);
+    const position = this.bytes;
     const isWritten = this.#write(bytes, position);
     freeMemory(bytes);
     return isWritten ? position : undefined;
@@ -61,10 +65,8 @@ export class SpillFile {
 
   #write(bytes: Uint8Array, position: number): boolean {
     try {
-      const fd = this.#fd ??= this.#create();
-      for (let done = 0; done < bytes.length;) {
-        done += this.#disk.write(fd, bytes, done, bytes.length - done, position + done);
-      }
+      this.#fd ??= this.#create();
+      writeAll(this.#disk, this.#fd, bytes, position);
     } catch (error) {
       if (!isDiskFull(error)) throw error;
       this.#hasFailed = true;
@@ -89,19 +91,12 @@ export class SpillFile {
     const { valueLength } = record;
     const spillAt = record.has(PAGE) ? record.spillAt : record.attachment!.value as number;
     assert(this.#fd !== undefined, "a spilled page is read before its file is removed");
-    for (let done = 0; done < valueLength;) {
-      const count = this.#disk.read(
-        this.#fd,
-        bytes,
-        at + done,
-        valueLength - done,
-        spillAt + done,
-      );
-      if (count === 0) throw new DamagedStateError(this.#path, "it is too short");
-      done += count;
+    const value = bytes.subarray(at, at + valueLength);
+    if (readAll(this.#disk, this.#fd, value, spillAt) < valueLength) {
+      throw new DamagedStateError(this.#path, "it is too short");
     }
     const checksum = this.#checksums[Math.floor(spillAt / SLOT_BYTES)];
-    if (crc32(bytes.subarray(at, at + valueLength)) === checksum) return;
+    if (crc32(value) === checksum) return;
     throw new DamagedStateError(this.#path, `the page at offset ${spillAt} has a wrong checksum`);
   }
 
@@ -121,6 +116,3 @@ export class SpillFile {
     return this.#disk.open(this.#path, "r+");
   }
 }
-
-/** The minimum space that a value takes in the file. */
-const SLOT_BYTES = 4096;

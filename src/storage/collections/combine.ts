@@ -222,13 +222,7 @@ function keep(
   score: number,
   work: WorkMeter,
 ): void {
+  const { bytes, nameStarts, nameEnds, keys, tags } = run;
   work.memory.hold(ITEM_BYTES + run.nameLength(at));
-  batch.add(
-    run.bytes,
-    run.nameStarts[at],
-    run.nameEnds[at],
-    run.keys[at],
-    offset + run.tags[at],
-    score,
-  );
+  batch.add(bytes, nameStarts[at], nameEnds[at], keys[at], offset + tags[at], score);
 }

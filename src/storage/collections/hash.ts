@@ -18,7 +18,7 @@ export class PagedHash extends NamedCollection implements HashOperations {
     return "hash";
   }
 
-  protected get firstEncoding(): Bytes {
+  protected override get firstEncoding(): Bytes {
     return "listpack";
   }
 

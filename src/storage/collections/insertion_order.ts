@@ -1,3 +1,4 @@
+import { lowerBound } from "../../base/arrays.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { SINCE } from "../../state_versions.ts";
 import { assertStored } from "../errors.ts";
@@ -48,22 +49,11 @@ function keep(value: PagedValue, order: InsertionOrder): void {
   if (record !== undefined) value.context.cache.attach(record, { value: order, bytes });
 }
 
-/** The index of the first element whose number is at least `insertion`. */
-function search({ insertions }: InsertionOrder, insertion: number): number {
-  let low = 0;
-  for (let high = insertions.length; low < high;) {
-    const middle = (low + high) >> 1;
-    if (insertions[middle] < insertion) low = middle + 1;
-    else high = middle;
-  }
-  return low;
-}
-
 function nameAt(value: PagedValue, { insertions, keys }: InsertionOrder, at: number): Bytes {
   const walk = value.walkFrom(SECTION, keys[at]);
-  do assertStored(walk.next(), "a collection has all its elements"); while (
-    walk.tag !== insertions[at]
-  );
+  do {
+    assertStored(walk.next(), "a collection has all its elements");
+  } while (walk.tag !== insertions[at]);
   return walk.name;
 }
 
@@ -80,7 +70,7 @@ export function noteAdded(value: PagedValue, key: number, name: Bytes, insertion
   }
   const order = record.attachment?.value as InsertionOrder | undefined;
   if (order === undefined) return;
-  const at = search(order, insertion);
+  const at = lowerBound(order.insertions, insertion);
   order.insertions.splice(at, 0, insertion);
   order.keys.splice(at, 0, key);
   keep(value, order);
@@ -95,7 +85,7 @@ export function noteRemoved(value: PagedValue, name: Bytes, insertion: number): 
   }
   const order = attachment?.value as InsertionOrder | undefined;
   if (order !== undefined) {
-    const at = search(order, insertion);
+    const at = lowerBound(order.insertions, insertion);
     order.insertions.splice(at, 1);
     order.keys.splice(at, 1);
   }
@@ -112,7 +102,7 @@ export function nameByInsertion(value: PagedValue, rank: number): Bytes {
 /** A page of names, the newest first. */
 export function pageByInsertion(value: PagedValue, { before, count }: PageRequest): Page<Bytes> {
   const order = orderOf(value);
-  const end = search(order, before);
+  const end = lowerBound(order.insertions, before);
   const start = Math.max(0, end - count);
   const found: Bytes[] = [];
   for (let at = end - 1; at >= start; at--) found.push(nameAt(value, order, at));
@@ -122,7 +112,7 @@ export function pageByInsertion(value: PagedValue, { before, count }: PageReques
 /** A page of names with numbers above `cursor`, the oldest first, as in version 1. */
 export function scanByInsertion(value: PagedValue, cursor: number, count: number): ElementPage {
   const order = orderOf(value);
-  const start = search(order, cursor + 1);
+  const start = lowerBound(order.insertions, cursor + 1);
   const end = Math.min(order.insertions.length, start + count);
   const elements: Bytes[] = [];
   for (let at = start; at < end; at++) elements.push(nameAt(value, order, at));

@@ -32,7 +32,7 @@ export class PagedList extends PagedValue implements ListOperations {
     return "list";
   }
 
-  protected get firstEncoding(): Bytes {
+  protected override get firstEncoding(): Bytes {
     return "quicklist";
   }
 
@@ -228,11 +228,9 @@ export class PagedList extends PagedValue implements ListOperations {
       const to = Math.min(size, index + width / 2);
       // Before the head and after the tail all positions are free.
       const span = GAP * (to - from + 1);
-      const low = from > 0
-        ? this.#positionAt(from - 1)
-        : to < size
-        ? this.#positionAt(to) - span
-        : 0;
+      let low = 0;
+      if (from > 0) low = this.#positionAt(from - 1);
+      else if (to < size) low = this.#positionAt(to) - span;
       const high = to < size ? this.#positionAt(to) : low + span;
       const gap = Math.floor((high - low) / (to - from + 1));
       if (gap < SPREAD_GAP) continue;
@@ -247,7 +245,8 @@ export class PagedList extends PagedValue implements ListOperations {
 
   removeEqual(value: Bytes, limit: number, reverse: boolean): number {
     const { size } = this;
-    let [passed, removed] = [0, 0];
+    let passed = 0;
+    let removed = 0;
     while (removed < limit && passed < size) {
       // The size of the list is updated at the end, but the ranks change with each removal.
       const rank = reverse ? size - 1 - passed : passed - removed;

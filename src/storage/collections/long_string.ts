@@ -1,7 +1,6 @@
 import { countOnes } from "../../base/bit_counts.ts";
 import { type Bytes, freeMemory, sliceBytes, uninitializedBuffer } from "../../base/bytes.ts";
 import { PagedValue } from "../pages/paged_value.ts";
-import type { LongString } from "./types.ts";
 import { slicesOf } from "../../base/joined_bytes.ts";
 
 /** Strings of this size or more are stored in parts. */
@@ -21,24 +20,26 @@ export function storedPart(part: Bytes): Bytes {
   return part.slice(0, end);
 }
 
+/** Overwrites a part with `chunk` from byte `from` on. A gap is filled with zeros. */
+export function patchedPart(part: Bytes, from: number, chunk: Bytes): Bytes {
+  return part.slice(0, from).padEnd(from, "\0") + chunk + part.slice(from + chunk.length);
+}
+
 /**
  * A long string, stored in parts. An all-zero part is not stored, and a stored part may be shorter
  * than PART_BYTES. The record's `size` is the string's length, but maxmemory counts only the stored
- * bytes.
+ * bytes. An operation costs time and memory only for the parts that it touches.
  */
-export class PagedString extends PagedValue implements LongString {
+export class PagedString extends PagedValue {
   get type(): "string" {
     return "string";
-  }
-
-  protected get firstEncoding(): Bytes {
-    return "raw";
   }
 
   get length(): number {
     return this.size;
   }
 
+  /** The bytes [start, end), as far as the string has them. */
   read(start: number, end: number): Bytes {
     const last = Math.min(end, this.length);
     if (start >= last) return "";
@@ -62,6 +63,7 @@ export class PagedString extends PagedValue implements LongString {
     return text;
   }
 
+  /** The number of set bits in the parts from number `first` on, and before `end`. */
   countOnes(first: number, end: number): number {
     let ones = 0;
     for (const walk = this.walkFrom(STRING_PARTS, first); walk.next() && walk.key < end;) {
@@ -99,8 +101,7 @@ export class PagedString extends PagedValue implements LongString {
       const chunk = patch.slice(done, done + PART_BYTES - from);
       const before = this.valueAt(STRING_PARTS, number, "") ?? "";
       this.work.memory.keepValue(`${owner}:${number}`, PART_BYTES);
-      const head = before.slice(0, from).padEnd(from, "\0");
-      bytes += this.#setPart(number, head + chunk + before.slice(from + chunk.length));
+      bytes += this.#setPart(number, patchedPart(before, from, chunk));
       done += chunk.length;
     }
     return bytes;
@@ -122,6 +123,6 @@ export class PagedString extends PagedValue implements LongString {
   }
 
   override get countedBytes(): number {
-    return this.record?.elementBytes ?? 0;
+    return this.elementBytes;
   }
 }

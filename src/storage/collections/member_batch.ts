@@ -78,7 +78,8 @@ export class MemberBatch implements NameColumn {
     if (at === this.hashes.length) this.#grow();
     this.#places[3 * at] = this.#buffers.length - 1;
     this.#places[3 * at + 1] = this.#used;
-    this.#places[3 * at + 2] = this.#used += bytes;
+    this.#used += bytes;
+    this.#places[3 * at + 2] = this.#used;
     this.#free -= bytes;
     this.hashes[at] = hash;
     this.insertions[at] = insertion;

@@ -205,7 +205,8 @@ export abstract class NamedCollection extends PagedValue {
     const { cursor } = this;
     const hasValues = this.type === "hash";
     let bytesLeft = limitAt(this.context.stateVersion, SCAN_BYTES);
-    let [length, next] = [0, 0];
+    let length = 0;
+    let next = 0;
     while (length <= last) {
       assertStored(this.seekRank(last - length), "a collection has as many elements as it counts");
       for (let { leaf, index } = cursor; index >= 0; index--, length++) {
@@ -273,7 +274,8 @@ export abstract class NamedCollection extends PagedValue {
     nameOf: (element: T) => Bytes,
     scoreOf: (element: T) => number = () => 1,
   ): MemberBatch | undefined {
-    let [nameBytes, nameBytesMax] = [0, 0];
+    let nameBytes = 0;
+    let nameBytesMax = 0;
     for (const element of elements) {
       const { length } = nameOf(element);
       nameBytes += length;

@@ -13,7 +13,7 @@ export class PagedSet extends NamedCollection implements SetOperations {
     return "set";
   }
 
-  protected get firstEncoding(): Bytes {
+  protected override get firstEncoding(): Bytes {
     return "intset";
   }
 
@@ -27,12 +27,9 @@ export class PagedSet extends NamedCollection implements SetOperations {
     if (this.record === undefined) this.seekToEdit(BY_NAME, keyOfName(name), name);
     this.putNew(name, "", insertion);
     const { encoding, size } = this.edit();
-    if (
-      encoding === "intset" &&
-      (size >= encodingLimits.setIntegers || parseInt64(name) === undefined)
-    ) {
-      this.outgrow("hashtable");
-    }
+    const outgrowsIntset = encoding === "intset" &&
+      (size >= encodingLimits.setIntegers || parseInt64(name) === undefined);
+    if (outgrowsIntset) this.outgrow("hashtable");
     this.elementChanged(1, name.length);
     return true;
   }

@@ -22,7 +22,7 @@ export class PagedSortedSet extends NamedCollection implements SortedSetOperatio
     return "zset";
   }
 
-  protected get firstEncoding(): Bytes {
+  protected override get firstEncoding(): Bytes {
     return "listpack";
   }
 

@@ -208,15 +208,6 @@ export interface SortedSetOperations extends PagedOperations, CombinedInput {
   rangeRuns(start: number, stop: number, reverse?: boolean): Iterable<Run>;
 }
 
-/** A string stored in parts. An operation costs time and memory only for the parts it touches. */
-export interface LongString {
-  readonly length: number;
-  /** The bytes [start, end), as far as the string has them. */
-  read(start: number, end: number): Bytes;
-  /** The number of set bits in the parts from number `first` on, and before `end`. */
-  countOnes(first: number, end: number): number;
-}
-
 /** The operations of each collection type, by its name. */
 export interface Collections extends ModuleValues {
   readonly hash: HashOperations;

@@ -1,6 +1,6 @@
 import { type Clock, SYSTEM_CLOCK } from "../../base/clock.ts";
 import type { Logger } from "../../base/log.ts";
-import { DETAILS_BYTES, TREE } from "../cache/record.ts";
+import { DETAILS_BYTES, recordFor, TREE } from "../cache/record.ts";
 import { assertStored } from "../errors.ts";
 import { isDiskFull } from "../files.ts";
 import { detailsFromSql, detailsToSql, setDetails } from "../flush/details.ts";
@@ -15,10 +15,11 @@ import {
 } from "../flush/schema.ts";
 import { SLOT_STRIDE } from "../row_ids.ts";
 import { bytesFromSql } from "../sqlite/bytes.ts";
+import { inTransaction } from "../sqlite/read_transaction.ts";
 import type { SqlDatabase, SqlRow } from "../sqlite/types.ts";
 import { KEY_BYTES, type KeyType } from "../types.ts";
 import { OLD_TABLES, OldRows, type OldTable, packedRows } from "./old_rows.ts";
-import { recordFor, RUN_TABLE, TreeBuilder } from "./tree_builder.ts";
+import { RUN_TABLE, TreeBuilder } from "./tree_builder.ts";
 import { noTotals, type Totals, ValueReader } from "./value_reader.ts";
 
 export interface ConversionOptions {
@@ -51,7 +52,7 @@ export function convertState(sql: SqlDatabase, options: ConversionOptions = {}):
   );
   try {
     if (format !== STATE_FORMAT_UNCHECKED) convertToPages(sql, format, options);
-    transact(sql, () => upgradeTables(sql));
+    inTransaction(sql, () => upgradeTables(sql));
   } catch (cause) {
     if (!isDiskFull(cause)) throw cause;
     throw new Error(
@@ -65,30 +66,14 @@ export function convertState(sql: SqlDatabase, options: ConversionOptions = {}):
 
 function convertToPages(sql: SqlDatabase, format: number, options: ConversionOptions): void {
   const { logger, clock = SYSTEM_CLOCK, stepBytes = STEP_BYTES } = options;
-  if (format !== STATE_FORMAT_CONVERTING) transact(sql, () => beginSchema(sql));
+  if (format !== STATE_FORMAT_CONVERTING) inTransaction(sql, () => beginSchema(sql));
   const conversion = new Conversion(sql, stepBytes);
-  for (let reportedMs = clock.monotonicMs(); !transact(sql, () => conversion.step());) {
+  for (let reportedMs = clock.monotonicMs(); !inTransaction(sql, () => conversion.step());) {
     if (clock.monotonicMs() - reportedMs < REPORT_MS) continue;
     reportedMs = clock.monotonicMs();
     logger?.info("converting state.db", { ...conversion.progress });
   }
-  transact(sql, () => finishSchema(sql));
-}
-
-function transact<T>(sql: SqlDatabase, run: () => T): T {
-  sql.exec("BEGIN IMMEDIATE");
-  try {
-    const result = run();
-    sql.exec("COMMIT");
-    return result;
-  } catch (error) {
-    try {
-      sql.exec("ROLLBACK");
-    } catch {
-      // SQLite has rolled back by itself.
-    }
-    throw error;
-  }
+  inTransaction(sql, () => finishSchema(sql));
 }
 
 /** Converts the keys that have an owner, in the order of their ids. */

@@ -1,7 +1,6 @@
 import { pushAll } from "../../base/arrays.ts";
 import { type Bytes, toBuffer } from "../../base/bytes.ts";
-import { CacheRecord, HEADER_BYTES } from "../cache/record.ts";
-import { aligned, Segment } from "../cache/segment.ts";
+import { CacheRecord, recordFor } from "../cache/record.ts";
 import {
   entrySize,
   type EntryValue,
@@ -143,11 +142,6 @@ export class TreeBuilder {
       value: page.level === 0 ? page.value(at) : page.number(at),
     }));
   }
-}
-
-/** A record outside of any cache, with space for a value of this size. */
-export function recordFor(bytes: number): CacheRecord {
-  return new CacheRecord(new Segment(new ArrayBuffer(aligned(HEADER_BYTES + bytes))), 0);
 }
 
 function compare(a: Entry, b: Entry): number {

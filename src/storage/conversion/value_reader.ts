@@ -141,7 +141,8 @@ export class ValueReader {
   }
 
   #field(row: SqlRow): void {
-    const [name, place] = [bytesFromSql(row.field), Number(row.n)];
+    const name = bytesFromSql(row.field);
+    const place = Number(row.n);
     this.#named(name, place, bytesFromSql(row.value));
     if (row.expire_at_ms === null) return;
     this.#add(FIELD_EXPIRIES, keyOfName(name), name, 0, Number(row.expire_at_ms));
@@ -209,7 +210,8 @@ export class ValueReader {
 
   /** The rows "limits" and "counts" of the producer "" have these numbers in `ms` and `seq`. */
   #produced(row: SqlRow): void {
-    const [producer, iid] = [bytesFromSql(row.producer), bytesFromSql(row.iid)];
+    const producer = bytesFromSql(row.producer);
+    const iid = bytesFromSql(row.iid);
     // At the first row of a producer, none of its rows is deleted yet.
     const isFirst = producer !== this.#totals.producer;
     const own = "FROM stream_producer WHERE owner = ? AND producer = ?";

@@ -84,7 +84,8 @@ function runRecorded(sql: SqlDatabase, disk: Disk, mode: CheckpointMode): boolea
     const result = run(sql, "PASSIVE");
     const isRestarted = readWalSalt(disk, path) !== salt;
     const isComplete = isRestarted || isAllCopied(result);
-    const [copied, all] = [Number(result.checkpointed), Number(result.log)];
+    const copied = Number(result.checkpointed);
+    const all = Number(result.log);
     const last = [Math.max(copied, all - SAMPLED_FRAMES), all] as const;
     const ended: StateWitness = {
       ...begun,

@@ -5,7 +5,7 @@ import { BackgroundReads } from "../misses/background_reads.ts";
 import { Cache } from "../cache/cache.ts";
 import { CacheRecord, PAGE } from "../cache/record.ts";
 import { type AppliedState } from "../redis_operations.ts";
-import { rollBack } from "../sqlite/read_transaction.ts";
+import { inTransaction } from "../sqlite/read_transaction.ts";
 import { RecordWriter } from "./record_writer.ts";
 import { StateTables, type StoredDatabase } from "./tables.ts";
 import {
@@ -129,7 +129,7 @@ export class StateFlusher {
   }
 
   /** Whether `addChecksums` is due. It enlarges rows, so it waits while disk space is low. */
-  get lacksChecksums(): boolean {
+  get needsChecksums(): boolean {
     return this.#backfill !== undefined && !this.#tables.isDiskLow;
   }
 
@@ -267,9 +267,9 @@ export class StateFlusher {
   /** Removes free pages from the end of the file until `deadlineMs`. */
   shrink(deadlineMs: number): void {
     this.#inTransaction(() => {
-      do this.isSparse = !this.#tables.shrink(); while (
-        this.isSparse && this.#now() < deadlineMs
-      );
+      do {
+        this.isSparse = !this.#tables.shrink();
+      } while (this.isSparse && this.#now() < deadlineMs);
     });
   }
 
@@ -286,14 +286,7 @@ export class StateFlusher {
 
   #inTransaction(body: () => void): void {
     assert(!this.isActive, "a flush has a transaction of its own");
-    this.#tables.sql.exec("BEGIN IMMEDIATE");
-    try {
-      body();
-      this.#tables.sql.exec("COMMIT");
-    } catch (error) {
-      rollBack(this.#tables.sql);
-      throw error;
-    }
+    inTransaction(this.#tables.sql, body);
   }
 
   #step(frozen: FrozenState, deadlineMs: number): boolean {

@@ -1,6 +1,7 @@
 import { HEAD_COLUMNS } from "../checksums/checked_table.ts";
 import { firstGroup, GROUP_BYTES, SHORT_NAME_BYTES } from "../groups.ts";
 import type { Seek } from "../misses/types.ts";
+import { sqlLength } from "../sqlite/bytes.ts";
 import {
   type SqlDatabase,
   SqliteError,
@@ -77,7 +78,7 @@ export class KeyQuery {
     }
     let totalBytes = 0;
     const rows = firstGroup(this.#any.iterate(...params), ({ key }) => {
-      const bytes = typeof key === "string" || key instanceof Uint8Array ? key.length : 0;
+      const bytes = sqlLength(key);
       // Count the blob and the string that is made from it.
       this.#onAllocate(2 * bytes);
       totalBytes += bytes;

@@ -48,7 +48,10 @@ export class FlushRunner {
       if (kind === "abandon") this.rollback();
       if (first) this.#begin();
       if (this.#isOpen) this.#run(part);
-      if (this.#isOpen && last) isCommitted = this.#commit();
+      if (this.#isOpen && last) {
+        this.#commit();
+        isCommitted = true;
+      }
     } catch (error) {
       this.rollback();
       this.#outcome.fail(error);
@@ -69,13 +72,12 @@ export class FlushRunner {
     this.#isOpen = true;
   }
 
-  #commit(): true {
+  #commit(): void {
     this.#records?.finish();
     crashPoint("flush_before_commit");
     this.#sql.exec("COMMIT");
     crashPoint("flush_after_commit");
     this.#isOpen = false;
-    return true;
   }
 
   #run(part: FlushPart): void {

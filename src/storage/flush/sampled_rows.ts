@@ -58,10 +58,7 @@ export class SampledRows {
 
   find(slot: number, key: Bytes): StoredSample | undefined {
     const name = bytesToSql(key);
-    const row = this.#misses.read(
-      nameSeek(slot, name),
-      () => this.#one.get(slot, name),
-    );
+    const row = this.#misses.read(nameSeek(slot, name), () => this.#one.get(slot, name));
     return row && sampleOf(this.#keys.verifyHead(row));
   }
 }

@@ -1,6 +1,7 @@
 import { addChecksums } from "../checksums/backfill.ts";
 import { hasTenantColumn, tablesIn } from "../checksums/checked_table.ts";
 import { PERMANENT_DATABASES } from "../databases.ts";
+import { rollBack } from "../sqlite/read_transaction.ts";
 import { type SqlDatabase, SqliteError } from "../sqlite/types.ts";
 import { DamagedStateError, StorageFormatError } from "../errors.ts";
 import { createViews } from "./views.ts";
@@ -83,14 +84,14 @@ CREATE INDEX page_by_owner ON page(owner);
  * to another program, and StorageFormatError if its format is unknown.
  */
 export function formatOf(sql: SqlDatabase): number {
-  const tables = pragma(sql, "SELECT count(*) FROM sqlite_schema");
-  const applicationId = pragma(sql, "PRAGMA application_id");
-  const format = pragma(sql, "PRAGMA user_version");
+  const tables = queryNumber(sql, "SELECT count(*) FROM sqlite_schema");
+  const applicationId = queryNumber(sql, "PRAGMA application_id");
+  const format = queryNumber(sql, "PRAGMA user_version");
   if (tables === 0 && applicationId === 0) return 0;
   if (applicationId !== APPLICATION_ID) {
     throw new DamagedStateError(sql.path, "it is marked as a database of another program");
   }
-  if (format < STATE_FORMAT && pragma(sql, HAS_CHECKSUMS) > 0) {
+  if (format < STATE_FORMAT && queryNumber(sql, HAS_CHECKSUMS) > 0) {
     throw new DamagedStateError(
       sql.path,
       "its header names an earlier format than its tables have",
@@ -120,11 +121,7 @@ export function updateViews(sql: SqlDatabase): void {
     createViews(sql);
   } catch (error) {
     if (!(error instanceof SqliteError)) throw error;
-    try {
-      sql.exec("ROLLBACK");
-    } catch {
-      // SQLite has ended the transaction itself.
-    }
+    rollBack(sql);
   }
 }
 
@@ -136,7 +133,7 @@ export function addDatabases(sql: SqlDatabase): void {
       "SELECT ?, max(?, coalesce(max(slot), -1) + 1), 0, 0, 0, 0, 0, 0, 0 " +
       "FROM (SELECT slot FROM database UNION ALL SELECT slot FROM purge)",
   );
-  const count = pragma(sql, "SELECT count(*) FROM database");
+  const count = queryNumber(sql, "SELECT count(*) FROM database");
   for (let db = count; db < PERMANENT_DATABASES.length; db++) add.run(db, db);
 }
 
@@ -167,7 +164,7 @@ function create(sql: SqlDatabase): void {
   sql.exec("COMMIT");
 }
 
-function pragma(sql: SqlDatabase, query: string): number {
+function queryNumber(sql: SqlDatabase, query: string): number {
   const row = sql.prepare(query).get();
   return Number(row === undefined ? 0 : Object.values(row)[0]);
 }

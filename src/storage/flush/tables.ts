@@ -128,7 +128,7 @@ export class StateTables implements KeySource {
   #pageBytes: number | undefined;
 
   /** The keys by descending id. Clear it when a flush is committed. */
-  readonly down: ReadAhead<ScannedRow> = new ReadAhead((slot, before, limit) =>
+  readonly down: ReadAhead = new ReadAhead((slot, before, limit) =>
     this.#readDown(slot, before, limit)
   );
 
@@ -455,36 +455,31 @@ function valueBytesOf(row: SqlRow | undefined): number {
 /** The maximum number of rows that are read ahead of the requested page. */
 const AHEAD_MAX = 512;
 
-interface Row {
-  readonly id: number;
-  readonly key: Bytes;
-}
-
 /** A group of up to `limit` rows of a storage slot with an id below `before`, descending. */
-type Read<T> = (slot: number, before: number, limit: number) => T[];
+type ReadDown = (slot: number, before: number, limit: number) => ScannedRow[];
 
 /**
  * Serves the short pages of a scan from longer reads, because running a statement costs as much as
  * reading 25 rows. The read-ahead grows only while each page continues the previous one, so
  * interleaved scans waste no reads.
  */
-class ReadAhead<T extends Row> {
-  readonly #read: Read<T>;
+class ReadAhead {
+  readonly #read: ReadDown;
   #slot = -1;
   /** All rows of the slot with an id below `#before`, down to the last row of this array. */
-  #rows: readonly T[] = [];
+  #rows: readonly ScannedRow[] = [];
   #before = 0;
   /** Whether `#rows` reaches the end of the slot. */
   #isEnd = false;
   /** The position of the last page in `#rows`. */
   #at = 0;
 
-  constructor(read: Read<T>) {
+  constructor(read: ReadDown) {
     this.#read = read;
   }
 
-  /** Returns the same rows as the `Read` function would. */
-  page(slot: number, before: number, limit: number): readonly T[] {
+  /** Returns the same rows as `read` would. */
+  page(slot: number, before: number, limit: number): readonly ScannedRow[] {
     const rows = this.#rows;
     let at = this.#at;
     const isNext = slot === this.#slot && before <= this.#before &&
@@ -499,7 +494,9 @@ class ReadAhead<T extends Row> {
     if (limit > AHEAD_MAX) return this.#read(slot, before, limit);
     const count = limit + (isNext ? Math.min(2 * rows.length, AHEAD_MAX) : 0);
     this.#rows = this.#read(slot, before, count);
-    [this.#slot, this.#before, this.#at] = [slot, before, 0];
+    this.#slot = slot;
+    this.#before = before;
+    this.#at = 0;
     this.#isEnd = !isFull(this.#rows, count);
     return this.#rows.slice(0, limit);
   }

@@ -66,10 +66,6 @@ export class PagedJson extends PagedValue implements JsonOperations {
     return "ReJSON-RL";
   }
 
-  protected get firstEncoding(): Bytes {
-    return "raw";
-  }
-
   /** The document at the key version `#version`, kept even if the cache has evicted it. */
   #parsed: Parsed | undefined;
   #version = 0;
@@ -79,14 +75,13 @@ export class PagedJson extends PagedValue implements JsonOperations {
   }
 
   get heldBytes(): number {
-    return Math.max(0, (this.record?.elementBytes ?? 0) - ELEMENT_BYTES);
+    return Math.max(0, this.elementBytes - ELEMENT_BYTES);
   }
 
   assign(root: JsonValue, text?: Bytes): void {
     const heldBytes = heldBytesOf(root);
-    this.#store(
-      this.#rewrite(root, heldBytes, text && text.length <= heldBytes ? text : undefined),
-    );
+    const shortText = text && text.length <= heldBytes ? text : undefined;
+    this.#store(this.#rewrite(root, heldBytes, shortText));
   }
 
   change(change: JsonChange): void {

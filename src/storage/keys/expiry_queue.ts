@@ -49,7 +49,9 @@ export class ExpiryQueue {
   /** The earliest key. Undefined when there is none. */
   get top(): CacheRecord | undefined {
     while (this.#size > 0) {
-      const [dueAtMs, id, hash] = [this.#entries[0], this.#entries[1], this.#entries[2]];
+      const dueAtMs = this.#entries[0];
+      const id = this.#entries[1];
+      const hash = this.#entries[2];
       const record = this.#find(hash, id);
       const nowDueAtMs = record?.dueAtMs ?? NO_EXPIRY;
       if (nowDueAtMs === dueAtMs) return record;
@@ -62,7 +64,9 @@ export class ExpiryQueue {
   /** Up to `limit` keys that expire at or before `timeMs`, in order. */
   due(timeMs: number, limit: number): CacheRecord[] {
     const due: CacheRecord[] = [];
-    for (let top; due.length < limit && (top = this.top) !== undefined && top.dueAtMs <= timeMs;) {
+    while (due.length < limit) {
+      const { top } = this;
+      if (top === undefined || top.dueAtMs > timeMs) break;
       this.#pop();
       if (top.id !== due.at(-1)?.id) due.push(top);
     }

@@ -1,14 +1,10 @@
 import type { Bytes } from "../../base/bytes.ts";
-import type { StateTables, StoredExpiry } from "../flush/tables.ts";
+import type { StoredExpiry } from "../flush/tables.ts";
 import { isFull, nameBytes } from "../groups.ts";
-import type { KeptNames, NameReader } from "./kept_names.ts";
+import type { NameReader } from "./kept_names.ts";
+import type { KeyspaceContext } from "./keyspace.ts";
 
 const ROWS_PER_READ = 64;
-
-interface WindowContext {
-  readonly tables: StateTables;
-  readonly keptNames: KeptNames;
-}
 
 /** A position in expiry order. */
 export type ExpiryPosition = Pick<StoredExpiry, "dueAtMs" | "id">;
@@ -21,7 +17,7 @@ export const FIRST_POSITION: ExpiryPosition = { dueAtMs: -Infinity, id: 1 };
  * with a newer record in memory ("overlaid") are skipped.
  */
 export class ExpiryWindow implements NameReader {
-  readonly #context: WindowContext;
+  readonly #context: KeyspaceContext;
   readonly #slot: number;
   /** Whether memory has a newer record of the key than SQL. */
   readonly #isOverlaid: (key: Bytes) => boolean;
@@ -33,7 +29,7 @@ export class ExpiryWindow implements NameReader {
 
   /** All stored keys before `from` must be overlaid. If `from` is undefined, all keys must be. */
   constructor(
-    context: WindowContext,
+    context: KeyspaceContext,
     slot: number,
     isOverlaid: (key: Bytes) => boolean,
     from: ExpiryPosition | undefined,

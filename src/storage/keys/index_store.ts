@@ -2,7 +2,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import { INDEX_DATABASE } from "../databases.ts";
 import { PagedValue } from "../pages/paged_value.ts";
 import type { Keyspace } from "./keyspace.ts";
-import type { Keyspaces } from "./keyspaces.ts";
+import type { OpenState } from "./open_state.ts";
 
 /** The name of a tree of time series labels is this prefix followed by the database's id. */
 export const LABEL_TREE = "labels ";
@@ -29,24 +29,14 @@ export class IndexTree extends PagedValue {
   get type(): "stream" {
     return "stream";
   }
-
-  protected get firstEncoding(): Bytes {
-    return "raw";
-  }
-}
-
-/** The parts of an open state.db that indexes use. */
-interface IndexedState {
-  readonly keyspaces: Keyspaces;
-  isChanged: boolean;
 }
 
 /** The trees of all search indexes: the values of a database that clients cannot select. */
 export class IndexStore {
   observer: KeyObserver | undefined;
-  readonly #state: () => IndexedState;
+  readonly #state: () => OpenState;
 
-  constructor(state: () => IndexedState) {
+  constructor(state: () => OpenState) {
     this.#state = state;
   }
 

@@ -5,6 +5,7 @@ import type { ScannedKey, ScanPage } from "../redis_operations.ts";
 import type { IdRange, KeyType, Page, PageRequest, SearchRequest } from "../types.ts";
 import { type CachedKeys, type CreatedKeys, scannedKey } from "./created_keys.ts";
 import { isFull, limitAt, SCAN_BYTES } from "../groups.ts";
+import type { KeyspaceContext } from "./keyspace.ts";
 
 /** The number of rows per read after many rows turned out to be deleted. */
 const ROWS_MORE = 256;
@@ -22,20 +23,15 @@ function sizeOf(record: CacheRecord): KeySize {
   return { type, size: record.has(TREE) ? record.size : record.valueBytes };
 }
 
-interface KeyPagesContext {
-  readonly tables: StateTables;
-  readonly stateVersion: number;
-}
-
 /** The keys of one database's storage slot, by id. Records in memory override the rows in SQL. */
 export class KeyPages {
-  readonly #context: KeyPagesContext;
+  readonly #context: KeyspaceContext;
   readonly #tables: StateTables;
   readonly #slot: number;
   readonly #records: CachedKeys;
   readonly #created: CreatedKeys;
 
-  constructor(context: KeyPagesContext, keys: CachedKeys) {
+  constructor(context: KeyspaceContext, keys: CachedKeys) {
     this.#context = context;
     this.#tables = context.tables;
     this.#slot = keys.slot;

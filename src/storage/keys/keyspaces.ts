@@ -1,3 +1,4 @@
+import { lowerBound } from "../../base/arrays.ts";
 import { SINCE } from "../../state_versions.ts";
 import { isInternal, repliesOf, type TenantId, tenantOf } from "../databases.ts";
 import type { FrozenState } from "../flush/flusher.ts";
@@ -64,11 +65,9 @@ export class Keyspaces {
 
   #create(db: number): Keyspace {
     if (!isInternal(db)) {
-      const ids = this.ids(tenantOf(db));
-      this.#byTenant.set(
-        tenantOf(db),
-        ids.toSpliced(ids.findLastIndex((id) => id < db) + 1, 0, db),
-      );
+      const tenant = tenantOf(db);
+      const ids = this.ids(tenant);
+      this.#byTenant.set(tenant, ids.toSpliced(lowerBound(ids, db), 0, db));
     }
     return this.#add(db, { ...EMPTY_DATABASE, slot: this.#freeSlot() });
   }
@@ -121,7 +120,8 @@ export class Keyspaces {
 
   /** Exchanges two databases. From version 2 on, this invalidates the scan cursors of both. */
   swap(dbA: number, dbB: number): void {
-    const [a, b] = [this.get(dbA), this.get(dbB)];
+    const a = this.get(dbA);
+    const b = this.get(dbB);
     const more = this.#context.stateVersion >= SINCE.stableCursors && a !== b ? 1 : 0;
     [a.cursorEpoch, b.cursorEpoch] = [b.cursorEpoch + more, a.cursorEpoch + more];
     [a.db, b.db] = [dbB, dbA];
@@ -159,7 +159,8 @@ export class Keyspaces {
   /** Called when a log entry has been applied. */
   endEntry(): void {
     this.#totals = undefined;
-    for (let keyspace; (keyspace = this.#changed.pop()) !== undefined;) {
+    while (this.#changed.length > 0) {
+      const keyspace = this.#changed.pop()!;
       keyspace.isChanged = false;
       keyspace.created.endEntry();
       this.#updateExpiry(keyspace);
@@ -199,7 +200,9 @@ export class Keyspaces {
         due.push({ db: keyspace.db, key, id, dueAtMs });
         addedBytes += key.length;
       }
-      if (addedBytes >= bytesMax) [due, addedBytes] = [earliest(), 0];
+      if (addedBytes < bytesMax) continue;
+      due = earliest();
+      addedBytes = 0;
     }
     return earliest().map(({ db, key }) => ({ db, key }));
   }

@@ -49,7 +49,8 @@ export class LabelIndex {
 
   swapped(dbA: number, dbB: number): void {
     const trees = this.#trees;
-    const [a, b] = [LABEL_TREE + dbA, LABEL_TREE + dbB];
+    const a = LABEL_TREE + dbA;
+    const b = LABEL_TREE + dbB;
     for (const [from, to] of [[a, LABEL_TREE], [b, a], [LABEL_TREE, b]]) {
       if (trees.recordOf(from) !== undefined) trees.renameTree(from, to, () => {});
     }

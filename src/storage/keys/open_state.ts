@@ -35,12 +35,12 @@ export interface OpenStateOptions extends FlushScheduleOptions {
   readonly documentBytes?: number;
   readonly shards: ShardTable;
   readonly flushWriter: FlushWriter | undefined;
-  readonly spill: SpillFile | undefined;
+  readonly spill?: SpillFile;
   readonly work: WorkMeter;
   readonly misses: CacheMisses;
   readonly indexMax: () => number;
   readonly sideTables: readonly SideTable[];
-  readonly changes: ChangeRecorder | undefined;
+  readonly changes?: ChangeRecorder;
   readonly indexes: { readonly observer: KeyObserver | undefined };
 }
 
@@ -131,6 +131,13 @@ export class OpenState implements KeyspaceContext {
     this.work.spendOfTenant(db, TENANT_UNITS.change);
   }
 
+  /** A database's keyspace, for a change by the running entry that no listener is told about. */
+  keyspaceToChange(db: number): Keyspace {
+    this.isMidEntry = this.isChanged = true;
+    this.cache.trim();
+    return this.keyspaces.get(db);
+  }
+
   /** Notes that an entry is applied. */
   setApplied(state: Readonly<AppliedState>): void {
     this.labels.endEntry();
@@ -147,20 +154,16 @@ export class OpenState implements KeyspaceContext {
   }
 
   get pending(): PendingChanges {
-    const {
-      cache: { dirtyBytes, spilledBytes, dirtyCount },
-      ledger: { addedBytes },
-      isUnfinished,
-    } = this;
+    const { dirtyBytes, spilledBytes, dirtyCount } = this.cache;
     let feedBytes = 0;
     for (const table of this.#options.sideTables) feedBytes += table.dirtyBytes ?? 0;
     return {
       // Writers wait for spilled pages too: see UnwrittenData.
       dirtyBytes: dirtyBytes + spilledBytes,
       dirtyCount,
-      addedBytes,
+      addedBytes: this.ledger.addedBytes,
       feedBytes,
-      isUnfinished,
+      isUnfinished: this.isUnfinished,
       isDiskLow: this.tables.isDiskLow,
     };
   }

@@ -110,7 +110,8 @@ export function randomId({ pages, keys, created }: Keyspace, random: () => numbe
   let total = created.lastId;
   let missed = 0;
   for (let draw = 1; draw <= DRAWS; draw++) {
-    let [at, offset] = [0, below(total)];
+    let at = 0;
+    let offset = below(total);
     while (offset >= ranges[at].count) offset -= ranges[at++].count;
     const { from, count } = ranges[at];
     const id = from + offset;

@@ -98,20 +98,20 @@ export class RawKeys {
   }
 
   putString(db: number, key: Bytes, text: Bytes, expireAtMs: number, encoding?: Bytes): void {
-    this.#toChange(db).putString(key, text, expireAtMs, encoding);
+    this.#state().keyspaceToChange(db).putString(key, text, expireAtMs, encoding);
   }
 
   /** Replaces a key by an empty tree. */
   putTree(db: number, key: Bytes, type: KeyType): void {
-    this.#toChange(db).putTree(key, type, "raw", NO_EXPIRY);
+    this.#state().keyspaceToChange(db).putTree(key, type, "raw", NO_EXPIRY);
   }
 
   putEntry(db: number, key: Bytes, { position, tag, value }: TreeEntry): void {
-    this.#tree(this.#toChange(db), key).put(...position, tag, value);
+    this.#tree(this.#state().keyspaceToChange(db), key).put(...position, tag, value);
   }
 
   removeEntries(db: number, key: Bytes, from: Position, to: Position): void {
-    const tree = this.#tree(this.#toChange(db), key);
+    const tree = this.#tree(this.#state().keyspaceToChange(db), key);
     const [rank, end] = ranksOf(tree, from, to);
     tree.deleteRanks(rank, end - rank);
   }
@@ -124,7 +124,7 @@ export class RawKeys {
     expireAtMs: number,
     encoding?: Bytes,
   ): void {
-    const keyspace = this.#toChange(db);
+    const keyspace = this.#state().keyspaceToChange(db);
     const record = this.#tree(keyspace, key).edit();
     keyspace.dataBytes += counters.elementBytes - record.elementBytes;
     record.size = counters.size;
@@ -141,20 +141,12 @@ export class RawKeys {
 
   /** Sets when a hash is next checked for expired fields. */
   setNextExpiry(db: number, key: Bytes, nextExpiryMs: number): void {
-    const keyspace = this.#toChange(db);
+    const keyspace = this.#state().keyspaceToChange(db);
     keyspace.setNextExpiry(this.#tree(keyspace, key).edit(), nextExpiryMs);
   }
 
   remove(db: number, key: Bytes): void {
-    this.#toChange(db).remove(key);
-  }
-
-  /** Returns a database's keyspace, and records that the running log entry changes the state. */
-  #toChange(db: number): Keyspace {
-    const state = this.#state();
-    state.isMidEntry = state.isChanged = true;
-    state.cache.trim();
-    return state.keyspaces.get(db);
+    this.#state().keyspaceToChange(db).remove(key);
   }
 
   #tree(keyspace: Keyspace, key: Bytes): PagedValue {

@@ -71,11 +71,6 @@ export class SqlRedisOperations extends StateStore implements StateStorage {
     return record === undefined ? 0 : this.state.cache.nowS - Math.abs(record.usedAtS);
   }
 
-  getBinary(db: number, key: Bytes): Bytes | undefined {
-    const record = this.find(db, key);
-    return record?.type === "string" ? record.value : undefined;
-  }
-
   set(db: number, key: Bytes, value: Bytes, expireAtMs: number, encoding?: StringEncoding): void {
     this.work.memory.keepKey(db, key, value.length);
     this.work.spendOfTenant(db, TENANT_UNITS.storedKey);
@@ -239,11 +234,11 @@ export class SqlRedisOperations extends StateStore implements StateStorage {
   }
 
   size(db: number): number {
-    return (this.state.keyspaces.find(db)?.keys ?? 0) - this.shards.hiddenCount(db, 0);
+    return (this.state.keyspaces.find(db)?.keys ?? 0) - this.shards.hiddenCount(db, "keys");
   }
 
   sizeWithExpiry(db: number): number {
-    return (this.state.keyspaces.find(db)?.expiring ?? 0) - this.shards.hiddenCount(db, 1);
+    return (this.state.keyspaces.find(db)?.expiring ?? 0) - this.shards.hiddenCount(db, "expiring");
   }
 
   sizeWithFieldExpiry(db: number): number {

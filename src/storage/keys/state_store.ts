@@ -117,13 +117,11 @@ export class StateStore {
   /** Starts from state.db, with no data in memory. */
   #open(sql: SqlDatabase, former?: OpenState): OpenState {
     this.retry.passed();
-    const { spill, changes, hashSeed = 0, sideTables = [], ...limits } = this.#options;
+    const { hashSeed = 0, sideTables = [] } = this.#options;
     const { flushWriter } = this.#checkpointer;
     return new OpenState(sql, {
       ...FLUSH_LIMITS,
-      ...limits,
-      spill,
-      changes,
+      ...this.#options,
       hashSeed,
       sideTables,
       flushWriter,
@@ -224,10 +222,10 @@ export class StateStore {
     // A transaction would make the -wal file grow during a checkpoint, so it starts only if there
     // are too many changes to wait.
     if (this.#checkpointer.isBusy && !this.unwritten.isMuch) return CHECKPOINT_WAIT_MS;
-    const { hasGarbage, lacksChecksums, isSparse } = this.flusher;
+    const { hasGarbage, needsChecksums, isSparse } = this.flusher;
     // Avoid shrinking on a slow disk: moving pages blocks on reads, and new data reuse free pages.
     const shrinks = isSparse && (!this.misses.isSlow || this.state.tables.isDiskLow);
-    const hasWork = hasGarbage || lacksChecksums || shrinks || this.state.cache.isSweeping;
+    const hasWork = hasGarbage || needsChecksums || shrinks || this.state.cache.isSweeping;
     return hasWork ? 0 : this.#dueWaitMs();
   }
 
@@ -247,7 +245,7 @@ export class StateStore {
         if (this.#dueWaitMs() === 0 && !sweepsFirst) this.state.freeze();
         else if (this.state.cache.isSweeping) this.state.cache.trim(TRIM_STEPS_IDLE);
         else if (this.flusher.hasGarbage) this.flusher.purge(deadlineMs);
-        else if (this.flusher.lacksChecksums) this.flusher.addChecksums(deadlineMs);
+        else if (this.flusher.needsChecksums) this.flusher.addChecksums(deadlineMs);
         else this.flusher.shrink(deadlineMs);
       }
       const isDone = this.flusher.step(deadlineMs);
@@ -255,7 +253,7 @@ export class StateStore {
       // A write on another thread may still fail.
       if (!this.flusher.isRemote) this.retry.passed();
     } catch (error) {
-      this.retry.failed(error, this.memory.dirtyBytes, this.#options.now());
+      this.#flushFailed(error);
     }
     return this.flushWaitMs() === 0;
   }
@@ -309,7 +307,7 @@ export class StateStore {
       if (isEarly) this.flusher.giveUp();
       if (isEarly || (this.state.isChanged && !this.flusher.hasFailed)) this.state.freeze();
     } catch (error) {
-      this.retry.failed(error, this.memory.dirtyBytes, this.#options.now());
+      this.#flushFailed(error);
     }
     const hold = {};
     this.#holds.add(hold);
@@ -321,8 +319,13 @@ export class StateStore {
     try {
       this.flushAll();
     } catch (error) {
-      this.retry.failed(error, this.memory.dirtyBytes, this.#options.now());
+      this.#flushFailed(error);
     }
+  }
+
+  /** Schedules a retry after a transient error, and rethrows any other. */
+  #flushFailed(error: unknown): void {
+    this.retry.failed(error, this.memory.dirtyBytes, this.#options.now());
   }
 
   goBack(): void {

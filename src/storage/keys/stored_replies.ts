@@ -1,18 +1,9 @@
-import type { Cache } from "../cache/cache.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import type { Keyspace } from "./keyspace.ts";
 import { holdsReplies, repliesOf, type TenantId, tenantOf } from "../databases.ts";
 import type { ScanPage } from "../redis_operations.ts";
-import type { Keyspaces } from "./keyspaces.ts";
 import type { StoredReply } from "../metadata/idempotency.ts";
-
-/** The parts of an open state.db that the replies use. */
-interface RepliesState {
-  readonly keyspaces: Keyspaces;
-  readonly cache: Cache;
-  isChanged: boolean;
-  isMidEntry: boolean;
-}
+import type { OpenState } from "./open_state.ts";
 
 /**
  * The replies that are stored by idempotency key. Each is a string key with an expiry, in a
@@ -20,9 +11,9 @@ interface RepliesState {
  * like any other key.
  */
 export class StoredReplies {
-  readonly #state: () => RepliesState;
+  readonly #state: () => OpenState;
 
-  constructor(state: () => RepliesState) {
+  constructor(state: () => OpenState) {
     this.#state = state;
   }
 
@@ -73,9 +64,6 @@ export class StoredReplies {
   }
 
   #edit(tenant: TenantId): Keyspace {
-    const state = this.#state();
-    state.isMidEntry = state.isChanged = true;
-    state.cache.trim();
-    return state.keyspaces.get(repliesOf(tenant));
+    return this.#state().keyspaceToChange(repliesOf(tenant));
   }
 }

@@ -58,7 +58,7 @@ export class BackgroundAppends {
     this.#collect();
   }
 
-  /** See `LogStore.betweenAppends`. */
+  /** See `RaftLog.betweenAppends`. */
   between(write: () => void): void {
     if (this.#pending === undefined) write();
     else this.#waiting.add(write);

@@ -46,7 +46,8 @@ export function forkOf(a: History, b: History): number | undefined {
   const last = Math.min(a.lastIndex, b.lastIndex);
   const indexes = a.starts.concat(b.starts).map(([index]) => index).sort((x, y) => x - y);
   return indexes.filter((index) => index >= first && index <= last).find((index) => {
-    const [[, termA, sumA], [, termB, sumB]] = [startOf(a, index), startOf(b, index)];
+    const [, termA, sumA] = startOf(a, index);
+    const [, termB, sumB] = startOf(b, index);
     return termA !== termB || (sumA !== undefined && sumB !== undefined && sumA !== sumB);
   });
 }

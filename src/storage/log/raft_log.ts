@@ -1,5 +1,5 @@
 import { assert } from "../../base/assert.ts";
-import type { Entry, HardState, SnapshotMeta } from "../../raft/types.ts";
+import type { Entry, HardState, LogReader, SnapshotMeta } from "../../raft/types.ts";
 import { crashPoint } from "../crash_point.ts";
 import { SYSTEM_DISK } from "../disk.ts";
 import type { Disk } from "../disk_interface.ts";
@@ -21,7 +21,6 @@ import type {
   AppendOutcome,
   ClockRecord,
   Identity,
-  LogStore,
   LogWriter,
   LogWriterMode,
   PeerRecords,
@@ -79,8 +78,7 @@ export function openRaftLog(
 }
 
 /**
- * The durable Raft log of one node, in SQLite. `LogStore` in types.ts documents the methods, and
- * README.md in this folder explains the design.
+ * The durable Raft log of one node, in SQLite. README.md in this folder explains the design.
  *
  * The log holds the _live_ entries, from `snapshot.index + 1` to `lastIndex`, without a gap.
  * Invariants:
@@ -89,7 +87,7 @@ export function openRaftLog(
  *   lowered durably before entries are removed from the end.
  * - The stored commit index is only a hint, and never exceeds the last stored entry.
  */
-export class RaftLog implements LogStore {
+export class RaftLog implements LogReader {
   readonly #rotation: LogRotation;
   readonly #cache: EntryCache;
   readonly #commits: LogCommits;
@@ -151,10 +149,12 @@ export class RaftLog implements LogStore {
     return this.#commits.metrics;
   }
 
+  /** The thread that writes the next append. */
   get writer(): "inline" | "worker" {
     return this.#background?.isWanted() === true ? "worker" : "inline";
   }
 
+  /** Called when `poll` has something to do. */
   set onWritten(run: () => void) {
     if (this.#background !== undefined) this.#background.writer.onDone = run;
   }
@@ -186,10 +186,15 @@ export class RaftLog implements LogStore {
     return this.#witness?.isReplaced === true;
   }
 
+  /**
+   * Whether entries that this log has not synced may count as committed. The flag survives a crash,
+   * so the next run knows that it may have lost such entries (protocol.md, R1).
+   */
   get hasUnsynced(): boolean {
     return this.#hasUnsynced;
   }
 
+  /** Returns false if the value `true` could not be recorded durably. */
   setHasUnsynced(hasUnsynced: boolean): boolean {
     if (hasUnsynced === this.#hasUnsynced) return true;
     this.#hasUnsynced = hasUnsynced;
@@ -218,6 +223,7 @@ export class RaftLog implements LogStore {
     return this.#hardState;
   }
 
+  /** The position and configuration of the snapshot before the log's first entry. */
   get snapshot(): SnapshotMeta {
     return this.#snapshot;
   }
@@ -230,6 +236,7 @@ export class RaftLog implements LogStore {
     return this.#lastIndex;
   }
 
+  /** The size of all stored entries, in bytes. */
   get bytes(): number {
     return this.#endBytes - this.#startBytes;
   }
@@ -239,6 +246,7 @@ export class RaftLog implements LogStore {
     return this.#endBytes;
   }
 
+  /** The entries up to `index` are applied, so only the last few need to stay in memory. */
   applied(index: number): void {
     this.#cache.trim(APPLIED_CACHE_BYTES, index);
   }
@@ -279,6 +287,17 @@ export class RaftLog implements LogStore {
     return this.#rotation.holding(index);
   }
 
+  /**
+   * Makes entries and hard state durable in one transaction, after removing all entries from
+   * entries[0].index on. Returns true if they are durable.
+   *
+   * Returns false if another thread writes them, which happens only if `written` is given. They are
+   * then durable and in the log once `poll` calls `written`, and nothing else may be appended until
+   * then. `inBackground` means that no client waits for the append, so another thread should write
+   * it even on a fast disk.
+   *
+   * SQLITE_FULL means that nothing was written. Any other error is fatal: the node must stop.
+   */
   append(
     entries: readonly Entry[],
     hardState: HardState | undefined,
@@ -315,23 +334,31 @@ export class RaftLog implements LogStore {
     return isDurable;
   }
 
+  /** Calls `written` of an append that has ended. Throws the append's error. */
   poll(): void {
     this.#background?.poll();
   }
 
+  /** Blocks until no append is in progress. */
   settle(): void {
     this.#background?.settle();
   }
 
+  /**
+   * Calls `write` now or, if an append is in progress, once at its end. Use it for a write that can
+   * wait, because a direct write would block the event loop behind an append that hangs.
+   */
   betweenAppends(write: () => void): void {
     if (this.#background === undefined) write();
     else this.#background.between(write);
   }
 
+  /** Starts the thread for background appends, or keeps it alive for some more seconds. */
   prepareWriter(): void {
     this.#background?.writer.prepare?.();
   }
 
+  /** Removes entries up to `meta.index`, which a durable state or snapshot contains. */
   compact(meta: SnapshotMeta): void {
     this.#commits.check();
     this.settle();
@@ -371,6 +398,7 @@ export class RaftLog implements LogStore {
     return this.#commits.failure === undefined ? this.#rotation.blockedCheckpoints() : [];
   }
 
+  /** Replaces the whole log with the position of an installed snapshot. */
   reset(meta: SnapshotMeta): void {
     this.#commits.check();
     this.settle();

@@ -1,5 +1,3 @@
-import type { Histogram } from "../../base/histogram.ts";
-import type { Entry, HardState, LogReader, SnapshotMeta } from "../../raft/types.ts";
 import type { LogDatabase } from "./database.ts";
 import { type EncodedRows, RowMemory } from "./rows.ts";
 
@@ -91,72 +89,4 @@ export interface LogWriter {
   wait(): void;
   /** Resolves when the file is closed. */
   close(): Promise<void>;
-}
-
-/** The durable Raft log of one node. */
-export interface LogStore extends LogReader {
-  readonly identity: Identity | undefined;
-  setIdentity(identity: Identity): void;
-  readonly peerRecords: PeerRecords;
-  setPeerRecords(records: PeerRecords): void;
-  readonly clockRecord: ClockRecord | undefined;
-  setClockRecord(record: ClockRecord): void;
-  readonly hardState: HardState;
-  /** The position and configuration of the snapshot before the log's first entry. */
-  readonly snapshot: SnapshotMeta;
-  /** The size of all stored entries, in bytes. */
-  readonly bytes: number;
-  /** The thread that writes the next append. */
-  readonly writer: Exclude<LogWriterMode, "auto">;
-  readonly metrics: {
-    fsyncs: number;
-    fsyncMsTotal: number;
-    fsyncMsMax: number;
-    readonly fsyncMs: Histogram;
-  };
-
-  /**
-   * Makes entries and hard state durable in one transaction, after removing all entries from
-   * entries[0].index on. Returns true if they are durable.
-   *
-   * Returns false if another thread writes them, which happens only if `written` is given. They are
-   * then durable and in the log once `poll` calls `written`, and nothing else may be appended until
-   * then. `inBackground` means that no client waits for the append, so another thread should write
-   * it even on a fast disk.
-   *
-   * SQLITE_FULL means that nothing was written. Any other error is fatal: the node must stop.
-   */
-  append(
-    entries: readonly Entry[],
-    hardState: HardState | undefined,
-    written?: (outcome: AppendOutcome) => void,
-    inBackground?: boolean,
-  ): boolean;
-  /** Blocks until no append is in progress. */
-  settle(): void;
-  /**
-   * Calls `write` now or, if an append is in progress, once at its end. Use it for a write that can
-   * wait, because a direct write would block the event loop behind an append that hangs.
-   */
-  betweenAppends(write: () => void): void;
-  /** Starts the thread for background appends, or keeps it alive for some more seconds. */
-  prepareWriter(): void;
-  /**
-   * Whether entries that this log has not synced may count as committed. The flag survives a crash,
-   * so the next run knows that it may have lost such entries (protocol.md, R1).
-   */
-  readonly hasUnsynced: boolean;
-  /** Returns false if the value `true` could not be recorded durably. */
-  setHasUnsynced(hasUnsynced: boolean): boolean;
-  /** Calls `written` of an append that has ended. Throws the append's error. */
-  poll(): void;
-  /** Called when `poll` has something to do. */
-  onWritten: () => void;
-  /** The entries up to `index` are applied, so only the last few need to stay in memory. */
-  applied(index: number): void;
-  /** Removes entries up to `meta.index`, which a durable state or snapshot contains. */
-  compact(meta: SnapshotMeta): void;
-  /** Replaces the whole log with the position of an installed snapshot. */
-  reset(meta: SnapshotMeta): void;
-  close(): void;
 }

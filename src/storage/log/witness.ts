@@ -14,7 +14,7 @@ export interface LogWitness {
   readonly incarnation: number;
   /** The newest state machine version that the writer supports, which identifies its release. */
   readonly knows: number;
-  /** Whether entries that the log has not synced may count as committed: see `LogStore`. */
+  /** Whether entries that the log has not synced may count as committed: see `RaftLog`. */
   readonly hasUnsynced: boolean;
 }
 

@@ -164,7 +164,8 @@ export class ChangesTable implements SideTable {
       if (rows.length > 0) {
         return rows.map((row) => {
           const chunk = asBuffer(row.data as Uint8Array);
-          const [index, timeMs] = [Number(row.log_index), Number(row.log_time_ms)];
+          const index = Number(row.log_index);
+          const timeMs = Number(row.log_time_ms);
           return { index, timeMs, chunk, from: 0, to: chunk.length };
         });
       }

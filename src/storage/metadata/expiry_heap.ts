@@ -30,11 +30,11 @@ export class ExpiryHeap<T extends ExpiryItem> {
     return this.#items.length === 0 ? undefined : this.#items[0];
   }
 
-  push(record: T): void {
-    const { dueAtMs, id } = record;
-    this.#items.push(record);
+  push(item: T): void {
+    const { dueAtMs, id } = item;
+    this.#items.push(item);
     this.#keys.push(dueAtMs, id);
-    this.#rise(this.#items.length - 1, record, dueAtMs, id);
+    this.#rise(this.#items.length - 1, item, dueAtMs, id);
   }
 
   pop(): T | undefined {
@@ -43,36 +43,25 @@ export class ExpiryHeap<T extends ExpiryItem> {
     return top;
   }
 
-  remove(record: T): void {
-    const at = record.heapIndex;
-    assert(this.#items[at] === record, "the record to remove is in this heap");
-    record.heapIndex = -1;
+  remove(item: T): void {
+    const at = item.heapIndex;
+    assert(this.#items[at] === item, "the record to remove is in this heap");
+    item.heapIndex = -1;
     const last = this.#items.pop() as T;
     const id = this.#keys.pop() as number;
     const dueAtMs = this.#keys.pop() as number;
-    if (last !== record) this.#rise(this.#sink(at, dueAtMs, id), last, dueAtMs, id);
+    if (last !== item) this.#rise(this.#sink(at, dueAtMs, id), last, dueAtMs, id);
   }
 
-  /** Up to `limit` items that expire at or before `timeMs`, in order. */
-  due(timeMs: number, limit: number): T[] {
-    const due: T[] = [];
-    while (due.length < limit && this.#items.length > 0) {
-      if (this.#keys[0] > timeMs) break;
-      due.push(this.pop() as T);
-    }
-    for (const record of due) this.push(record);
-    return due;
-  }
-
-  /** Moves `record` up from the free slot at `at`. */
-  #rise(at: number, record: T, dueAtMs: number, id: number): void {
+  /** Moves `item` up from the free slot at `at`. */
+  #rise(at: number, item: T, dueAtMs: number, id: number): void {
     while (at > 0) {
       const parentAt = (at - 1) >> CHILD_BITS;
       if (this.#isBefore(parentAt, dueAtMs, id)) break;
       this.#move(parentAt, at);
       at = parentAt;
     }
-    this.#put(at, record, dueAtMs, id);
+    this.#put(at, item, dueAtMs, id);
   }
 
   /** Moves the free slot at `at` down until an item with this time and id fits or must rise. */
@@ -100,10 +89,10 @@ export class ExpiryHeap<T extends ExpiryItem> {
     this.#put(to, this.#items[from], this.#keys[2 * from], this.#keys[2 * from + 1]);
   }
 
-  #put(at: number, record: T, dueAtMs: number, id: number): void {
-    this.#items[at] = record;
+  #put(at: number, item: T, dueAtMs: number, id: number): void {
+    this.#items[at] = item;
     this.#keys[2 * at] = dueAtMs;
     this.#keys[2 * at + 1] = id;
-    record.heapIndex = at;
+    item.heapIndex = at;
   }
 }

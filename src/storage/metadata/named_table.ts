@@ -66,7 +66,8 @@ export class NamedTable<T> implements SideTable {
   // --- state.db --------------------------------------------------------------------------------
 
   load(sql: SqlDatabase): void {
-    const [table, column] = [this.#table, this.#column];
+    const table = this.#table;
+    const column = this.#column;
     sql.exec(
       `CREATE TABLE IF NOT EXISTS ${table}` +
         `(name NOT NULL PRIMARY KEY, ${column} TEXT NOT NULL, checksum INTEGER)`,

@@ -48,6 +48,7 @@ interface Change {
  * arrives.
  */
 export class PiecesTable implements SideTable {
+  frozenBytes = 0;
   #unfinished = new Map<number, Unfinished>();
   /**
    * The rows that the next flush must delete: chunks of dropped or completed commands, which a
@@ -56,13 +57,8 @@ export class PiecesTable implements SideTable {
   #deleted: Change[] = [];
   #frozen: Change[] = [];
   #written = 0;
-  #frozenBytes = 0;
   #stored: CheckedTable | undefined;
   #delete: SqlStatement | undefined;
-
-  get frozenBytes(): number {
-    return this.#frozenBytes;
-  }
 
   /** Chunks that are already flushed do not count, because the rest may never arrive. */
   get isUnfinished(): boolean {
@@ -156,14 +152,14 @@ export class PiecesTable implements SideTable {
     this.#frozen = [...left, ...this.#deleted];
     this.#deleted = [];
     this.#written = 0;
-    this.#frozenBytes = 0;
-    for (const { data } of left) this.#frozenBytes += data?.length ?? 0;
+    this.frozenBytes = 0;
+    for (const { data } of left) this.frozenBytes += data?.length ?? 0;
     for (const [node, of] of this.#unfinished) {
       for (const piece of of.pieces) {
         if (piece.isFrozen) continue;
         piece.isFrozen = true;
         this.#frozen.push({ node, start: piece.start, data: piece.data, of });
-        this.#frozenBytes += piece.data.length;
+        this.frozenBytes += piece.data.length;
       }
     }
   }
@@ -187,7 +183,7 @@ export class PiecesTable implements SideTable {
   committed(): void {
     this.#frozen = [];
     this.#written = 0;
-    this.#frozenBytes = 0;
+    this.frozenBytes = 0;
   }
 
   #begin(node: number, total: number): Unfinished {

@@ -23,9 +23,10 @@ export class RowsTable implements SideTable {
   loaded: () => void = () => {};
   /** How often a row was set or deleted since the start. */
   changeCount = 0;
+  /** The size of the data of all rows. */
+  dataBytes = 0;
   /** No row has a higher position. */
   #last = 0;
-  #bytes = 0;
   readonly #name: SideTableName;
   #rows = new Map<number, Row>();
   /** Positions changed since the last freeze. */
@@ -45,11 +46,6 @@ export class RowsTable implements SideTable {
     return [...this.#rows.values()].sort(([a], [b]) => a - b);
   }
 
-  /** The size of the data of all rows. */
-  get dataBytes(): number {
-    return this.#bytes;
-  }
-
   set(position: number, data: Bytes, tenant: TenantId = DEFAULT_TENANT): void {
     this.delete(position);
     this.#hold([position, data, tenant]);
@@ -62,7 +58,7 @@ export class RowsTable implements SideTable {
   }
 
   delete(position: number): void {
-    this.#bytes -= this.#rows.get(position)?.[1].length ?? 0;
+    this.dataBytes -= this.#rows.get(position)?.[1].length ?? 0;
     this.#rows.delete(position);
     this.#changed.add(position);
     this.changeCount++;
@@ -72,7 +68,7 @@ export class RowsTable implements SideTable {
     const [position, data] = row;
     this.#rows.set(position, row);
     this.#last = Math.max(this.#last, position);
-    this.#bytes += data.length;
+    this.dataBytes += data.length;
   }
 
   load(sql: SqlDatabase): void {
@@ -81,7 +77,7 @@ export class RowsTable implements SideTable {
     this.#delete = sql.prepare(`DELETE FROM ${name} WHERE position = ?`);
     this.#changed = new Set();
     this.#frozen = [];
-    this.#written = this.#last = this.#bytes = 0;
+    this.#written = this.#last = this.dataBytes = 0;
     this.#rows = new Map();
     for (const { position, data, tenant } of this.#stored.select()) {
       this.#hold([Number(position), fromUint8Array(data as Uint8Array), Number(tenant)]);

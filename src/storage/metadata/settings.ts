@@ -27,3 +27,33 @@ export class SettingsTable extends NamedTable<Bytes> {
     return Number(this.find(DATABASES_IN_EFFECT) ?? DATABASE_COUNT);
   }
 }
+
+/** A part of the replicated state that is stored as JSON in one setting. */
+export abstract class JsonSetting<State> {
+  readonly #settings: SettingsTable;
+  readonly #name: Bytes;
+  readonly #initial: State;
+  /** The text from which `#state` was parsed. */
+  #text: string | undefined;
+  #state: State;
+
+  /** `initial` is the state while the setting is absent. */
+  constructor(settings: SettingsTable, name: Bytes, initial: State) {
+    this.#settings = settings;
+    this.#name = name;
+    this.#state = this.#initial = initial;
+  }
+
+  get state(): State {
+    const text = this.#settings.find(this.#name);
+    if (text !== this.#text) {
+      this.#text = text;
+      this.#state = text === undefined ? this.#initial : JSON.parse(text);
+    }
+    return this.#state;
+  }
+
+  update(changes: Partial<State>): void {
+    this.#settings.set(this.#name, JSON.stringify({ ...this.state, ...changes }));
+  }
+}

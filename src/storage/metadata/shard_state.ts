@@ -182,14 +182,15 @@ export function firstRuns(owner: ShardId): SlotRun[] {
 
 /** The same runs, in which those of `shard` have no owner. */
 export function withoutOwner(runs: readonly SlotRun[], shard: ShardId): SlotRun[] {
-  return runs.map((
-    [first, last, owner, epoch],
-  ) => [first, last, owner === shard ? "" : owner, epoch]);
+  return runs.map(([first, last, owner, epoch]) => {
+    return [first, last, owner === shard ? "" : owner, epoch];
+  });
 }
 
 /** The position of the run with a slot. */
 export function runIndexOf(runs: readonly SlotRun[], slot: number): number {
-  let [low, high] = [0, runs.length - 1];
+  let low = 0;
+  let high = runs.length - 1;
   while (low < high) {
     const middle = (low + high) >> 1;
     if (runs[middle][1] < slot) low = middle + 1;
@@ -211,13 +212,13 @@ export function withClaims(
   for (const [first, last, owner, epoch] of claims) {
     for (let slot = first; slot <= last;) {
       const at = runIndexOf(changed ?? runs, slot);
-      const [from, to, ...before] = (changed ?? runs)[at];
+      const [from, to, oldOwner, oldEpoch] = (changed ?? runs)[at];
       const end = Math.min(to, last);
-      if (before[1] < epoch && before[0] !== keeper) {
+      if (oldEpoch < epoch && oldOwner !== keeper) {
         const parts: SlotRun[] = [
-          [from, slot - 1, ...before],
+          [from, slot - 1, oldOwner, oldEpoch],
           [slot, end, owner, epoch],
-          [end + 1, to, ...before],
+          [end + 1, to, oldOwner, oldEpoch],
         ];
         changed ??= [...runs];
         changed.splice(at, 1);

@@ -113,10 +113,11 @@ export class ShardTable {
     return this.hasHidden && !this.owns(keySlot(key));
   }
 
-  /** The number of hidden keys of a database (0), or of those with an expiry (1). */
-  hiddenCount(db: number, kind: 0 | 1): number {
+  /** The number of hidden keys of a database, or of those among them that have an expiry. */
+  hiddenCount(db: number, kind: "keys" | "expiring"): number {
     if (!this.hasHidden) return 0;
-    return this.state.hidden.reduce((sum, { counts }) => sum + (counts[db]?.[kind] ?? 0), 0);
+    const column = kind === "keys" ? 0 : 1;
+    return this.state.hidden.reduce((sum, { counts }) => sum + (counts[db]?.[column] ?? 0), 0);
   }
 
   /** Records that a hidden key was deleted. */

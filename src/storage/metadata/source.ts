@@ -1,5 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import type { SettingsTable } from "./settings.ts";
+import { JsonSetting, type SettingsTable } from "./settings.ts";
 
 /** The Redis or Valkey server that the cluster replicates from, and the replication progress. */
 export interface SourceState {
@@ -45,27 +45,14 @@ const NONE: SourceState = {
  * The state of REPLICAOF. It is replicated, so each leader continues where the previous leader
  * stopped. It is stored as one of the settings.
  */
-export class SourceTable {
-  readonly #settings: SettingsTable;
-  #text: string | undefined;
-  #state = NONE;
-
+export class SourceTable extends JsonSetting<SourceState> {
   constructor(settings: SettingsTable) {
-    this.#settings = settings;
+    super(settings, NAME, NONE);
   }
 
   /** Whether REPLICAOF was ever used, including REPLICAOF NO ONE. */
   get isSet(): boolean {
     return this.state !== NONE;
-  }
-
-  get state(): SourceState {
-    const text = this.#settings.find(NAME);
-    if (text !== this.#text) {
-      this.#text = text;
-      this.#state = text === undefined ? NONE : JSON.parse(text);
-    }
-    return this.#state;
   }
 
   /** Whether the cluster is a replica of another server. */
@@ -77,9 +64,5 @@ export class SourceTable {
   leave(): void {
     const { run, loads } = this.state;
     this.update({ ...NONE, run: run + 1, loads });
-  }
-
-  update(changes: Partial<SourceState>): void {
-    this.#settings.set(NAME, JSON.stringify({ ...this.state, ...changes }));
   }
 }

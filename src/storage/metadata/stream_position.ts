@@ -1,4 +1,4 @@
-import type { SettingsTable } from "./settings.ts";
+import { JsonSetting, type SettingsTable } from "./settings.ts";
 
 /** The position of the replication stream for Redis replicas, as of the last applied entry. */
 export interface StreamPosition {
@@ -29,32 +29,15 @@ const NONE: StreamPosition = { run: 0, isOn: false, offset: 0, db: -1, syncs: 0,
  * The stream's offset is replicated state, so every node counts the same bytes for the same
  * entries, and a Redis replica can resume at another node.
  */
-export class StreamTable {
-  readonly #settings: SettingsTable;
-  #text: string | undefined;
-  #state = NONE;
-
+export class StreamTable extends JsonSetting<StreamPosition> {
   constructor(settings: SettingsTable) {
-    this.#settings = settings;
-  }
-
-  get state(): StreamPosition {
-    const text = this.#settings.find(NAME);
-    if (text !== this.#text) {
-      this.#text = text;
-      this.#state = text === undefined ? NONE : JSON.parse(text);
-    }
-    return this.#state;
+    super(settings, NAME, NONE);
   }
 
   /** Whether a replica may be connected. It receives applied entries, so they must be durable. */
   get isFollowed(): boolean {
     const { isOn, isIdle } = this.state;
     return isOn && isIdle === undefined;
-  }
-
-  update(changes: Partial<StreamPosition>): void {
-    this.#settings.set(NAME, JSON.stringify({ ...this.state, ...changes }));
   }
 
   /** Starts a new stream, because the replicas' data can no longer be updated incrementally. */

@@ -85,11 +85,8 @@ export class MemoryMeter {
     this.isWriting = isWriting;
     this.#pressure.readBytes = isWriting ? undefined : 0;
     this.#max = maxBytes;
-    this.kept =
-      this.held =
-      this.peak =
-      this.#scriptBytes =
-        0;
+    this.kept = this.held = this.peak = 0;
+    this.#scriptBytes = 0;
   }
 
   end(): void {
@@ -100,7 +97,9 @@ export class MemoryMeter {
   /** Runs a node-local read inside another command, under a separate limit. */
   aside<T>(maxBytes: number, run: () => T): T {
     const { isWriting, kept, held, peak } = this;
-    const [isCounting, max, scriptBytes] = [this.#isCounting, this.#max, this.#scriptBytes];
+    const isCounting = this.#isCounting;
+    const max = this.#max;
+    const scriptBytes = this.#scriptBytes;
     const { readBytes } = this.#pressure;
     this.begin(maxBytes, /* isWriting */ false);
     try {

@@ -198,13 +198,14 @@ export class WorkMeter {
 
   #merge<T>(left: readonly T[], right: readonly T[], compare: (a: T, b: T) => number): T[] {
     const merged: T[] = [];
-    let [l, r] = [0, 0];
-    while (l < left.length && r < right.length) {
+    let atLeft = 0;
+    let atRight = 0;
+    while (atLeft < left.length && atRight < right.length) {
       this.step();
-      merged.push(compare(right[r], left[l]) < 0 ? right[r++] : left[l++]);
+      merged.push(compare(right[atRight], left[atLeft]) < 0 ? right[atRight++] : left[atLeft++]);
     }
-    while (l < left.length) merged.push(left[l++]);
-    while (r < right.length) merged.push(right[r++]);
+    while (atLeft < left.length) merged.push(left[atLeft++]);
+    while (atRight < right.length) merged.push(right[atRight++]);
     return merged;
   }
 }

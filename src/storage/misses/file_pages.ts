@@ -1,6 +1,7 @@
 import { closeSync, openSync, readSync } from "node:fs";
 import { readInBackground } from "../../runtime/background_files.ts";
 import { CachedReads, FILE_READS_MAX } from "../../runtime/file_reads.ts";
+import { FRAME_HEADER_BYTES, WAL_HEADER_BYTES } from "../sqlite/wal_damage.ts";
 import { BtreePage } from "./btree_page.ts";
 
 /**
@@ -20,8 +21,6 @@ const INNER_PAGES_MAX = 512;
 const USED_MS_MAX = 500;
 /** The maximum number of page buffers that are kept for reuse. */
 const FREE_PAGES_MAX = 256;
-const WAL_HEADER_BYTES = 32;
-const FRAME_HEADER_BYTES = 24;
 
 /** Receives a page that was read. If the read failed, the page is all zeros. */
 export type OnPage = (page: BtreePage) => void;
@@ -213,7 +212,8 @@ class WalIndex {
     const header = this.#header;
     readSync(this.#fd, header, 0, header.byteLength, 0);
     if (header[CHANGE] === this.#change && header[SALT] === this.#salt) return false;
-    [this.#change, this.#salt] = [header[CHANGE], header[SALT]];
+    this.#change = header[CHANGE];
+    this.#salt = header[SALT];
     this.#blocks = 1 + Math.ceil((header[LAST_FRAME] - FIRST_BLOCK_FRAMES) / BLOCK_FRAMES);
     const bytes = this.#blocks * BLOCK_BYTES;
     if (bytes > this.#pages.byteLength || 4 * bytes < this.#pages.byteLength) {
@@ -226,7 +226,8 @@ class WalIndex {
 
   /** The 1-based frame from which SQLite reads a page, or 0 if it reads the database file. */
   frameOf(page: number): number {
-    const [copied, last] = [this.#header[COPIED_FRAMES], this.#header[LAST_FRAME]];
+    const copied = this.#header[COPIED_FRAMES];
+    const last = this.#header[LAST_FRAME];
     for (let block = this.#blocks - 1; block >= 0 && copied < last; block--) {
       const framesBefore = block === 0 ? 0 : FIRST_BLOCK_FRAMES + (block - 1) * BLOCK_FRAMES;
       const pagesAt = (block === 0 ? HEADER_BYTES : block * BLOCK_BYTES) / 4;

@@ -11,7 +11,7 @@ const OVERFLOW_PAGES_MAX = 1024;
 /** The file cache pages that a load may read synchronously in a row. Each deepens the stack. */
 const CACHED_PAGES_MAX = 32;
 /** Columns of `keys`: see ../flush/schema.ts. */
-const [SLOT, KEY, DUE_AT_MS] = [1, 2, 7];
+const COLUMN = { slot: 1, key: 2, dueAtMs: 7 } as const;
 
 /** An open state.db: its pages, and the first page of each table and index. */
 export interface Trees {
@@ -188,9 +188,9 @@ class TreeWalk {
 
   /** Reads the index entries of a row of `keys`. */
   #followRow(row: (column: number) => Column, rowId: SeekValue): void {
-    const slot = row(SLOT) ?? 0;
-    const key = row(KEY);
-    const dueAtMs = row(DUE_AT_MS);
+    const slot = row(COLUMN.slot) ?? 0;
+    const key = row(COLUMN.key);
+    const dueAtMs = row(COLUMN.dueAtMs);
     if (key !== null) {
       this.#follow({ tree: "keys_by_name", from: [slot, key], count: 1 }, /* withRows */ false);
     }

@@ -407,13 +407,8 @@ export class PackedPage {
       else {
         const start = names.start(index);
         const end = names.end(index);
-        at = copyRange(
-          names.source(index),
-          start,
-          end,
-          bytes,
-          this.#writeNameLength(at, end - start),
-        );
+        const nameAt = this.#writeNameLength(at, end - start);
+        at = copyRange(names.source(index), start, end, bytes, nameAt);
       }
       const sizeClass = tags === undefined ? 0 : tagClass(tags[index]);
       if (sizeClass > 0) at = this.#writeTag(at, tags![index], sizeClass);

@@ -80,7 +80,9 @@ export abstract class PagedValue {
   // use `declare`.
   abstract get type(): KeyType;
   /** The encoding of a new key. */
-  protected abstract get firstEncoding(): Bytes;
+  protected get firstEncoding(): Bytes {
+    return "raw";
+  }
   declare readonly context: ValueContext;
   declare readonly cursor: TreeCursor;
   declare protected readonly host: ValueHost;
@@ -101,6 +103,11 @@ export abstract class PagedValue {
   /** The number of elements. */
   get size(): number {
     return this.record?.size ?? 0;
+  }
+
+  /** The size of the elements, as maxmemory counts it. */
+  get elementBytes(): number {
+    return this.record?.elementBytes ?? 0;
   }
 
   get work(): WorkMeter {
@@ -299,9 +306,8 @@ export abstract class PagedValue {
 
   /** Copies this value to `other`, whose key must not exist. */
   copyTo(other: this): void {
-    const { size, elementBytes, lastInsertion, nextExpiryMs, encoding } = this
-      .record as CacheRecord;
-    copyTree(this.context.pages, () => this.record as CacheRecord, () => other.edit(), this.work);
+    const { size, elementBytes, lastInsertion, nextExpiryMs, encoding } = this.record!;
+    copyTree(this.context.pages, () => this.record!, () => other.edit(), this.work);
     const record = other.edit();
     record.lastInsertion = lastInsertion;
     record.encoding = encoding;

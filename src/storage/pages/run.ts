@@ -51,11 +51,8 @@ export class Run {
 
   /** Empties the run, and sets what `meter` charges for each element. */
   clear(units: number, isHeld: boolean): this {
-    this.count =
-      this.#first =
-      this.#last =
-      this.#copiedBytes =
-        0;
+    this.count = this.#first = this.#last = 0;
+    this.#copiedBytes = 0;
     this.#units = units;
     this.#isHeld = isHeld;
     return this;
@@ -161,7 +158,8 @@ export class Run {
 
   /** One string that contains all names, and its offset in `bytes`. */
   namesAsText(): { readonly text: Bytes; readonly offset: number } {
-    let [start, end] = [this.nameStarts[0], this.nameEnds[0]];
+    let start = this.nameStarts[0];
+    let end = this.nameEnds[0];
     for (let at = 1; at < this.count; at++) {
       start = Math.min(start, this.nameStarts[at]);
       end = Math.max(end, this.nameEnds[at]);

@@ -19,6 +19,8 @@ const MERGED_BYTES = PAGE_BYTES * 3 / 4;
 /** An inner page with fewer children is not split, however long its bounds are. */
 const CHILDREN_MIN = 4;
 const DEPTH_MAX = 40;
+/** A root that grows gets space for a few more short entries. */
+const ROOT_SPARE_BYTES_MIN = 48;
 
 /**
  * A cursor that searches and changes a counted B+ tree: each inner entry stores the number of leaf
@@ -444,6 +446,3 @@ export interface SeekHint {
 export function countOf(page: PackedPage): number {
   return page.level === 0 ? page.count : page.sumNumbers(0, page.count);
 }
-
-/** A root that grows gets space for a few more short entries. */
-const ROOT_SPARE_BYTES_MIN = 48;

@@ -1,18 +1,7 @@
 import type { Buffer, Bytes } from "../../base/bytes.ts";
-import type { Cache } from "../cache/cache.ts";
 import { CacheRecord } from "../cache/record.ts";
 import { PackedPage, PAGE_BYTES } from "./page.ts";
-import type { TreeCursor } from "./tree.ts";
-import type { WorkMeter } from "../meters/work_meter.ts";
-
-/** The tree that a Walk reads. */
-interface Walked {
-  readonly context: { readonly cache: Cache; readonly work: WorkMeter };
-  readonly cursor: TreeCursor;
-  readonly record: CacheRecord | undefined;
-  seek(section: number, key: number, name: Bytes): boolean;
-  seekRank(rank: number): boolean;
-}
+import type { PagedValue } from "./paged_value.ts";
 
 /**
  * Iterates over the entries of one section. The caller may do anything between two steps: after a
@@ -23,7 +12,7 @@ export class Walk {
   /** The position of the current entry. Before the first step, the position to start from. */
   key = 0;
   name: Bytes = "";
-  readonly #tree: Walked;
+  readonly #tree: PagedValue;
   readonly #section: number;
   readonly #step: 1 | -1;
   /** The rank of the first entry, if the walk begins at one. */
@@ -35,7 +24,7 @@ export class Walk {
   #changes = 0;
 
   /** Without `rank`, the walk begins at `key` and `name`, or just before them in reverse. */
-  constructor(tree: Walked, section: number, reverse: boolean, rank?: number) {
+  constructor(tree: PagedValue, section: number, reverse: boolean, rank?: number) {
     this.#tree = tree;
     this.#section = section;
     this.#step = reverse ? -1 : 1;

@@ -1,4 +1,3 @@
-import { readFileSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 import type { Entry } from "../../raft/types.ts";
 import { SYSTEM_DISK } from "../disk.ts";
@@ -11,7 +10,7 @@ import { acceptAllFrames, findWalDamage } from "../sqlite/wal_damage.ts";
 import { checkStructure } from "../sqlite/structure.ts";
 import { readLogWitness } from "../log/witness.ts";
 import { unlessDamaged } from "../sqlite/errors.ts";
-import { readPragma } from "../sqlite/open.ts";
+import { openReadOnly, readPragma } from "../sqlite/open.ts";
 import { writeFirstPage } from "./schema.ts";
 
 /**
@@ -23,13 +22,13 @@ import { writeFirstPage } from "./schema.ts";
  * - Entries come only from rows whose own checksum is valid.
  * - They have consecutive indexes, and their terms never decrease. Nothing after a gap is returned.
  *
- * `lastIndex` and `mayLackEnd` let the caller report what was lost.
+ * `lastIndex` and `mayMissEnd` let the caller report what was lost.
  */
 export class SalvagedLog {
   /** The highest index known to have existed, from a row or from the sync record. */
   readonly lastIndex: number = 0;
   /** Whether damage may hide entries after `lastIndex`. */
-  readonly mayLackEnd: boolean = false;
+  readonly mayMissEnd: boolean = false;
   readonly #databases: SqlDatabase[] = [];
   readonly #rows: readonly LogRows[];
 
@@ -41,27 +40,24 @@ export class SalvagedLog {
       if (!SYSTEM_DISK.size(path)) continue;
       if (findWalDamage(SYSTEM_DISK, path) !== undefined) {
         // SQLite would drop all frames after the damaged one, although their rows may be intact.
-        const wal = readFileSync(`${path}-wal`);
-        acceptAllFrames(wal);
-        writeFileSync(`${path}-wal`, wal);
-        this.mayLackEnd = true;
+        acceptAllFrames(path);
+        this.mayMissEnd = true;
       }
       const sql = openIfValid(driver, path) ?? withNewFirstPage(driver, path);
       if (sql !== undefined) this.#databases.push(sql);
       const last = sql &&
         unlessDamaged(() => sql.prepare("SELECT last FROM log ORDER BY first DESC LIMIT 1").all());
       this.lastIndex = Math.max(this.lastIndex, Number(last?.[0]?.last) || 0);
-      this.mayLackEnd ||=
-        !(last && unlessDamaged(() => (checkStructure(sql, "quick_check"), true)));
+      this.mayMissEnd ||= last === undefined || !hasIntactStructure(sql!);
     }
     const [format] = this.#databases.flatMap((sql) =>
       unlessDamaged(() => new LogMeta(sql).format) ?? []
     );
     // A missing database may have had the newest entries.
-    this.mayLackEnd ||= !SYSTEM_DISK.size(logPath) ||
+    this.mayMissEnd ||= !SYSTEM_DISK.size(logPath) ||
       this.#databases.length < (format?.databases ?? 1);
     // If no database records the last start, these files are older than the node's state.
-    this.mayLackEnd ||= !this.#databases.some((sql) =>
+    this.mayMissEnd ||= !this.#databases.some((sql) =>
       (unlessDamaged(() => new LogMeta(sql).read("identity"))?.incarnation ?? 0) >= incarnation
     );
     this.#rows = this.#databases.flatMap((sql) =>
@@ -84,7 +80,9 @@ export class SalvagedLog {
         }
         const entry = currentRows[at]?.entries[index - currentRows[at].first];
         // A sealed database keeps entries that a later leader has replaced: the highest term wins.
-        if (entry !== undefined && entry.term >= term) [found, term] = [entry, entry.term];
+        if (entry === undefined || entry.term < term) continue;
+        found = entry;
+        term = entry.term;
       }
       if (found === undefined) return;
       yield found;
@@ -96,9 +94,16 @@ export class SalvagedLog {
   }
 }
 
+function hasIntactStructure(sql: SqlDatabase): boolean {
+  return unlessDamaged(() => {
+    checkStructure(sql, "quick_check");
+    return true;
+  }) ?? false;
+}
+
 /** Undefined if the header or the schema is damaged. */
 function openIfValid(driver: SqliteDriver, path: string): SqlDatabase | undefined {
-  const sql = unlessDamaged(() => driver.open(path, { synchronous: "normal", readOnly: true }));
+  const sql = unlessDamaged(() => openReadOnly(driver, path));
   const isValid = sql && unlessDamaged(() => {
     sql.prepare("SELECT * FROM log, meta");
     return readPragma(sql, "application_id") === LOG_APPLICATION_ID;

@@ -1,7 +1,8 @@
 import { Buffer } from "node:buffer";
 import { CheckedTable, tablesIn } from "../checksums/checked_table.ts";
 import { SYSTEM_DISK } from "../disk.ts";
-import { readPragma } from "../sqlite/open.ts";
+import { withFile } from "../files.ts";
+import { openReadOnly, readPragma } from "../sqlite/open.ts";
 import { unlessDamaged } from "../sqlite/errors.ts";
 import type { SqlDatabase, SqliteDriver } from "../sqlite/types.ts";
 
@@ -44,7 +45,7 @@ export function rebuildSchema(driver: SqliteDriver, path: string, model: SqlData
     use: (sql: SqlDatabase) => T,
   ): T | undefined => {
     writeFirstPage(path, { ...page, tables });
-    const sql = unlessDamaged(() => driver.open(path, { synchronous: "normal", readOnly: true }));
+    const sql = unlessDamaged(() => openReadOnly(driver, path));
     try {
       return sql && unlessDamaged(() => use(sql));
     } finally {
@@ -109,12 +110,7 @@ export function writeFirstPage(path: string, { pageBytes, tables, ...ids }: Firs
   page[HEADER_BYTES] = TABLE_LEAF;
   page.writeUInt16BE(tables.length, HEADER_BYTES + 3); // The number of cells.
   page.writeUInt16BE(start, HEADER_BYTES + 5); // The start of the cells.
-  const fd = SYSTEM_DISK.open(path, "r+");
-  try {
-    SYSTEM_DISK.write(fd, page, 0, pageBytes, 0);
-  } finally {
-    SYSTEM_DISK.close(fd);
-  }
+  withFile(SYSTEM_DISK, path, "r+", (fd) => SYSTEM_DISK.write(fd, page, 0, pageBytes, 0));
 }
 
 /** The statement that creates a table, without the constraints that need an index. */
@@ -130,12 +126,8 @@ function definitionOf(model: SqlDatabase, table: string): string {
 
 function isTreePage(path: string, number: number, pageBytes: number): boolean {
   const first = new Uint8Array(1);
-  const fd = SYSTEM_DISK.open(path, "r");
-  try {
-    SYSTEM_DISK.read(fd, first, 0, 1, (number - 1) * pageBytes);
-  } finally {
-    SYSTEM_DISK.close(fd);
-  }
+  const position = (number - 1) * pageBytes;
+  withFile(SYSTEM_DISK, path, "r", (fd) => SYSTEM_DISK.read(fd, first, 0, 1, position));
   return TREE_PAGES.includes(first[0]);
 }
 

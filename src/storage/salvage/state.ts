@@ -59,8 +59,8 @@ export function placeOf(db: number, tenants: TenantsTable): string {
 class StateCopy {
   readonly #source: SqlDatabase;
   readonly #target: StateTables;
-  readonly #keys: readonly [from: CheckedTable, to: CheckedTable];
-  readonly #pages: readonly [from: PageRows, to: CheckedTable];
+  readonly #keys: { readonly from: CheckedTable; readonly to: CheckedTable };
+  readonly #pages: { readonly from: PageRows; readonly to: CheckedTable };
   readonly #tenants = new TenantsTable();
   readonly #trees = new StoredTrees();
   readonly #losses: StateLosses = { keys: [], others: [] };
@@ -70,8 +70,8 @@ class StateCopy {
   constructor(source: SqlDatabase, target: SqlDatabase) {
     this.#source = source;
     this.#target = new StateTables(target);
-    this.#keys = [new CheckedTable(source, "keys"), new CheckedTable(target, "keys")];
-    this.#pages = [new PageRows(source), new CheckedTable(target, "page")];
+    this.#keys = { from: new CheckedTable(source, "keys"), to: new CheckedTable(target, "keys") };
+    this.#pages = { from: new PageRows(source), to: new CheckedTable(target, "page") };
   }
 
   run(): StateLosses {
@@ -110,7 +110,10 @@ class StateCopy {
   /** Yields undefined in place of damaged rows. */
   *#intactRows(table: CheckedTable, slot?: number): Generator<SqlRow | undefined> {
     for (const row of readableRows(this.#source, table, slot)) {
-      yield row && unlessDamaged(() => (table.verify(row), row));
+      yield row && unlessDamaged(() => {
+        table.verify(row);
+        return row;
+      });
     }
   }
 
@@ -127,9 +130,10 @@ class StateCopy {
 
   /** Returns the number of copied keys. */
   #copyDatabase(db: number, slot: number, stored: SqlRow | undefined): number {
-    const [lastId, cursorEpoch] = [Number(stored?.last_id ?? 0), Number(stored?.turns ?? 0)];
+    const lastId = Number(stored?.last_id ?? 0);
+    const cursorEpoch = Number(stored?.turns ?? 0);
     const sums = { ...EMPTY_DATABASE, slot, lastId, cursorEpoch };
-    for (const row of this.#intactRows(this.#keys[0], slot)) {
+    for (const row of this.#intactRows(this.#keys.from, slot)) {
       if (row !== undefined) this.#copyKey(row, sums);
     }
     const expected = Number(stored?.keys ?? sums.keys);
@@ -161,7 +165,7 @@ class StateCopy {
     unlessDamaged(() => {
       for (const { id, key } of names.iterate(sums.slot)) {
         if (copied.get(sums.slot, id) !== undefined || typeof key === "number") continue;
-        const row = unlessDamaged(() => this.#keys[0].select(byId, sums.slot, id)[0]);
+        const row = unlessDamaged(() => this.#keys.from.select(byId, sums.slot, id)[0]);
         if (row === undefined || !this.#copyKey(row, sums)) lost.push(bytesFromSql(key));
       }
     });
@@ -172,7 +176,7 @@ class StateCopy {
   #copyKey(row: SqlRow, sums: StoredDatabase): boolean {
     const details = row.owner === null ? undefined : detailsFromSql(row);
     if (details !== undefined && !this.#copyPages(row.value, details.owner)) return false;
-    const [, to] = this.#keys;
+    const { to } = this.#keys;
     to.put(...to.valuesOf({ ...row, slot: sums.slot }));
     sums.keys++;
     sums.expiring += Number(row.expire_at_ms !== null);
@@ -186,7 +190,7 @@ class StateCopy {
   }
 
   #copyPages(root: SqlValue, owner: number): boolean {
-    const [from, to] = this.#pages;
+    const { from, to } = this.#pages;
     const copy = (id: number): Uint8Array | undefined => {
       const page = from.page(id, owner);
       if (page !== undefined) to.put(id, owner, page);

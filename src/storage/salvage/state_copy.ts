@@ -1,4 +1,4 @@
-import { readFileSync, rmSync, writeFileSync } from "node:fs";
+import { rmSync } from "node:fs";
 import { tablesIn } from "../checksums/checked_table.ts";
 import type { DataDirectory } from "../data_directory.ts";
 import { SYSTEM_DISK } from "../disk.ts";
@@ -49,7 +49,7 @@ export function mendStateCopy(
     if (readStateWitness(SYSTEM_DISK, statePath)?.isComplete !== false) {
       rmSync(wal, { force: true });
     } else {
-      if (SYSTEM_DISK.size(wal)) writeFileSync(wal, withAllFrames(readFileSync(wal)));
+      if (SYSTEM_DISK.size(wal)) acceptAllFrames(statePath);
       isAhead = isMixed();
       losses.push(
         "a part of state.db-wal that an incomplete checkpoint needs: recently changed keys may " +
@@ -62,11 +62,6 @@ export function mendStateCopy(
     losses.push("whole tables of state.db, possibly: check users, tenants, settings and functions");
   }
   return { losses, isAhead };
-}
-
-function withAllFrames(wal: Uint8Array): Uint8Array {
-  acceptAllFrames(wal);
-  return wal;
 }
 
 /** Throws StorageFormatError for the file of a newer release. */

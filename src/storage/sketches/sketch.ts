@@ -1,5 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { storedPart } from "../collections/long_string.ts";
+import { patchedPart, storedPart } from "../collections/long_string.ts";
 import { packNumbers, unpackNumbers } from "../pages/numbers.ts";
 import { PagedValue } from "../pages/paged_value.ts";
 import { ELEMENT_BYTES } from "../types.ts";
@@ -23,14 +23,6 @@ export const ENTRY_UNITS = 16;
  * element, with the size that its commands report.
  */
 export abstract class PagedSketch extends PagedValue {
-  protected get firstEncoding(): Bytes {
-    return "raw";
-  }
-
-  get memoryBytes(): number {
-    return this.record!.elementBytes;
-  }
-
   /** Creates the key, which must not exist. */
   create(header: readonly number[], bytes: number): void {
     this.put(HEADER, 0, "", 0, packNumbers(header));
@@ -59,7 +51,8 @@ export abstract class PagedSketch extends PagedValue {
   /** The bytes [start, end), in parts. */
   *parts(start: number, end: number): Generator<Bytes> {
     for (let at = start - start % SKETCH_PART_BYTES; at < end; at += SKETCH_PART_BYTES) {
-      const [from, to] = [Math.max(0, start - at), Math.min(SKETCH_PART_BYTES, end - at)];
+      const from = Math.max(0, start - at);
+      const to = Math.min(SKETCH_PART_BYTES, end - at);
       yield this.#part(at / SKETCH_PART_BYTES).slice(from, to).padEnd(to - from, "\0");
     }
   }
@@ -83,8 +76,7 @@ export abstract class PagedSketch extends PagedValue {
       const from = (offset + done) % SKETCH_PART_BYTES;
       const chunk = bytes.slice(done, done + SKETCH_PART_BYTES - from);
       const before = this.#part(number);
-      const head = before.slice(0, from).padEnd(from, "\0");
-      const part = storedPart(head + chunk + before.slice(from + chunk.length));
+      const part = storedPart(patchedPart(before, from, chunk));
       done += chunk.length;
       if (part === before) continue;
       this.work.memory.keepValue(`${this.edit().owner}:${number}`, part.length);

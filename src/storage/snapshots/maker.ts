@@ -63,9 +63,10 @@ export class SnapshotMaker {
     isSuitable: (info: SnapshotInfo) => boolean,
     use: SnapshotUse = "peer",
   ): SnapshotReader | undefined {
-    return [...this.#open]
-      .findLast(([{ info }, own]) => own === use && info !== undefined && isSuitable(info))?.[0]
-      .read();
+    const suitable = [...this.#open.keys()].findLast((each) =>
+      this.#open.get(each) === use && each.info !== undefined && isSuitable(each.info)
+    );
+    return suitable?.read();
   }
 
   /** Releases all snapshots. Their readers throw SnapshotGivenUp with this reason. */

@@ -4,6 +4,7 @@ import { assert } from "../../base/assert.ts";
 import { type Clock, SYSTEM_CLOCK } from "../../base/clock.ts";
 import { SYSTEM_DISK } from "../disk.ts";
 import { type Disk } from "../disk_interface.ts";
+import { writeAll } from "../files.ts";
 import { hashInBackground, publish, type SnapshotInfo } from "./snapshot.ts";
 
 /**
@@ -58,9 +59,7 @@ export class SnapshotReceiver {
   write(offset: number, chunk: Uint8Array): boolean {
     assert(this.#fd !== undefined, "nothing is received after the end");
     if (offset !== this.#offset || offset + chunk.length > this.info.bytes) return false;
-    for (let done = 0; done < chunk.length;) {
-      done += this.#disk.write(this.#fd, chunk, done, chunk.length - done, offset + done);
-    }
+    writeAll(this.#disk, this.#fd, chunk, offset);
     this.#hash.update(chunk);
     this.#offset += chunk.length;
     return true;

@@ -93,7 +93,7 @@ export async function hashInBackground(
 /**
  * Replaces state.db with a snapshot, whose file is moved. No connection to state.db may be open.
  *
- * Call it after `LogStore.reset` has made the snapshot's position durable. After a crash during the
+ * Call it after `RaftLog.reset` has made the snapshot's position durable. After a crash during the
  * call, the state may end before the log's start. Call it again at the next start then.
  */
 export function installSnapshot(

@@ -2,15 +2,14 @@ import { Buffer } from "node:buffer";
 import { assert } from "../../base/assert.ts";
 import { type Clock, sleep } from "../../base/clock.ts";
 import type { Disk } from "../disk_interface.ts";
+import { readAll } from "../files.ts";
 import { readAppliedState } from "../flush/tables.ts";
 import type { AppliedState } from "../redis_operations.ts";
-import { readPragma } from "../sqlite/open.ts";
+import { openReadOnly, readPragma } from "../sqlite/open.ts";
 import type { SqlDatabase, SqliteDriver } from "../sqlite/types.ts";
+import { FRAME_HEADER_BYTES, WAL_HEADER_BYTES } from "../sqlite/wal_damage.ts";
 import { Scrubber } from "./scrubber.ts";
 
-/** The layout of a -wal file: https://www.sqlite.org/fileformat.html#the_write_ahead_log */
-const WAL_HEADER_BYTES = 32;
-const FRAME_HEADER_BYTES = 24;
 /** The number of frame headers read in one iteration of the event loop. */
 const FRAMES_PER_STEP = 1024;
 /** The number of pages that the preparation of a Scrubber reads in one iteration. */
@@ -100,7 +99,7 @@ class WalImage implements StateImage {
   constructor(options: StateFileOptions, stateFd: number, use: SnapshotUse) {
     this.#options = options;
     this.#stateFd = stateFd;
-    this.#sql = connect(options);
+    this.#sql = openReadOnly(options.driver, options.path);
     try {
       this.#frames = beginReading(this.#sql, options);
       this.applied = readAppliedState(this.#sql);
@@ -150,7 +149,7 @@ class WalImage implements StateImage {
     const end = offset + chunk.length;
     assert(!this.#isClosed && end <= this.bytes, "an open image is read within its size");
     // state.db may be shorter: its last pages may be in the -wal file, or free and never written.
-    chunk.fill(0, this.#read(this.#stateFd, chunk, offset));
+    chunk.fill(0, readAll(this.#options.disk, this.#stateFd, chunk, offset));
     const pageBytes = this.#pageBytes;
     for (let page = Math.floor(offset / pageBytes); page * pageBytes < end; page++) {
       const position = this.#inWal.get(page);
@@ -170,24 +169,9 @@ class WalImage implements StateImage {
   }
 
   #readWal(into: Uint8Array, position: number): void {
-    if (this.#read(this.#walFd, into, position) === into.length) return;
+    if (readAll(this.#options.disk, this.#walFd, into, position) === into.length) return;
     throw new Error(`${this.#options.path}-wal is too short`);
   }
-
-  /** Returns the number of bytes read, which is less only at the end of the file. */
-  #read(fd: number, into: Uint8Array, position: number): number {
-    let done = 0;
-    while (done < into.length) {
-      const read = this.#options.disk.read(fd, into, done, into.length - done, position + done);
-      if (read === 0) break;
-      done += read;
-    }
-    return done;
-  }
-}
-
-function connect({ driver, path }: StateFileOptions): SqlDatabase {
-  return driver.open(path, { synchronous: "normal", readOnly: true });
 }
 
 /**
@@ -195,7 +179,7 @@ function connect({ driver, path }: StateFileOptions): SqlDatabase {
  * transaction can count the frames, so this retries if another thread has committed in between.
  */
 function beginReading(sql: SqlDatabase, options: StateFileOptions): Frames {
-  const observer = connect(options);
+  const observer = openReadOnly(options.driver, options.path);
   try {
     for (;;) {
       const version = readPragma(observer, "data_version");

@@ -6,6 +6,7 @@ import { SettingsTable } from "../metadata/settings.ts";
 import type { TenantDefinition } from "../metadata/tenants.ts";
 import type { AppliedState, RedisOperations } from "../redis_operations.ts";
 import { bytesFromSql, bytesToSql } from "../sqlite/bytes.ts";
+import { openReadOnly } from "../sqlite/open.ts";
 import type { SqlDatabase, SqliteDriver } from "../sqlite/types.ts";
 
 export interface ViewedDatabase {
@@ -30,7 +31,7 @@ export class StateView {
 
   /** `tenant`: the name of the tenant to read, if not the default one. Throws if there is none. */
   constructor(driver: SqliteDriver, path: string, tenant?: Bytes) {
-    this.#sql = driver.open(path, { synchronous: "normal", readOnly: true });
+    this.#sql = openReadOnly(driver, path);
     try {
       // The first read in a transaction decides which state all others see.
       this.#sql.exec("BEGIN");

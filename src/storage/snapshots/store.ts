@@ -13,7 +13,7 @@ interface Position {
 /** Keeps a received snapshot until it is installed. */
 export class SnapshotStore {
   readonly disk: Disk;
-  readonly #directory: string;
+  readonly directory: string;
   #current: SnapshotInfo | undefined;
 
   /**
@@ -23,16 +23,12 @@ export class SnapshotStore {
    */
   constructor(directory: string, disk: Disk = SYSTEM_DISK, log?: Position) {
     this.disk = disk;
-    this.#directory = directory;
+    this.directory = directory;
     disk.makeDirectory(directory);
     const infos = wholeSnapshots(disk, directory);
     this.#current = infos.find(({ index, term }) => index === log?.index && term === log.term) ??
       infos.sort(byPosition)[infos.length - 1];
     this.#removeOthers();
-  }
-
-  get directory(): string {
-    return this.#directory;
   }
 
   get current(): SnapshotInfo | undefined {
@@ -65,28 +61,28 @@ export class SnapshotStore {
   install(statePath: string): void {
     const info = this.#current;
     assert(info !== undefined, "there is a snapshot to install");
-    installSnapshot(this.#directory, info, statePath, this.disk);
+    installSnapshot(this.directory, info, statePath, this.disk);
     this.#current = undefined;
   }
 
   #remove(info: SnapshotInfo): void {
     // The description is removed first, as a file without one is ignored.
-    this.disk.remove(descriptionPath(this.#directory, info));
-    this.disk.removeInBackground(snapshotPath(this.#directory, info));
+    this.disk.remove(descriptionPath(this.directory, info));
+    this.disk.removeInBackground(snapshotPath(this.directory, info));
   }
 
   #removeOthers(): void {
     const keep = this.#current;
     const kept = keep === undefined
       ? []
-      : [snapshotPath(this.#directory, keep), descriptionPath(this.#directory, keep)];
-    for (const name of this.disk.list(this.#directory)) {
-      const path = join(this.#directory, name);
+      : [snapshotPath(this.directory, keep), descriptionPath(this.directory, keep)];
+    for (const name of this.disk.list(this.directory)) {
+      const path = join(this.directory, name);
       // A partly received snapshot may be resumed after a restart.
       if (kept.includes(path) || /^receive-[0-9a-f]{64}\.part$/.test(name)) continue;
       if (/^(snapshot|make)-/.test(name)) this.disk.remove(path);
     }
-    this.disk.syncDirectory(this.#directory);
+    this.disk.syncDirectory(this.directory);
   }
 }
 

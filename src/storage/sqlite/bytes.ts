@@ -38,3 +38,8 @@ export function takeFromSql(value: SqlValue): Bytes {
   freeSql(value);
   return bytes;
 }
+
+/** The length of a TEXT or a BLOB; 0 for any other value. */
+export function sqlLength(value: SqlValue | undefined): number {
+  return typeof value === "string" || value instanceof Uint8Array ? value.length : 0;
+}

@@ -24,9 +24,8 @@ export async function loadSqlite(
 }
 
 /** The best driver for the runtime: its built-in SQLite, unless that is too old. */
-function defaultSqliteDriver(
-  versions: Readonly<Record<string, string | undefined>> = process.versions,
-): SqliteDriverName {
+function defaultSqliteDriver(): SqliteDriverName {
+  const versions: Readonly<Record<string, string | undefined>> = process.versions;
   if (versions.bun !== undefined) return "bun:sqlite";
   if (versions.deno !== undefined || isSqliteNewEnough(versions.sqlite ?? "0")) {
     return "node:sqlite";
@@ -68,14 +67,13 @@ function load(name: SqliteDriverName): Promise<SqliteDriver> {
 async function loadBun(): Promise<SqliteDriver> {
   if (!("Bun" in globalThis)) throw new Error("Cannot load bun:sqlite: this runtime is not Bun");
   const { Database } = await import("bun:sqlite");
-  takeHomebrews(Database);
-  const create = (path: string, readonly: boolean) =>
-    adaptBun(new Database(path, readonly ? { readonly } : { readwrite: true, create: true }));
-  return {
-    name: "bun:sqlite",
-    version: testSwitch("BUN_SQLITE") ?? versionOf(create(":memory:", /* readonly */ false)),
-    open: (path, options) => openNative(create, path, options),
-  };
+  useHomebrewSqlite(Database);
+  const driver = driverOf(
+    "bun:sqlite",
+    (path, readonly) =>
+      adaptBun(new Database(path, readonly ? { readonly } : { readwrite: true, create: true })),
+  );
+  return { ...driver, version: testSwitch("BUN_SQLITE") ?? driver.version };
 }
 
 /** Gives a database of bun:sqlite the interface of the other drivers. */
@@ -97,17 +95,17 @@ function adaptBun(raw: BunDatabase): NativeDatabase {
 }
 
 /** The paths of Homebrew's latest SQLite, on Apple's processors and on Intel's. */
-const HOMEBREWS = ["/opt/homebrew", "/usr/local"].map((prefix) =>
+const HOMEBREW_PATHS = ["/opt/homebrew", "/usr/local"].map((prefix) =>
   `${prefix}/opt/sqlite/lib/libsqlite3.dylib`
 );
 
 /** Makes Bun use Homebrew's SQLite on macOS, if installed, instead of Apple's, which is old. */
-export function takeHomebrews(
+export function useHomebrewSqlite(
   database: { setCustomSQLite(path: string): unknown },
   platform: string = process.platform,
   isThere: (path: string) => boolean = existsSync,
 ): void {
-  const path = platform === "darwin" ? HOMEBREWS.find(isThere) : undefined;
+  const path = platform === "darwin" ? HOMEBREW_PATHS.find(isThere) : undefined;
   if (path === undefined) return;
   try {
     database.setCustomSQLite(path);
@@ -129,23 +127,16 @@ async function loadBetter(): Promise<SqliteDriver> {
   // otherwise include the native files of eight platforms.
   const specifier = ["better", "sqlite3"].join("-");
   const { default: Database } = await importOf(specifier) as { default: BetterClass };
-  const create = (path: string, readonly: boolean) => new Database(path, { readonly });
-  return {
-    name: "better-sqlite3",
-    version: versionOf(create(":memory:", /* readonly */ false)),
-    open: (path, options) => openNative(create, path, options),
-  };
+  return driverOf("better-sqlite3", (path, readonly) => new Database(path, { readonly }));
 }
 
 async function loadNode(): Promise<SqliteDriver> {
   const { DatabaseSync } = await importNodeSqlite();
-  const create = (path: string, readOnly: boolean) =>
-    new DatabaseSync(path, { readOnly, enableForeignKeyConstraints: false }) as NativeDatabase;
-  return {
-    name: "node:sqlite",
-    version: versionOf(create(":memory:", /* readOnly */ false)),
-    open: (path, options) => openNative(create, path, options),
-  };
+  return driverOf(
+    "node:sqlite",
+    (path, readOnly) =>
+      new DatabaseSync(path, { readOnly, enableForeignKeyConstraints: false }) as NativeDatabase,
+  );
 }
 
 /** Hides Node's warning that its SQLite is experimental. The documentation mentions it. */
@@ -159,11 +150,15 @@ async function importNodeSqlite(): Promise<typeof import("node:sqlite")> {
   }
 }
 
-/** Returns the version of SQLite, and closes the database. */
-function versionOf(memory: NativeDatabase): string {
+/** Makes a driver from the function that opens a library's databases. */
+function driverOf(
+  name: SqliteDriverName,
+  create: (path: string, isReadOnly: boolean) => NativeDatabase,
+): SqliteDriver {
+  const memory = create(":memory:", /* isReadOnly */ false);
   const row = memory.prepare("SELECT sqlite_version() AS version").get() as { version: string };
   memory.close();
-  return row.version;
+  return { name, version: row.version, open: (path, options) => openNative(create, path, options) };
 }
 
 async function importOf(specifier: string): Promise<unknown> {
@@ -171,18 +166,11 @@ async function importOf(specifier: string): Promise<unknown> {
     return await import(specifier);
   } catch (error) {
     const reason = messageOf(error).split("\n")[0];
-    const hint = isMissing(error)
+    const isNode = !("Bun" in globalThis) && !("Deno" in globalThis);
+    const hint = isNode && errnoOf(error) === "ERR_MODULE_NOT_FOUND"
       ? `Node.js ${process.versions.node} has no SQLite of ${SQLITE_VERSION_MIN} or newer: ` +
         `update it (22.23 and 24.15 have one), or run "npm install ${specifier}" beside Balsa`
       : reason;
     throw new Error(`Cannot load ${specifier}: ${hint}`, { cause: error });
   }
-}
-
-function isMissing(error: unknown): boolean {
-  return isNode() && errnoOf(error) === "ERR_MODULE_NOT_FOUND";
-}
-
-function isNode(): boolean {
-  return !("Bun" in globalThis) && !("Deno" in globalThis);
 }

@@ -1,4 +1,10 @@
-import { type SqlDatabase, SqliteError, type SqliteOpenOptions, type SqlValue } from "./types.ts";
+import {
+  type SqlDatabase,
+  type SqliteDriver,
+  SqliteError,
+  type SqliteOpenOptions,
+  type SqlValue,
+} from "./types.ts";
 
 /** How long a call waits for another process's lock before it fails. */
 const BUSY_TIMEOUT_MS = 1000;
@@ -42,6 +48,15 @@ export function setPragma(
 export function readPragma(database: SqlDatabase, name: string): SqlValue | undefined {
   const row = database.prepare(`PRAGMA ${name}`).get();
   return row === undefined ? undefined : Object.values(row)[0];
+}
+
+/** The size that the database's file has after a checkpoint. */
+export function databaseBytes(sql: SqlDatabase): number {
+  return Number(readPragma(sql, "page_count")) * Number(readPragma(sql, "page_size"));
+}
+
+export function openReadOnly(driver: SqliteDriver, path: string): SqlDatabase {
+  return driver.open(path, { synchronous: "normal", readOnly: true });
 }
 
 function pragmas(options: SqliteOpenOptions): Pragma[] {

@@ -36,6 +36,19 @@ export class ReadTransaction {
   }
 }
 
+/** Runs `write` in one transaction, which is rolled back after an error. */
+export function inTransaction<T>(sql: SqlDatabase, write: () => T): T {
+  sql.exec("BEGIN IMMEDIATE");
+  try {
+    const result = write();
+    sql.exec("COMMIT");
+    return result;
+  } catch (error) {
+    rollBack(sql);
+    throw error;
+  }
+}
+
 /** Rolls back a transaction. */
 export function rollBack(sql: SqlDatabase): void {
   try {

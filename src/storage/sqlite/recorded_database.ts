@@ -1,3 +1,4 @@
+import { sqlLength } from "./bytes.ts";
 import { ReadTransaction } from "./read_transaction.ts";
 import { type Recording, RecordingWriter } from "./recording.ts";
 import type { SqlDatabase, SqlRow, SqlStatement, SqlValue } from "./types.ts";
@@ -80,7 +81,7 @@ class RecordedStatement implements SqlStatement {
 
   run(...params: SqlValue[]): number {
     for (const value of params) {
-      const bytes = typeof value === "string" || value instanceof Uint8Array ? value.length : 0;
+      const bytes = sqlLength(value);
       if (bytes >= LONG_BYTES) this.#database.onAllocate(COPIES * bytes);
     }
     if (!this.#database.isOn) return this.#ready().run(...params);

@@ -1,10 +1,12 @@
+import { readFileSync, writeFileSync } from "node:fs";
 import { errnoOf } from "../../base/errors.ts";
 import type { Disk } from "../disk_interface.ts";
+import { readAll } from "../files.ts";
 import { SqliteError } from "./types.ts";
 
 /** The layout of a -wal file: https://www.sqlite.org/fileformat.html#the_write_ahead_log */
-const HEADER_BYTES = 32;
-const FRAME_HEADER_BYTES = 24;
+export const WAL_HEADER_BYTES = 32;
+export const FRAME_HEADER_BYTES = 24;
 /** The lowest bit says that checksums read big-endian words. */
 const MAGIC = 0x377f0682;
 const WAL_VERSION = 3007000;
@@ -108,16 +110,10 @@ export function sampleWal(
     const numbers: number[] = [];
     let checksum: Checksum = [0, 0];
     for (let at = to - 1; at >= from; at--) {
-      if (!fill(frame, HEADER_BYTES + at * frame.byteLength)) return undefined;
+      if (!fill(frame, WAL_HEADER_BYTES + at * frame.byteLength)) return undefined;
       if (numbers.includes(frame.getUint32(0))) continue;
       numbers.push(frame.getUint32(0));
-      checksum = sum(
-        frame,
-        FRAME_HEADER_BYTES,
-        frame.byteLength,
-        checksum,
-        /* isLittleEndian */ true,
-      );
+      checksum = sampleSum(frame, FRAME_HEADER_BYTES, checksum);
     }
     return { pageBytes, numbers, checksum };
   });
@@ -134,7 +130,7 @@ export function hasSample(disk: Disk, databasePath: string, sample: PageSample):
     let checksum: Checksum = [0, 0];
     for (const number of numbers) {
       if (!fill(page, (number - 1) * pageBytes)) return false;
-      checksum = sum(page, 0, pageBytes, checksum, /* isLittleEndian */ true);
+      checksum = sampleSum(page, 0, checksum);
     }
     return isSame(checksum, sample.checksum);
   }) ?? false;
@@ -144,13 +140,22 @@ export function hasSample(disk: Disk, databasePath: string, sample: PageSample):
  * Gives all frames of a -wal file valid checksums, so that SQLite reads past damage. Use it on a
  * copy, and only where the rows have checksums of their own.
  */
-export function acceptAllFrames(file: Uint8Array): void {
+export function acceptAllFrames(databasePath: string): void {
+  const file = readFileSync(`${databasePath}-wal`);
+  rewriteFrames(file);
+  writeFileSync(`${databasePath}-wal`, file);
+}
+
+/** Moves the frames that have the file's salt to its front, and recomputes all checksums. */
+function rewriteFrames(file: Uint8Array): void {
   const view = new DataView(file.buffer, file.byteOffset, file.length);
-  if (file.length < HEADER_BYTES) return;
+  if (file.length < WAL_HEADER_BYTES) return;
   for (const { pageBytes, isLittleEndian, salt: known } of headersOf(view)) {
     const frames: number[] = [];
     const frameBytes = FRAME_HEADER_BYTES + pageBytes;
-    for (let at = HEADER_BYTES; at + frameBytes <= file.length; at += frameBytes) frames.push(at);
+    for (let at = WAL_HEADER_BYTES; at + frameBytes <= file.length; at += frameBytes) {
+      frames.push(at);
+    }
     const salts = frames.map((at) => view.getBigUint64(at + 8));
     const salt = known ?? salts.find((each, at) => each !== 0n && each === salts[at + 1]);
     if (salt === undefined) continue;
@@ -179,15 +184,9 @@ function reading<T>(disk: Disk, path: string, read: (fill: Fill) => T): T | unde
   if (!disk.size(path)) return undefined;
   const fd = disk.open(path, "r");
   try {
-    return read((view, position) => {
-      const bytes = new Uint8Array(view.buffer);
-      for (let done = 0; done < bytes.length;) {
-        const count = disk.read(fd, bytes, done, bytes.length - done, position + done);
-        if (count === 0) return false;
-        done += count;
-      }
-      return true;
-    });
+    return read((view, position) =>
+      readAll(disk, fd, new Uint8Array(view.buffer), position) === view.buffer.byteLength
+    );
   } catch (cause) {
     if (errnoOf(cause) !== "EIO") throw cause;
     throw new SqliteError(`${path}: it cannot be read`, "SQLITE_CORRUPT", { cause });
@@ -197,7 +196,7 @@ function reading<T>(disk: Disk, path: string, read: (fill: Fill) => T): T | unde
 }
 
 function readHeaders(fill: Fill): WalHeader[] {
-  const view = new DataView(new ArrayBuffer(HEADER_BYTES));
+  const view = new DataView(new ArrayBuffer(WAL_HEADER_BYTES));
   return fill(view, 0) ? headersOf(view) : [];
 }
 
@@ -228,7 +227,7 @@ class Frames {
   committed = 0;
   readonly #header: WalHeader;
   readonly #frame: DataView;
-  #position = HEADER_BYTES;
+  #position = WAL_HEADER_BYTES;
   /** The checksum stored in the previous frame, from which the next frame's checksum continues. */
   #before: Checksum;
   /** Whether the previous frame ended a transaction. */
@@ -257,7 +256,7 @@ class Frames {
     this.#isAfterCommit = isCurrent && frame.getUint32(4) !== 0;
     this.#position += frame.byteLength;
     if (this.#isAfterCommit && this.brokenAt === undefined) {
-      this.committed = (this.#position - HEADER_BYTES) / frame.byteLength;
+      this.committed = (this.#position - WAL_HEADER_BYTES) / frame.byteLength;
     }
     this.#before = stored;
     return true;
@@ -277,6 +276,11 @@ function sum(
     second = (second + view.getInt32(at + 4, isLittleEndian) + first) | 0;
   }
   return [first, second];
+}
+
+/** Continues the checksum of a PageSample over the page that fills `view` from `from` on. */
+function sampleSum(view: DataView, from: number, before: Checksum): Checksum {
+  return sum(view, from, view.byteLength, before, /* isLittleEndian */ true);
 }
 
 function storedAt(view: DataView, at: number): Checksum {

@@ -139,7 +139,8 @@ export function unpackWords(text: Bytes): readonly Bytes[] {
 /** The runtime searches longer values faster than the loop in `entryInPlace`. */
 const IN_PLACE_BYTES_MAX = 256;
 const BOUNDS = new Int32Array(IN_PLACE_BYTES_MAX);
-const [QUOTE, BACKSLASH] = [34, 92];
+const QUOTE = 34;
+const BACKSLASH = 92;
 
 /**
  * Finds the fields and values of an entry in its packed value, the bytes [start, end). Returns
@@ -152,7 +153,8 @@ export function entryInPlace(
   end: number,
 ): EntryInPlace | undefined {
   if (end - start > IN_PLACE_BYTES_MAX) return undefined;
-  let [quotes, wordBytes] = [0, 0];
+  let quotes = 0;
+  let wordBytes = 0;
   for (let at = start; at < end; at++) {
     const byte = bytes[at];
     if (byte === BACKSLASH) return undefined;

@@ -119,7 +119,8 @@ function countBranch(
 ): number {
   const bytes = keys[from].length / 2;
   if (to - from === 1) return depth === bytes ? 1 : 2;
-  const [first, last] = [keys[from], keys[to - 1]];
+  const first = keys[from];
+  const last = keys[to - 1];
   let same = depth;
   while (first.slice(same * 2, same * 2 + 2) === last.slice(same * 2, same * 2 + 2)) same++;
   let count = same > depth ? 2 : 1;

@@ -102,13 +102,8 @@ export class PagedProducedIds implements ProducedIds {
   /** Stores limits or counts, and reports the change. */
   #update(change: Partial<ProducedLimits & ProducedCounts>): void {
     const { durationS, sizeMax, added, duplicates } = { ...this.#totals, ...change };
-    this.#stream.put(
-      PRODUCER_LIMITS,
-      0,
-      "",
-      0,
-      packNumbers([durationS, sizeMax, added, duplicates]),
-    );
+    const value = packNumbers([durationS, sizeMax, added, duplicates]);
+    this.#stream.put(PRODUCER_LIMITS, 0, "", 0, value);
     this.#stream.signal("aside");
   }
 

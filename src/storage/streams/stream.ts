@@ -74,7 +74,7 @@ export class PagedStream extends PagedValue implements StreamOperations {
     return "stream";
   }
 
-  protected get firstEncoding(): Bytes {
+  protected override get firstEncoding(): Bytes {
     return "stream";
   }
 
@@ -271,7 +271,8 @@ export class PagedStream extends PagedValue implements StreamOperations {
     // An approximate trim does nothing until the whole first node can be removed.
     const least = request.isApproximate ? this.#firstLive : 0;
     if (lengthMax !== undefined && (size <= lengthMax || size - least < lengthMax)) return 0;
-    let [count, nodes] = [0, 0];
+    let count = 0;
+    let nodes = 0;
     for (const node of this.#nodes()) {
       if (lengthMax !== undefined && size - count <= lengthMax) break;
       if (request.limit > 0 && count + node.live > request.limit) break;
@@ -404,7 +405,8 @@ export class PagedStream extends PagedValue implements StreamOperations {
   assign(contents: StreamSource): void {
     this.setCounters(contents);
     for (const node of contents.nodes) this.#putNode(node);
-    let [count, bytes] = [0, 0];
+    let count = 0;
+    let bytes = 0;
     for (const entry of contents.entries) {
       bytes += this.#putEntry(entry, this.#pack(entry));
       count++;

@@ -185,14 +185,3 @@ class ChunkReader {
     return DOUBLE.getFloat64(0);
   }
 }
-
-/** The index of the first of ascending times that is at least `time`. */
-export function indexOfTime(times: readonly number[], time: number): number {
-  let [low, high] = [0, times.length];
-  while (low < high) {
-    const middle = (low + high) >> 1;
-    if (times[middle] < time) low = middle + 1;
-    else high = middle;
-  }
-  return low;
-}

@@ -1,3 +1,4 @@
+import { lowerBound } from "../../base/arrays.ts";
 import { asBuffer, type Bytes, sliceBytes, writeBytes } from "../../base/bytes.ts";
 import { assertStored } from "../errors.ts";
 import { PagedValue } from "../pages/paged_value.ts";
@@ -7,7 +8,6 @@ import {
   type ChunkEnd,
   decodeChunk,
   encodeSample,
-  indexOfTime,
   type Samples,
   setDouble,
 } from "./chunk.ts";
@@ -107,10 +107,6 @@ export class PagedSeries extends PagedValue {
     return TIME_SERIES;
   }
 
-  protected get firstEncoding(): Bytes {
-    return "raw";
-  }
-
   get name(): Bytes {
     return this.key;
   }
@@ -118,10 +114,6 @@ export class PagedSeries extends PagedValue {
   /** Differs from that of any series that had this name before. */
   get identity(): number {
     return this.record!.owner;
-  }
-
-  get memoryBytes(): number {
-    return this.record!.elementBytes;
   }
 
   /** Creates the key, which must not exist. */
@@ -241,7 +233,7 @@ export class PagedSeries extends PagedValue {
     const { oldestKept, storedCount } = this;
     const first = oldestKept === 0 ? undefined : this.chunkAfter(-1);
     if (first === undefined) return storedCount;
-    return storedCount - indexOfTime(this.chunk(first).times, oldestKept);
+    return storedCount - lowerBound(this.chunk(first).times, oldestKept);
   }
 
   get chunkCount(): number {
@@ -292,7 +284,8 @@ export class PagedSeries extends PagedValue {
 
   /** Runs changes through this handle, and writes the head only once, after them. */
   together(change: () => void): void {
-    [this.#isTogether, this.#isUnsaved] = [true, false];
+    this.#isTogether = true;
+    this.#isUnsaved = false;
     change();
     this.#isTogether = false;
     if (this.#isUnsaved) this.#save();
@@ -317,7 +310,7 @@ export class PagedSeries extends PagedValue {
     }
     const start = this.chunkFor(time)!;
     const chunk = this.chunk(start);
-    const at = indexOfTime(chunk.times, time);
+    const at = lowerBound(chunk.times, time);
     if (chunk.times[at] === time) {
       const merged = merge(chunk.values[at]);
       if (merged === undefined) return false;
@@ -382,8 +375,8 @@ export class PagedSeries extends PagedValue {
     this.#removeChunks(first + 1, last);
     for (const start of first === last ? [first] : [first, last]) {
       const chunk = this.chunk(start);
-      const at = indexOfTime(chunk.times, from);
-      const count = indexOfTime(chunk.times, to + 1) - at;
+      const at = lowerBound(chunk.times, from);
+      const count = lowerBound(chunk.times, to + 1) - at;
       if (count === 0) continue;
       chunk.times.splice(at, count);
       chunk.values.splice(at, count);
@@ -436,8 +429,10 @@ export class PagedSeries extends PagedValue {
   /** Brings the head up to date after chunks were replaced. */
   #settle(): void {
     const head = this.#head;
-    if (head.count === 0) beginChunk(head, head.tailStart = 0);
-    else if (head.tailCount === 0) {
+    if (head.count === 0) {
+      head.tailStart = 0;
+      beginChunk(head, 0);
+    } else if (head.tailCount === 0) {
       const last = this.walkBefore(CHUNKS);
       assertStored(last.next(), "a series has as many samples as it counts");
       const samples = decodeChunk(last.key, this.#takeChunk(last.key));

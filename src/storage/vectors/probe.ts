@@ -19,7 +19,8 @@ const ROUNDING_MAX = 1e-4;
 /**
  * If the product of two norms is in this range, the cosine neither underflows nor overflows f32.
  */
-const [SCALE_MIN, SCALE_MAX] = [1e-30, 1e30];
+const SCALE_MIN = 1e-30;
+const SCALE_MAX = 1e30;
 
 /** Measures the distances from one vector to stored vectors of the same length. */
 export class Probe {

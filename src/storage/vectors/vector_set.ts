@@ -28,9 +28,6 @@ export interface SetVector {
   readonly range: number;
 }
 
-/** The operations on the vector set of a key. */
-export type VectorSetOperations = PagedVectorSet;
-
 /*
  *   section   name  tag  value
  *   HEADER    -     -    the header, and the number of attributes
@@ -54,10 +51,6 @@ export class PagedVectorSet extends PagedValue {
     return "vectorset";
   }
 
-  protected get firstEncoding(): Bytes {
-    return "raw";
-  }
-
   /** The header, and the number of elements with an attribute. The key must exist. */
   header(): VectorSetHeader & { readonly attributes: number } {
     const { numbers } = unpackNumbers(this.valueAt(HEADER, 0, "") as Bytes, 5);
@@ -70,11 +63,6 @@ export class PagedVectorSet extends PagedValue {
     const { dimensions, quantization, links, inputDimensions } = header;
     const numbers = [dimensions, quantization, links, inputDimensions, attributes];
     this.put(HEADER, 0, "", 0, packNumbers(numbers));
-  }
-
-  /** The size of the elements in bytes, as maxmemory counts it. */
-  get dataBytes(): number {
-    return this.record?.elementBytes ?? 0;
   }
 
   /** Whether an earlier handle, whose value had `owner`, still refers to this same value. */

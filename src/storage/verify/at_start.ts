@@ -7,7 +7,7 @@ import type { RaftLog } from "../log/raft_log.ts";
 import { databasePath, DATABASES_MAX } from "../log/rotation.ts";
 import { readLogWitness } from "../log/witness.ts";
 import { isOfKnownRelease, MEMBERSHIP } from "../repair_records.ts";
-import { readPragma } from "../sqlite/open.ts";
+import { databaseBytes } from "../sqlite/open.ts";
 import { checkStructure, hasValidHeader } from "../sqlite/structure.ts";
 import { type SqlDatabase, SqliteError } from "../sqlite/types.ts";
 import { TABLES } from "../table_catalog.ts";
@@ -100,7 +100,7 @@ function asDamage<T>(files: Inspection, read: () => T, damage: (cause: Error) =>
 
 /** Finds damage that hides rows or index entries, which no checksum of a row can show. */
 export function verifyStateStructure(sql: SqlDatabase): void {
-  const bytes = Number(readPragma(sql, "page_count")) * Number(readPragma(sql, "page_size"));
+  const bytes = databaseBytes(sql);
   if (formatOf(sql) !== 0 && bytes <= CHECKED_BYTES_MAX) checkStructure(sql, "integrity_check");
 }
 

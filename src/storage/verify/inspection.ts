@@ -5,6 +5,7 @@ import type { Disk } from "../disk_interface.ts";
 import { readingFile } from "../log/database.ts";
 import { openRaftLog, type RaftLog } from "../log/raft_log.ts";
 import { databasePath, DATABASES_MAX } from "../log/rotation.ts";
+import { openReadOnly } from "../sqlite/open.ts";
 import type { SqlDatabase, SqliteDriver } from "../sqlite/types.ts";
 
 type Place = Pick<DataDirectory, "path" | "logPath" | "statePath">;
@@ -88,7 +89,7 @@ export class Inspection {
     const { path, statePath } = this.directory;
     const alone = join(path, `${PREFIX}alone.db`);
     if (!this.disk.size(statePath) || !this.#tryLink(statePath, alone)) return undefined;
-    const sql = this.#driver.open(alone, { synchronous: "normal", readOnly: true });
+    const sql = openReadOnly(this.#driver, alone);
     try {
       return read(sql);
     } finally {
@@ -97,7 +98,7 @@ export class Inspection {
   }
 
   #connect(path: string): SqlDatabase {
-    const sql = this.#driver.open(path, { synchronous: "normal", readOnly: true });
+    const sql = openReadOnly(this.#driver, path);
     this.#open.push(sql);
     return sql;
   }

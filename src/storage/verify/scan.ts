@@ -11,7 +11,7 @@ import { parseJson } from "../json/parse.ts";
 import { writeJson } from "../json/write.ts";
 import type { PackedPage } from "../pages/page.ts";
 import { ROW_ID } from "../row_ids.ts";
-import { bytesFromSql } from "../sqlite/bytes.ts";
+import { bytesFromSql, sqlLength } from "../sqlite/bytes.ts";
 import type { SqlDatabase, SqlRow, SqlValue } from "../sqlite/types.ts";
 import { NODES } from "../streams/layout.ts";
 import { type TableName, TABLES } from "../table_catalog.ts";
@@ -124,12 +124,8 @@ class StateScan {
   }
 
   #read(value: SqlValue | undefined, key?: SqlValue): void {
-    this.#options.onRead?.(ROW_BYTES + lengthOf(value) + lengthOf(key));
+    this.#options.onRead?.(ROW_BYTES + sqlLength(value) + sqlLength(key));
   }
-}
-
-function lengthOf(value: SqlValue | undefined): number {
-  return typeof value === "string" || value instanceof Uint8Array ? value.length : 0;
 }
 
 /**
@@ -151,7 +147,8 @@ class ValueDigest {
   add(leaf: PackedPage): void {
     const type = this.#type;
     for (let at = 0; at < leaf.count; at++, this.#rank++) {
-      const [section, value] = [leaf.section(at), leaf.value(at)];
+      const section = leaf.section(at);
+      const value = leaf.value(at);
       if (type === "ReJSON-RL") {
         (section === JSON_TEXT ? this.#text : this.#changes).push(value);
         continue;

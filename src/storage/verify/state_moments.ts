@@ -30,7 +30,8 @@ export class StateMoments {
 
   /** Why state.db, which seems to be at `index`, mixes different commits. Undefined if not. */
   whyMixed(index: number): string | undefined {
-    const [witness, { salt, frames }] = [this.#witness, this.#wal];
+    const witness = this.#witness;
+    const { salt, frames } = this.#wal;
     const isRestarted = salt !== undefined && salt !== witness?.salt;
     if (witness !== undefined && !isRestarted && frames < witness.frames) {
       // Another program may have completed the checkpoint.

@@ -1,5 +1,4 @@
-import { CacheRecord, HEADER_BYTES } from "../cache/record.ts";
-import { aligned, Segment } from "../cache/segment.ts";
+import { CacheRecord, HEADER_BYTES, recordFor } from "../cache/record.ts";
 import { assertStored } from "../errors.ts";
 import { isWholePage, PackedPage, PAGE_BYTES } from "../pages/page.ts";
 import type { SqlValue } from "../sqlite/types.ts";
@@ -37,11 +36,10 @@ export class StoredTrees {
 
   #open(data: Uint8Array): PackedPage {
     const [level] = data;
-    const bytes = aligned(HEADER_BYTES + Math.max(PAGE_BYTES, data.length));
-    if (!(this.#records[level]?.segment.bytes.length >= bytes)) {
-      this.#records[level] = new CacheRecord(new Segment(new ArrayBuffer(bytes)), 0);
+    let record = this.#records[level];
+    if (record === undefined || record.segment.bytes.length < HEADER_BYTES + data.length) {
+      record = this.#records[level] = recordFor(Math.max(PAGE_BYTES, data.length));
     }
-    const record = this.#records[level];
     record.valueLength = data.length;
     record.segment.bytes.set(data, record.valueAt);
     assertStored(isWholePage(record), "a page has all its entries");

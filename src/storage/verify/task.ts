@@ -1,4 +1,4 @@
-import { readPragma } from "../sqlite/open.ts";
+import { databaseBytes, openReadOnly } from "../sqlite/open.ts";
 import { checkStructure } from "../sqlite/structure.ts";
 import { type SqliteDriver, type SqliteDriverName, SqliteError } from "../sqlite/types.ts";
 import { startWorker } from "../workers/start.ts";
@@ -85,10 +85,10 @@ export function scanNow(
 ): ScanResult {
   const { statePath, withDigest, bytesPerSecond = Infinity } = task;
   const control = new ScanControl(task.control);
-  const sql = driver.open(statePath, { synchronous: "normal", readOnly: true });
+  const sql = openReadOnly(driver, statePath);
   try {
     sql.exec("BEGIN");
-    const total = Number(readPragma(sql, "page_count")) * Number(readPragma(sql, "page_size"));
+    const total = databaseBytes(sql);
     control.advance(0);
     if (bytesPerSecond === Infinity) checkStructure(sql, "quick_check");
     let read = 0;

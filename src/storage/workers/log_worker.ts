@@ -1,8 +1,7 @@
 import { type MessagePort, parentPort, workerData } from "node:worker_threads";
 import { assert } from "../../base/assert.ts";
 import { cannotOpen, LogDatabase, unlessFull } from "../log/database.ts";
-import type { LogWorkerData, SentLogJob, SharedData } from "./log_writer.ts";
-import { fromSent, type SentValue } from "./sent_value.ts";
+import type { LogWorkerData, SentLogJob, SentValue } from "./log_writer.ts";
 import { loadSqlite } from "../sqlite/load.ts";
 import type { SqlValue } from "../sqlite/types.ts";
 import { WorkerOutcome } from "./outcome.ts";
@@ -20,9 +19,10 @@ async function run(port: MessagePort, data: LogWorkerData): Promise<void> {
   const outcome = new WorkerOutcome(data.memory);
   let database: LogDatabase | undefined;
   port.off("message", early);
-  const taken = (value: SentValue | SharedData): SqlValue => {
+  const fromSent = (value: SentValue): SqlValue => {
+    if (value instanceof ArrayBuffer) return new Uint8Array(value);
     const isShared = value !== null && typeof value === "object" && "offset" in value;
-    return isShared ? new Uint8Array(data.rows, value.offset, value.length) : fromSent(value);
+    return isShared ? new Uint8Array(data.rows, value.offset, value.length) : value;
   };
   const connect = (path: string): LogDatabase => {
     if (database?.path === path) return database;
@@ -43,7 +43,7 @@ async function run(port: MessagePort, data: LogWorkerData): Promise<void> {
       if (creates !== undefined) unlessFull(() => create(creates.path, creates.salt));
       if (empties !== undefined) unlessFull(() => connect(empties).empty());
       const startMs = performance.now();
-      connect(path).append(rows.map((row) => row.map(taken)));
+      connect(path).append(rows.map((row) => row.map(fromSent)));
       outcome.tookMs = performance.now() - startMs;
       isCommitted = true;
     } catch (error) {

@@ -4,21 +4,26 @@ import { RowMemory } from "../log/rows.ts";
 import type { LogJob, LogWriter } from "../log/types.ts";
 import type { SqliteDriverName, SqlValue } from "../sqlite/types.ts";
 import { WorkerOutcome } from "./outcome.ts";
-import { type SentValue, toSent } from "./sent_value.ts";
 import { IdleTimer, startWorker } from "./start.ts";
 
 /** Where the data of a row are in the memory that both threads share. */
-export interface SharedData {
+interface SharedData {
   readonly offset: number;
   readonly length: number;
 }
+
+/**
+ * A parameter for a statement on another thread. Deno checks each byte of a Uint8Array in a
+ * message, which takes 100 ms for each megabyte. It does not do this for an ArrayBuffer.
+ */
+export type SentValue = SqlValue | ArrayBuffer | SharedData;
 
 /** A job as sent to the worker. Data outside of the shared memory are transferred. */
 export interface SentLogJob extends Omit<LogJob, "rows" | "empties"> {
   /** The paths of the databases. */
   readonly path: string;
   readonly empties: string | undefined;
-  readonly rows: readonly (readonly (SentValue | SharedData)[])[];
+  readonly rows: readonly (readonly SentValue[])[];
 }
 
 /** The data that the worker starts with. */
@@ -78,9 +83,13 @@ export class WorkerLogWriter implements LogWriter {
     worker.postMessage(message, rows.flat().filter((value) => value instanceof ArrayBuffer));
   }
 
-  #toSent(value: SqlValue): SentValue | SharedData {
-    const isShared = value instanceof Uint8Array && value.buffer === this.#memory?.buffer;
-    return isShared ? { offset: value.byteOffset, length: value.length } : toSent(value);
+  /** Converts a value for sending. A whole buffer is transferred, and a partial view is copied. */
+  #toSent(value: SqlValue): SentValue {
+    if (!(value instanceof Uint8Array)) return value;
+    const { buffer, byteOffset: offset, length } = value;
+    if (buffer === this.#memory?.buffer) return { offset, length };
+    if (length === buffer.byteLength) return buffer as ArrayBuffer;
+    return Uint8Array.prototype.slice.call(value).buffer;
   }
 
   tookMs(): number | undefined {

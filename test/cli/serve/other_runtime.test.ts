@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { findOtherRuntime } from "../../../cli/serve/other_runtime.ts";
-import { checkSqliteVersion, takeHomebrews } from "../../../src/storage/sqlite/load.ts";
+import { checkSqliteVersion, useHomebrewSqlite } from "../../../src/storage/sqlite/load.ts";
 import { call } from "../dev/run_dev.ts";
 import { startBalsa } from "../run_balsa.ts";
 
@@ -62,18 +62,18 @@ test("findOtherRuntime passes over programs that are missing, fail or are too ol
   expect(findOtherRuntime("/bin/balsa", cases)).toEqual(["echo", "run", "/bin/balsa"]);
 });
 
-test("takeHomebrews has Bun use Homebrew's SQLite on macOS, where there is one", () => {
+test("useHomebrewSqlite has Bun use Homebrew's SQLite on macOS, where there is one", () => {
   const taken: string[] = [];
   const database = { setCustomSQLite: (path: string) => taken.push(path) };
   const intels = "/usr/local/opt/sqlite/lib/libsqlite3.dylib";
-  takeHomebrews(database, "darwin", (path) => path === intels);
-  takeHomebrews(database, "darwin", () => false);
-  takeHomebrews(database, "linux", () => true);
+  useHomebrewSqlite(database, "darwin", (path) => path === intels);
+  useHomebrewSqlite(database, "darwin", () => false);
+  useHomebrewSqlite(database, "linux", () => true);
   expect(taken).toEqual([intels]);
   const late = {
     setCustomSQLite: () => {
       throw new Error("SQLite already loaded");
     },
   };
-  takeHomebrews(late, "darwin", () => true);
+  useHomebrewSqlite(late, "darwin", () => true);
 });

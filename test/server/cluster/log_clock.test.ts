@@ -1,6 +1,7 @@
 import { beforeEach, expect, test } from "bun:test";
 import { LogClock } from "../../../src/server/cluster/log_clock.ts";
-import type { ClockRecord, LogStore } from "../../../src/storage/log/types.ts";
+import type { RaftLog } from "../../../src/storage/log/raft_log.ts";
+import type { ClockRecord } from "../../../src/storage/log/types.ts";
 import {
   type AppliedState,
   NOTHING_APPLIED,
@@ -51,7 +52,7 @@ class Machine extends FakeClock {
         clockRecord: this.record,
         setClockRecord: store,
         betweenAppends: (write) => write(),
-      } as Partial<LogStore> as LogStore,
+      } as Partial<RaftLog> as RaftLog,
       logger: { debug() {}, info() {}, warn() {}, error() {} },
       uptime: () => ({ boot: this.boot, ms: this.upMs }),
     });
@@ -149,7 +150,7 @@ test("after a reboot, log time comes from a peer that knows it, or else the wall
   const time = new LogClock({
     clock: machine,
     ops: { applied: machine.applied } as Partial<RedisOperations> as RedisOperations,
-    log: {} as Partial<LogStore> as LogStore,
+    log: {} as Partial<RaftLog> as RaftLog,
     logger: { debug() {}, info() {}, warn() {}, error() {} },
     uptime: () => undefined,
   });

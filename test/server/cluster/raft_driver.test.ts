@@ -12,7 +12,8 @@ import {
 } from "../../../src/raft/types.ts";
 import { LoopTime } from "../../../src/server/cluster/loop_time.ts";
 import { RaftDriver } from "../../../src/server/cluster/raft_driver.ts";
-import type { AppendOutcome, LogStore } from "../../../src/storage/log/types.ts";
+import type { RaftLog } from "../../../src/storage/log/raft_log.ts";
+import type { AppendOutcome } from "../../../src/storage/log/types.ts";
 import { entriesOf } from "../../storage/log/fixture.ts";
 
 const NOTHING: Ready = {
@@ -64,7 +65,7 @@ beforeEach(() => {
     reportSnapshot: () => {},
   };
   stored = { term: 1, votedFor: 0, commit: 0 };
-  const log: Partial<LogStore> = {
+  const log: Partial<RaftLog> = {
     hardState: stored,
     append(entries, hardState, written) {
       const what = entries.map(({ index, term }) => `${index}/${term}`).join(" ");
@@ -89,7 +90,7 @@ beforeEach(() => {
   loopTime = new LoopTime({ plannedMs: 0 }, () => undefined);
   driver = new RaftDriver(
     raft as RaftCore,
-    log as LogStore,
+    log as RaftLog,
     {
       committed: () => {},
       forgotten: () => {},

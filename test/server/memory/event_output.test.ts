@@ -13,7 +13,7 @@ test("an event stream with many short chunks yields to the event loop between th
   const firstTurn = new Promise((resolve) => setImmediate(() => resolve(bytes)));
   await new Promise<void>((resolve) =>
     new HttpOutput(socket as never, new OutputScheduler())
-      .send(response, "", { isHead: false, isOld: false, staysOpen: true }, resolve)
+      .send(response, "", { isHead: false, isHttp10: false, staysOpen: true }, resolve)
   );
   expect(await firstTurn).toBeLessThan(2 * OUTPUT_HIGH_WATER_BYTES);
   expect(bytes).toBeGreaterThan(500 * 16_000);

@@ -93,7 +93,7 @@ function segment(
 }
 
 const INCR = ["INCR", "n"];
-const count = (): string | undefined => origin.ops.getBinary(0, "n");
+const count = (): string | undefined => origin.ops.find(0, "n")?.value;
 
 test("a segment that comes twice is applied once", () => {
   applyToBoth(1, segment(1, [INCR, INCR]));
@@ -191,7 +191,7 @@ test("a large command whose last chunk follows its node's removal fails as not d
     machine.apply({ index: 2, term: 1, kind: "configuration", data });
   }
   applyToBoth(2, segment(2, [piece(10, bytes.length)]));
-  expect(origin.ops.getBinary(0, "a")).toBeUndefined();
+  expect(origin.ops.find(0, "a")?.value).toBeUndefined();
   expect(origin.replies).toEqual([NOT_DONE]);
 });
 
@@ -231,7 +231,7 @@ test("a command with an idempotency key runs once, and repeats its reply", () =>
   applyToBoth(1, segment(1, [SET_ONCE, SET_ONCE]));
   applyToBoth(2, segment(1, [SET_ONCE], 1, 2));
   expect(count()).toBe("5");
-  expect(other.ops.getBinary(0, "n")).toBe("5");
+  expect(other.ops.find(0, "n")?.value).toBe("5");
 });
 
 test("a stored reply lasts for its TTL, by log time", () => {
@@ -254,7 +254,7 @@ test("a waiting client gets the stored reply, even an error", () => {
   origin.waiting.set(6, pendingOf(new FakeSession(), SET_ONCE));
   origin.apply(2, segment(4, [fails, SET_ONCE, SET_ONCE]));
   expect(origin.replies).toEqual([NOT_INTEGER, 5, 5]);
-  expect(origin.ops.getBinary(0, "text")).toBe("1");
+  expect(origin.ops.find(0, "text")?.value).toBe("1");
 });
 
 test("an idempotency key belongs to one command, and a read needs none", () => {

@@ -34,6 +34,6 @@ test("the replies of version 9 move to the data, and hold throughout and after a
     node.start();
     node.catchUp();
   }
-  expect(node.storage.ops.getBinary(0, "n")).toBe("700");
+  expect(node.storage.ops.find(0, "n")?.value).toBe("700");
   expect(node.storage.ops.size(0)).toBe(1);
 });

@@ -213,7 +213,7 @@ test("the parts of a string that is gone are deleted, and a view has the whole o
   expect(Number(count)).toBe(1);
   sql.close();
   const view = new StateView(driver, store.path);
-  const keys = [...view.ops.keys(0)].map((key) => [key, view.ops.getBinary(0, key) === value]);
+  const keys = [...view.ops.keys(0)].map((key) => [key, view.ops.find(0, key)?.value === value]);
   expect(keys).toEqual([["a", false], ["c", true]]);
   view.close();
   void store.ops.close();

@@ -26,7 +26,7 @@ function open(name: string) {
   ops.reload();
   other.exec("PRAGMA busy_timeout = 0");
   const isRead = () => other.prepare("PRAGMA wal_checkpoint(TRUNCATE)").get()?.busy === 1;
-  const values = () => KEYS.map((key) => ops.getBinary(0, key));
+  const values = () => KEYS.map((key) => ops.find(0, key)?.value);
   /** Sends a flush of all changes to the other thread. */
   const startFlush = () => {
     ops.schedule.isUrgent = true;

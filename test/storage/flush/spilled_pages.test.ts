@@ -40,7 +40,7 @@ test("changed strings beyond the cache are spilled, and read before and after th
   node.apply(1, { node: 2, incarnation: 1, firstSequence: 1, commands });
   expect((ops.cache as Cache).heldBytes).toBeLessThan(300_000);
   for (const _ of ["dirty", "clean"]) {
-    expect(keys.filter((key) => ops.getBinary(0, key) !== key.repeat(2000))).toEqual([]);
+    expect(keys.filter((key) => ops.find(0, key)?.value !== key.repeat(2000))).toEqual([]);
     ops.flushAll();
   }
   await node.storage.close();

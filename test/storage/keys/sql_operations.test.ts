@@ -216,7 +216,7 @@ test("flushStep: a state is written in steps, later changes in the next flush", 
   expect(ops.durable.index).toBe(1);
   const values = sql.prepare("SELECT value, count(*) AS n FROM redis GROUP BY value").all();
   expect(values).toEqual([{ value: old, n: 1000 }]);
-  expect([ops.getBinary(0, "k2"), ops.getBinary(0, "k3"), ops.size(0)]).toEqual([
+  expect([ops.find(0, "k2")?.value, ops.find(0, "k3")?.value, ops.size(0)]).toEqual([
     "new",
     old,
     999,
@@ -238,7 +238,7 @@ test("memory stays near cacheBytes once flushed, backlogged before", () => {
   expect(ops.memory.dirtyBytes).toBeGreaterThan(cacheBytes);
   ops.flushAll();
   expect(ops.unwritten.isMuch).toBe(false);
-  for (let i = 0; i < 4000; i++) expect(ops.getBinary(0, `k${i % 2000}`)).toBe("v".repeat(100));
+  for (let i = 0; i < 4000; i++) expect(ops.find(0, `k${i % 2000}`)?.value).toBe("v".repeat(100));
   expect(ops.memory.heldBytes).toBeLessThan(cacheBytes + 1000);
   expect(ops.memory.dirtyBytes).toBe(0);
   void ops.close();
@@ -252,7 +252,7 @@ test("a value and a key larger than the whole cache", () => {
   applied();
   ops.flushAll();
   for (let i = 0; i < 3; i++) {
-    expect(ops.getBinary(0, large) === large).toBe(true);
+    expect(ops.find(0, large)?.value === large).toBe(true);
     for (let j = 0; j < 100; j++) ops.find(0, `absent${j}`);
     expect(ops.memory.heldBytes).toBeLessThan(10_000 + 2 * large.length);
   }
@@ -276,7 +276,7 @@ test("the file shrinks after its keys are gone, by FLUSHDB or one by one, in sho
     expect(steps).toBeGreaterThan(10);
     expect(sql.prepare("SELECT count(*) AS n FROM keys").get()).toEqual({ n: 1 });
     expect(Number(sql.prepare("PRAGMA page_count").get()!.page_count)).toBeLessThan(1300);
-    expect(ops.getBinary(1, "stays")).toBe("v");
+    expect(ops.find(1, "stays")?.value).toBe("v");
     void ops.close();
   }
 });
@@ -330,7 +330,7 @@ test("a full disk: the flush is tried again, nothing is lost", () => {
   // Includes the changes made in the meantime.
   expect([ops.diskFull, ops.durable.index, ops.nextExpiryMs()]).toEqual([false, 3, 500]);
   ops.reload();
-  expect([...ops.keys(0)].map((key) => ops.getBinary(0, key))).toEqual(["2", "3"]);
+  expect([...ops.keys(0)].map((key) => ops.find(0, key)?.value)).toEqual(["2", "3"]);
   ops.set(0, "a", "4", NO_EXPIRY);
   applied();
   full = true;

@@ -125,11 +125,6 @@ export class ModelRedisOperations implements StateStorage {
     return 0;
   }
 
-  getBinary(db: number, key: Bytes): Bytes | undefined {
-    const record = this.find(db, key);
-    return record?.type === "string" ? record.value : undefined;
-  }
-
   set(
     db: number,
     key: Bytes,

@@ -1,7 +1,7 @@
 import { type Buffer, type Bytes, sliceBytes } from "../../../src/base/bytes.ts";
+import { recordFor } from "../../../src/storage/cache/record.ts";
 import { BY_NAME, keyOfName } from "../../../src/storage/collections/layout.ts";
 import type { MemberFinder } from "../../../src/storage/collections/types.ts";
-import { recordFor } from "../../../src/storage/conversion/tree_builder.ts";
 import {
   entrySize,
   type EntryValue,

@@ -90,15 +90,11 @@ export class IncomingBody implements RequestBody {
    */
   push(bytes: Buffer): number {
     const receiver = this.#receiver!;
-    let used: number;
-    if (this.#chunks === undefined) {
-      const chunk = bytes.subarray(0, this.#missingBytes);
-      used = chunk.length;
-      this.#missingBytes -= used;
-      if (used > 0) receiver.take(chunk);
-    } else {
-      used = this.#chunks.push(bytes, (chunk) => receiver.take(chunk));
-    }
+    if (this.#chunks !== undefined) return this.#chunks.push(bytes, (part) => receiver.take(part));
+    const chunk = bytes.subarray(0, this.#missingBytes);
+    const used = chunk.length;
+    this.#missingBytes -= used;
+    if (used > 0) receiver.take(chunk);
     return used;
   }
 

@@ -20,11 +20,7 @@ export class RequestHeaders {
     this.bodyLength = bodyLengthOf(values);
     this.expectsContinue = values.get("expect")?.toLowerCase() === "100-continue";
     const connection = (values.get("connection") ?? "").toLowerCase().split(/[ \t]*,[ \t]*/);
-    this.connection = connection.includes("close")
-      ? "close"
-      : connection.includes("keep-alive")
-      ? "keep-alive"
-      : undefined;
+    this.connection = (["close", "keep-alive"] as const).find((each) => connection.includes(each));
   }
 
   /**

@@ -83,9 +83,9 @@ export class RequestReader {
       return undefined;
     }
     const head = this.#heads.parse(sliceBytes(this.#input, start, end + 2));
-    const { method, target, headers, isOld, keepsAlive } = head;
+    const { method, target, headers, isHttp10, keepsAlive } = head;
     const body = this.#bodyOf(head, end + HEAD_END.length);
-    return { method, target, headers, isOld, keepsAlive, body };
+    return { method, target, headers, isHttp10, keepsAlive, body };
   }
 
   /**
@@ -118,7 +118,7 @@ export class RequestReader {
   }
 
   /** Returns the body, which begins at `start` of the input, and drops what comes before. */
-  #bodyOf({ headers, isOld }: RequestHead, start: number): RequestBody {
+  #bodyOf({ headers, isHttp10 }: RequestHead, start: number): RequestBody {
     const length = headers.bodyLength;
     const input = this.#input;
     if (length !== "chunked" && start + length <= input.length) {
@@ -127,7 +127,7 @@ export class RequestReader {
       return length === 0 ? NO_BODY : new HeldBody(input.subarray(start, end));
     }
     this.#input = input.subarray(start);
-    this.#isAwaited = headers.expectsContinue && !isOld && this.#input.length === 0;
+    this.#isAwaited = headers.expectsContinue && !isHttp10 && this.#input.length === 0;
     this.#body = new IncomingBody(length, () => {
       this.#onAsked(this.#isAwaited);
       this.#isAwaited = false;
@@ -183,7 +183,7 @@ interface RequestHead {
   readonly target: Bytes;
   readonly headers: RequestHeaders;
   /** Whether the client uses HTTP/1.0, which has no chunked encoding. */
-  readonly isOld: boolean;
+  readonly isHttp10: boolean;
   /** Whether the client wants to reuse the connection. */
   readonly keepsAlive: boolean;
 }
@@ -213,12 +213,14 @@ class HeadParser {
       this.#block = block;
     }
     const headers = this.#headers;
-    const isOld = version === ZERO;
-    if (isOld && headers.bodyLength === "chunked") {
+    const isHttp10 = version === ZERO;
+    if (isHttp10 && headers.bodyLength === "chunked") {
       throw new HttpSyntaxError("a body in chunks with HTTP/1.0");
     }
-    const keepsAlive = isOld ? headers.connection === "keep-alive" : headers.connection !== "close";
-    return { method, target: originForm(target), headers, isOld, keepsAlive };
+    const keepsAlive = isHttp10
+      ? headers.connection === "keep-alive"
+      : headers.connection !== "close";
+    return { method, target: originForm(target), headers, isHttp10, keepsAlive };
   }
 }
 

@@ -66,7 +66,6 @@ export function encodeHead({ status, lines }: HttpResponse, framing: Bytes): Byt
 }
 
 const REASONS: Readonly<Record<number, string>> = {
-  200: "OK",
   201: "Created",
   204: "No Content",
   304: "Not Modified",

@@ -2,7 +2,7 @@ import type { ConfigStore } from "../../../commands/config/store.ts";
 import type { IneffectiveSetting } from "../../../commands/config/types.ts";
 import type { BackupStatus } from "../../../commands/server/cluster_view.ts";
 import type { HotKeysView } from "../../../commands/server/hot_keys_view.ts";
-import type { LogStore } from "../../../storage/log/types.ts";
+import type { RaftLog } from "../../../storage/log/raft_log.ts";
 import type { SqliteDriver } from "../../../storage/sqlite/types.ts";
 import type { ServeConfig } from "../../config.ts";
 import type { Connections } from "../../connections.ts";
@@ -32,7 +32,7 @@ export interface InfoSources {
   readonly backup: () => BackupHealth;
   readonly parameters: Pick<ConfigStore, "number" | "flag">;
   readonly config: ServeConfig;
-  readonly log: LogStore;
+  readonly log: RaftLog;
   readonly sqlite: SqliteDriver;
   readonly respPort: number;
   readonly httpPorts: () => { readonly httpPort?: number; readonly httpsPort?: number };

@@ -74,7 +74,7 @@ export class Mover {
     const databases = isUncounted
       ? ops.databases().filter((db) => !isInternal(db))
       : Object.keys(counts).map(Number);
-    const hasMore = (db: number) => isUncounted || ops.shards.hiddenCount(db, 0) > 0;
+    const hasMore = (db: number) => isUncounted || ops.shards.hiddenCount(db, "keys") > 0;
     for (const db of databases) {
       for (let before = Infinity; before !== 0 && hasMore(db);) {
         if (leadingTerm() === 0) return;
