@@ -72,39 +72,8 @@ export interface Damage {
   readonly lost?: LostEntries;
 }
 
-/** Thrown when a majority of the voters has committed other entries than this node. */
-export class ForkError extends Error {
-  override name = "ForkError";
-  readonly damage: Damage;
-
-  constructor(lost: LostEntries) {
-    super(
-      `The other members have lost the committed entries ${lost.from}..${lost.to}, ` +
-        "and the log of this node is the only copy",
-    );
-    this.damage = { kind: "fork", message: this.message, lost };
-  }
-}
-
-/** Thrown when this node has applied `memory` entries that its leader may not have. */
-export class RollbackError extends Error {
-  override name = "RollbackError";
-  readonly damage: Damage;
-
-  /** `lost`: the entries, if it is certain that they are lost. */
-  constructor(lost: LostEntries | undefined) {
-    super(
-      lost === undefined
-        ? "A snapshot replaces entries that were committed only in memory"
-        : `A majority has crashed, and lost the entries ${lost.from}..${lost.to} of memory durability`,
-    );
-    this.damage = { kind: "rollback", message: this.message, lost };
-  }
-}
-
-/** Thrown at a start for damage that an earlier run found but did not repair. */
-export class UnrepairedError extends Error {
-  override name = "UnrepairedError";
+/** An error that describes its own damage. */
+abstract class DamageError extends Error {
   readonly damage: Damage;
 
   constructor(damage: Damage) {
@@ -113,11 +82,39 @@ export class UnrepairedError extends Error {
   }
 }
 
+/** Thrown when a majority of the voters has committed other entries than this node. */
+export class ForkError extends DamageError {
+  override name = "ForkError";
+
+  constructor(lost: LostEntries) {
+    const message = `The other members have lost the committed entries ${lost.from}..${lost.to}, ` +
+      "and the log of this node is the only copy";
+    super({ kind: "fork", message, lost });
+  }
+}
+
+/** Thrown when this node has applied `memory` entries that its leader may not have. */
+export class RollbackError extends DamageError {
+  override name = "RollbackError";
+
+  /** `lost`: the entries, if it is certain that they are lost. */
+  constructor(lost: LostEntries | undefined) {
+    const message = lost === undefined
+      ? "A snapshot replaces entries that were committed only in memory"
+      : `A majority has crashed, and lost the entries ${lost.from}..${lost.to} of memory durability`;
+    super({ kind: "rollback", message, lost });
+  }
+}
+
+/** Thrown at a start for damage that an earlier run found but did not repair. */
+export class UnrepairedError extends DamageError {
+  override name = "UnrepairedError";
+}
+
 /** The damage that an error or one of its causes reports. Undefined for any other error. */
 export function damageOf(error: unknown): Damage | undefined {
   if (!(error instanceof Error)) return undefined;
-  if (error instanceof UnrepairedError) return error.damage;
-  if (error instanceof ForkError || error instanceof RollbackError) return error.damage;
+  if (error instanceof DamageError) return error.damage;
   const { message, cause, code } = error as Error & { code?: unknown };
   if (error instanceof LogCorruptError) return { kind: "log", message };
   if (error instanceof DivergenceError) return { kind: "divergence", message };

@@ -132,7 +132,7 @@ function scoreOf({ distance }: Neighbor): Reply {
 }
 
 /** The direction of the element with this name, or of a client's vector. Throws CommandError. */
-function directionOf(set: VectorSetOperations, origin: Bytes | Float32Array): Float32Array {
+function directionOf(set: PagedVectorSet, origin: Bytes | Float32Array): Float32Array {
   const header = set.header();
   if (typeof origin === "string") {
     const id = set.idOf(origin);

@@ -27,10 +27,8 @@ export function toRequest({ method, target, headers }: HttpRequest): Request {
   headers.forEach((value, name) => all.append(name, value));
   // Request throws for TRACE and accepts "get". All methods without a route get the same answer.
   const known = METHODS.has(method) ? method : "PURGE";
-  return new Request(`http://localhost${target === "*" ? "/*" : target}`, {
-    method: known,
-    headers: all,
-  });
+  const path = target === "*" ? "/*" : target;
+  return new Request(`http://localhost${path}`, { method: known, headers: all });
 }
 
 /** Returns a request that came from no socket, as with `app.request`. */

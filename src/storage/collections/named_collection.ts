@@ -129,10 +129,8 @@ export abstract class NamedCollection extends PagedValue {
       if (!isFirst) UNSORTED.detach();
     }
     this.work.step(size);
-    return RUN.clear(0, /* isHeld */ false).takeInOrder(
-      UNSORTED,
-      orderByKeys(UNSORTED.tags, UNSORTED.count),
-    );
+    const order = orderByKeys(UNSORTED.tags, UNSORTED.count);
+    return RUN.clear(0, /* isHeld */ false).takeInOrder(UNSORTED, order);
   }
 
   /** Sorts the ranks of the elements by insertion, and then reads one element at a time. */

@@ -1,6 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { GAP } from "../collections/list.ts";
 import { assertStored } from "../errors.ts";
+import { firstGroup } from "../groups.ts";
 import { bytesFromSql } from "../sqlite/bytes.ts";
 import type { SqlDatabase, SqlRow, SqlStatement, SqlValue } from "../sqlite/types.ts";
 import type { KeyType } from "../types.ts";
@@ -68,14 +69,13 @@ export class OldRows {
       if (ownType !== type) continue;
       const owned = `FROM "${table}" WHERE owner = ?`;
       const first = `${owned} ORDER BY ${key} LIMIT +?`;
-      const size = long.replace(/\w+/g, "ifnull(length($&), 0)").replace("), i", ") + i");
+      const size = long.split(", ").map((column) => `ifnull(length(${column}), 0)`).join(" + ");
       for (;;) {
         const sizes = this.query(`SELECT ${size} AS bytes ${first}`).all(owner, BATCH_ROWS);
         if (sizes.length === 0) break;
         if (isEnough()) return false;
-        let sum = 0;
-        const count = sizes.findIndex(({ bytes }) => (sum += Number(bytes)) >= BATCH_BYTES) + 1;
-        const rows = this.query(`SELECT * ${first}`).all(owner, count || BATCH_ROWS);
+        const count = firstGroup(sizes, ({ bytes }) => Number(bytes), BATCH_BYTES).length;
+        const rows = this.query(`SELECT * ${first}`).all(owner, count);
         rows.forEach((row, at) => use(table, row, Number(sizes[at].bytes)));
         const last = key.split(", ").map((column) => rows[rows.length - 1][column]);
         this.query(`DELETE ${owned} AND (${key}) <= (${last.map(() => "?")})`).run(owner, ...last);

@@ -8,6 +8,7 @@ import {
   PAGE_BYTES,
   PAGE_HEADER_BYTES,
 } from "../pages/page.ts";
+import { separatorBetween } from "../pages/tree.ts";
 import type { SqlDatabase, SqlStatement } from "../sqlite/types.ts";
 
 /** An entry of a page: see ../pages/page.ts. */
@@ -153,9 +154,7 @@ function compare(a: Entry, b: Entry): number {
 /** The shortest separator name that is greater than `before` and not greater than `next`. */
 function nameBetween(before: Entry, next: Entry): Bytes {
   if (before.section !== next.section || before.key !== next.key) return "";
-  let common = 0;
-  while (before.name.charCodeAt(common) === next.name.charCodeAt(common)) common++;
-  return next.name.slice(0, common + 1);
+  return separatorBetween(before.name, next.name);
 }
 
 function sizeOf(entries: readonly Entry[]): number {

@@ -325,7 +325,7 @@ export class StateTables implements KeySource {
     assertStored(PERMANENT_DATABASES.every((db) => databases.has(db)), "each database has a row");
     const known = new Set([...rows.map((row) => row.slot), ...this.purges()]);
     const next = this.sql.prepare("SELECT min(slot) AS slot FROM keys WHERE slot > ?");
-    for (let slot: SqlValue = -1; (slot = next.get(slot)!.slot) !== null;) {
+    for (let slot = next.get(-1)!.slot; slot !== null; slot = next.get(slot)!.slot) {
       assertStored(known.delete(slot), "each slot with keys has a database, or is purged");
     }
     return databases;

@@ -17,7 +17,7 @@ import type { KeyType } from "../types.ts";
  * of a byte, so `instr` looks the byte up in this blob of the bytes 1 to 255.
  */
 const ALL_BYTES = `x'${
-  Array.from({ length: 255 }, (_, at) => (at + 257).toString(16).slice(1)).join("")
+  Array.from({ length: 255 }, (_, at) => (at + 1).toString(16).padStart(2, "0")).join("")
 }'`;
 
 /** The unsigned big-endian number of `count` bytes of a blob, from the position `at` (1: first). */

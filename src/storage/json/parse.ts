@@ -31,6 +31,13 @@ const CLOSE_ARRAY = 93;
 const OPEN_OBJECT = 123;
 const CLOSE_OBJECT = 125;
 const SPACE = 32;
+const TAB = 9;
+const LF = 10;
+const CR = 13;
+const LETTER_E = 101;
+const LETTER_F = 102;
+const LETTER_N = 110;
+const LETTER_T = 116;
 
 const ESCAPES: Readonly<Record<string, string>> = {
   '"': '"',
@@ -73,9 +80,9 @@ export class JsonReader {
     if (code === MINUS || (code >= ZERO && code <= NINE)) return this.#number();
     if (code === OPEN_ARRAY) return this.#array();
     if (code === OPEN_OBJECT) return this.#object();
-    if (code === 110) return this.#word("null", null);
-    if (code === 116) return this.#word("true", true);
-    if (code === 102) return this.#word("false", false);
+    if (code === LETTER_N) return this.#word("null", null);
+    if (code === LETTER_T) return this.#word("true", true);
+    if (code === LETTER_F) return this.#word("false", false);
     return Number.isNaN(code)
       ? this.#fail("EOF while parsing a value", 0)
       : this.#fail("expected value", 1);
@@ -84,7 +91,7 @@ export class JsonReader {
   /** Skips spaces. Returns the next character's code; NaN at the end. */
   #space(): number {
     let code = this.#text.charCodeAt(this.at);
-    while (code === SPACE || code === 10 || code === 13 || code === 9) {
+    while (code === SPACE || code === LF || code === CR || code === TAB) {
       code = this.#text.charCodeAt(++this.at);
     }
     return code;
@@ -119,9 +126,7 @@ export class JsonReader {
         code = this.#space();
         if (code === CLOSE_ARRAY) this.#fail("trailing comma", 1);
         if (Number.isNaN(code)) this.#fail("EOF while parsing a value", 0);
-      } else if (Number.isNaN(code)) {
-        this.#fail("EOF while parsing a list", 0);
-      } else if (code !== CLOSE_ARRAY) {
+      } else if (!Number.isNaN(code) && code !== CLOSE_ARRAY) {
         this.#fail("expected `,` or `]`", 1);
       }
     }
@@ -228,7 +233,7 @@ export class JsonReader {
       this.#digits();
     }
     // "e" and "E"
-    if ((this.#text.charCodeAt(this.at) | 0x20) === 101) {
+    if ((this.#text.charCodeAt(this.at) | 0x20) === LETTER_E) {
       isWhole = false;
       const sign = this.#text.charCodeAt(++this.at);
       if (sign === MINUS || sign === PLUS) this.at++;

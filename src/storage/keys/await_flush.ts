@@ -28,11 +28,9 @@ export async function awaitFlush(
     const isUnsynced = !ops.flusher.isRemote && ops.applied.index > ops.indexMax();
     const isBlocked = isDiskFull || isLocked || isUnsynced;
     if (isBlocked && blockedMs >= BLOCKED_MS_MAX) {
-      const reason = isDiskFull
-        ? "the disk is full"
-        : isLocked
-        ? "another program has locked it"
-        : "no majority has synced them";
+      let reason = "no majority has synced them";
+      if (isDiskFull) reason = "the disk is full";
+      else if (isLocked) reason = "another program has locked it";
       throw new SqliteError(
         `the latest writes cannot be written to state.db: ${reason}`,
         isDiskFull ? "SQLITE_FULL" : "SQLITE_BUSY",

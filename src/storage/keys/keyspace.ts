@@ -354,9 +354,8 @@ export class Keyspace implements ValueHost, CachedKeys {
   renameTree(key: Bytes, toKey: Bytes, between: () => void): void {
     const record = this.recordOf(key) as CacheRecord;
     const { type, encoding, expireAtMs, nextExpiryMs, valueLength, detailsAt, attachment } = record;
-    const copy = new Uint8Array(
-      record.segment.bytes.subarray(detailsAt, record.at + record.length),
-    );
+    const end = record.at + record.length;
+    const copy = new Uint8Array(record.segment.bytes.subarray(detailsAt, end));
     this.remove(key, /* purges */ false);
     between();
     const renamed = this.#replace(toKey, TREE, copy.length, expireAtMs);

@@ -1,5 +1,5 @@
 import type { LogDatabase } from "./database.ts";
-import { type EncodedRows, RowMemory } from "./rows.ts";
+import type { EncodedRows, RowMemory } from "./rows.ts";
 
 /** The identity of this node. It is written when the node first starts or joins a cluster. */
 export interface Identity {

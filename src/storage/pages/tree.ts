@@ -375,9 +375,7 @@ export class TreeCursor {
     const [lower, name] = [at - 1, at].map((index) =>
       isSought(index) ? this.#name : page.name(index)
     );
-    let common = 0;
-    while (lower.charCodeAt(common) === name.charCodeAt(common)) common++;
-    return [section, key, name.slice(0, common + 1)];
+    return [section, key, separatorBetween(lower, name)];
   }
 
   /** Moves the entries of the root to its new, only child. */
@@ -440,6 +438,13 @@ export type Position = readonly [section: number, key: number, name: Bytes];
 export interface SeekHint {
   pageId: number;
   index: number;
+}
+
+/** The shortest name that is greater than `lower` and not greater than `upper`. */
+export function separatorBetween(lower: Bytes, upper: Bytes): Bytes {
+  let common = 0;
+  while (lower.charCodeAt(common) === upper.charCodeAt(common)) common++;
+  return upper.slice(0, common + 1);
 }
 
 /** The number of leaf entries in a page and below it. */

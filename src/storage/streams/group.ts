@@ -201,10 +201,8 @@ export class PagedGroup implements StreamGroup {
     const walk = this.#stream.walkBefore(DELIVERIES, this.#number + 1);
     const hasOthers = walk.next() && walk.key === this.#number && walk.name[0] === RELEASED;
     const deliveredAtMs = hasOthers ? this.#delivered(walk.name).deliveredAtMs + 1 : RELEASED_FIRST;
-    this.#changed(
-      this.#put({ ...idOf(id), consumer: undefined, deliveredAtMs, deliveries }),
-      "wake",
-    );
+    const addedBytes = this.#put({ ...idOf(id), consumer: undefined, deliveredAtMs, deliveries });
+    this.#changed(addedBytes, "wake");
   }
 
   released(): Iterable<PendingEntry> {

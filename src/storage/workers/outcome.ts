@@ -19,6 +19,7 @@ const CODES = new Map([["SQLITE_FULL", 3], ["SQLITE_BUSY", 4], ["SQLITE_CORRUPT"
 
 /** The longest wait without any progress. */
 const WAIT_MS_MAX = 60_000;
+const POLL_MS = 100;
 
 /** The worker's results in shared memory, which the main thread polls. */
 export class WorkerOutcome {
@@ -86,11 +87,12 @@ export class WorkerOutcome {
    */
   wait(count: number): boolean {
     let progress = Atomics.load(this.#words, PROGRESS);
-    for (let waitedMs = 0; this.done !== count; waitedMs += 100) {
-      const now = Atomics.load(this.#words, PROGRESS);
-      if (now !== progress) [progress, waitedMs] = [now, 0];
+    for (let waitedMs = 0; this.done !== count; waitedMs += POLL_MS) {
+      const before = progress;
+      progress = Atomics.load(this.#words, PROGRESS);
+      if (progress !== before) waitedMs = 0;
       if (waitedMs >= WAIT_MS_MAX) return false;
-      Atomics.wait(this.#words, DONE, this.done === count ? count - 1 : this.done, 100);
+      Atomics.wait(this.#words, DONE, this.done === count ? count - 1 : this.done, POLL_MS);
     }
     return true;
   }
