@@ -124,7 +124,7 @@ function tlsConfig(settings: ServeSettings): TlsConfig | undefined {
   const port = settings["tls-port"] || "off";
   const httpPort = settings["https-port"] || "off";
   const peers = settings["tls-peers"];
-  const [certFile, keyFile, caFile] = tlsFiles(settings);
+  const { certFile, keyFile, caFile } = tlsFiles(settings);
   const isForClients = port !== "off" || httpPort !== "off";
   if (!isForClients && peers === "off") {
     const given = TLS_FILES.find((name) => settings[name] !== undefined);
@@ -157,7 +157,7 @@ function followsByTls(settings: ServeSettings): boolean {
 }
 
 function sourceTls(settings: ServeSettings): SourceTls {
-  const [certFile, keyFile, caFile] = tlsFiles(settings);
+  const { certFile, keyFile, caFile } = tlsFiles(settings);
   if ((certFile === "") !== (keyFile === "")) {
     throw new UsageError("--tls-cert-file and --tls-key-file must be given together");
   }
@@ -165,8 +165,13 @@ function sourceTls(settings: ServeSettings): SourceTls {
 }
 
 /** Absolute paths, as the files are read again when the working directory may be gone. */
-function tlsFiles(settings: ServeSettings): string[] {
-  return TLS_FILES.map((name) => settings[name]).map((file) => file ? resolve(file) : "");
+function tlsFiles(settings: ServeSettings): SourceTls {
+  const absolute = (file: string | undefined) => file ? resolve(file) : "";
+  return {
+    certFile: absolute(settings["tls-cert-file"]),
+    keyFile: absolute(settings["tls-key-file"]),
+    caFile: absolute(settings["tls-ca-cert-file"]),
+  };
 }
 
 /**
