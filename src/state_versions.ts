@@ -29,7 +29,7 @@ export const PREVIOUS_RELEASE = "0.9.0";
 /** The remedy for a cluster that has nodes of this release, and of one before the previous. */
 export const UPGRADE_PATHS: string =
   `Upgrade all nodes to ${PREVIOUS_RELEASE} first, or stop them all and upgrade them together. ` +
-  "Until then, an upgraded node can return to its old release.";
+  "An upgraded node that has not served yet can return to its old release.";
 
 /**
  * Whether data are new, or older than those of the previous release. A node replays entries on such

@@ -5,7 +5,8 @@ import { commands } from "../commands/table.ts";
 import { isUnused } from "../server/cluster/unused.ts";
 import type { RunningServer, ServeConfig } from "../server/config.ts";
 import { type NodeStorage, openNodeStorage, SYSTEM_STORAGE } from "../server/node_storage.ts";
-import { clearDataDirectory } from "../storage/data_directory.ts";
+import { isOutdated, PREVIOUS_RELEASE, STATE_VERSION_PREVIOUS } from "../state_versions.ts";
+import { clearDataDirectory, markedVersion } from "../storage/data_directory.ts";
 import { type Damage, damageOf } from "../storage/errors.ts";
 import { StorageFaults } from "../storage/faults.ts";
 import { networkFileSystemOf } from "../storage/file_system.ts";
@@ -56,6 +57,7 @@ export async function startServer(
   logger: Logger,
   { damage, signal }: StartOptions = {},
 ): Promise<RunningServer> {
+  if (config.holdUpgrade) checkHold(config.dataDirectory, logger);
   const driver = await loadSqlite(config.sqliteDriver);
   for (;;) {
     try {
@@ -67,6 +69,19 @@ export async function startServer(
       signal?.throwIfAborted();
       damage = damageOf(error);
     }
+  }
+}
+
+/** Checks that --hold-upgrade can keep the way back open for a data directory. */
+function checkHold(path: string, logger: Logger): void {
+  const version = markedVersion(path) ?? STATE_VERSION_PREVIOUS;
+  if (version > STATE_VERSION_PREVIOUS) {
+    logger.warn("--hold-upgrade has no effect: the data have already switched", { version });
+  } else if (isOutdated({ version })) {
+    throw new Error(
+      `--hold-upgrade keeps the way back only to ${PREVIOUS_RELEASE}, and ${path} is of an older ` +
+        `release: upgrade to ${PREVIOUS_RELEASE} first, or make a backup and omit the flag`,
+    );
   }
 }
 

@@ -232,7 +232,8 @@ function checkMarker(real: string, path: string): void {
   checkFormatVersion(path, version, FORMAT);
 }
 
-function markedVersion(directory: string): number | undefined {
+/** The format of a directory; undefined if it has no valid format file. */
+export function markedVersion(directory: string): number | undefined {
   const text = readMarker(join(directory, MARKER));
   const match = /^balsa data directory, format (\d{1,9})\n/.exec(text);
   return match === null ? undefined : Number(match[1]);

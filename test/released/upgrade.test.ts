@@ -323,11 +323,17 @@ testWithRelease.each(sample(UNCONVERTED, 5))(
     orThrow(await leader.command("INCR", "count"));
     for (const node of followers) {
       expect(await node.stop()).toBe(0);
+      const held = ["serve", "--data", node.data, "--port", await anyPort(), "--hold-upgrade"];
+      expect(await runToEnd([...balsaCommand(DEFAULT_RUNTIME)!, ...held])).toMatchObject({
+        code: 1,
+        output: expect.stringContaining("--hold-upgrade keeps the way back only to"),
+      });
       node.program = undefined;
       node.start();
       const status = () => statusOf(node).then(JSON.stringify, () => "");
       await until(async () => (await status()).includes("upgrade_required"), "the problem");
       expect(await status()).toContain("stop them all and upgrade them together");
+      expect(await status()).not.toMatch(/force-new-cluster|one at a time/);
       expect(node.output).toMatch(/runs a release before \S+ Upgrade all nodes/);
     }
     // The two are a majority, but leave the data as they are.

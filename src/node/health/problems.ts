@@ -7,7 +7,12 @@ import { CERTIFICATE_NOTICE_MS } from "../../sockets/certificates.ts";
 import { maxOf } from "../../base/arrays.ts";
 import type { ClusterStatus, MemberView, Problem } from "../../commands/server/cluster_view.ts";
 import type { SlowCause } from "../../server/cluster/loop_time.ts";
-import { PREVIOUS_RELEASE, STATE_VERSION_PREVIOUS, UPGRADE_PATHS } from "../../state_versions.ts";
+import {
+  isOutdated,
+  PREVIOUS_RELEASE,
+  STATE_VERSION_PREVIOUS,
+  UPGRADE_PATHS,
+} from "../../state_versions.ts";
 import type { NodeHealth } from "./report.ts";
 import type { LostWrites } from "../../storage/metadata/lost_writes.ts";
 
@@ -131,6 +136,11 @@ export interface HealthInput {
 
 /** Computes the problems of a cluster, the critical ones first. An empty list means healthy. */
 export function problemsOf(input: HealthInput): readonly Problem[] {
+  // Members of an older release may be running well, so no remedy for lost members applies.
+  if (input.status.leader === 0 && refusesOlderNodes(input)) {
+    const message = "no leader: this node serves nothing beside nodes of an older release";
+    return [problem("no_leader", message, UPGRADE_PATHS), ...versions(input)];
+  }
   const checks = [
     secondClusters,
     quorum,
@@ -357,15 +367,28 @@ function* losses({ lostWrites = [] }: HealthInput): Problems {
   }
 }
 
+/** The nodes and proxies that the members refuse, because their release is too old. */
+function olderPeersOf(input: HealthInput): readonly string[] {
+  return [...new Set(reports(input).flatMap(([, own]) => own.olderPeers ?? []))];
+}
+
+function refusesOlderNodes(input: HealthInput): boolean {
+  return isOutdated(input.status) && olderPeersOf(input).some((name) => name.startsWith("node"));
+}
+
 function* versions(input: HealthInput): Problems {
   const { members, version } = input.status;
-  for (const name of new Set(reports(input).flatMap(([, own]) => own.olderPeers ?? []))) {
+  const remedy = isOutdated({ version })
+    ? UPGRADE_PATHS
+    : "Start this release on it. The data of the upgraded nodes can no longer return.";
+  for (const name of olderPeersOf(input)) {
     yield problem(
       "upgrade_required",
       `${name} is refused: it runs a release before ${PREVIOUS_RELEASE}`,
-      name.startsWith("a proxy") ? "Upgrade the proxy." : UPGRADE_PATHS,
+      name.startsWith("a proxy") ? "Upgrade the proxy." : remedy,
     );
   }
+  if (refusesOlderNodes(input)) return;
   const newest = maxOf(members.map(({ knows = 0 }) => knows));
   if (newest <= version) return;
   const old = members.filter(({ knows = 0 }) => knows <= version);

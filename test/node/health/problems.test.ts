@@ -84,6 +84,10 @@ const shardStarted = (backup: string, tls: string) => ({
   ...shardWith(1),
   settings: { parameters: {}, backup, flags: { "--tls-port": tls } },
 });
+const shardAt = (stateVersion?: number, tls = "on") => {
+  const shard = shardStarted("", tls);
+  return { ...shard, settings: { ...shard.settings, stateVersion } };
+};
 const ofShards = (...shardProblems: Problem[]) => ({ ...third({}), shardProblems });
 
 const CASES: readonly (readonly [string, HealthInput, string])[] = [
@@ -148,7 +152,14 @@ const CASES: readonly (readonly [string, HealthInput, string])[] = [
   [
     "a node of an older release is refused",
     factsOf([{ knows: 6, own: { olderPeers: ["node 3"] } }, {}, {}]),
-    "upgrade_required upgrade_incomplete",
+    "upgrade_required",
+  ],
+  [
+    "the other voters run an older release",
+    factsOf([{ knows: 6, own: { olderPeers: ["node 2", "node 3"] } }, DOWN, DOWN], {
+      status: { leader: 0 },
+    }),
+    "no_leader upgrade_required upgrade_required",
   ],
   [
     "maxmemory on all nodes",
@@ -246,6 +257,16 @@ const CASES: readonly (readonly [string, HealthInput, string])[] = [
     "shards with other flags",
     ofShards(...shardsDiffer(shardStarted("file:///b", "on"), shardStarted("", "off"))),
     "shard_backup_missing shard_flags_differ",
+  ],
+  [
+    "only one shard has switched",
+    ofShards(...shardsDiffer(shardAt(14), shardAt(13))),
+    "upgrade_incomplete",
+  ],
+  [
+    "flags of another release",
+    ofShards(...shardsDiffer(shardAt(13), shardAt(undefined, "off"))),
+    "",
   ],
   [
     "slots with two owners, and with none",

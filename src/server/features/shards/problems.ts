@@ -2,6 +2,7 @@
 import { countSlots, formatRanges, type SlotRange, SLOTS } from "../../../base/slots.ts";
 import type { Problem } from "../../../commands/server/cluster_view.ts";
 import { shortShardId } from "../../../commands/shards_view.ts";
+import { STATE_VERSION_PREVIOUS } from "../../../state_versions.ts";
 import { type ShardId, type ShardState, slotsOf } from "../../../storage/metadata/shard_state.ts";
 import type { ShardReport } from "./report.ts";
 import { differingNames } from "./settings.ts";
@@ -36,8 +37,11 @@ export function shardsDiffer(one: Compared, other: Compared): Problem[] {
     ...a.roster.version === b.roster.version && !isForked(a, b) ? [] : ["tenants or shards"],
     ...values("parameters"),
   ].join(" and ");
-  const flags = values("flags").join(" and ");
-  const problems = backupsDiffer(a, b);
+  // The defaults of flags may differ between releases.
+  const isSameRelease =
+    (a.settings.stateVersion === undefined) === (b.settings.stateVersion === undefined);
+  const flags = isSameRelease ? values("flags").join(" and ") : "";
+  const problems = [...backupsDiffer(a, b), ...versionsDiffer(a, b)];
   if (copied !== "") {
     problems.push({
       code: "shards_differ",
@@ -55,6 +59,19 @@ export function shardsDiffer(one: Compared, other: Compared): Problem[] {
     });
   }
   return problems;
+}
+
+function versionsDiffer(a: Compared, b: Compared): Problem[] {
+  const versionOf = ({ settings }: Compared) => settings.stateVersion ?? STATE_VERSION_PREVIOUS;
+  const [older, newer] = versionOf(a) < versionOf(b) ? [a, b] : [b, a];
+  if (versionOf(older) === versionOf(newer)) return [];
+  return [{
+    code: "upgrade_incomplete",
+    severity: "warning",
+    message: `shard ${shortShardId(newer.id)} has switched to version ${versionOf(newer)}, and ` +
+      "can no longer return to the previous release",
+    remedy: `finish the upgrade of shard ${shortShardId(older.id)}`,
+  }];
 }
 
 /** Whether two shards have different rosters of the same version. */

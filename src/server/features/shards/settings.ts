@@ -25,6 +25,8 @@ export interface ComparedSettings {
   readonly backup: string;
   /** Values by the name of a flag. Only a restart changes them. */
   readonly flags: Readonly<Record<string, string>>;
+  /** The version of its data. A shard of the previous release does not report it. */
+  readonly stateVersion?: number;
 }
 
 export function comparedSettings(
@@ -34,6 +36,7 @@ export function comparedSettings(
   const onOrOff = (port: number | "off" = "off") => port === "off" ? "off" : "on";
   return {
     parameters: Object.fromEntries(PARAMETERS.flatMap((name) => config.get(name))),
+    stateVersion: status.version,
     backup: status.backup?.place.replace(/\/+$/, "") ?? "",
     flags: {
       "--tls-port": onOrOff(tls?.port),
