@@ -1,6 +1,6 @@
 import { existsSync, readFileSync } from "node:fs";
 import { dirname, resolve } from "node:path";
-import { decodeText } from "../src/base/decode_text.ts";
+import { decodeSettings } from "../src/base/decode_text.ts";
 import { messageOf } from "../src/base/errors.ts";
 import { parseJsonText } from "../src/base/json_text.ts";
 import { type Directive, directivesOf, filesOf, isDirectives, settingsOf } from "./directives.ts";
@@ -113,7 +113,7 @@ function decodeFile(
     throw new UsageError(`${flag}: cannot read ${path}: ${messageOf(error)}`);
   }
   try {
-    return decodeText(content);
+    return decodeSettings(content);
   } catch (error) {
     // The comments of a redis.conf may be in any encoding.
     const text = new TextDecoder().decode(content).replace(/^[ \t]*#.*/gm, "#");

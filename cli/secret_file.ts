@@ -1,5 +1,5 @@
 import { readFileSync } from "node:fs";
-import { decodeText, encodingOf } from "../src/base/decode_text.ts";
+import { decodeSettings, encodingOf } from "../src/base/decode_text.ts";
 import { messageOf } from "../src/base/errors.ts";
 import { UsageError } from "./usage_error.ts";
 
@@ -19,9 +19,8 @@ export function readSecretFile(variable: string, path: string): SecretFile {
   try {
     const bytes = readFileSync(path);
     if (encodingOf(bytes) === "utf-8") verbatim = bytes.toString().replace(/[\r\n]+$/, "");
-    const secret = decodeText(bytes).trim();
+    const secret = decodeSettings(bytes).trim();
     const read = { secret, verbatim: verbatim ?? secret };
-    if (secret.includes("\0")) throw new Error(`${path} has a NUL character: save it as UTF-8`);
     if (/^[^\r\n]+$/.test(secret)) return read;
     const defect = secret === "" ? "is empty" : "has several lines";
     return { ...read, problem: `${variable}: ${path} ${defect}: it must hold the secret alone` };

@@ -19,6 +19,14 @@ export function decodeText(bytes: Uint8Array): string {
   }
 }
 
+/** As `decodeText`, for a file of settings, in which a NUL character is an error too. */
+export function decodeSettings(bytes: Uint8Array): string {
+  const text = decodeText(bytes);
+  const at = text.indexOf("\0");
+  if (at < 0) return text;
+  throw new Error(`${positionIn(text, at)}: this is a NUL character: save the text as UTF-8`);
+}
+
 /** The text of `decodeText` in UTF-8. It copies only UTF-16. */
 export function asValidUtf8(bytes: Uint8Array): Uint8Array {
   const utf8 = asUtf8(bytes);

@@ -1,14 +1,14 @@
 // Reads the text files that users supply, in the encodings that editors save.
 import { Buffer } from "node:buffer";
 import { readFileSync } from "node:fs";
-import { asUtf8, decodeText } from "../base/decode_text.ts";
+import { asUtf8, decodeSettings } from "../base/decode_text.ts";
 
 /**
  * Returns the text of a file in UTF-8 or UTF-16, without a byte order mark and with "\n" as the
  * line ending. Throws the system's error, or the position of the first invalid character.
  */
 export function readTextFile(path: string): string {
-  return decodeText(readFileSync(path)).replace(/\r\n?/g, "\n");
+  return decodeSettings(readFileSync(path)).replace(/\r\n?/g, "\n");
 }
 
 /** Returns a PEM file in the form that OpenSSL reads. Its comments may be in any encoding. */

@@ -171,6 +171,11 @@ describe("parseCommandLine", () => {
         expect(parse({ file }).settings).toMatchObject({ port: 7, password: "\u00fc" });
       });
     }
+    test("is refused in UTF-16 without a byte order mark, with the remedy", () => {
+      expect(problem({ file: Buffer.from("requirepass secret\n", "utf16le") })).toBe(
+        "balsa.json: line 1, column 2: this is a NUL character: save the text as UTF-8",
+      );
+    });
     test("is refused in Latin-1, with the position", () => {
       expect(problem({ file: Buffer.from(text.slice(1), "latin1") })).toBe(
         "balsa.json: line 2, column 13: this is not in UTF-8: save the text as UTF-8",
