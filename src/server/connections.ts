@@ -1,4 +1,5 @@
 import { stopwatchOf } from "../base/clock.ts";
+import type { Logger } from "../base/log.ts";
 import type { Notifier } from "../commands/data_context.ts";
 import type { ShardsView } from "../commands/shards_view.ts";
 import { BACKGROUND_CHECK_MS } from "../constants.ts";
@@ -17,7 +18,6 @@ import { InnerSession, type RunStep, type Submit } from "./clients/inner_session
 import { KeyspaceEvents } from "./features/pubsub/keyspace_events.ts";
 import { ClientNotifications } from "./features/pubsub/notifications.ts";
 import { RestTokens } from "./features/access_control/rest_tokens.ts";
-import { Outlets } from "./features/pubsub/script_outlets.ts";
 import {
   makePending,
   type Pending,
@@ -37,7 +37,7 @@ import { SubscriberMode } from "./features/pubsub/subscriber_mode.ts";
 import { PublishFlow } from "./features/pubsub/publish_flow.ts";
 import { PeerClients } from "./features/monitoring/peer_clients.ts";
 import { WaitQueue } from "./clients/wait_queue.ts";
-import type { Bytes } from "../base/bytes.ts";
+import { type Bytes, utf8Decode } from "../base/bytes.ts";
 import type { Durability } from "../commands/client_view.ts";
 import { WAITING } from "./features/blocked_clients/waiting_commands.ts";
 import { requestOf } from "./clients/request.ts";
@@ -47,6 +47,8 @@ import { promisesToRead } from "./reads/script_reads.ts";
 import type { ReplayState } from "./replay_state.ts";
 import { OwnProxySessions } from "./features/proxy_sessions/own_sessions.ts";
 import type { MemoryBudget } from "./memory/budget.ts";
+
+const SCRIPT_LOG_BYTES_MAX = 1024;
 
 export interface ConnectionsOptions extends
   Pick<
@@ -131,17 +133,7 @@ export class Connections {
 
   /** Builds each part after its dependencies. A callback may refer to a later part. */
   constructor(options: ConnectionsOptions) {
-    const {
-      config,
-      identity,
-      clock,
-      peers,
-      schedule,
-      touches,
-      submit,
-      runStep,
-      metadata,
-    } = options;
+    const { identity, clock, peers, schedule, submit, runStep, metadata } = options;
     const { sessions } = this;
     this.limits = options.limits;
     this.#rulesChanged = options.rulesChanged;
@@ -166,11 +158,8 @@ export class Connections {
     // Access.
     this.logins = this.#makeLogins(options);
     this.access = this.#makeAccess(options);
-    this.restTokens = new RestTokens({
-      access: this.access,
-      settings: metadata.settings,
-      runStep,
-    });
+    const { settings } = metadata;
+    this.restTokens = new RestTokens({ access: this.access, settings, runStep });
 
     // Commands with several steps.
     const send: OwnPopsOptions["send"] = (argv, durability) =>
@@ -178,13 +167,8 @@ export class Connections {
     this.migrations = new Migrations({ clock, submit });
     this.transactions = this.#makeTransactions(options);
     this.pops = new OwnPops({ clock, identity, held: metadata.held, send });
-    this.ownProxySessions = new OwnProxySessions({
-      clock,
-      runStep,
-      table: metadata.proxySessions,
-      settings: metadata.settings,
-      send,
-    });
+    const table = metadata.proxySessions;
+    this.ownProxySessions = new OwnProxySessions({ clock, runStep, table, settings, send });
     this.blocking = new Blocking({
       ...options,
       answers,
@@ -201,15 +185,8 @@ export class Connections {
       deliveries,
     );
     const channels = this.channels = this.#makeChannels(options);
-    this.tracking = new Tracking({
-      bytesMax: accounts.tracking,
-      config,
-      answers,
-      touches,
-      sessions,
-      schedule,
-      deliveries,
-    });
+    const bytesMax = accounts.tracking;
+    this.tracking = new Tracking({ ...options, bytesMax, answers, sessions, deliveries });
     this.notifications = new ClientNotifications({
       ...options,
       channels,
@@ -228,51 +205,37 @@ export class Connections {
     this.#startChecks(options);
   }
 
-  #makeLogins({ clock, runStep, hasLease, metadata, rulesChanged }: ConnectionsOptions): Logins {
+  #makeLogins(options: ConnectionsOptions): Logins {
     return new Logins({
-      clock,
-      runStep,
-      hasLease,
-      rulesChanged,
-      promisesToRead: (request) => promisesToRead(metadata.scripting, request),
+      ...options,
+      promisesToRead: (request) => promisesToRead(options.metadata.scripting, request),
       resume: (session) => this.answers.touch(session),
     });
   }
 
   #makeAccess(options: ConnectionsOptions): AccessControl {
-    const { config, limits, clock, metadata: { users, tenants, settings } } = options;
+    const { config, metadata: { users, tenants, settings } } = options;
     const { logins, answers, sessions } = this;
     return new AccessControl({
+      ...options,
       logins,
       isInsecure: options.isInsecure === true,
-      passwordAlias: options.passwordAlias,
-      renamedCommands: options.renamedCommands,
       debugCommand: config.text("enable-debug-command"),
       users,
       tenants,
       settings,
-      limits,
       answers,
-      clock,
       sessions,
-      replay: options.replay,
       keysRevoked: (session) => this.tracking.invalidateAll(session),
     });
   }
 
   #makeTransactions(options: ConnectionsOptions): Transactions {
-    const { touches, node, submit, fatal, metadata: { settings } } = options;
-    const { answers, access } = this;
     return new Transactions({
-      answers,
-      touches,
-      node,
-      settings,
-      submit,
-      fatal,
-      memoryBytes: options.memoryBytes,
-      refusal: (...request) => access.refusalAtExec(...request),
-      asUser: (...request) => access.asUser(...request),
+      ...options,
+      answers: this.answers,
+      access: this.access,
+      settings: options.metadata.settings,
       monitor: (...command) => this.monitors.feed(...command),
       noting: (...read) => this.tracking.noting(...read),
     });
@@ -299,12 +262,16 @@ export class Connections {
   /** Lets scripts publish, log and run local commands. */
   #connectScripts({ clock, logger, node, metadata: { scripting } }: ConnectionsOptions): void {
     const { answers, notifications } = this;
-    scripting.outlets = new Outlets(notifications, logger, {
+    scripting.outlets = {
+      publish: (...message) => notifications.publish(...message),
+      log: (level, text) => {
+        if (!notifications.replay.isActive) logForScript(logger, level, text);
+      },
       calls: new ObservedCalls(answers, this.monitors, stopwatchOf(clock)),
       runLocal: (client, command, argv) =>
         command.run({ client, node: node(client as Session) }, argv) as Reply,
       askedForCount: (tenant, name) => this.scriptCounts.asked(tenant, name),
-    });
+    };
   }
 
   /** Samples the metrics, and enforces `maxmemory-clients`. */
@@ -386,4 +353,12 @@ export class Connections {
       }
     };
   }
+}
+
+/** Writes a line for redis.log, whose `level` is 0 or 1 for debugging, 2 for notices, or 3. */
+function logForScript(logger: Logger, level: number, text: Bytes): void {
+  const fields = { text: utf8Decode(text.slice(0, SCRIPT_LOG_BYTES_MAX)) };
+  if (level >= 3) logger.warn("script log", fields);
+  else if (level === 2) logger.info("script log", fields);
+  else logger.debug("script log", fields);
 }

@@ -17,9 +17,7 @@ const LIMITS: ReadonlyMap<string, keyof typeof encodingLimits> = new Map([
 
 /** Applies the values of CONFIG SET for the sizes up to which collections count as compact. */
 export function followEncodingLimits(config: ConfigStore): void {
-  for (const [name, limit] of LIMITS) encodingLimits[limit] = config.number(name);
-  config.onChange((name) => {
-    const limit = LIMITS.get(name);
-    if (limit !== undefined) encodingLimits[limit] = config.number(name);
-  });
+  for (const [name, limit] of LIMITS) {
+    config.follow(name, () => encodingLimits[limit] = config.number(name));
+  }
 }

@@ -14,9 +14,7 @@ export const DISK_FULL = new ErrorReply(
 export const NO_SPACE_FOR_IT = new ErrorReply(
   "MISCONF The disk has no space for a command of this size.",
 );
-export const TOO_LARGE = err(
-  `command exceeds the limit of ${COMMAND_BYTES_MAX} bytes`,
-);
+export const TOO_LARGE = err(`command exceeds the limit of ${COMMAND_BYTES_MAX} bytes`);
 export const OVERLOADED = new ErrorReply(
   "BUSY Too many writes are waiting to be made durable, try again",
 );

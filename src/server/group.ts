@@ -43,14 +43,11 @@ import type { GroupClients } from "./group_clients.ts";
 import {
   buildAbsence,
   buildColdWrites,
-  buildCommandLimit,
   buildDisk,
   buildMachine,
   buildMemoryDurability,
   buildReads,
-  buildReplicas,
   buildSource,
-  buildVersions,
   buildWrites,
 } from "./group_parts.ts";
 import { GroupPeers } from "./group_peers.ts";
@@ -164,14 +161,14 @@ export class RaftGroup {
   #afterEntry: { readonly index: number; readonly run: () => void } | undefined;
 
   constructor(options: RaftGroupOptions) {
-    const { raft, ops, metadata, config, clock, time, link, log, identity } = this.#options =
-      options;
-    const { scheduler, deadlines, snapshots, waiters, fatal, requestTimeoutMs } = options;
+    this.#options = options;
+    const { raft, ops, metadata, config, clock, time, link, log, identity } = options;
+    const { scheduler, deadlines, waiters, loopTime } = options;
     this.identity = identity;
     this.raft = raft;
     this.ops = ops;
     this.time = time;
-    const loopTime = this.loopTime = options.loopTime;
+    this.loopTime = loopTime;
     this.clientPorts = options.clientPorts;
     this.scripting = metadata.scripting;
     this.waiters = waiters;
@@ -208,35 +205,25 @@ export class RaftGroup {
     this.coldWrites = buildColdWrites(this, options);
     this.coldExpiry = new ColdExpiry(ops);
     this.coldEntries = new ColdEntries(ops, identity.nodeId, schedule);
-    this.versions = buildVersions(this, options);
-    this.commandLimit = buildCommandLimit(options);
+    this.versions = new StateVersions({ ...options, writes });
+    const ownBytes = options.commandMemoryBytes;
+    const { settings } = metadata;
+    this.commandLimit = new CommandLimit({ raft, config, settings, self, ownBytes });
     this.drops = new WaiterDrops({ raft, writes, identity, schedule }, waiters, metadata.held);
     this.dataLimits = new DataLimits(ops, config, metadata);
     this.useReports = new UseReports({ ops, link });
     const leaderWork = this.#leaderWork = new LeaderWork(this, options, prng);
     this.source = buildSource(this, options);
-    this.replicas = buildReplicas(this, options);
+    const logTimeMs = () => time.nowMs();
+    this.replicas = new Replicas({ ...options, runStep: this.runStep, logTimeMs });
     this.#machine = buildMachine(this, options);
     this.reads = buildReads(this, options, prng, this.#machine);
     this.driver = new RaftDriver(raft, log, this.#raftEvents(), clock, loopTime, options.localDisk);
-    this.peers = new GroupPeers({ group: this, digests, scheduler, deadlines, snapshots, fatal });
+    this.peers = new GroupPeers(this, digests, options);
     log.onWritten = schedule;
 
-    new GroupChecks({
-      group: this,
-      ops,
-      log,
-      unwritten: options.unwritten,
-      metadata,
-      time,
-      deadlines,
-      scheduler,
-      snapshots,
-      requestTimeoutMs,
-      leaderWork,
-      digests,
-      appliedWaiters: this.#appliedWaiters,
-    }).start();
+    const appliedWaiters = this.#appliedWaiters;
+    new GroupChecks({ ...options, group: this, leaderWork, digests, appliedWaiters }).start();
     this.#raftTask = deadlines.add(() => {
       this.#tickRaft(clock.monotonicMs());
       this.driver.advance();
@@ -511,8 +498,7 @@ export class RaftGroup {
     return this.#role !== "follower" || ops.applied.term !== this.leadership.term ||
       this.raft.configuration.learners.length > 0 || ops.shards.isSharded || this.isDraining ||
       ops.applied.index <= this.#slices.replayedIndex || !this.#appliedWaiters.isEmpty ||
-      metadata.changes.hasReaders ||
-      clients.arePresent();
+      metadata.changes.hasReaders || clients.arePresent();
   }
 
   #noopApplied(): void {

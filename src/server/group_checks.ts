@@ -12,19 +12,7 @@ const ISOLATED_TIMEOUT_MS = 1000;
 /** The time between entries while expired keys are left, so that each deletes only a few. */
 const EXPIRY_STEP_MS = 2;
 
-export interface GroupChecksOptions extends
-  Pick<
-    RaftGroupOptions,
-    | "ops"
-    | "log"
-    | "metadata"
-    | "time"
-    | "deadlines"
-    | "scheduler"
-    | "snapshots"
-    | "unwritten"
-    | "requestTimeoutMs"
-  > {
+export interface GroupChecksOptions extends RaftGroupOptions {
   readonly group: RaftGroup;
   readonly leaderWork: LeaderWork;
   readonly digests: DigestHistory;

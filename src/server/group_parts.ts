@@ -1,23 +1,19 @@
 import { Prng } from "../base/prng.ts";
 import { JOINED_ID_BASE } from "./cluster/membership_requests.ts";
 import { MemoryDurability } from "./cluster/memory_durability.ts";
-import { StateVersions } from "./cluster/state_versions.ts";
 import { DiskSpace } from "./disk/disk_space.ts";
 import type { RaftGroup, RaftGroupOptions } from "./group.ts";
 import { Reads } from "./reads/reads.ts";
 import { Effects } from "./features/replication/effects.ts";
-import { Replicas } from "./features/replication/replicas.ts";
 import { SourceLink } from "./features/replication/source_link.ts";
 import { StateMachine } from "./state_machine/state_machine.ts";
 import { ColdWrites } from "./features/cold_data/cold_writes.ts";
-import { CommandLimit } from "./writes/command_limit.ts";
 import { PieceTurns } from "./writes/large_commands.ts";
 import { Writes } from "./writes/writes.ts";
 import { loadData } from "./features/cold_data/needed_data.ts";
 import { shardRefusal } from "./features/shards/request_route.ts";
 import { Absence } from "./clients/absence.ts";
 import { tenantOf } from "../storage/databases.ts";
-import { popDeliveryOf } from "./features/pops/mode.ts";
 import { ForwardNotices } from "./writes/forward_notices.ts";
 import { stopwatchOf } from "../base/clock.ts";
 
@@ -25,13 +21,8 @@ import { stopwatchOf } from "../base/clock.ts";
 // builds before it, and reaches later ones through callbacks.
 
 export function buildDisk(group: RaftGroup, options: RaftGroupOptions): DiskSpace {
-  const { raft, link, deadlines, logger, localDisk } = options;
   return new DiskSpace({
-    raft,
-    link,
-    deadlines,
-    logger,
-    localDisk,
+    ...options,
     isLogFull: () => group.driver.diskFull,
     transferLeader: (to) => group.transferLeader(to),
   });
@@ -41,23 +32,17 @@ export function buildMemoryDurability(
   group: RaftGroup,
   options: RaftGroupOptions,
 ): MemoryDurability {
-  const { raft, log, ops, metadata, deadlines } = options;
   return new MemoryDurability({
-    raft,
-    log,
-    ops,
-    metadata,
+    ...options,
     driver: () => group.driver,
-    onDurable: () => deadlines.noteActivity(),
+    onDurable: () => options.deadlines.noteActivity(),
   });
 }
 
 export function buildAbsence(group: RaftGroup, options: RaftGroupOptions): Absence {
-  const { clock, loopTime, logger, clients, scheduler } = options;
+  const { logger, clients, scheduler } = options;
   return new Absence({
-    clock,
-    loopTime,
-    logger,
+    ...options,
     onChange: clients.absenceChanged,
     onReturn: () => {
       const commands = group.writes.withdraw();
@@ -69,31 +54,23 @@ export function buildAbsence(group: RaftGroup, options: RaftGroupOptions): Absen
 }
 
 export function buildWrites(group: RaftGroup, options: RaftGroupOptions, prng: Prng): Writes {
-  const { raft, ops, clock, time, link, identity, pieceBytes, scheduler, clients, unwritten } =
-    options;
+  const { identity, metadata, scheduler, clients, unwritten } = options;
   const { disk, memoryDurability } = group;
   return new Writes({
-    raft,
-    ops,
-    clock,
-    time,
+    ...options,
     prng,
-    link,
     notices: new ForwardNotices(options.peers),
-    identity,
-    pieceBytes,
     memoryDurability,
     memoryBytes: () => group.commandLimit.bytes,
     turns: new PieceTurns({
-      earlier: () => options.metadata.pieces.before(identity.nodeId),
+      earlier: () => metadata.pieces.before(identity.nodeId),
       bytesMax: () => group.commandLimit.bytes,
     }),
     leadership: () => group.leadership,
     schedule: () => scheduler.schedule(),
     advance: () => group.driver.advance(),
     withdraws: (pending) => group.absence.withdraws(pending) && group.hasOtherNodes,
-    isAtLeastOnce: (db) =>
-      popDeliveryOf(options.metadata, tenantOf(db), ops.applied.version) === "at-least-once",
+    isAtLeastOnce: (db) => group.popDelivery(tenantOf(db)) === "at-least-once",
     isLogSlow: () => group.driver.isLogSlow,
     defersExpiry: (timeMs, segments) => group.coldExpiry.defers(timeMs, segments),
     hasSpaceFor: (bytes) => disk.hasSpaceFor(bytes),
@@ -104,11 +81,9 @@ export function buildWrites(group: RaftGroup, options: RaftGroupOptions, prng: P
 }
 
 export function buildColdWrites({ writes }: RaftGroup, options: RaftGroupOptions): ColdWrites {
-  const { ops, clock, scheduler, clients, requestTimeoutMs } = options;
+  const { scheduler, clients } = options;
   return new ColdWrites({
-    requestTimeoutMs,
-    ops,
-    clock,
+    ...options,
     schedule: () => scheduler.schedule(),
     send: (pending) => writes.take(pending),
     giveUp: clients.giveUpLogged,
@@ -116,51 +91,17 @@ export function buildColdWrites({ writes }: RaftGroup, options: RaftGroupOptions
   });
 }
 
-export function buildVersions({ writes }: RaftGroup, options: RaftGroupOptions): StateVersions {
-  const { raft, ops, identity, logger, stateVersion, holdsUpgrade } = options;
-  return new StateVersions({ raft, ops, writes, identity, logger, stateVersion, holdsUpgrade });
-}
-
-export function buildCommandLimit(options: RaftGroupOptions): CommandLimit {
-  const { raft, config, metadata, identity } = options;
-  return new CommandLimit({
-    raft,
-    config,
-    settings: metadata.settings,
-    self: identity.nodeId,
-    ownBytes: options.commandMemoryBytes,
-  });
-}
-
 export function buildSource(group: RaftGroup, options: RaftGroupOptions): SourceLink {
-  const { config, sourceSetup, clock, logger, metadata, clients, unwritten } = options;
+  const { metadata, clients, unwritten } = options;
   const { runStep, disk } = group;
   return new SourceLink({
-    config,
-    sourceSetup,
-    clock,
-    logger,
+    ...options,
     runStep,
     table: metadata.source,
     received: clients.countSourceBytes,
     limitBytes: () => group.commandLimit.bytes,
     databaseCount: () => metadata.settings.databaseCount,
     mustWait: () => unwritten().isMuch && disk.takesData,
-  });
-}
-
-export function buildReplicas(group: RaftGroup, options: RaftGroupOptions): Replicas {
-  const { config, rdb, clock, logger, identity, metadata, time } = options;
-  const { runStep } = group;
-  return new Replicas({
-    config,
-    rdb,
-    clock,
-    logger,
-    identity,
-    metadata,
-    runStep,
-    logTimeMs: () => time.nowMs(),
   });
 }
 
@@ -202,17 +143,12 @@ export function buildReads(
   prng: Prng,
   machine: StateMachine,
 ): Reads {
-  const { raft, ops, clock, time, metadata, link, identity, scheduler, clients } = options;
-  const { blocking, countForTenant, unread, complete, giveUp, toLog } = clients;
+  const { ops, metadata, identity, scheduler, clients } = options;
+  const { blocking, beforeRead, countForTenant, unread, complete, giveUp, toLog } = clients;
   return new Reads({
-    beforeRead: clients.beforeRead,
-    raft,
-    ops,
-    clock,
-    time,
+    ...options,
     prng,
-    metadata,
-    link,
+    beforeRead,
     countForTenant,
     unread,
     complete,

@@ -1,77 +1,63 @@
-import type { Deadlines } from "../base/deadlines.ts";
 import { RAFT_DEFAULTS } from "../constants.ts";
 import { isVoter } from "../raft/quorum.ts";
 import type { Message, NodeId } from "../raft/types.ts";
 import { DigestHistory } from "./cluster/digest_check.ts";
 import type { RaftGroup, RaftGroupOptions } from "./group.ts";
 import type { PeerRun, Transfer } from "./peer_link.ts";
-import type { TurnScheduler } from "./turn_scheduler.ts";
-
-export interface GroupPeersOptions
-  extends Pick<RaftGroupOptions, "scheduler" | "deadlines" | "snapshots" | "fatal"> {
-  readonly group: RaftGroup;
-  readonly digests: DigestHistory;
-}
 
 /** Dispatches messages from other nodes to the parts of a Raft group. `PeerLink` sends them. */
 export class GroupPeers {
   readonly #group: RaftGroup;
   readonly #digests: DigestHistory;
-  readonly #scheduler: TurnScheduler;
-  readonly #deadlines: Deadlines;
-  readonly #snapshots: GroupPeersOptions["snapshots"];
-  readonly #fatal: GroupPeersOptions["fatal"];
+  readonly #options: RaftGroupOptions;
 
-  constructor(options: GroupPeersOptions) {
-    this.#group = options.group;
-    this.#digests = options.digests;
-    this.#scheduler = options.scheduler;
-    this.#deadlines = options.deadlines;
-    this.#snapshots = options.snapshots;
-    this.#fatal = options.fatal;
+  constructor(group: RaftGroup, digests: DigestHistory, options: RaftGroupOptions) {
+    this.#group = group;
+    this.#digests = digests;
+    this.#options = options;
   }
 
   /** Handles a Raft message from another node. */
   receive(message: Message): void {
-    if (message.type === "install_snapshot" && !this.#snapshots?.holds(message.snapshot)) {
-      return;
-    }
-    if (message.type === "heartbeat" && this.#group.slowPeers.shouldReplace(message.from)) {
+    const { scheduler, snapshots, fatal } = this.#options;
+    const { raft, slowPeers, memoryDurability } = this.#group;
+    if (message.type === "install_snapshot" && !snapshots?.holds(message.snapshot)) return;
+    if (message.type === "heartbeat" && slowPeers.shouldReplace(message.from)) {
       // Another voter may reach this decision one heartbeat earlier or later.
-      this.#group.raft.reportUnreachable(message.from, RAFT_DEFAULTS.heartbeatMs);
-      return this.#scheduler.schedule();
+      raft.reportUnreachable(message.from, RAFT_DEFAULTS.heartbeatMs);
+      return scheduler.schedule();
     }
     try {
       // Only election messages depend on the current time. The tick at the end of the turn
       // timestamps the others.
       const { type } = message;
       if (type === "vote" || type === "vote_response" || type === "timeout_now") {
-        this.#group.raft.tick(this.#group.monotonicMs());
+        raft.tick(this.#group.monotonicMs());
       }
-      this.#group.memoryDurability.step(message);
+      memoryDurability.step(message);
     } catch (error) {
-      this.#fatal(error);
+      fatal(error);
     }
-    this.#scheduler.schedule();
+    scheduler.schedule();
   }
 
   /** Handles commands of another node's clients, for this node as the leader of `term`. */
   receiveForward(from: NodeId, term: number, segment: Uint8Array, inMemory = false): void {
-    this.#deadlines.noteActivity();
+    this.#options.deadlines.noteActivity();
     if (!this.#group.quarantines.admits(from)) return;
     this.#group.writes.receive(from, term, segment, inMemory);
-    this.#scheduler.schedule();
+    this.#options.scheduler.schedule();
   }
 
   /** Another node asks this leader for a read index. */
   receiveReadRequest(from: NodeId, id: number, byLease = false): void {
-    this.#deadlines.noteActivity();
+    this.#options.deadlines.noteActivity();
     this.#group.reads.requested(from, id, byLease);
   }
 
   /** The leader's answer to this node's request for a read index. */
   receiveReadIndex(id: number, index: number, term: number): void {
-    this.#scheduler.guard(() => this.#group.reads.indexReceived(id, index, term));
+    this.#options.scheduler.guard(() => this.#group.reads.indexReceived(id, index, term));
   }
 
   /** Call when a peer connects. Resends what the previous connection may have lost. */
@@ -83,7 +69,7 @@ export class GroupPeers {
     this.#group.useReports.connected(nodeId);
     this.#group.quarantines.connected(nodeId, this.#group.monotonicMs());
     this.#group.drops.connected(nodeId, incarnation);
-    this.#scheduler.schedule();
+    this.#options.scheduler.schedule();
     if (peer.nodeId !== this.#group.leadership.leader) return;
     this.#group.writes.resend();
     this.#group.reads.leaderChanged();
@@ -91,7 +77,7 @@ export class GroupPeers {
 
   /** The digest of another node at an applied index. */
   receiveDigest(from: NodeId, index: number, digest: number): void {
-    this.#scheduler.guard(() => this.#digests.receive(from, index, digest));
+    this.#options.scheduler.guard(() => this.#digests.receive(from, index, digest));
   }
 
   /** Call during a bulk transfer to or from a node. */
@@ -117,6 +103,6 @@ export class GroupPeers {
     this.#group.useReports.disconnected(id);
     this.#group.raft.reportUnreachable(id);
     if (id === this.#group.leadership.leader) this.#group.reads.leaderChanged();
-    this.#scheduler.schedule();
+    this.#options.scheduler.schedule();
   }
 }

@@ -25,7 +25,7 @@ const ECONOMY_CHECK_MS = 1000;
 /** The length of the periods in which key accesses are counted, to detect an idle node. */
 const QUIET_MS = 5000;
 /** A period with fewer key accesses than this is quiet. */
-const USES = 50;
+const QUIET_USES_MAX = 50;
 /** After this many quiet periods in a row, memory is returned to the system. */
 const RELEASE_AFTER_PERIODS = 8;
 /** After that release, `onStillIdle` is called once in this many quiet periods. */
@@ -121,7 +121,8 @@ export class Housekeeper {
     if (ms - last.ms < QUIET_MS) return;
     const { ops } = this.#options.storage;
     this.#lastCheck = { ms, uses: this.#uses };
-    this.#quietPeriods = this.#lastCheck.uses - last.uses < USES ? this.#quietPeriods + 1 : 0;
+    const isQuiet = this.#lastCheck.uses - last.uses < QUIET_USES_MAX;
+    this.#quietPeriods = isQuiet ? this.#quietPeriods + 1 : 0;
     const sinceRelease = this.#quietPeriods - RELEASE_AFTER_PERIODS;
     if (sinceRelease > 0 && sinceRelease % COLLECT_PERIODS === 0) this.#options.onStillIdle();
     if (sinceRelease !== 0) return;
@@ -150,28 +151,34 @@ export class Housekeeper {
 
   #step(): void {
     if (this.#stopped) return;
-    const { storage: { ops }, clock, logger, fatal, onStep } = this.#options;
+    const { storage: { ops }, clock, fatal, onStep } = this.#options;
     const startMs = clock.monotonicMs();
     try {
       const { budgetMs, pauseMs } = PACES[this.#pace(startMs)];
       const more = ops.flushStep(budgetMs);
       this.#seenUses = this.#uses;
       this.workedMs += clock.monotonicMs() - startMs;
-      if (ops.retry.isStuck !== this.#isDiskFull) {
-        this.#isDiskFull = ops.retry.isStuck;
-        if (this.#isDiskFull) logger.error("disk full: state.db cannot be written");
-        else logger.info("state.db can be written again");
-      }
-      if (ops.retry.isLocked !== this.#isLocked) {
-        this.#isLocked = ops.retry.isLocked;
-        if (this.#isLocked) logger.warn("state.db is locked by another program: flushes wait");
-        else logger.info("state.db is unlocked again");
-      }
+      this.#logFlushProblems();
       if (more) this.#scheduleStep(ops.flusher.isActive ? pauseMs : 0);
     } catch (error) {
       fatal(error);
     }
     onStep();
+  }
+
+  /** Logs when state.db becomes full or locked, and when that ends. */
+  #logFlushProblems(): void {
+    const { storage: { ops }, logger } = this.#options;
+    if (ops.retry.isStuck !== this.#isDiskFull) {
+      this.#isDiskFull = ops.retry.isStuck;
+      if (this.#isDiskFull) logger.error("disk full: state.db cannot be written");
+      else logger.info("state.db can be written again");
+    }
+    if (ops.retry.isLocked !== this.#isLocked) {
+      this.#isLocked = ops.retry.isLocked;
+      if (this.#isLocked) logger.warn("state.db is locked by another program: flushes wait");
+      else logger.info("state.db is unlocked again");
+    }
   }
 
   #pace(nowMs: number): keyof typeof PACES {
@@ -199,7 +206,9 @@ export class Housekeeper {
       ops.economize(diskState !== "ample");
       // Refill the reserve before other programs take the freed space, unless a failed flush needs
       // it.
-      if (diskState === "exhausted" && !ops.diskFull) { while (storage.reserve.restore()); }
+      if (diskState === "exhausted" && !ops.diskFull) {
+        while (storage.reserve.restore()) continue;
+      }
     }
     const isTidy = purger.isTidy && ops.flushWaitMs() === Infinity;
     this.#tidyBytes = isTidy ? storage.log.endBytes : -1;

@@ -4,36 +4,24 @@ import { Evictor } from "./features/eviction/evictor.ts";
 import type { RaftGroup, RaftGroupOptions } from "./group.ts";
 import { LateKeys } from "./writes/late_keys.ts";
 
-type Group = Pick<
-  RaftGroup,
-  | "writes"
-  | "versions"
-  | "commandLimit"
-  | "disk"
-  | "drops"
-  | "levels"
-  | "dataLimits"
-  | "leadership"
->;
-
 /**
  * Proposes the commands that a leader issues by itself, such as version upgrades, replicated
  * settings and evictions. They are proposed in a fixed order, before the commands of clients.
  */
 export class LeaderWork {
-  readonly #group: Group;
+  readonly #group: RaftGroup;
   readonly #settings: LeaderSettings;
   readonly #lateKeys: LateKeys;
   readonly #evictor: Evictor;
 
-  constructor(group: Group, options: RaftGroupOptions, prng: Prng) {
-    const { raft, ops, clock, config, renamedCommands, metadata, scheduler, clients } = options;
-    const { writes, commandLimit, levels } = this.#group = group;
+  constructor(group: RaftGroup, options: RaftGroupOptions, prng: Prng) {
+    this.#group = group;
+    const { ops, clock, metadata, scheduler, clients } = options;
+    const { writes, commandLimit, levels } = group;
     const { settings } = metadata;
     const schedule = () => scheduler.schedule();
     this.#settings = new LeaderSettings({
-      config,
-      renamedCommands,
+      ...options,
       commandLimit,
       settings,
       writes,
@@ -43,10 +31,8 @@ export class LeaderWork {
     commandLimit.review = () => this.#settings.review();
     this.#lateKeys = new LateKeys({ ops, writes, clock, schedule });
     this.#evictor = new Evictor({
-      raft,
-      ops,
+      ...options,
       writes,
-      clock,
       prng,
       levels,
       schedule,

@@ -80,15 +80,12 @@ export class Limits {
     this.idleTimeoutMs = config.number("timeout") * 1000;
     this.keepAliveMs = Math.min(config.number("tcp-keepalive"), KEEP_ALIVE_SECONDS_MAX) * 1000;
     this.bulkBytesMax = config.number("proto-max-bulk-len");
-    const requestBytes = this.queryBufferBytesMax = config.number("client-query-buffer-limit");
+    this.queryBufferBytesMax = config.number("client-query-buffer-limit");
     const commandBytes = Math.max(config.number("command-memory-limit"), this.#commandMemoryBytes);
-    this.isRequestBoundByMemory =
-      RECEIVED_COMMANDS * commandBytes < Math.min(requestBytes, REQUEST_BYTES_MAX);
-    this.requestBytesMax = Math.min(
-      requestBytes,
-      REQUEST_BYTES_MAX,
-      RECEIVED_COMMANDS * commandBytes,
-    );
+    const memoryBound = RECEIVED_COMMANDS * commandBytes;
+    const protocolBound = Math.min(this.queryBufferBytesMax, REQUEST_BYTES_MAX);
+    this.isRequestBoundByMemory = memoryBound < protocolBound;
+    this.requestBytesMax = Math.min(memoryBound, protocolBound);
     this.slowLogUs = config.number("slowlog-log-slower-than");
     this.slowLogMax = config.number("slowlog-max-len");
     this.slowLogWords = {

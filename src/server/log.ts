@@ -19,23 +19,24 @@ export interface LogOptions {
  */
 export function createLogger(options: LogOptions): Logger {
   const write = options.write ?? writeStandardError;
-  const format = options.format === "json" ? jsonLine : textLine;
-  const setLevel = (level: LogLevel) =>
+  const formatLine = options.format === "json" ? formatJsonLine : formatTextLine;
+  const writeRecord = ({ level, message, properties, timestamp }: LogRecord) => {
+    const levelName = level === "warning" ? "warn" : level;
+    write(formatLine(levelName, message.join(""), properties as LogFields, timestamp));
+  };
+  const setLevel = (level: LogLevel) => {
+    // The audit log never becomes quieter than it was at the start.
+    const auditLevel = LEVELS.find((each) => each === level || each === options.level)!;
     configureSync({
       reset: true,
-      sinks: { lines: (record) => write(format(record)) },
+      sinks: { lines: writeRecord },
       loggers: [
         { category: "balsa", sinks: ["lines"], lowestLevel: lowestLevel(level) },
-        {
-          category: "audit",
-          sinks: ["lines"],
-          lowestLevel: lowestLevel(
-            LEVELS.find((each) => each === level || each === options.level)!,
-          ),
-        },
+        { category: "audit", sinks: ["lines"], lowestLevel: lowestLevel(auditLevel) },
         { category: ["logtape", "meta"], sinks: ["lines"], lowestLevel: "error" },
       ],
     });
+  };
   setLevel(options.level);
   const logger = getLogger("balsa");
   // Braces are LogTape's placeholders, but Balsa's messages are plain text.
@@ -64,18 +65,7 @@ function lowestLevel(level: LogLevel) {
   return level === "warn" ? "warning" : level;
 }
 
-function levelName(record: LogRecord): string {
-  return record.level === "warning" ? "warn" : record.level;
-}
-
-/** `{"time":"…","level":"info","message":"…","port":6379}` */
-function jsonLine(record: LogRecord): string {
-  return formatJsonLine(levelName(record), record.message.join(""), {
-    ...record.properties as LogFields,
-  }, record.timestamp);
-}
-
-/** One line of the JSON format; `time` is the clock in ms. */
+/** `{"time":"…","level":"info","message":"…","port":6379}`; `timeMs` is the clock in ms. */
 export function formatJsonLine(
   level: string,
   message: string,
@@ -83,11 +73,6 @@ export function formatJsonLine(
   timeMs: number,
 ): string {
   return JSON.stringify({ time: new Date(timeMs).toISOString(), level, message, ...fields });
-}
-
-function textLine(record: LogRecord): string {
-  const { message, properties, timestamp } = record;
-  return formatTextLine(levelName(record), message.join(""), properties as LogFields, timestamp);
 }
 
 /** `2026-01-31T12:00:00.000Z info  became leader term=3`; `timeMs` is the clock in ms. */

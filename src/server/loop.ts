@@ -35,8 +35,7 @@ export class Loop {
   #turnStartMs: number | undefined;
 
   constructor(options: LoopOptions) {
-    const { config, limits, clock, deadlines, logger, fatal, ops, metadata, peers } = options;
-    const { requestTimeoutMs, unwritten, log: { identity } } = options;
+    const { config, limits, clock, deadlines, metadata, log: { identity } } = options;
     assert(identity !== undefined, "a node that runs has an identity");
     this.#clock = clock;
     const scheduler = new TurnScheduler(options, {
@@ -55,32 +54,16 @@ export class Loop {
     const node = (session: Session) => session.tenant.viewOf(options.node());
 
     const connections = this.connections = new Connections({
-      config,
-      limits,
-      clock,
-      deadlines,
-      logger,
-      fatal,
-      ops,
-      metadata,
-      peers,
-      requestTimeoutMs,
+      ...options,
       identity,
-      loopTime: options.loopTime,
       touches,
       replay,
       waiters,
       schedule,
       scheduleOutput: () => scheduler.scheduleOutput(),
       rulesChanged,
-      observer: options.observer,
-      audit: options.audit,
-      isInsecure: options.isInsecure,
-      passwordAlias: options.passwordAlias,
-      renamedCommands: options.renamedCommands,
       hasLease: () => this.group.reads.hasLease(),
       position: () => this.group.seenPosition,
-      budget: options.budget,
       submit,
       runStep,
       memoryBytes,
@@ -101,31 +84,9 @@ export class Loop {
       waiters,
       clients,
     });
-    const shards = this.shards = new Shards({
-      config,
-      clock,
-      deadlines,
-      logger,
-      fatal,
-      ops,
-      metadata,
-      requestTimeoutMs,
-      unwritten,
-      rulesChanged,
-      connections,
-      group,
-      status: options.status,
-      pieceBytes: options.pieceBytes,
-      flags: options.flags,
-      peerAddress: options.peerAddress,
-      shardLinks: options.shardLinks,
-    });
+    const shards = this.shards = new Shards({ ...options, rulesChanged, connections, group });
     this.tenants = new Tenants({
-      config,
-      limits,
-      clock,
-      deadlines,
-      metadata,
+      ...options,
       connections,
       group,
       shards,
@@ -134,35 +95,22 @@ export class Loop {
       rulesChanged,
     });
     const maxmemory = this.maxmemory = new MaxmemoryRule({
-      deadlines,
-      requestTimeoutMs,
+      ...options,
       limits: group.dataLimits,
       scripting: group.scripting,
       writes: group.writes,
       waiting: connections.waiting,
     });
     this.server = new Server({
-      limits,
-      clock,
-      deadlines,
-      fatal,
-      peers,
-      requestTimeoutMs,
-      unwritten,
+      ...options,
       scheduler,
       rulesChanged,
       connections,
       group,
       features: { tenants: this.tenants, shards: shards.gate, maxmemory },
-      renamedCommands: options.renamedCommands,
-      node: options.node,
     });
     this.longReads = new LongReads({
-      ops,
-      clock,
-      fatal,
-      requestTimeoutMs,
-      schedule: options.schedule,
+      ...options,
       catalog: metadata.search,
       resultsMax: () => limits.searchResultsMax,
       submit,

@@ -199,14 +199,11 @@ export class ServerNodeView implements NodeView {
 
   latencies(): ReadonlyMap<string, LatencyView> {
     const { limits, metrics } = this.#options;
-    const { commands } = metrics;
-    return new Map(
-      limits.tracksLatency
-        ? [...commands].filter(([, { calls }]) => calls > 0).map(([name, { calls, latencyMs }]) =>
-          [name, { calls, upToUs: cumulated(latencyMs) }] as const
-        )
-        : [],
-    );
+    const latencies = new Map<string, LatencyView>();
+    for (const [name, { calls, latencyMs }] of limits.tracksLatency ? metrics.commands : []) {
+      if (calls > 0) latencies.set(name, { calls, upToUs: cumulated(latencyMs) });
+    }
+    return latencies;
   }
 
   shutdown(saves?: boolean): Promise<ErrorReply> {
@@ -250,8 +247,8 @@ export class ServerNodeView implements NodeView {
     this.#options.group.replicas.begin(client as Session, position);
   }
 
-  configureReplica(client: ClientView, words: readonly Bytes[]): void {
-    this.#options.group.replicas.configure(client as Session, words);
+  configureReplica(client: ClientView, args: readonly Bytes[]): void {
+    this.#options.group.replicas.configure(client as Session, args);
   }
 
   follow(address?: readonly [host: Bytes, port: number]): Promise<Reply> {

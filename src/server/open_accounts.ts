@@ -53,10 +53,10 @@ export function openAccounts(
     shrink: (to) => clientMemory.shrink(to),
   });
   budget.open("pops", { bytes: () => held.bytes + held.table.dataBytes });
+  const sessionsBytes = () => proxySessions.replyBytes + proxySessions.size * PROXY_SESSION_BYTES;
   budget.open("sessions", {
-    bytes: () => proxySessions.replyBytes + proxySessions.size * PROXY_SESSION_BYTES,
-    shrink: (to) =>
-      proxySessions.shed(proxySessions.replyBytes + proxySessions.size * PROXY_SESSION_BYTES - to),
+    bytes: sessionsBytes,
+    shrink: (to) => proxySessions.shed(sessionsBytes() - to),
   });
   budget.open("backlog", { bytes: () => backlog.bytes });
   budget.open("blocked", { bytes: () => waiters.bytes });

@@ -47,8 +47,8 @@ export interface PeerListener {
   interrupted?(node: NodeId): void;
 }
 
-/** Receives a named message. `words[0]` is its name. */
-export type MessageHandler = (from: NodeId, words: readonly Bytes[]) => void;
+/** Receives a named message. `args[0]` is its name. */
+export type MessageHandler = (from: NodeId, args: readonly Bytes[]) => void;
 
 /**
  * Named messages between nodes. A message is a list of strings, of which the first selects the
@@ -61,9 +61,9 @@ export interface PeerMessages {
    * Returns false if the node is not connected. An urgent message overtakes a backlog. An immediate
    * one is also not delayed by the loss of an earlier packet.
    */
-  send(to: NodeId, words: readonly Bytes[], priority?: "urgent" | "immediate"): boolean;
+  send(to: NodeId, args: readonly Bytes[], priority?: "urgent" | "immediate"): boolean;
   /** Sends a message to all connected members. */
-  broadcast(words: readonly Bytes[], priority?: "urgent" | "immediate"): void;
+  broadcast(args: readonly Bytes[], priority?: "urgent" | "immediate"): void;
   /** Adds a listener, and reports the existing connections to it. */
   watch(listener: PeerListener): void;
 }

@@ -267,8 +267,8 @@ export class Settings {
       ? { db: USERS, key: DEFAULT_USER_NAME }
       : { db: SETTINGS, key: parameter.name };
     const write = { db: 0, argv: [SETTINGS_NAME, ...loggedWords(changes[0])] };
-    const words = encodeTransaction("write", [{ ...watched, version }], [write]);
-    const reply = await group.runStep(EXEC_STEP, words);
+    const args = encodeTransaction("write", [{ ...watched, version }], [write]);
+    const reply = await group.runStep(EXEC_STEP, args);
     if (!(reply instanceof TransactionReply)) return reply instanceof ErrorReply ? reply : null;
     if (isPassword) this.#password = parsed;
     return reply.replies[0];
@@ -285,7 +285,7 @@ export class Settings {
     shared: readonly ConfigChange[],
   ): Promise<ErrorReply | undefined> {
     const { config } = this.#options;
-    const words = [SETTINGS_NAME, ...shared.flatMap(loggedWords)];
+    const args = [SETTINGS_NAME, ...shared.flatMap(loggedWords)];
     const own = ownValues(changes);
     const formerOwn = own.map(([name]) => [name, this.#own.values.get(name)] as const);
     const error = this.#persistOwn(own);
@@ -294,7 +294,7 @@ export class Settings {
     const visible = changes.filter(({ parameter }) => parameter.name !== PASSWORD);
     const former = visible.map(({ parameter }) => config.text(parameter.name));
     config.apply(visible);
-    const reply = await group.runStep(CHANGE_SETTINGS, words);
+    const reply = await group.runStep(CHANGE_SETTINGS, args);
     if (!(reply instanceof ErrorReply)) {
       const password = shared.find(({ parameter }) => parameter.name === PASSWORD);
       this.#password = password?.value ?? this.#password;

@@ -1,3 +1,7 @@
+import type { Submit } from "./clients/inner_session.ts";
+import type { AccessControl } from "./features/access_control/access_control.ts";
+import type { Monitors } from "./features/monitoring/monitors.ts";
+import type { Tracking } from "./features/tracking/tracking.ts";
 import type { Bytes } from "../base/bytes.ts";
 import { tooMuchMemory } from "../commands/memory_limit.ts";
 import { CROSS_SLOT } from "../commands/sharding/rules.ts";
@@ -55,31 +59,13 @@ export interface TransactionsOptions {
   readonly answers: Answers;
   readonly node: (session: Session) => NodeView;
   readonly settings: Pick<SettingsTable, "databaseCount">;
-  /** Submits a data command of a session. Returns false if its commands in progress come first. */
-  readonly submit: (session: Session, command: DataCommand, argv: readonly Bytes[]) => boolean;
+  readonly submit: Submit;
   readonly fatal: (error: unknown) => void;
-  /** Why a queued command may not run any more. */
-  readonly refusal: (
-    session: Session,
-    command: RunnableCommand,
-    argv: readonly Bytes[],
-    db: number,
-  ) => ErrorReply | undefined;
-  /** A queued command as it runs for a restricted user. */
-  readonly asUser: (
-    session: Session,
-    command: RunnableCommand,
-    argv: readonly Bytes[],
-  ) => readonly [RunnableCommand, readonly Bytes[]];
+  readonly access: Pick<AccessControl, "refusalAtExec" | "asUser">;
   /** Wraps a read so that it records its keys for client-side caching. */
-  readonly noting: (session: Session, command: DataCommand, isOneOfMany: true) => DataCommand;
+  readonly noting: Tracking["noting"];
   /** Reports a command to clients that monitor. */
-  readonly monitor: (
-    session: Session,
-    command: RunnableCommand,
-    argv: readonly Bytes[],
-    db?: number,
-  ) => void;
+  readonly monitor: Monitors["feed"];
 }
 
 /**
@@ -194,9 +180,7 @@ export class Transactions {
     const run = new TransactionRun(this.#options, session, argv, watched, queue);
     const isLocal = watched.length === 0 && queue.every((each) => each.command.path === "local");
     if (!session.idle && (isLocal || run.needsSession)) return false;
-    if (isLocal) {
-      return this.#execLocal(session, command, argv, queue);
-    }
+    if (isLocal) return this.#execLocal(session, command, argv, queue);
     const writes = queue.filter((each) => each.command.path === "write");
     const path = writes.length > 0 || run.hasLocal ? "write" : "read";
     const { slot } = transaction;
@@ -233,12 +217,7 @@ export class Transactions {
       return this.#options.answers.give(session, kept);
     }
     const queue = commands.map((each, at): QueuedCommand => {
-      if (each.command.path !== "local") {
-        return {
-          ...each,
-          command: { ...EXEC, run: () => kept[at] },
-        };
-      }
+      if (each.command.path !== "local") return answeredWith(each, kept[at]);
       return session.restriction === undefined ? each : this.#checked(session, each);
     });
     this.#execLocal(session, EXEC, ["EXEC"], queue);
@@ -260,10 +239,11 @@ export class Transactions {
    * Returns a queued command or, if it is no longer permitted, a stub that replies with the error.
    */
   #checked(session: Session, each: QueuedCommand): QueuedCommand {
-    const refused = this.#options.refusal(session, each.command, each.argv, each.db);
-    if (refused !== undefined) return { ...each, command: { ...EXEC, run: () => refused } };
+    const { access } = this.#options;
+    const refused = access.refusalAtExec(session, each.command, each.argv, each.db);
+    if (refused !== undefined) return answeredWith(each, refused);
     // The user may have had no restrictions when a script was queued.
-    const [command, argv] = this.#options.asUser(session, each.command, each.argv);
+    const [command, argv] = access.asUser(session, each.command, each.argv);
     return { ...each, command, argv };
   }
 
@@ -475,7 +455,7 @@ class TransactionRun {
   /** Returns a read's reply, or an error in its place if all replies together become too long. */
   #read(context: DataContext, command: DataCommand, argv: readonly Bytes[]): Reply {
     if (this.#restriction !== this.#session.restriction) {
-      const revoked = this.#options.refusal(this.#session, command, argv, context.db);
+      const revoked = this.#options.access.refusalAtExec(this.#session, command, argv, context.db);
       if (revoked !== undefined) return revoked;
     }
     // The EXEC was sent before the cluster had a second shard.
@@ -489,6 +469,11 @@ class TransactionRun {
     this.#readBytes += bytes;
     return reply;
   }
+}
+
+/** Replaces a queued command with a stub that only gives this reply. */
+function answeredWith(queued: QueuedCommand, reply: Reply): QueuedCommand {
+  return { ...queued, command: { ...EXEC, run: () => reply } };
 }
 
 /**

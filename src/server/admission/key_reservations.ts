@@ -122,7 +122,7 @@ export class KeyReservations implements Rule, PeerListener {
 
   constructor(options: KeyReservationsOptions) {
     this.#options = options;
-    options.peers.on(RESERVE, (from, words) => this.#receive(from, words));
+    options.peers.on(RESERVE, (from, args) => this.#receive(from, args));
     options.peers.on(RESERVED, (from, [, lastId, ...ids]) => {
       const nowMs = options.clock.monotonicMs();
       for (const each of this.#others.get(from) ?? []) each.seenMs = nowMs;
@@ -328,8 +328,8 @@ export class KeyReservations implements Rule, PeerListener {
     const ageMs = Math.max(0, this.#options.clock.monotonicMs() - own.arrivedMs);
     const numbers = [own.id, ageMs, own.tenant, Number(own.hasLeft)];
     const keys = own.keys.encode();
-    const words = [RESERVE, ...numbers.map(String), ...keys];
-    return keys[0].length > URGENT_BYTES_MAX ? [words] : [words, "urgent"];
+    const args = [RESERVE, ...numbers.map(String), ...keys];
+    return keys[0].length > URGENT_BYTES_MAX ? [args] : [args, "urgent"];
   }
 
   #list(): void {
@@ -339,13 +339,13 @@ export class KeyReservations implements Rule, PeerListener {
     this.#listedMs = clock.monotonicMs();
   }
 
-  #receive(from: NodeId, words: readonly Bytes[]): void {
-    if (words.length < 7) return;
-    const [id, ageMs, tenant, hasLeft] = words.slice(1, 5).map(Number);
+  #receive(from: NodeId, args: readonly Bytes[]): void {
+    if (args.length < 7) return;
+    const [id, ageMs, tenant, hasLeft] = args.slice(1, 5).map(Number);
     const known = this.#others.get(from) ?? [];
     if (known.some((each) => each.id === id)) return;
     const seenMs = this.#arrivalNow();
-    const keys = KeySet.decode(words.slice(5));
+    const keys = KeySet.decode(args.slice(5));
     known.push({ id, tenant, keys, arrivedMs: seenMs - ageMs, hasLeft: hasLeft === 1, seenMs });
     this.#others.set(from, known);
     this.#options.onChange();

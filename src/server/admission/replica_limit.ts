@@ -68,11 +68,11 @@ export class ReplicaLimit implements Rule {
   restricted(request: ClientRequest): ClientRequest | undefined {
     if (!this.isUnmet || !this.#isPlainScript(request)) return undefined;
     const { session, command, argv } = request;
-    const words = [`${command.name}_ro`, ...argv.slice(1)];
-    const read = resolve(words);
+    const args = [`${command.name}_ro`, ...argv.slice(1)];
+    const read = resolve(args);
     assert(!(read instanceof ErrorReply) && read.path === "read", "it takes the same arguments");
     const run: DataCommand["run"] = (...call) => runAsRead(read, ...call);
-    return requestOf(session, { ...read, name: command.name, run }, words);
+    return requestOf(session, { ...read, name: command.name, run }, args);
   }
 
   #isPlainScript(request: ClientRequest): boolean {

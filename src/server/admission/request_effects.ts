@@ -1,8 +1,8 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { countsAsWrite, type RunnableCommand } from "../../commands/command.ts";
 import type { ScriptSurroundings } from "../../commands/scripting/surroundings.ts";
-import { findCommand } from "../../commands/table.ts";
 import type { ClientRequest } from "../clients/request.ts";
+import { innerCommand } from "../entries/run_as.ts";
 import { promisesToRead } from "../reads/script_reads.ts";
 
 /**
@@ -15,23 +15,18 @@ export function addsData({ session: { transaction }, command, argv }: ClientRequ
 }
 
 function adds(command: RunnableCommand, argv: readonly Bytes[]): boolean {
-  const inner = command.name === "idempotent" ? findCommand(argv[3] ?? "") : command;
-  return inner?.denyOom === true;
+  return innerCommand(command, argv)?.denyOom === true;
 }
 
 /**
  * Whether a request counts as a write. A script does unless it declares `no-writes`, and an EXEC
  * does if it contains a write.
  */
-export function mayWrite(
-  scripting: ScriptSurroundings,
-  request: ClientRequest,
-): boolean {
+export function mayWrite(scripting: ScriptSurroundings, request: ClientRequest): boolean {
   const { session, command } = request;
   if (command.name === "exec") {
     return session.transaction?.commands.some(({ command, argv }) =>
-      command.path === "write" &&
-      !promisesToRead(scripting, { session, command, argv })
+      command.path === "write" && !promisesToRead(scripting, { session, command, argv })
     ) ?? false;
   }
   return countsAsWrite(command) && !promisesToRead(scripting, request);

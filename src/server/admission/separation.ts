@@ -90,8 +90,8 @@ export class SeparationRule implements Rule {
 
 /** Whether this is a read by which a backup or an export waits for earlier writes. */
 function precedesCopy({ command: { name }, argv }: ClientRequest): boolean {
-  const words = withoutUser(argv);
-  return name === "dbsize" || (name === "exists" && words.length === 2 && words[1] === "");
+  const args = withoutUser(argv);
+  return name === "dbsize" || (name === "exists" && args.length === 2 && args[1] === "");
 }
 
 function usesData({ command }: ClientRequest): boolean {

@@ -36,28 +36,22 @@ export interface WriteThrottleOptions {
  * the node allows before it stops proposing entries.
  */
 export class WriteThrottle implements Rule {
-  readonly #ops: WriteThrottleOptions["ops"];
-  readonly #unwritten: () => UnwrittenData;
-  readonly #takesData: () => boolean;
-  readonly #waiting: WaitQueue;
+  readonly #options: WriteThrottleOptions;
   /** The session that sent the latest large copy, such as COPY or SUNIONSTORE of large keys. */
   #copier: Session | undefined;
 
-  constructor({ ops, unwritten, takesData, waiting }: WriteThrottleOptions) {
-    this.#ops = ops;
-    this.#takesData = takesData;
-    this.#unwritten = unwritten;
-    this.#waiting = waiting;
+  constructor(options: WriteThrottleOptions) {
+    this.#options = options;
   }
 
   /** The number of clients that wait until their writes are in state.db. */
   get heldCount(): number {
-    return this.#waiting.count(FLUSH);
+    return this.#options.waiting.count(FLUSH);
   }
 
   /** Charges an applied command's unflushed changes to its session, if that is on this node. */
   applied(session: Session | undefined): void {
-    const unwritten = this.#unwritten();
+    const unwritten = this.#options.unwritten();
     const bytes = unwritten.endCommand();
     if (session !== undefined && bytes > 0) session.unwritten.add(bytes, unwritten);
   }
@@ -66,21 +60,22 @@ export class WriteThrottle implements Rule {
     const { session } = request;
     // Do not throttle on a full disk. Only deletions are accepted then, and the flush may need them
     // before it can catch up.
-    if (!writes(request) || !this.#takesData()) return "run";
-    const unwritten = this.#unwritten();
+    if (!writes(request) || !this.#options.takesData()) return "run";
+    const unwritten = this.#options.unwritten();
     const mustWait = copiesData(request.command, request.argv) && this.#isLargeCopy(request)
       ? this.#delaysCopy(session, unwritten)
       : unwritten.isMuch &&
         (session.unwritten.bytes(unwritten) > unwritten.reserveBytes * SHARE_MAX ||
           isBulkWrite(request));
-    return mustWait ? this.#waiting.add(FLUSH, session) : "run";
+    return mustWait ? this.#options.waiting.add(FLUSH, session) : "run";
   }
 
   /** Resumes the sessions that need not wait any more. Returns when to check again. */
   tick(nowMs: number): number {
     if (this.heldCount === 0) return Infinity;
-    const mustWait = (this.#unwritten().isMuch || this.#isCopying) && this.#takesData();
-    if (!mustWait) this.#waiting.release(FLUSH);
+    const { unwritten, takesData, waiting } = this.#options;
+    const mustWait = (unwritten().isMuch || this.#isCopying) && takesData();
+    if (!mustWait) waiting.release(FLUSH);
     return nowMs + PROMPT_CHECK_MS;
   }
 
@@ -98,8 +93,8 @@ export class WriteThrottle implements Rule {
   /** Whether the keys that a copying request names have more than BULK_WRITE_BYTES. */
   #isLargeCopy({ session: { db }, argv }: ClientRequest): boolean {
     let bytes = 0;
-    for (const word of argv.slice(1, ARGUMENTS_MAX)) {
-      const record = this.#ops.findWithoutUse(db, word);
+    for (const arg of argv.slice(1, ARGUMENTS_MAX)) {
+      const record = this.#options.ops.findWithoutUse(db, arg);
       if (record !== undefined) bytes += lengthOf(record) + record.size * ELEMENT_BYTES;
     }
     return bytes > BULK_WRITE_BYTES;
@@ -114,7 +109,7 @@ function isBulkWrite({ argv, bytes }: ClientRequest): boolean {
 /** Whether a request writes as much as it reads. */
 function copiesData(command: RunnableCommand, argv: readonly Bytes[]): boolean {
   if (command.path === "local" || command.copiesData === undefined) return false;
-  return command.copiesData === "always" || argv.some((word) => /^store(dist)?$/i.test(word));
+  return command.copiesData === "always" || argv.some((arg) => /^store(dist)?$/i.test(arg));
 }
 
 /** Whether a request changes data now. Commands after MULTI do so only with EXEC. */

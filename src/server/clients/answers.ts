@@ -152,18 +152,15 @@ export class Answers {
   runLocal(session: Session, command: LocalCommand, argv: readonly Bytes[]): boolean {
     const joins = session.mayJoin(command);
     const isEarly = !session.idle && !joins;
-    if (
-      isEarly && !(session.mayAnswerLater && (command.ignoresEarlierCommands || command.runsInTurn))
-    ) {
-      return false;
-    }
+    const mayRunEarly = command.ignoresEarlierCommands || command.runsInTurn;
+    if (isEarly && !(mayRunEarly && session.mayAnswerLater)) return false;
     session.lastActiveMs = this.nowMs;
     session.lastCommand = command.name;
     this.metrics.countRequest(session.traffic);
     const isSkipped = session.replyMode === "skip" && command.name !== "client|reply";
     if (session.replyMode === "skip") session.replyMode = "on";
     if (isEarly && command.runsInTurn) {
-      const bytes = argv.reduce((sum, word) => sum + word.length, 0);
+      const bytes = argv.reduce((sum, arg) => sum + arg.length, 0);
       session.runLater((refusal = session.tenant.isValid ? undefined : TENANT_REMOVED) => {
         if (refusal === undefined) this.#run(session, command, argv, isSkipped, deliverNow);
         else deliverNow(session, refusal);

@@ -1,11 +1,10 @@
-import { LISTED_NAME_BYTES } from "../../constants.ts";
 import type { ClientRequest } from "./request.ts";
 import type { RepeatedLines } from "../../base/repeated_lines.ts";
 import { memoryOf } from "../../commands/connection/client_info.ts";
 import type { Session } from "./session.ts";
 import { fieldsetsBytes } from "../../commands/hashes/import.ts";
 import { dropLargest } from "../memory/budget.ts";
-import { OUTPUT_CHUNK_BYTES } from "../../constants.ts";
+import { LISTED_NAME_BYTES, OUTPUT_CHUNK_BYTES } from "../../constants.ts";
 import { ARGUMENT_OVERHEAD_BYTES } from "../../resp/decoder.ts";
 
 /** The memory of a prefix of CLIENT TRACKING, besides its bytes. */
@@ -88,10 +87,10 @@ export class ClientMemory {
   /** Disconnects the clients with the most unread output, until that has shrunk by `bytes`. */
   shedOutput(bytes: number): void {
     const sizeOf = (session: Session) => session.outputBufferBytes;
-    const sessions = [...this.#sessions.values()].filter((each) =>
-      sizeOf(each) > OUTPUT_CHUNK_BYTES
-    );
-    this.#evict(sessions, sizeOf, Math.max(0, this.#evict(sessions, sizeOf, Infinity) - bytes));
+    const sessions = [...this.#sessions.values()]
+      .filter((each) => !each.closed && sizeOf(each) > OUTPUT_CHUNK_BYTES);
+    const totalBytes = sessions.reduce((sum, each) => sum + sizeOf(each), 0);
+    this.#evict(sessions, sizeOf, Math.max(0, totalBytes - bytes));
   }
 
   #measure(): void {

@@ -174,8 +174,8 @@ export class LogClock {
   heard({ logTimeMs, guessedIn }: ReportedTime, isFromLeader: boolean, hasLeader: boolean): void {
     const aheadMs = logTimeMs - this.#estimateMs();
     const isFaster = this.#isFromFollower && guessedIn === this.#guessedIn && aheadMs > EXACT_MS;
-    const counts = isFromLeader || (!hasLeader && (guessedIn > this.#guessedIn || isFaster));
-    if (this.#isKnown && !counts) return;
+    const isBetter = isFromLeader || (!hasLeader && (guessedIn > this.#guessedIn || isFaster));
+    if (this.#isKnown && !isBetter) return;
     // Ignore a report that was queued while this node was paused: it would revive expired keys.
     const isBehind = this.#isKnown && guessedIn === this.#guessedIn && aheadMs < -JUMP_MS;
     if (isBehind && this.#hasBacklog()) return;

@@ -92,13 +92,8 @@ export class LogPurger {
       : this.#lastPurgeable(diskState, users);
     if (target !== undefined || diskState === "ample") this.isTidy = false;
     if (target !== undefined) await this.purgeTo(target);
-    if (
-      diskState === "ample" ||
-      (diskState === "tight" && nowMs - this.#shrunkAtMs < SHRINK_INTERVAL_MS)
-    ) {
-      return;
-    }
-    this.#shrink(nowMs, isShort(diskState));
+    const isTooSoon = diskState === "tight" && nowMs - this.#shrunkAtMs < SHRINK_INTERVAL_MS;
+    if (diskState !== "ample" && !isTooSoon) this.#shrink(nowMs, isShort(diskState));
   }
 
   /** Purges the entries up to `meta`, once the state that covers them is durable. */
@@ -147,7 +142,7 @@ export class LogPurger {
    */
   #mark(timeMs: number): void {
     const { log, ops } = this.#storage;
-    const last = this.#marks.length > 0 ? this.#marks[this.#marks.length - 1] : undefined;
+    const last = this.#marks.at(-1);
     if (last !== undefined && log.endBytes - last.endBytes < this.#markBytes) return;
     if (ops.durable.index <= Math.max(log.snapshot.index, last?.meta.index ?? 0)) return;
     this.#marks.push({ meta: this.durable, endBytes: log.endBytes, timeMs });
@@ -214,13 +209,10 @@ export class LogPurger {
    */
   #limit(users: LogUsers, hardMax: number): number {
     const { log } = this.#storage;
-    let limit = Infinity;
     // Allow a snapshot to retain more. If the entries after it are purged during its transfer, the
     // whole state must be sent again. On a link that is faster than the writes, the log grows by
     // less than the size of the state during one transfer.
-    if (log.bytes < hardMax + this.#storage.stateBytes()) {
-      limit = users.snapshotHold();
-    }
+    let limit = log.bytes < hardMax + this.#storage.stateBytes() ? users.snapshotHold() : Infinity;
     if (log.bytes > hardMax) return limit;
     const { peers, configuration } = users.status();
     for (const { id, active, state, match } of peers) {

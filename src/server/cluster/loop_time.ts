@@ -168,7 +168,9 @@ export class Lag {
   /** Records a pause of the event loop, and starts a new period if one is due. */
   paused(durationMs: number, nowMs: number): void {
     if (nowMs - this.#periodStartMs >= PERIOD_MS) {
-      [this.#periodStartMs, this.#previous, this.#current] = [nowMs, this.#current, noDelays()];
+      this.#periodStartMs = nowMs;
+      this.#previous = this.#current;
+      this.#current = noDelays();
     }
     this.#note(Math.min(durationMs, PAUSE_MS_MAX), nowMs - durationMs, nowMs);
   }

@@ -76,6 +76,8 @@ export interface ClusterOptions {
 /** How long a request waits for a leader, and then for its commit. */
 const REQUEST_TIMEOUT_MS = 10_000;
 const RETRY_MS = 50;
+/** How often a request on the leader checks whether it has taken effect. */
+const POLL_MS = 5;
 /** How long a request for the leader's address waits. Many clients time out after a second. */
 const LEADER_WAIT_MS = 900;
 /** How often the leader checks whether a learner can be promoted. */
@@ -333,7 +335,7 @@ export class Cluster implements ClusterView {
       const missing = missingVoters(status, change, round);
       if (missing.length === 0) return undefined;
       if (group.monotonicMs() >= deadlineMs) return noMajorityText(change, missing, status);
-      await sleep(clock, 5);
+      await sleep(clock, POLL_MS);
     }
   }
 
@@ -394,12 +396,8 @@ export class Cluster implements ClusterView {
 
   /** Writes an audit line for a membership change that a node at this address has caused. */
   #audit(change: string, target: NodeId, address: string): void {
-    writeAuditLine(this.#options.logger, "info", "members changed", {
-      user: "(node)",
-      address,
-      change,
-      target,
-    });
+    const fields = { user: "(node)", address, change, target };
+    writeAuditLine(this.#options.logger, "info", "members changed", fields);
   }
 
   /** Whether this leader has heard from a member well after `sinceMs`. */
@@ -472,7 +470,7 @@ export class Cluster implements ClusterView {
         configuration.votersOutgoing.length === 0;
       if (isOver && isInEffect(change, configuration)) return { ok: true, id };
       if (!group.leadership.isLeader) break;
-      await sleep(this.#options.clock, 5);
+      await sleep(this.#options.clock, POLL_MS);
     }
     return { ok: false, error: UNCONFIRMED };
   }
@@ -527,7 +525,7 @@ export class Cluster implements ClusterView {
           error: "the transfer was aborted: the target did not catch up in time",
         };
       }
-      await sleep(this.#options.clock, 5);
+      await sleep(this.#options.clock, POLL_MS);
     }
     return { ok: false, error: UNCONFIRMED };
   }

@@ -159,11 +159,9 @@ export class DiskGuard implements LocalDisk {
     const { freeBytes } = this;
     if (diskState !== before) logger.debug("disk state changed", { diskState, freeBytes });
     if (isShort(diskState) === isShort(before)) return;
-    if (isShort(diskState)) {
-      logger.warn("disk nearly full: writes that add data are refused, deletions are accepted", {
-        freeBytes,
-      });
-    } else logger.info("disk has free space again: all writes are accepted", { freeBytes });
+    const warning = "disk nearly full: writes that add data are refused, deletions are accepted";
+    if (isShort(diskState)) logger.warn(warning, { freeBytes });
+    else logger.info("disk has free space again: all writes are accepted", { freeBytes });
   }
 
   /**

@@ -64,7 +64,7 @@ export class DiskSpace {
 
   constructor(options: DiskSpaceOptions) {
     this.#options = options;
-    this.#freeSpace = new ClusterFreeSpace({ localDisk: options.localDisk });
+    this.#freeSpace = new ClusterFreeSpace(options.localDisk);
   }
 
   /** The state of this node's disk. */

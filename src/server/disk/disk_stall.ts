@@ -51,12 +51,12 @@ export class DiskStall {
     else if (progress !== this.#progress || this.#sinceMs === Infinity) this.#sinceMs = nowMs;
     this.#progress = progress;
     const waitedMs = loopTime.listenedMs(this.#sinceMs, nowMs);
-    if (waitedMs > Math.max(DISK_STALL_MS, baseTimeoutMs) !== this.isStalled) {
+    const isStalled = waitedMs > Math.max(DISK_STALL_MS, baseTimeoutMs);
+    if (isStalled !== this.isStalled) {
       const { logger, deadlines } = this.#options;
-      this.isStalled = !this.isStalled;
-      if (this.isStalled) {
-        logger.error("the disk does not respond: clients are sent to other nodes");
-      } else logger.info("the disk responds again");
+      this.isStalled = isStalled;
+      if (isStalled) logger.error("the disk does not respond: clients are sent to other nodes");
+      else logger.info("the disk responds again");
       deadlines.review();
     }
     if (this.isStalled && role === "leader") this.#group.transferLeader(0);

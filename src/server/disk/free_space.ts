@@ -14,17 +14,13 @@ interface Report {
   readonly loggedBytes: number;
 }
 
-export interface ClusterFreeSpaceOptions {
-  readonly localDisk: Pick<LocalDisk, "spareBytes" | "loggedBytes">;
-}
-
 /**
  * Estimates the disk space that the cluster has left for commands. Every node tracks it, because
  * the clients of all nodes fill the same disks. Followers report their own free space. The leader
  * reports the space that a majority has, which is enough to commit.
  */
 export class ClusterFreeSpace {
-  readonly #options: ClusterFreeSpaceOptions;
+  readonly #localDisk: Pick<LocalDisk, "spareBytes" | "loggedBytes">;
   readonly #reported = new Map<NodeId, Report>();
   /** The space that a majority has, as the leader has reported or computed it. */
   #leader: Report | undefined;
@@ -32,20 +28,20 @@ export class ClusterFreeSpace {
   #isOwnNeeded = true;
   #reportedUnits = 0;
 
-  constructor(options: ClusterFreeSpaceOptions) {
-    this.#options = options;
+  constructor(localDisk: Pick<LocalDisk, "spareBytes" | "loggedBytes">) {
+    this.#localDisk = localDisk;
   }
 
   /** Whether there is space for commands of this size that are not in the log yet. */
   hasSpaceFor(bytes: number): boolean {
-    if (this.#isOwnNeeded && bytes >= this.#options.localDisk.spareBytes) return false;
+    if (this.#isOwnNeeded && bytes >= this.#localDisk.spareBytes) return false;
     return this.#leader === undefined || bytes < this.#left(this.#leader);
   }
 
   /** A node has reported its free space. */
   received(from: NodeId, units: number): void {
     const bytes = units > UNITS_MAX ? Infinity : (units - 1) * UNIT_BYTES;
-    this.#reported.set(from, { bytes, loggedBytes: this.#options.localDisk.loggedBytes });
+    this.#reported.set(from, { bytes, loggedBytes: this.#localDisk.loggedBytes });
   }
 
   disconnected(node: NodeId): void {
@@ -61,19 +57,19 @@ export class ClusterFreeSpace {
     }
     const { voters } = configuration;
     const all = voters.filter((voter) => voter === id || isConnected(voter)).map((voter) => {
-      if (voter === id) return this.#options.localDisk.spareBytes;
+      if (voter === id) return this.#localDisk.spareBytes;
       const report = this.#reported.get(voter);
       return report === undefined ? Infinity : this.#left(report);
     });
     // Without a connected majority, commands fail for that reason, and not for lack of space.
     const bytes = all.sort((a, b) => b - a)[Math.floor(voters.length / 2)] ?? Infinity;
-    this.#leader = { bytes, loggedBytes: this.#options.localDisk.loggedBytes };
+    this.#leader = { bytes, loggedBytes: this.#localDisk.loggedBytes };
   }
 
   /** The free space that this node reports, in `UNIT_BYTES`, plus one. */
   get units(): number {
     const ofMajority = this.#isOwnNeeded ? this.#leader?.bytes : undefined;
-    const bytes = ofMajority ?? this.#options.localDisk.spareBytes;
+    const bytes = ofMajority ?? this.#localDisk.spareBytes;
     return 1 + Math.max(0, Math.min(Math.floor(bytes / UNIT_BYTES), UNITS_MAX));
   }
 
@@ -88,6 +84,6 @@ export class ClusterFreeSpace {
 
   /** The reported space minus the log growth since the report, which is the same on each node. */
   #left({ bytes, loggedBytes }: Report): number {
-    return bytes - (this.#options.localDisk.loggedBytes - loggedBytes);
+    return bytes - (this.#localDisk.loggedBytes - loggedBytes);
   }
 }

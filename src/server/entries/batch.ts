@@ -214,9 +214,8 @@ export function batchTime(data: Uint8Array): BatchTime {
 export function decodeBatch(data: Uint8Array): Batch {
   const reader = new Reader(data);
   const { timeMs, wallAheadMs, seed, defersExpiry, segmentCount } = readHeader(reader);
-  let left = segmentCount;
   const segments: Segment[] = [];
-  for (; left > 0; left--) segments.push(readSegment(reader));
+  for (let left = segmentCount; left > 0; left--) segments.push(readSegment(reader));
   reader.end();
   return { timeMs, wallAheadMs, seed, defersExpiry, segments };
 }
@@ -298,12 +297,8 @@ function readSegment(reader: Reader): Segment {
     const first = reader.uint8();
     const db = first === WIDE_DATABASE ? reader.uint32() : first;
     const count = reader.uint32();
-    if (count < HAS_TICKET) commands.push({ db, argv: readArguments(reader, count) });
-    else {commands.push({
-        db,
-        argv: readArguments(reader, count - HAS_TICKET),
-        ticket: readTicket(reader),
-      });}
+    const argv = readArguments(reader, count < HAS_TICKET ? count : count - HAS_TICKET);
+    commands.push(count < HAS_TICKET ? { db, argv } : { db, argv, ticket: readTicket(reader) });
   }
   return { node, incarnation, firstSequence, commands };
 }

@@ -2,7 +2,7 @@ import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import type { Denial } from "../../commands/acl/denial.ts";
 import { NEW_USER } from "../../commands/acl/user.ts";
-import type { DataCommand, RunnableCommand } from "../../commands/command.ts";
+import type { Command, DataCommand, RunnableCommand } from "../../commands/command.ts";
 import type { DataContext } from "../../commands/data_context.ts";
 import { findCommand, resolve } from "../../commands/table.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
@@ -20,15 +20,23 @@ export const FULL_NAME = "\0full";
 /** `COUNTS_NAME, counts, argument …`: a script, in any of these forms, that may call PUBSUB. */
 export const COUNTS_NAME = "\0counts";
 
+/** The command that IDEMPOTENT wraps, if it is known; for any other request, its own command. */
+export function innerCommand(
+  command: RunnableCommand,
+  argv: readonly Bytes[],
+): Command | undefined {
+  return command.name === "idempotent" ? findCommand(argv[3] ?? "") : command;
+}
+
 /** Whether a request runs a script, whose effects its arguments do not show. */
 export function runsScript(command: RunnableCommand, argv: readonly Bytes[]): boolean {
-  const inner = command.name === "idempotent" ? findCommand(argv[3] ?? "") : command;
+  const inner = innerCommand(command, argv);
   return (inner?.path === "write" || inner?.path === "read") && inner.runsScript === true;
 }
 
 /** Whether a request other than a script checks its user's permissions while it runs. */
 export function checksUser(command: RunnableCommand, argv: readonly Bytes[]): boolean {
-  const inner = command.name === "idempotent" ? findCommand(argv[3] ?? "") : command;
+  const inner = innerCommand(command, argv);
   return inner?.path === "write" && inner.checksUser === true;
 }
 
@@ -47,8 +55,8 @@ export function withUser(user: Bytes | undefined, argv: readonly Bytes[]): reado
 }
 
 /** The inverse of `withUser`. */
-export function splitUser(words: readonly Bytes[]): { user?: Bytes; argv: readonly Bytes[] } {
-  return words[0] === AS_NAME ? { user: words[1], argv: words.slice(2) } : { argv: words };
+export function splitUser(args: readonly Bytes[]): { user?: Bytes; argv: readonly Bytes[] } {
+  return args[0] === AS_NAME ? { user: args[1], argv: args.slice(2) } : { argv: args };
 }
 
 /** Wraps a script so that its calls may not add data. */
@@ -60,9 +68,9 @@ export function asFull(
 }
 
 function runningFull(command: DataCommand): DataCommand {
-  const run = (context: DataContext, words: readonly Bytes[]) => {
+  const run = (context: DataContext, args: readonly Bytes[]) => {
     context.isFull = true;
-    const reply = command.run(context, words.slice(1));
+    const reply = command.run(context, args.slice(1));
     context.isFull = false;
     return reply;
   };
@@ -79,9 +87,9 @@ export function withCounts(
 }
 
 function runningWithCounts(command: DataCommand): DataCommand {
-  const run = (context: DataContext, words: readonly Bytes[]) => {
-    context.subscribers = JSON.parse(words[1]);
-    const reply = command.run(context, words.slice(2));
+  const run = (context: DataContext, args: readonly Bytes[]) => {
+    context.subscribers = JSON.parse(args[1]);
+    const reply = command.run(context, args.slice(2));
     context.subscribers = undefined;
     return reply;
   };
@@ -89,14 +97,14 @@ function runningWithCounts(command: DataCommand): DataCommand {
 }
 
 /** Resolves the arguments of a logged command, with or without the wrappers above. */
-export function resolveScript(words: readonly Bytes[]): RunnableCommand | ErrorReply {
-  if (words[0] === AS_NAME) return resolveAs(words);
-  if (words[0] === COUNTS_NAME) {
-    const command = resolveScript(words.slice(2));
+export function resolveScript(args: readonly Bytes[]): RunnableCommand | ErrorReply {
+  if (args[0] === AS_NAME) return resolveAs(args);
+  if (args[0] === COUNTS_NAME) {
+    const command = resolveScript(args.slice(2));
     return command instanceof ErrorReply ? command : runningWithCounts(command as DataCommand);
   }
-  if (words[0] !== FULL_NAME) return resolve(words);
-  const command = resolveScript(words.slice(1));
+  if (args[0] !== FULL_NAME) return resolve(args);
+  const command = resolveScript(args.slice(1));
   return command instanceof ErrorReply ? command : runningFull(command as DataCommand);
 }
 
@@ -112,22 +120,19 @@ export function asUser(
 ): readonly [DataCommand, readonly Bytes[]] {
   if (command.path === "read") {
     // Reads run on this node alone, and their context has no users.
-    const run = (context: DataContext, words: readonly Bytes[]) =>
-      session.restriction === undefined
-        ? command.run(context, words)
-        : runFor(context, command, words, {
-          name: session.user,
-          user: session.restriction,
-          refused,
-        });
+    const run = (context: DataContext, args: readonly Bytes[]) => {
+      const { user: name, restriction: user } = session;
+      if (user === undefined) return command.run(context, args);
+      return runFor(context, command, args, { name, user, refused });
+    };
     return [{ ...command, run }, argv];
   }
-  const run = (context: DataContext, words: readonly Bytes[]) => runAs(context, words, refused);
+  const run = (context: DataContext, args: readonly Bytes[]) => runAs(context, args, refused);
   return [{ ...command, run }, [AS_NAME, session.user, ...argv]];
 }
 
-function resolveAs(words: readonly Bytes[]): DataCommand | ErrorReply {
-  const command = resolve(words.slice(2));
+function resolveAs(args: readonly Bytes[]): DataCommand | ErrorReply {
+  const command = resolve(args.slice(2));
   if (command instanceof ErrorReply) return command;
   assert(command.path === "write", "a command that may write");
   // WaitingCommands checks the user.
@@ -137,15 +142,15 @@ function resolveAs(words: readonly Bytes[]): DataCommand | ErrorReply {
 
 function runAs(
   context: DataContext,
-  words: readonly Bytes[],
+  args: readonly Bytes[],
   refused?: (denial: Denial) => void,
 ): Reply {
-  const argv = words.slice(2);
+  const argv = args.slice(2);
   const command = resolve(argv);
   assert(!(command instanceof ErrorReply) && command.path === "write", "it was checked before");
   // A user that was deleted in the meantime has no permissions.
-  const user = context.users?.find(words[1]) ?? NEW_USER;
-  return runFor(context, command, argv, { name: words[1], user, refused });
+  const user = context.users?.find(args[1]) ?? NEW_USER;
+  return runFor(context, command, argv, { name: args[1], user, refused });
 }
 
 function runFor(

@@ -9,7 +9,7 @@ import { SharedMessages } from "./shared_messages.ts";
  * account frees as much as is needed to bring the pressure below `level` (see `LEVEL`), but never
  * shrinks below the fraction `keeps` of its limit.
  */
-const GIVES_WAY: readonly { name: AccountName; level: number; keeps: number }[] = [
+const SHRINK_ORDER: readonly { name: AccountName; level: number; keeps: number }[] = [
   { name: "documents", level: LEVEL.high, keeps: 0 },
   { name: "scripts", level: LEVEL.high, keeps: 0 },
   { name: "slowlog", level: LEVEL.high, keeps: 1 }, // drops the oldest entries
@@ -72,7 +72,7 @@ export interface Account {
  * Pressure is the use of the _margin_, the memory that the process tries to keep free. A `LEVEL` is
  * the fraction of the margin that is still free, so a smaller number means more pressure. At
  * `LEVEL.high`, the budget first forces a garbage collection (GC). If that frees too little,
- * `relieve` shrinks accounts in the order of `GIVES_WAY`.
+ * `relieve` shrinks accounts in the order of `SHRINK_ORDER`.
  *
  * A GC may run within a command, but the budget shrinks accounts only between commands. The GC
  * constants trade time spent in GC pauses against the risk of reaching the limit.
@@ -119,19 +119,16 @@ export class MemoryBudget {
 
   /** Without `process`, only the limits of the accounts apply. */
   constructor(plan: MemoryPlan, clock: Clock, process?: ProcessMemory) {
-    const { limits } = this.plan = plan;
+    this.plan = plan;
     this.gauge = new MemoryGauge(plan, clock, process);
     this.#clock = clock;
     this.#process = process;
-    const running = this.running = new ByteQueue(
-      clock,
-      () => limits.writes / (this.isShort ? 8 : 1),
-    );
+    const { limits } = plan;
+    const running = new ByteQueue(clock, () => limits.writes / (this.isShort ? 8 : 1));
     const isBusy = () => this.isShort || running.bytes > limits.writes;
-    const arriving = this.arriving = new ByteQueue(
-      clock,
-      () => limits.requests / (isBusy() ? 8 : 1),
-    );
+    const arriving = new ByteQueue(clock, () => limits.requests / (isBusy() ? 8 : 1));
+    this.running = running;
+    this.arriving = arriving;
     // The bytes that a stalled client has sent are charged to `clients` instead of `requests`.
     const stalledBytes = (bytesMax = Infinity) =>
       dropLargest(arriving.stalled, bytesMax, {
@@ -209,13 +206,13 @@ export class MemoryBudget {
     // Free more than the shortfall. Otherwise the next GC would start immediately.
     const spareBytes = GARBAGE_SHARE.margin * gauge.marginBytes;
     let freedBytes = this.#releasedBytes;
-    for (const { name, level, keeps } of GIVES_WAY) {
+    for (const { name, level, keeps } of SHRINK_ORDER) {
       // Only the accounts at `LEVEL.high` also make space for the announced allocation. Shrinking
       // the others disconnects clients, which is not justified for an allocation that can be
       // refused.
       const aheadBytes = level === LEVEL.high ? wantedBytes + spareBytes : 0;
-      const lackedBytes = gauge.at(level) + aheadBytes - freeBytes - freedBytes;
-      if (lackedBytes > 0) freedBytes += this.#take(name, lackedBytes + spareBytes, keeps);
+      const missingBytes = gauge.at(level) + aheadBytes - freeBytes - freedBytes;
+      if (missingBytes > 0) freedBytes += this.#take(name, missingBytes + spareBytes, keeps);
     }
     this.isShort = freeBytes + freedBytes < gauge.at(LEVEL.high);
     const isUrgent = freeBytes - wantedBytes < gauge.at(LEVEL.critical);
@@ -293,7 +290,7 @@ export class MemoryBudget {
     // Half of a large command's reserve is for its arguments, which stay in memory while it runs.
     let excessBytes = this.#heldBytes + gauge.reservedBytes() / 2 - heldBytes;
     if (gauge.read() > gauge.at(LEVEL.ceiling) + COMMAND_FACTOR * commandBytes) return;
-    for (const { name, level, keeps } of GIVES_WAY) {
+    for (const { name, level, keeps } of SHRINK_ORDER) {
       // A larger `level` is a lower pressure, so this skips the last resorts.
       if (level > LEVEL.last && HELD.includes(name)) {
         excessBytes -= this.#take(name, excessBytes, keeps);

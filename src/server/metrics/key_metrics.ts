@@ -33,21 +33,17 @@ interface AppliedCounts
 
 /** The metrics of the state machine and of the reads together. */
 export function keyMetricsOf(machine: AppliedCounts, reads: LookupCounts): KeyMetrics {
-  const { expiredKeys, expiredFields, expiredAtWrite, evictedKeys, lookups } = machine;
-  const hits = lookups.hits + reads.lookups.hits;
-  const misses = lookups.misses + reads.lookups.misses;
-  const { failures: defects } = machine.undo;
-  const { putBack: putBackElements, discarded: discardedElements } = machine.popCounts;
+  const { expiredKeys, expiredFields, expiredAtWrite, evictedKeys, lookups, popCounts } = machine;
   return {
     expiredKeys,
     expiredFields,
     expiredAtWrite,
     evictedKeys,
-    putBackElements,
-    discardedElements,
-    hits,
-    misses,
-    defects,
+    putBackElements: popCounts.putBack,
+    discardedElements: popCounts.discarded,
+    hits: lookups.hits + reads.lookups.hits,
+    misses: lookups.misses + reads.lookups.misses,
+    defects: machine.undo.failures,
   };
 }
 

@@ -55,6 +55,7 @@ export interface MetricFamily {
   readonly withoutCluster?: readonly Sample[];
 }
 
+/** `read` returns the only value of the family, or its samples, of which there may be none. */
 function family(
   type: MetricFamily["type"],
   name: string,
@@ -109,6 +110,11 @@ function byShard(
       .map(({ id }) => ({ labels: { shard: shortShardId(id) }, value: value(state, id) }));
 }
 
+/** A sample for each entry, with the entry's key as the value of `label`. */
+function samplesBy(label: string, values: Iterable<readonly [string | number, number]>): Sample[] {
+  return Array.from(values, ([key, value]) => ({ labels: { [label]: key }, value }));
+}
+
 const ROLES = ["leader", "follower", "candidate", "pre_candidate", "learner", "replica"];
 
 const OF_CLIENTS: readonly MetricFamily[] = [
@@ -135,8 +141,7 @@ const OF_CLIENTS: readonly MetricFamily[] = [
   counter(
     "errors_total",
     "Errors answered, by their code.",
-    ({ server }) =>
-      [...server.metrics.errors].map(([code, value]) => ({ labels: { code }, value })),
+    ({ server }) => samplesBy("code", server.metrics.errors),
   ),
   gauge("clients", "Open RESP connections.", ({ server }) => server.sessions.size),
   counter(
@@ -164,7 +169,7 @@ const OF_CLIENTS: readonly MetricFamily[] = [
   counter(
     "http_requests_total",
     "HTTP requests answered, by status code.",
-    ({ http }) => [...http?.answers ?? []].map(([code, value]) => ({ labels: { code }, value })),
+    ({ http }) => samplesBy("code", http?.answers ?? []),
   ),
   counter(
     "http_received_bytes_total",
@@ -194,8 +199,7 @@ const OF_RAFT: readonly MetricFamily[] = [
   gauge(
     "raft_role",
     "1 for the role that this node has.",
-    ({ cluster }) =>
-      ROLES.map((role) => ({ labels: { role }, value: role === cluster.role ? 1 : 0 })),
+    ({ cluster }) => samplesBy("role", ROLES.map((role) => [role, Number(role === cluster.role)])),
   ),
   gauge("raft_leader", "Node that leads; 0: unknown.", ({ raft }) => raft.leader),
   gauge("raft_commit_index", "Last entry known to be committed.", ({ raft }) => raft.commit),
@@ -253,34 +257,29 @@ const OF_RAFT: readonly MetricFamily[] = [
   gauge(
     "backup_age_seconds",
     "For how long the backup has lacked writes.",
-    ({ cluster: { backup } }) =>
-      backup?.ageMs === undefined ? [] : [{ value: backup.ageMs / 1000 }],
+    ({ cluster: { backup } }) => backup?.ageMs === undefined ? [] : backup.ageMs / 1000,
   ),
-  gauge(
-    "backup_index",
-    "Last entry in the backup.",
-    ({ cluster: { backup } }) => backup?.index === undefined ? [] : [{ value: backup.index }],
-  ),
+  gauge("backup_index", "Last entry in the backup.", ({ cluster }) => cluster.backup?.index ?? []),
   gauge(
     "backup_snapshot_time_seconds",
     "Time of day of the newest snapshot in the backup.",
     ({ cluster: { backup } }) =>
-      backup?.snapshotTimeMs === undefined ? [] : [{ value: backup.snapshotTimeMs / 1000 }],
+      backup?.snapshotTimeMs === undefined ? [] : backup.snapshotTimeMs / 1000,
   ),
   gauge(
     "backup_failures",
     "How often the last attempts to write the backup have failed.",
-    ({ cluster: { backup } }) => backup?.failures === undefined ? [] : [{ value: backup.failures }],
+    ({ cluster }) => cluster.backup?.failures ?? [],
   ),
   gauge(
     "verify_time_seconds",
     "Time of day at which the last verification began.",
-    ({ cluster: { verification: last } }) => last ? [{ value: last.timeMs / 1000 }] : [],
+    ({ cluster: { verification: last } }) => last ? last.timeMs / 1000 : [],
   ),
   gauge(
     "verify_ok",
     "1 if it found all members intact and equal.",
-    ({ cluster: { verification: last } }) => last ? [{ value: Number(last.result === "ok") }] : [],
+    ({ cluster: { verification: last } }) => last ? Number(last.result === "ok") : [],
   ),
   counter("snapshots_made_total", "Snapshots made.", ({ snapshots }) => snapshots.made),
   counter("snapshots_sent_total", "Snapshots sent to peers.", ({ snapshots }) => snapshots.sent),
@@ -351,11 +350,9 @@ const OF_STORAGE: readonly MetricFamily[] = [
   gauge(
     "data_bytes",
     "Size of the data as maxmemory counts it, by database.",
-    ({ group }) =>
-      group.ops.databases(DEFAULT_TENANT).map((db) => ({
-        labels: { db },
-        value: group.ops.usage.bytes(db),
-      })).filter(({ value }) => value > 0),
+    ({ group: { ops } }) =>
+      ops.databases(DEFAULT_TENANT).map((db) => ({ labels: { db }, value: ops.usage.bytes(db) }))
+        .filter(({ value }) => value > 0),
   ),
   gauge(
     "maxmemory_bytes",
@@ -488,16 +485,13 @@ const OF_PROCESS: readonly MetricFamily[] = [
     "memory_account_bytes",
     "Memory in use, by account.",
     ({ server }) =>
-      server.budget.usage.map(({ name, bytes }) => ({ labels: { account: name }, value: bytes })),
+      samplesBy("account", server.budget.usage.map((each) => [each.name, each.bytes])),
   ),
   gauge(
     "memory_account_max_bytes",
     "The limit of each account.",
     ({ server }) =>
-      server.budget.usage.map(({ name, bytesMax }) => ({
-        labels: { account: name },
-        value: bytesMax,
-      })),
+      samplesBy("account", server.budget.usage.map(({ name, bytesMax }) => [name, bytesMax])),
   ),
   counter(
     "memory_collections_total",
@@ -531,9 +525,8 @@ const OF_SHARDS: readonly MetricFamily[] = [
     "Slots in unfinished moves from or to this node's shard.",
     ({ group }) => {
       const moves = group.ops.shards.state.moves.filter((move) => !hasEnded(move));
-      return [...Map.groupBy(moves, ({ source, target }) => source + target).values()].map((
-        same,
-      ) => ({
+      const byRoute = Map.groupBy(moves, ({ source, target }) => source + target);
+      return [...byRoute.values()].map((same) => ({
         labels: { source: shortShardId(same[0].source), target: shortShardId(same[0].target) },
         value: countSlots(same.flatMap(({ slots }) => slots)),
       }));

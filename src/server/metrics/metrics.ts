@@ -31,6 +31,18 @@ const OTHER_CODES = "ERRORSTATS_OVERFLOW";
 /** Redis reports the largest buffers of the last eight seconds. */
 const RECENT_MS = 4000;
 
+/** The counters that `Metrics.sample` turns into rates. */
+const NOTHING_SAMPLED = {
+  commandsProcessed: 0,
+  turns: 0,
+  turnsMs: 0,
+  bytesIn: 0,
+  bytesOut: 0,
+  sourceBytesIn: 0,
+  replicaBytesOut: 0,
+};
+type SampledName = keyof typeof NOTHING_SAMPLED;
+
 /** Counters of this node since its start or the last CONFIG RESETSTAT. */
 export class Metrics {
   connectionsReceived = 0;
@@ -82,13 +94,8 @@ export class Metrics {
   /** The longest delay of a timer of the loop, milliseconds. */
   loopLateMsMax = 0;
   #sampledAtMs = 0;
-  #sampledCommands = 0;
-  #sampledTurns = 0;
-  #sampledTurnsMs = 0;
-  #sampledBytesIn = 0;
-  #sampledBytesOut = 0;
-  #sampledSourceBytesIn = 0;
-  #sampledReplicaBytesOut = 0;
+  /** The counters at that time. */
+  #sampled = { ...NOTHING_SAMPLED };
   readonly #commands = new Map<string, CommandMetrics>();
   readonly #errors = new Map<string, number>();
 
@@ -132,26 +139,19 @@ export class Metrics {
     if (passedMs < 1000) return;
     this.recentInputBytes.tick(nowMs);
     this.recentOutputBytes.tick(nowMs);
-    const commands = this.commandsProcessed - this.#sampledCommands;
-    this.operationsPerSecond = Math.round(commands * 1000 / passedMs);
-    this.bytesInPerSecond = (this.bytesIn - this.#sampledBytesIn) * 1000 / passedMs;
-    this.bytesOutPerSecond = (this.bytesOut - this.#sampledBytesOut) * 1000 / passedMs;
-    const sourceBytes = this.sourceBytesIn;
-    const replicaBytes = this.replicaBytesOut;
-    this.sourceBytesInPerSecond = (sourceBytes - this.#sampledSourceBytesIn) * 1000 / passedMs;
-    this.replicaBytesOutPerSecond = (replicaBytes - this.#sampledReplicaBytesOut) * 1000 /
-      passedMs;
-    const turns = this.turns - this.#sampledTurns;
-    this.turnsPerSecond = Math.round(turns * 1000 / passedMs);
-    this.recentTurnMs = (this.turnsMs - this.#sampledTurnsMs) / Math.max(1, turns);
-    this.#sampledTurns = this.turns;
-    this.#sampledTurnsMs = this.turnsMs;
+    const growthOf = (name: SampledName) => this[name] - this.#sampled[name];
+    const rateOf = (name: SampledName) => growthOf(name) * 1000 / passedMs;
+    this.operationsPerSecond = Math.round(rateOf("commandsProcessed"));
+    this.bytesInPerSecond = rateOf("bytesIn");
+    this.bytesOutPerSecond = rateOf("bytesOut");
+    this.sourceBytesInPerSecond = rateOf("sourceBytesIn");
+    this.replicaBytesOutPerSecond = rateOf("replicaBytesOut");
+    this.turnsPerSecond = Math.round(rateOf("turns"));
+    this.recentTurnMs = growthOf("turnsMs") / Math.max(1, growthOf("turns"));
     this.#sampledAtMs = nowMs;
-    this.#sampledCommands = this.commandsProcessed;
-    this.#sampledBytesIn = this.bytesIn;
-    this.#sampledBytesOut = this.bytesOut;
-    this.#sampledSourceBytesIn = sourceBytes;
-    this.#sampledReplicaBytesOut = replicaBytes;
+    for (const name of Object.keys(this.#sampled) as SampledName[]) {
+      this.#sampled[name] = this[name];
+    }
   }
 
   /** Counts a command that ran, its reply, how long it ran, and how long its client waited. */
@@ -208,24 +208,16 @@ export class Metrics {
     this.recentOutputBytes.reset();
     this.socketReads = 0;
     this.socketWrites = 0;
-    this.requests =
-      this.readsWithRequests =
-      this.turnsWithRequests =
-      this.#requestsAtTurn =
-        0;
-    this.turns =
-      this.turnsMs =
-      this.#sampledTurns =
-      this.#sampledTurnsMs =
-        0;
+    this.requests = 0;
+    this.readsWithRequests = 0;
+    this.turnsWithRequests = 0;
+    this.#requestsAtTurn = 0;
+    this.turns = 0;
+    this.turnsMs = 0;
     this.expiryMs = 0;
     this.sourceBytesIn = 0;
     this.replicaBytesOut = 0;
-    this.#sampledCommands = 0;
-    this.#sampledBytesIn = 0;
-    this.#sampledBytesOut = 0;
-    this.#sampledSourceBytesIn = 0;
-    this.#sampledReplicaBytesOut = 0;
+    this.#sampled = { ...NOTHING_SAMPLED };
     this.#commands.clear();
     this.#errors.clear();
   }

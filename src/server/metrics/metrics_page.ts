@@ -59,11 +59,8 @@ function histogramValues(name: string, labels: Value["labels"], histogram: Histo
   let below = 0;
   for (const [i, bound] of bounds.entries()) {
     below += counts[i];
-    values.push({
-      metricName: `${name}_bucket`,
-      labels: { ...labels, le: bound / 1000 },
-      value: below,
-    });
+    const le = bound / 1000;
+    values.push({ metricName: `${name}_bucket`, labels: { ...labels, le }, value: below });
   }
   values.push({ metricName: `${name}_bucket`, labels: { ...labels, le: "+Inf" }, value: count });
   values.push({ metricName: `${name}_sum`, labels, value: sum / 1000 });

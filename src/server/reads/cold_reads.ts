@@ -104,14 +104,8 @@ export class ColdReads {
     }
     const sinceMs = this.#options.clock.monotonicMs();
     const spentMs = earlierMs + sinceMs - (startMs ?? sinceMs);
-    this.#waiting.set(session, {
-      reads: [pending],
-      attempt,
-      first: pending,
-      stops,
-      spentMs,
-      sinceMs,
-    });
+    const reads = [pending];
+    this.#waiting.set(session, { reads, attempt, first: pending, stops, spentMs, sinceMs });
     return false;
   }
 

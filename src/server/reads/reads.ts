@@ -284,12 +284,8 @@ export class Reads {
     if (isLeader ? raft.readIndex(id) === undefined : link.requestReadIndex(leader, id)) {
       this.#gathered = [];
       this.#age.isToRenew = false;
-      this.#rounds.set(id, {
-        reads,
-        askedOf: isLeader ? 0 : leader,
-        askedMs: nowMs,
-        byLease: false,
-      });
+      const askedOf = isLeader ? 0 : leader;
+      this.#rounds.set(id, { reads, askedOf, askedMs: nowMs, byLease: false });
     }
   }
 

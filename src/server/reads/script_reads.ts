@@ -105,10 +105,10 @@ export function isScriptWithoutFlags(
   scripting: ScriptSurroundings,
   { session, command, argv: request }: Call,
 ): boolean {
-  const words = withoutUser(request);
+  const args = withoutUser(request);
   const [name, script] = command.name === "idempotent"
-    ? [words[3]?.toLowerCase(), words[4]]
-    : [command.name, words[1]];
+    ? [args[3]?.toLowerCase(), args[4]]
+    : [command.name, args[1]];
   if (name !== "evalsha" && name !== "eval" || script === undefined) return false;
   const text = name === "eval"
     ? script

@@ -67,8 +67,8 @@ export class ShortReads {
     this.#try(() => {
       const keys = read.argv.slice(1, read.command.name === "mget" ? undefined : 2);
       for (const key of keys) {
-        const { dataBytes = 0, size = 0, type } = this.#context.ops.findWithoutUse(read.db, key) ??
-          {};
+        const record = this.#context.ops.findWithoutUse(read.db, key);
+        const { dataBytes = 0, size = 0, type } = record ?? {};
         bytes += dataBytes + (type === "string" ? 0 : size * ELEMENT_BYTES);
       }
       const mayBePart = read.argv.length > 1 + keys.length;

@@ -26,54 +26,34 @@ import { Wakeups } from "./wakeups.ts";
 import { WorkLimit } from "./work_limit.ts";
 import type { ProxySessionCommands } from "../features/proxy_sessions/session_commands.ts";
 
-export interface CommandRunnerOptions {
+/** What the classes that apply an entry have in common. `StateMachine` builds all of it. */
+export interface MachineParts {
   readonly ops: RedisOperations;
   readonly metadata: Metadata;
   readonly context: DataContext;
   readonly local: LocalReplies;
   readonly steps: Steps;
   readonly limit: WorkLimit;
+  readonly pops: PopCommands;
+}
+
+export interface CommandRunnerOptions extends MachineParts {
   readonly timer: CallTimer;
   readonly pieces: Pieces;
   readonly refusals: Refusals;
   readonly waiting: WaitingCommands;
   readonly wakeups: Wakeups;
-  readonly pops: PopCommands;
   readonly proxySessions: ProxySessionCommands;
 }
 
 /** Applies one command of an entry, and answers its client if that is on this node. */
 export class CommandRunner {
-  readonly #ops: RedisOperations;
-  readonly #metadata: Metadata;
-  readonly #context: DataContext;
-  readonly #local: LocalReplies;
-  readonly #steps: Steps;
-  readonly #limit: WorkLimit;
-  readonly #timer: CallTimer;
-  readonly #pieces: Pieces;
-  readonly #refusals: Refusals;
-  readonly #waiting: WaitingCommands;
-  readonly #wakeups: Wakeups;
-  readonly #pops: PopCommands;
-  readonly #proxySessions: ProxySessionCommands;
+  readonly #parts: CommandRunnerOptions;
   /** The state of the shards that the tenants' limits were last checked for. */
   #shardState: RedisOperations["shards"]["state"] | undefined;
 
-  constructor(options: CommandRunnerOptions) {
-    this.#ops = options.ops;
-    this.#metadata = options.metadata;
-    this.#context = options.context;
-    this.#local = options.local;
-    this.#steps = options.steps;
-    this.#limit = options.limit;
-    this.#timer = options.timer;
-    this.#pieces = options.pieces;
-    this.#refusals = options.refusals;
-    this.#waiting = options.waiting;
-    this.#wakeups = options.wakeups;
-    this.#pops = options.pops;
-    this.#proxySessions = options.proxySessions;
+  constructor(parts: CommandRunnerOptions) {
+    this.#parts = parts;
   }
 
   /**
@@ -92,13 +72,12 @@ export class CommandRunner {
    * `Undo`). In those cases `pending` gets an error at the end.
    */
   apply(progress: EntryProgress, segment: Segment, at: number, isOwn: boolean): void {
+    const { ops, local, steps, timer, pieces, refusals, pops, proxySessions } = this.#parts;
     progress.position++;
     const sequence = segment.firstSequence + at;
-    const earlierFailure = this.#steps.next(progress);
-    const pending = isOwn
-      ? this.#steps.earlierClient(progress) ?? this.#local.settle(sequence)
-      : undefined;
-    const logged = this.#pieces.complete(segment.node, segment.commands[at], pending?.argv);
+    const earlierFailure = steps.next(progress);
+    const pending = isOwn ? steps.earlierClient(progress) ?? local.settle(sequence) : undefined;
+    const logged = pieces.complete(segment.node, segment.commands[at], pending?.argv);
     // Nothing runs for a chunk that completes no command, or for the empty command that replaces a
     // cancelled one.
     if (logged === undefined || logged.argv.length === 0) {
@@ -107,23 +86,23 @@ export class CommandRunner {
     }
     if (logged !== segment.commands[at]) {
       const joined = joinedIn(logged.argv);
-      this.#ops.work.joinedArguments = joined && new WeakRef(joined);
+      ops.work.joinedArguments = joined && new WeakRef(joined);
     }
 
     // A command from a proxy has a ticket, by which its proxy session rejects duplicates.
     const { ticket } = logged;
-    const record = ticket && this.#proxySessions.admit(ticket, logged.db);
+    const record = ticket && proxySessions.admit(ticket, logged.db);
     if (record instanceof ErrorReply) return pending && this.#giveUp(pending, record);
-
-    const failure = this.#refusals.before(logged, earlierFailure);
-    const isForClient = failure === undefined && !this.#steps.mustRunWithoutClient(progress);
+    const failure = refusals.before(logged, earlierFailure);
+    const isForClient = failure === undefined && !steps.mustRunWithoutClient(progress);
     const client = isForClient ? pending : undefined;
     let command = client?.command ?? resolveLogged(logged.argv);
     // Every node keeps the replies of a proxy session, because the session may move to any node.
     if (record !== undefined && client === undefined && !(command instanceof ErrorReply)) {
-      if (command.path === "read") this.#proxySessions.read(record, logged);
-      else command = this.#proxySessions.withoutClient(command, ticket!);
+      if (command.path === "read") proxySessions.read(record, logged);
+      else command = proxySessions.withoutClient(command, ticket!);
     }
+
     // A read is in the log only to order it with writes, so it runs only on its client's node.
     if (!(command instanceof ErrorReply) && (command.path === "write" || client !== undefined)) {
       this.#begin(progress, command, logged, client);
@@ -131,25 +110,22 @@ export class CommandRunner {
         (command.waiting === undefined
           ? this.#run(command, logged.argv)
           : this.#runBlocking(progress, command, logged, originOf(segment, sequence), client));
-      this.#steps.end(progress);
+      steps.end(progress);
       if (record !== undefined) {
-        const isHeld = this.#proxySessions.ran(
-          record,
-          command,
-          logged,
-          originOf(segment, sequence),
-          reply,
-        );
+        const origin = originOf(segment, sequence);
+        const isHeld = proxySessions.ran(record, command, logged, origin, reply);
         if (isHeld) client?.session.attempt?.holds(client);
       } else if (reply !== undefined && command.putBack !== undefined) {
-        this.#holdPopped(command, logged, originOf(segment, sequence), reply, client);
+        // Hold the elements that a pop has removed, so that they can be put back (pops/README.md).
+        const pop = { db: logged.db, argv: withoutUser(logged.argv) };
+        pops.popped(command, pop, originOf(segment, sequence), reply, client);
       }
       if (reply !== undefined && command.path === "write") this.#digest(progress, reply);
       this.#reportChanges(progress, command, logged.argv, client?.session);
       if (client !== undefined) {
         // A command that blocks has no reply yet.
-        if (reply !== undefined) this.#local.reply(client, reply, this.#timer.lap());
-        this.#local.ownMessages?.end();
+        if (reply !== undefined) local.reply(client, reply, timer.lap());
+        local.ownMessages?.end();
       }
       this.#wakeBlocked(progress, segment, client);
     }
@@ -163,28 +139,29 @@ export class CommandRunner {
     logged: BatchCommand,
     client: Pending | undefined,
   ): void {
-    const local = this.#local;
+    const { metadata, context, local, steps, limit } = this.#parts;
     const isWrite = command.path === "write";
     const session = client?.session;
-    const calls = session && this.#metadata.scripting.outlets.calls;
+    const calls = session && metadata.scripting.outlets.calls;
     if (session !== undefined) {
       local.ownMessages?.begin(session);
       if (calls !== undefined) calls.caller = session;
       if (this.#hasListener) local.notifications.beginChangesOf(session);
     }
-    this.#context.beginCommand(logged.db, !isWrite, session, calls);
-    this.#steps.begin(progress, client);
-    if (isWrite) this.#limit.begin(logged.argv, this.#context.tenant);
+    context.beginCommand(logged.db, !isWrite, session, calls);
+    steps.begin(progress, client);
+    if (isWrite) limit.begin(logged.argv, context.tenant);
   }
 
   #run(command: DataCommand, argv: readonly Bytes[]): Reply {
-    const { touchCount } = this.#metadata.changes.recorder;
+    const { ops, metadata, context, refusals } = this.#parts;
+    const { touchCount } = metadata.changes.recorder;
     try {
-      const reply = runClientCommand(this.#context, command, argv);
-      if (this.#ops.work.isCalibrated) this.#metadata.search.chargeWrite();
+      const reply = runClientCommand(context, command, argv);
+      if (ops.work.isCalibrated) metadata.search.chargeWrite();
       return reply;
     } catch (error) {
-      return this.#refusals.early(error, argv, touchCount);
+      return refusals.early(error, argv, touchCount);
     }
   }
 
@@ -197,15 +174,15 @@ export class CommandRunner {
     client: Pending | undefined,
   ): Reply | undefined {
     if (command.path === "read") return this.#readBlocking(client!, command);
-    const { touchCount } = this.#metadata.changes.recorder;
+    const { metadata, steps, refusals, waiting, local: { blocking } } = this.#parts;
+    const { touchCount } = metadata.changes.recorder;
     let reply: Reply | Waiting;
     try {
-      reply = this.#waiting.run(command, origin, logged);
+      reply = waiting.run(command, origin, logged);
     } catch (error) {
-      reply = this.#refusals.early(error, logged.argv, touchCount);
+      reply = refusals.early(error, logged.argv, touchCount);
     }
-    this.#steps.end(progress);
-    const { blocking } = this.#local;
+    steps.end(progress);
     if (reply instanceof Waiting) {
       if (client !== undefined) blocking.waits(origin.sequence, client, reply);
       return undefined;
@@ -218,25 +195,14 @@ export class CommandRunner {
   #readBlocking(pending: Pending, command: DataCommand): Reply | undefined {
     // No client waits for the reply.
     if (pending.isAbandoned || pending.session.closed) return null;
-    const reply = this.#local.blocking.read(this.#context, pending, command);
+    const reply = this.#parts.local.blocking.read(this.#parts.context, pending, command);
     if (reply === undefined) pending.session.loggedEnds();
     return reply;
   }
 
-  /** Holds the elements that a pop has removed, so that they can be put back (pops/README.md). */
-  #holdPopped(
-    command: DataCommand,
-    { db, argv }: BatchCommand,
-    origin: Origin,
-    reply: Reply,
-    client: Pending | undefined,
-  ): void {
-    this.#pops.popped(command, { db, argv: withoutUser(argv) }, origin, reply, client);
-  }
-
   /** Adds a write's reply to the checksum by which nodes detect that they have diverged. */
   #digest({ state }: EntryProgress, reply: Reply): void {
-    state.digest = digestReply(state.digest, reply, this.#context.version);
+    state.digest = digestReply(state.digest, reply, this.#parts.context.version);
   }
 
   /** Reports the changes of a finished command to everything that depends on them. */
@@ -246,35 +212,35 @@ export class CommandRunner {
     argv: readonly Bytes[],
     session: Session | undefined,
   ): void {
-    this.#local.applied(session);
-    this.#wakeups.endRefused(progress, argv[0]);
+    const { ops, metadata, local, wakeups } = this.#parts;
+    local.applied(session);
+    wakeups.endRefused(progress, argv[0]);
     // A slot move adds keys without any command of their tenants, so recheck the tenants' limits.
-    if (argv[0] === SHARD_NAME && this.#shardState !== this.#ops.shards.state) {
-      this.#shardState = this.#ops.shards.state;
-      for (const { id } of this.#metadata.tenants.all) this.#local.tenantWrites?.(id);
+    if (argv[0] === SHARD_NAME && this.#shardState !== ops.shards.state) {
+      this.#shardState = ops.shards.state;
+      for (const { id } of metadata.tenants.all) local.tenantWrites?.(id);
     }
-    const isWrapped = name === "idempotent";
-    const inner = isWrapped ? withoutUser(argv)[3].toLowerCase() : name;
-    this.#metadata.changes.recorder.endCommand(inner);
+    const inner = name === "idempotent" ? withoutUser(argv)[3].toLowerCase() : name;
+    metadata.changes.recorder.endCommand(inner);
   }
 
   /** Serves the blocked commands that waited for the changes of the last command. */
   #wakeBlocked(progress: EntryProgress, cause: Run, client: Pending | undefined): void {
-    if (this.#hasListener) this.#wakeups.serve(progress, cause);
+    if (this.#hasListener) this.#parts.wakeups.serve(progress, cause);
     // Reset even without a listener, so that no later change is attributed to this session.
-    if (client !== undefined) this.#local.notifications.beginChangesOf(undefined);
+    if (client !== undefined) this.#parts.local.notifications.beginChangesOf(undefined);
   }
 
   /** Whether anything listens for changes of keys, as blocked commands do. */
   get #hasListener(): boolean {
-    return this.#metadata.changes.recorder.listener !== undefined;
+    return this.#parts.metadata.changes.recorder.listener !== undefined;
   }
 
   /** Answers a command that produced no reply: it threw, was withdrawn, or lost its chunks. */
   #giveUp(pending: Pending, reply: Reply): void {
     if (pending.isAbandoned) return;
     pending.session.onGiveUp?.();
-    this.#local.reply(pending, reply, 0);
+    this.#parts.local.reply(pending, reply, 0);
   }
 }
 

@@ -135,31 +135,15 @@ export class StateMachine implements Applying {
       waiters,
       unblock: (waiter) => waiting.unblock(waiter),
     });
-    const refusals = new Refusals({ ops, metadata, context, limit, pops, local });
-    const wakeups = this.#wakeups = new Wakeups({
-      ops,
-      metadata,
-      context,
-      steps,
-      limit,
-      undo,
-      waiters,
-      waiting,
-      local,
-    });
+    const parts = { ops, metadata, context, local, steps, limit, pops };
+    const wakeups = this.#wakeups = new Wakeups({ ...parts, undo, waiters, waiting });
     this.#commands = new CommandRunner({
-      ops,
-      metadata,
-      context,
-      local,
-      steps,
-      limit,
+      ...parts,
       timer,
       pieces,
-      refusals,
+      refusals: new Refusals(parts),
       waiting,
       wakeups,
-      pops,
       proxySessions,
     });
   }

@@ -22,9 +22,9 @@ export class ForwardNotices {
   constructor(peers: Pick<PeerMessages, "on" | "send">) {
     this.#peers = peers;
     peers.on(DROPPED, () => this.wasDropped = true);
-    peers.on(WITHDRAWN, (from, words) => {
-      const numbers = new Set(words.slice(2).map(Number));
-      this.#withdrawn.set(from, { incarnation: Number(words[1]), numbers });
+    peers.on(WITHDRAWN, (from, args) => {
+      const numbers = new Set(args.slice(2).map(Number));
+      this.#withdrawn.set(from, { incarnation: Number(args[1]), numbers });
     });
   }
 

@@ -29,11 +29,7 @@ export class LargeCommands {
   readonly #mustWait: (bytes: number) => boolean;
 
   /** `mustWait`: whether a command of this size must wait for large commands of other nodes. */
-  constructor(
-    outbox: Outbox,
-    pieceBytes: number,
-    mustWait: (bytes: number) => boolean = () => false,
-  ) {
+  constructor(outbox: Outbox, pieceBytes: number, mustWait = (_bytes: number) => false) {
     this.#mustWait = mustWait;
     this.#outbox = outbox;
     this.#pieceBytes = pieceBytes;

@@ -127,7 +127,7 @@ export class LateKeys {
   #scanPage(): boolean {
     const { ops, writes } = this.#options;
     const db = this.#databases.at(-1)!;
-    const page = ops.sizeWithExpiry(db) + ops.size(db) === 0
+    const page = ops.size(db) + ops.sizeWithExpiry(db) === 0
       ? { cursor: 0, keys: [] }
       : ops.scan(db, this.#cursor, KEYS_PER_PAGE);
     let bytes = 0;

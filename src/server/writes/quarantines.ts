@@ -73,7 +73,10 @@ export class Quarantines {
     for (const { id, heardMs } of peers) {
       const follower = this.#followers.get(id);
       if (follower === undefined) continue;
-      if (heardMs > follower.heardMs) [follower.heardMs, follower.isSilent] = [heardMs, false];
+      if (heardMs > follower.heardMs) {
+        follower.heardMs = heardMs;
+        follower.isSilent = false;
+      }
       // Back off exponentially: on a slow link, each resend of a batch may itself cause the
       // silence.
       const limitMs = Math.max(AWAY_MS, baseTimeoutMs) * 2 ** follower.refusals;

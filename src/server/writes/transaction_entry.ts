@@ -24,13 +24,13 @@ export function encodeTransaction(
   watched: readonly WatchedKey[],
   writes: readonly BatchCommand[],
 ): Bytes[] {
-  const words: Bytes[] = [EXEC_NAME, path, String(watched.length)];
-  for (const { db, key, version } of watched) words.push(String(db), key, String(version));
+  const args: Bytes[] = [EXEC_NAME, path, String(watched.length)];
+  for (const { db, key, version } of watched) args.push(String(db), key, String(version));
   for (const { db, argv } of writes) {
-    words.push(String(db), String(argv.length));
-    for (let at = 0; at < argv.length; at++) words.push(argv[at]);
+    args.push(String(db), String(argv.length));
+    for (let at = 0; at < argv.length; at++) args.push(argv[at]);
   }
-  return words;
+  return args;
 }
 
 interface TransactionEntry {
@@ -38,16 +38,16 @@ interface TransactionEntry {
   readonly writes: readonly BatchCommand[];
 }
 
-export function decodeTransaction(words: readonly Bytes[]): TransactionEntry {
+export function decodeTransaction(args: readonly Bytes[]): TransactionEntry {
   const watched: WatchedKey[] = [];
   let at = 3;
-  for (let left = Number(words[2]); left > 0; left--, at += 3) {
-    watched.push({ db: Number(words[at]), key: words[at + 1], version: Number(words[at + 2]) });
+  for (let left = Number(args[2]); left > 0; left--, at += 3) {
+    watched.push({ db: Number(args[at]), key: args[at + 1], version: Number(args[at + 2]) });
   }
   const writes: BatchCommand[] = [];
-  while (at < words.length) {
-    const end = at + 2 + Number(words[at + 1]);
-    writes.push({ db: Number(words[at]), argv: words.slice(at + 2, end) });
+  while (at < args.length) {
+    const end = at + 2 + Number(args[at + 1]);
+    writes.push({ db: Number(args[at]), argv: args.slice(at + 2, end) });
     at = end;
   }
   return { watched, writes };
@@ -59,10 +59,10 @@ export function decodeTransaction(words: readonly Bytes[]): TransactionEntry {
  */
 export function runWrites(
   context: DataContext,
-  words: readonly Bytes[],
+  args: readonly Bytes[],
   between?: (replies: readonly Reply[]) => void,
 ): Reply {
-  const { watched, writes } = decodeTransaction(words);
+  const { watched, writes } = decodeTransaction(args);
   if (!areUnchanged(context, watched)) return NIL_ARRAY;
   const replies = new WrittenReplies();
   between?.(replies.all);
@@ -89,8 +89,8 @@ export const EXEC_STEP: DataCommand = { ...EXEC_WRITES, isStep: true };
 const EXEC_READS: DataCommand = { name: "exec", arity: -2, path: "read", run: () => NIL_ARRAY };
 
 /** Returns the command that runs a logged EXEC with these arguments. */
-export function resolveTransaction(words: readonly Bytes[]): DataCommand {
-  return words[1] === "read" ? EXEC_READS : EXEC_WRITES;
+export function resolveTransaction(args: readonly Bytes[]): DataCommand {
+  return args[1] === "read" ? EXEC_READS : EXEC_WRITES;
 }
 
 const TOO_LONG = err(

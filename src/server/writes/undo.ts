@@ -144,11 +144,7 @@ export class Undo {
    * Undoes a step that threw. The caller must then apply the entry again. Rethrows errors that are
    * not bugs, such as I/O errors. `refusal`: the reply to a step that exceeded a limit.
    */
-  threw(
-    step: Step,
-    error: unknown,
-    refusal = refusalOf(error),
-  ): void {
+  threw(step: Step, error: unknown, refusal = refusalOf(error)): void {
     // An exception during a replay is fatal: the step succeeded before, and its clients have their
     // replies.
     if (this.#replay.isActive) throw error;
@@ -175,8 +171,7 @@ export class Undo {
     if (this.#isLast(index, step)) this.#replay.end();
     const failed = this.#failed.get(index);
     if (failed === undefined) return undefined;
-    return failed.steps.get(step) ??
-      (step > failed.lastStep ? failed.rest : undefined);
+    return failed.steps.get(step) ?? (step > failed.lastStep ? failed.rest : undefined);
   }
 
   /** The command of this node's client that runs again in this step. */

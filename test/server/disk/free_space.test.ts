@@ -9,7 +9,7 @@ let space: ClusterFreeSpace;
 
 beforeEach(() => {
   Object.assign(localDisk, { spareBytes: 10 * MIB, loggedBytes: 0 });
-  space = new ClusterFreeSpace({ localDisk });
+  space = new ClusterFreeSpace(localDisk);
 });
 
 const tick = (leader: number, connected = reachable) => {
@@ -19,7 +19,7 @@ const tick = (leader: number, connected = reachable) => {
 
 /** What a node with this space reports. */
 function unitsOf(spareBytes: number): number {
-  const other = new ClusterFreeSpace({ localDisk: { spareBytes, loggedBytes: 0 } });
+  const other = new ClusterFreeSpace({ spareBytes, loggedBytes: 0 });
   other.tick(
     { id: 2, leader: 1, configuration: { voters: [] } } as unknown as RaftStatus,
     () => true,

@@ -72,7 +72,7 @@ export interface AccessControlOptions {
   /** Whether the startup options allow clients outside loopback without a password. */
   readonly isInsecure: boolean;
   readonly passwordAlias?: PasswordAlias;
-  readonly renamedCommands: RenamedCommands | undefined;
+  readonly renamedCommands?: RenamedCommands;
   /** The value of `enable-debug-command`. */
   readonly debugCommand: Bytes;
   readonly limits: Pick<Limits, "password" | "aclLogMax">;
@@ -360,12 +360,8 @@ export class AccessControl implements Rule {
       return [command, request];
     }
     const plain = argv === request ? command : resolve(argv) as typeof command;
-    const script = asUser(
-      session,
-      plain,
-      argv,
-      (denial) => this.note(session, denial, isScript ? "lua" : undefined),
-    );
+    const onDenied = (denial: Denial) => this.note(session, denial, isScript ? "lua" : undefined);
+    const script = asUser(session, plain, argv, onDenied);
     const hasCounts = request[0] === COUNTS_NAME;
     const marked = request[hasCounts ? 2 : 0] === FULL_NAME ? asFull(...script) : script;
     return hasCounts ? withCounts(request[1], ...marked) : marked;

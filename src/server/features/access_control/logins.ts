@@ -222,5 +222,5 @@ export function changesUsers({ command, argv }: Call): boolean {
 /** The parameters that a request sets. */
 function parametersOf({ name }: RunnableCommand, argv: readonly Bytes[]): Bytes[] {
   if (name !== "config|set") return [];
-  return argv.filter((_, at) => at >= 2 && at % 2 === 0).map((word) => word.toLowerCase());
+  return argv.filter((_, at) => at >= 2 && at % 2 === 0).map((arg) => arg.toLowerCase());
 }

@@ -7,15 +7,15 @@ import {
   SET_TOKEN_KEY,
   TOKEN_KEY_NAME,
 } from "../../../commands/acl/rest_token.ts";
-import type { DataCommand } from "../../../commands/command.ts";
 import { ErrorReply, type Reply } from "../../../resp/reply.ts";
 import type { SettingsTable } from "../../../storage/metadata/settings.ts";
+import type { RunStep } from "../../clients/inner_session.ts";
 import type { AccessControl, Origin } from "./access_control.ts";
 
 export interface RestTokensOptions {
   readonly access: AccessControl;
   readonly settings: SettingsTable;
-  readonly runStep: (command: DataCommand, argv: readonly Bytes[]) => Promise<Reply>;
+  readonly runStep: RunStep;
 }
 
 /** Issues and verifies the tokens of ACL RESTTOKEN. A token is valid as long as its password is. */

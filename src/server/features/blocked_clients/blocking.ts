@@ -25,7 +25,9 @@ import { withArguments } from "../../clients/request.ts";
 import type { OwnPops } from "../pops/own_pops.ts";
 import { IdleWorkers, TIMEOUT_INTERVAL_MS } from "./idle_workers.ts";
 
-const UNBLOCKED = new ErrorReply("UNBLOCKED client unblocked via CLIENT UNBLOCK");
+export const UNBLOCKED: ErrorReply = new ErrorReply(
+  "UNBLOCKED client unblocked via CLIENT UNBLOCK",
+);
 /** The reply of an unblocked client. STOPPING is not sent: the connection closes instead. */
 const REPLIES: Readonly<Record<Ending, Reply>> = {
   timeout: NIL_ARRAY,
@@ -183,8 +185,8 @@ export class Blocking implements LocalBlocking {
     if (heldAs === "session") session?.attempt?.holds(client!.pending);
     else if (heldAs !== undefined) pops.replies(sequence, isGiven ? client.pending : undefined);
     else if (!isGiven && client !== undefined && !mayMove) {
-      const words = commandOf(waiter).putBack?.(argv, reply);
-      if (words !== undefined) this.#send(client, words, db);
+      const args = commandOf(waiter).putBack?.(argv, reply);
+      if (args !== undefined) this.#send(client, args, db);
     }
     const isWithheld = refusal !== undefined && !(reply instanceof ErrorReply);
     const answer = isWithheld ? unknownOutcome(`The reply is withheld: ${refusal.text}`) : refusal;
@@ -223,15 +225,15 @@ export class Blocking implements LocalBlocking {
     if (client.pending.ticket !== undefined) return this.#leaveLog(waiter.sequence, NOT_DONE);
     client.isDropped = true;
     const { position, sequence, keys, user, argv } = waiter;
-    const words = [REWAIT_NAME, String(position), String(sequence), String(keys.length)];
-    this.#send(client, [...words, ...keys, ...withUser(user, argv)], waiter.db);
+    const args = [REWAIT_NAME, String(position), String(sequence), String(keys.length)];
+    this.#send(client, [...args, ...keys, ...withUser(user, argv)], waiter.db);
   }
 
   rewaited(from: number, to: number): void {
     const client = this.#inLog.get(from);
-    // A retry that was in progress has missed the dropped command, so schedule another.
-    if (client?.retry !== undefined) this.#planRetry(client, RETRY_MS_MIN);
     if (client === undefined) return;
+    // A retry that was in progress has missed the dropped command, so schedule another.
+    if (client.retry !== undefined) this.#planRetry(client, RETRY_MS_MIN);
     this.#inLog.delete(from);
     client.isDropped = false;
     client.id = to;
@@ -393,7 +395,7 @@ export class Blocking implements LocalBlocking {
         // A client that is gone gets no reply.
         if (kind === "gone") client.isOver = true;
         return new Promise((settle) => {
-          if (this.#inLog.has(client.id) && this.#inLog.get(client.id) === client) {
+          if (this.#inLog.get(client.id) === client) {
             this.#cancel(client, kind, settle);
           } else {
             end(kind);
@@ -405,24 +407,19 @@ export class Blocking implements LocalBlocking {
     const waitedMs = session.attempt?.blocks() || this.idleWorkers.waitedMs(session);
     if (timeoutMs > 0) {
       const isShared = timeoutMs >= TIMEOUT_INTERVAL_MS && this.#inLog.get(client.id) === client;
-      this.#plan(
-        client,
-        Math.max(1, Math.ceil(timeoutMs - waitedMs)),
-        () => {
-          if (isShared) {
-            client.timer = this.idleWorkers.timeOut(() => end("timeout")) ?? client.timer;
-          } else end("timeout");
-        },
-      );
+      this.#startTimeout(client, Math.max(1, Math.ceil(timeoutMs - waitedMs)), () => {
+        if (!isShared) return end("timeout");
+        client.timer = this.idleWorkers.timeOut(() => end("timeout")) ?? client.timer;
+      });
     }
     if (session.inputEnded) session.close(true);
     else if (session.isFinishing) end("close");
   }
 
-  #plan(client: BlockedClient, timeoutMs: number, expire: () => void): void {
+  #startTimeout(client: BlockedClient, timeoutMs: number, expire: () => void): void {
     const delayMs = Math.min(timeoutMs, TIMER_MS_MAX);
     client.timer = this.#options.clock.after(delayMs, () => {
-      if (timeoutMs > delayMs) this.#plan(client, timeoutMs - delayMs, expire);
+      if (timeoutMs > delayMs) this.#startTimeout(client, timeoutMs - delayMs, expire);
       else expire();
     });
   }

@@ -116,7 +116,7 @@ export class IdleWorkers implements TouchListener {
     if (last === undefined) return false;
     this.#timedOut.delete(session);
     return !session.inputEnded && !session.isFinishing && last.db === db &&
-      last.argv.length === argv.length && last.argv.every((word, at) => word === argv[at]);
+      last.argv.length === argv.length && last.argv.every((arg, at) => arg === argv[at]);
   }
 
   /**

@@ -5,8 +5,8 @@ import { holdersHere } from "../../cluster/log_holders.ts";
 import type { RaftGroup } from "../../group.ts";
 import type { Ending, Session } from "../../clients/session.ts";
 import type { WaitAofArguments } from "../../../commands/local_context.ts";
+import { UNBLOCKED } from "./blocking.ts";
 
-const UNBLOCKED = new ErrorReply("UNBLOCKED client unblocked via CLIENT UNBLOCK");
 /** The polling interval if this node is the leader. */
 const POLL_MS = 10;
 /** The polling interval if this node must ask the leader. */

@@ -223,9 +223,9 @@ export class Waiters implements TouchListener {
   }
 
   #enterCondition(waiter: Waiter): void {
-    const words = waitingOf(waiter).condition?.(waiter.argv);
-    if (words === undefined) return;
-    const name = encodeArguments(withUser(waiter.user, [String(waiter.db), ...words]));
+    const args = waitingOf(waiter).condition?.(waiter.argv);
+    if (args === undefined) return;
+    const name = encodeArguments(withUser(waiter.user, [String(waiter.db), ...args]));
     const condition = this.#conditions.get(name) ?? { name, count: 0 };
     condition.count++;
     this.#conditions.set(name, condition);
@@ -349,7 +349,7 @@ function tryAgain(
 
 function isSameCommand({ db, argv }: Waiter, other: Waiter): boolean {
   return db === other.db && argv.length === other.argv.length &&
-    argv.every((word, at) => word === other.argv[at]);
+    argv.every((arg, at) => arg === other.argv[at]);
 }
 
 /** The index of `position` in a queue, or the index where it belongs. */
@@ -374,16 +374,8 @@ function encodeWaiter({ node, incarnation, sequence, db, user, argv, keys }: Wai
 }
 
 function decodeWaiter(position: number, data: Bytes): Waiter {
-  const words = decodeArguments(toBuffer(data));
-  const [node, incarnation, sequence, db, keyCount] = words.slice(0, 5).map(Number);
-  const keys = words.slice(5, 5 + keyCount);
-  return {
-    position,
-    node,
-    incarnation,
-    sequence,
-    db,
-    keys,
-    ...splitUser(words.slice(5 + keyCount)),
-  };
+  const args = decodeArguments(toBuffer(data));
+  const [node, incarnation, sequence, db, keyCount] = args.splice(0, 5).map(Number);
+  const keys = args.splice(0, keyCount);
+  return { position, node, incarnation, sequence, db, keys, ...splitUser(args) };
 }

@@ -189,13 +189,11 @@ export class WaitingCommands {
     if (this.#isLocal(waiter)) this.#local.dropped(waiter);
   }
 
-  #cancel({ node, incarnation }: Origin, argv: readonly Bytes[]): Reply {
+  #cancel(origin: Origin, argv: readonly Bytes[]): Reply {
     const sequence = Number(argv[1]);
-    const waiter = this.#waiters.find(node, incarnation, sequence);
+    const waiter = this.#waiters.find(origin.node, origin.incarnation, sequence);
     if (waiter !== undefined) this.#waiters.remove(waiter);
-    if (this.#isLocal({ node, incarnation })) {
-      this.#local.cancelled(sequence, waiter !== undefined);
-    }
+    if (this.#isLocal(origin)) this.#local.cancelled(sequence, waiter !== undefined);
     return waiter === undefined ? 0 : 1;
   }
 
@@ -227,14 +225,8 @@ export class WaitingCommands {
   #rewait(origin: Origin, db: number, argv: readonly Bytes[]): Reply {
     const [position, from, keyCount] = argv.slice(1, 4).map(Number);
     const keys = argv.slice(4, 4 + keyCount);
-    const waiter: Waiter = {
-      ...origin,
-      position,
-      db,
-      keys,
-      ...splitUser(argv.slice(4 + keyCount)),
-    };
-    this.#waiters.add(waiter);
+    const request = splitUser(argv.slice(4 + keyCount));
+    this.#waiters.add({ ...origin, position, db, keys, ...request });
     if (this.#isLocal(origin)) this.#local.rewaited(from, origin.sequence);
     // Data may have arrived while the command was dropped, so treat its keys as changed.
     for (const key of keys) this.#waiters.touched("set", db, key);
@@ -277,7 +269,7 @@ export function resolveWaiting(name: Bytes): DataCommand | undefined {
 
 /** Builds a DROP_NAME command. `before`: by node, the incarnation below which to drop. */
 export function dropWords(before: ReadonlyMap<number, number>): Bytes[] {
-  const words: Bytes[] = [DROP_NAME];
-  for (const [node, incarnation] of before) words.push(String(node), String(incarnation));
-  return words;
+  const args: Bytes[] = [DROP_NAME];
+  for (const [node, incarnation] of before) args.push(String(node), String(incarnation));
+  return args;
 }

@@ -77,9 +77,33 @@ export class ColdWrites implements Rule {
     return this.#waiting.get(session)?.commands ?? [];
   }
 
-  /** Sends a command, once its data are loaded and the earlier ones of its session are sent. */
-  take(pending: Pending): void {
-    this.#take(pending, undefined);
+  /**
+   * Sends a command, once its data are loaded and the earlier ones of its session are sent.
+   * `earlier`: the attempt that has already loaded some of the data.
+   */
+
+  take(pending: Pending, earlier?: Attempt): void {
+    const { ops, clock, send } = this.#options;
+    const { session, command, bytes } = pending;
+    let waiting = this.#waiting.get(session);
+    // Internal commands never wait, because they must keep their order across sessions.
+    const mayWait = ops.misses.isSlow && !(session instanceof InnerSession) &&
+      this.#bytes + bytes <= WAITING_BYTES_MAX && !watchesMissingKey(pending);
+    if (!mayWait) {
+      if (waiting !== undefined) this.#end(session, waiting).forEach(send);
+      return send(pending);
+    }
+    const attempt = waiting?.attempt ?? earlier ?? this.#attemptOf(session);
+    if (waiting === undefined || attempt.isReusable) loadData(attempt, ops, pending, command);
+    if (waiting === undefined) {
+      if (!attempt.isWaiting) return send(pending);
+      waiting = { commands: [], bytes: 0, attempt, sinceMs: clock.monotonicMs() };
+      this.#waiting.set(session, waiting);
+      if (this.#waiting.size === 1) this.#options.rulesChanged();
+    }
+    waiting.commands.push(pending);
+    waiting.bytes += bytes;
+    this.#bytes += bytes;
   }
 
   /** Call when CLIENT PAUSE begins or ends. Waiting writes are paused too, and do not time out. */
@@ -106,7 +130,7 @@ export class ColdWrites implements Rule {
       if (waiting === undefined || waiting.attempt.isWaiting || this.#paused.has(session)) continue;
       const { attempt } = waiting;
       for (const [at, pending] of this.#end(session, waiting).entries()) {
-        this.#take(pending, at === 0 || attempt.isReusable ? attempt : undefined);
+        this.take(pending, at === 0 || attempt.isReusable ? attempt : undefined);
       }
     }
   }
@@ -122,30 +146,6 @@ export class ColdWrites implements Rule {
         this.#options.giveUp(pending, DISK_READ_TIMEOUT);
       }
     }
-  }
-
-  #take(pending: Pending, earlier: Attempt | undefined): void {
-    const { ops, clock, send } = this.#options;
-    const { session, command, bytes } = pending;
-    let waiting = this.#waiting.get(session);
-    // Internal commands never wait, because they must keep their order across sessions.
-    const mayWait = ops.misses.isSlow && !(session instanceof InnerSession) &&
-      this.#bytes + bytes <= WAITING_BYTES_MAX && !watchesMissingKey(pending);
-    if (!mayWait) {
-      if (waiting !== undefined) this.#end(session, waiting).forEach(send);
-      return send(pending);
-    }
-    const attempt = waiting?.attempt ?? earlier ?? this.#attemptOf(session);
-    if (waiting === undefined || attempt.isReusable) loadData(attempt, ops, pending, command);
-    if (waiting === undefined) {
-      if (!attempt.isWaiting) return send(pending);
-      waiting = { commands: [], bytes: 0, attempt, sinceMs: clock.monotonicMs() };
-      this.#waiting.set(session, waiting);
-      if (this.#waiting.size === 1) this.#options.rulesChanged();
-    }
-    waiting.commands.push(pending);
-    waiting.bytes += bytes;
-    this.#bytes += bytes;
   }
 
   /** Ends the wait of a session, and returns its commands. */

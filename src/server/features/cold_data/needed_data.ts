@@ -57,9 +57,9 @@ function loadLogged(round: Round, { db, argv }: BatchCommand, command?: DataComm
   } else if (argv[0] === EVICT_NAME) {
     for (let at = 1; at < argv.length; at += 3) round.loadKey(+argv[at], argv[at + 1]);
   } else {
-    const words = withoutUser(argv);
-    const resolved = command ?? resolveLogged(words);
-    if (!(resolved instanceof ErrorReply)) loadCommand(round, { db, argv: words }, resolved);
+    const args = withoutUser(argv);
+    const resolved = command ?? resolveLogged(args);
+    if (!(resolved instanceof ErrorReply)) loadCommand(round, { db, argv: args }, resolved);
   }
 }
 

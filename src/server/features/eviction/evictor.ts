@@ -106,25 +106,25 @@ export class Evictor {
       this.#freeShare = FREE_SHARE;
     }
     const { writes, clock, raft, levels } = this.#options;
-    const words: Bytes[] = [];
+    const args: Bytes[] = [];
     const exceeded = this.#exceeded();
     if (exceeded.length === 0) return;
     const startMs = clock.monotonicMs();
     const endMs = startMs + Math.min(STEP_MS_MAX, STEP_MS * (this.#freeShare / FREE_SHARE) ** 2);
     this.#reads.run(() => {
-      for (const limit of exceeded) this.#choose(limit, words, endMs);
+      for (const limit of exceeded) this.#choose(limit, args, endMs);
     });
     this.workedMs += clock.monotonicMs() - startMs;
     // Rotate the tenants, because the first one may fill the whole entry.
     if (exceeded.length > 1 && this.#limits.watched.delete(exceeded[0].tenant)) {
       this.#limits.watch(exceeded[0].tenant);
     }
-    if (words.length === 0) return;
+    if (args.length === 0) return;
     this.#freeShare = this.#options.isAwaited()
       ? Math.min(FREE_SHARE_MAX, this.#freeShare * 2)
       : Math.max(FREE_SHARE, this.#freeShare * 0.9);
     const inMemory = exceeded.every(({ tenant }) => levels.durabilityOf(tenant) === "memory");
-    if (writes.proposeOwn([EVICT_NAME, ...words], inMemory)) {
+    if (writes.proposeOwn([EVICT_NAME, ...args], inMemory)) {
       this.#index = raft.status().lastIndex;
     }
   }
@@ -150,15 +150,15 @@ export class Evictor {
     return this.#limits.usedBytes(limit, inProgress - freed) - (limit.maxBytes - keptFree);
   }
 
-  /** Adds keys to `words` until their deletion makes enough space. */
-  #choose(limit: DataLimit, words: Bytes[], endMs: number): void {
+  /** Adds keys to `args` until their deletion makes enough space. */
+  #choose(limit: DataLimit, args: Bytes[], endMs: number): void {
     const { ops, clock } = this.#options;
     const databases = this.#limits.databasesOf(limit);
     const chosen = new Map(databases.map((db) => [db, new Set<string>()]));
     let bytes = 0;
     let freed = 0;
     while (
-      this.#excess(limit, freed) > 0 && words.length < 3 * KEYS_PER_ENTRY &&
+      this.#excess(limit, freed) > 0 && args.length < 3 * KEYS_PER_ENTRY &&
       bytes < NAME_BYTES_PER_ENTRY
     ) {
       const db = this.#drawDatabase(databases);
@@ -169,7 +169,7 @@ export class Evictor {
         .next(ops.usage.sampler(db), policy, this.#limits.samples, keys);
       if (victim === undefined) return;
       keys.add(victim.key);
-      words.push(String(db), victim.key, String(victim.version));
+      args.push(String(db), victim.key, String(victim.version));
       freed += victim.bytes;
       bytes += victim.key.length;
       if (clock.monotonicMs() >= endMs) return;

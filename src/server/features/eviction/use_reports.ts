@@ -27,8 +27,7 @@ export class UseReports {
 
   /** Sends the reads since the last call. */
   send(): void {
-    const use = this.#ops.usage.use;
-    if (use === undefined) return;
+    const { use } = this.#ops.usage;
     use.isReported = use.isKept && this.#nodes.size > 0;
     const hashes = use.takeReads();
     if (hashes.length === 0) return;

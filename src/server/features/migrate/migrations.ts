@@ -128,7 +128,7 @@ class Migration {
    * Sends keys, and deletes those that the target has. Returns false if the migration must stop.
    */
   async #move(dumped: readonly DumpedKey[]): Promise<boolean> {
-    const { replies, failed } = await this.#restore(dumped) ?? { replies: [], failed: undefined };
+    const { replies, failed } = await this.#restore(dumped) ?? { replies: [] };
     const taken = dumped.filter((_, i) => i < replies.length && isOk(replies[i]));
     const refusal = replies.find((reply) => !isOk(reply));
     if (refusal !== undefined) this.#fail(refusedBy(refusal));
@@ -139,10 +139,12 @@ class Migration {
 
   /** The replies to RESTORE; undefined if it failed before the first was sent. */
   async #restore(dumped: readonly DumpedKey[]): Promise<Exchange | undefined> {
-    const kept = this.#connections.takeIdle(this.#request);
-    // The target may have closed a connection that was idle.
-    const attempt = kept && await this.#restoreOver(kept, dumped);
-    if (attempt !== "gone" && kept !== undefined) return attempt;
+    const idle = this.#connections.takeIdle(this.#request);
+    if (idle !== undefined) {
+      const exchange = await this.#restoreOver(idle, dumped);
+      // The target may have closed a connection that was idle.
+      if (exchange !== "gone") return exchange;
+    }
     const fresh = await this.#connections.open(this.#request);
     if (fresh === undefined) {
       this.#fail(CANNOT_CONNECT);

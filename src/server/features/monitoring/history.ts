@@ -36,26 +36,14 @@ export const METRIC_NAMES = [
   "freeBytes",
 ] as const;
 
-/** Counters that only grow, until they are reset. */
-export type Counters = Readonly<
-  Record<
-    | "reads"
-    | "writes"
-    | "others"
-    | "fsyncs"
-    | "fsyncMs"
-    | "hits"
-    | "misses"
-    | "bytesIn"
-    | "bytesOut"
-    | "expired"
-    | "errors",
-    number
-  >
->;
 /** Instantaneous values. */
 export type Gauges = Readonly<
   Record<"clients" | "keys" | "dataBytes" | "memoryBytes" | "loopLateMs" | "freeBytes", number>
+>;
+
+/** All other metrics, except for the percentiles. They only grow, until they are reset. */
+export type Counters = Readonly<
+  Record<Exclude<typeof METRIC_NAMES[number], keyof Gauges | "p50" | "p99">, number>
 >;
 
 /** What is sampled. */
@@ -86,10 +74,8 @@ class Rows {
     for (let i = Math.max(0, this.#count - ROWS_MAX); i < this.#count; i++) {
       const at = i % ROWS_MAX;
       if (this.#times[at] <= time) continue;
-      const values = this.#values.subarray(
-        at * METRIC_NAMES.length,
-        (at + 1) * METRIC_NAMES.length,
-      );
+      const start = at * METRIC_NAMES.length;
+      const values = this.#values.subarray(start, start + METRIC_NAMES.length);
       rows.push([this.#times[at], ...Array.from(values, rounded)]);
     }
     return rows;

@@ -13,6 +13,7 @@ import type {
 } from "../../../commands/server/hot_keys_view.ts";
 import { encodeReply } from "../../../resp/encoder.ts";
 import type { Reply } from "../../../resp/reply.ts";
+import { requestBytes } from "../replication/source_stream.ts";
 
 /** The number of hottest keys that are kept whenever more than twice as many are being counted. */
 const KEYS_MAX = 4096;
@@ -67,9 +68,13 @@ export class HotKeys implements HotKeysView {
   stop(): boolean {
     const count = this.#count;
     if (!this.isActive || count === undefined) return false;
-    const tookMs = this.#clock.monotonicMs() - count.startMs;
-    count.ended = { tookMs, cpu: process.cpuUsage(count.cpuBefore) };
+    count.ended = this.#usageOf(count);
     return true;
+  }
+
+  /** The time and the CPU time since tracking began. */
+  #usageOf({ startMs, cpuBefore }: Count): NonNullable<Count["ended"]> {
+    return { tookMs: this.#clock.monotonicMs() - startMs, cpu: process.cpuUsage(cpuBefore) };
   }
 
   reset(): void {
@@ -105,10 +110,7 @@ export class HotKeys implements HotKeysView {
     const count = this.#count;
     if (count === undefined) return undefined;
     const { options, startedAtMs, totalUs, totalBytes, sums } = count;
-    const { tookMs, cpu } = count.ended ?? {
-      tookMs: this.#clock.monotonicMs() - count.startMs,
-      cpu: process.cpuUsage(count.cpuBefore),
-    };
+    const { tookMs, cpu } = count.ended ?? this.#usageOf(count);
     return {
       ...options,
       isActive,
@@ -136,13 +138,4 @@ function add(sums: Map<Bytes, number>, key: Bytes, number: number): void {
 
 function hottest(sums: ReadonlyMap<Bytes, number>, limit: number): [Bytes, number][] {
   return [...sums].sort(([, a], [, b]) => b - a).slice(0, limit);
-}
-
-/** The size of a request on the wire. */
-function requestBytes(argv: readonly Bytes[]): number {
-  const header = (count: number) => 3 + String(count).length;
-  return argv.reduce(
-    (sum, word) => sum + header(word.length) + word.length + 2,
-    header(argv.length),
-  );
 }

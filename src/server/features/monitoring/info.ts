@@ -48,13 +48,10 @@ const NOT_IN_DEFAULT = new Set(["commandstats", "latencystats", "keysizes", "thr
 const NOT_IN_ALL = "keysizes";
 
 /** The sections in the order of the reply, each with its first line. */
-const HEADINGS: readonly { readonly name: string; readonly heading: string }[] = Object.keys(
-  SECTIONS,
-)
-  .map((name) => {
-    const title = name === "cpu" ? "CPU" : `${name[0].toUpperCase()}${name.slice(1)}`;
-    return { name, heading: `# ${title}\r\n` };
-  });
+const HEADINGS = Object.keys(SECTIONS).map((name) => {
+  const title = name === "cpu" ? "CPU" : `${name[0].toUpperCase()}${name.slice(1)}`;
+  return { name, heading: `# ${title}\r\n` };
+});
 
 /** The text of INFO for these sections, with their names in lower case. */
 export function formatInfo(names: readonly string[], sources: InfoSources): Bytes {
@@ -185,9 +182,7 @@ function seconds(ms: number | undefined): number {
   return ms === undefined ? -1 : Math.floor(ms / 1000);
 }
 
-function persistenceSection(
-  { group, backup, log, stateBytes, dumps }: InfoSources,
-): Lines {
+function persistenceSection({ group, backup, log, stateBytes, dumps }: InfoSources): Lines {
   const { metrics } = log;
   const baseBytes = stateBytes();
   return [
@@ -362,12 +357,16 @@ function replicationSection({ group, admission, parameters, log, isProxied }: In
   const { source, replicas: { id, offset, backlog, problem } } = group;
   const { isFollowing } = source.table;
   const votes = isVoter(group.raft.status().configuration, log.identity!.nodeId);
-  const lines: [string, string | number][] = view.role === "master"
-    ? [["role", "master"], [
-      "connected_slaves",
-      view.replicas.filter((each) => each.isAwaited).length,
-    ]]
-    : [
+  let lines: [string, string | number][];
+  if (view.role === "master") {
+    const awaited = view.replicas.filter((each) => each.isAwaited);
+    lines = [["role", "master"], ["connected_slaves", awaited.length]];
+    for (const [i, { host, port, offset, silentSeconds }] of view.replicas.entries()) {
+      const text = `ip=${host},port=${port},state=online,offset=${offset},lag=${silentSeconds}`;
+      lines.push([`slave${i}`, text]);
+    }
+  } else {
+    lines = [
       ["role", "slave"],
       ["master_host", view.leaderHost],
       ["master_port", view.leaderPort],
@@ -381,13 +380,6 @@ function replicationSection({ group, admission, parameters, log, isProxied }: In
       ["replica_announced", parameters.flag("replica-announced") ? 1 : 0],
       ["connected_slaves", 0],
     ];
-  if (view.role === "master") {
-    for (const [i, { host, port, offset, silentSeconds }] of view.replicas.entries()) {
-      lines.push([
-        `slave${i}`,
-        `ip=${host},port=${port},state=online,offset=${offset},lag=${silentSeconds}`,
-      ]);
-    }
   }
   const { min, connectedCount } = admission.replicaLimit;
   if (min > 0) lines.push(["min_slaves_good_slaves", connectedCount]);
@@ -455,14 +447,12 @@ function slowFields(counts: SlowCounts | undefined): string {
 
 function latencyStatsSection({ metrics, limits }: InfoSources): Lines {
   if (!limits.tracksLatency) return [];
-  return [...metrics.commands].filter(([, { calls }]) => calls > 0).map((
-    [name, { latencyMs }],
-  ) => [
-    `latency_percentiles_usec_${name}`,
-    limits.latencyPercentiles.map((percent) =>
-      `p${percent}=${(latencyMs.percentile(percent) * 1000).toFixed(3)}`
-    ).join(","),
-  ]);
+  const called = [...metrics.commands].filter(([, { calls }]) => calls > 0);
+  return called.map(([name, { latencyMs }]) => {
+    const textOf = (percent: number) =>
+      `p${percent}=${(latencyMs.percentile(percent) * 1000).toFixed(3)}`;
+    return [`latency_percentiles_usec_${name}`, limits.latencyPercentiles.map(textOf).join(",")];
+  });
 }
 
 function errorStatsSection({ metrics }: InfoSources): Lines {

@@ -44,10 +44,7 @@ export function memorySection(sources: InfoSources): InfoLines {
     ["allocator_resident", rss],
     ["total_system_memory", systemBytes],
     ["total_system_memory_human", human(systemBytes)],
-    [
-      "command_memory_limit",
-      Math.min(sources.group.commandLimit.bytes, Number.MAX_SAFE_INTEGER),
-    ],
+    ["command_memory_limit", Math.min(group.commandLimit.bytes, Number.MAX_SAFE_INTEGER)],
     ...budgetLines(sources.connections.budget),
     ["cache_bytes_max", config.cacheBytes],
     ["cache_bytes", heldBytes],

@@ -1,3 +1,4 @@
+import { formatLines } from "./info_sources.ts";
 /** Fields of INFO about work that Balsa never has: forks, defragmentation, threads for sockets. */
 const FIELDS: Readonly<Record<string, readonly string[]>> = {
   memory: [
@@ -55,11 +56,10 @@ const FIELDS: Readonly<Record<string, readonly string[]>> = {
   ],
 };
 
-const TEXTS: ReadonlyMap<string, string> = new Map(
-  Object.entries(FIELDS).map(([section, names]) => [
-    section,
-    names.map((name) => `${name}:0\r\n`).join(""),
-  ]),
+const TEXTS = new Map(
+  Object.entries(FIELDS).map((
+    [section, names],
+  ) => [section, formatLines(names.map((name) => [name, 0]))]),
 );
 
 /** The lines of a section whose values are always 0. */

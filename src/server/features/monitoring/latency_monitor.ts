@@ -39,11 +39,10 @@ export class LatencyMonitor implements LatencyMonitorView {
 
   reset(name?: Bytes): number {
     const wanted = name?.toLowerCase();
-    const found = [...this.#events.keys()].filter((each) =>
-      wanted === undefined || each === wanted
-    );
-    for (const each of found) this.#events.delete(each);
-    return found.length;
+    if (wanted !== undefined) return Number(this.#events.delete(wanted));
+    const count = this.#events.size;
+    this.#events.clear();
+    return count;
   }
 }
 

@@ -100,8 +100,8 @@ export class Monitors {
     const shown = this.onAllocate(LINE_FACTOR * bytes)
       ? redacted(argv)
       : trim(redacted(argv), SHORTENED, joinedIn(argv));
-    const words = shown.map(represent).join(" ");
-    const line = `${seconds}.${rest} [${databaseNumber(db)} ${from}] ${words}`;
+    const args = shown.map(represent).join(" ");
+    const line = `${seconds}.${rest} [${databaseNumber(db)} ${from}] ${args}`;
     this.#deliveries.run(tenantOf(db), line.length, () => {
       for (const monitor of monitors) monitor.receive(line);
       return monitors.size;

@@ -39,7 +39,7 @@ export class PeerClients {
       const nowMs = clock.monotonicMs();
       peers.send(from, ["clients", id].concat(named.map((each) => clientInfoLine(each, nowMs))));
     });
-    peers.on("clients", (_from, words) => this.#waiting.get(words[1])?.(words.slice(2)));
+    peers.on("clients", (_from, args) => this.#waiting.get(args[1])?.(args.slice(2)));
     peers.watch(this);
   }
 

@@ -7,7 +7,7 @@ import { redactRange } from "../../../commands/redact.ts";
 export function redacted(request: readonly Bytes[]): readonly Bytes[] {
   const argv = withoutUser(request);
   let at = 0;
-  for (let skipped; (skipped = wrapperLength(argv, at)) > 0;) at += skipped;
+  while (wrapperLength(argv, at) > 0) at += wrapperLength(argv, at);
   const redact = findCommand(argv[at] ?? "")?.redact;
   if (redact === undefined) return argv;
   return at === 0 ? redact(argv) : redactRange(argv, at + 1);

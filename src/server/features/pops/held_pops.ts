@@ -127,14 +127,10 @@ export class HeldPops implements HeldView {
   }
 
   #enter(hold: Hold, position: number): void {
-    const id = runId(hold);
-    let rows = this.#runs.get(id);
-    if (rows === undefined) {
-      rows = new Map();
-      this.#runs.set(id, rows);
-    }
+    const rows = this.#runs.get(runId(hold)) ?? new Map<number, Row>();
+    this.#runs.set(runId(hold), rows);
     assert(!rows.has(hold.sequence), "a command pops once");
-    const bytes = hold.words.reduce((sum, word) => sum + WORD_BYTES + word.length, HOLD_BYTES);
+    const bytes = hold.words.reduce((sum, arg) => sum + WORD_BYTES + arg.length, HOLD_BYTES);
     const row = { hold, position, bytes };
     rows.set(hold.sequence, row);
     this.#count(row, 1);

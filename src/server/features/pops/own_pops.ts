@@ -129,7 +129,8 @@ export class OwnPops implements LocalPops {
     const argv = [name].concat(pops.map(({ sequence }) => String(sequence)));
     const durability = pops.every(({ inMemory }) => inMemory) ? "memory" : "disk";
     void this.#options.send(argv, durability).then((reply) => {
-      if (reply instanceof ErrorReply) { for (const pop of pops) this.#endSoon(pop, name); }
+      if (!(reply instanceof ErrorReply)) return;
+      for (const pop of pops) this.#endSoon(pop, name);
     });
   }
 }

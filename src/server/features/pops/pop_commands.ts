@@ -142,8 +142,8 @@ export class PopCommands {
   }
 
   /** Holds the elements of a proxy session's pop, if the mode requires it. Returns true if so. */
-  holdForProxySession(origin: Origin, db: number, words: readonly Bytes[] | undefined): boolean {
-    return this.#modeIn(db) === "at-least-once" && this.#hold(ofProxySession(origin), db, words);
+  holdForProxySession(origin: Origin, db: number, args: readonly Bytes[] | undefined): boolean {
+    return this.#modeIn(db) === "at-least-once" && this.#hold(ofProxySession(origin), db, args);
   }
 
   /** Ends holds of proxy sessions. FLUSHDB or FLUSHALL may already have deleted some. */

@@ -51,24 +51,24 @@ export function omitsOthers({ others }: Ticket): boolean {
 
 /** The `others` of the ticket of an EXEC. */
 export function encodeOthers(queue: readonly QueuedCommand[]): Bytes[] {
-  const words: Bytes[] = [];
+  const args: Bytes[] = [];
   let bytes = 0;
   for (const [position, { command, db, argv }] of queue.entries()) {
     if (command.path === "write") continue;
     const isSent = runsAnywhere(command, argv) &&
       (bytes += argumentsBytes(argv)) <= OTHERS_BYTES_MAX;
-    words.push(String(position), String(db), String(isSent ? argv.length : 0));
-    if (isSent) pushAll(words, argv);
+    args.push(String(position), String(db), String(isSent ? argv.length : 0));
+    if (isSent) pushAll(args, argv);
   }
-  return words;
+  return args;
 }
 
-function decodeOthers(words: readonly Bytes[]): Other[] {
+function decodeOthers(args: readonly Bytes[]): Other[] {
   const others: Other[] = [];
-  for (let at = 0; at < words.length;) {
-    const [position, db, count] = words.slice(at, at + 3).map(Number);
+  for (let at = 0; at < args.length;) {
+    const [position, db, count] = args.slice(at, at + 3).map(Number);
     at += 3;
-    others.push({ position, db, argv: words.slice(at, at + count) });
+    others.push({ position, db, argv: args.slice(at, at + count) });
     at += count;
   }
   return others;
@@ -77,7 +77,7 @@ function decodeOthers(words: readonly Bytes[]): Other[] {
 /** Runs an EXEC with its reads, on a node other than the client's. */
 export function runTransaction(
   context: DataContext,
-  words: readonly Bytes[],
+  args: readonly Bytes[],
   ticket: Ticket,
 ): Reply {
   const others = decodeOthers(ticket.others);
@@ -85,7 +85,7 @@ export function runTransaction(
   const all: Reply[] = [];
   let next = 0;
   let bytesLeft = context.memoryBytes;
-  const reply = runWrites(context, words, (written) => {
+  const reply = runWrites(context, args, (written) => {
     if (written.length > 0) all.push(written[written.length - 1]);
     while (others[next]?.position === all.length) {
       all.push(readAside(context, others[next++], reader, bytesLeft));

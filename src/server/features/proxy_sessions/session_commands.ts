@@ -111,7 +111,7 @@ export class ProxySessionCommands implements WaitingProxySessions {
   /** The variant of a command for nodes other than the client's, which also runs its reads. */
   withoutClient(command: DataCommand, ticket: Ticket): DataCommand {
     if (ticket.others.length === 0) return command;
-    return inOneShape(command, (context, words) => runTransaction(context, words, ticket));
+    return inOneShape(command, (context, args) => runTransaction(context, args, ticket));
   }
 
   /** Runs a logged read for the client of another node, and keeps its reply. */
@@ -119,14 +119,10 @@ export class ProxySessionCommands implements WaitingProxySessions {
     const context = this.#context;
     const ticket = logged.ticket!;
     context.beginCommand(logged.db, true);
+    const bytesMax = this.#table.replyBytesMax(context.memoryBytes);
     const reply = logged.argv[0] === EXEC_NAME
       ? runTransaction(context, logged.argv, ticket)
-      : readAside(
-        context,
-        logged,
-        readerIn(ticket),
-        this.#table.replyBytesMax(context.memoryBytes),
-      );
+      : readAside(context, logged, readerIn(ticket), bytesMax);
     this.#keep(record, ticket, reply);
   }
 

@@ -51,7 +51,6 @@ export function standingOf(
   const { configuration } = group.raft;
   const [standing, reason, lags] = readinessForProxies(group, status, separation);
   const { clusterId, nodeId } = group.identity;
-  const timeline = settings.timelines.skippedVersions;
   return {
     standing,
     reason,
@@ -64,7 +63,7 @@ export function standingOf(
     voters: configuration.voters.length,
     electionTimeoutMs: 100 * Math.round(status.baseTimeoutMs / 100),
     logTimeMs: Math.floor(group.time.nowMs()),
-    timeline,
+    timeline: settings.timelines.skippedVersions,
   };
 }
 

@@ -189,9 +189,8 @@ export class ProxySessionTable extends StreamedTable {
   }
 
   protected loaded(values: Iterable<readonly [number, Bytes[]]>): void {
-    for (
-      const each of [this.#records, this.#counts, this.#byBlocked, this.#holding, this.#changed]
-    ) each.clear();
+    const indexes = [this.#records, this.#counts, this.#byBlocked, this.#holding, this.#changed];
+    for (const index of indexes) index.clear();
     this.replyBytes = 0;
     for (const [storedAs, parts] of values) this.#enter(decode(storedAs, parts));
   }
@@ -244,20 +243,20 @@ function encoderOf(
 ): Encoder {
   const json = JSON.stringify(shared);
   return () => {
-    const words = [json];
+    const args = [json];
     for (const kept of replies) {
       if (kept.generation > generation) break;
-      packNumbered(kept, words);
+      packNumbered(kept, args);
     }
-    return encodeInParts(words);
+    return encodeInParts(args);
   };
 }
 
 function decode(storedAs: number, parts: readonly Bytes[]): ProxySessionRecord {
-  const words = decodeParts(parts);
+  const args = decodeParts(parts);
   const replies = Array.from(
-    unpackNumbered(words),
+    unpackNumbered(args),
     ({ number, reply }) => keptOf(number, reply, 0),
   );
-  return { ...JSON.parse(words[0]), replies, storedAs };
+  return { ...JSON.parse(args[0]), replies, storedAs };
 }

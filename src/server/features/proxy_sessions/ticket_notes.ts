@@ -26,25 +26,25 @@ export function encodeNotes(
   replies: readonly NumberedReply[],
 ): readonly Bytes[] {
   if (reader === undefined && replies.length === 0) return NO_WORDS;
-  const words = [JSON.stringify(reader ?? {})];
-  for (const each of replies) packNumbered(each, words);
-  return argumentsBytes(words) > BATCH_BYTES_MAX ? [words[0]] : words;
+  const args = [JSON.stringify(reader ?? {})];
+  for (const each of replies) packNumbered(each, args);
+  return argumentsBytes(args) > BATCH_BYTES_MAX ? [args[0]] : args;
 }
 
 export function readerIn({ notes }: Ticket): Reader {
   return notes.length === 0 ? {} : JSON.parse(notes[0]);
 }
 
-export function packNumbered({ number, reply }: NumberedReply, words: Bytes[]): void {
-  const at = words.push(String(number), "") - 1;
-  words[at] = packReplyInto(reply, words);
+export function packNumbered({ number, reply }: NumberedReply, args: Bytes[]): void {
+  const at = args.push(String(number), "") - 1;
+  args[at] = packReplyInto(reply, args);
 }
 
 /** Decodes the replies that `packNumbered` has appended after the first argument. */
 export function* unpackNumbered(all: readonly Bytes[]): Generator<NumberedReply> {
-  const words = all.values();
-  words.next();
-  for (const number of words) {
-    yield { number: Number(number), reply: unpackReplyFrom(words.next().value!, words) };
+  const args = all.values();
+  args.next();
+  for (const number of args) {
+    yield { number: Number(number), reply: unpackReplyFrom(args.next().value!, args) };
   }
 }

@@ -1,4 +1,3 @@
-import { PUBLISH_BYTES_MAX } from "../../../constants.ts";
 import type { Bytes } from "../../../base/bytes.ts";
 import type { Clock } from "../../../base/clock.ts";
 import type { ChannelSpace } from "../../../commands/pubsub/view.ts";
@@ -15,7 +14,7 @@ import { type LoggedMessage, RecentMessages } from "./recent_messages.ts";
 import { RemoteNames } from "./remote_names.ts";
 import { SentMessages } from "./sent_messages.ts";
 import { ITEM_BYTES } from "../../../storage/meters/memory_meter.ts";
-import { INDEXED_PATTERN_BYTES } from "../../../constants.ts";
+import { INDEXED_PATTERN_BYTES, PUBLISH_BYTES_MAX } from "../../../constants.ts";
 
 /** Names per frame when all subscriptions are sent over a new connection. */
 const NAMES_PER_FRAME = 10_000;
@@ -99,15 +98,8 @@ export class Channels {
       this.#forget(from);
       this.#nodes.add(from);
     });
-    peers.on("counts", (from, words) => {
-      for (let at = 2; at + 2 < words.length && this.#nodes.has(from); at += 3) {
-        this.#setCount(from, words[at], words[at + 1], Number(words[at + 2]));
-      }
-      if (words[1] === "") return;
-      this.#countedIds.set(from, Number(words[1]));
-      if (Number(words[1]) >= (this.#expectedIds.get(from) ?? 0)) this.#expectedIds.delete(from);
-      peers.send(from, ["known", words[1]].concat(this.#skippedAgo(from)));
-    });
+    peers.on("counts", (from, args) => this.#onCounts(from, args));
+    peers.on("known", (from, args) => this.#onKnown(from, args));
     peers.on("expect", (from, [, id]) => {
       const lastId = this.#expectedIds.get(from) ?? this.#countedIds.get(from) ?? 0;
       if (Number(id) > lastId) this.#expectedIds.set(from, Number(id));
@@ -117,19 +109,31 @@ export class Channels {
       this.#exchanges.heard(from);
       this.#close(this.#announcements.answered(from, Number(id), Number(skippedAgoMs)));
     });
-    peers.on("known", (from, [, id, skippedAgoMs = Infinity]) => {
-      const unknown = this.#unknown.get(from);
-      if (unknown?.id === id) {
-        this.#unknown.delete(from);
-        // Forget the losses only now, because the `missed` report might not have arrived before.
-        this.#sent.get(from)?.missed.reported(unknown.sinceMs);
-      }
-      this.#close(this.#announcements.answered(from, Number(id), Number(skippedAgoMs)));
-      this.#exchanges.answered(from, Number(id));
-      this.#sent.get(from)?.confirmed(id);
-    });
-    peers.on("missed", (from, words) => this.#closeMissing(words.slice(1), this.#lostMs.get(from)));
+    peers.on("missed", (from, args) => this.#closeMissing(args.slice(1), this.#lostMs.get(from)));
     peers.watch(this);
+  }
+
+  #onCounts(from: NodeId, args: readonly Bytes[]): void {
+    for (let at = 2; at + 2 < args.length && this.#nodes.has(from); at += 3) {
+      this.#setCount(from, args[at], args[at + 1], Number(args[at + 2]));
+    }
+    const id = args[1];
+    if (id === "") return;
+    this.#countedIds.set(from, Number(id));
+    if (Number(id) >= (this.#expectedIds.get(from) ?? 0)) this.#expectedIds.delete(from);
+    this.#peers.send(from, ["known", id].concat(this.#skippedAgo(from)));
+  }
+
+  #onKnown(from: NodeId, [, id, skippedAgoMs = "Infinity"]: readonly Bytes[]): void {
+    const unknown = this.#unknown.get(from);
+    if (unknown?.id === id) {
+      this.#unknown.delete(from);
+      // Forget the losses only now, because the `missed` report might not have arrived before.
+      this.#sent.get(from)?.missed.reported(unknown.sinceMs);
+    }
+    this.#close(this.#announcements.answered(from, Number(id), Number(skippedAgoMs)));
+    this.#exchanges.answered(from, Number(id));
+    this.#sent.get(from)?.confirmed(id);
   }
 
   /** The number of connected members. */
@@ -149,9 +153,9 @@ export class Channels {
   }
 
   /** Handles another shard's report of messages that this shard has missed (see MissedMessages). */
-  missedByAll(words: readonly Bytes[]): void {
-    this.#closeMissing(words);
-    this.#peers.broadcast(["missed"].concat(words));
+  missedByAll(args: readonly Bytes[]): void {
+    this.#closeMissing(args);
+    this.#peers.broadcast(["missed"].concat(args));
   }
 
   /** This node has skipped entries, whose scripts and keyspace events may have sent messages. */
@@ -169,11 +173,11 @@ export class Channels {
    * are disconnected whatever age the report gives, because the clock of a frozen sender may have
    * stopped.
    */
-  #closeMissing(words: readonly Bytes[], lostMs: number = -Infinity): void {
+  #closeMissing(args: readonly Bytes[], lostMs: number = -Infinity): void {
     const nowMs = this.#clock.monotonicMs();
     const subscribers = new Set<Subscriber>();
-    for (let at = 0; at + 3 < words.length; at += 4) {
-      const [tenant, space, channel, ageMs] = words.slice(at, at + 4);
+    for (let at = 0; at + 3 < args.length; at += 4) {
+      const [tenant, space, channel, ageMs] = args.slice(at, at + 4);
       if (space !== "channel" && space !== "shard" && space !== ALL_SPACES) continue;
       const hub = this.hubs.get(Number(tenant));
       const atMs = Math.max(nowMs - Number(ageMs), lostMs);
@@ -261,14 +265,11 @@ export class Channels {
       const space = CHANNEL_SPACES.find((each) => each === kind);
       if (space === undefined) return;
       this.recent.tenants.add(Number(tenant));
-      names = new RemoteNames(
-        space,
-        (name, change) => {
-          this.#remoteBytes += change *
-            (2 * ITEM_BYTES + name.length + (space === "pattern" ? INDEXED_PATTERN_BYTES : 0));
-          this.hubs.get(Number(tenant))?.changedElsewhere(space, name, change);
-        },
-      );
+      const indexBytes = space === "pattern" ? INDEXED_PATTERN_BYTES : 0;
+      names = new RemoteNames(space, (name, change) => {
+        this.#remoteBytes += change * (2 * ITEM_BYTES + name.length + indexBytes);
+        this.hubs.get(Number(tenant))?.changedElsewhere(space, name, change);
+      });
       this.#remote.set(word, names);
     }
     names.set(node, name, count);
@@ -372,8 +373,8 @@ export class Channels {
         sent.skippedMs = this.#clock.monotonicMs();
         continue;
       }
-      const words = ["publish", spaceWord(tenant, space), channel, payload];
-      if (isConnected && this.#peers.send(node, words)) {
+      const args = ["publish", spaceWord(tenant, space), channel, payload];
+      if (isConnected && this.#peers.send(node, args)) {
         receivers += there;
         sent.sent(tenant, space, channel, payload);
       } else sent.missed.add(tenant, space, channel, this.#clock.monotonicMs());
@@ -388,12 +389,12 @@ export class Channels {
     space: ChannelSpace,
     names: readonly Bytes[],
   ): boolean {
-    const words: Bytes[] = ["counts", id];
+    const args: Bytes[] = ["counts", id];
     const hub = this.hubs.get(tenant);
     for (const name of names) {
-      words.push(spaceWord(tenant, space), name, String(hub?.countHere(space, name) ?? 0));
+      args.push(spaceWord(tenant, space), name, String(hub?.countHere(space, name) ?? 0));
     }
-    return this.#peers.send(node, words);
+    return this.#peers.send(node, args);
   }
 }
 

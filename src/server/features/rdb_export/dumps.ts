@@ -76,9 +76,9 @@ export class Dumps implements DumpsView {
   /** Follows the parameter `save`. Call it once, when the node has its data. */
   watch(parameters: ConfigStore, deadlines: Deadlines): void {
     parameters.follow("save", (value) => {
-      const words = value.split(" ").map(Number);
-      this.#points = Array.from({ length: words.length >> 1 }, (_, at) => {
-        return { afterMs: 1000 * words[2 * at], changes: words[2 * at + 1] };
+      const args = value.split(" ").map(Number);
+      this.#points = Array.from({ length: args.length >> 1 }, (_, at) => {
+        return { afterMs: 1000 * args[2 * at], changes: args[2 * at + 1] };
       });
       if (this.#points.length === 0 && !this.#hasOthers) return;
       this.#task ??= deadlines.add((nowMs) => this.#tick(nowMs), BACKGROUND_CHECK_MS);

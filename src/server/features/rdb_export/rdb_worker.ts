@@ -15,11 +15,9 @@ run(workerData as RdbTask).then((result) => port.postMessage(result));
 
 async function run(task: RdbTask): Promise<RdbTaskResult> {
   try {
-    return {
-      file: writeRdbNow(await loadSqlite(task.driver), task, { collect: threadCollector() }),
-    };
+    const driver = await loadSqlite(task.driver);
+    return { file: writeRdbNow(driver, task, { collect: threadCollector() }) };
   } catch (error) {
-    const message = messageOf(error);
-    return { code: errnoOf(error) ?? "", message };
+    return { code: errnoOf(error) ?? "", message: messageOf(error) };
   }
 }

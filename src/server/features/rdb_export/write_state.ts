@@ -209,10 +209,16 @@ class StateWriter {
     let left = size;
     if (type === "list") {
       begin(RDB_TYPE.list);
-      for (const item of this.#read(viewed, type).values(0)) left--, output.string(item);
+      for (const item of this.#read(viewed, type).values(0)) {
+        left--;
+        output.string(item);
+      }
     } else if (type === "set") {
       begin(RDB_TYPE.set);
-      for (const member of this.#read(viewed, type).members()) left--, output.string(member);
+      for (const member of this.#read(viewed, type).members()) {
+        left--;
+        output.string(member);
+      }
     } else if (type === "zset") {
       begin(RDB_TYPE.zset2);
       for (const { name, score } of this.#read(viewed, type).range(0, Infinity, true)) {

@@ -35,7 +35,7 @@ export function legacyRewriteOf(
 function rewriteRestore(argv: readonly Bytes[], _reply: Reply, context: DataContext): Commands {
   const [name, key, ttl, payload, ...options] = argv;
   const { expireAtMs = NO_EXPIRY } = context.ops.findWithoutUse(context.db, key) ?? {};
-  if (ttl === "0" || options.some((word) => word.toLowerCase() === "absttl")) return [argv];
+  if (ttl === "0" || options.some((arg) => arg.toLowerCase() === "absttl")) return [argv];
   const atMs = Math.floor(context.wallTimeOf(expireAtMs));
   return [[name, key, String(atMs), payload, ...options, "ABSTTL"]];
 }

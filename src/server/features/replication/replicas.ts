@@ -115,13 +115,13 @@ export class Replicas {
   }
 
   /** REPLCONF name value … */
-  configure(session: Session, words: readonly Bytes[]): void {
-    for (let at = 0; at + 1 < words.length; at += 2) {
-      const name = words[at].toLowerCase();
-      const value = Number(words[at + 1]);
+  configure(session: Session, args: readonly Bytes[]): void {
+    for (let at = 0; at + 1 < args.length; at += 2) {
+      const name = args[at].toLowerCase();
+      const value = Number(args[at + 1]);
       const replica = this.#all.get(session);
       if (name === "listening-port") this.#ports.set(session, value);
-      const target = targetOf(name, words[at + 1], this.#targets.get(session));
+      const target = targetOf(name, args[at + 1], this.#targets.get(session));
       // redis-cli --rdb names no port, and its file may go to any server.
       const isServer = name === "version" || this.#ports.has(session);
       if (target !== undefined && isServer) this.#targets.set(session, target);
@@ -167,13 +167,8 @@ export class Replicas {
     session.type = "slave";
     session.replicationCommand = position === undefined ? "sync" : "psync";
     session.replyMode = "off";
-    const replica: Replica = {
-      session,
-      port: this.#ports.get(session) ?? 0,
-      offset: -1,
-      run: 0,
-      sent: 0,
-    };
+    const port = this.#ports.get(session) ?? 0;
+    const replica: Replica = { session, port, offset: -1, run: 0, sent: 0 };
     this.#all.set(session, replica);
     const { logger } = this.#options;
     this.#begin(replica, position).catch((error) => {
@@ -258,7 +253,8 @@ export class Replicas {
   async #sendOnlyFile(session: Session): Promise<void> {
     const { rdb } = this.#options;
     this.syncs.full++;
-    const file = await this.#meanwhile(session, rdb.write({ isWanted: () => !session.closed }));
+    const writing = rdb.write({ isWanted: () => !session.closed });
+    const file = await this.#keepAlive(session, writing);
     try {
       session.sendBytes(`$${file.bytes}\r\n`);
       await this.#sendFile(session, rdb.disk, file);
@@ -277,7 +273,7 @@ export class Replicas {
     const made = rdb.write({ target, isWanted: () => !session.closed }).finally(() =>
       this.#step("made")
     );
-    const file = await this.#meanwhile(session, made);
+    const file = await this.#keepAlive(session, made);
     try {
       const { id } = this;
       if (stream.state.run !== run || id === undefined) throw new Error("the data were replaced");
@@ -305,7 +301,7 @@ export class Replicas {
   }
 
   /** Sends empty lines while the replica waits for an answer. */
-  async #meanwhile<T>(session: Session, work: Promise<T>): Promise<T> {
+  async #keepAlive<T>(session: Session, work: Promise<T>): Promise<T> {
     let isDone = false;
     const beat = () => {
       if (isDone || session.closed) return;

@@ -31,7 +31,7 @@ export const STALE = 0;
 /** The step was applied. */
 export const DONE = 1;
 
-type Step = (context: DataContext, source: SourceTable, words: readonly Bytes[]) => Reply;
+type Step = (context: DataContext, source: SourceTable, args: readonly Bytes[]) => Reply;
 
 /**
  * The steps that may follow SOURCE_NAME. Except for `follow` and `leave`, a step's first argument
@@ -56,23 +56,22 @@ export const SOURCE: DataCommand = since(SINCE.redisReplication, {
   path: "write",
   refusedOnReplica: false,
   isStep: true,
-  run(context, [, name, ...words]) {
+  run(context, [, name, ...args]) {
     const { source } = context;
     const step = STEPS.get(name);
     assert(source !== undefined && step !== undefined, "only a leader writes these words");
-    const reply = step(context, source, words);
+    const reply = step(context, source, args);
     context.isReplica = source.isFollowing;
     return reply;
   },
 });
 
-function ofRun(
-  step: (context: DataContext, source: SourceTable, words: readonly Bytes[]) => Reply,
-): Step {
-  return (context, source, [run, ...words]) => {
+/** Makes a step do nothing unless its first argument is the number of the current REPLICAOF. */
+function ofRun(step: Step): Step {
+  return (context, source, [run, ...args]) => {
     const { state } = source;
     const isCurrent = source.isFollowing && state.run === Number(run) && state.link !== "stopped";
-    return isCurrent ? step(context, source, words) : STALE;
+    return isCurrent ? step(context, source, args) : STALE;
   };
 }
 
@@ -125,13 +124,13 @@ function load(context: DataContext, source: SourceTable): Reply {
 }
 
 /** `keys run load (database key expiry version content) …`: some keys of a full sync */
-function keys(context: DataContext, source: SourceTable, words: readonly Bytes[]): Reply {
-  if (source.state.loads !== Number(words[0])) return STALE;
+function keys(context: DataContext, source: SourceTable, args: readonly Bytes[]): Reply {
+  if (source.state.loads !== Number(args[0])) return STALE;
   const { notifier } = context;
   context.notifier = undefined;
   let refusal: ErrorReply | undefined;
-  for (let at = 1; at < words.length && refusal === undefined; at += 5) {
-    const [db, key, expireAtMs, version, content] = words.slice(at, at + 5);
+  for (let at = 1; at < args.length && refusal === undefined; at += 5) {
+    const [db, key, expireAtMs, version, content] = args.slice(at, at + 5);
     context.db = stagingOf(Number(db));
     const atMs = expireAtMs === "" ? undefined : Number(expireAtMs);
     context.ops.del(context.db, key);
@@ -146,8 +145,8 @@ function keys(context: DataContext, source: SourceTable, words: readonly Bytes[]
  * `part run load database key expiry version content`: some elements of a large collection of a
  * full sync. Only the last part has the expiry. Since version 5.
  */
-function part(context: DataContext, source: SourceTable, words: readonly Bytes[]): Reply {
-  const [number, db, key, expireAtMs, , content] = words;
+function part(context: DataContext, source: SourceTable, args: readonly Bytes[]): Reply {
+  const [number, db, key, expireAtMs, , content] = args;
   if (source.state.loads !== Number(number) || source.state.link !== "sync") return STALE;
   const argv = commandToAdd(key, readValue(content, "redis", undefined, context.version));
   if (argv === undefined) return err(`the value of key '${quoted(key, 128)}' cannot be read`);
@@ -165,8 +164,8 @@ function part(context: DataContext, source: SourceTable, words: readonly Bytes[]
 /**
  * `loaded run load id offset database library …`: the full sync is complete, and replaces the data
  */
-function loaded(context: DataContext, source: SourceTable, words: readonly Bytes[]): Reply {
-  const [number, id, offset, db, ...libraries] = words;
+function loaded(context: DataContext, source: SourceTable, args: readonly Bytes[]): Reply {
+  const [number, id, offset, db, ...libraries] = args;
   if (source.state.loads !== Number(number)) return STALE;
   const refusal = context.scripting?.librariesOf(DEFAULT_TENANT)
     .restore(libraries, "flush", context.version);
@@ -190,8 +189,8 @@ function loaded(context: DataContext, source: SourceTable, words: readonly Bytes
 }
 
 /** `renamed run id offset new-id`: the source continues under another id, from this position */
-function renamed(_: DataContext, source: SourceTable, words: readonly Bytes[]): Reply {
-  const [id, offset, newId] = words;
+function renamed(_: DataContext, source: SourceTable, args: readonly Bytes[]): Reply {
+  const [id, offset, newId] = args;
   if (!isAt(source, id, offset)) return STALE;
   source.update({ id: newId, link: "connected", problem: "" });
   return DONE;
@@ -203,15 +202,15 @@ function renamed(_: DataContext, source: SourceTable, words: readonly Bytes[]): 
  * `offset`, so each command is applied once. If one fails, all are undone, and the leader stops
  * replicating.
  */
-function commands(context: DataContext, source: SourceTable, words: readonly Bytes[]): Reply {
-  const [id, offset, newOffset, db] = words;
+function commands(context: DataContext, source: SourceTable, args: readonly Bytes[]): Reply {
+  const [id, offset, newOffset, db] = args;
   if (!isAt(source, id, offset)) return STALE;
   context.isFromSource = true;
   let problem = "";
-  for (let at = 4; at < words.length && problem === "";) {
-    const end = at + 2 + Number(words[at + 1]);
-    context.db = Number(words[at]);
-    problem = problemOf(context, words.slice(at + 2, end));
+  for (let at = 4; at < args.length && problem === "";) {
+    const end = at + 2 + Number(args[at + 1]);
+    context.db = Number(args[at]);
+    problem = problemOf(context, args.slice(at + 2, end));
     at = end;
   }
   context.isFromSource = false;

@@ -2,7 +2,7 @@ import { type DataCommand, isRefusedAtReplica, READ_ONLY } from "../../../comman
 import type { Rule, Verdict } from "../../admission/rule.ts";
 import type { TlsClientOptions } from "../../../sockets/types.ts";
 import { type Bytes, utf8Decode, utf8Encode } from "../../../base/bytes.ts";
-import { type Clock, sleep } from "../../../base/clock.ts";
+import { type Clock } from "../../../base/clock.ts";
 import type { Logger } from "../../../base/log.ts";
 import type { ConfigStore } from "../../../commands/config/store.ts";
 import { STANDALONE_HINT } from "../../../commands/discovery/standalone_hint.ts";
@@ -188,7 +188,7 @@ export class SourceLink implements Rule {
 
   /** Replicates over one connection until it ends. */
   async #connect(): Promise<void> {
-    const { logger, config, sourceSetup } = this.#options;
+    const { logger, clock, config, sourceSetup } = this.#options;
     const { run, host, port } = this.table.state;
     const fields = { host: utf8Decode(host), port };
     if (this.#stopReason !== undefined) {
@@ -214,12 +214,11 @@ export class SourceLink implements Rule {
       ip: config.text("replica-announce-ip"),
       timeoutMs: () => 1000 * (config.number("repl-timeout") || 60),
       logger,
+      clock,
+      run: (args) => this.#step(args),
       limitBytes: this.#options.limitBytes,
       databaseCount: this.#options.databaseCount,
       mustWait: this.#options.mustWait,
-      sleep: (ms) => sleep(this.#options.clock, ms),
-      run: (words) => this.#step(words),
-      nowMs: () => this.#options.clock.monotonicMs(),
       received: this.#options.received,
     });
     this.#session = session;
@@ -245,11 +244,12 @@ export class SourceLink implements Rule {
     const { clock, logger } = this.#options;
     if (clock.monotonicMs() - session.receivingSinceMs >= STABLE_MS) this.#failedSyncs = 0;
     else if (session.isFullSync) this.#failedSyncs++;
-    const problem = session.isFullSync && this.#failedSyncs > 1
-      ? `${reason} (${this.#failedSyncs} full syncs in a row, the next in ${
+    let problem = reason;
+    if (session.isFullSync && this.#failedSyncs > 1) {
+      problem += ` (${this.#failedSyncs} full syncs in a row, the next in ${
         this.#delayMs / 1000
-      } s)`
-      : reason;
+      } s)`;
+    }
     const { host, port, link, problem: known } = this.table.state;
     if (problem !== known) {
       const fields = { host: utf8Decode(host), port, problem };
@@ -267,7 +267,7 @@ export class SourceLink implements Rule {
     return await this.#step(["link", String(run), link, problem]);
   }
 
-  #step(words: readonly Bytes[]): Promise<Reply> {
-    return this.#options.runStep(SOURCE, [SOURCE_NAME, ...words]);
+  #step(args: readonly Bytes[]): Promise<Reply> {
+    return this.#options.runStep(SOURCE, [SOURCE_NAME, ...args]);
   }
 }

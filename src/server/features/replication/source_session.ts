@@ -1,6 +1,7 @@
+import { sleep } from "../../../base/clock.ts";
+import type { SourceLinkOptions } from "./source_link.ts";
 import type { TlsClientOptions } from "../../../sockets/types.ts";
 import type { Bytes } from "../../../base/bytes.ts";
-import type { Logger } from "../../../base/log.ts";
 import { quoted } from "../../../commands/help.ts";
 import { isTooMuchMemory, tooLargeToCopy } from "../../../commands/memory_limit.ts";
 import { RdbFileError, ValueTooLarge } from "../../../commands/rdb/file_reader.ts";
@@ -16,7 +17,11 @@ import { describeWrite, SourceStream } from "./source_stream.ts";
 /** A newer REPLICAOF, or commands that another leader has logged, made this connection obsolete. */
 export class Superseded extends Error {}
 
-export interface SourceSessionOptions {
+export interface SourceSessionOptions extends
+  Pick<
+    SourceLinkOptions,
+    "clock" | "logger" | "received" | "limitBytes" | "databaseCount" | "mustWait"
+  > {
   /** The source, and the offset from which to replicate. */
   readonly state: SourceState;
   /** The arguments of AUTH; none without a password. */
@@ -29,28 +34,17 @@ export interface SourceSessionOptions {
   readonly ip?: string;
   /** How long the source may send nothing. */
   readonly timeoutMs: () => number;
-  readonly logger: Logger;
-  /** A monotonic clock. */
-  readonly nowMs: () => number;
-  /** Called with the size of each chunk that the source has sent. */
-  readonly received: (bytes: number) => void;
-  /** The limit for the memory of a command. */
-  readonly limitBytes: () => number;
-  readonly databaseCount: () => number;
-  /** Whether so many changes are unflushed that further ones must wait. */
-  readonly mustWait: () => boolean;
-  readonly sleep: (ms: number) => Promise<void>;
   /** Runs a step of the command in the log. */
-  readonly run: (words: readonly Bytes[]) => Promise<Reply>;
+  readonly run: (args: readonly Bytes[]) => Promise<Reply>;
 }
 
 /** Valkey aborts a full sync with expiring hash fields unless the replica names its version. */
 const VALKEY_VERSION = "9.0.0";
 
 /** Transient errors, after which the step may be retried. */
-const IS_PASSING = /^(BUSY|CLUSTERDOWN|LOADING|MISCONF|SHUTDOWN|TRYAGAIN|UNKNOWN)\b/;
+const TRANSIENT = /^(BUSY|CLUSTERDOWN|LOADING|MISCONF|SHUTDOWN|TRYAGAIN|UNKNOWN)\b/;
 /** The transient errors after which the step had no effect, so it can simply be repeated. */
-const IS_NOT_DONE = /^(BUSY|TRYAGAIN)\b/;
+const WITHOUT_EFFECT = /^(BUSY|TRYAGAIN)\b/;
 const RETRY_MS = 100;
 const RETRIES_MAX = 600;
 /** How often a waiting step checks whether state.db has caught up. */
@@ -74,7 +68,7 @@ export class SourceSession {
   constructor(options: SourceSessionOptions) {
     this.#options = options;
     this.#offset = options.state.offset;
-    this.heardMs = options.nowMs();
+    this.heardMs = options.clock.monotonicMs();
     const { state: { host, port }, tls } = options;
     this.#socket = new SourceSocket({ host, port, tls }, options);
   }
@@ -117,7 +111,7 @@ export class SourceSession {
       stream = new SourceStream(offset, db, this.#options.databaseCount());
     } else throw new SourceError(answer.replace(/^-/, ""));
     this.#phase = "receiving";
-    this.receivingSinceMs = this.#options.nowMs();
+    this.receivingSinceMs = this.#options.clock.monotonicMs();
     this.acknowledge();
     await this.#receive(stream, newId ?? id);
   }
@@ -185,7 +179,7 @@ export class SourceSession {
     };
     while (true) {
       decoder.push(await this.#socket.read());
-      this.heardMs = this.#options.nowMs();
+      this.heardMs = this.#options.clock.monotonicMs();
       const limitBytes = this.#options.limitBytes();
       while (true) {
         let isAsked: boolean;
@@ -211,11 +205,11 @@ export class SourceSession {
   }
 
   /** Runs a step in the log. Throws unless it was done. `what` names its data in an error. */
-  async #submit(step: Bytes, words: readonly Bytes[], what = "the full sync"): Promise<Reply> {
-    const reply = await this.#runWhenReady([step, String(this.run), ...words]);
+  async #submit(step: Bytes, args: readonly Bytes[], what = "the full sync"): Promise<Reply> {
+    const reply = await this.#runWhenReady([step, String(this.run), ...args]);
     if (reply === STALE) throw new Superseded();
     if (!(reply instanceof ErrorReply)) return reply;
-    if (IS_PASSING.test(reply.text)) throw new SourceError(`the log refuses writes: ${reply.text}`);
+    if (TRANSIENT.test(reply.text)) throw new SourceError(`the log refuses writes: ${reply.text}`);
     if (isTooMuchMemory(reply)) {
       throw new CannotFollow(tooLargeToCopy(what, this.#options.limitBytes()));
     }
@@ -225,14 +219,14 @@ export class SourceSession {
   /**
    * Runs a step. Waits while flushes are behind, as writers do, and retries while the log is busy.
    */
-  async #runWhenReady(words: readonly Bytes[]): Promise<Reply> {
-    const { mustWait, sleep, run } = this.#options;
+  async #runWhenReady(args: readonly Bytes[]): Promise<Reply> {
+    const { mustWait, clock, run } = this.#options;
     for (let retries = 0;; retries++) {
-      while (mustWait() && !this.#isClosed) await sleep(WAIT_MS);
-      const reply = await run(words);
-      const isNotDone = reply instanceof ErrorReply && IS_NOT_DONE.test(reply.text);
-      if (!isNotDone || this.#isClosed || retries === RETRIES_MAX) return reply;
-      await sleep(RETRY_MS);
+      while (mustWait() && !this.#isClosed) await sleep(clock, WAIT_MS);
+      const reply = await run(args);
+      const mayRepeat = reply instanceof ErrorReply && WITHOUT_EFFECT.test(reply.text);
+      if (!mayRepeat || this.#isClosed || retries === RETRIES_MAX) return reply;
+      await sleep(clock, RETRY_MS);
     }
   }
 

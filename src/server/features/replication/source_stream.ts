@@ -69,7 +69,7 @@ export class SourceStream {
    * `take` still returns the commands before the failed command or its transaction.
    */
   add(argv: readonly Bytes[]): boolean {
-    this.#offset += lengthOf(argv);
+    this.#offset += requestBytes(argv);
     if (this.#offset - this.#complete.offset > COMMAND_BYTES_MAX) {
       throw new CannotFollow(
         `a write or transaction of the source has more than ${COMMAND_BYTES_MAX / 2 ** 20} MiB`,
@@ -134,7 +134,7 @@ function changesNoKeys(name: string, argv: readonly Bytes[]): boolean {
 }
 
 /** The size of a command in the stream, which always encodes it as an array of bulk strings. */
-function lengthOf(argv: readonly Bytes[]): number {
+export function requestBytes(argv: readonly Bytes[]): number {
   let length = headerLength(argv.length);
   for (const { length: bytes } of argv) length += headerLength(bytes) + bytes + 2;
   return length;

@@ -29,24 +29,37 @@ export const STREAM: DataCommand = since(SINCE.redisReplication, {
   path: "write",
   refusedOnReplica: false,
   isStep: true,
-  run(context, [, step, ...words]) {
+  run(context, [, step, ...args]) {
     const { stream, effects, logTimeMs: usedAtMs } = context;
     assert(stream !== undefined, "it runs where the state is changed");
     const { run, isOn, syncs } = stream.state;
-    if (step === "begin" || step === "resume") stream.update({ isIdle: undefined });
-    if (step === "off") stream.update({ isOn: false });
-    else if (step === "idle") stream.update({ isIdle: true });
-    else if (step === "resume") stream.update({ usedAtMs });
-    else if (step === "begin" && !isOn) {
-      stream.update({ run: run + 1, isOn: true, offset: 0, db: -1, syncs: 1, usedAtMs });
-    } else if (step === "begin") stream.update({ syncs: syncs + 1, usedAtMs });
-    else if (step === "made") {
-      stream.update({ syncs: Math.max(0, syncs - 1), usedAtMs });
-      effects?.selectAnew();
-    } else if (step === "ping") {
-      stream.update({ usedAtMs });
-      effects?.add(["PING"]);
-    } else effects?.add([step.toUpperCase(), ...words]);
+    switch (step) {
+      case "begin":
+        stream.update({ isIdle: undefined });
+        if (isOn) stream.update({ syncs: syncs + 1, usedAtMs });
+        else stream.update({ run: run + 1, isOn: true, offset: 0, db: -1, syncs: 1, usedAtMs });
+        break;
+      case "made":
+        stream.update({ syncs: Math.max(0, syncs - 1), usedAtMs });
+        effects?.selectAnew();
+        break;
+      case "ping":
+        stream.update({ usedAtMs });
+        effects?.add(["PING"]);
+        break;
+      case "idle":
+        stream.update({ isIdle: true });
+        break;
+      case "resume":
+        stream.update({ isIdle: undefined });
+        stream.update({ usedAtMs });
+        break;
+      case "off":
+        stream.update({ isOn: false });
+        break;
+      default:
+        effects?.add([step.toUpperCase(), ...args]);
+    }
     return 1;
   },
 });

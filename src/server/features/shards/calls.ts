@@ -6,8 +6,8 @@ import type { ShardId, ShardNodes } from "../../../storage/metadata/shard_state.
 import type { ShardTable } from "../../../storage/metadata/shards.ts";
 import { STOPPING } from "../../errors.ts";
 
-/** Answers a request. `words[0]` is its name. */
-export type CallHandler = (words: readonly Bytes[]) => Reply | Promise<Reply>;
+/** Answers a request. `args[0]` is its name. */
+export type CallHandler = (args: readonly Bytes[]) => Reply | Promise<Reply>;
 
 export interface CallOptions {
   readonly timeoutMs?: number;
@@ -43,7 +43,7 @@ export class ShardCalls {
     this.#table = table;
     this.#clusterId = clusterId;
     this.on("ping", () => OK);
-    links.serve(async (words) => packReply(await this.#answer(words)));
+    links.serve(async (args) => packReply(await this.#answer(args)));
   }
 
   /** Whether the data is a copy of another cluster's shard. A copy must not act as that shard. */
@@ -94,10 +94,10 @@ export class ShardCalls {
   async notify(
     shard: ShardId,
     address: string,
-    words: readonly Bytes[],
+    args: readonly Bytes[],
     timeoutMs: number = CALL_TIMEOUT_MS,
   ): Promise<void> {
-    await this.#links.request({ shard, address }, words, timeoutMs).catch((error) => {
+    await this.#links.request({ shard, address }, args, timeoutMs).catch((error) => {
       if (!(error instanceof LinkError)) throw error;
     });
   }
@@ -116,8 +116,8 @@ export class ShardCalls {
   }
 
   /** Sends a request at most once. Without an answer, the reply is CLUSTERDOWN or UNKNOWN. */
-  async call(shard: ShardId, words: readonly Bytes[], options: CallOptions = {}): Promise<Reply> {
-    if (this.#isOwn(shard)) return this.#answer(words);
+  async call(shard: ShardId, args: readonly Bytes[], options: CallOptions = {}): Promise<Reply> {
+    if (this.#isOwn(shard)) return this.#answer(args);
     const {
       timeoutMs = CALL_TIMEOUT_MS,
       addresses = this.isDetached ? [] : this.addressesOf(shard),
@@ -125,7 +125,7 @@ export class ShardCalls {
     let reason = "no address is known";
     for (const [at, address] of addresses.entries()) {
       try {
-        const reply = unpackReply(await this.#links.request({ shard, address }, words, timeoutMs));
+        const reply = unpackReply(await this.#links.request({ shard, address }, args, timeoutMs));
         // A node that is stopping has not run the request, so the next one may.
         const isStopping = reply instanceof ErrorReply && reply.text === STOPPING.text;
         if (!isStopping || at === addresses.length - 1) return reply;
@@ -145,9 +145,9 @@ export class ShardCalls {
     return shard === this.#clusterId || (shard !== ANY_SHARD && shard === this.#table.state.self);
   }
 
-  #answer(words: readonly Bytes[]): Reply | Promise<Reply> {
-    const handler = this.#handlers.get(words[0]);
-    return handler ? handler(words) : err("the shard runs an earlier release: upgrade it first");
+  #answer(args: readonly Bytes[]): Reply | Promise<Reply> {
+    const handler = this.#handlers.get(args[0]);
+    return handler ? handler(args) : err("the shard runs an earlier release: upgrade it first");
   }
 }
 
@@ -172,7 +172,7 @@ export interface ShardLinks {
   /** Sends a request to a node of `shard` (or ANY_SHARD). Rejects with LinkError. */
   request(
     to: { readonly shard: ShardId; readonly address: string },
-    words: readonly Bytes[],
+    args: readonly Bytes[],
     timeoutMs: number,
   ): Promise<Bytes>;
   /** The cluster id of the node at an address; undefined without a connection to it. */
@@ -180,5 +180,5 @@ export interface ShardLinks {
   /** Whether an attempt to connect to an address has no result yet. */
   isConnecting(address: string): boolean;
   /** Sets the receiver of requests. */
-  serve(answer: (words: readonly Bytes[]) => Promise<Bytes>): void;
+  serve(answer: (args: readonly Bytes[]) => Promise<Bytes>): void;
 }

@@ -94,10 +94,10 @@ export class ChunkWriter {
     this.#add(["i", String(tenant), key, fingerprint, String(this.#shift.expiry(dueAtMs)), reply]);
   }
 
-  #add(words: readonly Bytes[]): void {
-    for (const word of words) {
-      this.words.push(word);
-      this.bytes += WORD_BYTES + word.length;
+  #add(args: readonly Bytes[]): void {
+    for (const arg of args) {
+      this.words.push(arg);
+      this.bytes += WORD_BYTES + arg.length;
     }
   }
 }
@@ -127,6 +127,8 @@ const ARITIES: Readonly<Record<Bytes, number>> = {
   c: 2,
   i: 5,
 };
+/** The kinds of items that name a key. */
+const KEY_ITEMS = "xsto";
 
 /** Applies a chunk on the target. */
 export class ChunkLoader {
@@ -135,7 +137,7 @@ export class ChunkLoader {
   readonly missing: Bytes[] = [];
   readonly #context: DataContext;
   #db = 0;
-  #tree: Bytes | undefined;
+  #openTree: Bytes | undefined;
 
   /** `counts`: those of the earlier chunks. */
   constructor(context: DataContext, counts: KeyCounts) {
@@ -143,16 +145,16 @@ export class ChunkLoader {
     this.counts = { ...counts };
   }
 
-  load(words: readonly Bytes[]): void {
-    for (let at = 0; at < words.length;) {
-      const kind = words[at++];
-      const item = words.slice(at, at + ARITIES[kind]);
+  load(args: readonly Bytes[]): void {
+    for (let at = 0; at < args.length;) {
+      const kind = args[at++];
+      const item = args.slice(at, at + ARITIES[kind]);
       at += ARITIES[kind];
       if (kind === "d") this.#db = Number(item[0]);
-      else if (kind === "i") this.#remember(item);
+      else if (kind === "i") this.#storeReply(item);
       else if (!this.#exists(tenantOf(this.#db))) continue;
-      else if ("xsto".includes(kind)) this.#key(kind, item);
-      else if (this.#tree !== undefined) this.#edit(this.#tree, kind, item);
+      else if (KEY_ITEMS.includes(kind)) this.#loadKey(kind, item);
+      else if (this.#openTree !== undefined) this.#editTree(this.#openTree, kind, item);
     }
   }
 
@@ -161,46 +163,40 @@ export class ChunkLoader {
     return this.#context.tenants.of(tenant).exists;
   }
 
-  #key(kind: Bytes, [key, value, expiry, encoding]: readonly Bytes[]): void {
+  #loadKey(kind: Bytes, [key, value, expiry, encoding]: readonly Bytes[]): void {
     const { raw } = this.#context.ops;
     const db = this.#db;
     const before = raw.find(db, key);
-    this.#tree = undefined;
+    this.#openTree = undefined;
     if (before !== undefined) addCount(this.counts, db, -1, before.expireAtMs !== NO_EXPIRY);
     else if (kind === "o") return void this.missing.push(String(db), key);
     if (kind === "x") return raw.remove(db, key);
     addCount(this.counts, db, 1, Boolean(expiry));
     if (kind === "s") {
-      return raw.putString(
-        db,
-        key,
-        value,
-        expiry ? Number(expiry) : NO_EXPIRY,
-        encoding || undefined,
-      );
+      const expireAtMs = expiry ? Number(expiry) : NO_EXPIRY;
+      return raw.putString(db, key, value, expireAtMs, encoding || undefined);
     }
     if (kind === "t") raw.putTree(db, key, value as KeyType);
-    this.#tree = key;
+    this.#openTree = key;
     raw.describeTree(db, key, OPEN, NO_EXPIRY, "raw");
   }
 
-  #edit(key: Bytes, kind: Bytes, [first, second]: readonly Bytes[]): void {
+  #editTree(key: Bytes, kind: Bytes, [first, second]: readonly Bytes[]): void {
     const { raw } = this.#context.ops;
     const db = this.#db;
     if (kind === "e") return raw.putEntry(db, key, decodeEntry(first, second));
     if (kind === "r") {
       return raw.removeEntries(db, key, decodeEntry(first).position, decodeEntry(second).position);
     }
-    const [size, elementBytes, lastInsertion, nextExpiryMs, expireAtMs] = first.split(",").map(
-      Number,
-    );
+    const numbers = first.split(",").map(Number);
+    const [size, elementBytes, lastInsertion, nextExpiryMs, expireAtMs] = numbers;
     const counters = { size, elementBytes, lastInsertion, nextExpiryMs };
     raw.describeTree(db, key, counters, expireAtMs, second || undefined);
     addCount(this.counts, db, -1, false);
     addCount(this.counts, db, 1, expireAtMs !== NO_EXPIRY);
   }
 
-  #remember([tenant, key, fingerprint, dueAtMs, reply]: readonly Bytes[]): void {
+  #storeReply([tenant, key, fingerprint, dueAtMs, reply]: readonly Bytes[]): void {
     if (!this.#exists(Number(tenant))) return;
     storeReply(this.#context, {
       tenant: Number(tenant),

@@ -42,7 +42,7 @@ export function supersedingClaims(state: ShardState, claims: readonly SlotRun[])
   return laterClaims(state.runs, claims, state.self);
 }
 
-function rangesOfRuns(runs: readonly SlotRun[]): SlotRange[] {
+export function rangesOfRuns(runs: readonly SlotRun[]): SlotRange[] {
   return runs.map(([first, last]) => [first, last]);
 }
 

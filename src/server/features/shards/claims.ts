@@ -9,7 +9,7 @@ import {
   type SlotRun,
   slotsOf,
 } from "../../../storage/metadata/shard_state.ts";
-import { supersedingClaims, unconfirmedShards } from "./claim_steps.ts";
+import { rangesOfRuns, supersedingClaims, unconfirmedShards } from "./claim_steps.ts";
 import { highestClaims, laterClaims } from "./holdings.ts";
 import type { ShardOptions } from "./options.ts";
 import { ANSWER_MS, REFRESH_MS, RETRY_MS, type ShardReport } from "./report.ts";
@@ -74,17 +74,11 @@ export class SlotClaims {
   get doubts(): Doubts {
     const { state } = this.#options.ops.shards;
     if (this.#doubts?.state === state) return this.#doubts;
-    const claims = this.#claims = laterClaims(state.runs, this.#claims);
-    const superseding = supersedingClaims(state, claims);
-    const superseded = superseding.flatMap(([first, last, owner]): SlotRange[] =>
-      owner === state.self ? [] : [[first, last]]
-    );
-    this.#doubts = {
-      state,
-      superseding,
-      superseded,
-      forgotten: slotsOf(claims, state.self),
-    };
+    this.#claims = laterClaims(state.runs, this.#claims);
+    const superseding = supersedingClaims(state, this.#claims);
+    const superseded = rangesOfRuns(superseding.filter(([, , owner]) => owner !== state.self));
+    const forgotten = slotsOf(this.#claims, state.self);
+    this.#doubts = { state, superseding, superseded, forgotten };
     return this.#doubts;
   }
 
@@ -215,13 +209,13 @@ export class SlotClaims {
   async #reconcile(): Promise<void> {
     const { ops: { shards }, run, logger, clock } = this.#options;
     const silent = this.#silentInRoster;
-    const isInTurn = shards.state.roster.version >= this.#rosterVersion;
+    const hasLatestRoster = shards.state.roster.version >= this.#rosterVersion;
     const reply = await run(step("reconcile", {
-      claims: isInTurn ? this.#claims : [],
+      claims: hasLatestRoster ? this.#claims : [],
       attempt: this.#attempt,
       hasServed: this.#hasServed,
       silent,
-      answered: isInTurn ? this.#others.filter((id) => this.#answered.has(id)) : [],
+      answered: hasLatestRoster ? this.#others.filter((id) => this.#answered.has(id)) : [],
     }));
     if (reply instanceof ErrorReply) return sleep(clock, RETRY_MS);
     for (const id of silent) this.#silent.delete(id);

@@ -15,7 +15,8 @@ import { highestClaims } from "./holdings.ts";
 import { ROSTER_STEPS, type RosterCopy } from "./roster_steps.ts";
 import { SOURCE_STEPS } from "./source_steps.ts";
 
-const PAGE = { count: 1024, gapsMax: 4096 } as const;
+/** The size of one step of a scan over all keys of a database. */
+export const SCAN_PAGE = { count: 1024, gapsMax: 4096 } as const;
 const NO_NODES: ShardNodes = { term: 0, applied: 0, members: [], isDown: true };
 
 /** The position in a sharded cluster that a copy takes: its id, the roster and the slots. */
@@ -38,7 +39,7 @@ export function knowsAddresses({ roster, nodes }: ShardState): boolean {
 export function* foreignKeys(ops: DataContext["ops"]): Generator<[db: number, keys: Bytes[]]> {
   for (const db of ops.databases().filter((db) => !isInternal(db))) {
     for (let before = Infinity; before !== 0;) {
-      const { next, found } = ops.raw.page(db, { ...PAGE, before });
+      const { next, found } = ops.raw.page(db, { ...SCAN_PAGE, before });
       yield [db, found.map(({ key }) => key).filter((key) => isForeign(ops, key))];
       before = next;
     }

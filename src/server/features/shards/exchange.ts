@@ -18,7 +18,7 @@ import {
   RETRY_MS,
   type ShardReport,
 } from "./report.ts";
-import { hintsFrom, type RosterCopy, rosterCopyOf } from "./roster_steps.ts";
+import { hintsFrom, isOlderThan, type RosterCopy, rosterCopyOf } from "./roster_steps.ts";
 import { fromJson, step, toJson } from "./shard_command.ts";
 import { abandonedMoves } from "./target_steps.ts";
 
@@ -224,11 +224,11 @@ export class ReportExchange {
     if (known === undefined) return report.nodes;
     const nodes = withKnownPorts(report.nodes, known);
     if (contact === undefined) return nodes;
-    const isOld = (nodes.term - known.term || nodes.applied - known.applied) < 0;
+    const isOld = isOlderThan(nodes, known);
     if (!isOld) contact.newestMs = contact.heardMs;
-    const isLost = known.isDown || known.members.some(({ isForeign }) => isForeign);
-    const counts = isOld && (isLost || contact.heardMs - contact.newestMs > PATIENCE_MS);
-    return counts ? { ...nodes, term: known.term, applied: known.applied } : nodes;
+    const wasLost = known.isDown || known.members.some(({ isForeign }) => isForeign);
+    const hasOlderData = isOld && (wasLost || contact.heardMs - contact.newestMs > PATIENCE_MS);
+    return hasOlderData ? { ...nodes, term: known.term, applied: known.applied } : nodes;
   }
 
   /**

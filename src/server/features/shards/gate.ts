@@ -88,9 +88,7 @@ export class ShardGate implements Rule {
       ? routeOfQueue(shards, transaction.isBroken ? [] : transaction.commands)
       : routeOfRequest(shards, argv);
     const isWrite = isExec || command.path === "write";
-    if (this.isAwaited && (isWrite || route !== undefined)) {
-      return NOT_A_SHARD_YET;
-    }
+    if (this.isAwaited && (isWrite || route !== undefined)) return NOT_A_SHARD_YET;
     if (!shards.isSharded) return "run";
     const isEarly = this.#claims.isAsking && (command.path !== "local" || isExec);
     if (isEarly || this.#mustWait(route, isWrite)) return this.#hold(session);

@@ -36,7 +36,7 @@ export class ShardMembership {
   constructor(options: ShardOptions, exchange: ReportExchange) {
     this.#options = options;
     this.#exchange = exchange;
-    options.calls.on("change", ([, ...words]) => this.#changeHere(words));
+    options.calls.on("change", ([, ...args]) => this.#changeHere(args));
   }
 
   get #state(): ShardState {
@@ -131,9 +131,9 @@ export class ShardMembership {
     return id;
   }
 
-  #callAt(id: ShardId, address: string, words: readonly Bytes[]): Promise<Reply> {
+  #callAt(id: ShardId, address: string, args: readonly Bytes[]): Promise<Reply> {
     const { calls, requestTimeoutMs: timeoutMs } = this.#options;
-    return calls.call(id, words, { addresses: [address], timeoutMs });
+    return calls.call(id, args, { addresses: [address], timeoutMs });
   }
 
   async remove(id: ShardId): Promise<Reply> {
@@ -184,25 +184,24 @@ export class ShardMembership {
     const settings = differingNames(parameters, other.settings.parameters)
       .map((name) => [name, parameters[name]] as const);
     const definitions = sharedDefinitions(this.#options, other.digests);
-    return errorOf(await calls.call(other.id, step("define", definitions))) ??
-      (settings.length === 0
-        ? undefined
-        : errorOf(await calls.call(other.id, step("configure", settings))));
+    const error = errorOf(await calls.call(other.id, step("define", definitions)));
+    if (error !== undefined || settings.length === 0) return error;
+    return errorOf(await calls.call(other.id, step("configure", settings)));
   }
 
   /** Runs a step on the first shard. Resolves when all reachable shards have its result. */
-  async change(words: readonly Bytes[]): Promise<Reply> {
+  async change(args: readonly Bytes[]): Promise<Reply> {
     const { calls, group, requestTimeoutMs: timeoutMs } = this.#options;
     if (calls.isDetached) return DETACHED;
     if (!isInRoster(this.#state, this.#state.self)) return REMOVED;
-    const reply = await calls.call(this.#state.roster.shards[0].id, ["change", ...words], {
+    const reply = await calls.call(this.#state.roster.shards[0].id, ["change", ...args], {
       timeoutMs,
     });
     await group.runStep(CATCH_UP, [SHARD_NAME]);
     return reply;
   }
 
-  async #changeHere(words: readonly Bytes[]): Promise<Reply> {
+  async #changeHere(args: readonly Bytes[]): Promise<Reply> {
     const { calls, run } = this.#options;
     if (calls.isDetached) return DETACHED;
     const reachable = () => {
@@ -211,7 +210,7 @@ export class ShardMembership {
         .map(({ id }) => [id, calls.addressesOf(id)] as const);
     };
     const before = reachable();
-    const reply = await run(words);
+    const reply = await run(args);
     if (reply instanceof ErrorReply) return reply;
     const adopt = step("adopt", this.#exchange.rosterCopy());
     // A shard that misses this call fetches the roster after its next exchange of reports.

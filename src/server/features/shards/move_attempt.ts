@@ -173,8 +173,8 @@ export class MoveAttempt {
     if (chunk.length === 0 && !isLast) return sleep(clock, 0);
     // The chunk may have keys of a new tenant.
     await this.#sendRoster();
-    const words = step("load", { source, attempt, number: ++this.#chunks, isLast }, chunk);
-    const missing = await this.#ask(() => words);
+    const args = step("load", { source, attempt, number: ++this.#chunks, isLast }, chunk);
+    const missing = await this.#ask(() => args);
     this.#check();
     copy.resend(missing as Bytes[]);
   }
@@ -188,12 +188,12 @@ export class MoveAttempt {
   }
 
   /** Runs a step in the target's log, and repeats it after a transient error. */
-  async #ask(words: () => readonly Bytes[]): Promise<Reply> {
+  async #ask(args: () => readonly Bytes[]): Promise<Reply> {
     const { calls, clock } = this.#options;
     const untilMs = clock.monotonicMs() + UNREACHABLE_MS;
     for (;; await sleep(clock, MOVE_RETRY_MS)) {
       this.#check();
-      const reply = await this.#withinPause(calls.call(this.move.target, words()));
+      const reply = await this.#withinPause(calls.call(this.move.target, args()));
       if (!(reply instanceof ErrorReply)) return reply;
       const { text } = reply;
       if (!isTransient(reply)) throw new AttemptFailed(text, text !== TARGET_FLUSHED.text);
@@ -213,9 +213,9 @@ export class MoveAttempt {
     });
   }
 
-  async #log(words: readonly Bytes[]): Promise<Reply> {
+  async #log(args: readonly Bytes[]): Promise<Reply> {
     this.#check();
-    const reply = await this.#options.run(words);
+    const reply = await this.#options.run(args);
     if (reply instanceof ErrorReply) throw new AttemptFailed(reply.text);
     return reply;
   }

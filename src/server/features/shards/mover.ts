@@ -3,12 +3,10 @@ import { keySlot, slotMask } from "../../../base/slots.ts";
 import { ErrorReply, OK } from "../../../resp/reply.ts";
 import { isInternal } from "../../../storage/databases.ts";
 import { hasEnded, type HiddenSlots, type Move } from "../../../storage/metadata/shard_state.ts";
-import { knowsAddresses } from "./copy_steps.ts";
+import { knowsAddresses, SCAN_PAGE } from "./copy_steps.ts";
 import { MOVE_RETRY_MS, MoveAttempt, type MoveSource } from "./move_attempt.ts";
 import type { ShardOptions } from "./options.ts";
 import { step } from "./shard_command.ts";
-
-const PURGE_PAGE = { count: 1024, gapsMax: 4096 } as const;
 
 /** On a leader: runs the steps that the state of its shard calls for. */
 export class Mover {
@@ -78,7 +76,7 @@ export class Mover {
     for (const db of databases) {
       for (let before = Infinity; before !== 0 && hasMore(db);) {
         if (leadingTerm() === 0) return;
-        const { next, found } = ops.raw.page(db, { ...PURGE_PAGE, before });
+        const { next, found } = ops.raw.page(db, { ...SCAN_PAGE, before });
         const keys = found.map(({ key }) => key).filter((key) => mask[keySlot(key)] === 1);
         if (keys.length > 0 && await run(step("purge", { source, attempt, db }, keys)) !== OK) {
           return;

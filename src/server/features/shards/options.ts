@@ -31,7 +31,7 @@ export interface ShardOptions extends
   /**
    * Logs and applies a _step_, an internal command of sharding (shard_command.ts), in this shard.
    */
-  readonly run: (words: readonly Bytes[]) => Promise<Reply>;
+  readonly run: (args: readonly Bytes[]) => Promise<Reply>;
   /** The term in which this node leads; 0 if it does not, or has stopped. */
   readonly leadingTerm: () => number;
   readonly isStopped: () => boolean;

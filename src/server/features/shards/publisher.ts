@@ -39,9 +39,9 @@ export class ShardPublisher {
 
   constructor(options: ShardOptions) {
     const { calls, connections: { channels } } = this.#options = options;
-    calls.on("messages", (words) => this.#receive(words));
-    calls.on("missed", (words) => {
-      channels.missedByAll(words.slice(1));
+    calls.on("messages", (args) => this.#receive(args));
+    calls.on("missed", (args) => {
+      channels.missedByAll(args.slice(1));
       return 0;
     });
   }
@@ -93,17 +93,17 @@ export class ShardPublisher {
 
   /** Resolves to whether the shard has got all messages. */
   async #deliver(id: ShardId, batch: readonly Message[]): Promise<boolean> {
-    const words = ["messages"].concat(batch.flat().map(String));
-    return !(await this.#options.calls.call(id, words) instanceof ErrorReply);
+    const args = ["messages"].concat(batch.flat().map(String));
+    return !(await this.#options.calls.call(id, args) instanceof ErrorReply);
   }
 
-  #receive(words: readonly Bytes[]): Reply | Promise<Reply> {
+  #receive(args: readonly Bytes[]): Reply | Promise<Reply> {
     const { connections: { channels }, metadata: { tenants }, clock } = this.#options;
-    for (let at = 1; at + 2 < words.length; at += 3) {
-      const tenant = Number(words[at]);
+    for (let at = 1; at + 2 < args.length; at += 3) {
+      const tenant = Number(args[at]);
       if (!tenants.of(tenant).exists) continue;
-      channels.of(tenant).relay.publish("channel", words[at + 1], words[at + 2]);
-      channels.deliver(tenant, "channel", words[at + 1], words[at + 2]);
+      channels.of(tenant).relay.publish("channel", args[at + 1], args[at + 2]);
+      channels.deliver(tenant, "channel", args[at + 1], args[at + 2]);
     }
     const drained = channels.flow.drained();
     return drained === undefined ? 0 : within(clock, RELAY_MS_MAX, drained, () => {}).then(() => 0);

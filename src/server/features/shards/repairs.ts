@@ -9,6 +9,7 @@ import {
   type ShardState,
   slotsOf,
 } from "../../../storage/metadata/shard_state.ts";
+import { rangesOfRuns } from "./claim_steps.ts";
 import type { ReportExchange } from "./exchange.ts";
 import { highestClaims, laterClaims } from "./holdings.ts";
 import { DETACHED, REMOVED } from "./membership.ts";
@@ -90,7 +91,7 @@ export class ShardRepairs {
     const holders = states.map(({ self, runs }) => ({ id: self, slots: slotsOf(runs, self) }));
     const own = states.find(({ self }) => self === shards.state.self)!;
     const others = holders.filter(({ id }) => id !== own.self).flatMap(({ slots }) => slots);
-    const outranked = slotMask(laterClaims(own.runs, known).map(([first, last]) => [first, last]));
+    const outranked = slotMask(rangesOfRuns(laterClaims(own.runs, known)));
     const ofOthers = slotMask(others);
     const kept = rangesOf(
       slotMask(slotsOf(own.runs, own.self)).map((bit, slot) =>

@@ -19,8 +19,8 @@ export const SHARD_ADDED: ErrorReply = new ErrorReply(
 type Queue = readonly { readonly argv: readonly Bytes[] }[];
 
 /** The route of a request, as a client sends it or as the log has it. */
-export function routeOfRequest(shards: ShardTable, words: readonly Bytes[]): Route {
-  const argv = withoutUser(words);
+export function routeOfRequest(shards: ShardTable, args: readonly Bytes[]): Route {
+  const argv = withoutUser(args);
   switch (argv[0]) {
     case EXEC_NAME:
       return routeOfTransaction(shards, argv);

@@ -97,13 +97,17 @@ export function hintsFrom(
   const isSame = known !== undefined && known.term === nodes.term &&
     known.isDown === nodes.isDown &&
     JSON.stringify(known.members) === JSON.stringify(nodes.members);
-  const isOld = known !== undefined &&
-    (nodes.term - known.term || nodes.applied - known.applied) < 0;
+  const isOld = known !== undefined && isOlderThan(nodes, known);
   const runs = withClaims(state.runs, claims, state.self);
   return {
     ...(runs !== state.runs && { runs }),
     ...(!isOld && !isSame && { nodes: { ...state.nodes, [id]: nodes } }),
   };
+}
+
+/** Whether a list of nodes is from an earlier term, or an earlier applied index, than `known`. */
+export function isOlderThan(nodes: ShardNodes, known: ShardNodes): boolean {
+  return nodes.term === known.term ? nodes.applied < known.applied : nodes.term < known.term;
 }
 
 /** Why a cluster cannot be one of several shards. */
@@ -277,10 +281,10 @@ export const ROSTER_STEPS = {
   },
 
   /** On the first shard: a step of CHANGE_TENANT. */
-  changeTenant(context: DataContext, words: readonly Bytes[]): Reply {
+  changeTenant(context: DataContext, args: readonly Bytes[]): Reply {
     const { shards } = context.ops;
     if (!isFirst(shards.state)) return ROSTER_CHANGED;
-    const reply = CHANGE_TENANT.run(context, [TENANT_NAME, ...words]);
+    const reply = CHANGE_TENANT.run(context, [TENANT_NAME, ...args]);
     const { roster } = shards.state;
     if (!(reply instanceof ErrorReply)) {
       shards.update({ roster: { ...roster, version: roster.version + 1 } });

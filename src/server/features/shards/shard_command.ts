@@ -23,8 +23,8 @@ export const SHARD_STEP: DataCommand = since(SINCE.shards, {
   path: "write",
   refusedOnReplica: false,
   isStep: true,
-  run(context, [, name, json, ...words]) {
-    const run = () => STEPS[name as StepName](context, fromJson<never>(json), words);
+  run(context, [, name, json, ...args]) {
+    const run = () => STEPS[name as StepName](context, fromJson<never>(json), args);
     // Skip the memory limit, because another shard has accepted this data under its own limit.
     return context.ops.work.memory.freeing(run);
   },
@@ -34,9 +34,9 @@ export const SHARD_STEP: DataCommand = since(SINCE.shards, {
 export function step<Name extends StepName>(
   name: Name,
   argument: Parameters<typeof STEPS[Name]>[1],
-  words: readonly Bytes[] = [],
+  args: readonly Bytes[] = [],
 ): readonly Bytes[] {
-  return [SHARD_NAME, name, toJson(argument)].concat(words);
+  return [SHARD_NAME, name, toJson(argument)].concat(args);
 }
 
 export function isStepName(name: Bytes): name is StepName {

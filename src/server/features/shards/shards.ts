@@ -77,15 +77,12 @@ export class Shards implements ShardsView {
     const { group, deadlines } = given;
     this.table = given.ops.shards;
     this.#seen = this.table.state;
-    const calls = this.calls = new ShardCalls(
-      given.shardLinks,
-      this.table,
-      group.identity.clusterId,
-    );
+    const calls = new ShardCalls(given.shardLinks, this.table, group.identity.clusterId);
+    this.calls = calls;
     const options = this.#options = {
       ...given,
       calls,
-      run: (words: readonly Bytes[]) => this.#run(words),
+      run: (args: readonly Bytes[]) => this.#run(args),
       leadingTerm: () => group.leadership.isLeader && !this.#isStopped ? group.leadership.term : 0,
       isStopped: () => this.#isStopped,
     };
@@ -116,7 +113,7 @@ export class Shards implements ShardsView {
       this.gate.targets.review();
       return exchange.tick(nowMs);
     });
-    calls.on(SHARD_NAME, async (words) => await this.#refusal(words) ?? this.#run(words));
+    calls.on(SHARD_NAME, async (args) => await this.#refusal(args) ?? this.#run(args));
     calls.on("status", async () => {
       await this.#catchUp();
       return this.#isStopped ? STOPPING : toJson([exchange.report(), this.#ownStatus()]);
@@ -158,8 +155,8 @@ export class Shards implements ShardsView {
     return isSharded ? [...writesDiscarded(state), ...this.#exchange.problems()] : [];
   }
 
-  async #run(words: readonly Bytes[]): Promise<Reply> {
-    return this.#isStopped ? STOPPING : await this.#options.group.runStep(SHARD_STEP, words);
+  async #run(args: readonly Bytes[]): Promise<Reply> {
+    return this.#isStopped ? STOPPING : await this.#options.group.runStep(SHARD_STEP, args);
   }
 
   /** The admission checks for a step from another shard. */
@@ -277,8 +274,8 @@ export class Shards implements ShardsView {
   }
 
   /** Runs a step of CHANGE_TENANT for all shards. */
-  changeTenant(words: readonly Bytes[]): Promise<Reply> {
-    return this.#membership.change(step("changeTenant", words));
+  changeTenant(args: readonly Bytes[]): Promise<Reply> {
+    return this.#membership.change(step("changeTenant", args));
   }
 
   sizes(cursor: Bytes): Reply {

@@ -3,8 +3,7 @@ import { keySlot } from "../../../base/slots.ts";
 import { err, type Reply } from "../../../resp/reply.ts";
 import { isInternal } from "../../../storage/databases.ts";
 import type { RedisOperations } from "../../../storage/redis_operations.ts";
-
-const PAGE = { count: 1024, gapsMax: 4096 } as const;
+import { SCAN_PAGE } from "./copy_steps.ts";
 
 /** RAFT.SHARD SIZES. A cursor is "0", or a database id and a position in it. */
 export function slotSizes(ops: RedisOperations, cursor: Bytes): Reply {
@@ -14,7 +13,8 @@ export function slotSizes(ops: RedisOperations, cursor: Bytes): Reply {
     db >= from && !isInternal(db) && ops.size(db) > 0
   );
   if (db === undefined) return ["0", []];
-  const { next, found } = ops.page(db, { ...PAGE, before: db === from ? position : Infinity });
+  const before = db === from ? position : Infinity;
+  const { next, found } = ops.page(db, { ...SCAN_PAGE, before });
   const sizes = new Map<number, readonly number[]>();
   ops.readTogether(() => {
     for (const { key } of found) {

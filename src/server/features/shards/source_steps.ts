@@ -71,18 +71,16 @@ export const SOURCE_STEPS = {
     const added: Move[] = [];
     for (const { target, slots } of requests) {
       if (!isInRoster(state, target)) return err("The target shard was removed");
-      if (
-        state.excluded?.version === state.roster.version && state.excluded.shards.includes(target)
-      ) {
+      const { excluded, roster } = state;
+      if (excluded?.version === roster.version && excluded.shards.includes(target)) {
         return err("The target is being removed: repeat balsa shard remove");
       }
       const runs = state.runs.filter(([first, last]) => overlap(slots, [[first, last]]));
       if (runs.some(([, , owner]) => owner !== state.self)) {
         return err("Slots are not served by this node: send the command to their owner");
       }
-      if (
-        [...open, ...added].some((move) => move.phase !== "released" && overlap(move.slots, slots))
-      ) {
+      const unreleased = [...open, ...added].filter(({ phase }) => phase !== "released");
+      if (unreleased.some((move) => overlap(move.slots, slots))) {
         return err("Some of the slots are already migrating: see CLUSTER GETSLOTMIGRATIONS");
       }
       const digits = () => context.prng.nextUint32().toString(16).padStart(8, "0");

@@ -81,10 +81,8 @@ function memory(activity: TenantActivity, { group }: TenantInfoSources): InfoLin
   activity.peakBytes = Math.max(activity.peakBytes, used);
   const scripts = scripting.table.usage(tenant.id);
   const libraries = scripting.librariesOf(tenant.id);
-  const size = (
-    name: string,
-    bytes: number,
-  ): InfoLines => [[name, bytes], [`${name}_human`, human(bytes)]];
+  const size = (name: string, bytes: number) =>
+    [[name, bytes], [`${name}_human`, human(bytes)]] as const;
   return [
     ...size("used_memory", used),
     ...size("used_memory_peak", activity.peakBytes),

@@ -171,12 +171,9 @@ export class NamedTenant implements ClientTenant {
     activity.rejected++;
     activity.statistics.rejected(command, reply);
     if (command === undefined || !reply.text.startsWith("NOPERM")) return;
+    const { access } = this.#options.connections;
     const username = activity.tenant.name;
-    this.#options.connections.access.note(session, {
-      reason: "command",
-      object: command.name,
-      username,
-    });
+    access.note(session, { reason: "command", object: command.name, username });
   }
 }
 

@@ -176,10 +176,10 @@ export class Tenants implements TenantsView, Rule {
     };
   }
 
-  change(words: readonly Bytes[]): Promise<Reply> {
+  change(args: readonly Bytes[]): Promise<Reply> {
     const { shards, group: { runStep } } = this.#options;
-    if (shards.table.isSharded) return shards.changeTenant(words);
-    return runStep(CHANGE_TENANT, [TENANT_NAME, ...words]);
+    if (shards.table.isSharded) return shards.changeTenant(args);
+    return runStep(CHANGE_TENANT, [TENANT_NAME, ...args]);
   }
 
   // --- what the log has run --------------------------------------------------------------------

@@ -145,10 +145,10 @@ async function configSet(
 ): Promise<ErrorReply | undefined> {
   const changes = config.check(pairs);
   if (changes instanceof ErrorReply) return changes;
-  const words: Bytes[] = [];
+  const args: Bytes[] = [];
   for (const { parameter, value } of changes) {
     const { name } = parameter;
-    if (maySet(parameter, value)) words.push(name, value);
+    if (maySet(parameter, value)) args.push(name, value);
     // Applications set parameters at startup, so accept a value that is already in effect.
     else if (value !== shownValue(tenant, name, node.configGet(name)[0][1])) {
       return new ErrorReply(
@@ -156,7 +156,7 @@ async function configSet(
       );
     }
   }
-  if (words.length === 0) return undefined;
-  const reply = await node.tenants.change(["set", `#${tenant.id}`, ...words]);
+  if (args.length === 0) return undefined;
+  const reply = await node.tenants.change(["set", `#${tenant.id}`, ...args]);
   return reply instanceof ErrorReply ? reply : undefined;
 }

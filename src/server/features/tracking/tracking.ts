@@ -120,9 +120,8 @@ export class Tracking implements TouchListener {
       isBroken: false,
       close: () => this.disable(session),
     };
-    const target = options.redirect === 0
-      ? undefined
-      : this.#options.sessions.get(options.redirect);
+    const { redirect } = options;
+    const target = redirect === 0 ? undefined : this.#options.sessions.get(redirect);
     if (target?.tenantId === session.tenantId) {
       REDIRECT_TARGETS.add(target);
       // Touch the target, so that its proxy learns of the redirection.
@@ -171,7 +170,7 @@ export class Tracking implements TouchListener {
 
   #notingScript(session: Session, { run }: DataCommand): DataCommand["run"] {
     return (context, argv) => {
-      context.onScriptRead = (read, words) => this.note(session, keysOf(read, words));
+      context.onScriptRead = (read, args) => this.note(session, keysOf(read, args));
       try {
         return run(context, argv);
       } finally {
