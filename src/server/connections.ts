@@ -50,27 +50,7 @@ import type { MemoryBudget } from "./memory/budget.ts";
 
 const SCRIPT_LOG_BYTES_MAX = 1024;
 
-export interface ConnectionsOptions extends
-  Pick<
-    LoopOptions,
-    | "config"
-    | "limits"
-    | "clock"
-    | "deadlines"
-    | "logger"
-    | "peers"
-    | "observer"
-    | "audit"
-    | "isInsecure"
-    | "passwordAlias"
-    | "renamedCommands"
-    | "budget"
-    | "requestTimeoutMs"
-    | "fatal"
-    | "ops"
-    | "loopTime"
-    | "metadata"
-  > {
+export interface ConnectionsOptions extends Omit<LoopOptions, "node" | "schedule"> {
   readonly identity: Identity;
   readonly node: AnswersOptions["node"];
   readonly redirect: AnswersOptions["redirect"];

@@ -77,7 +77,8 @@ export class Housekeeper {
   #quietPeriods = RELEASE_AFTER_PERIODS - 1;
 
   constructor(options: HousekeeperOptions) {
-    const { storage: { ops, metadata }, clock, users, fatal } = this.#options = options;
+    this.#options = options;
+    const { storage: { ops, metadata }, clock, users, fatal } = options;
     const mustWait = () => ops.isReplacing || ops.unwritten.isMuch || isShort(users.diskState());
     this.#scan = new InitialScan({ catalog: metadata.search, clock, mustWait, fatal });
   }

@@ -76,7 +76,8 @@ export class ServerNodeView implements NodeView {
   readonly #options: NodeViewOptions;
 
   constructor(options: NodeViewOptions) {
-    const { group, connections, diagnostics } = this.#options = options;
+    this.#options = options;
+    const { group, connections, diagnostics } = options;
     this.slowLog = diagnostics.slowLog;
     this.latencyMonitor = diagnostics.latencyMonitor;
     this.hotKeys = diagnostics.hotKeys;

@@ -34,11 +34,9 @@ import {
 } from "./features/proxy_sessions/attempt.ts";
 
 export interface ServerOptions extends Omit<AdmissionOptions, "features"> {
-  readonly group: RaftGroup;
   readonly features: Omit<AdmissionOptions["features"], "proxyRetry"> & {
     readonly maxmemory: MaxmemoryRule;
   };
-  readonly connections: Connections;
   readonly renamedCommands?: RenamedCommands;
   /** The view of this node for local commands. */
   readonly node: () => NodeView;
@@ -68,7 +66,8 @@ export class Server {
   #requestMs = -Infinity;
 
   constructor(options: ServerOptions) {
-    const { connections } = this.#options = options;
+    this.#options = options;
+    const { connections } = options;
     this.#connections = connections;
     this.#group = options.group;
     this.sessions = connections.sessions;

@@ -27,26 +27,8 @@ import { WriteThrottle } from "./throttle.ts";
 const READ_AHEAD_BYTES_MAX = 16 * 1024 * 1024;
 
 export interface AdmissionOptions {
-  readonly connections: Pick<
-    Connections,
-    "access" | "logins" | "answers" | "waiting" | "channels" | "subscriberMode" | "budget"
-  >;
-  readonly group: Pick<
-    RaftGroup,
-    | "raft"
-    | "ops"
-    | "scripting"
-    | "source"
-    | "disk"
-    | "reads"
-    | "isStopping"
-    | "commandLimit"
-    | "writes"
-    | "absence"
-    | "loopTime"
-    | "hasOtherNodes"
-    | "coldWrites"
-  >;
+  readonly connections: Connections;
+  readonly group: RaftGroup;
   /** The rules of the features that neither `connections` nor `group` has. */
   readonly features: Readonly<Record<"tenants" | "shards" | "maxmemory" | "proxyRetry", Rule>>;
   readonly clock: Clock;
@@ -76,7 +58,8 @@ export class Admission {
   readonly #options: AdmissionOptions;
 
   constructor(options: AdmissionOptions) {
-    const { connections, group, features, deadlines, rulesChanged } = this.#options = options;
+    this.#options = options;
+    const { connections, group, features, deadlines, rulesChanged } = options;
     const { answers, waiting, budget } = connections;
     const { raft, ops, scripting, disk, reads, writes, coldWrites } = group;
     const common = { ...options, raft, ops, scripting, disk, writes, waiting };
@@ -182,7 +165,7 @@ export class Admission {
 }
 
 /** Rejects a command that cannot go into the log. */
-function logLimitsRule(group: AdmissionOptions["group"]): Rule {
+function logLimitsRule(group: RaftGroup): Rule {
   return {
     stages: ["log"],
     check({ session, argv, bytes }) {

@@ -27,22 +27,7 @@ import { writeAuditLine } from "../../base/audit_line.ts";
 export interface ClusterOptions {
   /** Begins a verification on this leader, and returns its index. */
   readonly verify: () => number;
-  readonly group: Pick<
-    RaftGroup,
-    | "changeMembership"
-    | "clientPorts"
-    | "disk"
-    | "durability"
-    | "isIsolated"
-    | "leadership"
-    | "lostWrites"
-    | "monotonicMs"
-    | "ops"
-    | "raft"
-    | "snapshotIndex"
-    | "transferLeader"
-    | "versions"
-  >;
+  readonly group: RaftGroup;
   readonly identity: Identity;
   readonly clock: Clock;
   readonly logger: Logger;

@@ -26,18 +26,7 @@ const SILENT_SECONDS_MAX = 2;
  *   offset.
  */
 export function roleOf(
-  group: Pick<
-    RaftGroup,
-    | "clientPorts"
-    | "identity"
-    | "isIsolated"
-    | "isReceivingSnapshot"
-    | "leadership"
-    | "monotonicMs"
-    | "raft"
-    | "replicas"
-    | "source"
-  >,
+  group: RaftGroup,
 ): RoleView {
   const { configuration, peers, applied } = group.raft.status();
   // The leader of a second cluster, or one whose disk has stalled, is not shown as master.

@@ -29,7 +29,8 @@ export class SlowPeers {
   readonly #connected = new Set<NodeId>();
 
   constructor(options: SlowPeersOptions) {
-    const { peers, monotonicMs } = this.#options = options;
+    this.#options = options;
+    const { peers, monotonicMs } = options;
     peers.on(STALLED, (from, [, word]) => {
       const lastMs = monotonicMs();
       const firstMs = this.isStalled(from) ? this.#stalls.get(from)!.firstMs : lastMs;

@@ -67,7 +67,8 @@ export class StateVersions {
   #proposed = 0;
 
   constructor(options: StateVersionsOptions) {
-    const { identity, stateVersion = STATE_VERSION_NEWEST, holdsUpgrade } = this.#options = options;
+    this.#options = options;
+    const { identity, stateVersion = STATE_VERSION_NEWEST, holdsUpgrade } = options;
     this.newest = stateVersion;
     this.#members.set(identity.nodeId, { knows: stateVersion, holdsUpgrade });
   }

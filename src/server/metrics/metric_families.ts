@@ -22,10 +22,7 @@ import type { Stalls } from "./stalls.ts";
 
 export interface MetricSources {
   readonly server: Pick<Server, "metrics" | "sessions" | "budget">;
-  readonly group: Pick<
-    RaftGroup,
-    "dataLimits" | "disk" | "durability" | "held" | "keyMetrics" | "ops" | "snapshotIndex" | "time"
-  >;
+  readonly group: RaftGroup;
   readonly storage: NodeStorage;
   readonly cluster: ClusterStatus;
   readonly raft: RaftStatus;

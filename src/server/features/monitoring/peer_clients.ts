@@ -30,7 +30,8 @@ export class PeerClients {
   #lastId = 0;
 
   constructor(options: PeerClientsOptions) {
-    const { peers, clock, sessions } = this.#options = options;
+    this.#options = options;
+    const { peers, clock, sessions } = options;
     peers.on("clients?", (from, [, id, asker]) => {
       const tenant = Number(asker);
       const named = [...sessions.values()].filter((session) =>

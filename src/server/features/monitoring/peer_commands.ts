@@ -42,7 +42,8 @@ export class PeerCommands {
   #lastId = 0;
 
   constructor(options: PeerCommandsOptions) {
-    const { peers, services } = this.#options = options;
+    this.#options = options;
+    const { peers, services } = options;
     peers.on("ran", (from, [, id, reply]) => this.#waiting.get(`${from} ${id}`)?.(reply));
     peers.on("run", (from, [, id, ...argv]) => {
       if (!isDiagnostic(argv)) return;

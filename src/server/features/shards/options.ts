@@ -6,23 +6,7 @@ import type { LoopOptions } from "../../options.ts";
 import type { ShardCalls } from "./calls.ts";
 
 /** What the parts of this folder share. */
-export interface ShardOptions extends
-  Pick<
-    LoopOptions,
-    | "ops"
-    | "metadata"
-    | "config"
-    | "clock"
-    | "deadlines"
-    | "logger"
-    | "fatal"
-    | "unwritten"
-    | "requestTimeoutMs"
-    | "status"
-    | "pieceBytes"
-    | "flags"
-    | "peerAddress"
-  > {
+export interface ShardOptions extends LoopOptions {
   readonly group: RaftGroup;
   readonly connections: Connections;
   readonly calls: ShardCalls;

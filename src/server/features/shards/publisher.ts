@@ -38,7 +38,8 @@ export class ShardPublisher {
   readonly #outboxes = new Map<ShardId, Outbox>();
 
   constructor(options: ShardOptions) {
-    const { calls, connections: { channels } } = this.#options = options;
+    this.#options = options;
+    const { calls, connections: { channels } } = options;
     calls.on("messages", (args) => this.#receive(args));
     calls.on("missed", (args) => {
       channels.missedByAll(args.slice(1));

@@ -23,7 +23,7 @@ import {
 } from "../../../storage/metadata/shard_state.ts";
 import type { ShardTable } from "../../../storage/metadata/shards.ts";
 import { OVERLOADED, STOPPING } from "../../errors.ts";
-import { ShardCalls, type ShardLinks } from "./calls.ts";
+import { ShardCalls } from "./calls.ts";
 import { SlotClaims } from "./claims.ts";
 import { definitionDigests } from "./definitions.ts";
 import { ReportExchange } from "./exchange.ts";
@@ -52,9 +52,7 @@ import { ShardPublisher } from "./publisher.ts";
 const LOAD_WAIT_MS = 2000;
 const NOT_FROM_HERE = err("This cluster waits to be added: send the command to a live shard");
 
-export type ShardsOptions = Omit<ShardOptions, "calls" | "run" | "leadingTerm" | "isStopped"> & {
-  readonly shardLinks: ShardLinks;
-};
+export type ShardsOptions = Omit<ShardOptions, "calls" | "run" | "leadingTerm" | "isStopped">;
 
 /** This node's part in a sharded cluster. With one shard it does nothing. See README.md. */
 export class Shards implements ShardsView {

@@ -9,14 +9,8 @@ import { keySizesSection } from "../monitoring/key_sizes.ts";
 import type { TenantActivity } from "./activity.ts";
 
 export interface TenantInfoSources {
-  readonly connections: Pick<
-    Connections,
-    "access" | "answers" | "budget" | "channels" | "deliveries" | "logins" | "waiting"
-  >;
-  readonly group: Pick<
-    RaftGroup,
-    "ops" | "time" | "scripting" | "dataLimits" | "versions" | "runStep"
-  >;
+  readonly connections: Connections;
+  readonly group: RaftGroup;
 }
 
 type Section = (activity: TenantActivity, sources: TenantInfoSources) => InfoLines;
