@@ -449,3 +449,9 @@ test("the key of a PFMERGE without sources is found, and checked", async () => {
   expect(await client.command("EXISTS", "sum")).toBe(0);
   merger.close();
 });
+
+test("INFO has no field twice", async () => {
+  const client = await RespClient.open((await startBalsa()).port);
+  const names = String(await client.command("INFO", "everything")).match(/^\w+(?=:)/gm)!;
+  expect(names.filter((name, at) => name !== "module" && names.indexOf(name) < at)).toEqual([]);
+});

@@ -20,8 +20,6 @@ const FIELDS: Readonly<Record<string, readonly string[]>> = {
     "current_cow_size_age",
     "current_fork_perc",
     "rdb_last_cow_size",
-    "current_save_keys_processed",
-    "current_save_keys_total",
     "aof_rewrites",
     "aof_rewrites_consecutive_failures",
     "aof_pending_rewrite",
