@@ -139,7 +139,7 @@ export class Server {
 
   /**
    * Handles one request of a session. The reply goes to `session.deliver`, now or later. Returns
-   * false if the request must wait: the caller retries it at `session.resume()`.
+   * true if the request is taken, which it also is by a rejection. Returns false if it must wait: the caller retries it at `session.resume()`.
    *
    * `takesNewNames`: whether the names from `rename-command` are accepted. A listener that has
    * already checked the request by its name must pass false.
@@ -287,7 +287,8 @@ export class Server {
 
     // A write that seems to change nothing is tried as a read.
     const mayTry = request.command.noopReply !== undefined && attempt?.mayTry !== false;
-    let command = mayTry ? this.#group.reads.noops.tried(request) : request.command;
+    const tried = mayTry ? this.#group.reads.noops.tried(request) : undefined;
+    let command = tried?.read ?? request.command;
     const isLogged = command.path === "write" || session.pendingLog > 0 ||
       attempt?.logsReads === true;
     const verdict = this.#rules.check(request, isLogged ? "log" : "read");
@@ -300,7 +301,10 @@ export class Server {
     const pending = makePending(request, command, this.answers.turnMs(), requestTimeoutMs);
     if (command.waiting?.mayWait(argv)) this.#connections.blocking.begins(pending);
     if (isLogged) this.toLog(pending);
-    else this.#toReads(pending);
+    else {
+      pending.look = tried?.look;
+      this.#toReads(pending);
+    }
     return true;
   }
 
@@ -313,7 +317,6 @@ export class Server {
       return reads.runNow(pending);
     }
     session.readBegins();
-    if (command.tries !== undefined) pending.look = reads.noops.look;
     reads.add(pending);
     this.#options.scheduler.schedule();
   }

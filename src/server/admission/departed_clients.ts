@@ -44,8 +44,8 @@ export class DepartedClients implements Rule {
   check(request: ClientRequest): Verdict {
     const { absence, waiting } = this.#options;
     const { session } = request;
-    const presence = session.connection ? absence.presenceOf(session.connection) : "waits";
-    if (presence === "waits" || !this.#mayHarm(request)) return "run";
+    const presence = session.connection ? absence.presenceOf(session.connection) : "connected";
+    if (presence === "connected" || !this.#mayHarm(request)) return "run";
     return presence === "left" ? WITHDRAWN : waiting.add(this.wait, session);
   }
 

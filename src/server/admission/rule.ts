@@ -26,7 +26,10 @@ export interface Rule {
   readonly isActive?: boolean;
   /** The sessions with this wait are resumed when the rule becomes inactive. */
   readonly wait?: Wait;
-  /** A rule that returns a `Wait` must also ensure that the session is resumed later. */
+  /**
+   * A rule that returns a `Wait` must also ensure that the session is resumed later. A rule may
+   * record what it sees, but must allow for a later rule that delays or rejects the request.
+   */
   check(request: ClientRequest, stage: Stage): Verdict;
   /** Called when a rejection by any rule has been delivered. */
   rejected?(request: ClientRequest, reply: ErrorReply): void;

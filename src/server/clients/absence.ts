@@ -23,8 +23,8 @@ const ACCEPT_MS_MAX = 1000;
 /** TCP retransmits at intervals that double, up to this. */
 const RETRANSMIT_MS_MAX = 120_000;
 
-/** Whether the client of a connection still waits for its reply. */
-export type Presence = "waits" | "left" | "undecided";
+/** Whether the client of a connection is still there. */
+export type Presence = "connected" | "left" | "undecided";
 
 /**
  * The states in which the node has a leader again, and is draining its sockets. The state is
@@ -145,9 +145,9 @@ export class Absence {
    * Whether the client that sent a request still waits. If undecided, `onChange` is called later.
    */
   presenceOf(connection: ClientConnection): Presence {
-    if (!this.precedesReturn(connection.createdAtMs)) return "waits";
+    if (!this.precedesReturn(connection.createdAtMs)) return "connected";
     const known = this.#decisions.get(connection);
-    if (known === "waits") return known;
+    if (known === "connected") return known;
     // Extend the wait while the accept queue drains. Node.js accepts only one connection per turn.
     const isQueued = this.#acceptedMs === Infinity && connection.createdAtMs > this.#returnedMs;
     const isEarly = this.#options.loopTime.ranMs < this.#returnedMs + ACCEPT_MS_MAX;
@@ -215,7 +215,7 @@ export class Absence {
       const { hasEnded, queryBufferBytes = 0 } = each.connection;
       const isLong = queryBufferBytes >= LONG_INPUT.bytes && !hasEnded;
       if (step < each.step + (isLong ? LONG_INPUT.steps : END_STEPS)) this.#undecided.push(each);
-      else this.#decisions.set(each.connection, hasEnded ? "left" : "waits");
+      else this.#decisions.set(each.connection, hasEnded ? "left" : "connected");
     }
     if (step === this.#returnStep && this.isAway && this.#state !== "away") {
       this.#state = "present";

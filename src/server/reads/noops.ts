@@ -29,6 +29,14 @@ const CHECKED_ONCE: ReadonlySet<string> = new Set(["sadd", "srem", "zadd", "zrem
  */
 export const CHANGES = err("this write changes something");
 
+/** A write that has passed its first check. */
+export interface TriedWrite {
+  /** The read that runs the second check. */
+  readonly read: DataCommand;
+  /** For a command in CHECKED_ONCE: the first result, with which the read may skip its check. */
+  readonly look: Look | undefined;
+}
+
 /**
  * Runs writes that appear to change nothing (no-ops, such as SADD of an existing member) as reads,
  * because a log entry would cost an fsync on a majority of the nodes. Such a write is said to be
@@ -41,11 +49,6 @@ export const CHANGES = err("this write changes something");
  *   write must go to the log after all.
  */
 export class Noops {
-  /**
-   * The result of the first check in the last call of `tried`, for a command in CHECKED_ONCE. The
-   * caller stores it with the pending read, which may then skip the second check.
-   */
-  look: Look | undefined;
   readonly #ops: RedisOperations;
   readonly #source: Pick<SourceTable, "isFollowing">;
   readonly #context: DataContext;
@@ -58,23 +61,23 @@ export class Noops {
     this.#context = new DataContext(ops, new Prng(0));
   }
 
-  /**
-   * Runs the first check. If the write looks like a no-op, returns a read command that runs the
-   * second check. Otherwise returns the write command unchanged.
-   */
-  tried(request: ClientRequest<DataCommand>): DataCommand {
+  /** Runs the first check. Returns undefined if the write must go to the log. */
+  tried(request: ClientRequest<DataCommand>): TriedWrite | undefined {
     const { session, command } = request;
-    this.look = undefined;
     // While the client has an earlier command in the log, the current data do not show what this
     // write will find.
-    if (command.noopReply === undefined || session.pendingLog > 0) return command;
-    if (isStale(session.consistency) || !this.#looksLikeNoop(request)) return command;
+    if (command.noopReply === undefined || session.pendingLog > 0) return undefined;
+    const reply = isStale(session.consistency) ? CHANGES : this.#firstCheck(request);
+    if (reply === CHANGES) return undefined;
     let read = this.#tries.get(command);
     if (read === undefined) {
       read = inOneShape(this.#asRead(command));
       this.#tries.set(command, read);
     }
-    return read;
+    const look = CHECKED_ONCE.has(command.name)
+      ? { reply, index: this.#ops.applied.index, expireAtMs: this.#context.seenExpireAtMs }
+      : undefined;
+    return { read, look };
   }
 
   /** Whether the result of a first check still holds at the time of the given context. */
@@ -83,10 +86,10 @@ export class Noops {
       !this.#source.isFollowing;
   }
 
-  /** Whether a write would leave this node's current data unchanged. */
-  #looksLikeNoop({ session: { db }, command, argv, bytes }: ClientRequest<DataCommand>): boolean {
+  /** The reply of a write that would leave this node's current data unchanged, or else CHANGES. */
+  #firstCheck({ session: { db }, command, argv, bytes }: ClientRequest<DataCommand>): Reply {
     const { applied, misses } = this.#ops;
-    if (argv.length > TRIED_ARGUMENTS_MAX) return false;
+    if (argv.length > TRIED_ARGUMENTS_MAX) return CHANGES;
     const context = this.#context;
     context.beginEntry(applied);
     context.beginCommand(db);
@@ -95,14 +98,10 @@ export class Noops {
       // On a slow disk, a cache miss sends the write to the log.
       if (!misses.isSlow) reply = this.#answer(command, context, argv);
       else new Attempt(misses, true).run(() => reply = this.#answer(command, context, argv));
-      if (reply === CHANGES || bytes > TRIED_BYTES_MAX) return false;
-      if (CHECKED_ONCE.has(command.name)) {
-        this.look = { reply, index: applied.index, expireAtMs: context.seenExpireAtMs };
-      }
-      return true;
+      return bytes > TRIED_BYTES_MAX ? CHANGES : reply;
     } catch {
       // The state machine will get the same error, and handles it: see undo.ts.
-      return false;
+      return CHANGES;
     }
   }
 

@@ -1,3 +1,4 @@
+import type { Look } from "../../../src/server/clients/session.ts";
 import { beforeEach, expect, test } from "bun:test";
 import type { Bytes } from "../../../src/base/bytes.ts";
 import { DataContext } from "../../../src/commands/data_context.ts";
@@ -26,11 +27,15 @@ beforeEach(() => {
   ops.set(0, "lock", "mine", NO_EXPIRY);
 });
 
+let lastLook: Look | undefined;
+
 /** The read that tries a write; undefined if the write goes to the log. */
 function tried(...argv: Bytes[]) {
   const { command } = pendingOf(session, argv);
-  const read = noops.tried(requestOf(session, command, argv));
-  if (read === command) return undefined;
+  const first = noops.tried(requestOf(session, command, argv));
+  lastLook = first?.look;
+  if (first === undefined) return undefined;
+  const { read } = first;
   return (nowMs = NOW_MS): Reply => {
     const context = new DataContext(ops, fakePrng());
     context.isLocal = true;
@@ -90,7 +95,7 @@ test("the first check of a set is reused until an entry is applied or the key ex
   ops.edit(0, "set", "set").add("member");
   ops.setExpiry(0, "set", NOW_MS + 5);
   tried("SADD", "set", "member");
-  const look = noops.look!;
+  const look = lastLook!;
   const isCurrent = (nowMs: number): boolean => {
     const context = new DataContext(ops, fakePrng());
     context.beginEntry(ops.applied, nowMs);
@@ -103,5 +108,5 @@ test("the first check of a set is reused until an entry is applied or the key ex
   ops.setApplied({ ...ops.applied, index: ops.applied.index + 1 });
   expect(isCurrent(NOW_MS)).toBe(false);
   tried("GET", "lock");
-  expect(noops.look).toBeUndefined();
+  expect(lastLook).toBeUndefined();
 });
