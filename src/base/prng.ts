@@ -30,4 +30,9 @@ export class Prng {
   below(limit: number): number {
     return Math.floor(this.next() * limit);
   }
+
+  /** A random element of a list. As with an index, the result for an empty list is undefined. */
+  pick<Item>(items: readonly Item[]): Item {
+    return items[this.below(items.length)];
+  }
 }

@@ -55,11 +55,11 @@ function describe(operation: Operation): string {
   const { name, value, result, call, end, at } = operation;
   const times = result === undefined ? `${call}…` : `${call}–${end}`;
   const command = name === "setget" ? "SET … GET" : name.toUpperCase();
-  const words = [command, ...(value === undefined ? [] : [JSON.stringify(value)])].join(" ");
+  const request = [command, ...(value === undefined ? [] : [JSON.stringify(value)])].join(" ");
   const reply = result === undefined
     ? "unknown: at any time after its call, or never"
     : shorten(JSON.stringify(result));
-  return `  ${times.padEnd(13)} ${at === undefined ? "" : `${at}  `}${words} -> ${reply}`;
+  return `  ${times.padEnd(13)} ${at === undefined ? "" : `${at}  `}${request} -> ${reply}`;
 }
 
 function shorten(text: string): string {
@@ -118,9 +118,12 @@ function shortestPrefix(
   return fails(prefix) ? prefix : [...operations];
 }
 
+/** The history as it was known at a time: operations in progress then have no outcome. */
 function knownAt(operations: readonly Operation[], at: number): Operation[] {
   return operations.filter(({ call }) => call <= at).flatMap((operation) =>
-    operation.result === undefined || operation.end <= at ? [operation] : claimLess(operation)
+    operation.result === undefined || operation.end <= at
+      ? [operation]
+      : withUnknownOutcome(operation)
   );
 }
 
@@ -131,6 +134,6 @@ function weaken(part: readonly Operation[], from: number, to: number): Operation
   );
 }
 
-function claimLess(operation: Operation): Operation[] {
+function withUnknownOutcome(operation: Operation): Operation[] {
   return isRead(operation.name) ? [] : [{ ...operation, result: undefined }];
 }

@@ -36,7 +36,7 @@ export interface Operation {
 
 /** Whether an operation changed nothing: a read, or a write whose reply says so. */
 export function changesNothing({ name, result }: Operation): boolean {
-  if (name === "get" || name === "lrange") return true;
+  if (isRead(name)) return true;
   return result === 0 && (name === "setnx" || name === "del");
 }
 

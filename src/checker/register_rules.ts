@@ -29,9 +29,9 @@ interface Placeable {
  *   first. This rule is off while a DEL could remove the value, because a later operation may then
  *   need the unseen SET.
  *
- * `areBroken` finds most violations without a search. The register holds a value from the first end
- * to the last call of the operations that wrote or saw it, and these intervals must not overlap for
- * different values.
+ * `isViolated` finds most violations without a search. The register holds a value from the first
+ * end to the last call of the operations that wrote or saw it, and these intervals must not overlap
+ * for different values.
  */
 export class RegisterRules {
   readonly #nodes: readonly Placeable[];
@@ -61,14 +61,14 @@ export class RegisterRules {
     }
     for (const { operation, call, end } of nodes) {
       const written = this.#spans.get(writtenBy(operation));
-      const seen = this.#spans.get(sightOf(operation));
+      const seen = this.#spans.get(seenBy(operation));
       for (const span of [written, seen]) {
         if (span === undefined) continue;
         span.firstEnd = Math.min(span.firstEnd, end);
         span.lastCall = Math.max(span.lastCall, call);
       }
       if (seen !== undefined) seen.lastSeen = Math.max(seen.lastSeen, call);
-      this.#wait(operation, 1);
+      this.#countWaiting(operation, 1);
     }
     const all = nodes.map((_, number) => number);
     this.#unseen = all.filter((number) => this.#isUnseen(nodes[number]))
@@ -80,30 +80,37 @@ export class RegisterRules {
   }
 
   /** Whether it is already certain that no order explains all operations. */
-  get areBroken(): boolean {
-    const spans = [...this.#spans];
-    return spans.some(([value, { firstEnd, lastCall }]) =>
-      firstEnd < lastCall && (
-        spans.some(([other, span]) =>
-          other !== value && span.firstEnd !== Infinity && span.lastCall !== -Infinity &&
-          span.firstEnd < lastCall && firstEnd < span.lastCall
-        ) ||
-        this.#nodes.some(({ operation, call, end }) =>
-          call > firstEnd && end < lastCall && !fits(operation, value) &&
-          writtenBy(operation) !== value && sightOf(operation) !== value
-        )
-      )
+  get isViolated(): boolean {
+    return [...this.#spans].some(([value, span]) =>
+      span.firstEnd < span.lastCall &&
+      (this.#overlapsOther(value, span) || this.#hasConflict(value, span))
+    );
+  }
+
+  /** Whether the register must also have held another value during the span of `value`. */
+  #overlapsOther(value: State, { firstEnd, lastCall }: Span): boolean {
+    return [...this.#spans].some(([other, span]) =>
+      other !== value && span.firstEnd !== Infinity && span.lastCall !== -Infinity &&
+      span.firstEnd < lastCall && firstEnd < span.lastCall
+    );
+  }
+
+  /** Whether an operation that does not fit `value` lies entirely within its span. */
+  #hasConflict(value: State, { firstEnd, lastCall }: Span): boolean {
+    return this.#nodes.some(({ operation, call, end }) =>
+      call > firstEnd && end < lastCall && !fits(operation, value) &&
+      writtenBy(operation) !== value && seenBy(operation) !== value
     );
   }
 
   markLinearized(number: number): void {
     this.#isLinearized[number] = true;
-    this.#wait(this.#nodes[number].operation, -1);
+    this.#countWaiting(this.#nodes[number].operation, -1);
   }
 
-  takenBack(number: number): void {
+  unmarkLinearized(number: number): void {
     this.#isLinearized[number] = false;
-    this.#wait(this.#nodes[number].operation, 1);
+    this.#countWaiting(this.#nodes[number].operation, 1);
   }
 
   /**
@@ -114,7 +121,7 @@ export class RegisterRules {
   forbids(number: number, from: State, to: State, firstEnd: number): boolean {
     const { operation } = this.#nodes[number];
     if (from !== to && this.#spans.has(from)) {
-      const own = sightOf(operation) === from ? 1 : 0;
+      const own = seenBy(operation) === from ? 1 : 0;
       if ((this.#waiting.get(from) ?? 0) > own) return true;
     }
     if (operation.name === "set" && this.#shouldWait(number, firstEnd)) return true;
@@ -125,6 +132,7 @@ export class RegisterRules {
     );
   }
 
+  /** Whether an unseen SET should be linearized before this SET: the third rule above. */
   #shouldWait(number: number, firstEnd: number): boolean {
     for (const other of this.#unseen) {
       const { call, end } = this.#nodes[other];
@@ -143,8 +151,8 @@ export class RegisterRules {
       this.#spans.get(value)?.lastSeen === -Infinity;
   }
 
-  #wait(operation: Operation, by: number): void {
-    const value = sightOf(operation);
+  #countWaiting(operation: Operation, by: number): void {
+    const value = seenBy(operation);
     if (value !== null) this.#waiting.set(value, (this.#waiting.get(value) ?? 0) + by);
   }
 }
@@ -156,7 +164,7 @@ function writtenBy({ name, value, result }: Operation): State {
 }
 
 /** The value that an operation saw, by its reply; null: none, or unknown. */
-function sightOf({ name, result }: Operation): State {
+function seenBy({ name, result }: Operation): State {
   if (result === undefined || (name !== "get" && name !== "setget")) return null;
   return result === null ? null : String(result);
 }

@@ -30,7 +30,7 @@ interface Choice {
   readonly event: Event;
   readonly state: State;
   /** Whether it was chosen among operations of unknown outcome, which are tried last. */
-  readonly isLate: boolean;
+  readonly isUnknownPass: boolean;
 }
 
 export type Found = "linearizable" | "violation" | "undecided";
@@ -65,11 +65,12 @@ class Search {
   readonly #model: Model;
   readonly #head: Event;
   /**
-   * A bit for each linearized node. `#done`: nodes that must be linearized; `#spent`: the others.
+   * A bit for each linearized node. A node is _optional_ if nothing proves that it took effect, and
+   * otherwise _required_.
    */
-  readonly #done: Uint16Array;
-  readonly #spent: Uint16Array;
-  /** By `#done` and the state: the `#spent` of each order that was tried. */
+  readonly #requiredBits: Uint16Array;
+  readonly #optionalBits: Uint16Array;
+  /** By `#requiredBits` and the state: the `#optionalBits` of each order that was tried. */
   readonly #tried = new Map<string, Uint16Array[]>();
   readonly #stack: Choice[] = [];
   /** For a growing value: how many operations with each reply are not linearized yet. */
@@ -84,8 +85,8 @@ class Search {
     this.#nodes = nodes;
     this.#model = model;
     this.#head = linkEvents(nodes);
-    this.#done = new Uint16Array(Math.ceil(nodes.length / 16));
-    this.#spent = new Uint16Array(this.#done.length);
+    this.#requiredBits = new Uint16Array(Math.ceil(nodes.length / 16));
+    this.#optionalBits = new Uint16Array(this.#requiredBits.length);
     this.#remaining = nodes.filter(({ end }) => end !== Infinity).length;
     this.#neutral = nodes.filter(({ isNeutral }) => isNeutral).length;
     this.#state = start;
@@ -94,46 +95,49 @@ class Search {
       return;
     }
     this.#waiting = new Map();
-    for (const { operation } of nodes) this.#wait(operation, 1);
+    for (const { operation } of nodes) this.#countWaiting(operation, 1);
   }
 
   run(stepsMax: number): Found {
-    if (this.#rules?.areBroken) return "violation";
+    if (this.#rules?.isViolated) return "violation";
     let event = this.#head.next;
-    let isLate = false;
+    let isUnknownPass = false;
     for (let steps = 0; this.#remaining > 0; steps++) {
       if (steps > stepsMax) return "undecided";
       if (event !== undefined && event.isCall) {
-        if (this.#nodes[event.number].isUnknown === isLate && this.#linearize(event, isLate)) {
+        if (
+          this.#nodes[event.number].isUnknown === isUnknownPass &&
+          this.#linearize(event, isUnknownPass)
+        ) {
           event = this.#head.next;
-          isLate = false;
+          isUnknownPass = false;
         } else event = event.next;
-      } else if (!isLate) {
+      } else if (!isUnknownPass) {
         // No known operation fits before this return, so try those of unknown outcome.
-        isLate = true;
+        isUnknownPass = true;
         event = this.#head.next;
       } else {
-        const choice = this.#takeBack();
+        const choice = this.#backtrack();
         if (choice === undefined) return "violation";
         event = choice.event.next;
-        isLate = choice.isLate;
+        isUnknownPass = choice.isUnknownPass;
       }
     }
     return "linearizable";
   }
 
   /** Appends an operation to the order. Returns false if it does not fit, or has failed before. */
-  #linearize(event: Event, isLate: boolean): boolean {
+  #linearize(event: Event, isUnknownPass: boolean): boolean {
     const node = this.#nodes[event.number];
     const { operation, isUnknown, isNeutral, twin, end } = node;
-    if (twin >= 0 && !this.#isSpent(twin)) return false;
+    if (twin >= 0 && !this.#isOptionalLinearized(twin)) return false;
     const { state, result } = this.#model(this.#state, operation);
     if (!isUnknown && operation.result !== result) return false;
     if (end === Infinity && state === this.#state) return false;
     if (!isNeutral && this.#waiting !== undefined && this.#isTooEarly(node, result)) return false;
     if (this.#rules?.forbids(event.number, this.#state, state, this.#firstEnd())) return false;
     const before = this.#stack.at(-1);
-    if (before !== undefined && this.#isOpen(before.event.number) && overwrites(operation)) {
+    if (before !== undefined && this.#isOptional(before.event.number) && overwrites(operation)) {
       return false;
     }
     this.#flip(event.number);
@@ -141,18 +145,18 @@ class Search {
       this.#flip(event.number);
       return false;
     }
-    this.#stack.push({ event, state: this.#state, isLate });
+    this.#stack.push({ event, state: this.#state, isUnknownPass });
     this.#state = state;
     unlink(event);
     if (end !== Infinity) this.#remaining--;
     if (isNeutral) this.#neutral--;
-    this.#wait(operation, -1);
+    this.#countWaiting(operation, -1);
     this.#rules?.markLinearized(event.number);
     return true;
   }
 
   /** Backtracks to the latest choice with an alternative; undefined if there is none. */
-  #takeBack(): Choice | undefined {
+  #backtrack(): Choice | undefined {
     for (;;) {
       const choice = this.#stack.pop();
       if (choice === undefined) return undefined;
@@ -160,8 +164,8 @@ class Search {
       const node = this.#nodes[event.number];
       this.#flip(event.number);
       if (node.end !== Infinity) this.#remaining++;
-      this.#wait(node.operation, 1);
-      this.#rules?.takenBack(event.number);
+      this.#countWaiting(node.operation, 1);
+      this.#rules?.unmarkLinearized(event.number);
       this.#state = state;
       relink(event);
       if (!node.isNeutral) return choice;
@@ -192,13 +196,13 @@ class Search {
     return (this.#waiting?.get(reply) ?? 0) > 0;
   }
 
-  #wait({ name, result }: Operation, by: number): void {
+  #countWaiting({ name, result }: Operation, by: number): void {
     if (result === undefined || this.#waiting === undefined) return;
     const reply = `${isRead(name) ? "read" : "write"} ${result}`;
     this.#waiting.set(reply, (this.#waiting.get(reply) ?? 0) + by);
   }
 
-  #isOpen(number: number): boolean {
+  #isOptional(number: number): boolean {
     return this.#nodes[number].end === Infinity;
   }
 
@@ -207,21 +211,22 @@ class Search {
    * failed. Otherwise records this order.
    */
   #isTried(state: State): boolean {
-    const memory = String.fromCharCode(...this.#done) + (state === null ? "-" : `+${state}`);
-    const tried = this.#tried.get(memory);
-    if (tried === undefined) this.#tried.set(memory, [this.#spent.slice()]);
-    else if (tried.some((spent) => spent.every((bits, i) => (bits & ~this.#spent[i]) === 0))) {
-      return true;
-    } else tried.push(this.#spent.slice());
+    const point = String.fromCharCode(...this.#requiredBits) + (state === null ? "-" : `+${state}`);
+    const tried = this.#tried.get(point) ?? [];
+    const isSubset = (optional: Uint16Array) =>
+      optional.every((bits, i) => (bits & ~this.#optionalBits[i]) === 0);
+    if (tried.some(isSubset)) return true;
+    tried.push(this.#optionalBits.slice());
+    this.#tried.set(point, tried);
     return false;
   }
 
-  #isSpent(number: number): boolean {
-    return (this.#spent[number >> 4] & 1 << (number & 15)) !== 0;
+  #isOptionalLinearized(number: number): boolean {
+    return (this.#optionalBits[number >> 4] & 1 << (number & 15)) !== 0;
   }
 
   #flip(number: number): void {
-    const bits = this.#isOpen(number) ? this.#spent : this.#done;
+    const bits = this.#isOptional(number) ? this.#optionalBits : this.#requiredBits;
     bits[number >> 4] ^= 1 << (number & 15);
   }
 }

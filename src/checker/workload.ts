@@ -78,16 +78,11 @@ export class Workload {
 
   /** The next command. */
   next(): Request {
-    const slot = this.#slots[this.#random.below(this.#slots.length)];
+    const slot = this.#random.pick(this.#slots);
     if (slot.commands++ >= COMMANDS_PER_KEY) this.#renew(slot);
     const names = slot.isGroup ? ["set", "get"] as const : COMMANDS[slot.model];
-    const name = names[this.#random.below(names.length)];
-    const number = String(++this.#values);
-    const value = isRead(name) || name === "del" || name === "incr"
-      ? undefined
-      : name === "append"
-      ? `${number},`
-      : number;
+    const name = this.#random.pick(names);
+    const value = valueFor(name, ++this.#values);
     return requestOf({ model: slot.model, key: slot.key, name, value }, slot.isGroup);
   }
 
@@ -107,6 +102,12 @@ export class Workload {
     slot.key = `${this.#prefix}${tag}${slot.isGroup ? "group" : slot.model}:${++this.#keys}`;
     slot.commands = 0;
   }
+}
+
+/** The unique value that a command writes; undefined if it has none. */
+function valueFor(name: OperationName, number: number): string | undefined {
+  if (isRead(name) || name === "del" || name === "incr") return undefined;
+  return name === "append" ? `${number},` : String(number);
 }
 
 /** The read that shows what a key holds. */

@@ -25,10 +25,7 @@ export function beginAbsence(
     return () => {};
   }
   if (kind === "cut-off node") {
-    for (const { name } of world.nodes) {
-      world.network.cut(node.name, name);
-      world.network.cut(name, node.name);
-    }
+    world.network.partition([node], world.nodes);
     return () => world.network.heal();
   }
   if (kind === "hung disk" && hasLogThread(node)) {
@@ -55,31 +52,33 @@ export async function leaveNode(
   kind: AbsenceKind,
   nodes: readonly SimNode[],
 ): Promise<boolean> {
-  const { world, random, within, stuck } = options;
+  const { world, random, within, pass, stuck } = options;
   const [node] = nodes;
   const timeoutMs = Math.max(TIMEOUT_MS, 2 * world.baseTimeoutMs);
   const clients = [0, 1].map(() => new ImpatientClient({ world, random, nodes, timeoutMs }));
-  const goOn = async (): Promise<void> => {
+  // Waits until each client has three more acknowledged writes, or else reports a violation.
+  const expectProgress = async (): Promise<void> => {
     const targets = clients.map(({ acknowledged }) => acknowledged + 3);
-    const isSo = () => clients.every(({ acknowledged }, at) => acknowledged >= targets[at]);
-    if (!await within(LIMIT_MS, isSo)) stuck("clients go on at another node", kind);
+    const haveProgressed = () =>
+      clients.every(({ acknowledged }, at) => acknowledged >= targets[at]);
+    if (!await within(LIMIT_MS, haveProgressed)) stuck("clients go on at another node", kind);
   };
-  await goOn();
+  await expectProgress();
   const end = beginAbsence(options, kind, node);
-  await within(timeoutMs, () => false);
-  await goOn();
+  await pass(timeoutMs);
+  await expectProgress();
   if (kind === "hung disk" && hasLogThread(node)) {
     const { diskStall } = node.group!;
-    const givesWay = () => diskStall.isStalled && !node.group?.leadership.isLeader;
+    const hasSteppedDown = () => diskStall.isStalled && !node.group?.leadership.isLeader;
     // A write that cannot wait, such as the record of a peer's restart, freezes the node instead.
     const isFrozen = () => node.process?.isBlocked === true;
-    if (!await within(LIMIT_MS, () => givesWay() || isFrozen())) {
+    if (!await within(LIMIT_MS, () => hasSteppedDown() || isFrozen())) {
       stuck("a node with a hung disk gives way", node.name);
-    } else if (givesWay()) world.count("stalled disks noticed");
+    } else if (hasSteppedDown()) world.count("stalled disks noticed");
   }
   end();
-  await within(RETURN_MS, () => false);
-  await goOn();
+  await pass(RETURN_MS);
+  await expectProgress();
   for (const client of clients) client.isStopped = true;
   // Some seeds have a request timeout that is shorter than a transfer.
   const refusal = clients.flatMap(({ errors }) => errors).find((text) => /^SHUTDOWN/.test(text));

@@ -11,6 +11,7 @@ import type { World } from "./world.ts";
 import { type AbsenceKind, ABSENCES, leaveNode } from "./absences.ts";
 import { failBehindProxy } from "./proxy_faults.ts";
 
+/** What the checks at the end of a run need of the simulation. */
 export interface AcceptanceOptions {
   readonly world: World;
   readonly workload: Workload;
@@ -19,8 +20,12 @@ export interface AcceptanceOptions {
   readonly addNode: () => SimNode;
   /** Lets time pass until a condition holds. Returns false if it does not hold within `ms`. */
   readonly within: (ms: number, isReached: () => boolean) => Promise<boolean>;
+  /** Lets this much time pass. */
+  readonly pass: (ms: number) => Promise<unknown>;
+  /** Whether all members run the newest version, and have applied all committed entries. */
   readonly isConverged: () => boolean;
-  readonly stuck: (invariant: string, detail: string) => void;
+  /** Reports a violation of liveness. Returns false, the result of a failed step. */
+  readonly stuck: (invariant: string, detail: string) => false;
 }
 
 const ELECTIONS = [
@@ -53,7 +58,10 @@ const UNSEEN_MS = 4000;
 /** After this many election timeouts, an election is over. */
 const ELECTION_TIMEOUTS = 8;
 
-/** What a cluster without faults must do on request. */
+/**
+ * What a cluster without faults must do on request. Each step returns false after a violation, and
+ * true if it has passed or does not apply to this cluster.
+ */
 export class Acceptance {
   readonly #options: AcceptanceOptions;
 
@@ -67,30 +75,32 @@ export class Acceptance {
     // First let the messages arrive that are still delayed on slow links.
     const quietMs = world.scheduler.nowMs + SLOW_TIMEOUTS * world.electionTimeoutMs;
     await within(LIMIT_MS, () => world.scheduler.nowMs >= quietMs);
-    if (!await this.#allVote()) return;
+    if (!await this.#awaitStableVoters()) return;
     // No node is lost, so each may be removed.
     world.mayRemove = () => true;
-    if (this.#takes("outvoted write", 0.3) && !await this.#loseWrite()) return;
+    if (this.#selects("outvoted write", 0.3) && !await this.#loseWrite()) return;
     if (!await this.#handOver()) return;
     if (!await this.#handOverAmidWrites()) return;
-    if (this.#takes("waiting clients", 0.5) && !await this.#waitOn()) return;
-    if (this.#takes("lost leader", 0.5) && !await this.#loseLeader()) return;
-    for (const kind of ABSENCES) if (this.#takes(kind, 0.15) && !await this.#leave(kind)) return;
-    if (this.#takes("proxy", 0.3) && !await this.#proxy()) return;
-    if (this.#takes("replaced node", 0.25) && !await this.#replace()) return;
-    if (this.#takes("full disks", 0.25) && !await this.#fillDisks()) return;
-    if (this.#takes("new member", 0.5) && !await this.#join()) return;
-    if (this.#takes("removal without a majority", 0.5) && !await this.#removeWithoutMajority()) {
+    if (this.#selects("waiting clients", 0.5) && !await this.#stayBlocked()) return;
+    if (this.#selects("lost leader", 0.5) && !await this.#loseLeader()) return;
+    for (const kind of ABSENCES) {
+      if (this.#selects(kind, 0.15) && !await this.#leaveVoter(kind)) return;
+    }
+    if (this.#selects("proxy", 0.3) && !await this.#failBehindProxy()) return;
+    if (this.#selects("replaced node", 0.25) && !await this.#replace()) return;
+    if (this.#selects("full disks", 0.25) && !await this.#fillDisks()) return;
+    if (this.#selects("new member", 0.5) && !await this.#join()) return;
+    if (this.#selects("removal without a majority", 0.5) && !await this.#removeWithoutMajority()) {
       return;
     }
-    if (this.#takes("removed member", 0.5) && !await this.#remove()) return;
-    const election = ELECTIONS.find((step) => this.#takes(step, 0.1));
+    if (this.#selects("removed member", 0.5) && !await this.#remove()) return;
+    const election = ELECTIONS.find((step) => this.#selects(step, 0.1));
     if (election !== undefined && !await this.#elect(election)) return;
     if (!await within(LIMIT_MS, isConverged)) stuck("all nodes converge", "they do not again");
   }
 
   /** Whether to run a step. `share` is the share of the seeds that run it. */
-  #takes(step: string, share: number): boolean {
+  #selects(step: string, share: number): boolean {
     const { world, random } = this.#options;
     const kind = `acceptance: ${step}`;
     const isTaken = world.selects(kind) ?? random.next() < share;
@@ -99,46 +109,42 @@ export class Acceptance {
   }
 
   async #loseWrite(): Promise<boolean> {
-    const { within, isConverged } = this.#options;
-    await within(LIMIT_MS, isConverged);
-    const node = this.#any();
+    await this.#converge();
+    const node = this.#anyVoter();
     if (node === undefined || node.isDamaged || this.#voters.length < 3) return true;
-    return await outvoteLostWrite(this.#options, node) && await this.#allVote();
+    return await outvoteLostWrite(this.#options, node) && await this.#awaitStableVoters();
   }
 
-  async #leave(kind: AbsenceKind): Promise<boolean> {
-    const { within, isConverged } = this.#options;
-    await within(LIMIT_MS, isConverged);
-    const voters = this.#voters.flatMap((id) => this.#nodeOf(id) ?? []);
+  async #leaveVoter(kind: AbsenceKind): Promise<boolean> {
+    await this.#converge();
+    const voters = this.#runningVoters;
     if (voters.length < 3) return true;
-    const nodes = [...new Set([this.#any()!, ...voters])];
-    return await leaveNode(this.#options, kind, nodes) && await this.#allVote();
+    const nodes = [...new Set([this.#anyVoter()!, ...voters])];
+    return await leaveNode(this.#options, kind, nodes) && await this.#awaitStableVoters();
   }
 
-  async #proxy(): Promise<boolean> {
-    const { world, within, isConverged } = this.#options;
+  async #failBehindProxy(): Promise<boolean> {
     // Skip this with eviction, because the proxy's clients must know each reply in advance.
-    if (world.evicts) return true;
-    await within(LIMIT_MS, isConverged);
-    const voters = this.#voters.flatMap((id) => this.#nodeOf(id) ?? []);
+    if (this.#options.world.evicts) return true;
+    await this.#converge();
+    const voters = this.#runningVoters;
     return voters.length === 0 ||
-      await failBehindProxy(this.#options, voters) && await this.#allVote();
+      await failBehindProxy(this.#options, voters) && await this.#awaitStableVoters();
   }
 
   /** Runs last, because the nodes remember slow disks and processors for a while. */
   async #elect(step: typeof ELECTIONS[number]): Promise<boolean> {
-    const { within, isConverged } = this.#options;
-    if (!await this.#allVote()) return false;
-    await within(LIMIT_MS, isConverged);
-    const voters = this.#voters.flatMap((id) => this.#nodeOf(id) ?? []);
+    if (!await this.#awaitStableVoters()) return false;
+    await this.#converge();
+    const voters = this.#runningVoters;
     if (voters.length < 3) return true;
     return await new Elections(this.#options, voters)[step]();
   }
 
   /** Just after a minority has failed, the removal of a voter that is still needed is refused. */
   async #removeWithoutMajority(): Promise<boolean> {
-    const { world, random, within, isConverged, stuck } = this.#options;
-    await within(LIMIT_MS, isConverged);
+    const { world, random, stuck } = this.#options;
+    await this.#converge();
     const voters = this.#voters;
     const leader = this.#leader;
     // An even number of voters has one to spare.
@@ -150,26 +156,23 @@ export class Acceptance {
     if (world.nodes.some(({ id }) => id === 0)) return true;
     const down = voters.filter((id) => id !== leader.id).slice(0, (voters.length - 1) / 2);
     const live = voters.filter((id) => !down.includes(id));
-    const id = live[random.below(live.length)];
-    const asked = this.#nodeOf(live[random.below(live.length)]);
+    const id = random.pick(live);
+    const asked = this.#nodeOf(random.pick(live));
     // The lost nodes' connections stay open, so the leader has not noticed anything.
-    for (const lost of world.nodes.filter(({ ids }) => down.includes(ids[ids.length - 1]))) {
-      for (const { name } of world.nodes) {
-        world.network.cut(lost.name, name);
-        world.network.cut(name, lost.name);
-      }
-    }
+    world.network.partition(world.nodes.filter(({ lastId }) => down.includes(lastId)), world.nodes);
     const { answer } = await this.#ask({ kind: "remove", id }, asked);
     const { configuration } = leader.group?.raft.status() ?? {};
     if (answer.ok || configuration?.voters.includes(id) === false) {
-      stuck("a change of voters keeps a reachable majority", `node ${id} without nodes ${down}`);
-      return false;
+      return stuck(
+        "a change of voters keeps a reachable majority",
+        `node ${id} without nodes ${down}`,
+      );
     }
     if (down.every((each) => answer.error.includes(`node ${each} (`))) {
       world.count("removal refused");
     }
     world.network.heal();
-    return await this.#allVote();
+    return await this.#awaitStableVoters();
   }
 
   /** The voters; none while they are about to change. */
@@ -178,38 +181,46 @@ export class Acceptance {
     return configuration?.votersOutgoing.length === 0 ? configuration.voters : [];
   }
 
+  get #runningVoters(): SimNode[] {
+    return this.#voters.flatMap((id) => this.#nodeOf(id) ?? []);
+  }
+
+  #converge(): Promise<boolean> {
+    return this.#options.within(LIMIT_MS, this.#options.isConverged);
+  }
+
   #nodeOf(id: number): SimNode | undefined {
     return this.#options.world.nodes.find((node) => node.id === id && node.group !== undefined);
   }
 
-  #any(): SimNode | undefined {
-    const there = this.#voters.filter((id) => this.#nodeOf(id) !== undefined);
-    return this.#nodeOf(there[this.#options.random.below(Math.max(1, there.length))]);
+  #anyVoter(): SimNode | undefined {
+    return this.#options.random.pick(this.#runningVoters);
   }
 
   /** Waits until the voters are settled, and returns one of them. */
-  async #someone(): Promise<SimNode | undefined> {
-    const areThere = () => this.#voters.some((id) => this.#nodeOf(id) !== undefined);
-    await this.#options.within(LIMIT_MS, areThere);
-    return this.#any();
+  async #awaitAnyVoter(): Promise<SimNode | undefined> {
+    await this.#options.within(LIMIT_MS, () => this.#runningVoters.length > 0);
+    return this.#anyVoter();
   }
 
   /** New nodes become voters, removed nodes do not vote any more, and all reach one another. */
-  async #allVote(): Promise<boolean> {
+  async #awaitStableVoters(): Promise<boolean> {
     const { world, within, stuck } = this.#options;
-    const doVote = () =>
-      this.#voters.length > 0 && world.oracle.configuration!.learners.every(this.#isToStay) &&
+    const areVotersPresent = () =>
+      this.#voters.length > 0 && world.oracle.configuration!.learners.every(this.#staysLearner) &&
       this.#voters.every((id) => this.#nodeOf(id) !== undefined);
     // Wait for all connections, because a request may time out before the next attempt to connect.
-    const isSo = () => doVote() && this.#voters.every((id) => this.#reachesAll(id));
-    if (await within(LIMIT_MS, isSo)) return true;
+    const isStable = () => areVotersPresent() && this.#voters.every((id) => this.#reachesAll(id));
+    if (await within(LIMIT_MS, isStable)) return true;
     const { voters = [], learners = [] } = world.oracle.configuration ?? {};
-    const invariant = doVote() ? "all nodes reach one another" : "exactly the present nodes vote";
-    stuck(invariant, `voters ${voters}, learners ${learners}`);
-    return false;
+    const invariant = areVotersPresent()
+      ? "all nodes reach one another"
+      : "exactly the present nodes vote";
+    return stuck(invariant, `voters ${voters}, learners ${learners}`);
   }
 
-  readonly #isToStay = (learner: number): boolean =>
+  /** Whether a learner is not going to become a voter. */
+  readonly #staysLearner = (learner: number): boolean =>
     isReplica(this.#options.world.oracle.configuration!, learner) || this.#isUnusedId(learner);
 
   /** Whether an id is unused: its node asked again, and was removed under its new id. */
@@ -230,18 +241,14 @@ export class Acceptance {
   /** A voter that is asked to lead becomes the leader, while reads continue. */
   async #handOver(): Promise<boolean> {
     const { random, within, stuck } = this.#options;
-    const id = this.#voters[random.below(this.#voters.length)];
+    const id = random.pick(this.#voters);
     const reads = this.#readFrom(this.#voters);
     const { answer, attempts } = await this.#ask({ kind: "transfer", id });
-    if (!answer.ok) {
-      stuck("leadership is handed over", `to node ${id}: ${answer.error}`);
-      return false;
-    }
+    if (!answer.ok) return stuck("leadership is handed over", `to node ${id}: ${answer.error}`);
     const isAnswered = await within(LIMIT_MS, () => reads.open === 0);
     if (isAnswered && (attempts > 1 || reads.refused === "")) return true;
     const what = isAnswered ? reads.refused : `${reads.open} wait`;
-    stuck("reads continue during a leadership transfer", what);
-    return false;
+    return stuck("reads continue during a leadership transfer", what);
   }
 
   /** A voter that is missing the latest writes becomes the leader once it has caught up. */
@@ -266,11 +273,10 @@ export class Acceptance {
     for (let left = 1 + random.below(4); left > 0; left--) {
       SimClient.once(world, workload, leader, workload.targeted("write", "linearizable"));
     }
-    const id = others[random.below(others.length)];
+    const id = random.pick(others);
     const { answer } = await this.#ask({ kind: "transfer", id }, leader);
     if (answer.ok) return true;
-    stuck(`leadership is handed over ${when}`, `to node ${id}: ${answer.error}`);
-    return false;
+    return stuck(`leadership is handed over ${when}`, `to node ${id}: ${answer.error}`);
   }
 
   /**
@@ -295,10 +301,7 @@ export class Acceptance {
   }
 
   get #leader(): SimNode | undefined {
-    const term = ({ group }: SimNode) => group!.leadership.term;
-    // A former leader may not know yet that it no longer leads.
-    return this.#options.world.nodes.filter(({ group }) => group?.leadership.isLeader)
-      .sort((a, b) => term(b) - term(a))[0];
+    return this.#options.world.latestLeader;
   }
 
   /** Reads on other nodes wait until there is another leader. */
@@ -308,14 +311,16 @@ export class Acceptance {
     const others = this.#voters.filter((id) => id !== leader?.id);
     // Between regions, an election timeout is at least three round trips.
     const electionMs = Math.max(world.baseTimeoutMs, 6 * world.time.distanceMs);
-    const isSoonOver = requestTimeoutMs > electionMs * ELECTION_TIMEOUTS;
-    if (leader === undefined || others.length < 2 || !isSoonOver) return true;
+    const outlastsElection = requestTimeoutMs > electionMs * ELECTION_TIMEOUTS;
+    if (leader === undefined || others.length < 2 || !outlastsElection) return true;
     const reads = this.#readFrom(others);
     world.scheduler.after(random.next() * READS_MS, () => leader.crash(false, "to be replaced"));
     const isAnswered = await within(LIMIT_MS, () => reads.open === 0);
     if (isAnswered && reads.refused === "") return true;
-    stuck("reads continue after an election", isAnswered ? reads.refused : `${reads.open} wait`);
-    return false;
+    return stuck(
+      "reads continue after an election",
+      isAnswered ? reads.refused : `${reads.open} wait`,
+    );
   }
 
   /** Sends some reads to each of these nodes, and counts how they end. */
@@ -348,10 +353,10 @@ export class Acceptance {
    * A client that is blocked while its node loses its connections stays blocked, at its position in
    * the queue and for the time that it asked for.
    */
-  async #waitOn(): Promise<boolean> {
+  async #stayBlocked(): Promise<boolean> {
     const { world, workload, random, within, stuck } = this.#options;
     const { scheduler, network, oracle } = world;
-    const node = this.#any();
+    const node = this.#anyVoter();
     if (node === undefined) return true;
     for (let left = 2 + random.below(6); left > 0; left--) {
       const wait = () => SimClient.once(world, workload, node, workload.waited("wait", 0));
@@ -363,7 +368,7 @@ export class Acceptance {
         for (const { name } of world.nodes) {
           if (name !== node.name) network.slow(node.name, name, random.next() * SLOW_MS_MAX);
         }
-        for (const socket of node.process?.sockets ?? []) socket.reset();
+        node.resetConnections();
       });
     }
     const overMs = scheduler.nowMs + WAITS_OVER_MS;
@@ -372,25 +377,26 @@ export class Acceptance {
     // Messages in progress, and all messages after them, come late.
     await within(SLOW_MS_MAX, () => scheduler.nowMs >= overMs + SLOW_MS_MAX);
     if (await within(LIMIT_MS, () => oracle.reference.waiting.length === 0)) return true;
-    stuck("no client is blocked beyond its timeout", JSON.stringify(oracle.reference.waiting));
-    return false;
+    return stuck(
+      "no client is blocked beyond its timeout",
+      JSON.stringify(oracle.reference.waiting),
+    );
   }
 
   /** A machine that lost its data joins again and leads. Its former id is no longer a member. */
   async #replace(): Promise<boolean> {
-    const { world, random, within, isConverged, stuck } = this.#options;
+    const { world, random, within, stuck } = this.#options;
     const voters = this.#voters;
-    const node = this.#any();
+    const node = this.#anyVoter();
     if (voters.length < 3 || node === undefined || node === this.#leader) return true;
     if (world.nodes.some(({ isDamaged }) => isDamaged)) return true;
-    await within(LIMIT_MS, isConverged);
+    await this.#converge();
     const leader = this.#leader;
     let isCut = false;
     if (leader !== undefined && leader !== node && random.next() < 0.6) {
       isCut = true;
       // The leader believes that the lost node is still there.
-      world.network.cut(leader.name, node.name);
-      world.network.cut(node.name, leader.name);
+      world.network.partition([leader], [node]);
       world.scheduler.after(UNSEEN_MS, () => {
         isCut = false;
         world.network.heal();
@@ -407,17 +413,21 @@ export class Acceptance {
     };
     // The timer must not heal the cuts of a later step.
     if (!await within(LIMIT_MS, () => !isCut && doesVote())) {
-      stuck("a node that lost its data becomes a voter again", `${node.name} as node ${node.id}`);
-      return false;
+      return stuck(
+        "a node that lost its data becomes a voter again",
+        `${node.name} as node ${node.id}`,
+      );
     }
     if (random.next() < 0.7) {
       const { answer } = await this.#ask({ kind: "transfer", id: node.id }, this.#leader);
       if (!answer.ok) {
-        stuck("leadership can be transferred to a new node", `node ${node.id}: ${answer.error}`);
-        return false;
+        return stuck(
+          "leadership can be transferred to a new node",
+          `node ${node.id}: ${answer.error}`,
+        );
       }
     }
-    return await this.#allVote();
+    return await this.#awaitStableVoters();
   }
 
   async #fillDisks(): Promise<boolean> {
@@ -448,8 +458,7 @@ export class Acceptance {
     const isIn = await within(LIMIT_MS, () => this.#voters.includes(node.id));
     rules.loseShare = 0;
     if (isIn) return true;
-    stuck("a joining node becomes a voter", `${node.name} as node ${node.id}`);
-    return false;
+    return stuck("a joining node becomes a voter", `${node.name} as node ${node.id}`);
   }
 
   /** A removed node is no longer a member, whichever it is, and the others continue. */
@@ -457,23 +466,20 @@ export class Acceptance {
     const { world, random, within, stuck } = this.#options;
     const voters = this.#voters;
     if (voters.length < 2) return true;
-    const id = voters[random.below(voters.length)];
-    if (random.next() < 0.5) await this.#waitAt(id);
+    const id = random.pick(voters);
+    if (random.next() < 0.5) await this.#blockClientsAt(id);
     const { answer } = await this.#ask({ kind: "remove", id });
     // If the answer to an attempt was lost, the next attempt finds the node removed.
     if (!answer.ok && world.oracle.configuration!.addresses[id] !== undefined) {
-      stuck("a removed node leaves the cluster", `node ${id}: ${answer.error}`);
-      return false;
+      return stuck("a removed node leaves the cluster", `node ${id}: ${answer.error}`);
     }
-    const node = await this.#someone();
+    const node = await this.#awaitAnyVoter();
     if (node === undefined) {
-      stuck("a removed node leaves the cluster", "the members are not settled");
-      return false;
+      return stuck("a removed node leaves the cluster", "the members are not settled");
     }
     const { reference } = world.oracle;
     if (!await within(LIMIT_MS, () => reference.waiting.every((each) => each.node !== id))) {
-      stuck("no disconnected client stays blocked", JSON.stringify(reference.waiting));
-      return false;
+      return stuck("no disconnected client stays blocked", JSON.stringify(reference.waiting));
     }
     let isServed = false;
     const read = () => {
@@ -482,12 +488,11 @@ export class Acceptance {
     };
     read();
     if (await within(LIMIT_MS, () => isServed)) return true;
-    stuck("the cluster continues without a removed node", node.name);
-    return false;
+    return stuck("the cluster continues without a removed node", node.name);
   }
 
   /** Blocks some clients of that node. */
-  async #waitAt(id: number): Promise<void> {
+  async #blockClientsAt(id: number): Promise<void> {
     const { world, workload, within } = this.#options;
     const node = this.#nodeOf(id);
     if (node === undefined) return;
@@ -506,17 +511,11 @@ export class Acceptance {
     let answer: ClusterAnswer = { ok: false, error: "no answer" };
     for (let attempts = 1;; attempts++) {
       let isAnswered = false;
-      const asked = node ?? await this.#someone();
+      const asked = node ?? await this.#awaitAnyVoter();
       if (asked === undefined) return { answer, attempts };
-      const { group, core, process, name } = asked;
-      world.note(`${name} is asked: ${JSON.stringify(request)}`);
-      process!.enter(() => {
-        core!.cluster.view(group!).request(request).then((given) => {
-          world.note(`${name} answers ${JSON.stringify(given)}`);
-          if (given.ok) world.carriedOut(request, given.id);
-          answer = given;
-          isAnswered = true;
-        }, () => isAnswered = true);
+      world.request(asked, request, (given) => {
+        answer = given ?? answer;
+        isAnswered = true;
       });
       await within(LIMIT_MS, () => isAnswered);
       if (answer.ok || attempts === ATTEMPTS_MAX || node !== undefined) return { answer, attempts };

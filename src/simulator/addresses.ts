@@ -3,17 +3,20 @@ import type { World } from "./world.ts";
 
 /** The current addresses of all machines but one. */
 export function othersOf(world: World, node: SimNode): string[] {
-  return world.nodes.filter((each) => each !== node).map(({ address }) => address);
+  return world.nodesExcept(node).map(({ address }) => address);
 }
 
 /**
  * Whether the cluster knows a machine's address. Only then is it replaced when its disk is lost.
  */
-export function isAddressKnown(world: World, { ids, address, isRetired }: SimNode): boolean {
-  return !isRetired && world.oracle.configuration?.addresses[ids[ids.length - 1]] === address;
+export function isAddressKnown(world: World, { lastId, address, isRetired }: SimNode): boolean {
+  return !isRetired && world.oracle.configuration?.addresses[lastId] === address;
 }
 
-/** Restarts machines at new addresses. Each start is given the latest addresses of the others. */
+/**
+ * Restarts machines at new addresses. Each start is given the latest addresses of the others.
+ * Returns false, and does nothing, if the cluster could not recover from the move.
+ */
 export function move(
   world: World,
   movers: readonly SimNode[],

@@ -9,13 +9,15 @@ import type { SqliteDriver } from "../storage/sqlite/types.ts";
 import { latestIndex, unrestorable } from "./invariants/backups.ts";
 import { keyedObjects, MemoryStore } from "./nodes/backup_store.ts";
 import { MemoryMachine, RealMachine } from "./nodes/machine.ts";
-import { plantDefect } from "./nodes/node.ts";
+import { plantDefect, type SimNode } from "./nodes/node.ts";
 import { Process } from "./process.ts";
 import { wrongKey } from "./oracle/keys.ts";
 import type { World } from "./world.ts";
+import { NO_LOG } from "./observe.ts";
+import type { AcceptanceOptions } from "./acceptance.ts";
 
 /** The share of seeds whose clusters are backed up. */
-const SHARE = 0.3;
+const BACKUP_SHARE = 0.3;
 const ANSWER_MS_MAX = 300;
 const LATE_MS_MAX = 4000;
 /** A failed attempt may have delayed the next one by half a minute. */
@@ -25,7 +27,20 @@ const CHECK_MS = 700;
 /** A leader lists the location after 15 intervals. Clocks drift, and requests take time. */
 const AUDIT_INTERVALS = 25;
 const AUDIT_REQUESTS_MS = 10 * ANSWER_MS_MAX;
+/** The encryption keys that nodes may start with. */
 const KEYS = [1, 2, 3];
+/** A fault that is listed more often happens more often. */
+const FAULTS = [
+  "outage",
+  "outage",
+  "new key",
+  "new key",
+  "all lost",
+  "one lost",
+  "one lost",
+  "one lost",
+] as const;
+const OUTAGE_MS_MAX = 5000;
 
 /**
  * Where a simulated cluster is backed up to. Requests fail or arrive late, the location has outages
@@ -64,12 +79,14 @@ export class SimBackups {
   /** Undefined for most seeds. */
   static draw(world: World, seed: number, isOnFiles: boolean): SimBackups | undefined {
     const random = new Prng(seed ^ 0x3c6ef372);
-    return random.next() < SHARE ? new SimBackups(world, random, isOnFiles) : undefined;
+    return random.next() < BACKUP_SHARE ? new SimBackups(world, random, isOnFiles) : undefined;
   }
 
   /** The objects as a process accesses them. A sent request arrives even if the process dies. */
   of(process: Process): BackupObjects {
-    const store = this.#store.through((run) => this.#ask(process, () => this.#watch(process, run)));
+    const store = this.#store.through((run) =>
+      this.#request(process, () => this.#watchNewChains(process, run))
+    );
     return keyedObjects(store, [this.#key]);
   }
 
@@ -81,44 +98,40 @@ export class SimBackups {
     scheduler.after(CHECK_MS, () => this.#step());
     if (random.next() >= this.#faultShare) return;
     const { objects } = this.#store;
-    const fault = random.below(8);
-    if (fault < 2) this.#outageEndMs = scheduler.nowMs + random.below(5000);
-    else if (fault < 4) this.#key = KEYS[random.below(KEYS.length)];
+    const fault = random.pick(FAULTS);
+    if (fault === "outage") this.#outageEndMs = scheduler.nowMs + random.below(OUTAGE_MS_MAX);
+    else if (fault === "new key") this.#key = random.pick(KEYS);
     else {
-      if (fault === 4) objects.clear();
+      if (fault === "all lost") objects.clear();
       else objects.delete([...objects.keys()][random.below(objects.size + 1)]);
-      this.#disturb();
+      this.#excuseCurrentLeaders();
     }
   }
 
-  #disturb(): void {
-    for (const { group } of this.#world.nodes) {
-      this.#disturbedTerm = Math.max(this.#disturbedTerm, group?.leadership.term ?? 0);
-    }
+  #excuseCurrentLeaders(): void {
+    this.#disturbedTerm = Math.max(this.#disturbedTerm, this.#latestTerm);
   }
 
   /**
    * Notes a chain that a former leader begins, which the current leader sees only at its next
    * listing.
    */
-  async #watch<T>(process: Process, run: () => Promise<T>): Promise<T> {
+  async #watchNewChains<T>(process: Process, run: () => Promise<T>): Promise<T> {
     const before = this.#store.topLevel("");
     const result = run();
     const isNewChain = this.#store.topLevel("").some((name) => !before.includes(name));
-    if (isNewChain && this.#leader()?.process !== process) this.#disturb();
+    if (isNewChain && this.#leader()?.process !== process) this.#excuseCurrentLeaders();
     return await result;
   }
 
   /** The leader of the latest term. */
-  #leader(): World["nodes"][number] | undefined {
-    const { nodes } = this.#world;
-    const latest = nodes.reduce(
-      (term, { group }) => Math.max(term, group?.leadership.term ?? 0),
-      0,
-    );
-    return nodes.find(({ group }) =>
-      group?.leadership.isLeader && group.leadership.term === latest
-    );
+  #leader(): SimNode | undefined {
+    const leader = this.#world.latestLeader;
+    return leader?.group?.leadership.term === this.#latestTerm ? leader : undefined;
+  }
+
+  get #latestTerm(): number {
+    return Math.max(0, ...this.#world.nodes.map(({ group }) => group?.leadership.term ?? 0));
   }
 
   async #checkInvariants(): Promise<void> {
@@ -136,7 +149,8 @@ export class SimBackups {
     oracle.violate("a backup that is ok has the latest data", `ok at ${status.index}: ${latest}`);
   }
 
-  #ask<T>(process: Process, run: () => Promise<T>): Promise<T> {
+  /** Runs a request to the location after a delay, or fails it. */
+  #request<T>(process: Process, run: () => Promise<T>): Promise<T> {
     const { scheduler } = this.#world;
     const random = this.#random;
     const hasFailed = random.next() < this.#failShare || scheduler.nowMs < this.#outageEndMs;
@@ -164,11 +178,11 @@ export class SimBackups {
   /** After healing, the backup must catch up, and restore the data of any index. */
   async verify(
     driver: SqliteDriver,
-    runUntil: (isReached: () => boolean, ms: number) => Promise<boolean>,
+    { within, pass }: Pick<AcceptanceOptions, "within" | "pass">,
   ): Promise<void> {
     const { oracle } = this.#world;
     const auditMs = AUDIT_INTERVALS * this.config.logEveryMs + AUDIT_REQUESTS_MS;
-    if (this.#disturbedTerm > 0) await runUntil(() => false, LATE_MS_MAX + auditMs);
+    if (this.#disturbedTerm > 0) await pass(LATE_MS_MAX + auditMs);
     let applied = 0;
     const isBackedUp = () => {
       const { group, core } = this.#leader() ?? {};
@@ -176,12 +190,15 @@ export class SimBackups {
       const { failures, index = 0 } = core?.backup?.status ?? {};
       return failures === 0 && index >= applied;
     };
-    if (!await runUntil(isBackedUp, VERIFY_MS)) {
+    if (!await within(VERIFY_MS, isBackedUp)) {
       return oracle.violate("liveness: the backup has all writes", "it lacks some");
     }
     let wrong: string | null | undefined = null;
-    this.#check(driver, applied).then((found) => wrong = found, (error) => wrong = String(error));
-    await runUntil(() => wrong !== null, VERIFY_MS);
+    this.#checkRestore(driver, applied).then(
+      (found) => wrong = found,
+      (error) => wrong = String(error),
+    );
+    await within(VERIFY_MS, () => wrong !== null);
     if (wrong !== undefined) oracle.violate("a backup gives the data", wrong ?? "no end");
     else this.#world.count("backup restored");
   }
@@ -190,7 +207,7 @@ export class SimBackups {
    * Restores the backup to a random index, on a machine of its own, and compares the data with the
    * reference. Returns a description of any mismatch.
    */
-  async #check(driver: SqliteDriver, applied: number): Promise<string | undefined> {
+  async #checkRestore(driver: SqliteDriver, applied: number): Promise<string | undefined> {
     const { scheduler, oracle, nodes } = this.#world;
     const random = this.#random;
     const entropy = { bytes: (count: number) => new Uint8Array(count).fill(random.below(256)) };
@@ -219,8 +236,8 @@ export class SimBackups {
     if (span.last < applied) return `it ends at ${span.last}, not at ${applied}`;
     const until = { index: snapshot.index + random.below(span.last - snapshot.index + 1) };
     await installCopy(storage, snapshot.stored.copy, archive.parts(snapshot));
-    const silent = { debug() {}, info() {}, warn() {}, error() {} };
-    const replay = await Replay.start(storage, silent);
+
+    const replay = await Replay.start(storage, NO_LOG);
     for await (const segment of archive.segments(log, span)) {
       if (!replay.apply(segment, until)) break;
     }

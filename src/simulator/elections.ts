@@ -36,16 +36,16 @@ export class Elections {
     if (!world.areClocksFair || world.time.distanceMs > 0) return true;
     const leader = this.#leader;
     const term = this.#term;
-    await this.#pass(MEASURED_MS);
+    await this.#options.pass(MEASURED_MS);
     if (leader === undefined || leader !== this.#leader || term !== this.#term) return true;
     const others = this.#voters.filter((node) => node !== leader);
     if (others.some(({ process }) => process?.isBehind)) return true;
     leader.crash(false, "to be replaced soon");
     world.count("fast failover");
-    const stands = () => others.some(({ group }) => group?.role !== "follower");
-    if (await within(0.6 * world.electionTimeoutMs + NOTICED_MS, stands)) return true;
-    stuck("a closed connection to the leader starts an election", leader.name);
-    return false;
+    const hasCandidate = () => others.some(({ group }) => group?.role !== "follower");
+    // A short lease ends after 0.55 election timeouts (node_rules.ts).
+    if (await within(0.6 * world.electionTimeoutMs + NOTICED_MS, hasCandidate)) return true;
+    return stuck("a closed connection to the leader starts an election", leader.name);
   }
 
   /**
@@ -66,13 +66,11 @@ export class Elections {
     const isElected = await within(ELECTION_MS, hasLeader);
     for (const { machine } of this.#voters) machine.rules.slowMsMax = 0;
     if (!isElected || this.#term - before > TERMS_MAX) {
-      stuck("a leader is elected on slow disks", `${this.#term - before} terms`);
-      return false;
+      return stuck("a leader is elected on slow disks", `${this.#term - before} terms`);
     }
     const isBack = () => leader.server !== undefined && leader.process?.isBehind === false;
     if (await within(RESTART_OPERATIONS_MAX * slowMsMax, isBack)) return true;
-    stuck("a node restarts on a slow disk", leader.name);
-    return false;
+    return stuck("a node restarts on a slow disk", leader.name);
   }
 
   /** All processes pause repeatedly for more than an election timeout: the leader stays. */
@@ -88,19 +86,18 @@ export class Elections {
       scheduler.after(forMs + electionTimeoutMs * (0.5 + random.next()), () => starve(node));
     };
     for (const node of this.#voters) starve(node);
-    await this.#pass(ADAPTED_MS);
+    await this.#options.pass(ADAPTED_MS);
     const before = this.#term;
     const hadLeader = this.#leader?.group?.leadership.term === before;
-    await this.#pass(STARVED_MS);
+    await this.#options.pass(STARVED_MS);
     if (this.#term - before <= (hadLeader ? 0 : TERMS_MAX)) return true;
-    stuck("a starved cluster keeps its leader", `${this.#term - before} terms`);
-    return false;
+    return stuck("a starved cluster keeps its leader", `${this.#term - before} terms`);
   }
 
   /** Links are full and commands are long, for many election timeouts: no election follows. */
   async keepLeaderWhileBusy(): Promise<boolean> {
     const { world: { network, electionTimeoutMs }, world, random, stuck } = this.#options;
-    await this.#pass(MEASURED_MS);
+    await this.#options.pass(MEASURED_MS);
     if (this.#leader === undefined) return true;
     world.count("busy links and processors");
     const before = this.#term;
@@ -111,7 +108,7 @@ export class Elections {
       process?.enter(() =>
         core!.cluster.router.broadcast(["burst", "x".repeat(forMs * THIN_BYTES_PER_MS)])
       );
-      await this.#pass(forMs + electionTimeoutMs);
+      await this.#options.pass(forMs + electionTimeoutMs);
       // A longer command at the leader alone would rightly cause an election.
       const commandMs = Math.min(forMs, 0.8 * SLOW_NODE_MS);
       process?.enter(() => {
@@ -121,12 +118,11 @@ export class Elections {
         }
         process.workMs = 0;
       });
-      await this.#pass(forMs + electionTimeoutMs);
+      await this.#options.pass(forMs + electionTimeoutMs);
     }
     network.thinLinks = undefined;
     if (this.#term === before) return true;
-    stuck("a busy cluster keeps its leader", `${this.#term - before} terms`);
-    return false;
+    return stuck("a busy cluster keeps its leader", `${this.#term - before} terms`);
   }
 
   get #leader(): SimNode | undefined {
@@ -135,9 +131,5 @@ export class Elections {
 
   get #term(): number {
     return Math.max(...this.#voters.map(({ group }) => group?.leadership.term ?? 0));
-  }
-
-  async #pass(ms: number): Promise<void> {
-    await this.#options.within(ms, () => false);
   }
 }

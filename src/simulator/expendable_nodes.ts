@@ -17,7 +17,7 @@ export class ExpendableNodes {
     const configuration = this.#world.oracle.configuration;
     if (configuration === undefined || configuration.votersOutgoing.length > 0) return undefined;
     const isSettled = this.#world.nodes.every((node) => {
-      if (!configuration.voters.includes(node.ids[node.ids.length - 1])) return true;
+      if (!configuration.voters.includes(node.lastId)) return true;
       // A stopped node may come back with an uncommitted change in its log.
       const own = node.group?.raft.status().configuration;
       return own !== undefined && own.voters.join() === configuration.voters.join();
@@ -27,11 +27,9 @@ export class ExpendableNodes {
 
   /** The other voters; undefined if one of them is lost, or may be. */
   #othersOf(node: SimNode): readonly number[] | undefined {
-    const others = this.voters()?.filter((id) => id !== node.ids[node.ids.length - 1]);
+    const others = this.voters()?.filter((id) => id !== node.lastId);
     const areThere = others?.every((id) =>
-      this.#world.nodes.some((each) =>
-        each.ids[each.ids.length - 1] === id && !each.isRetired && !each.isDamaged
-      )
+      this.#world.nodes.some((each) => each.lastId === id && !each.isRetired && !each.isDamaged)
     );
     return areThere ? others : undefined;
   }

@@ -4,6 +4,7 @@ import { snapshotPath } from "../storage/snapshots/snapshot.ts";
 import { MemoryMachine } from "./nodes/machine.ts";
 import type { SimNode } from "./nodes/node.ts";
 import type { Oracle } from "./oracle/oracle.ts";
+import { around, before } from "./hooks.ts";
 
 const ROW_BETWEEN = "SELECT first FROM log WHERE first > ? AND first <= ? LIMIT 1";
 
@@ -14,8 +15,7 @@ const ROW_BETWEEN = "SELECT first FROM log WHERE first > ? AND first <= ? LIMIT 
 export function watchFiles(node: SimNode, { log, snapshots }: NodeStorage, oracle: Oracle): void {
   const { machine, name } = node;
   if (!(machine instanceof MemoryMachine)) return;
-  const append = log.append.bind(log);
-  log.append = (entries, hardState, ...rest) => {
+  around(log, "append", (append, entries, hardState, ...rest) => {
     const truncates = entries.length > 0 && entries[0].index <= log.lastIndex;
     const isWritten = append(entries, hardState, ...rest);
     if (!truncates || !isWritten || node.isDamaged) return isWritten;
@@ -24,18 +24,15 @@ export function watchFiles(node: SimNode, { log, snapshots }: NodeStorage, oracl
       if (row) oracle.violate("a truncation removes all later entries", `${name}: ${row.first}`);
     }
     return true;
-  };
-  const adopt = snapshots.adopt.bind(snapshots);
-  snapshots.adopt = (info) => {
+  });
+  before(snapshots, "adopt", (info) => {
     const path = snapshotPath(snapshots.directory, info);
     const hash = createHash("sha256").update(machine.disk.names.get(path)?.durable ?? "");
     if (hash.digest("hex") !== info.sha256 || !machine.disk.isNameDurable(path)) {
       oracle.violate("a received snapshot is intact and durable", `${name}: ${info.index}`);
     }
-    adopt(info);
-  };
-  const install = snapshots.install.bind(snapshots);
-  snapshots.install = (statePath) => {
+  });
+  around(snapshots, "install", (install, statePath) => {
     if (snapshots.current!.index > log.snapshot.index) {
       oracle.violate("the log is reset before a snapshot is installed", name);
     }
@@ -43,5 +40,5 @@ export function watchFiles(node: SimNode, { log, snapshots }: NodeStorage, oracl
     if (!machine.disk.isNameDurable(statePath)) {
       oracle.violate("an installed snapshot is durable", name);
     }
-  };
+  });
 }

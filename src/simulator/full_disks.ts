@@ -27,13 +27,12 @@ export async function fillDisks(
   if (full === undefined || voters.length < 3 || voters.some(({ machine }) => machine.isReal)) {
     return true;
   }
-  const rests = async (when: string): Promise<boolean> => {
+  const keepsLeader = async (when: string): Promise<boolean> => {
     const before = term();
     const endMs = scheduler.nowMs + SETTLE_MS;
     await within(SETTLE_MS, () => scheduler.nowMs >= endMs);
     if (term() - before <= TERMS_MAX) return true;
-    stuck("the leader stays while all disks are full", `${when}: ${term() - before} terms`);
-    return false;
+    return stuck("the leader stays while all disks are full", `${when}: ${term() - before} terms`);
   };
   const answersRead = async (node: SimNode): Promise<boolean> => {
     let isWritten = false;
@@ -44,8 +43,7 @@ export async function fillDisks(
     const read = workload.targeted("read", "linearizable");
     SimClient.once(world, workload, node, read, () => isAnswered = true);
     if (await within(READ_MS, () => isAnswered)) return true;
-    stuck("a node with a full disk answers or refuses reads at once", node.name);
-    return false;
+    return stuck("a node with a full disk answers or refuses reads at once", node.name);
   };
 
   world.note(`${full.name} leads, and its disk fills`);
@@ -53,14 +51,13 @@ export async function fillDisks(
   full.machine.rules.fullShare = 1;
   const hasMoved = () => leader() !== undefined && !full.group?.leadership.isLeader;
   if (!await within(LIMIT_MS, hasMoved)) {
-    stuck("a leader with a full disk hands over", full.name);
-    return false;
+    return stuck("a leader with a full disk hands over", full.name);
   }
-  if (!await rests("one is full")) return false;
+  if (!await keepsLeader("one is full")) return false;
   if (!await answersRead(full)) return false;
   world.note("all disks fill");
   for (const { machine } of voters) machine.rules.fullShare = 1;
-  if (!await rests("all are full")) return false;
+  if (!await keepsLeader("all are full")) return false;
 
   world.note("all disks have free space");
   for (const { machine } of voters) machine.rules.fullShare = 0;
@@ -72,9 +69,8 @@ export async function fillDisks(
   };
   for (const node of voters) probe(node);
   if (await within(LIMIT_MS, () => waiting.size === 0)) return true;
-  stuck(
+  return stuck(
     "all nodes accept writes once there is free space",
     [...waiting].map(({ name }) => name).join(),
   );
-  return false;
 }

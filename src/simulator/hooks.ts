@@ -1,6 +1,8 @@
 // The simulator observes a node by replacing methods of its parts, so that production code needs
 // no hooks.
 
+import type { RaftCore, Ready } from "../raft/types.ts";
+
 type Method = (...args: never[]) => unknown;
 
 /** Replaces a method. `replacement` gets the original one, bound to its object, and the arguments. */
@@ -22,5 +24,27 @@ export function before<T extends Record<K, Method>, K extends keyof T>(
   around(target, name, (original, ...args) => {
     observer(...args);
     return original(...args) as ReturnType<T[K]>;
+  });
+}
+
+/** Calls `observer` with the arguments after each call of a method. */
+export function after<T extends Record<K, Method>, K extends keyof T>(
+  target: T,
+  name: K,
+  observer: (...args: Parameters<T[K]>) => void,
+): void {
+  around(target, name, (original, ...args) => {
+    const result = original(...args) as ReturnType<T[K]>;
+    observer(...args);
+    return result;
+  });
+}
+
+/** Calls `observer` with each Ready that a Raft core returns. */
+export function onReady(raft: Pick<RaftCore, "ready">, observer: (ready: Ready) => void): void {
+  around(raft, "ready", (original) => {
+    const ready = original();
+    if (ready !== undefined) observer(ready);
+    return ready;
   });
 }

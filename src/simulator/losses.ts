@@ -9,10 +9,10 @@ import { MemoryMachine } from "./nodes/machine.ts";
 import { FREE_DBS } from "./oracle/free_databases.ts";
 import type { SimNode } from "./nodes/node.ts";
 
-export type LossOptions = Pick<AcceptanceOptions, "world" | "workload" | "random" | "within"> & {
+export interface LossOptions extends AcceptanceOptions {
   /** Starts clients, and returns the function that stops them. */
   readonly addClients: () => () => void;
-};
+}
 
 /** The longest wait for a cluster without faults. */
 const LIMIT_MS = 120_000;
@@ -32,8 +32,8 @@ const LEADER_SURVIVES_SHARE = 0.7;
 export async function recoverFromLoss(options: LossOptions): Promise<void> {
   const { world, within } = options;
   const { oracle } = world;
-  const missing = () => oracle.timelines.missingFrom(leaderOf(options)!.timeline);
-  const isReported = () => leaderOf(options)!.group!.lostWrites.all.length > 0;
+  const missing = () => oracle.timelines.missingFrom(world.latestLeader!.timeline);
+  const isReported = () => world.latestLeader!.group!.lostWrites.all.length > 0;
   if (!await write(options) || !await within(LIMIT_MS, () => isConverged(options))) {
     return oracle.violateAfterLoss(
       "liveness: a cluster returns after a loss",
@@ -56,7 +56,7 @@ export async function recoverFromLoss(options: LossOptions): Promise<void> {
     if (node.group !== undefined) world.checkState(node, "after a loss");
     world.positions.visitAfterLosses(node);
   }
-  await pass(options, SETTLE_MS);
+  await options.pass(SETTLE_MS);
 }
 
 /**
@@ -78,7 +78,7 @@ export async function rollBackMajority(options: LossOptions): Promise<boolean> {
   // All nodes commit writes that the copies do not have.
   await writeSome(options, WRITES_MAX);
   await within(LIMIT_MS, () => isConverged(options));
-  await pass(options, SETTLE_MS);
+  await options.pass(SETTLE_MS);
   if (world.oracle.hasLost || !isConverged(options)) return false;
 
   // The majority loses those writes. The oracle must not report that as a violation.
@@ -93,10 +93,10 @@ export async function rollBackMajority(options: LossOptions): Promise<boolean> {
   // The majority writes another history, shorter or longer, and is then reconnected to the nodes
   // that have the first history.
   const stopClients = options.addClients();
-  partition(options, majority, others);
+  world.network.partition(majority, others);
   await writeSome(options, 2 * WRITES_MAX, majority);
   world.network.heal();
-  await pass(options, CLIENTS_MS);
+  await options.pass(CLIENTS_MS);
   stopClients();
   return true;
 }
@@ -107,7 +107,7 @@ export async function rollBackMajority(options: LossOptions): Promise<boolean> {
  */
 export async function crashMajority(options: LossOptions): Promise<boolean> {
   const { world, random } = options;
-  const survivor = random.next() < LEADER_SURVIVES_SHARE ? leaderOf(options) : undefined;
+  const survivor = random.next() < LEADER_SURVIVES_SHARE ? world.latestLeader : undefined;
   const victims = votersOf(options).filter((node) => node !== survivor);
   if (victims.length === 0) return false;
 
@@ -116,7 +116,7 @@ export async function crashMajority(options: LossOptions): Promise<boolean> {
   await endReplicaStream(options);
   await requestDiskDurability(options);
   const stopClients = options.addClients();
-  await pass(options, CLIENTS_MS);
+  await options.pass(CLIENTS_MS);
 
   await writeAheadOfDisks(options, victims);
   world.memoryShare = 0.5;
@@ -127,12 +127,12 @@ export async function crashMajority(options: LossOptions): Promise<boolean> {
   world.count("a majority crashed");
 
   // The victims continue alone, and then meet the nodes that still have those writes.
-  partition(options, victims, world.nodes.filter((node) => !victims.includes(node)));
+  world.network.partition(victims, world.nodes.filter((node) => !victims.includes(node)));
   await write(options, victims);
-  await pass(options, CLIENTS_MS);
+  await options.pass(CLIENTS_MS);
   for (const node of world.nodes) world.positions.visitAfterLosses(node);
   world.network.heal();
-  await pass(options, CLIENTS_MS);
+  await options.pass(CLIENTS_MS);
   stopClients();
   world.memoryShare = 0;
   return true;
@@ -145,7 +145,7 @@ async function writeAheadOfDisks(options: LossOptions, nodes: readonly SimNode[]
   // An fsync that has begun may still end, so the loss is certain only for the entries after it.
   const unsyncedMin = 3 + random.below(WRITES_MAX);
   const isAhead = () => {
-    const applied = leaderOf(options)?.group?.ops.applied.index ?? 0;
+    const applied = world.latestLeader?.group?.ops.applied.index ?? 0;
     return nodes.every(({ group }) =>
       applied - (group?.raft.status().persistedIndex ?? 0) >= unsyncedMin
     );
@@ -153,14 +153,14 @@ async function writeAheadOfDisks(options: LossOptions, nodes: readonly SimNode[]
   // Pause other clients, because a write that needs disks would delay these writes.
   world.quietUntilMs = Infinity;
   for (let left = 4 * WRITES_MAX; left > 0 && !isAhead(); left--) {
-    await write(options, [leaderOf(options) ?? world.nodes[0]]);
+    await write(options, [world.latestLeader ?? world.nodes[0]]);
   }
   world.quietUntilMs = 0;
 }
 
 /** While there is a stream for Redis replicas, no write is committed in memory. */
 async function endReplicaStream(options: LossOptions): Promise<void> {
-  const { group, process, storage } = leaderOf(options) ?? {};
+  const { group, process, storage } = options.world.latestLeader ?? {};
   if (!storage?.metadata.stream.state.isOn) return;
   process!.enter(() => void group!.runStep(STREAM, [STREAM_NAME, "off"]));
   await write(options);
@@ -175,7 +175,7 @@ async function requestDiskDurability(options: LossOptions): Promise<void> {
   for (const operations of workload.askingForDisks(FREE_DBS[0], "linearizable").reverse()) {
     await write(options);
     await within(SETTLE_MS, () => isConverged(options));
-    const leader = leaderOf(options);
+    const leader = world.latestLeader;
     if (leader === undefined) return;
     const replies = SimClient.open(world, workload, leader, FREE_DBS[0])(operations);
     await within(SETTLE_MS, () => replies.length >= operations.length);
@@ -209,24 +209,6 @@ function votersOf({ world }: LossOptions): SimNode[] {
   return nodes.length < Math.max(3, voters.length) || nodes[0].machine.isReal ? [] : nodes;
 }
 
-function partition(
-  { world }: LossOptions,
-  some: readonly SimNode[],
-  others: readonly SimNode[],
-): void {
-  for (const a of some) {
-    for (const b of others) {
-      world.network.cut(a.name, b.name);
-      world.network.cut(b.name, a.name);
-    }
-  }
-}
-
-/** Lets simulated time pass. */
-function pass({ within }: LossOptions, ms: number): Promise<unknown> {
-  return within(ms, () => false);
-}
-
 /** Makes 1 to `countMax` writes. */
 async function writeSome(
   options: LossOptions,
@@ -244,26 +226,19 @@ async function write(
   const endMs = world.scheduler.nowMs + LIMIT_MS;
   let isDone = false;
   for (let left = LIMIT_MS / SETTLE_MS; left > 0 && world.scheduler.nowMs < endMs; left--) {
-    SimClient.probe(world, workload, nodes[random.below(nodes.length)], () => isDone = true);
+    SimClient.probe(world, workload, random.pick(nodes), () => isDone = true);
     if (await within(SETTLE_MS, () => isDone)) return true;
   }
   return false;
 }
 
-/** The leader with the highest term. */
-function leaderOf({ world }: LossOptions): SimNode | undefined {
-  const term = ({ group }: SimNode): number => group!.leadership.term;
-  return world.nodes.filter(({ group }) => group?.leadership.isLeader)
-    .sort((a, b) => term(b) - term(a))[0];
-}
-
 /** Whether all members that exist run, and have applied the leader's whole log. */
 function isConverged(options: LossOptions): boolean {
-  const leader = leaderOf(options)?.group;
+  const leader = options.world.latestLeader?.group;
   if (leader === undefined) return false;
   const { configuration, lastIndex, term } = leader.raft.status();
-  return options.world.nodes.every(({ ids, group }) =>
-    !memberIds(configuration).includes(ids.at(-1)!) ||
+  return options.world.nodes.every(({ lastId, group }) =>
+    !memberIds(configuration).includes(lastId) ||
     (group?.durableIndex === lastIndex && group.ops.applied.term === term &&
       group.ops.applied.digest === leader.ops.applied.digest)
   );

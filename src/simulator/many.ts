@@ -67,7 +67,7 @@ export async function runAsChild(options: Omit<ManyOptions, "progress" | "jobs">
       const seeds = Math.min(SEEDS_PER_REPORT, end - firstSeed);
       const result = await runSeeds({ ...options, firstSeed, seeds, jobs: 1, progress: () => {} });
       console.log(JSON.stringify({ totals: result.totals }));
-      await new Promise((turn) => setImmediate(turn));
+      await new Promise((resolve) => setImmediate(resolve));
       if (result.failure === undefined) continue;
       console.log(JSON.stringify({ failure: result.failure }));
       return 1;

@@ -4,6 +4,7 @@ import type { Message, NodeId, PersistToken } from "../raft/types.ts";
 import type { RaftGroup } from "../server/group.ts";
 import type { NodeStorage } from "../server/node_storage.ts";
 import type { Oracle } from "./oracle/oracle.ts";
+import { after, around, before, onReady } from "./hooks.ts";
 
 export interface MemoryInvariantsOptions {
   readonly id: NodeId;
@@ -25,7 +26,7 @@ export class MemoryInvariants {
   #writes: { readonly token: PersistToken; readonly sinceMs: number }[] = [];
   #nowMs = 0;
   /** When the node last knew a leader, or had its first tick; and the last term that it has led. */
-  #ledMs: number | undefined;
+  #leaderSeenMs: number | undefined;
   #ledTerm = 0;
   /** The last entry that the node has received while its disk kept up. */
   #receivedInTime = 0;
@@ -34,78 +35,72 @@ export class MemoryInvariants {
   constructor(options: MemoryInvariantsOptions) {
     this.#options = options;
     const { group: { raft }, oracle } = options;
-    const propose = raft.propose.bind(raft);
-    const step = raft.step.bind(raft);
-    const tick = raft.tick.bind(raft);
-    const ready = raft.ready.bind(raft);
-    const persisted = raft.persisted.bind(raft);
-    raft.propose = (data, local, inMemory) => {
-      const before = raft.status();
+    around(raft, "propose", (propose, data, local, inMemory) => {
+      const status = raft.status();
       const proposed = propose(data, local, inMemory);
       if (!proposed.ok || !inMemory) return proposed;
-      oracle.proposedInMemory(before, raft.entries(proposed.index, Infinity, 0)![0]);
+      oracle.proposedInMemory(status, raft.entries(proposed.index, Infinity, 0)![0]);
       return proposed;
-    };
-    raft.step = (message) => {
-      step(message);
-      this.#stepped(message);
-      this.#judgeElection();
-    };
-    raft.tick = (nowMs) => {
-      this.#ledMs ??= nowMs;
+    });
+    after(raft, "step", (message) => {
+      this.#recordAppend(message);
+      this.#checkElection();
+    });
+    before(raft, "tick", (nowMs) => {
+      this.#leaderSeenMs ??= nowMs;
       this.#nowMs = nowMs;
-      tick(nowMs);
-    };
-    raft.persisted = (token) => {
+    });
+    before(raft, "persisted", (token) => {
       this.#writes = this.#writes.filter((each) => each.token.sequence > token.sequence);
-      persisted(token);
-      this.#judgeElection();
-    };
-    raft.ready = () => {
-      this.#judgeState();
-      const made = ready();
-      const token = made?.persistToken;
+    });
+    after(raft, "persisted", () => this.#checkElection());
+    before(raft, "ready", () => this.#checkState());
+    onReady(raft, ({ persistToken: token, messages }) => {
       if (token !== undefined) this.#writes.push({ token, sinceMs: this.#nowMs });
-      for (const message of made?.messages ?? []) this.#judgeReceipt(message);
-      return made;
-    };
+      for (const message of messages) this.#checkReceipt(message);
+    });
   }
 
-  #stepped(message: Message): void {
+  #recordAppend(message: Message): void {
     if (message.type !== "append") return;
     const { id, group: { raft }, oracle, unsyncedMsMax } = this.#options;
     for (const entry of message.entries) {
       const own = raft.entries(entry.index, entry.index + 1, 0)?.[0];
       if (own?.term === entry.term) oracle.memory.received(id, entry);
     }
-    if ((this.#writes[0]?.sinceMs ?? Infinity) < this.#nowMs - unsyncedMsMax) return;
+    const isDiskBehind = (this.#writes[0]?.sinceMs ?? Infinity) < this.#nowMs - unsyncedMsMax;
+    if (isDiskBehind) return;
     this.#receivedInTime = Math.max(
       this.#receivedInTime,
       message.prevIndex + message.entries.length,
     );
   }
 
-  #judgeElection(): void {
+  /** Checks the first entry of a node that has just been elected, which may have the loss mark. */
+  #checkElection(): void {
     const { group: { raft }, oracle, recoveryWaitMs } = this.#options;
     const status = raft.status();
     if (status.role === "leader" && status.term !== this.#ledTerm) {
       this.#ledTerm = status.term;
-      const hasWaited = this.#nowMs - (this.#ledMs ?? this.#nowMs) >= recoveryWaitMs;
+      const hasWaited = this.#nowMs - (this.#leaderSeenMs ?? this.#nowMs) >= recoveryWaitMs;
       const [noop] = raft.entries(status.lastIndex, Infinity, 0) ?? [];
       if (noop?.term !== status.term) {
         oracle.violate("a leader begins with an entry of its term", `term ${status.term}`);
       } else if (hasLossMark(noop)) oracle.electedWithLossMark(status, hasWaited);
     }
-    if (status.leader !== 0) this.#ledMs = Math.max(status.contactMs, this.#ledMs ?? -Infinity);
+    if (status.leader !== 0) {
+      this.#leaderSeenMs = Math.max(status.contactMs, this.#leaderSeenMs ?? -Infinity);
+    }
   }
 
-  #judgeReceipt(message: Message): void {
+  #checkReceipt(message: Message): void {
     if (message.type !== "receipt" || message.index <= this.#receivedInTime) return;
     const { id, oracle } = this.#options;
     oracle.violate("a node whose disk is behind sends no receipts", `node ${id}: ${message.index}`);
   }
 
-  #judgeState(): void {
+  /** state.db, nodes without a vote and Redis replicas must not be ahead of a majority's disks. */
+  #checkState(): void {
     const { id, group, storage: { ops, metadata }, oracle } = this.#options;
     const status = group.raft.status();
     oracle.check(status);

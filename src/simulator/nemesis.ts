@@ -37,7 +37,8 @@ const CALM_SHARE = 0.25;
 const DAMAGE_SHARE = 0.25;
 const DAMAGE_INTERVAL_MS = 300;
 
-const AIMED: ReadonlySet<string> = new Set([
+/** Events of a node that begin a short phase, at which crashes are aimed. */
+const CRASH_EVENTS: ReadonlySet<string> = new Set([
   "snapshot received",
   "snapshot sent",
   "snapshot made",
@@ -54,17 +55,15 @@ const MAJORITY_SHARE = 0.4;
 /** How often a received snapshot fills the disk. */
 const FILLING_SHARE = 0.4;
 /** How often the power fails soon after a start. */
-const AGAIN_SHARE = 0.1;
-const AGAIN_AIMED_SHARE = 0.6;
-const AGAIN_MS_MAX = 200;
+const SECOND_CRASH_SHARE = 0.1;
+const SECOND_CRASH_AIMED_SHARE = 0.6;
+const SECOND_CRASH_MS_MAX = 200;
 
 export interface NemesisOptions {
   readonly world: World;
   readonly random: Prng;
   readonly addNode: (replica: boolean) => SimNode;
   readonly workload: Workload;
-  readonly electionTimeoutMs: number;
-  readonly areClocksFair: boolean;
 }
 
 /** Injects the faults of a run. Each seed has its own selection. */
@@ -73,7 +72,7 @@ export class Nemesis {
   readonly #random: Prng;
   readonly #options: NemesisOptions;
   readonly #scenarios: Scenarios;
-  /** How often an event of `AIMED` is followed by a crash. */
+  /** How often an event of `CRASH_EVENTS` is followed by a crash. */
   readonly #aimedShare: number;
   readonly #expendable: ExpendableNodes;
   readonly #aimed = new Set<SimNode>();
@@ -95,51 +94,56 @@ export class Nemesis {
     });
     this.#world = options.world;
     this.#random = options.random;
-    options.world.onCrash = (node) => this.#crashed(node);
-    options.world.mayRemove = (id) => {
-      const node = this.#world.nodes.find(({ ids }) => ids[ids.length - 1] === id);
+    this.#world.onCrash = (node) => this.#crashed(node);
+    this.#world.mayRemove = (id) => {
+      const node = this.#world.nodes.find(({ lastId }) => lastId === id);
       return node === undefined || node.isRetired || node.isDamaged ||
         this.#expendable.mayLeave(node);
     };
     simulateReplicas(this.#world, () => this.#isOver);
-    options.world.onEvent = (node, event) => this.#aim(node, event);
+    this.#world.onEvent = (node, event) => this.#aim(node, event);
     this.#aimedShare = this.#random.next() < 0.6 ? this.#random.next() * 0.5 : 0;
     this.#expendable = new ExpendableNodes(
       this.#world,
       this.#random.next() < SHRINKING_SHARE ? 1 : 3,
     );
-    if (options.world.nodes.length < 3) this.#plan("join", 200 + this.#random.next() * 1000);
+    if (options.world.nodes.length < 3) {
+      this.#scheduleFault("join", 200 + this.#random.next() * 1000);
+    }
     if (this.#world.selection === undefined) this.#drawFaults();
     else {
       const selected = Object.keys(this.#faults).filter((kind) => this.#world.selects(kind));
-      for (const kind of selected) this.#plan(kind, SELECTED_INTERVAL_MS);
+      for (const kind of selected) this.#scheduleFault(kind, SELECTED_INTERVAL_MS);
     }
   }
 
+  /** Draws the kinds of faults of this seed, and the frequency of each. */
   #drawFaults(): void {
-    const options = this.#options;
+    const random = this.#random;
+    const { electionTimeoutMs, memoryShare } = this.#world;
     const kinds = Object.keys(this.#faults);
     // A few kinds of faults need time for their effects, while little else goes wrong.
-    const share = this.#random.next() < CALM_SHARE ? 0.1 : 0.2 + this.#random.next() * 0.6;
-    const random = this.#random;
+    const share = random.next() < CALM_SHARE ? 0.1 : 0.2 + random.next() * 0.6;
     // Some seeds concentrate on leaders that lose their followers.
     if (random.next() < LEADER_SCENARIOS_SHARE) {
-      this.#plan("stale leader", options.electionTimeoutMs * (5 + random.next() * 8));
+      this.#scheduleFault("stale leader", electionTimeoutMs * (5 + random.next() * 8));
     }
     // Damage needs a moment at which all voters run, so it is tried often.
-    if (random.next() < DAMAGE_SHARE) this.#plan("damage", DAMAGE_INTERVAL_MS);
-    const hasMemory = options.world.memoryShare > 0;
+    if (random.next() < DAMAGE_SHARE) this.#scheduleFault("damage", DAMAGE_INTERVAL_MS);
+    const hasMemory = memoryShare > 0;
     const sparesMajority = hasMemory && random.next() >= MAJORITY_SHARE;
-    if (hasMemory) this.#plan("forgotten by a minority", options.electionTimeoutMs * 6);
-    if (hasMemory) this.#plan("forgotten one after the other", INTERVAL_MS_MAX / 2);
-    if (hasMemory && !sparesMajority) this.#plan("forgotten by a majority", INTERVAL_MS_MAX / 3);
+    if (hasMemory) this.#scheduleFault("forgotten by a minority", electionTimeoutMs * 6);
+    if (hasMemory) this.#scheduleFault("forgotten one after the other", INTERVAL_MS_MAX / 2);
+    if (hasMemory && !sparesMajority) {
+      this.#scheduleFault("forgotten by a majority", INTERVAL_MS_MAX / 3);
+    }
     for (const kind of kinds) {
       if (kind.startsWith("forgotten") || (sparesMajority && kind === "power loss of all")) {
         continue;
       }
-      if (this.#random.next() >= share) continue;
+      if (random.next() >= share) continue;
       const span = INTERVAL_MS_MAX - INTERVAL_MS_MIN;
-      this.#plan(kind, INTERVAL_MS_MIN + this.#random.next() ** 2 * span);
+      this.#scheduleFault(kind, INTERVAL_MS_MIN + random.next() ** 2 * span);
     }
   }
 
@@ -181,42 +185,39 @@ export class Nemesis {
     }
   }
 
-  #plan(kind: string, intervalMs: number): void {
+  /** Injects a kind of fault repeatedly, on average once in `intervalMs`. */
+  #scheduleFault(kind: string, intervalMs: number): void {
     this.#world.scheduler.after(intervalMs * (0.2 + this.#random.next() * 1.6), () => {
       if (this.#isOver || (this.#world.oracle.hasLost && !AFTER_LOSS.test(kind))) return;
       const isEarly = this.#world.selection !== undefined && this.#world.oracle.commit === 0;
       const isMade = !isEarly && this.#faults[kind]();
       if (isMade) this.#world.count(kind);
-      if (this.#world.selection === undefined) return this.#plan(kind, intervalMs);
-      this.#plan(kind, isMade ? 5 * SELECTED_INTERVAL_MS : RETRY_MS);
+      if (this.#world.selection === undefined) return this.#scheduleFault(kind, intervalMs);
+      this.#scheduleFault(kind, isMade ? 5 * SELECTED_INTERVAL_MS : RETRY_MS);
     });
   }
 
+  /** Runs something within `maxMs`, more often early than late, unless faults are over. */
   #after(maxMs: number, run: () => void): void {
     this.#world.scheduler.after(this.#random.next() ** 2 * maxMs, () => {
       if (!this.#isOver) run();
     });
   }
 
-  #any(): SimNode {
-    const { nodes } = this.#world;
-    return nodes[this.#random.below(nodes.length)];
-  }
-
-  #leader(): SimNode | undefined {
-    return this.#world.nodes.find((node) => node.group?.leadership.isLeader);
+  #anyNode(): SimNode {
+    return this.#random.pick(this.#world.nodes);
   }
 
   /** The leader in half of the cases, as faults do most harm there. */
   #victim(): SimNode {
-    return (this.#random.next() < 0.5 ? this.#leader() : undefined) ?? this.#any();
+    return (this.#random.next() < 0.5 ? this.#world.leader : undefined) ?? this.#anyNode();
   }
 
   /** The faults. Each returns whether it has done something. */
   readonly #faults: Readonly<Record<string, () => boolean>> = {
     "kill": () => this.#crash(this.#victim(), false),
     "stop": () => this.#stop(this.#victim()),
-    "reload": () => this.#reload(this.#any()),
+    "reload": () => this.#reload(this.#anyNode()),
     "power loss": () => this.#crash(this.#victim(), true),
     "power loss of all": () => {
       const isPowerLost = this.#random.next() < 0.7;
@@ -236,14 +237,14 @@ export class Nemesis {
     "partition": () => this.#partition(),
     "one-way partition": () => this.#oneWay(this.#victim()),
     "isolation": () => this.#isolate(this.#victim()),
-    "reset connections": () => this.#reset(this.#victim()),
+    "reset connections": () => this.#resetConnections(this.#victim()),
     "slow link": () => this.#slowLink(this.#victim()),
-    "clock jump": () => this.#jump(this.#victim()),
-    "transfer": () => this.#request({ kind: "transfer", id: this.#any().id }),
-    "snapshot": () => this.#snapshot(this.#any()),
+    "clock jump": () => this.#jumpClock(this.#victim()),
+    "transfer": () => this.#request({ kind: "transfer", id: this.#anyNode().id }),
+    "snapshot": () => this.#snapshot(this.#anyNode()),
     "join": () => this.#join(),
     "removal": () => this.#remove(this.#victim()),
-    "wipe": () => this.#wipe(this.#any()),
+    "wipe": () => this.#wipe(this.#anyNode()),
     "wipe unseen": () => this.#wipeUnseen(),
     "stale leader": () => this.#scenarios.oldLeader(),
     "short terms": () => this.#scenarios.shortTerms(),
@@ -255,14 +256,14 @@ export class Nemesis {
     "waiters": () => this.#scenarios.waiters(),
     "new leader": () => this.#scenarios.newLeader(),
     "tracked": () => this.#scenarios.tracked(),
-    "lagging": () => this.#scenarios.lagging(this.#leader() ?? this.#any()),
-    "forgotten by a minority": () => this.#scenarios.forgotten(false),
+    "lagging": () => this.#scenarios.lagging(this.#world.leader ?? this.#anyNode()),
+    "forgotten by a minority": () => this.#scenarios.forgotten("minority"),
     "forgotten one after the other": () => this.#scenarios.successiveCrashes(),
-    "forgotten by a majority": () => this.#scenarios.forgotten(true),
+    "forgotten by a majority": () => this.#scenarios.forgotten("majority"),
     "damage": () => this.#damage(this.#victim()),
     "verify": () => this.#request({ kind: "verify" }),
     "move": () => {
-      const movers = this.#random.next() < 0.5 ? this.#world.nodes : [this.#any()];
+      const movers = this.#random.next() < 0.5 ? this.#world.nodes : [this.#anyNode()];
       return move(this.#world, movers, (node) => this.#crash(node, false));
     },
   };
@@ -286,6 +287,7 @@ export class Nemesis {
     return true;
   }
 
+  /** Schedules the restart of a node: usually soon, sometimes after seconds. */
   #crashed(node: SimNode): void {
     if (this.#isOver) {
       this.#world.scheduler.after(100, () => this.#revive(node));
@@ -295,6 +297,7 @@ export class Nemesis {
     this.#after(delayMs, () => this.#revive(node));
   }
 
+  /** Restarts a node that is down. A retired node is wiped, and joins again. */
   #revive(node: SimNode): void {
     if (node.isUp) return;
     if (node.isRetired) {
@@ -305,8 +308,10 @@ export class Nemesis {
       node.start();
     }
     // Data that the last process did not sync may still be lost.
-    const share = this.#aimed.delete(node) ? AGAIN_AIMED_SHARE : AGAIN_SHARE;
-    if (this.#random.next() < share) this.#after(AGAIN_MS_MAX, () => this.#crash(node, true));
+    const share = this.#aimed.delete(node) ? SECOND_CRASH_AIMED_SHARE : SECOND_CRASH_SHARE;
+    if (this.#random.next() < share) {
+      this.#after(SECOND_CRASH_MS_MAX, () => this.#crash(node, true));
+    }
   }
 
   /** Sometimes kills a machine right after a short-lived event. */
@@ -316,9 +321,9 @@ export class Nemesis {
       this.#scenarios.amidChange(node);
     }
     if (event === "joined as a learner" && !this.#isOver && this.#random.next() < LAGGING_SHARE) {
-      this.#after(300, () => this.#scenarios.lagging(this.#leader() ?? this.#any(), node));
+      this.#after(300, () => this.#scenarios.lagging(this.#world.leader ?? this.#anyNode(), node));
     }
-    if (this.#isOver || !AIMED.has(event) || node.machine.isReal) return;
+    if (this.#isOver || !CRASH_EVENTS.has(event) || node.machine.isReal) return;
     if (event === "snapshot received" && this.#random.next() < FILLING_SHARE) {
       this.#fillDisk(node);
       this.#world.count("disk full by a snapshot");
@@ -333,6 +338,7 @@ export class Nemesis {
     this.#world.count("crash aimed at an event");
   }
 
+  /** Makes a node crash at one of its next disk operations. */
   #armCrash(node: SimNode): boolean {
     const { rules } = node.machine;
     rules.crashLosesPower = this.#random.next() < 0.5;
@@ -377,12 +383,9 @@ export class Nemesis {
   #partition(): boolean {
     const { nodes, network } = this.#world;
     const sides = nodes.map(() => this.#random.next() < 0.5);
-    for (const [i, a] of nodes.entries()) {
-      for (const [j, b] of nodes.entries()) {
-        if (sides[i] !== sides[j]) network.cut(a.name, b.name);
-      }
-    }
-    this.#world.note(`partition: ${nodes.filter((_, i) => sides[i]).map((n) => n.name)}`);
+    const some = nodes.filter((_, i) => sides[i]);
+    network.partition(some, nodes.filter((_, i) => !sides[i]));
+    this.#world.note(`partition: ${some.map(({ name }) => name)}`);
     this.#healLater();
     return sides.includes(true) && sides.includes(false);
   }
@@ -400,17 +403,13 @@ export class Nemesis {
   }
 
   #isolate(node: SimNode): boolean {
-    for (const other of this.#world.nodes) {
-      if (other === node) continue;
-      this.#world.network.cut(other.name, node.name);
-      this.#world.network.cut(node.name, other.name);
-    }
+    this.#world.isolate(node);
     this.#world.note(`${node.name} is alone`);
     this.#healLater();
     return true;
   }
 
-  #reset({ process }: SimNode): boolean {
+  #resetConnections({ process }: SimNode): boolean {
     for (const socket of process?.sockets ?? []) if (this.#random.next() < 0.7) socket.reset();
     return process !== undefined;
   }
@@ -427,35 +426,28 @@ export class Nemesis {
   }
 
   #slowLink(node: SimNode): boolean {
-    const other = this.#any();
+    const other = this.#anyNode();
     const addedMs = this.#random.next() * 150;
     this.#world.network.slow(node.name, other.name, addedMs);
     if (this.#random.next() < 0.5) this.#world.network.slow(other.name, node.name, addedMs);
     return node !== other;
   }
 
-  #jump(node: SimNode): boolean {
+  #jumpClock(node: SimNode): boolean {
     const span = this.#random.next() < 0.4 ? 1000 : 600_000;
     // Log time starts from a wall clock, so jumps of years come only later, in mixed clusters.
-    const isMixed = this.#leader()?.group?.ops.applied.version === STATE_VERSION_PREVIOUS &&
-      this.#leader()!.knows === STATE_VERSION_PREVIOUS;
-    const years = isMixed ? [-6, -3, 0, 0, 0, 3, 6][this.#random.below(7)] : 0;
+    const isMixed = this.#world.leader?.group?.ops.applied.version === STATE_VERSION_PREVIOUS &&
+      this.#world.leader.newestVersion === STATE_VERSION_PREVIOUS;
+    const years = isMixed ? this.#random.pick([-6, -3, 0, 0, 0, 3, 6]) : 0;
     node.clockRules.wallOffsetMs = (this.#random.next() * 2 - 1) * span + years * YEAR_MS;
     this.#world.note(`${node.name}: the clock jumps`);
     return true;
   }
 
   /** Sends a cluster request through a node. */
-  #request(request: ClusterRequest, node = this.#any()): boolean {
-    const { group, core, process } = node;
-    if (group === undefined || core === undefined) return false;
-    this.#world.note(`${node.name} is asked: ${JSON.stringify(request)}`);
-    process!.enter(() => {
-      core.cluster.view(group).request(request).then((answer) => {
-        this.#world.note(`${node.name} answers ${JSON.stringify(answer)}`);
-        if (answer.ok) this.#world.carriedOut(request, answer.id);
-      }, () => {});
-    });
+  #request(request: ClusterRequest, node = this.#anyNode()): boolean {
+    if (node.group === undefined) return false;
+    this.#world.request(node, request);
     return true;
   }
 
@@ -473,7 +465,7 @@ export class Nemesis {
   #join(): boolean {
     if (this.#world.nodes.length >= NODES_MAX) return false;
     // Draw no random number, so that the rest of the seed is the same as without replicas.
-    const isReplica = (this.#options.electionTimeoutMs + this.#world.nodes.length) % 3 === 0;
+    const isReplica = (this.#world.electionTimeoutMs + this.#world.nodes.length) % 3 === 0;
     this.#startNew(this.#options.addNode(isReplica));
     return true;
   }
@@ -483,30 +475,29 @@ export class Nemesis {
     if (this.#random.next() < UNHEARD_SHARE) {
       this.#scenarios.unheardJoiner(node, (id) => {
         this.#request({ kind: "remove", id });
-        this.#renew(node, id);
+        this.#retireOnceRemoved(node, id);
       });
     }
     if (this.#random.next() < 0.2) this.#armCrash(node);
     node.start();
   }
 
+  /** Removes a voter, often while the leader is lost, and retires its machine later. */
   #remove(node: SimNode): boolean {
     const id = node.id;
     if (id === 0 || !this.#expendable.voters()?.includes(id) || !this.#expendable.mayLeave(node)) {
       return false;
     }
-    const leader = this.#leader() ?? this.#any();
+    const leader = this.#world.leader ?? this.#anyNode();
     const chance = this.#random.next();
     // The leader is lost before any node hears of the change, or when some have.
     if (chance < AMID_CHANGE_SHARE) this.#scenarios.unheard(leader);
     else if (chance < 2 * AMID_CHANGE_SHARE) this.#scenarios.amidChange(leader);
-    const isAsked = this.#request({ kind: "remove", id }, leader);
-    if (!isAsked) return false;
+    if (!this.#request({ kind: "remove", id }, leader)) return false;
     this.#after(6000, () => {
       // The node may have come back under another id in the meantime.
       if (node.id !== id || this.#world.oracle.configuration?.addresses[id] !== undefined) return;
-      node.crash(false, "removed");
-      node.isRetired = true;
+      this.#retire(node);
     });
     return true;
   }
@@ -520,14 +511,13 @@ export class Nemesis {
 
   /** Wipes a node while it is partitioned, so that its leader mistakes it for the old node. */
   #wipeUnseen(): boolean {
-    const leader = this.#leader();
+    const leader = this.#world.leader;
     const spare = this.#world.nodes.filter((each) =>
       each !== leader && each.id !== 0 && this.#expendable.isExpendable(each)
     );
     if (leader === undefined || spare.length === 0) return false;
-    const node = spare[this.#random.below(spare.length)];
-    this.#world.network.cut(leader.name, node.name);
-    this.#world.network.cut(node.name, leader.name);
+    const node = this.#random.pick(spare);
+    this.#world.network.partition([leader], [node]);
     const { scheduler } = this.#world;
     scheduler.after(20 + this.#random.next() * 100, () => this.#revive(node));
     scheduler.after(2000 + this.#random.next() * 3000, () => this.#healNetwork());
@@ -535,14 +525,21 @@ export class Nemesis {
   }
 
   /** A node that hears of its admission only after its removal must join again. */
-  #renew(node: SimNode, id: number, looks = 400): void {
+  #retireOnceRemoved(node: SimNode, id: number, checksLeft = 400): void {
     this.#world.scheduler.after(50, () => {
       const isMember = this.#world.oracle.configuration?.addresses[id] !== undefined;
-      if (looks > 0 && (isMember || node.id === 0)) return this.#renew(node, id, looks - 1);
+      if (checksLeft > 0 && (isMember || node.id === 0)) {
+        return this.#retireOnceRemoved(node, id, checksLeft - 1);
+      }
       if (node.id !== id || isMember) return;
-      node.crash(false, "removed");
-      node.isRetired = true;
+      this.#retire(node);
     });
+  }
+
+  /** Stops the machine of a removed node. It is wiped before its next start. */
+  #retire(node: SimNode): void {
+    node.crash(false, "removed");
+    node.isRetired = true;
   }
 
   #rejoin(node: SimNode): void {
@@ -570,10 +567,9 @@ export class Nemesis {
     else if (chance < 0.3) what = damageState(machine, random);
     else {
       node.crash(true, "its disk is damaged");
-      what = (chance < 0.5 ? damageState : chance < 0.7 ? damageLog : damageRecord)(
-        machine,
-        random,
-      );
+      if (chance < 0.5) what = damageState(machine, random);
+      else if (chance < 0.7) what = damageLog(machine, random);
+      else what = damageRecord(machine, random);
     }
     if (what === undefined) return false;
     world.note(`${node.name}: ${what}`);

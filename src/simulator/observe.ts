@@ -69,47 +69,48 @@ export function watch(
   watchTimeline(node, group, oracle);
   before(cluster.link, "forward", (to, term) => checkForward(node, to, term, world));
   watchRaft(group, cluster.link, world);
-  const core = {
+  const common = {
     id,
     raft,
+    termAt: (index: number) => oracle.shadow(id).termAt(index),
     violate: (invariant: string, detail: string) => {
       if (!oracle.hasLost) oracle.violate(invariant, detail);
     },
   };
   new ReadInvariants({
-    ...core,
+    ...common,
     group,
     link: cluster.link,
     commit: () => oracle.commit,
     areClocksFair: world.areClocksFair,
     statusOf: (other) => world.nodes.find((node) => node.id === other)?.group?.raft.status(),
   });
-  new FollowerInvariants(core);
+  new FollowerInvariants(common);
   new ProposalInvariants({
-    ...core,
+    ...common,
     group,
     // The node's present work may have taken long already, on a slow disk.
-    dated: (logTimeMs) => {
-      inherited();
+    onTimestamp: (logTimeMs) => {
+      noteGuessedTime();
       world.time.dated(group.leadership.term, logTimeMs, node.process!.sendMs);
     },
-    knownBy: (other) => world.knows.get(other) ?? 0,
+    newestVersionOf: (other) => world.newestVersions.get(other) ?? 0,
   });
-  function inherited(): void {
+  function noteGuessedTime(): void {
     const { time: { reported }, leadership: { isLeader, term } } = group;
     if (isLeader && reported !== undefined) world.time.inherited(term, reported.guessedIn);
   }
   before(group.time, "applied", ({ term }) => {
-    if (storage.ops.applied.term === term) inherited();
+    if (storage.ops.applied.term === term) noteGuessedTime();
   });
   around(connections.blocking, "read", (read, context, pending, command) => {
     const reply = read(context, pending, command);
     noteBlocked(storage, pending);
     return reply;
   });
-  const termAt = (index: number) => oracle.shadow(id).termAt(index);
-  new LeaderInvariants({ ...core, electionTimeoutMs: world.electionTimeoutMs, termAt });
-  new DurableInvariants({ ...core, termAt });
+
+  new LeaderInvariants({ ...common, electionTimeoutMs: world.electionTimeoutMs });
+  new DurableInvariants(common);
   watchMembers(group, world);
   return {
     acl: { ...ACL, randomHex: (digits) => String(world.nextSession()).padStart(digits, "0") },
@@ -135,15 +136,15 @@ export function watch(
 /** Makes the oracle check the core's status wherever the status may have changed unobserved. */
 function watchRaft({ raft }: RaftGroup, link: PeerLink, world: World): void {
   const check = () => world.oracle.check(raft.status());
-  // Check before and after each call. A commit is judged by the members at that time, which the
-  // next call may change, and by the committing node, which may crash in its next write.
+  // Check before and after each call. The check of a commit needs the members at that time, which
+  // the next call may change, and the committing node, which may crash in its next write.
   around(raft, "ready", (ready) => {
     check();
     const made = ready();
     if (made !== undefined) check();
     return made;
   });
-  // Called in a turn in which the node has become the leader and applies what it had.
+  // Called when the node has become the leader and applies what it had.
   before(raft, "signsOfLife", check);
   before(link, "send", (messages) => {
     // Check first, because heartbeats may be sent between two checks, even by a node that has just
@@ -261,7 +262,7 @@ function watchState(
 ): void {
   const { oracle } = world;
   const { ops } = storage;
-  const counted = watchMemory(ops.work.memory);
+  const countedBytes = watchMemory(ops.work.memory);
   around(ops.work.pressure, "copies", (copies, bytes) => {
     try {
       copies(bytes);
@@ -297,35 +298,39 @@ function watchState(
       const detail = `entry ${state.index}: ${state.logTimeMs} after ${last.logTimeMs}`;
       oracle.violate("log time never goes back", detail);
     }
-    const bytes = counted();
-    if ((oracle.countedBytes[state.index] ??= bytes) !== bytes) {
-      const detail = `entry ${state.index}: ${bytes} bytes, not ${
-        oracle.countedBytes[state.index]
-      }`;
-      oracle.violate("nodes count the same memory", `${node.name}, ${detail}`);
-    }
+    checkCountedMemory(state.index);
     oracle.applied(id, state.index, state.digest);
     oracle.metadata.applied(id, state.index, storage);
     oracle.free.applied(id, state.index, storage);
     const [entry] = storage.metadata.changes.read(state.index - 1);
-    if (entry?.index === state.index) world.changed(node, entry.index, entry.changes);
-    if (entry?.index === state.index && entry.changes.some(({ command }) => command === "evict")) {
-      world.count("keys evicted");
+    if (entry?.index === state.index) {
+      world.changed(node, entry.index, entry.changes);
+      if (entry.changes.some(({ command }) => command === "evict")) world.count("keys evicted");
     }
+    checkBlockedCommands(state.index);
+    checkChanges(state.index);
+  });
+
+  function checkCountedMemory(index: number): void {
+    const bytes = countedBytes();
+    oracle.countedBytes[index] ??= bytes;
+    if (oracle.countedBytes[index] === bytes) return;
+    const detail = `entry ${index}: ${bytes} bytes, not ${oracle.countedBytes[index]}`;
+    oracle.violate("nodes count the same memory", `${node.name}, ${detail}`);
+  }
+
+  function checkBlockedCommands(index: number): void {
     const sessions = [...world.unanswered].filter((each) => each.node === node);
     // Skip replayed entries. After an undo, older entries are applied again, but clients have moved
     // on.
-    const isNew = state.index > newest;
-    newest = Math.max(newest, state.index);
+    const isNew = index > newest;
+    newest = Math.max(newest, index);
     const waiting = unserved(storage) ?? (isNew ? unread(storage, sessions) : undefined);
-    if (waiting !== undefined) {
-      oracle.violate(
-        "a command that can be served is not blocked",
-        `node ${id} at ${state.index}: ${waiting}`,
-      );
-    }
-    checkChanges(state.index);
-  });
+    if (waiting === undefined) return;
+    const detail = `node ${id} at ${index}: ${waiting}`;
+    oracle.violate("a command that can be served is not blocked", detail);
+  }
+
   function checkChanges(index: number): void {
     const key = wrongChange(oracle.reference, storage);
     if (key === undefined) return;

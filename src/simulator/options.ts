@@ -1,6 +1,6 @@
 import type { SqliteDriver } from "../storage/sqlite/types.ts";
 import type { Trace } from "./trace.ts";
-import type { Violation } from "./oracle/oracle.ts";
+import type { Violation } from "./violation.ts";
 
 export interface SimulationOptions {
   readonly seed: number;

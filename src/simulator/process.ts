@@ -217,18 +217,18 @@ export class Process {
       const lateMs = this.#suspendedMs - suspendedMs;
       suspendedMs = this.#suspendedMs;
       if (lateMs > 0) {
-        happening = scheduler.after(lateMs, fire);
+        event = scheduler.after(lateMs, fire);
         return;
       }
       this.enter(() => {
         if (!isCancelled) run();
       }, true);
     };
-    let happening = scheduler.at(this.sendMs + realMs, fire);
+    let event = scheduler.at(this.sendMs + realMs, fire);
     return {
       cancel: () => {
         isCancelled = true;
-        happening.run = undefined;
+        event.run = undefined;
       },
     };
   }

@@ -21,22 +21,16 @@ export async function failBehindProxy(
   options: AcceptanceOptions,
   voters: readonly SimNode[],
 ): Promise<boolean> {
-  const { world, random, within, stuck } = options;
+  const { world, random, within, pass, stuck } = options;
   const proxy = new SimProxy(world, random, voters);
   const { core, progress } = proxy;
-  for (
-    const each of [
-      counting("counter:a"),
-      counting("counter:b"),
-      copying("page:a"),
-      copying("page:b"),
-      producing("jobs"),
-      consuming("jobs"),
-    ]
-  ) proxy.addClient(each);
+  for (const key of ["counter:a", "counter:b"]) proxy.addClient(counting(key));
+  for (const key of ["page:a", "page:b"]) proxy.addClient(copying(key));
+  proxy.addClient(producing("jobs"));
+  proxy.addClient(consuming("jobs"));
   const limitMs = LIMIT_MS + Math.floor(COPIED_BYTES / voters[0].rules.pieceBytes) * PIECE_MS;
   // Waits until each client has completed two more exchanges, or else reports a violation.
-  const goOn = async (when: string): Promise<void> => {
+  const expectProgress = async (when: string): Promise<void> => {
     const before = [...progress];
     if (await within(limitMs, () => progress.every((count, at) => count > before[at] + 1))) return;
     stuck(
@@ -44,7 +38,7 @@ export async function failBehindProxy(
       `${when}: from ${before} to ${progress}; ${core.nodes.reasons}`,
     );
   };
-  await goOn("at the start");
+  await expectProgress("at the start");
   for (let left = 2; left > 0; left--) {
     const node = voters.find(({ name }) => name === core.nodes.best?.address.host);
     if (node?.group === undefined) continue;
@@ -52,18 +46,17 @@ export async function failBehindProxy(
     // With `memory` writes the restart is a planned stop, because a crash could lose those writes
     // and leave their outcome unknown.
     const restart = world.memoryShare > 0 ? "planned stop" : "crash";
-    const kind = voters.length < 3 ? restart : FAULTS[random.below(FAULTS.length)];
-    const end = kind === "crash"
-      ? void node.crash(false, "behind a proxy")
-      : beginAbsence(options, kind, node);
+    const kind = voters.length < 3 ? restart : random.pick(FAULTS);
+    if (kind === "crash") node.crash(false, "behind a proxy");
+    const end = kind === "crash" ? undefined : beginAbsence(options, kind, node);
     for (let breaks = 0; breaks < BREAKS; breaks++) {
       proxy.breakLink();
-      await within(random.next() * 300, () => false);
+      await pass(random.next() * 300);
     }
-    await goOn(kind);
+    await expectProgress(kind);
     end?.();
     await within(LIMIT_MS, () => core.nodes.all.every(({ serves }) => serves));
-    await goOn(`after ${kind}`);
+    await expectProgress(`after ${kind}`);
   }
   if (core.counts.moves > 0) world.count("connections moved by a proxy");
   proxy.closeClients();

@@ -2,7 +2,8 @@ import { Prng } from "../base/prng.ts";
 import { STREAM, STREAM_NAME } from "../server/features/replication/stream_command.ts";
 import type { World } from "./world.ts";
 
-const SHARE = 0.3;
+/** The share of the seeds with a replication stream. */
+const STREAM_SHARE = 0.3;
 const PAUSE_MS_MAX = 2000;
 const STEPS = ["begin", "begin", "made", "ping", "off"];
 
@@ -13,14 +14,14 @@ const STEPS = ["begin", "begin", "made", "ping", "off"];
 export function simulateReplicas(world: World, isOver: () => boolean): void {
   // Use a separate generator, so that stored seeds keep their behaviour.
   const random = new Prng(world.electionTimeoutMs);
-  if (random.next() >= SHARE) return;
+  if (random.next() >= STREAM_SHARE) return;
   const later = () => world.scheduler.after(random.below(PAUSE_MS_MAX), next);
   const next = () => {
     if (isOver()) return;
-    const node = world.nodes[random.below(world.nodes.length)];
-    const words = [STREAM_NAME, STEPS[random.below(STEPS.length)]];
+    const node = random.pick(world.nodes);
+    const argv = [STREAM_NAME, random.pick(STEPS)];
     const { group } = node;
-    if (group !== undefined) node.process?.enter(() => void group.runStep(STREAM, words));
+    if (group !== undefined) node.process?.enter(() => void group.runStep(STREAM, argv));
     later();
   };
   later();

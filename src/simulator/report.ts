@@ -76,12 +76,12 @@ function add(sums: Record<string, number>, more: Iterable<readonly [string, numb
   for (const [name, count] of more) sums[name] = (sums[name] ?? 0) + count;
 }
 
-function wrapped(words: readonly string[], width: number): string[] {
+function wrapped(items: readonly string[], width: number): string[] {
   const lines: string[] = [];
-  for (const word of words) {
+  for (const item of items) {
     const last = lines.length - 1;
-    if (last < 0 || lines[last].length + word.length + 2 > width) lines.push(`  ${word}`);
-    else lines[last] += `, ${word}`;
+    if (last < 0 || lines[last].length + item.length + 2 > width) lines.push(`  ${item}`);
+    else lines[last] += `, ${item}`;
   }
   return lines;
 }

@@ -163,11 +163,8 @@ export class RequestDeadlines {
   }
 
   #keysOf(operation: Operation): KeySet {
-    let keys = this.#keys.get(operation);
-    if (keys === undefined) {
-      keys = KeySet.of(operation.arrival!.commands);
-      this.#keys.set(operation, keys);
-    }
+    const keys = this.#keys.get(operation) ?? KeySet.of(operation.arrival!.commands);
+    this.#keys.set(operation, keys);
     return keys;
   }
 }

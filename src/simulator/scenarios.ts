@@ -10,9 +10,6 @@ export interface ScenariosOptions {
   readonly world: World;
   readonly workload: Workload;
   readonly random: Prng;
-  readonly electionTimeoutMs: number;
-  /** Whether leases are promised to hold. */
-  readonly areClocksFair: boolean;
   /** Runs a step of a scenario later, unless faults are over. */
   readonly later: (delayMs: number, run: () => void) => void;
   readonly crash: (node: SimNode, isPowerLost: boolean) => void;
@@ -39,7 +36,11 @@ const WAYS = [
   "forgotten",
 ] as const;
 
-/** Targeted fault scenarios, with clients that probe where a bug would show. */
+/**
+ * Targeted fault scenarios, with clients that probe where a bug would show. A scenario returns
+ * false if the cluster is not suited for it. Delays and probabilities are drawn widely, so that
+ * seeds differ: their exact values have no meaning.
+ */
 export class Scenarios {
   readonly #options: ScenariosOptions;
   #isChangingLeaders = false;
@@ -53,10 +54,11 @@ export class Scenarios {
    * write elsewhere: it must never answer with old data.
    */
   oldLeader(): boolean {
-    const { world, random, electionTimeoutMs, areClocksFair } = this.#options;
-    const leader = this.#leader();
+    const { world, random } = this.#options;
+    const { electionTimeoutMs, areClocksFair } = world;
+    const leader = this.#anyLeader();
     if (leader === undefined || world.nodes.length < 3) return false;
-    const way = WAYS[random.below(WAYS.length)];
+    const way = random.pick(WAYS);
     world.note(`scenario: ${leader.name} leads, then ${way}`);
     const hasRival = way === "usurped" || way === "forgotten";
     const isLong = hasRival ||
@@ -65,7 +67,7 @@ export class Scenarios {
     // Pause the writes. A rival would be missing them, and could not win.
     const quietMs = hasRival ? electionTimeoutMs * 3 : 0;
     world.quietUntilMs = world.scheduler.nowMs + quietMs;
-    this.#loses(leader, way, forMs);
+    this.#loseFollowers(leader, way, forMs);
     const isLease = areClocksFair && random.next() < 0.7;
     const everyMs = 2 + random.next() * 10;
     const level = isLease ? "lease" : everyMs < 7 ? "stale 20ms" : "linearizable";
@@ -87,8 +89,8 @@ export class Scenarios {
     this.#isChangingLeaders = true;
     let left = 3 + random.below(8);
     let last = 0;
-    const look = () => {
-      const leader = this.#leader();
+    const poll = () => {
+      const leader = this.#anyLeader();
       const term = leader?.group?.raft.status().term ?? 0;
       if (leader !== undefined && term !== last) {
         last = term;
@@ -96,9 +98,9 @@ export class Scenarios {
         this.#options.later(random.next() ** 2 * 40, () => this.#deposeLeader(leader));
       }
       if (left === 0) this.#isChangingLeaders = false;
-      else this.#options.later(5, look);
+      else this.#options.later(5, poll);
     };
-    look();
+    poll();
     return true;
   }
 
@@ -107,9 +109,8 @@ export class Scenarios {
    * truncates them. No connection is closed in the meantime.
    */
   cutOff(): boolean {
-    const { world } = this.#options;
-    const leader = this.#leader();
-    if (leader === undefined || world.nodes.length < 3) return false;
+    const leader = this.#anyLeader();
+    if (leader === undefined || this.#options.world.nodes.length < 3) return false;
     this.#cutOff(leader);
     return true;
   }
@@ -119,8 +120,9 @@ export class Scenarios {
    * slow, so only the remaining voters have the write, and only in memory.
    */
   successiveCrashes(): boolean {
-    const { world, workload, random, later, crash, electionTimeoutMs } = this.#options;
-    const leader = this.#leader();
+    const { world, workload, random, later, crash } = this.#options;
+    const { electionTimeoutMs } = world;
+    const leader = this.#anyLeader();
     const { voters = [] } = world.oracle.configuration ?? {};
     const others = world.nodes.filter((node) => node !== leader && voters.includes(node.id));
     if (leader === undefined || others.length < 2) return false;
@@ -145,9 +147,11 @@ export class Scenarios {
    * Nodes crash right after a write was acknowledged, before they have synced it. The other nodes
    * are partitioned, or have slow disks, so that the nodes without the write may elect a leader.
    */
-  forgotten(byMajority: boolean): boolean {
-    const { world, workload, random, later, crash, electionTimeoutMs } = this.#options;
-    const leader = this.#leader();
+  forgotten(by: "minority" | "majority"): boolean {
+    const byMajority = by === "majority";
+    const { world, workload, random, later, crash } = this.#options;
+    const { electionTimeoutMs } = world;
+    const leader = this.#anyLeader();
     const { voters = [] } = world.oracle.configuration ?? {};
     const nodes = world.nodes.filter(({ id }) => voters.includes(id));
     const minority = (nodes.length - 1) >> 1;
@@ -163,7 +167,7 @@ export class Scenarios {
       world.note(`scenario: ${victims.map(({ name }) => name)} forget`);
       for (const node of victims) crash(node, random.next() < 0.5);
       for (const away of byMajority ? nodes.filter((node) => !victims.includes(node)) : [leader]) {
-        for (const other of world.nodes) this.#cut(away, other);
+        world.isolate(away);
       }
       // Some survivors return while the majority still waits for them.
       const timeouts = byMajority ? RECOVERY_TIMEOUTS * (0.5 + 4 * random.next()) : 6;
@@ -180,10 +184,11 @@ export class Scenarios {
   }
 
   #cutOff(leader: SimNode): void {
-    const { world, random, later, electionTimeoutMs } = this.#options;
+    const { world, random, later } = this.#options;
+    const { electionTimeoutMs } = world;
     world.note(`scenario: ${leader.name} is to be cut off`);
-    for (const { name } of world.nodes) {
-      if (name !== leader.name) world.network.slow(leader.name, name, 4 * electionTimeoutMs);
+    for (const { name } of world.nodesExcept(leader)) {
+      world.network.slow(leader.name, name, 4 * electionTimeoutMs);
     }
     leader.machine.rules.stallMs = 20 * electionTimeoutMs;
     for (let left = 1 + random.below(4); left > 0; left--) {
@@ -205,19 +210,17 @@ export class Scenarios {
    */
   leftBehind(): boolean {
     const { world, workload, random } = this.#options;
-    const leader = this.#leader();
+    const leader = this.#anyLeader();
     if (leader === undefined) return false;
-    const away = random.next() < 0.4 ? leader : world.nodes[random.below(world.nodes.length)];
+    const away = random.next() < 0.4 ? leader : random.pick(world.nodes);
     world.note(`scenario: ${away.name} is left behind`);
-    const cut = () => {
-      for (const other of world.nodes) this.#cut(away, other);
-    };
+    const cut = () => world.isolate(away);
     if (away !== leader && random.next() < 0.9) {
       // Block clients there on data that other clients take, or that arrive during the partition.
-      for (let left = 4; left > 0; left--) this.#wait(away, "wait");
+      for (let left = 4; left > 0; left--) this.#popOrPush(away, "wait");
       this.#options.later(60, cut);
       for (let left = 4; left > 0; left--) {
-        this.#options.later(100 + random.next() * 200, () => this.#wait(leader, "push"));
+        this.#options.later(100 + random.next() * 200, () => this.#popOrPush(leader, "push"));
       }
     } else cut();
     if (away === leader) {
@@ -229,7 +232,7 @@ export class Scenarios {
         this.#options.later(atMs, () => this.#send(away, "write", "linearizable"));
       }
     }
-    const other = world.nodes[random.below(world.nodes.length)];
+    const other = random.pick(world.nodes);
     if (other !== away) {
       const send = SimClient.stream(world, workload, other, "linearizable");
       this.#options.later(100, () => {
@@ -237,7 +240,7 @@ export class Scenarios {
         send(workload.targeted("replicas", "linearizable"));
       });
     }
-    const electionMs = away === leader ? this.#options.electionTimeoutMs * 3 : 0;
+    const electionMs = away === leader ? world.electionTimeoutMs * 3 : 0;
     const forMs = electionMs + 300 + random.next() * 1200;
     // Other nodes write only a few entries, so that their snapshot ends amid the leader's entries.
     if (away === leader) world.quietUntilMs = world.scheduler.nowMs + forMs + 100;
@@ -256,9 +259,8 @@ export class Scenarios {
 
   /** A database is emptied repeatedly, while its former data are still being written. */
   emptied(): boolean {
-    const { nodes } = this.#options.world;
-    const { random } = this.#options;
-    const node = nodes[random.below(nodes.length)];
+    const { world, random } = this.#options;
+    const node = random.pick(world.nodes);
     const forMs = 100 + random.next() * 400;
     for (let atMs = 0; atMs < forMs; atMs += 2 + random.next() * 30) {
       const kind = random.next() < 0.4 ? "empty" : "fill";
@@ -270,9 +272,8 @@ export class Scenarios {
   /** A watched key is created and deleted again before the transaction begins. */
   comeAndGone(): boolean {
     const { world, workload, random, later } = this.#options;
-    const { nodes } = world;
     const { watch, changes, transaction } = workload.comeAndGone();
-    const any = () => nodes[random.below(nodes.length)];
+    const any = () => random.pick(world.nodes);
     const send = SimClient.stream(world, workload, any(), "linearizable");
     const change = SimClient.stream(world, workload, any(), "linearizable");
     send(watch);
@@ -284,12 +285,12 @@ export class Scenarios {
   /** A request with an idempotency key is repeated continually, until its stored reply expires. */
   repeated(): boolean {
     const { world, workload, random, later } = this.#options;
-    const { nodes } = world;
     const operation = workload.repeated(30 + random.below(200));
     for (let atMs = 0; atMs < 500; atMs += 3 + random.next() * 20) {
-      later(atMs, () => {
-        SimClient.once(world, workload, nodes[random.below(nodes.length)], { ...operation });
-      });
+      later(
+        atMs,
+        () => SimClient.once(world, workload, random.pick(world.nodes), { ...operation }),
+      );
     }
     return true;
   }
@@ -301,11 +302,11 @@ export class Scenarios {
   waiters(): boolean {
     const { world, random, later, crash } = this.#options;
     const { nodes } = world;
-    const any = () => nodes[random.below(nodes.length)];
+    const any = () => random.pick(nodes);
     const lost = any();
     if (random.next() < 0.3) this.#clog(lost);
     for (let left = 3 + random.below(4); left > 0; left--) {
-      later(random.next() * 60, () => this.#wait(random.next() < 0.5 ? any() : lost, "wait"));
+      later(random.next() * 60, () => this.#popOrPush(random.next() < 0.5 ? any() : lost, "wait"));
     }
     later(80 + random.next() * 100, () => {
       if (random.next() < 0.4) return crash(lost, random.next() < 0.5);
@@ -314,32 +315,29 @@ export class Scenarios {
       }
       // When the node is back, its requests come late: by then, a timeout may have passed.
       const slowMs = random.next() < 0.4 ? random.next() * 400 : 0;
-      for (const { name } of nodes) {
-        if (name !== lost.name) world.network.slow(lost.name, name, slowMs);
-      }
+      for (const { name } of world.nodesExcept(lost)) world.network.slow(lost.name, name, slowMs);
       // The other end notices a broken connection at once, and a cut only after seconds.
-      if (random.next() < 0.7) { for (const socket of lost.process?.sockets ?? []) socket.reset(); }
-      else for (const other of nodes) this.#cut(lost, other);
+      if (random.next() < 0.7) lost.resetConnections();
+      else world.isolate(lost);
       later(random.next() ** 2 * 3000, () => world.network.heal());
     });
     for (let left = 1 + random.below(3); left > 0; left--) {
-      later(100 + random.next() * 400, () => this.#wait(any(), "push"));
+      later(100 + random.next() * 400, () => this.#popOrPush(any(), "push"));
     }
     return true;
   }
 
   /** A new leader is read from on one connection, and must answer in order. */
   newLeader(): boolean {
-    const { world, workload, random, later, electionTimeoutMs, areClocksFair } = this.#options;
-    const leader = this.#leader();
-    const next = world.nodes[random.below(world.nodes.length)];
+    const { world, workload, random, later } = this.#options;
+    const { electionTimeoutMs, areClocksFair } = world;
+    const leader = this.#anyLeader();
+    const next = random.pick(world.nodes);
     if (leader === undefined || next === leader || next.id === 0) return false;
     const level = areClocksFair ? "lease" : "linearizable";
     const send = SimClient.stream(world, workload, next, level);
     later(random.next() * 20, () => {
-      leader.process?.enter(() => {
-        leader.group?.transferLeader(next.id);
-      });
+      leader.process?.enter(() => leader.group?.transferLeader(next.id));
     });
     const everyMs = 0.5 + random.next() * 4;
     for (let atMs = 0; atMs < electionTimeoutMs; atMs += everyMs) {
@@ -353,12 +351,10 @@ export class Scenarios {
   lagging(leader: SimNode, learner?: SimNode): boolean {
     const { world, workload, random, later } = this.#options;
     const { nodes, network } = world;
-    const others = nodes.filter((node) => node !== leader);
+    const others = world.nodesExcept(leader);
     if (others.length < 2) return false;
-    const lagging = [
-      others[random.below(others.length)],
-      ...learner === undefined ? [] : [learner],
-    ];
+    const lagging = [random.pick(others)];
+    if (learner !== undefined) lagging.push(learner);
     for (const { name } of lagging) {
       world.note(`scenario: ${name} lags`);
       for (const other of nodes) if (other.name !== name) network.cut(other.name, name);
@@ -379,8 +375,9 @@ export class Scenarios {
 
   /** Clients of one node cache the same keys, which change: each client must be notified. */
   tracked(): boolean {
-    const { world, workload, random, later, areClocksFair } = this.#options;
-    const node = world.nodes[random.below(world.nodes.length)];
+    const { world, workload, random, later } = this.#options;
+    const { areClocksFair } = world;
+    const node = random.pick(world.nodes);
     const level = areClocksFair ? "lease" : "linearizable";
     for (let left = 2 + random.below(2); left > 0; left--) {
       const send = SimClient.stream(world, workload, node, level, true);
@@ -406,9 +403,10 @@ export class Scenarios {
 
   /** Partitions the leader, so that nothing that it accepts from now on is committed. */
   unheard(leader: SimNode): void {
-    const { world, random, later, electionTimeoutMs } = this.#options;
+    const { world, random, later } = this.#options;
+    const { electionTimeoutMs } = world;
     world.note(`scenario: ${leader.name} is unheard`);
-    for (const other of world.nodes) this.#cut(leader, other);
+    world.isolate(leader);
     const forMs = electionTimeoutMs * (2 + random.next() * 3);
     later(forMs, () => world.network.heal());
     if (random.next() < 0.5) return;
@@ -421,7 +419,7 @@ export class Scenarios {
   /** Fills the leader's limit of entries in flight, so that other commands must wait. */
   #clog(lost: SimNode): void {
     const { world, random, later } = this.#options;
-    const leader = this.#leader();
+    const leader = this.#anyLeader();
     if (leader === undefined || leader === lost) return;
     const addedMs = 150 + random.next() * 300;
     for (const { name } of world.nodes) world.network.slow(leader.name, name, addedMs);
@@ -432,53 +430,48 @@ export class Scenarios {
 
   /** A joining node does not hear the answer. It is removed, or asks again. */
   unheardJoiner(node: SimNode, remove: (id: number) => void): void {
-    const { world, random, later, electionTimeoutMs } = this.#options;
+    const { world, random, later } = this.#options;
+    const { electionTimeoutMs } = world;
     const isRemoved = random.next() < 0.6;
     let left = 1000;
-    const look = () => {
-      const leader = this.#leader();
+    const poll = () => {
+      const leader = this.#anyLeader();
       const configuration = leader?.group?.raft.status().configuration;
       const id = configuration?.learners.find((each) =>
         configuration.addresses[each] === node.address && !node.ids.includes(each)
       );
-      if (id === undefined) return left-- > 0 ? later(2, look) : undefined;
+      if (id === undefined) return left-- > 0 ? later(2, poll) : undefined;
       world.note(`scenario: ${node.name} does not hear that it has joined`);
-      for (const other of world.nodes) this.#cut(node, other);
+      world.isolate(node);
       if (isRemoved) later(random.next() * 100, () => remove(id));
       later(random.next() * 3 * electionTimeoutMs, () => world.network.heal());
     };
-    look();
+    poll();
   }
 
-  #wait(node: SimNode, kind: "wait" | "push"): void {
+  #popOrPush(node: SimNode, kind: "wait" | "push"): void {
     const { world, workload } = this.#options;
     SimClient.once(world, workload, node, workload.waited(kind));
   }
 
-  #leader(): SimNode | undefined {
+  #anyLeader(): SimNode | undefined {
     const leaders = this.#options.world.nodes.filter(({ group }) => group?.leadership.isLeader);
-    return leaders[this.#options.random.below(Math.max(1, leaders.length))];
+    return this.#options.random.pick(leaders);
   }
 
-  #cut(a: SimNode, b: SimNode): void {
-    if (a === b) return;
-    this.#options.world.network.cut(a.name, b.name);
-    this.#options.world.network.cut(b.name, a.name);
-  }
-
-  #loses(leader: SimNode, way: (typeof WAYS)[number], forMs: number): void {
+  #loseFollowers(leader: SimNode, way: (typeof WAYS)[number], forMs: number): void {
     const { world, random, later } = this.#options;
-    const { network, nodes } = world;
-    const others = nodes.filter((node) => node !== leader);
+    const { network } = world;
+    const others = world.nodesExcept(leader);
     if (way === "stopped" || way === "suspended") {
       // When it resumes, clients make it check its lease before it hears of its successor.
       if (random.next() < 0.7) { for (const other of others) network.cut(other.name, leader.name); }
       if (way === "suspended") leader.process?.suspend(forMs * 0.8);
       else leader.process?.block(world.scheduler.nowMs + forMs * 0.8);
     } else if (way === "hands over") {
-      const to = others[random.below(others.length)].id;
+      const to = random.pick(others).id;
       // News of its successor comes late, or not at all.
-      if (random.next() < 0.3) this.#slow(leader, 20 + random.next() * 150);
+      if (random.next() < 0.3) this.#delayAnswers(leader, 20 + random.next() * 150);
       else {
         later(random.next() * 5, () => {
           for (const other of others) network.cut(other.name, leader.name);
@@ -489,33 +482,31 @@ export class Scenarios {
       });
     } else if (way === "hands over late") {
       // The successor hears of the transfer after it has been aborted.
-      const to = others[random.below(others.length)];
-      network.slow(leader.name, to.name, this.#options.electionTimeoutMs * (1 + random.next()));
+      const to = random.pick(others);
+      network.slow(leader.name, to.name, world.electionTimeoutMs * (1 + random.next()));
       leader.process?.enter(() => {
         if (to.id !== 0) leader.group?.transferLeader(to.id);
       });
     } else if (way === "late answers") {
-      const { electionTimeoutMs } = this.#options;
+      const { electionTimeoutMs } = world;
       const steps = 1 + random.below(5);
       // The delay grows step by step: a sudden one would make the leader step down.
       for (let step = 1; step <= steps; step++) {
         const addedMs = step * electionTimeoutMs * 0.45;
-        later(addedMs, () => this.#slow(leader, addedMs));
+        later(addedMs, () => this.#delayAnswers(leader, addedMs));
       }
       later(electionTimeoutMs * (1 + random.next() * 2), () => {
         for (const other of others) network.cut(leader.name, other.name);
       });
     } else if (way === "usurped" || way === "forgotten") {
-      this.#standsAgainst(leader, others, way === "forgotten");
+      this.#campaignAgainst(leader, others, way === "forgotten");
     } else {
       for (const other of others) {
         if (way !== "deaf") network.cut(leader.name, other.name);
         if (way !== "mute") network.cut(other.name, leader.name);
       }
       // To its followers, this looks like its death.
-      if (way === "disconnected") {
-        for (const socket of leader.process?.sockets ?? []) socket.reset();
-      }
+      if (way === "disconnected") leader.resetConnections();
     }
     later(forMs * (0.8 + random.next()), () => network.heal());
   }
@@ -524,26 +515,25 @@ export class Scenarios {
    * A node that does not hear the leader starts elections repeatedly. With `areForgetful`, the
    * other nodes are restarted, so that they forget the leader whose lease they confirmed.
    */
-  #standsAgainst(leader: SimNode, others: readonly SimNode[], areForgetful: boolean): void {
-    const { world, random, later, electionTimeoutMs, crash } = this.#options;
-    const { network } = world;
-    const usurper = others[random.below(others.length)];
+  #campaignAgainst(leader: SimNode, others: readonly SimNode[], areForgetful: boolean): void {
+    const { world, random, later, crash } = this.#options;
+    const { network, electionTimeoutMs } = world;
+    const usurper = random.pick(others);
     // By then, everything that was sent before has arrived.
     later(30 + random.next() * 100, () => network.cut(leader.name, usurper.name));
-    if (!areForgetful) return this.#slow(leader, electionTimeoutMs * random.next() * 0.6);
+    if (!areForgetful) return this.#delayAnswers(leader, electionTimeoutMs * random.next() * 0.6);
     later(electionTimeoutMs * (1.2 + random.next()), () => {
       for (const other of others) {
-        network.cut(leader.name, other.name);
-        network.cut(other.name, leader.name);
+        network.partition([leader], [other]);
         if (other !== usurper) crash(other, false);
       }
     });
   }
 
-  #slow(leader: SimNode, addedMs: number): void {
-    const { network, nodes } = this.#options.world;
-    for (const { name } of nodes) {
-      if (name !== leader.name) network.slow(name, leader.name, addedMs);
+  #delayAnswers(leader: SimNode, addedMs: number): void {
+    const { world } = this.#options;
+    for (const { name } of world.nodesExcept(leader)) {
+      world.network.slow(name, leader.name, addedMs);
     }
   }
 
@@ -558,7 +548,7 @@ export class Scenarios {
       // Some of the nodes that the leader has reached are cut off too.
       world.network.heal();
       const lost = world.nodes.filter((node) => node === leader || random.next() < 0.3);
-      for (const node of lost) for (const other of world.nodes) this.#cut(node, other);
+      for (const node of lost) world.isolate(node);
       later(random.next() * 600, () => world.network.heal());
     }
     this.#send(leader, "write", "linearizable");
@@ -566,8 +556,8 @@ export class Scenarios {
   }
 
   #writeElsewhere(leader: SimNode): void {
-    const { nodes } = this.#options.world;
-    const node = nodes[this.#options.random.below(nodes.length)];
+    const { world, random } = this.#options;
+    const node = random.pick(world.nodes);
     if (node !== leader) this.#send(node, "write", "linearizable");
   }
 

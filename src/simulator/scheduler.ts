@@ -1,29 +1,29 @@
 import { ExpiryHeap, type ExpiryItem } from "../storage/metadata/expiry_heap.ts";
 
 /** An event at a virtual time; cancelled if `run` is undefined. */
-export interface Happening extends ExpiryItem {
+export interface ScheduledEvent extends ExpiryItem {
   run: (() => void) | undefined;
 }
 
 /** Virtual time: events run in order of their times, and simultaneous ones in scheduling order. */
 export class Scheduler {
   nowMs = 0;
-  readonly #heap = new ExpiryHeap<Happening>();
+  readonly #heap = new ExpiryHeap<ScheduledEvent>();
   #order = 0;
 
   /** Schedules `run` for a time, or for now if that time has passed. */
-  at(timeMs: number, run: () => void): Happening {
-    const happening = {
+  at(timeMs: number, run: () => void): ScheduledEvent {
+    const event = {
       dueAtMs: Math.max(timeMs, this.nowMs),
       id: this.#order++,
       heapIndex: -1,
       run,
     };
-    this.#heap.push(happening);
-    return happening;
+    this.#heap.push(event);
+    return event;
   }
 
-  after(delayMs: number, run: () => void): Happening {
+  after(delayMs: number, run: () => void): ScheduledEvent {
     return this.at(this.nowMs + delayMs, run);
   }
 

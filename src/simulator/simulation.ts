@@ -40,10 +40,15 @@ export type { SimulationOptions, SimulationResult };
 
 /** The number of founders: most often three. Other nodes join a single founder. */
 const FOUNDERS = [1, 2, 3, 3, 3, 3, 3, 4, 5, 5, 5, 6, 7];
-/** Shares of the seeds that run on files, and whose cluster founds itself. */
+/** Every 25th seed runs on real files. */
 const ON_FILES_EVERY = 25;
+/** The share of the seeds whose cluster founds itself. Other founders are given their identity. */
 const FOUNDING_SHARE = 0.2;
+/** The share of the seeds without tenants that begin with the previous release. */
 const MIXED_SHARE = 0.4;
+/** Leases hold while the rates of clocks differ by less than a tenth, as they do in most seeds. */
+const FAIR_CLOCKS_SHARE = 0.8;
+const FAIR_DRIFT_MAX = 0.045;
 /** Every third seed ends with fixed sequences of requests, and the one after it evicts keys. */
 const SEQUENCES_EVERY = 3;
 /** Every fourth seed has tenants. Its faults begin after a share of its ticks. */
@@ -86,6 +91,7 @@ export async function simulate(options: SimulationOptions): Promise<SimulationRe
   }
 }
 
+/** One run of a single Raft group: faults, then the checks of a healed cluster, then a loss. */
 class Simulation {
   readonly #options: SimulationOptions;
   readonly #random: Prng;
@@ -95,11 +101,9 @@ class Simulation {
   readonly #workload: Workload;
   readonly #deadlines: RequestDeadlines;
   readonly #rules: NodeRules;
-  readonly #electionTimeoutMs: number;
   readonly #clients: SimClient[] = [];
   readonly #isOnFiles: boolean;
   readonly #hasTenants: boolean;
-  readonly #areClocksFair: boolean;
   /** Whether some nodes begin with the previous release, and are upgraded one by one. */
   readonly #isMixed: boolean;
   readonly #upgrades: Prng;
@@ -114,12 +118,12 @@ class Simulation {
     const random = new Prng(Math.imul(seed, 0x9e3779b1) ^ 0x85ebca6b);
     this.#random = random;
     this.#isOnFiles = seed % ON_FILES_EVERY === 0;
-    this.#areClocksFair = random.next() < 0.8;
+    const areClocksFair = random.next() < FAIR_CLOCKS_SHARE;
     this.#upgrades = new Prng(seed ^ 0x2f6e2b1);
     this.#hasTenants = seed % TENANTS_EVERY === 0;
     this.#isMixed = this.#upgrades.next() < MIXED_SHARE && !this.#hasTenants;
-    this.#electionTimeoutMs = 100 + random.below(300);
-    this.#rules = nodeRules(this.#random, this.#electionTimeoutMs);
+    const electionTimeoutMs = 100 + random.below(300);
+    this.#rules = nodeRules(this.#random, electionTimeoutMs);
     const trace = new Trace(options.isTraced === true);
     const network = new SimNetwork(
       this.#scheduler,
@@ -128,6 +132,7 @@ class Simulation {
     );
     this.#world = new World(this.#scheduler, network, this.#oracle, trace);
     this.#deadlines = new RequestDeadlines(this.#world, this.#rules.requestTimeoutMs);
+    // The expensive checks of the data run only on a sample.
     const checks = new Prng(random.nextUint32());
     this.#world.memoryShare = MEMORY_SHARES[seed % MEMORY_SHARES.length];
     this.#world.popDelivery = seed % AT_LEAST_ONCE_EVERY < 4 ? "at-least-once" : "at-most-once";
@@ -137,10 +142,10 @@ class Simulation {
     this.#world.evicts = seed % SEQUENCES_EVERY === 1;
     this.#world.hasSlowReads = hasSlowReads(seed);
     this.#world.hasScarceMemory = hasScarceMemory(seed);
-    this.#world.areClocksFair = this.#areClocksFair;
+    this.#world.areClocksFair = areClocksFair;
     this.#world.time.distanceMs = this.#rules.regionMs;
-    this.#world.time.drift = this.#areClocksFair ? 0.045 : DRIFT_MAX;
-    this.#world.electionTimeoutMs = this.#electionTimeoutMs;
+    this.#world.time.drift = areClocksFair ? FAIR_DRIFT_MAX : DRIFT_MAX;
+    this.#world.electionTimeoutMs = electionTimeoutMs;
     this.#world.isInspected = (isFlushing) => checks.next() < (isFlushing ? 0.02 : 0.0005);
     this.#world.isStateChecked = () => checks.next() < 0.6;
     this.#world.backups = SimBackups.draw(this.#world, seed, this.#isOnFiles);
@@ -155,7 +160,7 @@ class Simulation {
   async run(): Promise<SimulationResult> {
     const { ticks } = this.#options;
     this.#drain = await loadDrain();
-    this.#found();
+    this.#startCluster();
     await this.#runUntil(() => this.#scheduler.nowMs >= ticks, ticks);
     if (this.#options.selection !== undefined) await this.#completeSelection();
     if (this.#isStrict) await this.#recover();
@@ -169,7 +174,7 @@ class Simulation {
     const isFounded = () => this.#oracle.commit > 0;
     if (!isFounded()) await this.#runUntil(isFounded, CONVERGE_MS);
     const isComplete = () => this.#nemesis!.hasMadeSelected;
-    if (!isComplete()) await this.#runUntil(isComplete, this.#scheduler.nowMs + SELECTION_MS);
+    if (!isComplete()) await this.#within(SELECTION_MS, isComplete);
   }
 
   /** Whether all invariants hold, and still apply. */
@@ -181,7 +186,7 @@ class Simulation {
   async #recoverFromLoss(): Promise<void> {
     this.#expectsLoss = true;
     this.#world.count("a majority forgot");
-    await this.#runUntil(() => false, this.#scheduler.nowMs + AFTER_LOSS_MS);
+    await this.#within(AFTER_LOSS_MS, () => false);
     this.#nemesis?.heal();
     for (const client of this.#clients) client.stop();
     this.#world.memoryShare = 0;
@@ -212,9 +217,10 @@ class Simulation {
     }
   }
 
-  #found(): void {
+  /** Starts the founders, the faults and the clients. */
+  #startCluster(): void {
     const random = this.#random;
-    const count = this.#options.nodes ?? FOUNDERS[random.below(FOUNDERS.length)];
+    const count = this.#options.nodes ?? random.pick(FOUNDERS);
     const isFounding = random.next() < FOUNDING_SHARE;
     const all = Array.from({ length: count }, (_, i) => `n${i + 1}:${PEER_PORT}`);
     // A single founder gets no join settings, or it would found another cluster when its disk is
@@ -233,14 +239,18 @@ class Simulation {
         world: this.#world,
         random: new Prng(random.nextUint32()),
         workload: this.#workload,
-        electionTimeoutMs: this.#electionTimeoutMs,
-        areClocksFair: this.#areClocksFair,
         addNode: (replica) => this.#addJoiner(replica),
       });
     // Amid dense faults, few clusters would get as far as their first tenant.
     if (this.#hasTenants) this.#scheduler.after(this.#options.ticks * CALM_SHARE, beginFaults);
     else beginFaults();
-    this.#observe(new Prng(random.nextUint32()));
+    this.#runObservers(new Prng(random.nextUint32()));
+    this.#startClients();
+  }
+
+  #startClients(): void {
+    const random = this.#random;
+    // Every fourth client uses database 1, which is flushed now and then.
     const clients = 2 + random.below(5);
     for (let i = 0; i < clients; i++) this.#addClient([i % 4 === 3 ? 1 : 0]);
     if (this.#hasTenants) {
@@ -253,19 +263,19 @@ class Simulation {
   }
 
   /** Clients publish, and return with positions, for as long as there are faults. */
-  #observe(random: Prng): void {
+  #runObservers(random: Prng): void {
     const { nodes, positions, subscribers } = this.#world;
     if (this.#scheduler.nowMs >= this.#options.ticks) return;
     if (this.#options.seed % PUBLISHING_EVERY === 0) subscribers.step(random);
-    if (random.next() < VISITS_SHARE) positions.visit(nodes[random.below(nodes.length)], random);
-    this.#scheduler.after(1 + random.below(OBSERVE_MS_MAX), () => this.#observe(random));
+    if (random.next() < VISITS_SHARE) positions.visit(random.pick(nodes), random);
+    this.#scheduler.after(1 + random.below(OBSERVE_MS_MAX), () => this.#runObservers(random));
   }
 
   /** Adds, changes and removes tenants through the leader, for as long as there are faults. */
   #administerTenants(random: Prng): void {
     const { nowMs } = this.#scheduler;
     if (nowMs >= this.#options.ticks) return;
-    const leader = this.#leader();
+    const leader = this.#world.leader;
     if (leader !== undefined && nowMs >= this.#world.quietUntilMs) {
       SimClient.once(this.#world, this.#workload, leader, this.#workload.administration());
     }
@@ -291,20 +301,20 @@ class Simulation {
       bootstrapExpect,
       replica,
     });
-    // Leases hold while the rates of clocks differ by less than a tenth.
-    const drift = this.#areClocksFair ? 0.045 : DRIFT_MAX;
+
+    const { drift } = this.#world.time;
     node.clockRules.rate = 1 + (random.next() * 2 - 1) * drift;
     node.clockRules.wallOffsetMs = (random.next() * 2 - 1) * 500;
     if (this.#isMixed) this.#upgradeLater(node);
     return node;
   }
 
-  /** The machine begins with the first release, and is upgraded some time later. */
+  /** The machine begins with the previous release, and is upgraded some time later. */
   #upgradeLater(node: SimNode): void {
     const scheduler = this.#scheduler;
     node.upgradedAtMs = this.#upgrades.next() * this.#options.ticks * 0.8;
     const upgrade = (isFirst: boolean) => {
-      if (node.knows === STATE_VERSION_NEWEST) return;
+      if (node.newestVersion === STATE_VERSION_NEWEST) return;
       if (isFirst && node.group !== undefined) node.process!.enter(() => node.stop());
       else node.crash(false, "to be upgraded");
       scheduler.after(UPGRADE_MS, () => upgrade(false));
@@ -315,7 +325,7 @@ class Simulation {
   /** `dbs`: each of the client's connections uses one of these. */
   #addClient(dbs: readonly number[], depthMin = 1, isOfTenants = false): void {
     const random = new Prng(this.#random.nextUint32());
-    const consistencies: ClientRules["consistencies"] = this.#areClocksFair
+    const consistencies: ClientRules["consistencies"] = this.#world.areClocksFair
       ? ["linearizable", "lease", "lease", "stale"]
       : ["linearizable", "linearizable", "stale"];
     this.#clients.push(
@@ -348,6 +358,10 @@ class Simulation {
     return false;
   }
 
+  #within(ms: number, isReached: () => boolean): Promise<boolean> {
+    return this.#runUntil(isReached, this.#scheduler.nowMs + ms);
+  }
+
   /** Heals all faults: then there must be progress. */
   async #recover(): Promise<void> {
     const { nowMs } = this.#scheduler;
@@ -356,10 +370,9 @@ class Simulation {
     // A cluster that is not founded yet needs time for its requests, which may wait for long.
     const foundedMs = nowMs + (this.#oracle.commit === 0 ? CONVERGE_MS : 0);
     const leaderByMs = foundedMs + LEADER_TIMEOUTS * 2 * this.#world.baseTimeoutMs;
-    const hasLeader = await this.#runUntil(() => this.#leader() !== undefined, leaderByMs);
+    const hasLeader = await this.#runUntil(() => this.#world.leader !== undefined, leaderByMs);
     if (!hasLeader) return this.#stuck("a leader within 20 election timeouts", "there is none");
-    const convergedByMs = this.#scheduler.nowMs + CONVERGE_MS;
-    if (!await this.#runUntil(() => this.#isConverged(), convergedByMs)) {
+    if (!await this.#within(CONVERGE_MS, () => this.#isConverged())) {
       return this.#stuck("all nodes converge", this.#describeNodes());
     }
     const options = this.#acceptanceOptions();
@@ -370,23 +383,23 @@ class Simulation {
     if (!await verifyUntilSound(options)) return;
     await this.#serveAll();
     if (this.#isStrict) await new Acceptance(options).run();
-    if (this.#isStrict && await this.#expire()) await this.#rest();
-    const leader = this.#leader();
+    if (this.#isStrict && await this.#checkExpiry()) await this.#checkIdle(options);
+    const leader = this.#world.leader;
     if (!this.#isStrict || leader === undefined) return;
     if (this.#options.seed % SEQUENCES_EVERY === 0) await new Sequences(options, leader).run();
   }
 
   /** Expired keys must be deleted, even if nobody reads or writes; false if they are not. */
-  async #expire(): Promise<boolean> {
+  async #checkExpiry(): Promise<boolean> {
     for (let left = 2; left > 0; left--) {
       const scheduler = this.#scheduler;
       const limitMs = scheduler.nowMs + CONVERGE_MS;
       let dueMs = Infinity;
       const set = () => dueMs = scheduler.nowMs + 2 * LIFE_MS;
-      const leader = this.#leader();
+      const leader = this.#world.leader;
       if (leader !== undefined) SimClient.probe(this.#world, this.#workload, leader, set, LIFE_MS);
       if (!await this.#runUntil(() => dueMs < Infinity, limitMs)) break;
-      if (await this.#runUntil(() => scheduler.nowMs > dueMs && this.#isForgotten, limitMs)) {
+      if (await this.#runUntil(() => scheduler.nowMs > dueMs && this.#isExpiryDone, limitMs)) {
         continue;
       }
       this.#stuck("what has expired is deleted", this.#describeNodes());
@@ -395,13 +408,13 @@ class Simulation {
   }
 
   /** All nodes must finish their background work, and their data must match the reference. */
-  async #rest(): Promise<void> {
+  async #checkIdle(options: AcceptanceOptions): Promise<void> {
     const members = () => this.#world.nodes.filter((node) => this.#isMember(node));
     const isIdle = () => members().every((node) => unfinished(node) === undefined);
     // The log is not purged while the backup lacks its entries.
     const settleMs = SETTLE_MS + (this.#world.backups?.heal() ?? 0);
-    const isReached = await this.#runUntil(isIdle, this.#scheduler.nowMs + settleMs);
-    this.#purge(members());
+    const isReached = await this.#within(settleMs, isIdle);
+    this.#checkPurged(members());
     this.#world.isStateChecked = () => true;
     for (const node of members()) {
       const problem = unfinished(node);
@@ -409,15 +422,13 @@ class Simulation {
         this.#stuck("nodes become idle", `${node.name}: ${problem}`);
       }
       this.#world.checkState(node, "at the end");
-      node.process?.enter(() => this.#forget(node));
+      node.process?.enter(() => this.#checkReload(node));
     }
-    const runUntil = (isReached: () => boolean, ms: number) =>
-      this.#runUntil(isReached, this.#scheduler.nowMs + ms);
-    await this.#world.backups?.verify(this.#options.real, runUntil);
+    await this.#world.backups?.verify(this.#options.real, options);
   }
 
   /** A node that needs the space must be able to delete all that was purged. */
-  #purge(members: readonly SimNode[]): void {
+  #checkPurged(members: readonly SimNode[]): void {
     for (const node of members) {
       const rows = purgedRows(node);
       if (rows === 0) continue;
@@ -426,7 +437,7 @@ class Simulation {
   }
 
   /** Clears a node's memory: everything must be on its disk, and is read from there. */
-  #forget(node: SimNode): void {
+  #checkReload(node: SimNode): void {
     const { ops } = node.storage!;
     // The first reload leaves large collections to SQL. After the second, they are not in memory.
     ops.reload();
@@ -448,9 +459,13 @@ class Simulation {
       random: new Prng(this.#random.nextUint32()),
       requestTimeoutMs: this.#rules.requestTimeoutMs,
       addNode: () => this.#addJoiner(),
-      within: (ms, isReached) => this.#runUntil(isReached, this.#scheduler.nowMs + ms),
+      within: (ms, isReached) => this.#within(ms, isReached),
+      pass: (ms) => this.#within(ms, () => false),
       isConverged: () => this.#isConverged(),
-      stuck: (invariant, detail) => this.#stuck(invariant, detail),
+      stuck: (invariant, detail) => {
+        this.#stuck(invariant, detail);
+        return false;
+      },
     };
   }
 
@@ -481,12 +496,12 @@ class Simulation {
    * for commands that block until they are served.
    */
   async #answerAll(): Promise<boolean> {
-    await this.#runUntil(() => false, this.#scheduler.nowMs + 1);
+    await this.#within(1, () => false);
     const blocked = () =>
-      this.#open.filter((each) => each.blocked).map((each) => each.operations[0]);
-    while (this.#isStrict && this.#open.length > 0) {
+      this.#openSessions.filter((each) => each.blocked).map((each) => each.operations[0]);
+    while (this.#isStrict && this.#openSessions.length > 0) {
       const before = blocked();
-      await this.#runUntil(() => this.#open.length === 0, this.#scheduler.nowMs + CONVERGE_MS);
+      await this.#within(CONVERGE_MS, () => this.#openSessions.length === 0);
       const stuck = blocked().find((operation) => before.includes(operation));
       if (stuck !== undefined && this.#isStrict) {
         this.#stuck("blocked clients are served", stuck.argv.join(" "));
@@ -513,8 +528,8 @@ class Simulation {
     const isServed = () => reference.waiting.length === 0 && !this.#clients.some(mayBeServed);
     const push = () => {
       // More blocked commands may follow on the same connection.
-      if (isServed() && this.#open.length === 0) return;
-      const leader = this.#leader();
+      if (isServed() && this.#openSessions.length === 0) return;
+      const leader = this.#world.leader;
       // Push only for a blocked client. A slow cluster would never catch up with constant pushes.
       if (leader !== undefined && !isServed()) {
         SimClient.once(this.#world, this.#workload, leader, this.#workload.waited("push"));
@@ -528,7 +543,7 @@ class Simulation {
   }
 
   /** The connections that wait for an answer that may still come. */
-  get #open(): OpenSession[] {
+  get #openSessions(): OpenSession[] {
     return [...this.#world.unanswered].filter(({ isLive, node, blocked }) =>
       isLive && (blocked === undefined || this.#isMember(node))
     );
@@ -543,13 +558,9 @@ class Simulation {
     this.#oracle.violate(`liveness: ${invariant}`, detail);
   }
 
-  #leader(): SimNode | undefined {
-    return this.#world.nodes.find(({ group }) => group?.leadership.isLeader);
-  }
-
   /** Whether no expired key is left, and no remembered reply whose time is over. */
-  get #isForgotten(): boolean {
-    const { storage, group } = this.#leader() ?? {};
+  get #isExpiryDone(): boolean {
+    const { storage, group } = this.#world.leader ?? {};
     if (storage === undefined || group === undefined) return false;
     const nowMs = group.time.nowMs();
     return storage.ops.nextExpiryMs() > nowMs && nextForgettingMs(storage.metadata) > nowMs;

@@ -66,9 +66,8 @@ export function disorder(state: SqlDatabase): string | undefined {
 
 /** Whether a stream has entries of a group or consumer that it does not have. */
 function hasOrphans(entries: readonly StoredEntry[]): boolean {
-  const numbers = entries.filter(({ section }) => section === GROUPS || section === CONSUMERS).map((
-    { tag },
-  ) => tag);
+  const owners = entries.filter(({ section }) => section === GROUPS || section === CONSUMERS);
+  const numbers = owners.map(({ tag }) => tag);
   const owned = [CONSUMERS, PENDING, CONSUMER_PENDING, DELIVERIES];
   return entries.some(({ section, key }) => owned.includes(section) && !numbers.includes(key));
 }

@@ -10,35 +10,34 @@ const STOP_MS = 500;
 /** A verification is retried, as it may coincide with an election, a repair or a catch-up. */
 const ATTEMPTS_MAX = 6;
 
-type Options = Pick<AcceptanceOptions, "world" | "random" | "within" | "isConverged" | "stuck">;
-
 /** Verifies a healed cluster until all running members are intact and equal. */
-export async function verifyUntilSound(options: Options): Promise<boolean> {
-  const { world, within, isConverged, stuck } = options;
+export async function verifyUntilSound(options: AcceptanceOptions): Promise<boolean> {
+  const { world, within, pass, isConverged, stuck } = options;
   let last: Verification | undefined;
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
     // A repair whose request is lost waits for its timeout, which is longer than all attempts.
     if (attempt === ATTEMPTS_MAX - 1) {
       await within(LIMIT_MS, () => world.nodes.every(({ isDamaged, core }) => !isDamaged || core));
     }
-    await within(LIMIT_MS, () => isConverged() && leaderOf(options) !== undefined);
+    await within(LIMIT_MS, () => isConverged() && world.leader !== undefined);
     const damaged = world.nodes.filter(({ isDamaged }) => isDamaged).map(({ id }) => id);
     last = await verify(options);
-    const others = last?.members.filter(({ result }) => result !== "ok");
-    if (others?.some(({ id, result }) => result !== "unverified" && !damaged.includes(id))) {
-      stuck("a verification blames only damaged nodes", JSON.stringify(last));
-      return false;
+    const suspects = last?.members.filter(({ result }) => result !== "ok");
+    if (suspects?.some(({ id, result }) => result !== "unverified" && !damaged.includes(id))) {
+      return stuck("a verification blames only damaged nodes", JSON.stringify(last));
     }
-    const isGone = (id: number): boolean => world.nodes.every(({ ids }) => ids.at(-1) !== id);
-    if (others?.every(({ id }) => isGone(id))) return true;
-    await within(STOP_MS, () => false);
+    const isGone = (id: number): boolean => world.nodes.every(({ lastId }) => lastId !== id);
+    if (suspects?.every(({ id }) => isGone(id))) return true;
+    await pass(STOP_MS);
   }
-  stuck("a damaged node is repaired", JSON.stringify(last));
-  return false;
+  return stuck("a damaged node is repaired", JSON.stringify(last));
 }
 
 /** One of at least three voters has lost a write. It must be outvoted, also if it leads. */
-export async function outvoteLostWrite(options: Options, node: SimNode): Promise<boolean> {
+export async function outvoteLostWrite(
+  options: AcceptanceOptions,
+  node: SimNode,
+): Promise<boolean> {
   const { world, random, stuck } = options;
   const { machine, process, storage } = node;
   if (!(machine instanceof MemoryMachine) || process?.isBehind) return true;
@@ -51,12 +50,9 @@ export async function outvoteLostWrite(options: Options, node: SimNode): Promise
   return !node.hasLostWrite;
 }
 
-function leaderOf({ world }: Options): SimNode | undefined {
-  return world.nodes.find(({ group }) => group?.leadership.isLeader);
-}
-
-async function verify(options: Options): Promise<Verification | undefined> {
-  const { core, process } = leaderOf(options) ?? {};
+/** Asks the leader for a verification. Returns its result; undefined if it did not end. */
+async function verify(options: AcceptanceOptions): Promise<Verification | undefined> {
+  const { core, process } = options.world.leader ?? {};
   const view = core?.clusterView;
   if (view === undefined || process === undefined) return undefined;
   let index: number | undefined;

@@ -1,6 +1,6 @@
 import type { Names } from "../transport/names.ts";
 import { NO_NAMES } from "./nodes/names.ts";
-import type { ClusterRequest } from "../commands/server/cluster_view.ts";
+import type { ClusterAnswer, ClusterRequest } from "../commands/server/cluster_view.ts";
 import type { Configuration, Message } from "../raft/types.ts";
 import type { NodeStorage } from "../server/node_storage.ts";
 import type { Session } from "../server/clients/session.ts";
@@ -52,6 +52,7 @@ export class World {
   /** How often each kind of fault and event has happened. */
   readonly coverage = new Map<string, number>();
   selection: SimulationOptions["selection"];
+  /** The kinds of faults and steps that `selects` was asked about, in that order. */
   readonly kinds = new Set<string>();
   /** The founders that are given their identity; empty: they found the cluster themselves. */
   founders: readonly SimNode[] = [];
@@ -75,7 +76,7 @@ export class World {
   /** Whether all clocks run evenly enough for leases to hold. */
   areClocksFair = true;
   /** By node ID: the newest state machine version that the node has ever supported. */
-  readonly knows = new Map<number, number>();
+  readonly newestVersions = new Map<number, number>();
   readonly time: TimeInvariants;
   /** Connections with unanswered requests. */
   readonly unanswered = new Set<OpenSession>();
@@ -104,6 +105,27 @@ export class World {
     this.time = new TimeInvariants((...broken) => oracle.violate(...broken));
   }
 
+  /** A node that believes that it leads. It may have been deposed. */
+  get leader(): SimNode | undefined {
+    return this.nodes.find(({ group }) => group?.leadership.isLeader);
+  }
+
+  /** Of the nodes that believe that they lead, the one with the highest term. */
+  get latestLeader(): SimNode | undefined {
+    const term = ({ group }: SimNode) => group!.leadership.term;
+    return this.nodes.filter(({ group }) => group?.leadership.isLeader)
+      .sort((a, b) => term(b) - term(a))[0];
+  }
+
+  nodesExcept(node: SimNode): SimNode[] {
+    return this.nodes.filter((each) => each !== node);
+  }
+
+  /** Cuts a node off from all others, until the network heals. */
+  isolate(node: SimNode): void {
+    this.network.partition([node], this.nodesExcept(node));
+  }
+
   /** The longest of the nodes' base election timeouts, which adapt to their recent delays. */
   get baseTimeoutMs(): number {
     const each = this.nodes.map(({ group }) => group?.raft.status().baseTimeoutMs ?? 0);
@@ -123,21 +145,35 @@ export class World {
   selects(kind: string): boolean | undefined {
     if (this.selection === undefined) return undefined;
     if (typeof this.selection === "string") return kind === this.selection;
-    return [...this.kinds.add(kind)].indexOf(kind) % this.selection.of === this.selection.part;
+    this.kinds.add(kind);
+    return [...this.kinds].indexOf(kind) % this.selection.of === this.selection.part;
   }
 
   count(kind: string): void {
     this.coverage.set(kind, (this.coverage.get(kind) ?? 0) + 1);
   }
 
+  /** Sends a request through a running node. `onEnd` gets no answer if the request throws. */
+  request(node: SimNode, request: ClusterRequest, onEnd?: (answer?: ClusterAnswer) => void): void {
+    const { group, core, process, name } = node;
+    this.note(`${name} is asked: ${JSON.stringify(request)}`);
+    process!.enter(() => {
+      core!.cluster.view(group!).request(request).then((answer) => {
+        this.note(`${name} answers ${JSON.stringify(answer)}`);
+        if (answer.ok) this.#checkConfirmed(request, answer.id);
+        onEnd?.(answer);
+      }, () => onEnd?.());
+    });
+  }
+
   /** The cluster has confirmed a request: its effect must be committed, permanently. */
-  carriedOut(request: ClusterRequest, id: number): void {
+  #checkConfirmed(request: ClusterRequest, id: number): void {
     this.count(`${request.kind} done`);
     if (request.kind === "transfer" && !this.oracle.hasLed(id)) {
       this.oracle.violate("the reported leader is a leader", `node ${id}`);
     }
     if (this.oracle.hasLost) return;
-    this.answered(() => {
+    this.checkLater(() => {
       const isMember = "id" in request && this.oracle.configuration?.addresses[request.id];
       if (request.kind !== "remove" || isMember === undefined) return;
       this.oracle.violate("a removed node is not a member", `node ${request.id}`);
@@ -145,7 +181,7 @@ export class World {
   }
 
   /** A line of a node's log. Some lines count as coverage. */
-  counted(node: SimNode, message: string): void {
+  logged(node: SimNode, message: string): void {
     if (!EVENTS.has(message)) return;
     this.count(message);
     if (message === "snapshot installed") node.snapshotsInstalled++;
@@ -171,13 +207,9 @@ export class World {
   }
 
   /** Queues the check of a reply until the oracle has seen everything else from the same event. */
-  answered(check: () => void): void {
+  checkLater(check: () => void): void {
     const { timeline } = this.oracle;
     this.#answers.push(() => this.oracle.on(timeline, check));
-  }
-
-  crashed(node: SimNode): void {
-    this.onCrash(node);
   }
 
   /** Checks all nodes on which something has happened. */
@@ -188,7 +220,7 @@ export class World {
         const status = group.raft.status();
         this.oracle.check(status);
         const { version } = group.ops.applied;
-        if (version > node.knows) {
+        if (version > node.newestVersion) {
           this.oracle.violate("nodes know the version of the log", `${node.name}: ${version}`);
         }
         this.trace.mix(status.commit * 31 + status.term);
@@ -206,7 +238,7 @@ export class World {
   }
 
   /** Gives a founder its identity, as Founding would. */
-  settle(node: SimNode, { log }: NodeStorage): void {
+  giveIdentity(node: SimNode, { log }: NodeStorage): void {
     const at = this.founders.indexOf(node);
     if (log.identity !== undefined || at < 0 || node.ids.length > 0) return;
     const ids = this.founders.map((_, i) => i + 1);

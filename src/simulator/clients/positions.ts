@@ -7,7 +7,7 @@ import type { Timeline } from "../oracle/timelines.ts";
 import type { World } from "../world.ts";
 
 /** What a response would have had in `Balsa-Index`, and the entry that it stands for. */
-interface Given {
+interface Issued {
   readonly position: number;
   readonly index: number;
   readonly term: number;
@@ -21,10 +21,10 @@ const ALL_KEYS = { prefix: "", sees: (db: number) => db < 2 };
 /** Clients that keep positions, and come back with them to any node: to the feed, or to wait. */
 export class PositionClients {
   readonly #world: World;
-  readonly #given: Given[] = [];
-  readonly #byPosition = new Map<number, Given>();
+  readonly #issued: Issued[] = [];
+  readonly #byPosition = new Map<number, Issued>();
   /** By key version: the entry that assigned it. */
-  readonly #byVersion = new Map<number, Given>();
+  readonly #byVersion = new Map<number, Issued>();
 
   constructor(world: World) {
     this.#world = world;
@@ -36,44 +36,44 @@ export class PositionClients {
     const position = storage!.metadata.settings.timelines.positionOf(index);
     const known = this.#byPosition.get(position);
     if (known?.index === index && known.term === term) return;
-    const given = { position, index, term, timeline };
-    this.#given.push(given);
-    this.#byPosition.set(position, given);
+    const issued = { position, index, term, timeline };
+    this.#issued.push(issued);
+    this.#byPosition.set(position, issued);
     if (!this.#world.oracle.timelines.areNumbersUnique) return;
-    const twice = (other: Given) => `entries ${other.index}/${other.term} and ${index}/${term}`;
+    const twice = (other: Issued) => `entries ${other.index}/${other.term} and ${index}/${term}`;
     if (known !== undefined) this.#violate("a position is never used twice", twice(known));
     if (!hasChangedKeys) return;
     const version = storage!.ops.changeCount;
     const earlier = this.#byVersion.get(version);
-    this.#byVersion.set(version, given);
+    this.#byVersion.set(version, issued);
     if (earlier !== undefined) this.#violate("a version is never used twice", twice(earlier));
   }
 
   /** A client returns with a recent position. */
   visit(node: SimNode, random: Prng): void {
-    const given = this.#given.at(-1 - random.below(RECENT));
-    if (given !== undefined) this.#returnWith(given, node);
+    const issued = this.#issued.at(-1 - random.below(RECENT));
+    if (issued !== undefined) this.#returnWith(issued, node);
   }
 
   /** Clients return with the positions around each loss. */
   visitAfterLosses(node: SimNode): void {
-    const isNearLoss = ({ index, timeline }: Given) =>
+    const isNearLoss = ({ index, timeline }: Issued) =>
       Math.abs(index - timeline.sharedWith(node.timeline)) < RECENT;
-    for (const given of this.#given.filter(isNearLoss)) this.#returnWith(given, node);
+    for (const issued of this.#issued.filter(isNearLoss)) this.#returnWith(issued, node);
   }
 
-  #returnWith(given: Given, node: SimNode): void {
+  #returnWith(issued: Issued, node: SimNode): void {
     if (node.group === undefined || node.process!.isBlocked || node.hasLostWrite) return;
     node.process!.enter(() => {
-      this.#readFeed(given, node);
-      this.#waitFor(given, node);
+      this.#readFeed(issued, node);
+      this.#waitFor(issued, node);
     });
   }
 
   /**
    * Whether the node's timeline has kept or lost the entry; "unknown" if the node need not know.
    */
-  #judge({ index, timeline }: Given, node: SimNode): "kept" | "lost" | "unknown" {
+  #fateOf({ index, timeline }: Issued, node: SimNode): "kept" | "lost" | "unknown" {
     const { timelines } = this.#world.oracle;
     const shared = node.timeline.sharedWith(timeline);
     const isOnlyCopy = node.timeline !== timelines.latest;
@@ -84,31 +84,32 @@ export class PositionClients {
     return hasLeft && (timelines.areNumbersUnique || isReported(index)) ? "lost" : "unknown";
   }
 
-  #readFeed(given: Given, node: SimNode): void {
+  /** The feed must refuse a lost position, and continue from any other that it has not trimmed. */
+  #readFeed(issued: Issued, node: SimNode): void {
     const { changes, settings } = node.storage!.metadata;
     const { durableIndex } = node.group!;
     const feed = new ChangeFeed(changes, settings, () => durableIndex);
     const stream = new ChangeStream(
       feed,
-      { index: given.position, seen: Infinity },
+      { index: issued.position, seen: Infinity },
       ALL_KEYS,
-      { onClose: noop, hasSpace: () => true },
+      { onClose: () => {}, hasSpace: () => true },
     );
     const text = stream.next();
-    const fate = this.#judge(given, node);
-    const what = `${node.name}, position ${given.position} of entry ${given.index}`;
+    const fate = this.#fateOf(issued, node);
+    const what = `${node.name}, position ${issued.position} of entry ${issued.index}`;
     if (fate === "lost") {
       this.#world.count("lost positions refused");
       if (!stream.isDropped) this.#violate("the feed refuses a lost position", what);
     } else if (fate === "kept" && !stream.isDropped) {
-      this.#compare(node, given.index, durableIndex, text);
-    } else if (fate === "kept" && feed.trimmedIndex <= given.index) {
+      this.#checkEvents(node, issued.index, durableIndex, text);
+    } else if (fate === "kept" && feed.trimmedIndex <= issued.index) {
       this.#violate("a position that is not lost stays valid", what);
     }
   }
 
   /** The events must be the changes of the entries (from, to], and come from a majority's disks. */
-  #compare(node: SimNode, from: number, to: number, text: string): void {
+  #checkEvents(node: SimNode, from: number, to: number, text: string): void {
     const { reference, durable } = node.timeline;
     const byIndex = Map.groupBy(
       [...text.matchAll(/^data: (.*)$/gm)].map(([, json]) => JSON.parse(json) as Event),
@@ -118,7 +119,10 @@ export class PositionClients {
       if (index > from && index <= Math.min(to, durable)) continue;
       this.#violate("the feed has only durable changes", `${node.name}: entry ${index}`);
     }
-    const oracle = new MetadataOracle(reference, (...broken) => this.#violate(...broken));
+    const oracle = new MetadataOracle(
+      reference,
+      (invariant, detail) => this.#violate(invariant, detail),
+    );
     for (let index = from + 1; index <= to; index++) {
       oracle.compareChanges(node.id, { index, changes: byIndex.get(index) ?? [] });
     }
@@ -126,18 +130,18 @@ export class PositionClients {
   }
 
   /** Waits for a position, like a request with `Balsa-Min-Index`. */
-  #waitFor(given: Given, node: SimNode): void {
+  #waitFor(issued: Issued, node: SimNode): void {
     const { group, storage } = node;
-    void group!.whenReached(given.position).then((isReached) => {
+    void group!.whenReached(issued.position).then((isReached) => {
       if (!isReached || node.group !== group) return;
-      const isRefused = storage!.metadata.settings.timelines.indexOf(given.position) === undefined;
-      const fate = this.#judge(given, node);
-      const hasEntry = storage!.ops.applied.index >= given.index &&
-        node.timeline.sharedWith(given.timeline) >= given.index;
+      const isRefused = storage!.metadata.settings.timelines.indexOf(issued.position) === undefined;
+      const fate = this.#fateOf(issued, node);
+      const hasEntry = storage!.ops.applied.index >= issued.index &&
+        node.timeline.sharedWith(issued.timeline) >= issued.index;
       this.#world.count("positions waited for");
       const isRight = isRefused ? fate !== "kept" : hasEntry;
       if (isRight || !this.#world.oracle.timelines.areNumbersUnique) return;
-      const what = `${node.name} ${isRefused ? "refuses" : "serves"} ${given.position}`;
+      const what = `${node.name} ${isRefused ? "refuses" : "serves"} ${issued.position}`;
       this.#violate("a minimum index is served only with its entry", what);
     });
   }
@@ -148,5 +152,3 @@ export class PositionClients {
 }
 
 type Event = Change & { readonly index: number };
-
-function noop(): void {}

@@ -53,8 +53,8 @@ export class SimProxy {
       clock: {
         monotonicMs: () => scheduler.nowMs,
         after(delayMs, run) {
-          const happening = scheduler.after(delayMs, run);
-          return { cancel: () => happening.run = undefined };
+          const event = scheduler.after(delayMs, run);
+          return { cancel: () => event.run = undefined };
         },
       },
       logger: NO_LOG,
@@ -80,7 +80,8 @@ export class SimProxy {
     let awaited = "";
     let sent = "";
     const send = ([requests, replies]: Exchange): void => {
-      [awaited, sent] = [replies, requests.join(" ")];
+      awaited = replies;
+      sent = requests.join(" ");
       socket.write(requests.map(encodeRequest).join(""));
     };
     socket.on("data", (chunk: Buffer) => {
@@ -94,11 +95,12 @@ export class SimProxy {
     socket.on("close", () => this.#isLeaving || violate(`closed after ${sent}`));
     this.#clients.push(socket);
     this.core.accept(socket.peer, { protocol: "resp" });
-    send([[["SELECT", `${FREE_DBS[0]}`], ["CLIENT", "DURABILITY", "disk"], [
-      "CLIENT",
-      "CONSISTENCY",
-      "linearizable",
-    ]], "+OK\r\n".repeat(3)]);
+    const setup = [
+      ["SELECT", `${FREE_DBS[0]}`],
+      ["CLIENT", "DURABILITY", "disk"],
+      ["CLIENT", "CONSISTENCY", "linearizable"],
+    ];
+    send([setup, "+OK\r\n".repeat(setup.length)]);
   }
 
   /** One connection to a node loses its replies, or delivers its requests late, and then breaks. */
@@ -155,8 +157,10 @@ export class SimProxy {
     });
     let bytes = 0;
     near.peer.on("data", (chunk: Buffer) => {
-      if (core!.server === undefined) near.peer.destroy();
-      else if ((bytes += chunk.length) > MAGIC.length) connection.receive(chunk);
+      if (core!.server === undefined) return near.peer.destroy();
+      // A real listener consumes the magic bytes before it hands the connection over.
+      bytes += chunk.length;
+      if (bytes > MAGIC.length) connection.receive(chunk);
     });
     return near;
   }

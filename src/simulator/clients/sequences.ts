@@ -11,15 +11,13 @@ const TIMED_OUT = /^-(UNKNOWN|CLUSTERDOWN|BUSY)/;
 const NO_ERROR = /^[^-]/;
 const EMPTY_BOTH: readonly Step[] = [["SELECT 3"], ["FLUSHDB"], ["SELECT 2"], ["FLUSHDB"]];
 
-type Options = Pick<AcceptanceOptions, "world" | "workload" | "within" | "stuck">;
-
 /** Sends fixed sequences of requests to the leader of a healthy cluster without other clients. */
 export class Sequences {
-  readonly #options: Options;
+  readonly #options: AcceptanceOptions;
   readonly #leader: SimNode;
   readonly #term: number;
 
-  constructor(options: Options, leader: SimNode) {
+  constructor(options: AcceptanceOptions, leader: SimNode) {
     this.#options = options;
     this.#leader = leader;
     this.#term = leader.group!.leadership.term;
@@ -78,12 +76,12 @@ export class Sequences {
   }
 
   async #check(invariant: string, request: Request, replies: readonly string[]): Promise<boolean> {
-    const [words, expected = NO_ERROR] = request;
+    const [line, expected = NO_ERROR] = request;
     if (!await this.#until(invariant, () => replies.length > 0)) return false;
     const [reply] = replies;
     if (TIMED_OUT.test(reply)) return false;
     if (expected.test(reply)) return true;
-    this.#options.world.oracle.violate(invariant, `${words} was answered ${reply.slice(0, 80)}`);
+    this.#options.world.oracle.violate(invariant, `${line} was answered ${reply.slice(0, 80)}`);
     return false;
   }
 
@@ -94,8 +92,7 @@ export class Sequences {
       return isLeader && term === this.#term;
     };
     if (await within(LIMIT_MS, () => !leads() || isReached())) return leads();
-    stuck(invariant, "a request is not answered");
-    return false;
+    return stuck(invariant, "a request is not answered");
   }
 
   #connect(db: number) {
@@ -104,7 +101,7 @@ export class Sequences {
 }
 
 function operationOf([request]: Request): Operation {
-  const [name, ...words] = request.split(" ");
-  const argv = name === "EVAL" ? [name, words.join(" "), "0"] : [name, ...words];
+  const [name, ...args] = request.split(" ");
+  const argv = name === "EVAL" ? [name, args.join(" "), "0"] : [name, ...args];
   return { argv, db: FREE_DBS[0], token: "", consistency: "linearizable", floor: 0, takenAt: 0 };
 }

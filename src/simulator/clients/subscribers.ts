@@ -75,22 +75,21 @@ export class Subscribers {
   /** Reconnects one node's clients if necessary, and makes its publisher send a message. */
   step(random: Prng): void {
     const world = this.#world;
-    const node = world.nodes[random.below(world.nodes.length)];
+    const node = random.pick(world.nodes);
     if (node.server === undefined || node.process!.isBlocked) return;
     if (!this.#subscribers.get(node)?.isLive) this.#subscribe(node);
-    const publisher = this.#publishers.get(node)?.isLive
-      ? this.#publishers.get(node)!
-      : this.#addPublisher(node);
+    const known = this.#publishers.get(node);
+    const publisher = known?.isLive ? known : this.#addPublisher(node);
     if (publisher.isWaiting) return;
     publisher.send(["PUBLISH", CHANNEL, `${publisher.id} ${publisher.published + 1}`]);
   }
 
   /** Describes messages of connected publishers that a subscriber is missing; undefined if none. */
   missing(isMember: (node: SimNode) => boolean): string | undefined {
-    const counts = ({ isLive, node }: Connection) => isLive && isMember(node);
-    for (const { node, received } of [...this.#subscribers.values()].filter(counts)) {
+    const isChecked = ({ isLive, node }: Connection) => isLive && isMember(node);
+    for (const { node, received } of [...this.#subscribers.values()].filter(isChecked)) {
       for (const [publisher, last] of received) {
-        if (!counts(publisher) || last >= publisher.published) continue;
+        if (!isChecked(publisher) || last >= publisher.published) continue;
         return `${node.name} has ${last} of ${publisher.published} from ${publisher.node.name}`;
       }
     }

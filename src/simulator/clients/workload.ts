@@ -21,29 +21,30 @@ import { DRIFT_MAX } from "../process.ts";
 import type { Oracle } from "../oracle/oracle.ts";
 import type { Timeline } from "../oracle/timelines.ts";
 import {
-  briefWords,
+  briefCommand,
   chanceSequence,
-  idempotentWords,
-  readWords,
-  replicaWords,
-  settingWords,
+  idempotentCommand,
+  readCommand,
+  replicaCommand,
+  settingCommand,
   transactionReads,
-  transactionWords,
+  transactionWrites,
+  waitCommand,
   WAITED_KEY,
   waitedKey,
-  waitWords,
-  watchWords,
-  writeWords,
+  watchCommand,
+  writeCommand,
 } from "../workload/commands.ts";
-import { drawFocus, freeTransaction, freeWords } from "../workload/free_databases.ts";
+import { drawFocus, freeCommand, freeTransaction } from "../workload/free_databases.ts";
 import { diskRequests } from "../workload/keys.ts";
-import { administrationWords, sweepingWords } from "../workload/tenants.ts";
+import { administrationCommand, sweepingCommand } from "../workload/tenants.ts";
 import { NO_SPACE_NOW } from "../../server/clients/unread_replies.ts";
 
 /** One request of a client. */
 export interface Operation {
   readonly argv: readonly Bytes[];
   readonly db: number;
+  /** A unique word in the arguments of a write, by which the reference finds it; otherwise "". */
   readonly token: string;
   readonly consistency: Session["consistency"];
   /** When the request was sent, some client had seen everything up to this position. */
@@ -85,6 +86,9 @@ const SLOWEST = 1 / (1 - DRIFT_MAX);
 const NOT_DONE =
   /^-(MISCONF|BUSY|TRYAGAIN (This node|The disk)|CLUSTERDOWN|STALE|SHUTDOWN|LOADING|EXECABORT|ERR The command failed )/;
 const READS = /^(GET|MGET|LRANGE|HGETALL|SMEMBERS|ZRANGE|SRANDMEMBER)$/;
+/** The number of idempotent requests that are kept to be repeated. */
+const REPEATED_MAX = 8;
+/** Stands for the error of a read that has found no memory. */
 const STOPPED = "-stopped";
 const UNKNOWN = /^-UNKNOWN/;
 
@@ -106,12 +110,12 @@ export class Workload {
   readonly #focus: string;
   #next = 1;
   /** Requests with idempotency keys, to be repeated. */
-  readonly #sentOnce: (Operation | undefined)[] = [];
+  readonly #sentIdempotent: (Operation | undefined)[] = [];
   /** The last position whose effect a client has seen. */
   #known: Position = 0;
   #knownOn: Timeline;
   /** What was known when requests were sent, oldest first. */
-  readonly #before: Known[] = [];
+  readonly #knownEarlier: Known[] = [];
 
   constructor(oracle: Oracle, random: Prng, valueBytesMax: number) {
     this.#oracle = oracle;
@@ -123,72 +127,71 @@ export class Workload {
 
   /** One request, or all requests of a transaction. */
   next(db: number, consistency: Session["consistency"]): Operation[] {
+    if (isFree(db)) return this.#nextInFreeDatabase(db, consistency);
     const random = this.#random;
-    if (isFree(db)) {
-      const number = databaseNumber(db);
-      const of = (argv: readonly Bytes[]) => this.#operation(argv, db, "", consistency);
-      if (db !== number && random.next() < 0.04) return [of(sweepingWords(random))];
-      if (db === number && random.next() < 0.03) {
-        const ways = this.askingForDisks(db, consistency);
-        return ways[random.below(ways.length)];
-      }
-      if (random.next() < 0.06) {
-        return freeTransaction(random, number, this.#focus).map(of)
-          .map((each) => ({ ...each, isPart: each.argv[0] !== "EXEC" }));
-      }
-      return [of(freeWords(random, number, this.#focus))];
-    }
+    const of = (argv: readonly Bytes[], token = "") => operationOf(argv, db, token, consistency);
+    // The thresholds are cumulative: most requests are reads or plain writes.
     const chance = random.next();
-    if (chance < 0.42) return [this.#operation(readWords(random), db, "", consistency)];
+    if (chance < 0.42) return [of(readCommand(random))];
     if (chance < 0.45) {
-      const words = random.next() < 0.4 ? settingWords(random) : replicaWords(random);
-      return [this.#operation(words, db, "", consistency)];
+      return [of(random.next() < 0.4 ? settingCommand(random) : replicaCommand(random))];
     }
-    const token = `t${this.#next++}`;
-    if (chance < 0.465 && db === 0) {
-      return chanceSequence(token).map((argv) => this.#operation(argv, db, token, consistency));
-    }
-    if (chance < 0.5 && db === 0) return this.#transaction(token, consistency);
-    if (chance < 0.57 && db === 0) return [this.#once(token, consistency)];
-    if (chance < 0.53) return [this.#operation(briefWords(random, token), db, token, consistency)];
-    const argv = writeWords(random, token, db, this.#valueBytesMax);
-    return [this.#operation(argv, db, token, consistency)];
+    const token = this.#newToken();
+    if (db === 0) {
+      if (chance < 0.465) return chanceSequence(token).map((argv) => of(argv, token));
+      if (chance < 0.5) return this.#transaction(token, consistency);
+      if (chance < 0.57) return [this.#idempotent(token, consistency)];
+    } else if (chance < 0.53) return [of(briefCommand(random, token), token)];
+    return [of(writeCommand(random, token, db, this.#valueBytesMax), token)];
   }
 
-  #operation(
-    argv: readonly Bytes[],
-    db: number,
-    token: string,
-    consistency: Session["consistency"],
-  ): Operation {
-    return { argv, db, token, consistency, floor: 0, takenAt: 0 };
+  #nextInFreeDatabase(db: number, consistency: Session["consistency"]): Operation[] {
+    const random = this.#random;
+    const number = databaseNumber(db);
+    const isOfTenant = db !== number;
+    const of = (argv: readonly Bytes[]) => operationOf(argv, db, "", consistency);
+    if (isOfTenant && random.next() < 0.04) return [of(sweepingCommand(random))];
+    if (!isOfTenant && random.next() < 0.03) {
+      return random.pick(this.askingForDisks(db, consistency));
+    }
+    if (random.next() < 0.06) {
+      return freeTransaction(random, number, this.#focus)
+        .map((argv) => ({ ...of(argv), isPart: argv[0] !== "EXEC" }));
+    }
+    return [of(freeCommand(random, number, this.#focus))];
+  }
+
+  #newToken(): string {
+    return `t${this.#next++}`;
   }
 
   #transaction(token: string, consistency: Session["consistency"]): Operation[] {
     const watch: Bytes[][] = [];
-    while (watch.length < 3 && this.#random.next() < 0.4) watch.push(watchWords(this.#random));
+    while (watch.length < 3 && this.#random.next() < 0.4) watch.push(watchCommand(this.#random));
     const isUnwatched = watch.length > 0 && this.#random.next() < 0.1;
     if (isUnwatched) watch.push(["UNWATCH"]);
     const reads = transactionReads(this.#random);
-    const writes = reads.length > 1 ? [] : transactionWords(this.#random, token);
-    const words = [...watch, ["MULTI"], ...reads.map((key) => ["GET", key]), ...writes];
-    const parts = words.map((argv) => ({
-      ...this.#operation(argv, 0, token, consistency),
+    const writes = reads.length > 1 ? [] : transactionWrites(this.#random, token);
+    const commands = [...watch, ["MULTI"], ...reads.map((key) => ["GET", key]), ...writes];
+    const parts = commands.map((argv) => ({
+      ...operationOf(argv, 0, token, consistency),
       isPart: true,
     }));
     if (this.#random.next() < 0.1) {
-      return [...parts, this.#operation(["DISCARD"], 0, token, consistency)];
+      return [...parts, operationOf(["DISCARD"], 0, token, consistency)];
     }
-    return [...parts, { ...this.#operation(["EXEC"], 0, token, consistency), reads }];
+    return [...parts, { ...operationOf(["EXEC"], 0, token, consistency), reads }];
   }
 
   /** A request with an idempotency key, new or repeated. */
-  #once(token: string, consistency: Session["consistency"]): Operation {
+  #idempotent(token: string, consistency: Session["consistency"]): Operation {
     const random = this.#random;
-    const again = this.#sentOnce[random.below(8)];
+    const again = this.#sentIdempotent[random.below(REPEATED_MAX)];
     if (again !== undefined && random.next() < 0.6) return { ...again, consistency };
-    const operation = this.#operation(idempotentWords(random, token), 0, token, consistency);
-    if (!operation.argv[1].startsWith("brief")) this.#sentOnce[random.below(8)] = operation;
+    const operation = operationOf(idempotentCommand(random, token), 0, token, consistency);
+    if (!operation.argv[1].startsWith("brief")) {
+      this.#sentIdempotent[random.below(REPEATED_MAX)] = operation;
+    }
     return operation;
   }
 
@@ -197,7 +200,7 @@ export class Workload {
    * does not model).
    */
   askingForDisks(db: number, consistency: Session["consistency"]): Operation[][] {
-    const of = (argv: readonly Bytes[]) => this.#operation(argv, db, "", consistency);
+    const of = (argv: readonly Bytes[]) => operationOf(argv, db, "", consistency);
     const ways = diskRequests(`d${this.#next++}`).map((requests) =>
       requests.map((argv, at) => {
         const isPart = at < requests.length - 1;
@@ -209,14 +212,14 @@ export class Workload {
 
   /** A request that adds, changes or removes a tenant. Its reply is not checked. */
   administration(): Operation {
-    return this.#operation(administrationWords(this.#random), FREE_DBS[0], "", "linearizable");
+    return operationOf(administrationCommand(this.#random), FREE_DBS[0], "", "linearizable");
   }
 
   /** A write that always succeeds. With `lifeMs`, its key expires. */
   probe(lifeMs?: number): Operation {
-    const token = `t${this.#next++}`;
-    const words = lifeMs === undefined ? ["r0", token] : ["v0", token, "PX", String(lifeMs)];
-    return this.#operation(["SET", ...words], 0, token, "linearizable");
+    const token = this.#newToken();
+    const args = lifeMs === undefined ? ["r0", token] : ["v0", token, "PX", String(lifeMs)];
+    return operationOf(["SET", ...args], 0, token, "linearizable");
   }
 
   /**
@@ -224,10 +227,10 @@ export class Workload {
    * queue or pop from it, and a pop must not miss an element.
    */
   targeted(kind: TargetedKind, consistency: Session["consistency"], mayPoll = false): Operation {
-    const token = `t${this.#next++}`;
+    const token = this.#newToken();
     const key = `r${this.#random.below(2)}`;
     const isPoll = mayPoll && this.#random.next() < 0.3;
-    const words = {
+    const commands = {
       read: isPoll ? ["LPOP", "polled"] : ["GET", key],
       write: isPoll ? ["RPUSH", "polled", token] : ["SET", key, token],
       replicas: ["WAIT", "9", "100"],
@@ -235,16 +238,16 @@ export class Workload {
       empty: ["FLUSHDB"],
     };
     const db = kind === "fill" || kind === "empty" ? 1 : 0;
-    return this.#operation(words[kind], db, token, consistency);
+    return operationOf(commands[kind], db, token, consistency);
   }
 
   /** A WATCH, changes that undo each other, and a transaction. */
   comeAndGone(): { watch: Operation; changes: Operation[]; transaction: Operation[] } {
-    const first = `t${this.#next++}`;
-    const second = `t${this.#next++}`;
+    const first = this.#newToken();
+    const second = this.#newToken();
     const key = `w${first.slice(1)}`;
     const of = (argv: readonly Bytes[], token: string) =>
-      this.#operation(argv, 0, token, "linearizable");
+      operationOf(argv, 0, token, "linearizable");
     const part = (argv: readonly Bytes[]) => ({ ...of(argv, second), isPart: true });
     return {
       watch: part(["WATCH", key]),
@@ -257,19 +260,20 @@ export class Workload {
   repeated(lifeMs: number): Operation {
     const name = `brief-n${this.#next++}`;
     const argv = ["IDEMPOTENT", name, String(lifeMs), "APPEND", "l1", "b,"];
-    return this.#operation(argv, 0, "", "linearizable");
+    return operationOf(argv, 0, "", "linearizable");
   }
 
   /** A blocking pop on a list with many blocked clients, or a push for one of them. */
   waited(kind: "wait" | "push", longShare = 0.4): Operation {
-    const token = `t${this.#next++}`;
+    const token = this.#newToken();
     const argv = kind === "push"
       ? ["RPUSH", waitedKey(this.#random), token]
-      : waitWords(this.#random, token, WAITED_KEY, longShare);
-    return { argv, db: 0, token, consistency: "linearizable", floor: 0, takenAt: 0 };
+      : waitCommand(this.#random, token, WAITED_KEY, longShare);
+    return operationOf(argv, 0, token, "linearizable");
   }
 
-  invoked(operation: Operation, nowMs: number): void {
+  /** Records what was known when a request was sent, which bounds its reply. */
+  recordSent(operation: Operation, nowMs: number): void {
     this.#oracle.reference.pops.sent(operation.token, nowMs);
     const commitOn = this.#oracle.timelines.latest;
     const position = this.#known;
@@ -279,24 +283,24 @@ export class Workload {
     const ageMs = ageMaxMs(operation.consistency);
     operation.known = ageMs === undefined
       ? known
-      : this.#before.findLast(({ atMs }) => atMs <= nowMs - ageMs * SLOWEST);
-    this.#before.push(known);
+      : this.#knownEarlier.findLast(({ atMs }) => atMs <= nowMs - ageMs * SLOWEST);
+    this.#knownEarlier.push(known);
     this.counts.operations++;
   }
 
   /** Translates the bounds of an answered request into the timeline of its node. */
-  translate(operation: Operation): void {
+  translateBounds(operation: Operation): void {
     const { known, consistency } = operation;
-    operation.floor = known === undefined ? 0 : this.#here(known.position, known.positionOn);
+    operation.floor = known === undefined ? 0 : this.#translate(known.position, known.positionOn);
     const hasMinimum = known !== undefined && consistency !== "stale" && consistency !== "lease";
-    operation.indexMin = hasMinimum ? Math.floor(this.#here(known.commit, known.commitOn)) : 0;
+    operation.indexMin = hasMinimum ? Math.floor(this.#translate(known.commit, known.commitOn)) : 0;
   }
 
   /**
    * Translates a position of another timeline. It counts only up to where the timelines diverge.
    * Beyond that, a position of a later timeline is unreachable: Infinity.
    */
-  #here(at: Position, on: Timeline): Position {
+  #translate(at: Position, on: Timeline): Position {
     const { timeline, timelines } = this.#oracle;
     const shared = endOf(timeline.sharedWith(on));
     return at > shared && timelines.isLater(on, timeline) ? Infinity : Math.min(at, shared);
@@ -312,15 +316,19 @@ export class Workload {
     } else this.#known = Math.max(this.#known, Math.min(at, shared));
   }
 
-  /** A node that has applied `index` answers a read. */
-  reads({ argv, consistency, indexMin = 0 }: Operation, index: number): void {
+  /** Checks that a node that answers a read at `index` has the entries that its level requires. */
+  checkReadIndex({ argv, consistency, indexMin = 0 }: Operation, index: number): void {
     if (!READS.test(argv[0]) || index >= indexMin) return;
     const what = `${argv.join(" ")} (${consistency}) is answered at ${index}, not ${indexMin}`;
     this.#oracle.violate("a read sees all entries that its level requires", what);
   }
 
   /** A client watches a key as it was at a position, which must not be in the client's past. */
-  watches({ floor, consistency }: Operation, { db, key, version }: WatchedKey, at: Position): void {
+  checkWatch(
+    { floor, consistency }: Operation,
+    { db, key, version }: WatchedKey,
+    at: Position,
+  ): void {
     const { reference } = this.#oracle;
     reference.watches(db, key, version, at);
     if (consistency === "stale") return;
@@ -331,12 +339,14 @@ export class Workload {
   }
 
   /** Checks an EXEC that was aborted: one of the watched keys must have changed. */
-  mustHaveChanged({ db, token }: Operation, held: ReadonlyMap<Bytes, Position>): void {
+  mustHaveChanged({ db, token }: Operation, watchedSince: ReadonlyMap<Bytes, Position>): void {
     const { reference } = this.#oracle;
-    for (const [key, since] of held) {
+    for (const [key, since] of watchedSince) {
       if (reference.versions(db, key).some(({ at }) => at > since)) return;
     }
-    const what = `that of ${token} did nothing, and nothing has changed of ${[...held.keys()]}`;
+    const what = `that of ${token} did nothing, and nothing has changed of ${[
+      ...watchedSince.keys(),
+    ]}`;
     this.#oracle.violate("EXEC succeeds if no watched key changed", what);
   }
 
@@ -344,8 +354,11 @@ export class Workload {
    * Checks an EXEC that ran: its node must have seen no change of a watched key, even a reverted
    * one.
    */
-  mustBeUnchanged({ db, token, takenAt }: Operation, held: ReadonlyMap<Bytes, Position>): void {
-    for (const [key, since] of held) {
+  mustBeUnchanged(
+    { db, token, takenAt }: Operation,
+    watchedSince: ReadonlyMap<Bytes, Position>,
+  ): void {
+    for (const [key, since] of watchedSince) {
       const changes = this.#oracle.reference.versions(db, key);
       // A key that had expired when it was watched did not exist, and its deletion is not a change.
       const mayBeDue = (i: number) =>
@@ -366,7 +379,7 @@ export class Workload {
   }
 
   /** Checks a reply to WAIT: how many other nodes hold what this node has applied. */
-  holds(node: NodeId, index: number, reply: string): void {
+  checkWait(node: NodeId, index: number, reply: string): void {
     const count = Number(reply.slice(1));
     const holders = this.#oracle.holders(index, node);
     if (index === 0 || count <= holders || !this.#oracle.timelines.areDisksIntact) return;
@@ -375,10 +388,10 @@ export class Workload {
   }
 
   /** Checks a reply to WAITAOF: whether this node's disk has `index`, and how many others do. */
-  holdsOnDisks(node: NodeId, index: number, reply: string): void {
+  checkWaitAof(node: NodeId, index: number, reply: string): void {
     const [, local, others] = /^\[(:\d),(:\d+)\]$/.exec(reply) ?? [];
     if (local === undefined) return;
-    this.holds(node, index, others);
+    this.checkWait(node, index, others);
     const oracle = this.#oracle;
     if (local === ":0" || (index <= oracle.durable && index <= oracle.shadow(node).lastIndex)) {
       return;
@@ -388,52 +401,57 @@ export class Workload {
   }
 
   /** Checks a reply. Returns the first position that it may come from. */
-  answered(operation: Operation, reply: string, staleFloor: number): number {
+  checkReply(operation: Operation, reply: string, staleFloor: number): number {
     const { counts } = this;
     if (operation.isPart || isFree(operation.db)) return 0;
-    const isRead = READS.test(operation.argv[0]);
-    const isOnce = operation.argv[0] === "IDEMPOTENT";
-    if (/^(WAIT|WAITAOF|CONFIG)$/.test(operation.argv[0])) return 0;
-    if (operation.argv[0] === "DISCARD") {
-      this.#oracle.reference.neverDone(operation.token);
+    const { argv, token } = operation;
+    const [name] = argv;
+    const { reference } = this.#oracle;
+    if (name === "WAIT" || name === "WAITAOF" || name === "CONFIG") return 0;
+    if (name === "DISCARD") {
+      reference.neverDone(token);
       return 0;
     }
     if (UNKNOWN.test(reply)) {
       counts.unknown++;
       return 0;
     }
-    const isWait = operation.argv[0] === "BLPOP";
-    if (NOT_DONE.test(reply) || isWait && reply === "nil") {
+    const isRead = READS.test(name);
+    if (NOT_DONE.test(reply) || (name === "BLPOP" && reply === "nil")) {
       counts.refused++;
-      const name = isWait ? waitName(operation.argv) : operation.token;
-      if (!isRead && !isOnce) this.#oracle.reference.neverDone(name);
+      // An idempotent request may be repeated, and then be done.
+      if (isRead || name === "IDEMPOTENT") return 0;
+      reference.neverDone(name === "BLPOP" ? waitName(argv) : token);
       return 0;
     }
-    if (operation.argv[0] === "SRANDMEMBER") return 0;
+    if (name === "SRANDMEMBER") return 0;
     if (isRead) return this.#checkRead(operation, reply, staleFloor);
-    if (operation.argv[0] === "EXEC" && reply === "nil") {
+    if (name === "EXEC" && reply === "nil") {
       // A watched key has changed.
-      this.#oracle.reference.neverDone(operation.token);
+      reference.neverDone(token);
       return 0;
     }
     const { reads = [] } = operation;
     // A read within a transaction of the log cannot wait for memory.
     reply = reply.replaceAll(`-${NO_SPACE_NOW.text}`, STOPPED);
     if (reads.length > 1) {
+      // A transaction with several reads has no writes.
       if (reply.includes(STOPPED)) return 0;
       return this.#checkRead({ ...operation, argv: ["MGET", ...reads] }, reply, staleFloor);
     }
     counts.acknowledged++;
-    if (isOnce) return this.#checkOnce(operation, reply);
+    if (name === "IDEMPOTENT") return this.#checkIdempotent(operation, reply);
     if (reads.length === 0) return this.#checkWrite(operation, reply);
+    return this.#checkReadAndWrite(operation, reads[0], reply);
+  }
+
+  /** Checks a transaction that reads `key` and then writes: it must read the value just before. */
+  #checkReadAndWrite(operation: Operation, key: Bytes, reply: string): number {
     const [read, ...written] = reply.slice(1, -1).split(",");
     const at = this.#checkWrite(operation, `[${written.join()}]`);
-    const before = valueText(
-      this.#oracle.reference.versions(operation.db, reads[0]),
-      justBefore(at),
-    );
+    const before = valueText(this.#oracle.reference.versions(operation.db, key), justBefore(at));
     if (at > 0 && read !== before && read !== STOPPED) {
-      const what = `${operation.token} reads ${read} of ${reads[0]} at ${at}, where ${before} was`;
+      const what = `${operation.token} reads ${read} of ${key} at ${at}, where ${before} was`;
       this.#oracle.violate("EXEC is one step", what);
     }
     return at;
@@ -442,7 +460,7 @@ export class Workload {
   /**
    * Checks an idempotent request. Whenever it first ran, its reply must be logged after `floor`.
    */
-  #checkOnce({ argv, floor }: Operation, reply: string): number {
+  #checkIdempotent({ argv, floor }: Operation, reply: string): number {
     const answers = this.#oracle.reference.once.get(argv[1]) ?? [];
     const found = answers.find((each) => each.at > floor && each.reply === reply);
     if (found === undefined || found.at > endOf(this.#oracle.commit)) {
@@ -455,6 +473,7 @@ export class Workload {
     return found.at;
   }
 
+  /** Checks that an acknowledged write is in the log, after its request and with the same reply. */
   #checkWrite(operation: Operation, reply: string): number {
     const { argv, floor, token } = operation;
     const name = argv[0] === "BLPOP" ? waitName(argv) : tokenOf(argv, reply);
@@ -508,6 +527,7 @@ export class Workload {
     return found;
   }
 
+  /** Checks that the reply to a read was true at a position that its level allows. */
   #checkRead(operation: Operation, reply: string, staleFloor: number): number {
     const { argv, db, consistency, floor } = operation;
     const isStale = consistency.startsWith("stale");
@@ -522,14 +542,9 @@ export class Workload {
       return isMany ? `[${texts.join()}]` : texts[0];
     });
     if (found === undefined) {
-      const invariant = consistency === "stale"
-        ? "stale reads go forward"
-        : isStale
-        ? "stale reads are within their age"
-        : `linearizable (${consistency})`;
       const detail = `${argv.join(" ")} was answered ${reply.slice(0, 80)}, ` +
         `which was true at no position from ${from} to ${this.#oracle.commit}`;
-      this.#oracle.violate(invariant, detail);
+      this.#oracle.violate(readInvariant(consistency), detail);
       return 0;
     }
     if (!isStale) this.#saw(found);
@@ -565,6 +580,21 @@ export class Workload {
       return version !== undefined && version.expireAtMs !== Infinity;
     });
   }
+}
+
+function operationOf(
+  argv: readonly Bytes[],
+  db: number,
+  token: string,
+  consistency: Session["consistency"],
+): Operation {
+  return { argv, db, token, consistency, floor: 0, takenAt: 0 };
+}
+
+function readInvariant(consistency: Session["consistency"]): string {
+  if (consistency === "stale") return "stale reads go forward";
+  if (consistency.startsWith("stale")) return "stale reads are within their age";
+  return `linearizable (${consistency})`;
 }
 
 function valueText(versions: readonly Version[], at: Position): string {

@@ -1,38 +1,26 @@
-import type { NodeId, RaftCore, Ready } from "../../raft/types.ts";
-
-/** What the invariants about durability are checked against. */
-export interface DurableInvariantsOptions {
-  readonly id: NodeId;
-  readonly raft: RaftCore;
-  /** The term of an entry on this node's disk. */
-  readonly termAt: (index: number) => number | undefined;
-  readonly violate: (invariant: string, detail: string) => void;
-}
+import type { Ready } from "../../raft/types.ts";
+import { after, onReady } from "../hooks.ts";
+import type { InvariantOptions } from "./options.ts";
 
 /**
  * An entry counts as durable when its own write ends, not when the write of an earlier entry at its
  * index does: a truncation invalidates writes in progress.
  */
 export class DurableInvariants {
-  readonly #options: DurableInvariantsOptions;
+  readonly #options: InvariantOptions;
   /** The terms of the entries handed out to be written, as the log has them now. */
   readonly #terms = new Map<number, number>();
   #lastIndex = 0;
 
   /** Observes what comes out of the core. */
-  constructor(options: DurableInvariantsOptions) {
+  constructor(options: InvariantOptions) {
     this.#options = options;
     const { raft } = options;
-    const ready = raft.ready.bind(raft);
-    raft.ready = () => {
-      const made = ready();
-      if (made !== undefined) this.#take(made);
-      this.#judge();
-      return made;
-    };
+    onReady(raft, (ready) => this.#recordEntries(ready));
+    after(raft, "ready", () => this.#checkPersisted());
   }
 
-  #take({ entries, installSnapshot }: Ready): void {
+  #recordEntries({ entries, installSnapshot }: Ready): void {
     if (installSnapshot !== undefined) this.#terms.clear();
     for (const { index, term } of entries) {
       for (; this.#lastIndex > index; this.#lastIndex--) this.#terms.delete(this.#lastIndex);
@@ -41,7 +29,8 @@ export class DurableInvariants {
     }
   }
 
-  #judge(): void {
+  /** The last entry that the core counts as persisted must be on the disk, with its term. */
+  #checkPersisted(): void {
     const { id, raft, termAt, violate } = this.#options;
     const { persistedIndex } = raft.status();
     const term = this.#terms.get(persistedIndex);

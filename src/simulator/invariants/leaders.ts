@@ -1,17 +1,14 @@
-import type { Message, NodeId, RaftCore, RaftStatus, ShortLease } from "../../raft/types.ts";
+import type { Message, NodeId, RaftStatus, ShortLease } from "../../raft/types.ts";
+import { around, before, onReady } from "../hooks.ts";
+import type { InvariantOptions } from "./options.ts";
 
 /** What the invariants about a leader are checked against. */
-export interface LeaderInvariantsOptions {
-  readonly id: NodeId;
-  readonly raft: RaftCore;
+export interface LeaderInvariantsOptions extends InvariantOptions {
   readonly electionTimeoutMs: number;
-  /** The term of an entry on this node's disk. */
-  readonly termAt: (index: number) => number | undefined;
-  readonly violate: (invariant: string, detail: string) => void;
 }
 
 /** A leader without a quorum must step down within this many election timeouts, with a margin. */
-const TIMEOUTS = 3;
+const QUORUM_TIMEOUTS = 3;
 
 /** A transfer may take this many round trips to the farthest voter (docs/cluster.md). */
 const TRANSFER_ROUND_TRIPS = 5;
@@ -29,6 +26,7 @@ const ANSWERS: ReadonlySet<string> = new Set(["append_response", "heartbeat_resp
  */
 export class LeaderInvariants {
   readonly #options: LeaderInvariantsOptions;
+  /** When each node last sent any message. */
   readonly #heardMs = new Map<NodeId, number>();
   /** When each node last answered in the present term. */
   readonly #answeredMs = new Map<NodeId, number>();
@@ -49,8 +47,7 @@ export class LeaderInvariants {
   constructor(options: LeaderInvariantsOptions) {
     this.#options = options;
     const { raft, electionTimeoutMs } = options;
-    const step = raft.step.bind(raft);
-    raft.step = (message) => {
+    around(raft, "step", (step, message) => {
       this.#heardMs.set(message.from, this.#nowMs);
       step(message);
       const { term } = raft.status();
@@ -59,36 +56,34 @@ export class LeaderInvariants {
       if (message.term === term && ANSWERS.has(message.type)) {
         this.#answeredMs.set(message.from, this.#nowMs);
       }
-    };
-    const transferLeader = raft.transferLeader.bind(raft);
-    raft.transferLeader = (to) => {
+    });
+    before(raft, "transferLeader", () => {
       // The former transfer has ended since the last tick.
       if (raft.status().transferTarget === 0) this.#transferMs = Infinity;
-      return transferLeader(to);
-    };
-    const shortenLease = raft.shortenLease.bind(raft);
-    raft.shortenLease = (roundTripMs) => this.#shortLease = shortenLease(roundTripMs);
-    const ready = raft.ready.bind(raft);
-    raft.ready = () => {
-      const made = ready();
-      if (made !== undefined) this.#judgeHeartbeats(made.messages);
-      return made;
-    };
-    const tick = raft.tick.bind(raft);
-    raft.tick = (nowMs) => {
-      const before = raft.status();
+    });
+    around(raft, "shortenLease", (shorten, roundTripMs) => {
+      this.#shortLease = shorten(roundTripMs);
+      return this.#shortLease;
+    });
+    onReady(raft, ({ messages }) => this.#checkHeartbeats(messages));
+    around(raft, "tick", (tick, nowMs) => {
+      const previous = raft.status();
       tick(nowMs);
-      const after = raft.status();
-      this.#judgeEnd(before, after, nowMs);
+      const status = raft.status();
+      this.#checkStepDown(previous, status, nowMs);
+      // A node that was paused could not hear any answers.
       if (nowMs - this.#nowMs > electionTimeoutMs / 2) this.#sinceMs = nowMs;
       this.#nowMs = nowMs;
-      this.#judge(after);
-    };
+      this.#checkTransfer(status);
+      this.#checkCommit(status);
+      this.#checkLease(status);
+      this.#checkQuorum(status);
+    });
   }
 
-  #judge(status: RaftStatus): void {
+  /** A transfer of leadership must succeed or be aborted in time. */
+  #checkTransfer({ term, transferTarget, baseTimeoutMs }: RaftStatus): void {
     const { id, raft, violate } = this.#options;
-    const { role, term, configuration, transferTarget, baseTimeoutMs } = status;
     this.#transferMs = transferTarget === 0 ? Infinity : Math.min(this.#transferMs, this.#nowMs);
     // Allow for the distance to the target. The leader's own timeout covers only its nearest
     // majority.
@@ -96,13 +91,16 @@ export class LeaderInvariants {
     if (this.#nowMs - this.#transferMs > 2 * limitMs) {
       violate("a transfer ends", `node ${id} hands term ${term} over to ${transferTarget}`);
     }
-    this.#judgeCommit(status);
-    this.#judgeLease(status);
+  }
+
+  /** A leader must have heard from a quorum within the last `QUORUM_TIMEOUTS` election timeouts. */
+  #checkQuorum({ role, term, configuration, baseTimeoutMs }: RaftStatus): void {
+    const { id, violate } = this.#options;
     const halves = [configuration.voters, configuration.votersOutgoing];
     const leadership = role === "leader" ? `${term} ${halves.join("/")}` : "";
     if (leadership !== this.#leadership) this.#sinceMs = this.#nowMs;
     this.#leadership = leadership;
-    const fromMs = this.#nowMs - TIMEOUTS * baseTimeoutMs;
+    const fromMs = this.#nowMs - QUORUM_TIMEOUTS * baseTimeoutMs;
     if (role !== "leader" || this.#sinceMs > fromMs) return;
     const isHeard = (voter: NodeId) => voter === id || (this.#heardMs.get(voter) ?? 0) > fromMs;
     for (const voters of halves) {
@@ -114,7 +112,7 @@ export class LeaderInvariants {
   }
 
   /** A lease counts from when the confirmed round was sent (section 6.4.1 of the thesis). */
-  #judgeLease({ leaseValid, confirmedMs, term }: RaftStatus): void {
+  #checkLease({ leaseValid, confirmedMs, term }: RaftStatus): void {
     const { id, electionTimeoutMs, violate } = this.#options;
     const short = this.#shortLease;
     const timeoutMs = short?.term === term ? short.timeoutMs : electionTimeoutMs;
@@ -127,22 +125,23 @@ export class LeaderInvariants {
    * Heartbeats must carry the commit index. Otherwise a follower that missed an append would not
    * apply its entries until the next write.
    */
-  #judgeHeartbeats(messages: readonly Message[]): void {
+  #checkHeartbeats(messages: readonly Message[]): void {
     const heartbeats = messages.filter((message) => message.type === "heartbeat");
     if (heartbeats.length === 0) return;
     const { id, raft, violate } = this.#options;
-    const before = this.#atHeartbeat;
-    const now = this.#atHeartbeat = raft.status();
+    const previous = this.#atHeartbeat;
+    const now = raft.status();
+    this.#atHeartbeat = now;
     for (const { to, term, commit } of heartbeats) {
-      if (before?.term !== term) continue;
+      if (previous?.term !== term) continue;
       const matchIn = ({ peers }: RaftStatus) => peers.find((peer) => peer.id === to)?.match ?? 0;
-      if (commit >= Math.min(before.durableCommit, matchIn(before), matchIn(now))) continue;
+      if (commit >= Math.min(previous.durableCommit, matchIn(previous), matchIn(now))) continue;
       violate("a heartbeat carries the commit index", `node ${id} sends ${commit} to ${to}`);
     }
   }
 
   /** An entry of the leader's own term is committed when a quorum has it (figure 2). */
-  #judgeCommit(status: RaftStatus): void {
+  #checkCommit(status: RaftStatus): void {
     const { role, term, configuration, peers, persistedIndex, durableCommit: commit } = status;
     const { id, termAt, violate } = this.#options;
     // This runs at each tick, and an idle leader has committed all that any node has.
@@ -162,11 +161,11 @@ export class LeaderInvariants {
   }
 
   /** A leader steps down at a tick only if it does not hear a quorum any more. */
-  #judgeEnd(before: RaftStatus, { role, term }: RaftStatus, nowMs: number): void {
+  #checkStepDown(previous: RaftStatus, { role, term }: RaftStatus, nowMs: number): void {
     const { id, electionTimeoutMs, violate } = this.#options;
-    if (before.role !== "leader" || role === "leader" || before.term !== term) return;
+    if (previous.role !== "leader" || role === "leader" || previous.term !== term) return;
     const fromMs = nowMs - electionTimeoutMs / 2;
-    const { voters, votersOutgoing } = before.configuration;
+    const { voters, votersOutgoing } = previous.configuration;
     const isHeard = (voter: NodeId) => voter === id || (this.#answeredMs.get(voter) ?? 0) > fromMs;
     for (const half of [voters, votersOutgoing]) {
       if (half.length > 0 && half.filter(isHeard).length <= half.length / 2) return;

@@ -41,22 +41,23 @@ export function nodeRules(random: Prng, electionTimeoutMs: number): NodeRules {
       shortLeaseTimeoutMs: Math.round(0.55 * electionTimeoutMs),
       heartbeatMs: Math.floor(electionTimeoutMs / (4 + random.below(3))),
       inflightMax: 1 + random.below(4),
-      appendBytesMax: [1, 200 + random.below(2000), 1024 * 1024][random.below(3)],
+      appendBytesMax: random.pick([1, 200 + random.below(2000), 1024 * 1024]),
       uncommittedBytesMax: random.next() < 0.2 ? 4096 : 1024 * 1024,
     },
     cacheBytes: random.next() < 0.5 ? 2000 + random.below(8000) : 1024 * 1024,
     workLimits: {
-      stepsPerCheck: [16, 48, 1024][random.below(3)],
-      // Only `repeatedWords` exceeds this limit.
+      stepsPerCheck: random.pick([16, 48, 1024]),
+      // Only `repeatingScript` exceeds this limit.
       commandUnitsMax: 20_000,
     },
-    changesBytes: [400, 4000, 64 * 1024][random.below(3)],
+    changesBytes: random.pick([400, 4000, 64 * 1024]),
     logCacheBytes: random.next() < 0.5 ? 2000 : 1024 * 1024,
     logBytesMax: 4096 * (1 + random.below(12)),
     requestTimeoutMs: 300 + random.below(3000),
     logWriter: random.next() < 0.5 ? "inline" : "worker",
     pieceBytes: random.next() < 0.7 ? 16 : 400,
   } as const;
+  // The remainders of the random request timeout select the other settings, without more draws.
   const { requestTimeoutMs } = rules;
   // By default, an idle snapshot is kept for longer than any run lasts.
   const snapshotIdleMs = requestTimeoutMs % 3 === 0 ? 50 + requestTimeoutMs / 2 : undefined;

@@ -11,18 +11,19 @@ import { RAISE_NAME } from "../../server/cluster/state_versions.ts";
 import type { RaftGroup } from "../../server/group.ts";
 import { SEGMENTS_PER_ENTRY_MAX } from "../../server/writes/writes.ts";
 import { isOutdated, SINCE, STATE_VERSION_PREVIOUS } from "../../state_versions.ts";
+import { around, before, onReady } from "../hooks.ts";
+import type { InvariantOptions } from "./options.ts";
 
 /** What the invariants about a leader's proposals are checked against. */
-export interface ProposalInvariantsOptions {
-  readonly id: NodeId;
+export interface ProposalInvariantsOptions extends InvariantOptions {
   readonly group: RaftGroup;
   /** Called with the log time of each entry from version 2 of the state machine on. */
-  readonly dated: (logTimeMs: number) => void;
+  readonly onTimestamp: (logTimeMs: number) => void;
   /** The newest state machine version that a node has supported. */
-  readonly knownBy: (id: NodeId) => number;
-  readonly violate: (invariant: string, detail: string) => void;
+  readonly newestVersionOf: (id: NodeId) => number;
 }
 
+/** Above any term of a run, so that `index * TERMS + term` is a unique key. */
 const TERMS = 2 ** 22;
 
 /**
@@ -46,35 +47,24 @@ export class ProposalInvariants {
     this.#options = options;
     const { group } = options;
     const { raft, peers, writes } = group;
-    const receive = writes.receive.bind(writes);
-    writes.receive = (from, term, segment, inMemory) => {
-      this.#enter(raft.status().term);
+    before(writes, "receive", (from, term, segment) => {
+      this.#enterTerm(raft.status().term);
       if (term === this.#term) this.#receive(from, decodeSegment(segment));
-      receive(from, term, segment, inMemory);
-    };
-    const disconnected = peers.disconnected.bind(peers);
-    peers.disconnected = (id) => {
-      this.#due.delete(id);
-      disconnected(id);
-    };
-    const propose = raft.propose.bind(raft);
-    raft.propose = (data, local, inMemory) => {
-      this.#enter(raft.status().term);
+    });
+    before(peers, "disconnected", (id) => this.#due.delete(id));
+    around(raft, "propose", (propose, data, local, inMemory) => {
+      this.#enterTerm(raft.status().term);
       const proposed = propose(data, local, inMemory);
-      if (proposed.ok) this.#judge(data);
+      if (proposed.ok) this.#checkEntry(data);
       if (proposed.ok && local !== undefined) this.#open.add(keyOf(proposed));
       return proposed;
-    };
-    const ready = raft.ready.bind(raft);
-    raft.ready = () => {
-      const made = ready();
-      if (made !== undefined) this.#settle(made);
-      return made;
-    };
+    });
+    onReady(raft, (ready) => this.#checkOutcomes(ready));
   }
 
-  #settle({ committed, dropped, installSnapshot }: Ready): void {
-    const end = installSnapshot?.index ?? committed[committed.length - 1]?.index;
+  /** Each proposal up to the commit index must have been reported as committed or dropped. */
+  #checkOutcomes({ committed, dropped, installSnapshot }: Ready): void {
+    const end = installSnapshot?.index ?? committed.at(-1)?.index;
     for (const entry of dropped) this.#open.delete(keyOf(entry));
     if (this.#open.size === 0 || end === undefined) return;
     for (const entry of committed) if (entry.local !== undefined) this.#open.delete(keyOf(entry));
@@ -83,20 +73,20 @@ export class ProposalInvariants {
     for (const key of this.#open) {
       if (key >= (settled + 1) * TERMS) continue;
       this.#open.delete(key);
-      const what = `node ${this.#options.id} does not learn the outcome of its entry ${
-        Math.floor(key / TERMS)
-      }`;
+      const index = Math.floor(key / TERMS);
+      const what = `node ${this.#options.id} does not learn the outcome of its entry ${index}`;
       this.#options.violate("a proposer learns the outcome", what);
     }
   }
 
-  #enter(term: number): void {
+  #enterTerm(term: number): void {
     if (term === this.#term) return;
     this.#term = term;
     this.#received = new Set();
     this.#due = new Map();
   }
 
+  /** Records a forwarded segment. It is due if it continues the applied commands of its node. */
   #receive(from: NodeId, segment: Segment): void {
     this.#received.add(nameOf(segment));
     const { node, incarnation, firstSequence } = segment;
@@ -111,10 +101,10 @@ export class ProposalInvariants {
   }
 
   /** All members must support the version that the log is raised to. */
-  #judgeRaise(version: number): void {
-    const { group, knownBy, violate } = this.#options;
+  #checkRaise(version: number): void {
+    const { group, newestVersionOf, violate } = this.#options;
     for (const id of memberIds(group.raft.status().configuration)) {
-      if (Math.max(knownBy(id), STATE_VERSION_PREVIOUS) >= version) continue;
+      if (Math.max(newestVersionOf(id), STATE_VERSION_PREVIOUS) >= version) continue;
       violate(
         "the version is raised only if all members support it",
         `node ${id} does not know ${version}`,
@@ -122,8 +112,9 @@ export class ProposalInvariants {
     }
   }
 
-  #judge(data: Uint8Array): void {
-    const { id, group, dated, violate } = this.#options;
+  /** Checks the format, version and time of a proposed entry, and then its segments. */
+  #checkEntry(data: Uint8Array): void {
+    const { id, group, onTimestamp, violate } = this.#options;
     let batch: Batch;
     try {
       batch = decodeBatch(data);
@@ -136,10 +127,16 @@ export class ProposalInvariants {
     if (isOutdated(group.ops.applied) && !isRaise) {
       violate("a leader raises outdated data first", `node ${id} proposes another entry`);
     }
-    if (group.ops.applied.version >= SINCE.elapsedLogTime) dated(timeMs);
+    if (group.ops.applied.version >= SINCE.elapsedLogTime) onTimestamp(timeMs);
     for (const { argv } of segments.flatMap(({ commands }) => commands)) {
-      if (argv[0] === RAISE_NAME) this.#judgeRaise(Number(argv[1]));
+      if (argv[0] === RAISE_NAME) this.#checkRaise(Number(argv[1]));
     }
+    this.#checkSegments(segments);
+  }
+
+  /** An entry has only segments that were received in this term, and all that are due. */
+  #checkSegments(segments: readonly Segment[]): void {
+    const { id, violate } = this.#options;
     for (const segment of segments) {
       if (segment.node === id || segment.node === 0 || this.#received.has(nameOf(segment))) {
         continue;

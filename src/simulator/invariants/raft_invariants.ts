@@ -1,6 +1,7 @@
 import { encodeConfiguration } from "../../raft/membership.ts";
 import type { Configuration, Message, NodeId, RaftStatus } from "../../raft/types.ts";
 import type { ShadowLog } from "./shadow_log.ts";
+import type { Violation } from "../violation.ts";
 
 /** What the invariants are checked against. */
 export interface Known {
@@ -14,13 +15,16 @@ export interface Known {
   readonly isReplica: (id: NodeId) => boolean;
 }
 
-const LEADERS: ReadonlySet<Message["type"]> = new Set([
+const LEADER_MESSAGES: ReadonlySet<Message["type"]> = new Set([
   "append",
   "heartbeat",
   "install_snapshot",
   "timeout_now",
 ]);
 
+const ACKNOWLEDGED = "no more is acknowledged than was sent";
+
+/** The last index that a leader has sent to a follower in a term. */
 interface Sent {
   term: number;
   index: number;
@@ -40,29 +44,30 @@ export class Invariants {
     this.#known = known;
   }
 
-  /** What is wrong with a message, as [invariant, detail]. */
-  sending(message: Message): readonly [string, string] | undefined {
-    const { type, from, to } = message;
-    const what = `node ${from} to ${to}, ${type} of term ${message.term}`;
-    if (type === "append") this.#noteSent(message.from, to, message);
-    if (LEADERS.has(type) && this.#known.leaderOf(message.term) !== from) {
-      return ["only a leader sends a leader's messages", what];
+  /** Checks a message that a node is about to send. */
+  checkMessage(message: Message): Violation | undefined {
+    const { type, from, to, term } = message;
+    const detail = `node ${from} to ${to}, ${type} of term ${term}`;
+    const violation = (invariant: string, problem: string | undefined) =>
+      problem === undefined ? undefined : { invariant, detail: `${detail}: ${problem}` };
+
+    if (type === "append") this.#noteSent(from, to, message);
+    if (LEADER_MESSAGES.has(type) && this.#known.leaderOf(term) !== from) {
+      return { invariant: "only a leader sends a leader's messages", detail };
     }
     if ((type === "vote" || type === "vote_response") && this.#known.isReplica(from)) {
-      return ["a replica never votes", what];
+      return { invariant: "a replica never votes", detail };
     }
-    const problem = type === "vote_response" && message.granted && !message.preVote
-      ? this.#wrongVote(message.from, to, message.term)
-      : type === "append_response" && message.success
-      ? this.#wrongAck(from, to, message)
-      : type === "install_snapshot_response" && message.index > this.#known.commit()
-      ? `index ${message.index} is not committed`
-      : undefined;
-    if (problem === undefined) return undefined;
-    const invariant = type === "vote_response"
-      ? "votes go to complete logs"
-      : "no more is acknowledged than was sent";
-    return [invariant, `${what}: ${problem}`];
+    if (type === "vote_response" && message.granted && !message.preVote) {
+      return violation("votes go to complete logs", this.#wrongVote(from, to, term));
+    }
+    if (type === "append_response" && message.success) {
+      return violation(ACKNOWLEDGED, this.#wrongAck(from, to, message));
+    }
+    if (type === "install_snapshot_response" && message.index > this.#known.commit()) {
+      return violation(ACKNOWLEDGED, `index ${message.index} is not committed`);
+    }
+    return undefined;
   }
 
   #noteSent(
@@ -72,9 +77,8 @@ export class Invariants {
   ): void {
     const index = prevIndex + entries.length;
     const sent = this.#sent.get(`${from}/${to}`);
-    if (sent === undefined) this.#sent.set(`${from}/${to}`, { term, index });
-    else if (sent.term === term) sent.index = Math.max(sent.index, index);
-    else Object.assign(sent, { term, index });
+    if (sent?.term === term) sent.index = Math.max(sent.index, index);
+    else this.#sent.set(`${from}/${to}`, { term, index });
   }
 
   /** Section 5.4.1: a voter's log is not later than the log of its candidate. */
@@ -113,8 +117,8 @@ export class Invariants {
     return isThere ? undefined : `node ${id} counts ${persistedIndex} of ${lastTerm}: ${shadow}`;
   }
 
-  /** What is wrong with the status of a node. */
-  looking(status: RaftStatus): readonly [string, string] | undefined {
+  /** Checks a node's commit index, persisted index and members against its disk. */
+  checkStatus(status: RaftStatus): Violation | undefined {
     const { id, role, term, commit, lastIndex, lastTerm, configuration } = status;
     const before = this.#leading.get(id);
     if (role !== "leader") this.#leading.delete(id);
@@ -123,16 +127,21 @@ export class Invariants {
       const committed = this.#known.termAt(commit);
       if (committed !== undefined && committed !== term) {
         const what = `node ${id} leads ${term}, and counts copies of ${commit} of ${committed}`;
-        return ["a leader counts copies of its own term only", what];
+        return { invariant: "a leader counts copies of its own term only", detail: what };
       }
     }
     const shadow = this.#known.shadow(id);
     const undurable = this.#undurable(status, shadow);
-    if (undurable !== undefined) return ["what counts as durable is on the disk", undurable];
+    if (undurable !== undefined) {
+      return { invariant: "what counts as durable is on the disk", detail: undurable };
+    }
     if (shadow.lastIndex !== lastIndex || shadow.termAt(lastIndex) !== lastTerm) return undefined;
     const expected = shadow.configuration;
     if (expected === undefined || expected === configurationText(configuration)) return undefined;
-    return ["the latest members in the log are in effect", `node ${id} at ${lastIndex}`];
+    return {
+      invariant: "the latest members in the log are in effect",
+      detail: `node ${id} at ${lastIndex}`,
+    };
   }
 }
 

@@ -1,19 +1,12 @@
-import type {
-  Configuration,
-  Message,
-  NodeId,
-  RaftCore,
-  RaftStatus,
-  Ready,
-} from "../../raft/types.ts";
+import type { Configuration, Message, NodeId, RaftStatus, Ready } from "../../raft/types.ts";
 
 import type { RaftGroup } from "../../server/group.ts";
 import type { PeerLink } from "../../server/peer_link.ts";
+import { after, around, before, onReady } from "../hooks.ts";
+import type { InvariantOptions } from "./options.ts";
 
 /** What the invariants about reads are checked against. */
-export interface ReadInvariantsOptions {
-  readonly id: NodeId;
-  readonly raft: RaftCore;
+export interface ReadInvariantsOptions extends InvariantOptions {
   readonly group: RaftGroup;
   readonly link: PeerLink;
   /** The last index that any node has committed. */
@@ -22,7 +15,6 @@ export interface ReadInvariantsOptions {
   readonly areClocksFair: boolean;
   /** The status of a member; undefined while it does not run. */
   readonly statusOf: (id: NodeId) => RaftStatus | undefined;
-  readonly violate: (invariant: string, detail: string) => void;
 }
 
 /** A requested read index. */
@@ -58,65 +50,45 @@ export class ReadInvariants {
   constructor(options: ReadInvariantsOptions) {
     this.#options = options;
     const { raft, group, link } = options;
-    const readIndex = raft.readIndex.bind(raft);
-    raft.readIndex = (id) => {
-      this.#ask(id);
+    around(raft, "readIndex", (readIndex, id) => {
+      this.#recordRequest(id);
       const refusal = readIndex(id);
       if (refusal !== undefined) this.#asked.delete(id);
       return refusal;
-    };
-    const receive = group.peers.receiveReadRequest.bind(group.peers);
-    group.peers.receiveReadRequest = (from, id, byLease) => {
+    });
+    before(group.peers, "receiveReadRequest", (from, id, byLease) => {
       // The request may come a second time before the first is answered.
       const name = `${from} ${id}`;
       const commit = byLease && !options.areClocksFair ? 0 : options.commit();
       if (!this.#requested.has(name)) this.#requested.set(name, commit);
-      receive(from, id, byLease);
-    };
-    const answer = link.answerReadIndex.bind(link);
-    link.answerReadIndex = (to, id, index, term) => {
-      this.#judgeAnswer(`${to} ${id}`, index);
-      answer(to, id, index, term);
-    };
-    const step = raft.step.bind(raft);
-    raft.step = (message) => {
-      this.#hear(message);
-      step(message);
-    };
-    const ready = raft.ready.bind(raft);
-    raft.ready = () => {
-      const made = ready();
-      if (made !== undefined) this.#judge(made);
-      return made;
-    };
-    const tick = raft.tick.bind(raft);
-    raft.tick = (nowMs) => {
-      tick(nowMs);
-      if (options.areClocksFair) this.#judgeLease();
-    };
+    });
+    before(link, "answerReadIndex", (to, id, index) => this.#checkAnswer(`${to} ${id}`, index));
+    before(raft, "step", (message) => this.#recordAnswer(message));
+    onReady(raft, (ready) => this.#checkReady(ready));
+    if (options.areClocksFair) after(raft, "tick", () => this.#checkLease());
   }
 
-  #enter(term: number): void {
+  #enterTerm(term: number): void {
     if (term === this.#term) return;
     this.#term = term;
     this.#answered = new Map();
     this.#sentRound = 0;
   }
 
-  #ask(id: number): void {
+  #recordRequest(id: number): void {
     const { raft, commit } = this.#options;
     const { term } = raft.status();
-    this.#enter(term);
+    this.#enterTerm(term);
     const round = this.#sentRound;
     const answered = this.#answered;
     this.#asked.set(id, { round, commit: commit(), answered, isConfirmed: false });
   }
 
-  #hear(message: Message): void {
+  #recordAnswer(message: Message): void {
     const { type } = message;
     if (type !== "append_response" && type !== "heartbeat_response" && type !== "receipt") return;
     const { term, configuration } = this.#options.raft.status();
-    this.#enter(term);
+    this.#enterTerm(term);
     if (message.term !== this.#term) return;
     const before = this.#answered.get(message.from) ?? 0;
     this.#answered.set(message.from, Math.max(before, message.round));
@@ -125,12 +97,13 @@ export class ReadInvariants {
     }
   }
 
-  #judge({ messages, readStates, readsFailed, roleChange }: Ready): void {
+  /** Checks the confirmed and the failed reads, and records the rounds that are sent. */
+  #checkReady({ messages, readStates, readsFailed, roleChange }: Ready): void {
     this.#indexes = new Set(readStates.map(({ index }) => index));
     for (const { id, index } of readStates) {
       const asked = this.#asked.get(id);
       this.#asked.delete(id);
-      if (asked !== undefined) this.#judgeIndex(asked, index);
+      if (asked !== undefined) this.#checkIndex(asked, index);
     }
     for (const id of readsFailed) this.#asked.delete(id);
     if (roleChange !== undefined && roleChange.role !== "leader" && this.#asked.size > 0) {
@@ -140,13 +113,13 @@ export class ReadInvariants {
     for (const message of messages) {
       if (message.type === "timeout_now") this.#handedOverIn = message.term;
       if (message.type !== "append" && message.type !== "heartbeat") continue;
-      this.#enter(message.term);
+      this.#enterTerm(message.term);
       this.#sentRound = Math.max(this.#sentRound, message.round);
     }
   }
 
   /** Checks the answer to another node; -1: that node must ask again. */
-  #judgeAnswer(request: string, index: number): void {
+  #checkAnswer(request: string, index: number): void {
     const { id, raft, violate } = this.#options;
     const commit = this.#requested.get(request) ?? 0;
     this.#requested.delete(request);
@@ -158,6 +131,7 @@ export class ReadInvariants {
     violate("only a leader returns a read index, at or after the commit index", what);
   }
 
+  /** Whether a quorum has answered a round that was sent after the request. */
   #isAnswered({ round, answered }: Asked, { voters, votersOutgoing }: Configuration): boolean {
     const { id } = this.#options;
     const confirms = (voter: NodeId) => voter === id || (answered.get(voter) ?? 0) > round;
@@ -166,7 +140,8 @@ export class ReadInvariants {
     );
   }
 
-  #judgeIndex(asked: Asked, index: number): void {
+  /** A read index must cover all earlier commits, and a quorum must have confirmed it. */
+  #checkIndex(asked: Asked, index: number): void {
     const { id, violate, raft } = this.#options;
     const { round, commit, answered } = asked;
     if (index < commit) {
@@ -185,7 +160,7 @@ export class ReadInvariants {
    * While a lease is valid, no other node can have committed anything, because a quorum refuses to
    * vote. A stopped node counts as refusing, as it does for an election timeout after its start.
    */
-  #judgeLease(): void {
+  #checkLease(): void {
     const { id, raft, commit, violate, statusOf } = this.#options;
     const status = raft.status();
     if (!status.leaseValid) return;
@@ -203,7 +178,8 @@ export class ReadInvariants {
     const refuses = (voter: NodeId) => {
       if (voter === id) return true;
       const other = statusOf(voter);
-      if (other === undefined || !other.isSticky) return other === undefined;
+      if (other === undefined) return true;
+      if (!other.isSticky) return false;
       // An answer alone may have brought the node to a later term.
       return other.term <= status.term || (other.leader === 0 && other.votedFor === 0);
     };

@@ -1,5 +1,8 @@
+import type { Violate } from "../violation.ts";
+
 /** How much log time may fall behind at a change of leader: the longest delay of an entry. */
 const LOST_MS = 400;
+/** The error that log time may have at any moment. */
 const EXACT_MS = 25;
 /** A restart may move log time by this much: smaller changes are not persisted. */
 const RESTART_MS = 50;
@@ -22,16 +25,17 @@ export class TimeInvariants {
   drift = 0;
   /** The delay between regions. A node learns log time this much later, and may then lead. */
   distanceMs = 0;
-  readonly #violate: (invariant: string, detail: string) => void;
+  readonly #violate: Violate;
   #start: { readonly logTimeMs: number; readonly atMs: number } | undefined;
   /** Leaders of earlier terms have another log time. */
   #termMin = 0;
   #guessedIn = 0;
+  /** How far log time may be ahead of true time. */
   #gainedMs = EXACT_MS + RESTART_MS;
   /** The first entry of each term: a leader that nobody hears continues alongside its successor. */
   readonly #terms = new Map<number, Point>();
 
-  constructor(violate: (invariant: string, detail: string) => void) {
+  constructor(violate: Violate) {
     this.#violate = violate;
   }
 
@@ -60,7 +64,8 @@ export class TimeInvariants {
   /** The leader of `term` timestamps an entry, at the true time `atMs`. */
   dated(term: number, logTimeMs: number, atMs: number): void {
     if (term < this.#termMin) return;
-    const start = this.#start ??= { logTimeMs, atMs };
+    this.#start ??= { logTimeMs, atMs };
+    const start = this.#start;
     const behindMs = atMs - start.atMs - (logTimeMs - start.logTimeMs);
     const known = this.#terms.get(term);
     if (known === undefined) this.#terms.set(term, { atMs, behindMs });

@@ -10,7 +10,7 @@ export function simConfig(
 ): Omit<ServeConfig, "commandMemoryBytes"> {
   return {
     dataDirectory: "",
-    host: host,
+    host,
     port: 0,
     httpPort: "off",
     peerPort,

@@ -28,25 +28,20 @@ const PLACES: ReadonlySet<string> = new Set([
 /** Damages a row of state.db so that the node can detect it. Returns what was done, if anything. */
 export function damageState({ state }: MemoryMachine, random: Prng): string | undefined {
   if (state === undefined) return undefined;
-  const table = pick(random.next() < 0.7 ? ["keys", "page"] : tablesIn(state), random);
+  const table = random.pick(random.next() < 0.7 ? ["keys", "page"] : tablesIn(state));
   // A node can detect a lost write by itself only for a new page. See `loseWrite` for the others.
-  const fault = pick(FAULTS.filter((each) => each !== "lost write" || table === "page"), random);
+  const fault = random.pick(FAULTS.filter((each) => each !== "lost write" || table === "page"));
   const rows = state.prepare(`SELECT rowid AS row_id FROM ${table}`).all();
-  return damageRow(
-      state,
-      { table, by: "rowid", ids: rows.map(({ row_id }) => row_id) },
-      fault,
-      random,
-    )
-    ? `${fault} in state.db`
-    : undefined;
+  const ids = rows.map(({ row_id }) => row_id);
+  const isDamaged = damageRow(state, { table, by: "rowid", ids }, fault, random);
+  return isDamaged ? `${fault} in state.db` : undefined;
 }
 
 /** Damages a row of the log or of its meta table. */
 export function damageLog({ logsInUse }: MemoryMachine, random: Prng): string | undefined {
   if (logsInUse.length === 0) return undefined;
-  const { raw } = pick(logsInUse, random);
-  const fault = pick(FAULTS, random);
+  const { raw } = random.pick(logsInUse);
+  const fault = random.pick(FAULTS);
   const [table, by] = fault !== "lost write" && random.next() < 0.3
     ? ["meta", "key"]
     : ["log", "first"];
@@ -60,7 +55,7 @@ export function damageLog({ logsInUse }: MemoryMachine, random: Prng): string | 
 export function damageRecord({ disk }: MemoryMachine, random: Prng): string | undefined {
   const files = [...disk.names].filter(([path]) => /\/(members|verify|founding)\.json$/.test(path));
   if (files.length === 0) return undefined;
-  const [, inode] = pick(files, random);
+  const [, inode] = random.pick(files);
   inode.bytes = new Uint8Array(withBitChanged(inode.bytes, random) as Uint8Array);
   inode.durable = inode.bytes.slice();
   return "changed bit in a small file";
@@ -75,10 +70,11 @@ export function loseWrite({ state }: MemoryMachine, random: Prng): boolean {
   const rows = keys.select(
     "WHERE owner IS NULL AND due_at_ms IS NULL AND slot IN (SELECT slot FROM database)",
   );
-  if (rows.length > 0) keys.put(...keys.valuesOf({ ...pick(rows, random), value: "stale" }));
+  if (rows.length > 0) keys.put(...keys.valuesOf({ ...random.pick(rows), value: "stale" }));
   return rows.length > 0;
 }
 
+/** Damages one of the rows whose column `by` has one of `ids`. Returns false if there is none. */
 function damageRow(
   sql: SqlDatabase,
   { table, by, ids }: { table: string; by: string; ids: readonly SqlValue[] },
@@ -86,19 +82,21 @@ function damageRow(
   random: Prng,
 ): boolean {
   if (ids.length === 0) return false;
-  const id = pick(ids, random);
+  const id = random.pick(ids);
   const where = `WHERE ${by} = ?`;
   if (fault === "lost write") return sql.prepare(`DELETE FROM ${table} ${where}`).run(id) > 0;
   const read = sql.prepare(`SELECT * FROM ${table} ${where}`);
-  const [row, other] = [read.get(id), read.get(pick(ids, random))] as SqlRow[];
+  const [row, other] = [read.get(id), read.get(random.pick(ids))] as SqlRow[];
   const columns = Object.keys(row).filter((name) => !PLACES.has(name));
-  for (const name of fault === "changed bit" ? [pickBySize(row, columns, random)] : columns) {
-    const value = fault === "misdirected write"
-      ? other[name]
-      : fault === "zeroed block"
-      ? zeroed(row[name])
-      : withBitChanged(row[name], random);
+  const update = (name: string, value: SqlValue) =>
     sql.prepare(`UPDATE ${table} SET ${name} = ? ${where}`).run(value, id);
+  if (fault === "changed bit") {
+    const name = pickBySize(row, columns, random);
+    update(name, withBitChanged(row[name], random));
+  } else {
+    for (const name of columns) {
+      update(name, fault === "zeroed block" ? zeroed(row[name]) : other[name]);
+    }
   }
   return true;
 }
@@ -125,8 +123,4 @@ function pickBySize(row: SqlRow, columns: readonly string[], random: Prng): stri
   });
   let at = random.below(sizes.reduce((sum, size) => sum + size));
   return columns[sizes.findIndex((size) => (at -= size) < 0)];
-}
-
-function pick<T>(items: readonly T[], random: Prng): T {
-  return items[random.below(items.length)];
 }

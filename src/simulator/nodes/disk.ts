@@ -45,7 +45,7 @@ export class SimDisk implements Disk {
 
   /** Unsynced data are lost. A file may keep a part of its unsynced end, or only its length. */
   losePower(): void {
-    for (const path of [...this.names.keys()]) this.names.delete(path);
+    this.names.clear();
     for (const [path, inode] of this.#durableNames) this.names.set(path, inode);
     for (const inode of new Set(this.names.values())) {
       if (inode.database !== undefined) {
@@ -92,7 +92,8 @@ export class SimDisk implements Disk {
       else names.set(path, inode);
     }
     if (inode !== undefined) {
-      [inode.bytes, inode.durable] = [inode.bytes.slice(), inode.bytes.slice()];
+      inode.bytes = inode.bytes.slice();
+      inode.durable = inode.bytes.slice();
     }
   }
 
@@ -128,9 +129,9 @@ export class SimDisk implements Disk {
 
   read(fd: number, into: Uint8Array, offset: number, length: number, position: number): number {
     const { bytes } = this.#inode(fd);
-    const piece = bytes.subarray(position, position + length);
-    into.set(piece, offset);
-    return piece.length;
+    const chunk = bytes.subarray(position, position + length);
+    into.set(chunk, offset);
+    return chunk.length;
   }
 
   write(fd: number, from: Uint8Array, offset: number, length: number, position: number): number {

@@ -1,14 +1,15 @@
 import type { MemoryMachine } from "./machine.ts";
 import { dump } from "./sqlite.ts";
+import type { Inode } from "./disk.ts";
 
 /** The bytes of files, by path. */
 export type FileCopies = ReadonlyMap<string, Uint8Array>;
 
 /** Copies the files of a machine whose process has ended. */
 export function copyFiles({ disk }: MemoryMachine): FileCopies {
-  return new Map([...disk.names].map((
-    [path, { bytes, database }],
-  ) => [path, database === undefined ? bytes.slice() : dump(database.raw, 0)]));
+  const bytesOf = ({ bytes, database }: Inode) =>
+    database === undefined ? bytes.slice() : dump(database.raw, 0);
+  return new Map([...disk.names].map(([path, inode]) => [path, bytesOf(inode)]));
 }
 
 /** Restores the files that match `paths` from their copies, and deletes those without a copy. */

@@ -127,9 +127,8 @@ export class MemoryMachine implements Machine, DiskFaults {
       stateFile: ({ path }) => simStateFile(this, path, process.clock),
       scanState: async ({ statePath, withDigest, control }) => {
         // Another connection sees nothing of a transaction in progress.
-        do await sleep(process.clock, 1); while (
-          this.disk.names.get(statePath)?.database?.isInside
-        );
+        const isInTransaction = () => this.disk.names.get(statePath)?.database?.isInside;
+        do await sleep(process.clock, 1); while (isInTransaction());
         new ScanControl(control).advance(0);
         const result = scanState(this.state!, { withDigest });
         await sleep(process.clock, this.random() * 30);

@@ -9,6 +9,7 @@ export const SCARCE_STEP_BYTES = 16;
 const FREE_BYTES = [128 * 2 ** 20, 30 * 2 ** 20];
 const PERIOD_MS = 40;
 
+/** True for seeds 64 to 127, 320 to 383 and so on. */
 export function hasScarceMemory(seed: number): boolean {
   return Math.floor(seed / 64) % 4 === 1;
 }

@@ -6,7 +6,7 @@ import type { Net, PeerListener, PeerSocket } from "../../transport/net.ts";
 import type { Scheduler } from "../scheduler.ts";
 import type { Process } from "../process.ts";
 import type { ThinLinks } from "./thin_links.ts";
-import { WAITING_WORDS } from "../workload/free_databases.ts";
+import { BLOCKING_NAMES } from "../workload/free_databases.ts";
 
 /** How a network treats what is sent; shares are probabilities. */
 export interface NetRules {
@@ -24,7 +24,7 @@ export interface NetRules {
 }
 
 /** Self-contained frames, which may be lost, duplicated or reordered, unlike with TCP. */
-const FREE_FRAMES: ReadonlySet<number> = new Set([
+const UNORDERED_FRAMES: ReadonlySet<number> = new Set([
   FRAME.raft,
   FRAME.forward,
   FRAME.readRequest,
@@ -34,7 +34,7 @@ const FREE_FRAMES: ReadonlySet<number> = new Set([
 ]);
 /** Rare messages have more faults: install_snapshot, its answer, timeout_now. */
 const RARE_TYPE_MIN = 6;
-const RARE_FAULTS = 6;
+const RARE_FAULT_FACTOR = 6;
 /** Share of the duplicated frames that arrive several terms later. */
 const LATE_SHARE = 0.1;
 const LATE_MS_MAX = 3000;
@@ -105,6 +105,16 @@ export class SimNetwork {
     this.#cuts.add(`${from}>${to}`);
   }
 
+  /** Cuts both directions between each of `some` machines and each of the `others`. */
+  partition(some: readonly Host[], others: readonly Host[]): void {
+    for (const a of some) {
+      for (const b of others) {
+        this.cut(a.name, b.name);
+        this.cut(b.name, a.name);
+      }
+    }
+  }
+
   /** Adds to the latency of one direction. */
   slow(from: string, to: string, addedMs: number): void {
     this.#slow.set(`${from}>${to}`, addedMs);
@@ -148,7 +158,7 @@ export class SimNetwork {
     // Do not replay a blocking command: it would wait forever for a client that is gone. With real
     // TCP this cannot happen.
     const sent = Buffer.from(before.bytes);
-    return WAITING_WORDS.some((word) => sent.includes(word)) ? undefined : before.bytes;
+    return BLOCKING_NAMES.some((word) => sent.includes(word)) ? undefined : before.bytes;
   }
 
   latencyMs(from: string, to: string): number {
@@ -198,6 +208,10 @@ export class SimNetwork {
   }
 }
 
+interface Host {
+  readonly name: string;
+}
+
 interface Listener {
   readonly process: Process;
   readonly accept: (socket: PeerSocket) => void;
@@ -226,15 +240,17 @@ export class SimSocket implements PeerSocket {
   readonly remotePort = 1;
   writableLength = 0;
   other: SimSocket | undefined;
-  /** When the last sent frame arrives. Only free frames may overtake it. */
+  /** When the last sent frame arrives. Only unordered frames may overtake it. */
   arrivalMs = 0;
   /** The same for frames that must not be overtaken. */
   #strictMs = 0;
   readonly #net: SimNetwork;
   readonly #process: Process;
   /** The first part of a frame. */
-  #begun: Uint8Array = NOTHING;
-  #early: Uint8Array[] = [];
+  #partialFrame: Uint8Array = NOTHING;
+  /** Frames that were written before the connection was established. */
+  #beforeConnect: Uint8Array[] = [];
+  /** Frames that wait for a partition to heal. */
   #held: Uint8Array[] | undefined;
   /** Bytes that have arrived, but were not read yet. */
   #unread: Buffer = NOTHING;
@@ -261,8 +277,8 @@ export class SimSocket implements PeerSocket {
 
   /** The other end is connected: sends what was written before. */
   connected(): void {
-    const early = this.#early;
-    this.#early = [];
+    const early = this.#beforeConnect;
+    this.#beforeConnect = [];
     for (const bytes of early) this.#send(bytes);
   }
 
@@ -272,12 +288,14 @@ export class SimSocket implements PeerSocket {
   write(bytes: Uint8Array): void {
     if (this.#isOver || !this.#process.isAlive) return;
     this.writableLength += bytes.length;
-    const frame = this.#begun.length === 0 ? bytes : Buffer.concat([this.#begun, bytes]);
+    const frame = this.#partialFrame.length === 0
+      ? bytes
+      : Buffer.concat([this.#partialFrame, bytes]);
     const length = new DataView(frame.buffer, frame.byteOffset).getUint32(0);
     const isWhole = frame.length >= FRAME_TYPE_AT + length;
-    this.#begun = isWhole ? NOTHING : frame;
+    this.#partialFrame = isWhole ? NOTHING : frame;
     if (!isWhole) return;
-    if (this.other === undefined) this.#early.push(frame);
+    if (this.other === undefined) this.#beforeConnect.push(frame);
     else this.#send(frame);
   }
 
@@ -329,21 +347,20 @@ export class SimSocket implements PeerSocket {
     return this.#net.latencyMs(this.#process.host, this.remoteAddress);
   }
 
+  /** Sends a whole frame, with the faults that the rules of the network draw for it. */
   #send(bytes: Uint8Array): void {
     const net = this.#net;
     const { random, rules } = net;
     net.frames++;
-    if (net.isCut(this.#process.host, this.remoteAddress)) return this.#hold(bytes);
-    if (this.#held !== undefined) {
-      this.#held.push(bytes);
-      return;
+    if (this.#held !== undefined || net.isCut(this.#process.host, this.remoteAddress)) {
+      return this.#hold(bytes);
     }
     if (net.thinLinks !== undefined) return this.#sendInPackets(bytes, net.thinLinks);
     if (random.next() < rules.breakShare) return this.#breakLater();
     const arrivalMs = this.#process.sendMs + this.#latencyMs();
-    if (FREE_FRAMES.has(bytes[FRAME_TYPE_AT])) {
-      const rareness = isRare(bytes) ? RARE_FAULTS : 1;
-      if (random.next() < rules.loseShare * rareness) {
+    if (UNORDERED_FRAMES.has(bytes[FRAME_TYPE_AT])) {
+      const faultFactor = isRare(bytes) ? RARE_FAULT_FACTOR : 1;
+      if (random.next() < rules.loseShare * faultFactor) {
         this.writableLength -= bytes.length;
         return;
       }
@@ -352,8 +369,8 @@ export class SimSocket implements PeerSocket {
         const echo = net.echoOf(this.#process, this.remoteAddress, bytes);
         if (echo !== undefined) this.#deliver(echo, freeMs + random.next() * ECHO_MS_MAX, false);
       }
-      if (random.next() < rules.duplicateShare * rareness) {
-        const isLate = random.next() < LATE_SHARE * rareness;
+      if (random.next() < rules.duplicateShare * faultFactor) {
+        const isLate = random.next() < LATE_SHARE * faultFactor;
         const lateMs = random.next() * (isLate ? LATE_MS_MAX : 50);
         this.#deliver(bytes.slice(), freeMs + lateMs, false);
       }
@@ -402,22 +419,23 @@ export class SimSocket implements PeerSocket {
     });
   }
 
+  /** `isCounted`: the bytes are a part of `writableLength`, unlike a duplicate. */
   #deliver(bytes: Uint8Array, arrivalMs: number, isCounted: boolean): void {
     this.#net.scheduler.at(arrivalMs, () => {
       if (isCounted) this.writableLength -= bytes.length;
       const { other } = this;
       if (other === undefined) return;
-      if (other.#isOver) return this.#reset(other);
+      if (other.#isOver) return this.#resetIfRestarted(other);
       // A new cut swallows what is in transit.
       if (this.#net.isCut(this.#process.host, this.remoteAddress)) {
-        return FREE_FRAMES.has(bytes[FRAME_TYPE_AT]) ? undefined : this.#breakLater();
+        return UNORDERED_FRAMES.has(bytes[FRAME_TYPE_AT]) ? undefined : this.#breakLater();
       }
       other.#process.enter(() => other.#receive(bytes));
     });
   }
 
   /** A restarted machine does not know its former connections. */
-  #reset(other: SimSocket): void {
+  #resetIfRestarted(other: SimSocket): void {
     if (this.#isOver || other.#process.isAlive || !this.#net.isUp(this.remoteAddress)) return;
     this.#breakLater();
   }

@@ -27,6 +27,7 @@ import type { World } from "../world.ts";
 import { SimPageLoader, SLOW_CACHE_BYTES } from "./page_loader.ts";
 import { sleep } from "../../base/clock.ts";
 import { SCARCE_STEP_BYTES, scarceProcess, simPlan } from "./memory.ts";
+import { before } from "../hooks.ts";
 
 export interface SimNodeOptions {
   readonly number: number;
@@ -48,7 +49,8 @@ const SILENCE_MS_MIN = 2000;
 /** Time for work in progress when a process is asked to stop. */
 const STOP_MS_MAX = 50;
 const HANDOVER_MS = 2000;
-const LIMITS = "2:maxmemory=3000,policy=allkeys-lru 3:maxmemory=2000,policy=allkeys-random";
+const EVICTION_LIMITS =
+  "2:maxmemory=3000,policy=allkeys-lru 3:maxmemory=2000,policy=allkeys-random";
 const STOPPED = "stopped";
 const LOG_FILE = /^log.*\.db$/;
 
@@ -73,7 +75,7 @@ export class SimNode {
   /** Processes that start before this time are of the previous release. */
   upgradedAtMs = 0;
   /** The newest state machine version that its process supports. */
-  knows = STATE_VERSION_NEWEST;
+  newestVersion = STATE_VERSION_NEWEST;
   /** The node is not restarted by itself. */
   isRetired = false;
   /** When each node was last heard from. */
@@ -108,16 +110,21 @@ export class SimNode {
       host: this.name,
       real,
       random: this.#random,
-      entropy: { bytes: (count: number) => this.#bytes(count) },
+      entropy: { bytes: (count: number) => this.#randomBytes(count) },
       die: (isPowerLost: boolean) => this.crash(isPowerLost, "amid a write"),
     };
     this.machine = isOnFiles ? new RealMachine(machineOptions) : new MemoryMachine(machineOptions);
     world.nodes.push(this);
   }
 
+  /** The latest of `ids`, even if its process does not run; 0 if it has none. */
+  get lastId(): number {
+    return this.ids.at(-1) ?? 0;
+  }
+
   /** Whether its disk has an identity, even if its process does not run. */
   get hasIdentity(): boolean {
-    return (this.ids[this.ids.length - 1] ?? 0) !== 0;
+    return this.lastId !== 0;
   }
 
   get address(): string {
@@ -173,7 +180,7 @@ export class SimNode {
     this.core = undefined;
     this.storage = undefined;
     this.#isStopping = this.#isClosing = false;
-    this.knows = world.scheduler.nowMs < this.upgradedAtMs
+    this.newestVersion = world.scheduler.nowMs < this.upgradedAtMs
       ? STATE_VERSION_PREVIOUS
       : STATE_VERSION_NEWEST;
     world.note(`${this.name} starts`);
@@ -202,7 +209,12 @@ export class SimNode {
     Object.assign(this.machine.rules, { crashIn: Infinity, failIn: Infinity });
     this.core = undefined;
     this.storage = undefined;
-    world.crashed(this);
+    world.onCrash(this);
+  }
+
+  /** Breaks all connections to other nodes, while the process lives. */
+  resetConnections(): void {
+    for (const socket of this.process?.sockets ?? []) socket.reset();
   }
 
   /** A planned stop: hands over leadership, and closes connections between two commands. */
@@ -248,6 +260,7 @@ export class SimNode {
     this.ids.push(0);
   }
 
+  /** Repairs the damage that ended the last process, and then boots. */
   #repair(process: Process, damage: Damage): void {
     const { world } = this.#options;
     const { path, outside } = this.machine.storageOptions(process);
@@ -275,6 +288,7 @@ export class SimNode {
     }).catch((error) => this.#threw(process, error));
   }
 
+  /** Opens the storage, builds the node, and lets it find its identity if it has none. */
   #boot(process: Process): void {
     const { world, rules } = this.#options;
     const { path, outside } = this.machine.storageOptions(process);
@@ -309,7 +323,7 @@ export class SimNode {
       storage,
       outside: {
         clock: process.clock,
-        entropy: { bytes: (count) => this.#bytes(count) },
+        entropy: { bytes: (count) => this.#randomBytes(count) },
         net: world.network.of(process),
         names: world.names,
         schedule: (turn) => {
@@ -324,12 +338,12 @@ export class SimNode {
       logBytesMax: rules.logBytesMax,
       snapshotIdleMs: rules.snapshotIdleMs,
       pieceBytes: rules.pieceBytes,
-      stateVersion: this.knows,
+      stateVersion: this.newestVersion,
       backups: world.backups?.of(process),
     });
     this.core = core;
-    world.settle(this, storage);
-    if (storage.log.identity === undefined) this.#watchSettling(storage);
+    world.giveIdentity(this, storage);
+    if (storage.log.identity === undefined) this.#watchFirstIdentity(storage);
     const run = () => this.#run(process, core, storage);
     core.cluster.listen()
       .then(() => storage.log.identity === undefined ? core.cluster.findIdentity() : undefined)
@@ -338,27 +352,24 @@ export class SimNode {
   }
 
   /** Reports the first write of a node's identity, so that a crash can be aimed at it. */
-  #watchSettling({ log }: NodeStorage): void {
+  #watchFirstIdentity({ log }: NodeStorage): void {
     const { world } = this.#options;
-    const reset = log.reset.bind(log);
-    log.reset = (snapshot) => {
+    before(log, "reset", () => {
       if (log.lastIndex === 0) world.onEvent(this, SETTLES);
-      reset(snapshot);
-    };
-    const setIdentity = log.setIdentity.bind(log);
-    log.setIdentity = (identity) => {
+    });
+    before(log, "setIdentity", () => {
       if (log.identity === undefined) world.onEvent(this, SETTLES);
-      setIdentity(identity);
-    };
+    });
   }
 
+  /** Checks what the node has found on its disk, and starts its server. */
   #run(process: Process, core: NodeCore, storage: NodeStorage): void {
     if (!process.isAlive || storage.log.identity === undefined) return;
     const { world } = this.#options;
     const { nodeId } = storage.log.identity;
     if (!this.ids.includes(nodeId)) this.ids.push(nodeId);
     if (nodeId > JOINED_ID_BASE) world.oracle.joined(nodeId);
-    world.knows.set(nodeId, this.knows);
+    world.newestVersions.set(nodeId, this.newestVersion);
     world.oracle.opened(
       nodeId,
       shadowOf(storage),
@@ -371,7 +382,7 @@ export class SimNode {
     world.checkState(this, "found at a start");
     const config = new ConfigStore({
       "repl-backlog-size": "16384",
-      db: world.evicts ? LIMITS : "",
+      db: world.evicts ? EVICTION_LIMITS : "",
     });
     core.run({
       config,
@@ -381,6 +392,7 @@ export class SimNode {
     world.note(`${this.name} runs as node ${nodeId}, applied ${index}`);
   }
 
+  /** An error ends the process. It is a violation unless an injected fault explains it. */
   #threw(process: Process, error: unknown): void {
     if (!process.isAlive || error instanceof ProcessDied) return;
     const { world } = this.#options;
@@ -412,7 +424,7 @@ export class SimNode {
     return { boot: String(this.#boots), ms };
   }
 
-  #bytes(count: number): Uint8Array {
+  #randomBytes(count: number): Uint8Array {
     const bytes = new Uint8Array(count);
     for (let i = 0; i < count; i++) bytes[i] = this.#entropy.nextUint32() >>> 24;
     return bytes;
@@ -435,7 +447,7 @@ export class SimNode {
   }
 
   /** Checks that a connection is closed for silence only if no messages arrived on it. */
-  #judgeEnd(other: unknown, reason: unknown): void {
+  #checkDisconnect(other: unknown, reason: unknown): void {
     const { world } = this.#options;
     const silentMs = world.scheduler.nowMs - (this.heardMs.get(other as number) ?? 0);
     if (reason !== "it does not respond" || silentMs > SILENCE_MS_MIN) return;
@@ -444,7 +456,7 @@ export class SimNode {
   }
 
   /** Checks that an ID that the leader removes as lost is not in use by a running machine. */
-  #judgeReplaced(lost: unknown): void {
+  #checkReplaced(lost: unknown): void {
     const { world } = this.#options;
     const node = world.nodes.find(({ id }) => id !== 0 && id === lost);
     if (node === undefined) return;
@@ -455,12 +467,12 @@ export class SimNode {
   #logger(): Logger {
     const { world } = this.#options;
     const note: Logger["info"] = (message, fields) => {
-      world.counted(this, message);
+      world.logged(this, message);
       if (typeof fields?.thrown === "string" && !fields.thrown.includes(PLANTED)) {
         world.oracle.violate("no command throws", `${this.name}: ${fields.thrown}`);
       }
-      if (message === "disconnected") this.#judgeEnd(fields?.node, fields?.reason);
-      if (message === "replaced by a new node at its address") this.#judgeReplaced(fields?.node);
+      if (message === "disconnected") this.#checkDisconnect(fields?.node, fields?.reason);
+      if (message === "replaced by a new node at its address") this.#checkReplaced(fields?.node);
       if (world.trace.isFull) {
         // Engines build stacks differently from run to run.
         const shown = JSON.stringify(
@@ -478,12 +490,9 @@ export const PLANTED = "a planted defect";
 
 /** Makes commands that write a certain key throw, after a part of their work. */
 export function plantDefect({ metadata }: NodeStorage): void {
-  const { recorder } = metadata.changes;
-  const touch = recorder.touch.bind(recorder);
-  recorder.touch = (kind, db, key) => {
+  before(metadata.changes.recorder, "touch", (_kind, _db, key) => {
     if (key === DEFECT_KEY) throw new TypeError(PLANTED);
-    touch(kind, db, key);
-  };
+  });
 }
 
 /** The content of a log store, read from it. */

@@ -50,7 +50,7 @@ export class MemoryDatabase {
   readonly #statements = new Map<string, SqlStatement>();
   /** Commits wait in an outer transaction until they are synced. */
   isNormal = false;
-  #isOuter = false;
+  #hasOuterTransaction = false;
   /** Whether a transaction is in progress. */
   isInside = false;
   /** Whether everything committed before the present transaction is synced. */
@@ -73,17 +73,17 @@ export class MemoryDatabase {
   }
 
   begin(): void {
-    if (this.isNormal && !this.#isOuter) {
+    if (this.isNormal && !this.#hasOuterTransaction) {
       this.#run("BEGIN");
-      this.#isOuter = true;
+      this.#hasOuterTransaction = true;
     }
     this.#run(this.isNormal ? "SAVEPOINT inside" : "BEGIN IMMEDIATE");
     this.isInside = true;
   }
 
   commit(): void {
-    this.#fail("commit");
-    this.#end();
+    this.#injectFault("commit");
+    this.#endTransaction();
     this.faults.after("commit");
   }
 
@@ -93,9 +93,9 @@ export class MemoryDatabase {
   }
 
   /** Runs one statement that changes data and is its own transaction. */
-  alone<T>(run: () => T): T {
+  autocommit<T>(run: () => T): T {
     if (this.isInside) return run();
-    this.#fail("commit");
+    this.#injectFault("commit");
     this.begin();
     let result: T;
     try {
@@ -104,27 +104,27 @@ export class MemoryDatabase {
       this.#rollback();
       throw error;
     }
-    this.#end();
+    this.#endTransaction();
     this.faults.after("commit");
     return result;
   }
 
   /** Makes everything committed durable. */
   sync(): void {
-    if (!this.#isOuter) return;
+    if (!this.#hasOuterTransaction) return;
     if (this.isInside) {
       this.#isSyncedBefore = true;
       return;
     }
     this.#run("COMMIT");
-    this.#isOuter = this.#isSyncedBefore = false;
+    this.#hasOuterTransaction = this.#isSyncedBefore = false;
   }
 
   losePower(): void {
     if (this.isInside) this.#rollback();
     if (this.#isSyncedBefore) this.sync();
-    if (this.#isOuter) this.#run("ROLLBACK");
-    this.#isOuter = this.#isSyncedBefore = false;
+    if (this.#hasOuterTransaction) this.#run("ROLLBACK");
+    this.#hasOuterTransaction = this.#isSyncedBefore = false;
   }
 
   killed(): void {
@@ -137,12 +137,12 @@ export class MemoryDatabase {
   }
 
   /** Fails before anything is written, or at the fsync after it. */
-  #fail(operation: string): void {
+  #injectFault(operation: string): void {
     if (this.faults.isFull) throw new SqliteError("database or disk is full", "SQLITE_FULL");
     this.faults.before(operation);
   }
 
-  #end(): void {
+  #endTransaction(): void {
     this.#run(this.isNormal ? "RELEASE inside" : "COMMIT");
     this.isInside = false;
     const isFirst = this.#commits++ === 0;
@@ -198,7 +198,7 @@ class Connection implements SqlDatabase {
       this.prepare(sql).run();
       return;
     }
-    this.#database.alone(() => this.#database.raw.exec(sql));
+    this.#database.autocommit(() => this.#database.raw.exec(sql));
   }
 
   prepare(sql: string): SqlStatement {
@@ -207,7 +207,7 @@ class Connection implements SqlDatabase {
       this.#machine.checkAlive(this.#generation);
       return run(params);
     };
-    const special = this.#special(sql);
+    const special = this.#simulated(sql);
     if (special !== undefined) {
       const run = checked(special);
       return {
@@ -225,7 +225,7 @@ class Connection implements SqlDatabase {
     const isOfData = / FROM (keys|page|log) /.test(sql);
     return {
       run: checked((params) =>
-        isChange ? database.alone(() => raw.run(...params)) : raw.run(...params)
+        isChange ? database.autocommit(() => raw.run(...params)) : raw.run(...params)
       ),
       get: checked((params) => {
         if (isOfData) this.#machine.beforeRead?.(this.path);
@@ -244,7 +244,7 @@ class Connection implements SqlDatabase {
   }
 
   /** Statements that are simulated instead of run by SQLite. */
-  #special(sql: string): ((params: SqlValue[]) => SqlRow | undefined) | undefined {
+  #simulated(sql: string): ((params: SqlValue[]) => SqlRow | undefined) | undefined {
     const database = this.#database;
     const done = (run: () => void) => () => {
       run();

@@ -38,6 +38,7 @@ export class SimStream implements StreamSocket {
   write(data: string | Uint8Array): void {
     if (this.isClosed || this.#process?.isAlive === false) return;
     const bytes = typeof data === "string" ? toBuffer(data) : Buffer.from(data);
+    // A tenth of the writes arrives in two parts.
     const cut = this.#random.next() < 0.1 ? this.#random.below(bytes.length) : 0;
     if (cut > 0) this.peer.#arrive("data", Buffer.from(bytes.subarray(0, cut)));
     this.peer.#arrive("data", bytes.subarray(cut));

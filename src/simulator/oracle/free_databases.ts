@@ -2,6 +2,8 @@ import type { NodeStorage } from "../../server/node_storage.ts";
 import { databaseId, databaseNumber, DEFAULT_TENANT, tenantOf } from "../../storage/databases.ts";
 import { FREE_KEYS } from "../workload/free_databases.ts";
 import { keyText } from "./key_text.ts";
+import type { Violate } from "../violation.ts";
+import { valueOf } from "./maps.ts";
 
 /**
  * The _free_ databases get arbitrary commands. The reference does not model them, so the nodes are
@@ -29,11 +31,11 @@ const ORDER = "order";
  */
 export class FreeOracle {
   readonly #versions = new Map<string, Seen[]>();
-  readonly #violate: (invariant: string, detail: string) => void;
+  readonly #violate: Violate;
   /** Whether to check a node that has just applied an entry. */
   isSampled: () => boolean = () => true;
 
-  constructor(violate: (invariant: string, detail: string) => void) {
+  constructor(violate: Violate) {
     this.#violate = violate;
   }
 
@@ -67,8 +69,7 @@ export class FreeOracle {
   }
 
   #seenAt(name: string, index: number): Seen {
-    let versions = this.#versions.get(name);
-    if (versions === undefined) this.#versions.set(name, versions = []);
+    const versions = valueOf(this.#versions, name, () => []);
     const last = versions.findLast(({ at }) => at <= index);
     if (last?.at === index) return last;
     const seen = { at: index, text: undefined };

@@ -18,7 +18,7 @@ export function wrongKey(reference: Reference, { ops }: NodeStorage): string | u
       if (key === CHANCE_KEY) continue;
       const record = ops.find(db, key);
       const version = expected.get(`${db}/${key}`);
-      if (!isAs(record, version, ops.applied)) return `${db}/${key}`;
+      if (!matches(record, version, ops.applied)) return `${db}/${key}`;
       if (record === undefined || version === undefined) continue;
       if (record.type !== "string" && storedText(ops, db, key, record) !== version.value) {
         return `${db}/${key}`;
@@ -40,13 +40,13 @@ export function wrongChange(reference: Reference, { ops }: NodeStorage): string 
     const key = name.slice(2);
     if (key === CHANCE_KEY) continue;
     const version = versionAt(reference.versions(db, key), endOf(index));
-    if (!isAs(ops.findWithoutUse(db, key), version, ops.applied)) return name;
+    if (!matches(ops.findWithoutUse(db, key), version, ops.applied)) return name;
   }
   return undefined;
 }
 
 /** Whether a node has a key as the reference does, except for the elements of a collection. */
-function isAs(
+function matches(
   record: KeyRecord | undefined,
   version: Version | undefined,
   applied: RedisOperations["applied"],

@@ -1,5 +1,6 @@
 import type { Entry, NodeId, RaftStatus } from "../../raft/types.ts";
 import type { ShadowLog } from "../invariants/shadow_log.ts";
+import { valueOf } from "./maps.ts";
 
 /** An entry that its leader has allowed to be committed in memory. */
 interface Proposed {
@@ -21,8 +22,7 @@ export class MemoryOracle {
 
   /** Records that a node's log now has this entry, of any durability. */
   received(id: NodeId, entry: Entry): void {
-    const held = this.#held.get(id) ?? new Map<number, Proposed>();
-    this.#held.set(id, held);
+    const held = valueOf(this.#held, id, () => new Map());
     const proposed = this.#proposed.get(keyOf(entry));
     proposed?.received.add(id);
     if (proposed === undefined) held.delete(entry.index);
@@ -49,14 +49,14 @@ export class MemoryOracle {
     if (configurationIndex > durableCommit || configuration.votersOutgoing.length > 0) {
       return "the members are changing";
     }
-    const lacking = configuration.voters.filter((voter) => !proposed.received.has(voter));
-    return lacking.length === 0 ? undefined : `nodes ${lacking} have not received it`;
+    const missing = configuration.voters.filter((voter) => !proposed.received.has(voter));
+    return missing.length === 0 ? undefined : `nodes ${missing} have not received it`;
   }
 
   /**
    * The entries after `durable` that all voters received, but that are not in a new leader's log.
    */
-  lackedBy(log: ShadowLog, durable: number): Entry[] {
+  missingFrom(log: ShadowLog, durable: number): Entry[] {
     return [...this.#proposed.values()].filter(({ entry: { index, term }, voters, received }) =>
       index > durable && log.termAt(index) !== term && voters.every((id) => received.has(id))
     ).map(({ entry }) => entry);

@@ -3,6 +3,7 @@ import type { EntryChanges } from "../../storage/metadata/changes.ts";
 import type { Reference } from "./reference.ts";
 import { CHANCE_KEY } from "../workload/commands.ts";
 import { foreignChange, removedOwner } from "./tenants.ts";
+import type { Violate } from "../violation.ts";
 
 /**
  * Checks the parts of the state that are not keys, the counts of keys, and the change feed. At a
@@ -12,11 +13,11 @@ export class MetadataOracle {
   /** By index. */
   readonly #texts: string[] = [];
   readonly #changes = new Map<number, string>();
-  readonly #violate: (invariant: string, detail: string) => void;
+  readonly #violate: Violate;
 
   readonly #reference: Reference;
 
-  constructor(reference: Reference, violate: (invariant: string, detail: string) => void) {
+  constructor(reference: Reference, violate: Violate) {
     this.#reference = reference;
     this.#violate = violate;
   }
@@ -71,8 +72,8 @@ export class MetadataOracle {
     const reported = new Set(
       changes.map(({ kind, db, key }) => kind === "flush" ? db : `${db}/${key}`),
     );
-    const may = this.#reference.changedBy(index);
-    for (const key of may) {
+    const mayHaveChanged = this.#reference.changedBy(index);
+    for (const key of mayHaveChanged) {
       if (reported.has(key) || reported.has(Number(key[0]))) continue;
       if (!this.#reference.differs(key, index)) continue;
       if (this.#reference.mayDeleteExpired(key, index)) continue;
@@ -83,7 +84,7 @@ export class MetadataOracle {
     }
     for (const { kind, db, key } of changes) {
       const isFollowed = db < 2 && key !== CHANCE_KEY && kind !== "flush";
-      if (!isFollowed || may.has(`${db}/${key}`)) continue;
+      if (!isFollowed || mayHaveChanged.has(`${db}/${key}`)) continue;
       if (this.#reference.mayDeleteExpired(`${db}/${key}`, index)) continue;
       this.#violate(
         "the change feed lists exactly the changed keys",

@@ -17,12 +17,8 @@ import { ShadowLog, sumOf } from "../invariants/shadow_log.ts";
 import { unelected, wrongVote } from "../invariants/votes.ts";
 import { type Timeline, Timelines } from "./timelines.ts";
 import { MemoryOracle } from "./memory.ts";
-
-/** The broken invariant, and how it was broken. */
-export interface Violation {
-  readonly invariant: string;
-  readonly detail: string;
-}
+import type { Violation } from "../violation.ts";
+import { valueOf } from "./maps.ts";
 
 interface Committed {
   readonly term: number;
@@ -55,7 +51,7 @@ const LAG_MAX = 70;
 export class Oracle {
   violation: Violation | undefined;
   readonly timelines = new Timelines((invariant, detail) => this.violate(invariant, detail));
-  #viewed: Timeline | undefined;
+  #checkedTimeline: Timeline | undefined;
   readonly metadata = new MetadataOracle(
     this.reference,
     (invariant, detail) => this.violate(invariant, detail),
@@ -97,23 +93,25 @@ export class Oracle {
 
   /** Records a violation. After a loss, it is ignored unless the check runs within `on`. */
   violate(invariant: string, detail: string): void {
-    if (!this.hasLost || this.#viewed !== undefined) this.violateAfterLoss(invariant, detail);
+    if (!this.hasLost || this.#checkedTimeline !== undefined) {
+      this.violateAfterLoss(invariant, detail);
+    }
   }
 
   /** Runs checks against one timeline. Their violations count after a loss, too. */
   on<T>(timeline: Timeline, check: () => T): T {
-    const before = this.#viewed;
-    this.#viewed = timeline;
+    const before = this.#checkedTimeline;
+    this.#checkedTimeline = timeline;
     try {
       return check();
     } finally {
-      this.#viewed = before;
+      this.#checkedTimeline = before;
     }
   }
 
   /** The timeline of the running checks, or else the latest. */
   get timeline(): Timeline {
-    return this.#viewed ?? this.timelines.latest;
+    return this.#checkedTimeline ?? this.timelines.latest;
   }
 
   /**
@@ -161,8 +159,8 @@ export class Oracle {
    * majority must wait for the other voters (protocol.md, V5).
    */
   electedWithLossMark({ id, configuration }: RaftStatus, hasWaited: boolean): void {
-    const lacked = this.memory.lackedBy(this.shadow(id), this.durable);
-    for (const { index, term } of hasWaited ? [] : lacked) {
+    const missing = this.memory.missingFrom(this.shadow(id), this.durable);
+    for (const { index, term } of hasWaited ? [] : missing) {
       const holder = configuration.voters.find((voter) =>
         this.shadow(voter).termAt(index) === term || this.memory.held(voter, index)?.term === term
       );
@@ -170,7 +168,7 @@ export class Oracle {
       const what = `node ${id} leads without entry ${index}, which node ${holder} has`;
       this.violate("one voter that has the writes saves them", what);
     }
-    this.hasLost ||= lacked.length > 0;
+    this.hasLost ||= missing.length > 0;
   }
 
   get commit(): number {
@@ -183,18 +181,14 @@ export class Oracle {
   }
 
   shadow(id: NodeId): ShadowLog {
-    let shadow = this.shadows.get(id);
-    if (shadow === undefined) {
-      shadow = new ShadowLog();
-      this.shadows.set(id, shadow);
-    }
-    return shadow;
+    return valueOf(this.shadows, id, () => new ShadowLog());
   }
 
   // --- what a node's log store does ------------------------------------------------------------
 
+  /** A write of the log begins. */
   appending(id: NodeId, entries: readonly Entry[], hardState: HardState | undefined): void {
-    this.#begin(id, (shadow) => shadow.append(entries, hardState));
+    this.#pending.set(id, (shadow) => shadow.append(entries, hardState));
     // Checked before the write: a crash during it may leave the entries on the disk.
     const shadow = this.shadow(id);
     this.outlives(`the commit index that node ${id} stores`, hardState?.commit ?? 0);
@@ -206,6 +200,7 @@ export class Oracle {
     }
   }
 
+  /** A write of the log has been synced. */
   appended(id: NodeId, entries: readonly Entry[], hardState: HardState | undefined): void {
     const shadow = this.shadow(id);
     for (const entry of entries) {
@@ -222,7 +217,7 @@ export class Oracle {
 
   /** Begins a change of the log's start: `compact` or `reset`. */
   moving(id: NodeId, change: (shadow: ShadowLog) => void): void {
-    this.#begin(id, change);
+    this.#pending.set(id, change);
   }
 
   moved(id: NodeId, change: (shadow: ShadowLog) => void): void {
@@ -259,10 +254,7 @@ export class Oracle {
     this.shadows.set(id, log);
   }
 
-  #begin(id: NodeId, change: (shadow: ShadowLog) => void): void {
-    this.#pending.set(id, change);
-  }
-
+  /** Log matching: entries with the same index and term have the same data and predecessor. */
   #checkEntry(id: NodeId, termBefore: number, entry: Entry): void {
     // A majority that has started from older directories may use a term again.
     if (this.hasLost && !this.timelines.areDisksIntact) return;
@@ -306,9 +298,9 @@ export class Oracle {
   sending(messages: readonly Message[]): void {
     if (this.hasLost) return;
     for (const message of messages) {
-      const broken = this.#invariants.sending(message);
-      if (broken !== undefined) this.violate(...broken);
-      const problem = this.#revealed(message);
+      const broken = this.#invariants.checkMessage(message);
+      if (broken !== undefined) this.violate(broken.invariant, broken.detail);
+      const problem = this.#unpersistedClaim(message);
       if (problem === undefined) continue;
       const { from, to, type, term } = message;
       const what = `node ${from} sends ${to} ${type} of term ${term}: ${problem}`;
@@ -317,7 +309,7 @@ export class Oracle {
   }
 
   /** Describes what a message claims that its sender has not persisted; undefined if nothing. */
-  #revealed(message: Message): string | undefined {
+  #unpersistedClaim(message: Message): string | undefined {
     const shadow = this.shadow(message.from);
     const { term, votedFor } = shadow;
     if (message.type === "vote_response" && !message.preVote) {
@@ -362,10 +354,7 @@ export class Oracle {
   check(status: RaftStatus): void {
     const { id, term, commit, applied, lastIndex } = status;
     if (this.hasLost) return this.#followMembers(status);
-    let reached = this.#reached.get(id);
-    if (reached === undefined) {
-      this.#reached.set(id, reached = { term: 0, commit: 0, applied: 0 });
-    }
+    const reached = valueOf(this.#reached, id, () => ({ term: 0, commit: 0, applied: 0 }));
     if (term < reached.term || commit < reached.commit || applied < reached.applied) {
       const were = `${reached.term}/${reached.commit}/${reached.applied}`;
       this.violate("nothing goes back", `node ${id}: ${were} -> ${term}/${commit}/${applied}`);
@@ -373,17 +362,18 @@ export class Oracle {
     if (applied > commit || commit > lastIndex) {
       this.violate("applied <= commit <= last", `node ${id}: ${applied}, ${commit}, ${lastIndex}`);
     }
-    if (status.role === "leader") this.#lead(status);
+    if (status.role === "leader") this.#checkLeader(status);
     while (this.durable < status.durableCommit) this.#commitNext(status);
     while (this.committed.length < commit) this.#commitInMemory(status);
     if (applied > reached.applied) this.#checkApplied(status, reached.applied);
-    const broken = this.#invariants.looking(status);
-    if (broken !== undefined) this.violate(...broken);
+    const broken = this.#invariants.checkStatus(status);
+    if (broken !== undefined) this.violate(broken.invariant, broken.detail);
     reached.term = term;
     reached.commit = commit;
     reached.applied = applied;
   }
 
+  /** After a loss, the members are taken from the nodes, without any check. */
   #followMembers({ configuration, configurationIndex, durableCommit }: RaftStatus): void {
     if (configurationIndex > durableCommit || configurationIndex <= this.#changedAt) return;
     this.configuration = configuration;
@@ -399,7 +389,8 @@ export class Oracle {
     reached.term = this.shadow(id).term;
   }
 
-  #lead(status: RaftStatus): void {
+  /** A leader must be a voter, change the members one step at a time, and be alone in its term. */
+  #checkLeader(status: RaftStatus): void {
     const { id, term, commit, configuration } = status;
     if (
       !isVoter(configuration, id) && commit >= this.#changedAt && this.configuration &&
@@ -413,11 +404,15 @@ export class Oracle {
       this.violate("one change at a time", `node ${id} has both ${open[0]} and ${open[1]}`);
     }
     const leader = this.#leaders.get(term);
-    if (leader === id) return;
-    if (leader !== undefined) {
+    if (leader === undefined) this.#checkNewLeader(status);
+    else if (leader !== id) {
       this.violate("election safety", `nodes ${leader} and ${id} lead term ${term}`);
-      return;
     }
+  }
+
+  /** The first leader of a term must have the votes of a quorum, and all committed entries. */
+  #checkNewLeader(status: RaftStatus): void {
+    const { id, term } = status;
     this.#leaders.set(term, id);
     this.counts.elections++;
     const problem = unelected(status, (voter) => this.shadow(voter));
@@ -448,6 +443,7 @@ export class Oracle {
     }
   }
 
+  /** Records the next entry that is committed on disks. A quorum's disks must have it. */
   #commitNext(status: RaftStatus): void {
     const index = ++this.timeline.durable;
     if (index <= this.committed.length) {
@@ -470,6 +466,7 @@ export class Oracle {
     this.timeline.append(entry);
   }
 
+  /** Records the next entry that is committed in memory. All voters must have received it. */
   #commitInMemory(status: RaftStatus): void {
     const index = this.committed.length + 1;
     const entry = this.memory.held(status.id, index);
@@ -510,6 +507,7 @@ export class Oracle {
     return [...this.shadows].map(([id, shadow]) => `${id}: ${shadow}`).join(", ");
   }
 
+  /** Checks a committed configuration against the previous one, and puts it into effect. */
   #changeMembers({ index, data }: Entry): void {
     const next = decodeConfiguration(data);
     const before = this.configuration!;
@@ -540,7 +538,9 @@ export class Oracle {
 
   /** A node has applied an entry, and its state has this digest now. */
   applied(id: NodeId, index: number, digest: number): void {
-    if ((this.timeline.digests[index] ??= digest) !== digest) {
+    const { digests } = this.timeline;
+    digests[index] ??= digest;
+    if (digests[index] !== digest) {
       this.violate("state machine safety", `node ${id} has another state at ${index}`);
     }
   }
@@ -575,6 +575,7 @@ function decodeText(text: string): Configuration {
 /** Whether each majority of one configuration shares a node with each majority of the other. */
 function quorumsMeet(a: Configuration, b: Configuration): boolean {
   const all = [...new Set([...a.voters, ...a.votersOutgoing, ...b.voters, ...b.votersOutgoing])];
+  // The search below is exponential in the number of voters.
   if (all.length > 14) return true;
   const isQuorum = (configuration: Configuration, set: number): boolean =>
     [configuration.voters, configuration.votersOutgoing].every((voters) =>

@@ -2,7 +2,7 @@ import { Buffer } from "node:buffer";
 import type { Bytes } from "../../base/bytes.ts";
 import { decodeConfiguration, memberIds } from "../../raft/membership.ts";
 import type { Entry } from "../../raft/types.ts";
-import { decodeArguments, decodeBatch } from "../../server/entries/batch.ts";
+import { decodeArguments, decodeBatch, type Segment } from "../../server/entries/batch.ts";
 import { PIECE_NAME } from "../../server/writes/pieces.ts";
 import { type TenantId, tenantOf } from "../../storage/databases.ts";
 import { isFree } from "./free_databases.ts";
@@ -17,7 +17,8 @@ import {
   waitName,
 } from "./reference_waiters.ts";
 import { type Held, ReferencePops } from "./reference_pops.ts";
-import { SINCE } from "../../state_versions.ts";
+import type { Violate } from "../violation.ts";
+import { valueOf } from "./maps.ts";
 
 /** The position of a command in the log: the entry's index, plus its number there as a fraction. */
 export type Position = number;
@@ -39,11 +40,12 @@ export interface Version {
   readonly expireAtMs: number;
 }
 
-interface Seen {
+/** How far the commands of a node have been applied. */
+interface Sender {
   incarnation: number;
   sequence: number;
   /** The chunks of a large command that have arrived so far. */
-  pieces: Bytes;
+  chunks: Bytes;
 }
 
 /** The reply to a command with an idempotency key. */
@@ -64,6 +66,7 @@ const NO_KEYS: ReadonlySet<string> = new Set();
  * means. It supports few commands, uses plain Maps, and keeps every version of every key.
  */
 export class Reference {
+  /** By token: see `tokenOf`. */
   readonly outcomes = new Map<string, Outcome>();
   /** Idempotency key -> the outcome of each request with it. */
   readonly once = new Map<Bytes, Outcome[]>();
@@ -76,8 +79,9 @@ export class Reference {
   readonly #undone = new Map<string, Outcome[]>();
   readonly #versions = new Map<string, Version[]>();
   readonly #expiring = new Map<string, number>();
+  /** The entries for which `takeChanged` was called. */
   readonly #taken = new Set<number>();
-  readonly #seen = new Map<number, Seen>();
+  readonly #senderByNode = new Map<number, Sender>();
   readonly #waiters = new ReferenceWaiters();
   /** Index -> the keys that its entry may have changed. All other keys are as they were. */
   readonly #changed = new Map<number, Set<string>>();
@@ -96,17 +100,17 @@ export class Reference {
   /** The elements that blocking commands have popped. */
   readonly #blockedPops = new Set<Bytes>();
   /** Tokens of commands that were answered as not done. */
-  readonly #never = new Set<string>();
-  readonly #violate: (invariant: string, detail: string) => void;
+  readonly #refused = new Set<string>();
+  readonly #violate: Violate;
   #at: Position = 0;
   /** The command that is being applied. */
   #cause = { node: 0, incarnation: 0, sequence: 0, isRewait: false };
   #logTimeMs = 0;
-  /** Whether the state machine is at version 2. */
-  #isSecond = false;
+  /** Whether an entry has carried `wallAheadMs`. From then on, only such entries set log time. */
+  #hasWallOffsets = false;
   readonly #keys: ReferenceKeys;
 
-  constructor(violate: (invariant: string, detail: string) => void) {
+  constructor(violate: Violate) {
     this.#violate = violate;
     this.pops = new ReferencePops(violate);
     const logTimeMs = () => this.#logTimeMs;
@@ -131,7 +135,7 @@ export class Reference {
    */
   continues(parent: Reference, index: number): void {
     this.pops.continues(parent.pops, index);
-    for (const token of parent.#never) this.#never.add(token);
+    for (const token of parent.#refused) this.#refused.add(token);
     for (const [at, watchings] of parent.#watchings) {
       if (at <= index) this.#watchings.set(at, [...watchings]);
     }
@@ -140,61 +144,63 @@ export class Reference {
   #applyEntry(entry: Entry): void {
     this.#at = entry.index;
     if (entry.kind === "configuration") {
-      this.#keepPieces(memberIds(decodeConfiguration(entry.data)));
+      this.#dropChunksExcept(memberIds(decodeConfiguration(entry.data)));
     }
     if (entry.kind !== "normal") return;
     const { timeMs, wallAheadMs, defersExpiry, segments } = decodeBatch(entry.data);
-    if (!this.#isSecond || wallAheadMs !== undefined) {
+    if (!this.#hasWallOffsets || wallAheadMs !== undefined) {
       this.#logTimeMs = Math.max(this.#logTimeMs, Math.floor(timeMs));
     }
     // The entry that raises the version is the first of its format.
-    this.#isSecond ||= wallAheadMs !== undefined;
+    this.#hasWallOffsets ||= wallAheadMs !== undefined;
     this.#expire(defersExpiry === true);
-    for (const { node, incarnation, firstSequence, commands } of segments) {
-      let seen = this.#seen.get(node);
-      if (seen !== undefined && incarnation < seen.incarnation) continue;
-      if (seen === undefined || incarnation > seen.incarnation) {
-        if (seen !== undefined) seen.pieces = "";
-        seen = { incarnation, sequence: 0, pieces: "" };
-      }
-      if (node === 0 && firstSequence !== seen.sequence + 1) {
-        const what = `entry ${entry.index} has ${firstSequence} after ${seen.sequence}`;
-        this.#violate("what a leader drops is dropped", what);
-      }
-      if (firstSequence > seen.sequence + 1) continue;
-      for (const [i, { db, argv }] of commands.entries()) {
-        if (firstSequence + i <= seen.sequence) continue;
-        seen.sequence = firstSequence + i;
-        this.#at += 1 / COMMANDS_MAX;
-        const isChunk = argv[0] === PIECE_NAME;
-        if (isChunk && !this.chunkIndexes.has(node)) this.chunkIndexes.set(node, []);
-        if (isChunk) this.chunkIndexes.get(node)!.push(entry.index);
-        const whole = isChunk ? this.#assembled(seen, argv) : argv;
-        if (whole.length === 0) continue;
-        this.#run({ node, incarnation, sequence: firstSequence + i }, db, whole);
-      }
-      this.#seen.set(node, seen);
+    for (const segment of segments) this.#applySegment(entry.index, segment);
+  }
+
+  /** Runs the commands that continue their node's sequence. Skips repeated and premature ones. */
+  #applySegment(index: number, { node, incarnation, firstSequence, commands }: Segment): void {
+    let seen = this.#senderByNode.get(node);
+    if (seen !== undefined && incarnation < seen.incarnation) return;
+    if (seen === undefined || incarnation > seen.incarnation) {
+      if (seen !== undefined) seen.chunks = "";
+      seen = { incarnation, sequence: 0, chunks: "" };
     }
+    if (node === 0 && firstSequence !== seen.sequence + 1) {
+      const what = `entry ${index} has ${firstSequence} after ${seen.sequence}`;
+      this.#violate("what a leader drops is dropped", what);
+    }
+    if (firstSequence > seen.sequence + 1) return;
+    for (const [i, { db, argv }] of commands.entries()) {
+      const sequence = firstSequence + i;
+      if (sequence <= seen.sequence) continue;
+      seen.sequence = sequence;
+      this.#at += 1 / COMMANDS_MAX;
+      const isChunk = argv[0] === PIECE_NAME;
+      if (isChunk) valueOf(this.chunkIndexes, node, () => []).push(index);
+      const whole = isChunk ? this.#assembled(seen, argv) : argv;
+      if (whole.length > 0) this.#run({ node, incarnation, sequence }, db, whole);
+    }
+    this.#senderByNode.set(node, seen);
   }
 
   /** Drops the chunks from nodes that are no longer members, which will never be completed. */
-  #keepPieces(members: readonly number[]): void {
-    for (const [node, seen] of this.#seen) if (!members.includes(node)) seen.pieces = "";
+  #dropChunksExcept(members: readonly number[]): void {
+    for (const [node, seen] of this.#senderByNode) if (!members.includes(node)) seen.chunks = "";
   }
 
   /** Returns the command that this chunk completes, or an empty one. */
-  #assembled(seen: Seen, [, start, total, piece]: readonly Bytes[]): readonly Bytes[] {
-    const expected = start === "0" ? 0 : seen.pieces.length;
-    seen.pieces = Number(start) === expected ? seen.pieces.slice(0, expected) + (piece ?? "") : "";
-    if (start === undefined || seen.pieces.length < Number(total)) return [];
-    const argv = decodeArguments(Buffer.from(seen.pieces, "latin1"));
-    seen.pieces = "";
+  #assembled(seen: Sender, [, start, total, chunk]: readonly Bytes[]): readonly Bytes[] {
+    const expected = start === "0" ? 0 : seen.chunks.length;
+    seen.chunks = Number(start) === expected ? seen.chunks.slice(0, expected) + (chunk ?? "") : "";
+    if (start === undefined || seen.chunks.length < Number(total)) return [];
+    const argv = decodeArguments(Buffer.from(seen.chunks, "latin1"));
+    seen.chunks = "";
     return argv;
   }
 
   /** A client got the reply that this command was not done, and never will be. */
   neverDone(token: string): void {
-    this.#never.add(token);
+    this.#refused.add(token);
     if (this.outcomes.has(token)) {
       this.#violate("a refused command has no effect", `${token} was done`);
     }
@@ -249,7 +255,7 @@ export class Reference {
   /** A client watches a key, which had this version (0: it did not exist) at a position. */
   watches(db: number, key: Bytes, version: number, at: Position): void {
     const index = Math.floor(at);
-    this.#watchings.set(index, [...this.#watchings.get(index) ?? [], [db, key, version, at]]);
+    valueOf(this.#watchings, index, () => []).push([db, key, version, at]);
     this.#watch(db, key, version, at);
   }
 
@@ -274,15 +280,16 @@ export class Reference {
     return found;
   }
 
-  #run(origin: Origin, db: number, words: readonly Bytes[]): void {
+  /** Runs one whole command of the log. The names of internal commands begin with "\0". */
+  #run(origin: Origin, db: number, logged: readonly Bytes[]): void {
     const index = Math.floor(this.#at);
-    this.senders.set(index, (this.senders.get(index) ?? new Set()).add(tenantOf(db)));
-    if (words[0] === "\0drop" || words[0] === "\0putback") this.putBacks.add(index);
+    valueOf(this.senders, index, () => new Set<TenantId>()).add(tenantOf(db));
+    if (logged[0] === "\0drop" || logged[0] === "\0putback") this.putBacks.add(index);
     if (isFree(db)) return;
     // The command throws, and is undone.
-    if (words.includes(DEFECT_KEY)) return;
+    if (logged.includes(DEFECT_KEY)) return;
     // A command that may block is logged with its user.
-    const argv = calledBy(words[0] === "\0as" ? words.slice(2) : words);
+    const argv = calledBy(logged[0] === "\0as" ? logged.slice(2) : logged);
     this.#cause = { ...origin, isRewait: argv[0] === "\0rewait" };
     this.pops.follow(argv);
     if (argv[0] === "\0release" || argv[0] === "\0putback") {
@@ -297,10 +304,10 @@ export class Reference {
       return;
     }
     if (argv[0].toLowerCase() === "blpop") return this.#popOrWait(origin, db, argv);
-    if (argv[0] === "\0exec") return this.#runAll(db, argv);
-    if (argv[0].toLowerCase() === "idempotent") return this.#runOnce(db, argv);
+    if (argv[0] === "\0exec") return this.#runTransaction(db, argv);
+    if (argv[0].toLowerCase() === "idempotent") return this.#runIdempotent(db, argv);
     const isPop = argv[0] === "LPOP" || argv[0] === "RPOP";
-    const reply = isPop ? this.#take(origin, db, argv) : this.#reply(db, argv);
+    const reply = isPop ? this.#take(origin, db, argv) : this.#execute(db, argv);
     if (reply !== undefined && !this.#isPutBack(argv)) this.#note(argv, reply);
     this.#serve(db, argv[1]);
   }
@@ -308,7 +315,7 @@ export class Reference {
   /** Runs `LPOP|RPOP key` for a client. `name`: that of the command, if it may block. */
   #take(origin: Origin, db: number, argv: readonly Bytes[], name?: string): string {
     const expireAtMs = this.#expiring.get(`${db}/${argv[1]}`);
-    const reply = this.#reply(db, argv)!;
+    const reply = this.#execute(db, argv)!;
     if (reply[0] !== "$") return reply;
     const { node, incarnation, sequence } = origin;
     const cause = this.#cause;
@@ -335,7 +342,7 @@ export class Reference {
       const list = `${db}/${key}`;
       const before = this.#get(`${db}/${key}`);
       if (before === undefined ? expireAtMs <= this.#logTimeMs : before[0] !== "l") return false;
-      this.#reply(db, [push, key, element]);
+      this.#execute(db, [push, key, element]);
       if (before === undefined) this.#put(list, this.#get(list), expireAtMs);
       return true;
     });
@@ -349,9 +356,7 @@ export class Reference {
     this.outcomes.delete(token);
     this.#blockedPops.delete(element);
     if (!isAtLeastOnce) this.outcomes.delete(name!);
-    else if (outcome !== undefined) {
-      this.#undone.set(token, [...this.#undone.get(token) ?? [], outcome]);
-    }
+    else if (outcome !== undefined) valueOf(this.#undone, token, () => []).push(outcome);
   }
 
   /**
@@ -376,53 +381,55 @@ export class Reference {
       const where = `at ${before.at} and at ${this.#at}`;
       this.#violate("no duplicate apply", `${token} is applied ${where}`);
     }
-    if (this.#never.has(token)) {
+    if (this.#refused.has(token)) {
       this.#violate("a refused command has no effect", `${token} is done`);
     }
     this.outcomes.set(token, { at: this.#at, reply });
   }
 
-  /** Runs an EXEC, which writes only if no watched key has changed. */
-  #runAll(db: number, words: readonly Bytes[]): void {
+  /**
+   * Runs an EXEC, which writes only if no watched key has changed. Its third argument is the number
+   * of watched keys, each as database, key and version. Then each command follows two header
+   * arguments, of which the second is its length.
+   */
+  #runTransaction(db: number, logged: readonly Bytes[]): void {
     const replies: string[] = [];
     const keys = new Set<Bytes>();
-    const first = 3 + 3 * Number(words[2]);
+    const first = 3 + 3 * Number(logged[2]);
     for (let at = 3; at < first; at += 3) {
-      const versions = this.#versions.get(`${words[at]}/${words[at + 1]}`);
+      const versions = this.#versions.get(`${logged[at]}/${logged[at + 1]}`);
       const latest = versions?.[versions.length - 1];
-      const isUnchanged = words[at + 2] === "0"
+      const isUnchanged = logged[at + 2] === "0"
         ? latest?.value === undefined
-        : latest === this.#watched.get(`${words[at]}/${words[at + 1]} ${words[at + 2]}`);
+        : latest === this.#watched.get(`${logged[at]}/${logged[at + 1]} ${logged[at + 2]}`);
       if (!isUnchanged) return;
     }
-    for (let at = first; at < words.length;) {
-      const end = at + 2 + Number(words[at + 1]);
-      const argv = words.slice(at + 2, end);
-      replies.push(this.#reply(db, argv) ?? "?");
+    for (let at = first; at < logged.length;) {
+      const end = at + 2 + Number(logged[at + 1]);
+      const argv = logged.slice(at + 2, end);
+      replies.push(this.#execute(db, argv) ?? "?");
       keys.add(argv[1]);
       at = end;
     }
-    this.#note(words, `[${replies.join()}]`);
+    this.#note(logged, `[${replies.join()}]`);
     for (const key of keys) this.#serve(db, key);
   }
 
   /** Runs a command with an idempotency key. */
-  #runOnce(db: number, [, name, ttl, ...argv]: readonly Bytes[]): void {
+  #runIdempotent(db: number, [, name, ttl, ...argv]: readonly Bytes[]): void {
     const command = `${db} ${argv.join(" ")}`;
     const before = this.#remembered.get(name);
     const known = before !== undefined && before.dueAtMs > this.#logTimeMs ? before : undefined;
-    const reply = known === undefined
-      ? this.#reply(db, argv) ?? "?"
-      : known.command === command
-      ? known.reply
-      : OTHER_COMMAND;
-    let answers = this.once.get(name);
-    if (answers === undefined) {
-      answers = [];
-      this.once.set(name, answers);
+    const outcomes = valueOf(this.once, name, () => []);
+    if (known !== undefined) {
+      outcomes.push({
+        at: this.#at,
+        reply: known.command === command ? known.reply : OTHER_COMMAND,
+      });
+      return;
     }
-    answers.push({ at: this.#at, reply });
-    if (known !== undefined) return;
+    const reply = this.#execute(db, argv) ?? "?";
+    outcomes.push({ at: this.#at, reply });
     this.#remembered.set(name, { command, reply, dueAtMs: this.#logTimeMs + Number(ttl) });
     this.#note(argv, reply);
     this.#serve(db, argv[1]);
@@ -441,9 +448,7 @@ export class Reference {
     while (this.#get(list)?.startsWith("l")) {
       const waiter = this.#waiters.take(list);
       if (waiter === undefined) return;
-      const first = this.pops.version < SINCE.wakeOnAllKeys
-        ? list
-        : waiter.keys.find((each) => this.#get(each)?.startsWith("l"))!;
+      const first = waiter.keys.find((each) => this.#get(each)?.startsWith("l"))!;
       this.#pop(waiter, db, first.slice(first.indexOf("/") + 1), waiter.name);
     }
   }
@@ -456,8 +461,8 @@ export class Reference {
     this.#noteAs(name, reply);
   }
 
-  /** Returns undefined for a command that changes nothing. */
-  #reply(db: number, argv: readonly Bytes[]): string | undefined {
+  /** Runs a write, and returns its reply. Returns undefined for a command that changes nothing. */
+  #execute(db: number, argv: readonly Bytes[]): string | undefined {
     const name = argv[0].toLowerCase();
     const key = `${db}/${argv[1]}`;
     if (name === "set") return this.#set(key, argv);
@@ -512,10 +517,10 @@ export class Reference {
 
   /** Keys expire on time, also if the entry defers their deletion. */
   #expire(isDeferred: boolean): void {
-    const livesLastMs = this.pops.version >= SINCE.lastMillisecond;
     const undeleted = this.#undeleted;
     for (const [key, atMs] of this.#expiring) {
-      if (livesLastMs ? atMs >= this.#logTimeMs : atMs > this.#logTimeMs) continue;
+      // A key lives through the millisecond of its expiry.
+      if (atMs >= this.#logTimeMs) continue;
       this.#put(key, undefined);
       if (isDeferred) undeleted.add(key);
     }
@@ -529,14 +534,10 @@ export class Reference {
   }
 
   #put(key: string, value: Bytes | undefined, expireAtMs = NO_EXPIRY): void {
-    let versions = this.#versions.get(key);
-    if (versions === undefined) this.#versions.set(key, versions = []);
+    const versions = valueOf(this.#versions, key, () => []);
     const at = this.#at;
-    const index = Math.floor(at);
-    let changed = this.#changed.get(index);
-    if (changed === undefined) this.#changed.set(index, changed = new Set());
-    changed.add(key);
-    if (versions[versions.length - 1]?.at === at) versions.pop();
+    valueOf(this.#changed, Math.floor(at), () => new Set<string>()).add(key);
+    if (versions.at(-1)?.at === at) versions.pop();
     versions.push({ at, value, expireAtMs });
     if (value !== undefined && expireAtMs !== NO_EXPIRY) this.#expiring.set(key, expireAtMs);
     else this.#expiring.delete(key);

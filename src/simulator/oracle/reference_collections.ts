@@ -94,7 +94,7 @@ export function change(value: Bytes | undefined, argv: readonly Bytes[]): Change
   const [letter, run] = known;
   const elements = elementsOf(value);
   const reply = run(elements, argv);
-  return { value: elements.length === 0 ? undefined : letter + elements.join(SEPARATOR), reply };
+  return { value: elements.length === 0 ? undefined : collectionText(letter, elements), reply };
 }
 
 /** The text of a collection. */

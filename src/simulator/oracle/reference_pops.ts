@@ -1,6 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { SINCE } from "../../state_versions.ts";
 import type { Origin } from "./reference_waiters.ts";
+import type { Violate } from "../violation.ts";
 
 /** An element that a pop has taken from a list. */
 export interface Pop extends Origin {
@@ -28,18 +28,17 @@ export class ReferencePops {
   readonly counts = { held: 0, putBack: 0 };
   /** When a run of a node last did anything, by true time. */
   lastActiveMs: (run: string) => number = () => Infinity;
-  version = 1;
   #held: Held[] = [];
   readonly #settings = new Map<Bytes, Bytes>();
   /** By element: when its push was sent, and the runs whose clients have received it. */
   readonly #sentMs = new Map<Bytes, number>();
   readonly #receivers = new Map<Bytes, string[]>();
-  readonly #replies: Parameters<ReferencePops["received"]>[] = [];
+  readonly #replies: { element: Bytes; run: string; index: number }[] = [];
   /** By element: how often it was put back although a client may have had it. */
   readonly #repeats = new Map<Bytes, number>();
-  readonly #violate: (invariant: string, detail: string) => void;
+  readonly #violate: Violate;
 
-  constructor(violate: (invariant: string, detail: string) => void) {
+  constructor(violate: Violate) {
     this.#violate = violate;
   }
 
@@ -47,16 +46,14 @@ export class ReferencePops {
     return this.#held;
   }
 
-  /** Notes the commands that decide what is held. */
-  follow([name, ...words]: readonly Bytes[]): void {
-    if (name === "\0raise") this.version = Math.max(this.version, Number(words[0]));
+  /** Notes the settings that decide what is held. */
+  follow([name, ...args]: readonly Bytes[]): void {
     if (name !== "\0settings") return;
-    for (let at = 0; at < words.length; at += 2) this.#settings.set(words[at], words[at + 1]);
+    for (let at = 0; at < args.length; at += 2) this.#settings.set(args[at], args[at + 1]);
   }
 
   /** A client's pop has run. `cause`: the command in whose step it did. */
   popped(pop: Pop, cause: Origin): void {
-    if (this.version < SINCE.heldPops) return;
     const mode = this.#settings.get("pop-delivery") ?? this.#settings.get("\0pop-delivery");
     const isAtLeastOnce = mode === "at-least-once";
     if (!isAtLeastOnce && runOf(pop) === runOf(cause)) return this.#taken(pop);
@@ -65,9 +62,9 @@ export class ReferencePops {
   }
 
   /** Runs a command that ends holds. Returns the pops to undo, latest first. */
-  end(origin: Origin, [name, ...words]: readonly Bytes[]): Held[] {
+  end(origin: Origin, [name, ...args]: readonly Bytes[]): Held[] {
     const ended = this.#remove((held) =>
-      runOf(held) === runOf(origin) && words.includes(String(held.sequence))
+      runOf(held) === runOf(origin) && args.includes(String(held.sequence))
     );
     if (name === "\0putback") return this.#undone(ended);
     for (const held of ended) {
@@ -91,12 +88,14 @@ export class ReferencePops {
 
   /** Inherits the replies of another timeline, up to the last entry that the two share. */
   continues(parent: ReferencePops, index: number): void {
-    for (const reply of parent.#replies) if (reply[2] <= index) this.received(...reply);
+    for (const reply of parent.#replies) {
+      if (reply.index <= index) this.received(reply.element, reply.run, reply.index);
+    }
   }
 
   /** A client of a run has the reply to its pop, when its node is at `index`. */
   received(element: Bytes, run: string, index: number): void {
-    this.#replies.push([element, run, index]);
+    this.#replies.push({ element, run, index });
     this.#receivers.set(element, [...this.#receivers.get(element) ?? [], run]);
   }
 

@@ -39,30 +39,23 @@ export class ReferenceWaiters {
 
   /** Runs a command about blocked commands. Returns false if it is another command. */
   run({ node, incarnation, sequence }: Origin, db: number, argv: readonly Bytes[]): boolean {
-    const [name, ...words] = argv;
-    if (name === "\0cancel") {
+    const [command, ...args] = argv;
+    if (command === "\0cancel") {
       this.#keep((each) =>
-        each.node !== node || each.incarnation !== incarnation || each.sequence !== Number(words[0])
+        each.node !== node || each.incarnation !== incarnation || each.sequence !== Number(args[0])
       );
-    } else if (name === "\0drop") {
-      this.#keep((each) => !isDroppedBy(words, each));
-    } else if (name === "\0rewait") {
-      const before = nameInLog({ node, incarnation, sequence: Number(words[1]) });
+    } else if (command === "\0drop") {
+      this.#keep((each) => !isDroppedBy(args, each));
+    } else if (command === "\0rewait") {
+      const before = nameInLog({ node, incarnation, sequence: Number(args[1]) });
       const position = this.#positions.get(before) ?? Infinity;
       this.#positions.set(nameInLog({ node, incarnation, sequence }), position);
-      const end = 3 + Number(words[2]);
-      const keys = words.slice(3, end).map((key) => `${db}/${key}`);
-      const waiter = {
-        node,
-        incarnation,
-        sequence,
-        keys,
-        name: waitName(words.slice(end)),
-        position,
-      };
-      this.#waiters.push(waiter);
+      const end = 3 + Number(args[2]);
+      const keys = args.slice(3, end).map((key) => `${db}/${key}`);
+      const name = waitName(args.slice(end));
+      this.#waiters.push({ node, incarnation, sequence, keys, name, position });
       this.#waiters.sort((a, b) => a.position - b.position);
-    } else return name === "\0retry";
+    } else return command === "\0retry";
     return true;
   }
 
@@ -72,9 +65,9 @@ export class ReferenceWaiters {
 }
 
 /** Whether the arguments of a drop name the run of a command. */
-export function isDroppedBy(words: readonly Bytes[], { node, incarnation }: Origin): boolean {
+export function isDroppedBy(args: readonly Bytes[], { node, incarnation }: Origin): boolean {
   const runs = new Map<string, string>();
-  for (let i = 0; i < words.length; i += 2) runs.set(words[i], words[i + 1]);
+  for (let i = 0; i < args.length; i += 2) runs.set(args[i], args[i + 1]);
   // "0" stands for all other nodes.
   return incarnation < Number(runs.get(String(node)) ?? runs.get("0") ?? 0);
 }

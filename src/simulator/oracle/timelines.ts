@@ -3,6 +3,7 @@ import { SINCE } from "../../state_versions.ts";
 import type { AppliedState } from "../../storage/redis_operations.ts";
 import { sumOf } from "../invariants/shadow_log.ts";
 import { Reference } from "./reference.ts";
+import type { Violate } from "../violation.ts";
 
 /** One history of committed entries, with the reference interpreter that has applied them. */
 export class Timeline {
@@ -59,9 +60,9 @@ export class Timelines {
   areNumbersUnique = true;
   /** In the order in which they were first seen. */
   readonly all: Timeline[];
-  readonly #violate: (invariant: string, detail: string) => void;
+  readonly #violate: Violate;
 
-  constructor(violate: (invariant: string, detail: string) => void) {
+  constructor(violate: Violate) {
     this.#violate = violate;
     this.all = [new Timeline(new Reference(violate))];
   }

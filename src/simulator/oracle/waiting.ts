@@ -61,9 +61,10 @@ export function unserved({ ops, metadata }: NodeStorage): string | undefined {
 }
 
 function waitingOf(data: Bytes): Waiting {
-  const words = decodeArguments(toBuffer(data));
-  const [db, count] = words.slice(3, 5).map(Number);
-  return { db, keys: words.slice(5, 5 + count), argv: splitUser(words.slice(5 + count)).argv };
+  const fields = decodeArguments(toBuffer(data));
+  // From the fourth field on: the database, the number of keys, the keys, and the command.
+  const [db, count] = fields.slice(3, 5).map(Number);
+  return { db, keys: fields.slice(5, 5 + count), argv: splitUser(fields.slice(5 + count)).argv };
 }
 
 /** Whether commands that wait for a stream are tried again after its last change. */
@@ -91,7 +92,7 @@ function hasNews(
 }
 
 /** By blocked read: the last id of its stream when the read was blocked. */
-const seen = new WeakMap<object, StreamId>();
+const lastIdAtBlock = new WeakMap<object, StreamId>();
 const NO_ENTRY: StreamId = { ms: 0, seq: 0 };
 
 /** Notes what `$` stands for in an XREAD that has just been blocked. */
@@ -100,7 +101,7 @@ export function noteBlocked({ ops }: NodeStorage, { session, db, argv }: Pending
   const key = argv[argv.length - 2];
   const isThere = ops.findWithoutUse(db, key) !== undefined;
   const stream = isThere ? ops.collection(db, key, "stream") : undefined;
-  seen.set(session.blocked, stream?.lastId ?? NO_ENTRY);
+  lastIdAtBlock.set(session.blocked, stream?.lastId ?? NO_ENTRY);
 }
 
 /** An XREAD that is blocked on this node although an entry has come since; undefined: none. */
@@ -110,15 +111,15 @@ export function unread(
 ): string | undefined {
   const { logTimeMs } = ops.applied;
   for (const { isLive, blocked, operations: [oldest], db } of sessions) {
-    const words = oldest?.argv ?? [];
-    if (!isLive || blocked === undefined || words[0] !== "XREAD") continue;
-    const key = words[words.length - 2] as Bytes;
+    const argv = oldest?.argv ?? [];
+    if (!isLive || blocked === undefined || argv[0] !== "XREAD") continue;
+    const key = argv[argv.length - 2] as Bytes;
     const record = ops.findWithoutUse(db, key);
     const isThere = record !== undefined && !isExpiredAt(ops.applied, record.expireAtMs, logTimeMs);
     const last = isThere ? ops.collection(db, key, "stream")?.last : undefined;
-    const before = seen.get(blocked);
+    const before = lastIdAtBlock.get(blocked);
     if (before !== undefined && last !== undefined && compareIds(last, before) > 0) {
-      return `${words.join(" ")} in ${db}, since ${before.ms}-${before.seq}`;
+      return `${argv.join(" ")} in ${db}, since ${before.ms}-${before.seq}`;
     }
   }
   return undefined;

@@ -11,12 +11,22 @@ import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 import type { ShardMachine } from "./shard_machine.ts";
 import type { ShardWorld } from "./shard_world.ts";
 
+/**
+ * The share of the changes of a shard after which its keys are checked, even with the same
+ * owners.
+ */
 const INSPECTED_SHARE = 0.2;
+
+/** The state of a shard after the entry at an index. */
+interface Applied {
+  readonly index: number;
+  readonly state: ShardState;
+}
 
 /** What must hold for the states of all shards after each step. */
 export class ShardInvariants {
   /** The state of each shard at the highest index that a node has applied, which is committed. */
-  readonly latest: Map<ShardId, { readonly index: number; readonly state: ShardState }> = new Map();
+  readonly latest: Map<ShardId, Applied> = new Map();
   readonly #world: ShardWorld;
   readonly #digests = new Map<string, number>();
   /** Whether a shard was rolled back. A slot may then have two owners, which health must report. */
@@ -45,6 +55,7 @@ export class ShardInvariants {
     return slotMask([...owned, ...released]).includes(0) ? "a slot has no owner" : undefined;
   }
 
+  /** Checks a machine on which something has happened. */
   check(machine: ShardMachine): void {
     const world = this.#world;
     const group = machine.core?.group;
@@ -63,6 +74,18 @@ export class ShardInvariants {
       world.violate("a client is blocked only where its keys are", `${machine.name}: ${keys}`);
     }
     if (state === before?.state) return;
+    this.#checkState(machine, { index, state }, before);
+    const hasNewOwners = state.runs !== before?.state.runs;
+    if (hasNewOwners || state.roster !== before?.state.roster) this.#checkOwners(state);
+    if (hasNewOwners || world.random.next() < INSPECTED_SHARE) this.checkKeys(machine);
+    if (phasesOf(state) === phasesOf(before?.state)) return;
+    world.note(`${machine.name} at ${index}: ${phasesOf(state)}`);
+    world.onStep(machine);
+  }
+
+  /** Checks a new state of a shard by itself, and against its previous one. */
+  #checkState(machine: ShardMachine, { index, state }: Applied, before: Applied | undefined): void {
+    const world = this.#world;
     const stored = [
       ...slotsOf(state.runs, state.self),
       ...state.hidden.flatMap(({ slots }) => slots),
@@ -78,14 +101,6 @@ export class ShardInvariants {
     if (state.lostWrites && !this.#hasGoneBack) {
       world.violate("only a shard with older data gives up slots", machine.name);
     }
-    const hasNewOwners = state.runs !== before?.state.runs;
-    if (hasNewOwners || state.roster !== before?.state.roster) this.#checkOwners(state);
-    if (hasNewOwners || world.random.next() < INSPECTED_SHARE) this.checkKeys(machine);
-    const phases = (each?: ShardState) =>
-      [each?.moves.at(-1), ...each?.hidden ?? []].map((part) => part?.phase).join();
-    if (phases(state) === phases(before?.state)) return;
-    world.note(`${machine.name} at ${index}: ${phases(state)}`);
-    world.onStep(machine);
   }
 
   #checkOwners(state: ShardState): void {
@@ -138,4 +153,9 @@ export class ShardInvariants {
       ? "a slot has no owner"
       : undefined;
   }
+}
+
+/** The phases of the latest move and of the hidden slots, which change at each step of a move. */
+function phasesOf(state: ShardState | undefined): string {
+  return [state?.moves.at(-1), ...state?.hidden ?? []].map((part) => part?.phase).join();
 }

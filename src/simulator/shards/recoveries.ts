@@ -49,7 +49,7 @@ export class Recoveries {
     foreign.start();
     world.count("foreign cluster");
     for (const untilMs = world.scheduler.nowMs + NOTICE_MS; world.scheduler.nowMs < untilMs;) {
-      const reply = await world.pick(others).send(0, ["GET", GIVEN]);
+      const reply = await world.random.pick(others).send(0, ["GET", GIVEN]);
       if (reply instanceof ErrorReply && reply.text.includes(` ${lost.name}:`)) {
         world.violate("clients are sent only to the owner of a slot", reply.text);
       }
@@ -86,7 +86,7 @@ export class Recoveries {
   async olderDirectories(): Promise<void> {
     const world = this.#world;
     const shard = this.#ownerOf(GIVEN);
-    const other = world.pick(this.#groups.filter((group) => group !== shard));
+    const other = world.random.pick(this.#groups.filter((group) => group !== shard));
     await this.#move(RECEIVED, other);
     await this.#write(GIVEN, "old");
     const copies = shard.map((machine) => machine.stopAndCopy());
@@ -124,12 +124,10 @@ export class Recoveries {
   /** Cuts a shard off from the others, or delays their answers beyond its election. */
   #separate(shard: Group, isCutOff: boolean): void {
     const { network, scheduler, random } = this.#world;
-    for (const { name } of shard) {
+    for (const machine of shard) {
       for (const other of this.#groups.filter((group) => group !== shard).flat()) {
-        if (isCutOff) {
-          network.cut(name, other.name);
-          network.cut(other.name, name);
-        } else network.slow(other.name, name, random.below(150));
+        if (isCutOff) network.partition([machine], [other]);
+        else network.slow(other.name, machine.name, random.below(150));
       }
     }
     scheduler.after(4000 + random.below(2000), () => network.heal());
@@ -138,37 +136,39 @@ export class Recoveries {
   /** Asks the shard for a key that it has given away, until it redirects. */
   async #readOutdated(shard: Group, isCutOff: boolean): Promise<void> {
     const world = this.#world;
-    const target = world.pick(this.#groups.filter((group) => group !== shard))[0].shardId;
+    const target = world.random.pick(this.#groups.filter((group) => group !== shard))[0].shardId;
     const slots = [[keySlot(GIVEN), keySlot(GIVEN)]] as const;
     let hasServed = false;
     for (;; await world.sleep(world.random.below(50))) {
-      const reply = await world.pick(shard).send(0, ["GET", GIVEN]);
+      const reply = await world.random.pick(shard).send(0, ["GET", GIVEN]);
       if (reply instanceof ErrorReply && reply.text.startsWith("MOVED ")) break;
       if (reply instanceof ErrorReply || hasServed) continue;
       hasServed = true;
       if (!isCutOff) world.violate("a shard asks the others before it serves", `${reply}`);
-      await world.pick(shard).ask(({ shards }) => shards!.migrate([{ target, slots }]));
+      await world.random.pick(shard).ask(({ shards }) => shards!.migrate([{ target, slots }]));
     }
     if (hasServed && !this.#stateOf(shard).lostWrites) {
       world.violate("a shard reports that it has served outdated slots", shard[0].shardId);
     }
   }
 
+  /** While a slot has two owners or none, health must not be ok. */
   async #watchHealth(): Promise<void> {
     const world = this.#world;
     let last = this.#invariants.ownershipFault;
     let sinceMs = world.scheduler.nowMs;
     for (const untilMs = sinceMs + NOTICE_MS + 1000; world.scheduler.nowMs < untilMs;) {
-      const before = this.#invariants.ownershipFault;
-      if (before === undefined) return;
-      if (before !== last) [last, sinceMs] = [before, world.scheduler.nowMs];
-      world.count(before);
-      const { core } = world.leaderOf(world.pick(this.#groups));
+      const fault = this.#invariants.ownershipFault;
+      if (fault === undefined) return;
+      if (fault !== last) sinceMs = world.scheduler.nowMs;
+      last = fault;
+      world.count(fault);
+      const { core } = world.leaderOf(world.random.pick(this.#groups));
       const isSilent = world.scheduler.nowMs - sinceMs > NOTICE_MS &&
         core?.shards?.problems().length === 0;
       const isOk = isSilent || (await this.#problems()).length === 0;
-      if (isOk && this.#invariants.ownershipFault === before) {
-        world.violate("health is ok only if each slot has one owner", before);
+      if (isOk && this.#invariants.ownershipFault === fault) {
+        world.violate("health is ok only if each slot has one owner", fault);
       }
       await world.sleep(world.random.below(600));
     }
@@ -176,7 +176,7 @@ export class Recoveries {
 
   /** The codes that `balsa status` would show about shards, at any node. */
   async #problems(): Promise<string[]> {
-    const machine = this.#world.pick(this.#world.pick(this.#groups));
+    const machine = this.#world.random.pick(this.#world.random.pick(this.#groups));
     const reply = await machine.ask(async ({ shards }) => JSON.stringify(await shards!.status()));
     if (reply instanceof ErrorReply) return ["no answer"];
     const { problems, shards }: ShardsStatus = JSON.parse(reply as string);
@@ -199,9 +199,10 @@ export class Recoveries {
     )!;
   }
 
+  /** Sends a command to the owner of a key, until it succeeds. */
   async #send(key: Bytes, argv: readonly Bytes[]): Promise<Reply> {
     for (;; await this.#world.sleep(50)) {
-      const reply = await this.#world.pick(this.#ownerOf(key)).send(0, argv);
+      const reply = await this.#world.random.pick(this.#ownerOf(key)).send(0, argv);
       if (!(reply instanceof ErrorReply)) return reply;
     }
   }
@@ -210,6 +211,7 @@ export class Recoveries {
     return this.#send(key, ["SET", key, value]);
   }
 
+  /** Moves the slot of a key to a shard, and waits for the end of the move. */
   async #move(key: Bytes, target: Group): Promise<void> {
     const world = this.#world;
     const source = this.#ownerOf(key);

@@ -64,7 +64,7 @@ export class ShardClient {
   readonly #reference: DataContext;
   readonly #owners = new Map<Bytes, readonly ShardMachine[]>();
   /** The commands that read a TTL, with the time at which each TTL was set. */
-  readonly #lives = new Map<string, number>();
+  readonly #ttlSetMs = new Map<string, number>();
   #requests = 0;
 
   constructor(world: ShardWorld, options: ShardClientOptions) {
@@ -83,19 +83,24 @@ export class ShardClient {
   /** Sends one random request, and checks its reply. */
   async step(): Promise<void> {
     const world = this.#world;
-    const tag = world.pick(TAGS);
+    const tag = world.random.pick(TAGS);
     const draw = world.random.next();
     const moving = this.#options.flushes && draw < 0.5 ? this.#movingShards() : [];
-    if (moving.length > 0) return this.#flush(world.pick(moving));
-    if (draw < 0.2) return this.#count(tag, draw < 0.1);
+    if (moving.length > 0) return this.#flush(world.random.pick(moving));
+    if (draw < 0.2) return this.#useCounter(tag, draw < 0.1 ? "read" : "increment");
     if (draw < 0.3) return this.#unchecked(tag);
-    if (draw < 0.33 && !this.#options.flushes) return this.#giveLife(tag);
-    const type = world.pick([..."sshhlzxxj"]);
+    if (draw < 0.33 && !this.#options.flushes) return this.#setOrCheckTtl(tag);
+    const type = world.random.pick([..."sshhlzxxj"]);
     const key = `{${tag}}${type === "s" ? world.random.below(12) : 0}${type}`;
-    await this.#compare(tag, key, draw < 0.5 ? world.pick(READS[type]) : this.#write(type, key));
+    await this.#compare(
+      tag,
+      key,
+      draw < 0.5 ? world.random.pick(READS[type]) : this.#drawWrite(type, key),
+    );
   }
 
-  #write(type: string, key: Bytes): string {
+  /** A write to a key whose type has this letter. "$" stands for the key. */
+  #drawWrite(type: string, key: Bytes): string {
     const { random } = this.#world;
     const value = () => `${++this.#requests}`.padEnd(random.below(700), "v");
     const name = () => random.below(60);
@@ -120,9 +125,10 @@ export class ShardClient {
       ],
       j: () => ["JSON.SET $ . {} NX", `JSON.SET $ .f${id % 9} "${value()}${value()}${value()}"`],
     };
-    return this.#world.pick([...writes[type](), ...rarely]);
+    return this.#world.random.pick([...writes[type](), ...rarely]);
   }
 
+  /** Sends a command, and compares its reply with that of the store without shards. */
   async #compare(tag: Bytes, key: Bytes, line: string): Promise<void> {
     const argv = line.replace("$", key).split(" ");
     const reply = await this.#request(tag, this.#options.db, argv);
@@ -133,9 +139,11 @@ export class ShardClient {
     this.#world.violate("replies are those of a single store", detail.replace(/(v|m){4,}/g, "…"));
   }
 
-  async #count(tag: Bytes, isRead: boolean): Promise<void> {
+  /** A shared counter is at least what any client has seen, and no increment repeats a value. */
+  async #useCounter(tag: Bytes, access: "read" | "increment"): Promise<void> {
+    const isRead = access === "read";
     const counter = this.#options.counters.get(tag)!;
-    const least = counter.seen + Number(!isRead);
+    const least = isRead ? counter.seen : counter.seen + 1;
     if (!isRead) counter.sent++;
     const value = Number(await this.#request(tag, 0, [isRead ? "GET" : "INCR", `{${tag}}counter`]));
     if (!(value >= least && value <= counter.sent) || (!isRead && counter.results.has(value))) {
@@ -153,7 +161,7 @@ export class ShardClient {
     const world = this.#world;
     const key = `{${tag}}e${world.random.below(9)}`;
     const lifeMs = 1 + world.random.below(600);
-    const line = world.pick([
+    const line = world.random.pick([
       `SET ${key} v PX ${lifeMs}`,
       `HSETEX ${key}h PX ${lifeMs} FIELDS 1 f v`,
       `BLPOP ${key}l 0.5`,
@@ -163,19 +171,19 @@ export class ShardClient {
     if (!line.startsWith("BLPOP")) await reply;
   }
 
-  async #giveLife(tag: Bytes): Promise<void> {
-    const [write, read] = this.#world.pick([
+  async #setOrCheckTtl(tag: Bytes): Promise<void> {
+    const [write, read] = this.#world.random.pick([
       [`SET {${tag}}life v PX ${LIFE_MS}`, `PTTL {${tag}}life`],
       [`HSETEX {${tag}}lives PX ${LIFE_MS} FIELDS 1 f v`, `HPTTL {${tag}}lives FIELDS 1 f`],
     ]);
-    if (this.#lives.has(read)) return this.#checkLife(read);
-    this.#lives.set(read, this.#world.scheduler.nowMs);
+    if (this.#ttlSetMs.has(read)) return this.#checkTtl(read);
+    this.#ttlSetMs.set(read, this.#world.scheduler.nowMs);
     await this.#request(tag, this.#options.db, write.split(" "));
   }
 
-  async #checkLife(read: string): Promise<void> {
+  async #checkTtl(read: string): Promise<void> {
     const leftMs = Number(await this.#request(tagOf(read), this.#options.db, read.split(" ")));
-    const lateMs = this.#world.scheduler.nowMs + leftMs - this.#lives.get(read)! - LIFE_MS;
+    const lateMs = this.#world.scheduler.nowMs + leftMs - this.#ttlSetMs.get(read)! - LIFE_MS;
     if (lateMs >= -EARLY_MS && lateMs < LATE_MS) return;
     this.#world.violate("an expiry moves with its key", `${read}: off by ${lateMs} ms`);
   }
@@ -189,6 +197,7 @@ export class ShardClient {
     );
   }
 
+  /** Flushes the database of the client on one shard, and then reads all its former keys. */
   async #flush(shard: ShardId): Promise<void> {
     const { db, groups } = this.#options;
     const keys = [...this.#store.keys(0)];
@@ -210,38 +219,42 @@ export class ShardClient {
   /** Reads all that the client has written. */
   async readAll(): Promise<void> {
     await this.#read([...this.#store.keys(0)]);
-    for (const read of this.#lives.keys()) await this.#checkLife(read);
-    for (const tag of TAGS) await this.#count(tag, true);
+    for (const read of this.#ttlSetMs.keys()) await this.#checkTtl(read);
+    for (const tag of TAGS) await this.#useCounter(tag, "read");
   }
 
   /** Usually a machine of the owner, and sometimes of any shard, as with an outdated slot table. */
   #machineFor(tag: Bytes): ShardMachine {
     const world = this.#world;
     const known = tag !== "" && world.random.next() < 0.1 ? undefined : this.#owners.get(tag);
-    return world.pick(known ?? world.pick(this.#options.groups));
+    return world.random.pick(known ?? world.random.pick(this.#options.groups));
   }
 
+  /** Sends a command, alone or in a transaction, and repeats it until it has a final reply. */
   async #request(tag: Bytes, db: number, argv: readonly Bytes[]): Promise<Reply> {
     const world = this.#world;
     const isWrite = (resolve(argv) as DataCommand).path === "write";
     const once = isWrite
       ? ["IDEMPOTENT", `${this.#options.name}-${++this.#requests}`, "600000"]
       : [];
-    const words = [...once, ...argv];
-    const commands = world.random.next() < 0.2 ? [["MULTI"], words, ["EXEC"]] : [words];
+    const command = [...once, ...argv];
+    const commands = world.random.next() < 0.2 ? [["MULTI"], command, ["EXEC"]] : [command];
     for (;; await world.sleep(1 + world.random.below(30))) {
       const reply = await this.#machineFor(tag).send(db, ...commands);
-      const [, shard] = reply instanceof ErrorReply && /^MOVED \d+ s(\d+)n/.exec(reply.text) || [];
-      if (shard !== undefined) this.#owners.set(tag, world.groups[Number(shard)]);
+      const error = reply instanceof ErrorReply ? reply.text : "";
+      const [, shard] = /^MOVED \d+ s(\d+)n/.exec(error) ?? [];
+      if (shard !== undefined) {
+        this.#owners.set(tag, world.groups[Number(shard)]);
+        world.count("redirections");
+        continue;
+      }
       // Some replies are lost on the way, and the request is repeated much later.
-      else if (isWrite && world.random.next() < 0.02) await world.sleep(world.random.below(600));
-      else if (
-        !isTransient(reply) && !(reply instanceof ErrorReply && reply.text.startsWith("EXECABORT"))
-      ) {
+      if (isWrite && world.random.next() < 0.02) await world.sleep(world.random.below(600));
+      else if (!isTransient(reply) && !error.startsWith("EXECABORT")) {
         world.count(isWrite ? "acknowledged" : "reads");
         return reply instanceof TransactionReply ? reply.replies[0] : reply;
       }
-      world.count(shard === undefined ? "repeated requests" : "redirections");
+      world.count("repeated requests");
     }
   }
 }

@@ -18,9 +18,9 @@ import { MemoryMachine } from "../nodes/machine.ts";
 import { NO_NAMES } from "../nodes/names.ts";
 import { PEER_PORT, plantDefect, PLANTED } from "../nodes/node.ts";
 import { SimPageLoader } from "../nodes/page_loader.ts";
-import { dump } from "../nodes/sqlite.ts";
 import { Process, ProcessDied } from "../process.ts";
 import type { ShardWorld } from "./shard_world.ts";
+import { copyFiles, type FileCopies } from "../nodes/file_copies.ts";
 
 /** The reply if the machine is down, or crashes during the request. */
 const NO_ANSWER = unknownOutcome("no answer");
@@ -34,9 +34,6 @@ export interface ShardMachineOptions {
   /** It has the address of that node, but is a cluster of its own. */
   readonly isForeign?: boolean;
 }
-
-/** The files of a data directory, by path. */
-export type DirectoryCopy = ReadonlyMap<string, Uint8Array>;
 
 /** One machine of a simulated shard, with the production code of a node on it. */
 export class ShardMachine {
@@ -57,9 +54,10 @@ export class ShardMachine {
     this.name = `s${options.shard}n${options.nodeId}`;
     this.shardId = String(options.shard).padStart(4, "0").padEnd(32, options.isForeign ? "f" : "a");
     const random = new Prng(world.random.nextUint32());
-    const entropy = this.#entropy = {
+    const entropy = {
       bytes: (length: number) => Uint8Array.from({ length }, () => random.below(256)),
     };
+    this.#entropy = entropy;
     const die = (isPowerLost: boolean) => this.crash(isPowerLost);
     this.#disk = new MemoryMachine({ host: this.name, real: world.real, random, entropy, die });
   }
@@ -67,7 +65,7 @@ export class ShardMachine {
   start(): void {
     if (this.process?.isAlive) return;
     const world = this.#world;
-    const process = this.process = new Process({
+    const process = new Process({
       host: this.name,
       scheduler: world.scheduler,
       clockRules: { rate: 1, wallOffsetMs: this.#options.wallOffsetMs },
@@ -76,6 +74,7 @@ export class ShardMachine {
       threw: (from, error) => this.#threw(from, error),
       mix: (value) => world.trace.mix(value),
     });
+    this.process = process;
     process.enter(() => void this.#boot(process).catch((error) => this.#threw(process, error)));
   }
 
@@ -94,14 +93,12 @@ export class ShardMachine {
     this.#disk.wipe();
   }
 
-  stopAndCopy(): DirectoryCopy {
+  stopAndCopy(): FileCopies {
     this.crash(false);
-    return new Map([...this.#disk.disk.names].map((
-      [path, { database, bytes }],
-    ) => [path, database === undefined ? bytes.slice() : dump(database.raw, 0)]));
+    return copyFiles(this.#disk);
   }
 
-  stopAndRestore(copy: DirectoryCopy): void {
+  stopAndRestore(copy: FileCopies): void {
     this.crash(false);
     this.#disk.wipe();
     for (const [path, bytes] of copy) {
@@ -157,7 +154,7 @@ export class ShardMachine {
       workLimits: {},
     });
     plantDefect(storage);
-    if (storage.log.identity === undefined) this.#found(storage);
+    if (storage.log.identity === undefined) this.#giveIdentity(storage);
     const { clock } = process;
     const core = new NodeCore({
       ...rules,
@@ -179,28 +176,33 @@ export class ShardMachine {
     const config = new ConfigStore();
     core.run({ config, limits: new Limits(config), view: () => ({} as NodeView) });
     this.core = core;
-    const { shardLinks } = core.cluster;
+    this.#disturbRequests(core, process);
+  }
+
+  /** Delays and repeats the steps that this node sends to other shards, and counts the traffic. */
+  #disturbRequests({ cluster: { shardLinks } }: NodeCore, { clock }: Process): void {
+    const world = this.#world;
     const request = shardLinks.request.bind(shardLinks);
-    shardLinks.request = async (to, words, timeoutMs) => {
+    shardLinks.request = async (to, argv, timeoutMs) => {
       // A step may arrive again much later, through a node that was cut off.
-      if (words[0] === SHARD_NAME && world.random.next() < 0.1) {
+      if (argv[0] === SHARD_NAME && world.random.next() < 0.1) {
         clock.after(
           world.random.below(1500),
-          () => void request(to, words, timeoutMs).catch(() => {}),
+          () => void request(to, argv, timeoutMs).catch(() => {}),
         );
       }
       // A report may overtake the step.
-      if (words[0] === SHARD_NAME && world.random.next() < 0.2) {
+      if (argv[0] === SHARD_NAME && world.random.next() < 0.2) {
         await sleep(clock, world.random.below(60));
       }
-      const reply = await request(to, words, timeoutMs);
+      const reply = await request(to, argv, timeoutMs);
       world.count("requests between shards");
-      world.count("bytes between shards", argumentsBytes(words) + reply.length);
+      world.count("bytes between shards", argumentsBytes(argv) + reply.length);
       return reply;
     };
   }
 
-  #found({ log }: NodeStorage): void {
+  #giveIdentity({ log }: NodeStorage): void {
     const { shard, nodeId, nodeCount, isForeign } = this.#options;
     const voters = isForeign ? [nodeId] : Array.from({ length: nodeCount }, (_, at) => at + 1);
     const addresses = Object.fromEntries(voters.map((id) => [id, `s${shard}n${id}:${PEER_PORT}`]));

@@ -68,14 +68,10 @@ class ShardSimulation {
     this.#world = world;
     this.invariants = new ShardInvariants(world);
     for (let shard = 0; shard < shards; shard++) {
-      const nodeCount = nodes ?? world.pick([1, 3, 3]);
+      const nodeCount = nodes ?? world.random.pick([1, 3, 3]);
       const options = { shard, nodeCount, wallOffsetMs: world.random.below(600_000) };
-      world.groups.push(
-        Array.from(
-          { length: nodeCount },
-          (_, at) => new ShardMachine(world, { ...options, nodeId: at + 1 }),
-        ),
-      );
+      const machineAt = (at: number) => new ShardMachine(world, { ...options, nodeId: at + 1 });
+      world.groups.push(Array.from({ length: nodeCount }, (_, at) => machineAt(at)));
     }
     const counters = new Map(
       TAGS.map((tag) => [tag, { sent: 0, seen: 0, results: new Set<number>() }]),
@@ -102,12 +98,12 @@ class ShardSimulation {
     this.#joined.push(world.groups[0]);
     await this.#within("shards are added", () => this.#grow());
     this.#hasFaults = true;
-    const faultMs = world.pick([400, 1500, 6000]);
+    const faultMs = world.random.pick([400, 1500, 6000]);
     world.onStep = (machine) => world.random.next() < 100 / faultMs && this.#fault(machine);
     const loops = [
       ...this.#clients.map((client) => this.#repeat(30, () => client.step())),
       this.#repeat(400, () => this.#operate()),
-      this.#repeat(2 * faultMs, () => this.#fault(world.pick(world.groups.flat()))),
+      this.#repeat(2 * faultMs, () => this.#fault(world.random.pick(world.groups.flat()))),
     ];
     await world.sleep(ticks);
     this.#hasFaults = false;
@@ -131,6 +127,7 @@ class ShardSimulation {
     for (const group of world.groups) this.invariants.checkKeys(world.leaderOf(group));
   }
 
+  /** Runs some work, and reports `invariant` as broken if that takes longer than SETTLE_MS. */
   async #within(invariant: string, work: () => Promise<unknown>): Promise<void> {
     const world = this.#world;
     const timeout = world.scheduler.after(
@@ -141,6 +138,7 @@ class ShardSimulation {
     timeout.run = undefined;
   }
 
+  /** Repeats some work, with random pauses, for as long as there are faults. */
   async #repeat(pauseMsMax: number, work: () => unknown): Promise<void> {
     for (; this.#hasFaults; await this.#world.sleep(1 + this.#world.random.below(pauseMsMax))) {
       await work();
@@ -148,9 +146,10 @@ class ShardSimulation {
   }
 
   async #settle(): Promise<void> {
-    do await this.#world.sleep(200); while (
-      this.invariants.unsettled !== undefined || this.#world.groups.flat().some(({ core }) => !core)
-    );
+    const world = this.#world;
+    const isSettled = () =>
+      this.invariants.unsettled === undefined && world.groups.flat().every(({ core }) => core);
+    do await world.sleep(200); while (!isSettled());
   }
 
   #stateOf([{ shardId }]: readonly ShardMachine[]): ShardState {
@@ -167,16 +166,16 @@ class ShardSimulation {
     what: string,
     request: (core: NodeCore) => Promise<Reply>,
   ): Promise<Reply> {
-    const reply = await this.#world.pick(group).ask(request);
+    const reply = await this.#world.random.pick(group).ask(request);
     this.#world.note(`${what}: ${reply instanceof ErrorReply ? reply.text : "done"}`);
     if (!(reply instanceof ErrorReply)) this.#world.count(what);
     return reply;
   }
 
   #add(group: readonly ShardMachine[]): Promise<Reply> {
-    const address = `${this.#world.pick(group).name}:${PEER_PORT}`;
+    const address = `${this.#world.random.pick(group).name}:${PEER_PORT}`;
     return this.#ask(
-      this.#world.pick(this.#joined),
+      this.#world.random.pick(this.#joined),
       "shard added",
       ({ shards }) => shards!.add(address),
     );
@@ -201,7 +200,9 @@ class ShardSimulation {
   }
 
   async #addAll(): Promise<void> {
-    for (const group of this.#world.groups.slice(Number(this.#joined.length === 1))) {
+    // At first, the first group is the cluster to which the others are added.
+    const first = this.#joined.length === 1 ? 1 : 0;
+    for (const group of this.#world.groups.slice(first)) {
       while (!isInRoster(this.#stateOf(group), group[0].shardId)) {
         if (await this.#add(group) instanceof ErrorReply) await this.#world.sleep(100);
       }
@@ -212,15 +213,15 @@ class ShardSimulation {
   /** Moves some or all slots of a shard, or changes the shards or the tenants. */
   async #operate(): Promise<void> {
     const world = this.#world;
-    const source = world.pick(this.#joined);
-    const target = world.pick(this.#joined);
+    const source = world.random.pick(this.#joined);
+    const target = world.random.pick(this.#joined);
     const draw = world.random.next();
     if (!this.#members.includes(target)) await this.#add(target);
     else if (draw < 0.08) {
       await this.#ask(source, "cancelled", ({ shards }) => shards!.cancelMigrations());
     } else if (draw < 0.16) await this.#changeTenant();
     else {
-      const slot = keySlot(world.pick(TAGS));
+      const slot = keySlot(world.random.pick(TAGS));
       const owner = this.#joined.find((group) => hasSlot(this.#slotsOf(group), slot));
       const moving = owner &&
         this.#move(owner, target, draw < 0.4 ? this.#slotsOf(owner) : [[slot, slot]]);
@@ -233,11 +234,11 @@ class ShardSimulation {
   }
 
   #changeTenant(): Promise<Reply> {
-    const words = ["set", "app", "maxclients", `${this.#world.random.below(100)}`];
+    const args = ["set", "app", "maxclients", `${this.#world.random.below(100)}`];
     return this.#ask(
-      this.#world.pick(this.#joined),
+      this.#world.random.pick(this.#joined),
       "tenant changed",
-      ({ tenants }) => tenants!.change(words),
+      ({ tenants }) => tenants!.change(args),
     );
   }
 
@@ -261,6 +262,7 @@ class ShardSimulation {
     );
   }
 
+  /** Without faults, a move of all slots to one shard must succeed. */
   async #moveAll(): Promise<void> {
     const world = this.#world;
     await world.sleep(IDLE_MS);
@@ -268,7 +270,7 @@ class ShardSimulation {
     // The next version of the roster ends a removal that was interrupted.
     await this.#changeTenant();
     await this.#settle();
-    const target = world.pick(this.#members);
+    const target = world.random.pick(this.#members);
     for (const source of this.#members) await this.#move(source, target, this.#slotsOf(source));
     await this.#settle();
     if (countSlots(this.#slotsOf(target)) === SLOTS) return;
@@ -276,11 +278,12 @@ class ShardSimulation {
     world.violate("a move succeeds without faults", messages.join("; "));
   }
 
+  /** Injects a random fault at a machine or its shard, and schedules the end of that fault. */
   #fault(machine: ShardMachine): void {
     if (!this.#hasFaults) return;
     const world = this.#world;
     const { scheduler, network, random } = world;
-    const kind = world.pick([
+    const kind = world.random.pick([
       "kill",
       "power loss",
       "power loss of a shard",
@@ -288,22 +291,19 @@ class ShardSimulation {
       "isolation",
       "shard cut off",
     ]);
-    const forMs = random.below(world.pick([300, 300, 2500]));
+    const forMs = random.below(world.random.pick([300, 300, 2500]));
     const group = world.groups.find((each) => each.includes(machine))!;
-    const hit = kind.includes("shard") ? group : [machine];
-    if (/kill|power/.test(kind) && wouldLoseWrites(group, hit)) return;
+    const victims = kind.includes("shard") ? group : [machine];
+    if (/kill|power/.test(kind) && wouldLoseWrites(group, victims)) return;
     world.count(kind);
     world.note(`${kind}: ${machine.name} for ${forMs} ms`);
-    for (const each of hit) {
+    for (const each of victims) {
       if (kind === "pause") each.process?.block(scheduler.nowMs + forMs);
       else if (/kill|power/.test(kind)) {
         each.crash(kind !== "kill");
         scheduler.after(forMs, () => each.start());
       } else {
-        for (const { name } of world.groups.flat().filter((other) => !hit.includes(other))) {
-          network.cut(each.name, name);
-          network.cut(name, each.name);
-        }
+        network.partition([each], world.groups.flat().filter((other) => !victims.includes(other)));
         scheduler.after(forMs, () => network.heal());
       }
     }
@@ -331,7 +331,7 @@ class ShardSimulation {
     );
     world.count("idle: requests a second between all shards", requests);
     world.count("idle: bytes a second between all shards", bytes);
-    const sender = world.leaderOf(world.pick(world.groups));
+    const sender = world.leaderOf(world.random.pick(world.groups));
     await sender.ask(({ shards, connections }) => {
       shards!.publish(DEFAULT_TENANT, "news", "m");
       return Promise.resolve(
@@ -350,8 +350,8 @@ function wouldLoseWrites(
   group: readonly ShardMachine[],
   victims: readonly ShardMachine[],
 ): boolean {
-  const remembers = ({ core }: ShardMachine) => core?.group?.raft.mayHaveForgotten === false;
-  if (group.some((machine) => !victims.includes(machine) && remembers(machine))) return false;
+  const hasAllEntries = ({ core }: ShardMachine) => core?.group?.raft.mayHaveForgotten === false;
+  if (group.some((machine) => !victims.includes(machine) && hasAllEntries(machine))) return false;
   return victims.some(({ core }) => {
     const { persistedIndex = 0, lastIndex = 0 } = core?.group?.raft.status() ?? {};
     return core?.group?.raft.countsUnsynced && persistedIndex < lastIndex;

@@ -3,7 +3,7 @@ import type { SqliteDriver } from "../../storage/sqlite/types.ts";
 import { type NodeRules, nodeRules } from "../invariants/node_rules.ts";
 import { drawNetRules, SimNetwork } from "../nodes/net.ts";
 import type { SimulationOptions } from "../options.ts";
-import type { Violation } from "../oracle/oracle.ts";
+import type { Violation } from "../violation.ts";
 import { Scheduler } from "../scheduler.ts";
 import { Trace } from "../trace.ts";
 import type { ShardMachine } from "./shard_machine.ts";
@@ -30,7 +30,8 @@ export class ShardWorld {
   readonly hasSlowReads: boolean;
 
   constructor({ seed, real, isTraced = false }: SimulationOptions) {
-    const random = this.random = new Prng(Math.imul(seed, 0x9e3779b1) ^ 0x27d4eb2f);
+    const random = new Prng(Math.imul(seed, 0x9e3779b1) ^ 0x27d4eb2f);
+    this.random = random;
     this.hasMemory = seed % 2 === 0;
     this.hasSlowReads = hasSlowReads(seed);
     const rules = nodeRules(random, 150 + random.below(150));
@@ -54,13 +55,9 @@ export class ShardWorld {
     this.real = real;
   }
 
-  pick<Item>(items: readonly Item[]): Item {
-    return items[this.random.below(items.length)];
-  }
-
   /** The leader of a group, or else any of its machines. */
   leaderOf(group: readonly ShardMachine[]): ShardMachine {
-    return group.find(({ core }) => core?.group?.leadership.isLeader) ?? this.pick(group);
+    return group.find(({ core }) => core?.group?.leadership.isLeader) ?? this.random.pick(group);
   }
 
   note(text: string): void {

@@ -1,6 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { Prng } from "../../base/prng.ts";
-import { KEY_READS, keyWords, metadataWords } from "./keys.ts";
+import { KEY_READS, keyCommand, metadataCommand } from "./keys.ts";
 
 /** A script that calls the given command. */
 const CALL = "return redis.call(ARGV[1], KEYS[1], unpack(ARGV, 2))";
@@ -35,17 +35,17 @@ const READS: readonly (readonly Bytes[])[] = [
 ];
 
 /** A request that reads and changes nothing. */
-export function readWords(random: Prng): readonly Bytes[] {
-  if (random.next() < 0.35) return READS[random.below(READS.length)];
-  const key = STRINGS[random.below(STRINGS.length)];
-  const other = STRINGS[random.below(STRINGS.length)];
+export function readCommand(random: Prng): readonly Bytes[] {
+  if (random.next() < 0.35) return random.pick(READS);
+  const key = random.pick(STRINGS);
+  const other = random.pick(STRINGS);
   if (random.next() < 0.8) return ["GET", key];
   // Some reads are large, and go into the log in chunks if a key has expired.
   return random.next() < 0.5 ? ["MGET", key, other] : ["MGET", key, other, "v0", "v1", "r0"];
 }
 
 /** A CONFIG SET of a per-node and a cluster-wide value, a default level, or `pop-delivery`. */
-export function settingWords(random: Prng): readonly Bytes[] {
+export function settingCommand(random: Prng): readonly Bytes[] {
   if (random.next() < 0.15) {
     return [
       "CONFIG",
@@ -54,48 +54,48 @@ export function settingWords(random: Prng): readonly Bytes[] {
       random.next() < 0.5 ? "at-least-once" : "at-most-once",
     ];
   }
-  if (random.next() < 0.6) return ["CONFIG", "SET", ...levelWords(random)];
-  const parameter = ["timeout", "slowlog-max-len", "requirepass"][random.below(3)];
+  if (random.next() < 0.6) return ["CONFIG", "SET", ...levelSetting(random)];
+  const parameter = random.pick(["timeout", "slowlog-max-len", "requirepass"]);
   return ["CONFIG", "SET", "maxclients", "9", parameter, String(random.below(9))];
 }
 
 /** A default level, and its value. */
-export function levelWords(random: Prng): readonly Bytes[] {
+export function levelSetting(random: Prng): readonly Bytes[] {
   if (random.next() < 0.3) return ["consistency", random.next() < 0.5 ? "lease" : "linearizable"];
   return ["durability", random.next() < 0.6 ? "memory" : "disk"];
 }
 
 /** A request that waits until other nodes hold what this connection has written. */
-export function replicaWords(random: Prng): readonly Bytes[] {
+export function replicaCommand(random: Prng): readonly Bytes[] {
   const wait = random.next() < 0.4 ? ["WAIT"] : ["WAITAOF", "1"];
   return [...wait, String(random.below(4)), String(1 + random.below(300))];
 }
 
 /** A request that writes, named by `token`. */
-export function writeWords(random: Prng, token: string, db: number, bytesMax: number): Bytes[] {
-  if (random.next() < 0.3) return keyWords(random, token, db);
-  if (random.next() < 0.06) return metadataWords(random);
+export function writeCommand(random: Prng, token: string, db: number, bytesMax: number): Bytes[] {
+  if (random.next() < 0.3) return keyCommand(random, token, db);
+  if (random.next() < 0.06) return metadataCommand(random);
   if (random.next() < 0.01) {
     return ["MSET", `r${random.below(4)}`, token, DEFECT_KEY, token, `r${random.below(4)}`, token];
   }
-  const words = random.next() < 0.55
-    ? stringWords(random, token, db, bytesMax)
-    : collectionWords(random, token, db);
-  return SCRIPTED.has(words[0]) && random.next() < 0.06 ? scriptWords(words) : words;
+  const argv = random.next() < 0.55
+    ? stringCommand(random, token, db, bytesMax)
+    : collectionCommand(random, token, db);
+  return SCRIPTED.has(argv[0]) && random.next() < 0.06 ? scriptCommand(argv) : argv;
 }
 
 /** The same command, called by a script. */
-function scriptWords([name, key, ...words]: readonly Bytes[]): Bytes[] {
-  return ["EVAL", CALL, "1", key, name, ...words];
+function scriptCommand([name, key, ...args]: readonly Bytes[]): Bytes[] {
+  return ["EVAL", CALL, "1", key, name, ...args];
 }
 
-/** The command that a script of `scriptWords` calls; any other command as it is. */
+/** The command that a script of `scriptCommand` calls; any other command as it is. */
 export function calledBy(argv: readonly Bytes[]): readonly Bytes[] {
   return argv[0] === "EVAL" && argv[1] === CALL ? [argv[4], argv[3], ...argv.slice(5)] : argv;
 }
 
 /** Watches keys that other clients write. */
-export function watchWords(random: Prng): Bytes[] {
+export function watchCommand(random: Prng): Bytes[] {
   // Some of them are deleted and created again.
   const key = () => random.next() < 0.7 ? `r${random.below(4)}` : WATCHED[random.below(4)];
   return random.next() < 0.3 ? ["WATCH", key(), key()] : ["WATCH", key()];
@@ -103,21 +103,21 @@ export function watchWords(random: Prng): Bytes[] {
 
 /** The keys that a transaction reads: one before it writes, or two and nothing else. */
 export function transactionReads(random: Prng): Bytes[] {
-  const count = [0, 0, 1, 1, 2][random.below(5)];
+  const count = random.pick([0, 0, 1, 1, 2]);
   return Array.from({ length: count }, () => `r${random.below(4)}`);
 }
 
 /** The writes of a transaction. */
-export function transactionWords(random: Prng, token: string): Bytes[][] {
-  const words = [["SET", `r${random.below(4)}`, token], ["SET", `r${random.below(4)}`, token]];
-  if (random.next() < 0.5) words.push(["RPUSH", `q${random.below(2)}`, token]);
-  if (random.next() < 0.3) words.push(["SADD", "s0", token]);
-  if (random.next() < 0.03) words.push(["SET", DEFECT_KEY, token]);
-  return words;
+export function transactionWrites(random: Prng, token: string): Bytes[][] {
+  const writes = [["SET", `r${random.below(4)}`, token], ["SET", `r${random.below(4)}`, token]];
+  if (random.next() < 0.5) writes.push(["RPUSH", `q${random.below(2)}`, token]);
+  if (random.next() < 0.3) writes.push(["SADD", "s0", token]);
+  if (random.next() < 0.03) writes.push(["SET", DEFECT_KEY, token]);
+  return writes;
 }
 
 /** An idempotent write whose key expires soon. In another database it counts as another command. */
-export function briefWords(random: Prng, token: string): Bytes[] {
+export function briefCommand(random: Prng, token: string): Bytes[] {
   // A unique argument makes it differ from the previous command with this idempotency key.
   const element = random.next() < 0.2 ? `${token},` : "b,";
   const name = `brief-${random.below(2)}`;
@@ -125,13 +125,13 @@ export function briefWords(random: Prng, token: string): Bytes[] {
 }
 
 /** An idempotent write that may be repeated. Its key lasts for the whole run, or expires soon. */
-export function idempotentWords(random: Prng, token: string): Bytes[] {
-  if (random.next() < 0.5) return briefWords(random, token);
-  const words = random.next() < 0.5 ? ["RPUSH", "q1", token] : ["APPEND", "l0", `${token},`];
-  return ["IDEMPOTENT", `once-${token}`, String(REMEMBERED_MS), ...words];
+export function idempotentCommand(random: Prng, token: string): Bytes[] {
+  if (random.next() < 0.5) return briefCommand(random, token);
+  const argv = random.next() < 0.5 ? ["RPUSH", "q1", token] : ["APPEND", "l0", `${token},`];
+  return ["IDEMPOTENT", `once-${token}`, String(REMEMBERED_MS), ...argv];
 }
 
-function stringWords(random: Prng, token: string, db: number, bytesMax: number): Bytes[] {
+function stringCommand(random: Prng, token: string, db: number, bytesMax: number): Bytes[] {
   const register = `r${random.below(4)}`;
   const long = random.next() < 0.1 ? "x".repeat(random.below(bytesMax)) : "";
   const value = long === "" ? token : `${token}-${long}`;
@@ -163,7 +163,7 @@ function stringWords(random: Prng, token: string, db: number, bytesMax: number):
   }
 }
 
-function collectionWords(random: Prng, token: string, db: number): Bytes[] {
+function collectionCommand(random: Prng, token: string, db: number): Bytes[] {
   const list = `q${random.below(2)}`;
   switch (random.below(14)) {
     case 0:
@@ -179,7 +179,7 @@ function collectionWords(random: Prng, token: string, db: number): Bytes[] {
     case 5:
     case 6:
       // Only in one database: elements that are flushed while a client is blocked do not matter.
-      return db === 0 ? waitWords(random, token, list, 0.06) : ["RPOP", list];
+      return db === 0 ? waitCommand(random, token, list, 0.06) : ["RPOP", list];
     case 7:
       return ["HSET", "h0", `f${random.below(12)}`, token];
     case 8:
@@ -187,7 +187,7 @@ function collectionWords(random: Prng, token: string, db: number): Bytes[] {
         ? ["HDEL", "h0", `f${random.below(12)}`]
         : ["HINCRBY", "hn", "n", "1"];
     case 9:
-      return random.next() < 0.5 ? ["SADD", "s0", token] : chanceWords(random, token);
+      return random.next() < 0.5 ? ["SADD", "s0", token] : chanceCommand(random, token);
     case 10:
       return random.next() < 0.2 ? ["DEL", "s0"] : ["SREM", "s0", `t${random.below(200)}`];
     case 11:
@@ -205,7 +205,7 @@ export function chanceSequence(token: string): Bytes[][] {
 }
 
 /** Commands with random results, which must be equal on every node. The digests check that. */
-function chanceWords(random: Prng, token: string): Bytes[] {
+function chanceCommand(random: Prng, token: string): Bytes[] {
   if (random.next() < 0.2) return ["EVAL", DRAW, "1", CHANCE_KEY];
   return random.next() < 0.6 ? ["SADD", CHANCE_KEY, token] : ["SPOP", CHANCE_KEY];
 }
@@ -216,7 +216,7 @@ export function waitedKey(random: Prng): Bytes {
 }
 
 /** A blocking pop. Each has a different timeout, which identifies it. */
-export function waitWords(
+export function waitCommand(
   random: Prng,
   token: string,
   list: string,

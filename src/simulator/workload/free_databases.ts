@@ -2,16 +2,16 @@ import { createHash } from "node:crypto";
 import type { Bytes } from "../../base/bytes.ts";
 import type { Prng } from "../../base/prng.ts";
 import { DEFECT_KEY } from "./commands.ts";
-import { JSON_READS, jsonWords } from "./json_words.ts";
-import { LARGE_LETTERS, largeWords } from "./large_values.ts";
+import { JSON_READS, jsonCommand } from "./json_commands.ts";
+import { LARGE_LETTERS, largeCommand } from "./large_values.ts";
 import {
   ARRAY_READS,
-  arrayWords,
+  arrayCommand,
   SERIES_READS,
-  seriesWords,
+  seriesCommand,
   SKETCH_READS,
-  sketchWords,
-} from "./type_words.ts";
+  sketchCommand,
+} from "./type_commands.ts";
 import { sizedScript } from "./sized_scripts.ts";
 
 /**
@@ -34,9 +34,16 @@ const CALL_MANY = "for _,c in ipairs(ARGV) do local w={} " +
 const CALL_SHA = createHash("sha1").update(CALL).digest("hex");
 const CALL_LIBRARY = "#!lua name=free\n" +
   "redis.register_function('call', function(keys, argv) return redis.pcall(unpack(argv)) end)";
-/** Words of commands that may block. */
-export const WAITING_WORDS: readonly string[] = [
-  ...["BLPOP", "BRPOP", "BLMOVE", "BLMPOP", "BZPOP", "BZMPOP", "BLOCK", "XREAD"],
+/** Parts of names and options by which a command that may block is recognized. */
+export const BLOCKING_NAMES: readonly string[] = [
+  "BLPOP",
+  "BRPOP",
+  "BLMOVE",
+  "BLMPOP",
+  "BZPOP",
+  "BZMPOP",
+  "BLOCK",
+  "XREAD",
 ];
 const GROUPS = ["g0", "g1"];
 /** Reads that a script calls, so that the log's digest has their replies. */
@@ -74,26 +81,27 @@ const READS: Readonly<Record<string, readonly string[]>> = {
 
 /** The letter of the keys that most commands of a run use. */
 export function drawFocus(random: Prng): string {
-  return LETTERS[random.below(LETTERS.length)];
+  return random.pick(LETTERS);
 }
 
 /** A write to a free database, where no reference needs to know its effect. */
-export function freeWords(random: Prng, db: number, focus: string): Bytes[] {
+export function freeCommand(random: Prng, db: number, focus: string): Bytes[] {
   const letter = random.next() < 0.6 ? focus : drawFocus(random);
   const at = random.below(2);
   const key = `${letter}${at}`;
   const other = random.next() < 0.01 ? DEFECT_KEY : `${letter}${1 - at}`;
+  // The thresholds are cumulative. Commands on elements take the rest.
   const chance = random.next();
-  if (chance < 0.13) return wholeWords(random, db, key, other);
-  if (chance < 0.28) return readWords(random, letter, key);
-  if (chance < 0.34) return scriptWords(random, letter, key);
+  if (chance < 0.13) return wholeKeyCommand(random, db, key, other);
+  if (chance < 0.28) return readingScript(random, letter, key);
+  if (chance < 0.34) return fillingScript(random, letter, key);
   if (chance < 0.35) return sizedScript(random, key);
-  if (chance < 0.37) return repeatedWords(random, letter, key, other);
-  if (chance < 0.38) return blockWords(random, key, other);
-  if (chance < 0.42) return calledWords(random, key, elementWords(random, letter, key, other));
-  if (chance < 0.52) return manyWords(random, letter, key, other);
-  if (chance < 0.72 && LARGE_LETTERS.includes(letter)) return largeWords(random, letter, key);
-  return elementWords(random, letter, key, other);
+  if (chance < 0.37) return repeatingScript(random, letter, key, other);
+  if (chance < 0.38) return blockCommand(random, key, other);
+  if (chance < 0.42) return calledCommand(random, key, elementCommand(random, letter, key, other));
+  if (chance < 0.52) return batchScript(random, letter, key, other);
+  if (chance < 0.72 && LARGE_LETTERS.includes(letter)) return largeCommand(random, letter, key);
+  return elementCommand(random, letter, key, other);
 }
 
 /** A transaction. Its reads may use randomness too, and it may select another database. */
@@ -107,16 +115,22 @@ export function freeTransaction(random: Prng, db: number, focus: string): Bytes[
     const chance = random.next();
     if (chance < 0.3) queue.push(directRead(random, letter, key));
     else if (chance < 0.4) queue.push(["SRANDMEMBER", "s0"], ["SPOP", "s0"]);
-    else if (chance < 0.5) queue.push(["SELECT", String(random.next() < 0.5 ? db : 5 - db)]);
-    else if (chance < 0.6) queue.push(blockWords(random, key, other));
-    else queue.push(elementWords(random, letter, key, other));
+    else if (chance < 0.5) {
+      queue.push(["SELECT", String(random.next() < 0.5 ? db : otherFreeDb(db))]);
+    } else if (chance < 0.6) queue.push(blockCommand(random, key, other));
+    else queue.push(elementCommand(random, letter, key, other));
   }
   return [["MULTI"], ...queue, ["EXEC"]];
 }
 
+/** The free databases are 2 and 3. */
+function otherFreeDb(db: number): number {
+  return db === 2 ? 3 : 2;
+}
+
 /** Commands on whole keys of any type, or on a whole database. */
-function wholeWords(random: Prng, db: number, key: Bytes, other: Bytes): Bytes[] {
-  const otherDb = String(5 - db);
+function wholeKeyCommand(random: Prng, db: number, key: Bytes, other: Bytes): Bytes[] {
+  const otherDb = String(otherFreeDb(db));
   // Some keys expire at the same time.
   const ms = String(100 * (1 + random.below(6)));
   switch (random.below(18)) {
@@ -151,30 +165,29 @@ function wholeWords(random: Prng, db: number, key: Bytes, other: Bytes): Bytes[]
     case 10:
     case 11:
       return ["RENAME", key, other];
-    default:
-      return ["PEXPIRE", key, ms, ["NX", "XX", "GT", "LT"][random.below(4)]].slice(
-        0,
-        random.next() < 0.7 ? 3 : 4,
-      );
+    default: {
+      const condition = random.pick(["NX", "XX", "GT", "LT"]);
+      return random.next() < 0.7 ? ["PEXPIRE", key, ms] : ["PEXPIRE", key, ms, condition];
+    }
   }
 }
 
-function readWords(random: Prng, letter: string, key: Bytes): Bytes[] {
+function readingScript(random: Prng, letter: string, key: Bytes): Bytes[] {
   return ["EVAL", CALL, "1", key, ...directRead(random, letter, key)];
 }
 
 function directRead(random: Prng, letter: string, key: Bytes): Bytes[] {
   const reads = READS[letter];
-  const [name, ...words] = reads[random.below(reads.length)].split("|");
+  const [name, ...args] = random.pick(reads).split("|");
   const at = name === "XINFO" || name === "JSON.DEBUG" ? 1 : 0;
-  return [name, ...words.slice(0, at), key, ...words.slice(at)];
+  return [name, ...args.slice(0, at), key, ...args.slice(at)];
 }
 
 /**
  * Repeats a command that visits whole keys. Too many calls exceed the work limit, which must happen
  * on all nodes or on none.
  */
-function repeatedWords(random: Prng, letter: string, key: Bytes, other: Bytes): Bytes[] {
+function repeatingScript(random: Prng, letter: string, key: Bytes, other: Bytes): Bytes[] {
   const visits: Readonly<Record<string, string>> = {
     l: "'SORT',KEYS[1],'ALPHA','STORE',KEYS[2]",
     h: "'HGETALL',KEYS[1]",
@@ -190,8 +203,8 @@ function repeatedWords(random: Prng, letter: string, key: Bytes, other: Bytes): 
   return ["EVAL", script, "2", key, other, String(2 ** random.below(12))];
 }
 
-/** Adds many elements at a time, to get large collections, or two commands that belong together. */
-function scriptWords(random: Prng, letter: string, key: Bytes): Bytes[] {
+/** Adds many elements at a time, to get large collections. */
+function fillingScript(random: Prng, letter: string, key: Bytes): Bytes[] {
   const call: Readonly<Record<string, string>> = {
     l: "'RPUSH',KEYS[1],'e'..i",
     h: "'HSET',KEYS[1],'e'..i,i",
@@ -210,12 +223,12 @@ function scriptWords(random: Prng, letter: string, key: Bytes): Bytes[] {
   return ["EVAL", script, "1", key, count, String(random.below(isLarge ? 9 : 600))];
 }
 
-function elementWords(random: Prng, letter: string, key: Bytes, other: Bytes): Bytes[] {
+function elementCommand(random: Prng, letter: string, key: Bytes, other: Bytes): Bytes[] {
   const element = () => `e${random.below(30)}`;
   const number = () => String(random.below(9));
   const some = [element(), element(), element()].slice(random.below(3));
   const side = () => random.next() < 0.5 ? "LEFT" : "RIGHT";
-  const one = (...of: Bytes[][]) => of[random.below(of.length)];
+  const one = (...commands: Bytes[][]) => random.pick(commands);
   switch (letter) {
     case "l":
       return one(
@@ -265,15 +278,15 @@ function elementWords(random: Prng, letter: string, key: Bytes, other: Bytes): B
         ["ZRANGESTORE", other, key, "0", "5"],
       );
     case "x":
-      return streamWords(random, key);
+      return streamCommand(random, key);
     case "j":
-      return jsonWords(random, key, other);
+      return jsonCommand(random, key, other);
     case "t":
-      return seriesWords(random, key, other);
+      return seriesCommand(random, key, other);
     case "r":
-      return arrayWords(random, key);
+      return arrayCommand(random, key);
     case "e":
-      return sketchWords(random, key, other);
+      return sketchCommand(random, key, other);
     case "b":
       return one(
         ["SETBIT", key, String(random.below(200)), "1"],
@@ -303,8 +316,8 @@ const BEGIN_ANEW = "redis.pcall('XTRIM',KEYS[1],'MAXLEN',ARGV[1]) " +
   "redis.pcall('XSETID',KEYS[1],'0-1') " +
   "for i=2,ARGV[2] do redis.pcall('XADD',KEYS[1],'0-'..i,'f','v') end";
 
-function streamWords(random: Prng, key: Bytes): Bytes[] {
-  const group = GROUPS[random.below(2)];
+function streamCommand(random: Prng, key: Bytes): Bytes[] {
+  const group = random.pick(GROUPS);
   const consumer = `c${random.below(3)}`;
   const below = (max: number) => String(random.below(max));
   const trim = random.next() < 0.5 ? ["MAXLEN", "~", below(30)] : ["MAXLEN", below(20)];
@@ -354,12 +367,12 @@ function streamWords(random: Prng, key: Bytes): Bytes[] {
 }
 
 /** A command that is blocked for a moment, or for longer. */
-function blockWords(random: Prng, key: Bytes, other: Bytes): Bytes[] {
+function blockCommand(random: Prng, key: Bytes, other: Bytes): Bytes[] {
   const isLong = random.next() < 0.2;
   const seconds = `${isLong ? 1 : 0}.${1 + random.below(4)}`;
   const side = () => random.next() < 0.5 ? "LEFT" : "RIGHT";
-  const group = ["GROUP", GROUPS[random.below(2)], `c${random.below(3)}`];
-  const one = (...of: Bytes[][]) => of[random.below(of.length)];
+  const group = ["GROUP", random.pick(GROUPS), `c${random.below(3)}`];
+  const one = (...commands: Bytes[][]) => random.pick(commands);
   switch (key[0]) {
     case "l":
       return one(
@@ -386,7 +399,7 @@ function blockWords(random: Prng, key: Bytes, other: Bytes): Bytes[] {
 }
 
 /** Calls a command through a stored script or function, which may not be loaded yet. */
-function calledWords(random: Prng, key: Bytes, argv: readonly Bytes[]): Bytes[] {
+function calledCommand(random: Prng, key: Bytes, argv: readonly Bytes[]): Bytes[] {
   const chance = random.next();
   if (chance < 0.1) return ["SCRIPT", "LOAD", CALL];
   if (chance < 0.2) return ["FUNCTION", "LOAD", "REPLACE", CALL_LIBRARY];
@@ -396,10 +409,10 @@ function calledWords(random: Prng, key: Bytes, argv: readonly Bytes[]): Bytes[] 
 }
 
 /** Several commands in one script. EVAL is left out, because its arguments contain spaces. */
-function manyWords(random: Prng, letter: string, key: Bytes, other: Bytes): Bytes[] {
+function batchScript(random: Prng, letter: string, key: Bytes, other: Bytes): Bytes[] {
   const commands = Array.from(
     { length: 2 + random.below(8) },
-    () => elementWords(random, letter, key, other),
+    () => elementCommand(random, letter, key, other),
   ).filter(([name]) => name !== "EVAL").map((argv) => argv.join(" "));
   return ["EVAL", CALL_MANY, "1", key, ...commands];
 }

@@ -13,7 +13,7 @@ export const KEY_READS: readonly (readonly Bytes[])[] = KEYS.map((key) => {
 });
 
 /** A write to one of these collections, or one that turns it into another. */
-export function keyWords(random: Prng, token: string, db: number): Bytes[] {
+export function keyCommand(random: Prng, token: string, db: number): Bytes[] {
   const at = random.below(KEYS.length);
   const key = KEYS[at];
   const other = KEYS[at ^ 1];
@@ -30,13 +30,13 @@ export function keyWords(random: Prng, token: string, db: number): Bytes[] {
     case 4:
       return random.next() < 0.4 ? ["DEL", key] : ["RENAME", key, other];
     default:
-      return elementWords(random, token, key);
+      return elementCommand(random, token, key);
   }
 }
 
-function elementWords(random: Prng, token: string, key: string): Bytes[] {
+function elementCommand(random: Prng, token: string, key: string): Bytes[] {
   const field = `f${random.below(20)}`;
-  if (key.startsWith("a")) return listWords(random, token, key);
+  if (key.startsWith("a")) return listCommand(random, token, key);
   if (key.startsWith("k")) {
     if (random.next() < 0.25) return ["HDEL", key, field];
     const more = fields(random).flatMap((each) => [each, "v"]);
@@ -64,7 +64,7 @@ export function isRepeatedElement(element: Bytes): boolean {
   return /^[ef]\d+$/.test(element);
 }
 
-function listWords(random: Prng, token: string, key: string): Bytes[] {
+function listCommand(random: Prng, token: string, key: string): Bytes[] {
   const element = `e${random.below(6)}`;
   switch (random.below(9)) {
     case 0:
@@ -87,7 +87,7 @@ function listWords(random: Prng, token: string, key: string): Bytes[] {
 }
 
 /** A write to the parts of the state that are not keys, which are compared between nodes. */
-export function metadataWords(random: Prng): Bytes[] {
+export function metadataCommand(random: Prng): Bytes[] {
   const user = `u${random.below(3)}`;
   const library = `lib${random.below(2)}`;
   switch (random.below(8)) {

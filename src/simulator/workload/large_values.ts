@@ -16,7 +16,7 @@ const CALLS: Readonly<Record<string, readonly [add: string, remove: string]>> = 
   ],
 };
 
-/** The letters of the keys for `largeWords`. */
+/** The letters of the keys for `largeCommand`. */
 export const LARGE_LETTERS: readonly string[] = Object.keys(CALLS);
 /** The number of different elements. A page holds about six of them, or a single long one. */
 const ELEMENTS = 48;
@@ -25,7 +25,7 @@ const ELEMENTS = 48;
  * A script that adds or removes a range of long elements. Trees get several pages, which are split
  * and merged, and a single log entry changes more of them than a small cache holds.
  */
-export function largeWords(random: Prng, letter: string, key: Bytes): Bytes[] {
+export function largeCommand(random: Prng, letter: string, key: Bytes): Bytes[] {
   const call = CALLS[letter][random.next() < 0.55 ? 0 : 1];
   const script = "local call,k=redis.pcall,KEYS[1] for i=ARGV[1],ARGV[2] do " +
     `local e=string.rep('x',i==7 and 5000 or 400+i%5*100)..i ${call} end`;

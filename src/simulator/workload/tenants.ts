@@ -1,15 +1,15 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { Prng } from "../../base/prng.ts";
-import { levelWords } from "./commands.ts";
+import { levelSetting } from "./commands.ts";
 
 const NAMES = ["shop", "blog", "jobs"];
 
 /** A request of the administrator of the tenants. */
-export function administrationWords(random: Prng): Bytes[] {
-  const name = () => NAMES[random.below(NAMES.length)];
+export function administrationCommand(random: Prng): Bytes[] {
+  const name = () => random.pick(NAMES);
   const chance = random.next();
   if (chance < 0.35) return ["TENANT", "ADD", name()];
-  if (chance < 0.45) return ["TENANT", "SET", name(), ...levelWords(random)];
+  if (chance < 0.45) return ["TENANT", "SET", name(), ...levelSetting(random)];
   if (chance < 0.6) {
     const limit = ["maxmemory", String(500 + random.below(2000))];
     return ["TENANT", "SET", name(), ...limit, "maxmemory-policy", "allkeys-lru"];
@@ -34,6 +34,6 @@ const SWEEPING: readonly (readonly Bytes[])[] = [
   ["FUNCTION", "FLUSH"],
 ];
 
-export function sweepingWords(random: Prng): readonly Bytes[] {
-  return SWEEPING[random.below(SWEEPING.length)];
+export function sweepingCommand(random: Prng): readonly Bytes[] {
+  return random.pick(SWEEPING);
 }

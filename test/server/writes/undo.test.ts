@@ -4,13 +4,13 @@ import type { Bytes } from "../../../src/base/bytes.ts";
 import { Prng } from "../../../src/base/prng.ts";
 import type { Segment } from "../../../src/server/entries/batch.ts";
 import { FAILED, LEGACY_FAILED } from "../../../src/server/writes/undo.ts";
-import { idempotentWords } from "../../../src/simulator/workload/commands.ts";
+import { idempotentCommand } from "../../../src/simulator/workload/commands.ts";
 import {
   drawFocus,
   freeWords,
   WAITING_WORDS,
 } from "../../../src/simulator/workload/free_databases.ts";
-import { metadataWords } from "../../../src/simulator/workload/keys.ts";
+import { metadataCommand } from "../../../src/simulator/workload/keys.ts";
 import { SINCE } from "../../../src/state_versions.ts";
 import { ApplyingNode, removeAll } from "./applying_node.ts";
 import { Defects } from "./defects.ts";
@@ -23,9 +23,9 @@ afterAll(removeAll);
 function randomArgv(random: Prng, focus: string): Bytes[] {
   const chance = random.next();
   const argv = chance < 0.1
-    ? metadataWords(random)
+    ? metadataCommand(random)
     : chance < 0.2
-    ? idempotentWords(random, String(random.below(9)))
+    ? idempotentCommand(random, String(random.below(9)))
     : freeWords(random, 2, focus);
   return argv.some((word) => WAITING_WORDS.some((name) => word.startsWith(name)))
     ? ["INCR", "n0"]

@@ -17,9 +17,9 @@ const VALUES = ["1", "2.5", '"x"', "[]", "null", '{"b":1,"a":[3]}', '{"a":null,"
 const WHOLE = '{"a":[1,"x",{"b":2}],"b":5,"o":{"a":[1,2,3],"b":true}}';
 
 /** A change of a JSON document. The arguments contain no spaces. */
-export function jsonWords(random: Prng, key: Bytes, other: Bytes): Bytes[] {
-  const path = PATHS[random.below(PATHS.length)];
-  const value = VALUES[random.below(VALUES.length)];
+export function jsonCommand(random: Prng, key: Bytes, other: Bytes): Bytes[] {
+  const path = random.pick(PATHS);
+  const value = random.pick(VALUES);
   const index = String(random.below(5) - 2);
   switch (random.below(13)) {
     case 0:

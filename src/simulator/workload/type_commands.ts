@@ -24,11 +24,11 @@ export const SKETCH_READS: readonly string[] = [
 
 /** One of the lines. Each "#" in it becomes a random number below `limit`. */
 function oneOf(random: Prng, limit: number, lines: readonly string[]): Bytes[] {
-  const line = lines[random.below(lines.length)];
+  const line = random.pick(lines);
   return line.replaceAll("#", () => String(random.below(limit))).split(" ");
 }
 
-export function seriesWords(random: Prng, key: Bytes, other: Bytes): Bytes[] {
+export function seriesCommand(random: Prng, key: Bytes, other: Bytes): Bytes[] {
   return oneOf(random, 300, [
     `TS.ADD ${key} # #.5 LABELS kind k${random.below(2)}`,
     `TS.ADD ${key} # nan ON_DUPLICATE LAST`,
@@ -36,12 +36,12 @@ export function seriesWords(random: Prng, key: Bytes, other: Bytes): Bytes[] {
     `TS.INCRBY ${key} #`,
     `TS.DEL ${key} # ${Number.MAX_SAFE_INTEGER}`,
     `TS.ALTER ${key} RETENTION #0 DUPLICATE_POLICY SUM LABELS kind k${random.below(2)}`,
-    `TS.CREATERULE ${key} ${other} AGGREGATION ${["avg", "twa", "std.s"][random.below(3)]} 40`,
+    `TS.CREATERULE ${key} ${other} AGGREGATION ${random.pick(["avg", "twa", "std.s"])} 40`,
     `TS.DELETERULE ${key} ${other}`,
   ]);
 }
 
-export function arrayWords(random: Prng, key: Bytes): Bytes[] {
+export function arrayCommand(random: Prng, key: Bytes): Bytes[] {
   return oneOf(random, 20, [
     `ARSET ${key} # # v#`,
     `ARMSET ${key} # # 1844674407370955# v`,
@@ -54,7 +54,7 @@ export function arrayWords(random: Prng, key: Bytes): Bytes[] {
 }
 
 /** The first command that creates the key decides which sketch it is. */
-export function sketchWords(random: Prng, key: Bytes, other: Bytes): Bytes[] {
+export function sketchCommand(random: Prng, key: Bytes, other: Bytes): Bytes[] {
   const lines = [
     [`CF.RESERVE ${key} 4`, `CF.INSERT ${key} NOCREATE ITEMS # # #`, `CF.DEL ${key} #`],
     [`CMS.INITBYDIM ${key} 8 2`, `CMS.INCRBY ${key} # #`, `CMS.MERGE ${key} 2 ${key} ${other}`],
