@@ -83,7 +83,7 @@ test("a tenant's URLs do not bypass the proxy", async () => {
 
 test("a proxy reports what it cannot serve", async () => {
   const proxy = await startProxy([(await startRedis()).port]);
-  expect(await replyAt(proxy.port, "PING")).toMatch(/^CLUSTERDOWN .*0\.7\.0 or later/);
+  expect(await replyAt(proxy.port, "PING")).toMatch(/^CLUSTERDOWN .*0\.9\.0 or later/);
   const second = await startProxy([proxy.port], ["--request-timeout=1s"]);
   expect(await replyAt(second.port, "PING")).toContain("it is a proxy");
   expect(await balsa("proxy", `--nodes=127.0.0.1:${second.port}`, `--port=${proxy.port}`))
