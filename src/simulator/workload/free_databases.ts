@@ -198,6 +198,9 @@ function repeatingScript(random: Prng, letter: string, key: Bytes, other: Bytes)
     p: "'PFMERGE',KEYS[1],KEYS[2]",
     n: "'LCS',KEYS[1],KEYS[2]",
     j: "'JSON.GET',KEYS[1],'$..a'",
+    t: "'TS.RANGE',KEYS[1],'-','+'",
+    r: "'ARSCAN',KEYS[1],0,99",
+    e: "'CF.COUNT',KEYS[1],i",
   };
   const script = `for i=1,ARGV[1] do redis.pcall(${visits[letter]}) end`;
   return ["EVAL", script, "2", key, other, String(2 ** random.below(12))];
@@ -215,6 +218,9 @@ function fillingScript(random: Prng, letter: string, key: Bytes): Bytes[] {
     p: "'PFADD',KEYS[1],'e'..i",
     n: "'INCR',KEYS[1]",
     j: `'JSON.ARRAPPEND',KEYS[1],'$.a','"'..string.rep('x',ARGV[2])..'"'`,
+    t: "'TS.ADD',KEYS[1],ARGV[2]+i,i",
+    r: "'ARSET',KEYS[1],i*3,'e'..i",
+    e: "'CF.ADD',KEYS[1],'e'..i",
   };
   // Some take several pages, or more rows than are deleted at a time.
   const isLarge = "hszx".includes(letter) && random.next() < 0.08;
@@ -321,7 +327,7 @@ function streamCommand(random: Prng, key: Bytes): Bytes[] {
   const consumer = `c${random.below(3)}`;
   const below = (max: number) => String(random.below(max));
   const trim = random.next() < 0.5 ? ["MAXLEN", "~", below(30)] : ["MAXLEN", below(20)];
-  switch (random.below(18)) {
+  switch (random.below(20)) {
     case 0:
       return ["XTRIM", key, ...trim];
     case 1:
