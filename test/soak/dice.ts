@@ -6,10 +6,6 @@ export class Dice extends Prng {
     super(Bun.hash.murmur32v3(`${seed} ${topic}`));
   }
 
-  pick<T>(items: readonly T[]): T {
-    return items[this.below(items.length)];
-  }
-
   shuffled<T>(items: readonly T[]): T[] {
     const left = [...items];
     return items.map(() => left.splice(this.below(left.length), 1)[0]);

@@ -9,9 +9,9 @@ import { TOO_MUCH } from "../../../src/server/writes/undo.ts";
 import type { WorkLimits } from "../../../src/storage/keys/state_store.ts";
 import { WorkMeter } from "../../../src/storage/meters/work_meter.ts";
 import {
+  BLOCKING_NAMES,
   drawFocus,
-  freeWords,
-  WAITING_WORDS,
+  freeCommand,
 } from "../../../src/simulator/workload/free_databases.ts";
 import { ApplyingNode, removeAll } from "../writes/applying_node.ts";
 
@@ -220,8 +220,8 @@ for (let seed = 1; seed <= Number(process.env.FUZZ_SEEDS ?? 4); seed++) {
     const nodes = [...openTwo(LOWERED), open(3, { commandUnitsMax: LOWERED })];
     const focus = drawFocus(random);
     for (let entry = 0; entry < 300; entry++) {
-      const argv = freeWords(random, 2, focus);
-      const mayWait = argv.some((word) => WAITING_WORDS.some((name) => word.startsWith(name)));
+      const argv = freeCommand(random, 2, focus);
+      const mayWait = argv.some((word) => BLOCKING_NAMES.some((name) => word.startsWith(name)));
       if (!mayWait) apply(nodes, argv);
       for (const { storage } of nodes) {
         const chance = random.next();

@@ -3,9 +3,9 @@ import { Prng } from "../../../src/base/prng.ts";
 import { TENANT_NAME } from "../../../src/commands/tenant_admin/change.ts";
 import { RAISE_NAME } from "../../../src/server/cluster/state_versions.ts";
 import {
+  BLOCKING_NAMES,
   drawFocus,
-  freeWords,
-  WAITING_WORDS,
+  freeCommand,
 } from "../../../src/simulator/workload/free_databases.ts";
 import { STATE_VERSION_NEWEST } from "../../../src/state_versions.ts";
 import { databaseId } from "../../../src/storage/databases.ts";
@@ -32,9 +32,9 @@ for (let seed = 1; seed <= SEEDS; seed++) {
     apply(0, [[TENANT_NAME, "add", "shop", "hash", "max-work", String(seed)]]);
     for (let entry = 0; entry < 100; entry++) {
       const focus = drawFocus(random);
-      const argvs = Array.from({ length: 8 }, () => freeWords(random, 2, focus))
+      const argvs = Array.from({ length: 8 }, () => freeCommand(random, 2, focus))
         .filter((argv) =>
-          !argv.some((word) => WAITING_WORDS.some((name) => word.startsWith(name)))
+          !argv.some((word) => BLOCKING_NAMES.some((name) => word.startsWith(name)))
         );
       own.expect(firstSequence, argvs);
       apply(databaseId(1, 2), argvs);

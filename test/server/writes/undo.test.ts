@@ -6,9 +6,9 @@ import type { Segment } from "../../../src/server/entries/batch.ts";
 import { FAILED, LEGACY_FAILED } from "../../../src/server/writes/undo.ts";
 import { idempotentCommand } from "../../../src/simulator/workload/commands.ts";
 import {
+  BLOCKING_NAMES,
   drawFocus,
-  freeWords,
-  WAITING_WORDS,
+  freeCommand,
 } from "../../../src/simulator/workload/free_databases.ts";
 import { metadataCommand } from "../../../src/simulator/workload/keys.ts";
 import { SINCE } from "../../../src/state_versions.ts";
@@ -26,8 +26,8 @@ function randomArgv(random: Prng, focus: string): Bytes[] {
     ? metadataCommand(random)
     : chance < 0.2
     ? idempotentCommand(random, String(random.below(9)))
-    : freeWords(random, 2, focus);
-  return argv.some((word) => WAITING_WORDS.some((name) => word.startsWith(name)))
+    : freeCommand(random, 2, focus);
+  return argv.some((word) => BLOCKING_NAMES.some((name) => word.startsWith(name)))
     ? ["INCR", "n0"]
     : argv;
 }
