@@ -212,7 +212,8 @@ describeWhere(hasProgram("cc"), "cc")("a write whose client has left", () => {
     // `other`, and the connection that asks.
     await untilField(server.port, "connected_clients", 2);
     release([server]);
-    expect(await other.command("RPUSH", "jobs", "first")).toBe(1);
+    const pushed = other.command("RPUSH", "jobs", "first");
+    expect(await Promise.race([pushed, sleep(20_000).then(() => "still waiting")])).toBe(1);
   });
 
   test("frees its keys when its node freezes, and is then withdrawn", async () => {
