@@ -78,7 +78,6 @@ export class Nemesis {
   readonly #aimed = new Set<SimNode>();
   /** By node id: its files at an earlier time. */
   readonly #copies = new Map<number, FileCopies>();
-  #isOver = false;
 
   constructor(options: NemesisOptions) {
     this.#options = options;
@@ -86,7 +85,7 @@ export class Nemesis {
       ...options,
       later: (delayMs, run) => {
         options.world.scheduler.after(delayMs, () => {
-          if (!this.#isOver) run();
+          if (!this.#world.isHealed) run();
         });
       },
       crash: (node, isPowerLost) => this.#crash(node, isPowerLost),
@@ -100,7 +99,7 @@ export class Nemesis {
       return node === undefined || node.isRetired || node.isDamaged ||
         this.#expendable.mayLeave(node);
     };
-    simulateReplicas(this.#world, () => this.#isOver);
+    simulateReplicas(this.#world);
     this.#world.onEvent = (node, event) => this.#aim(node, event);
     this.#aimedShare = this.#random.next() < 0.6 ? this.#random.next() * 0.5 : 0;
     this.#expendable = new ExpendableNodes(
@@ -157,8 +156,8 @@ export class Nemesis {
 
   /** Ends and undoes all faults. */
   heal(): void {
-    this.#isOver = true;
     const { world } = this.#options;
+    world.isHealed = true;
     world.hasScarceMemory = false;
     const { rules } = world.network;
     Object.assign(rules, {
@@ -188,7 +187,7 @@ export class Nemesis {
   /** Injects a kind of fault repeatedly, on average once in `intervalMs`. */
   #scheduleFault(kind: string, intervalMs: number): void {
     this.#world.scheduler.after(intervalMs * (0.2 + this.#random.next() * 1.6), () => {
-      if (this.#isOver || (this.#world.oracle.hasLost && !AFTER_LOSS.test(kind))) return;
+      if (this.#world.isHealed || (this.#world.oracle.hasLost && !AFTER_LOSS.test(kind))) return;
       const isEarly = this.#world.selection !== undefined && this.#world.oracle.commit === 0;
       const isMade = !isEarly && this.#faults[kind]();
       if (isMade) this.#world.count(kind);
@@ -200,7 +199,7 @@ export class Nemesis {
   /** Runs something within `maxMs`, more often early than late, unless faults are over. */
   #after(maxMs: number, run: () => void): void {
     this.#world.scheduler.after(this.#random.next() ** 2 * maxMs, () => {
-      if (!this.#isOver) run();
+      if (!this.#world.isHealed) run();
     });
   }
 
@@ -289,7 +288,7 @@ export class Nemesis {
 
   /** Schedules the restart of a node: usually soon, sometimes after seconds. */
   #crashed(node: SimNode): void {
-    if (this.#isOver) {
+    if (this.#world.isHealed) {
       this.#world.scheduler.after(100, () => this.#revive(node));
       return;
     }
@@ -317,13 +316,16 @@ export class Nemesis {
   /** Sometimes kills a machine right after a short-lived event. */
   #aim(node: SimNode, event: string): void {
     const isPromotion = event === "learner has caught up and becomes a voter";
-    if (isPromotion && !this.#isOver && this.#random.next() < AMID_CHANGE_SHARE) {
+    if (isPromotion && !this.#world.isHealed && this.#random.next() < AMID_CHANGE_SHARE) {
       this.#scenarios.amidChange(node);
     }
-    if (event === "joined as a learner" && !this.#isOver && this.#random.next() < LAGGING_SHARE) {
+    if (
+      event === "joined as a learner" && !this.#world.isHealed &&
+      this.#random.next() < LAGGING_SHARE
+    ) {
       this.#after(300, () => this.#scenarios.lagging(this.#world.leader ?? this.#anyNode(), node));
     }
-    if (this.#isOver || !CRASH_EVENTS.has(event) || node.machine.isReal) return;
+    if (this.#world.isHealed || !CRASH_EVENTS.has(event) || node.machine.isReal) return;
     if (event === "snapshot received" && this.#random.next() < FILLING_SHARE) {
       this.#fillDisk(node);
       this.#world.count("disk full by a snapshot");
@@ -420,7 +422,7 @@ export class Nemesis {
 
   /** Cuts made after the faults have ended belong to the acceptance steps, and stay. */
   #healNetwork(): void {
-    if (this.#isOver) return;
+    if (this.#world.isHealed) return;
     if (this.#world.network.hasCuts) this.#world.note("the network heals");
     this.#world.network.heal();
   }
@@ -545,7 +547,7 @@ export class Nemesis {
   #rejoin(node: SimNode): void {
     node.wipe();
     node.join = othersOf(this.#world, node);
-    if (this.#isOver) node.start();
+    if (this.#world.isHealed) node.start();
     else this.#startNew(node);
   }
 

@@ -11,13 +11,13 @@ const STEPS = ["begin", "begin", "made", "ping", "off"];
  * Makes some clusters produce the replication stream, as if Redis replicas came and went. The
  * stream's offset is replicated state, so each node must count the same bytes for each entry.
  */
-export function simulateReplicas(world: World, isOver: () => boolean): void {
+export function simulateReplicas(world: World): void {
   // Use a separate generator, so that stored seeds keep their behaviour.
   const random = new Prng(world.electionTimeoutMs);
   if (random.next() >= STREAM_SHARE) return;
   const later = () => world.scheduler.after(random.below(PAUSE_MS_MAX), next);
   const next = () => {
-    if (isOver()) return;
+    if (world.isHealed) return;
     const node = random.pick(world.nodes);
     const argv = [STREAM_NAME, random.pick(STEPS)];
     const { group } = node;

@@ -78,6 +78,8 @@ const CONVERGE_MS = 60_000;
 /** The TTL of a key that must expire, and the time for a node's background work. */
 const LIFE_MS = 50;
 const SETTLE_MS = 20_000;
+/** The check for idle nodes queries their databases, which is too slow to do after each event. */
+const IDLE_CHECK_INTERVAL_MS = 25;
 
 /** Runs one seed to its end. */
 export async function simulate(options: SimulationOptions): Promise<SimulationResult> {
@@ -413,7 +415,11 @@ class Simulation {
     const isIdle = () => members().every((node) => unfinished(node) === undefined);
     // The log is not purged while the backup lacks its entries.
     const settleMs = SETTLE_MS + (this.#world.backups?.heal() ?? 0);
-    const isReached = await this.#within(settleMs, isIdle);
+    const limitMs = this.#scheduler.nowMs + settleMs;
+    while (this.#isStrict && !isIdle() && this.#scheduler.nowMs < limitMs) {
+      await this.#within(IDLE_CHECK_INTERVAL_MS, () => false);
+    }
+    const isReached = isIdle();
     this.#checkPurged(members());
     this.#world.isStateChecked = () => true;
     for (const node of members()) {

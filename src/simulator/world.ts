@@ -71,6 +71,8 @@ export class World {
   readonly proxyDistancesMs: Map<string, number> = new Map();
   /** Whether the free databases have limits, beyond which their keys are evicted. */
   evicts = false;
+  /** Whether the random faults have ended. */
+  isHealed = false;
   hasSlowReads = false;
   hasScarceMemory = false;
   /** Whether all clocks run evenly enough for leases to hold. */

@@ -293,7 +293,7 @@ export class SimNode {
     const { world, rules } = this.#options;
     const { path, outside } = this.machine.storageOptions(process);
     const loader = world.hasSlowReads
-      ? new SimPageLoader(process, this.#random.nextUint32(), () => world.count("slow reads"))
+      ? new SimPageLoader(process, this.#random.nextUint32(), world)
       : undefined;
     this.#hasReplayed = false;
     const storage = openNodeStorage(this.machine.driver, {

@@ -20,19 +20,26 @@ export function hasSlowReads(seed: number): boolean {
   return Math.floor(seed / SEEDS_IN_TURN) % 2 === 1;
 }
 
+/** What a loader needs of its simulation. */
+interface LoaderWorld {
+  /** A hang can outlast a request's timeout, so it is a fault, and ends with the other faults. */
+  readonly isHealed: boolean;
+  count(kind: string): void;
+}
+
 /** The simulated counterpart of FileLoader. A load only takes time, like a real one that fails. */
 export class SimPageLoader implements PageLoader {
   readonly #process: Process;
   readonly #random: Prng;
-  readonly #onLoad: () => void;
+  readonly #world: LoaderWorld;
   #isSlow: boolean;
   #loads = 0;
   #stopped: PromiseWithResolvers<void> | undefined;
 
-  constructor(process: Process, seed: number, onLoad: () => void) {
+  constructor(process: Process, seed: number, world: LoaderWorld) {
     this.#process = process;
     this.#random = new Prng(seed);
-    this.#onLoad = onLoad;
+    this.#world = world;
     this.#isSlow = this.#random.next() < 0.5;
   }
 
@@ -52,9 +59,10 @@ export class SimPageLoader implements PageLoader {
   load(_seek: Seek, _isUrgent: boolean, done: () => void): boolean {
     const random = this.#random;
     if (random.next() < CACHED_SHARE) return true;
-    const msMax = random.next() < HANG_SHARE ? HANG_MS_MAX : LOAD_MS_MAX;
+    const hangs = random.next() < HANG_SHARE && !this.#world.isHealed;
+    const msMax = hangs ? HANG_MS_MAX : LOAD_MS_MAX;
     this.#loads++;
-    this.#onLoad();
+    this.#world.count("slow reads");
     this.#process.clock.after(random.next() * msMax, () => {
       if (random.next() < RECOVERS_SHARE) this.#isSlow = false;
       if (--this.#loads === 0) this.#stopped?.resolve();

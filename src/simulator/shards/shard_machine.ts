@@ -145,7 +145,7 @@ export class ShardMachine {
     const disk = this.#disk;
     const { path, outside } = disk.storageOptions(process);
     const loader = world.hasSlowReads
-      ? new SimPageLoader(process, world.random.nextUint32(), () => world.count("slow reads"))
+      ? new SimPageLoader(process, world.random.nextUint32(), world)
       : undefined;
     const storage = openNodeStorage(disk.driver, {
       ...rules,

@@ -62,7 +62,6 @@ class ShardSimulation {
   /** The groups that are shards, or were. */
   readonly #joined: ShardMachine[][] = [];
   readonly #clients: ShardClient[];
-  #hasFaults = false;
 
   constructor(world: ShardWorld, shards: number, nodes: number | undefined) {
     this.#world = world;
@@ -97,7 +96,6 @@ class ShardSimulation {
     for (const machine of world.groups.flat()) machine.start();
     this.#joined.push(world.groups[0]);
     await this.#within("shards are added", () => this.#grow());
-    this.#hasFaults = true;
     const faultMs = world.random.pick([400, 1500, 6000]);
     world.onStep = (machine) => world.random.next() < 100 / faultMs && this.#fault(machine);
     const loops = [
@@ -106,7 +104,7 @@ class ShardSimulation {
       this.#repeat(2 * faultMs, () => this.#fault(world.random.pick(world.groups.flat()))),
     ];
     await world.sleep(ticks);
-    this.#hasFaults = false;
+    world.isHealed = true;
     world.network.heal();
     Object.assign(world.network.rules, { spikeShare: 0, loseShare: 0, breakShare: 0 });
     await this.#within("every request is answered", () => Promise.all(loops));
@@ -140,8 +138,10 @@ class ShardSimulation {
 
   /** Repeats some work, with random pauses, for as long as there are faults. */
   async #repeat(pauseMsMax: number, work: () => unknown): Promise<void> {
-    for (; this.#hasFaults; await this.#world.sleep(1 + this.#world.random.below(pauseMsMax))) {
+    const world = this.#world;
+    while (!world.isHealed) {
       await work();
+      await world.sleep(1 + world.random.below(pauseMsMax));
     }
   }
 
@@ -280,7 +280,7 @@ class ShardSimulation {
 
   /** Injects a random fault at a machine or its shard, and schedules the end of that fault. */
   #fault(machine: ShardMachine): void {
-    if (!this.#hasFaults) return;
+    if (this.#world.isHealed) return;
     const world = this.#world;
     const { scheduler, network, random } = world;
     const kind = world.random.pick([

@@ -28,6 +28,8 @@ export class ShardWorld {
   /** Whether the clients of shards with several voters have `memory` durability. */
   hasMemory: boolean;
   readonly hasSlowReads: boolean;
+  /** Whether the random faults have ended. */
+  isHealed = false;
 
   constructor({ seed, real, isTraced = false }: SimulationOptions) {
     const random = new Prng(Math.imul(seed, 0x9e3779b1) ^ 0x27d4eb2f);
