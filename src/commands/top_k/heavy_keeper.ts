@@ -50,45 +50,47 @@ export class HeavyKeeper {
 
   /** The estimated count of an item. */
   count(item: Bytes): number {
-    const own = fingerprintOf(item);
+    const itemFingerprint = fingerprintOf(item);
     const isRanked = this.sketch.positionOf(item) !== undefined;
-    const least = isRanked ? this.#countAt(0) : 0;
-    let most = 0;
+    const countMin = isRanked ? this.#countAt(0) : 0;
+    let estimate = 0;
     for (const [, fingerprint, count] of this.#buckets(item)) {
-      if (fingerprint === own && count >= least) most = Math.max(most, count);
+      if (fingerprint === itemFingerprint && count >= countMin) {
+        estimate = Math.max(estimate, count);
+      }
     }
-    return most;
+    return estimate;
   }
 
   /** Counts an item. Returns the item that it expels from the top k. `save` must follow. */
   add(item: Bytes, amount: number, prng: Prng): Bytes | undefined {
     const { sketch } = this;
-    const own = fingerprintOf(item);
-    let most = 0;
+    const itemFingerprint = fingerprintOf(item);
+    let estimate = 0;
     for (let [offset, fingerprint, count] of this.#buckets(item)) {
-      let left = amount;
-      if (fingerprint !== own && count > 0) {
+      let unitsLeft = amount;
+      if (fingerprint !== itemFingerprint && count > 0) {
         // Each unit of the amount may decay the count of the bucket's other item by one.
-        for (let chance = powerOf(this.decay, count); left > 0; left--) {
+        for (let chance = powerOf(this.decay, count); unitsLeft > 0; unitsLeft--) {
           if (prng.next() >= chance) continue;
           if (--count === 0) break;
           chance = powerOf(this.decay, count);
         }
-        sketch.work.spend((amount - left) / 8);
+        sketch.work.spend((amount - unitsLeft) / 8);
       }
-      if (fingerprint === own || count === 0) {
-        fingerprint = own;
-        count = Math.min(UINT32_MAX, count + left);
-        most = Math.max(most, count);
+      if (fingerprint === itemFingerprint || count === 0) {
+        fingerprint = itemFingerprint;
+        count = Math.min(UINT32_MAX, count + unitsLeft);
+        estimate = Math.max(estimate, count);
       }
       sketch.write(offset, uint32Bytes(fingerprint) + uint32Bytes(count));
     }
-    if (most < this.#countAt(0)) return undefined;
+    if (estimate < this.#countAt(0)) return undefined;
     const position = sketch.positionOf(item);
     const expelled = position === undefined ? sketch.itemAt(0)?.item : undefined;
     if (expelled !== undefined) sketch.forget(expelled);
     if (position === undefined) this.#addedBytes += 2 * (item.length - (expelled?.length ?? 0));
-    this.#sink(position ?? 0, { item, count: most });
+    this.#siftDown(position ?? 0, { item, count: estimate });
     return expelled;
   }
 
@@ -101,7 +103,7 @@ export class HeavyKeeper {
   }
 
   /** Sifts an item down the heap. Only its first step also swaps with a child of equal count. */
-  #sink(start: number, ranked: RankedItem): void {
+  #siftDown(start: number, ranked: RankedItem): void {
     let position = start;
     for (let child = 2 * position + 1; child < this.k; child = 2 * position + 1) {
       if (child + 1 < this.k && this.#countAt(child) > this.#countAt(child + 1)) child++;

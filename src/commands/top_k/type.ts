@@ -47,6 +47,7 @@ const BAD_AMOUNT = new ErrorReply(
 /** The positions of the numbers in a sketch's header. */
 const FIELD = { k: 0, width: 1, depth: 2, decay: 3 } as const;
 
+/** A sketch's contents, detached from its key. */
 interface Contents {
   /** k, the width, the depth and the decay. */
   readonly header: readonly number[];
@@ -60,15 +61,15 @@ function bucketBytes([, width, depth]: readonly number[]): number {
   return width * depth * BUCKET_BYTES;
 }
 
-function bytesOf(header: readonly number[]): number {
+function sketchBytes(header: readonly number[]): number {
   return bucketBytes(header) + header[FIELD.k] * POSITION_BYTES;
 }
 
-function fits(header: readonly number[]): boolean {
-  return bytesOf(header) <= SKETCH_BYTES_MAX && header[FIELD.depth] <= DEPTH_MAX;
+function isWithinLimits(header: readonly number[]): boolean {
+  return sketchBytes(header) <= SKETCH_BYTES_MAX && header[FIELD.depth] <= DEPTH_MAX;
 }
 
-function existing(context: DataContext, key: Bytes): HeavyKeeper {
+function existingKeeper(context: DataContext, key: Bytes): HeavyKeeper {
   return new HeavyKeeper(sketchAt(context, key, TYPE) ?? refuse("TopK: key does not exist"));
 }
 
@@ -86,19 +87,19 @@ function reserve(context: DataContext, argv: readonly Bytes[]): Reply {
   if (header[FIELD.decay] <= 0 || header[FIELD.decay] > 1) {
     refuse("TopK: invalid decay value. must be '<= 1' & '> 0'");
   }
-  if (!fits(header)) {
+  if (!isWithinLimits(header)) {
     refuse(`TopK: a sketch may have at most 16 GiB (8 bytes a bucket) and a depth of ${DEPTH_MAX}`);
   }
-  newSketch(context, key, TYPE).create(header, bytesOf(header));
+  newSketch(context, key, TYPE).create(header, sketchBytes(header));
   announce(context, argv);
   return OK;
 }
 
 /** TOPK.ADD key item [item ...] and TOPK.INCRBY key item increment [item increment ...] */
-function add(argsPerItem: 1 | 2): (context: DataContext, argv: readonly Bytes[]) => Reply {
+function addHandler(argsPerItem: 1 | 2): (context: DataContext, argv: readonly Bytes[]) => Reply {
   return (context, argv) => {
     if (argv.length % argsPerItem !== 0) return wrongArity("topk.incrby");
-    const keeper = existing(context, argv[1]);
+    const keeper = existingKeeper(context, argv[1]);
     const replies: Reply[] = [];
     for (let at = 2; at < argv.length && replies.at(-1) !== BAD_AMOUNT; at += argsPerItem) {
       const amount = argsPerItem === 1 ? 1 : parseOffset(argv[at + 1]) ?? -1;
@@ -113,13 +114,13 @@ function add(argsPerItem: 1 | 2): (context: DataContext, argv: readonly Bytes[])
 
 /** TOPK.QUERY key item [item ...] */
 function query(context: DataContext, argv: readonly Bytes[]): Reply {
-  const { sketch } = existing(context, argv[1]);
+  const { sketch } = existingKeeper(context, argv[1]);
   return argv.slice(2).map((item) => new BooleanReply(sketch.positionOf(item) !== undefined));
 }
 
 /** TOPK.COUNT key item [item ...] */
 function count(context: DataContext, argv: readonly Bytes[]): Reply {
-  const keeper = existing(context, argv[1]);
+  const keeper = existingKeeper(context, argv[1]);
   return argv.slice(2).map((item) => keeper.count(item));
 }
 
@@ -127,10 +128,10 @@ function count(context: DataContext, argv: readonly Bytes[]): Reply {
 function list(context: DataContext, argv: readonly Bytes[]): Reply {
   if (argv.length > 3) return wrongArity("topk.list");
   const option = argv[2]?.toLowerCase() ?? "withcount";
-  const isShortened = context.version >= SINCE.moduleArguments && "withcount".startsWith(option);
-  if (option !== "withcount" && !isShortened) refuse("WITHCOUNT keyword expected");
+  const isAbbreviated = context.version >= SINCE.moduleArguments && "withcount".startsWith(option);
+  if (option !== "withcount" && !isAbbreviated) refuse("WITHCOUNT keyword expected");
   const items: RankedItem[] = [];
-  for (const [, ranked] of existing(context, argv[1]).sketch.items()) {
+  for (const [, ranked] of existingKeeper(context, argv[1]).sketch.items()) {
     context.take(ranked.item.length);
     if (ranked.count > 0) items.push(ranked);
   }
@@ -140,7 +141,7 @@ function list(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** TOPK.INFO key */
 function info(context: DataContext, argv: readonly Bytes[]): Reply {
-  const { k, width, depth, decay } = existing(context, argv[1]);
+  const { k, width, depth, decay } = existingKeeper(context, argv[1]);
   return namedValues({ k, width, depth, decay: shortDoubleReply(decay) });
 }
 
@@ -169,7 +170,8 @@ function read(reader: Reader, version: number): Contents {
   const buckets = readStringField(reader);
   const heap = readStringField(reader);
   const isValid = version === 0 && header.every((value) => value > 0) && header[FIELD.decay] <= 1 &&
-    fits(header) && buckets.length === bucketBytes(header) && heap.length === k * POSITION_BYTES;
+    isWithinLimits(header) && buckets.length === bucketBytes(header) &&
+    heap.length === k * POSITION_BYTES;
   if (!isValid) throw new BadDump();
   const items = Array.from({ length: k }, (_, position) => {
     const item = readStringField(reader).slice(0, -1);
@@ -241,12 +243,12 @@ export const topKType: ModuleType<typeof TYPE, Contents> = {
       FAST_IN_MODULE,
     ],
     [
-      writes("topk.add", -3, add(1)),
+      writes("topk.add", -3, addHandler(/* argsPerItem */ 1)),
       "key@ item...",
       "Counts items, and returns those that they expel.",
     ],
     [
-      writes("topk.incrby", -4, add(2)),
+      writes("topk.incrby", -4, addHandler(/* argsPerItem */ 2)),
       "key@ item_increment:(item increment#)...",
       "Increases the counts of items.",
     ],
@@ -265,7 +267,7 @@ export const topKType: ModuleType<typeof TYPE, Contents> = {
     items: () => sketch.items(),
   }),
   fill(sketch, { header, buckets, itemAt }) {
-    sketch.create(header, bytesOf(header));
+    sketch.create(header, sketchBytes(header));
     writeParts(sketch, buckets());
     let itemBytes = 0;
     for (let position = 0; position < header[FIELD.k]; position++) {

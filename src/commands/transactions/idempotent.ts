@@ -60,16 +60,17 @@ function run(resolve: Resolve, context: DataContext, argv: readonly Bytes[]): Re
   const { idempotency } = context;
   assert(idempotency !== undefined, "it runs where the state is changed");
   const ttlMs = parseOffset(ttl);
-  const refused = refusedRequest(key, ttlMs) ?? refusedCommand(resolve, inner);
-  if (refused !== undefined) return refused;
+  const refusal = validateKeyAndTtl(key, ttlMs) ?? validateCommand(resolve, inner);
+  if (refusal !== undefined) return refusal;
   const { db, logTimeMs, tenantId } = context;
-  const print = fingerprint(db, inner);
-  const known = findReply(context, key);
-  if (known !== undefined) {
-    if (!known.fingerprint.startsWith(print)) return OTHER_COMMAND;
-    const isLost = known.reply === NOT_KEPT && context.version >= SINCE.forgottenReplyUnknown;
-    context.ops.work.pressure.grows(known.reply.length);
-    return isLost ? unknownOutcome(NOT_KEPT_TEXT) : unpackReply(known.reply);
+  const commandFingerprint = fingerprint(db, inner);
+  const earlierReply = findReply(context, key);
+  if (earlierReply !== undefined) {
+    if (!earlierReply.fingerprint.startsWith(commandFingerprint)) return OTHER_COMMAND;
+    const wasTooLong = earlierReply.reply === NOT_KEPT &&
+      context.version >= SINCE.forgottenReplyUnknown;
+    context.ops.work.pressure.grows(earlierReply.reply.length);
+    return wasTooLong ? unknownOutcome(NOT_KEPT_TEXT) : unpackReply(earlierReply.reply);
   }
   if (context.version >= SINCE.repliesAsData) {
     const bytesMax = IDEMPOTENCY_BYTES_MAX * traitsOf(tenantId).spaceShare;
@@ -79,32 +80,32 @@ function run(resolve: Resolve, context: DataContext, argv: readonly Bytes[]): Re
   const command = resolve(inner);
   assert(!(command instanceof ErrorReply) && command.path === "write", "it was looked at above");
   const reply = runCommand(context, command, inner);
-  const kept = keptText(context, reply);
+  const packedReply = packForStorage(context, reply);
   // The reply migrates with the command's slot, or with every slot if the command has none.
   const route = context.version >= SINCE.shards ? routeOf(command, inner) : undefined;
   const slot = typeof route === "number" ? route : undefined;
   context.ops.shards.noteChange(context.ops.applied.index + 1, slot);
-  if (context.version >= SINCE.repliesAsData && kept.length > SMALL_BYTES) {
-    context.ops.work.memory.keep(kept.length);
+  if (context.version >= SINCE.repliesAsData && packedReply.length > SMALL_BYTES) {
+    context.ops.work.memory.keep(packedReply.length);
   }
   storeReply(context, {
     tenant: tenantId,
     key,
-    fingerprint: slot === undefined ? print : `${print} ${slot}`,
+    fingerprint: slot === undefined ? commandFingerprint : `${commandFingerprint} ${slot}`,
     dueAtMs: logTimeMs + ttlMs!,
-    reply: kept,
+    reply: packedReply,
   });
   return reply;
 }
 
 /**
- * The longest reply in RESP that `keptText` tries to store. RESP is less than four times as long as
+ * The longest reply in RESP that `packForStorage` tries to store. RESP is less than four times as long as
  * the packed form, so a longer reply would exceed the limit anyway.
  */
 const ENCODED_BYTES_MAX = 4 * REMEMBERED_REPLY_BYTES_MAX;
 
 /** The text to store for a reply. Packing makes binary data up to six times as long. */
-function keptText({ ops }: DataContext, reply: Reply): Bytes {
+function packForStorage({ ops }: DataContext, reply: Reply): Bytes {
   if (encodedBytes(reply, 2, ENCODED_BYTES_MAX) > ENCODED_BYTES_MAX) return NOT_KEPT;
   const packed = packReply(reply);
   ops.work.pressure.grows(packed.length);
@@ -128,7 +129,7 @@ export function storeReply({ ops, idempotency, version }: DataContext, stored: S
   ops.replies.put(stored);
 }
 
-function refusedRequest(key: Bytes, ttlMs: number | undefined): ErrorReply | undefined {
+function validateKeyAndTtl(key: Bytes, ttlMs: number | undefined): ErrorReply | undefined {
   if (key === "") return err("the idempotency key is empty");
   if (key.length > IDEMPOTENCY_KEY_BYTES_MAX) {
     return err(`the idempotency key is longer than ${IDEMPOTENCY_KEY_BYTES_MAX} bytes`);
@@ -139,7 +140,7 @@ function refusedRequest(key: Bytes, ttlMs: number | undefined): ErrorReply | und
   return undefined;
 }
 
-function refusedCommand(resolve: Resolve, inner: readonly Bytes[]): ErrorReply | undefined {
+function validateCommand(resolve: Resolve, inner: readonly Bytes[]): ErrorReply | undefined {
   const command = resolve(inner);
   if (command instanceof ErrorReply) return command;
   if (command.path === "write" && command.name !== NAME) return undefined;

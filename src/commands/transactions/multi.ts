@@ -4,21 +4,21 @@ import { ALL_KEYS } from "../define.ts";
 import { localCommand } from "../define_local.ts";
 import type { LocalContext } from "../local_context.ts";
 
-const NESTED = err("MULTI calls can not be nested");
-const WATCH_INSIDE = err("WATCH inside MULTI is not allowed");
-const DISCARD_WITHOUT = err("DISCARD without MULTI");
-const EXEC_WITHOUT = err("EXEC without MULTI");
+const NESTED_MULTI = err("MULTI calls can not be nested");
+const WATCH_INSIDE_MULTI = err("WATCH inside MULTI is not allowed");
+const DISCARD_WITHOUT_MULTI = err("DISCARD without MULTI");
+const EXEC_WITHOUT_MULTI = err("EXEC without MULTI");
 
 /** MULTI: queues the following commands. */
 function multi({ client }: LocalContext): Reply {
-  if (client.transaction !== undefined) return NESTED;
+  if (client.transaction !== undefined) return NESTED_MULTI;
   client.beginTransaction();
   return OK;
 }
 
 /** DISCARD */
 function discard({ client }: LocalContext): Reply {
-  if (client.transaction === undefined) return DISCARD_WITHOUT;
+  if (client.transaction === undefined) return DISCARD_WITHOUT_MULTI;
   client.endTransaction();
   return OK;
 }
@@ -38,9 +38,9 @@ export const transactionCommands: readonly Command[] = [
     noHttp: true,
     ignoresEarlierCommands: true,
   }),
-  localCommand("exec", 1, () => EXEC_WITHOUT, { noHttp: true }),
+  localCommand("exec", 1, () => EXEC_WITHOUT_MULTI, { noHttp: true }),
   localCommand("discard", 1, discard, { inMulti: "immediate", noHttp: true }),
-  localCommand("watch", -2, () => WATCH_INSIDE, {
+  localCommand("watch", -2, () => WATCH_INSIDE_MULTI, {
     inMulti: "immediate",
     noHttp: true,
     keys: ALL_KEYS,

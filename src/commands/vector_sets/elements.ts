@@ -34,10 +34,12 @@ const FALSE = new BooleanReply(false);
 /** VADD key [REDUCE dim] FP32 blob | VALUES count value … element [option …] */
 function vadd(context: DataContext, argv: readonly Bytes[]): Reply {
   const args = new Arguments(argv, 2);
-  const reduced = args.accept("REDUCE") ? integerOf(args, "invalid vector specification") : 0;
+  const reducedDimensions = args.accept("REDUCE")
+    ? integerOf(args, "invalid vector specification")
+    : 0;
   const vector = vectorOf(args);
-  if (reduced > vector.length) fail("invalid vector specification");
-  if (reduced * vector.length > PROJECTION_SIZE_MAX) {
+  if (reducedDimensions > vector.length) fail("invalid vector specification");
+  if (reducedDimensions * vector.length > PROJECTION_SIZE_MAX) {
     fail(`REDUCE times the input dimension may be at most ${PROJECTION_SIZE_MAX}`);
   }
   if (args.isEnd) return err("wrong number of arguments for 'VADD' command");
@@ -55,11 +57,16 @@ function vadd(context: DataContext, argv: readonly Bytes[]): Reply {
   }
   const set = context.edit(argv[1], VECTOR_SET);
   if (set instanceof ErrorReply) return set;
-  const inputDimensions = reduced && vector.length;
-  const asked = { dimensions: reduced || vector.length, quantization, links, inputDimensions };
-  const header = set.size === 0 ? asked : set.header();
-  checkHeader(header, asked);
-  if (reduced === 0 && header.inputDimensions !== 0) throw lengthMismatch(vector, header);
+  const inputDimensions = reducedDimensions === 0 ? 0 : vector.length;
+  const requestedHeader = {
+    dimensions: reducedDimensions || vector.length,
+    quantization,
+    links,
+    inputDimensions,
+  };
+  const header = set.size === 0 ? requestedHeader : set.header();
+  checkHeader(header, requestedHeader);
+  if (reducedDimensions === 0 && header.inputDimensions !== 0) throw lengthMismatch(vector, header);
   context.ops.work.spend(header.dimensions * header.inputDimensions / 8);
   const stored = quantize(fitted(vector, header), quantization);
   if (set.size === 0) set.create(header);
@@ -68,34 +75,39 @@ function vadd(context: DataContext, argv: readonly Bytes[]): Reply {
   return new BooleanReply(isNew);
 }
 
-function checkHeader(header: VectorSetHeader, asked: VectorSetHeader): void {
-  if (header.quantization !== asked.quantization) {
+function checkHeader(header: VectorSetHeader, requestedHeader: VectorSetHeader): void {
+  if (header.quantization !== requestedHeader.quantization) {
     fail("asked quantization mismatch with existing vector set");
   }
-  if (header.links !== asked.links) fail("asked M value mismatch with existing vector set");
-  if (asked.inputDimensions === 0) return;
+  if (header.links !== requestedHeader.links) {
+    fail("asked M value mismatch with existing vector set");
+  }
+  if (requestedHeader.inputDimensions === 0) return;
   if (header.inputDimensions === 0) {
     fail("cannot add projection to existing set without projection");
   }
-  if (header.dimensions !== asked.dimensions) {
+  if (header.dimensions !== requestedHeader.dimensions) {
     fail("asked dimension reduction mismatch with existing vector set");
   }
 }
 
-/** A command on an existing set. `missing` is the reply without the key. */
-function onSet(
-  missing: Reply,
+/** A command on an existing set. `missingKeyReply` is the reply without the key. */
+function onExistingSet(
+  missingKeyReply: Reply,
   run: (set: PagedVectorSet, argv: readonly Bytes[], context: DataContext) => Reply,
 ): DataRun {
   return (context, argv) => {
     const set = context.read(argv[1], VECTOR_SET);
-    return set === undefined ? missing : set instanceof ErrorReply ? set : run(set, argv, context);
+    if (set === undefined) return missingKeyReply;
+    return set instanceof ErrorReply ? set : run(set, argv, context);
   };
 }
 
 /** VEMB key element [RAW] */
-function vemb(set: PagedVectorSet, [, , name, option, more]: readonly Bytes[]): Reply {
-  if (more !== undefined || (option ?? "RAW").toUpperCase() !== "RAW") return err("invalid option");
+function vemb(set: PagedVectorSet, [, , name, option, extraArg]: readonly Bytes[]): Reply {
+  if (extraArg !== undefined || (option ?? "RAW").toUpperCase() !== "RAW") {
+    return err("invalid option");
+  }
   const id = set.idOf(name);
   if (id === 0) return null;
   const header = set.header();
@@ -134,16 +146,16 @@ function vrandmember(context: DataContext, argv: readonly Bytes[]): Reply {
   }
   const count = argv.length === 3 ? sampleCount(argv[2]) : undefined;
   if (count instanceof ErrorReply) return count;
-  return onSet(count === undefined ? null : [], (set) => {
-    const one = () => {
+  return onExistingSet(count === undefined ? null : [], (set) => {
+    const drawOne = () => {
       const name = set.nameAt(context.prng.below(set.size));
       context.take(name.length);
       return name;
     };
     context.willSample(count ?? 1, set.size);
-    const draw = (length: number) => Array.from({ length }, one);
+    const draw = (length: number) => Array.from({ length }, drawOne);
     return count === undefined
-      ? one()
+      ? drawOne()
       : takeSample(count, set.size, () => context.takeAll(set.names()), draw);
   })(context, argv);
 }
@@ -159,9 +171,10 @@ function vrange(context: DataContext, argv: readonly Bytes[]): Reply {
   if (start === "+" || end === "-") {
     return err("'-' can only be used as first argument, '+' only as second");
   }
+  // The range is [from, to). Appending "\0" to a name gives the next possible name.
   const from = start.slice(1) + (start[0] === "(" ? "\0" : "");
   const to = end === "+" ? undefined : end.slice(1) + (end[0] === "[" ? "\0" : "");
-  return onSet([], (set) => {
+  return onExistingSet([], (set) => {
     const names: Bytes[] = [];
     for (const name of set.names(from)) {
       if (names.length === count || (to !== undefined && name >= to)) break;
@@ -172,20 +185,27 @@ function vrange(context: DataContext, argv: readonly Bytes[]): Reply {
   })(context, argv);
 }
 
-const vrem = onSet(FALSE, (set, argv) => new BooleanReply(set.remove(argv[2])));
-const vsetattr = onSet(FALSE, (set, argv) => new BooleanReply(set.setAttribute(argv[2], argv[3])));
+const vrem = onExistingSet(FALSE, (set, argv) => new BooleanReply(set.remove(argv[2])));
+const vsetattr = onExistingSet(
+  FALSE,
+  (set, argv) => new BooleanReply(set.setAttribute(argv[2], argv[3])),
+);
 
 /** The commands on vector sets, except searches. */
 export const vectorElementCommands: readonly Command[] = [
   writes("vadd", -5, vadd),
   writes("vrem", 3, vrem, { denyOom: false }),
   writes("vsetattr", 4, vsetattr),
-  reads("vcard", 2, onSet(0, (set) => set.size)),
-  reads("vdim", 2, onSet(err("key does not exist"), (set) => set.header().dimensions)),
-  reads("vemb", -3, onSet(null, vemb)),
-  reads("vgetattr", 3, onSet(null, (set, argv) => set.attribute(argv[2]) || null)),
-  reads("vinfo", 2, onSet(null, vinfo)),
-  reads("vismember", 3, onSet(FALSE, (set, argv) => new BooleanReply(set.idOf(argv[2]) !== 0))),
+  reads("vcard", 2, onExistingSet(0, (set) => set.size)),
+  reads("vdim", 2, onExistingSet(err("key does not exist"), (set) => set.header().dimensions)),
+  reads("vemb", -3, onExistingSet(null, vemb)),
+  reads("vgetattr", 3, onExistingSet(null, (set, argv) => set.attribute(argv[2]) || null)),
+  reads("vinfo", 2, onExistingSet(null, vinfo)),
+  reads(
+    "vismember",
+    3,
+    onExistingSet(FALSE, (set, argv) => new BooleanReply(set.idOf(argv[2]) !== 0)),
+  ),
   reads("vrandmember", -2, vrandmember),
   reads("vrange", -4, vrange),
 ];

@@ -120,8 +120,9 @@ function parseTerm(reader: QueryReader): Term {
   function literal(): Value {
     const text = reader.match(QUOTED);
     if (text !== undefined) return withoutEscapes(text);
-    const word = reader.require(/-?\d+\.?\d*(?:e[+-]?\d+)?|true\b|false\b|null\b/y);
-    return word === "null" ? null : word === "true" ? 1 : Number(word) || 0;
+    const token = reader.require(/-?\d+\.?\d*(?:e[+-]?\d+)?|true\b|false\b|null\b/y);
+    if (token === "null") return null;
+    return token === "true" ? 1 : Number(token) || 0;
   }
 
   return parseOperators<Term, Operation>(reader, {

@@ -34,8 +34,8 @@ const HAS_PROJECTION = 1;
 const HAS_ATTRIBUTES = 2;
 
 /** The last number of an element in the format packs its norm and its range as two floats. */
-const PAIR = new Float32Array(2);
-const PAIR_BITS = new BigUint64Array(PAIR.buffer);
+const NORM_AND_RANGE = new Float32Array(2);
+const NORM_AND_RANGE_BITS = new BigUint64Array(NORM_AND_RANGE.buffer);
 
 export function* writeRdb({ header, size, elements }: VectorSetContents): Iterable<Bytes> {
   const { dimensions, quantization, links, inputDimensions } = header;
@@ -43,9 +43,9 @@ export function* writeRdb({ header, size, elements }: VectorSetContents): Iterab
   yield unsignedFields([dimensions, size, quantization | links << 8, flags]);
   if (inputDimensions > 0) yield unsignedField(inputDimensions);
   for (const [name, vector, attribute] of elements()) {
-    PAIR.set([vector.norm, vector.range]);
+    NORM_AND_RANGE.set([vector.norm, vector.range]);
     yield [name, attribute, toRaw(vector, header)].map(stringField).join("") +
-      unsignedField(1) + unsignedField(PAIR_BITS[0]);
+      unsignedField(1) + unsignedField(NORM_AND_RANGE_BITS[0]);
   }
 }
 
@@ -69,10 +69,12 @@ export function readRdb(reader: Reader, version: number): VectorSetContents {
     const name = readStringField(reader);
     const attribute = flags & HAS_ATTRIBUTES ? readStringField(reader) : "";
     const raw = readStringField(reader);
-    let count = readUnsignedField(reader);
-    if (count === 0 || raw.length !== rawBytes(header) || stored.has(name)) throw new BadDump();
-    for (; count > 0; count--) PAIR_BITS[0] = BigInt(readWideField(reader));
-    const [norm, range] = PAIR;
+    let numberCount = readUnsignedField(reader);
+    if (numberCount === 0 || raw.length !== rawBytes(header) || stored.has(name)) {
+      throw new BadDump();
+    }
+    for (; numberCount > 0; numberCount--) NORM_AND_RANGE_BITS[0] = BigInt(readWideField(reader));
+    const [norm, range] = NORM_AND_RANGE;
     if (!Number.isFinite(norm + range + normOf(fromRaw(raw, range, header)))) throw new BadDump();
     stored.set(name, { raw, norm, range, attribute });
   }
@@ -91,9 +93,9 @@ function checkProjection(
   matrix: Bytes,
   { dimensions, inputDimensions: columns }: VectorSetHeader,
 ): void {
-  const isKnown = matrix.length === 4 * dimensions * columns &&
+  const isHadamard = matrix.length === 4 * dimensions * columns &&
     floatsOf(matrix).every((each, at) =>
       each === projection(Math.floor(at / columns), at % columns, columns)
     );
-  if (!isKnown) throw new BadDump("a vector set has the random projection of an earlier Redis");
+  if (!isHadamard) throw new BadDump("a vector set has the random projection of an earlier Redis");
 }

@@ -32,8 +32,9 @@ export function vectorOf(args: Arguments): Float32Array {
     );
   } else if (args.accept("FP32") && !args.isEnd) {
     const blob = args.text("");
-    const isWhole = blob.length % 4 === 0 && blob.length > 0 && blob.length <= 4 * DIMENSIONS_MAX;
-    if (isWhole) vector = floatsOf(blob);
+    const hasValidLength = blob.length % 4 === 0 && blob.length > 0 &&
+      blob.length <= 4 * DIMENSIONS_MAX;
+    if (hasValidLength) vector = floatsOf(blob);
   }
   if (vector === undefined || !Number.isFinite(normOf(vector))) fail(error);
   return vector;

@@ -20,9 +20,9 @@ import { fitted, integerOf, VECTOR_SET, vectorOf } from "./parse.ts";
 import { quantize } from "./quantize.ts";
 
 /** The minimum number of elements for approximate search. Below it, exact search is fast enough. */
-const APPROXIMATED_MIN = 1000;
+const APPROXIMATE_SIZE_MIN = 1000;
 /** The initial number of candidates kept beyond COUNT, in case some are removed mid-search. */
-const SPARE = 8;
+const SPARE_CANDIDATES = 8;
 /** The approximate memory of a found element, without its strings. */
 const NEIGHBOR_BYTES = 4 * REPLY_STRING_BYTES;
 
@@ -47,19 +47,19 @@ interface Neighbor {
  * again at the end, and the search restarts with a larger `spare` if too few remain. Elements that
  * are added or moved during the search may be missed.
  */
-function* nearest(
+function* findNearest(
   context: TaskContext,
   key: Bytes,
   set: PagedVectorSet,
   request: Request,
-  spare = SPARE,
+  spare = SPARE_CANDIDATES,
 ): Task<Neighbor[]> {
   const { direction, count, distanceMax, isExact, accepts } = request;
   const probe = new Probe(direction, "COSINE");
   const { owner, version } = set.record!;
-  const inOrder = (a: Neighbor, b: Neighbor) => a.distance - b.distance || a.id - b.id;
-  let top = new Top(count + spare, 0, inOrder);
-  const read = (id: number, limit: number): Neighbor | undefined => {
+  const byDistance = (a: Neighbor, b: Neighbor) => a.distance - b.distance || a.id - b.id;
+  let top = new Top(count + spare, 0, byDistance);
+  const readNeighbor = (id: number, limit: number): Neighbor | undefined => {
     const distance = set.distance(id, probe);
     if (distance === undefined || distance > limit) return undefined;
     const name = set.nameOf(id)!;
@@ -67,7 +67,7 @@ function* nearest(
     if (accepts?.(name, attribute) === false) return undefined;
     return { id, distance: Math.max(0, distance), name, attribute };
   };
-  const limit = () => top.bound?.distance ?? distanceMax;
+  const distanceBound = () => top.bound?.distance ?? distanceMax;
   const scanner: Scanner = {
     tree: set,
     shouldYield: (steps = 16) => context.shouldYield(steps),
@@ -78,26 +78,26 @@ function* nearest(
       }
     },
     take(id) {
-      const neighbor = read(id, limit());
+      const neighbor = readNeighbor(id, distanceBound());
       if (neighbor !== undefined) top.add(neighbor);
     },
   };
   yield* scanNearest(scanner, {
     probe,
     vectors: set.vectors(),
-    codes: isExact || set.size < APPROXIMATED_MIN ? undefined : set.codes(),
+    codes: isExact || set.size < APPROXIMATE_SIZE_MIN ? undefined : set.codes(),
     count,
-    distanceMax: limit,
+    distanceMax: distanceBound,
   });
   if (set.record!.version !== version) {
-    const before = top.first()!;
-    const hasOthers = top.bound !== undefined;
-    top = new Top(count, 0, inOrder);
-    yield* takeAll(scanner, before.map(({ id }) => id), /* isStale */ true);
-    const lost = before.length - top.first()!.length;
-    if (hasOthers && top.first()!.length < count) {
-      context.hold(4 * lost * NEIGHBOR_BYTES);
-      return yield* nearest(context, key, set, request, 4 * lost);
+    const candidates = top.first()!;
+    const mayHaveOthers = top.bound !== undefined;
+    top = new Top(count, 0, byDistance);
+    yield* takeAll(scanner, candidates.map(({ id }) => id), /* isStale */ true);
+    const lostCount = candidates.length - top.first()!.length;
+    if (mayHaveOthers && top.first()!.length < count) {
+      context.hold(4 * lostCount * NEIGHBOR_BYTES);
+      return yield* findNearest(context, key, set, request, 4 * lostCount);
     }
   }
   const found = top.first()!.slice(0, count);
@@ -107,11 +107,11 @@ function* nearest(
   return found;
 }
 
-/** Runs a long read of the set at `key`. `missing` is the reply without the key. */
+/** Runs a long read of the set at `key`. `missingKeyReply` is the reply without the key. */
 function readSet(
   { client, node }: LocalContext,
   key: Bytes,
-  missing: Reply,
+  missingKeyReply: Reply,
   read: (context: TaskContext, set: PagedVectorSet) => Task<Reply>,
 ): Reply | Promise<Reply> {
   return node.search.run(client, {
@@ -120,7 +120,7 @@ function readSet(
     *run(context) {
       const { ops, db } = context;
       const record = ops.find(db, key);
-      if (record === undefined || !context.isVisible(key)) return missing;
+      if (record === undefined || !context.isVisible(key)) return missingKeyReply;
       if (record.type !== VECTOR_SET) return WRONG_TYPE;
       return yield* read(context, ops.collection(db, key, VECTOR_SET)!);
     },
@@ -174,7 +174,7 @@ function vsim(local: LocalContext, argv: readonly Bytes[]): Reply | Promise<Repl
     const direction = directionOf(set, origin);
     const accepts = filter?.(context);
     const request = { direction, count, distanceMax, isExact, accepts };
-    const found = yield* nearest(context, argv[1], set, request);
+    const found = yield* findNearest(context, argv[1], set, request);
     if (!withScores && !withAttributes) return found.map(({ name }) => name);
     const flat: Reply[] = [];
     const entries = yield* mapped(found, (each): [Reply, Reply] => {
@@ -191,15 +191,15 @@ function vsim(local: LocalContext, argv: readonly Bytes[]): Reply | Promise<Repl
 /** VLINKS key element [WITHSCORES]. Without a graph, the one level has the M nearest elements. */
 function vlinks(
   local: LocalContext,
-  [, key, name, option, more]: readonly Bytes[],
+  [, key, name, option, extraArg]: readonly Bytes[],
 ): Reply | Promise<Reply> {
-  if (more !== undefined || (option ?? "WITHSCORES").toUpperCase() !== "WITHSCORES") {
+  if (extraArg !== undefined || (option ?? "WITHSCORES").toUpperCase() !== "WITHSCORES") {
     fail("syntax error");
   }
   return readSet(local, key, null, function* (context, set) {
     const id = set.idOf(name);
     if (id === 0) return null;
-    const found = yield* nearest(context, key, set, {
+    const found = yield* findNearest(context, key, set, {
       direction: set.vector(id).direction,
       count: set.header().links,
       distanceMax: Infinity,
