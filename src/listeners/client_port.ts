@@ -62,42 +62,46 @@ export async function openClientPort(
     ? [{ host: options.host }]
     : [options.host, ...otherHosts?.hosts ?? []]
       .flatMap((host) => host === "::" && otherHosts?.isIpv6Only ? allIpv6Addresses() : [{ host }]);
-  const all = [await openAddress({ ...options, ...first }, admission)];
-  const [{ port }] = all;
+  const listeners = [await openAddress({ ...options, ...first }, admission)];
+  const [{ port }] = listeners;
   for (const other of others) {
     try {
-      all.push(await openAddress({ ...options, ...other, port }, admission));
+      listeners.push(await openAddress({ ...options, ...other, port }, admission));
     } catch (error) {
       if (error instanceof ListenError && error.code !== "EADDRINUSE") {
         otherHosts!.unavailable(other.host, error);
         continue;
       }
-      for (const each of all) each.close();
+      for (const each of listeners) each.close();
       throw error;
     }
   }
-  return all.length === 1 ? all[0] : {
+  return listeners.length === 1 ? listeners[0] : {
     port,
-    renew: (tls) => all.forEach((each) => each.renew?.(tls)),
+    renew: (tls) => listeners.forEach((each) => each.renew?.(tls)),
     close(onClosed) {
-      let open = all.length;
-      for (const each of all) each.close(() => --open === 0 && onClosed?.());
+      let openCount = listeners.length;
+      for (const each of listeners) {
+        each.close(() => {
+          if (--openCount === 0) onClosed?.();
+        });
+      }
     },
   };
 }
 
 async function openAddress(
-  { tls, logger, ...at }: ClientPortOptions,
+  { tls, logger, ...address }: ClientPortOptions,
   admission: Admission,
 ): Promise<ClientPort> {
   const options = {
-    ...at,
+    ...address,
     keepAliveMs: KEEP_ALIVE_MS,
     allowHalfOpen: true,
     catchesExceptions: true,
   };
   try {
-    if (tls !== undefined) return await listenSecurely(options, admission, tls, logger);
+    if (tls !== undefined) return await listenTls(options, admission, tls, logger);
     return await listenTcp(options, (socket) => {
       const verdict = admit(admission, socket, CONNECTION_BYTES.plain);
       if (verdict === "served") return admission.accept(socket);
@@ -105,7 +109,7 @@ async function openAddress(
       if (verdict === "dropped") socket.destroy();
     });
   } catch (error) {
-    throw new ListenError(at.path ?? at.host, at.port, error);
+    throw new ListenError(address.path ?? address.host, address.port, error);
   }
 }
 
@@ -139,19 +143,19 @@ export function refuse(socket: StreamSocket, error: string): void {
   socket.end();
 }
 
-async function listenSecurely(
+async function listenTls(
   options: ListenOptions,
   admission: Admission,
   tls: TlsMaterial,
   logger: Logger | undefined,
 ): Promise<ClientPort> {
-  const lines = logger && new RepeatedLines(logger, SYSTEM_CLOCK);
+  const logLines = logger && new RepeatedLines(logger, SYSTEM_CLOCK);
   const server = new TlsServer(tls, {
     ...options,
     failed({ remoteAddress: from }, reason) {
       // Log only certificate errors. Port scanners and load balancer checks fail for other reasons.
       if (!/certificate/i.test(reason)) return;
-      lines?.log("warn", "the TLS handshake of a client failed", { from, reason }, String(from));
+      logLines?.log("warn", "the TLS handshake of a client failed", { from, reason }, String(from));
     },
     begin(socket) {
       const verdict = admit(admission, socket, CONNECTION_BYTES.tls);

@@ -11,13 +11,13 @@ export class ConnectionLimit {
   /** The memory of the connections. */
   bytes = 0;
   readonly #max: () => number;
-  readonly #whole: ConnectionLimit | undefined;
+  readonly #parent: ConnectionLimit | undefined;
   /** The memory of each connection, oldest first. */
-  readonly #open = new Map<CountedSocket, number>();
+  readonly #bytesBySocket = new Map<CountedSocket, number>();
 
-  constructor(max: () => number, whole?: ConnectionLimit) {
+  constructor(max: () => number, parent?: ConnectionLimit) {
     this.#max = max;
-    this.#whole = whole;
+    this.#parent = parent;
   }
 
   get isFull(): boolean {
@@ -26,20 +26,20 @@ export class ConnectionLimit {
 
   /** Whether the count has reached `factor` times the limit, or the parent limit is reached. */
   reaches(factor: number): boolean {
-    return this.#open.size >= factor * this.#max() || this.#whole?.isFull === true;
+    return this.#bytesBySocket.size >= factor * this.#max() || this.#parent?.isFull === true;
   }
 
   /** Counts a connection until it closes. */
   add(socket: CountedSocket, bytes = 0): void {
-    this.#open.set(socket, bytes);
+    this.#bytesBySocket.set(socket, bytes);
     this.bytes += bytes;
     socket.on("close", () => this.#remove(socket));
-    this.#whole?.add(socket, bytes);
+    this.#parent?.add(socket, bytes);
   }
 
   /** Closes the newest connections, until the remaining ones use at most `bytesMax`. */
   shrink(bytesMax: number, onClosed: () => void): void {
-    for (const socket of [...this.#open.keys()].reverse()) {
+    for (const socket of [...this.#bytesBySocket.keys()].reverse()) {
       if (this.bytes <= bytesMax) return;
       this.#remove(socket);
       socket.destroy();
@@ -48,8 +48,8 @@ export class ConnectionLimit {
   }
 
   #remove(socket: CountedSocket): void {
-    this.bytes -= this.#open.get(socket) ?? 0;
-    this.#open.delete(socket);
+    this.bytes -= this.#bytesBySocket.get(socket) ?? 0;
+    this.#bytesBySocket.delete(socket);
   }
 }
 

@@ -45,7 +45,7 @@ const ONLY_PROBES = new HttpProblem(
  * The HTTP interface of a node: a Hono application, served by the socket reader. It is compatible
  * with Upstash's REST API. Every response except 2xx has a body `{"error":"…"}`.
  *
- * `answer` runs an ordinary command through `#shortcut`. Everything else goes through Hono: other
+ * `answer` runs an ordinary command through `#tryFastPath`. Everything else goes through Hono: other
  * routes, refusals, and commands that wait for a log index.
  */
 export class HttpApp {
@@ -55,9 +55,9 @@ export class HttpApp {
   readonly counts: HttpCounts;
   readonly #parts: HttpParts;
   /** The methods of each path that has a route of its own, for the header Allow. */
-  readonly #methods = new Map<string, string>();
+  readonly #methodsByPath = new Map<string, string>();
   /** Called when no request is left. Empty until a stop. */
-  readonly #onQuiet: (() => void)[] = [];
+  readonly #idleCallbacks: (() => void)[] = [];
   /** Whether the node is cut off from its majority or its disk. */
   #isIsolated = false;
 
@@ -77,7 +77,7 @@ export class HttpApp {
     if (this.#parts.cors.enabled) hono.use(cors(this.#parts.cors));
     hono.use(headLength, rawRequest);
     if (options.console !== undefined) {
-      hono.use("/console/*", options.console.files.serve((path) => this.#methods.has(path)));
+      hono.use("/console/*", options.console.files.serve((path) => this.#methodsByPath.has(path)));
     }
     hono.use(nodeHeaders(responses));
     this.#mount(probeRoutes(executor));
@@ -104,11 +104,11 @@ export class HttpApp {
   readonly answer = (request: HttpRequest): HttpResponse | Promise<HttpResponse> => {
     let response: HttpResponse | Promise<HttpResponse>;
     try {
-      response = this.#shortcut(request) ?? this.#throughHono(request);
+      response = this.#tryFastPath(request) ?? this.#throughHono(request);
     } catch {
       response = this.#internalError(request);
     }
-    if (!(response instanceof Promise)) return this.#counted(response);
+    if (!(response instanceof Promise)) return this.#countResponse(response);
     this.counts.inProgress++;
     return response.then(
       (settled) => this.#finish(settled),
@@ -120,14 +120,14 @@ export class HttpApp {
   readonly answerProbe = (request: HttpRequest): HttpResponse | Promise<HttpResponse> =>
     ROUTE_ACCESS[routePathOf(request.target)]?.command === "public"
       ? this.answer(request)
-      : this.#counted(this.#parts.responses.refusal(ONLY_PROBES));
+      : this.#countResponse(this.#parts.responses.refusal(ONLY_PROBES));
 
   /** Ends all event streams. Resolves when all earlier requests are answered. */
   stop(): Promise<void> {
     this.#parts.streams.close();
     this.#parts.cluster.stop();
     if (this.counts.inProgress === 0) return Promise.resolve();
-    return new Promise((resolve) => this.#onQuiet.push(resolve));
+    return new Promise((resolve) => this.#idleCallbacks.push(resolve));
   }
 
   /** Ends the streams that the current users, tenants and passwords do not allow. */
@@ -152,11 +152,11 @@ export class HttpApp {
       this.hono.use(path, guardOf(path, this.#parts.senders, this.#parts.executor));
     }
     this.hono.route("/", routes);
-    for (const [path, ofPath] of byPath) {
-      const has = (name: string) => ofPath.some(({ method }) => method === name);
+    for (const [path, pathRoutes] of byPath) {
+      const has = (name: string) => pathRoutes.some(({ method }) => method === name);
       const methods = ROUTE_METHODS.filter(has).join(", ").replace("GET", "GET, HEAD");
       const allow = `${methods}, OPTIONS`;
-      this.#methods.set(path, allow);
+      this.#methodsByPath.set(path, allow);
       const hint = path === "/*" ? `. ${PATH_EXAMPLES}` : "";
       this.hono.all(path, (c) => {
         const text = `ERR method ${c.get("incoming").method} is not allowed here, use ${allow}`;
@@ -166,7 +166,7 @@ export class HttpApp {
   }
 
   #methodsOf(path: string): string {
-    return this.#methods.get(path) ?? this.#methods.get("/*")!;
+    return this.#methodsByPath.get(path) ?? this.#methodsByPath.get("/*")!;
   }
 
   async #throughHono(incoming: HttpRequest): Promise<HttpResponse> {
@@ -177,7 +177,7 @@ export class HttpApp {
    * Runs the commands of an ordinary request without a Request and a Response, which cost more than
    * most commands (see http/README.md). Returns undefined for a request that needs the application.
    */
-  #shortcut(request: HttpRequest): HttpResponse | Promise<HttpResponse> | undefined {
+  #tryFastPath(request: HttpRequest): HttpResponse | Promise<HttpResponse> | undefined {
     const target = splitTarget(request.target);
     if (target instanceof HttpProblem) return undefined;
     const path = routePathOf(target.path);
@@ -196,7 +196,7 @@ export class HttpApp {
 
   /** Whether the path itself is a command, such as /get/key. */
   #isPathCommand(method: string, path: string): boolean {
-    return PATH_METHODS.includes(method) && !this.#methods.has(path) &&
+    return PATH_METHODS.includes(method) && !this.#methodsByPath.has(path) &&
       !path.startsWith("/console");
   }
 
@@ -210,8 +210,10 @@ export class HttpApp {
   /** Accounts for the response of an asynchronous request. */
   #finish(response: HttpResponse): HttpResponse {
     this.counts.inProgress--;
-    while (this.counts.inProgress === 0 && this.#onQuiet.length > 0) this.#onQuiet.pop()!();
-    return this.#counted(response);
+    while (this.counts.inProgress === 0 && this.#idleCallbacks.length > 0) {
+      this.#idleCallbacks.pop()!();
+    }
+    return this.#countResponse(response);
   }
 
   #internalError(request: HttpRequest): HttpResponse {
@@ -224,7 +226,7 @@ export class HttpApp {
       : response;
   }
 
-  #counted(response: HttpResponse): HttpResponse {
+  #countResponse(response: HttpResponse): HttpResponse {
     this.counts.count(response.status);
     if (typeof response.body === "string") this.counts.bytesOut += response.body.length;
     return response;
@@ -233,8 +235,8 @@ export class HttpApp {
 
 /** The path that chooses the route. It is not decoded, and `..` is not resolved: paths are data. */
 function routePathOf(target: string): string {
-  const mark = target.indexOf("?");
-  const path = mark < 0 ? target : target.slice(0, mark);
+  const queryAt = target.indexOf("?");
+  const path = queryAt < 0 ? target : target.slice(0, queryAt);
   if (path === "*") return "/*";
   return streamRouteOf(path) ?? tenantRouteOf(path) ?? withoutTrailingSlash(path);
 }

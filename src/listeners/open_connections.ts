@@ -1,6 +1,6 @@
 /** The connections of a listener, which are checked at an interval. Without any, no timer runs. */
 export class OpenConnections<T> implements Iterable<T> {
-  readonly #all = new Set<T>();
+  readonly #connections = new Set<T>();
   readonly #intervalMs: number;
   readonly #check: (connection: T) => void;
   #timer: ReturnType<typeof setInterval> | undefined;
@@ -11,22 +11,22 @@ export class OpenConnections<T> implements Iterable<T> {
   }
 
   get size(): number {
-    return this.#all.size;
+    return this.#connections.size;
   }
 
   add(connection: T): void {
-    this.#all.add(connection);
+    this.#connections.add(connection);
     if (this.#timer !== undefined) return;
     this.#timer = setInterval(() => this.#checkAll(), this.#intervalMs);
     this.#timer.unref?.();
   }
 
   delete(connection: T): void {
-    this.#all.delete(connection);
+    this.#connections.delete(connection);
   }
 
   [Symbol.iterator](): Iterator<T> {
-    return this.#all.values();
+    return this.#connections.values();
   }
 
   /** Ends the checks. */
@@ -36,7 +36,7 @@ export class OpenConnections<T> implements Iterable<T> {
   }
 
   #checkAll(): void {
-    if (this.#all.size === 0) this.stop();
-    for (const connection of this.#all) this.#check(connection);
+    if (this.#connections.size === 0) this.stop();
+    for (const connection of this.#connections) this.#check(connection);
   }
 }

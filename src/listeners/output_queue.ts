@@ -48,22 +48,22 @@ export class OutputQueue implements Outflow {
   messageSliceBytes: number = OUTPUT_CHUNK_BYTES;
   readonly #socket: StreamSocket;
   readonly #scheduler: OutputScheduler;
-  readonly #hasSpace: () => void;
+  readonly #onSpace: () => void;
   #parts: Part[] = [];
   /** The number of written bytes of the first part, if it is a text or a message. */
-  #at = 0;
+  #firstPartOffset = 0;
   /** Whether the queue is waiting in the scheduler. */
-  #isWaiting = false;
+  #isScheduled = false;
 
-  /** `hasSpace` is called after a write when the socket accepts more data. */
+  /** `onSpace` is called after a write when the socket accepts more data. */
   constructor(
     socket: StreamSocket,
     scheduler: OutputScheduler,
-    hasSpace: () => void,
+    onSpace: () => void,
   ) {
     this.#socket = socket;
     this.#scheduler = scheduler;
-    this.#hasSpace = hasSpace;
+    this.#onSpace = onSpace;
   }
 
   push(text: Bytes): void {
@@ -135,11 +135,14 @@ export class OutputQueue implements Outflow {
     let slice = "";
     while (slice.length < bytesMax && run.first < run.messages.length) {
       const message = run.messages[run.first]!;
-      const chunk = message.text.slice(this.#at, this.#at + bytesMax - slice.length);
+      const chunk = message.text.slice(
+        this.#firstPartOffset,
+        this.#firstPartOffset + bytesMax - slice.length,
+      );
       slice += chunk;
-      this.#at += chunk.length;
-      if (this.#at < message.text.length) break;
-      this.#at = 0;
+      this.#firstPartOffset += chunk.length;
+      if (this.#firstPartOffset < message.text.length) break;
+      this.#firstPartOffset = 0;
       run.messages[run.first++] = undefined;
       run.account.release(message);
     }
@@ -150,8 +153,8 @@ export class OutputQueue implements Outflow {
 
   /** Joins the scheduler's queue if the socket accepts data. Call it again after a drain. */
   pump(): void {
-    if (this.#isWaiting || this.#parts.length === 0 || this.#socket.writableNeedDrain) return;
-    this.#isWaiting = true;
+    if (this.#isScheduled || this.#parts.length === 0 || this.#socket.writableNeedDrain) return;
+    this.#isScheduled = true;
     this.#scheduler.add(this);
   }
 
@@ -159,15 +162,15 @@ export class OutputQueue implements Outflow {
     this.#write(this.#nextSlice());
     const hasSpace = !this.#socket.writableNeedDrain;
     const hasMore = hasSpace && this.#parts.length > 0;
-    this.#isWaiting = hasMore;
-    if (hasSpace) this.#hasSpace();
+    this.#isScheduled = hasMore;
+    if (hasSpace) this.#onSpace();
     return hasMore;
   }
 
   clear(): void {
     for (const part of this.#parts) this.#release(part);
     this.#parts = [];
-    this.#at = 0;
+    this.#firstPartOffset = 0;
     this.bytes = this.messageBytes = 0;
   }
 
@@ -193,11 +196,11 @@ export class OutputQueue implements Outflow {
   }
 
   #sliceOfText(text: Bytes): Bytes {
-    const slice = text.slice(this.#at, this.#at + OUTPUT_CHUNK_BYTES);
-    this.#at += slice.length;
-    if (this.#at === text.length) {
+    const slice = text.slice(this.#firstPartOffset, this.#firstPartOffset + OUTPUT_CHUNK_BYTES);
+    this.#firstPartOffset += slice.length;
+    if (this.#firstPartOffset === text.length) {
       this.#parts.shift();
-      this.#at = 0;
+      this.#firstPartOffset = 0;
     }
     return slice;
   }

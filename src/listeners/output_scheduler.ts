@@ -31,11 +31,11 @@ export class OutputScheduler {
    * work.
    */
   isUrgent: () => boolean = () => false;
-  #waiting: Outflow[] = [];
+  #waitingFlows: Outflow[] = [];
   /** Also true during a turn, because the running turn picks up newly added outputs. */
   #isScheduled = false;
   /** The duration of the last turn. */
-  #turnMs = 0;
+  #lastTurnMs = 0;
   #deferredBytes = 0;
 
   /**
@@ -43,7 +43,7 @@ export class OutputScheduler {
    * once.
    */
   add(flow: Outflow): void {
-    this.#waiting.push(flow);
+    this.#waitingFlows.push(flow);
     this.#schedule();
   }
 
@@ -55,25 +55,29 @@ export class OutputScheduler {
   #schedule(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
-    const sinceMs = performance.now();
-    nextTurn(() => this.#turn(sinceMs), this.#turnMs);
+    const scheduledAtMs = performance.now();
+    nextTurn(() => this.#runTurn(scheduledAtMs), this.#lastTurnMs);
   }
 
-  #turn(sinceMs: number): void {
+  #runTurn(scheduledAtMs: number): void {
     const startMs = performance.now();
-    const turnMsMax = Math.max(TURN_MS, (startMs - sinceMs) * (this.isUrgent() ? 1 : SHARE_MIN));
-    const waiting = this.#waiting;
+    const turnMsMax = Math.max(
+      TURN_MS,
+      (startMs - scheduledAtMs) * (this.isUrgent() ? 1 : SHARE_MIN),
+    );
+    const waiting = this.#waitingFlows;
     let at = 0;
     this.#deferredBytes = 0;
     do {
       const flow = waiting[at++];
       if (flow.writeSlice()) waiting.push(flow);
-      this.#turnMs = performance.now() - startMs;
+      this.#lastTurnMs = performance.now() - startMs;
     } while (
-      at < waiting.length && this.#turnMs < turnMsMax && this.#deferredBytes < DEFERRED_BYTES_MAX
+      at < waiting.length && this.#lastTurnMs < turnMsMax &&
+      this.#deferredBytes < DEFERRED_BYTES_MAX
     );
-    this.#waiting = waiting.slice(at);
+    this.#waitingFlows = waiting.slice(at);
     this.#isScheduled = false;
-    if (this.#waiting.length > 0) this.#schedule();
+    if (this.#waitingFlows.length > 0) this.#schedule();
   }
 }

@@ -6,11 +6,11 @@ import type { Reply } from "../resp/reply.ts";
 import { RUNTIME_NAME } from "../runtime/runtime.ts";
 import type { StreamSocket } from "../sockets/types.ts";
 
-/** Output of at least this size is copied to `memory` instead of being joined into one string. */
+/** Output of at least this size is copied to `spareBuffer` instead of being joined into one string. */
 export const LONG_OUTPUT_BYTES = 4096;
 
 /** A reusable buffer for the output of all sockets. Allocating costs more than filling it. */
-let memory: Buffer | undefined;
+let spareBuffer: Buffer | undefined;
 
 /** An end offset beyond the size of any single write. */
 const UNBOUNDED = 2 ** 30 - 1;
@@ -63,10 +63,10 @@ function writeFilled(
   bytes: number,
   fill: (out: Buffer) => void,
 ): void {
-  const out = memory !== undefined && memory.length >= bytes
-    ? memory
+  const out = spareBuffer !== undefined && spareBuffer.length >= bytes
+    ? spareBuffer
     : Buffer.allocUnsafeSlow(bytes);
-  memory = undefined;
+  spareBuffer = undefined;
   fill(out);
   let isLent = false;
   socket.write(out.subarray(0, bytes), undefined, (error) => {
@@ -78,6 +78,6 @@ function writeFilled(
 }
 
 function reuse(buffer: Buffer): void {
-  if (memory === undefined) memory = buffer;
+  if (spareBuffer === undefined) spareBuffer = buffer;
   else freeMemory(buffer);
 }

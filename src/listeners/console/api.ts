@@ -31,8 +31,8 @@ const BytesSchema = v.pipe(v.string(), v.check((text) => !/[\u0100-\uffff]/.test
 const ArgvSchema = v.pipe(v.array(BytesSchema), v.minLength(1));
 /** A command on a key. Its length is limited because a script passes it on Lua's stack. */
 const KeyArgvSchema = v.pipe(v.array(BytesSchema), v.minLength(2), v.maxLength(4000));
-const index = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
-const name = v.pipe(v.string(), v.maxLength(64));
+const IndexSchema = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
+const NameSchema = v.pipe(v.string(), v.maxLength(64));
 
 const CommandsSchema = v.strictObject({
   commands: v.array(ArgvSchema),
@@ -41,7 +41,7 @@ const CommandsSchema = v.strictObject({
 const EditSchema = v.strictObject({
   conditions: v.array(v.strictObject({
     read: KeyArgvSchema,
-    path: v.optional(v.array(index)),
+    path: v.optional(v.array(IndexSchema)),
     reply: BytesSchema,
     isNegated: v.optional(v.boolean()),
   })),
@@ -55,17 +55,17 @@ const VersionsSchema = v.strictObject({
 });
 const ConfigureSchema = v.strictObject({
   command: v.pipe(v.array(BytesSchema), v.minLength(3)),
-  version: index,
+  version: IndexSchema,
   password: v.optional(BytesSchema),
 });
 const NodesSchema = v.strictObject({
   command: v.pipe(ArgvSchema, v.check((argv) => isDiagnostic(argv))),
 });
 const EarlierValuesSchema = v.strictObject({
-  client: name,
-  search: name,
+  client: NameSchema,
+  search: NameSchema,
   key: BytesSchema,
-  spanMs: index,
+  spanMs: IndexSchema,
 });
 
 /** Finds the earlier values of keys in the continuous backup. */
@@ -93,10 +93,10 @@ export function consoleApiRoutes(options: ConsoleApiOptions): Hono<HttpEnv> {
   const { commands, responses, senders, bodies } = options;
   const api = new ConsoleApi(options);
   const app = new Hono<HttpEnv>().basePath("/console/api");
-  const resp2 = (c: HttpContext, reply: Reply) => send(c, responses.reply(reply, "resp2"));
+  const sendResp2 = (c: HttpContext, reply: Reply) => send(c, responses.reply(reply, "resp2"));
 
   /** Waits until the users are current, and returns the sender with its current permissions. */
-  async function confirmed(c: HttpContext): Promise<Sender> {
+  async function confirmedSender(c: HttpContext): Promise<Sender> {
     orRefuse(await senders.confirm(c.get("sender")));
     return orRefuse(senders.renew(c.get("sender")));
   }
@@ -128,29 +128,33 @@ export function consoleApiRoutes(options: ConsoleApiOptions): Hono<HttpEnv> {
     return send(c, await response);
   });
   post("/versions", VersionsSchema, async (c, request, { configuration }) => {
-    return resp2(c, await api.versions(request, c.get("sender"), configuration));
+    return sendResp2(c, await api.versions(request, c.get("sender"), configuration));
   });
   post("/configure", ConfigureSchema, async (c, request, { configuration }) => {
-    const sender = await confirmed(c);
+    const sender = await confirmedSender(c);
     const reply = await configure(request, api.scopeOf(sender), configuration);
     // Only settings need an audit record here. A user change runs as a command, which logs its own.
     const [container, , target] = request.command;
-    const isUnknown = reply instanceof ErrorReply && reply.text.startsWith("UNKNOWN ");
-    if (container === "CONFIG" && (reply instanceof Status || isUnknown)) {
-      const fields = { command: "CONFIG SET", error: isUnknown ? "UNKNOWN" : undefined, target };
+    const isOutcomeUnknown = reply instanceof ErrorReply && reply.text.startsWith("UNKNOWN ");
+    if (container === "CONFIG" && (reply instanceof Status || isOutcomeUnknown)) {
+      const fields = {
+        command: "CONFIG SET",
+        error: isOutcomeUnknown ? "UNKNOWN" : undefined,
+        target,
+      };
       options.executor.audit.record("settings changed", sender.client, fields);
     }
-    return resp2(c, reply);
+    return sendResp2(c, reply);
   });
   post("/edit", EditSchema, async (c, request) => {
-    return resp2(c, await edit(request, api.scopeOf(await confirmed(c))));
+    return sendResp2(c, await edit(request, api.scopeOf(await confirmedSender(c))));
   });
   post("/session", CommandsSchema, async (c, request) => {
     const session = api.session(request.commands, c.get("sender"));
     return c.json(await api.withAllShards(session));
   });
   post("/nodes", NodesSchema, async (c, { command }, { peers }) => {
-    return resp2(c, await api.onAllNodes(command, c.get("sender"), peers()));
+    return sendResp2(c, await api.onAllNodes(command, c.get("sender"), peers()));
   });
   post("/earlier-values", EarlierValuesSchema, (c, request, { earlierValues }) => {
     return c.json(orRefuse(api.earlier(request, c.get("sender"), earlierValues)));
@@ -188,8 +192,8 @@ class ConsoleApi {
     const moduleTypes = MODULE_TYPES
       .map(({ name, label, summaryCommand }) => ({ name, label, summaryCommand }));
     const databaseCount = this.#options.senders.databaseCount(access);
-    const hasAll = typeof access === "string" || access.databases.length === databaseCount;
-    const databases = hasAll ? undefined : access.databases;
+    const hasAllDatabases = typeof access === "string" || access.databases.length === databaseCount;
+    const databases = hasAllDatabases ? undefined : access.databases;
     const identity = this.#identity(sender);
     return { ...identity, refusals, databaseCount, databases, moduleTypes };
   }

@@ -25,17 +25,17 @@ export async function configure(
   const isUser = container === "ACL" &&
     (subcommand === "SETUSER" || (subcommand === "DELUSER" && rest.length === 0));
   if (!isSetting && !isUser) return err("a change of a user or setting cannot have this command");
-  const token = password === undefined ? undefined : ["ACL", "RESTTOKEN", name, password];
+  const tokenCommand = password === undefined ? undefined : ["ACL", "RESTTOKEN", name, password];
   // Both are checked first, as the change may revoke the sender's own permissions.
-  const refused = refusal(command) ?? (token && refusal(token));
+  const refused = refusal(command) ?? (tokenCommand && refusal(tokenCommand));
   if (refused !== undefined) return refused;
   if (isSetting) return await configuration.setIfUnchanged(name, rest[0], version);
   const watched = [{ db: USERS, key: name, version }];
   const replies = await runIfUnchanged(execute, [command], { db, watched });
   if (replies === null || replies instanceof ErrorReply) return replies;
-  if (token === undefined || replies[0] instanceof ErrorReply) return replies[0];
-  const [made] = (await execute([token])).replies;
-  return made instanceof ErrorReply
-    ? unknownOutcome(`The user was changed, but no token was made: ${made.text}`)
-    : made;
+  if (tokenCommand === undefined || replies[0] instanceof ErrorReply) return replies[0];
+  const [tokenReply] = (await execute([tokenCommand])).replies;
+  return tokenReply instanceof ErrorReply
+    ? unknownOutcome(`The user was changed, but no token was made: ${tokenReply.text}`)
+    : tokenReply;
 }

@@ -81,39 +81,42 @@ export async function edit(
   { execute, db, refusal }: EditOptions,
 ): Promise<Reply> {
   const { conditions, writes, before, after } = request;
-  const compared = conditions.map(({ read }) => read);
-  const foreign = [...compared, ...before, ...after].find(([name]) => !READS.has(name)) ??
-    writes.find(([name]) => !WRITES.has(name));
-  if (foreign !== undefined) return err("an edit cannot have this command");
-  for (const argv of [...writes, ...compared]) {
-    const refused = refusal(asChecked(argv));
+  const conditionReads = conditions.map(({ read }) => read);
+  const unlistedCommand =
+    [...conditionReads, ...before, ...after].find(([name]) => !READS.has(name)) ??
+      writes.find(([name]) => !WRITES.has(name));
+  if (unlistedCommand !== undefined) return err("an edit cannot have this command");
+  for (const argv of [...writes, ...conditionReads]) {
+    const refused = refusal(permissionCommandOf(argv));
     if (refused !== undefined) return refused;
   }
   // EXEC compares the versions, and the script everything else.
-  const watched = conditions.filter(isOfVersion)
+  const watched = conditions.filter(isVersionCondition)
     .map(({ read: [, key], reply }) => ({ db, key, version: Number(reply.slice(1, -1)) }));
-  const script = scriptOf(conditions.filter((each) => !isOfVersion(each)), writes);
+  const script = scriptOf(conditions.filter((each) => !isVersionCondition(each)), writes);
   // Reads in a transaction run only on this node. So their replies, such as DUMP's, may differ
   // between nodes. The replies inside a script may not.
   const steps = [...before, script, ...after];
-  const refusals = steps.map((argv) => argv === script ? undefined : refusal(asChecked(argv)));
+  const refusals = steps.map((argv) =>
+    argv === script ? undefined : refusal(permissionCommandOf(argv))
+  );
   const allowed = steps.filter((_, i) => refusals[i] === undefined)
     .map((argv) => argv[0] === KEY_VERSION ? [VERSION_NAME, argv[1]] : argv);
   const replies = await runIfUnchanged(execute, allowed, { db, watched });
   if (replies === null || replies instanceof ErrorReply) return replies;
   let next = 0;
-  const all = refusals.map((refused) => refused ?? replies[next++]);
-  const written = all[before.length];
-  if (!Array.isArray(written)) return written;
-  return [all.slice(0, before.length), written, all.slice(before.length + 1)];
+  const stepReplies = refusals.map((refused) => refused ?? replies[next++]);
+  const writeReplies = stepReplies[before.length];
+  if (!Array.isArray(writeReplies)) return writeReplies;
+  return [stepReplies.slice(0, before.length), writeReplies, stepReplies.slice(before.length + 1)];
 }
 
-function isOfVersion({ read }: Condition): boolean {
+function isVersionCondition({ read }: Condition): boolean {
   return read[0] === KEY_VERSION;
 }
 
 /** The command whose permission a step needs. */
-function asChecked(argv: Argv): Argv {
+function permissionCommandOf(argv: Argv): Argv {
   return argv[0] === KEY_VERSION ? ["TYPE", argv[1]] : argv;
 }
 

@@ -15,7 +15,7 @@ interface ConsoleFile {
 type FilesByPath = Readonly<Record<string, ConsoleFile>>;
 
 /** The pages may connect only to this server, and may not run scripts from stored data. */
-const SECURITY: Readonly<Record<string, Bytes>> = {
+const SECURITY_HEADERS: Readonly<Record<string, Bytes>> = {
   "Content-Security-Policy": "default-src 'none'; script-src 'self'; style-src 'self'; " +
     "img-src 'self' data:; connect-src 'self'; base-uri 'none'; form-action 'none'; " +
     "frame-ancestors 'none'",
@@ -43,7 +43,7 @@ export class ConsoleFiles {
     return async (c, next) => {
       if (hasRoute(c.req.path)) return await next();
       const response = await this.#services.runAsync("console", () => this.#answer(c));
-      return response ?? plain(c, 503, STOPPED);
+      return response ?? textResponse(c, 503, STOPPED);
     };
   }
 
@@ -54,35 +54,35 @@ export class ConsoleFiles {
     const path = new URL(c.req.url).pathname === "/console/" ? "/console/" : c.req.path;
     if (method !== "GET" && method !== "HEAD") {
       c.header("Allow", "GET, HEAD");
-      return plain(c, 405, "Method Not Allowed\n");
+      return textResponse(c, 405, "Method Not Allowed\n");
     }
     this.#files ??= loadFiles();
     const files = await this.#files;
-    if (files === undefined) return plain(c, 503, NOT_BUILT);
+    if (files === undefined) return textResponse(c, 503, NOT_BUILT);
     const file = Object.hasOwn(files, path) ? files[path] : undefined;
-    if (file === undefined) return plain(c, 404, "Not Found\n");
+    if (file === undefined) return textResponse(c, 404, "Not Found\n");
     const { type, etag, gzip } = file;
-    const common = {
-      ...SECURITY,
+    const commonHeaders = {
+      ...SECURITY_HEADERS,
       "Cache-Control": "no-cache",
       "ETag": etag,
       "Vary": "Accept-Encoding",
     };
-    if (c.req.header("if-none-match") === etag) return c.body(null, 304, common);
+    if (c.req.header("if-none-match") === etag) return c.body(null, 304, commonHeaders);
     const compressed = Buffer.from(gzip, "base64");
     const acceptsGzip = /\bgzip\b/.test(c.req.header("accept-encoding") ?? "");
     const body = acceptsGzip ? compressed : gunzipSync(compressed);
     return c.body(new Uint8Array(body), 200, {
-      ...common,
+      ...commonHeaders,
       "Content-Type": type,
       ...(acceptsGzip ? { "Content-Encoding": "gzip" } : {}),
     });
   }
 }
 
-function plain(c: Context, status: 404 | 405 | 503, text: string): Response {
+function textResponse(c: Context, status: 404 | 405 | 503, text: string): Response {
   const type = { "Content-Type": "text/plain; charset=utf-8", "Cache-Control": "no-store" };
-  return c.body(text, status, { ...SECURITY, ...type });
+  return c.body(text, status, { ...SECURITY_HEADERS, ...type });
 }
 
 /** The files, which `npm install` builds; undefined if they are not built. */

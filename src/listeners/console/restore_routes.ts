@@ -22,7 +22,7 @@ const PARAMETERS: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** The audit log event of each route. */
-const EVENTS: Readonly<Record<string, string>> = {
+const AUDIT_EVENTS: Readonly<Record<string, string>> = {
   [FIND]: "restore previewed",
   [WRITE]: "restore started",
   [CANCEL]: "restore cancelled",
@@ -51,12 +51,12 @@ export function restoreRoutes(
       if (access() === "none") throw new Refused(UNAUTHORIZED);
       if (restores === undefined) throw new Refused(NO_BACKUPS);
       const route = c.req.path;
-      const given = orRefuse(
-        parametersOf(`${target.query}&${fromUint8Array(body)}`, PARAMETERS[route]),
+      const parameters = orRefuse(
+        parseParameters(`${target.query}&${fromUint8Array(body)}`, PARAMETERS[route]),
       );
-      orRefuse(databaseProblem(given.get("db") ?? "", senders.databaseCount(sender.access)));
-      orRefuse(runRoute(restores, route, given, access));
-      executor.audit.record(EVENTS[route], sender.client, { route });
+      orRefuse(databaseProblem(parameters.get("db") ?? "", senders.databaseCount(sender.access)));
+      orRefuse(runRoute(restores, route, parameters, access));
+      executor.audit.record(AUDIT_EVENTS[route], sender.client, { route });
       return c.json(restores.state);
     });
 }
@@ -64,11 +64,11 @@ export function restoreRoutes(
 function runRoute(
   restores: KeyRestores,
   route: string,
-  given: ReadonlyMap<string, Bytes>,
+  parameters: ReadonlyMap<string, Bytes>,
   access: () => Access,
 ): HttpProblem | undefined {
   const textOf = (name: string) => {
-    const value = given.get(name) ?? "";
+    const value = parameters.get(name) ?? "";
     return value === "" ? undefined : utf8Decode(value);
   };
   if (route !== FIND) {
@@ -81,7 +81,7 @@ function runRoute(
     }
     return restores.write(id, existing, access);
   }
-  const key = given.get("key") ?? "";
+  const key = parameters.get("key") ?? "";
   if (key === "") return NO_KEY;
   const db = textOf("db");
   const cluster = textOf("cluster");
@@ -105,24 +105,27 @@ function databaseProblem(db: Bytes, count: number): HttpProblem | undefined {
 }
 
 /** Parses the parameters by name. Unknown and repeated parameters are errors. */
-function parametersOf(text: Bytes, known: readonly string[]): Map<string, Bytes> | HttpProblem {
+function parseParameters(
+  text: Bytes,
+  knownNames: readonly string[],
+): Map<string, Bytes> | HttpProblem {
   if (text.length > PARAMETERS_BYTES_MAX) {
     return new HttpProblem(413, `ERR parameters may have at most ${PARAMETERS_BYTES_MAX} bytes`);
   }
-  const given = new Map<string, Bytes>();
+  const parameters = new Map<string, Bytes>();
   for (const pair of text.split("&")) {
     const args = queryArguments(pair);
     if (args instanceof HttpProblem) return args;
     if (args.length === 0) continue;
     const [name, value = ""] = args;
-    if (!known.includes(name)) {
+    if (!knownNames.includes(name)) {
       const shown = JSON.stringify(utf8Decode(name));
-      return new HttpProblem(400, `ERR unknown parameter ${shown}: ${known.join(", ")}`);
+      return new HttpProblem(400, `ERR unknown parameter ${shown}: ${knownNames.join(", ")}`);
     }
-    if (given.has(name)) return new HttpProblem(400, `ERR ${name} is given twice`);
-    given.set(name, value);
+    if (parameters.has(name)) return new HttpProblem(400, `ERR ${name} is given twice`);
+    parameters.set(name, value);
   }
-  return given;
+  return parameters;
 }
 
 const NO_ID = new HttpProblem(400, "ERR id is missing: GET /backups/restore returns it");

@@ -54,9 +54,9 @@ export function goneProblem(
 ): HttpProblem | undefined {
   const trimmedIndex = Math.max(changes.trimmedIndex, replacedAt);
   const index = changes.timelines.indexOf(cursor.index);
-  if (index !== undefined && index >= trimmedIndex + Number(cursor.seen !== Infinity)) {
-    return undefined;
-  }
+  // A reader that is within an entry still needs that entry.
+  const indexMin = cursor.seen === Infinity ? trimmedIndex : trimmedIndex + 1;
+  if (index !== undefined && index >= indexMin) return undefined;
   const oldest = changes.timelines.positionOf(trimmedIndex + 1);
   const text = index === undefined
     ? `ERR index ${cursor.index} was lost in a crash or a restore: read the data again`
@@ -72,7 +72,7 @@ export class ChangeStream implements EventSource {
   readonly #filter: ChangeFilter;
   readonly #owner: ChangeStreamOwner;
   #cursor: ChangeCursor;
-  #isOpened = false;
+  #hasSentOpening = false;
 
   constructor(
     changes: ChangeSource,
@@ -88,12 +88,12 @@ export class ChangeStream implements EventSource {
 
   next(): string {
     // Some runtimes send the headers only with the first bytes.
-    let text = this.#isOpened ? "" : ": changes\n\n";
-    this.#isOpened = true;
+    let text = this.#hasSentOpening ? "" : ": changes\n\n";
+    this.#hasSentOpening = true;
     if (this.#changes.isSharded) {
       this.isOver = true;
       // The id resets the reader's position, as another shard's log may be the one that remains.
-      return `${text}id: 0\n${dropped(NO_FEED.text.slice("ERR ".length))}`;
+      return `${text}id: 0\n${droppedEvent(NO_FEED.text.slice("ERR ".length))}`;
     }
     for (;;) {
       const index = this.#changes.timelines.indexOf(this.#cursor.index);
@@ -101,7 +101,7 @@ export class ChangeStream implements EventSource {
       if (gone !== undefined) {
         this.isOver = this.isDropped = true;
         const cause = index === undefined ? "" : "too slow: ";
-        return text + dropped(cause + gone.text.slice("ERR ".length), gone.members);
+        return text + droppedEvent(cause + gone.text.slice("ERR ".length), gone.members);
       }
       const entries = this.#changes.read(this.#cursor.seen === Infinity ? index! : index! - 1);
       if (entries.length === 0) return text;
@@ -120,7 +120,7 @@ export class ChangeStream implements EventSource {
 
   dropAsTooSlow(): string {
     this.isOver = this.isDropped = true;
-    return dropped("too slow: nothing was read for a while");
+    return droppedEvent("too slow: nothing was read for a while");
   }
 
   ending(reason: string): string {
@@ -139,14 +139,14 @@ export class ChangeStream implements EventSource {
     let text = "";
     let at = index === this.#cursor.index ? this.#cursor.seen : 0;
     for (; at < changes.length && text.length < CHUNK_CHARS; at++) {
-      if (!concerns(changes[at], this.#filter)) continue;
+      if (!passesFilter(changes[at], this.#filter)) continue;
       const { key } = changes[at];
       if (key.length >= LONG_KEY_BYTES && !this.#owner.hasSpace(conversionBytes(key))) {
         this.isOver = this.isDropped = true;
-        text += dropped("a key is too large for the free memory of this node");
+        text += droppedEvent("a key is too large for the free memory of this node");
         break;
       }
-      const isShared = at < SHARED.events && key.length <= SHARED.keyBytes;
+      const isShared = at < SHARED_MAX.events && key.length <= SHARED_MAX.keyBytes;
       if (isShared) shared[at] ??= eventOf(entry, index, at);
       text += isShared ? shared[at] : eventOf(entry, index, at);
     }
@@ -161,7 +161,7 @@ const LONG_KEY_BYTES = 256 * 1024;
  * The first `events` events of an entry are formatted once for all readers, if their keys are
  * short.
  */
-const SHARED = { events: 4096, keyBytes: 256 } as const;
+const SHARED_MAX = { events: 4096, keyBytes: 256 } as const;
 
 /**
  * The memory needed to format a key as an event. A byte may become six characters of two bytes
@@ -172,15 +172,17 @@ function conversionBytes(key: Bytes): number {
 }
 
 /** The formatted events by entry. Up-to-date readers all need the same entries. */
-const FORMATTED = new WeakMap<EntryChanges, { index: number; events: string[] }>();
+const FORMATTED_EVENTS = new WeakMap<EntryChanges, { index: number; events: string[] }>();
 
 /**
  * The cached events of an entry at position `index`. A late report of lost writes changes the
  * position, which invalidates the cache.
  */
 function sharedEvents(entry: EntryChanges, index: number): string[] {
-  if (FORMATTED.get(entry)?.index !== index) FORMATTED.set(entry, { index, events: [] });
-  return FORMATTED.get(entry)!.events;
+  if (FORMATTED_EVENTS.get(entry)?.index !== index) {
+    FORMATTED_EVENTS.set(entry, { index, events: [] });
+  }
+  return FORMATTED_EVENTS.get(entry)!.events;
 }
 
 function eventOf({ timeMs, changes }: EntryChanges, index: number, at: number): string {
@@ -189,7 +191,7 @@ function eventOf({ timeMs, changes }: EntryChanges, index: number, at: number): 
 }
 
 /** Whether a change passes the filter. A change of a whole database concerns every prefix. */
-function concerns({ db, kind, key }: Change, { prefix, sees }: ChangeFilter): boolean {
+function passesFilter({ db, kind, key }: Change, { prefix, sees }: ChangeFilter): boolean {
   if (kind === "swap") return sees(db) || sees(Number(key));
   return sees(db) && (kind === "flush" || key.startsWith(prefix));
 }
@@ -206,6 +208,6 @@ function changeJson(index: number, timeMs: number, change: Change): string {
   return JSON.stringify({ ...head, key: text, keyBase64: toBuffer(key).toString("base64") });
 }
 
-function dropped(reason: string, members: Readonly<Record<string, number>> = {}): string {
+function droppedEvent(reason: string, members: Readonly<Record<string, number>> = {}): string {
   return lastEvent("dropped", JSON.stringify({ error: reason, ...members }));
 }

@@ -20,7 +20,7 @@ const LINE_BYTES = 1024;
 type Line = readonly [data: string, head: string];
 
 /** The line of each message, which all its subscribers share; null if it is too large. */
-const LINES = new WeakMap<PushReply, Line | null>();
+const LINE_CACHE = new WeakMap<PushReply, Line | null>();
 
 /**
  * Streams the messages of channels or patterns, each in one line as `@upstash/redis` expects it:
@@ -35,22 +35,24 @@ export function channelStream(
   // `@upstash/redis` ignores event types and the end of a stream. It dispatches on the first word
   // of the data, so the error is sent as data too.
   const errorEvent = (reason: string) =>
-    `event: error\ndata: error,${line(names[0])},${reason}\n\n`;
+    `event: error\ndata: error,${nameText(names[0])},${reason}\n\n`;
   return new LineStream(options, (stream) => {
     const subscription = pubsub.open({
       receive(message) {
         if (options.hides?.(message.items.at(-2) as Bytes)) return;
-        const made = messageLine(message, options.messages);
-        if (made !== null) stream.sendLine(...made);
+        const formatted = messageLine(message, options.messages);
+        if (formatted !== null) stream.sendLine(...formatted);
         else if (!stream.isOver) stream.drop(TOO_LARGE);
       },
       missed: () => stream.drop(MISSED),
     });
     for (const name of names) subscription.add(space, name);
-    const word = space === "channel" ? "subscribe" : "psubscribe";
+    const kind = space === "channel" ? "subscribe" : "psubscribe";
     const confirm = () => {
       if (stream.isOver) return;
-      for (const [at, name] of names.entries()) stream.sendLine(`${word},${line(name)},${at + 1}`);
+      for (const [at, name] of names.entries()) {
+        stream.sendLine(`${kind},${nameText(name)},${at + 1}`);
+      }
       subscription.confirmed();
     };
     const announced = subscription.announced();
@@ -61,19 +63,19 @@ export function channelStream(
 }
 
 function messageLine(message: PushReply, messages: SharedMessages): Line | null {
-  const known = LINES.get(message);
-  if (known !== undefined) return known;
-  const [word, ...names] = message.items as readonly Bytes[];
+  const cached = LINE_CACHE.get(message);
+  if (cached !== undefined) return cached;
+  const [kind, ...names] = message.items as readonly Bytes[];
   const payload = names.pop() as Bytes;
-  const bytes = conversionBytes(payload, word === "pmessage") +
+  const bytes = conversionBytes(payload, kind === "pmessage") +
     conversionBytes(names.at(-1)!, /* isParsed */ false);
   const fits = messages.onAllocate(LINE_BYTES + bytes) || bytes === 0;
-  const made: Line | null = !fits ? null : [
-    payloadText(payload, word === "pmessage"),
-    [word, ...names.map(line), ""].join(","),
+  const formatted: Line | null = !fits ? null : [
+    payloadText(payload, kind === "pmessage"),
+    [kind, ...names.map(nameText), ""].join(","),
   ];
-  LINES.set(message, made);
-  return made;
+  LINE_CACHE.set(message, formatted);
+  return formatted;
 }
 
 /** The memory needed to convert a large text into part of a line; 0 for other texts. */
@@ -85,7 +87,7 @@ function conversionBytes(text: Bytes, isParsed: boolean): number {
 }
 
 /** Formats a name for use within a line. */
-function line(name: Bytes): string {
+function nameText(name: Bytes): string {
   return utf8Decode(name).replace(/[\r\n]/g, " ");
 }
 

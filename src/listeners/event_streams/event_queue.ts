@@ -15,7 +15,7 @@ export class EventQueue {
   /** The waiting events, long ones in three parts. No block is empty. */
   readonly #blocks: SharedMessage[][] = [];
   /** The number of characters of the first event that have been sent. */
-  #at = 0;
+  #firstEventOffset = 0;
   /** Whether only a part of an event is sent. */
   #isInEvent = false;
 
@@ -36,12 +36,12 @@ export class EventQueue {
   /** Removes all but the rest of a partly sent event. */
   keepBegun(): void {
     const kept: SharedMessage[] = [];
-    let isOpen = this.#isInEvent;
+    let isInPartialEvent = this.#isInEvent;
     for (const block of this.#blocks.splice(0)) {
       for (const event of block) {
-        if (isOpen) {
+        if (isInPartialEvent) {
           kept.push(event);
-          isOpen = !event.text.endsWith(EVENT_END);
+          isInPartialEvent = !event.text.endsWith(EVENT_END);
         } else {
           this.chars -= event.text.length;
           this.#messages.release(event);
@@ -54,7 +54,7 @@ export class EventQueue {
   clear(): void {
     this.#isInEvent = false;
     this.keepBegun();
-    this.chars = this.#at = 0;
+    this.chars = this.#firstEventOffset = 0;
   }
 
   /** Removes about this many characters of the oldest events. */
@@ -63,13 +63,13 @@ export class EventQueue {
     while (text.length < chars && this.#blocks.length > 0) {
       const block = this.#blocks[0];
       const event = block[0];
-      let end = Math.min(event.text.length, this.#at + chars - text.length);
+      let end = Math.min(event.text.length, this.#firstEventOffset + chars - text.length);
       // A surrogate pair stays together.
       if (event.text.codePointAt(end - 1)! > 0xffff) end++;
-      text += event.text.slice(this.#at, end);
-      this.#at = end % event.text.length;
-      this.#isInEvent = this.#at > 0 || !event.text.endsWith(EVENT_END);
-      if (this.#at > 0) break;
+      text += event.text.slice(this.#firstEventOffset, end);
+      this.#firstEventOffset = end % event.text.length;
+      this.#isInEvent = this.#firstEventOffset > 0 || !event.text.endsWith(EVENT_END);
+      if (this.#firstEventOffset > 0) break;
       block.shift();
       if (block.length === 0) this.#blocks.shift();
       this.#messages.release(event);

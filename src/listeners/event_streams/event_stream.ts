@@ -55,11 +55,11 @@ export class EventStream implements BodyStream, MessageReader {
   readonly #messages: SharedMessages;
   readonly #queue: EventQueue;
   /** Set while the client waits for more events. */
-  #supply: ((text: Bytes | undefined) => void) | undefined;
+  #resolveNext: ((text: Bytes | undefined) => void) | undefined;
   /** Whether the source has ended. The queue is still sent. */
   #isClosed = false;
   /** Whether the queue was discarded too, perhaps within an event. */
-  #isCut = false;
+  #isAborted = false;
   /** The calls of `beat` since something was sent. Several calls make one heartbeat interval. */
   #silentBeats = 0;
   /** The consecutive calls of `beat` at which the client had unread events and had read nothing. */
@@ -67,27 +67,29 @@ export class EventStream implements BodyStream, MessageReader {
   /** Whether there are events that the client has not read. */
   #isBehind = false;
 
-  constructor(make: SourceMaker, messages: SharedMessages, owner: StreamOwner) {
+  constructor(makeSource: SourceMaker, messages: SharedMessages, owner: StreamOwner) {
     this.#owner = owner;
     this.#messages = messages;
     this.#queue = new EventQueue(messages);
-    this.#source = make(() => this.wake(), this.#queue);
+    this.#source = makeSource(() => this.wake(), this.#queue);
     messages.readers.add(this);
   }
 
   next(): Bytes | undefined | Promise<Bytes | undefined> {
     this.#isBehind = false;
     this.#stalledBeats = 0;
-    if (this.#isCut) return Promise.reject(new Error("The client of an event stream is too slow"));
+    if (this.#isAborted) {
+      return Promise.reject(new Error("The client of an event stream is too slow"));
+    }
     const chunk = this.#nextChunk();
     if (chunk !== "") return chunk;
     return new Promise((resolve) => {
-      this.#supply = resolve;
+      this.#resolveNext = resolve;
     });
   }
 
   cancel(): void {
-    this.#supply = undefined;
+    this.#resolveNext = undefined;
     this.#close();
     this.#queue.clear();
     this.#messages.readers.delete(this);
@@ -103,30 +105,30 @@ export class EventStream implements BodyStream, MessageReader {
    */
   dropForMemory(): void {
     if (!this.#isClosed) return this.#dropAsTooSlow();
-    this.#isCut = true;
+    this.#isAborted = true;
     this.cancel();
   }
 
   /** Called by the source when there are new events. */
   wake(): void {
-    if (this.#supply === undefined) this.#isBehind = true;
+    if (this.#resolveNext === undefined) this.#isBehind = true;
     else this.#send("");
     this.#messages.added();
   }
 
   /**
-   * Called at regular intervals. Sends a heartbeat after `beats` calls without events. Ends the
-   * stream after `stalls` calls in which the client has read nothing.
+   * Called at regular intervals. Sends a heartbeat after `silentBeatsMax` calls without events. Ends the
+   * stream after `stalledBeatsMax` calls in which the client has read nothing.
    */
-  beat(beats: number, stalls: number): void {
+  beat(silentBeatsMax: number, stalledBeatsMax: number): void {
     if (this.#isClosed) return;
-    if (this.#supply !== undefined) {
+    if (this.#resolveNext !== undefined) {
       this.#stalledBeats = 0;
-      if (++this.#silentBeats >= beats) this.#send(this.#source.heartbeat());
+      if (++this.#silentBeats >= silentBeatsMax) this.#send(this.#source.heartbeat());
       return;
     }
     this.#stalledBeats = this.#isBehind ? this.#stalledBeats + 1 : 0;
-    if (this.#stalledBeats >= stalls) this.#dropAsTooSlow();
+    if (this.#stalledBeats >= stalledBeatsMax) this.#dropAsTooSlow();
   }
 
   /** Ends the stream with the available events and one that gives the reason. */
@@ -147,12 +149,12 @@ export class EventStream implements BodyStream, MessageReader {
   /** Queues a text, and gives a waiting client its next chunk. */
   #send(text: string): void {
     this.#queue.push(text);
-    const supply = this.#supply;
-    if (supply === undefined) return;
+    const resolveNext = this.#resolveNext;
+    if (resolveNext === undefined) return;
     const chunk = this.#nextChunk();
     if (chunk === "") return;
-    this.#supply = undefined;
-    supply(chunk);
+    this.#resolveNext = undefined;
+    resolveNext(chunk);
   }
 
   /** Returns "" without events, and undefined at the end. */
@@ -162,13 +164,13 @@ export class EventStream implements BodyStream, MessageReader {
       this.#messages.onAllocate(2 * this.#queue.chars);
       if (this.#source.isOver) this.#close();
     }
-    if (this.#queue.chars > 0) return this.#encoded(this.#queue.take(SLICE_CHARS));
+    if (this.#queue.chars > 0) return this.#encodeAndCount(this.#queue.take(SLICE_CHARS));
     if (!this.#isClosed) return "";
     this.cancel();
     return undefined;
   }
 
-  #encoded(text: string): Bytes {
+  #encodeAndCount(text: string): Bytes {
     this.#silentBeats = 0;
     this.#messages.onAllocate(2 * text.length);
     const bytes = utf8Encode(text);

@@ -18,7 +18,7 @@ export class LineStream implements EventSource {
   isDropped = false;
   readonly #options: LineStreamOptions;
   readonly #errorEvent: (reason: string) => string;
-  #onClose: () => void = () => {};
+  #stopSource: () => void = () => {};
   /** What follows the events of a stream that has ended. */
   #lastText = "";
 
@@ -33,8 +33,8 @@ export class LineStream implements EventSource {
   ) {
     this.#options = options;
     this.#errorEvent = errorEvent;
-    this.#onClose = open(this);
-    if (this.isOver) this.#onClose();
+    this.#stopSource = open(this);
+    if (this.isOver) this.#stopSource();
   }
 
   /** Sends `head` and `data` as one line. */
@@ -52,7 +52,7 @@ export class LineStream implements EventSource {
 
   /** Ends the stream after the queued events, because the client has missed some events. */
   drop(reason: string): void {
-    this.#lastText += this.#dropped(reason);
+    this.#lastText += this.#closeAsDropped(reason);
     this.#options.wake();
   }
 
@@ -65,7 +65,7 @@ export class LineStream implements EventSource {
   }
 
   dropAsTooSlow(): string {
-    return this.#lastText || this.#dropped(TOO_SLOW);
+    return this.#lastText || this.#closeAsDropped(TOO_SLOW);
   }
 
   ending(reason: string): string {
@@ -75,10 +75,10 @@ export class LineStream implements EventSource {
 
   close(): void {
     this.isOver = true;
-    this.#onClose();
+    this.#stopSource();
   }
 
-  #dropped(reason: string): string {
+  #closeAsDropped(reason: string): string {
     this.isDropped = true;
     this.close();
     return this.#errorEvent(reason) + lastEvent("dropped", reason);

@@ -52,12 +52,12 @@ export function streamRouteOf(path: string): string | undefined {
 export function eventRoutes(options: EventRoutesOptions): Hono<HttpEnv> {
   // The body of a POST is ignored: the SDK sends `[]`.
   return new Hono<HttpEnv>()
-    .get("/changes", (c) => changes(c, options))
+    .get("/changes", (c) => streamChanges(c, options))
     .on(["GET", "POST"], [SUBSCRIPTION, MONITOR], (c) => subscribe(c, options));
 }
 
 /** Streams the changes of the databases in which the sender may list and read all keys. */
-function changes(c: HttpContext, options: EventRoutesOptions): Response {
+function streamChanges(c: HttpContext, options: EventRoutesOptions): Response {
   const { executor } = options;
   const { incoming: { headers }, target: { query }, sender } = c.var;
   const { id: tenant, replacedAt } = senderTenant(sender.access);
@@ -75,10 +75,11 @@ function changes(c: HttpContext, options: EventRoutesOptions): Response {
     (readable === "all" || readable.has(databaseNumber(db)));
   const appliedIndex = executor.state().index;
   const reader = { appliedIndex, replacedAt, sees, hasSpace: options.messages.onAllocate };
-  const make = orRefuse(changesSource(executor.changes, query, headers, reader));
-  return stream(c, options, make, () => {
-    const now = readableBy(sender.accessNow());
-    return now === "all" || (readable !== "all" && [...readable].every((db) => now.has(db)));
+  const makeSource = orRefuse(changesSource(executor.changes, query, headers, reader));
+  return streamResponse(c, options, makeSource, () => {
+    const readableNow = readableBy(sender.accessNow());
+    return readableNow === "all" ||
+      (readable !== "all" && [...readable].every((db) => readableNow.has(db)));
   });
 }
 
@@ -94,42 +95,42 @@ function subscribe(c: HttpContext, options: EventRoutesOptions): Response {
   if (pubsub === undefined || monitors === undefined) throw new Refused(NOT_STARTED);
   const name = argv[0].toLowerCase();
   if (name === "monitor") {
-    const make: SourceMaker = (wake, queue) =>
+    const makeSource: SourceMaker = (wake, queue) =>
       monitorStream(monitors, tenant, { wake, queue, waitingCharsMax, messages });
-    return stream(c, options, make, isAllowed);
+    return streamResponse(c, options, makeSource, isAllowed);
   }
   const space = name === "subscribe" ? "channel" : "pattern";
   // Keyspace events name keys. A pattern may match them among other channels, so they are filtered.
   const hides = isReader(access) ? isKeyspaceChannel : undefined;
   if (hides !== undefined && argv.slice(1).some(hides)) throw new Refused(NO_KEYSPACE_EVENTS);
-  const make: SourceMaker = (wake, queue) =>
+  const makeSource: SourceMaker = (wake, queue) =>
     channelStream(pubsub, space, argv.slice(1), { wake, queue, waitingCharsMax, messages, hides });
-  return stream(c, options, make, isAllowed);
+  return streamResponse(c, options, makeSource, isAllowed);
 }
 
-function stream(
+function streamResponse(
   c: HttpContext,
   options: EventRoutesOptions,
-  make: SourceMaker,
+  makeSource: SourceMaker,
   isAllowed: () => boolean,
 ): Response {
-  const body = c.req.method === "HEAD" ? undefined : open(c, options, make, isAllowed);
+  const body = c.req.method === "HEAD" ? undefined : openStream(c, options, makeSource, isAllowed);
   const response = options.responses.stream(body, EVENT_STREAM_TYPE);
   // Without X-Accel-Buffering, nginx would hold events back until its buffer is full.
   return send(c, response.with({ "X-Accel-Buffering": "no" }));
 }
 
 /** Opens a stream, unless its sender has lost the permission. */
-function open(
+function openStream(
   c: HttpContext,
   { streams, messages }: EventRoutesOptions,
-  make: SourceMaker,
+  makeSource: SourceMaker,
   isAllowed: () => boolean,
 ): BodyStream {
   if (!isAllowed()) throw new Refused(UNAUTHORIZED);
   const tenant = senderTenant(c.get("sender").access);
   const hasChosenStale = asksForStale(c.get("incoming").headers);
-  return orRefuse(streams.open(make, messages, { tenant, isAllowed, hasChosenStale }));
+  return orRefuse(streams.open(makeSource, messages, { tenant, isAllowed, hasChosenStale }));
 }
 
 interface ChangesReader {
@@ -146,34 +147,36 @@ interface ChangesReader {
  * either, the stream starts with new changes.
  */
 function changesSource(
-  changes: ChangeSource | undefined,
+  streamChanges: ChangeSource | undefined,
   query: string,
   headers: HttpRequest["headers"],
   { appliedIndex, replacedAt, sees, hasSpace }: ChangesReader,
 ): SourceMaker | HttpProblem {
-  if (changes === undefined) return NOT_STARTED;
-  if (changes.isSharded) return NO_FEED;
-  const given = parameters(query);
+  if (streamChanges === undefined) return NOT_STARTED;
+  if (streamChanges.isSharded) return NO_FEED;
+  const given = parseParameters(query);
   if (given instanceof HttpProblem) return given;
   const from = headers.get("last-event-id") ?? given.get("since");
-  const newest = changes.timelines.positionOf(Math.min(appliedIndex, changes.durableIndex()));
+  const newest = streamChanges.timelines.positionOf(
+    Math.min(appliedIndex, streamChanges.durableIndex()),
+  );
   const cursor = from === undefined || from === ""
     ? { index: newest, seen: Infinity }
     : parseCursor(from);
   if (cursor === undefined) {
     return new HttpProblem(400, "ERR since, or Last-Event-ID, must be an index or a former id");
   }
-  const gone = goneProblem(changes, cursor, replacedAt);
+  const gone = goneProblem(streamChanges, cursor, replacedAt);
   if (gone !== undefined) return gone;
   const prefix = given.get("prefix") ?? "";
   return (wake) =>
-    new ChangeStream(changes, cursor, { prefix, sees }, {
-      onClose: changes.follow(wake),
+    new ChangeStream(streamChanges, cursor, { prefix, sees }, {
+      onClose: streamChanges.follow(wake),
       hasSpace,
     });
 }
 
-function parameters(query: string): Map<string, string> | HttpProblem {
+function parseParameters(query: string): Map<string, string> | HttpProblem {
   const given = new Map<string, string>();
   for (const pair of query.split("&")) {
     if (pair === "") continue;
@@ -197,8 +200,8 @@ function monitorStream(
   tenant: TenantId,
   options: LineStreamOptions,
 ): LineStream {
-  return new LineStream(options, (stream) => {
-    stream.sendLine('"OK"');
-    return monitors.watch(tenant, (line) => stream.sendLine(line));
+  return new LineStream(options, (streamResponse) => {
+    streamResponse.sendLine('"OK"');
+    return monitors.watch(tenant, (line) => streamResponse.sendLine(line));
   });
 }

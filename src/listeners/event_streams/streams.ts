@@ -30,7 +30,7 @@ export interface StreamClient {
 }
 
 /** The number of checks per heartbeat interval. */
-const BEATS = 4;
+const BEATS_PER_HEARTBEAT = 4;
 /** A client that reads nothing for this many heartbeats, although there are events, is dropped. */
 const STALLED_HEARTBEATS = 2;
 
@@ -38,7 +38,7 @@ const STALLED_HEARTBEATS = 2;
 export class EventStreams {
   readonly #options: EventStreamsOptions;
   readonly #streams = new Map<EventStream, StreamClient>();
-  readonly #byTenant = new Map<TenantId, number>();
+  readonly #countByTenant = new Map<TenantId, number>();
   #timer: ReturnType<typeof setInterval> | undefined;
   #isClosed = false;
   #separation: Separation | undefined;
@@ -49,32 +49,37 @@ export class EventStreams {
     this.#counts = counts;
   }
 
-  /** Opens a stream for the source that `make` returns, or returns the error. */
+  /** Opens a stream for the source that `makeSource` returns, or returns the error. */
   open(
-    make: SourceMaker,
+    makeSource: SourceMaker,
     messages: SharedMessages,
     client: StreamClient,
   ): BodyStream | HttpProblem {
     const { tenant } = client;
-    const uncount = tenant.openStream();
-    if (uncount instanceof ErrorReply) return new HttpProblem(429, uncount.text);
-    const problem = this.#problem(client);
+    const releaseTenantSlot = tenant.openStream();
+    if (releaseTenantSlot instanceof ErrorReply) {
+      return new HttpProblem(429, releaseTenantSlot.text);
+    }
+    const problem = this.#admissionProblem(client);
     if (problem !== undefined) {
-      uncount();
+      releaseTenantSlot();
       return problem;
     }
-    const stream = new EventStream(make, messages, {
+    const stream = new EventStream(makeSource, messages, {
       sent: (bytes) => this.#counts.bytesOut += bytes,
-      closed: (which, isDropped) => {
-        this.#forget(which, isDropped);
-        this.#countFor(tenant.id, -1);
-        uncount();
+      closed: (closedStream, isDropped) => {
+        this.#remove(closedStream, isDropped);
+        this.#adjustTenantCount(tenant.id, -1);
+        releaseTenantSlot();
       },
     });
     this.#streams.set(stream, client);
-    this.#countFor(tenant.id, 1);
+    this.#adjustTenantCount(tenant.id, 1);
     this.#counts.streams++;
-    this.#timer ??= setInterval(() => this.#beat(), this.#options.heartbeatMs / BEATS);
+    this.#timer ??= setInterval(
+      () => this.#beat(),
+      this.#options.heartbeatMs / BEATS_PER_HEARTBEAT,
+    );
     return stream;
   }
 
@@ -82,19 +87,19 @@ export class EventStreams {
    * Why the client may not open a stream. A metered tenant gets at most half of the streams that
    * other clients leave free.
    */
-  #problem(client: StreamClient): HttpProblem | undefined {
+  #admissionProblem(client: StreamClient): HttpProblem | undefined {
     if (this.#isClosed) return STOPPING;
-    const refusal = this.#refusal(client);
+    const refusal = this.#separationReason(client);
     if (refusal !== undefined) return new HttpProblem(503, `CLUSTERDOWN ${refusal}`);
     const { id, traits } = client.tenant;
-    const own = traits.isMetered ? this.#byTenant.get(id) ?? 0 : 0;
-    return this.#streams.size + own >= this.#options.streamsMax ? TOO_MANY : undefined;
+    const tenantStreams = traits.isMetered ? this.#countByTenant.get(id) ?? 0 : 0;
+    return this.#streams.size + tenantStreams >= this.#options.streamsMax ? TOO_MANY : undefined;
   }
 
   /** Ends all streams with an event that gives the reason. New streams are refused. */
   close(): void {
     this.#isClosed = true;
-    for (const stream of [...this.#streams.keys()]) stream.finish(ENDING);
+    for (const stream of [...this.#streams.keys()]) stream.finish(STOPPING_REASON);
   }
 
   /**
@@ -104,12 +109,12 @@ export class EventStreams {
   separated(separation: Separation | undefined): void {
     this.#separation = separation;
     for (const [stream, client] of [...this.#streams]) {
-      const refusal = this.#refusal(client);
+      const refusal = this.#separationReason(client);
       if (refusal !== undefined) stream.finish(refusal);
     }
   }
 
-  #refusal({ hasChosenStale }: StreamClient): string | undefined {
+  #separationReason({ hasChosenStale }: StreamClient): string | undefined {
     if (isTemporary(this.#separation) && hasChosenStale) return undefined;
     return this.#separation && SEPARATION_TEXTS[this.#separation];
   }
@@ -121,17 +126,19 @@ export class EventStreams {
     }
   }
 
-  #countFor(tenant: TenantId, change: 1 | -1): void {
-    const count = (this.#byTenant.get(tenant) ?? 0) + change;
-    if (count === 0) this.#byTenant.delete(tenant);
-    else this.#byTenant.set(tenant, count);
+  #adjustTenantCount(tenant: TenantId, change: 1 | -1): void {
+    const count = (this.#countByTenant.get(tenant) ?? 0) + change;
+    if (count === 0) this.#countByTenant.delete(tenant);
+    else this.#countByTenant.set(tenant, count);
   }
 
   #beat(): void {
-    for (const stream of [...this.#streams.keys()]) stream.beat(BEATS, BEATS * STALLED_HEARTBEATS);
+    for (const stream of [...this.#streams.keys()]) {
+      stream.beat(BEATS_PER_HEARTBEAT, BEATS_PER_HEARTBEAT * STALLED_HEARTBEATS);
+    }
   }
 
-  #forget(stream: EventStream, isDropped: boolean): void {
+  #remove(stream: EventStream, isDropped: boolean): void {
     this.#streams.delete(stream);
     this.#counts.streams--;
     if (isDropped) this.#counts.streamsDropped++;
@@ -141,7 +148,7 @@ export class EventStreams {
   }
 }
 
-const ENDING = "the server is stopping";
+const STOPPING_REASON = "the server is stopping";
 const RULES_CHANGED = "the rules of this user have changed";
 const STOPPING = new HttpProblem(503, "SHUTDOWN The server is stopping");
 const TOO_MANY = new HttpProblem(503, "BUSY Too many event streams are open, try again later");

@@ -14,9 +14,9 @@ export function splitTarget(target: Bytes): RequestTarget | HttpProblem {
   if (target.indexOf("#") >= 0) {
     return new HttpProblem(400, "ERR '#' in a URL must be written as %23");
   }
-  const mark = target.indexOf("?");
-  if (mark < 0) return { path: target, query: "" };
-  return { path: target.slice(0, mark), query: target.slice(mark + 1) };
+  const queryAt = target.indexOf("?");
+  if (queryAt < 0) return { path: target, query: "" };
+  return { path: target.slice(0, queryAt), query: target.slice(queryAt + 1) };
 }
 
 /** Removes one trailing slash: "/pipeline/" means "/pipeline". */
@@ -31,8 +31,8 @@ export function withoutTrailingSlash(path: Bytes): Bytes {
  */
 export function pathArguments(path: Bytes): Bytes[] | HttpProblem {
   const segments: Bytes[] = [];
-  const isEnded = path.length > 1 && path.charCodeAt(path.length - 1) === SLASH;
-  const length = isEnded ? path.length - 1 : path.length;
+  const hasTrailingSlash = path.length > 1 && path.charCodeAt(path.length - 1) === SLASH;
+  const length = hasTrailingSlash ? path.length - 1 : path.length;
   let end = 0;
   do {
     const start = end + 1;

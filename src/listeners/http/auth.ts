@@ -36,9 +36,9 @@ export interface Login {
   readonly token: "none" | "flag" | "metrics" | "stored";
 }
 
-const FULL: Login = { access: "all", user: "(token)", token: "flag" };
-const READER: Login = { access: "read", user: "(readonly-token)", token: "flag" };
-const METRICS: Login = { access: "read", user: "(metrics-token)", token: "metrics" };
+const FULL_LOGIN: Login = { access: "all", user: "(token)", token: "flag" };
+const READONLY_LOGIN: Login = { access: "read", user: "(readonly-token)", token: "flag" };
+const METRICS_LOGIN: Login = { access: "read", user: "(metrics-token)", token: "metrics" };
 
 /** The ACL users, for HTTP requests. */
 export interface HttpUsers {
@@ -94,47 +94,47 @@ export interface Tokens {
  * password. A request whose token has a tenant token's format never runs as the default user.
  */
 export class Authorizer {
-  readonly #full: readonly Bytes[];
-  readonly #readers: readonly Bytes[];
-  readonly #metrics: readonly Bytes[];
+  readonly #fullTokens: readonly Bytes[];
+  readonly #readonlyTokens: readonly Bytes[];
+  readonly #metricsTokens: readonly Bytes[];
   readonly #users: HttpUsers;
 
   constructor({ tokens, readonlyTokens = [], metricsTokens = [] }: Tokens, users: HttpUsers) {
-    this.#full = tokens.map(utf8Encode);
-    this.#readers = readonlyTokens.map(utf8Encode);
-    this.#metrics = metricsTokens.map(utf8Encode);
+    this.#fullTokens = tokens.map(utf8Encode);
+    this.#readonlyTokens = readonlyTokens.map(utf8Encode);
+    this.#metricsTokens = metricsTokens.map(utf8Encode);
     this.#users = users;
   }
 
   /** The permissions of requests without a token. */
   anonymous(origin: HttpOrigin): Access {
-    return this.#full.length === 0 ? this.#users.anonymous(origin) : "none";
+    return this.#fullTokens.length === 0 ? this.#users.anonymous(origin) : "none";
   }
 
   loginOf(header: string | null, queryToken: Bytes | undefined, origin: HttpOrigin): Login {
     const login = queryToken === undefined
-      ? this.#ofHeader(header, origin)
-      : this.#ofToken(queryToken, origin);
+      ? this.#loginOfHeader(header, origin)
+      : this.#loginOfToken(queryToken, origin);
     if (login && (login.access !== "none" || hasTenantToken(header, queryToken))) return login;
     const access = this.anonymous(origin);
     return login && access === "none" ? login : { access, user: DEFAULT_USER_NAME, token: "none" };
   }
 
-  #ofHeader(header: string | null, origin: HttpOrigin): Login | undefined {
+  #loginOfHeader(header: string | null, origin: HttpOrigin): Login | undefined {
     if (header === null) return undefined;
     const credential = bearerToken(header);
     // Runtimes decode headers as Latin-1 or as UTF-8, so both are tried.
     const asUtf8 = utf8Encode(credential);
-    const login = this.#ofToken(asUtf8, origin);
+    const login = this.#loginOfToken(asUtf8, origin);
     return login.access !== "none" || asUtf8 === credential
       ? login
-      : this.#ofToken(credential, origin);
+      : this.#loginOfToken(credential, origin);
   }
 
-  #ofToken(candidate: Bytes, origin: HttpOrigin): Login {
-    if (matchesAny(candidate, this.#full)) return FULL;
-    if (matchesAny(candidate, this.#readers)) return READER;
-    if (matchesAny(candidate, this.#metrics)) return METRICS;
+  #loginOfToken(candidate: Bytes, origin: HttpOrigin): Login {
+    if (matchesAny(candidate, this.#fullTokens)) return FULL_LOGIN;
+    if (matchesAny(candidate, this.#readonlyTokens)) return READONLY_LOGIN;
+    if (matchesAny(candidate, this.#metricsTokens)) return METRICS_LOGIN;
     const user = parseRestToken(candidate)?.user ?? DEFAULT_USER_NAME;
     return { access: this.#users.ofToken(candidate, origin), user, token: "stored" };
   }

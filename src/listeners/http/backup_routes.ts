@@ -19,14 +19,17 @@ export function backupRoutes({ executor, senders, responses, counts }: HttpParts
   return new Hono<HttpEnv>()
     .get("/backup", async (c) => {
       const format = orRefuse(formatOf(c.get("target").query));
-      if (executor.state().isSharded) throw new Refused(ONE_SHARD);
+      if (executor.state().isSharded) throw new Refused(NOT_WITH_SHARDS);
       if (c.req.method === "HEAD") return c.body(null, 200, { "Content-Type": BINARY_TYPE });
       // This read waits for earlier writes. Only the request's own header accepts a stale copy.
-      const asked = c.req.header("balsa-consistency") && c.get("sender").requestOptions.consistency;
+      const headerConsistency = c.req.header("balsa-consistency") &&
+        c.get("sender").requestOptions.consistency;
       const { replies: [read] } = await executor.execute([["EXISTS", ""]], {
-        consistency: asked || "linearizable",
+        consistency: headerConsistency || "linearizable",
       });
-      if (read instanceof ErrorReply && asked !== "stale") throw new Refused(maybeStale(read));
+      if (read instanceof ErrorReply && headerConsistency !== "stale") {
+        throw new Refused(staleCopyProblem(read));
+      }
       const sender = orRefuse(senders.renew(c.get("sender")));
       orRefuse(senders.check(sender, BACKUP_COMMAND));
       const copies = orRefuse(executor.copies ?? NOT_STARTED);
@@ -58,7 +61,7 @@ function formatOf(query: Bytes): CopyFormat | HttpProblem {
   return format === "backup" || format === "rdb" ? format : UNKNOWN_FORMAT;
 }
 
-function maybeStale({ text }: ErrorReply): HttpProblem {
+function staleCopyProblem({ text }: ErrorReply): HttpProblem {
   return new HttpProblem(
     503,
     `ERR no backup: the latest writes may be missing (${text}). ` +
@@ -66,5 +69,5 @@ function maybeStale({ text }: ErrorReply): HttpProblem {
   );
 }
 
-const ONE_SHARD = notWithShards("This file", "use balsa backup or balsa export");
+const NOT_WITH_SHARDS = notWithShards("This file", "use balsa backup or balsa export");
 const UNKNOWN_FORMAT = new HttpProblem(400, "ERR the format of a backup is backup or rdb");

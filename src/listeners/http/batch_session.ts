@@ -15,7 +15,7 @@ import { LONG_OUTPUT_BYTES } from "../socket_writes.ts";
 /** The approximate speed of reading values from disk. */
 const READ_BYTES_PER_MS = 256 * 1024;
 
-const START: Position = { index: 0, position: 0 };
+const START_POSITION: Position = { index: 0, position: 0 };
 
 export type BatchOptions = SessionOptions & Omit<ExecuteOptions, "consistency">;
 
@@ -54,13 +54,13 @@ export class BatchSession extends Session {
   /** The first redirection. It is also the reply of all commands that have not begun. */
   #redirection: ErrorReply | undefined;
   /** The index of the next command to submit. */
-  #next = 0;
+  #nextCommandAt = 0;
   readonly #heldReplies: HeldReplies;
   /** The total size of all replies so far. */
   #heldBytes = 0;
   /** Bytes read since the last pause, including refused replies. */
-  #readBytes = 0;
-  #position: Position = START;
+  #bytesSincePause = 0;
+  #position: Position = START_POSITION;
   #resolve: ((outcome: Outcome) => void) | undefined;
 
   constructor(server: Server, commands: readonly (readonly Bytes[])[], options: BatchOptions) {
@@ -122,8 +122,8 @@ export class BatchSession extends Session {
       ? unread.insteadOf(reply, bytes, onNoSpace, this.#heldBytes)
       : undefined;
     if (refusal === NO_SPACE_NOW && onNoSpace === "wait") return false;
-    this.#readBytes += bytes;
-    if (this.#readBytes > OUTPUT_HIGH_WATER_BYTES) this.#pause();
+    this.#bytesSincePause += bytes;
+    if (this.#bytesSincePause > OUTPUT_HIGH_WATER_BYTES) this.#pause();
     if (refusal !== undefined) {
       metrics.countRejected(undefined, refusal);
       this.connection?.popReceiver()?.replyLost();
@@ -144,10 +144,10 @@ export class BatchSession extends Session {
     this.outputBlocked = true;
     setTimeout(() => {
       this.outputBlocked = false;
-      this.#readBytes = 0;
+      this.#bytesSincePause = 0;
       this.#server.resumeReads(this);
       this.#submitCommands();
-    }, this.#readBytes / READ_BYTES_PER_MS);
+    }, this.#bytesSincePause / READ_BYTES_PER_MS);
   }
 
   override redirected(moved: ErrorReply): ErrorReply {
@@ -155,7 +155,7 @@ export class BatchSession extends Session {
   }
 
   override waitingRequests(): readonly (readonly Bytes[])[] {
-    return this.#commands.slice(this.#next);
+    return this.#commands.slice(this.#nextCommandAt);
   }
 
   override resume(): void {
@@ -175,9 +175,9 @@ export class BatchSession extends Session {
    */
   #submitCommands(): void {
     // Checked before each command, as this function is called again after the refusal.
-    while (this.#next < this.#commands.length && !this.#isRefusedTransaction()) {
-      if (this.outputBlocked || !this.#execute(this.#commands[this.#next])) return;
-      this.#next++;
+    while (this.#nextCommandAt < this.#commands.length && !this.#isRefusedTransaction()) {
+      if (this.outputBlocked || !this.#execute(this.#commands[this.#nextCommandAt])) return;
+      this.#nextCommandAt++;
     }
     if (this.#commands.length > 0 && !this.#isRefusedTransaction()) return;
     this.#position = this.#server.position;
@@ -198,7 +198,8 @@ export class BatchSession extends Session {
 
   /** Whether the user may not run MULTI. Then no command of the transaction may run. */
   #isRefusedTransaction(): boolean {
-    return this.#next === 1 && this.#commands[0][0] === "MULTI" && this.transaction === undefined;
+    return this.#nextCommandAt === 1 && this.#commands[0][0] === "MULTI" &&
+      this.transaction === undefined;
   }
 
   #end(): void {

@@ -79,20 +79,22 @@ export class BodyReader {
     run: (body: Body) => T | Promise<T>,
     onProgress?: BodyProgress,
   ): Promise<T> {
-    const declared = body.length === "chunked" ? 0 : body.length;
+    const declaredBytes = body.length === "chunked" ? 0 : body.length;
     const { budget, timeoutMs } = this.#limits;
     // The body's place in the memory budget's queue of arriving requests.
     const holder: Holder = { timeoutMs };
-    const add = async (bytes: number) =>
+    const reserve = async (bytes: number) =>
       await budget.arriving.grow(holder, bytes) && budget.receives(bytes, LEVEL.ceiling);
     // Stop waiting if the socket closes. The request would retain the socket's buffers, which no
     // memory account counts.
     body.abandoned?.then(() => holder.proceed?.(/* hasSpace */ false));
     try {
-      if (declared >= QUEUED_INPUT_BYTES && !await add(declared)) return await run(NO_MEMORY);
-      const whole = await this.#receive(body, declared, holder, onProgress);
+      if (declaredBytes >= QUEUED_INPUT_BYTES && !await reserve(declaredBytes)) {
+        return await run(NO_MEMORY);
+      }
+      const whole = await this.#receive(body, declaredBytes, holder, onProgress);
       const isLarge = !(whole instanceof HttpProblem) && whole.length >= QUEUED_INPUT_BYTES;
-      const fits = !isLarge || await add(parsedBytes(whole, kind));
+      const fits = !isLarge || await reserve(parsedBytes(whole, kind));
       return await run(fits ? whole : NO_MEMORY);
     } finally {
       budget.arriving.release(holder);
@@ -100,12 +102,12 @@ export class BodyReader {
   }
 
   /**
-   * Collects a body within the limits of size, time and memory. `declared` is 0 when the request
+   * Collects a body within the limits of size, time and memory. `declaredBytes` is 0 when the request
    * does not declare its length.
    */
   #receive(
     body: RequestBody,
-    declared: number,
+    declaredBytes: number,
     holder: Holder,
     onProgress?: BodyProgress,
   ): Promise<Body> {
@@ -114,8 +116,8 @@ export class BodyReader {
     const { promise, resolve } = Promise.withResolvers<Body>();
     let startMs = performance.now();
     // Preallocate a large body, because growing its buffer would need twice the memory.
-    const isLarge = declared >= QUEUED_INPUT_BYTES;
-    let buffer: Buffer | undefined = isLarge ? Buffer.allocUnsafeSlow(declared) : undefined;
+    const isLarge = declaredBytes >= QUEUED_INPUT_BYTES;
+    let buffer: Buffer | undefined = isLarge ? Buffer.allocUnsafeSlow(declaredBytes) : undefined;
     let bytes = 0;
     let isOver = false;
     const finish = (outcome: Body) => {
@@ -127,12 +129,14 @@ export class BodyReader {
     };
     const timer = setInterval(() => {
       if (arriving.isWaiting(holder)) startMs = performance.now();
-      const dueMs = timeoutMs + bytes * 1000 / HTTP_BODY_BYTES_PER_S_MIN;
-      if (performance.now() - startMs > dueMs) finish(TOO_SLOW);
+      const allowedMs = timeoutMs + bytes * 1000 / HTTP_BODY_BYTES_PER_S_MIN;
+      if (performance.now() - startMs > allowedMs) finish(TOO_SLOW);
     }, Math.min(1000, timeoutMs));
     holder.movedBytes = () => isOver ? undefined : bytes;
-    holder.proceed = (hasSpace) =>
-      hasSpace ? body.pause && body.receive(receiver) : finish(NO_MEMORY);
+    holder.proceed = (hasSpace) => {
+      if (!hasSpace) finish(NO_MEMORY);
+      else if (body.pause !== undefined) body.receive(receiver);
+    };
     const receiver: BodyReceiver = {
       take: (chunk) => {
         if (isOver) return;
@@ -142,17 +146,18 @@ export class BodyReader {
         if (bytes > bytesMax) return finish(tooLarge(bytesMax, `at least ${bytes}`));
         // Copy each chunk, because a kept chunk costs an object and the socket's whole buffer,
         // however short it is.
-        buffer = growBuffer(buffer, used, bytes, declared || bytesMax);
+        buffer = growBuffer(buffer, used, bytes, declaredBytes || bytesMax);
         buffer.set(chunk, used);
         onProgress?.(buffer.subarray(0, bytes), used);
-        if (Math.max(bytes, declared) < QUEUED_INPUT_BYTES) return;
-        if (bytes > declared && !budget.receives(2 * chunk.length, LEVEL.last)) finish(NO_MEMORY);
-        else if (!arriving.hold(holder, bytes, Math.max(bytes, declared))) body.pause?.();
+        if (Math.max(bytes, declaredBytes) < QUEUED_INPUT_BYTES) return;
+        if (bytes > declaredBytes && !budget.receives(2 * chunk.length, LEVEL.last)) {
+          finish(NO_MEMORY);
+        } else if (!arriving.hold(holder, bytes, Math.max(bytes, declaredBytes))) body.pause?.();
       },
       end: (isComplete) =>
         finish(isComplete ? buffer?.subarray(0, bytes) ?? Buffer.alloc(0) : INCOMPLETE),
     };
-    if (isLarge) arriving.hold(holder, 0, declared);
+    if (isLarge) arriving.hold(holder, 0, declaredBytes);
     body.receive(receiver);
     return promise;
   }
@@ -162,11 +167,11 @@ export class BodyReader {
 function parsedBytes(body: Buffer, kind: BodyKind): number {
   if (kind === "value") return COPIES.value * body.length;
   const copies = COPIES[encodingOf(body) === "utf-8" ? kind : "utf16"];
-  return copies * body.length + itemsOf(body) * ITEM_BYTES;
+  return copies * body.length + estimateItems(body) * ITEM_BYTES;
 }
 
 /** Estimates the number of items in a JSON text. An array or an object counts as four more. */
-function itemsOf(body: Buffer): number {
+function estimateItems(body: Buffer): number {
   let items = 0;
   for (let at = 0; at < body.length && items < 5 * JSON_ITEMS_MAX; at++) {
     if (body[at] === COMMA) items++;
@@ -176,6 +181,7 @@ function itemsOf(body: Buffer): number {
   return items;
 }
 
+/** The offset of the next quote after `start` that no backslash escapes, or the body's length. */
 function closingQuote(body: Buffer, start: number): number {
   for (let at = start; (at = body.indexOf(QUOTE, at + 1)) >= 0;) {
     let before = at - 1;

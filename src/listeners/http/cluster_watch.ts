@@ -23,16 +23,16 @@ export class ClusterWatch {
 
   /** Returns undefined while the node is in no cluster. */
   async status(
-    known: string | undefined,
+    knownState: string | undefined,
     waitMs: number,
   ): Promise<ClusterStatus & { readonly state: string } | undefined> {
     const endMs = SYSTEM_CLOCK.monotonicMs() + Math.min(waitMs, WAIT_MAX_MS);
     for (;;) {
       const status = this.#executor.cluster();
       if (status === undefined) return undefined;
-      const state = stateOf(status);
+      const state = stateHash(status);
       const isOver = this.#isStopping || SYSTEM_CLOCK.monotonicMs() >= endMs;
-      if (isOver || state !== known) return { ...status, state };
+      if (isOver || state !== knownState) return { ...status, state };
       await sleep(SYSTEM_CLOCK, POLL_MS);
     }
   }
@@ -44,8 +44,8 @@ export class ClusterWatch {
 }
 
 /** A hash that changes with the leader, the members, their connections and the health problems. */
-function stateOf({ term, leader, role, version, members, problems = [] }: ClusterStatus): string {
-  const known = members.map((member) => [
+function stateHash({ term, leader, role, version, members, problems = [] }: ClusterStatus): string {
+  const memberFields = members.map((member) => [
     member.id,
     member.address,
     member.role,
@@ -54,5 +54,5 @@ function stateOf({ term, leader, role, version, members, problems = [] }: Cluste
     member.state,
   ]);
   const codes = problems.map(({ code, node }) => [code, node]);
-  return crc32(JSON.stringify([term, leader, role, version, known, codes])).toString(16);
+  return crc32(JSON.stringify([term, leader, role, version, memberFields, codes])).toString(16);
 }

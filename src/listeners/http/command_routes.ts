@@ -27,12 +27,12 @@ type CommandRequestsOptions = Omit<HttpParts, "requests" | "cluster">;
 
 /** `POST /`, `POST /pipeline` and `POST /multi-exec`. */
 export function jsonCommandRoutes(requests: CommandRequests, hasConsole: boolean): Hono<HttpEnv> {
-  const atRoot = hasConsole
+  const rootProblem = hasConsole
     ? new HttpProblem(404, `${NO_COMMAND.text}. The web console is at /console`)
     : NO_COMMAND;
   return new Hono<HttpEnv>()
     .use("/", async (c, next) => {
-      if (c.req.method === "GET" || c.req.method === "HEAD") throw new Refused(atRoot);
+      if (c.req.method === "GET" || c.req.method === "HEAD") throw new Refused(rootProblem);
       await next();
     })
     .on("POST", [...JSON_PATHS], async (c) => {
@@ -61,49 +61,51 @@ export class CommandRequests {
     const argv = pathArguments(target.path);
     if (argv instanceof HttpProblem) return responses.refusal(argv);
     if (argv[0] === "") return responses.refusal(NO_COMMAND);
-    const options = queryArguments(target.query);
-    if (options instanceof HttpProblem) return responses.refusal(options);
-    const slashes = target.path.endsWith("//") ? trailingSlashesProblem(argv) : undefined;
-    if (slashes !== undefined) return responses.refusal(slashes);
+    const queryArgs = queryArguments(target.query);
+    if (queryArgs instanceof HttpProblem) return responses.refusal(queryArgs);
+    const slashesProblem = target.path.endsWith("//") ? trailingSlashesProblem(argv) : undefined;
+    if (slashesProblem !== undefined) return responses.refusal(slashesProblem);
     if (request.method !== "POST" && request.method !== "PUT") {
-      pushAll(argv, options);
+      pushAll(argv, queryArgs);
       return commands.one(argv, sender, withPathExamples);
     }
-    return this.#withBody(request, sender, argv, (body, current) => {
-      const problem = body.length === 0 ? emptyBodyProblem(request, argv, options) : undefined;
+    return this.#withBody(request, sender, argv, (body, currentSender) => {
+      const problem = body.length === 0 ? emptyBodyProblem(request, argv, queryArgs) : undefined;
       if (problem !== undefined) return responses.refusal(problem);
       if (body.length > 0) argv.push(fromUint8Array(body));
       freeMemory(body);
-      pushAll(argv, options);
-      return commands.one(argv, current, withPathExamples);
+      pushAll(argv, queryArgs);
+      return commands.one(argv, currentSender, withPathExamples);
     });
   }
 
   /** Answers a request for one of JSON_PATHS. */
   inJson(request: HttpRequest, path: string, sender: Sender): Answer {
     const { commands, responses } = this.#options;
-    return this.#withBody(request, sender, undefined, (body, current) => {
+    return this.#withBody(request, sender, undefined, (body, currentSender) => {
       if (path === "/") {
         const argv = parseCommand(body);
-        return argv instanceof HttpProblem ? responses.refusal(argv) : commands.one(argv, current);
+        return argv instanceof HttpProblem
+          ? responses.refusal(argv)
+          : commands.one(argv, currentSender);
       }
-      const all = parsePipeline(body);
-      if (all instanceof HttpProblem) return responses.refusal(all);
+      const pipeline = parsePipeline(body);
+      if (pipeline instanceof HttpProblem) return responses.refusal(pipeline);
       return path === "/pipeline"
-        ? commands.pipeline(all, current)
-        : commands.transaction(all, current);
+        ? commands.pipeline(pipeline, currentSender)
+        : commands.transaction(pipeline, currentSender);
     });
   }
 
   /**
    * Reads the body, and calls `run` with it. After a wait, the sender's permissions are looked up
-   * again, because they may change while a body arrives. `inPath` is the command whose next argument
+   * again, because they may change while a body arrives. `pathArgv` is the command whose next argument
    * the body is; without it, the body has commands in JSON.
    */
   #withBody(
     request: HttpRequest,
     sender: Sender,
-    inPath: readonly Bytes[] | undefined,
+    pathArgv: readonly Bytes[] | undefined,
     run: (body: Buffer, sender: Sender) => Answer,
   ): Answer {
     const { executor, bodies, senders, responses } = this.#options;
@@ -120,14 +122,14 @@ export class CommandRequests {
         bytes: Math.max(declared, received.length),
         beforeBytes,
         afterBytes: received.length,
-        commands: () => [inPath ?? parseFirstStrings(received)],
+        commands: () => [pathArgv ?? parseFirstStrings(received)],
         mayRun: (argv) => senders.refusal(access, argv, sender.requestOptions) === undefined,
       });
     };
-    return bodies.use(request.body, inPath === undefined ? "commands" : "value", (whole) => {
-      const current = senders.renew(sender);
-      if (isRefusal(current)) return responses.refusal(current);
-      return whole instanceof HttpProblem ? responses.refusal(whole) : run(whole, current);
+    return bodies.use(request.body, pathArgv === undefined ? "commands" : "value", (whole) => {
+      const currentSender = senders.renew(sender);
+      if (isRefusal(currentSender)) return responses.refusal(currentSender);
+      return whole instanceof HttpProblem ? responses.refusal(whole) : run(whole, currentSender);
     }, onProgress);
   }
 }
@@ -150,12 +152,12 @@ function emptyBodyProblem(
 ): HttpProblem | undefined {
   if (isComplete(path)) return undefined;
   const type = headers.get("content-type");
-  const isSent = method === "PUT" || body.length === "chunked" ||
+  const announcesBody = method === "PUT" || body.length === "chunked" ||
     type !== null && !type.includes("json");
-  const isArgument = isSent && isComplete([...path, "", ...query]);
+  const isEmptyArgument = announcesBody && isComplete([...path, "", ...query]);
   // `/set/key?NX` would set the key to the value "NX".
-  const isReplaced = query.length > 0 && isComplete([...path, ...query]);
-  return isArgument || isReplaced ? EMPTY_BODY : undefined;
+  const wouldQueryReplaceBody = query.length > 0 && isComplete([...path, ...query]);
+  return isEmptyArgument || wouldQueryReplaceBody ? EMPTY_BODY : undefined;
 }
 
 /**
@@ -163,8 +165,8 @@ function emptyBodyProblem(
  * `/lpush/list/x//`. It means one if the command accepts no second one: `/set/key//`.
  */
 function trailingSlashesProblem(argv: readonly Bytes[]): HttpProblem | undefined {
-  const isPlain = argv[0].toLowerCase() === "set" && argv.length === 3;
-  return !isPlain && isComplete([...argv, ""]) ? TRAILING_SLASHES : undefined;
+  const isPlainSet = argv[0].toLowerCase() === "set" && argv.length === 3;
+  return !isPlainSet && isComplete([...argv, ""]) ? TRAILING_SLASHES : undefined;
 }
 
 /** Whether the command exists and accepts this number of arguments. */

@@ -51,22 +51,22 @@ export class HttpCommands {
     sender: Sender,
   ): Promise<HttpResponse> {
     const { requestOptions } = sender;
-    const refused = new Map<number, ErrorReply>();
+    const refusals = new Map<number, ErrorReply>();
     const allowed: (readonly Bytes[])[] = [];
     for (let at = 0; at < commands.length; at++) {
-      const refusedNow = this.#refusal(commands[at], sender);
+      const refusal = this.#refusal(commands[at], sender);
       // Each command has its own key, derived from the request's key.
-      if (refusedNow === undefined) {
+      if (refusal === undefined) {
         allowed.push(withIdempotency(commands[at], requestOptions, `\0${at}`));
-      } else refused.set(at, refusedNow);
+      } else refusals.set(at, refusal);
     }
     return this.#senders.execute(sender, allowed, executeOptions(sender)).then(
       ({ replies, position }) => {
         let next = 0;
-        const all = refused.size === 0
+        const allReplies = refusals.size === 0
           ? replies
-          : commands.map((_, at) => refused.get(at) ?? replies[next++]);
-        return this.#responses.batch(all, requestOptions.format, position);
+          : commands.map((_, at) => refusals.get(at) ?? replies[next++]);
+        return this.#responses.batch(allReplies, requestOptions.format, position);
       },
     );
   }
@@ -94,11 +94,11 @@ export class HttpCommands {
       batch,
       executeOptions(sender),
     );
-    const executed = replies[replies.length - 1];
-    if (executed instanceof TransactionReply) {
-      return this.#responses.batch(executed.replies, format, position);
+    const execReply = replies[replies.length - 1];
+    if (execReply instanceof TransactionReply) {
+      return this.#responses.batch(execReply.replies, format, position);
     }
-    const cause = replies.find((reply) => reply instanceof ErrorReply) ?? executed;
+    const cause = replies.find((reply) => reply instanceof ErrorReply) ?? execReply;
     return this.#responses.reply(cause, format, position);
   }
 

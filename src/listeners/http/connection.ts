@@ -65,16 +65,16 @@ export class HttpConnection implements ClientConnection {
   readonly #shared: HttpShared;
   readonly #reader: RequestReader;
   readonly #output: HttpOutput;
-  readonly #onSettled = (response: HttpResponse) => this.#answer(this.#request!, response);
-  readonly #onSent = () => this.#sent();
+  readonly #onSettled = (response: HttpResponse) => this.#sendResponse(this.#request!, response);
+  readonly #onSent = () => this.#onResponseSent();
   /** The request that is being answered. */
   #request: IncomingRequest | undefined;
   /** Whether the current response is the last one on this connection. */
-  #isLast = false;
+  #isLastResponse = false;
   /** Whether the client's proxy is stopping, so that the connection ends after this response. */
-  #isFinishing = false;
+  #isProxyStopping = false;
   /** Guards `#answerRequests` against reentry from a response that completes synchronously. */
-  #isWorking = false;
+  #isAnswering = false;
   #isPaused = false;
   #inputEnded = false;
   /** Whether the server is closing its side of the connection. */
@@ -87,7 +87,7 @@ export class HttpConnection implements ClientConnection {
    */
   #pops: UnconfirmedPops | undefined;
   /** The number of responses that have been fully written to the socket. */
-  #responses = 0;
+  #responseCount = 0;
   /** The bytes that have arrived since the last response. */
   #receivedBytes = 0;
 
@@ -95,8 +95,8 @@ export class HttpConnection implements ClientConnection {
     this.#socket = socket;
     this.#origin = originOf(socket);
     this.#shared = shared;
-    this.#reader = new RequestReader((isAwaited) => {
-      if (isAwaited) {
+    this.#reader = new RequestReader((awaitsContinue) => {
+      if (awaitsContinue) {
         socket.write("HTTP/1.1 100 Continue\r\n\r\n");
         this.#proxied?.continued();
       }
@@ -107,8 +107,8 @@ export class HttpConnection implements ClientConnection {
     this.#proxied = new ProxiedRequests(socket);
     this.attempt = socket.attempt;
     this.adopt = this.#proxied.adopt;
-    socket.onEnding = () => socket.movesAtEnd = shared.isStopping() && !this.#isLast;
-    socket.onFinish = () => this.#isFinishing = true;
+    socket.onEnding = () => socket.movesAtEnd = shared.isStopping() && !this.#isLastResponse;
+    socket.onFinish = () => this.#isProxyStopping = true;
   }
 
   get hasEnded(): boolean {
@@ -166,7 +166,7 @@ export class HttpConnection implements ClientConnection {
   gone(): void {
     this.#isClosing = this.#inputEnded = true;
     this.onEnd?.();
-    this.#pops?.closed(this.#responses + (this.#output.awaitsOnlySocket ? 1 : 0));
+    this.#pops?.closed(this.#responseCount + (this.#output.awaitsOnlySocket ? 1 : 0));
     this.#reader.clear();
     this.#output.cancel();
   }
@@ -191,10 +191,10 @@ export class HttpConnection implements ClientConnection {
 
   /** Answers the received requests as far as possible. */
   #answerRequests(): void {
-    if (this.#isWorking) return;
-    this.#isWorking = true;
-    while (this.#request === undefined && !this.#isLast && !this.#isClosing) {
-      const request = this.#next();
+    if (this.#isAnswering) return;
+    this.#isAnswering = true;
+    while (this.#request === undefined && !this.#isLastResponse && !this.#isClosing) {
+      const request = this.#nextRequest();
       if (request === undefined) break;
       this.#request = request;
       this.idleChecks = 0;
@@ -202,15 +202,15 @@ export class HttpConnection implements ClientConnection {
       request.connection = this;
       const answer = this.#shared.answer(request);
       if (answer instanceof Promise) answer.then(this.#onSettled);
-      else this.#answer(request, answer);
+      else this.#sendResponse(request, answer);
     }
-    this.#isWorking = false;
-    if (this.#inputEnded && this.#request === undefined && !this.#isLast) this.#end();
+    this.#isAnswering = false;
+    if (this.#inputEnded && this.#request === undefined && !this.#isLastResponse) this.#end();
     this.throttle();
   }
 
   /** Returns the next request. An invalid one is refused and ends the connection. */
-  #next(): (IncomingRequest & ConnectedRequest) | undefined {
+  #nextRequest(): (IncomingRequest & ConnectedRequest) | undefined {
     try {
       return this.#reader.next();
     } catch (error) {
@@ -225,14 +225,14 @@ export class HttpConnection implements ClientConnection {
     const body = utf8Encode(errorJson(`ERR ${why}`));
     const response = new HttpResponse(status, { "Content-Type": "application/json" }, body);
     const form = { isHead: false, isHttp10: false, staysOpen: false };
-    this.#isLast = true;
+    this.#isLastResponse = true;
     this.#output.send(response, this.#shared.date(), form, () => {
-      this.#proxied?.responded(0, /* isLast */ true);
+      this.#proxied?.responded(/* unreadBytes */ 0, /* isLast */ true);
       this.#end();
     });
   }
 
-  #answer(request: IncomingRequest, response: HttpResponse): void {
+  #sendResponse(request: IncomingRequest, response: HttpResponse): void {
     if (this.#isClosing) {
       if (typeof response.body === "object") response.body.cancel();
       return;
@@ -240,17 +240,17 @@ export class HttpConnection implements ClientConnection {
     const { method, isHttp10, keepsAlive } = request;
     // HTTP/1.0 has no chunked encoding, so the end of the connection marks the end of the body.
     const isUnframed = isHttp10 && typeof response.body === "object";
-    const isDismissed = this.#proxied === undefined
+    const mustClose = this.#proxied === undefined
       ? this.#shared.isStopping() || this.#shared.dismisses?.(request)
-      : this.#isFinishing || this.#reader.isInBody;
-    const staysOpen = keepsAlive && !isUnframed && !isDismissed && this.#reader.skipBody();
-    this.#isLast = !staysOpen;
+      : this.#isProxyStopping || this.#reader.isInBody;
+    const staysOpen = keepsAlive && !isUnframed && !mustClose && this.#reader.skipBody();
+    this.#isLastResponse = !staysOpen;
     // Keep reading even past an unread body, because an event stream must notice a disconnect.
-    if (this.#isLast) this.throttle();
+    if (this.#isLastResponse) this.throttle();
     this.idleChecks = 0;
     const form = { isHead: method === "HEAD", isHttp10, staysOpen };
     if (form.isHead || response.status !== 200) this.#pops?.replyLost();
-    else this.#pops?.queued(this.#responses + 1);
+    else this.#pops?.queued(this.#responseCount + 1);
     this.#proxied?.responds(response, this.#reader.heldBytes);
     this.#output.send(response, this.#shared.date(), form, this.#onSent);
     if (this.#isPaused) this.throttle();
@@ -259,17 +259,17 @@ export class HttpConnection implements ClientConnection {
   popReceiver(): PopReceiver {
     return this.#pops ??= new UnconfirmedPops(
       SYSTEM_CLOCK,
-      () => this.#socket.writableLength === 0 ? this.#responses : 0,
+      () => this.#socket.writableLength === 0 ? this.#responseCount : 0,
     );
   }
 
-  #sent(): void {
-    this.#responses++;
+  #onResponseSent(): void {
+    this.#responseCount++;
     this.#receivedBytes = 0;
-    this.#proxied?.responded(this.#reader.heldBytes, this.#isLast);
+    this.#proxied?.responded(this.#reader.heldBytes, this.#isLastResponse);
     this.#request = undefined;
     this.idleChecks = 0;
-    if (this.#isLast || this.#isFinishing || this.#shared.isStopping()) this.#end();
+    if (this.#isLastResponse || this.#isProxyStopping || this.#shared.isStopping()) this.#end();
     else this.#answerRequests();
   }
 
@@ -283,12 +283,12 @@ export class HttpConnection implements ClientConnection {
 
   /** Stops reading from a client while its body waits for a handler, or much input is buffered. */
   throttle(): void {
-    const isAhead = this.#reader.heldBytes > INPUT_HIGH_WATER_BYTES ||
-      (this.#reader.isBodyWaiting && !this.#isLast);
+    const isClientAhead = this.#reader.heldBytes > INPUT_HIGH_WATER_BYTES ||
+      (this.#reader.isBodyWaiting && !this.#isLastResponse);
     // A client may write its whole pipeline before it reads. This buffering requires no login.
-    const buffers = isAhead && !this.#isLast && this.#output.isBehind &&
+    const keepsBuffering = isClientAhead && !this.#isLastResponse && this.#output.isBehind &&
       this.#reader.heldBytes < HTTP_BODY_BYTES_MAX && this.#shared.mayBuffer?.();
-    if (this.#isClosing || !isAhead || buffers) return this.#resumeReading();
+    if (this.#isClosing || !isClientAhead || keepsBuffering) return this.#resumeReading();
     this.#isPaused = true;
     this.#socket.pause();
   }
@@ -308,13 +308,13 @@ export class HttpConnection implements ClientConnection {
 class ProxiedRequests {
   readonly #tunnel: Tunnel;
   /** The offset of the current request in the client's input. */
-  #start: number;
+  #requestOffset: number;
   /** How many commands of the current request have begun. */
-  #begun = 0;
+  #begunCommands = 0;
 
   constructor(tunnel: Tunnel) {
     this.#tunnel = tunnel;
-    this.#start = tunnel.attempt.confirmable = tunnel.hello.start;
+    this.#requestOffset = tunnel.attempt.confirmable = tunnel.hello.start;
   }
 
   /**
@@ -326,21 +326,21 @@ class ProxiedRequests {
     const attempt = session.attempt = this.#tunnel.attempt;
     attempt.logsReads = attempt.isFollowed = keepsReads;
     return (argv) => {
-      const offset = this.#start + this.#begun + 1;
+      const offset = this.#requestOffset + this.#begunCommands + 1;
       const isTaken = attempt.execute(session, argv, offset, /* takesNewNames */ false);
-      if (isTaken) this.#begun++;
+      if (isTaken) this.#begunCommands++;
       return isTaken;
     };
   };
 
   /** Sets a mark after a `100 Continue`. A move may repeat that response, which clients accept. */
   continued(): void {
-    this.#mark(this.#start, 0);
+    this.#mark(this.#requestOffset, /* flags */ 0);
   }
 
   /** A response begins. The proxy buffers it until it is complete, except for events and files. */
   responds({ body }: HttpResponse, unreadBytes: number): void {
-    if (typeof body !== "object" || (this.#begun > 0 && !body.isEndless)) return;
+    if (typeof body !== "object" || (this.#begunCommands > 0 && !body.isEndless)) return;
     this.#tunnel.isStreaming = true;
     this.#mark(this.#tunnel.received - unreadBytes, FLAG.pinned);
   }
@@ -349,9 +349,9 @@ class ProxiedRequests {
   responded(unreadBytes: number, isLast: boolean): void {
     const tunnel = this.#tunnel;
     tunnel.isStreaming = false;
-    this.#start = tunnel.attempt.confirmable = tunnel.received - unreadBytes;
-    this.#begun = 0;
-    this.#mark(this.#start, isLast ? FLAG.pinned : 0);
+    this.#requestOffset = tunnel.attempt.confirmable = tunnel.received - unreadBytes;
+    this.#begunCommands = 0;
+    this.#mark(this.#requestOffset, isLast ? FLAG.pinned : 0);
   }
 
   #mark(answered: number, flags: number): void {

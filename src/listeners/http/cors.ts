@@ -55,8 +55,8 @@ export class CorsPolicy {
     if (origin !== null && this.#allows(origin)) {
       headers["Access-Control-Allow-Methods"] = methods;
       // A wildcard would not include Authorization, so the requested headers are repeated.
-      const asked = request.get("access-control-request-headers");
-      if (asked !== null) headers["Access-Control-Allow-Headers"] = asked;
+      const requestedHeaders = request.get("access-control-request-headers");
+      if (requestedHeaders !== null) headers["Access-Control-Allow-Headers"] = requestedHeaders;
       headers["Access-Control-Max-Age"] = String(PREFLIGHT_MAX_AGE_S);
     }
     return headers;

@@ -1,9 +1,9 @@
+// Converts between the messages of the socket reader and those of the Fetch API, for Hono.
+
 import { Buffer } from "node:buffer";
 import { type Bytes, fromUint8Array } from "../../base/bytes.ts";
 import { HeldBody, type HttpRequest } from "./protocol/request_body.ts";
 import { type BodyStream, HttpResponse } from "./protocol/response.ts";
-
-/** Converts between the messages of the socket reader and those of the Fetch API, for Hono. */
 
 const METHODS: ReadonlySet<string> = new Set([
   "GET",
@@ -23,12 +23,12 @@ const sources = new WeakMap<ReadableStream, BodyStream>();
 
 /** Returns the request for Hono. Its body stays with the socket reader: see `BodyReader`. */
 export function toRequest({ method, target, headers }: HttpRequest): Request {
-  const all = new Headers();
-  headers.forEach((value, name) => all.append(name, value));
+  const fetchHeaders = new Headers();
+  headers.forEach((value, name) => fetchHeaders.append(name, value));
   // Request throws for TRACE and accepts "get". All methods without a route get the same answer.
-  const known = METHODS.has(method) ? method : "PURGE";
+  const fetchMethod = METHODS.has(method) ? method : "PURGE";
   const path = target === "*" ? "/*" : target;
-  return new Request(`http://localhost${path}`, { method: known, headers: all });
+  return new Request(`http://localhost${path}`, { method: fetchMethod, headers: fetchHeaders });
 }
 
 /** Returns a request that came from no socket, as with `app.request`. */
@@ -83,7 +83,7 @@ export async function fromResponse(response: Response): Promise<HttpResponse> {
   }
   const reader = body.getReader();
   const source = sources.get(body);
-  const { "Content-Length": length, ...unframed } = headers;
+  const { "Content-Length": length, ...otherHeaders } = headers;
   const stream: BodyStream = {
     bytes: length === undefined ? undefined : Number(length),
     isEndless: headers["Content-Type"] === EVENT_STREAM_TYPE,
@@ -93,7 +93,7 @@ export async function fromResponse(response: Response): Promise<HttpResponse> {
     // Cancelling a stream that has failed rejects with its error, which `next` has reported.
     cancel: () => void reader.cancel().catch(() => {}),
   };
-  return new HttpResponse(status, unframed, stream);
+  return new HttpResponse(status, otherHeaders, stream);
 }
 
 function bytesOf(bytes: Bytes): Uint8Array<ArrayBuffer> {

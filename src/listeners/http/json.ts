@@ -37,30 +37,32 @@ export function parsePipeline(body: Buffer): Bytes[][] | HttpProblem {
 }
 
 /**
- * Parses a JSON body. `quick` handles the usual case of only strings; if it returns undefined,
- * `slow` validates the value against a schema. Frees a large `body`, which is empty afterwards.
+ * Parses a JSON body. `fromStrings` handles the usual case of only strings; if it returns undefined,
+ * `fromAnyValue` validates the value against a schema. Frees a large `body`, which is empty afterwards.
  */
 function parseBody<Parsed>(
   body: Buffer,
-  what: string,
-  quick: (value: unknown) => Parsed | undefined,
-  slow: (value: unknown, numbers: Iterator<string>) => Parsed | HttpProblem,
+  bodyName: string,
+  fromStrings: (value: unknown) => Parsed | undefined,
+  fromAnyValue: (value: unknown, numbers: Iterator<string>) => Parsed | HttpProblem,
 ): Parsed | HttpProblem {
-  const refuse = (why: string) => new HttpProblem(400, `ERR failed to parse ${what}: ${why}`);
+  const refuse = (why: string) => new HttpProblem(400, `ERR failed to parse ${bodyName}: ${why}`);
   if (body.length === 0) return refuse("the body is empty (EOF)");
-  const isLocated = body.length <= LOCATED_BYTES_MAX;
+  const reportsErrorPosition = body.length <= ERROR_POSITION_BYTES_MAX;
   let text = "";
   try {
     text = jsonBytes(body);
-    if (!isLocated) freeMemory(body);
-    const unbounded = text.length > QUICK_BYTES_MAX ? boundsProblem(text) : undefined;
-    if (unbounded !== undefined) return refuse(unbounded);
+    if (!reportsErrorPosition) freeMemory(body);
+    const exceededBound = text.length > UNCHECKED_BYTES_MAX ? boundsProblem(text) : undefined;
+    if (exceededBound !== undefined) return refuse(exceededBound);
     const value: unknown = JSON.parse(text);
-    return quick(value) ?? slow(value, numbersIn(text));
+    return fromStrings(value) ?? fromAnyValue(value, numbersIn(text));
   } catch (error) {
     const hint = /^\s*[^\s[]/.test(text) ? `. ${JSON_EXAMPLES}` : "";
     if (!(error instanceof SyntaxError)) return refuse(messageOf(error));
-    return refuse((isLocated ? jsonProblem(decodeText(body)) : utf8Decode(error.message)) + hint);
+    return refuse(
+      (reportsErrorPosition ? jsonProblem(decodeText(body)) : utf8Decode(error.message)) + hint,
+    );
   }
 }
 
@@ -122,8 +124,8 @@ function argumentProblem(input: unknown): string {
   return `unsupported arg type: "${Array.isArray(input) ? "[" : "{"}": json.Delim`;
 }
 
-function notAnArray(what: string, input: unknown): string {
-  return `failed to parse ${what}: expected JSON array, got ${kindOf(input)}`;
+function notAnArray(bodyName: string, input: unknown): string {
+  return `failed to parse ${bodyName}: expected JSON array, got ${kindOf(input)}`;
 }
 
 function kindOf(input: unknown): string {
@@ -169,12 +171,12 @@ function boundsProblem(text: string): string | undefined {
 /**
  * Texts up to this length are parsed without checking their bounds, as they always parse quickly.
  */
-const QUICK_BYTES_MAX = 4 * 1024;
+const UNCHECKED_BYTES_MAX = 4 * 1024;
 /**
  * Longer texts get an error without a position: finding it takes twenty times as long as parsing,
  * and would block other clients.
  */
-const LOCATED_BYTES_MAX = 64 * 1024;
+const ERROR_POSITION_BYTES_MAX = 64 * 1024;
 /** The most items in a JSON body: the arguments of all its commands. */
 export const JSON_ITEMS_MAX = 1024 * 1024;
 const DEPTH_MAX = 16;
@@ -208,9 +210,9 @@ const LEADING_BITS = [0, 0xc0, 0xe0, 0xf0];
 function jsonBytes(body: Buffer): Bytes {
   const utf8 = asBuffer(asValidUtf8(body));
   // A string is faster to search than a buffer, but a long string would be an extra copy.
-  const short = utf8.length <= SHORT_BYTES ? sliceBytes(utf8, 0, utf8.length) : undefined;
-  if ((short ?? utf8).includes("\\u")) return withoutWideEscapes(utf8);
-  return short ?? sliceBytes(utf8, 0, utf8.length);
+  const shortText = utf8.length <= SHORT_BYTES ? sliceBytes(utf8, 0, utf8.length) : undefined;
+  if ((shortText ?? utf8).includes("\\u")) return withoutWideEscapes(utf8);
+  return shortText ?? sliceBytes(utf8, 0, utf8.length);
 }
 
 /** Replaces the escapes of non-ASCII characters with their UTF-8. */
@@ -231,9 +233,9 @@ function withoutWideEscapes(json: Buffer): Bytes {
       code = isPair ? 0x10000 + (code - 0xd800 << 10) + low - 0xdc00 : REPLACEMENT_CHARACTER;
       if (isPair) at += ESCAPE_BYTES;
     }
-    let following = code < 0x800 ? 1 : code < 0x10000 ? 2 : 3;
-    out[length++] = LEADING_BITS[following] | code >> 6 * following;
-    while (following-- > 0) out[length++] = 0x80 | code >> 6 * following & 0x3f;
+    let continuationBytes = code < 0x800 ? 1 : code < 0x10000 ? 2 : 3;
+    out[length++] = LEADING_BITS[continuationBytes] | code >> 6 * continuationBytes;
+    while (continuationBytes-- > 0) out[length++] = 0x80 | code >> 6 * continuationBytes & 0x3f;
   }
   const text = sliceBytes(out, 0, length);
   freeMemory(out);

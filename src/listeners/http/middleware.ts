@@ -61,11 +61,13 @@ export function authenticate(
     let sender = orRefuse(await senders.identifyLatest(c.get("incoming"), c.get("target").query));
     const { minIndex } = sender.requestOptions;
     if (minIndex > 0) {
-      if (!await executor.reached(minIndex)) throw new Refused(notReached(minIndex));
+      if (!await executor.reached(minIndex)) throw new Refused(indexNotReachedProblem(minIndex));
       // Reject a lost position only for Balsa-Min-Index. An SDK sends its sync token with every
       // request, and could not recover from a refusal.
-      const required = Number(c.req.header("balsa-min-index") ?? 0);
-      if (executor.timelines.indexOf(required) === undefined) throw new Refused(lost(required));
+      const requiredIndex = Number(c.req.header("balsa-min-index") ?? 0);
+      if (executor.timelines.indexOf(requiredIndex) === undefined) {
+        throw new Refused(indexLostProblem(requiredIndex));
+      }
       sender = orRefuse(senders.renew(sender));
     }
     c.set("sender", sender);
@@ -86,11 +88,11 @@ export function errors(responses: HttpResponses): ErrorHandler<HttpEnv> {
     send(c, responses.refusal(error instanceof Refused ? error.refusal : INTERNAL_ERROR));
 }
 
-function lost(index: number): HttpProblem {
+function indexLostProblem(index: number): HttpProblem {
   const remedy = "repeat the writes, or use the Balsa-Index of this response";
   return new HttpProblem(410, `ERR index ${index} was lost in a crash or a restore: ${remedy}`);
 }
 
-function notReached(index: number): HttpProblem {
+function indexNotReachedProblem(index: number): HttpProblem {
   return new HttpProblem(503, `TRYAGAIN this node has not reached index ${index} in time`);
 }

@@ -21,11 +21,11 @@ export class HttpOutput {
   readonly #socket: StreamSocket;
   readonly #queue: OutputQueue;
   #stream: BodyStream | undefined;
-  #inChunks = false;
+  #isChunked = false;
   /** The output of an event stream since it last waited for the scheduler. */
   #burstBytes = 0;
   /** Whether a call of the stream's `next` is pending. */
-  #isAsking = false;
+  #isAwaitingChunk = false;
   /** Called when the current response has been sent. */
   #onSent: (() => void) | undefined;
 
@@ -33,7 +33,7 @@ export class HttpOutput {
     this.#socket = socket;
     this.#queue = new OutputQueue(socket, scheduler, () => {
       this.#burstBytes = 0;
-      this.#proceed();
+      this.#writeMore();
     });
   }
 
@@ -70,36 +70,36 @@ export class HttpOutput {
       body.cancel();
     } else if (typeof body === "object") {
       this.#stream = body;
-      this.#inChunks = !form.isHttp10 && body.bytes === undefined;
+      this.#isChunked = !form.isHttp10 && body.bytes === undefined;
     }
-    this.#proceed();
+    this.#writeMore();
   }
 
   /** The socket has sent the written data. */
   drained(): void {
     this.#queue.pump();
-    this.#proceed();
+    this.#writeMore();
   }
 
   /** Writes more if the socket has space, or ends the response. */
-  #proceed(): void {
-    while (this.#onSent !== undefined && !this.#isAsking && !this.#isFull()) {
-      if (this.#stream === undefined) return this.#sent();
+  #writeMore(): void {
+    while (this.#onSent !== undefined && !this.#isAwaitingChunk && !this.#isFull()) {
+      if (this.#stream === undefined) return this.#finishResponse();
       const chunk = this.#stream.next();
       if (chunk instanceof Promise) {
-        this.#isAsking = true;
-        chunk.then((settled) => this.#take(settled), () => this.#socket.destroy());
+        this.#isAwaitingChunk = true;
+        chunk.then((settled) => this.#onChunk(settled), () => this.#socket.destroy());
       } else {
         this.#writeChunk(chunk);
       }
     }
   }
 
-  #take(chunk: Bytes | undefined): void {
-    this.#isAsking = false;
+  #onChunk(chunk: Bytes | undefined): void {
+    this.#isAwaitingChunk = false;
     if (this.#stream === undefined) return;
     this.#writeChunk(chunk);
-    this.#proceed();
+    this.#writeMore();
   }
 
   /** The client has disconnected. */
@@ -115,7 +115,7 @@ export class HttpOutput {
     return this.#queue.bytes > 0 || this.#socket.writableNeedDrain;
   }
 
-  #sent(): void {
+  #finishResponse(): void {
     const onSent = this.#onSent;
     this.#onSent = undefined;
     onSent?.();
@@ -124,7 +124,7 @@ export class HttpOutput {
   /** Writes a chunk of a stream; undefined: the end of the stream. */
   #writeChunk(chunk: Bytes | undefined): void {
     if (chunk === undefined) this.#stream = undefined;
-    if (!this.#inChunks) this.#write([chunk ?? ""]);
+    if (!this.#isChunked) this.#write([chunk ?? ""]);
     else if (chunk === undefined) this.#write(["0\r\n\r\n"]);
     else if (chunk !== "") this.#write([`${chunk.length.toString(16)}\r\n`, chunk, "\r\n"]);
   }

@@ -60,16 +60,16 @@ export function replyBody(
   { format, isBatch, scheduler, unread, sent }: ReplyBodyOptions,
 ): BodyStream {
   const held = unread && new HeldReplies(unread);
-  const kept = replies.map((reply) => held?.add(reply, memoryBytes(reply)) ?? reply);
+  const heldReplies = replies.map((reply) => held?.add(reply, memoryBytes(reply)) ?? reply);
   const parts = format === "resp2"
-    ? resp2Parts(kept)
-    : jsonParts(kept, isBatch, format === "base64");
+    ? resp2Parts(heldReplies)
+    : jsonParts(heldReplies, isBatch, format === "base64");
   const end = () => {
     held?.release();
     parts.return();
   };
   const nextSlice = () => {
-    const text = gather(parts);
+    const text = joinSlice(parts);
     if (text === "") {
       end();
       return undefined;
@@ -100,7 +100,7 @@ export function replyBody(
 type Parts = Generator<string, void, undefined>;
 
 /** Joins parts to a slice; "" at the end. */
-function gather(parts: Parts): string {
+function joinSlice(parts: Parts): string {
   let slice = "";
   while (slice.length < SLICE_BYTES) {
     const { done, value } = parts.next();
@@ -143,7 +143,7 @@ function* partsOf(slices: { next(bytes: number): string }): Parts {
 export function backupBody(
   copies: CopiesView,
   { id, bytes }: CopyView,
-  sent: (bytes: number) => void,
+  onSent: (bytes: number) => void,
   isAllowed: () => boolean,
 ): BodyStream {
   let offset = 0;
@@ -154,7 +154,7 @@ export function backupBody(
       const chunk = copies.read(id, offset);
       if (chunk === undefined) return Promise.reject(new Error("the backup is damaged"));
       offset += chunk.length;
-      sent(chunk.length);
+      onSent(chunk.length);
       if (chunk !== "") return chunk;
       copies.close(id);
       return undefined;
@@ -175,34 +175,34 @@ interface OpenArray {
 /** Writes a long value as JSON in slices. All slices joined equal the result of `valueJson`. */
 export class JsonSlices {
   readonly #isBase64: boolean;
-  readonly #arrays: OpenArray[] = [];
+  readonly #openArrays: OpenArray[] = [];
   /** The long string that is being written. */
-  #text: Bytes | undefined;
-  /** The number of bytes of `#text` that are written. */
-  #textAt = 0;
-  #first: Reply | undefined;
+  #longText: Bytes | undefined;
+  /** The number of bytes of `#longText` that are written. */
+  #longTextAt = 0;
+  #unstartedReply: Reply | undefined;
 
   constructor(reply: Reply, isBase64: boolean) {
-    this.#first = reply;
+    this.#unstartedReply = reply;
     this.#isBase64 = isBase64;
   }
 
   /** Returns the next characters, for about this many bytes of the reply; "" at the end. */
   next(bytes: number): string {
     let out = "";
-    if (this.#first !== undefined) {
-      out = this.#begin(this.#first);
-      this.#first = undefined;
+    if (this.#unstartedReply !== undefined) {
+      out = this.#begin(this.#unstartedReply);
+      this.#unstartedReply = undefined;
     }
     while (out.length < bytes) {
-      if (this.#text !== undefined) {
-        out += this.#nextOfText(this.#text, bytes - out.length);
+      if (this.#longText !== undefined) {
+        out += this.#nextOfText(this.#longText, bytes - out.length);
         continue;
       }
-      const array = this.#arrays[this.#arrays.length - 1];
+      const array = this.#openArrays[this.#openArrays.length - 1];
       if (array === undefined) break;
       if (array.at === array.items.length) {
-        this.#arrays.pop();
+        this.#openArrays.pop();
         out += "]";
         continue;
       }
@@ -213,11 +213,16 @@ export class JsonSlices {
   }
 
   #nextOfText(text: Bytes, bytes: number): string {
-    const to = cutAt(text, this.#textAt + Math.max(bytes, CUT_MIN), this.#isBase64, this.#textAt);
-    const json = textJson(text.slice(this.#textAt, to), this.#isBase64).slice(1, -1);
-    this.#textAt = to;
+    const to = cutAt(
+      text,
+      this.#longTextAt + Math.max(bytes, TEXT_SLICE_BYTES_MIN),
+      this.#isBase64,
+      this.#longTextAt,
+    );
+    const json = textJson(text.slice(this.#longTextAt, to), this.#isBase64).slice(1, -1);
+    this.#longTextAt = to;
     if (to < text.length) return json;
-    this.#text = undefined;
+    this.#longText = undefined;
     return json + '"';
   }
 
@@ -227,20 +232,20 @@ export class JsonSlices {
     if (reply instanceof BulkArray) return this.#begin(bulkItems(reply));
     const text = textIn(reply);
     if (text !== undefined && text.length > WHOLE_BYTES_MAX) {
-      this.#text = text;
-      this.#textAt = 0;
+      this.#longText = text;
+      this.#longTextAt = 0;
       return '"';
     }
     const isLong = encodedBytes(reply, 2, WHOLE_BYTES_MAX) > WHOLE_BYTES_MAX;
     const contents = isLong ? contentsOf(reply, 2) : undefined;
     if (contents === undefined) return valueJson(reply, this.#isBase64);
-    this.#arrays.push({ items: contents.items ?? flattened(contents.pairs ?? []), at: 0 });
+    this.#openArrays.push({ items: contents.items ?? flattened(contents.pairs ?? []), at: 0 });
     return "[";
   }
 }
 
 /** The shortest slice of a string, so that it contains a valid place to cut. */
-const CUT_MIN = 1024;
+const TEXT_SLICE_BYTES_MIN = 1024;
 
 /**
  * Returns a position near `at` where a text can be cut without changing the result: between two

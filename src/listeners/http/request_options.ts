@@ -59,17 +59,17 @@ export class ParsedHeaders {
 }
 
 /**
- * Parses the headers. `clusterId` identifies the sync tokens of this cluster. `byDefault` is the
+ * Parses the headers. `clusterId` identifies the sync tokens of this cluster. `defaultConsistency` is the
  * consistency of requests that ask for none.
  */
 export function optionsOf(
   headers: HttpRequest["headers"],
   clusterId: string,
-  byDefault?: Consistency,
+  defaultConsistency?: Consistency,
 ): RequestOptions | HttpProblem {
   const format = replyFormat(headers);
   if (format instanceof HttpProblem) return format;
-  const consistency = consistencyOf(headers) ?? byDefault;
+  const consistency = consistencyOf(headers) ?? defaultConsistency;
   if (consistency instanceof HttpProblem) return consistency;
   const minIndex = minIndexOf(headers, consistency, clusterId);
   if (minIndex instanceof HttpProblem) return minIndex;
@@ -99,17 +99,18 @@ export function withoutPosition(
 function replyFormat(headers: HttpRequest["headers"]): ReplyFormat | HttpProblem {
   const encoding = headers.get("upstash-encoding");
   // The second spelling is from the examples in Upstash's documentation.
-  const shape = headers.get("upstash-response-format") ?? headers.get("upstash-reponse-format");
+  const responseFormat = headers.get("upstash-response-format") ??
+    headers.get("upstash-reponse-format");
   if (encoding !== null && encoding.toLowerCase() !== "base64") {
     return new HttpProblem(400, `ERR unsupported Upstash-Encoding: ${encoding}`);
   }
-  if (shape === null || shape.toLowerCase() === "json") {
+  if (responseFormat === null || responseFormat.toLowerCase() === "json") {
     return encoding === null ? "json" : "base64";
   }
-  if (shape.toLowerCase() !== "resp2") {
-    return new HttpProblem(400, `ERR unsupported Upstash-Response-Format: ${shape}`);
+  if (responseFormat.toLowerCase() !== "resp2") {
+    return new HttpProblem(400, `ERR unsupported Upstash-Response-Format: ${responseFormat}`);
   }
-  return encoding === null ? "resp2" : ENCODED_RESP2;
+  return encoding === null ? "resp2" : ENCODING_WITH_RESP2;
 }
 
 /** Whether a request has chosen stale reads. The default of a read replica does not count. */
@@ -183,7 +184,7 @@ function idempotencyOf(headers: HttpRequest["headers"]): Idempotency | undefined
   return { key, ttlMs: ttl };
 }
 
-const ENCODED_RESP2 = new HttpProblem(
+const ENCODING_WITH_RESP2 = new HttpProblem(
   400,
   "ERR Upstash-Encoding cannot be used with Upstash-Response-Format: resp2",
 );
@@ -203,8 +204,8 @@ export function syncToken(clusterId: string, { index, position }: Position): str
  * Returns the index of a token from this cluster; 0, which waits for nothing, for any other text.
  */
 function indexOfSyncToken(token: string, clusterId: string): number {
-  const [tag, index, position, ...more] = token.trim().split("-");
-  const isOurs = tag !== "" && tag === clusterId.slice(0, TAG_LENGTH) && more.length === 0;
+  const [tag, index, position, ...extraParts] = token.trim().split("-");
+  const isOurs = tag !== "" && tag === clusterId.slice(0, TAG_LENGTH) && extraParts.length === 0;
   if (!isOurs || position === undefined || !/^\d{1,15}$/.test(index)) return 0;
   return Number(index);
 }

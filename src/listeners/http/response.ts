@@ -34,7 +34,7 @@ export class HttpResponses {
   readonly #counts: HttpCounts;
   readonly #scheduler: OutputScheduler;
   /** The last lines for JSON: they stay the same until the next write. */
-  #last = { lines: "", index: -1, position: 0, node: 0, role: "", clusterId: "" };
+  #cachedLines = { lines: "", index: -1, position: 0, node: 0, role: "", clusterId: "" };
 
   constructor(
     executor: Pick<HttpExecutor, "state" | "timelines" | "unread">,
@@ -47,40 +47,46 @@ export class HttpResponses {
   }
 
   /** Returns the header lines of a response, with the position given or the node's current one. */
-  #lines(position?: Position, contentType = JSON_TYPE): Bytes {
+  #headerLines(position?: Position, contentType = JSON_TYPE): Bytes {
     const state = this.#executor.state();
     const { node, role, clusterId } = state;
     const index = this.#executor.timelines.positionOf(position?.index ?? state.index);
     const at = position?.position ?? 0;
-    const last = this.#last;
-    const isSame = index === last.index && at === last.position && contentType === JSON_TYPE &&
-      node === last.node && role === last.role && clusterId === last.clusterId;
-    if (isSame) return last.lines;
+    const cached = this.#cachedLines;
+    const isCached = index === cached.index && at === cached.position &&
+      contentType === JSON_TYPE &&
+      node === cached.node && role === cached.role && clusterId === cached.clusterId;
+    if (isCached) return cached.lines;
     const lines = replyLines(state, { index, position: at }, contentType);
     if (contentType === JSON_TYPE) {
-      this.#last = { lines, index, position: at, node, role, clusterId };
+      this.#cachedLines = { lines, index, position: at, node, role, clusterId };
     }
     return lines;
   }
 
   /** The headers with the node's current position. */
   nodeHeaders(): Readonly<Record<string, Bytes>> {
-    const { "Content-Type": _, ...headers } = new HttpResponse(200, this.#lines(), "").headers;
+    const { "Content-Type": _, ...headers } =
+      new HttpResponse(200, this.#headerLines(), "").headers;
     return headers;
   }
 
   /** Returns a response that is streamed; without a body for HEAD. */
   stream(body: BodyStream | undefined, contentType: string, position?: Position): HttpResponse {
-    return new HttpResponse(200, this.#lines(position, contentType), body);
+    return new HttpResponse(200, this.#headerLines(position, contentType), body);
   }
 
   /** Returns the response to one command: 200 with its result, or the status for its error. */
   reply(reply: Reply, format: ReplyFormat, position?: Position): HttpResponse {
     const status = reply instanceof ErrorReply ? errorStatus(reply) : 200;
-    let lines = this.#lines(position, format === "resp2" ? BINARY_TYPE : JSON_TYPE);
+    let lines = this.#headerLines(position, format === "resp2" ? BINARY_TYPE : JSON_TYPE);
     if (status !== 200) lines += STATUS_LINES[status] ?? "";
     if (isLong(reply)) {
-      return new HttpResponse(status, lines, this.#long([reply], format, /* isBatch */ false));
+      return new HttpResponse(
+        status,
+        lines,
+        this.#streamedBody([reply], format, /* isBatch */ false),
+      );
     }
     if (format === "resp2") return new HttpResponse(status, lines, encodeReply(reply, 2));
     return new HttpResponse(status, lines, replyBytes(reply, format === "base64"));
@@ -88,9 +94,9 @@ export class HttpResponses {
 
   /** Returns the response to a pipeline: always 200, with a result or error for each command. */
   batch(replies: readonly Reply[], format: ReplyFormat, position?: Position): HttpResponse {
-    const lines = this.#lines(position, format === "resp2" ? BINARY_TYPE : JSON_TYPE);
+    const lines = this.#headerLines(position, format === "resp2" ? BINARY_TYPE : JSON_TYPE);
     if (areLong(replies)) {
-      return new HttpResponse(200, lines, this.#long(replies, format, /* isBatch */ true));
+      return new HttpResponse(200, lines, this.#streamedBody(replies, format, /* isBatch */ true));
     }
     let bytes = "";
     if (format === "resp2") {
@@ -107,14 +113,14 @@ export class HttpResponses {
   refusal(refusal: HttpRefusal): HttpResponse {
     if (refusal instanceof ErrorReply) return this.reply(refusal, "json");
     const { status, text, allow, members } = refusal;
-    let lines = this.#lines();
+    let lines = this.#headerLines();
     if (allow !== undefined) lines += `Allow: ${allow}\r\n`;
     lines += STATUS_LINES[status] ?? "";
     return new HttpResponse(status, lines, utf8Encode(errorJson(text, members)));
   }
 
   /** Long replies are encoded while the client reads them. */
-  #long(replies: readonly Reply[], format: ReplyFormat, isBatch: boolean): BodyStream {
+  #streamedBody(replies: readonly Reply[], format: ReplyFormat, isBatch: boolean): BodyStream {
     const sent = (bytes: number) => {
       this.#counts.bytesOut += bytes;
     };

@@ -83,7 +83,7 @@ export class Senders {
   identify(request: ConnectedRequest, query: Bytes): Sender | HttpRefusal {
     const { headers, connection } = request;
     const { clusterId, isSharded } = this.#executor.state();
-    const parsed = this.#parsed(request, clusterId);
+    const parsed = this.#parseHeaders(request, clusterId);
     const origin = this.#originOf(request);
     const logIn = () => this.#authorizer.loginOf(parsed.authorization, queryToken(query), origin);
     let accessNow = () => logIn().access;
@@ -102,11 +102,11 @@ export class Senders {
     let { requestOptions } = parsed;
     if (requestOptions instanceof HttpProblem) return requestOptions;
     if (isSharded) requestOptions = withoutPosition(requestOptions, headers);
-    const number = parsed.database === null
+    const dbNumber = parsed.database === null
       ? defaultDatabase(access)
       : parseDatabase(parsed.database, this.databaseCount(access));
-    if (typeof number !== "number") return number;
-    const db = databaseId(tenant.id, number);
+    if (typeof dbNumber !== "number") return dbNumber;
+    const db = databaseId(tenant.id, dbNumber);
     if (db !== requestOptions.db) requestOptions = { ...requestOptions, db };
     const client = { origin, user, hasReadOnlyToken: isReader(access) };
     return this.#selectRefusal(access, db) ??
@@ -135,7 +135,7 @@ export class Senders {
     return reason === undefined ? sender : new HttpProblem(401, reason.text);
   }
 
-  #originOf({ origin = NO_SOCKET, headers }: ConnectedRequest): HttpOrigin {
+  #originOf({ origin = UNKNOWN_ORIGIN, headers }: ConnectedRequest): HttpOrigin {
     return this.#proxies?.clientOf(origin, headers.get("x-forwarded-for")) ?? origin;
   }
 
@@ -163,7 +163,7 @@ export class Senders {
       });
     }
     return run().then((outcome) => {
-      const error = this.#revoked(sender);
+      const error = this.#checkRevoked(sender);
       return error === undefined ? outcome : refuse(error);
     });
   }
@@ -171,7 +171,8 @@ export class Senders {
   /** Waits until the users are current. Resolves to the error if that fails, or the token is revoked. */
   async confirm(sender: Sender): Promise<ErrorReply | undefined> {
     if (this.#isConfirmed(sender)) return undefined;
-    return await this.#executor.users.logins?.catchUp(sender.connection) ?? this.#revoked(sender);
+    return await this.#executor.users.logins?.catchUp(sender.connection) ??
+      this.#checkRevoked(sender);
   }
 
   /**
@@ -182,7 +183,7 @@ export class Senders {
   }
 
   /** The error if the sender's token is no longer valid, which is logged as a failed login. */
-  #revoked({ accessNow, client }: Sender): ErrorReply | undefined {
+  #checkRevoked({ accessNow, client }: Sender): ErrorReply | undefined {
     if (accessNow() !== "none") return undefined;
     this.#executor.audit.loginFailed(client);
     return TOKEN_REVOKED;
@@ -230,23 +231,23 @@ export class Senders {
    * Choosing a database needs the permission for SELECT. Each command is also checked separately.
    */
   #selectRefusal(access: Access, db: number): ErrorReply | undefined {
-    const number = databaseNumber(db);
-    if (number === 0 || number === defaultDatabase(access)) return undefined;
-    return this.refusal(access, ["select", `${number}`], { forReaders: true });
+    const dbNumber = databaseNumber(db);
+    if (dbNumber === 0 || dbNumber === defaultDatabase(access)) return undefined;
+    return this.refusal(access, ["select", `${dbNumber}`], { forReaders: true });
   }
 
   /** Parses the headers, with a cache, because a client's requests mostly repeat their headers. */
-  #parsed({ headers, connection }: ConnectedRequest, clusterId: string): ParsedHeaders {
+  #parseHeaders({ headers, connection }: ConnectedRequest, clusterId: string): ParsedHeaders {
     // Behind a proxy, ignore this node's default, so that the proxy's routing never weakens the
     // level.
     const attempt = connection?.attempt;
     const defaultConsistency = attempt ? attempt.consistency : this.#executor.defaultConsistency();
-    const known = headers.derived;
+    const cached = headers.derived;
     if (
-      known instanceof ParsedHeaders && known.clusterId === clusterId &&
-      known.defaultConsistency === defaultConsistency
+      cached instanceof ParsedHeaders && cached.clusterId === clusterId &&
+      cached.defaultConsistency === defaultConsistency
     ) {
-      return known;
+      return cached;
     }
     const foreign = this.#foreignProblem(headers);
     return headers.derived = new ParsedHeaders(headers, foreign, clusterId, defaultConsistency);
@@ -261,7 +262,7 @@ export class Senders {
 }
 
 export const UNAUTHORIZED = new HttpProblem(401, TOKEN_REVOKED.text);
-const NO_SOCKET = originOf({});
+const UNKNOWN_ORIGIN = originOf({});
 const ONLY_METRICS = new HttpProblem(
   403,
   "NOPERM The token of --metrics-token can only read /metrics",
@@ -281,7 +282,7 @@ const FOREIGN_ORIGIN = new HttpProblem(
  * Top-level names that public DNS does not resolve, so only the operator of the client's network
  * can assign them: for this machine, containers, homes and offices.
  */
-const PRIVATE_ENDS: ReadonlySet<string> = new Set([
+const PRIVATE_TLDS: ReadonlySet<string> = new Set([
   "localhost",
   "local",
   "localdomain",
@@ -301,31 +302,31 @@ const IP_ADDRESS = /^(?:[\d.]+|\[[\da-f:.%]+\])$/;
  * origin. The Host header reveals this.
  */
 class HostNames {
-  readonly #known: ReadonlySet<string>;
+  readonly #allowedNames: ReadonlySet<string>;
   /** The last checked name, as clients repeat it with each request. */
-  #last: Bytes | null = null;
+  #lastHost: Bytes | null = null;
   #isLastAllowed = true;
 
   /** `names` are allowed in addition to IP addresses and private names; "*": any name. */
   constructor(names: readonly string[]) {
-    this.#known = new Set(names.map(normalized));
+    this.#allowedNames = new Set(names.map(normalized));
   }
 
   /** Whether a request with this Host header is allowed. A missing header is allowed. */
   allows(host: Bytes | null): boolean {
-    if (host !== this.#last) {
-      this.#last = host;
-      this.#isLastAllowed = this.#check(host);
+    if (host !== this.#lastHost) {
+      this.#lastHost = host;
+      this.#isLastAllowed = this.#isAllowed(host);
     }
     return this.#isLastAllowed;
   }
 
-  #check(host: Bytes | null): boolean {
-    if (host === null || host === "" || this.#known.has("*")) return true;
+  #isAllowed(host: Bytes | null): boolean {
+    if (host === null || host === "" || this.#allowedNames.has("*")) return true;
     const name = normalized(host.replace(/:\d*$/, ""));
-    if (IP_ADDRESS.test(name) || this.#known.has(name)) return true;
+    if (IP_ADDRESS.test(name) || this.#allowedNames.has(name)) return true;
     const lastDot = name.lastIndexOf(".");
-    return lastDot < 0 || PRIVATE_ENDS.has(name.slice(lastDot + 1)) || PRIVATE_NAME.test(name);
+    return lastDot < 0 || PRIVATE_TLDS.has(name.slice(lastDot + 1)) || PRIVATE_NAME.test(name);
   }
 }
 

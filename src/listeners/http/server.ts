@@ -59,11 +59,11 @@ export class HttpServer {
   readonly #options: HttpServerOptions;
   readonly #timeouts: HttpTimeouts;
   /** Undefined for a server without a port. */
-  #net: ClientPort | undefined;
+  #listener: ClientPort | undefined;
   #onEmpty: (() => void) | undefined;
   readonly #connections: OpenConnections<HttpConnection>;
   /** The connections that may have buffers. Idle ones are removed when the buffers are counted. */
-  readonly #active = new Set<HttpConnection>();
+  readonly #mayHaveBuffers = new Set<HttpConnection>();
   readonly #shared: HttpShared;
   readonly #checkMs: number;
   #date = { second: 0, text: "" };
@@ -93,7 +93,14 @@ export class HttpServer {
   static async listen(options: HttpServerOptions): Promise<HttpServer> {
     const server = new HttpServer(options);
     const { host, otherHosts, port, tls, logger, connections = noConnectionLimits() } = options;
-    server.#net = await openClientPort({ host, otherHosts, port, tls, logger, failed: () => {} }, {
+    server.#listener = await openClientPort({
+      host,
+      otherHosts,
+      port,
+      tls,
+      logger,
+      failed: () => {},
+    }, {
       limits: connections,
       accept: (socket) => server.accept(socket),
       refusal: () => TOO_MANY,
@@ -108,22 +115,22 @@ export class HttpServer {
 
   /** New connections get this certificate. */
   renew(tls: TlsMaterial): void {
-    this.#net?.renew?.(tls);
+    this.#listener?.renew?.(tls);
   }
 
   /** The port that the server listens on. */
   get port(): number {
-    return this.#net?.port ?? 0;
+    return this.#listener?.port ?? 0;
   }
 
   /**
-   * Stops accepting connections and waits for pending requests, until `enough` settles or for at
+   * Stops accepting connections and waits for pending requests, until `graceEnded` settles or for at
    * most 5 s. Then closes the remaining connections, mostly streams.
    */
-  async stop(enough?: () => Promise<unknown>): Promise<void> {
+  async stop(graceEnded?: () => Promise<unknown>): Promise<void> {
     this.#isStopping = true;
     const closed = new Promise<void>((resolve) => {
-      if (this.#net !== undefined) this.#net.close(() => resolve());
+      if (this.#listener !== undefined) this.#listener.close(() => resolve());
       else if (this.#connections.size > 0) this.#onEmpty = resolve;
       else resolve();
     });
@@ -132,7 +139,7 @@ export class HttpServer {
     }
     await Promise.race([closed, sleep(SYSTEM_CLOCK, LAST_REQUEST_MS)]);
     for (const connection of this.#connections) connection.endIfIdle();
-    const finished = Promise.race(enough === undefined ? [closed] : [closed, enough()]);
+    const finished = Promise.race(graceEnded === undefined ? [closed] : [closed, graceEnded()]);
     await within(SYSTEM_CLOCK, STOP_GRACE_MS, finished, () => {}).catch(() => {});
     this.cutAll();
     await closed;
@@ -149,7 +156,7 @@ export class HttpServer {
     socket.on("data", (chunk: Buffer) => {
       this.#options.budget?.receives(chunk.length);
       connection.receive(chunk);
-      if (!connection.hasEnded) this.#active.add(connection);
+      if (!connection.hasEnded) this.#mayHaveBuffers.add(connection);
     });
     socket.on("drain", () => connection.drained());
     socket.on("end", () => connection.endReceived());
@@ -157,7 +164,7 @@ export class HttpServer {
     socket.on("error", () => connection.cut());
     socket.on("close", () => {
       this.#connections.delete(connection);
-      this.#active.delete(connection);
+      this.#mayHaveBuffers.delete(connection);
       connection.gone();
       if (this.#connections.size === 0) this.#onEmpty?.();
     });
@@ -178,8 +185,10 @@ export class HttpServer {
 
   /** Closes the connections with the largest buffers. Returns the size of the remaining buffers. */
   #shrink(bytesMax: number): number {
-    for (const each of this.#active) if (each.waitsFor === "request") this.#active.delete(each);
-    return dropLargest([...this.#active], bytesMax, {
+    for (const each of this.#mayHaveBuffers) {
+      if (each.waitsFor === "request") this.#mayHaveBuffers.delete(each);
+    }
+    return dropLargest([...this.#mayHaveBuffers], bytesMax, {
       sizeOf: (connection) => connection.heldBytes,
       drop: (connection) => {
         this.#options.budget?.onEvicted();
@@ -191,7 +200,7 @@ export class HttpServer {
   #drop(connection: HttpConnection): void {
     // The descriptor is freed immediately, but some runtimes report the close later.
     this.#connections.delete(connection);
-    this.#active.delete(connection);
+    this.#mayHaveBuffers.delete(connection);
     connection.drop();
   }
 

@@ -28,7 +28,7 @@ export function tenantRouteOf(path: string): string | undefined {
 
 /** The routes under /tenants. Each runs one TENANT command as its sender, so ACL rules apply. */
 export function tenantRoutes({ executor, commands, senders, bodies }: HttpParts): Hono<HttpEnv> {
-  async function run(c: HttpContext, args: readonly Bytes[]): Promise<Reply> {
+  async function runTenantCommand(c: HttpContext, args: readonly Bytes[]): Promise<Reply> {
     const sender = orRefuse(senders.renew(c.get("sender")));
     const reply = await commands.run(["TENANT", ...args], sender);
     if (reply instanceof ErrorReply) throw new Refused(withStatus(reply));
@@ -36,53 +36,65 @@ export function tenantRoutes({ executor, commands, senders, bodies }: HttpParts)
   }
 
   /** An empty body is an empty object. */
-  async function read<Schema extends v.GenericSchema>(
+  async function readBody<Schema extends v.GenericSchema>(
     c: HttpContext,
     schema: Schema,
     example: string,
   ): Promise<v.InferOutput<Schema>> {
     const body = orRefuse(await bodies.read(c.get("incoming").body));
-    const given = body.length === 0 ? {} : jsonOf(body);
-    const result = v.safeParse(schema, given, { abortEarly: true });
-    if (result.success && !Array.isArray(given)) return result.output;
+    const json = body.length === 0 ? {} : jsonOf(body);
+    const result = v.safeParse(schema, json, { abortEarly: true });
+    if (result.success && !Array.isArray(json)) return result.output;
     throw new Refused(new HttpProblem(400, `ERR the body must be JSON such as ${example}`));
   }
 
-  async function issue(c: HttpContext, args: readonly Bytes[]): Promise<TenantCredentials> {
-    const { name, password, token } = Object.fromEntries((await run(c, args) as MapReply).entries);
+  async function issueCredentials(
+    c: HttpContext,
+    args: readonly Bytes[],
+  ): Promise<TenantCredentials> {
+    const { name, password, token } = Object.fromEntries(
+      (await runTenantCommand(c, args) as MapReply).entries,
+    );
     const url = redisUrl(password, c.get("incoming").headers.get("host"), executor.cluster());
     return { name, password, url, token };
   }
 
   async function list(c: HttpContext, names: readonly Bytes[]): Promise<TenantReport[]> {
-    return (await run(c, ["LIST", ...names]) as MapReply[]).map(reportOf);
+    return (await runTenantCommand(c, ["LIST", ...names]) as MapReply[]).map(reportOf);
   }
 
   return new Hono<HttpEnv>()
     .get("/tenants", async (c) => c.json(await list(c, [])))
     .post("/tenants", async (c) => {
-      const { name, ...limits } = await read(c, AddSchema, '{"name":"shop","maxmemory":"500mb"}');
-      return c.json(await issue(c, ["ADD", utf8Encode(name), ...argumentsOf(limits)]), 201);
+      const { name, ...limits } = await readBody(
+        c,
+        AddSchema,
+        '{"name":"shop","maxmemory":"500mb"}',
+      );
+      return c.json(
+        await issueCredentials(c, ["ADD", utf8Encode(name), ...argumentsOf(limits)]),
+        201,
+      );
     })
     .get("/tenants/:name", async (c) => c.json((await list(c, [nameOf(c)]))[0]))
     .patch("/tenants/:name", async (c) => {
-      const limits = await read(c, SetSchema, '{"maxmemory":"500mb"}');
-      await run(c, ["SET", nameOf(c), ...argumentsOf(limits)]);
+      const limits = await readBody(c, SetSchema, '{"maxmemory":"500mb"}');
+      await runTenantCommand(c, ["SET", nameOf(c), ...argumentsOf(limits)]);
       return c.json({ name: nameOf(c) });
     })
     .delete("/tenants/:name", async (c) => {
-      await run(c, ["REMOVE", nameOf(c)]);
+      await runTenantCommand(c, ["REMOVE", nameOf(c)]);
       return c.json({ name: nameOf(c) });
     })
     .post("/tenants/:name/rotate", async (c) => {
-      const given = await read(c, RotateSchema, '{"readonly":false,"keep":true}');
-      const flags = (["readonly", "keep"] as const).filter((flag) => given[flag]);
-      return c.json(await issue(c, ["ROTATE", nameOf(c), ...flags]));
+      const json = await readBody(c, RotateSchema, '{"readonly":false,"keep":true}');
+      const flags = (["readonly", "keep"] as const).filter((flag) => json[flag]);
+      return c.json(await issueCredentials(c, ["ROTATE", nameOf(c), ...flags]));
     })
     .post("/tenants/:name/revoke", async (c) => {
       const example = '{"passwords":"old"} or {"passwords":"readonly"}';
-      const { passwords } = await read(c, RevokeSchema, example);
-      const revoked = Number(await run(c, ["REVOKE", nameOf(c), passwords]));
+      const { passwords } = await readBody(c, RevokeSchema, example);
+      const revoked = Number(await runTenantCommand(c, ["REVOKE", nameOf(c), passwords]));
       return c.json({ name: nameOf(c), revoked });
     });
 }
@@ -97,7 +109,7 @@ function nameOf(c: HttpContext): Bytes {
 }
 
 function argumentsOf(parameters: Readonly<Record<string, string | number>>): Bytes[] {
-  return Object.entries(parameters).flat().map((word) => utf8Encode(String(word)));
+  return Object.entries(parameters).flat().map((arg) => utf8Encode(String(arg)));
 }
 
 function withStatus(error: ErrorReply): HttpProblem | ErrorReply {
@@ -109,9 +121,9 @@ function withStatus(error: ErrorReply): HttpProblem | ErrorReply {
 
 /** This node's RESP port, at the host that the request was sent to. TLS is preferred. */
 function redisUrl(password: Bytes, host: Bytes | null, status: ClusterStatus | undefined): string {
-  const own = status?.members.find(({ id }) => id === status.nodeId);
-  const name = (host || own?.address || "127.0.0.1").replace(/:\d*$/, "");
-  return own?.clientTlsPort
-    ? `rediss://:${password}@${name}:${own.clientTlsPort}`
-    : `redis://:${password}@${name}:${own?.clientPort ?? 6379}`;
+  const ownMember = status?.members.find(({ id }) => id === status.nodeId);
+  const name = (host || ownMember?.address || "127.0.0.1").replace(/:\d*$/, "");
+  return ownMember?.clientTlsPort
+    ? `rediss://:${password}@${name}:${ownMember.clientTlsPort}`
+    : `redis://:${password}@${name}:${ownMember?.clientPort ?? 6379}`;
 }

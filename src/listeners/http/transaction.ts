@@ -14,7 +14,7 @@ export async function runIfUnchanged(
 ): Promise<readonly Reply[] | ErrorReply | null> {
   const transaction = [["MULTI"], ...commands, ["EXEC"]];
   const { replies } = await execute(transaction, { db, watched, readsVersions: true });
-  const executed = replies[replies.length - 1];
-  if (executed instanceof TransactionReply) return executed.replies;
+  const execReply = replies[replies.length - 1];
+  if (execReply instanceof TransactionReply) return execReply.replies;
   return replies.find((reply) => reply instanceof ErrorReply) ?? null;
 }

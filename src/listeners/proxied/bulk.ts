@@ -21,6 +21,7 @@ interface Slot {
   bytes: Buffer | undefined;
 }
 
+/** One bulk connection, with the frames and references that are not matched to each other yet. */
 export class BulkConnection {
   readonly id: number;
   readonly socket: StreamSocket;
@@ -67,10 +68,10 @@ export class BulkConnections implements BulkOutput {
   /** For each stream that is missing a frame: the slot of that frame, and all later slots. */
   readonly #slots = new Map<number, Slot[]>();
   /** The streams that wait for a bulk connection to open or to drain. */
-  readonly #blocked = new Set<StreamOutput>();
+  readonly #blockedStreams = new Set<StreamOutput>();
   #isOffered = false;
   #sharedBytes = 0;
-  #writes = 0;
+  #writeCount = 0;
 
   constructor(shared: FrameOutput, events: BulkEvents) {
     this.#shared = shared;
@@ -83,26 +84,26 @@ export class BulkConnections implements BulkOutput {
    */
   offer(isOffered: boolean): void {
     this.#isOffered = isOffered;
-    this.#changed();
+    this.#onConnectionsChanged();
   }
 
   /** Marks a connection in `all` as open, once both sides know it. */
   opened(connection: BulkConnection): void {
     connection.phase = "open";
-    connection.socket.on("drain", () => this.#resume());
-    this.#changed();
+    connection.socket.on("drain", () => this.#resumeBlockedStreams());
+    this.#onConnectionsChanged();
   }
 
   /** Tells the other side that this side has stopped writing to a connection. */
   end(connection: BulkConnection): void {
     if (connection.phase === "open") connection.phase = "ending";
     this.#shared.control({ type: BULK.end, flags: connection.id });
-    this.#changed();
+    this.#onConnectionsChanged();
   }
 
   close(): void {
     const all = [...this.all.values()];
-    for (const each of [this.all, this.#slots, this.#blocked]) each.clear();
+    for (const each of [this.all, this.#slots, this.#blockedStreams]) each.clear();
     for (const { socket } of all) socket.destroy();
   }
 
@@ -110,7 +111,7 @@ export class BulkConnections implements BulkOutput {
     const connection = this.#connectionOf(stream.stream);
     const isFull = connection?.socket.writableNeedDrain ??
       (this.#isOffered && this.#sharedBytes >= SHARED_BYTES_MAX);
-    if (isFull) this.#blocked.add(stream);
+    if (isFull) this.#blockedStreams.add(stream);
     return !isFull;
   }
 
@@ -123,7 +124,7 @@ export class BulkConnections implements BulkOutput {
       return this.#shared.write(frame);
     }
     connection.stream = stream;
-    connection.lastWrite = ++this.#writes;
+    connection.lastWrite = ++this.#writeCount;
     this.#shared.control({ stream, type: BULK.reference, flags: connection.id });
     connection.output.write(frame);
     connection.output.flush();
@@ -141,7 +142,7 @@ export class BulkConnections implements BulkOutput {
     }
     const connection = this.all.get(frame.flags);
     if (connection === undefined) this.#events.failed();
-    else if (type === BULK.reference) this.#referred(connection, stream);
+    else if (type === BULK.reference) this.#onReference(connection, stream);
     else {
       connection.phase = "ended";
       this.#finishIfDone(connection);
@@ -172,18 +173,18 @@ export class BulkConnections implements BulkOutput {
     return best;
   }
 
-  #changed(): void {
+  #onConnectionsChanged(): void {
     this.#sharedBytes = 0;
-    this.#resume();
+    this.#resumeBlockedStreams();
   }
 
-  #resume(): void {
-    const blocked = [...this.#blocked];
-    this.#blocked.clear();
+  #resumeBlockedStreams(): void {
+    const blocked = [...this.#blockedStreams];
+    this.#blockedStreams.clear();
     for (const stream of blocked) stream.took(0);
   }
 
-  #referred(connection: BulkConnection, stream: number): void {
+  #onReference(connection: BulkConnection, stream: number): void {
     const slot = this.#addSlot(stream);
     const bytes = connection.early.shift();
     this.#events.used?.(stream);

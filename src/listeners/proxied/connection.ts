@@ -27,7 +27,7 @@ const EXCESS_BYTES_MAX = 1024 * 1024;
 /** The limit for frames that wait for a bulk connection, in addition to the streams' windows. */
 const DELAYED_BYTES_MAX = 16 * 1024 * 1024;
 /** The minimum interval between keepalives on bulk connections. */
-const ALIVE_MS = 1500;
+const KEEPALIVE_MS = 1500;
 const NAME_BYTES_MAX = 64;
 
 export interface ProxyConnectionOptions {
@@ -58,23 +58,26 @@ export class ProxyConnection {
   readonly #options: ProxyConnectionOptions;
   readonly #input: FrameInput;
   readonly #output: FrameOutput;
-  readonly #ends: Pick<StreamSocket, "remoteAddress" | "remotePort" | "localAddress" | "localPort">;
+  readonly #addresses: Pick<
+    StreamSocket,
+    "remoteAddress" | "remotePort" | "localAddress" | "localPort"
+  >;
   #members: Report["members"];
   /** The JSON of the last status report, so that an unchanged report is not sent again. */
-  #reported = "";
+  #lastReportJson = "";
   /** This connection's bulk connections (bulk.ts). */
   #bulk: BulkConnections | undefined;
   /** The secret with which a bulk connection joins this connection. */
   #token: string | undefined;
-  #aliveMs = -Infinity;
+  #lastKeepaliveMs = -Infinity;
   /** Set if this is itself a bulk connection. */
-  #joined: { readonly shared: ProxyConnection; readonly own: BulkConnection } | undefined;
+  #asBulk: { readonly shared: ProxyConnection; readonly own: BulkConnection } | undefined;
   #phase: "unused" | "used" | "closed" = "unused";
 
   constructor(socket: StreamSocket, options: ProxyConnectionOptions) {
     const { defer, proxies } = this.#options = options;
     const { remoteAddress, remotePort, localAddress, localPort } = this.#socket = socket;
-    this.#ends = { remoteAddress, remotePort, localAddress, localPort };
+    this.#addresses = { remoteAddress, remotePort, localAddress, localPort };
     this.#sendsImmediately = sendImmediately(socket);
     this.#input = new FrameInput(WINDOW_BYTES);
     this.#output = new FrameOutput(socket, { defer, dataType: TO_PROXY.data });
@@ -88,10 +91,10 @@ export class ProxyConnection {
    * because the connection then carries ordinary clients.
    */
   get heldBytes(): number {
-    const { tunnels } = this.#joined?.shared ?? this;
+    const { tunnels } = this.#asBulk?.shared ?? this;
     for (const { attempt } of tunnels.values()) if (attempt.isAuthenticated) return 0;
     return this.#input.heldBytes + this.#socket.writableLength + (this.#bulk?.heldBytes ?? 0) +
-      (this.#joined?.own.earlyBytes ?? 0);
+      (this.#asBulk?.own.earlyBytes ?? 0);
   }
 
   /** Handles received bytes, after MAGIC. */
@@ -100,10 +103,10 @@ export class ProxyConnection {
     if (this.#phase === "closed") return;
     frames.push(chunk);
     while (this.#output.excessBytes <= EXCESS_BYTES_MAX && frames.next()) {
-      if (this.#joined !== undefined) this.#joined.shared.#bulk!.receive(this.#joined.own, frames);
+      if (this.#asBulk !== undefined) this.#asBulk.shared.#bulk!.receive(this.#asBulk.own, frames);
       else if (!this.#bulk?.intercepts(frames)) this.#handle(frames);
     }
-    (this.#joined?.shared ?? this).#limitDelayed();
+    (this.#asBulk?.shared ?? this).#enforceDelayedLimit();
     if (frames.isTooLong || this.#output.excessBytes > EXCESS_BYTES_MAX) this.destroy();
     else if (frames.heldBytes > 0) this.#options.server.budget.receives(chunk.length);
   }
@@ -117,9 +120,9 @@ export class ProxyConnection {
       members: this.#members,
     };
     const json = JSON.stringify(report);
-    const payload = json === this.#reported ? undefined : Buffer.from(json);
+    const payload = json === this.#lastReportJson ? undefined : Buffer.from(json);
     if (payload === undefined && !isAnswer) return;
-    this.#reported = json;
+    this.#lastReportJson = json;
     const flags = Number(isAnswer);
     this.#output.control({ type: TO_PROXY.report, flags, numbers: [logTimeMs], payload });
   }
@@ -128,8 +131,8 @@ export class ProxyConnection {
   busy(reader: AttemptView | undefined, stalledMs: number): void {
     if (this.name === undefined || this.#socket.writableLength > 0) return;
     let stream = 0;
-    for (const [id, { attempt }] of reader === undefined ? [] : this.tunnels) {
-      if (attempt === reader) stream = id;
+    if (reader !== undefined) {
+      for (const [id, { attempt }] of this.tunnels) if (attempt === reader) stream = id;
     }
     const flags = Number(!this.#sendsImmediately);
     this.#output.control({ type: TO_PROXY.busy, flags, numbers: [stream, stalledMs] });
@@ -147,21 +150,21 @@ export class ProxyConnection {
     this.#output.flush();
     this.#socket.destroy();
     this.#bulk?.close();
-    const { shared, own } = this.#joined ?? {};
+    const { shared, own } = this.#asBulk ?? {};
     if (shared !== undefined && shared.#bulk!.all.get(own!.id) === own) shared.destroy();
   }
 
   #handle(frame: FrameInput): void {
     const { type } = frame;
-    if (type === TO_NODE.hello) this.#open(frame.stream, helloOf(frame.payload));
-    else if (type === TO_NODE.probe) this.#probed(frame);
-    else if (type === TO_NODE.window) this.#resize(frame.number(0));
-    else if (type === BULK.offer) this.#offered(frame);
-    else if (type === BULK.join) this.#join(frame);
-    else this.#pass(frame);
+    if (type === TO_NODE.hello) this.#open(frame.stream, parseHello(frame.payload));
+    else if (type === TO_NODE.probe) this.#onProbe(frame);
+    else if (type === TO_NODE.window) this.#resizeWindow(frame.number(0));
+    else if (type === BULK.offer) this.#onBulkOffer(frame);
+    else if (type === BULK.join) this.#onBulkJoin(frame);
+    else this.#passToTunnel(frame);
   }
 
-  #offered({ flags, payload }: FrameInput): void {
+  #onBulkOffer({ flags, payload }: FrameInput): void {
     this.#token = payload.toString("latin1", 0, NAME_BYTES_MAX);
     this.#bulk ??= new BulkConnections(this.#output, {
       handle: (frame) => this.#handle(frame),
@@ -171,44 +174,44 @@ export class ProxyConnection {
     this.#bulk.offer(flags === 1);
   }
 
-  #join({ flags: id, payload }: FrameInput): void {
+  #onBulkJoin({ flags: id, payload }: FrameInput): void {
     const token = payload.toString("latin1", 0, NAME_BYTES_MAX);
     const shared = [...this.#options.proxies.connections].find((each) => each.#token === token);
     if (shared === undefined || this.#bulk !== undefined) return this.destroy();
     const bulk = shared.#bulk!;
     if (bulk.all.has(id) || bulk.all.size >= BULK_CONNECTIONS_MAX) return this.destroy();
     const own = new BulkConnection(id, this.#socket, this.#output);
-    this.#joined = { shared, own };
+    this.#asBulk = { shared, own };
     this.#output.control({ type: BULK.alive });
     bulk.all.set(id, own);
     bulk.opened(own);
   }
 
-  #limitDelayed(): void {
+  #enforceDelayedLimit(): void {
     const bytesMax = DELAYED_BYTES_MAX + 2 * WINDOW_BYTES * this.tunnels.size;
     if (this.#bulk !== undefined && this.#bulk.heldBytes > bytesMax) this.destroy();
   }
 
-  #probed({ flags, payload }: FrameInput): void {
+  #onProbe({ flags, payload }: FrameInput): void {
     const { proxies, viewpoint, server } = this.#options;
     this.name ??= payload.toString("latin1", 0, NAME_BYTES_MAX);
     if (flags === 1) this.#members = proxies.node.members(viewpoint);
     this.report(proxies.node.standing(), /* isAnswer */ true);
     const nowMs = server.monotonicMs();
-    if (nowMs - this.#aliveMs < ALIVE_MS) return;
-    this.#aliveMs = nowMs;
+    if (nowMs - this.#lastKeepaliveMs < KEEPALIVE_MS) return;
+    this.#lastKeepaliveMs = nowMs;
     for (const { socket, output } of this.#bulk?.all.values() ?? []) {
       if (socket.writableLength === 0) output.control({ type: BULK.alive });
     }
   }
 
-  #resize(windowBytes: number): void {
+  #resizeWindow(windowBytes: number): void {
     this.#output.windowBytes = windowBytes;
     for (const { output } of this.tunnels.values()) output.took(0);
   }
 
   /** Passes a frame to its tunnel. A frame for an unknown stream raced with that stream's end. */
-  #pass(frame: FrameInput): void {
+  #passToTunnel(frame: FrameInput): void {
     const tunnel = this.tunnels.get(frame.stream);
     try {
       tunnel?.receive(frame);
@@ -237,19 +240,19 @@ export class ProxyConnection {
 
   #accept(stream: number, hello: Hello): void {
     const { proxies, server, clock, limit, acceptResp } = this.#options;
-    const own = this.#ends;
+    const addresses = this.#addresses;
     // Only a proxy on this machine may supply its client's address. That is safe, because no
     // address is trusted more than loopback.
-    const client = isLoopback(own.remoteAddress ?? "::1") ? hello.client : undefined;
-    const remoteAddress = client?.host ?? own.remoteAddress;
-    const wanted = client?.port ?? hello.port ?? stream;
-    const remotePort = proxies.takePort(remoteAddress, wanted);
+    const client = isLoopback(addresses.remoteAddress ?? "::1") ? hello.client : undefined;
+    const remoteAddress = client?.host ?? addresses.remoteAddress;
+    const preferredPort = client?.port ?? hello.port ?? stream;
+    const remotePort = proxies.takePort(remoteAddress, preferredPort);
     const onRelease: (() => void)[] = [];
     const tunnel = new Tunnel(hello, {
       server,
       clock,
       output: new StreamOutput(this.#output, stream),
-      ends: { ...own, remoteAddress, remotePort },
+      ends: { ...addresses, remoteAddress, remotePort },
       release: () => {
         this.tunnels.delete(stream);
         proxies.freePort(remoteAddress, remotePort);
@@ -266,39 +269,39 @@ export class ProxyConnection {
   }
 }
 
-const offset = v.pipe(v.number(), v.safeInteger());
+const OffsetSchema = v.pipe(v.number(), v.safeInteger());
 const HelloSchema = v.object({
   protocol: v.picklist(["resp", "http"]),
   clusterId: v.string(),
   name: v.pipe(v.string(), v.maxLength(64)),
   id: v.pipe(v.string(), v.maxLength(PROXY_SESSION_ID_BYTES)),
-  attempt: v.pipe(offset, v.minValue(0), v.maxValue(2 ** 32 - 1)),
-  start: offset,
-  kept: offset,
-  confirmed: offset,
-  answered: offset,
-  sent: offset,
-  sinceMs: offset,
-  timeline: offset,
-  flags: offset,
+  attempt: v.pipe(OffsetSchema, v.minValue(0), v.maxValue(2 ** 32 - 1)),
+  start: OffsetSchema,
+  kept: OffsetSchema,
+  confirmed: OffsetSchema,
+  answered: OffsetSchema,
+  sent: OffsetSchema,
+  sinceMs: OffsetSchema,
+  timeline: OffsetSchema,
+  flags: OffsetSchema,
   blocked: v.optional(v.object({
-    end: offset,
+    end: OffsetSchema,
     argv: v.pipe(v.array(v.pipe(v.string(), v.regex(/^[^\u0100-\uffff]*$/))), v.nonEmpty()),
   })),
   client: v.optional(
-    v.object({ host: v.pipe(v.string(), v.regex(/^[\w.:%-]{1,64}$/)), port: offset }),
+    v.object({ host: v.pipe(v.string(), v.regex(/^[\w.:%-]{1,64}$/)), port: OffsetSchema }),
   ),
-  port: v.optional(offset),
-  waitedMs: v.optional(v.pipe(offset, v.minValue(0))),
-  position: v.optional(offset),
+  port: v.optional(OffsetSchema),
+  waitedMs: v.optional(v.pipe(OffsetSchema, v.minValue(0))),
+  position: v.optional(OffsetSchema),
   hasGap: v.optional(v.boolean()),
-  delivered: v.optional(v.object({ position: offset, ordinal: offset })),
+  delivered: v.optional(v.object({ position: OffsetSchema, ordinal: OffsetSchema })),
   overlaps: v.optional(v.boolean()),
   consistency: v.optional(v.pipe(v.string(), v.transform(parseConsistency))),
 });
 
 /** Parses the frame that opens a stream, which anyone may send. Undefined if it is invalid. */
-function helloOf(payload: Buffer): Hello | undefined {
+function parseHello(payload: Buffer): Hello | undefined {
   try {
     const hello = v.parse(HelloSchema, JSON.parse(payload.toString()));
     const { start, kept, confirmed, answered } = hello;

@@ -14,7 +14,7 @@ const NUMBERS_AT = 12;
 /** The size of the header and the numbers of a subscriber's mark, which has the most numbers. */
 export const HEADER_BYTES_MAX: number = NUMBERS_AT + 8 * 8;
 /** The estimated memory overhead of a chunk. */
-const CHUNK_BYTES = 256;
+const CHUNK_OVERHEAD_BYTES = 256;
 export const NOTHING: Buffer = Buffer.alloc(0);
 const NO_VIEW = viewOf(NOTHING);
 
@@ -68,7 +68,7 @@ export class FrameInput {
 
   /** The memory of an incomplete frame. */
   get heldBytes(): number {
-    return this.#buffer.length + this.#chunksBytes + this.#chunks.length * CHUNK_BYTES;
+    return this.#buffer.length + this.#chunksBytes + this.#chunks.length * CHUNK_OVERHEAD_BYTES;
   }
 
   /** Call it only when `next` has returned false. */
@@ -90,12 +90,12 @@ export class FrameInput {
       this.#setBuffer(this.#chunks.shift() ?? NOTHING);
       this.#chunksBytes -= this.#buffer.length;
     }
-    if (!this.#gather(NUMBERS_AT)) return false;
-    const count = this.#buffer[this.#frameEnd + 1];
-    const headerBytes = NUMBERS_AT + 8 * count;
+    if (!this.#makeContiguous(NUMBERS_AT)) return false;
+    const numberCount = this.#buffer[this.#frameEnd + 1];
+    const headerBytes = NUMBERS_AT + 8 * numberCount;
     const payloadBytes = this.#view.getUint32(this.#frameEnd + 2);
     this.isTooLong = payloadBytes > this.#payloadBytesMax;
-    if (this.isTooLong || !this.#gather(headerBytes + payloadBytes)) return false;
+    if (this.isTooLong || !this.#makeContiguous(headerBytes + payloadBytes)) return false;
     this.#frameAt = this.#frameEnd;
     this.#payloadAt = this.#frameAt + headerBytes;
     this.#frameEnd = this.#payloadAt + payloadBytes;
@@ -162,15 +162,15 @@ export class FrameInput {
    * Makes the next `bytes` contiguous in `#buffer`. Returns false if they have not all arrived.
    * Only the last chunk can extend beyond them, because `next` is called after each `push`.
    */
-  #gather(bytes: number): boolean {
-    const left = this.#buffer.length - this.#frameEnd;
-    if (left >= bytes) return true;
-    if (left + this.#chunksBytes < bytes) return false;
+  #makeContiguous(bytes: number): boolean {
+    const unreadBytes = this.#buffer.length - this.#frameEnd;
+    if (unreadBytes >= bytes) return true;
+    if (unreadBytes + this.#chunksBytes < bytes) return false;
     const last = this.#chunks.at(-1)!;
     this.#setBuffer(
       Buffer.concat([this.#buffer.subarray(this.#frameEnd)].concat(this.#chunks), bytes),
     );
-    this.#chunksBytes -= bytes - left;
+    this.#chunksBytes -= bytes - unreadBytes;
     this.#chunks = this.#chunksBytes === 0 ? [] : [last.subarray(-this.#chunksBytes)];
     return true;
   }

@@ -64,8 +64,8 @@ export class FrameOutput {
   bulk: BulkOutput | undefined;
   readonly #socket: StreamSocket;
   #batch: Batch | undefined;
-  #bytes = 0;
-  #isDeferred = false;
+  #batchBytes = 0;
+  #isFlushScheduled = false;
   #isPumping = false;
 
   constructor(socket: StreamSocket, options: FrameOutputOptions) {
@@ -94,25 +94,25 @@ export class FrameOutput {
   write(frame: Frame): void {
     const { payload } = frame;
     const { defer } = this.options;
-    if (this.#bytes + HEADER_BYTES_MAX + payload.length > BATCH_BYTES) this.flush();
+    if (this.#batchBytes + HEADER_BYTES_MAX + payload.length > BATCH_BYTES) this.flush();
     const { buffer, view } = this.#batch ??= spareBatches.pop() ?? newBatch();
-    this.#bytes = encodeHeader(view, this.#bytes, frame);
-    if (this.#bytes + payload.length > BATCH_BYTES) {
+    this.#batchBytes = encodeHeader(view, this.#batchBytes, frame);
+    if (this.#batchBytes + payload.length > BATCH_BYTES) {
       this.flush();
       return void this.#socket.write(Buffer.from(payload));
     }
-    buffer.set(payload, this.#bytes);
-    this.#bytes += payload.length;
-    if (!this.#isDeferred) defer(this.#endTurn);
-    this.#isDeferred = true;
+    buffer.set(payload, this.#batchBytes);
+    this.#batchBytes += payload.length;
+    if (!this.#isFlushScheduled) defer(this.#endTurn);
+    this.#isFlushScheduled = true;
   }
 
   flush(): void {
     const batch = this.#batch;
-    const bytes = this.#bytes;
+    const bytes = this.#batchBytes;
     if (batch === undefined) return;
     this.#batch = undefined;
-    this.#bytes = 0;
+    this.#batchBytes = 0;
     writeCopy(this.#socket, batch.buffer, 0, bytes);
     if (spareBatches.length < SPARE_BATCHES_MAX) spareBatches.push(batch);
   }
@@ -133,7 +133,7 @@ export class FrameOutput {
   }
 
   readonly #endTurn = (): void => {
-    this.#isDeferred = false;
+    this.#isFlushScheduled = false;
     this.flush();
   };
 }
@@ -154,9 +154,9 @@ export class StreamOutput {
   readonly #connection: FrameOutput;
   #queue: QueuedFrame[] | undefined;
   /** The bytes written so far, counted for flow control. */
-  #sent = 0;
+  #sentBytes = 0;
   /** The bytes that the other side has acknowledged. */
-  #taken = 0;
+  #acknowledgedBytes = 0;
 
   constructor(connection: FrameOutput, stream: number) {
     this.#connection = connection;
@@ -197,7 +197,7 @@ export class StreamOutput {
 
   /** Call it when the other side has acknowledged `bytes` in total, or the window has changed. */
   took(bytes: number): void {
-    if (bytes > this.#taken) this.#taken = bytes;
+    if (bytes > this.#acknowledgedBytes) this.#acknowledgedBytes = bytes;
     if (this.#queue === undefined) return;
     this.#connection.waiting.add(this);
     this.#connection.pump();
@@ -207,13 +207,14 @@ export class StreamOutput {
   takeTurn(): void {
     const queue = this.#queue;
     assert(queue !== undefined, "only a stream with frames waits");
-    const end = this.#sent + SLICE_BYTES;
+    const end = this.#sentBytes + SLICE_BYTES;
     let count = 0;
-    while (count < queue.length && this.#sent < end && this.#mayWrite(queue[count])) {
+    while (count < queue.length && this.#sentBytes < end && this.#mayWrite(queue[count])) {
       const rest = this.#writeSlice(queue[count]);
       // A failed write has closed the connection.
       if (this.#queue !== queue) return;
-      this.queuedBytes -= queue[count].payload.length - (rest?.payload.length ?? -FRAME_BYTES);
+      const { length } = queue[count].payload;
+      this.queuedBytes -= rest === undefined ? FRAME_BYTES + length : length - rest.payload.length;
       if (rest === undefined) freeMemory(queue[count++].copy);
       else queue[count] = rest;
     }
@@ -227,22 +228,22 @@ export class StreamOutput {
     this.onDrain?.();
   }
 
-  get #space(): number {
-    return this.#taken + this.#connection.windowBytes - this.#sent;
+  get #windowLeftBytes(): number {
+    return this.#acknowledgedBytes + this.#connection.windowBytes - this.#sentBytes;
   }
 
   #mayWrite({ payload }: Frame): boolean {
     const { bulk } = this.#connection;
-    return this.#space > 0 &&
+    return this.#windowLeftBytes > 0 &&
       (bulk === undefined || payload.length <= SHORT_BYTES || bulk.takes(this));
   }
 
   /** Returns the rest of the frame, if there is one. */
   #writeSlice<T extends Frame>(frame: T): T | undefined {
     const { payload, type } = frame;
-    const bytes = Math.min(SLICE_BYTES, Math.ceil(this.#space));
+    const bytes = Math.min(SLICE_BYTES, Math.ceil(this.#windowLeftBytes));
     const isCut = payload.length > bytes && type === this.#connection.options.dataType;
-    this.#sent += FRAME_BYTES + (isCut ? bytes : payload.length);
+    this.#sentBytes += FRAME_BYTES + (isCut ? bytes : payload.length);
     const slice = isCut ? { ...frame, payload: payload.subarray(0, bytes) } : frame;
     const { bulk } = this.#connection;
     if (bulk !== undefined && slice.payload.length > SHORT_BYTES) bulk.write(slice);

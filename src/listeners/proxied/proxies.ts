@@ -25,7 +25,7 @@ export class Proxies {
   readonly connections: Set<ProxyConnection> = new Set();
   /** Whether the node is stopping, and so accepts no more clients. */
   isClosing = false;
-  readonly #addresses = new Set<string>();
+  readonly #takenAddresses = new Set<string>();
 
   constructor(node: ProxiedNode) {
     this.node = node;
@@ -44,14 +44,14 @@ export class Proxies {
    * Infinity if the status need not be polled.
    */
   review(nowMs: number): number {
-    let now: NodeStanding | undefined;
+    let status: NodeStanding | undefined;
     for (const each of this.connections) {
       if (each.name === undefined) continue;
-      now ??= this.node.standing();
-      each.report(now);
+      status ??= this.node.standing();
+      each.report(status);
     }
-    if (now?.standing === "waits") return nowMs + PROMPT_CHECK_MS;
-    return now?.standing === "isolated" ? nowMs + BACKGROUND_CHECK_MS : Infinity;
+    if (status?.standing === "waits") return nowMs + PROMPT_CHECK_MS;
+    return status?.standing === "isolated" ? nowMs + BACKGROUND_CHECK_MS : Infinity;
   }
 
   /**
@@ -75,14 +75,14 @@ export class Proxies {
    * bound. The port differs from those of the host's other proxied clients, so that an address
    * identifies one client.
    */
-  takePort(host: string | undefined, wanted: number): number {
-    let port = Math.abs(wanted - 1) % PORT_MAX + 1;
-    while (this.#addresses.has(`${host} ${port}`)) port++;
-    this.#addresses.add(`${host} ${port}`);
+  takePort(host: string | undefined, preferredPort: number): number {
+    let port = Math.abs(preferredPort - 1) % PORT_MAX + 1;
+    while (this.#takenAddresses.has(`${host} ${port}`)) port++;
+    this.#takenAddresses.add(`${host} ${port}`);
     return port;
   }
 
   freePort(host: string | undefined, port: number): void {
-    this.#addresses.delete(`${host} ${port}`);
+    this.#takenAddresses.delete(`${host} ${port}`);
   }
 }

@@ -30,7 +30,7 @@ const LONG_OUTPUT_BYTES = 16 * 1024;
 /** The part of a mark that the protocol's listener sets. */
 export type MarkedProgress = Omit<Mark, "window" | "position">;
 /** The flags that do not pass from one attempt to the next. */
-const OF_ATTEMPT = FLAG.asks | FLAG.unsettled | FLAG.waits | FLAG.blocked | FLAG.unfenced |
+const PER_ATTEMPT_FLAGS = FLAG.asks | FLAG.unsettled | FLAG.waits | FLAG.blocked | FLAG.unfenced |
   FLAG.paused | FLAG.needsMajority;
 
 export interface TunnelOptions {
@@ -79,10 +79,10 @@ export class Tunnel implements StreamSocket {
   readonly #listeners: Record<string, ((chunk: Buffer) => void)[] | undefined> = {};
   #progress: MarkedProgress;
   /** The last mark that was sent. Undefined makes `flush` send a mark in any case. */
-  #sent: Pick<Mark, "flags" | "output" | "answered" | "window"> | undefined;
+  #sentMark: Pick<Mark, "flags" | "output" | "answered" | "window"> | undefined;
   #sentId: Bytes;
   /** The input offset up to which the proxy may send. */
-  #window: number;
+  #windowEnd: number;
   #isPaused = false;
   /**
    * - `moving`: the remaining output is being sent.
@@ -102,9 +102,9 @@ export class Tunnel implements StreamSocket {
     this.localPort = ends.localPort;
     const { start, answered, kept, flags, sinceMs, id } = hello;
     this.received = start;
-    this.#window = start + WINDOW_BYTES;
+    this.#windowEnd = start + WINDOW_BYTES;
     this.#sentId = id;
-    this.#progress = { flags: flags & ~OF_ATTEMPT, output: 0, answered, kept, sinceMs };
+    this.#progress = { flags: flags & ~PER_ATTEMPT_FLAGS, output: 0, answered, kept, sinceMs };
     this.attempt = server.beginAttempt(hello, {
       failed: () => this.move(),
       changed: () => this.onChange(),
@@ -134,22 +134,22 @@ export class Tunnel implements StreamSocket {
     const { type, payload } = frame;
     if (type === TO_NODE.reset) return this.release();
     if (type === TO_NODE.leave) return this.#leave(frame.number(0));
-    this.output.took(frame.number(2));
+    this.output.took(/* taken */ frame.number(2));
     if (this.isClosed) return;
     if (type === TO_NODE.end) return this.#emit("end");
-    if (type === TO_NODE.finish) return this.onFinish(frame.number(3) !== 1);
+    if (type === TO_NODE.finish) return this.onFinish(/* isComplete */ frame.number(3) !== 1);
     if (type === TO_NODE.takeOver) this.onTakeOver(frame.place(3) ?? LOG_START);
     const confirmed = frame.number(0);
     const sentMs = frame.number(1);
-    const isValid = this.received + payload.length <= this.#window &&
+    const isValid = this.received + payload.length <= this.#windowEnd &&
       confirmed <= this.#progress.answered && Number.isFinite(sentMs);
     if (!isValid) return this.move();
     this.attempt.sentMs = sentMs;
     this.attempt.confirm(confirmed);
     this.received += payload.length;
     if (payload.length > 0 && !this.isClosed) this.#emit("data", payload);
-    if (type === TO_NODE.ping) this.#sent = undefined;
-    if (type === TO_NODE.ping || this.#window - this.received < WINDOW_BYTES / 2) {
+    if (type === TO_NODE.ping) this.#sentMark = undefined;
+    if (type === TO_NODE.ping || this.#windowEnd - this.received < WINDOW_BYTES / 2) {
       this.onChange();
     }
   }
@@ -169,12 +169,12 @@ export class Tunnel implements StreamSocket {
 
   /** Sends the mark, unless the proxy has it. */
   flush(): void {
-    const sent = this.#sent;
+    const sent = this.#sentMark;
     const { output, answered } = this.#progress;
-    const isKnown = sent?.output === output && sent.answered === answered &&
+    const proxyHasMark = sent?.output === output && sent.answered === answered &&
       sent.flags === this.#flags &&
       (this.#isPaused || sent.window - this.received >= WINDOW_BYTES / 2) && !this.#hasNewId;
-    if (!isKnown) this.#send(TO_PROXY.data);
+    if (!proxyHasMark) this.#send(TO_PROXY.data);
   }
 
   /** Ends the attempt immediately. The proxy resumes from the last mark that it has received. */
@@ -185,7 +185,7 @@ export class Tunnel implements StreamSocket {
   /** Ends the stream in any phase. */
   release(): void {
     if (this.#phase === "released") return;
-    this.#enter("released");
+    this.#enterPhase("released");
     this.#timer?.cancel();
     this.output.clear();
     this.#options.release();
@@ -255,12 +255,12 @@ export class Tunnel implements StreamSocket {
 
   #send(type: number, payload?: Buffer): void {
     if (this.isClosed) return;
-    if (!this.#isPaused) this.#window = this.received + WINDOW_BYTES;
+    if (!this.#isPaused) this.#windowEnd = this.received + WINDOW_BYTES;
     const { output, answered, kept, sinceMs, delivered } = this.#progress;
     const flags = this.#flags;
-    const window = this.#window;
+    const window = this.#windowEnd;
     assert(this.received <= window, "input stays within its window");
-    this.#sent = { flags, output, answered, window };
+    this.#sentMark = { flags, output, answered, window };
     const mark = [output, answered, kept, window, sinceMs, this.#options.server.seenPosition];
     if (delivered !== undefined) mark.push(delivered.position, delivered.ordinal);
     if (type === TO_PROXY.data && this.#hasNewId) {
@@ -271,7 +271,7 @@ export class Tunnel implements StreamSocket {
   }
 
   #linger(phase: "moving" | "closing"): void {
-    this.#enter(phase);
+    this.#enterPhase(phase);
     this.#timer = this.#options.clock.after(LEAVE_MS, () => {
       if (this.#phase === "closing") this.output.abort(TO_PROXY.close);
       this.release();
@@ -280,7 +280,7 @@ export class Tunnel implements StreamSocket {
 
   #leave(confirmed: number): void {
     if (this.#phase === "leaving") return;
-    this.#enter("leaving");
+    this.#enterPhase("leaving");
     this.output.clear();
     this.attempt.confirm(Math.min(confirmed, this.#progress.answered));
     void this.attempt.close(this.hello.id).then((isLogged) => {
@@ -292,7 +292,7 @@ export class Tunnel implements StreamSocket {
   /**
    * Like a socket, a tunnel emits `close` asynchronously, not during the command that causes it.
    */
-  #enter(phase: "moving" | "closing" | "leaving" | "released"): void {
+  #enterPhase(phase: "moving" | "closing" | "leaving" | "released"): void {
     assert(this.#phase !== "released", "a released stream is not used");
     const wasClosed = this.isClosed;
     this.#phase = phase;

@@ -15,10 +15,10 @@ const SUBSCRIBE: Readonly<Record<ChannelSpace, Bytes>> = {
 const SPACES = Object.keys(SUBSCRIBE) as readonly ChannelSpace[];
 
 /** Local commands that may change the state of a connection. */
-const CHANGES =
+const STATE_CHANGING_COMMANDS =
   /^(auth|hello|select|reset|readonly|readwrite|monitor|p?sync|[ps]?(un)?subscribe|client\|.*|script\|debug|tenant\|use|himport.*)$/;
 /** Commands whose results are meaningful only on this node. */
-const OF_NODE = /^(client\|id|ft\.aggregate)$/;
+const NODE_SPECIFIC_COMMANDS = /^(client\|id|ft\.aggregate)$/;
 
 /**
  * Describes the state of a proxy's client as the requests that restore it. The next node runs these
@@ -27,11 +27,11 @@ const OF_NODE = /^(client\|id|ft\.aggregate)$/;
 export class ConnectionState {
   readonly #session: Session;
   /** The requests of the login. */
-  #login: (readonly Bytes[])[] = [];
+  #loginRequests: (readonly Bytes[])[] = [];
   /** Whether the state has a part that no request restores. */
   #isPinned = false;
-  /** Whether the client has run a command of `OF_NODE`, so that it would notice a move. */
-  #knowsNode = false;
+  /** Whether the client has run a command of `NODE_SPECIFIC_COMMANDS`, so that it would notice a move. */
+  #usedNodeSpecificCommand = false;
   /** The name by which the client has called SCRIPT, which `rename-command` may have changed. */
   #scriptName: Bytes = "SCRIPT";
 
@@ -47,7 +47,7 @@ export class ConnectionState {
     const caches = redirects || (tracking !== undefined && protocol === 3);
     const isPinned = this.#isPinned || type === "slave" || fieldsets.size > 0 ||
       redirects;
-    const stays = this.#knowsNode || type !== "normal" || tracking !== undefined ||
+    const stays = this.#usedNodeSpecificCommand || type !== "normal" || tracking !== undefined ||
       monitor !== undefined;
     return (isPinned ? FLAG.pinned : 0) | (stays ? FLAG.stays : 0) | (caches ? FLAG.caches : 0) |
       (type === "pubsub" ? FLAG.subscribed : 0) | (replyMode === "on" ? 0 : FLAG.silent);
@@ -59,12 +59,12 @@ export class ConnectionState {
     if (transaction === undefined && (replyMode === "skip" || tracking?.isCaching)) return true;
     if (command?.path !== "local") return false;
     const { name } = command;
-    this.#knowsNode ||= OF_NODE.test(name);
-    if (transaction === undefined || name === "reset") return CHANGES.test(name);
+    this.#usedNodeSpecificCommand ||= NODE_SPECIFIC_COMMANDS.test(name);
+    if (transaction === undefined || name === "reset") return STATE_CHANGING_COMMANDS.test(name);
     this.#isPinned ||= name === "auth" || name === "hello" || name === "script|debug";
     return name === "exec" &&
       (tracking?.isCaching ||
-        transaction.commands.some(({ command }) => CHANGES.test(command.name)));
+        transaction.commands.some(({ command }) => STATE_CHANGING_COMMANDS.test(command.name)));
   }
 
   /** Returns the change for the proxy, after a state-changing command has ended. */
@@ -101,30 +101,36 @@ export class ConnectionState {
     const logsIn = name === "auth" || (name === "hello" && argv.length > 4);
     // Without a reply, it is unknown whether the login succeeded.
     this.#isPinned ||= logsIn && this.#session.replyMode !== "on";
-    if (logsIn) this.#login = [argv];
-    else if (name === "reset") this.#login = [];
-    else if (name === "tenant|use") this.#login.push(argv);
+    if (logsIn) this.#loginRequests = [argv];
+    else if (name === "reset") this.#loginRequests = [];
+    else if (name === "tenant|use") this.#loginRequests.push(argv);
   }
 
   /** The requests before the subscriptions. A later SELECT may have run already. */
   settings(dbNumber: number): Bytes {
     const session = this.#session;
     const { name, protocol, libName, libVersion, tracking, chosenLevels: levels } = session;
-    const requests = [...this.#login];
-    const client = (isSet: unknown, args: readonly Bytes[]) =>
+    const requests = [...this.#loginRequests];
+    const addClientCommandIf = (isSet: unknown, args: readonly Bytes[]) =>
       isSet && requests.push(["CLIENT", ...args]);
-    const isPlain = protocol === 2 && name === "" && requests[0]?.[0].toLowerCase() === "auth";
+    const isRestoredByAuth = protocol === 2 && name === "" &&
+      requests[0]?.[0].toLowerCase() === "auth";
     // Without a login, HELLO fails if a password is needed by now.
-    if (session.authenticated && !isPlain) requests.push(["HELLO", `${protocol}`, "SETNAME", name]);
+    if (session.authenticated && !isRestoredByAuth) {
+      requests.push(["HELLO", `${protocol}`, "SETNAME", name]);
+    }
     if (dbNumber !== 0) requests.push(["SELECT", `${dbNumber}`]);
     if (session.isReadOnly) requests.push(["READONLY"]);
     if (session.wantsDebugger) requests.push([this.#scriptName, "DEBUG", "YES"]);
-    client(libName, ["SETINFO", "LIB-NAME", libName]);
-    client(libVersion, ["SETINFO", "LIB-VER", libVersion]);
-    client(session.noEvict, ["NO-EVICT", "ON"]);
-    client(session.noTouch, ["NO-TOUCH", "ON"]);
-    client(levels.durability, ["DURABILITY", levels.durability ?? ""]);
-    client(levels.consistency, ["CONSISTENCY", ...levels.consistency?.split(" ") ?? []]);
+    addClientCommandIf(libName, ["SETINFO", "LIB-NAME", libName]);
+    addClientCommandIf(libVersion, ["SETINFO", "LIB-VER", libVersion]);
+    addClientCommandIf(session.noEvict, ["NO-EVICT", "ON"]);
+    addClientCommandIf(session.noTouch, ["NO-TOUCH", "ON"]);
+    addClientCommandIf(levels.durability, ["DURABILITY", levels.durability ?? ""]);
+    addClientCommandIf(levels.consistency, [
+      "CONSISTENCY",
+      ...levels.consistency?.split(" ") ?? [],
+    ]);
     if (tracking !== undefined) {
       const modes = (["bcast", "optin", "optout", "noloop"] as const).filter((mode) =>
         tracking[mode]

@@ -30,7 +30,7 @@ export class Input {
    * The client's place in the memory queue for arriving requests. Set from when a request or
    * transaction becomes large until it has started.
    */
-  #place: Holder | undefined;
+  #queueEntry: Holder | undefined;
 
   constructor(session: Session, server: Server, socket: StreamSocket, limits: Limits) {
     this.#session = session;
@@ -41,13 +41,13 @@ export class Input {
 
   /** The memory of this input, unless the memory queue counts it. */
   get ownBytes(): number {
-    return this.#place === undefined ? this.#bytes : 0;
+    return this.#queueEntry === undefined ? this.#bytes : 0;
   }
 
   /** Keeps a request that cannot begin yet. */
   hold(argv: readonly Bytes[]): void {
     this.held = argv;
-    if (this.#place === undefined && !this.#awaitsMemory) return;
+    if (this.#queueEntry === undefined && !this.#awaitsMemory) return;
     this.decoder.compact();
     this.#charge();
   }
@@ -59,11 +59,11 @@ export class Input {
   }
 
   leaveQueue(): void {
-    if (this.#place === undefined) return;
+    if (this.#queueEntry === undefined) return;
     const { arriving } = this.#server.budget;
-    arriving.release(this.#place);
+    arriving.release(this.#queueEntry);
     arriving.progressed();
-    this.#place = undefined;
+    this.#queueEntry = undefined;
     // The bytes now count towards the client's own memory again.
     this.#session.onActivity?.();
   }
@@ -74,13 +74,15 @@ export class Input {
     if (session.closed) return;
     // Leave the queue while the request waits for its own client, so that it blocks no other
     // client.
-    if (this.#place !== undefined && (session.outputBlocked || (session.blocked && this.held))) {
+    if (
+      this.#queueEntry !== undefined && (session.outputBlocked || (session.blocked && this.held))
+    ) {
       this.leaveQueue();
     }
-    const pause = this.decoder.expectedBytes > this.#freeBytes && !this.#mayRead();
-    if (pause === this.isPaused) return;
-    this.isPaused = pause;
-    if (pause) this.#socket.pause();
+    const shouldPause = this.decoder.expectedBytes > this.#unchargedBytesMax && !this.#mayRead();
+    if (shouldPause === this.isPaused) return;
+    this.isPaused = shouldPause;
+    if (shouldPause) this.#socket.pause();
     else this.#socket.resume();
   }
 
@@ -95,7 +97,7 @@ export class Input {
   }
 
   /** How much may be buffered without asking the memory budget. */
-  get #freeBytes(): number {
+  get #unchargedBytesMax(): number {
     const isArriving = this.isExhausted && this.#session.authenticated;
     if (isArriving) return QUEUED_INPUT_BYTES - this.#transactionBytes;
     return this.#awaitsMemory ? 0 : INPUT_HIGH_WATER_BYTES;
@@ -107,7 +109,7 @@ export class Input {
       !this.#session.blocked && this.#bytes >= QUEUED_BYTES_MIN;
   }
 
-  /** Whether to keep reading from a client whose buffered input exceeds `#freeBytes`. */
+  /** Whether to keep reading from a client whose buffered input exceeds `#unchargedBytesMax`. */
   #mayRead(): boolean {
     const session = this.#session;
     const { budget, admission } = this.#server;
@@ -121,20 +123,20 @@ export class Input {
   /** Charges the buffered bytes to the memory queue. Returns whether the buffer may grow. */
   #charge(): boolean {
     if (this.isClosing) return true;
-    this.#place ??= {
+    this.#queueEntry ??= {
       proceed: (hasSpace) => hasSpace ? this.throttle() : this.#evict(),
       movedBytes: () => this.held === undefined ? this.#session.traffic.bytesIn : undefined,
     };
     const { arriving } = this.#server.budget;
     const { readableLength } = this.#socket;
     const bytes = this.#bytes + (readableLength === 0 ? READ_AHEAD_BYTES : 0);
-    if (this.held !== undefined) return arriving.hold(this.#place, bytes);
+    if (this.held !== undefined) return arriving.hold(this.#queueEntry, bytes);
     // The next requests may arrive with the end of this one.
     const aheadBytes = this.#session.isProxied
       ? WINDOW_BYTES
-      : Number(readableLength !== undefined) * READ_AHEAD_BYTES;
+      : (readableLength === undefined ? 0 : READ_AHEAD_BYTES);
     const neededBytes = this.#transactionBytes + this.decoder.expectedBytes + aheadBytes;
-    return arriving.hold(this.#place, bytes, neededBytes);
+    return arriving.hold(this.#queueEntry, bytes, neededBytes);
   }
 
   #evict(): void {

@@ -45,7 +45,7 @@ export interface RespListenerOptions {
 }
 
 /** The connections of a listener. */
-interface Accepted {
+interface AcceptedConnections {
   readonly sessions: OpenConnections<RespSession>;
   /** The connections of proxies. Each client behind a proxy is also in `sessions`. */
   readonly proxies: Set<ProxyConnection>;
@@ -57,53 +57,57 @@ const IDLE_SWEEP_MS = 1000;
 export class RespListener {
   readonly host: string;
   readonly port: number;
-  readonly #net: ClientPort;
+  readonly #clientPort: ClientPort;
   readonly #sessions: OpenConnections<RespSession>;
   readonly #proxies: ReadonlySet<ProxyConnection>;
 
-  private constructor(net: ClientPort, host: string, { sessions, proxies }: Accepted) {
-    this.#net = net;
+  private constructor(
+    clientPort: ClientPort,
+    host: string,
+    { sessions, proxies }: AcceptedConnections,
+  ) {
+    this.#clientPort = clientPort;
     this.#sessions = sessions;
     this.#proxies = proxies;
     this.host = host;
-    this.port = net.port;
+    this.port = clientPort.port;
   }
 
   /** Starts listening. Rejects with a ListenError. */
   static async listen(
-    current: () => Server | undefined,
+    currentServer: () => Server | undefined,
     options: RespListenerOptions,
   ): Promise<RespListener> {
     const sessions = new OpenConnections<RespSession>(
       IDLE_SWEEP_MS,
       (session) => checkTimeouts(session, options.limits),
     );
-    const accepted: Accepted = { sessions, proxies: new Set() };
+    const accepted: AcceptedConnections = { sessions, proxies: new Set() };
     const { host, otherHosts, port, path, tls, logger } = options;
     const failed = (error: Error): void =>
       logger.error("RESP listener failed", { error: error.message });
-    const net = await openClientPort({ host, otherHosts, port, path, tls, logger, failed }, {
+    const clientPort = await openClientPort({ host, otherHosts, port, path, tls, logger, failed }, {
       limits: options.connections,
-      accept: (socket) => accept(current(), options, accepted, socket),
+      accept: (socket) => accept(currentServer(), options, accepted, socket),
       refusal() {
-        const server = current();
+        const server = currentServer();
         if (server !== undefined) server.metrics.connectionsRejected++;
         return `-${MAXCLIENTS_REACHED}\r\n`;
       },
     });
     openAccount(options.budget, accepted.proxies);
-    return new RespListener(net, host, accepted);
+    return new RespListener(clientPort, host, accepted);
   }
 
   /** New connections get this certificate. */
   renew(tls: TlsMaterial): void {
-    this.#net.renew?.(tls);
+    this.#clientPort.renew?.(tls);
   }
 
   /** Stops accepting connections. */
   stopAccepting(): void {
     this.#sessions.stop();
-    this.#net.close();
+    this.#clientPort.close();
   }
 
   /**
@@ -151,25 +155,25 @@ function checkTimeouts(session: RespSession, { idleTimeoutMs }: Limits): void {
 function accept(
   server: Server | undefined,
   options: RespListenerOptions,
-  { sessions, proxies }: Accepted,
+  { sessions, proxies }: AcceptedConnections,
   socket: StreamSocket,
 ): void {
   const { limits } = options;
   if (server === undefined) return refuse(socket, `-${NOT_STARTED.text}\r\n`);
   server.metrics.connectionsReceived++;
   if (options.path === undefined) socket.setKeepAlive(limits.keepAliveMs > 0, limits.keepAliveMs);
-  const about = sessionOptions(server, options, socket);
-  const session = new RespSession(server, socket, about, options);
-  const forget = register(server, sessions, session, socket);
+  const socketOptions = sessionOptions(server, options, socket);
+  const session = new RespSession(server, socket, socketOptions, options);
+  const unregister = register(server, sessions, session, socket);
   const acceptResp = (tunnel: Tunnel): void => {
-    const inner = new ProxiedSession(
+    const proxiedSession = new ProxiedSession(
       server,
       tunnel,
       { ...sessionOptions(server, options, tunnel), defaultConsistency: tunnel.hello.consistency },
       options,
     );
-    register(server, sessions, inner, tunnel);
-    tunnel.on("data", (chunk: Buffer) => inner.receive(chunk));
+    register(server, sessions, proxiedSession, tunnel);
+    tunnel.on("data", (chunk: Buffer) => proxiedSession.receive(chunk));
   };
   let proxy: ProxyConnection | undefined;
   socket.on("data", (chunk: Buffer) => {
@@ -180,12 +184,12 @@ function accept(
       return void socket.destroy();
     }
     if (!beginsWith(chunk, MAGIC)) return session.receive(chunk);
-    forget();
+    unregister();
     proxy = new ProxyConnection(socket, {
       proxies: options.proxies,
       server,
       clock: SYSTEM_CLOCK,
-      viewpoint: about,
+      viewpoint: socketOptions,
       limit: options.connections.served,
       defer: (run) => queueMicrotask(run),
       acceptResp,
@@ -226,7 +230,7 @@ export function register(
   session: RespSession,
   socket: StreamSocket,
 ): () => void {
-  const forget = (): void => {
+  const unregister = (): void => {
     session.gone();
     server.ended(session);
     server.access.disconnected(session);
@@ -239,6 +243,6 @@ export function register(
   socket.on("drain", () => session.drained());
   socket.on("end", () => session.endReceived());
   socket.on("error", () => session.close(/* now */ true));
-  socket.on("close", forget);
-  return forget;
+  socket.on("close", unregister);
+  return unregister;
 }

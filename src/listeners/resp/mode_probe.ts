@@ -8,27 +8,32 @@ const SENTINEL_LENGTH = "sentinel".length;
  * commands on several keys. Requests count even if an ACL denies them.
  */
 export class ModeProbe {
-  #seen: "nothing" | "sentinel" | "info" | "cluster" = "nothing";
+  #lastStep: "nothing" | "sentinel" | "info" | "cluster" = "nothing";
 
   /** Whether the latest request is the CLUSTER NODES of such a sequence. */
   get isComplete(): boolean {
-    return this.#seen === "cluster";
+    return this.#lastStep === "cluster";
   }
 
   /** Call it with each request of the connection. */
   see(argv: readonly Bytes[]): void {
-    const before = this.#seen;
-    if (before === "nothing" && argv[0].length !== SENTINEL_LENGTH) return;
-    this.#seen = "nothing";
-    if (is(argv[0], "sentinel") && is(argv[1], "masters")) this.#seen = "sentinel";
-    else if (is(argv[0], "info") && (before === "sentinel" || before === "info")) {
-      this.#seen = "info";
-    } else if (is(argv[0], "cluster") && is(argv[1], "nodes") && before === "info") {
-      this.#seen = "cluster";
+    const previousStep = this.#lastStep;
+    if (previousStep === "nothing" && argv[0].length !== SENTINEL_LENGTH) return;
+    this.#lastStep = "nothing";
+    if (isKeyword(argv[0], "sentinel") && isKeyword(argv[1], "masters")) {
+      this.#lastStep = "sentinel";
+    } else if (
+      isKeyword(argv[0], "info") && (previousStep === "sentinel" || previousStep === "info")
+    ) {
+      this.#lastStep = "info";
+    } else if (
+      isKeyword(argv[0], "cluster") && isKeyword(argv[1], "nodes") && previousStep === "info"
+    ) {
+      this.#lastStep = "cluster";
     }
   }
 }
 
-function is(argument: Bytes | undefined, name: string): boolean {
+function isKeyword(argument: Bytes | undefined, name: string): boolean {
   return argument?.length === name.length && argument.toLowerCase() === name;
 }

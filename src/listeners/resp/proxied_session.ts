@@ -18,7 +18,7 @@ import type { Tunnel } from "../proxied/tunnel.ts";
 const MEMORY_WRITES = "@memory-writes";
 
 /** A request that has begun, with the state of its connection after it. */
-interface Begun {
+interface BegunRequest {
   readonly end: number;
   readonly kept: number;
   readonly flags: number;
@@ -41,31 +41,31 @@ export class ProxiedSession extends RespSession {
   readonly #tunnel: Tunnel;
   readonly #state = new ConnectionState(this);
   /** The requests that have begun after the last mark, in order. */
-  readonly #begun: Begun[] = [];
+  readonly #begunRequests: BegunRequest[] = [];
   /** The last request that a mark covers. */
-  #answered: Begun;
+  #lastAnswered: BegunRequest;
   /** The input offset at which the last request that has begun ends. */
-  #end: number;
-  /** The input offset at which the open transaction starts; without one, equal to `#end`. */
-  #kept: number;
-  /** The running request that may change the state. Only `#joined` requests run concurrently. */
-  #changing:
+  #begunEndOffset: number;
+  /** The input offset at which the open transaction starts; without one, equal to `#begunEndOffset`. */
+  #keptOffset: number;
+  /** The running request that may change the state. Only `#joinedRequests` requests run concurrently. */
+  #changingRequest:
     | { readonly name: string; readonly argv: readonly Bytes[]; hasFailed: boolean }
     | undefined;
-  /** Subscription changes that share the wait of `#changing` for the other nodes. */
-  readonly #joined: { readonly name: string; readonly argv: readonly Bytes[] }[] = [];
-  #changes = 0;
+  /** Subscription changes that share the wait of `#changingRequest` for the other nodes. */
+  readonly #joinedRequests: { readonly name: string; readonly argv: readonly Bytes[] }[] = [];
+  #pipelinedChangeCount = 0;
   /** The `memoryTimeline` that was last sent to the proxy. */
   #sentTimeline: number | undefined;
   /** Whether the request that is starting may block. */
   #mayWait = false;
   /** Whether some of the requests in progress get no reply, so that replies cannot be counted. */
-  #hasSilent = false;
+  #hasSilentRequests = false;
   /** Whether a request waits to begin. */
-  #isHeld = false;
+  #hasHeldRequest = false;
   #mustClose = false;
   /** Set if the client was a subscriber when it moved here. */
-  #moved: MovedSubscriber | undefined;
+  #movedSubscriber: MovedSubscriber | undefined;
   /**
    * The place in the log of the first subscription on this node, unless the client moved here as a
    * subscriber.
@@ -81,8 +81,8 @@ export class ProxiedSession extends RespSession {
     this.#tunnel = tunnel;
     this.attempt = tunnel.attempt;
     this.#tunnel.attempt.isRestoring = true;
-    this.#end = this.#kept = start;
-    this.#answered = {
+    this.#begunEndOffset = this.#keptOffset = start;
+    this.#lastAnswered = {
       end: answered,
       kept,
       flags: flags & (FLAG.watches | FLAG.broken),
@@ -90,18 +90,18 @@ export class ProxiedSession extends RespSession {
       dbNumber: 0,
       changes: 0,
     };
-    this.#review();
+    this.#settleIfIdle();
     tunnel.onChange = () => server.answers.touch(this);
     tunnel.onFinish = (isComplete) => void this.#finishAfterMessages(isComplete);
     tunnel.onTakeOver = (delivered) => {
-      this.#moved?.takeOver(delivered);
+      this.#movedSubscriber?.takeOver(delivered);
       server.answers.touch(this);
     };
     tunnel.onEnding = () => {
       // If a stop times out while messages are awaited, close the client. A move would hide the
       // loss of those messages.
       this.#mustClose ||= this.#awaitsMessages;
-      this.#review();
+      this.#settleIfIdle();
       this.#mark();
       tunnel.movesAtEnd = !this.#mustClose && (this.isFinishing || !this.inputEnded);
     };
@@ -112,8 +112,8 @@ export class ProxiedSession extends RespSession {
   }
 
   protected override execute(argv: readonly Bytes[]): boolean {
-    this.#isHeld = true;
-    this.#review();
+    this.#hasHeldRequest = true;
+    this.#settleIfIdle();
     const { hello, attempt, received } = this.#tunnel;
     // Input that comes after a close is not counted.
     const end = hello.start + this.traffic.bytesIn - this.queryBufferBytes;
@@ -123,42 +123,43 @@ export class ProxiedSession extends RespSession {
     const isPipelined = affectsState && command?.path === "local" &&
       (command.ignoresEarlierCommands || command.runsInTurn) &&
       this.replyMode === "on" && !this.tracking?.isCaching && !this.#isRestoring;
-    const joins = !this.#isRestoring && command !== undefined &&
+    const joinsChange = !this.#isRestoring && command !== undefined &&
       this.mayJoin(command);
-    const changes = affectsState && !isPipelined && !joins;
-    const runsAlone = changes || this.#changing !== undefined || this.#isRestoring;
-    if (runsAlone && !joins && !this.idle) return false;
-    if (changes) {
+    const startsChange = affectsState && !isPipelined && !joinsChange;
+    const runsAlone = startsChange || this.#changingRequest !== undefined || this.#isRestoring;
+    if (runsAlone && !joinsChange && !this.idle) return false;
+    if (startsChange) {
       this.#mark();
       if (this.type !== "pubsub") this.#subscribedAt = endOfEntry(this.#server.seenPosition);
-      this.#changing = { name: command?.name ?? "", argv, hasFailed: false };
+      this.#changingRequest = { name: command?.name ?? "", argv, hasFailed: false };
     }
-    this.#hasSilent ||= this.replyMode !== "on";
+    this.#hasSilentRequests ||= this.replyMode !== "on";
     attempt.isFollowed = end !== received;
     this.#mayWait = end <= hello.sent && command?.path !== "local" &&
       command?.waiting?.mayWait(argv) === true;
+    const resumedArgv = hello.blocked?.end === end ? hello.blocked.argv : argv;
     const isTaken = end <= hello.kept
       ? this.#restoreTimeline(argv) || (command?.path === "local" && super.execute(argv))
-      : attempt.execute(this, hello.blocked?.end === end ? hello.blocked.argv : argv, end, true);
+      : attempt.execute(this, resumedArgv, end, /* takesNewNames */ true);
     if (!isTaken) {
-      if (changes) this.#changing = undefined;
+      if (startsChange) this.#changingRequest = undefined;
       return false;
     }
-    if (joins) this.#joined.push({ name: command.name, argv });
-    this.#isHeld = false;
-    this.#end = end;
-    if (this.transaction === undefined) this.#kept = end;
+    if (joinsChange) this.#joinedRequests.push({ name: command.name, argv });
+    this.#hasHeldRequest = false;
+    this.#begunEndOffset = end;
+    if (this.transaction === undefined) this.#keptOffset = end;
     const flags = (this.mayWatch ? FLAG.watches : 0) |
       (this.transaction?.isBroken ? FLAG.broken : 0);
     if (!this.#isRestoring) {
-      if (isPipelined) this.#changes++;
-      this.#begun.push({
+      if (isPipelined) this.#pipelinedChangeCount++;
+      this.#begunRequests.push({
         end,
-        kept: this.#kept,
+        kept: this.#keptOffset,
         flags,
         sentMs: attempt.sentMs,
         dbNumber: this.dbNumber,
-        changes: this.#changes,
+        changes: this.#pipelinedChangeCount,
       });
     }
     return true;
@@ -167,31 +168,31 @@ export class ProxiedSession extends RespSession {
   override deliver(reply: Reply, onNoSpace?: OnNoSpace): boolean {
     // Queue workers recover from a closed connection, but not from an unknown error.
     if (reply === NOT_KEPT && this.#mayWait) this.close(/* now */ true);
-    if (reply instanceof ErrorReply && this.#changing !== undefined) {
-      this.#changing.hasFailed = true;
+    if (reply instanceof ErrorReply && this.#changingRequest !== undefined) {
+      this.#changingRequest.hasFailed = true;
       // An error during a restore means that the client's password or permissions have changed.
       // SCRIPT DEBUG is exempt, because it takes effect despite its error.
-      if (this.#isRestoring && this.#changing.name !== "script|debug") {
+      if (this.#isRestoring && this.#changingRequest.name !== "script|debug") {
         this.close(/* now */ true);
       }
     }
     if (this.#isRestoring) return true;
-    if (this.#moved === undefined || !(reply instanceof PushReply)) {
+    if (this.#movedSubscriber === undefined || !(reply instanceof PushReply)) {
       return super.deliver(reply, onNoSpace);
     }
-    this.#moved.receive(reply);
+    this.#movedSubscriber.receive(reply);
     return true;
   }
 
   override flush(): void {
-    this.#review();
+    this.#settleIfIdle();
     this.#mark();
     super.flush();
     this.#tunnel.flush();
   }
 
   override blockedAs(argv: readonly Bytes[]): void {
-    this.#tunnel.mark(this.#tunnel.progress, { blocked: { end: this.#end, argv } });
+    this.#tunnel.mark(this.#tunnel.progress, { blocked: { end: this.#begunEndOffset, argv } });
   }
 
   override close(now = false): void {
@@ -218,7 +219,7 @@ export class ProxiedSession extends RespSession {
     const { attempt, hello: { delivered, position, hasGap, overlaps } } = this.#tunnel;
     // Without a place from the former node, continue after the client's last output.
     const start = delivered ?? endOfEntry(position || this.#server.seenPosition);
-    const moved = this.#moved = new MovedSubscriber(start, {
+    const moved = this.#movedSubscriber = new MovedSubscriber(start, {
       receive: (message) => super.deliver(message),
       missed: () => this.missedMessages(),
     });
@@ -234,13 +235,14 @@ export class ProxiedSession extends RespSession {
    * The place in the log up to which the output has all messages; undefined unless the client is a
    * subscriber.
    */
-  #delivered(): LogPlace | undefined {
+  #deliveredPlace(): LogPlace | undefined {
     if (this.type !== "pubsub") return undefined;
     const { delivered } = this.subscription!;
-    if (this.#moved !== undefined) return this.#moved.deliveredWith(delivered);
+    if (this.#movedSubscriber !== undefined) return this.#movedSubscriber.deliveredWith(delivered);
     return laterOf(delivered, this.#subscribedAt);
   }
 
+  /** Runs the pseudo-request MEMORY_WRITES. Returns false for any other request. */
   #restoreTimeline([name, timeline]: readonly Bytes[]): boolean {
     if (name !== MEMORY_WRITES) return false;
     this.#sentTimeline = this.#tunnel.attempt.memoryTimeline = Number(timeline);
@@ -254,12 +256,12 @@ export class ProxiedSession extends RespSession {
     return { ...change, before: change.before + encodeRequest([MEMORY_WRITES, `${timeline}`]) };
   }
 
-  /** Adds the changes of `#joined`. A complete subscription list among them is already current. */
-  #withJoined(first: StateChange): StateChange {
-    if (this.#joined.length === 0) return first;
+  /** Adds the changes of `#joinedRequests`. A complete subscription list among them is already current. */
+  #withJoinedChanges(first: StateChange): StateChange {
+    if (this.#joinedRequests.length === 0) return first;
     const subscriptions = [first.subscriptions ?? []];
-    for (const { name, argv } of this.#joined.splice(0)) {
-      const change = this.#state.changed(name, argv, false);
+    for (const { name, argv } of this.#joinedRequests.splice(0)) {
+      const change = this.#state.changed(name, argv, /* hasFailed */ false);
       if (change.isComplete) return change;
       subscriptions.push(change.subscriptions ?? []);
     }
@@ -267,22 +269,22 @@ export class ProxiedSession extends RespSession {
   }
 
   /**
-   * Once no request is running: reports the state change of `#changing` to the proxy, and ends the
+   * Once no request is running: reports the state change of `#changingRequest` to the proxy, and ends the
    * restore if all replayed requests have run.
    */
-  #review(): void {
+  #settleIfIdle(): void {
     if (!this.idle) return;
-    this.#hasSilent = false;
-    if (this.#changing !== undefined) {
-      const { name, argv, hasFailed } = this.#changing;
-      this.#changing = undefined;
+    this.#hasSilentRequests = false;
+    if (this.#changingRequest !== undefined) {
+      const { name, argv, hasFailed } = this.#changingRequest;
+      this.#changingRequest = undefined;
       this.#state.noteEnded(name, argv, hasFailed);
       if (!this.#isRestoring) {
-        this.#mark(this.#withJoined(this.#state.changed(name, argv, hasFailed)));
+        this.#mark(this.#withJoinedChanges(this.#state.changed(name, argv, hasFailed)));
       }
     }
     const { answered, flags } = this.#tunnel.hello;
-    if (!this.#isRestoring || this.#end < answered) return;
+    if (!this.#isRestoring || this.#begunEndOffset < answered) return;
     this.#tunnel.attempt.isRestoring = false;
     if (flags & FLAG.broken && this.transaction !== undefined) this.transaction.isBroken = true;
     if (flags & FLAG.watches) {
@@ -295,32 +297,32 @@ export class ProxiedSession extends RespSession {
 
   /** Sets a mark after the last answered request. `change`: the state change up to that mark. */
   #mark(change?: StateChange): void {
-    if (this.#isRestoring || this.#hasSilent) return;
+    if (this.#isRestoring || this.#hasSilentRequests) return;
     const { attempt, hello, received } = this.#tunnel;
-    const count = this.#begun.length - this.unanswered;
+    const count = this.#begunRequests.length - this.unanswered;
     if (count > 0) {
-      const { changes } = this.#answered;
-      this.#answered = this.#begun.splice(0, count)[count - 1];
-      if (changes !== this.#answered.changes || this.#sentTimeline !== attempt.memoryTimeline) {
-        change ??= { before: this.#state.settings(this.#answered.dbNumber) };
+      const { changes } = this.#lastAnswered;
+      this.#lastAnswered = this.#begunRequests.splice(0, count)[count - 1];
+      if (changes !== this.#lastAnswered.changes || this.#sentTimeline !== attempt.memoryTimeline) {
+        change ??= { before: this.#state.settings(this.#lastAnswered.dbNumber) };
       }
     }
-    const { end: answered, kept, flags } = this.#answered;
+    const { end: answered, kept, flags } = this.#lastAnswered;
     // While resent input is unanswered, a reply kept from an earlier attempt may still follow.
     const isRepeating = answered < hello.sent && this.blocked === undefined;
-    const isIncomplete = this.idle && !this.#isHeld && received >= hello.sent;
+    const isIncomplete = this.idle && !this.#hasHeldRequest && received >= hello.sent;
     const waits = this.blocked !== undefined || isIncomplete;
-    const sentMs = this.pendingLog > 0 ? this.#begun[0]?.sentMs ?? 0 : attempt.sentMs;
+    const sentMs = this.pendingLog > 0 ? this.#begunRequests[0]?.sentMs ?? 0 : attempt.sentMs;
     const sinceMs = isRepeating ? 0 : sentMs;
-    const ofStale = FLAG.stale | (attempt.awaitsFence ? FLAG.needsMajority : 0);
+    const staleFlags = FLAG.stale | (attempt.awaitsFence ? FLAG.needsMajority : 0);
     this.#tunnel.mark({
       flags: flags | this.#state.flags | (waits ? FLAG.waits : 0) |
-        (this.#mustClose ? FLAG.pinned : 0) | (isStale(this.consistency) ? ofStale : 0),
+        (this.#mustClose ? FLAG.pinned : 0) | (isStale(this.consistency) ? staleFlags : 0),
       output: this.outputBytes,
       answered,
       kept,
       sinceMs,
-      delivered: this.#delivered(),
+      delivered: this.#deliveredPlace(),
     }, change && this.#withTimeline(change));
   }
 }

@@ -65,9 +65,9 @@ export interface ListenerOptions {
 /**
  * A RESP client: decodes its requests, runs them in order, and writes the replies.
  *
- * Short replies collect in `#turn` until the event loop iteration ends. Long replies, shared
+ * Short replies collect in `#turnOutput` until the event loop iteration ends. Long replies, shared
  * Pub/Sub messages and all output behind them wait in `#queue`, which writes as fast as the client
- * reads. `#turn` is always emptied before anything else is queued, so the output stays in order. No
+ * reads. `#turnOutput` is always emptied before anything else is queued, so the output stays in order. No
  * further request runs while `outputBlocked` is true.
  */
 export class RespSession extends Session implements ClientConnection, MessageReader {
@@ -77,8 +77,8 @@ export class RespSession extends Session implements ClientConnection, MessageRea
   readonly #limits: Limits;
   readonly #logger: Logger | undefined;
   readonly #input: Input;
-  readonly #probe = new ModeProbe();
-  readonly #turn = new TurnOutput();
+  readonly #modeProbe = new ModeProbe();
+  readonly #turnOutput = new TurnOutput();
   /** Long output and everything that follows it. */
   readonly #queue: OutputQueue;
   #protocolError: string | undefined;
@@ -89,7 +89,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
   #isAborted = false;
   /** Since when the unread output has exceeded the soft limit; Infinity: it does not exceed it. */
   #overSoftSinceMs = Infinity;
-  readonly #stall = new StallTimer();
+  readonly #stallTimer = new StallTimer();
   /**
    * Tracks the replies with popped elements, which the cluster holds until they are delivered.
    * Undefined until the first such pop.
@@ -123,7 +123,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
   }
 
   get isProbingMode(): boolean {
-    return this.#probe.isComplete;
+    return this.#modeProbe.isComplete;
   }
 
   get queryBufferBytes(): number {
@@ -131,7 +131,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
   }
 
   get outputBufferBytes(): number {
-    return this.#turn.bytes + this.#queue.bytes + this.#socket.writableLength;
+    return this.#turnOutput.bytes + this.#queue.bytes + this.#socket.writableLength;
   }
 
   override get ownBufferBytes(): number {
@@ -182,13 +182,15 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     if (wasBlocked && !this.outputBlocked) this.#server.resumeReads(this);
     this.#runRequests();
     if (input.isExhausted) freeMemory(chunk);
-    if (input.isExhausted && !input.decoder.isBetweenRequests) this.#arrives(beforeBytes);
+    if (input.isExhausted && !input.decoder.isBetweenRequests) {
+      this.#reportIncompleteRequest(beforeBytes);
+    }
     // A client that is still sending its request is not idle.
     this.lastActiveMs = this.#server.answers.nowMs;
   }
 
   /** Reports the progress of an incomplete request, which counts with its transaction. */
-  #arrives(beforeBytes: number): void {
+  #reportIncompleteRequest(beforeBytes: number): void {
     const { decoder: { incomplete, heldBytes } } = this.#input;
     const { commands = [], memoryBytes = 0 } = this.transaction ?? {};
     this.#server.admission.reservations.arrives({
@@ -241,7 +243,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
   #dropOutput(): void {
     this.#pops?.closed(this.traffic.bytesOut - this.#queue.bytes);
     this.#pops = undefined;
-    this.#turn.clear();
+    this.#turnOutput.clear();
     this.#queue.clear();
     this.#server.budget.messages.readers.delete(this);
   }
@@ -250,16 +252,16 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     if (this.closed || this.#isAborted) return true;
     const isMessage = reply instanceof PushReply ||
       (this.monitor !== undefined && reply instanceof Status);
-    if (isMessage && this.#share(reply)) return true;
+    if (isMessage && this.#queueSharedMessage(reply)) return true;
     // Near the memory limit, a reply of medium size is treated as a long one, which is charged to
-    // the memory budget immediately. In `#turn` it would stay uncounted until the iteration ends.
-    const isCounted = onNoSpace !== undefined && this.#server.budget.isShort &&
+    // the memory budget immediately. In `#turnOutput` it would stay uncounted until the iteration ends.
+    const mustChargeNow = onNoSpace !== undefined && this.#server.budget.isShort &&
       memoryBytes(reply) > LONG_OUTPUT_BYTES;
-    if (isCounted || !this.#turn.add(reply, this.protocol)) {
+    if (mustChargeNow || !this.#turnOutput.add(reply, this.protocol)) {
       return this.#deliverLong(reply, onNoSpace);
     }
     this.#pops?.queued(this.outputBytes);
-    if (this.#turn.bytes > OUTPUT_CHUNK_BYTES) this.#send();
+    if (this.#turnOutput.bytes > OUTPUT_CHUNK_BYTES) this.#sendTurnOutput();
     return true;
   }
 
@@ -267,17 +269,21 @@ export class RespSession extends Session implements ClientConnection, MessageRea
    * Queues a message as one copy that all subscribers share. Returns false if the connection has so
    * little output that it can have its own copy.
    */
-  #share(push: Message): boolean {
+  #queueSharedMessage(push: Message): boolean {
     const size = messageBytes(push, OUTPUT_CHUNK_BYTES / 2);
     const { budget, sessions, metrics } = this.#server;
-    const copiedBytes = Math.max(COPIED_BYTES_MIN, budget.plan.limits.messages / 2 / sessions.size);
+    const copiedBytesMax = Math.max(
+      COPIED_BYTES_MIN,
+      budget.plan.limits.messages / 2 / sessions.size,
+    );
     const isShort = size < OUTPUT_CHUNK_BYTES / 2;
-    const hasLittleOutput = this.#queue.bytes === 0 && this.outputBufferBytes + size <= copiedBytes;
+    const hasLittleOutput = this.#queue.bytes === 0 &&
+      this.outputBufferBytes + size <= copiedBytesMax;
     if (isShort && hasLittleOutput) return false;
-    this.#send();
+    this.#sendTurnOutput();
     if (this.#isAborted) return true;
     if (this.messageBytes === 0) budget.messages.readers.add(this);
-    this.#queue.messageSliceBytes = Math.floor(copiedBytes);
+    this.#queue.messageSliceBytes = Math.floor(copiedBytesMax);
     let bytes = 0;
     let allocatedBytes = 0;
     for (const part of messageParts(push, this.protocol)) {
@@ -304,7 +310,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
       this.#pops?.replyLost();
       return this.deliver(refusal);
     }
-    this.#send();
+    this.#sendTurnOutput();
     if (this.#isAborted) return true;
     const bytes = encodedBytes(reply, this.protocol);
     metrics.bytesOut += bytes;
@@ -320,13 +326,13 @@ export class RespSession extends Session implements ClientConnection, MessageRea
   }
 
   override sendBytes(bytes: Bytes): void {
-    this.#turn.addText(bytes);
+    this.#turnOutput.addText(bytes);
     this.#server.answers.touch(this);
-    if (this.#turn.bytes > OUTPUT_CHUNK_BYTES) this.#send();
+    if (this.#turnOutput.bytes > OUTPUT_CHUNK_BYTES) this.#sendTurnOutput();
   }
 
   override flush(): void {
-    this.#send();
+    this.#sendTurnOutput();
     if (this.#queue.messageBytes > 0) this.#queue.writeMessages();
     if (this.#input.isPaused) this.#input.throttle();
     this.#endIfDone();
@@ -377,7 +383,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
 
   /** The size of all output so far, sent or not. */
   protected get outputBytes(): number {
-    return this.traffic.bytesOut + this.#turn.bytes;
+    return this.traffic.bytesOut + this.#turnOutput.bytes;
   }
 
   /** Runs requests until one must wait or no complete one is left. */
@@ -388,7 +394,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     while (!input.isClosing && !this.outputBlocked) {
       // The limits for the next request depend on an AUTH that is in progress.
       if (!this.authenticated && this.localRunning) break;
-      const argv = input.held ?? this.#next();
+      const argv = input.held ?? this.#decodeNext();
       if (argv === undefined) break;
       if (isHttp(argv[0])) return this.close(/* now */ true);
       input.held = undefined;
@@ -420,7 +426,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     const isLastInput = this.inputEnded || this.isFinishing;
     input.isClosing ||= isLastInput && input.isExhausted && this.#protocolError === undefined;
     if (!input.isClosing) return;
-    this.#send();
+    this.#sendTurnOutput();
     if (this.#queue.bytes > 0) return;
     this.#socket.end();
     this.#isEnded = true;
@@ -435,12 +441,12 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     if (this.#discardedBytes > DISCARDED_BYTES_MAX) this.#socket.destroy();
   }
 
-  #next(): readonly Bytes[] | undefined {
+  #decodeNext(): readonly Bytes[] | undefined {
     if (this.#protocolError !== undefined) return undefined;
     try {
       const argv = this.#input.decoder.next();
       this.#input.isExhausted = argv === undefined;
-      if (argv !== undefined) this.#probe.see(argv);
+      if (argv !== undefined) this.#modeProbe.see(argv);
       return argv;
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error;
@@ -454,10 +460,10 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     }
   }
 
-  #send(): void {
-    if (this.#turn.bytes === 0 || this.closed) return;
+  #sendTurnOutput(): void {
+    if (this.#turnOutput.bytes === 0 || this.closed) return;
     if (this.outputBufferBytes > this.#hardOutputBytes) return this.#closeForUnreadOutput();
-    const { bytes } = this.#turn;
+    const { bytes } = this.#turnOutput;
     const { metrics } = this.#server;
     metrics.bytesOut += bytes;
     this.traffic.bytesOut += bytes;
@@ -465,8 +471,8 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     if (this.type === "slave") metrics.replicaBytesOut += bytes;
     const isBehind = this.#queue.bytes > 0 || this.#socket.writableLength > OUTPUT_HIGH_WATER_BYTES;
     if (isBehind || bytes > 2 * OUTPUT_CHUNK_BYTES) {
-      this.#queue.pushAll(this.#turn.take());
-    } else this.#turn.writeTo(this.#socket);
+      this.#queue.pushAll(this.#turnOutput.take());
+    } else this.#turnOutput.writeTo(this.#socket);
     this.#checkOutput(bytes);
   }
 
@@ -479,8 +485,8 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     const limitBytes = this.authenticated ? OUTPUT_LIMIT_BYTES : UNAUTHENTICATED_OUTPUT_BYTES;
     const bytes = this.outputBufferBytes;
     this.#server.metrics.recentOutputBytes.add(bytes);
-    const besideReplies = bytes - this.#queue.replyBytes;
-    if (besideReplies > limitBytes || bytes > this.#hardOutputBytes) this.#closeForUnreadOutput();
+    const nonReplyBytes = bytes - this.#queue.replyBytes;
+    if (nonReplyBytes > limitBytes || bytes > this.#hardOutputBytes) this.#closeForUnreadOutput();
     else this.#server.clientMemory.grew(addedBytes);
   }
 
@@ -509,9 +515,12 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     const isStuck = this.#input.isPaused && this.outputBlocked;
     const hindersOthers = this.#queue.replyBytes > 0 && (unread.areMany || budget.isShort);
     const sentBytes = this.outputBytes - this.outputBufferBytes;
-    const stalledMs = this.#stall.read(isStuck || hindersOthers ? sentBytes : undefined, nowMs);
+    const stalledMs = this.#stallTimer.read(
+      isStuck || hindersOthers ? sentBytes : undefined,
+      nowMs,
+    );
     if (stalledMs < STALL.closeMs) return;
-    this.#stall.read(undefined, nowMs);
+    this.#stallTimer.read(undefined, nowMs);
     if (isStuck) this.#endPipeline();
     else this.#closeForUnreadOutput();
   }
@@ -557,7 +566,10 @@ function isHttp(name: Bytes): boolean {
 }
 
 const EMPTY_BULK = "$0\r\n\r\n";
-const ENCODED = { 2: new WeakMap<PushReply, Bytes[]>(), 3: new WeakMap<PushReply, Bytes[]>() };
+const ENCODED_PUSHES = {
+  2: new WeakMap<PushReply, Bytes[]>(),
+  3: new WeakMap<PushReply, Bytes[]>(),
+};
 
 /** Output that many clients may receive identically: a push, or a line of MONITOR. */
 type Message = PushReply | Status;
@@ -573,15 +585,15 @@ function messageBytes(message: Message, bytesMax: number): number {
 /** Encodes a message once for all subscribers. A long payload, its last item, is not copied. */
 function messageParts(push: Message, protocol: Protocol): readonly Bytes[] {
   if (push instanceof Status) return ["+", push.text, "\r\n"];
-  let parts = ENCODED[protocol].get(push);
+  let parts = ENCODED_PUSHES[protocol].get(push);
   if (parts === undefined) {
-    parts = encode(push, protocol);
-    ENCODED[protocol].set(push, parts);
+    parts = encodePushParts(push, protocol);
+    ENCODED_PUSHES[protocol].set(push, parts);
   }
   return parts;
 }
 
-function encode(push: PushReply, protocol: Protocol): Bytes[] {
+function encodePushParts(push: PushReply, protocol: Protocol): Bytes[] {
   const payload = push.items.at(-1);
   if (typeof payload !== "string" || payload.length < APART_BYTES_MIN) {
     return [encodeReply(push, protocol)];

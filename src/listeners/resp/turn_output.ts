@@ -39,12 +39,12 @@ export class TurnOutput {
     const isLong = typeof reply === "string"
       ? reply.length >= LONG_OUTPUT_BYTES
       : reply instanceof MeasuredReply;
-    if (isLong) return this.#addLater(reply, protocol);
+    if (isLong) return this.#addUnencoded(reply, protocol);
     const { memory, used } = shared;
     const endMax = Math.min(SHARED_BYTES, used + OUTPUT_CHUNK_BYTES);
     const end = writeReply(memory, used, endMax, reply, protocol);
-    if (end === NO_SPACE) return endMax === SHARED_BYTES && this.#addLater(reply, protocol);
-    if (this.#end !== used) this.#setAside();
+    if (end === NO_SPACE) return endMax === SHARED_BYTES && this.#addUnencoded(reply, protocol);
+    if (this.#end !== used) this.#copyOutOfShared();
     if (this.#end === 0) {
       this.#start = used;
       shared.holders++;
@@ -55,7 +55,7 @@ export class TurnOutput {
   }
 
   /** Queues a reply that is encoded only when it is written. Returns false if it is too long. */
-  #addLater(reply: Reply, protocol: Protocol): boolean {
+  #addUnencoded(reply: Reply, protocol: Protocol): boolean {
     const bytes = encodedBytes(reply, protocol, OUTPUT_CHUNK_BYTES);
     if (bytes > OUTPUT_CHUNK_BYTES) return false;
     this.#addPart({ reply, protocol }, bytes);
@@ -68,7 +68,7 @@ export class TurnOutput {
   }
 
   #addPart(part: OutputPart, bytes: number): void {
-    this.#setAside();
+    this.#copyOutOfShared();
     this.#parts ??= [];
     this.#parts.push(part);
     this.bytes += bytes;
@@ -89,28 +89,28 @@ export class TurnOutput {
   }
 
   #takeParts(): readonly OutputPart[] {
-    this.#setAside();
+    this.#copyOutOfShared();
     const parts = this.#parts ?? [];
     this.clear();
     return parts;
   }
 
   clear(): void {
-    this.#release();
+    this.#releaseRange();
     this.#parts = undefined;
     this.bytes = 0;
     if (shared.holders === 0) shared.used = 0;
   }
 
   /** Moves this client's bytes out of the shared buffer into a string. */
-  #setAside(): void {
+  #copyOutOfShared(): void {
     if (this.#end === 0) return;
     this.#parts ??= [];
     this.#parts.push(sliceBytes(shared.memory, this.#start, this.#end));
-    this.#release();
+    this.#releaseRange();
   }
 
-  #release(): void {
+  #releaseRange(): void {
     if (this.#end !== 0) shared.holders--;
     this.#start = this.#end = 0;
   }

@@ -55,30 +55,30 @@ export class IncomingBody implements RequestBody {
   readonly whole = undefined;
   readonly abandoned: Promise<void>;
   readonly abandon: () => void;
-  readonly #onAsked: () => void;
-  readonly #chunks: ChunkedDecoder | undefined;
+  readonly #onRead: () => void;
+  readonly #decoder: ChunkedDecoder | undefined;
   #missingBytes: number;
   #receiver: BodyReceiver | undefined;
   /** Whether a handler reads the body now. */
   isAsked = false;
 
-  /** `onAsked` is called when a handler starts reading the body. */
-  constructor(length: BodyLength, onAsked: () => void) {
+  /** `onRead` is called when a handler starts reading the body. */
+  constructor(length: BodyLength, onRead: () => void) {
     this.length = length;
     ({ promise: this.abandoned, resolve: this.abandon } = Promise.withResolvers<void>());
-    this.#onAsked = onAsked;
-    this.#chunks = length === "chunked" ? new ChunkedDecoder() : undefined;
+    this.#onRead = onRead;
+    this.#decoder = length === "chunked" ? new ChunkedDecoder() : undefined;
     this.#missingBytes = length === "chunked" ? 0 : length;
   }
 
   get isComplete(): boolean {
-    return this.#chunks === undefined ? this.#missingBytes === 0 : this.#chunks.isComplete;
+    return this.#decoder === undefined ? this.#missingBytes === 0 : this.#decoder.isComplete;
   }
 
   receive(receiver: BodyReceiver): void {
     this.#receiver = receiver;
     this.isAsked = true;
-    this.#onAsked();
+    this.#onRead();
   }
 
   pause(): void {
@@ -90,7 +90,9 @@ export class IncomingBody implements RequestBody {
    */
   push(bytes: Buffer): number {
     const receiver = this.#receiver!;
-    if (this.#chunks !== undefined) return this.#chunks.push(bytes, (part) => receiver.take(part));
+    if (this.#decoder !== undefined) {
+      return this.#decoder.push(bytes, (part) => receiver.take(part));
+    }
     const chunk = bytes.subarray(0, this.#missingBytes);
     const used = chunk.length;
     this.#missingBytes -= used;
@@ -115,12 +117,12 @@ class ChunkedDecoder {
   /** The received part of an incomplete line. */
   #line: Bytes = "";
   /** The missing bytes of the current chunk. */
-  #missing = 0;
-  #next: "length" | "data" | "data's end" | "trailer" | "nothing" = "length";
+  #missingBytes = 0;
+  #expected: "length" | "data" | "data's end" | "trailer" | "nothing" = "length";
   #trailerBytes = 0;
 
   get isComplete(): boolean {
-    return this.#next === "nothing";
+    return this.#expected === "nothing";
   }
 
   /**
@@ -129,12 +131,12 @@ class ChunkedDecoder {
    */
   push(bytes: Buffer, take: (chunk: Buffer) => void): number {
     let at = 0;
-    while (at < bytes.length && this.#next !== "nothing") {
-      if (this.#next === "data") {
-        const chunk = bytes.subarray(at, at + this.#missing);
-        this.#missing -= chunk.length;
+    while (at < bytes.length && this.#expected !== "nothing") {
+      if (this.#expected === "data") {
+        const chunk = bytes.subarray(at, at + this.#missingBytes);
+        this.#missingBytes -= chunk.length;
         at += chunk.length;
-        if (this.#missing === 0) this.#next = "data's end";
+        if (this.#missingBytes === 0) this.#expected = "data's end";
         take(chunk);
         continue;
       }
@@ -153,18 +155,18 @@ class ChunkedDecoder {
   }
 
   #endLine(line: Bytes): void {
-    if (this.#next === "length") {
+    if (this.#expected === "length") {
       const digits = /^([0-9a-fA-F]{1,12})(?:[ \t]*;.*)?$/.exec(line)?.[1];
       if (digits === undefined) throw new HttpSyntaxError("a chunk without its length");
-      this.#missing = parseInt(digits, 16);
-      this.#next = this.#missing === 0 ? "trailer" : "data";
-    } else if (this.#next === "data's end") {
+      this.#missingBytes = parseInt(digits, 16);
+      this.#expected = this.#missingBytes === 0 ? "trailer" : "data";
+    } else if (this.#expected === "data's end") {
       if (line !== "") throw new HttpSyntaxError("a chunk longer than it says");
-      this.#next = "length";
+      this.#expected = "length";
     } else {
       this.#trailerBytes += line.length;
       if (this.#trailerBytes > TRAILER_BYTES_MAX) throw new HttpSyntaxError("long trailers");
-      if (line === "") this.#next = "nothing";
+      if (line === "") this.#expected = "nothing";
     }
   }
 }

@@ -52,9 +52,11 @@ export function parseHeaders(block: Bytes): RequestHeaders {
       throw new HttpSyntaxError(`a malformed header: ${JSON.stringify(block.slice(at, end))}`);
     }
     const value = block.slice(colon + 1, end).replace(SPACE_AROUND, "");
-    const former = values.get(name);
-    if (former !== undefined && name === "host") throw new HttpSyntaxError("two headers Host");
-    values.set(name, former === undefined ? value : `${former}, ${value}`);
+    const earlierValue = values.get(name);
+    if (earlierValue !== undefined && name === "host") {
+      throw new HttpSyntaxError("two headers Host");
+    }
+    values.set(name, earlierValue === undefined ? value : `${earlierValue}, ${value}`);
     at = end + 2;
   }
   return new RequestHeaders(values);

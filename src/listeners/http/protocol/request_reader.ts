@@ -5,8 +5,8 @@ import { HTTP_HEAD_BYTES_MAX, HTTP_SKIPPED_BYTES_MAX } from "../../../constants.
 import { HeldBody, type HttpRequest, IncomingBody, type RequestBody } from "./request_body.ts";
 import { HttpSyntaxError, parseHeaders, type RequestHeaders } from "./request_headers.ts";
 
-const NOTHING = Buffer.alloc(0);
-const NO_BODY = new HeldBody(NOTHING);
+const EMPTY_BUFFER = Buffer.alloc(0);
+const NO_BODY = new HeldBody(EMPTY_BUFFER);
 const HEAD_END = toBuffer("\r\n\r\n");
 const CR = 13;
 const LF = 10;
@@ -19,29 +19,29 @@ export type IncomingRequest = RequestHead & HttpRequest;
  * only as much as the connection's flow control admits.
  */
 export class RequestReader {
-  readonly #heads = new HeadParser();
-  readonly #onAsked: (isAwaited: boolean) => void;
+  readonly #headParser = new HeadParser();
+  readonly #onBodyRead: (awaitsContinue: boolean) => void;
   /** Received bytes that have not been used yet. */
-  #input: Buffer = NOTHING;
+  #input: Buffer = EMPTY_BUFFER;
   /** The body of the last request, while it is incomplete. */
   #body: IncomingBody | undefined;
   /** Whether the client waits for `100 Continue` before it sends that body. */
-  #isAwaited = false;
+  #awaitsContinue = false;
   /** Received chunks that follow `#input`, and are not joined to it yet. */
-  readonly #ahead = new InputChunks();
+  readonly #laterChunks = new InputChunks();
   #isEnded = false;
   #failure: HttpSyntaxError | undefined;
 
   /**
-   * `onAsked` is called when a handler reads a body. `isAwaited`: the client waits for `100
+   * `onBodyRead` is called when a handler reads a body. `isAwaited`: the client waits for `100
    * Continue`.
    */
-  constructor(onAsked: (isAwaited: boolean) => void) {
-    this.#onAsked = onAsked;
+  constructor(onBodyRead: (awaitsContinue: boolean) => void) {
+    this.#onBodyRead = onBodyRead;
   }
 
   get heldBytes(): number {
-    return this.#input.length + this.#ahead.bytes;
+    return this.#input.length + this.#laterChunks.bytes;
   }
 
   /** Whether a part of the last request's body is not read yet. */
@@ -56,8 +56,8 @@ export class RequestReader {
 
   push(chunk: Buffer): void {
     if (this.#failure !== undefined) return;
-    if (!this.#ahead.keeps(chunk, this.#input.length)) this.#append(chunk);
-    this.#feed();
+    if (!this.#laterChunks.keeps(chunk, this.#input.length)) this.#append(chunk);
+    this.#feedBody();
   }
 
   #append(chunk: Buffer): void {
@@ -71,8 +71,8 @@ export class RequestReader {
   next(): IncomingRequest | undefined {
     if (this.#failure !== undefined) throw this.#failure;
     if (this.#body !== undefined || this.heldBytes === 0) return undefined;
-    while (this.#ahead.bytes > 0 && this.#input.length < 2 * HTTP_HEAD_BYTES_MAX) {
-      this.#append(this.#ahead.shift());
+    while (this.#laterChunks.bytes > 0 && this.#input.length < 2 * HTTP_HEAD_BYTES_MAX) {
+      this.#append(this.#laterChunks.shift());
     }
     let start = 0;
     // Some clients send an empty line after a body.
@@ -82,9 +82,9 @@ export class RequestReader {
       checkUnfinished(this.#input.subarray(start));
       return undefined;
     }
-    const head = this.#heads.parse(sliceBytes(this.#input, start, end + 2));
+    const head = this.#headParser.parse(sliceBytes(this.#input, start, end + 2));
     const { method, target, headers, isHttp10, keepsAlive } = head;
-    const body = this.#bodyOf(head, end + HEAD_END.length);
+    const body = this.#takeBody(head, end + HEAD_END.length);
     return { method, target, headers, isHttp10, keepsAlive, body };
   }
 
@@ -96,7 +96,7 @@ export class RequestReader {
     const body = this.#body;
     if (this.#failure !== undefined) return false;
     if (body === undefined) return true;
-    if (this.#isAwaited || body.length === "chunked" || body.length > HTTP_SKIPPED_BYTES_MAX) {
+    if (this.#awaitsContinue || body.length === "chunked" || body.length > HTTP_SKIPPED_BYTES_MAX) {
       return false;
     }
     body.receive({ take() {}, end() {} });
@@ -105,8 +105,8 @@ export class RequestReader {
 
   /** Drops all input, and ends the current body. */
   clear(): void {
-    this.#input = NOTHING;
-    this.#ahead.clear();
+    this.#input = EMPTY_BUFFER;
+    this.#laterChunks.clear();
     if (this.isBodyWaiting) this.#body!.abandon();
     this.end();
   }
@@ -114,34 +114,34 @@ export class RequestReader {
   /** The client has ended its side of the connection. */
   end(): void {
     this.#isEnded = true;
-    this.#feed();
+    this.#feedBody();
   }
 
   /** Returns the body, which begins at `start` of the input, and drops what comes before. */
-  #bodyOf({ headers, isHttp10 }: RequestHead, start: number): RequestBody {
+  #takeBody({ headers, isHttp10 }: RequestHead, start: number): RequestBody {
     const length = headers.bodyLength;
     const input = this.#input;
     if (length !== "chunked" && start + length <= input.length) {
       const end = start + length;
-      this.#input = end === input.length ? NOTHING : input.subarray(end);
+      this.#input = end === input.length ? EMPTY_BUFFER : input.subarray(end);
       return length === 0 ? NO_BODY : new HeldBody(input.subarray(start, end));
     }
     this.#input = input.subarray(start);
-    this.#isAwaited = headers.expectsContinue && !isHttp10 && this.#input.length === 0;
+    this.#awaitsContinue = headers.expectsContinue && !isHttp10 && this.#input.length === 0;
     this.#body = new IncomingBody(length, () => {
-      this.#onAsked(this.#isAwaited);
-      this.#isAwaited = false;
-      this.#feed();
+      this.#onBodyRead(this.#awaitsContinue);
+      this.#awaitsContinue = false;
+      this.#feedBody();
     });
     return this.#body;
   }
 
   /** Passes received data to the current body. */
-  #feed(): void {
+  #feedBody(): void {
     const body = this.#body;
     if (body === undefined || !body.isAsked) return;
     const input = this.#input;
-    this.#input = NOTHING;
+    this.#input = EMPTY_BUFFER;
     try {
       const used = body.push(input);
       // An empty view would keep the whole chunk in memory.
@@ -151,9 +151,9 @@ export class RequestReader {
       this.#failure = error;
     }
     if (this.#failure === undefined && !body.isComplete) {
-      if (this.#ahead.bytes > 0) {
-        this.#append(this.#ahead.shift());
-        return this.#feed();
+      if (this.#laterChunks.bytes > 0) {
+        this.#append(this.#laterChunks.shift());
+        return this.#feedBody();
       }
       if (!this.#isEnded) return;
     }
@@ -193,26 +193,26 @@ interface RequestHead {
  * last parsed headers are cached.
  */
 class HeadParser {
-  #block: Bytes = "";
-  #headers: RequestHeaders = parseHeaders("");
+  #cachedBlock: Bytes = "";
+  #cachedHeaders: RequestHeaders = parseHeaders("");
 
   /** Parses a head, which ends with the CRLF of its last line. Throws HttpSyntaxError. */
   parse(text: Bytes): RequestHead {
     const end = text.indexOf("\r\n");
     const methodEnd = text.indexOf(" ");
-    const targetEnd = end - VERSION.length - 1;
+    const targetEnd = end - VERSION_PREFIX.length - 1;
     const method = text.slice(0, methodEnd);
     const target = text.slice(methodEnd + 1, targetEnd);
     const version = text.charCodeAt(end - 1);
-    const isValid = methodEnd < targetEnd && text.startsWith(VERSION, targetEnd) &&
+    const isValid = methodEnd < targetEnd && text.startsWith(VERSION_PREFIX, targetEnd) &&
       version >= ZERO && version <= NINE && METHOD.test(method) && TARGET.test(target);
     if (!isValid) throw notHttp(text.slice(0, end));
-    if (text.length - end - 2 !== this.#block.length || !text.endsWith(this.#block)) {
+    if (text.length - end - 2 !== this.#cachedBlock.length || !text.endsWith(this.#cachedBlock)) {
       const block = text.slice(end + 2);
-      this.#headers = parseHeaders(block);
-      this.#block = block;
+      this.#cachedHeaders = parseHeaders(block);
+      this.#cachedBlock = block;
     }
-    const headers = this.#headers;
+    const headers = this.#cachedHeaders;
     const isHttp10 = version === ZERO;
     if (isHttp10 && headers.bodyLength === "chunked") {
       throw new HttpSyntaxError("a body in chunks with HTTP/1.0");
@@ -245,7 +245,7 @@ const SLASH = 47;
 const ZERO = 48;
 const NINE = 57;
 /** What stands between the target and the last digit of the line. */
-const VERSION = " HTTP/1.";
+const VERSION_PREFIX = " HTTP/1.";
 const METHOD = /^[A-Za-z][A-Za-z-]*$/;
 // deno-lint-ignore no-control-regex -- a target has neither control characters nor spaces.
 const TARGET = /^[^\x00-\x20\x7f]+$/;
