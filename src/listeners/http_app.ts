@@ -45,8 +45,8 @@ const ONLY_PROBES = new HttpProblem(
  * The HTTP interface of a node: a Hono application, served by the socket reader. It is compatible
  * with Upstash's REST API. Every response except 2xx has a body `{"error":"…"}`.
  *
- * `answer` runs an ordinary command through `#tryFastPath`. Everything else goes through Hono: other
- * routes, refusals, and commands that wait for a log index.
+ * `answer` runs an ordinary command through `#tryFastPath`. Everything else goes through Hono:
+ * other routes, refusals, and commands that wait for a log index.
  */
 export class HttpApp {
   readonly hono = new Hono<HttpEnv>({

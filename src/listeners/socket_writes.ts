@@ -6,7 +6,7 @@ import type { Reply } from "../resp/reply.ts";
 import { RUNTIME_NAME } from "../runtime/runtime.ts";
 import type { StreamSocket } from "../sockets/types.ts";
 
-/** Output of at least this size is copied to `spareBuffer` instead of being joined into one string. */
+/** Output of at least this size is copied to `spareBuffer` instead of joined into one string. */
 export const LONG_OUTPUT_BYTES = 4096;
 
 /** A reusable buffer for the output of all sockets. Allocating costs more than filling it. */

@@ -99,8 +99,8 @@ function run(resolve: Resolve, context: DataContext, argv: readonly Bytes[]): Re
 }
 
 /**
- * The longest reply in RESP that `packForStorage` tries to store. RESP is less than four times as long as
- * the packed form, so a longer reply would exceed the limit anyway.
+ * The longest reply in RESP that `packForStorage` tries to store. RESP is less than four times as
+ * long as the packed form, so a longer reply would exceed the limit anyway.
  */
 const ENCODED_BYTES_MAX = 4 * REMEMBERED_REPLY_BYTES_MAX;
 

@@ -117,8 +117,8 @@ export class EventStream implements BodyStream, MessageReader {
   }
 
   /**
-   * Called at regular intervals. Sends a heartbeat after `silentBeatsMax` calls without events. Ends the
-   * stream after `stalledBeatsMax` calls in which the client has read nothing.
+   * Called at regular intervals. Sends a heartbeat after `silentBeatsMax` calls without events.
+   * Ends the stream after `stalledBeatsMax` calls in which the client has read nothing.
    */
   beat(silentBeatsMax: number, stalledBeatsMax: number): void {
     if (this.#isClosed) return;

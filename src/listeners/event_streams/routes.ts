@@ -147,18 +147,18 @@ interface ChangesReader {
  * either, the stream starts with new changes.
  */
 function changesSource(
-  streamChanges: ChangeSource | undefined,
+  changes: ChangeSource | undefined,
   query: string,
   headers: HttpRequest["headers"],
   { appliedIndex, replacedAt, sees, hasSpace }: ChangesReader,
 ): SourceMaker | HttpProblem {
-  if (streamChanges === undefined) return NOT_STARTED;
-  if (streamChanges.isSharded) return NO_FEED;
+  if (changes === undefined) return NOT_STARTED;
+  if (changes.isSharded) return NO_FEED;
   const given = parseParameters(query);
   if (given instanceof HttpProblem) return given;
   const from = headers.get("last-event-id") ?? given.get("since");
-  const newest = streamChanges.timelines.positionOf(
-    Math.min(appliedIndex, streamChanges.durableIndex()),
+  const newest = changes.timelines.positionOf(
+    Math.min(appliedIndex, changes.durableIndex()),
   );
   const cursor = from === undefined || from === ""
     ? { index: newest, seen: Infinity }
@@ -166,12 +166,12 @@ function changesSource(
   if (cursor === undefined) {
     return new HttpProblem(400, "ERR since, or Last-Event-ID, must be an index or a former id");
   }
-  const gone = goneProblem(streamChanges, cursor, replacedAt);
+  const gone = goneProblem(changes, cursor, replacedAt);
   if (gone !== undefined) return gone;
   const prefix = given.get("prefix") ?? "";
   return (wake) =>
-    new ChangeStream(streamChanges, cursor, { prefix, sees }, {
-      onClose: streamChanges.follow(wake),
+    new ChangeStream(changes, cursor, { prefix, sees }, {
+      onClose: changes.follow(wake),
       hasSpace,
     });
 }
@@ -200,8 +200,8 @@ function monitorStream(
   tenant: TenantId,
   options: LineStreamOptions,
 ): LineStream {
-  return new LineStream(options, (streamResponse) => {
-    streamResponse.sendLine('"OK"');
-    return monitors.watch(tenant, (line) => streamResponse.sendLine(line));
+  return new LineStream(options, (stream) => {
+    stream.sendLine('"OK"');
+    return monitors.watch(tenant, (line) => stream.sendLine(line));
   });
 }

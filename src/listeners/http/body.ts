@@ -102,8 +102,8 @@ export class BodyReader {
   }
 
   /**
-   * Collects a body within the limits of size, time and memory. `declaredBytes` is 0 when the request
-   * does not declare its length.
+   * Collects a body within the limits of size, time and memory. `declaredBytes` is 0 when the
+   * request does not declare its length.
    */
   #receive(
     body: RequestBody,

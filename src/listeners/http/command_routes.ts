@@ -99,8 +99,8 @@ export class CommandRequests {
 
   /**
    * Reads the body, and calls `run` with it. After a wait, the sender's permissions are looked up
-   * again, because they may change while a body arrives. `pathArgv` is the command whose next argument
-   * the body is; without it, the body has commands in JSON.
+   * again, because they may change while a body arrives. `pathArgv` is the command whose next
+   * argument the body is; without it, the body has commands in JSON.
    */
   #withBody(
     request: HttpRequest,

@@ -37,8 +37,9 @@ export function parsePipeline(body: Buffer): Bytes[][] | HttpProblem {
 }
 
 /**
- * Parses a JSON body. `fromStrings` handles the usual case of only strings; if it returns undefined,
- * `fromAnyValue` validates the value against a schema. Frees a large `body`, which is empty afterwards.
+ * Parses a JSON body. `fromStrings` handles the usual case of only strings; if it returns
+ * undefined, `fromAnyValue` validates the value against a schema. Frees a large `body`, which is
+ * empty afterwards.
  */
 function parseBody<Parsed>(
   body: Buffer,

@@ -59,8 +59,8 @@ export class ParsedHeaders {
 }
 
 /**
- * Parses the headers. `clusterId` identifies the sync tokens of this cluster. `defaultConsistency` is the
- * consistency of requests that ask for none.
+ * Parses the headers. `clusterId` identifies the sync tokens of this cluster. `defaultConsistency`
+ * is the consistency of requests that ask for none.
  */
 export function optionsOf(
   headers: HttpRequest["headers"],

@@ -124,8 +124,8 @@ export class HttpServer {
   }
 
   /**
-   * Stops accepting connections and waits for pending requests, until `graceEnded` settles or for at
-   * most 5 s. Then closes the remaining connections, mostly streams.
+   * Stops accepting connections and waits for pending requests, until `graceEnded` settles or for
+   * at most 5 s. Then closes the remaining connections, mostly streams.
    */
   async stop(graceEnded?: () => Promise<unknown>): Promise<void> {
     this.#isStopping = true;

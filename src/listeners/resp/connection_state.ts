@@ -30,7 +30,7 @@ export class ConnectionState {
   #loginRequests: (readonly Bytes[])[] = [];
   /** Whether the state has a part that no request restores. */
   #isPinned = false;
-  /** Whether the client has run a command of `NODE_SPECIFIC_COMMANDS`, so that it would notice a move. */
+  /** Whether the client has run one of NODE_SPECIFIC_COMMANDS, so that it would notice a move. */
   #usedNodeSpecificCommand = false;
   /** The name by which the client has called SCRIPT, which `rename-command` may have changed. */
   #scriptName: Bytes = "SCRIPT";

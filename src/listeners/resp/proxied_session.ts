@@ -46,9 +46,9 @@ export class ProxiedSession extends RespSession {
   #lastAnswered: BegunRequest;
   /** The input offset at which the last request that has begun ends. */
   #begunEndOffset: number;
-  /** The input offset at which the open transaction starts; without one, equal to `#begunEndOffset`. */
+  /** The input offset at which the open transaction starts; without one, `#begunEndOffset`. */
   #keptOffset: number;
-  /** The running request that may change the state. Only `#joinedRequests` requests run concurrently. */
+  /** The running request that may change the state. Only `#joinedRequests` run concurrently. */
   #changingRequest:
     | { readonly name: string; readonly argv: readonly Bytes[]; hasFailed: boolean }
     | undefined;
@@ -256,7 +256,10 @@ export class ProxiedSession extends RespSession {
     return { ...change, before: change.before + encodeRequest([MEMORY_WRITES, `${timeline}`]) };
   }
 
-  /** Adds the changes of `#joinedRequests`. A complete subscription list among them is already current. */
+  /**
+   * Adds the changes of `#joinedRequests`. A complete subscription list among them is already
+   * current.
+   */
   #withJoinedChanges(first: StateChange): StateChange {
     if (this.#joinedRequests.length === 0) return first;
     const subscriptions = [first.subscriptions ?? []];
@@ -269,8 +272,8 @@ export class ProxiedSession extends RespSession {
   }
 
   /**
-   * Once no request is running: reports the state change of `#changingRequest` to the proxy, and ends the
-   * restore if all replayed requests have run.
+   * Once no request is running: reports the state change of `#changingRequest` to the proxy, and
+   * ends the restore if all replayed requests have run.
    */
   #settleIfIdle(): void {
     if (!this.idle) return;

@@ -67,8 +67,8 @@ export interface ListenerOptions {
  *
  * Short replies collect in `#turnOutput` until the event loop iteration ends. Long replies, shared
  * Pub/Sub messages and all output behind them wait in `#queue`, which writes as fast as the client
- * reads. `#turnOutput` is always emptied before anything else is queued, so the output stays in order. No
- * further request runs while `outputBlocked` is true.
+ * reads. `#turnOutput` is always emptied before anything else is queued, so the output stays in
+ * order. No further request runs while `outputBlocked` is true.
  */
 export class RespSession extends Session implements ClientConnection, MessageReader {
   readonly isSentinel: boolean;
@@ -254,7 +254,8 @@ export class RespSession extends Session implements ClientConnection, MessageRea
       (this.monitor !== undefined && reply instanceof Status);
     if (isMessage && this.#queueSharedMessage(reply)) return true;
     // Near the memory limit, a reply of medium size is treated as a long one, which is charged to
-    // the memory budget immediately. In `#turnOutput` it would stay uncounted until the iteration ends.
+    // the memory budget immediately. In `#turnOutput` it would stay uncounted until the iteration
+    // ends.
     const mustChargeNow = onNoSpace !== undefined && this.#server.budget.isShort &&
       memoryBytes(reply) > LONG_OUTPUT_BYTES;
     if (mustChargeNow || !this.#turnOutput.add(reply, this.protocol)) {

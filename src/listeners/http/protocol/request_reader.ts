@@ -33,8 +33,8 @@ export class RequestReader {
   #failure: HttpSyntaxError | undefined;
 
   /**
-   * `onBodyRead` is called when a handler reads a body. `isAwaited`: the client waits for `100
-   * Continue`.
+   * `onBodyRead` is called when a handler reads a body. `awaitsContinue`: the client waits for
+   * `100 Continue`.
    */
   constructor(onBodyRead: (awaitsContinue: boolean) => void) {
     this.#onBodyRead = onBodyRead;
