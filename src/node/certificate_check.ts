@@ -52,11 +52,11 @@ export function checkLoads({ cert, key, ca }: TlsMaterial): void {
 export function defectsOf(material: TlsMaterial, use: CertificateUse): readonly Defect[] {
   const chain = chainOf(material, use.nowMs);
   const problem = chainProblem(material, chain, use);
-  const ofRuntime = runtimeDefectOf(material, use.isForPeers);
+  const runtimeDefect = runtimeDefectOf(material, use.isForPeers);
   return [
-    ...chain.path.flatMap((each, at) => [...defectsOfOne(each, at === 0, use)]),
+    ...chain.path.flatMap((each, at) => [...defectsOfOne(each, /* isOwn */ at === 0, use)]),
     ...problem === undefined ? [] : [{ kind: "chain", text: problem } as const],
-    ...ofRuntime === undefined ? [] : [{ kind: "runtime", text: ofRuntime } as const],
+    ...runtimeDefect === undefined ? [] : [{ kind: "runtime", text: runtimeDefect } as const],
   ];
 }
 
@@ -70,18 +70,22 @@ export interface NamedExpiry extends Expiry {
 export function expiriesOf(material: TlsMaterial, nowMs: number): NamedExpiry[] {
   const [own, ...issuers] = chainOf(material, nowMs).path;
   const authorities = certificatesIn(material.ca);
-  const ofAuthority = (ca: X509Certificate): NamedExpiry => {
+  const authorityExpiry = (ca: X509Certificate): NamedExpiry => {
     // The CA file may also contain a renewed certificate of this CA.
-    const same = authorities.filter((each) =>
+    const renewals = authorities.filter((each) =>
       each.subject === ca.subject && keyOf(each) === keyOf(ca)
     );
-    const [last] = [ca, ...same].map(expiryOf).sort((a, b) => b.atMs - a.atMs);
+    const [last] = [ca, ...renewals].map(expiryOf).sort((a, b) => b.atMs - a.atMs);
     return { ...last, authority: oneLine(ca.subject) };
   };
-  const ofClients = material.authClients === "no" ? [] : authorities.map(ofAuthority);
+  const clientCaExpiries = material.authClients === "no" ? [] : authorities.map(authorityExpiry);
   // If any CA is valid, the expired ones are assumed to have been replaced.
-  const valid = ofClients.filter(({ atMs }) => atMs >= nowMs);
-  return [...issuers.map(ofAuthority), ...valid.length > 0 ? valid : ofClients, expiryOf(own)];
+  const valid = clientCaExpiries.filter(({ atMs }) => atMs >= nowMs);
+  return [
+    ...issuers.map(authorityExpiry),
+    ...valid.length > 0 ? valid : clientCaExpiries,
+    expiryOf(own),
+  ];
 }
 
 function keyOf({ publicKey }: X509Certificate): string {
@@ -159,17 +163,17 @@ function chainProblem(
   if (isTrusted) return undefined;
   const last = path[path.length - 1];
   const issuer = oneLine(last.issuer);
-  const before = former === undefined || former.cert.equals(cert)
+  const formerChain = former === undefined || former.cert.equals(cert)
     ? undefined
     : chainOf(former, nowMs);
-  if (isForPeers || before?.isTrusted) {
+  if (isForPeers || formerChain?.isTrusted) {
     return `the chain ends at the issuer ${issuer}, which is not a root in --tls-ca-cert-file: ` +
       "append the intermediate certificates to the certificate, or add the CA";
   }
   // Two signs of a missing intermediate: the file has further certificates, but none of them issued
   // the node's own; or the previous chain contained the missing issuer.
   const isIncomplete = (path.length === 1 && attached > 0) ||
-    before?.path.some((each) => !isSelfIssued(each) && hasIssued(each, last));
+    formerChain?.path.some((each) => !isSelfIssued(each) && hasIssued(each, last));
   if (!isIncomplete || isSelfIssued(last)) return undefined;
   return `the chain lacks the certificate of the issuer ${issuer}: append it to the certificate`;
 }

@@ -40,22 +40,22 @@ export class CertificateFiles {
   /** Why the current content of the files is not in use; undefined if it is. */
   #rejection: string | undefined;
   /** The Unix time at which the certificate in use is next checked, and its defects are logged. */
-  #reviewMs = -Infinity;
+  #reviewDueMs = -Infinity;
   readonly #config: TlsConfig;
   readonly #logger: Logger;
-  readonly #changed: (material: TlsMaterial) => void;
+  readonly #onChange: (material: TlsMaterial) => void;
   readonly #timer: ReturnType<typeof setInterval>;
 
-  /** `changed` is called with each new certificate. Throws CertificateError. */
-  constructor(config: TlsConfig, logger: Logger, changed: (material: TlsMaterial) => void) {
+  /** `onChange` is called with each new certificate. Throws CertificateError. */
+  constructor(config: TlsConfig, logger: Logger, onChange: (material: TlsMaterial) => void) {
     this.#config = config;
     this.#logger = logger;
-    this.#changed = changed;
+    this.#onChange = onChange;
     try {
-      this.#material = read(config);
+      this.#material = readMaterial(config);
       checkLoads(this.#material);
       checkContext(this.#material);
-      this.#review();
+      this.#reviewCertificate();
     } catch (error) {
       throw new CertificateError(`Cannot use the TLS certificate: ${messageOf(error)}`);
     }
@@ -83,10 +83,10 @@ export class CertificateFiles {
 
   /** Reads the files immediately, and logs the outcome even if it is not new. */
   reload(): void {
-    const before = this.#material;
+    const previousMaterial = this.#material;
     this.#rejection = undefined;
     this.#checkFiles();
-    if (this.#material === before && this.#rejection === undefined) {
+    if (this.#material === previousMaterial && this.#rejection === undefined) {
       this.#logger.info("the TLS certificate is unchanged");
     }
   }
@@ -108,17 +108,17 @@ export class CertificateFiles {
   }
 
   /** Checks the certificate in use. Logs its defects when they change, and once a day. */
-  #review(): void {
+  #reviewCertificate(): void {
     const nowMs = SYSTEM_CLOCK.wallMs();
-    const before = textOf(this.#defects);
-    const isDue = nowMs >= this.#reviewMs;
-    if (!isDue && before === "" && nowMs < this.#expiry.atMs) return;
+    const previousReason = textOf(this.#defects);
+    const isDue = nowMs >= this.#reviewDueMs;
+    if (!isDue && previousReason === "" && nowMs < this.#expiry.atMs) return;
     this.#expiries = expiriesOf(this.#material, nowMs);
     this.#defects = this.#defectsOf(this.#material);
     const reason = textOf(this.#defects);
-    if (!isDue && reason === before) return;
+    if (!isDue && reason === previousReason) return;
     const noticesMs = this.#expiries.map(({ atMs, noticeMs }) => atMs - noticeMs);
-    this.#reviewMs = minOf([nowMs + DAY_MS, ...noticesMs.filter((ms) => ms > nowMs)]);
+    this.#reviewDueMs = minOf([nowMs + DAY_MS, ...noticesMs.filter((ms) => ms > nowMs)]);
     const { atMs, authority } = this.#expiry;
     if (reason !== "") this.#logger.error("the TLS certificate in use is invalid", { reason });
     else if (isExpiring(this.#expiry, nowMs)) {
@@ -134,8 +134,8 @@ export class CertificateFiles {
    */
   #checkFiles(): void {
     try {
-      this.#review();
-      const material = read(this.#config);
+      this.#reviewCertificate();
+      const material = readMaterial(this.#config);
       if (contentOf(material) !== contentOf(this.#material)) this.#replace(material);
       this.#rejection = undefined;
     } catch (error) {
@@ -150,17 +150,17 @@ export class CertificateFiles {
   /** Throws the reason if the files are rejected. */
   #replace(material: TlsMaterial): void {
     checkLoads(material);
-    const added = this.#defectsOf(material, this.#material).filter(({ kind }) =>
+    const newDefects = this.#defectsOf(material, this.#material).filter(({ kind }) =>
       !this.#defects.some((known) => known.kind === kind)
     );
-    if (added.length > 0) throw new Error(textOf(added));
+    if (newDefects.length > 0) throw new Error(textOf(newDefects));
     // The runtime's TLS library may have further requirements.
     checkContext(material);
-    this.#changed(material);
+    this.#onChange(material);
     this.#material = material;
     this.#logger.info("new TLS certificate loaded");
-    this.#reviewMs = -Infinity;
-    this.#review();
+    this.#reviewDueMs = -Infinity;
+    this.#reviewCertificate();
   }
 }
 
@@ -184,7 +184,7 @@ export function readSourceTls({ certFile, keyFile, caFile }: SourceTls): Partial
   }
 }
 
-function read({ certFile, keyFile, caFile, authClients, policy }: TlsConfig): TlsMaterial {
+function readMaterial({ certFile, keyFile, caFile, authClients, policy }: TlsConfig): TlsMaterial {
   return {
     cert: readPem(certFile, "CERTIFICATE"),
     key: readPem(keyFile, "PRIVATE KEY"),

@@ -43,7 +43,7 @@ import { PreferredLeader } from "./peers/preferred_leader.ts";
 import { Verifier } from "./verify/verifier.ts";
 
 /** The name of the backup writer in OptionalServices. */
-const BACKUPS = "backups";
+const BACKUP_SERVICE = "backups";
 
 export interface NodeCoreOptions {
   readonly config: ServeConfig;
@@ -64,7 +64,7 @@ export interface NodeCoreOptions {
    * Called regularly during long work on the data, with the length of the current event loop
    * iteration so far.
    */
-  readonly onWork?: (lastedMs: number) => void;
+  readonly onWork?: (iterationMs: number) => void;
   /**
    * Returns the CPU and disk time used so far, which show why an event loop iteration is long.
    * Without this function, computing is always reported as the cause.
@@ -112,7 +112,7 @@ export class NodeCore {
   #verifier: Verifier | undefined;
   readonly #options: NodeCoreOptions;
   readonly #housekeeper: Housekeeper;
-  readonly #guard: DiskGuard;
+  readonly #diskGuard: DiskGuard;
   readonly #loopTime: LoopTime;
   #isStopped = false;
 
@@ -136,7 +136,7 @@ export class NodeCore {
     this.#openAccounts();
     this.deadlines = new Deadlines({ clock: outside.clock, fatal, onWake });
     this.#loopTime = new LoopTime(this.deadlines, () => options.usage?.());
-    this.#guard = new DiskGuard({
+    this.#diskGuard = new DiskGuard({
       storage,
       clock: outside.clock,
       logger,
@@ -172,7 +172,7 @@ export class NodeCore {
       users: {
         status: () => this.group!.raft.status(),
         snapshotHold: () => Math.min(this.cluster.snapshots.hold(), backupHold()),
-        diskState: () => this.#guard.measured,
+        diskState: () => this.#diskGuard.measured,
       },
       fatal,
       onStep: () => this.group?.stateWritten(),
@@ -206,7 +206,7 @@ export class NodeCore {
 
   /** Starts the loop of a node that has an identity. */
   run(options: RunOptions): void {
-    this.#guard.tick(this.#options.outside.clock.monotonicMs());
+    this.#diskGuard.tick(this.#options.outside.clock.monotonicMs());
     const loop = this.#makeLoop(options, () => view);
     const view: NodeView = options.view(loop);
     this.#loop = loop;
@@ -272,7 +272,7 @@ export class NodeCore {
 
   /** The free space on the disk of the data directory. */
   get freeBytes(): number {
-    return this.#guard.freeBytes;
+    return this.#diskGuard.freeBytes;
   }
 
   /** How long the loop has worked on state.db in the background, in milliseconds. */
@@ -285,14 +285,14 @@ export class NodeCore {
     const { config, logger } = this.#options;
     deadlines.add((nowMs) => this.#housekeeper.tick(nowMs), PROMPT_CHECK_MS);
     if (config.preferLeader) {
-      const preferred = new PreferredLeader(logger);
+      const preferredLeader = new PreferredLeader(logger);
       const cluster = this.cluster.view(group);
-      deadlines.add((nowMs) => preferred.tick(nowMs, group, cluster), BACKGROUND_CHECK_MS);
+      deadlines.add((nowMs) => preferredLeader.tick(nowMs, group, cluster), BACKGROUND_CHECK_MS);
     }
     if (backup === undefined) return;
     deadlines.add((nowMs) => {
-      services.run(BACKUPS, () => backup.tick(nowMs, group.leadership));
-      if (services.isStopped(BACKUPS)) backup.stop();
+      services.run(BACKUP_SERVICE, () => backup.tick(nowMs, group.leadership));
+      if (services.isStopped(BACKUP_SERVICE)) backup.stop();
       return Math.max(backup.dueMs, nowMs + PROMPT_CHECK_MS);
     }, PROMPT_CHECK_MS);
   }
@@ -419,7 +419,7 @@ export class NodeCore {
       holdsUpgrade: config.holdUpgrade,
       fatal,
       unwritten: () => ops.unwritten,
-      localDisk: this.#guard,
+      localDisk: this.#diskGuard,
     });
   }
 
@@ -433,21 +433,21 @@ export class NodeCore {
     const { link, router } = this.cluster;
     const loopTime = this.#loopTime;
     const intervalMs = (this.#options.raft?.heartbeatMs ?? RAFT_DEFAULTS.heartbeatMs) / 2;
-    let sentMs = -Infinity;
+    let lastKeepaliveMs = -Infinity;
     return () => {
       const nowMs = clock.monotonicMs();
-      const lastedMs = loopTime.working(nowMs);
-      if (lastedMs >= intervalMs && nowMs - sentMs >= intervalMs) {
-        sentMs = nowMs;
+      const iterationMs = loopTime.working(nowMs);
+      if (iterationMs >= intervalMs && nowMs - lastKeepaliveMs >= intervalMs) {
+        lastKeepaliveMs = nowMs;
         // Serving many clients does not count as a stall, because the same load would follow the
         // leadership to the next node.
-        const stalledMs = Math.min(lastedMs, nowMs - loopTime.servedMs);
+        const stalledMs = Math.min(iterationMs, nowMs - loopTime.servedMs);
         if (stalledMs >= STALL_MS) router.broadcast([STALLED, loopTime.cause], "immediate");
         link.send(raft.signsOfLife(), /* isAmidTurn */ true);
         this.onBusy(stalledMs);
       }
       this.group?.working();
-      this.#options.onWork?.(lastedMs);
+      this.#options.onWork?.(iterationMs);
     };
   }
 }

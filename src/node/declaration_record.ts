@@ -6,20 +6,20 @@ import type { NodeStorage } from "../server/node_storage.ts";
 import { writeFileDurably } from "../storage/files.ts";
 
 const FILE = "declared_users.json";
-const PAIRS = v.array(v.tuple([v.string(), v.string()]));
-const RECORD = v.object({
+const PairsSchema = v.array(v.tuple([v.string(), v.string()]));
+const RecordSchema = v.object({
   clusterId: v.string(),
   /** The log index from which the state contains `rules`. */
   index: v.number(),
   /** The rules of each declared user. */
-  rules: PAIRS,
+  rules: PairsSchema,
   /** The hash of each parameter's startup value. Absent if no release after 0.9.0 has run here. */
-  parameters: v.optional(PAIRS),
+  parameters: v.optional(PairsSchema),
   /** The log index from which the state accepts only the password in `parameters`. */
   passwordIndex: v.optional(v.number()),
 });
 
-export type DeclarationRecord = v.InferOutput<typeof RECORD>;
+export type DeclarationRecord = v.InferOutput<typeof RecordSchema>;
 type Storage = Pick<NodeStorage, "disk" | "directory">;
 
 /**
@@ -31,7 +31,7 @@ export function readRecord(storage: Storage, clusterId: string, logger: Logger):
   try {
     const text = storage.disk.readText(join(storage.directory.path, FILE));
     if (text === undefined) return empty;
-    const record = v.parse(RECORD, JSON.parse(text));
+    const record = v.parse(RecordSchema, JSON.parse(text));
     return record.clusterId === clusterId ? record : { ...empty, parameters: record.parameters };
   } catch (error) {
     logger.warn(`cannot read ${FILE}`, { error: String(error) });

@@ -71,11 +71,11 @@ export class Declarations {
 
   async #declareUsers(): Promise<void> {
     const { config: { users }, connections, storage } = this.#options;
-    const former = new Map(this.#record.rules);
+    const recordedRules = new Map(this.#record.rules);
     const changes = new Map<Bytes, User | undefined>();
-    for (const name of former.keys()) if (!users.has(name)) changes.set(name, undefined);
+    for (const name of recordedRules.keys()) if (!users.has(name)) changes.set(name, undefined);
     for (const [name, user] of users) {
-      if (former.get(name) !== describeUser(user)) changes.set(name, user);
+      if (recordedRules.get(name) !== describeUser(user)) changes.set(name, user);
     }
     // The state may be older than the record, because the log has not been replayed yet. In that
     // case all declared users are activated in advance, not only the changed ones.
@@ -83,7 +83,7 @@ export class Declarations {
     if (changes.size === 0 && !isBehind) return this.#reportOverridden();
     this.#isPending = true;
     connections.access.anticipate(isBehind ? new Map([...users, ...changes]) : changes);
-    if (!await this.#repeat("users", () => this.#replace(changes))) return;
+    if (!await this.#retryUntilStored("users", () => this.#replaceUsers(changes))) return;
     this.#isPending = false;
     connections.access.anticipate(new Map());
     this.#audit("users changed", [...changes.keys()]);
@@ -93,36 +93,44 @@ export class Declarations {
 
   async #declareParameters(): Promise<void> {
     const { settings, group, connections: { access, logins }, storage } = this.#options;
-    const given = settings.givenAtStart;
+    const startValues = settings.givenAtStart;
     // Without a record, the values count as unchanged, so that neither a new member nor an upgrade
     // undoes a CONFIG SET.
-    const former = new Map(
-      this.#record.parameters ?? [...given].map(([name, value]) => [name, hashPassword(value)]),
+    const recordedHashes = new Map(
+      this.#record.parameters ??
+        [...startValues].map(([name, value]) => [name, hashPassword(value)]),
     );
-    const changed = [...new Set([...former.keys(), ...given.keys()])].filter((name) => {
-      const value = given.get(name);
-      // A node that is started without a password must not open the cluster.
-      return value === undefined ? name !== PASSWORD : former.get(name) !== hashPassword(value);
-    });
-    const hasNewPassword = changed.includes(PASSWORD);
-    const isBehind = given.has(PASSWORD) &&
+    const changedNames = [...new Set([...recordedHashes.keys(), ...startValues.keys()])].filter(
+      (name) => {
+        const value = startValues.get(name);
+        // A node that is started without a password must not open the cluster.
+        return value === undefined
+          ? name !== PASSWORD
+          : recordedHashes.get(name) !== hashPassword(value);
+      },
+    );
+    const hasNewPassword = changedNames.includes(PASSWORD);
+    const isBehind = startValues.has(PASSWORD) &&
       storage.ops.applied.index < (this.#record.passwordIndex ?? 0);
-    const hasShared = settings.preferStartValues(changed);
-    if (hasShared || isBehind) {
+    const hasClusterWideChanges = settings.preferStartValues(changedNames);
+    if (hasClusterWideChanges || isBehind) {
       access.preferNodePassword(hasNewPassword || isBehind);
       const store = async () =>
         await logins.catchUp() ??
           await settings.storePreferred(group, (name) => this.#audit("settings changed", [name]));
-      if (!await this.#repeat("settings", store)) return;
+      if (!await this.#retryUntilStored("settings", store)) return;
       access.preferNodePassword(/* isPreferred */ false);
     }
     if (hasNewPassword) this.#record.passwordIndex = storage.ops.applied.index;
-    const values = new Map([...former.keys()].map((name) => [name, undefined]));
-    this.#recordParameters(new Map([...values, ...settings.givenAtStart]));
+    const clearedValues = new Map([...recordedHashes.keys()].map((name) => [name, undefined]));
+    this.#recordParameters(new Map([...clearedValues, ...settings.givenAtStart]));
   }
 
   /** Repeats a change of the replicated state until it succeeds. False if the node stops first. */
-  async #repeat(what: string, change: () => Promise<Reply | undefined>): Promise<boolean> {
+  async #retryUntilStored(
+    what: string,
+    change: () => Promise<Reply | undefined>,
+  ): Promise<boolean> {
     const { clock, logger, isStopping } = this.#options;
     // Wait until the caller has finished constructing the server.
     await Promise.resolve();
@@ -150,7 +158,7 @@ export class Declarations {
     }
     const { names } = this.#options.storage.metadata.users;
     const changes = new Map([...names, ...users.keys()].map((name) => [name, users.get(name)]));
-    const reply = await this.#replace(changes);
+    const reply = await this.#replaceUsers(changes);
     if (!(reply instanceof ErrorReply)) this.#recordUsers(users);
     return reply;
   }
@@ -170,7 +178,7 @@ export class Declarations {
     return OK;
   }
 
-  #replace(changes: UserChanges): Promise<Reply> {
+  #replaceUsers(changes: UserChanges): Promise<Reply> {
     return this.#options.group.runStep(REPLACE_USERS, encodeUserChanges(changes));
   }
 
@@ -189,7 +197,10 @@ export class Declarations {
 
   #recordUsers(users: ReadonlyMap<Bytes, User>): void {
     const { index } = this.#options.storage.ops.applied;
-    this.#update({ index, rules: [...users].map(([name, user]) => [name, describeUser(user)]) });
+    this.#updateRecord({
+      index,
+      rules: [...users].map(([name, user]) => [name, describeUser(user)]),
+    });
   }
 
   /** Records the values that the next start will have if its configuration is unchanged. */
@@ -200,10 +211,12 @@ export class Declarations {
       else hashes.set(name, hashPassword(value));
     }
     const parameters = [...hashes];
-    if (String(parameters) !== this.#record.parameters?.toString()) this.#update({ parameters });
+    if (String(parameters) !== this.#record.parameters?.toString()) {
+      this.#updateRecord({ parameters });
+    }
   }
 
-  #update(fields: Partial<DeclarationRecord>): void {
+  #updateRecord(fields: Partial<DeclarationRecord>): void {
     const { storage, logger } = this.#options;
     this.#record = { ...this.#record, ...fields };
     try {

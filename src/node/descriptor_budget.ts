@@ -41,28 +41,29 @@ export class DescriptorBudget {
   #isOutOfMemory = (): boolean => false;
 
   constructor(limit = descriptorLimit(), open = openDescriptors() ?? OPEN_DEFAULT) {
-    const share = (divisor: number, min: number, max: number) =>
+    const fractionOfLimit = (divisor: number, min: number, max: number) =>
       Math.min(Math.max(Math.floor(limit / divisor), min), max);
     // Deno 2.9.6 takes a descriptor for each connection that waits at a port.
-    const own = open + share(8, 56, 256) + (RUNTIME_NAME === "deno" ? listenBacklog() : 0);
-    const refused = share(64, 4, 128);
+    const reservedForNode = open + fractionOfLimit(8, 56, 256) +
+      (RUNTIME_NAME === "deno" ? listenBacklog() : 0);
+    const refused = fractionOfLimit(64, 4, 128);
     this.#limit = limit;
-    this.unknownPeersMax = share(32, 12, 256);
-    const left = limit - own - refused - 2 * this.unknownPeersMax;
-    const clients = Math.max(left, CLIENTS_MIN);
-    this.#isTooLow = left < CLIENTS_MIN;
+    this.unknownPeersMax = fractionOfLimit(32, 12, 256);
+    const leftForClients = limit - reservedForNode - refused - 2 * this.unknownPeersMax;
+    const clients = Math.max(leftForClients, CLIENTS_MIN);
+    this.#isTooLow = leftForClients < CLIENTS_MIN;
     this.maxclients = Math.floor(clients * PROTOCOL_SHARE);
     this.#clients = new ConnectionLimit(() => clients);
     this.#refused = new ConnectionLimit(() => refused);
   }
 
-  /** Logs a warning if the limit is too low for the `wanted` value of `maxclients`. */
-  warn(logger: Logger, wanted: number): void {
-    if (wanted <= this.maxclients && !this.#isTooLow) return;
+  /** Logs a warning if the limit is too low for the configured value of `maxclients`. */
+  warn(logger: Logger, wantedMaxclients: number): void {
+    if (wantedMaxclients <= this.maxclients && !this.#isTooLow) return;
     const effect = this.#isTooLow ? "the node may run out of them" : "maxclients is lowered";
     logger.warn(`too few file descriptors: ${effect}. Raise ulimit -n, or LimitNOFILE in systemd`, {
       limit: this.#limit,
-      maxclients: Math.min(wanted, this.maxclients),
+      maxclients: Math.min(wantedMaxclients, this.maxclients),
     });
   }
 
@@ -80,7 +81,7 @@ export class DescriptorBudget {
     };
     budget.open("connections", {
       bytes: () => this.#clients.bytes,
-      shrink: (to) => this.#clients.shrink(to, budget.onEvicted),
+      shrink: (bytesMax) => this.#clients.shrink(bytesMax, budget.onEvicted),
     });
   }
 

@@ -23,7 +23,7 @@ export class HeavyEntry {
   /** Logs a warning if the previous run ended before a heavy entry was flushed to state.db. */
   constructor(directory: string, state: State, logger: Logger) {
     this.#state = state;
-    state.work.memory.onLarge = () => this.#note();
+    state.work.memory.onLarge = () => this.#recordCurrentEntry();
     this.#path = join(directory, FILE);
     try {
       this.#index = Number(readFileSync(this.#path, "latin1")) || 1;
@@ -41,14 +41,14 @@ export class HeavyEntry {
 
   /** Call it during long work, with the time for which the loop has been blocked. */
   working(blockedMs: number): void {
-    if (blockedMs > HEAVY_MS && this.#state.work.memory.isWriting) this.#note();
+    if (blockedMs > HEAVY_MS && this.#state.work.memory.isWriting) this.#recordCurrentEntry();
   }
 
   /**
    * Writes the index of the entry that is being applied to the file. The file needs no fsync,
    * because it only has to survive a crash of the process, not of the machine.
    */
-  #note(): void {
+  #recordCurrentEntry(): void {
     const index = this.#state.applied.index + 1;
     if (index <= this.#index) return;
     this.#index = index;

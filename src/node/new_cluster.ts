@@ -14,7 +14,7 @@ import type { RaftLog } from "../storage/log/raft_log.ts";
 import type { AppliedState } from "../storage/redis_operations.ts";
 
 /** The exit code of a process that the user interrupted. */
-const INTERRUPTED = 130;
+const INTERRUPTED_EXIT_CODE = 130;
 /** The only node of the new cluster. Nodes that join later have ids of their own. */
 const NODE_ID = 1;
 
@@ -35,23 +35,23 @@ export async function makeDirectory<T extends { close(): unknown }, R>(
       throw new StorageFormatError(`${path} is not empty: name a new directory`);
     }
   }
-  const before = isNew ? [] : readdirSync(path);
-  const remove = () => {
-    const made = readdirSync(path).filter((name) => !before.includes(name));
-    for (const name of made) rmSync(join(path, name), { recursive: true });
+  const existingNames = isNew ? [] : readdirSync(path);
+  const removeCreated = () => {
+    const createdNames = readdirSync(path).filter((name) => !existingNames.includes(name));
+    for (const name of createdNames) rmSync(join(path, name), { recursive: true });
     if (isNew) rmSync(path, { recursive: true });
   };
-  const stop = () => {
+  const onInterrupt = () => {
     try {
-      remove();
+      removeCreated();
     } finally {
       // Exit even if some files cannot be removed, such as an open file on Windows. The marker file
       // RESTORING then stays too.
-      process.exit(INTERRUPTED);
+      process.exit(INTERRUPTED_EXIT_CODE);
     }
   };
   const opened = await open();
-  process.once("SIGINT", stop).once("SIGTERM", stop);
+  process.once("SIGINT", onInterrupt).once("SIGTERM", onInterrupt);
   try {
     // This marker keeps nodes from starting from the directory until it is complete.
     SYSTEM_DISK.close(SYSTEM_DISK.open(join(path, RESTORING), "w"));
@@ -63,10 +63,10 @@ export async function makeDirectory<T extends { close(): unknown }, R>(
     return result;
   } catch (error) {
     await Promise.resolve().then(() => opened.close()).catch(() => {});
-    remove();
+    removeCreated();
     throw error;
   } finally {
-    process.off("SIGINT", stop).off("SIGTERM", stop);
+    process.off("SIGINT", onInterrupt).off("SIGTERM", onInterrupt);
   }
 }
 
@@ -83,9 +83,9 @@ export function foundCluster(
   const clusterId = newClusterId(origin);
   // A node of the former cluster may have had the same id. Use a higher incarnation (count of
   // starts), so that the state machine treats that node's commands as those of an earlier run.
-  const before = applied.origins.find(({ node }) => node === NODE_ID)?.incarnation ?? 0;
+  const lastIncarnation = applied.origins.find(({ node }) => node === NODE_ID)?.incarnation ?? 0;
   const runs = [drawRun(SYSTEM_ENTROPY)];
-  log.setIdentity({ clusterId, nodeId: NODE_ID, incarnation: before + 1, runs });
+  log.setIdentity({ clusterId, nodeId: NODE_ID, incarnation: lastIncarnation + 1, runs });
   setClock(log, applied);
   const index = log.lastIndex + 1;
   const term = Math.max(log.hardState.term, log.term(log.lastIndex) ?? 0) + 1;

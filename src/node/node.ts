@@ -78,7 +78,7 @@ const OTHER_SHARDS_MS = 300;
 /** How long a stopping node waits until the other nodes have its last messages. */
 const EXCHANGE_MS = 500;
 /** The name of the metrics history in OptionalServices. */
-const HISTORY = "metrics history";
+const HISTORY_SERVICE = "metrics history";
 
 const { clock } = SYSTEM;
 
@@ -106,19 +106,19 @@ export class Node implements RunningServer {
   readonly #descriptors = new DescriptorBudget();
   readonly #respConnections = this.#descriptors.forResp(() => this.#limits.clientsMax);
   readonly #dumps: Dumps;
-  readonly #heavy: HeavyEntry;
+  readonly #heavyEntry: HeavyEntry;
   readonly #diagnostics: Diagnostics;
   readonly #audit: AuditLog;
-  readonly #startedMs = clock.wallMs();
+  readonly #startedWallMs = clock.wallMs();
   /** The node's start time on the monotonic clock. */
-  readonly #bornMs = clock.monotonicMs();
+  readonly #startedMonotonicMs = clock.monotonicMs();
   readonly #runId = randomHex(SYSTEM.entropy, 20);
   /** The memory that the runtime used when the main loop started, for INFO. */
   #programBytes = 0;
   #resp: RespListener | undefined;
   #secureResp: RespListener | undefined;
   /** The listener on the Unix socket. */
-  #localResp: RespListener | undefined;
+  #unixResp: RespListener | undefined;
   #sentinelResp: RespListener | undefined;
   readonly #router: ShardRouter;
   #http: HttpGateway | undefined;
@@ -131,13 +131,13 @@ export class Node implements RunningServer {
    * ID at another node, where that ID must not match any client. The start leaves space for a
    * billion connections within 32 bits.
    */
-  #sessionIds = randomUint32(SYSTEM.entropy) >>> 2;
+  #lastSessionId = randomUint32(SYSTEM.entropy) >>> 2;
   /** Writes long replies round-robin. */
   readonly #scheduler = new OutputScheduler();
   readonly #stalls: Stalls;
   readonly #loopDelayMs = new Histogram(TIME_BOUNDS_MS);
   /** The longest timer delay since the last row of the metrics history was recorded. */
-  #lateMs = 0;
+  #longestLateMs = 0;
   readonly #history = new History(clock);
   readonly #peerCommands: PeerCommands;
   #stopping: Promise<void> | undefined;
@@ -214,8 +214,8 @@ export class Node implements RunningServer {
     const certificate = () => this.#certificates?.health;
     const consolePorts = () => config.hasConsole ? this.#httpPorts : undefined;
     const { ops, directory } = storage;
-    this.#heavy = new HeavyEntry(directory.path, ops, logger);
-    const onWork = (lastedMs: number) => this.#heavy.working(lastedMs);
+    this.#heavyEntry = new HeavyEntry(directory.path, ops, logger);
+    const onWork = (lastedMs: number) => this.#heavyEntry.working(lastedMs);
     const usage = () => {
       const { user, system } = process.cpuUsage();
       const diskMs = ops.misses.blockedMs + storage.log.metrics.blockedMs;
@@ -224,10 +224,18 @@ export class Node implements RunningServer {
     const onWake = (lateMs: number) => {
       this.#stalls.woke(lateMs);
       this.#loopDelayMs.observe(lateMs);
-      this.#lateMs = Math.max(this.#lateMs, lateMs);
+      this.#longestLateMs = Math.max(this.#longestLateMs, lateMs);
     };
-    const around = { onWork, outside, fatal, restartToJoin, backups, certificate, consolePorts };
-    this.#core = new NodeCore({ config, logger, storage, onWake, usage, ...around });
+    const coreOptions = {
+      onWork,
+      outside,
+      fatal,
+      restartToJoin,
+      backups,
+      certificate,
+      consolePorts,
+    };
+    this.#core = new NodeCore({ config, logger, storage, onWake, usage, ...coreOptions });
     this.#proxies = serveProxies(
       this.#core,
       storage.metadata,
@@ -259,12 +267,12 @@ export class Node implements RunningServer {
     const run = async (argv: readonly Bytes[]) => (await executeOn(this.#core)([argv])).replies[0];
     this.#peerCommands = new PeerCommands({ clock, peers, services, run });
     peers.on("figures", (from, [, ...row]) => {
-      services.run(HISTORY, () => this.#history.received(from, row.map(Number)));
+      services.run(HISTORY_SERVICE, () => this.#history.received(from, row.map(Number)));
     });
   }
 
   get #respListeners(): readonly RespListener[] {
-    const all = [this.#resp, this.#secureResp, this.#localResp, this.#sentinelResp];
+    const all = [this.#resp, this.#secureResp, this.#unixResp, this.#sentinelResp];
     return all.filter((listener) => listener !== undefined);
   }
 
@@ -314,22 +322,22 @@ export class Node implements RunningServer {
    */
   async start(): Promise<void> {
     const { tls, sourceTls } = this.#config;
-    if (tls !== undefined) this.#certificates = this.#certificateFiles(tls);
+    if (tls !== undefined) this.#certificates = this.#openCertificateFiles(tls);
     if (sourceTls !== undefined) this.#sourceTls = readSourceTls(sourceTls);
     this.#core.cluster.checkAddresses();
     const { cluster } = this.#core;
     const oneCluster = cluster.keepOneCluster(() => this.#isListening);
-    const run = () => {
+    const startLoop = () => {
       this.#run();
       return this.#core.group && oneCluster.start(this.#core.group);
     };
     await cluster.listen();
     if (this.#storage.log.identity === undefined && !await cluster.foundAlone()) {
       await this.#listen();
-      cluster.findIdentity().then(run).catch((error) => this.fail(error));
+      cluster.findIdentity().then(startLoop).catch((error) => this.fail(error));
       return;
     }
-    await run();
+    await startLoop();
     if (this.#stopping !== undefined) return await this.stopped;
     // Replay the log before listening, because clients may already have seen these entries, such as
     // the deletion of a user.
@@ -372,12 +380,12 @@ export class Node implements RunningServer {
       if (tls.httpPort !== "off") httpPorts.push({ port: tls.httpPort, tls: certificate });
     }
     if (sentinelPort !== undefined) {
-      const ifSecure = port === "off" ? certificate : undefined;
-      this.#sentinelResp = await this.#listenResp(sentinelPort, ifSecure, { isSentinel: true });
+      const sentinelTls = port === "off" ? certificate : undefined;
+      this.#sentinelResp = await this.#listenResp(sentinelPort, sentinelTls, { isSentinel: true });
     }
     this.#announce();
     this.#parameters.onChange((name) => ANNOUNCE_PARAMETER.test(name) && this.#announce());
-    await this.#listenLocally(utf8Decode(this.#parameters.text("unixsocket")));
+    await this.#listenOnUnixSocket(utf8Decode(this.#parameters.text("unixsocket")));
     for (const each of httpPorts) await this.#gateway().listen(each);
     this.#isListening = true;
   }
@@ -394,7 +402,7 @@ export class Node implements RunningServer {
       logger: this.#logger,
       storage: this.#storage,
       sqliteVersion: this.#files.driver.version,
-      startedMs: this.#startedMs,
+      startedMs: this.#startedWallMs,
       loopDelayMs: this.#loopDelayMs,
       stalls: this.#stalls.totals,
       scheduler: this.#scheduler,
@@ -430,10 +438,10 @@ export class Node implements RunningServer {
     });
   }
 
-  async #listenLocally(path: string): Promise<void> {
+  async #listenOnUnixSocket(path: string): Promise<void> {
     if (path === "") return;
     removeOldSocket(path);
-    this.#localResp = await this.#listenResp(0, undefined, { path });
+    this.#unixResp = await this.#listenResp(/* port */ 0, /* tls */ undefined, { path });
     allowSocket(path, this.#parameters.text("unixsocketperm"));
   }
 
@@ -452,13 +460,13 @@ export class Node implements RunningServer {
       limits: this.#limits,
       budget: this.#core.budget,
       connections: this.#respConnections,
-      nextSessionId: () => ++this.#sessionIds,
+      nextSessionId: () => ++this.#lastSessionId,
       proxies: kind.isSentinel || kind.path !== undefined ? undefined : this.#proxies,
       scheduler: this.#scheduler,
     });
   }
 
-  #certificateFiles(tls: TlsConfig): CertificateFiles {
+  #openCertificateFiles(tls: TlsConfig): CertificateFiles {
     return new CertificateFiles(tls, this.#logger, (material) => {
       this.#secureResp?.renew(material);
       if (this.#config.port === "off") this.#sentinelResp?.renew(material);
@@ -481,7 +489,7 @@ export class Node implements RunningServer {
       observer: this.#diagnostics,
       audit: this.#audit,
       sourceSetup: { initial: this.#config.replicaOf, tls, port: () => this.respAddress.port },
-      view: (loop) => this.#view(loop),
+      view: (loop) => this.#makeView(loop),
     });
     this.#router.serve();
     this.#addTasks(this.#core.server!, this.#core.group!);
@@ -504,13 +512,13 @@ export class Node implements RunningServer {
 
   /** Serves until proxies have subscribed at other nodes, so that their clients miss no message. */
   async #awaitSubscribers({ channels }: Connections): Promise<void> {
-    let fewest = Infinity;
+    let fewestSubscribers = Infinity;
     let deadlineMs = Infinity;
     while (channels.peerCount > 0 && clock.monotonicMs() < deadlineMs) {
       const { subscribers } = this.#proxies;
       if (subscribers === 0) return;
-      if (subscribers < fewest) {
-        fewest = subscribers;
+      if (subscribers < fewestSubscribers) {
+        fewestSubscribers = subscribers;
         deadlineMs = clock.monotonicMs() + SUBSCRIBER_MS;
       }
       await sleep(clock, PROMPT_CHECK_MS);
@@ -522,7 +530,7 @@ export class Node implements RunningServer {
     const { group, connections } = this.#core;
     const listeners = this.#respListeners;
     let deadlineMs = clock.monotonicMs() + STOP_GRACE_MS;
-    const until = async (isDone: () => boolean): Promise<void> => {
+    const waitUntil = async (isDone: () => boolean): Promise<void> => {
       while (!isDone() && clock.monotonicMs() < deadlineMs) await sleep(clock, 5);
     };
     for (const listener of listeners) listener.stopAccepting();
@@ -530,7 +538,7 @@ export class Node implements RunningServer {
     const httpStopped = this.#http?.stop();
     // Repeat until done, because a pending TLS handshake may still add a connection.
     const finish = (withSubscribers: boolean) =>
-      until(() => listeners.map((each) => each.finish(withSubscribers)).every(Boolean));
+      waitUntil(() => listeners.map((each) => each.finish(withSubscribers)).every(Boolean));
     await finish(/* withSubscribers */ false);
     await httpStopped;
     // Subscribers are closed last, so that they get the messages of the last commands.
@@ -543,7 +551,7 @@ export class Node implements RunningServer {
       await connections.channels.exchanged({ waitMsMax: EXCHANGE_MS });
     }
     deadlineMs = Math.max(deadlineMs, clock.monotonicMs() + RELEASE_MS);
-    await until(() =>
+    await waitUntil(() =>
       connections.pops.isEmpty && !group.writes.hasClients &&
       group.durableIndex >= group.ops.applied.index
     );
@@ -566,14 +574,16 @@ export class Node implements RunningServer {
     if (!this.#hasFailed) this.#checkFiles();
     await this.#core.backup?.finish();
     const dumpFailure = await this.#finishDumps();
-    const unsynced = this.#hasFailed || group === undefined ? 0 : this.#syncLog(group);
+    const unsyncedCount = this.#hasFailed || group === undefined ? 0 : this.#syncLog(group);
     this.#core.stop();
     this.isUnused = this.joins.length > 0 && isUnused(this.#storage);
     await this.#storage.close();
-    if (unsynced === 0 && dumpFailure === undefined) return;
-    if (unsynced === 0) throw new Error(`The data are safe, but no dump was saved: ${dumpFailure}`);
+    if (unsyncedCount === 0 && dumpFailure === undefined) return;
+    if (unsyncedCount === 0) {
+      throw new Error(`The data are safe, but no dump was saved: ${dumpFailure}`);
+    }
     throw new Error(
-      `The disk is full: the acknowledged writes of ${unsynced} log entries are not stored on this ` +
+      `The disk is full: the acknowledged writes of ${unsyncedCount} log entries are not stored on this ` +
         "node, and are lost unless another voter has them. Free some space before the next start",
     );
   }
@@ -584,8 +594,8 @@ export class Node implements RunningServer {
       return Promise.resolve(undefined);
     }
     const flags = this.#parameters.text("shutdown-on-sigterm").toLowerCase().split(" ");
-    const atSignal = flags.includes("save") || (flags.includes("nosave") ? false : undefined);
-    return this.#dumps.finish(this.#shutdown === undefined ? atSignal : this.#shutdown.saves);
+    const savesAtSignal = flags.includes("save") || (flags.includes("nosave") ? false : undefined);
+    return this.#dumps.finish(this.#shutdown === undefined ? savesAtSignal : this.#shutdown.saves);
   }
 
   /** Throws if files of the data directory were deleted or replaced. */
@@ -609,9 +619,9 @@ export class Node implements RunningServer {
     const { deadlines, services } = this.#core;
     deadlines.add((nowMs) => {
       this.#checkFiles();
-      this.#heavy.forgetIfFlushed();
+      this.#heavyEntry.forgetIfFlushed();
       this.#settings.reportNotInForce(nowMs);
-      services.run(HISTORY, () => this.#recordHistory(server, group, nowMs));
+      services.run(HISTORY_SERVICE, () => this.#recordHistory(server, group, nowMs));
       return Infinity;
     });
     let isStarted = false;
@@ -633,8 +643,8 @@ export class Node implements RunningServer {
   /** Records a row of metrics for GET /history, and sends it to the other nodes. */
   #recordHistory(server: Server, group: RaftGroup, nowMs: number): void {
     const row = this.#history.tick(group.identity.nodeId, nowMs, group.wallMs(), () => {
-      const loopLateMs = this.#lateMs;
-      this.#lateMs = 0;
+      const loopLateMs = this.#longestLateMs;
+      this.#longestLateMs = 0;
       const { freeBytes } = this.#core;
       const { keyMetrics } = group;
       const storage = this.#storage;
@@ -685,7 +695,7 @@ export class Node implements RunningServer {
   }
 
   /** Returns what local commands see of this node. */
-  #view(loop: Loop): NodeView {
+  #makeView(loop: Loop): NodeView {
     const { group, connections, server: { admission, metrics } } = loop;
     connections.access.listeners.add(() => this.#http?.app.usersChanged());
     watchSeparation(this.#core, loop, this.#logger, (why) => this.#http?.app.separated(why));
@@ -703,7 +713,7 @@ export class Node implements RunningServer {
       shards: loop.shards,
       config: this.#parameters,
       settings: this.#settings,
-      aclFile: this.#declare(loop)?.file,
+      aclFile: this.#startDeclarations(loop)?.file,
       limits: this.#limits,
       diagnostics: this.#diagnostics,
       cluster,
@@ -715,7 +725,7 @@ export class Node implements RunningServer {
     });
   }
 
-  #declare({ group, connections }: Loop): Declarations | undefined {
+  #startDeclarations({ group, connections }: Loop): Declarations | undefined {
     const config = this.#config.declaredUsers;
     if (config === undefined) return undefined;
     const declarations = new Declarations({
@@ -746,7 +756,7 @@ export class Node implements RunningServer {
       respPort: this.respAddress.port,
       httpPorts: () => this.#httpPorts,
       tenantCount: () => this.#storage.metadata.tenants.size,
-      startedMs: this.#bornMs,
+      startedMs: this.#startedMonotonicMs,
       limits: this.#limits,
       stateBytes: this.#storage.stateBytes,
       cache: () => this.#storage.ops.memory,

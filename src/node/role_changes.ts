@@ -14,20 +14,22 @@ const GRACE_MS = 500;
  * does when it reconfigures a server. Some clients ask for the role only when they connect.
  */
 export function watchRole({ group, connections }: Loop, deadlines: Deadlines): void {
-  let checked = { leadership: group.leadership, isIsolated: group.isIsolated };
-  let closing: Session[] = [];
-  let closeMs = Infinity;
+  let lastChecked = { leadership: group.leadership, isIsolated: group.isIsolated };
+  let closingSessions: Session[] = [];
+  let forceCloseAtMs = Infinity;
   deadlines.add((nowMs) => {
-    if (nowMs >= closeMs) {
-      for (const session of closing) {
+    if (nowMs >= forceCloseAtMs) {
+      for (const session of closingSessions) {
         if (connections.sessions.has(session.id)) session.close(/* now */ true);
       }
-      closing = [];
-      closeMs = Infinity;
+      closingSessions = [];
+      forceCloseAtMs = Infinity;
     }
     const { leadership, isIsolated } = group;
-    if (leadership === checked.leadership && isIsolated === checked.isIsolated) return closeMs;
-    checked = { leadership, isIsolated };
+    if (leadership === lastChecked.leadership && isIsolated === lastChecked.isIsolated) {
+      return forceCloseAtMs;
+    }
+    lastChecked = { leadership, isIsolated };
     const { role } = roleOf(group);
     for (const session of [...connections.sessions.values()]) {
       if ((session.reportedRole ?? role) === role || session.hasChosenStale || session.isProxied) {
@@ -35,9 +37,9 @@ export function watchRole({ group, connections }: Loop, deadlines: Deadlines): v
       }
       session.reportedRole = undefined;
       session.finish();
-      closing.push(session);
-      closeMs = nowMs + GRACE_MS;
+      closingSessions.push(session);
+      forceCloseAtMs = nowMs + GRACE_MS;
     }
-    return closeMs;
+    return forceCloseAtMs;
   });
 }

@@ -18,16 +18,16 @@ export function watchSeparation(
   onChange: (separation: Separation | undefined) => void,
 ): void {
   const { separation: rule, rules } = server.admission;
-  let heardMs = group.monotonicMs();
+  let lastContactMs = group.monotonicMs();
   // Returns the time left until this node counts as isolated. Only received messages count as
   // contact, because a connection may stay open while the machine at its other end is silent.
   const untilIsolatedMs = (nowMs: number): number => {
     const { role, contactMs, confirmedMs, baseTimeoutMs } = group.raft.status();
-    heardMs = Math.max(heardMs, role === "leader" ? confirmedMs : contactMs);
+    lastContactMs = Math.max(lastContactMs, role === "leader" ? confirmedMs : contactMs);
     // A leader without a majority steps down by itself.
     if (role === "leader") return Infinity;
     const limitMs = Math.max(ISOLATED_MS, ISOLATED_TIMEOUTS * baseTimeoutMs);
-    return limitMs - group.loopTime.listenedMs(heardMs, nowMs);
+    return limitMs - group.loopTime.listenedMs(lastContactMs, nowMs);
   };
   const separationOf = (isIsolated: boolean): Separation | undefined => {
     if (cluster.isRemoved) return "node_removed";
@@ -51,7 +51,7 @@ export function watchSeparation(
     }
     if (separation === undefined) return nowMs + leftMs;
     for (const session of [...connections.sessions.values()]) {
-      if (rule.strands(session)) session.dismiss(true);
+      if (rule.strands(session)) session.dismiss(/* now */ true);
     }
     // Poll while isolated, because no event tells a read replica that its leader is back.
     return group.isIsolated ? nowMs + BACKGROUND_CHECK_MS : Infinity;

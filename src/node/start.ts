@@ -57,7 +57,7 @@ export async function startServer(
   logger: Logger,
   { damage, signal }: StartOptions = {},
 ): Promise<RunningServer> {
-  if (config.holdUpgrade) checkHold(config.dataDirectory, logger);
+  if (config.holdUpgrade) checkHoldUpgrade(config.dataDirectory, logger);
   const driver = await loadSqlite(config.sqliteDriver);
   for (;;) {
     try {
@@ -73,7 +73,7 @@ export async function startServer(
 }
 
 /** Checks that --hold-upgrade can keep the way back open for a data directory. */
-function checkHold(path: string, logger: Logger): void {
+function checkHoldUpgrade(path: string, logger: Logger): void {
   const version = markedVersion(path) ?? STATE_VERSION_PREVIOUS;
   if (version > STATE_VERSION_PREVIOUS) {
     logger.warn("--hold-upgrade has no effect: the data have already switched", { version });
@@ -114,7 +114,7 @@ async function start(
   };
   const files = new OpenFiles(driver, path);
   let storage = openNodeStorage(files.driver, options);
-  if (isToJoin(config, storage) && !(await isListedAlone(config))) {
+  if (shouldResetToJoin(config, storage) && !(await isListedAlone(config))) {
     logger.info("this node has no data: resetting it to join the cluster", {
       join: config.join.join(),
     });
@@ -145,11 +145,11 @@ async function start(
 }
 
 /** Whether the node was started with --join, while its directory holds an empty cluster of one. */
-function isToJoin({ join, bootstrapExpect }: ServeConfig, storage: NodeStorage): boolean {
+function shouldResetToJoin({ join, bootstrapExpect }: ServeConfig, storage: NodeStorage): boolean {
   const { identity, snapshot } = storage.log;
   if (identity === undefined || bootstrapExpect === 1) return false;
-  const own = snapshot.configuration.addresses[identity.nodeId];
-  return join.some((address) => address !== own) && isUnused(storage);
+  const ownAddress = snapshot.configuration.addresses[identity.nodeId];
+  return join.some((address) => address !== ownAddress) && isUnused(storage);
 }
 
 /**

@@ -15,7 +15,7 @@ import { Inspection } from "../storage/verify/inspection.ts";
 import { readAppliedState } from "../storage/flush/tables.ts";
 
 /** The files that a directory may have before its node has founded or joined a cluster. */
-const BEFORE_CLUSTER = [
+const PRE_CLUSTER_FILES = [
   /^(state|log(-\d+)?|lock)\.db(-wal|-shm|-journal|-witness|-spill)?$/,
   /^(founding|listeners|settings|declared_users|keys)\.json$/,
   /^(format|witness|snapshots|backups|reserve|loading\.pid|lost\+found|\.DS_Store)$/,
@@ -27,10 +27,10 @@ const BEFORE_CLUSTER = [
  * the directory. The lock file stays, so that a node that starts meanwhile competes for one lock.
  */
 export async function clearIfUnused(path: string): Promise<boolean> {
-  const isExpected = (name: string) => BEFORE_CLUSTER.some((pattern) => pattern.test(name));
+  const isExpected = (name: string) => PRE_CLUSTER_FILES.some((pattern) => pattern.test(name));
   if (!hasValidMarker(path) || !readdirSync(path).every(isExpected)) return false;
   const driver = await loadSqlite();
-  const directory = lock(driver, path);
+  const directory = lockDirectory(driver, path);
   try {
     if (!isUnused(driver, directory)) return false;
     clearDataDirectory(path);
@@ -40,7 +40,7 @@ export async function clearIfUnused(path: string): Promise<boolean> {
   }
 }
 
-function lock(driver: SqliteDriver, path: string): DataDirectory {
+function lockDirectory(driver: SqliteDriver, path: string): DataDirectory {
   try {
     return openDataDirectory(driver, path, { isOnlyRead: true });
   } catch (error) {

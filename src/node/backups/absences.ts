@@ -14,23 +14,25 @@ export class Absences {
   /** The directories of this leader's failed uploads. Their descriptors are known to be absent. */
   readonly failed = new Set<string>();
   /** For each directory, the start of the first pruning that missed an object there. */
-  #sinceMs = new Map<string, number>();
-  /** Like `#sinceMs`, for the directories that the current pruning has asked about. */
-  #asked = new Map<string, number>();
-  #nowMs = 0;
+  #missingSinceMs = new Map<string, number>();
+  /** Like `#missingSinceMs`, for the directories that the current pruning has asked about. */
+  #missingInThisPruning = new Map<string, number>();
+  #pruningStartMs = 0;
   /** The failed uploads at the start of the current pruning. */
-  #failedBefore: readonly string[] = [];
+  #failedAtPruningStart: readonly string[] = [];
 
   /** When a pruning can confirm another absence, on the monotonic clock; Infinity if none waits. */
   get dueMs(): number {
-    const waits = [...this.#sinceMs.values()].some((sinceMs) => !this.#isOld(sinceMs));
-    return waits ? this.#nowMs + STALE_MS : Infinity;
+    const hasUnconfirmed = [...this.#missingSinceMs.values()].some((sinceMs) =>
+      !this.#hasOutlastedStaleness(sinceMs)
+    );
+    return hasUnconfirmed ? this.#pruningStartMs + STALE_MS : Infinity;
   }
 
   pruningBegins(nowMs: number): void {
-    this.#nowMs = nowMs;
-    this.#asked = new Map();
-    this.#failedBefore = [...this.failed];
+    this.#pruningStartMs = nowMs;
+    this.#missingInThisPruning = new Map();
+    this.#failedAtPruningStart = [...this.failed];
   }
 
   /**
@@ -39,20 +41,20 @@ export class Absences {
    */
   confirm(directory: string): boolean {
     if (this.failed.has(directory)) return true;
-    const sinceMs = this.#sinceMs.get(directory) ?? this.#nowMs;
-    this.#asked.set(directory, sinceMs);
-    return this.#isOld(sinceMs);
+    const sinceMs = this.#missingSinceMs.get(directory) ?? this.#pruningStartMs;
+    this.#missingInThisPruning.set(directory, sinceMs);
+    return this.#hasOutlastedStaleness(sinceMs);
   }
 
   /**
    * Drops the absences that this pruning did not see again, and the failed uploads that it covered.
    */
   pruningSucceeded(): void {
-    this.#sinceMs = this.#asked;
-    for (const directory of this.#failedBefore) this.failed.delete(directory);
+    this.#missingSinceMs = this.#missingInThisPruning;
+    for (const directory of this.#failedAtPruningStart) this.failed.delete(directory);
   }
 
-  #isOld(sinceMs: number): boolean {
-    return this.#nowMs >= sinceMs + STALE_MS;
+  #hasOutlastedStaleness(sinceMs: number): boolean {
+    return this.#pruningStartMs >= sinceMs + STALE_MS;
   }
 }

@@ -13,9 +13,9 @@ import type { StoredObject } from "./store.ts";
 import { type Span, StoredLog } from "./stored_log.ts";
 
 /** The limit on the number of objects that are fetched ahead. */
-const AHEAD = 8;
+const PREFETCH_OBJECTS_MAX = 8;
 /** The limit on their total size, unless there is only one. */
-const AHEAD_BYTES = 8 * 1024 * 1024;
+const PREFETCH_BYTES_MAX = 8 * 1024 * 1024;
 
 /** An index of the log and its time of day, in whole Unix milliseconds. */
 export interface Point {
@@ -89,8 +89,10 @@ export class Archive {
     const index = log.reach(from.index);
     const last = index === from.index ? undefined : log.endingAt(index);
     const endMs = last === undefined ? 0 : last.endMs ?? await this.#readEndMs(log, from, index);
-    const within = this.snapshots.filter((each) => each.index >= from.index && each.index <= index);
-    const timeMs = within.reduce((ms, each) => Math.max(ms, each.timeMs), endMs);
+    const snapshotsInRange = this.snapshots.filter((each) =>
+      each.index >= from.index && each.index <= index
+    );
+    const timeMs = snapshotsInRange.reduce((ms, each) => Math.max(ms, each.timeMs), endMs);
     return { index, timeMs: Math.max(timeMs, log.idleMs(index)) };
   }
 
@@ -108,7 +110,7 @@ export class Archive {
   /** The state.db of a snapshot, in chunks. Throws DamagedObject. */
   parts({ stored: { parts, copy } }: Snapshot): AsyncGenerator<Uint8Array> {
     const bytes = copy.bytes / parts.length;
-    return this.#contents(parts.map((name) => ({ name, bytes })), (o) => this.#objects.open(o));
+    return this.#openInOrder(parts.map((name) => ({ name, bytes })), (o) => this.#objects.open(o));
   }
 
   /** The segments with the entries of a span. Throws DamagedObject, and BackupError at a gap. */
@@ -116,11 +118,11 @@ export class Archive {
     const listed = await log.segments(span);
     let index = span.first - 1;
     let at = 0;
-    for await (const segment of this.#contents(listed, (o) => this.#objects.segment(o))) {
+    for await (const segment of this.#openInOrder(listed, (o) => this.#objects.segment(o))) {
       if (segment.first > index + 1) break;
       const { last } = listed[at++];
       index = Math.max(index, last);
-      yield upTo(segment, last);
+      yield truncateSegment(segment, last);
     }
     if (index < span.last) throw new BackupError(`entry ${index + 1} was deleted meanwhile`);
   }
@@ -137,13 +139,13 @@ export class Archive {
   }
 
   /** Opens objects in order, and fetches the next ones meanwhile. */
-  #contents<R>(
+  #openInOrder<R>(
     items: readonly StoredObject[],
     open: (object: SealedObject) => Promise<R>,
   ): AsyncGenerator<R> {
     const size = ({ bytes }: StoredObject) => bytes;
     const fetched = inOrder(items, ({ name }) => this.#objects.fetch(name), size);
-    return inOrder(fetched, open, () => AHEAD_BYTES);
+    return inOrder(fetched, open, () => PREFETCH_BYTES_MAX);
   }
 }
 
@@ -159,8 +161,8 @@ async function readSnapshot(
     if (!(error instanceof MissingObject)) throw error;
   });
   if (stored === undefined) return undefined;
-  const present = new Set(parts.map(({ name }) => name));
-  const missing = stored.parts.find((name) => !present.has(name));
+  const presentNames = new Set(parts.map(({ name }) => name));
+  const missing = stored.parts.find((name) => !presentNames.has(name));
   if (missing !== undefined) throw new MissingObject(missing);
   const storedBytes = parts.reduce((sum, { bytes }) => sum + bytes, 0);
   return { index, timeMs: wholeMs(stored.copy.timeMs), stored, parts, storedBytes };
@@ -169,7 +171,7 @@ async function readSnapshot(
 /**
  * Cuts a segment after the entry `last`. The digest is dropped, because it is that of the old end.
  */
-function upTo(segment: Segment, last: number): Segment {
+function truncateSegment(segment: Segment, last: number): Segment {
   if (segment.last <= last) return segment;
   const entries = segment.entries.filter(({ index }) => index <= last);
   return { ...segment, last, entries, digest: undefined };
@@ -188,7 +190,10 @@ export async function* inOrder<T, R>(
     result.catch(() => {}); // It is awaited below.
     inProgress.push({ result, bytes: bytesOf(item) });
     aheadBytes += bytesOf(item);
-    while (inProgress.length > AHEAD || (inProgress.length > 1 && aheadBytes > AHEAD_BYTES)) {
+    while (
+      inProgress.length > PREFETCH_OBJECTS_MAX ||
+      (inProgress.length > 1 && aheadBytes > PREFETCH_BYTES_MAX)
+    ) {
       const next = inProgress.shift()!;
       aheadBytes -= next.bytes;
       yield await next.result;

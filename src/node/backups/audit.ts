@@ -71,12 +71,12 @@ export async function audit(
 export async function continuation(
   objects: BackupObjects,
   { chain, snapshot, log }: Audit & { readonly kind: "sound" },
-  own: LogReader,
+  ownLog: LogReader,
 ): Promise<LogEnd | Unusable> {
   const { last } = log;
   if (last < snapshot.index) return unusable(chain, LOST_LOG);
-  if (last > own.lastIndex) return unusable(chain, OTHER_HISTORY);
-  if (own.term(last) === undefined) {
+  if (last > ownLog.lastIndex) return unusable(chain, OTHER_HISTORY);
+  if (ownLog.term(last) === undefined) {
     return unusable(chain, `entries after ${last} were compacted before they were backed up`);
   }
   const segments = await log.segments({ first: last - COMPARED_ENTRIES + 1, last });
@@ -87,7 +87,7 @@ export async function continuation(
       const entries = (await objects.segment(sealed)).entries.filter(({ index }) => index <= last);
       if (!await objects.isSealedAlike(sealed)) return unusable(chain, OTHER_KEY);
       const compared = entries.slice(-COMPARED_ENTRIES);
-      if (compared.some((entry) => differs(entry, own))) return unusable(chain, OTHER_HISTORY);
+      if (compared.some((entry) => differs(entry, ownLog))) return unusable(chain, OTHER_HISTORY);
       // An entry with commands has a microsecond timestamp and a random seed, so a match proves the
       // same history.
       if (compared.some(({ kind }) => kind === "normal")) break;
@@ -101,11 +101,11 @@ export async function continuation(
 }
 
 /** Checks that this leader's chain is the newest, and contains everything that it has written. */
-export function intact(found: Audit, own: Chain, position: number): Audit {
+export function intact(found: Audit, ownChain: Chain, position: number): Audit {
   if (found.kind === "unusable") return found;
   const { chain, log, snapshot } = found;
-  if (chain.number > own.number) return unusable(chain, OTHER_HISTORY);
-  const hasAll = chain.number === own.number && log.reach(snapshot.index) >= position;
+  if (chain.number > ownChain.number) return unusable(chain, OTHER_HISTORY);
+  const hasAll = chain.number === ownChain.number && log.reach(snapshot.index) >= position;
   return hasAll ? found : unusable(chain, LOST_LOG);
 }
 
@@ -114,9 +114,9 @@ export function intact(found: Audit, own: Chain, position: number): Audit {
  * term is compared.
  */
 function differs({ index, term, data }: Entry, log: LogReader): boolean {
-  const own = index < log.firstIndex ? undefined : log.entries(index, index + 1, 1)?.[0];
-  if (own === undefined) return (log.term(index) ?? term) !== term;
-  return own.term !== term || Buffer.compare(own.data, data) !== 0;
+  const ownEntry = index < log.firstIndex ? undefined : log.entries(index, index + 1, 1)?.[0];
+  if (ownEntry === undefined) return (log.term(index) ?? term) !== term;
+  return ownEntry.term !== term || Buffer.compare(ownEntry.data, data) !== 0;
 }
 
 /** Whether the reason why a chain is unusable is that the location has no snapshot of it. */

@@ -99,8 +99,8 @@ export async function assertMetadataAllowed(
   profile: AwsProfile,
 ): Promise<void> {
   if ((environment.AWS_EC2_METADATA_DISABLED || "false").toLowerCase() === "false") return;
-  for (const seen = new Set<string>(); !seen.has(profile.name);) {
-    seen.add(profile.name);
+  for (const visitedNames = new Set<string>(); !visitedNames.has(profile.name);) {
+    visitedNames.add(profile.name);
     const { settings } = profile;
     if (settings.get("credential_source") === "Ec2InstanceMetadata") {
       throw new Error("no credentials for S3: AWS_EC2_METADATA_DISABLED is set");
@@ -114,7 +114,7 @@ export async function assertMetadataAllowed(
  * Settings that are supported, or that concern neither S3 nor credentials, by their name in a
  * profile.
  */
-const KNOWN = new RegExp(`^(${
+const KNOWN_SETTINGS = new RegExp(`^(${
   [
     "(aws_)?(access_key_id|secret_access_key|session_token|account_id)",
     "credential_(process|source|expiration)|source_profile|external_id|duration_seconds",
@@ -129,7 +129,7 @@ const KNOWN = new RegExp(`^(${
 })$`);
 
 /** Values that match Balsa's fixed behaviour. */
-const AS_BUILT = /^(sts_regional_endpoints=regional|(s3\.)?signature_version=s3v4)$/;
+const MATCHING_VALUES = /^(sts_regional_endpoints=regional|(s3\.)?signature_version=s3v4)$/;
 
 const REMEDIES: Readonly<Record<string, string>> = {
   ca_bundle: ": name the file in NODE_EXTRA_CA_CERTS, or on Deno in DENO_CERT",
@@ -145,7 +145,9 @@ export async function unsupportedAwsSettings(environment: Environment): Promise<
     ...[...settings].map(([key, value]) => ({ key, value, shown: `${key} of profile ${name}` })),
   ];
   const warnings = given
-    .filter(({ key, value }) => !KNOWN.test(key) && !AS_BUILT.test(`${key}=${value}`))
+    .filter(({ key, value }) =>
+      !KNOWN_SETTINGS.test(key) && !MATCHING_VALUES.test(`${key}=${value}`)
+    )
     .map(({ key, shown }) => `the AWS setting ${shown} is not supported${REMEDIES[key] ?? ""}`);
   if (settings.size === 0 && (name !== "default" || environment.AWS_CONFIG_FILE)) {
     warnings.push(

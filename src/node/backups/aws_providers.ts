@@ -14,7 +14,7 @@ export interface ChainOptions {
 type Identity = Awaited<ReturnType<ReturnType<typeof defaultProvider>>>;
 
 /** How the SDK logs an error after which it tries the next source. */
-const PASSED = "@smithy/property-provider -> ";
+const SKIPPED_SOURCE_PREFIX = "@smithy/property-provider -> ";
 
 /** The credentials of the source that the SDK chooses by the variables of this process. */
 export function ofChain(options: ChainOptions): Promise<Identity> {
@@ -22,8 +22,8 @@ export function ofChain(options: ChainOptions): Promise<Identity> {
   const { AWS_DEFAULT_PROFILE, AWS_ACCESS_KEY_ID, AWS_ROLE_SESSION_NAME } = process.env;
   const sts = () => import("@aws-sdk/nested-clients/sts");
   const debug = (line: unknown) => {
-    if (typeof line === "string" && line.startsWith(PASSED)) {
-      options.passed(line.slice(PASSED.length));
+    if (typeof line === "string" && line.startsWith(SKIPPED_SOURCE_PREFIX)) {
+      options.passed(line.slice(SKIPPED_SOURCE_PREFIX.length));
     }
   };
   return defaultProvider({
@@ -45,13 +45,13 @@ async function stsConfig({ profile, region, timeoutMs }: ChainOptions) {
   const { FetchHttpHandler } = await import("@smithy/fetch-http-handler");
   const environment = process.env;
   const endpoint = configuredEndpoint("sts", environment, profile);
-  const isOfAmazon = endpoint === undefined;
+  const isAmazonEndpoint = endpoint === undefined;
   return {
     region,
     endpoint,
     ignoreConfiguredEndpointUrls: true,
-    useFipsEndpoint: isOfAmazon && isOn("use_fips_endpoint", environment, profile),
-    useDualstackEndpoint: isOfAmazon && isOn("use_dualstack_endpoint", environment, profile),
+    useFipsEndpoint: isAmazonEndpoint && isOn("use_fips_endpoint", environment, profile),
+    useDualstackEndpoint: isAmazonEndpoint && isOn("use_dualstack_endpoint", environment, profile),
     // The mode "auto" would query instance metadata.
     defaultsMode: "standard",
     // Use `fetch`, as the requests to S3 do, so that the same proxy and certificate authorities

@@ -27,8 +27,8 @@ export class EncryptedOutput implements Output {
   readonly #output: Output;
   readonly #sealer: Sealer;
   readonly #chunk = Buffer.alloc(CHUNK_BYTES);
-  #used = 0;
-  #hasBegun = false;
+  #usedBytes = 0;
+  #hasWrittenMagic = false;
 
   /** The first of `keys` encrypts. */
   constructor(output: Output, keys: readonly Uint8Array[]) {
@@ -38,28 +38,28 @@ export class EncryptedOutput implements Output {
 
   async write(bytes: Uint8Array): Promise<void> {
     for (let at = 0; at < bytes.length;) {
-      const part = bytes.subarray(at, at + CHUNK_BYTES - this.#used);
-      this.#chunk.set(part, this.#used);
-      this.#used += part.length;
+      const part = bytes.subarray(at, at + CHUNK_BYTES - this.#usedBytes);
+      this.#chunk.set(part, this.#usedBytes);
+      this.#usedBytes += part.length;
       at += part.length;
-      if (this.#used === CHUNK_BYTES) await this.#writeChunk();
+      if (this.#usedBytes === CHUNK_BYTES) await this.#writeChunk();
     }
   }
 
   /** Writes the last chunk. */
   async end(): Promise<void> {
-    if (this.#used > 0) await this.#writeChunk();
+    if (this.#usedBytes > 0) await this.#writeChunk();
   }
 
   async #writeChunk(): Promise<void> {
-    if (!this.#hasBegun) await this.#output.write(Buffer.from(MAGIC));
-    this.#hasBegun = true;
-    const sealed = await this.#sealer.seal(this.#chunk.subarray(0, this.#used));
+    if (!this.#hasWrittenMagic) await this.#output.write(Buffer.from(MAGIC));
+    this.#hasWrittenMagic = true;
+    const sealed = await this.#sealer.seal(this.#chunk.subarray(0, this.#usedBytes));
     const length = Buffer.alloc(LENGTH_BYTES);
     length.writeUInt32BE(sealed.length);
     await this.#output.write(length);
     await this.#output.write(sealed);
-    this.#used = 0;
+    this.#usedBytes = 0;
   }
 }
 

@@ -112,7 +112,7 @@ export class ChainWriter {
   /** The shipper's `segmentCount` at the last listing. */
   #auditedSegments = 0;
   /** The first snapshot of a new chain, until its upload begins. */
-  #opened: SourceSnapshot | undefined;
+  #firstSnapshot: SourceSnapshot | undefined;
   /** Whether this writer has completed a snapshot. */
   #hasPublished = false;
   #isClosed = false;
@@ -122,7 +122,7 @@ export class ChainWriter {
     this.#owner = owner;
     this.shipper = shipper;
     if (start.kind === "new") {
-      this.#opened = start.opened;
+      this.#firstSnapshot = start.opened;
       return;
     }
     const { source, clock, snapshotEveryMs } = options;
@@ -130,7 +130,7 @@ export class ChainWriter {
     this.#descriptor = start.snapshot.descriptor;
     const waitMs = start.snapshot.logTimeMs! + snapshotEveryMs - source.logTimeMs();
     this.#dueMs.snapshot = clock.monotonicMs() + Math.min(snapshotEveryMs, waitMs);
-    this.#planAudit(start.objectCount);
+    this.#scheduleAudit(start.objectCount);
   }
 
   /**
@@ -185,9 +185,9 @@ export class ChainWriter {
     let found = await list(objects);
     // One wrong listing must not end a chain.
     if (found.kind === "unusable") found = await list(objects.listedTwice());
-    this.#check();
+    this.#throwIfClosed();
     if (found.kind === "unusable") return found;
-    this.#planAudit(found.log.objectCount);
+    this.#scheduleAudit(found.log.objectCount);
     if (this.snapshot === snapshot && found.snapshot.index < snapshot!.index) {
       // The newest snapshot is lost, but an older one and the log restore everything.
       this.snapshot = found.snapshot;
@@ -200,11 +200,11 @@ export class ChainWriter {
   /** Work in progress ends at its next step. */
   close(): void {
     this.#isClosed = true;
-    this.#opened?.reader.close();
+    this.#firstSnapshot?.reader.close();
   }
 
   /** Schedules the next audit and probe, after a listing of `objectCount` objects. */
-  #planAudit(objectCount: number): void {
+  #scheduleAudit(objectCount: number): void {
     const { clock, logEveryMs } = this.#options;
     const pauseMs = AUDIT_INTERVALS * logEveryMs * (1 + objectCount / AUDIT_OBJECTS);
     const nowMs = clock.monotonicMs();
@@ -219,7 +219,7 @@ export class ChainWriter {
     const { clock, snapshotEveryMs, warn } = this.#options;
     try {
       await this.#upload();
-      this.#check();
+      this.#throwIfClosed();
       this.error = undefined;
       this.#dueMs.snapshot = clock.monotonicMs() + snapshotEveryMs;
     } catch (error) {
@@ -233,15 +233,15 @@ export class ChainWriter {
 
   async #upload(): Promise<void> {
     const { source, clock, entropy, logger } = this.#options;
-    const opened = this.#opened;
-    this.#opened = undefined;
+    const opened = this.#firstSnapshot;
+    this.#firstSnapshot = undefined;
     const snapshot = opened ?? await source.snapshot();
     const { index } = snapshot.copy;
     const timeMs = timeOfDayMs(source);
     // A state has no log time before the first write.
     const logTimeMs = snapshot.copy.logTimeMs || source.logTimeMs();
-    const taken = { ...snapshot.copy, timeMs, logTimeMs };
-    const directory = snapshotDirectory(this.shipper.chain, taken, randomHex(entropy, 4));
+    const timedCopy = { ...snapshot.copy, timeMs, logTimeMs };
+    const directory = snapshotDirectory(this.shipper.chain, timedCopy, randomHex(entropy, 4));
     this.#owner.pruner.uploadBegins(directory);
     const stored = await this.#uploadParts(snapshot, directory).finally(() =>
       snapshot.reader.close()
@@ -249,14 +249,14 @@ export class ChainWriter {
     // Publish the snapshot only once the uploaded log has reached its index. The next leader
     // appends to the chain only if the log continues from the snapshot without a gap.
     while (this.shipper.position < index) {
-      this.#check();
+      this.#throwIfClosed();
       this.#owner.hurryLog();
       await sleep(clock, LOG_WAIT_MS);
     }
     this.#descriptor = await this.#publish({ ...stored, roster: source.roster?.() }, directory);
     this.#hasPublished = true;
     this.#owner.pruner.snapshotFinished(directory);
-    if (this.snapshot === undefined) this.#planAudit(0);
+    if (this.snapshot === undefined) this.#scheduleAudit(/* objectCount */ 0);
     this.snapshot = { index, timeMs };
     logger.info("snapshot backed up", { index });
   }
@@ -268,7 +268,7 @@ export class ChainWriter {
     await reader.verify(clock);
     const parts: string[] = [];
     for (let offset = 0; offset < copy.bytes; offset += PART_BYTES) {
-      this.#check();
+      this.#throwIfClosed();
       const startMs = clock.monotonicMs();
       const part = await readPart(snapshot, offset, clock);
       parts.push(await objects.write(partName(directory, parts.length + 1), part));
@@ -280,12 +280,12 @@ export class ChainWriter {
 
   /** Writes the descriptor of a snapshot, which makes it restorable. Returns its name. */
   async #publish(stored: StoredSnapshot, directory: string): Promise<string> {
-    this.#check();
+    this.#throwIfClosed();
     const name = descriptorName(directory, stored.parts.length);
     return await this.#options.objects.write(name, Buffer.from(JSON.stringify(stored)));
   }
 
-  #check(): void {
+  #throwIfClosed(): void {
     if (this.#isClosed) throw new Abandoned();
   }
 }

@@ -43,9 +43,9 @@ interface Copy {
  */
 export class Copies implements CopiesView {
   readonly #options: CopiesOptions;
-  readonly #open = new Map<string, Copy>();
+  readonly #openCopies = new Map<string, Copy>();
   /** The number of copies that are being opened. They count towards COPIES_MAX. */
-  #opening = 0;
+  #openingCount = 0;
   #lastId = 0;
 
   constructor(options: CopiesOptions) {
@@ -58,10 +58,10 @@ export class Copies implements CopiesView {
     tenant?: Bytes,
   ): ReturnType<CopiesView["open"]> {
     const { logger } = this.#options;
-    if (this.#open.size + this.#opening >= COPIES_MAX) {
+    if (this.#openCopies.size + this.#openingCount >= COPIES_MAX) {
       return { ok: false, error: `${COPIES_MAX} backups are being read, try again later` };
     }
-    this.#opening++;
+    this.#openingCount++;
     try {
       const copy = format === "rdb" ? this.#openRdb(target, tenant) : this.#openBackup();
       return { ok: true, ...await copy };
@@ -70,7 +70,7 @@ export class Copies implements CopiesView {
       logger.error("backup failed", { reason });
       return { ok: false, error: reason };
     } finally {
-      this.#opening--;
+      this.#openingCount--;
     }
   }
 
@@ -94,12 +94,12 @@ export class Copies implements CopiesView {
   #add(opened: Pick<Copy, "header" | "reader" | "snapshot">): string {
     const id = String(++this.#lastId);
     const usedMs = this.#options.clock.monotonicMs();
-    this.#open.set(id, { ...opened, hash: createHash("sha256"), hashedBytes: 0, usedMs });
+    this.#openCopies.set(id, { ...opened, hash: createHash("sha256"), hashedBytes: 0, usedMs });
     return id;
   }
 
   read(id: string, offset: number): Bytes | undefined {
-    const copy = this.#open.get(id);
+    const copy = this.#openCopies.get(id);
     if (copy === undefined) return undefined;
     copy.usedMs = this.#options.clock.monotonicMs();
     const { header, reader } = copy;
@@ -107,7 +107,7 @@ export class Copies implements CopiesView {
     const at = offset - header.length;
     try {
       const data = reader.readChunk(at, CHUNK_BYTES);
-      if (this.#isSound(copy, at, data)) return fromUint8Array(data);
+      if (this.#hashAndVerify(copy, at, data)) return fromUint8Array(data);
     } catch (error) {
       this.#options.logger.error("a backup cannot be read", { reason: String(error) });
     }
@@ -116,24 +116,24 @@ export class Copies implements CopiesView {
   }
 
   close(id: string): void {
-    this.#open.get(id)?.reader.close();
-    this.#open.delete(id);
+    this.#openCopies.get(id)?.reader.close();
+    this.#openCopies.delete(id);
   }
 
   /** Closes the copies that are no longer read. */
   tick(nowMs: number): void {
-    for (const [id, { usedMs }] of this.#open) if (nowMs - usedMs > IDLE_MS) this.close(id);
+    for (const [id, { usedMs }] of this.#openCopies) if (nowMs - usedMs > IDLE_MS) this.close(id);
   }
 
   stop(): void {
-    for (const id of [...this.#open.keys()]) this.close(id);
+    for (const id of [...this.#openCopies.keys()]) this.close(id);
   }
 
   /**
    * Hashes a chunk of a sequential read. Returns false if it is the last chunk, and the hash of the
    * whole file is wrong.
    */
-  #isSound(copy: Copy, at: number, data: Uint8Array): boolean {
+  #hashAndVerify(copy: Copy, at: number, data: Uint8Array): boolean {
     const { snapshot } = copy;
     if (snapshot === undefined || at !== copy.hashedBytes || data.length === 0) return true;
     const { info } = snapshot;

@@ -12,11 +12,11 @@ const MAGIC = "balsa backup 1\n";
 export const SHARDS_MAGIC = "balsa backup of shards 1\n";
 export const HEADER_BYTES_MAX = 1024 * 1024;
 
-const hex = v.pipe(v.string(), v.regex(/^([0-9a-f]{2})*$/));
+const HexSchema = v.pipe(v.string(), v.regex(/^([0-9a-f]{2})*$/));
 
 /** The metadata of a copy of the data. Fields that a later release adds are ignored. */
 export const CopySchema = v.object({
-  cluster: hex,
+  cluster: HexSchema,
   /** The version of the state machine that made the data. */
   version: CountSchema,
   /** The time of day at the last entry, in Unix milliseconds. */
@@ -25,7 +25,7 @@ export const CopySchema = v.object({
   logTimeMs: v.number(),
   index: CountSchema,
   term: CountSchema,
-  configuration: hex,
+  configuration: HexSchema,
   bytes: CountSchema,
   sha256: v.pipe(v.string(), v.regex(/^[0-9a-f]{64}$/)),
 });
@@ -49,8 +49,10 @@ export function decodeCopyHeader(
   start: Uint8Array,
 ): { readonly info: CopyInfo; readonly bytes: number } | undefined {
   const text = Buffer.from(start.buffer, start.byteOffset, start.byteLength);
-  const isOurs = text.subarray(0, MAGIC.length).equals(Buffer.from(MAGIC).subarray(0, text.length));
-  if (!isOurs) {
+  const matchesMagic = text.subarray(0, MAGIC.length).equals(
+    Buffer.from(MAGIC).subarray(0, text.length),
+  );
+  if (!matchesMagic) {
     const head = text.subarray(0, 40).toString("latin1");
     if (head.startsWith(SHARDS_MAGIC)) {
       throw new BackupError("a backup of several shards must be a regular file");

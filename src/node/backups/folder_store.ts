@@ -21,7 +21,7 @@ export class FolderStore implements BackupStore {
   readonly #path: string;
   readonly #mount: Mount | undefined;
   /** Directories that are known to exist, so that a write there needs no `mkdir`. */
-  readonly #directories = new Set<string>();
+  readonly #knownDirectories = new Set<string>();
 
   /** `mount` detects an unmounted disk. Only a node passes it, because it writes continuously. */
   constructor(path: string, place = path, mount?: Mount) {
@@ -35,28 +35,32 @@ export class FolderStore implements BackupStore {
   async put(name: string, bytes: Uint8Array): Promise<void> {
     const path = join(this.#path, name);
     const directory = dirname(path);
-    if (this.#directories.has(directory)) {
+    if (this.#knownDirectories.has(directory)) {
       try {
-        return await write(path, bytes);
+        return await writeAtomically(path, bytes);
       } catch (error) {
         // `remove` has deleted the empty directory, or the disk is not mounted any more.
         if (errnoOf(error) !== "ENOENT") throw error;
-        this.#directories.clear();
+        this.#knownDirectories.clear();
       }
     }
     await this.#mount?.mark();
-    const made = await mkdir(directory, { recursive: true, mode: 0o700 });
-    await write(path, bytes).catch(async (error) => {
+    const firstCreated = await mkdir(directory, { recursive: true, mode: 0o700 });
+    await writeAtomically(path, bytes).catch(async (error) => {
       // Clean up, because each attempt to upload a snapshot creates a new directory.
       await this.#removeEmptyParents(name);
       throw error;
     });
     // Sync the parent of each new directory, which holds its entry.
-    for (let at = directory; made !== undefined && at.length >= made.length; at = dirname(at)) {
+    for (
+      let at = directory;
+      firstCreated !== undefined && at.length >= firstCreated.length;
+      at = dirname(at)
+    ) {
       await syncDirectory(dirname(at));
     }
-    if (this.#directories.size >= DIRECTORIES_MAX) this.#directories.clear();
-    this.#directories.add(directory);
+    if (this.#knownDirectories.size >= DIRECTORIES_MAX) this.#knownDirectories.clear();
+    this.#knownDirectories.add(directory);
   }
 
   async get(name: string): Promise<Uint8Array | undefined> {
@@ -81,13 +85,13 @@ export class FolderStore implements BackupStore {
 
   async *list(directory: string, after = ""): AsyncGenerator<StoredObject> {
     await this.#mount?.check();
-    yield* this.#below(directory, after);
+    yield* this.#listBelow(directory, after);
   }
 
   async directories(prefix: string): Promise<string[]> {
     await this.#mount?.check();
     const found: string[] = [];
-    const hasObjects = async (below: string) => !(await this.#below(below, "").next()).done;
+    const hasObjects = async (below: string) => !(await this.#listBelow(below, "").next()).done;
     for (const name of await unlessMissing(sortedNames(this.#path)) ?? []) {
       // Enter only directories named like a chain. Others may be unreadable, such as lost+found.
       if (!name.startsWith(prefix) || !/^[0-9a-f-]+$/.test(name)) continue;
@@ -98,14 +102,14 @@ export class FolderStore implements BackupStore {
     return found;
   }
 
-  async *#below(directory: string, after: string): AsyncGenerator<StoredObject> {
+  async *#listBelow(directory: string, after: string): AsyncGenerator<StoredObject> {
     const first = after.startsWith(directory) ? after.slice(directory.length).split("/")[0] : "";
     const names = await unlessMissing(sortedNames(join(this.#path, directory), first));
     for (const batch of inBatches(names ?? [])) {
       const found = await Promise.all(batch.map((name) => this.#stat(directory + name)));
       for (const [at, stats] of found.entries()) {
         const name = directory + batch[at];
-        if (stats?.isDirectory()) yield* this.#below(`${name}/`, after);
+        if (stats?.isDirectory()) yield* this.#listBelow(`${name}/`, after);
         else if (stats !== undefined && name > after) yield { name, bytes: stats.size };
       }
     }
@@ -127,7 +131,7 @@ function* inBatches(names: Iterable<string>): Iterable<readonly string[]> {
 }
 
 /** Writes a file under another name first, so that it is never incomplete. */
-async function write(path: string, bytes: Uint8Array): Promise<void> {
+async function writeAtomically(path: string, bytes: Uint8Array): Promise<void> {
   const directory = dirname(path);
   const temporary = join(directory, `.tmp-${randomBytes(8).toString("hex")}`);
   try {

@@ -52,6 +52,7 @@ export interface SnapshotRef {
 const CHAIN = /^([0-9a-f]{32})(?:-([1-9]\d*))?$/;
 const SEGMENT = /\/log\/\d+\/(\d+)-(\d+)-(\d+)-([0-9a-f]+)-(\d+)-[0-9a-f]+$/;
 const SEGMENT_OF_CHAIN_0 = /\/log\/\d+-\d\d-\d\d\/(\d+)-(\d+)-(\d+)-[0-9a-f]+$/;
+/** Groups: directory, term, index, time, log time, "s" for a descriptor, part number or count. */
 const SNAPSHOT = /^(.*\/(\d+)-(\d+)-(\d+)(?:-(\d+)-[0-9a-f]+)?\/)part(s?)(?:-(\d+))?-[0-9a-f]+$/;
 const INDEX_DIGITS = 16;
 /**
@@ -116,13 +117,13 @@ function parseSegment(object: StoredObject): SegmentRef | undefined {
   return { ...object, first, last, author: { term, id: "" }, endMs: undefined };
 }
 
-/** The directory of a snapshot, with its "/". `upload` is random: no two attempts share objects. */
+/** The directory of a snapshot, with its "/". `uploadId` is random: attempts share no objects. */
 export function snapshotDirectory(
   chain: Chain,
   { term, index, timeMs, logTimeMs }: Record<"term" | "index" | "timeMs" | "logTimeMs", number>,
-  upload: string,
+  uploadId: string,
 ): string {
-  const name = [term, index, wholeMs(timeMs), wholeMs(logTimeMs), upload].join("-");
+  const name = [term, index, wholeMs(timeMs), wholeMs(logTimeMs), uploadId].join("-");
   return `${chainDirectory(chain)}snapshots/${name}/`;
 }
 

@@ -25,7 +25,7 @@ export class LocationCheck {
   #failures = 0;
   #dueMs = 0;
   /** When the running check began, on the monotonic clock; Infinity if none runs. */
-  #beganMs = Infinity;
+  #checkStartMs = Infinity;
 
   constructor(store: BackupStore, clock: Clock) {
     this.#store = store;
@@ -33,18 +33,22 @@ export class LocationCheck {
   }
 
   get finding(): Finding {
-    return this.#clock.monotonicMs() - this.#beganMs > TIMEOUT_MS ? "unreadable" : this.#finding;
+    return this.#clock.monotonicMs() - this.#checkStartMs > TIMEOUT_MS
+      ? "unreadable"
+      : this.#finding;
   }
 
   /** Calls `isThere` if a check is due, which it is immediately when `subject` changes. */
   run(subject: string, isThere: () => Promise<boolean>): void {
     const nowMs = this.#clock.monotonicMs();
-    if (this.#beganMs !== Infinity || (subject === this.#subject && nowMs < this.#dueMs)) return;
+    if (this.#checkStartMs !== Infinity || (subject === this.#subject && nowMs < this.#dueMs)) {
+      return;
+    }
     this.#subject = subject;
-    this.#beganMs = nowMs;
+    this.#checkStartMs = nowMs;
     isThere().then(
-      (isFound) => this.#note(isFound ? "found" : "missing"),
-      () => this.#note("unreadable"),
+      (isFound) => this.#recordFinding(isFound ? "found" : "missing"),
+      () => this.#recordFinding("unreadable"),
     );
   }
 
@@ -54,8 +58,8 @@ export class LocationCheck {
     this.#failures = 0;
   }
 
-  #note(finding: Finding): void {
-    this.#beganMs = Infinity;
+  #recordFinding(finding: Finding): void {
+    this.#checkStartMs = Infinity;
     this.#failures = finding === "found" ? 0 : this.#failures + 1;
     // One failure proves nothing, because the object may just have been pruned.
     if (this.#failures !== 1) this.#finding = finding;

@@ -6,7 +6,8 @@ import { errnoOf } from "../../base/errors.ts";
  * The file that marks a directory of backups. It disappears when the disk or share is not mounted.
  */
 const MARKER = "balsa-backups";
-const TEXT = "Backups of Balsa. Without this file, nodes take the directory as not mounted.\n";
+const MARKER_TEXT =
+  "Backups of Balsa. Without this file, nodes take the directory as not mounted.\n";
 /** Linux's tables of the file systems that should be mounted, and of those that are. */
 const TABLES = { planned: "/etc/fstab", mounted: "/proc/self/mounts" };
 
@@ -21,15 +22,15 @@ export class Mount {
    * The file in which this node records the marked directory: its path, and then its device, inode
    * and creation time.
    */
-  readonly #memory: string;
+  readonly #recordPath: string;
   /** The content of that file. */
-  #remembered: string | undefined;
+  #recordedIdentity: string | undefined;
   readonly #tables: typeof TABLES;
 
-  constructor(path: string, memory: string, tables = TABLES) {
+  constructor(path: string, recordPath: string, tables = TABLES) {
     this.#tables = tables;
     this.#path = path;
-    this.#memory = memory;
+    this.#recordPath = recordPath;
   }
 
   /**
@@ -37,11 +38,11 @@ export class Mount {
    * this node may have to write there later.
    */
   async look(): Promise<boolean> {
-    const description = await this.#describe();
+    const identity = await this.#currentIdentity();
     const isMarked = await unlessMissing(stat(join(this.#path, MARKER))) !== undefined;
-    if (isMarked && await this.#recall() !== description) {
-      await writeFile(this.#memory, description, { mode: 0o600 });
-      this.#remembered = description;
+    if (isMarked && await this.#readRecord() !== identity) {
+      await writeFile(this.#recordPath, identity, { mode: 0o600 });
+      this.#recordedIdentity = identity;
     }
     return isMarked;
   }
@@ -49,12 +50,12 @@ export class Mount {
   /** Rejects if an unmarked directory has replaced the marked one. Returns whether it is marked. */
   async check(): Promise<boolean> {
     if (await this.look()) return true;
-    const remembered = await this.#recall();
+    const recorded = await this.#readRecord();
     // Accept the directory if no marker was ever seen at this path, or if it is the same directory
     // as before.
-    const isNew = remembered !== this.#path && !remembered.startsWith(`${this.#path}\n`);
-    if (isNew || remembered === await this.#describe()) return false;
-    if (await this.#isMountedOver(remembered)) return false;
+    const isNew = recorded !== this.#path && !recorded.startsWith(`${this.#path}\n`);
+    if (isNew || recorded === await this.#currentIdentity()) return false;
+    if (await this.#isMountedOver(recorded)) return false;
     throw new Error(
       `${this.#path} has lost its file ${MARKER}: mount the disk, or create the file if this is ` +
         "the right directory",
@@ -72,7 +73,7 @@ export class Mount {
       );
     }
     await mkdir(this.#path, { recursive: true, mode: 0o700 });
-    await writeFile(join(this.#path, MARKER), TEXT, { mode: 0o600 });
+    await writeFile(join(this.#path, MARKER), MARKER_TEXT, { mode: 0o600 });
     await this.look();
   }
 
@@ -88,11 +89,11 @@ export class Mount {
   }
 
   /**
-   * Whether a file system was mounted over the directory with this description. The node has then
+   * Whether a file system was mounted over the directory with this identity. The node has then
    * written below the mount point by mistake, and the new directory is the right one.
    */
-  async #isMountedOver(description: string): Promise<boolean> {
-    const device = Number.parseInt(description.slice(this.#path.length + 1));
+  async #isMountedOver(identity: string): Promise<boolean> {
+    const device = Number.parseInt(identity.slice(this.#path.length + 1));
     let isCovered = false;
     for (let at = this.#path;; at = dirname(at)) {
       const stats = await unlessMissing(stat(at));
@@ -102,11 +103,11 @@ export class Mount {
     }
   }
 
-  async #recall(): Promise<string> {
-    return this.#remembered ??= await readFile(this.#memory, "utf8").catch(() => "");
+  async #readRecord(): Promise<string> {
+    return this.#recordedIdentity ??= await readFile(this.#recordPath, "utf8").catch(() => "");
   }
 
-  async #describe(): Promise<string> {
+  async #currentIdentity(): Promise<string> {
     const stats = await unlessMissing(stat(this.#path));
     return `${this.#path}\n${stats?.dev} ${stats?.ino} ${stats?.birthtimeMs}`;
   }

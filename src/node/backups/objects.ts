@@ -7,7 +7,7 @@ import { BackupError, CopySchema } from "./copy_file.ts";
 import { hashOf, type Sealer } from "./sealer.ts";
 import type { BackupStore, StoredObject } from "./store.ts";
 
-const name = v.pipe(v.string(), v.regex(/^[0-9a-z/-]+$/));
+const NameSchema = v.pipe(v.string(), v.regex(/^[0-9a-z/-]+$/));
 
 /** The roster (the versioned list of a cluster's shards) at the time when an object was written. */
 const RosterSchema = v.object({
@@ -20,7 +20,7 @@ export type StoredRoster = Readonly<v.InferOutput<typeof RosterSchema>>;
 /** A snapshot's descriptor: its metadata, and the names of the parts of its state.db in order. */
 const SnapshotSchema = v.object({
   copy: CopySchema,
-  parts: v.array(name),
+  parts: v.array(NameSchema),
   roster: v.optional(RosterSchema),
 });
 export type StoredSnapshot = Readonly<v.InferOutput<typeof SnapshotSchema>>;
@@ -109,9 +109,9 @@ export class BackupObjects {
     const isIntact = (stored: Uint8Array) => name.endsWith(`-${hashOf(stored)}`);
     if (isIntact(bytes)) return await this.#sealer.open(bytes);
     // The download may have been cut short or corrupted, while the object is intact.
-    const again = await this.store.get(name);
-    if (again === undefined || !isIntact(again)) throw new DamagedObject(name);
-    return await this.#sealer.open(again);
+    const secondDownload = await this.store.get(name);
+    if (secondDownload === undefined || !isIntact(secondDownload)) throw new DamagedObject(name);
+    return await this.#sealer.open(secondDownload);
   }
 
   /** Whether an object is encrypted as a new one would be: with the current key, or with none. */
@@ -144,7 +144,7 @@ export class BackupObjects {
  * Encodes segments, one at a time, into a reused buffer. Allocating would cost more than encoding.
  */
 export class SegmentEncoder {
-  #memory = new Uint8Array();
+  #buffer = new Uint8Array();
 
   /** The content of a segment. It is valid until the next call. */
   encode(segment: Segment): Uint8Array {
@@ -152,11 +152,11 @@ export class SegmentEncoder {
     const start = Buffer.from(`${JSON.stringify(header)}\n`);
     const row = encodeEntries(entries, 0, entries.length, (bytes) => {
       const total = start.length + bytes;
-      if (this.#memory.length < total) this.#memory = new Uint8Array(Math.ceil(total * 1.25));
-      return this.#memory.subarray(start.length, total);
+      if (this.#buffer.length < total) this.#buffer = new Uint8Array(Math.ceil(total * 1.25));
+      return this.#buffer.subarray(start.length, total);
     });
-    this.#memory.set(start);
-    return this.#memory.subarray(0, start.length + row.length);
+    this.#buffer.set(start);
+    return this.#buffer.subarray(0, start.length + row.length);
   }
 }
 

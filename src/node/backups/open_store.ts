@@ -13,21 +13,29 @@ import { makeSealer } from "./sealer.ts";
 import type { BackupStore } from "./store.ts";
 
 /** The file in a node's data directory that records which directory it has marked for backups. */
-const MEMORY = "backups";
+const MOUNT_RECORD_FILE = "backups";
 
 /**
- * Opens a backup location, whose URL was checked. `data`: the data directory of the node that
- * writes there.
+ * Opens a backup location, whose URL was checked. `dataDirectory` is that of the node that writes
+ * there.
  */
-export async function openBackups(location: BackupLocation, data?: string): Promise<BackupObjects> {
-  return new BackupObjects(await openStore(location, data), makeSealer(location.keys));
+export async function openBackups(
+  location: BackupLocation,
+  dataDirectory?: string,
+): Promise<BackupObjects> {
+  return new BackupObjects(await openStore(location, dataDirectory), makeSealer(location.keys));
 }
 
-async function openStore(location: BackupLocation, data: string | undefined): Promise<BackupStore> {
+async function openStore(
+  location: BackupLocation,
+  dataDirectory: string | undefined,
+): Promise<BackupStore> {
   const { url } = location;
   if (url.startsWith("file://")) {
     const path = fileURLToPath(url);
-    const mount = data === undefined ? undefined : new Mount(path, join(data, MEMORY));
+    const mount = dataDirectory === undefined
+      ? undefined
+      : new Mount(path, join(dataDirectory, MOUNT_RECORD_FILE));
     return new FolderStore(path, url, mount);
   }
   const at = await s3Location(location, process.env);

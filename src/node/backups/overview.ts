@@ -5,9 +5,9 @@ import type { BackupObjects } from "./objects.ts";
 import { KeyError } from "./sealer.ts";
 
 /** A listing is cached for at least this long, because buckets bill for listings. */
-const FRESH_MS = 5000;
+const CACHE_MS_MIN = 5000;
 /** A successful listing is also cached for at least this multiple of the time that it took. */
-const FRESH_FACTOR = 20;
+const CACHE_FACTOR = 20;
 
 /** An index of the log, and its time in ISO 8601. */
 export interface ListedPoint {
@@ -46,7 +46,7 @@ export async function listBackups(objects: BackupObjects): Promise<Listing> {
   for (const chain of await listChains(objects.store)) {
     try {
       const archive = await Archive.open(objects, chain);
-      if (archive.snapshots.length > 0) backups.push(await describe(archive));
+      if (archive.snapshots.length > 0) backups.push(await describeChain(archive));
     } catch (error) {
       if (!(error instanceof KeyError)) throw error;
       locked.push({ ...chain, reason: error.message });
@@ -55,12 +55,15 @@ export async function listBackups(objects: BackupObjects): Promise<Listing> {
   return { backups: backups.sort((a, b) => Date.parse(a.to.time) - Date.parse(b.to.time)), locked };
 }
 
-async function describe(archive: Archive): Promise<ListedChain> {
+async function describeChain(archive: Archive): Promise<ListedChain> {
   const log = await archive.log();
-  const listed = ({ index, timeMs }: Point) => ({ index, time: new Date(timeMs).toISOString() });
+  const toListedPoint = ({ index, timeMs }: Point) => ({
+    index,
+    time: new Date(timeMs).toISOString(),
+  });
   const ranges = (await archive.ranges(log))
     .filter(({ from, to }, at, all) => to.index > from.index || at === all.length - 1)
-    .map(({ from, to }) => ({ from: listed(from), to: listed(to) }));
+    .map(({ from, to }) => ({ from: toListedPoint(from), to: toListedPoint(to) }));
   return {
     cluster: archive.chain.cluster,
     chain: archive.chain.number,
@@ -68,7 +71,7 @@ async function describe(archive: Archive): Promise<ListedChain> {
     storedBytes: archive.storedBytes(log),
     ranges,
     snapshots: archive.snapshots.map((snapshot) => ({
-      ...listed(snapshot),
+      ...toListedPoint(snapshot),
       bytes: snapshot.stored.copy.bytes,
       storedBytes: snapshot.storedBytes,
     })),
@@ -93,11 +96,11 @@ export class BackupOverview {
     const startMs = this.#monotonicMs();
     if (this.#latest === undefined || startMs >= this.#latest.staleMs) {
       const latest = { json: this.#read(), staleMs: Infinity };
-      const keep = (factor: number) => {
+      const setExpiry = (factor: number) => {
         const nowMs = this.#monotonicMs();
-        latest.staleMs = nowMs + Math.max(FRESH_MS, factor * (nowMs - startMs));
+        latest.staleMs = nowMs + Math.max(CACHE_MS_MIN, factor * (nowMs - startMs));
       };
-      latest.json.then(() => keep(FRESH_FACTOR), () => keep(0));
+      latest.json.then(() => setExpiry(CACHE_FACTOR), () => setExpiry(0));
       this.#latest = latest;
     }
     return this.#latest.json;

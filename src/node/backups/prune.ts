@@ -29,7 +29,7 @@ export interface PruneOptions {
   readonly check: () => void;
 }
 
-interface Found extends SnapshotRef {
+interface ListedSnapshot extends SnapshotRef {
   readonly chain: Chain;
   readonly logTimeMs: number;
   /**
@@ -48,14 +48,16 @@ interface Found extends SnapshotRef {
  * single one: see README.md.
  */
 export async function prune(options: PruneOptions): Promise<SnapshotRef | undefined> {
-  const { store, chain: own, term, uploads, absences, keep, logTimeMs, check } = options;
+  const { store, chain: ownChain, term, uploads, absences, keep, logTimeMs, check } = options;
   const remove = async (name: string) => {
     check();
     await store.remove(name);
   };
-  const chains = (await listChains(store, own.cluster)).filter((c) => c.number <= own.number);
-  const all = await findSnapshots(chains, options);
-  const complete = all.filter(({ isComplete, isAgreed }) => isComplete && isAgreed);
+  const chains = (await listChains(store, ownChain.cluster)).filter((c) =>
+    c.number <= ownChain.number
+  );
+  const allSnapshots = await findSnapshots(chains, options);
+  const complete = allSnapshots.filter(({ isComplete, isAgreed }) => isComplete && isAgreed);
   const { snapshots, base } = kept(complete, keep, logTimeMs);
   // `base` is the oldest snapshot from which the log is kept. Older data is deleted because `base`
   // replaces it, so read its descriptor instead of trusting the listings.
@@ -64,10 +66,10 @@ export async function prune(options: PruneOptions): Promise<SnapshotRef | undefi
   }
   // A finished snapshot whose listing is missing a part is kept for as long as a complete one,
   // because the listing may be wrong.
-  const finished = all.filter(({ directory }) => absences.finished.has(directory));
+  const finished = allSnapshots.filter(({ directory }) => absences.finished.has(directory));
   const spared = new Set([...snapshots, ...kept(finished, keep, logTimeMs).snapshots]);
-  const baseAt = base === undefined ? 0 : all.indexOf(base);
-  for (const [at, each] of all.entries()) {
+  const baseAt = base === undefined ? 0 : allSnapshots.indexOf(base);
+  for (const [at, each] of allSnapshots.entries()) {
     if (uploads.has(each.directory) || !each.isAgreed) continue;
     // A finished snapshot is garbage if it is older than `base` and no rule keeps it. An unfinished
     // one is garbage once its descriptor is certainly absent, unless a later leader may be
@@ -87,7 +89,7 @@ export async function prune(options: PruneOptions): Promise<SnapshotRef | undefi
     const hasSnapshot = [...absences.finished].some((each) => each.startsWith(directory));
     if (hasSnapshot || chain.number === 0) return 0;
     // A log without a snapshot restores nothing, and takes the space that a snapshot needs.
-    if (chain.number === own.number) return options.neededIndex;
+    if (chain.number === ownChain.number) return options.neededIndex;
     return absences.confirm(directory) ? Infinity : 0;
   };
   for (const chain of chains) {
@@ -111,8 +113,8 @@ export async function prune(options: PruneOptions): Promise<SnapshotRef | undefi
 async function findSnapshots(
   chains: readonly Chain[],
   { store, absences, wallOffsetMs }: PruneOptions,
-): Promise<Found[]> {
-  const all: Found[] = [];
+): Promise<ListedSnapshot[]> {
+  const allSnapshots: ListedSnapshot[] = [];
   for (const chain of chains) {
     const first = await listSnapshots(store, chain);
     const second = await listSnapshots(store, chain);
@@ -122,10 +124,15 @@ async function findSnapshots(
     const seenAgain = new Set(second.map((each) => JSON.stringify(each)));
     for (const each of first) {
       const logTimeMs = each.logTimeMs ?? each.timeMs - wallOffsetMs;
-      all.push({ ...each, chain, logTimeMs, isAgreed: seenAgain.has(JSON.stringify(each)) });
+      allSnapshots.push({
+        ...each,
+        chain,
+        logTimeMs,
+        isAgreed: seenAgain.has(JSON.stringify(each)),
+      });
     }
   }
-  return all;
+  return allSnapshots;
 }
 
 /**
@@ -136,24 +143,24 @@ async function findSnapshots(
  */
 export function kept<T extends { readonly logTimeMs: number }>(
   snapshots: readonly T[],
-  [whole, ...periods]: readonly KeepRule[],
+  [fullRule, ...periodRules]: readonly KeepRule[],
   nowMs: number,
 ): { readonly snapshots: readonly T[]; readonly base: T | undefined } {
-  const fromMs = nowMs - whole.count * whole.periodMs;
+  const fromMs = nowMs - fullRule.count * fullRule.periodMs;
   // The start of the span needs the last snapshot before it.
   const baseAt = snapshots.findLastIndex(({ logTimeMs }) => logTimeMs <= fromMs);
-  const firsts = new Set<T>();
-  for (const { count, periodMs } of periods) {
-    const present = Math.floor(nowMs / periodMs);
-    let last = -Infinity;
+  const firstOfPeriod = new Set<T>();
+  for (const { count, periodMs } of periodRules) {
+    const currentPeriod = Math.floor(nowMs / periodMs);
+    let lastPeriod = -Infinity;
     for (const snapshot of snapshots) {
       const period = Math.floor(snapshot.logTimeMs / periodMs);
-      if (period > last && period > present - count - 1) firsts.add(snapshot);
-      last = Math.max(last, period);
+      if (period > lastPeriod && period > currentPeriod - count - 1) firstOfPeriod.add(snapshot);
+      lastPeriod = Math.max(lastPeriod, period);
     }
   }
   return {
-    snapshots: snapshots.filter((each, at) => at >= baseAt || firsts.has(each)),
+    snapshots: snapshots.filter((each, at) => at >= baseAt || firstOfPeriod.has(each)),
     base: snapshots[baseAt],
   };
 }

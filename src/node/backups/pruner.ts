@@ -21,9 +21,9 @@ export class Pruner {
   #phase: "idle" | "running" | "ended" = "idle";
   #dueMs = 0;
   /** The directory of the upload in progress. */
-  #upload: string | undefined;
+  #currentUpload: string | undefined;
   /** The uploads that overlap this pruning, whose listing may be missing their descriptors. */
-  readonly #spared = new Set<string>();
+  readonly #overlappingUploads = new Set<string>();
   readonly #absences = new Absences();
   /** The pause after the next failure. It doubles, because a bucket bills each attempt. */
   #retryMs = STALE_MS;
@@ -43,8 +43,8 @@ export class Pruner {
     if (this.#phase !== "idle" || nowMs < this.#dueMs) return;
     this.#phase = "running";
     this.#dueMs = nowMs + PRUNE_MS;
-    this.#spared.clear();
-    if (this.#upload !== undefined) this.#spared.add(this.#upload);
+    this.#overlappingUploads.clear();
+    if (this.#currentUpload !== undefined) this.#overlappingUploads.add(this.#currentUpload);
     this.#absences.pruningBegins(nowMs);
     void this.#prune(scope);
   }
@@ -55,8 +55,8 @@ export class Pruner {
   }
 
   uploadBegins(directory: string): void {
-    this.#upload = directory;
-    this.#spared.add(this.#upload);
+    this.#currentUpload = directory;
+    this.#overlappingUploads.add(this.#currentUpload);
   }
 
   /** Records that a snapshot has its descriptor, whatever later listings show. */
@@ -70,8 +70,10 @@ export class Pruner {
    */
   uploadEnded(): void {
     const { finished, failed } = this.#absences;
-    if (this.#upload !== undefined && !finished.has(this.#upload)) failed.add(this.#upload);
-    this.#upload = undefined;
+    if (this.#currentUpload !== undefined && !finished.has(this.#currentUpload)) {
+      failed.add(this.#currentUpload);
+    }
+    this.#currentUpload = undefined;
     this.hurry();
   }
 
@@ -87,7 +89,7 @@ export class Pruner {
         ...scope,
         store,
         term: this.#term,
-        uploads: this.#spared,
+        uploads: this.#overlappingUploads,
         absences: this.#absences,
         keep,
         logTimeMs: source.logTimeMs(),

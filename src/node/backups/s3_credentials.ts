@@ -26,17 +26,17 @@ const RENEW_PAUSE_MS_MIN = 1000;
 
 const CONTAINER_URL = "AWS_CONTAINER_CREDENTIALS_FULL_URI";
 /** How the SDK says that a source is not configured. */
-const IS_UNSET =
+const UNSET_SOURCE =
   /[Ss]kipping|^Unable to find env|^Could not resolve cred|could not be found|did not contain|not specified/;
 /** The settings by which a profile has credentials. */
 const PROFILE_SOURCE =
   /^(aws_access_key_id|role_arn|credential_process|sso_(session|start_url)|login_session)$/;
 
-const text = v.pipe(v.string(), v.nonEmpty());
+const NonEmptySchema = v.pipe(v.string(), v.nonEmpty());
 /** What the endpoint of a container returns. */
 const IssuedSchema = v.object({
-  AccessKeyId: text,
-  SecretAccessKey: text,
+  AccessKeyId: NonEmptySchema,
+  SecretAccessKey: NonEmptySchema,
   SessionToken: v.nullish(v.string()),
   Token: v.nullish(v.string()),
   Expiration: v.nullish(v.string()),
@@ -94,13 +94,17 @@ export async function loadCredentials(region: string): Promise<S3Credentials> {
   const { AWS_ACCESS_KEY_ID: id, AWS_SECRET_ACCESS_KEY: secret } = environment;
   if (environment.AWS_PROFILE || !id) await assertMetadataAllowed(environment, profile);
   const reasons: string[] = [];
-  const passed = (reason: string) => void (IS_UNSET.test(reason) || reasons.push(reason));
+  const passed = (reason: string) => {
+    if (!UNSET_SOURCE.test(reason)) reasons.push(reason);
+  };
   const found = await fromChain({ profile, region, timeoutMs: TIMEOUT_MS, passed });
   if (found !== undefined) return found;
   // Handle two cases that the SDK does not: keys in the environment with a profile that has no
   // credentials, and a container endpoint that the SDK refuses.
   const hasSource = [...profile.settings.keys()].some((key) => PROFILE_SOURCE.test(key));
-  if (id && secret && !hasSource) return fixed(id, secret, environment.AWS_SESSION_TOKEN);
+  if (id && secret && !hasSource) {
+    return staticCredentials(id, secret, environment.AWS_SESSION_TOKEN);
+  }
   const url = environment[CONTAINER_URL];
   if (url) return await fromContainer(environment, url);
   throw new Error(
@@ -111,7 +115,11 @@ export async function loadCredentials(region: string): Promise<S3Credentials> {
   );
 }
 
-function fixed(accessKeyId: string, secretAccessKey: string, token?: string): S3Credentials {
+function staticCredentials(
+  accessKeyId: string,
+  secretAccessKey: string,
+  token?: string,
+): S3Credentials {
   return { accessKeyId, secretAccessKey, sessionToken: token || undefined };
 }
 
@@ -127,7 +135,7 @@ async function fromChain(options: ChainOptions): Promise<S3Credentials | undefin
     });
     const { accessKeyId, secretAccessKey, sessionToken, expiration } = identity;
     const expiry = expiration && { expiresMs: expiration.getTime() };
-    return { ...fixed(accessKeyId, secretAccessKey, sessionToken), ...expiry };
+    return { ...staticCredentials(accessKeyId, secretAccessKey, sessionToken), ...expiry };
   } catch (error) {
     const { name, message } = error as Error;
     if (message === "Could not load credentials from any providers") return undefined;
@@ -157,7 +165,10 @@ async function fromContainer(environment: Environment, url: string): Promise<S3C
   }
   const { AccessKeyId, SecretAccessKey, SessionToken, Token, Expiration } = issued;
   const expiresMs = Date.parse(Expiration ?? "") || undefined;
-  return { ...fixed(AccessKeyId, SecretAccessKey, SessionToken ?? Token ?? undefined), expiresMs };
+  return {
+    ...staticCredentials(AccessKeyId, SecretAccessKey, SessionToken ?? Token ?? undefined),
+    expiresMs,
+  };
 }
 
 function readToken(path: string): string {

@@ -45,11 +45,11 @@ export async function s3Location(
   }
   const { protocol, host, pathname } = new URL(endpoint ?? amazonUrl(region, environment, profile));
   const base = pathname.replace(/\/*$/, "/");
-  const asked = profile.settings.get("s3.addressing_style");
+  const setting = profile.settings.get("s3.addressing_style");
+  const profileStyle = setting === "virtual" ? "host" : setting === "path" ? setting : undefined;
   // A certificate for *.HOST does not cover a bucket with a dot.
-  const style = location.urlStyle ??
-    (asked === "virtual" ? "host" : asked === "path" ? asked : undefined) ??
-    (endpoint === undefined && !bucket.includes(".") ? "host" : "path");
+  const defaultStyle = endpoint === undefined && !bucket.includes(".") ? "host" : "path";
+  const style = location.urlStyle ?? profileStyle ?? defaultStyle;
   const bucketUrl = style === "host"
     ? `${protocol}//${bucket}.${host}${base}`
     : `${protocol}//${host}${base}${bucket}/`;

@@ -80,7 +80,7 @@ export class S3Store implements BackupStore {
    */
   #lookupMs = 0;
   /** The end of the server's `Retry-After` on the monotonic clock. It applies to all requests. */
-  #pause = { endMs: -Infinity, reason: "" };
+  #retryAfter = { endMs: -Infinity, reason: "" };
   #onVersioned: (() => void) | undefined;
 
   constructor(options: S3StoreOptions) {
@@ -174,11 +174,11 @@ export class S3Store implements BackupStore {
   async #send<T>(request: S3Request<T>): Promise<T> {
     const { clock } = this.#options;
     for (let attempt = 1;; attempt++) {
-      await this.#awaitPause();
+      await this.#awaitRetryAfter();
       try {
         return await this.#attempt(request, attempt);
       } catch (error) {
-        if (error instanceof S3Error || attempt === ATTEMPTS) throw named(error);
+        if (error instanceof S3Error || attempt === ATTEMPTS) throw withErrorCode(error);
         // Jitter, so that nodes that failed together do not retry together.
         await sleep(clock, PAUSE_MS * 2 ** attempt * (0.5 + Math.random() / 2));
       }
@@ -186,24 +186,24 @@ export class S3Store implements BackupStore {
   }
 
   /** Waits until the server's `Retry-After` has passed. Throws if that would take too long. */
-  async #awaitPause(): Promise<void> {
+  async #awaitRetryAfter(): Promise<void> {
     const { clock } = this.#options;
     for (;;) {
-      const leftMs = this.#pause.endMs - clock.monotonicMs();
+      const leftMs = this.#retryAfter.endMs - clock.monotonicMs();
       if (leftMs <= 0) return;
       if (leftMs > RETRY_AFTER_WAIT_MS_MAX) {
-        throw new Error(`the server has asked for a long pause (${this.#pause.reason})`);
+        throw new Error(`the server has asked for a long pause (${this.#retryAfter.reason})`);
       }
       await sleep(clock, Math.ceil(leftMs));
     }
   }
 
-  #notePause(headers: Headers, reason: string): void {
+  #recordRetryAfter(headers: Headers, reason: string): void {
     const { clock } = this.#options;
     const pauseMs = Math.min(RETRY_AFTER_MS_MAX, retryAfterMs(headers, clock.wallMs()));
     const endMs = clock.monotonicMs() + pauseMs;
-    if (endMs <= this.#pause.endMs) return;
-    this.#pause = { endMs, reason: `${reason}; retry after ${Math.ceil(pauseMs / 1000)} s` };
+    if (endMs <= this.#retryAfter.endMs) return;
+    this.#retryAfter = { endMs, reason: `${reason}; retry after ${Math.ceil(pauseMs / 1000)} s` };
   }
 
   /** Throws S3Error if another attempt is useless. */
@@ -211,7 +211,7 @@ export class S3Store implements BackupStore {
     const { method, url, body } = request;
     const { region } = this.#options.at;
     const credentials = await this.#credentials.get().catch((error: Error) => {
-      throw new S3Error(error.message, 0);
+      throw new S3Error(error.message, /* status */ 0);
     });
     const content = body && new Uint8Array(body);
     const headers = {
@@ -231,18 +231,22 @@ export class S3Store implements BackupStore {
         if (method === "DELETE" && keepsVersion(response.headers)) this.#reportVersioned();
         return await request.read(answer);
       } catch (error) {
-        this.#notePause(response.headers, messageOf(error));
+        this.#recordRetryAfter(response.headers, messageOf(error));
         throw error;
       }
     }
 
     const xml = errorDocument(answer);
     const reason = errorReason(status, xml);
-    this.#notePause(response.headers, reason);
-    const actual = response.headers.get("x-amz-bucket-region") ?? childText(xml, "Region") ??
+    this.#recordRetryAfter(response.headers, reason);
+    const bucketRegion = response.headers.get("x-amz-bucket-region") ?? childText(xml, "Region") ??
       /\bs3[.-]([a-z]{2}(?:-[a-z]+)+-\d+)\./.exec(childText(xml, "Endpoint") ?? "")?.[1] ?? region;
-    if (actual !== region && /^[\w-]{1,40}$/.test(actual) && [301, 307, 400].includes(status)) {
-      const remedy = `the bucket is in ${actual}, not in ${region}: set --backup-region ${actual}`;
+    if (
+      bucketRegion !== region && /^[\w-]{1,40}$/.test(bucketRegion) &&
+      [301, 307, 400].includes(status)
+    ) {
+      const remedy =
+        `the bucket is in ${bucketRegion}, not in ${region}: set --backup-region ${bucketRegion}`;
       throw new S3Error(`${remedy} (${reason})`, status);
     }
     const isExpired = /\b(ExpiredToken|InvalidToken|TokenRefreshRequired):/.test(reason);
@@ -262,15 +266,15 @@ export class S3Store implements BackupStore {
   ): Promise<{ readonly response: Response; readonly answer: Uint8Array }> {
     const { clock, timeoutMs = SILENCE_MS } = this.#options;
     const abort = new AbortController();
-    const watch = (ms: number) => clock.after(Math.ceil(ms), () => abort.abort());
-    let timer = watch(this.#lookupMs + timeoutMs + uploadMs);
+    const abortAfter = (ms: number) => clock.after(Math.ceil(ms), () => abort.abort());
+    let timer = abortAfter(this.#lookupMs + timeoutMs + uploadMs);
     try {
       const response = await fetch(url, { ...init, redirect: "manual", signal: abort.signal });
       const reader = response.body?.getReader();
       const chunks: Uint8Array[] = [];
       for (;;) {
         timer.cancel();
-        timer = watch(timeoutMs);
+        timer = abortAfter(timeoutMs);
         const { value } = await reader?.read() ?? {};
         if (value === undefined) return { response, answer: Buffer.concat(chunks) };
         chunks.push(value);
@@ -295,7 +299,7 @@ function isTransient(status: number, reason: string): boolean {
 }
 
 /** Adds the system's error code, which `fetch` hides in the cause. */
-function named(error: unknown): Error {
+function withErrorCode(error: unknown): Error {
   const { message, cause } = error as Error & { cause?: { code?: string } };
   if (error instanceof S3Error) return error;
   // Bun adds advice for programmers.

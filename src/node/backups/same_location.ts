@@ -11,41 +11,41 @@ import type { BackupStore } from "./store.ts";
 export class SameLocation {
   readonly #store: BackupStore;
   readonly #source: BackupSource;
-  readonly #ofLeader: LocationCheck;
-  readonly #ofShards: LocationCheck;
+  readonly #leaderCheck: LocationCheck;
+  readonly #shardsCheck: LocationCheck;
   /** The latest sample of any leader, including this node. */
   #sample: string | undefined;
   /** The sample that this node has found last, and the term of its leader. */
-  #found: { readonly term: number; readonly sample: string } | undefined;
+  #lastFound: { readonly term: number; readonly sample: string } | undefined;
   #missingShards: readonly string[] = [];
 
   constructor(store: BackupStore, source: BackupSource, clock: Clock) {
     this.#store = store;
     this.#source = source;
-    this.#ofLeader = new LocationCheck(store, clock);
-    this.#ofShards = new LocationCheck(store, clock);
+    this.#leaderCheck = new LocationCheck(store, clock);
+    this.#shardsCheck = new LocationCheck(store, clock);
   }
 
   /** Whether this node has found the latest sample. */
   get finding(): Finding {
-    return this.#ofLeader.finding;
+    return this.#leaderCheck.finding;
   }
 
   /** The other shards whose backups this leader does not find. */
   get missingShards(): readonly string[] {
-    return this.#ofShards.finding === "missing" ? this.#missingShards : [];
+    return this.#shardsCheck.finding === "missing" ? this.#missingShards : [];
   }
 
   /** Call it with each report of the leader of `term`. A leader without a backup has no sample. */
-  follow(term: number, reported: string | undefined): void {
-    const sample = this.#sample = reported ?? this.#sample;
+  follow(term: number, reportedSample: string | undefined): void {
+    const sample = this.#sample = reportedSample ?? this.#sample;
     if (sample === undefined) return;
-    this.#ofLeader.run(`${term} ${reported}`, async () => {
+    this.#leaderCheck.run(`${term} ${reportedSample}`, async () => {
       // Prefer the sample that was found before, because some shares show new files late.
-      const known = this.#found?.term === term ? this.#found.sample : sample;
-      for (const name of new Set([known, sample])) {
+      const preferredSample = this.#lastFound?.term === term ? this.#lastFound.sample : sample;
+      for (const name of new Set([preferredSample, sample])) {
         if (await this.#store.get(name) === undefined) continue;
-        if (reported !== undefined) this.#found = { term, sample: name };
+        if (reportedSample !== undefined) this.#lastFound = { term, sample: name };
         return true;
       }
       return false;
@@ -56,13 +56,13 @@ export class SameLocation {
   lead(term: number, sample: string | undefined): void {
     if (sample === undefined) return;
     this.#sample = sample;
-    this.#ofLeader.assumeFound();
+    this.#leaderCheck.assumeFound();
     const others = this.#source.roster?.()?.shards.filter((id) => id !== this.#source.cluster());
     if (!others?.length) {
       this.#missingShards = [];
       return;
     }
-    this.#ofShards.run(`${term} ${others}`, async () => {
+    this.#shardsCheck.run(`${term} ${others}`, async () => {
       const stored = new Set((await listChains(this.#store)).map(({ cluster }) => cluster));
       this.#missingShards = others.filter((id) => !stored.has(id));
       return this.#missingShards.length === 0;

@@ -58,7 +58,7 @@ const compress = {
   gzip: promisify(zlib.gzip),
   zstd: HAS_ZSTD ? promisify(zlib.zstdCompress) : undefined,
 };
-const expand = {
+const decompress = {
   gzip: promisify(zlib.gunzip),
   zstd: HAS_ZSTD ? promisify(zlib.zstdDecompress) : undefined,
 };
@@ -80,9 +80,13 @@ export function makeSealer(secrets: readonly Uint8Array[] = []): Sealer {
       const head = Buffer.from(text);
       if (!isEncrypted) return joinAndFree([head, packed]);
       const iv = crypto.getRandomValues(new Uint8Array(NONCE_BYTES));
-      const secret = await crypto.subtle.encrypt({ name: "AES-GCM", iv }, await keys[0], packed);
+      const ciphertext = await crypto.subtle.encrypt(
+        { name: "AES-GCM", iv },
+        await keys[0],
+        packed,
+      );
       freeMemory(packed);
-      return joinAndFree([head, iv, new Uint8Array(secret)]);
+      return joinAndFree([head, iv, new Uint8Array(ciphertext)]);
     },
     async isCurrent(bytes) {
       if (headOf(bytes)?.isEncrypted !== isEncrypted) return false;
@@ -100,7 +104,7 @@ export function makeSealer(secrets: readonly Uint8Array[] = []): Sealer {
       if (packed === undefined) {
         throw new KeyError("the key of --backup-key-file is not the one of this backup");
       }
-      const unpack = expand[head.packing];
+      const unpack = decompress[head.packing];
       if (unpack === undefined) {
         throw new BackupError("it is compressed with zstd, which Node.js has since 22.15");
       }

@@ -24,28 +24,30 @@ export interface LocatedClusters {
 export async function groupClusters(location: BackupObjects): Promise<LocatedClusters> {
   const objects = location.listedTwice();
   const rosters = new Map<string, StoredRoster | undefined>();
-  const locks: KeyError[] = [];
+  const keyErrors: KeyError[] = [];
   for (const chain of (await listChains(objects.store)).reverse()) {
     if (rosters.has(chain.cluster)) continue;
     // Ignore an unreadable chain. Another shard's roster lists it, and its restore reports the
     // reason.
     const roster = await lastRoster(objects, chain).catch((error) => {
       if (!(error instanceof BackupError)) throw error;
-      if (error instanceof KeyError) locks.push(error);
+      if (error instanceof KeyError) keyErrors.push(error);
       return undefined;
     });
     rosters.set(chain.cluster, roster);
   }
-  const all = [...rosters.values()].filter((each) => each !== undefined)
+  const rostersByVersion = [...rosters.values()].filter((each) => each !== undefined)
     .sort((a, b) => a.version - b.version);
   const setOf = (cluster: string) =>
-    (rosters.get(cluster) ?? all.findLast(({ shards }) => shards.includes(cluster)))?.id;
-  const within = (id?: string) => [...rosters.keys()].filter((each) => setOf(each) === id).sort();
-  const latest = new Map(all.map((roster) => [roster.id, roster]));
+    (rosters.get(cluster) ?? rostersByVersion.findLast(({ shards }) => shards.includes(cluster)))
+      ?.id;
+  const clustersOf = (id?: string) =>
+    [...rosters.keys()].filter((each) => setOf(each) === id).sort();
+  const latest = new Map(rostersByVersion.map((roster) => [roster.id, roster]));
   return {
-    sets: [...latest.values()].map((roster) => ({ ...roster, stored: within(roster.id) })),
-    singles: within(undefined),
-    locked: locks.length === rosters.size ? locks[0] : undefined,
+    sets: [...latest.values()].map((roster) => ({ ...roster, stored: clustersOf(roster.id) })),
+    singles: clustersOf(undefined),
+    locked: keyErrors.length === rosters.size ? keyErrors[0] : undefined,
   };
 }
 

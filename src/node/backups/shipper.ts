@@ -30,7 +30,7 @@ export class Shipper {
   readonly #encoder = new SegmentEncoder();
   #end: LogEnd;
   /** A segment whose upload may have succeeded. A retry writes it again under the same name. */
-  #pending: { readonly sealed: SealedObject; readonly end: LogEnd } | undefined;
+  #pendingSegment: { readonly sealed: SealedObject; readonly end: LogEnd } | undefined;
   /** The name of the last idle marker that was written, which the next one replaces. */
   #idleMarker: string | undefined;
 
@@ -53,12 +53,12 @@ export class Shipper {
 
   /** Writes the next segment of applied entries. Returns false if they were compacted. */
   async ship(): Promise<boolean> {
-    this.#pending ??= await this.#next();
-    if (this.#pending === undefined) return false;
-    const { sealed, end } = this.#pending;
+    this.#pendingSegment ??= await this.#sealNextSegment();
+    if (this.#pendingSegment === undefined) return false;
+    const { sealed, end } = this.#pendingSegment;
     await this.#objects.store.put(sealed.name, sealed.bytes);
     this.firstSegment ??= { name: sealed.name, bytes: sealed.bytes.length };
-    this.#pending = undefined;
+    this.#pendingSegment = undefined;
     this.#end = end;
     return true;
   }
@@ -70,14 +70,14 @@ export class Shipper {
   async markIdle(timeMs: number): Promise<void> {
     const last = this.position;
     const segment = { first: last + 1, last, author: this.#author, endMs: wholeMs(timeMs) };
-    const former = this.#idleMarker;
+    const formerMarker = this.#idleMarker;
     const name = await this.#objects.write(segmentName(this.chain, segment), new Uint8Array());
     this.#idleMarker = name;
     // A marker that stays does no harm, and is pruned with the log.
-    if (former !== undefined) await this.#objects.store.remove(former).catch(() => {});
+    if (formerMarker !== undefined) await this.#objects.store.remove(formerMarker).catch(() => {});
   }
 
-  async #next(): Promise<{ sealed: SealedObject; end: LogEnd } | undefined> {
+  async #sealNextSegment(): Promise<{ sealed: SealedObject; end: LogEnd } | undefined> {
     const { index, version, digest } = this.#source.applied();
     const entries = this.#source.log.entries(this.position + 1, index + 1, SEGMENT_BYTES);
     if (entries === undefined || entries.length === 0) return undefined;

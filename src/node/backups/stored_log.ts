@@ -40,7 +40,7 @@ export class StoredLog {
   private constructor(found: Listing, list: (from: number) => AsyncIterable<SegmentRef>) {
     this.bytes = found.bytes;
     this.objectCount = found.objectCount;
-    this.#runs = oneHistory(found.runs);
+    this.#runs = resolveOverlaps(found.runs);
     this.#idleMs = found.idleMs;
     this.#list = list;
   }
@@ -65,7 +65,7 @@ export class StoredLog {
   /** The entries that are missing between others. */
   get gaps(): Span[] {
     return this.#runs.slice(1)
-      .map(({ first }, before) => ({ first: this.#runs[before].last + 1, last: first - 1 }))
+      .map(({ first }, previousAt) => ({ first: this.#runs[previousAt].last + 1, last: first - 1 }))
       .filter(({ first, last }) => first <= last);
   }
 
@@ -91,8 +91,8 @@ export class StoredLog {
    */
   async segments({ first, last }: Span): Promise<SegmentRef[]> {
     const found: SegmentRef[] = [];
-    let missing = last - first + 1;
-    if (missing <= 0) return found;
+    let missingEntries = last - first + 1;
+    if (missingEntries <= 0) return found;
     for await (const segment of this.#list(first)) {
       const run = this.#runs.find((each) =>
         each.first <= segment.first && segment.first <= each.last &&
@@ -101,8 +101,8 @@ export class StoredLog {
       if (run === undefined || segment.first > Math.min(last, segment.last)) continue;
       if (run.last < first) continue;
       found.push({ ...segment, last: Math.min(segment.last, run.last) });
-      missing -= Math.min(segment.last, run.last, last) - Math.max(segment.first, first) + 1;
-      if (missing === 0) break;
+      missingEntries -= Math.min(segment.last, run.last, last) - Math.max(segment.first, first) + 1;
+      if (missingEntries === 0) break;
     }
     return found.sort((a, b) => a.first - b.first);
   }
@@ -144,18 +144,22 @@ class Listing {
  * Drops what an author wrote beyond the index at which a later author took over. After a leader
  * change both wrote the same entries, but a copy of a node may have written different ones.
  */
-function oneHistory(runs: readonly Run[]): Run[] {
+function resolveOverlaps(runs: readonly Run[]): Run[] {
   const history: Run[] = [];
-  let left = runs.toSorted((a, b) => compareAuthors(b.author, a.author) || b.last - a.last);
-  let next: Run | undefined = left[0];
+  let remainingRuns = runs.toSorted((a, b) =>
+    compareAuthors(b.author, a.author) || b.last - a.last
+  );
+  let next: Run | undefined = remainingRuns[0];
   while (next !== undefined) {
     const { author, first }: Run = next;
     history.push(next);
-    left = left.filter((run) => run.first < first && compareAuthors(run.author, author) <= 0)
+    remainingRuns = remainingRuns.filter((run) =>
+      run.first < first && compareAuthors(run.author, author) <= 0
+    )
       .map((run) => ({ ...run, last: Math.min(run.last, first - 1) }));
     // Take the run that reaches furthest, not simply the previous author. A deposed leader's
     // segment may have arrived too late for its successor to see.
-    next = left.toSorted((a, b) => b.last - a.last)[0];
+    next = remainingRuns.toSorted((a, b) => b.last - a.last)[0];
   }
   return history.reverse();
 }

@@ -25,7 +25,8 @@ const IDLE_MARK_MS = 60_000;
 /** The pause between listings of a location without the backup that other voters find. */
 const RELIST_MS = 5000;
 const COMPACTED = "entries were compacted before they were backed up";
-const ELSEWHERE = "other voters find the backup there, but the leader does not: mount the share " +
+const BACKUP_ELSEWHERE =
+  "other voters find the backup there, but the leader does not: mount the share " +
   "on the leader, or transfer leadership";
 
 /**
@@ -54,7 +55,7 @@ export class TermWriter implements ChainOwner {
   readonly #options: ChainOptions;
   #state: State = { kind: "unknown" };
   /** When that state began. */
-  #enteredMs = 0;
+  #stateEnteredMs = 0;
   readonly #round = {
     isRunning: false,
     dueMs: 0,
@@ -64,7 +65,7 @@ export class TermWriter implements ChainOwner {
     error: undefined as string | undefined,
   };
   /** The number of chains that this term has begun, and the earliest time for another. */
-  readonly #begun = { count: 0, nextMs: 0 };
+  readonly #newChains = { count: 0, nextMs: 0 };
   /** The snapshot upload in progress. It may outlast its chain, and the next chain waits for it. */
   #upload: Promise<void> | undefined;
   readonly #spaceWatch: SpaceWatch;
@@ -115,7 +116,7 @@ export class TermWriter implements ChainOwner {
     const state = this.#state;
     const error = this.#round.error ?? this.#chain?.error;
     if (error !== undefined) return error;
-    if (state.kind === "unusable") return this.#isElsewhere ? ELSEWHERE : state.reason;
+    if (state.kind === "unusable") return this.#isBackupElsewhere ? BACKUP_ELSEWHERE : state.reason;
     if (state.kind !== "writing") return "the backup location has not been checked yet";
     if (state.snapshot === undefined) return "the first snapshot is being written";
     return this.#behindSince === undefined ? undefined : "the backup is catching up with the log";
@@ -135,8 +136,10 @@ export class TermWriter implements ChainOwner {
   /** Whether the last attempt has failed, or the chain that is needed cannot be started now. */
   get isStuck(): boolean {
     const { clock, source } = this.#options;
-    const mustWait = clock.monotonicMs() < this.#begun.nextMs || source.confirmedMs() === -Infinity;
-    return this.failures > 0 || this.#isElsewhere || (this.#state.kind === "unusable" && mustWait);
+    const mustWait = clock.monotonicMs() < this.#newChains.nextMs ||
+      source.confirmedMs() === -Infinity;
+    return this.failures > 0 || this.#isBackupElsewhere ||
+      (this.#state.kind === "unusable" && mustWait);
   }
 
   /** When the next work begins; 0 while work is in progress, whose end may make more work due. */
@@ -169,7 +172,7 @@ export class TermWriter implements ChainOwner {
   }
 
   end(): void {
-    this.#enter({ kind: "ended" });
+    this.#enterState({ kind: "ended" });
     this.pruner.end();
   }
 
@@ -194,7 +197,7 @@ export class TermWriter implements ChainOwner {
     }
     const { source } = this.#options;
     if (state.kind !== "unusable" || state.number === undefined) return undefined;
-    if (source.confirmedMs() < this.#enteredMs) return undefined;
+    if (source.confirmedMs() < this.#stateEnteredMs) return undefined;
     return { chain: { cluster: source.cluster(), number: state.number }, neededIndex: 0 };
   }
 
@@ -203,7 +206,7 @@ export class TermWriter implements ChainOwner {
   }
 
   /** Whether the location has no backup of this cluster, although that of other voters has. */
-  get #isElsewhere(): boolean {
+  get #isBackupElsewhere(): boolean {
     const state = this.#state;
     return state.kind === "unusable" && state.number === undefined &&
       this.#location.count("found") > this.#location.count("missing");
@@ -223,20 +226,21 @@ export class TermWriter implements ChainOwner {
    * Whether a new chain may start. Leadership must have been confirmed since the chain was found
    * unusable, because a deposed leader would mistake its successor's entries for another history.
    */
-  #mayBegin(nowMs: number): boolean {
-    return nowMs >= this.#begun.nextMs && this.#options.source.confirmedMs() >= this.#enteredMs;
+  #mayBeginChain(nowMs: number): boolean {
+    return nowMs >= this.#newChains.nextMs &&
+      this.#options.source.confirmedMs() >= this.#stateEnteredMs;
   }
 
   #startRound(nowMs: number): Promise<void> | undefined {
     const state = this.#state;
     switch (state.kind) {
       case "unknown":
-        return this.#open();
+        return this.#openNewestChain();
       case "unusable":
-        if (!this.#mayBegin(nowMs)) return undefined;
-        if (!this.#isElsewhere) return this.#begin(state);
+        if (!this.#mayBeginChain(nowMs)) return undefined;
+        if (!this.#isBackupElsewhere) return this.#beginChain(state);
         // List the location again, because the share may be mounted meanwhile.
-        return nowMs < this.#enteredMs + RELIST_MS ? undefined : this.#open();
+        return nowMs < this.#stateEnteredMs + RELIST_MS ? undefined : this.#openNewestChain();
       case "writing":
         return this.#append(state, nowMs);
       case "ended":
@@ -278,23 +282,23 @@ export class TermWriter implements ChainOwner {
   }
 
   /** Continues the newest chain if that is possible. */
-  async #open(): Promise<void> {
+  async #openNewestChain(): Promise<void> {
     const { objects, source } = this.#options;
     const found = await audit(objects.listedTwice(), source.cluster(), this.author);
-    this.#check();
-    if (found.kind === "unusable") return this.#enter(found);
+    this.#throwIfEnded();
+    if (found.kind === "unusable") return this.#enterState(found);
     const end = await continuation(objects, found, source.log);
-    this.#check();
-    if ("kind" in end) return this.#enter(end);
+    this.#throwIfEnded();
+    if ("kind" in end) return this.#enterState(end);
     const { chain, snapshot, log: { objectCount } } = found;
     const shipper = new Shipper(objects, source, { chain, author: this.author, end });
     this.pruner.snapshotFinished(snapshot.directory);
     const start = { kind: "stored", snapshot, objectCount } as const;
-    this.#enter(new ChainWriter(this.#options, this, shipper, start));
+    this.#enterState(new ChainWriter(this.#options, this, shipper, start));
   }
 
   /** Starts a new chain. */
-  async #begin({ reason, number }: Unusable): Promise<void> {
+  async #beginChain({ reason, number }: Unusable): Promise<void> {
     const { objects, source, clock, logger, logEveryMs, snapshotEveryMs } = this.#options;
     if (isMissing(reason)) source.missedBackup?.(objects.store.place);
     const opened = await source.snapshot();
@@ -309,12 +313,12 @@ export class TermWriter implements ChainOwner {
     const index = Math.max(source.log.firstIndex - 1, opened.copy.index - COMPARED_ENTRIES);
     const end = { index, timeMs: wholeMs(opened.copy.timeMs) };
     const shipper = new Shipper(objects, source, { chain, author: this.author, end });
-    const level = number === undefined && this.#begun.count === 0 ? "info" : "warn";
+    const level = number === undefined && this.#newChains.count === 0 ? "info" : "warn";
     logger[level]("starting a new chain of backups", { chain: chain.number, reason });
     // Back off, because two copies of a cluster would keep replacing each other's chains.
-    const pauseMs = Math.min(logEveryMs, 1000) * 4 ** this.#begun.count++;
-    this.#begun.nextMs = clock.monotonicMs() + Math.min(snapshotEveryMs, pauseMs);
-    this.#enter(new ChainWriter(this.#options, this, shipper, { kind: "new", opened }));
+    const pauseMs = Math.min(logEveryMs, 1000) * 4 ** this.#newChains.count++;
+    this.#newChains.nextMs = clock.monotonicMs() + Math.min(snapshotEveryMs, pauseMs);
+    this.#enterState(new ChainWriter(this.#options, this, shipper, { kind: "new", opened }));
   }
 
   /** Writes a segment, or an idle marker, and lists the location when that is due. */
@@ -331,31 +335,35 @@ export class TermWriter implements ChainOwner {
     } else if (nowMs >= this.#idleMarkDueMs && source.log.lastIndex === shipper.position) {
       // Date the marker at the last confirmation of this node's leadership, because another leader
       // may have committed entries since.
-      const unsureMs = nowMs - source.confirmedMs();
-      if (unsureMs < IDLE_MARK_MS) await shipper.markIdle(timeOfDayMs(source) - unsureMs);
+      const unconfirmedMs = nowMs - source.confirmedMs();
+      if (unconfirmedMs < IDLE_MARK_MS) await shipper.markIdle(timeOfDayMs(source) - unconfirmedMs);
       this.#idleMarkDueMs = idleMarkMs;
     }
     await chain.probe(nowMs);
-    this.#check();
+    this.#throwIfEnded();
     const isDue = chain.isAuditDue(nowMs) || this.#round.error !== undefined;
     if (!isDue || chain.snapshot === undefined) return;
     const broken = await chain.audit();
     if (broken !== undefined) this.#abandon(chain, broken.reason, broken.number);
   }
 
-  /** Gives up the current chain. `newest` is the highest chain number found in the location. */
-  #abandon({ shipper: { chain } }: ChainWriter, reason: string, newest = 0): void {
-    this.#enter({ kind: "unusable", reason, number: Math.max(chain.number, newest) });
+  /** Gives up the current chain. `newestChainNumber` is the highest found in the location. */
+  #abandon({ shipper: { chain } }: ChainWriter, reason: string, newestChainNumber = 0): void {
+    this.#enterState({
+      kind: "unusable",
+      reason,
+      number: Math.max(chain.number, newestChainNumber),
+    });
   }
 
-  #enter(state: State): void {
+  #enterState(state: State): void {
     if (this.#isEnded) return;
     this.#chain?.close();
     this.#state = state;
-    this.#enteredMs = this.#options.clock.monotonicMs();
+    this.#stateEnteredMs = this.#options.clock.monotonicMs();
   }
 
-  #check(): void {
+  #throwIfEnded(): void {
     if (this.#isEnded) throw new Abandoned();
   }
 }

@@ -19,37 +19,37 @@ export interface Findings {
 export async function verify(
   objects: BackupObjects,
   chains: readonly Chain[],
-  progress: (bytes: number, total: number) => void = () => {},
+  onProgress: (bytes: number, total: number) => void = () => {},
 ): Promise<Findings> {
   const findings: Findings = { errors: [], warnings: [] };
   for (const chain of chains) {
-    const losses = chain === chains.at(-1) ? findings.errors : findings.warnings;
+    const lossFindings = chain === chains.at(-1) ? findings.errors : findings.warnings;
     const archive = await Archive.open(objects, chain).catch((error) => {
       if (!(error instanceof KeyError)) throw error;
-      losses.push(`chain ${chain.number} is not checked: ${error.message}`);
+      lossFindings.push(`chain ${chain.number} is not checked: ${error.message}`);
     });
     if (archive === undefined) continue;
-    for (const { problem } of archive.broken) losses.push(problem);
+    for (const { problem } of archive.broken) lossFindings.push(problem);
     const log = await archive.log();
     // In chain 0, the log also has gaps where it was compacted before it was backed up.
     for (const { first, last } of log.gaps) {
       const gap = `entries ${first} to ${last} of chain ${chain.number} are missing`;
-      (chain.number === 0 ? findings.warnings : losses).push(gap);
+      (chain.number === 0 ? findings.warnings : lossFindings).push(gap);
     }
     const total = archive.storedBytes(log);
     let bytes = 0;
-    const check = async (listed: readonly StoredObject[]) => {
+    const checkObjects = async (listed: readonly StoredObject[]) => {
       const read = async (each: StoredObject) => ({ each, damage: await damageOf(objects, each) });
       for await (const { each, damage } of inOrder(listed, read, ({ bytes }) => bytes)) {
         if (damage !== undefined) findings.errors.push(damage);
         bytes += each.bytes;
-        progress(bytes, total);
+        onProgress(bytes, total);
       }
     };
     for (const [at, { index, parts }] of archive.snapshots.entries()) {
-      await check(parts);
+      await checkObjects(parts);
       const last = Math.min(log.reach(index), archive.snapshots[at + 1]?.index ?? Infinity);
-      await check(await log.segments({ first: index + 1, last }));
+      await checkObjects(await log.segments({ first: index + 1, last }));
     }
   }
   return { errors: [...new Set(findings.errors)], warnings: findings.warnings };

@@ -30,25 +30,25 @@ export type BackupWriterOptions = Omit<ChainOptions, "warn">;
  */
 export class BackupWriter {
   readonly #options: ChainOptions;
-  readonly #repeated: RepeatedLines;
+  readonly #logLines: RepeatedLines;
   readonly #location: SameLocation;
   /** The writer of the current term; undefined while this node does not write the backup. */
-  #term: TermWriter | undefined;
+  #termWriter: TermWriter | undefined;
   #termStartMs = 0;
   #phase: "running" | "stopping" | "stopped" = "running";
   /** The last index that can be restored, as far as this node knows. */
-  #index: number | undefined;
+  #restorableIndex: number | undefined;
   /** The log time of the oldest write after that index; undefined if none is known. */
   #oldestMissingMs: number | undefined;
   /** The log has been searched up to this index for the oldest write that is not backed up. */
-  #searched = 0;
+  #searchedIndex = 0;
   #isVersioningWatched = false;
 
   constructor(options: BackupWriterOptions) {
-    this.#repeated = new RepeatedLines(options.logger, options.clock);
+    this.#logLines = new RepeatedLines(options.logger, options.clock);
     const { place } = options.objects.store;
     const warn = (message: string, reason: string) =>
-      this.#repeated.log("warn", message, { place, reason });
+      this.#logLines.log("warn", message, { place, reason });
     this.#options = { ...options, warn };
     this.#location = new SameLocation(options.objects.store, options.source, options.clock);
   }
@@ -59,7 +59,7 @@ export class BackupWriter {
 
   /** The object that the followers of this leader must find in their location. */
   get sample(): string | undefined {
-    return this.#term?.sample;
+    return this.#termWriter?.sample;
   }
 
   /** Whether this node has found the leader's sample. */
@@ -69,7 +69,7 @@ export class BackupWriter {
 
   /** The other shards whose backups this leader does not find in its location. */
   get missingShards(): readonly string[] {
-    return this.#term === undefined ? [] : this.#location.missingShards;
+    return this.#termWriter === undefined ? [] : this.#location.missingShards;
   }
 
   /**
@@ -78,32 +78,32 @@ export class BackupWriter {
    */
   get status(): BackupStatus {
     const { objects: { store: { place } }, logEveryMs: intervalMs, clock } = this.#options;
-    const term = this.#term;
-    if (term === undefined) return { place, intervalMs };
-    this.#follow(term);
+    const writer = this.#termWriter;
+    if (writer === undefined) return { place, intervalMs };
+    this.#adoptRestorableIndex(writer);
     const isNew = clock.monotonicMs() < this.#termStartMs + TAKEOVER_MS;
     // The leader sees its own location, so it wins a tie among the other voters.
-    const lead = this.#location.count("found") - this.#location.count("missing");
-    const problem = term.problem ?? (lead < 0 ? NOT_SHARED : undefined);
-    const isUnconfirmed = problem === undefined && lead < this.#location.count("unchecked");
-    if (isNew && (term.isTakingOver || isUnconfirmed)) {
+    const foundMargin = this.#location.count("found") - this.#location.count("missing");
+    const problem = writer.problem ?? (foundMargin < 0 ? NOT_SHARED : undefined);
+    const isUnconfirmed = problem === undefined && foundMargin < this.#location.count("unchecked");
+    if (isNew && (writer.isTakingOver || isUnconfirmed)) {
       return { place, intervalMs, ageMs: this.#ageMs };
     }
-    const error = problem ??
-      (isUnconfirmed ? UNCONFIRMED : this.#isLate ? "the backup lacks recent writes" : "");
-    const { lowSpace } = term;
+    let error = isUnconfirmed ? UNCONFIRMED : problem;
+    error ??= this.#isLate ? "the backup lacks recent writes" : "";
+    const { lowSpace } = writer;
     return {
       place,
       intervalMs,
-      index: this.#index ?? 0,
+      index: this.#restorableIndex ?? 0,
       ageMs: this.#ageMs,
-      ...term.index !== undefined && {
-        snapshotIndex: term.snapshot?.index ?? 0,
-        snapshotTimeMs: term.snapshot?.timeMs ?? 0,
+      ...writer.index !== undefined && {
+        snapshotIndex: writer.snapshot?.index ?? 0,
+        snapshotTimeMs: writer.snapshot?.timeMs ?? 0,
       },
-      failures: error === "" ? 0 : Math.max(1, term.failures),
+      failures: error === "" ? 0 : Math.max(1, writer.failures),
       error,
-      ...error !== "" && error !== NOT_SHARED && term.isWorking && { isSlow: true },
+      ...error !== "" && error !== NOT_SHARED && writer.isWorking && { isSlow: true },
       ...lowSpace && { lowSpace },
     };
   }
@@ -113,7 +113,7 @@ export class BackupWriter {
    * backup's last entry, because a new leader compares that entry with its own log.
    */
   hold(): number {
-    return Math.max(0, (this.#term?.position ?? this.#index ?? 0) - 1);
+    return Math.max(0, (this.#termWriter?.position ?? this.#restorableIndex ?? 0) - 1);
   }
 
   /** Looks for the sample that the leader of `term`, another node, has reported. */
@@ -124,43 +124,45 @@ export class BackupWriter {
   /** Records the index up to which the leader, another node, has backed up the log. */
   leaderReported(index: number): void {
     // 0 may also mean that the leader cannot read the location.
-    if (this.#term !== undefined || (index === 0 && this.#index !== undefined)) return;
+    if (this.#termWriter !== undefined || (index === 0 && this.#restorableIndex !== undefined)) {
+      return;
+    }
     const { objects, source, warn } = this.#options;
     // The first check also records that a directory is mounted, before this node has to write
     // there.
-    if (index > 0 && (this.#index ?? 0) === 0) {
+    if (index > 0 && (this.#restorableIndex ?? 0) === 0) {
       objects.store.directories(source.cluster()).catch((error: Error) =>
         warn("this node cannot read the backup location: it may have to write there", error.message)
       );
     }
-    this.#restorableTo(index);
+    this.#setRestorableIndex(index);
   }
 
   tick(nowMs: number, { isLeader, term }: Leadership): void {
     const { source, objects } = this.#options;
     const mayWrite = isLeader && source.applied().term === term && this.#phase !== "stopped";
-    if (mayWrite && this.#term?.author.term !== term) {
-      this.#term?.end();
-      this.#term = new TermWriter(this.#options, term, this.#location);
+    if (mayWrite && this.#termWriter?.author.term !== term) {
+      this.#termWriter?.end();
+      this.#termWriter = new TermWriter(this.#options, term, this.#location);
       this.#termStartMs = nowMs;
     }
     // A leader that hands over during a stop still backs up the writes that it has acknowledged.
-    if (!mayWrite && this.#phase !== "stopping") this.#end();
-    this.#term?.tick(nowMs);
-    if (this.#term !== undefined) this.#follow(this.#term);
+    if (!mayWrite && this.#phase !== "stopping") this.#endTerm();
+    this.#termWriter?.tick(nowMs);
+    if (this.#termWriter !== undefined) this.#adoptRestorableIndex(this.#termWriter);
     this.#location.lead(term, this.sample);
-    if (this.#term?.snapshot !== undefined) this.#watchVersioning();
+    if (this.#termWriter?.snapshot !== undefined) this.#watchVersioning();
     this.#findOldestMissing();
-    const isOpening = this.#term?.index === undefined && this.#term?.failures === 0;
-    if (this.#term === undefined || isOpening || !this.#isLate) return;
+    const isOpening = this.#termWriter?.index === undefined && this.#termWriter?.failures === 0;
+    if (this.#termWriter === undefined || isOpening || !this.#isLate) return;
     const { place } = objects.store;
     const fields = { place, seconds: Math.round(this.#ageMs / 1000) };
-    this.#repeated.log("warn", "backup falls behind: it lacks the latest writes", fields, place);
+    this.#logLines.log("warn", "backup falls behind: it lacks the latest writes", fields, place);
   }
 
   /** When `tick` next has work, on the monotonic clock. */
   get dueMs(): number {
-    return this.#phase === "stopping" ? 0 : this.#term?.dueMs ?? Infinity;
+    return this.#phase === "stopping" ? 0 : this.#termWriter?.dueMs ?? Infinity;
   }
 
   /** Call it before a stopping node hands over its leadership. */
@@ -171,14 +173,14 @@ export class BackupWriter {
   /** Writes the remaining entries while `tick` continues. It stops at a failure, with a warning. */
   async finish(): Promise<void> {
     const { clock, logger, source, objects } = this.#options;
-    const term = this.#term;
-    if (term === undefined) return;
+    const writer = this.#termWriter;
+    if (writer === undefined) return;
     const { index } = source.applied();
     const deadlineMs = clock.monotonicMs() + FINISH_MS;
-    term.hurry();
-    while ((term.index ?? -1) < index) {
-      if (term.isStuck || term !== this.#term || clock.monotonicMs() >= deadlineMs) {
-        const fields = { place: objects.store.place, reason: term.problem ?? "timeout" };
+    writer.hurry();
+    while ((writer.index ?? -1) < index) {
+      if (writer.isStuck || writer !== this.#termWriter || clock.monotonicMs() >= deadlineMs) {
+        const fields = { place: objects.store.place, reason: writer.problem ?? "timeout" };
         return logger.warn("stopping, although the latest writes are not backed up", fields);
       }
       await sleep(clock, FINISH_STEP_MS);
@@ -187,7 +189,7 @@ export class BackupWriter {
 
   stop(): void {
     this.#phase = "stopped";
-    this.#end();
+    this.#endTerm();
   }
 
   /**
@@ -207,9 +209,9 @@ export class BackupWriter {
     );
   }
 
-  #end(): void {
-    this.#term?.end();
-    this.#term = undefined;
+  #endTerm(): void {
+    this.#termWriter?.end();
+    this.#termWriter = undefined;
   }
 
   /** The age of the oldest write that is not backed up; 0 if there is none. */
@@ -226,26 +228,26 @@ export class BackupWriter {
    * Adopts the term writer's restorable index. After a restart, all writes in the log count as not
    * backed up until the location has been read.
    */
-  #follow({ index }: TermWriter): void {
-    this.#restorableTo(index ?? this.#index ?? 0);
+  #adoptRestorableIndex({ index }: TermWriter): void {
+    this.#setRestorableIndex(index ?? this.#restorableIndex ?? 0);
   }
 
-  #restorableTo(index: number): void {
-    if (index === this.#index) return;
+  #setRestorableIndex(index: number): void {
+    if (index === this.#restorableIndex) return;
     // The age of a backup that has lost entries is not reset.
-    if (index > (this.#index ?? 0)) this.#oldestMissingMs = undefined;
-    this.#index = this.#searched = index;
+    if (index > (this.#restorableIndex ?? 0)) this.#oldestMissingMs = undefined;
+    this.#restorableIndex = this.#searchedIndex = index;
     this.#findOldestMissing();
   }
 
   #findOldestMissing(): void {
-    if (this.#oldestMissingMs !== undefined || this.#index === undefined) return;
+    if (this.#oldestMissingMs !== undefined || this.#restorableIndex === undefined) return;
     const { source } = this.#options;
-    const from = Math.max(this.#searched + 1, source.log.firstIndex);
+    const from = Math.max(this.#searchedIndex + 1, source.log.firstIndex);
     const { index } = source.applied();
     if (from > index) return;
     for (const entry of source.log.entries(from, index + 1, SEARCH_BYTES) ?? []) {
-      this.#searched = entry.index;
+      this.#searchedIndex = entry.index;
       if (entry.kind === "normal") {
         this.#oldestMissingMs = batchTime(entry.data).timeMs;
         return;

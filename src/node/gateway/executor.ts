@@ -92,7 +92,7 @@ const NEVER = () => false;
 export function executeOn(core: NodeCore): HttpExecutor["execute"] {
   return (commands, options) => {
     const { server, group } = core;
-    if (server === undefined || group === undefined) return refused(commands, NOT_STARTED);
+    if (server === undefined || group === undefined) return refuseAll(commands, NOT_STARTED);
     return new BatchSession(server, commands, {
       id: 0,
       nowMs: server.answers.nowMs,
@@ -116,7 +116,7 @@ export function executeOn(core: NodeCore): HttpExecutor["execute"] {
   };
 }
 
-function refused(commands: readonly unknown[], error: ErrorReply): Promise<Outcome> {
+function refuseAll(commands: readonly unknown[], error: ErrorReply): Promise<Outcome> {
   const position = { index: 0, position: 0 };
   return Promise.resolve({ replies: commands.map(() => error), position });
 }
@@ -130,8 +130,8 @@ export async function readiness(core: NodeCore): Promise<Readiness> {
   if (group === undefined) return { ready: false, reason: "joining a cluster" };
   const { whyStopped } = cluster;
   if (whyStopped !== undefined) return { ready: false, reason: `stopped, because ${whyStopped}` };
-  const known = group.readiness();
-  if (!known.ready) return known;
+  const groupReadiness = group.readiness();
+  if (!groupReadiness.ready) return groupReadiness;
   const { whyNotJoined } = cluster;
   if (whyNotJoined !== undefined) return { ready: false, reason: whyNotJoined };
   const { nodeId, leader, members } = cluster.view(group).status();
@@ -157,11 +157,11 @@ const ROLES = {
 
 /** Connects HTTP requests to ACL LOG and the audit log. Nothing is recorded until the node runs. */
 function makeHttpAudit(core: Pick<NodeCore, "server">): HttpAudit {
-  const sessionOf = (client: HttpClient, more: ExecuteOptions = {}) => {
+  const sessionOf = (client: HttpClient, extraOptions: ExecuteOptions = {}) => {
     const { address: remoteAddress, localAddress } = client.origin;
     const { nowMs } = core.server!.answers;
     const options = { id: 0, nowMs, remoteAddress, localAddress, passwordRequired: NEVER };
-    return new BatchSession(core.server!, [], { ...options, ...more, client });
+    return new BatchSession(core.server!, [], { ...options, ...extraOptions, client });
   };
   return {
     loginFailed(client) {

@@ -67,7 +67,7 @@ export class HttpGateway {
   readonly #servers: HttpServer[];
   readonly #options: HttpGatewayOptions;
   /** The backup readers, which run in child processes. */
-  readonly #readers: readonly (KeyRestorer | EarlierValuesReader | undefined)[];
+  readonly #backupReaders: readonly (KeyRestorer | EarlierValuesReader | undefined)[];
 
   constructor(options: HttpGatewayOptions) {
     const { config, core: { budget, services }, scheduler, peers } = options;
@@ -75,9 +75,9 @@ export class HttpGateway {
     const tenantMetrics = new TenantMetrics();
     const page = new MetricsPage(() => metricSources(options, this.app, tenantMetrics));
     const executor = makeHttpExecutor(options, page);
-    const restoring = restoreOptionsOf(options, executor);
-    const restores = restoring && new KeyRestorer(restoring);
-    const earlierValues = restoring && new EarlierValuesReader(restoring);
+    const restoreOptions = restoreOptionsOf(options, executor);
+    const restores = restoreOptions && new KeyRestorer(restoreOptions);
+    const earlierValues = restoreOptions && new EarlierValuesReader(restoreOptions);
     const hasPort = config.httpPort !== "off" || (config.tls?.httpPort ?? "off") !== "off";
     const configuration = configurationOf(options);
     this.app = new HttpApp(executor, {
@@ -99,7 +99,7 @@ export class HttpGateway {
         : undefined,
     });
     this.#options = options;
-    this.#readers = [restores, earlierValues];
+    this.#backupReaders = [restores, earlierValues];
     this.#servers = [new HttpServer({ host, port: 0, scheduler, answer: this.app.answer, budget })];
   }
 
@@ -147,9 +147,12 @@ export class HttpGateway {
    */
   stop(): Promise<void> {
     void this.app.stop();
-    const sent = () => this.app.stop().then(() => sleep(SYSTEM_CLOCK, ANSWER_SENT_MS));
-    const restored = this.#readers.map((reader) => reader?.stop());
-    return Promise.all([...restored, ...this.#servers.map((server) => server.stop(sent))])
+    const responsesSent = () => this.app.stop().then(() => sleep(SYSTEM_CLOCK, ANSWER_SENT_MS));
+    const readersStopped = this.#backupReaders.map((reader) => reader?.stop());
+    return Promise.all([
+      ...readersStopped,
+      ...this.#servers.map((server) => server.stop(responsesSent)),
+    ])
       .then(() => {});
   }
 
@@ -158,7 +161,7 @@ export class HttpGateway {
     const closed = this.#servers.map((server) => server.stop());
     for (const server of this.#servers) server.cutAll();
     void this.app.stop();
-    await Promise.all([...closed, ...this.#readers.map((reader) => reader?.stop())]);
+    await Promise.all([...closed, ...this.#backupReaders.map((reader) => reader?.stop())]);
   }
 }
 

@@ -32,17 +32,20 @@ export function makeHttpUsers(
 ): HttpUsers {
   const access = () => core.connections?.access;
   // There may be thousands of databases, so they are listed once for each version of a user.
-  const listed = new WeakMap<User, { readonly count: number; readonly all: readonly number[] }>();
+  const databasesByUser = new WeakMap<
+    User,
+    { readonly count: number; readonly all: readonly number[] }
+  >();
   const accessOf = (name: Bytes): Access => {
     const rules = access()?.restrictionOf(name);
     if (rules === undefined) return "all";
     const count = access()!.databaseCount;
-    let known = listed.get(rules);
-    if (known?.count !== count) {
-      known = { count, all: databasesOf(rules, count) };
-      listed.set(rules, known);
+    let cached = databasesByUser.get(rules);
+    if (cached?.count !== count) {
+      cached = { count, all: databasesOf(rules, count) };
+      databasesByUser.set(rules, cached);
     }
-    return { tenant: DEFAULT_CLIENT_TENANT, user: name, databases: known.all };
+    return { tenant: DEFAULT_CLIENT_TENANT, user: name, databases: cached.all };
   };
   return {
     get logins() {
@@ -86,8 +89,10 @@ export function makeHttpUsers(
     readableDatabases({ user }) {
       const control = access();
       if (user === undefined || control?.readsAllKeys(user, UNNAMED_DATABASE)) return "all";
-      const named = control?.user(user)?.selectors.flatMap(({ databases }) => databases ?? []);
-      return new Set(named?.filter((db) => control?.readsAllKeys(user, db)));
+      const namedDatabases = control?.user(user)?.selectors.flatMap(({ databases }) =>
+        databases ?? []
+      );
+      return new Set(namedDatabases?.filter((db) => control?.readsAllKeys(user, db)));
     },
   };
 }

@@ -86,7 +86,7 @@ export async function runBatch(core: NodeCore, batch: Batch): Promise<Answer> {
   const { options, wantsRuns, scanBefore } = batch;
   const { db = 0 } = options;
   const { ops } = core.group!;
-  const before = ops.shards.state.runs;
+  const runsAtStart = ops.shards.state.runs;
   const commands = scanBefore === undefined
     ? batch.commands
     : [batch.commands[0].with(1, cursorOf(scanBefore, ops.lineage(db), 0))];
@@ -95,7 +95,7 @@ export async function runBatch(core: NodeCore, batch: Batch): Promise<Answer> {
   return {
     replies: scanBefore === undefined ? replies : replies.map(withLongCursor),
     runs: wantsRuns || replies.some((reply) => reply instanceof Moved) ? runs : [],
-    isSteady: runs === before,
+    isSteady: runs === runsAtStart,
     keys: wantsRuns && core.server !== undefined ? ops.size(db) : 0,
   };
 }
@@ -159,13 +159,13 @@ export async function answerBatch(
     pops.replyLost();
     return refusal;
   }
-  return [toJson({ ...head, ticket: relayed.keep(pops) }), replies.map(tagged)];
+  return [toJson({ ...head, ticket: relayed.keep(pops) }), replies.map(tagReply)];
 }
 
 /** Parses the result of `answerBatch`. */
 export function decodeAnswer(reply: Reply): Answer {
   const [head, replies] = reply as readonly [Bytes, readonly Tagged[]];
-  return { ...fromJson<Omit<Answer, "replies">>(head), replies: replies.map(untagged) };
+  return { ...fromJson<Omit<Answer, "replies">>(head), replies: replies.map(untagReply) };
 }
 
 /** A reply, tagged with the classes that `packReply` does not preserve. */
@@ -174,16 +174,16 @@ type Tagged =
   | readonly ["moved", number]
   | readonly ["exec", readonly Tagged[]];
 
-function tagged(reply: Reply): Tagged {
+function tagReply(reply: Reply): Tagged {
   if (reply instanceof Moved) return ["moved", reply.slot];
-  if (reply instanceof TransactionReply) return ["exec", reply.replies.map(tagged)];
-  if (reply instanceof AnnouncedReply) return tagged(reply.reply);
+  if (reply instanceof TransactionReply) return ["exec", reply.replies.map(tagReply)];
+  if (reply instanceof AnnouncedReply) return tagReply(reply.reply);
   return ["", reply instanceof SequenceReply ? reply.replies : reply];
 }
 
-function untagged([tag, value]: Tagged): Reply {
+function untagReply([tag, value]: Tagged): Reply {
   if (tag === "moved") return new Moved(value);
-  return tag === "exec" ? new TransactionReply(value.map(untagged), []) : value;
+  return tag === "exec" ? new TransactionReply(value.map(untagReply), []) : value;
 }
 
 const TOO_LONG = unknownOutcome("The replies are too long for another shard: ask for less");
@@ -196,7 +196,7 @@ const NO_MEMORY = unknownOutcome(
  * The memory for sending an answer, as a multiple of its size: it is packed, framed, and copied for
  * the socket.
  */
-const COPIES = 3;
+const COPY_FACTOR = 3;
 /** Answers up to this size are sent without waiting for memory. */
 const SHORT_BYTES = 16 * 1024;
 
@@ -212,7 +212,7 @@ async function admitAnswer(
   if (bytes <= SHORT_BYTES) return undefined;
   if (bytes > HTTP_BODY_BYTES_MAX) return TOO_LONG;
   const holder = {};
-  const copiedBytes = COPIES * (bytes + escapesIn(replies));
+  const copiedBytes = COPY_FACTOR * (bytes + escapesIn(replies));
   connections!.answers.unread.hold(bytes);
   await budget.running.grow(holder, copiedBytes);
   connections!.answers.unread.hold(-bytes);

@@ -39,8 +39,8 @@ const JOINS: ReadonlyMap<string, Join> = new Map<string, Join>([
  */
 export function joinOf({ name, argv }: Unwrapped): Join | undefined {
   // Other forms of INFO describe this node, also while another shard is down.
-  const isOfNode = name === "info" && !argv.some((arg) => arg.toLowerCase() === "keyspace");
-  return isOfNode ? undefined : JOINS.get(name);
+  const describesNode = name === "info" && !argv.some((arg) => arg.toLowerCase() === "keyspace");
+  return describesNode ? undefined : JOINS.get(name);
 }
 
 /** Runs a read on all shards, until their answers cover each slot once. */
@@ -50,8 +50,8 @@ export async function gather(request: ShardedRequest, argv: Argv, join: Join): P
     // Each shard has all tenants, so a missing shard only makes their usage incomplete.
     const missing = shards.filter((_, at) => at > 0 && isTransient(replies[at]));
     if (join === joinTenants && missing.length > 0) {
-      const given = replies.filter((_, at) => !missing.includes(shards[at]));
-      return firstError(given) ?? joinTenants(given, answers, missing);
+      const presentReplies = replies.filter((_, at) => !missing.includes(shards[at]));
+      return firstError(presentReplies) ?? joinTenants(presentReplies, answers, missing);
     }
     return firstError(replies) ?? (isWhole ? join(replies, answers) : undefined);
   });
@@ -60,17 +60,18 @@ export async function gather(request: ShardedRequest, argv: Argv, join: Join): P
 
 /** FLUSHDB and FLUSHALL. Repeats if keys may have moved to a shard that was already flushed. */
 export async function flush(request: ShardedRequest, { argv, wrap }: Unwrapped): Promise<Reply> {
-  const down = await unavailable(request, request.owners);
-  if (down !== undefined) return down;
+  const probeError = await unavailable(request, request.owners);
+  if (probeError !== undefined) return probeError;
   const outcomes: Reply[] = [];
   return await request.repeat(async (round) => {
     const suffix = round === 0 ? "" : `\0r${round}`;
     const { replies, isWhole } = await askAll(request, wrap(argv, suffix));
-    const ended = replies.filter((each) =>
+    const finalReplies = replies.filter((each) =>
       !(each instanceof ErrorReply && each.text === TAKING_OVER.text)
     );
-    pushAll(outcomes, ended);
-    return writeError(outcomes) ?? (isWhole && ended.length === replies.length ? OK : undefined);
+    pushAll(outcomes, finalReplies);
+    return writeError(outcomes) ??
+      (isWhole && finalReplies.length === replies.length ? OK : undefined);
   }) ?? writeError([...outcomes, STILL_MOVING])!;
 }
 

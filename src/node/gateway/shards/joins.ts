@@ -31,9 +31,9 @@ export function sum(replies: readonly Reply[]): number {
 
 /** RANDOMKEY: a shard's chance is its share of the keys. */
 export function joinRandomKeys(_replies: readonly Reply[], answers: readonly Answer[]): Reply {
-  const filled = answers.filter(({ replies }) => replies[0] !== null);
-  let rest = Math.random() * sum(filled.map(({ keys }) => keys));
-  for (const { keys, replies } of filled) {
+  const nonEmpty = answers.filter(({ replies }) => replies[0] !== null);
+  let rest = Math.random() * sum(nonEmpty.map(({ keys }) => keys));
+  for (const { keys, replies } of nonEmpty) {
     rest -= keys;
     if (rest <= 0) return replies[0] ?? null;
   }
@@ -64,15 +64,16 @@ export function joinTenants(
     .map((list) => list.map(({ entries }) => new Map(entries)));
   const byId = Map.groupBy(lists.flat(), (tenant) => tenant.get("id"));
   return lists[0].map((tenant) => {
-    const all = (field: string) =>
+    const valuesOf = (field: string) =>
       byId.get(tenant.get("id"))!.map((each) => Number(each.get(field)));
-    const sizes = all("used-memory");
-    tenant.set("keys", sum(all("keys"))).set("used-memory", sum(sizes));
+    const sizes = valuesOf("used-memory");
+    tenant.set("keys", sum(valuesOf("keys"))).set("used-memory", sum(sizes));
     if (missing.length > 0) tenant.set("missing-shards", missing.map(shortShardId).join(" "));
     return new MapReply([...tenant, ["largest-shard-memory", maxOf(sizes)]]);
   });
 }
 
+/** Its groups make a row: 0 database, 1 keys, 2 keys with a TTL, 3 average TTL, 4 subexpiry. */
 const KEYSPACE_LINE = /^db(\d+):keys=(\d+),expires=(\d+),avg_ttl=(\d+),subexpiry=(\d+)\r\n/gm;
 
 /** INFO: the text of the first reply, with the keyspace section summed over all shards. */
@@ -80,9 +81,9 @@ export function joinKeyspaces(replies: readonly Reply[]): Reply {
   const texts = (replies as readonly VerbatimReply[]).map(({ text }) => text);
   const rows = texts.flatMap((text) => [...text.matchAll(KEYSPACE_LINE)])
     .map((match) => match.slice(1).map(Number)).sort(([a], [b]) => a - b);
-  const lines = [...Map.groupBy(rows, ([db]) => db)].map(([db, ofDb]) => {
-    const [keys, expires, hashes] = [1, 2, 4].map((at) => sum(ofDb.map((row) => row[at])));
-    const ttl = Math.round(sum(ofDb.map((row) => row[2] * row[3])) / (expires || 1));
+  const lines = [...Map.groupBy(rows, ([db]) => db)].map(([db, dbRows]) => {
+    const [keys, expires, hashes] = [1, 2, 4].map((at) => sum(dbRows.map((row) => row[at])));
+    const ttl = Math.round(sum(dbRows.map((row) => row[2] * row[3])) / (expires || 1));
     return `db${db}:keys=${keys},expires=${expires},avg_ttl=${ttl},subexpiry=${hashes}\r\n`;
   });
   const text = texts[0].replace(KEYSPACE_LINE, "").replace("# Keyspace\r\n", `$&${lines.join("")}`);

@@ -36,7 +36,7 @@ export function inSeveralSlots({ name, argv, wrap }: Unwrapped): KeyedCommand | 
   const parts = groups.map(([slot, positions]) => {
     return { slot, argv: wrap([argv[0], ...positions.map((at) => keys[at])], `\0s${slot}`) };
   });
-  const inOrder = (replies: readonly Reply[]): Reply => {
+  const inKeyOrder = (replies: readonly Reply[]): Reply => {
     const values: Reply[] = keys.map(() => null);
     for (const [part, [, positions]] of groups.entries()) {
       positions.forEach((at, i) => values[at] = (replies[part] as readonly Reply[])[i]);
@@ -46,7 +46,7 @@ export function inSeveralSlots({ name, argv, wrap }: Unwrapped): KeyedCommand | 
   const errorOf = name === "del" || name === "unlink" ? writeError : firstError;
   return {
     parts,
-    join: (replies) => errorOf(replies) ?? (name === "mget" ? inOrder : sum)(replies),
+    join: (replies) => errorOf(replies) ?? (name === "mget" ? inKeyOrder : sum)(replies),
   };
 }
 
@@ -57,15 +57,15 @@ export async function runKeyed(
   request: ShardedRequest,
   commands: readonly KeyedCommand[],
 ): Promise<Reply[]> {
-  for (let open of portionsOf(commands.flatMap(({ parts }) => parts))) {
+  for (let pendingParts of portionsOf(commands.flatMap(({ parts }) => parts))) {
     const isDone = await request.repeat(async () => {
-      const byOwner = Map.groupBy(open, ({ slot }) => request.ownerOf(slot));
+      const byOwner = Map.groupBy(pendingParts, ({ slot }) => request.ownerOf(slot));
       await Promise.all([...byOwner].map(async ([shard, parts]) => {
         const { replies } = await request.send(shard, parts.map(({ argv }) => argv));
-        settle(request, parts, replies);
+        storeReplies(request, parts, replies);
       }));
-      open = open.filter(({ reply }) => reply === undefined);
-      return open.length === 0 || undefined;
+      pendingParts = pendingParts.filter(({ reply }) => reply === undefined);
+      return pendingParts.length === 0 || undefined;
     });
     if (!isDone) break;
   }
@@ -73,16 +73,20 @@ export async function runKeyed(
 }
 
 /** Stores each part's reply. A redirected part gets no reply, so that it is sent again. */
-function settle(request: ShardedRequest, parts: readonly Part[], replies: readonly Reply[]): void {
+function storeReplies(
+  request: ShardedRequest,
+  parts: readonly Part[],
+  replies: readonly Reply[],
+): void {
   // A slot may leave and return while commands are in the log. A command that a later one has
   // overtaken must not be sent again.
-  const lastRun = new Map<number, number>();
+  const lastRunAtBySlot = new Map<number, number>();
   for (const [at, { slot }] of parts.entries()) {
-    if (!(replies[at] instanceof Moved)) lastRun.set(slot, at);
+    if (!(replies[at] instanceof Moved)) lastRunAtBySlot.set(slot, at);
   }
   for (const [at, part] of parts.entries()) {
     if (!(replies[at] instanceof Moved)) part.reply = request.hold(part.argv, replies[at]);
-    else if (at < (lastRun.get(part.slot) ?? 0)) part.reply = STILL_MOVING;
+    else if (at < (lastRunAtBySlot.get(part.slot) ?? 0)) part.reply = STILL_MOVING;
   }
 }
 

@@ -21,7 +21,7 @@ export class BatchPops implements PopReceiver {
   }
 
   replyLost(): void {
-    for (const settle of this.pops.splice(0)) settle(false);
+    for (const settle of this.pops.splice(0)) settle(/* isDelivered */ false);
   }
 }
 

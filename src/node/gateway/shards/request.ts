@@ -49,7 +49,7 @@ export class ShardedRequest {
   readonly #core: NodeCore;
   readonly #timeoutMs: number;
   /** The shards that have not answered, with the error for further commands. */
-  readonly #failed = new Map<ShardId, ErrorReply>();
+  readonly #errorByShard = new Map<ShardId, ErrorReply>();
   #options: SenderOptions;
   #heldBytes = 0;
 
@@ -93,11 +93,11 @@ export class ShardedRequest {
   async send(
     shard: ShardId,
     commands: readonly Argv[],
-    more: Partial<Batch> = {},
+    overrides: Partial<Batch> = {},
   ): Promise<Answer> {
     const { state } = this.table;
     const users = isInRoster(state, state.self) ? undefined : this.#core.shards!.usersDigest;
-    const batch = { commands, options: this.options, users, ...more };
+    const batch = { commands, options: this.options, users, ...overrides };
     const answer = shard === state.self
       ? await runBatch(this.#core, batch)
       : await this.#call(shard, batch);
@@ -118,7 +118,7 @@ export class ShardedRequest {
       connection.popReceiver()!.add(settle);
       return answer;
     }
-    settle(false);
+    settle(/* isDelivered */ false);
     const isPop = (argv: Argv) => (resolve(argv) as DataCommand).putBack !== undefined;
     return {
       ...answer,
@@ -130,14 +130,14 @@ export class ShardedRequest {
     const timeoutMs = this.#timeoutMs + TRANSIT_MS;
     const { connection } = this.#options;
     const hasLeft = connection !== undefined && await this.#core.group!.absence.hasLeft(connection);
-    const reply = (hasLeft ? WITHDRAWN : this.#failed.get(shard)) ??
+    const reply = (hasLeft ? WITHDRAWN : this.#errorByShard.get(shard)) ??
       await this.#core.shards!.calls.call(shard, encodeBatch(batch), { timeoutMs });
     if (!(reply instanceof ErrorReply)) return decodeAnswer(reply);
     // An unknown outcome applies only to the writes of this batch. Reads, and later commands for
     // this shard, get an error that says that they had no effect.
     const code = reply.text.includes("too long for another shard") ? "ERR " : "CLUSTERDOWN ";
     const notDone = new ErrorReply(reply.text.replace(/^UNKNOWN /, code));
-    this.#failed.set(shard, notDone);
+    this.#errorByShard.set(shard, notDone);
     const replies = batch.commands.map((argv) => isRead(argv) ? notDone : reply);
     return { replies, runs: [], isSteady: true, keys: 0 };
   }

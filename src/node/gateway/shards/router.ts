@@ -43,7 +43,7 @@ export class ShardRouter {
   readonly #config: Pick<ConfigStore, "check">;
   readonly #timeoutMs: number;
   readonly #executeHere: HttpExecutor["execute"];
-  #requests = 0;
+  #requestCount = 0;
 
   constructor(core: NodeCore, config: Pick<ConfigStore, "check">, timeoutMs: number) {
     this.#core = core;
@@ -76,8 +76,8 @@ export class ShardRouter {
   change(argv: Argv, changeHere: () => Promise<Reply>): Promise<Reply> {
     if (!this.#core.shards?.table.isSharded) return changeHere();
     const request = new ShardedRequest(this.#core, {}, this.#timeoutMs);
-    const shared = sharedPart(request, argv, this.#config);
-    return shared === undefined ? changeHere() : define(request, shared, changeHere);
+    const shared = commandForOtherShards(request, argv, this.#config);
+    return shared === undefined ? changeHere() : changeAllShards(request, shared, changeHere);
   }
 
   async #route(commands: readonly Argv[], options: ExecuteOptions): Promise<Outcome> {
@@ -89,7 +89,10 @@ export class ShardRouter {
         ? await this.#transaction(request, commands)
         : await this.#pipeline(request, commands);
       // The request counter makes the sync token change after a write to another shard.
-      const position = { index: this.#core.group!.ops.applied.index, position: ++this.#requests };
+      const position = {
+        index: this.#core.group!.ops.applied.index,
+        position: ++this.#requestCount,
+      };
       return { replies, position };
     } finally {
       request.end();
@@ -102,12 +105,12 @@ export class ShardRouter {
    */
   async #pipeline(request: ShardedRequest, commands: readonly Argv[]): Promise<Reply[]> {
     const replies: Reply[] = [];
-    const take = (reply: Reply) => replies.push(request.hold(commands[replies.length], reply));
+    const addReply = (reply: Reply) => replies.push(request.hold(commands[replies.length], reply));
     while (replies.length < commands.length) {
       const start = replies.length;
       const first = this.#plan(request, commands[start]);
       if (typeof first === "function") {
-        take(await first());
+        addReply(await first());
         continue;
       }
       const plans: Plan[] = [first];
@@ -117,7 +120,7 @@ export class ShardRouter {
         plans.push(next);
       }
       if (first !== "here") pushAll(replies, await runKeyed(request, plans as KeyedCommand[]));
-      else (await request.runHere(commands.slice(start, start + plans.length))).forEach(take);
+      else (await request.runHere(commands.slice(start, start + plans.length))).forEach(addReply);
     }
     return replies;
   }
@@ -148,9 +151,9 @@ export class ShardRouter {
         return join && (() => gather(request, argv, join));
       }
       case "repeat": {
-        const shared = sharedPart(request, argv, this.#config);
+        const shared = commandForOtherShards(request, argv, this.#config);
         return shared &&
-          (() => define(request, shared, async () => (await request.runHere([argv]))[0]));
+          (() => changeAllShards(request, shared, async () => (await request.runHere([argv]))[0]));
       }
     }
   }
@@ -162,7 +165,7 @@ export class ShardRouter {
     const { watched = [] } = request.options;
     if (watched.some(({ db }) => db === USERS)) {
       // The console changes one user, if this shard has the expected version of it.
-      const reply = await define(request, commands[1], async () => {
+      const reply = await changeAllShards(request, commands[1], async () => {
         const replies = await request.runHere(commands);
         return replies.find((each) => each instanceof ErrorReply) ?? replies.at(-1)!;
       });
@@ -197,7 +200,7 @@ function readsVersion(request: ShardedRequest, argv: Argv): boolean {
  * Returns the command that the other shards must run after this node has run `argv`; undefined if
  * there is none. For CONFIG SET, the parameters that concern only this node are left out.
  */
-function sharedPart(
+function commandForOtherShards(
   request: ShardedRequest,
   argv: Argv,
   config: Pick<ConfigStore, "check">,
@@ -208,9 +211,9 @@ function sharedPart(
   const shared = argv.slice(0, 2);
   for (let at = 2; at + 1 < argv.length; at += 2) {
     const changes = config.check([[argv[at], argv[at + 1]]]);
-    const isOwn = !(changes instanceof ErrorReply) &&
+    const isNodeLocal = !(changes instanceof ErrorReply) &&
       changes.every(({ parameter }) => parameter.isOfNode || parameter.immutable);
-    if (!isOwn) shared.push(argv[at], argv[at + 1]);
+    if (!isNodeLocal) shared.push(argv[at], argv[at + 1]);
   }
   return shared.length > 2 ? shared : undefined;
 }
@@ -220,22 +223,24 @@ function sharedPart(
  * Makes the change on this shard, which validates it, and then runs `shared` on all other shards.
  * Resolves to the reply of `changeHere`, where nil means a conflict.
  */
-async function define(
+async function changeAllShards(
   request: ShardedRequest,
   shared: Argv,
   changeHere: () => Promise<Reply>,
 ): Promise<Reply> {
-  const others = () => {
+  const otherShards = () => {
     const { self, roster } = request.table.state;
     return roster.shards.map(({ id }) => id).filter((id) => id !== self);
   };
-  const reply = await unavailable(request, others()) ?? await changeHere();
+  const reply = await unavailable(request, otherShards()) ?? await changeHere();
   const result = reply instanceof TransactionReply ? reply.replies[0] : reply;
   if (result === null || result instanceof NilArray || result instanceof ErrorReply) return reply;
   // Send it without the user, because the change may have revoked that user's permission.
   const { client, db, tenant, durability } = request.options;
   const options = { client, db, tenant, durability };
-  const answers = await Promise.all(others().map((id) => request.send(id, [shared], { options })));
+  const answers = await Promise.all(
+    otherShards().map((id) => request.send(id, [shared], { options })),
+  );
   const error = firstError(answers.map(({ replies }) => replies[0]));
   if (error === undefined) return reply;
   const remedy = /^(acl|function)/.test(unwrap(shared).name)

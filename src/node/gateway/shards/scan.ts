@@ -17,7 +17,7 @@ import { type ShardedRequest, STILL_MOVING } from "./request.ts";
  * The encoding skips the range of single-shard cursors (commands/keys/scan_cursor.ts). So a cursor
  * is exact as a double only while position * shards is below 4 billion.
  */
-const FIRST = 2n ** 47n;
+const FIRST_CURSOR = 2n ** 47n;
 /** The range of single-shard cursors, which the encoding skips. */
 const SKIPPED_FROM = 2n ** 51n;
 const SKIPPED_TO = 2n ** 53n;
@@ -25,14 +25,14 @@ const SKIPPED_TO = 2n ** 53n;
  * The modulus of the slot table's version. It is a prime above the number of slots, so that a move
  * changes the remainder.
  */
-const VERSIONS = 65_521;
+const VERSION_MODULUS = 65_521;
 /** The number of restart counts that a cursor can encode. */
-const RESTARTS = 8;
+const RESTART_COUNTS = 8;
 /** Restarts make no page larger than this. */
 const GROWN_COUNT_MAX = 50_000;
 
 /** The decoded content of a cursor. */
-interface Place {
+interface ScanPlace {
   /** The index of the current shard in the request's `owners`. */
   readonly shard: number;
   /** The position within that shard; 0 at its start. */
@@ -47,26 +47,29 @@ export async function scan(request: ShardedRequest, argv: Argv): Promise<Reply> 
   if (cursor instanceof ErrorReply) return cursor;
   const options = parseScanOptions(argv, 2, "keys");
   if (options instanceof ErrorReply) return options;
-  return await request.repeat(() => page(request, argv, options.count)) ?? STILL_MOVING;
+  return await request.repeat(() => readPage(request, argv, options.count)) ?? STILL_MOVING;
 }
 
 /**
  * Reads one page of the SCAN. Resolves to undefined if a shard's slots differ from those in the
  * request's slot table.
  */
-async function page(
+async function readPage(
   request: ShardedRequest,
   argv: Argv,
-  asked: number,
+  requestedCount: number,
 ): Promise<Reply | undefined> {
   const { runs, owners } = request;
   let place = placeOf(argv[1], runs, owners.length);
-  const count = Math.max(asked, Math.min(GROWN_COUNT_MAX, pageCount(asked, place)));
+  const count = Math.max(
+    requestedCount,
+    Math.min(GROWN_COUNT_MAX, pageCount(requestedCount, place)),
+  );
   const found: Bytes[] = [];
   do {
     const id = owners[place.shard];
-    const more = { wantsRuns: true, scanBefore: place.before };
-    const answer = await request.send(id, [[...argv, "COUNT", `${count}`]], more);
+    const batchOptions = { wantsRuns: true, scanBefore: place.before };
+    const answer = await request.send(id, [[...argv, "COUNT", `${count}`]], batchOptions);
     const [reply] = answer.replies;
     if (reply instanceof ErrorReply) return reply;
     const claims = (table: readonly SlotRun[]) =>
@@ -82,7 +85,8 @@ async function page(
 
 /** Restarts a SCAN that has begun while the cluster had several shards. */
 export function withOwnCursor(argv: Argv): Argv {
-  const isForeign = argv.length > 1 && /^scan$/i.test(argv[0]) && unpacked(argv[1]) !== undefined;
+  const isForeign = argv.length > 1 && /^scan$/i.test(argv[0]) &&
+    unpackCursor(argv[1]) !== undefined;
   return isForeign ? argv.with(1, "0") : argv;
 }
 
@@ -91,35 +95,36 @@ export function withOwnCursor(argv: Argv): Argv {
  */
 function versionOf(runs: readonly SlotRun[]): number {
   return runs.reduce(
-    (sum, [first, last, , epoch]) => (sum + (last - first + 1) * epoch) % VERSIONS,
+    (sum, [first, last, , epoch]) => (sum + (last - first + 1) * epoch) % VERSION_MODULUS,
     0,
   );
 }
 
 function cursorAt(
-  { shard, before, restarts }: Place,
+  { shard, before, restarts }: ScanPlace,
   runs: readonly SlotRun[],
   shards: number,
 ): Bytes {
-  const low = restarts * VERSIONS + versionOf(runs);
-  const cursor = FIRST + BigInt(before * shards + shard) * BigInt(RESTARTS * VERSIONS) +
+  const low = restarts * VERSION_MODULUS + versionOf(runs);
+  const cursor = FIRST_CURSOR +
+    BigInt(before * shards + shard) * BigInt(RESTART_COUNTS * VERSION_MODULUS) +
     BigInt(low);
   return String(cursor < SKIPPED_FROM ? cursor : cursor + SKIPPED_TO - SKIPPED_FROM);
 }
 
-function placeOf(cursor: Bytes, runs: readonly SlotRun[], shards: number): Place {
-  const [high, low] = unpacked(cursor) ?? [0, versionOf(runs)];
-  const restarts = Math.floor(low / VERSIONS);
-  return low % VERSIONS === versionOf(runs)
+function placeOf(cursor: Bytes, runs: readonly SlotRun[], shards: number): ScanPlace {
+  const [high, low] = unpackCursor(cursor) ?? [0, versionOf(runs)];
+  const restarts = Math.floor(low / VERSION_MODULUS);
+  return low % VERSION_MODULUS === versionOf(runs)
     ? { shard: high % shards, before: Math.floor(high / shards), restarts }
-    : { shard: 0, before: 0, restarts: Math.min(restarts + 1, RESTARTS - 1) };
+    : { shard: 0, before: 0, restarts: Math.min(restarts + 1, RESTART_COUNTS - 1) };
 }
 
 /** Undefined for 0, and for the cursor of a single shard. */
-function unpacked(text: Bytes): readonly [high: number, low: number] | undefined {
+function unpackCursor(text: Bytes): readonly [high: number, low: number] | undefined {
   const cursor = /^\d{1,20}$/.test(text) ? BigInt(text) : 0n;
-  if (cursor < FIRST || (cursor >= SKIPPED_FROM && cursor < SKIPPED_TO)) return undefined;
-  const packed = cursor - FIRST - (cursor < SKIPPED_FROM ? 0n : SKIPPED_TO - SKIPPED_FROM);
-  const lows = BigInt(RESTARTS * VERSIONS);
-  return [Number(packed / lows), Number(packed % lows)];
+  if (cursor < FIRST_CURSOR || (cursor >= SKIPPED_FROM && cursor < SKIPPED_TO)) return undefined;
+  const packed = cursor - FIRST_CURSOR - (cursor < SKIPPED_FROM ? 0n : SKIPPED_TO - SKIPPED_FROM);
+  const lowModulus = BigInt(RESTART_COUNTS * VERSION_MODULUS);
+  return [Number(packed / lowModulus), Number(packed % lowModulus)];
 }
