@@ -30,9 +30,13 @@ export async function parseClientCommandLine<const T extends FlagTable>(
   const sources = { environment: process.env, ...options };
   const { args, mixed, takesAnyValue, environment } = sources;
   const { values: given, help } = parseTokens(table, args, mixed, takesAnyValue);
-  const { BALSA_HOST = "", BALSA_PORT, ...others } = environment;
-  const differs = environment.BALSA_TLS_PORT || BALSA_PORT === "0" || /[, ]/.test(BALSA_HOST);
-  if (help || !(differs || given.has("config"))) return parseCommandLine(table, sources);
+  const { BALSA_HOST = "", BALSA_PORT, ...otherVariables } = environment;
+  // With TLS, port 0 or several hosts, a client cannot use the variables as they are.
+  const hasUnusualListeners = environment.BALSA_TLS_PORT || BALSA_PORT === "0" ||
+    /[, ]/.test(BALSA_HOST);
+  if (help || !(hasUnusualListeners || given.has("config"))) {
+    return parseCommandLine(table, sources);
+  }
   const node = await nodeSettings(given.get("config"), environment);
   const defaults: Record<string, unknown> = {
     host: node.host,
@@ -51,7 +55,10 @@ export async function parseClientCommandLine<const T extends FlagTable>(
   defaults.addr = defaults.port ? [hostPort(clientHost(node.host), Number(defaults.port))] : [];
   const flags = Object.entries(table)
     .map(([name, flag]) => [name, { ...flag, default: defaults[name] ?? flag.default }]);
-  return parseCommandLine(Object.fromEntries(flags) as T, { ...sources, environment: others });
+  return parseCommandLine(Object.fromEntries(flags) as T, {
+    ...sources,
+    environment: otherVariables,
+  });
 }
 
 async function nodeSettings(
@@ -79,8 +86,8 @@ function usesTlsPort(node: NodeSettings, given: GivenFlags): boolean {
   if (given.has("addr") && !given.has("config")) return false;
   if (!given.has("port")) return node.port === 0 || given.has("tls");
   // An explicit host and port may name an unrelated server, so do not assume TLS for them.
-  const isOwn = given.has("config") || !given.has("host");
-  return isOwn && Number(given.get("port")) === node["tls-port"];
+  const isLocalNode = given.has("config") || !given.has("host");
+  return isLocalNode && Number(given.get("port")) === node["tls-port"];
 }
 
 function tlsDefaults(node: NodeSettings, keyFlag: string): Record<string, unknown> {

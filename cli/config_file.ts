@@ -30,7 +30,7 @@ export function readConfigFile(
   }
   const settings: Record<string, unknown> = {};
   for (const [name, value] of Object.entries(json)) {
-    if (!isSetting(table, name)) throw unknownName(table, name, `${path}: unknown key`);
+    if (!isSetting(table, name)) throw unknownNameError(table, name, `${path}: unknown key`);
     const where = `${path}: "${name}"`;
     if (!table[name].secret && typeof value === "string" && hasControlCharacter(value)) {
       throw new UsageError(`${where}: contains a control character: write a backslash as \\\\`);
@@ -56,8 +56,8 @@ export function includedDirectives(table: FlagTable, pattern: string): readonly 
  * else relative to the configuration file.
  */
 export function locate(path: string, configPath: string): string {
-  const beside = resolve(dirname(configPath), path);
-  return path !== "" && !existsSync(path) && existsSync(beside) ? beside : path;
+  const besideConfig = resolve(dirname(configPath), path);
+  return path !== "" && !existsSync(path) && existsSync(besideConfig) ? besideConfig : path;
 }
 
 /** Detects a Windows path with single backslashes: in JSON, "C:\new" contains a line break. */
@@ -76,14 +76,17 @@ function readDirectives(
   const directives = directivesOf(path, text, readText);
   const given = settingsOf(directives, (warning) => report("", warning));
   // If a parameter is set under several of its names, the last line wins.
-  const last = new Map(directives.map(({ name }) => [table[name], name]));
-  const counts = (name: string) => {
-    const other = last.get(table[name]);
-    return !isSetting(table, name) || other === undefined || other === name || !given.has(other);
+  const lastNameOfFlag = new Map(directives.map(({ name }) => [table[name], name]));
+  const isEffective = (name: string) => {
+    const lastName = lastNameOfFlag.get(table[name]);
+    return !isSetting(table, name) || lastName === undefined || lastName === name ||
+      !given.has(lastName);
   };
   return Object.fromEntries(
-    [...given].filter(([name]) => counts(name)).map(([name, { value, where, difference }]) => {
-      if (!isSetting(table, name)) throw unknownName(table, name, `${where}: unknown directive`);
+    [...given].filter(([name]) => isEffective(name)).map(([name, { value, where, difference }]) => {
+      if (!isSetting(table, name)) {
+        throw unknownNameError(table, name, `${where}: unknown directive`);
+      }
       if (difference !== undefined) report(name, difference);
       return [name, checkedValue(table[name], value, `${where}: "${name}"`)];
     }),
@@ -94,7 +97,7 @@ function isSetting(table: FlagTable, name: string): boolean {
   return Object.hasOwn(table, name) && !table[name].notInFile;
 }
 
-function unknownName(table: FlagTable, name: string, problem: string): UsageError {
+function unknownNameError(table: FlagTable, name: string, problem: string): UsageError {
   const names = Object.keys(table).filter((each) => !table[each].notInFile);
   const guess = nearest(name.replaceAll("_", "-"), names);
   const hint = guess === undefined ? "balsa serve --help lists them" : `did you mean "${guess}"?`;

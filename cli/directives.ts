@@ -19,7 +19,7 @@ export interface Directive {
 const BUNDLED_MODULE =
   /(^|[/\\])(redis(bloom|earch|timeseries)|lib(json|search|valkey_?bloom|valkeylua))\.so$|rejson/i;
 /** The maximum values of parameters for which Redis accepts larger numbers. */
-const GREATEST: ReadonlyMap<string, number> = new Map([
+const MAX_VALUES: ReadonlyMap<string, number> = new Map([
   ["databases", DATABASES_MAX],
   ["maxclients", 1_000_000],
   ["timeout", 24 * 86_400],
@@ -28,14 +28,18 @@ const GREATEST: ReadonlyMap<string, number> = new Map([
 const DEFAULT_RULE =
   /^(on|sanitize-payload|~\*|allkeys|&\*|allchannels|alldbs|\+@all|allcommands)$/;
 /** Other names of Redis's parameters. */
-const RENAMED: ReadonlyMap<string, string> = new Map([
+const ALIASES: ReadonlyMap<string, string> = new Map([
   ["primaryauth", "masterauth"],
   ["primaryuser", "masteruser"],
   ["slaveof", "replicaof"],
 ]);
 /** Lines that add to earlier ones of the same name. */
-const ADDING: ReadonlySet<string> = new Set(["save", "client-output-buffer-limit", "db"]);
-const LISTS: ReadonlySet<string> = new Set(["join"]);
+const CUMULATIVE_DIRECTIVES: ReadonlySet<string> = new Set([
+  "save",
+  "client-output-buffer-limit",
+  "db",
+]);
+const LIST_DIRECTIVES: ReadonlySet<string> = new Set(["join"]);
 const INCLUDE_DEPTH_MAX = 16;
 const LINE_END = /\r\n?|\n/;
 
@@ -63,9 +67,11 @@ export function directivesOf(
       throw new UsageError(`${where}: a comment needs a line of its own`);
     }
     // The error for an unknown name would show the value, which may be a secret.
-    const joined = /^\s*([\w.-]+)[^\w. \t-]/.exec(line.trimEnd())?.[1];
-    if (joined !== undefined) {
-      throw new UsageError(`${where}: write "${joined} VALUE", with only a space between them`);
+    const unspacedName = /^\s*([\w.-]+)[^\w. \t-]/.exec(line.trimEnd())?.[1];
+    if (unspacedName !== undefined) {
+      throw new UsageError(
+        `${where}: write "${unspacedName} VALUE", with only a space between them`,
+      );
     }
     const directive = { name: args[0].toLowerCase(), args: args.slice(1), where };
     if (directive.name !== "include") return [directive];
@@ -79,9 +85,11 @@ export function directivesOf(
 
 /** A relative path is resolved from the including file, or else from the working directory. */
 function includedFiles(path: string, included: string): readonly string[] {
-  const beside = filesOf(resolve(dirname(path), included));
-  const inRedis = filesOf(resolve(included));
-  return !beside.some(existsSync) && inRedis.some(existsSync) ? inRedis : beside;
+  const besideIncluder = filesOf(resolve(dirname(path), included));
+  const inWorkingDirectory = filesOf(resolve(included));
+  return !besideIncluder.some(existsSync) && inWorkingDirectory.some(existsSync)
+    ? inWorkingDirectory
+    : besideIncluder;
 }
 
 /** The files of an `include`. If the name is a glob pattern, the matching files, sorted by name. */
@@ -119,13 +127,13 @@ export function settingsOf(
   const settings = new Map<string, DirectiveSetting>();
   const password = directives.findLast(({ name }) => name === "requirepass")?.args.join(" ") ?? "";
   for (const { name: given, args, where } of directives) {
-    const name = RENAMED.get(given) ?? given;
+    const name = ALIASES.get(given) ?? given;
     const earlier = settings.get(name)?.value ?? "";
     const addLine = (line: readonly string[]) =>
       settings.set(name, { value: `${earlier}${line.join(" ")}\n`, where });
     if (name === "user" && isDefaultUser(args, password)) continue;
     if (name === "user") {
-      addLine(args.map(withoutPassword));
+      addLine(args.map(withHashedPassword));
       continue;
     }
     if (name === "rename-command") {
@@ -150,10 +158,10 @@ export function settingsOf(
       warn(`${name} has no effect: ${reason}`);
       continue;
     }
-    const greatest = GREATEST.get(name) ?? Infinity;
-    if (Number(args.join(" ")) > greatest) {
-      const difference = `${name} ${args[0]} is reduced to ${greatest}, the greatest value`;
-      settings.set(name, { value: `${greatest}`, where, difference });
+    const max = MAX_VALUES.get(name) ?? Infinity;
+    if (Number(args.join(" ")) > max) {
+      const difference = `${name} ${args[0]} is reduced to ${max}, the greatest value`;
+      settings.set(name, { value: `${max}`, where, difference });
       continue;
     }
     if (name === "bind") {
@@ -163,9 +171,9 @@ export function settingsOf(
       settings.set(name, { value, where });
       continue;
     }
-    const value = args.join(LISTS.has(name) ? "," : " ");
+    const value = args.join(LIST_DIRECTIVES.has(name) ? "," : " ");
     // `save ""` cancels the lines before it.
-    const isAdded = ADDING.has(name) && earlier !== "" && value !== "";
+    const isAdded = CUMULATIVE_DIRECTIVES.has(name) && earlier !== "" && value !== "";
     settings.set(name, { value: isAdded ? `${earlier} ${value}` : value, where });
   }
   return settings;
@@ -183,17 +191,19 @@ function checkModule(path: string, where: string, warn: (warning: string) => voi
 }
 
 /** Replaces the password of a rule, which may have blanks, by its hash. */
-function withoutPassword(rule: string): string {
+function withHashedPassword(rule: string): string {
   if (!/^[<>]/.test(rule)) return rule;
   return (rule[0] === ">" ? "#" : "!") + createHash("sha256").update(rule.slice(1)).digest("hex");
 }
 
 /** Whether a `user` line only repeats `requirepass`. */
 function isDefaultUser([name, ...rules]: readonly string[], password: string): boolean {
-  const same = password === "" ? ["nopass"] : [withoutPassword(`>${password}`), `>${password}`];
+  const passwordRules = password === ""
+    ? ["nopass"]
+    : [withHashedPassword(`>${password}`), `>${password}`];
   const others = rules.filter((rule) => !DEFAULT_RULE.test(rule));
   const has = (pattern: RegExp) => rules.some((rule) => pattern.test(rule));
-  return name === "default" && others.length === 1 && same.includes(others[0]) &&
+  return name === "default" && others.length === 1 && passwordRules.includes(others[0]) &&
     has(/^on$/) && has(/^(~\*|allkeys)$/) && has(/^(\+@all|allcommands)$/);
 }
 
@@ -204,7 +214,7 @@ function isDefaultUser([name, ...rules]: readonly string[], password: string): b
 export function editDirectives(text: string, values: ReadonlyMap<string, string>): string {
   const newline = text.includes("\r\n") ? "\r\n" : "\n";
   const lines = text.replace(/\r?\n$|\r$/, "").split(LINE_END);
-  const left = new Map(values);
+  const unwritten = new Map(values);
   const argsOf = (line = "") => splitInline(utf8Encode(line))?.slice(1).map(utf8Decode) ?? [];
   const password = argsOf(lines.findLast((line) => nameOf(line) === "requirepass")).join(" ");
   const edited = lines.flatMap((line) => {
@@ -214,16 +224,16 @@ export function editDirectives(text: string, values: ReadonlyMap<string, string>
       return [];
     }
     if (name === undefined || !values.has(name)) return [line];
-    const value = left.get(name);
-    left.delete(name);
+    const value = unwritten.get(name);
+    unwritten.delete(name);
     return value === undefined ? [] : [`${name} ${written(value)}`];
   });
-  if (left.size > 0 && !edited.includes(GENERATED)) edited.push("", GENERATED);
-  for (const [name, value] of left) edited.push(`${name} ${written(value)}`);
+  if (unwritten.size > 0 && !edited.includes(GENERATED_HEADING)) edited.push("", GENERATED_HEADING);
+  for (const [name, value] of unwritten) edited.push(`${name} ${written(value)}`);
   return edited.join(newline) + newline;
 }
 
-const GENERATED = "# Generated by CONFIG REWRITE";
+const GENERATED_HEADING = "# Generated by CONFIG REWRITE";
 
 /** The names of the parameters in the text of a redis.conf. */
 export function namesOf(text: string): readonly string[] {

@@ -5,7 +5,7 @@ import { NODE_FLAGS } from "./serve/parameter_flags.ts";
 import { isOfService } from "./service_variables.ts";
 
 /** Variables of other commands than `balsa serve`, and of tests. */
-const OTHERS = /^BALSA_(HISTORY|PROXY_.*|STOP_AT_STDIN_END|TEST_.*)$/;
+const NON_SERVE_VARIABLE = /^BALSA_(HISTORY|PROXY_.*|STOP_AT_STDIN_END|TEST_.*)$/;
 
 /** A BALSA_… variable that is not a setting. */
 export interface UnknownVariable {
@@ -22,7 +22,7 @@ export function unknownVariables(environment: Environment): UnknownVariable[] {
   const found: UnknownVariable[] = [];
   for (const [name, value] of Object.entries(environment)) {
     const upper = name.toUpperCase();
-    if (!upper.startsWith("BALSA_") || OTHERS.test(name) || !value) continue;
+    if (!upper.startsWith("BALSA_") || NON_SERVE_VARIABLE.test(name) || !value) continue;
     // Where names of variables are case-insensitive, a lower-case name is read too.
     if (names.includes(upper) && environment[upper] !== undefined) continue;
     if (!isOfService(upper, value)) found.push({ name, meant: nearestVariable(upper, names) });
@@ -41,15 +41,15 @@ export function describeUnknown({ name, meant }: UnknownVariable): string {
  */
 function nearestVariable(name: string, names: readonly string[]): string | undefined {
   const wordsOf = (variable: string) => variable.toLowerCase().split("_").slice(1);
-  const guess = nearest(lettersOf(name), names.map(lettersOf));
-  if (guess !== undefined) return names.find((each) => lettersOf(each) === guess);
-  const own = Object.keys(SERVE_FLAGS).map(environmentName);
-  const known = own.flatMap(wordsOf);
-  const word = wordsOf(name).find((each) => known.includes(each)) ??
-    nearest(lettersOf(name), known);
-  return word && own.find((each) => wordsOf(each).includes(word));
+  const guess = nearest(withoutPrefix(name), names.map(withoutPrefix));
+  if (guess !== undefined) return names.find((each) => withoutPrefix(each) === guess);
+  const serveVariables = Object.keys(SERVE_FLAGS).map(environmentName);
+  const knownWords = serveVariables.flatMap(wordsOf);
+  const word = wordsOf(name).find((each) => knownWords.includes(each)) ??
+    nearest(withoutPrefix(name), knownWords);
+  return word && serveVariables.find((each) => wordsOf(each).includes(word));
 }
 
-function lettersOf(variable: string): string {
+function withoutPrefix(variable: string): string {
   return variable.slice("BALSA_".length).toLowerCase();
 }

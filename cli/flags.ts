@@ -94,9 +94,9 @@ export function parseCommandLine<const T extends FlagTable>(
   table: T,
   sources: SettingSources,
 ): ParsedCommandLine<T> {
-  const named = withAliases(table);
+  const flagsByName = withAliases(table);
   const { values, positionals, help, replaced } = parseTokens(
-    named,
+    flagsByName,
     sources.args,
     sources.mixed,
     sources.takesAnyValue,
@@ -118,7 +118,7 @@ export function parseCommandLine<const T extends FlagTable>(
   for (const [name, flag] of Object.entries(table)) {
     settings[name] = fromFlagOrVariable(name, flag, values, sources);
   }
-  const beforeFile = new Set(
+  const overridesFile = new Set(
     Object.keys(table).filter((name) =>
       sources.prefersFile
         ? namesOf(name, table[name]).some((each) => values.has(each))
@@ -127,24 +127,27 @@ export function parseCommandLine<const T extends FlagTable>(
   );
   if (typeof settings.config === "string" && sources.readFile !== undefined) {
     const warnings = new Map<string, string>();
-    const file = readConfigFile(named, settings.config, sources.readFile, (name, difference) => {
-      if (name === "") differences.push(difference);
-      else warnings.set(name, difference);
-    });
+    const file = readConfigFile(
+      flagsByName,
+      settings.config,
+      sources.readFile,
+      (name, difference) => {
+        if (name === "") differences.push(difference);
+        else warnings.set(name, difference);
+      },
+    );
     for (const [name, flag] of Object.entries(table)) {
-      const each = namesOf(name, flag).find((each) => file[each] !== undefined);
-      const isOverridden = beforeFile.has(name);
-      if (each === undefined) continue;
-      if (isOverridden && flag.isCumulative) settings[name] = `${file[each]}\n${settings[name]}`;
+      const key = namesOf(name, flag).find((each) => file[each] !== undefined);
+      const isOverridden = overridesFile.has(name);
+      if (key === undefined) continue;
+      if (isOverridden && flag.isCumulative) settings[name] = `${file[key]}\n${settings[name]}`;
       if (isOverridden) continue;
-      settings[name] = flag.isFile
-        ? locate(String(file[each]), String(settings.config))
-        : file[each];
-      if (warnings.has(each)) differences.push(warnings.get(each)!);
+      settings[name] = flag.isFile ? locate(String(file[key]), String(settings.config)) : file[key];
+      if (warnings.has(key)) differences.push(warnings.get(key)!);
     }
   }
   for (const [name, flag] of Object.entries(table)) {
-    const rank = beforeFile.has(name) ? "before file" : "file or lower";
+    const rank = overridesFile.has(name) ? "before file" : "file or lower";
     if (settings[name] === undefined) settings[name] = flag.default;
     else for (const each of namesOf(name, flag)) given.set(each, rank);
   }
@@ -159,19 +162,21 @@ function fromFlagOrVariable(
   { environment = {}, variablePrefix = "", warn = warnOnce }: SettingSources,
 ): unknown {
   const names = namesOf(name, flag);
-  const [first, ...otherFlags] = names.filter((each) => values.has(each));
+  const [givenFlag, ...otherFlags] = names.filter((each) => values.has(each));
   const [variable, ...otherVariables] = names
     .map((each) => environmentName(variablePrefix + each))
     .filter((each) => isSetting(each, environment[each]));
   for (const other of otherFlags) {
-    if (values.get(other) === values.get(first)) continue;
-    warn(`--${other} is ignored: --${first} is the same setting`);
+    if (values.get(other) === values.get(givenFlag)) continue;
+    warn(`--${other} is ignored: --${givenFlag} is the same setting`);
   }
   for (const other of otherVariables) {
     if (environment[other] === environment[variable]) continue;
     warn(`${other} is ignored: ${variable} is the same setting`);
   }
-  if (first !== undefined) return checkedValue(flag, values.get(first) ?? "true", `--${first}`);
+  if (givenFlag !== undefined) {
+    return checkedValue(flag, values.get(givenFlag) ?? "true", `--${givenFlag}`);
+  }
   if (variable !== undefined && !flag.notInEnvironment) {
     return checkedValue(flag, environment[variable], variable);
   }

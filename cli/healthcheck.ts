@@ -42,7 +42,7 @@ or is still importing or converting its data. A removed node is unhealthy.
 Needs no password. Finds the ports in the node's data directory, or else in
 the settings of balsa serve.`;
 const TIMEOUT_MS = 10_000;
-const PAUSE_MS = 200;
+const POLL_MS = 200;
 
 interface Health {
   readonly state: "serving" | "loading" | "joining" | "silent" | "ended";
@@ -59,15 +59,15 @@ export async function healthcheck(args: readonly string[]): Promise<number> {
     throw new UsageError(`healthcheck takes flags only: ${positionals[0]}`);
   }
   const { wait, pid } = settings;
-  const place = (["data", "config"] as const)
+  const pathFlags = (["data", "config"] as const)
     .filter((name) => args.some((arg) => arg.split("=")[0] === `--${name}`))
     .map((name) => `--${name}=${settings[name]}`);
   const endMs = performance.now() + wait;
-  let health = await examine(place, pid);
+  let health = await checkHealth(pathFlags, pid);
   if (isStarting(health) && wait > 0) console.log(`waiting for the node: ${health.reason}`);
   while (isStarting(health) && performance.now() < endMs) {
-    await sleep(PAUSE_MS);
-    health = await examine(place, pid);
+    await sleep(POLL_MS);
+    health = await checkHealth(pathFlags, pid);
   }
   if (health.state === "silent" || health.state === "ended") {
     console.error(`unhealthy: ${health.reason}`);
@@ -81,13 +81,13 @@ function isStarting({ state }: Health): boolean {
   return state === "loading" || state === "silent";
 }
 
-/** `place` has the flags that say where the node's files are. */
-async function examine(place: readonly string[], pid: number | undefined): Promise<Health> {
+/** `pathFlags` has the flags that say where the node's files are. */
+async function checkHealth(pathFlags: readonly string[], pid: number | undefined): Promise<Health> {
   if (pid !== undefined && !isRunning(pid)) {
     return { state: "ended", reason: `process ${pid} has ended` };
   }
-  const volume = place.length === 0 ? recordedVolume() : undefined;
-  const { data, listeners } = findNode(volume === undefined ? place : [`--data=${volume}`]);
+  const volume = pathFlags.length === 0 ? recordedVolume() : undefined;
+  const { data, listeners } = findNode(volume === undefined ? pathFlags : [`--data=${volume}`]);
   if ([dataDirectoryIn(data), importDirectoryIn(data)].some(isLoading)) {
     return { state: "loading", reason: "loading data" };
   }

@@ -4,7 +4,7 @@ import process from "node:process";
 import { messageOf } from "../src/base/errors.ts";
 import { dataDirectoryIn, hasNodeData } from "./serve/volume.ts";
 
-const ROOT = 0;
+const ROOT_UID = 0;
 
 interface Owner {
   readonly uid: number;
@@ -17,16 +17,17 @@ interface Owner {
  * gets the owner of `model` if that is given, and otherwise the owner of its parent.
  */
 export function keepOwner(path: string, model?: string): void {
-  if (process.getuid?.() !== ROOT) return;
+  if (process.getuid?.() !== ROOT_UID) return;
+  // The data directory, or the outermost of its parents that the command will create.
   let top = resolve(dataDirectoryIn(path));
   while (!existsSync(dirname(top))) top = dirname(top);
   const owner = statSync([top, model ?? top].find((each) => existsSync(each)) ?? dirname(top));
-  if (owner.uid === ROOT || !owner.isDirectory()) return;
+  if (owner.uid === ROOT_UID || !owner.isDirectory()) return;
   // Other files in the directory are not Balsa's.
-  const others = existsSync(top) && !hasNodeData(top) ? readdirSync(top) : ["lost+found"];
+  const foreignFiles = existsSync(top) && !hasNodeData(top) ? readdirSync(top) : ["lost+found"];
   process.on("exit", () => {
     try {
-      if (existsSync(top)) handOver(realpathSync(top), owner, others);
+      if (existsSync(top)) changeOwner(realpathSync(top), owner, foreignFiles);
     } catch (error) {
       console.error(`balsa: cannot give ${top} to user ${owner.uid}: ${messageOf(error)}`);
     }
@@ -34,12 +35,12 @@ export function keepOwner(path: string, model?: string): void {
 }
 
 /** Changes owners recursively. Skips links, because they may point to any of root's files. */
-function handOver(path: string, owner: Owner, except: readonly string[] = []): void {
+function changeOwner(path: string, owner: Owner, except: readonly string[] = []): void {
   const stats = lstatSync(path);
   if (stats.isDirectory()) {
     for (const name of readdirSync(path)) {
-      if (!except.includes(name)) handOver(join(path, name), owner);
+      if (!except.includes(name)) changeOwner(join(path, name), owner);
     }
   } else if (!stats.isFile() || stats.nlink > 1) return;
-  if (stats.uid === ROOT) lchownSync(path, owner.uid, owner.gid);
+  if (stats.uid === ROOT_UID) lchownSync(path, owner.uid, owner.gid);
 }

@@ -23,8 +23,8 @@ async function main() {
     },
   });
   if (isNode) {
-    const elsewhere = (await import("./run_on_bun.ts")).runOnBun();
-    if (elsewhere !== undefined) process.exit(await elsewhere);
+    const exitCodeOnBun = (await import("./run_on_bun.ts")).runOnBun();
+    if (exitCodeOnBun !== undefined) process.exit(await exitCodeOnBun);
   }
   // Check the version before loading modules that an old Node.js cannot parse.
   const { nodeVersionProblem } = await import("../src/runtime/node_version.ts");

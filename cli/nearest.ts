@@ -1,8 +1,10 @@
 /** Returns the candidate most similar to `word`; undefined when none is similar enough. */
 export function nearest(word: string, candidates: readonly string[]): string | undefined {
-  const start = word.toLowerCase();
-  const longer = candidates.find((c) => c.startsWith(start) && /[-_]/.test(c.charAt(start.length)));
-  if (word.length >= 3 && longer !== undefined) return longer;
+  const lowerWord = word.toLowerCase();
+  const completion = candidates.find((c) =>
+    c.startsWith(lowerWord) && /[-_]/.test(c.charAt(lowerWord.length))
+  );
+  if (word.length >= 3 && completion !== undefined) return completion;
   let best: string | undefined;
   let bestDistance = Math.max(1, Math.floor(word.length / 3)) + 1;
   for (const candidate of candidates) {
@@ -16,7 +18,7 @@ export function nearest(word: string, candidates: readonly string[]): string | u
  * The number of insertions, deletions, replacements and swaps of neighbours between `a` and `b`.
  */
 function editDistance(a: string, b: string): number {
-  let before: number[] = [];
+  let twoAbove: number[] = [];
   let above = Array.from({ length: b.length + 1 }, (_, j) => j);
   for (let i = 1; i <= a.length; i++) {
     const row = [i];
@@ -24,9 +26,9 @@ function editDistance(a: string, b: string): number {
       const cost = a[i - 1] === b[j - 1] ? 0 : 1;
       row[j] = Math.min(above[j] + 1, row[j - 1] + 1, above[j - 1] + cost);
       const swapped = i > 1 && j > 1 && a[i - 1] === b[j - 2] && a[i - 2] === b[j - 1];
-      if (swapped) row[j] = Math.min(row[j], before[j - 2] + 1);
+      if (swapped) row[j] = Math.min(row[j], twoAbove[j - 2] + 1);
     }
-    [before, above] = [above, row];
+    [twoAbove, above] = [above, row];
   }
   return above[b.length];
 }

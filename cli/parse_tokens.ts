@@ -51,9 +51,11 @@ export function parseTokens(
       continue;
     }
     const flag = table[token.name];
-    if (!Object.hasOwn(table, token.name)) throw unknownFlag(token.rawName, table);
+    if (!Object.hasOwn(table, token.name)) throw unknownFlagError(token.rawName, table);
     if (flag.kind.placeholder === "") {
-      if (token.value !== undefined && !token.inlineValue) throw unknownFlag(token.rawName, table);
+      if (token.value !== undefined && !token.inlineValue) {
+        throw unknownFlagError(token.rawName, table);
+      }
     } else if (token.value === undefined) {
       throw new UsageError(
         `${token.rawName} needs a value: ${token.rawName} ${flag.kind.placeholder}`,
@@ -76,17 +78,17 @@ export function parseTokens(
 
 function parseArgsOptions(table: FlagTable) {
   const options: Record<string, { type: "string" | "boolean"; short?: string }> = {};
-  let helpShort = true;
+  let isShortHelpFree = true;
   for (const [name, flag] of Object.entries(table)) {
     options[name] = { type: flag.kind.placeholder === "" ? "boolean" : "string" };
     if (flag.short !== undefined) options[name].short = flag.short;
-    if (flag.short === "h") helpShort = false;
+    if (flag.short === "h") isShortHelpFree = false;
   }
-  options.help = helpShort ? { type: "boolean", short: "h" } : { type: "boolean" };
+  options.help = isShortHelpFree ? { type: "boolean", short: "h" } : { type: "boolean" };
   return options;
 }
 
-function unknownFlag(rawName: string, table: FlagTable): UsageError {
+function unknownFlagError(rawName: string, table: FlagTable): UsageError {
   const guess = rawName.startsWith("--")
     ? nearest(rawName.slice(2), [...Object.keys(table), "help"])
     : undefined;

@@ -27,12 +27,12 @@ export function parseAddress(text: string, isPortOptional = false): PeerAddress 
   return { host, port };
 }
 
-/** An address to listen on or to connect to; an IPv6 address may have brackets. */
+/** Removes the brackets that an IPv6 address may have, to listen on it or to connect to it. */
 export function bareHost(host: string): string {
   return host.replace(/^\[(.*)\]$/, "$1");
 }
 
-/** Where a client finds a server that listens at `host`: on this machine if that means all. */
+/** Where a client reaches a server that listens at `host`: at loopback if that is a wildcard. */
 export function clientHost(host: string): string {
   const bare = bareHost(host);
   if (bare === "0.0.0.0" || bare === "*") return "127.0.0.1";

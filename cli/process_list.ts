@@ -3,8 +3,8 @@ import { type FlagTable, withAliases } from "./flags.ts";
 
 /** Removes the values of secret flags from the process list. Returns a warning if it cannot. */
 export function hideSecrets(table: FlagTable, args: readonly string[]): string[] {
-  const mask = (words: readonly string[]) => masked(withAliases(table), words);
-  if (mask(args).every((word, at) => word === args[at]) || rewriteCommandLine(mask)) return [];
+  const mask = (argv: readonly string[]) => maskSecrets(withAliases(table), argv);
+  if (mask(args).every((arg, at) => arg === args[at]) || rewriteCommandLine(mask)) return [];
   return [
     "secrets on the command line are visible in the process list: use a configuration file, " +
     "or variables such as BALSA_PASSWORD_FILE",
@@ -12,13 +12,13 @@ export function hideSecrets(table: FlagTable, args: readonly string[]): string[]
 }
 
 /** The arguments, with each character of a secret replaced by an asterisk. */
-function masked(flags: FlagTable, words: readonly string[]): string[] {
+function maskSecrets(flags: FlagTable, argv: readonly string[]): string[] {
   let isSecret = false;
   let isValueNext = false;
-  return words.map((word) => {
-    const flag = isValueNext ? null : /^--([\w-]+)([=\s]|$)/.exec(word);
+  return argv.map((arg) => {
+    const flag = isValueNext ? null : /^--([\w-]+)([=\s]|$)/.exec(arg);
     if (flag !== null) isSecret = flags[flag[1].toLowerCase()]?.secret === true;
     isValueNext = isSecret && flag?.[2] === "";
-    return isSecret ? (flag?.[0] ?? "").padEnd(word.length, "*") : word;
+    return isSecret ? (flag?.[0] ?? "").padEnd(arg.length, "*") : arg;
   });
 }

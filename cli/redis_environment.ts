@@ -54,7 +54,7 @@ const RESTRICTING_FLAG =
   /(?<=(?:^|[\s"'])--)(requirepass|user|aclfile|rename-command|bind|port(?= 0)|tls-[\w-]+|unixsocket\w*|replicaof|slaveof|include|protected-mode(?= yes)|enable-debug-command(?= no))/gi;
 
 /** Variables of Redis images that a node does not read. */
-const UNREAD: readonly {
+const UNSUPPORTED_VARIABLES: readonly {
   readonly names: readonly string[];
   readonly value: RegExp;
   /** Whether the node is as restricted as the variable asks. Absent if it restricts nothing. */
@@ -105,11 +105,11 @@ const UNREAD: readonly {
 ];
 
 /**
- * Returns warnings for the variables of `UNREAD` that restrict nothing. Throws UsageError if the node would
- * be less restricted than a variable asks.
+ * Returns warnings for the unsupported variables that restrict nothing. Throws UsageError if the
+ * node would be less restricted than a variable asks.
  */
 export function unreadVariables(environment: Environment, config: ServeConfig): string[] {
-  return UNREAD.flatMap(({ names, value: pattern, isMet, remedy }) =>
+  return UNSUPPORTED_VARIABLES.flatMap(({ names, value: pattern, isMet, remedy }) =>
     names.flatMap((name) => variablesNamed(environment, name)).flatMap(([variable, value]) => {
       if (!pattern.test(value)) return [];
       if (isMet === undefined) return [`${variable} has no effect: use ${remedy}`];

@@ -56,8 +56,8 @@ export async function salvage(args: readonly string[]): Promise<number> {
     console.log(`salvaged ${keyCount(keys)} into a new cluster of one node`);
     console.log(`start it:  balsa serve --data ${to} (and its other flags)`);
     if (shard !== undefined) console.log(replacementLine(shard));
-    const isWhole = lostKeys.length + doubtedKeys.length + otherLosses.length === 0;
-    if (isWhole || settings["allow-loss"]) return 0;
+    const isComplete = lostKeys.length + doubtedKeys.length + otherLosses.length === 0;
+    if (isComplete || settings["allow-loss"]) return 0;
     console.error(`balsa: ${to} does not have all data. --allow-loss accepts that`);
     return 1;
   }, `cannot salvage ${data}`);

@@ -20,10 +20,10 @@ export function readSecretFile(variable: string, path: string): SecretFile {
     const bytes = readFileSync(path);
     if (encodingOf(bytes) === "utf-8") verbatim = bytes.toString().replace(/[\r\n]+$/, "");
     const secret = decodeSettings(bytes).trim();
-    const read = { secret, verbatim: verbatim ?? secret };
-    if (/^[^\r\n]+$/.test(secret)) return read;
+    const file = { secret, verbatim: verbatim ?? secret };
+    if (/^[^\r\n]+$/.test(secret)) return file;
     const defect = secret === "" ? "is empty" : "has several lines";
-    return { ...read, problem: `${variable}: ${path} ${defect}: it must hold the secret alone` };
+    return { ...file, problem: `${variable}: ${path} ${defect}: it must hold the secret alone` };
   } catch (error) {
     const problem = `${variable}: ${messageOf(error)}`;
     if (verbatim === undefined) throw new UsageError(problem);

@@ -69,16 +69,16 @@ export async function sim(args: readonly string[]): Promise<number> {
   });
   if (positionals.length > 0) throw new UsageError(`sim takes flags only: ${positionals[0]}`);
   const { ticks, nodes, shards, jobs } = settings;
-  const isOne = settings.seed !== undefined;
+  const isSeedGiven = settings.seed !== undefined;
   const firstSeed = settings.seed ?? Math.floor(Math.random() * SEED_MAX / 2);
-  const seeds = settings.seeds ?? (isOne ? 1 : 20);
+  const seeds = settings.seeds ?? (isSeedGiven ? 1 : 20);
   if (settings.trace) return await printTrace({ seed: firstSeed, ticks, nodes, shards });
   const { runAsChild, runMany } = await import("../src/simulator/many.ts");
   if (settings.child) return await runAsChild({ firstSeed, seeds, ticks, nodes, shards });
   const { summary } = await import("../src/simulator/report.ts");
   console.log(`seeds ${firstSeed}..${firstSeed + seeds - 1}, ${ticks} ticks each`);
   const startMs = performance.now();
-  let printedMs = startMs;
+  let lastPrintedMs = startMs;
   const result = await runMany({
     firstSeed,
     seeds,
@@ -87,9 +87,9 @@ export async function sim(args: readonly string[]): Promise<number> {
     shards,
     jobs,
     progress: (totals) => {
-      if (performance.now() - printedMs < PROGRESS_MS) return;
-      printedMs = performance.now();
-      const seconds = Math.round((printedMs - startMs) / 1000);
+      if (performance.now() - lastPrintedMs < PROGRESS_MS) return;
+      lastPrintedMs = performance.now();
+      const seconds = Math.round((lastPrintedMs - startMs) / 1000);
       console.log(`${totals.seeds} of ${seeds} seeds, ${totals.ticks} ticks, ${seconds} s`);
     },
   });

@@ -12,7 +12,7 @@ import { shardedReport, shardedText } from "./shards/report.ts";
 import { ShardAdmin } from "./shards/shard_admin.ts";
 import { parseClientCommandLine } from "./client_command_line.ts";
 
-const GUESS_MS = 1000;
+const GUESSED_ADDRESS_TIMEOUT_MS = 1000;
 
 const HELP = `Usage: balsa status [FLAGS] [HOST:PORT…]
 
@@ -42,16 +42,19 @@ export async function status(args: readonly string[]): Promise<number> {
     throw new UsageError(`${JSON.stringify(text)} is not a HOST:PORT of a node`);
   });
   try {
-    const asked = await ask(node);
-    const all = await ShardAdmin.ifSharded(node, (admin) => admin.status());
-    const shards = all?.shards ?? [];
-    const own = reportOf([asked, ...await askOthers(node, asked, others, shards)]);
-    const sharded = all && shardedReport(own, all);
-    const report = sharded ?? own;
+    const firstStatus = await fetchStatus(node);
+    const shardedStatus = await ShardAdmin.ifSharded(node, (admin) => admin.status());
+    const shards = shardedStatus?.shards ?? [];
+    const ownReport = reportOf([
+      firstStatus,
+      ...await fetchOtherStatuses(node, firstStatus, others, shards),
+    ]);
+    const sharded = shardedStatus && shardedReport(ownReport, shardedStatus);
+    const report = sharded ?? ownReport;
     const askedAt = listenerName(node);
     if (settings.json) console.log(JSON.stringify(report, null, 2));
-    else console.log(sharded ? shardedText(sharded, askedAt) : reportText(own, askedAt));
-    const isLeaderless = own.leader === 0 || shards.some(({ status }) => !status?.leader);
+    else console.log(sharded ? shardedText(sharded, askedAt) : reportText(ownReport, askedAt));
+    const isLeaderless = ownReport.leader === 0 || shards.some(({ status }) => !status?.leader);
     return isLeaderless || (settings.check && report.problems.length > 0) ? 1 : 0;
   } catch (error) {
     if (!isNodeError(error)) throw error;
@@ -60,7 +63,7 @@ export async function status(args: readonly string[]): Promise<number> {
   }
 }
 
-async function ask(address: ServerAddress): Promise<ClusterStatus> {
+async function fetchStatus(address: ServerAddress): Promise<ClusterStatus> {
   const client = await ClusterClient.connect(address);
   try {
     return await client.status();
@@ -70,27 +73,29 @@ async function ask(address: ServerAddress): Promise<ClusterStatus> {
 }
 
 /** Returns the status of other nodes of the same cluster. Nodes that do not answer are left out. */
-async function askOthers(
+async function fetchOtherStatuses(
   settings: ServerAddress,
-  asked: ClusterStatus,
-  named: readonly ServerAddress[],
+  firstStatus: ClusterStatus,
+  namedAddresses: readonly ServerAddress[],
   shards: readonly ShardStatus[],
 ): Promise<ClusterStatus[]> {
   // The password is only sent to nodes that the user has named.
-  const guessed = settings.password ? [] : guess(settings, asked);
+  const guessed = settings.password ? [] : guessAddresses(settings, firstStatus);
   const answers = await Promise.all([
-    ...named.map((address) =>
-      ask(address).catch((error) => {
+    ...namedAddresses.map((address) =>
+      fetchStatus(address).catch((error) => {
         console.error(messageOf(error));
         return undefined;
       })
     ),
-    ...guessed.map((address) => answerWithin(GUESS_MS, ask(address)).catch(() => undefined)),
+    ...guessed.map((address) =>
+      answerWithin(GUESSED_ADDRESS_TIMEOUT_MS, fetchStatus(address)).catch(() => undefined)
+    ),
   ]);
   const found = new Map<number, ClusterStatus>();
   for (const answer of answers) {
-    if (answer === undefined || answer.nodeId === asked.nodeId) continue;
-    if (answer.clusterId === asked.clusterId) found.set(answer.nodeId, answer);
+    if (answer === undefined || answer.nodeId === firstStatus.nodeId) continue;
+    if (answer.clusterId === firstStatus.clusterId) found.set(answer.nodeId, answer);
     else if (!shards.some(({ id }) => id === answer.clusterId)) {
       console.error(`node ${answer.nodeId} belongs to another cluster: ${answer.clusterId}`);
     }
@@ -99,13 +104,16 @@ async function askOthers(
 }
 
 /** The addresses of the other members, from their reported ports or else the default offset. */
-function guess(settings: ServerAddress, { members, nodeId }: ClusterStatus): ServerAddress[] {
+function guessAddresses(
+  settings: ServerAddress,
+  { members, nodeId }: ClusterStatus,
+): ServerAddress[] {
   return members.flatMap(({ id, address, clientPort, clientTlsPort }) => {
     const peer = parseAddress(address);
     if (peer === undefined || id === nodeId) return [];
-    // Beside a socket, the RESP ports may be off, and another server may have the usual one.
-    const usual = settings.socket === undefined ? peer.port - PEER_PORT_OFFSET : 0;
-    const port = (settings.tls ? clientTlsPort : clientPort) || usual;
+    // A node with a Unix socket may have no RESP port, and another server may use the usual one.
+    const usualPort = settings.socket === undefined ? peer.port - PEER_PORT_OFFSET : 0;
+    const port = (settings.tls ? clientTlsPort : clientPort) || usualPort;
     return port > 0 ? [{ ...settings, host: peer.host, port, socket: undefined }] : [];
   });
 }

@@ -21,7 +21,7 @@ const REDIS_CLI: Subcommand = {
 };
 
 /** The programs that Balsa replaces, when it is called by their name or with it as the command. */
-const OTHER_NAMES: Readonly<Record<string, Subcommand>> = {
+const REPLACED_PROGRAMS: Readonly<Record<string, Subcommand>> = {
   "redis-server": REDIS_SERVER,
   "valkey-server": REDIS_SERVER,
   "redis-cli": REDIS_CLI,
@@ -156,8 +156,8 @@ const SUBCOMMANDS: Readonly<Record<string, Subcommand>> = {
   },
 };
 
-const HELP_WORDS = ["-h", "--help", "help"];
-const VERSION_WORDS = ["-v", "-V", "--version"];
+const HELP_ARGUMENTS = ["-h", "--help", "help"];
+const VERSION_ARGUMENTS = ["-v", "-V", "--version"];
 
 /**
  * Runs `balsa` with these arguments and returns the exit code. Prints usage errors to stderr and
@@ -190,11 +190,11 @@ function impliesServe(first: string | undefined): boolean {
 
 /** The name by which the executable or script was called, if it is that of another program. */
 function calledName(): readonly string[] {
-  // A node that starts itself again names the command.
+  // When a node spawns this executable, it passes the command explicitly.
   if (/^(redis-server|read-backup-for-node)$/.test(process.argv[2] ?? "")) return [];
   return [process.argv0, process.argv[1]]
     .map((path = "") => basename(path).replace(/\.exe$/i, ""))
-    .filter((name) => Object.hasOwn(OTHER_NAMES, name)).slice(0, 1);
+    .filter((name) => Object.hasOwn(REPLACED_PROGRAMS, name)).slice(0, 1);
 }
 
 /** Whether this is a file system error. Its message names the file and the reason. */
@@ -204,14 +204,14 @@ function isFileError(error: unknown): error is Error {
 
 async function dispatch(args: readonly string[]): Promise<number> {
   const [first, ...rest] = args;
-  if (first !== undefined && HELP_WORDS.includes(first)) {
+  if (first !== undefined && HELP_ARGUMENTS.includes(first)) {
     if (rest.length > 0) return dispatch([rest[0], "--help"]);
     console.log(usage());
     return 0;
   }
-  if (first !== undefined && VERSION_WORDS.includes(first)) return SUBCOMMANDS.version.run([]);
+  if (first !== undefined && VERSION_ARGUMENTS.includes(first)) return SUBCOMMANDS.version.run([]);
   if (impliesServe(first)) return SUBCOMMANDS.serve.run(args);
-  if (Object.hasOwn(OTHER_NAMES, first)) return OTHER_NAMES[first].run(rest);
+  if (Object.hasOwn(REPLACED_PROGRAMS, first)) return REPLACED_PROGRAMS[first].run(rest);
   if (Object.hasOwn(SUBCOMMANDS, first)) {
     if (first !== "serve" && first !== "dev") await warnOfMisspeltVariables();
     return SUBCOMMANDS[first].run(rest);

@@ -102,7 +102,7 @@ export function portOrAuto(): ValueKind<number | "auto"> {
 export function joinTargets(): ValueKind<readonly string[]> {
   const message = "must be HOST:PORT or dns:NAME, or several separated by commas, such as " +
     "10.0.0.1:16379";
-  const normal = (item: string) =>
+  const normalize = (item: string) =>
     nameInDns(item) ?? normalAddress(item, /* isPortOptional */ false);
   return {
     placeholder: "HOST:PEERPORT[,…]|dns:NAME",
@@ -111,7 +111,7 @@ export function joinTargets(): ValueKind<readonly string[]> {
     schema: v.pipe(
       v.union([v.string(), v.array(v.string())], message),
       v.transform((value) => typeof value === "string" ? value.split(",") : value),
-      v.transform((list) => list.map((item) => normal(item.trim()))),
+      v.transform((list) => list.map((item) => normalize(item.trim()))),
       v.array(v.string(message), message),
       v.minLength(1, message),
     ),
@@ -316,13 +316,13 @@ export function checkedValue(flag: Flag<unknown>, value: unknown, where: string)
   const { schema, fromText } = flag.kind;
   const result = v.safeParse(schema, typeof value === "string" ? fromText(value) : value);
   if (result.success) return result.output;
-  const isBare = typeof value === "number" || typeof value === "boolean";
-  const isText = isBare && v.is(schema, String(value));
-  const hint = isText ? ": put it in quotes" : value === null ? ": or leave it out" : "";
-  throw new UsageError(`${where}: ${shown(flag, value)}${result.issues[0].message}${hint}`);
+  const isUnquoted = typeof value === "number" || typeof value === "boolean";
+  const isValidAsText = isUnquoted && v.is(schema, String(value));
+  const hint = isValidAsText ? ": put it in quotes" : value === null ? ": or leave it out" : "";
+  throw new UsageError(`${where}: ${valueForError(flag, value)}${result.issues[0].message}${hint}`);
 }
 
-function shown(flag: Flag<unknown>, value: unknown): string {
+function valueForError(flag: Flag<unknown>, value: unknown): string {
   if (flag.secret) return "";
   const json = JSON.stringify(value);
   return (json.length > 60 ? json.slice(0, 60) + "…" : json) + " ";

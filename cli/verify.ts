@@ -21,8 +21,8 @@ import { type Verified, verifyShards } from "./shards/verify_shards.ts";
 import { parseClientCommandLine } from "./client_command_line.ts";
 
 const POLL_MS = 100;
-/** How long the node may show no verification, or be away for its repair. */
-const ABSENT_MS = 20_000;
+/** How long the node may report no verification, or be unreachable while it repairs itself. */
+const ABSENCE_TIMEOUT_MS = 20_000;
 const SUMMARIES = {
   ok: "all members are intact and equal",
   failed: "damage was found: balsa status shows the repair, or the remedy",
@@ -54,8 +54,8 @@ export async function verify(args: readonly string[]): Promise<number> {
   try {
     const verifyAt = ({ host, port, socket }: Listener) =>
       verifyCluster({ ...node, host: host || node.host, port, socket }).then(describe);
-    const ofShards = await ShardAdmin.ifSharded(node, (admin) => verifyShards(admin, verifyAt));
-    const { fields, lines } = ofShards ?? await verifyAt(node);
+    const shardsResult = await ShardAdmin.ifSharded(node, (admin) => verifyShards(admin, verifyAt));
+    const { fields, lines } = shardsResult ?? await verifyAt(node);
     const ok = fields.result === "ok";
     console.log(json ? JSON.stringify({ ok, ...fields }) : lines.join("\n"));
     return ok ? 0 : 1;
@@ -80,14 +80,14 @@ async function verifyCluster(address: ServerAddress): Promise<Verification> {
   let client: ClusterClient | undefined = await ClusterClient.connect(address);
   try {
     const index = Number(await client.call("RAFT.CLUSTER", "VERIFY"));
-    for (let seenMs = performance.now(); performance.now() - seenMs < ABSENT_MS;) {
+    for (let lastSeenMs = performance.now(); performance.now() - lastSeenMs < ABSENCE_TIMEOUT_MS;) {
       await sleep(POLL_MS);
       try {
         client ??= await ClusterClient.connect(address);
         const { verification, verifying } = await client.status();
         if (verification !== undefined && verification.index >= index) return verification;
         if (verifying === undefined) continue;
-        seenMs = performance.now();
+        lastSeenMs = performance.now();
         const running = verifying.members.filter(({ result }) => result === "running");
         const percent = minOf(running.map(({ percent }) => percent));
         progress.update(percent / 100, `verifying node ${running.map(({ id }) => id).join(", ")}`);

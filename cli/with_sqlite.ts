@@ -6,13 +6,13 @@ type Driver = ServeConfig["sqliteDriver"];
 
 /**
  * Runs a command that opens databases. If SQLite is too old in this runtime, another one runs the
- * command line `args`. Prints the errors of `run` after `what`, and returns the exit code.
+ * command line `args`. Prints the errors of `run` after `errorPrefix`, and returns the exit code.
  */
 export async function withSqlite(
   driver: Driver,
   args: readonly string[],
   run: (driver: Driver) => Promise<number>,
-  what: string,
+  errorPrefix: string,
 ): Promise<number> {
   try {
     return await run(driver);
@@ -22,7 +22,7 @@ export async function withSqlite(
       const runtime = findOtherRuntime(process.argv[1]);
       if (runtime !== undefined) return runElsewhere(runtime, args);
     }
-    console.error(`balsa: ${what}: ${messageOf(error)}`);
+    console.error(`balsa: ${errorPrefix}: ${messageOf(error)}`);
     return 1;
   }
 }

@@ -14,7 +14,7 @@ import { parseAddress } from "../peer_address.ts";
 import { UsageError } from "../usage_error.ts";
 import { parseClientCommandLine } from "../client_command_line.ts";
 
-const SETTLE_MS = 10_000;
+const CHANGE_TIMEOUT_MS = 10_000;
 const POLL_MS = 50;
 
 /** The result of a task: fields for --json, lines for the terminal. */
@@ -125,7 +125,7 @@ async function add(client: ClusterClient, [address]: readonly string[]): Promise
   }
   const reply = await client.call("RAFT.NODE", "ADD", "0", utf8Encode(address));
   const id = Array.isArray(reply) ? Number(reply[0]) : 0;
-  const { members } = await statusWhere(
+  const { members } = await awaitStatus(
     client,
     (status) => status.members.some((each) => each.id === id),
   );
@@ -148,7 +148,7 @@ async function remove(
   await client.call("RAFT.NODE", "REMOVE", `${member.id}`, ...(force ? ["FORCE"] : []));
   const lines = [`node ${member.id} at ${member.address} is removed`];
   // A node may never learn of its own removal.
-  const { members } = await statusWhere(
+  const { members } = await awaitStatus(
     client,
     (status) => status.nodeId === member.id || status.members.every(({ id }) => id !== member.id),
   );
@@ -160,11 +160,11 @@ async function remove(
 
 async function transfer(client: ClusterClient, [operand]: readonly string[]): Promise<Outcome> {
   const target = operand === undefined ? undefined : await findMember(client, operand);
-  const before = await client.status();
+  const statusBefore = await client.status();
   await client.call("RAFT.TRANSFER_LEADER", ...(target === undefined ? [] : [`${target.id}`]));
-  const { leader, term } = await statusWhere(
+  const { leader, term } = await awaitStatus(
     client,
-    ({ leader, term }) => leader !== 0 && (leader === target?.id || term > before.term),
+    ({ leader, term }) => leader !== 0 && (leader === target?.id || term > statusBefore.term),
   );
   return { fields: { leader, term }, lines: [`node ${leader} leads, term ${term}`] };
 }
@@ -181,7 +181,7 @@ async function snapshot(client: ClusterClient): Promise<Outcome> {
 
 async function clear(client: ClusterClient): Promise<Outcome> {
   const cleared = Number(await client.call("RAFT.CLUSTER", "CLEAR"));
-  await statusWhere(
+  await awaitStatus(
     client,
     ({ problems = [] }) => !problems.some(({ code }) => /^writes_(possibly_)?lost$/.test(code)),
   );
@@ -190,7 +190,7 @@ async function clear(client: ClusterClient): Promise<Outcome> {
 
 async function resume(client: ClusterClient): Promise<Outcome> {
   const other = String(await client.call("RAFT.CLUSTER", "RESUME"));
-  await statusWhere(
+  await awaitStatus(
     client,
     ({ problems = [] }) => !problems.some(({ code }) => code === "cluster_stopped"),
   );
@@ -201,11 +201,11 @@ async function resume(client: ClusterClient): Promise<Outcome> {
 }
 
 /** Polls the status until it shows a change, because a follower applies it after the leader. */
-async function statusWhere(
+async function awaitStatus(
   client: ClusterClient,
   isChanged: (status: ClusterStatus) => boolean,
 ): Promise<ClusterStatus> {
-  for (const endMs = performance.now() + SETTLE_MS;; await sleep(POLL_MS)) {
+  for (const endMs = performance.now() + CHANGE_TIMEOUT_MS;; await sleep(POLL_MS)) {
     const status = await client.status();
     if (isChanged(status)) return status;
     if (performance.now() > endMs) {
@@ -221,8 +221,8 @@ async function findMember(client: ClusterClient, operand: string): Promise<Membe
   const { members } = await client.status();
   const found = members.find(({ id, address }) => `${id}` === operand || address === operand);
   if (found !== undefined) return found;
-  const known = members.map(({ id, address }) => `${id} (${address})`).join(", ");
+  const memberList = members.map(({ id, address }) => `${id} (${address})`).join(", ");
   throw new AnswerError(
-    `ERR no member has the ID or address ${JSON.stringify(operand)}. Members: ${known}`,
+    `ERR no member has the ID or address ${JSON.stringify(operand)}. Members: ${memberList}`,
   );
 }

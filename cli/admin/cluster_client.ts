@@ -32,9 +32,9 @@ export function isNodeError(error: unknown): error is Error {
 }
 
 /** Prints why a command has failed, and returns its exit code. */
-export function reportFailure(text: string, { json }: { readonly json: boolean }): number {
-  if (json) console.log(JSON.stringify({ ok: false, error: text }));
-  else console.error(text);
+export function reportFailure(textField: string, { json }: { readonly json: boolean }): number {
+  if (json) console.log(JSON.stringify({ ok: false, error: textField }));
+  else console.error(textField);
   return 1;
 }
 
@@ -68,11 +68,15 @@ export class ClusterClient {
   async call(...argv: readonly Bytes[]): Promise<Reply> {
     const reply = await this.connection.call(...argv);
     if (!(reply instanceof ErrorReply)) return reply;
-    const text = utf8Decode(reply.text);
-    if (text === NOT_STARTED.text) {
-      throw new AnswerError(`${text}: start the other nodes. If they run, its log has the reason`);
+    const textField = utf8Decode(reply.text);
+    if (textField === NOT_STARTED.text) {
+      throw new AnswerError(
+        `${textField}: start the other nodes. If they run, its log has the reason`,
+      );
     }
-    throw new AnswerError(text.startsWith("NOAUTH ") ? `${text} ${PASSWORD_REMEDY}` : text);
+    throw new AnswerError(
+      textField.startsWith("NOAUTH ") ? `${textField} ${PASSWORD_REMEDY}` : textField,
+    );
   }
 
   async status(): Promise<ClusterStatus> {
@@ -90,17 +94,17 @@ export function statusOf(reply: Reply): ClusterStatus {
   const members = map.get("members");
   const problems = map.get("problems");
   return {
-    clusterId: text(map, "cluster_id"),
-    nodeId: number(map, "node_id"),
-    role: text(map, "role"),
-    term: number(map, "term"),
-    leader: number(map, "leader"),
-    commit: number(map, "commit"),
-    applied: number(map, "applied"),
-    lastIndex: number(map, "last_index"),
-    snapshotIndex: number(map, "snapshot_index"),
-    digest: text(map, "digest"),
-    version: number(map, "version"),
+    clusterId: textField(map, "cluster_id"),
+    nodeId: numberField(map, "node_id"),
+    role: textField(map, "role"),
+    term: numberField(map, "term"),
+    leader: numberField(map, "leader"),
+    commit: numberField(map, "commit"),
+    applied: numberField(map, "applied"),
+    lastIndex: numberField(map, "last_index"),
+    snapshotIndex: numberField(map, "snapshot_index"),
+    digest: textField(map, "digest"),
+    version: numberField(map, "version"),
     members: Array.isArray(members) ? members.map(memberOf) : [],
     ...(map.get("backup") === undefined ? {} : { backup: backupOf(map.get("backup")!) }),
     ...(map.has("durability") && { durability: durabilityOf(map.get("durability")!) }),
@@ -113,48 +117,48 @@ export function statusOf(reply: Reply): ClusterStatus {
 function verificationOf(reply: Reply): Verification {
   const map = fieldsOf(reply);
   return {
-    index: number(map, "index"),
-    timeMs: number(map, "time_ms"),
-    result: text(map, "result") as Verification["result"],
+    index: numberField(map, "index"),
+    timeMs: numberField(map, "time_ms"),
+    result: textField(map, "result") as Verification["result"],
     members: (map.get("members") as Reply[]).map(fieldsOf).map((member) => ({
-      id: number(member, "id"),
-      result: text(member, "result") as VerifiedMember["result"],
-      percent: number(member, "percent"),
-      detail: text(member, "detail"),
+      id: numberField(member, "id"),
+      result: textField(member, "result") as VerifiedMember["result"],
+      percent: numberField(member, "percent"),
+      detail: textField(member, "detail"),
     })),
   };
 }
 
 function durabilityOf(reply: Reply): DurabilityStatus {
   const map = fieldsOf(reply);
-  const unsyncedMs = number(map, "unsynced_ms");
-  return { level: text(map, "level"), path: text(map, "path"), unsyncedMs };
+  const unsyncedMs = numberField(map, "unsynced_ms");
+  return { level: textField(map, "level"), path: textField(map, "path"), unsyncedMs };
 }
 
 function problemOf(reply: Reply): Problem {
   const map = fieldsOf(reply);
   return {
-    code: text(map, "code"),
-    severity: text(map, "severity") === "critical" ? "critical" : "warning",
-    ...(number(map, "node") === 0 ? {} : { node: number(map, "node") }),
-    message: text(map, "message"),
-    remedy: text(map, "remedy"),
+    code: textField(map, "code"),
+    severity: textField(map, "severity") === "critical" ? "critical" : "warning",
+    ...(numberField(map, "node") === 0 ? {} : { node: numberField(map, "node") }),
+    message: textField(map, "message"),
+    remedy: textField(map, "remedy"),
   };
 }
 
 function backupOf(reply: Reply): BackupStatus {
   const map = fieldsOf(reply);
-  const place = text(map, "place");
+  const place = textField(map, "place");
   // The node has no report from the leader.
   if (map.get("index") === null) return { place };
   return {
     place,
-    index: number(map, "index"),
-    ageMs: number(map, "age_ms"),
-    snapshotIndex: number(map, "snapshot_index"),
-    snapshotTimeMs: number(map, "snapshot_time_ms"),
-    failures: number(map, "failures"),
-    error: text(map, "error"),
+    index: numberField(map, "index"),
+    ageMs: numberField(map, "age_ms"),
+    snapshotIndex: numberField(map, "snapshot_index"),
+    snapshotTimeMs: numberField(map, "snapshot_time_ms"),
+    failures: numberField(map, "failures"),
+    error: textField(map, "error"),
   };
 }
 
@@ -162,30 +166,32 @@ function memberOf(reply: Reply): MemberView {
   const map = fieldsOf(reply);
   const isKnown = (name: string) => map.has(name) && map.get(name) !== null;
   return {
-    id: number(map, "id"),
-    address: text(map, "address"),
-    role: ROLES.find((role) => role === text(map, "role")) ?? "voter",
-    isLeader: number(map, "leader") === 1,
-    isConnected: number(map, "connected") === 1,
-    ...(isKnown("match") && { match: number(map, "match") }),
-    ...(isKnown("lag") && { lag: number(map, "lag") }),
-    ...(isKnown("state") && { state: text(map, "state") }),
-    ...(number(map, "knows") === 0 ? {} : { knows: number(map, "knows") }),
-    ...(number(map, "port") === 0 ? {} : { clientPort: number(map, "port") }),
-    ...(number(map, "tls_port") === 0 ? {} : { clientTlsPort: number(map, "tls_port") }),
-    ...(number(map, "tls") === 0 ? {} : { isSecure: true }),
-    ...(number(map, "disk_full") === 0 ? {} : { isDiskFull: true }),
+    id: numberField(map, "id"),
+    address: textField(map, "address"),
+    role: ROLES.find((role) => role === textField(map, "role")) ?? "voter",
+    isLeader: numberField(map, "leader") === 1,
+    isConnected: numberField(map, "connected") === 1,
+    ...(isKnown("match") && { match: numberField(map, "match") }),
+    ...(isKnown("lag") && { lag: numberField(map, "lag") }),
+    ...(isKnown("state") && { state: textField(map, "state") }),
+    ...(numberField(map, "knows") === 0 ? {} : { knows: numberField(map, "knows") }),
+    ...(numberField(map, "port") === 0 ? {} : { clientPort: numberField(map, "port") }),
+    ...(numberField(map, "tls_port") === 0 ? {} : { clientTlsPort: numberField(map, "tls_port") }),
+    ...(numberField(map, "tls") === 0 ? {} : { isSecure: true }),
+    ...(numberField(map, "disk_full") === 0 ? {} : { isDiskFull: true }),
   };
 }
 
 const ROLES = ["voter", "learner", "replica"] as const;
 
-function text(fields: Fields, name: string): string {
+/** A missing field counts as "". */
+function textField(fields: Fields, name: string): string {
   const value = fields.get(name);
   return typeof value === "string" ? utf8Decode(value) : "";
 }
 
-function number(fields: Fields, name: string): number {
+/** A missing field counts as 0. */
+function numberField(fields: Fields, name: string): number {
   const value = fields.get(name);
   return typeof value === "number" || typeof value === "bigint" ? Number(value) : 0;
 }

@@ -24,20 +24,22 @@ export interface StatusReport extends ClusterStatus {
  * Merges the answers of a cluster's nodes. The first answer is from the node that the user asked.
  */
 export function reportOf(statuses: readonly ClusterStatus[]): StatusReport {
-  const [asked] = statuses;
+  const [askedStatus] = statuses;
   // Only the leader knows the progress of the other nodes. If two nodes claim to lead, the later
   // term is right.
   const leader = statuses.filter(({ nodeId, leader }) => nodeId === leader)
     .sort((a, b) => b.term - a.term)[0];
-  const { members } = leader ?? asked;
+  const { members } = leader ?? askedStatus;
   const merged = members.map((member): MemberReport => {
-    const own = statuses.find(({ nodeId }) => nodeId === member.id);
-    const linked = { ...member, isSecure: isSecure(member.id, statuses) };
-    return own === undefined ? linked : { ...linked, applied: own.applied, digest: own.digest };
+    const ownStatus = statuses.find(({ nodeId }) => nodeId === member.id);
+    const withSecurity = { ...member, isSecure: isSecure(member.id, statuses) };
+    return ownStatus === undefined
+      ? withSecurity
+      : { ...withSecurity, applied: ownStatus.applied, digest: ownStatus.digest };
   });
-  const backup = leader?.backup ?? asked.backup;
-  const status = { ...asked, members: merged, ...(backup === undefined ? {} : { backup }) };
-  const { problems } = asked;
+  const backup = leader?.backup ?? askedStatus.backup;
+  const status = { ...askedStatus, members: merged, ...(backup === undefined ? {} : { backup }) };
+  const { problems } = askedStatus;
   if (problems === undefined) throw new Error("The node's release is too old: use its own balsa");
   return { ...status, problems, warnings: problems.map(({ message }) => message) };
 }
@@ -75,9 +77,9 @@ export function reportText(report: StatusReport, askedAt: string): string {
 /** A line about the leader, and one about the asked node. */
 export function summaryLines(report: StatusReport, askedAt: string, noun = "cluster"): string[] {
   const { clusterId, nodeId, role, term, leader, commit, applied, lastIndex } = report;
-  const leads = leader === 0 ? "no leader" : `node ${leader} leads`;
+  const leaderText = leader === 0 ? "no leader" : `node ${leader} leads`;
   return [
-    `${noun} ${clusterId}: ${leads}, term ${term}`,
+    `${noun} ${clusterId}: ${leaderText}, term ${term}`,
     `asked node ${nodeId} (${role}) at ${askedAt}: ` +
     `commit ${commit}, applied ${applied}, last ${lastIndex}, snapshot ${report.snapshotIndex}, ` +
     `version ${report.version}`,

@@ -35,7 +35,7 @@ export function backup(args: readonly string[]): Promise<number> {
   }, args);
 }
 
-interface Saved {
+interface SavedCopy {
   readonly what: string;
   readonly bytes: number;
 }
@@ -45,48 +45,48 @@ async function writeBackup(
   file: Output,
   progress: Progress,
   settings: Settings<typeof BACKUP_FLAGS>,
-): Promise<Saved> {
+): Promise<SavedCopy> {
   const keyFile = settings["backup-key-file"];
-  if (keyFile === undefined) return await copyAll(client, file, progress, settings);
+  if (keyFile === undefined) return await copyAllShards(client, file, progress, settings);
   const encrypted = new EncryptedOutput(file, readKeys(keyFile));
-  const { what, bytes } = await copyAll(client, encrypted, progress, settings);
+  const { what, bytes } = await copyAllShards(client, encrypted, progress, settings);
   await encrypted.end();
   return { what: `${what}, encrypted,`, bytes };
 }
 
-async function copyAll(
+async function copyAllShards(
   client: RespClient,
   file: Output,
   progress: Progress,
   settings: SaveSettings,
-): Promise<Saved> {
+): Promise<SavedCopy> {
   const clients = await ShardClients.of(client, dialAs(serverAddress(settings)));
-  if (clients === undefined) return await copy(client, file, progress, settings);
+  if (clients === undefined) return await copyShard(client, file, progress, settings);
   acceptShards(clients, settings);
   await file.write(toBuffer(SHARDS_MAGIC));
   let bytes = SHARDS_MAGIC.length;
   await readEachShard(clients, async (shard) => {
     progress.beginPhase();
-    bytes += (await copy(shard, file, progress, settings)).bytes;
+    bytes += (await copyShard(shard, file, progress, settings)).bytes;
   });
   return { what: "of all shards", bytes };
 }
 
-async function copy(
+async function copyShard(
   client: RespClient,
   file: Output,
   progress: Progress,
   settings: SaveSettings,
-): Promise<Saved> {
+): Promise<SavedCopy> {
   await awaitWrites(client, settings);
   const opened = await client.call("RAFT.BACKUP");
   if (!Array.isArray(opened)) throw copyRefusal(opened);
   const [id, bytes, index] = opened as [Bytes, number, number];
-  let written = 0;
+  let writtenBytes = 0;
   for await (const chunk of copyChunks(client, id, bytes)) {
     await file.write(toBuffer(chunk));
-    written += chunk.length;
-    progress.update(written / bytes, sizeText(written));
+    writtenBytes += chunk.length;
+    progress.update(writtenBytes / bytes, sizeText(writtenBytes));
   }
   return { what: `up to index ${index}`, bytes };
 }

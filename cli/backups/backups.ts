@@ -38,17 +38,17 @@ export async function backups(args: readonly string[]): Promise<number> {
       console.error(`balsa: cannot read chain ${number} of cluster ${cluster}: ${reason}`);
     }
     if (backups.length === 0 && locked.length > 0) return 1;
-    const listed = backups.map((chain) => ({
+    const listedChains = backups.map((chain) => ({
       ...chain,
       shardOf: sets.find(({ stored }) => stored.includes(chain.cluster))?.id,
     }));
-    const texts = [...backups.map(textOf), ...sets.map((set) => shardsText(set, backups))];
-    if (settings.json) console.log(JSON.stringify(listed, null, 2));
+    const texts = [...backups.map(chainText), ...sets.map((set) => shardsText(set, backups))];
+    if (settings.json) console.log(JSON.stringify(listedChains, null, 2));
     else if (backups.length > 0) console.log(texts.join("\n\n"));
-    const missing = sets.flatMap(({ shards }) => shards)
+    const shardsWithoutBackup = sets.flatMap(({ shards }) => shards)
       .filter((id) => ![...backups, ...locked].some(({ cluster }) => cluster === id));
-    for (const id of missing) console.error(`balsa: ${noBackupText(id)}`);
-    if (backups.length > 0) return missing.length === 0 ? 0 : 1;
+    for (const id of shardsWithoutBackup) console.error(`balsa: ${noBackupText(id)}`);
+    if (backups.length > 0) return shardsWithoutBackup.length === 0 ? 0 : 1;
     console.error(`balsa: there is no backup in ${from}`);
   } catch (error) {
     console.error(`balsa: cannot read ${from}: ${messageOf(error)}`);
@@ -69,7 +69,7 @@ function shardsText({ id, shards, stored }: ShardSet, backups: readonly ListedCh
   ].join("\n");
 }
 
-function textOf({ cluster, chain, ranges, storedBytes, snapshots }: ListedChain): string {
+function chainText({ cluster, chain, ranges, storedBytes, snapshots }: ListedChain): string {
   const rows = snapshots.map(({ index, time, bytes, storedBytes }) => [
     timeText(time),
     String(index),

@@ -54,15 +54,15 @@ async function checkLocation(
   const { verify } = await import("../../src/node/backups/verify.ts");
   const objects = await openBackups(location);
   const { chain } = choice;
-  const found = await selectClusters(objects, choice);
-  let isSound = true;
-  for (const { cluster, stored, missing } of found) {
-    const name = found.length > 1 ? `cluster ${cluster} in ${from}` : from;
+  const clusters = await selectClusters(objects, choice);
+  let isIntact = true;
+  for (const { cluster, stored, missing } of clusters) {
+    const name = clusters.length > 1 ? `cluster ${cluster} in ${from}` : from;
     const progress = new Progress();
     for (const id of missing) console.error(`balsa: ${name}: ${noBackupText(id)}`);
-    isSound &&= missing.length === 0;
+    isIntact &&= missing.length === 0;
     try {
-      const restored = await tryRestore(location, { ...choice, cluster });
+      const description = await tryRestore(location, { ...choice, cluster });
       const [errors, warnings]: string[][] = [[], []];
       for (const id of stored) {
         const chains = await selectChains(objects.store, { cluster: id, chain });
@@ -76,21 +76,21 @@ async function checkLocation(
       progress.clear();
       for (const warning of warnings) console.error(`balsa: warning: ${name}: ${warning}`);
       for (const error of errors) console.error(`balsa: ${name}: ${error}`);
-      if (errors.length === 0) console.log(`${name} can be restored: ${restored}`);
+      if (errors.length === 0) console.log(`${name} can be restored: ${description}`);
       else console.error(`balsa: ${name} is damaged, although its latest data are there`);
-      isSound &&= errors.length === 0;
+      isIntact &&= errors.length === 0;
     } catch (error) {
       progress.clear();
-      if (found.length <= 1 || (error as Error).name === "SqliteTooOldError") throw error;
+      if (clusters.length <= 1 || (error as Error).name === "SqliteTooOldError") throw error;
       console.error(`balsa: ${name} cannot be restored: ${messageOf(error)}`);
-      isSound = false;
+      isIntact = false;
     }
   }
-  return isSound;
+  return isIntact;
 }
 
 /** A cluster to check, and its shards with and without backups. */
-interface Checked {
+interface ClusterToCheck {
   readonly cluster: string | undefined;
   readonly stored: readonly string[];
   readonly missing: readonly string[];
@@ -100,18 +100,18 @@ interface Checked {
 async function selectClusters(
   objects: BackupObjects,
   { cluster, shard }: Choice,
-): Promise<Checked[]> {
+): Promise<ClusterToCheck[]> {
   if (shard !== undefined) return [{ cluster, stored: [shard], missing: [] }];
   const { groupClusters, isNamed } = await import("../../src/node/backups/shard_sets.ts");
   const { sets, singles } = await groupClusters(objects);
-  const found = [
+  const clusters = [
     ...singles.filter((id) => id.startsWith(cluster ?? ""))
       .map((id) => ({ cluster: id, stored: [id], missing: [] })),
     ...sets.filter((set) => isNamed(set, cluster ?? "")).map(({ shards, stored }) => (
       { cluster: shards[0], stored, missing: shards.filter((id) => !stored.includes(id)) }
     )),
   ];
-  return found.length > 0 ? found : [{ cluster, stored: [], missing: [] }];
+  return clusters.length > 0 ? clusters : [{ cluster, stored: [], missing: [] }];
 }
 
 /** Restores into a temporary directory, and describes the data. */
@@ -121,7 +121,7 @@ async function tryRestore(source: BackupSource, choice: Choice): Promise<string>
   const { countKeys } = await import("../../src/node/restores/saved_keys.ts");
   let contents = "";
   let keys = 0;
-  const look = ({ storage }: NewDirectory) => {
+  const inspectShard = ({ storage }: NewDirectory) => {
     const { size } = storage.metadata.tenants;
     keys += countKeys(storage);
     contents = keyCount(keys) + (size === 0 ? "" : ` and ${tenantCount(size)}`);
@@ -129,7 +129,13 @@ async function tryRestore(source: BackupSource, choice: Choice): Promise<string>
   };
   try {
     const path = join(directory, "data");
-    const { index, timeMs, shards } = await restoreSource(source, path, choice, progress, look);
+    const { index, timeMs, shards } = await restoreSource(
+      source,
+      path,
+      choice,
+      progress,
+      inspectShard,
+    );
     const where = shards === undefined ? `index ${index}` : `in ${shards.length} shards`;
     return `${contents} as of ${timeText(timeMs)}, ${where} (${progress.seconds} s)`;
   } finally {

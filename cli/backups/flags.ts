@@ -29,19 +29,19 @@ const LOCATION_FLAGS = {
   config: { ...SERVER_FLAGS.config, help: "take the --backup-… flags from a node's configuration" },
 } as const satisfies FlagTable;
 
-const CLUSTER = {
+const CLUSTER_FLAG = {
   kind: kinds.name("ID"),
   help: "cluster ID or a prefix of it, if the location has several",
   notInEnvironment: true,
 } as const;
 
-const SHARD = {
+const SHARD_FLAG = {
   kind: kinds.name("ID"),
   help: "only this shard of a sharded cluster: its ID or a prefix of it",
   notInEnvironment: true,
 } as const;
 
-const CHAIN = {
+const CHAIN_FLAG = {
   kind: kinds.integerOr("abandoned"),
   help: "backup chain, as listed by balsa backups, or the one from before a start on older data",
   defaultText: "the newest with the restore point",
@@ -54,25 +54,25 @@ export const BACKUPS_FLAGS = {
   ...LOCATION_FLAGS,
 } as const satisfies FlagTable;
 
-const AT = {
+const AT_FLAG = {
   kind: moment(),
   help: "restore point: 2026-05-04T13:07:09Z, 15m (ago), @UNIXSECONDS or a log index",
   defaultText: "the latest",
   notInEnvironment: true,
 } as const;
 
-const ALLOW_STALE = {
+const ALLOW_STALE_FLAG = {
   ...SAVE_FLAGS["allow-stale"],
   help: "accept a shard whose backup ends before --at",
 } as const;
 
 /** The flags of `balsa backup-check`. */
 export const CHECK_FLAGS = {
-  at: AT,
-  "allow-stale": ALLOW_STALE,
-  cluster: CLUSTER,
-  shard: SHARD,
-  chain: CHAIN,
+  at: AT_FLAG,
+  "allow-stale": ALLOW_STALE_FLAG,
+  cluster: CLUSTER_FLAG,
+  shard: SHARD_FLAG,
+  chain: CHAIN_FLAG,
   ...LOCATION_FLAGS,
   "sqlite-driver": SERVE_FLAGS["sqlite-driver"],
 } as const satisfies FlagTable;
@@ -80,11 +80,11 @@ export const CHECK_FLAGS = {
 /** The flags of `balsa restore`. */
 export const RESTORE_FLAGS = {
   data: { ...SERVE_FLAGS.data, help: "new data directory" },
-  at: AT,
-  "allow-stale": ALLOW_STALE,
-  cluster: CLUSTER,
-  shard: SHARD,
-  chain: CHAIN,
+  at: AT_FLAG,
+  "allow-stale": ALLOW_STALE_FLAG,
+  cluster: CLUSTER_FLAG,
+  shard: SHARD_FLAG,
+  chain: CHAIN_FLAG,
   ...LOCATION_FLAGS,
   ...SERVER_FLAGS,
   "cert-key": { ...SERVER_FLAGS.key, help: "key of --cert (PEM)" },

@@ -40,7 +40,7 @@ export async function restore(args: readonly string[]): Promise<number> {
   if (settings.db !== undefined && settings.key === undefined) {
     throw new UsageError("--db: only with --key");
   }
-  if (settings.tenant !== undefined && namesDirectory(args)) {
+  if (settings.tenant !== undefined && hasDataFlag(args)) {
     throw new UsageError("--tenant: only into a running cluster; --data restores all tenants");
   }
   const source = sourceOf(from, settings);
@@ -49,12 +49,12 @@ export async function restore(args: readonly string[]): Promise<number> {
     if (settings.tenant !== undefined) return restoreTenant(source, settings);
     return restoreAll(source, settings);
   };
-  const what = `cannot restore ${from}`;
-  return await withSqlite(settings["sqlite-driver"], ["restore", ...args], run, what);
+  const errorPrefix = `cannot restore ${from}`;
+  return await withSqlite(settings["sqlite-driver"], ["restore", ...args], run, errorPrefix);
 }
 
 /** Whether the command line itself has --data. */
-function namesDirectory(args: readonly string[]): boolean {
+function hasDataFlag(args: readonly string[]): boolean {
   const flags = { ...RESTORE_FLAGS, data: { ...RESTORE_FLAGS.data, default: undefined } };
   return parseCommandLine(flags, { args, mixed: true }).settings.data !== undefined;
 }

@@ -24,24 +24,30 @@ export async function restoreIndexes(
 ): Promise<IndexReport> {
   const report: IndexReport = { lines: [], isRefused: false };
   for (const definition of definitions) {
-    const what = `search index ${utf8Decode(definition.name)} of database ${definition.db}`;
-    const selected = await client.call("SELECT", String(definition.db));
-    const found = selected instanceof ErrorReply
-      ? selected
+    const label = `search index ${utf8Decode(definition.name)} of database ${definition.db}`;
+    const selectReply = await client.call("SELECT", String(definition.db));
+    const infoReply = selectReply instanceof ErrorReply
+      ? selectReply
       : await retryIfBusy(client, [["FT.INFO", definition.name]]);
-    if (!(found instanceof ErrorReply)) continue;
-    let refusal = found.text.startsWith("Unknown index") ? undefined : found;
+    if (!(infoReply instanceof ErrorReply)) continue;
+    let refusal = infoReply.text.startsWith("Unknown index") ? undefined : infoReply;
     if (!creates) {
-      if (refusal === undefined) report.lines.push(`${what} is missing: --key '*' restores it too`);
+      if (refusal === undefined) {
+        report.lines.push(`${label} is missing: --key '*' restores it too`);
+      }
       continue;
     }
-    for (const args of refusal === undefined ? commandsOf(definition) : []) {
-      const reply = await retryIfBusy(client, [args]);
-      if (reply instanceof ErrorReply) refusal = reply;
-      if (refusal !== undefined) break;
+    if (refusal === undefined) {
+      for (const args of commandsOf(definition)) {
+        const reply = await retryIfBusy(client, [args]);
+        if (reply instanceof ErrorReply) refusal = reply;
+        if (refusal !== undefined) break;
+      }
     }
     report.isRefused ||= refusal !== undefined;
-    report.lines.push(refusal ? `${what} not fully restored: ${refusal.text}` : `${what} restored`);
+    report.lines.push(
+      refusal ? `${label} not fully restored: ${refusal.text}` : `${label} restored`,
+    );
   }
   return report;
 }

@@ -60,9 +60,11 @@ export async function restoreKeys(
     const indexes = await restoreIndexes(client, sender.indexes, sender.takesAllKeys);
 
     progress.clear();
-    const whose = from === target ? "" : ` from cluster ${from}`;
-    const done = `${keyCount(tally.keys)} of ${timeText(timeMs)} restored${whose}`;
-    console.log([`${done} (${progress.seconds} s)`, ...tally.lines(), ...indexes.lines].join("\n"));
+    const origin = from === target ? "" : ` from cluster ${from}`;
+    const summary = `${keyCount(tally.keys)} of ${timeText(timeMs)} restored${origin}`;
+    console.log(
+      [`${summary} (${progress.seconds} s)`, ...tally.lines(), ...indexes.lines].join("\n"),
+    );
     const { tenantsLeftOut } = sender;
     if (tenantsLeftOut > 0) {
       console.error(`This leaves out ${tenantCount(tenantsLeftOut)}: --tenant NAME selects one.`);
@@ -108,16 +110,18 @@ class KeySender {
     if (tenant === undefined) this.tenantsLeftOut = storage.metadata.tenants.size;
     const indexes = savedIndexes(storage, tenantId)
       .filter(({ definition }) => db === undefined || definition.db === db);
-    const concerned = new Set(this.takesAllKeys ? indexes : []);
+    const affectedIndexes = new Set(this.takesAllKeys ? indexes : []);
     for (const item of savedKeys(storage, pattern, db, tenantId, restorer.wholeBytesMax)) {
-      for (const index of this.takesAllKeys ? [] : indexes) {
-        if (index.definition.db === item.db && index.covers(item.key)) concerned.add(index);
+      if (!this.takesAllKeys) {
+        for (const index of indexes) {
+          if (index.definition.db === item.db && index.covers(item.key)) affectedIndexes.add(index);
+        }
       }
       const { expireAtMs = Infinity } = item;
       if (expireAtMs <= Date.now()) this.#tally.expired++;
       else await restorer.put(item);
     }
     await restorer.finish();
-    for (const { definition } of concerned) this.indexes.push(definition);
+    for (const { definition } of affectedIndexes) this.indexes.push(definition);
   }
 }

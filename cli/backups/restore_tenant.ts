@@ -44,12 +44,12 @@ export class TenantRestore {
   readonly #progress = new Progress();
   readonly #tally = new Tally((line) => this.#progress.warn(line));
   /** The name prefix that the temporary tenants of all restores of this tenant share. */
-  readonly #prefix: string;
+  readonly #temporaryPrefix: string;
   /** The temporary tenant's name. It is unique, so a restore never switches to another's data. */
-  readonly #temporary: string;
+  readonly #temporaryName: string;
   #loader: Pipeline | undefined;
   /** Set once the temporary tenant may exist. */
-  #saved: SavedTenant | undefined;
+  #savedTenant: SavedTenant | undefined;
   #indexLines: readonly string[] = [];
   #isInterrupted = false;
 
@@ -57,17 +57,17 @@ export class TenantRestore {
     this.#options = options;
     const { name } = options;
     const hash = createHash("sha256").update(name).digest("hex").slice(0, 8);
-    this.#prefix = `${name.slice(0, 32)}.restoring-${hash}`;
-    this.#temporary = this.#prefix + randomBytes(4).toString("hex");
+    this.#temporaryPrefix = `${name.slice(0, 32)}.restoring-${hash}`;
+    this.#temporaryName = this.#temporaryPrefix + randomBytes(4).toString("hex");
   }
 
   /** Prints the result. Throws if the restore fails. */
   async run(source: BackupSource, choice: Choice): Promise<void> {
     const { name } = this.#options;
-    const target = await this.#connected((client) => this.#checkTarget(client));
+    const target = await this.#withConnection((client) => this.#checkTarget(client));
     const directory = mkdtempSync(join(tmpdir(), "balsa-restore-"));
-    const remove = (): void => rmSync(directory, { recursive: true, force: true });
-    process.once("exit", remove);
+    const removeDirectory = (): void => rmSync(directory, { recursive: true, force: true });
+    process.once("exit", removeDirectory);
     try {
       const data = join(directory, "data");
       const { timeMs, from, shard, shards } = await restoreSource(
@@ -75,6 +75,7 @@ export class TenantRestore {
         data,
         { ...choice, target },
         this.#progress,
+        // Fail early if the backup does not have the tenant.
         ({ storage }) => Promise.resolve(void savedTenant(storage, name)),
       );
       if (shard !== undefined) {
@@ -83,22 +84,22 @@ export class TenantRestore {
       await this.#replace(async () => {
         for (const { path } of shards ?? [{ path: data }]) {
           const options = { path, driver: choice["sqlite-driver"], cacheBytes: KEYS_CACHE_BYTES };
-          await NewDirectory.reopen(options, ({ storage }) => this.#take(storage));
+          await NewDirectory.reopen(options, ({ storage }) => this.#loadShard(storage));
         }
       });
-      const whose = from === target ? "" : ` from cluster ${from}`;
-      const done = `tenant ${name} restored${whose}: ${keyCount(this.#tally.keys)} of ` +
+      const origin = from === target ? "" : ` from cluster ${from}`;
+      const summary = `tenant ${name} restored${origin}: ${keyCount(this.#tally.keys)} of ` +
         `${timeText(timeMs)} (${this.#progress.seconds} s)`;
-      console.log([done, ...this.#tally.lines(), ...this.#indexLines].join("\n"));
+      console.log([summary, ...this.#tally.lines(), ...this.#indexLines].join("\n"));
     } finally {
       this.#progress.clear();
-      process.off("exit", remove);
-      remove();
+      process.off("exit", removeDirectory);
+      removeDirectory();
     }
   }
 
   /** Each step has its own connection, since the server may close an idle one. */
-  async #connected<T>(step: (client: RespClient) => Promise<T>): Promise<T> {
+  async #withConnection<T>(step: (client: RespClient) => Promise<T>): Promise<T> {
     const client = await connectTo(this.#options.address);
     try {
       return await step(client);
@@ -110,10 +111,10 @@ export class TenantRestore {
   /** Returns the id of the cluster, if the user may and wants to replace the tenant. */
   async #checkTarget(client: RespClient): Promise<string | undefined> {
     const { name, isConfirmed } = this.#options;
-    const present = (await listTenants(client)).find((each) => each.name === name);
+    const existing = (await listTenants(client)).find((each) => each.name === name);
     const info = await readInfo(client, "raft");
-    if (present !== undefined && !isConfirmed) {
-      const effect = `replaces tenant ${name} with its ${keyCount(Number(present.keys))}`;
+    if (existing !== undefined && !isConfirmed) {
+      const effect = `replaces tenant ${name} with its ${keyCount(Number(existing.keys))}`;
       if (!process.stdin.isTTY) throw new Error(`this ${effect}: add --yes to confirm`);
       console.error(`This ${effect}.`);
       if (!await confirmed(process.stderr)) throw new Error("nothing was changed");
@@ -126,33 +127,35 @@ export class TenantRestore {
     try {
       await load();
       this.#progress.clear();
-      await this.#connected((client) => this.#switch(client, this.#saved!));
+      await this.#withConnection((client) => this.#switchToTemporary(client, this.#savedTenant!));
     } catch (error) {
-      if (this.#saved === undefined) throw error;
-      await this.#connected((client) => this.#removeAll(client, this.#temporary)).catch(() =>
+      if (this.#savedTenant === undefined) throw error;
+      await this.#withConnection((client) =>
+        this.#removeTenantsWithPrefix(client, this.#temporaryName)
+      ).catch(() =>
         this.#progress.warn(
-          `Repeat the restore, or clean up with: balsa tenant remove ${this.#temporary}`,
+          `Repeat the restore, or clean up with: balsa tenant remove ${this.#temporaryName}`,
         )
       );
       throw error;
     } finally {
-      process.off("SIGINT", this.#interrupt).off("SIGTERM", this.#interrupt);
+      process.off("SIGINT", this.#onInterrupt).off("SIGTERM", this.#onInterrupt);
     }
   }
 
-  readonly #interrupt = (): void => {
+  readonly #onInterrupt = (): void => {
     this.#isInterrupted = true;
     this.#loader?.close();
   };
 
   /** Loads the tenant's keys on one restored shard into the temporary tenant. */
-  async #take(storage: NodeStorage): Promise<void> {
+  async #loadShard(storage: NodeStorage): Promise<void> {
     const saved = savedTenant(storage, this.#options.name);
-    const isFirst = this.#saved === undefined;
-    this.#saved = saved;
-    if (isFirst) process.once("SIGINT", this.#interrupt).once("SIGTERM", this.#interrupt);
+    const isFirst = this.#savedTenant === undefined;
+    this.#savedTenant = saved;
+    if (isFirst) process.once("SIGINT", this.#onInterrupt).once("SIGTERM", this.#onInterrupt);
     try {
-      await this.#connected((client) => this.#load(client, storage, saved, isFirst));
+      await this.#withConnection((client) => this.#load(client, storage, saved, isFirst));
     } catch (cause) {
       const hint = cause instanceof ConnectionError
         ? " (a second restore of the same tenant also ends the first)"
@@ -171,16 +174,16 @@ export class TenantRestore {
     isFirst: boolean,
   ): Promise<void> {
     if (isFirst) {
-      await this.#removeAll(client, this.#prefix);
+      await this.#removeTenantsWithPrefix(client, this.#temporaryPrefix);
       const limits = ["max-indexes", indexes.length, "max-work", COMMAND_UNITS_MAX / UNITS_PER_MS];
-      await callTenant(client, ["ADD", this.#temporary, ...limits.map(String)]);
+      await callTenant(client, ["ADD", this.#temporaryName, ...limits.map(String)]);
     }
     // An interruption does not cancel TENANT ADD above, so the cleanup always finds the tenant.
-    const loader = await routed(client, this.#options.address, this.#temporary);
+    const loader = await routed(client, this.#options.address, this.#temporaryName);
     this.#loader = loader;
     if (this.#isInterrupted) loader.close();
     const restorer = await Restorer.open(loader, this.#tally, /* replaces */ true);
-    await enterTenant(client, this.#options.address.password, this.#temporary);
+    await enterTenant(client, this.#options.address.password, this.#temporaryName);
     if (isFirst) {
       // Create the indexes first, so that they are complete as soon as the last key is loaded.
       const { lines, isRefused } = await restoreIndexes(client, indexes, /* creates */ true);
@@ -202,17 +205,17 @@ export class TenantRestore {
     if (!this.#tally.isComplete) throw new Error("the cluster has refused some of the data");
   }
 
-  async #switch(client: RespClient, { parameters }: SavedTenant): Promise<void> {
+  async #switchToTemporary(client: RespClient, { parameters }: SavedTenant): Promise<void> {
     const { name, address } = this.#options;
-    const present = (await listTenants(client)).find((each) => each.name === name);
-    const [{ "used-memory": usedBytes }] = await listTenants(client, this.#temporary);
-    if (present === undefined) {
+    const existing = (await listTenants(client)).find((each) => each.name === name);
+    const [{ "used-memory": usedBytes }] = await listTenants(client, this.#temporaryName);
+    if (existing === undefined) {
       const credentials = await issueCredentials(client, address, ["ADD", name, ...parameters]);
       console.log(`tenant ${name} is created, with a new password:`);
       console.log(credentialLines(credentials).join("\n"));
     }
-    await callTenant(client, ["REPLACE", name, this.#temporary]);
-    if (Number(usedBytes) > (Number(present?.maxmemory) || Infinity)) {
+    await callTenant(client, ["REPLACE", name, this.#temporaryName]);
+    if (Number(usedBytes) > (Number(existing?.maxmemory) || Infinity)) {
       this.#progress.warn(
         `warning: its ${usedBytes} bytes exceed its maxmemory, so keys are evicted or writes ` +
           `are refused (balsa tenant set ${name} --maxmemory)`,
@@ -220,7 +223,7 @@ export class TenantRestore {
     }
   }
 
-  async #removeAll(client: RespClient, prefix: string): Promise<void> {
+  async #removeTenantsWithPrefix(client: RespClient, prefix: string): Promise<void> {
     for (const { name } of await listTenants(client)) {
       if (name.startsWith(prefix)) await callTenant(client, ["REMOVE", name]);
     }

@@ -78,9 +78,14 @@ export async function restoreSource(
     const { restoreFile } = await import("../../src/node/restores/restore_file.ts");
     const options = { ...common, ...source, progress: copied };
     const parts = shard === undefined && await listParts(source);
-    if (parts) return await restoreEach(shardsInFile(parts, options), common);
-    const { info, ...made } = await restoreFile(options);
-    return warnOfPart({ ...made, index: info.index, timeMs: info.timeMs, from: info.cluster });
+    if (parts) return await restoreEachShard(shardsInFile(parts, options), common);
+    const { info, ...restored } = await restoreFile(options);
+    return warnIfSingleShard({
+      ...restored,
+      index: info.index,
+      timeMs: info.timeMs,
+      from: info.cluster,
+    });
   }
   const { openBackups } = await import("../../src/node/backups/open_store.ts");
   const options: RestoreOptions = {
@@ -92,10 +97,12 @@ export async function restoreSource(
     progress: (index, last) => progress.update(index / last, `index ${index}`),
   };
   const shards = shard === undefined && await shardsInLocation(options);
-  return shards ? await restoreEach(shards, common) : warnOfPart(await restoreMoment(options));
+  return shards
+    ? await restoreEachShard(shards, common)
+    : warnIfSingleShard(await restoreMoment(options));
 }
 
-async function restoreEach(
+async function restoreEachShard(
   source: ShardSource,
   options: Omit<RestoreOptions, "objects" | "until">,
 ): Promise<Result> {
@@ -111,7 +118,7 @@ async function restoreEach(
   return { ...latest, from, ...shards.length > 1 && { shards } };
 }
 
-function warnOfPart(result: Result): Result {
+function warnIfSingleShard(result: Result): Result {
   if (result.shard !== undefined) {
     print("warning", `these are only the keys of shard ${result.shard}`);
   }

@@ -1,4 +1,4 @@
-// What to do with the directories of restored shards.
+// Messages that tell the user how to start restored shards.
 import { countSlots } from "../../src/base/slots.ts";
 import { shortShardId } from "../../src/commands/shards_view.ts";
 import type { ShardDirectory } from "../../src/node/restores/shards/restore_shards.ts";

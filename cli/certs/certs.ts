@@ -13,8 +13,8 @@ const DAYS_MAX = 3650;
 /** The certificate for clients that need one. */
 const CLIENT: Owner = { name: "client", hosts: [] };
 /** Added to each node certificate, so that local clients can verify it. */
-const OWN_MACHINE = ["localhost", "127.0.0.1", "::1"];
-const NAME =
+const LOOPBACK_HOSTS = ["localhost", "127.0.0.1", "::1"];
+const HOST_NAME =
   /^(?:\*\.)?[a-z0-9_](?:[a-z0-9_-]*[a-z0-9])?(?:\.[a-z0-9_](?:[a-z0-9_-]*[a-z0-9])?)*$/i;
 
 const CERTS_FLAGS = {
@@ -61,9 +61,9 @@ export async function certs(args: readonly string[]): Promise<number> {
   });
   const { out, renew, days } = settings;
   if (out === undefined) throw new UsageError("certs needs --out DIR");
-  const named = [...settings.host ?? [], ...positionals.map((each) => ownerOf(each))];
+  const givenOwners = [...settings.host ?? [], ...positionals.map((each) => ownerOf(each))];
   const { "new-ca": addsCa, "drop-old-ca": dropsCa } = settings;
-  if ([addsCa, dropsCa, renew || named.length > 0].filter(Boolean).length > 1) {
+  if ([addsCa, dropsCa, renew || givenOwners.length > 0].filter(Boolean).length > 1) {
     throw new UsageError("--new-ca and --drop-old-ca are steps of their own: see --help");
   }
   const cluster = ClusterFolder.find(out);
@@ -79,11 +79,13 @@ export async function certs(args: readonly string[]): Promise<number> {
     await folder.dropFormerAuthorities();
     console.log(`${folder.pathOf("ca")}  the new CA alone`);
   } else if (renew) {
-    const owners = toRenew(folder, named).map((owner) => withPresentHosts(owner, cluster));
+    const owners = ownersToRenew(folder, givenOwners).map((owner) =>
+      withConfiguredHosts(owner, cluster)
+    );
     await issue(folder, owners, days);
   } else {
-    await issue(folder, toMake(folder, named), days);
-    console.log(usageOf(path, named[0].name));
+    await issue(folder, ownersToCreate(folder, givenOwners), days);
+    console.log(usageOf(path, givenOwners[0].name));
   }
   for (const changed of cluster?.distribute() ?? []) {
     console.log(`${changed}  is updated: install its certificate files on its machine`);
@@ -97,18 +99,18 @@ async function issue(
   owners: readonly Owner[],
   days: number,
 ): Promise<void> {
-  const isNew = !folder.hasAuthority;
-  const authority = isNew ? await folder.makeAuthority() : await folder.readAuthority();
-  if (isNew) {
+  const isNewAuthority = !folder.hasAuthority;
+  const authority = isNewAuthority ? await folder.makeAuthority() : await folder.readAuthority();
+  if (isNewAuthority) {
     console.log(`${folder.pathOf("ca")}  the CA certificate; keep its key, ca.key, off the nodes`);
   }
   for (const owner of owners) {
     const until = (await folder.certify(authority, owner, days)).toISOString().slice(0, 10);
-    const names = owner.hosts.filter((host) => !OWN_MACHINE.includes(host));
+    const names = owner.hosts.filter((host) => !LOOPBACK_HOSTS.includes(host));
     const what = owner.hosts.length === 0 ? "clients" : (names.join(", ") || "this machine");
     console.log(`${folder.pathOf(owner.name)}  for ${what}, until ${until}`);
   }
-  if (!isNew && folder.authorityEnd.getTime() < Date.now() + days * DAY_MS) {
+  if (!isNewAuthority && folder.authorityEnd.getTime() < Date.now() + days * DAY_MS) {
     console.error("balsa: the certificates end early, with their CA: --new-ca replaces it");
   }
 }
@@ -122,56 +124,67 @@ function usageOf(out: string, name: string): string {
   ].join("\n");
 }
 
-function toMake(folder: CertificateFolder, named: readonly Owner[]): readonly Owner[] {
-  if (named.length === 0) throw new UsageError("certs needs --host NAME,ADDRESS for each node");
-  const names = named.map(({ name }) => name);
-  const twice = names.find((name, i) => names.indexOf(name) !== i);
-  if (twice !== undefined) throw new UsageError(`two nodes have the name ${twice}`);
-  const present = names.find((name) => folder.has(name));
-  if (present !== undefined) {
-    throw new UsageError(`${folder.pathOf(present)} already exists: --renew replaces it`);
+function ownersToCreate(
+  folder: CertificateFolder,
+  givenOwners: readonly Owner[],
+): readonly Owner[] {
+  if (givenOwners.length === 0) {
+    throw new UsageError("certs needs --host NAME,ADDRESS for each node");
   }
-  return folder.has(CLIENT.name) || names.includes(CLIENT.name) ? named : [...named, CLIENT];
+  const names = givenOwners.map(({ name }) => name);
+  const duplicate = names.find((name, i) => names.indexOf(name) !== i);
+  if (duplicate !== undefined) throw new UsageError(`two nodes have the name ${duplicate}`);
+  const existing = names.find((name) => folder.has(name));
+  if (existing !== undefined) {
+    throw new UsageError(`${folder.pathOf(existing)} already exists: --renew replaces it`);
+  }
+  return folder.has(CLIENT.name) || names.includes(CLIENT.name)
+    ? givenOwners
+    : [...givenOwners, CLIENT];
 }
 
-function toRenew(folder: CertificateFolder, named: readonly Owner[]): readonly Owner[] {
-  const present = folder.owners();
-  const missing = named.find(({ name }) => !present.some((owner) => owner.name === name));
+function ownersToRenew(folder: CertificateFolder, givenOwners: readonly Owner[]): readonly Owner[] {
+  const existing = folder.owners();
+  const missing = givenOwners.find(({ name }) => !existing.some((owner) => owner.name === name));
   if (missing !== undefined) {
     throw new UsageError(`there is no ${folder.pathOf(missing.name)} to renew`);
   }
-  if (present.length === 0) throw new UsageError("there is nothing to renew");
-  if (named.length === 0) return present;
+  if (existing.length === 0) throw new UsageError("there is nothing to renew");
+  if (givenOwners.length === 0) return existing;
   // A node that is given by one name only keeps the other names and addresses of its certificate.
-  return named.map((owner) => {
-    const own = new Set(owner.hosts.filter((host) => !OWN_MACHINE.includes(host)));
-    const former = present.find(({ name }) => name === owner.name);
-    return own.size <= 1 && former !== undefined ? former : owner;
+  return givenOwners.map((owner) => {
+    const givenHosts = new Set(owner.hosts.filter((host) => !LOOPBACK_HOSTS.includes(host)));
+    const former = existing.find(({ name }) => name === owner.name);
+    return givenHosts.size <= 1 && former !== undefined ? former : owner;
   });
 }
 
 /** Adds a node's currently configured hosts. Keeps its former hosts, where it may still run. */
-function withPresentHosts(owner: Owner, cluster: ClusterFolder | undefined): Owner {
+function withConfiguredHosts(owner: Owner, cluster: ClusterFolder | undefined): Owner {
   // A node's folder may also hold the certificate for clients.
   if (cluster === undefined || owner.hosts.length === 0) return owner;
-  const present = cluster.hostsOf(owner.name)
+  const configuredHosts = cluster.hostsOf(owner.name)
     .map((host) => ownerOf(host.toLowerCase(), `the settings of ${owner.name}`).hosts[0]);
-  return { ...owner, hosts: [...new Set([...owner.hosts, ...present.map(shortest)])] };
+  return { ...owner, hosts: [...new Set([...owner.hosts, ...configuredHosts.map(shortest)])] };
 }
 
 /** The owner of a certificate for "NAME,ADDRESS". Throws a UsageError that names `flag`. */
 export function ownerOf(text: string, flag: string = "--host"): Owner {
   const names = text.split(",").map((name) => name.trim().replace(/^\[(.*)\]$/, "$1"));
-  const wrong = names.find((name) => isIP(name) === 0 && !(NAME.test(name) && name.length < 254));
-  if (wrong !== undefined) {
-    throw new UsageError(`${flag}: ${JSON.stringify(wrong)} is not a host name or an IP address`);
+  const invalidName = names.find((name) =>
+    isIP(name) === 0 && !(HOST_NAME.test(name) && name.length < 254)
+  );
+  if (invalidName !== undefined) {
+    throw new UsageError(
+      `${flag}: ${JSON.stringify(invalidName)} is not a host name or an IP address`,
+    );
   }
   // Windows does not allow ":" or "*" in file names.
   const name = names[0].replaceAll(":", "-").replace("*", "any");
   if (name === "ca") {
     throw new UsageError(`${flag}: the name ca is reserved for the CA: put another name first`);
   }
-  return { name, hosts: [...new Set([...names, ...OWN_MACHINE])] };
+  return { name, hosts: [...new Set([...names, ...LOOPBACK_HOSTS])] };
 }
 
 function hosts(): kinds.ValueKind<readonly Owner[]> {

@@ -22,7 +22,7 @@ const ADDRESS_SETTINGS = [
 /** The output of `balsa init`: the CA, and a folder for each node and each proxy. */
 export class ClusterFolder {
   readonly path: string;
-  /** These are paths of folders. */
+  /** The paths of the folders of the CA, the nodes and the proxies. */
   readonly certificates: string;
   readonly nodes: readonly string[];
   readonly proxies: readonly string[];
@@ -30,11 +30,12 @@ export class ClusterFolder {
   private constructor(path: string) {
     this.path = path;
     this.certificates = join(path, CERTIFICATES);
-    const own = authoritiesIn(this.certificates);
+    const clusterAuthorities = authoritiesIn(this.certificates);
     // A folder with another CA belongs to another cluster.
     const foldersWith = (file: string) =>
       readdirSync(path).sort().map((name) => join(path, name)).filter((folder) =>
-        existsSync(join(folder, file)) && authoritiesIn(folder).some((each) => own.includes(each))
+        existsSync(join(folder, file)) &&
+        authoritiesIn(folder).some((each) => clusterAuthorities.includes(each))
       );
     this.nodes = foldersWith(NODE_FILE);
     this.proxies = foldersWith(PROXY_FILE);
@@ -62,10 +63,10 @@ export class ClusterFolder {
 
   /** Updates the machines' copies of certificates and keys. Returns the folders that changed. */
   distribute(): string[] {
-    const issued = readdirSync(this.certificates).filter((name) => /\.(pem|key)$/.test(name));
+    const issuedFiles = readdirSync(this.certificates).filter((name) => /\.(pem|key)$/.test(name));
     const changed = new Set<string>();
     for (const folder of [...this.nodes, ...this.proxies]) {
-      for (const name of issued.filter((each) => existsSync(join(folder, each)))) {
+      for (const name of issuedFiles.filter((each) => existsSync(join(folder, each)))) {
         const content = readFileSync(join(this.certificates, name));
         if (content.equals(readFileSync(join(folder, name)))) continue;
         // Unlike a copy, this keeps the file's owner and mode.
@@ -86,6 +87,7 @@ function settingsIn(folder: string): Map<string, string> {
   return new Map(directives.map(({ name, args }) => [name, args.join(" ")]));
 }
 
+/** The fingerprints of the CAs in a folder's ca.pem. */
 function authoritiesIn(folder: string): string[] {
   const path = join(folder, "ca.pem");
   return existsSync(path) ? certificatesIn(readPemFile(path)).map((ca) => ca.fingerprint256) : [];

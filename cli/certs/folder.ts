@@ -20,7 +20,7 @@ import {
 const AUTHORITY = "ca";
 const AUTHORITY_DAYS = 3650;
 /** Certificates are backdated to allow for clock skew. */
-const EARLIER_MS = DAY_MS;
+const BACKDATE_MS = DAY_MS;
 /** macOS and iOS reject a server certificate with a longer validity, including the backdating. */
 export const DAYS_DEFAULT = 825;
 
@@ -43,8 +43,8 @@ export class CertificateFolder {
     this.#nowMs = nowMs;
   }
 
-  pathOf(name: string, end: "pem" | "key" = "pem"): string {
-    return join(this.#path, `${name}.${end}`);
+  pathOf(name: string, extension: "pem" | "key" = "pem"): string {
+    return join(this.#path, `${name}.${extension}`);
   }
 
   has(name: string): boolean {
@@ -76,19 +76,23 @@ export class CertificateFolder {
       { name: `Balsa authority ${id}`, ...this.#validFor(AUTHORITY_DAYS) },
       keys,
     );
-    const former = this.hasAuthority ? this.#read(AUTHORITY).map(({ raw }) => raw) : [];
+    const former = this.hasAuthority ? this.#readCertificates(AUTHORITY).map(({ raw }) => raw) : [];
     await this.#write(AUTHORITY, [certificate, ...former], keys.privateKey);
     return { certificate, key: keys.privateKey };
   }
 
   /** Removes the former CAs from ca.pem. Throws UsageError if a certificate still needs one. */
   async dropFormerAuthorities(): Promise<void> {
-    const [current, ...former] = this.#read(AUTHORITY);
+    const [current, ...former] = this.#readCertificates(AUTHORITY);
     if (former.length === 0) throw new UsageError("there is no old CA: begin with --new-ca");
-    const old = this.owners().find(({ name }) => this.#read(name)[0].issuer !== current.subject);
-    if (old !== undefined) {
+    const notRenewed = this.owners().find(({ name }) =>
+      this.#readCertificates(name)[0].issuer !== current.subject
+    );
+    if (notRenewed !== undefined) {
       throw new UsageError(
-        `${this.pathOf(old.name)} needs the old CA: first run --renew, and install the files`,
+        `${
+          this.pathOf(notRenewed.name)
+        } needs the old CA: first run --renew, and install the files`,
       );
     }
     await this.#write(AUTHORITY, [current.raw]);
@@ -96,10 +100,10 @@ export class CertificateFolder {
 
   /** The end of the authority's validity. No certificate lasts longer. */
   get authorityEnd(): Date {
-    return new Date(this.#read(AUTHORITY)[0].validTo);
+    return new Date(this.#readCertificates(AUTHORITY)[0].validTo);
   }
 
-  #read(name: string): X509Certificate[] {
+  #readCertificates(name: string): X509Certificate[] {
     const certificates = certificatesIn(readPemFile(this.pathOf(name)));
     if (certificates.length > 0) return certificates;
     throw new UsageError(`${this.pathOf(name)} has no certificate`);
@@ -108,7 +112,7 @@ export class CertificateFolder {
   /** Throws UsageError if the folder's authority cannot sign. */
   async readAuthority(): Promise<Authority> {
     try {
-      const certificate = this.#read(AUTHORITY)[0].raw;
+      const certificate = this.#readCertificates(AUTHORITY)[0].raw;
       const text = readPemFile(this.pathOf(AUTHORITY, "key")).toString("latin1");
       const base64 = /-----BEGIN PRIVATE KEY-----([^-]+)-----END/.exec(text)?.[1];
       if (base64 === undefined) throw new Error("it holds no private key in PKCS #8");
@@ -129,16 +133,16 @@ export class CertificateFolder {
     if (Date.parse(validTo) < this.#nowMs) {
       throw new UsageError("the CA has expired: replace it with balsa certs --new-ca");
     }
-    const valid = this.#validFor(days);
-    const until = new Date(Math.min(valid.until.getTime(), Date.parse(validTo)));
-    const certificate = await certify(authority, { name, hosts, ...valid, until }, keys);
+    const validity = this.#validFor(days);
+    const until = new Date(Math.min(validity.until.getTime(), Date.parse(validTo)));
+    const certificate = await certify(authority, { name, hosts, ...validity, until }, keys);
     await this.#write(name, [certificate], keys.privateKey);
     return until;
   }
 
   #validFor(days: number): { readonly from: Date; readonly until: Date } {
     const nowMs = this.#nowMs;
-    const fromMs = nowMs - EARLIER_MS;
+    const fromMs = nowMs - BACKDATE_MS;
     // The last second counts as part of the validity.
     const latestMs = days <= DAYS_DEFAULT ? fromMs + DAYS_DEFAULT * DAY_MS - 1000 : Infinity;
     return { from: new Date(fromMs), until: new Date(Math.min(nowMs + days * DAY_MS, latestMs)) };

@@ -28,12 +28,15 @@ const CRITICAL = true;
 
 /** A new pair of keys, of the curve P-256. */
 export async function makeKeys(): Promise<CryptoKeyPair> {
-  return await crypto.subtle.generateKey(KEY_KIND, true, ["sign", "verify"]) as CryptoKeyPair;
+  return await crypto.subtle.generateKey(KEY_KIND, /* extractable */ true, [
+    "sign",
+    "verify",
+  ]) as CryptoKeyPair;
 }
 
 /** Reads a private key in PKCS #8, DER. Throws if it is none of the curve P-256. */
 export function importKey(bytes: Uint8Array<ArrayBuffer>): Promise<CryptoKey> {
-  return crypto.subtle.importKey("pkcs8", bytes, KEY_KIND, false, ["sign"]);
+  return crypto.subtle.importKey("pkcs8", bytes, KEY_KIND, /* extractable */ false, ["sign"]);
 }
 
 /** The certificate of a new authority, in DER, signed by itself. */

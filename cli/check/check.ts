@@ -67,7 +67,7 @@ const CHECK_FLAGS = {
 
 const PROGRESS_MS = 1000;
 /** The error for unauthenticated clients. */
-const DENIED = /^NOAUTH /;
+const NOAUTH_ERROR = /^NOAUTH /;
 /** The interval for checking whether a violation was found. */
 const POLL_MS = 50;
 
@@ -97,7 +97,10 @@ export async function check(args: readonly string[]): Promise<number> {
   const stop = stopRequested(["SIGHUP"]);
   let lists: boolean;
   try {
-    lists = await Promise.race([hasLists(endpoints, settings.timeout), stop.then(neverBegun)]);
+    lists = await Promise.race([
+      hasLists(endpoints, settings.timeout),
+      stop.then(throwInterrupted),
+    ]);
   } catch (error) {
     if (!isNodeError(error)) throw error;
     return reportFailure(error.message, settings);
@@ -118,7 +121,7 @@ function endpointsOf(settings: Settings<typeof CHECK_FLAGS>): Endpoint[] {
   );
 }
 
-function neverBegun(): never {
+function throwInterrupted(): never {
   throw new AnswerError("interrupted before any address answered");
 }
 
@@ -134,7 +137,7 @@ async function hasLists(endpoints: readonly Endpoint[], timeoutMs: number): Prom
         const client = await connections.to(endpoint);
         const reply = await callWithin(client, ["COMMAND", "INFO", "RPUSH"], timeoutMs);
         if (reply === undefined) throw new ConnectionError(`No answer from ${endpoint.name}`);
-        if (reply instanceof ErrorReply && DENIED.test(reply.text)) {
+        if (reply instanceof ErrorReply && NOAUTH_ERROR.test(reply.text)) {
           throw new AnswerError(reply.text);
         }
         return Array.isArray(reply) && Array.isArray(reply[0]) && reply[0].length > 0;
@@ -203,7 +206,7 @@ interface CheckResult {
   readonly complaints: readonly string[];
 }
 
-const GOOD = "linearizable";
+const PASSING_VERDICT = "linearizable";
 const REFUSALS_SHOWN = 3;
 
 /** Returns the summary of `balsa check`, and whether the check passed. */
@@ -213,17 +216,20 @@ function checkSummary(
 ): { readonly text: string; readonly isGood: boolean } {
   const { seed, seconds, counts, refusals, keys, unread, verdict, complaints } = result;
   const operations = counts.reads + counts.writes;
-  const word = wordFor(result);
-  const isGood = word === GOOD;
-  const why = explain(verdict);
+  const conclusion = verdictText(result);
+  const isGood = conclusion === PASSING_VERDICT;
+  const explanation = explain(verdict);
   if (isJson) {
     const refused = Object.fromEntries(refusals);
-    const about = { keys, unread, seconds, seed, complaints, refusals: refused };
-    const fields = { verdict: word, operations, ...counts, ...about };
-    const part = verdict.kind === "violation"
+    const details = { keys, unread, seconds, seed, complaints, refusals: refused };
+    const fields = { verdict: conclusion, operations, ...counts, ...details };
+    const violatingOperations = verdict.kind === "violation"
       ? [verdict.before ?? [], verdict.operations].flat()
       : undefined;
-    return { text: JSON.stringify({ ok: isGood, ...fields, violation: part }), isGood };
+    return {
+      text: JSON.stringify({ ok: isGood, ...fields, violation: violatingOperations }),
+      isGood,
+    };
   }
   const lines = [
     `operations        ${operations} (${counts.writes} writes, ${counts.reads} reads) ` +
@@ -231,21 +237,21 @@ function checkSummary(
     `outcomes unknown  ${counts.unknown}`,
     `refused           ${counts.notDone}`,
     ...mostFrequent(refusals).map(([text, count]) => `  ${count} times ${text}`),
-    `verdict           ${word}`,
+    `verdict           ${conclusion}`,
   ];
-  if (why !== undefined) lines.push("", why);
+  if (explanation !== undefined) lines.push("", explanation);
   if (complaints.length > 0) pushAll(lines, ["", "unexpected errors:", ...complaints]);
   return { text: lines.join("\n"), isGood };
 }
 
-/** The verdict in words; `GOOD` if the check passed. */
-function wordFor({ counts, verdict, unread, complaints }: CheckResult): string {
+/** The verdict in words; `PASSING_VERDICT` if the check passed. */
+function verdictText({ counts, verdict, unread, complaints }: CheckResult): string {
   if (verdict.kind === "violation") return "NOT linearizable";
   if (counts.writes === 0) return "none: nothing could be written";
   if (counts.reads === 0) return "none: nothing could be read";
   if (verdict.kind === "undecided") return verdict.kind;
   if (unread > 0) return `undecided: ${unread} keys could not be read in the end`;
-  return complaints.length > 0 ? "undecided: there were unexpected errors" : GOOD;
+  return complaints.length > 0 ? "undecided: there were unexpected errors" : PASSING_VERDICT;
 }
 
 function mostFrequent(refusals: ReadonlyMap<string, number>): [string, number][] {

@@ -50,7 +50,7 @@ const REDIRECTS_MAX = 4;
 const RETRY_MS = 20;
 /** The final reads stop when no key could be read for this long. */
 const FINAL_READ_MS = 10_000;
-const FINAL_LANES = 16;
+const FINAL_READ_CONCURRENCY = 16;
 
 /** The clients of the check. They send commands to all addresses and record the outcomes. */
 export class CheckClients {
@@ -62,9 +62,9 @@ export class CheckClients {
   readonly #random: Prng;
   readonly #ballast = "x".repeat(BALLAST_BYTES);
   /** The addresses that were learnt only from redirections. */
-  readonly #discovered: Endpoint[] = [];
+  readonly #discoveredEndpoints: Endpoint[] = [];
   #connections: Connections[] = [];
-  #lanes: Promise<void>[] = [];
+  #sendLoops: Promise<void>[] = [];
   #isStopping = false;
 
   constructor(options: CheckClientsOptions) {
@@ -77,7 +77,7 @@ export class CheckClients {
   /** Starts the clients, which run until `stop`. */
   start(): void {
     this.#connections = Array.from({ length: this.#options.clients }, () => new Connections());
-    this.#lanes = this.#connections.flatMap((connections) =>
+    this.#sendLoops = this.#connections.flatMap((connections) =>
       Array.from({ length: this.#options.depth }, () => this.#run(connections))
     );
   }
@@ -85,7 +85,7 @@ export class CheckClients {
   /** Stops the clients after their current commands. */
   async stop(): Promise<void> {
     this.#isStopping = true;
-    await Promise.all(this.#lanes);
+    await Promise.all(this.#sendLoops);
   }
 
   /**
@@ -94,13 +94,13 @@ export class CheckClients {
    */
   async readAll(): Promise<number> {
     const requests = this.recorder.requests.map(readOf);
-    let left = requests.length;
+    let unreadCount = requests.length;
     let endMs = performance.now() + FINAL_READ_MS;
-    const lane = async (i: number): Promise<void> => {
+    const readLoop = async (i: number): Promise<void> => {
       for (let request = requests.pop(); request !== undefined; request = requests.pop()) {
         while (performance.now() < endMs) {
           if (await this.#perform(this.#connections[i % this.#connections.length], request)) {
-            left--;
+            unreadCount--;
             endMs = performance.now() + FINAL_READ_MS;
             break;
           }
@@ -108,15 +108,20 @@ export class CheckClients {
         }
       }
     };
-    await Promise.all(Array.from({ length: FINAL_LANES }, (_, i) => lane(i)));
-    return left;
+    await Promise.all(Array.from({ length: FINAL_READ_CONCURRENCY }, (_, i) => readLoop(i)));
+    return unreadCount;
   }
 
   /** Deletes the written keys, if the store allows it, and closes the connections. */
-  async close(isClean = true): Promise<void> {
+  async close(deletesKeys = true): Promise<void> {
+    if (deletesKeys) await this.#deleteKeys();
+    for (const connections of this.#connections) connections.close();
+  }
+
+  async #deleteKeys(): Promise<void> {
     const keys = this.recorder.requests.flatMap(({ operation }) => storedKeys(operation.key));
     keys.push(this.#ballastKey);
-    for (const endpoint of isClean ? this.#endpoints : []) {
+    for (const endpoint of this.#endpoints) {
       const client = await this.#connections[0].to(endpoint).catch(() => undefined);
       if (client === undefined) continue;
       let reply: unknown;
@@ -136,18 +141,22 @@ export class CheckClients {
         );
       }
     }
-    for (const connections of this.#connections) connections.close();
   }
 
   get #endpoints(): readonly Endpoint[] {
-    return this.#options.endpoints().concat(this.#discovered);
+    return this.#options.endpoints().concat(this.#discoveredEndpoints);
   }
 
   #endpointAt({ host, port }: PeerAddress, { options }: Endpoint): Endpoint {
-    const named = new Endpoint({ ...options, host: host || options.host, port, socket: undefined });
-    const known = this.#endpoints.find(({ name }) => name === named.name);
-    if (known === undefined) this.#discovered.push(named);
-    return known ?? named;
+    const candidate = new Endpoint({
+      ...options,
+      host: host || options.host,
+      port,
+      socket: undefined,
+    });
+    const known = this.#endpoints.find(({ name }) => name === candidate.name);
+    if (known === undefined) this.#discoveredEndpoints.push(candidate);
+    return known ?? candidate;
   }
 
   get #ballastKey(): string {
@@ -200,7 +209,7 @@ export class CheckClients {
       return await this.#send(client, endpoint, request);
     } catch (error) {
       if (!isNodeError(error)) throw error;
-      if (error instanceof AnswerError) this.#complain(error.message);
+      if (error instanceof AnswerError) this.#recordUnexpectedError(error.message);
       endpoint.markSilent();
       return false;
     } finally {
@@ -230,19 +239,19 @@ export class CheckClients {
     call.end(outcome);
     if (reply === undefined) endpoint.markSilent();
     else endpoint.markAnswered();
-    if (client.malformed !== undefined) this.#complain(client.malformed);
+    if (client.malformed !== undefined) this.#recordUnexpectedError(client.malformed);
     if (outcome.kind === "done") {
       this.#options.onDone?.(request.isRead);
       return true;
     }
     if (outcome.kind === "not done" && outcome.isReadOnly) endpoint.markReadOnly();
     if (outcome.kind === "unknown" && outcome.text !== undefined) {
-      this.#complain(`${request.argv.join(" ")}: ${outcome.text}`);
+      this.#recordUnexpectedError(`${request.argv.join(" ")}: ${outcome.text}`);
     }
     return false;
   }
 
-  #complain(text: string): void {
+  #recordUnexpectedError(text: string): void {
     if (this.complaints.length < COMPLAINTS_MAX) this.complaints.push(text);
   }
 }

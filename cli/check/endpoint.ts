@@ -63,24 +63,24 @@ export class Endpoint {
 
 /** The connections of one client: one for each address, opened on first use. */
 export class Connections {
-  readonly #open = new Map<Endpoint, Promise<RespClient>>();
+  readonly #byEndpoint = new Map<Endpoint, Promise<RespClient>>();
 
   /** Returns an authenticated connection. Throws ConnectionError or AnswerError. */
   to(endpoint: Endpoint): Promise<RespClient> {
-    const known = this.#open.get(endpoint);
+    const known = this.#byEndpoint.get(endpoint);
     if (known !== undefined) return known;
     const opening = connect(endpoint.options);
-    this.#open.set(endpoint, opening);
-    const forget = (): void => {
-      if (this.#open.get(endpoint) === opening) this.#open.delete(endpoint);
+    this.#byEndpoint.set(endpoint, opening);
+    const remove = (): void => {
+      if (this.#byEndpoint.get(endpoint) === opening) this.#byEndpoint.delete(endpoint);
     };
-    opening.then((client) => client.closed.then(forget), forget);
+    opening.then((client) => client.closed.then(remove), remove);
     return opening;
   }
 
   /** Closes all connections. Pending calls fail with a ConnectionError. */
   close(): void {
-    for (const opening of this.#open.values()) {
+    for (const opening of this.#byEndpoint.values()) {
       opening.then((client) => client.close(), () => {});
     }
   }

@@ -15,18 +15,18 @@ export function scanKeys(session: CliSession, pattern: Bytes, count: number): Pr
   });
 }
 
-/** Passes each page of SCAN to `take`. If either fails, prints the error and returns false. */
+/** Passes each page of SCAN to `onPage`. If either fails, prints the error and returns false. */
 function scanPages(
   session: CliSession,
   { pattern, count }: { readonly pattern: Bytes; readonly count: number },
-  take: (keys: readonly Bytes[], client: RespClient) => Promise<Reply | undefined> | undefined,
+  onPage: (keys: readonly Bytes[], client: RespClient) => Promise<Reply | undefined> | undefined,
 ): Promise<boolean> {
   return session.readAll(async (client) => {
     let cursor: Bytes = "0";
     do {
       const page = await client.call("SCAN", cursor, "MATCH", pattern, "COUNT", `${count}`);
       const isPage = Array.isArray(page) && typeof page[0] === "string";
-      const error = isPage ? await take(page[1], client) : page;
+      const error = isPage ? await onPage(page[1], client) : page;
       if (error !== undefined) {
         session.show(error);
         return false;
@@ -51,7 +51,7 @@ export function evalCommand(path: string, args: readonly Bytes[]): Bytes[] {
 }
 
 /** For each type, the command that returns a key's size, and the unit. */
-const SIZES: ReadonlyMap<string, readonly [command: string, unit: string]> = new Map([
+const SIZE_COMMANDS: ReadonlyMap<string, readonly [command: string, unit: string]> = new Map([
   ["string", ["STRLEN", "bytes"]],
   ["list", ["LLEN", "items"]],
   ["set", ["SCARD", "members"]],
@@ -75,10 +75,10 @@ interface BigKeysOptions {
 
 /** `--bigkeys` and `--memkeys`: scans all keys, and writes the largest one of each type. */
 export async function bigKeys(session: CliSession, options: BigKeysOptions): Promise<boolean> {
-  const sizeOf = (type: string) => options.isByMemory ? undefined : SIZES.get(type);
-  const unitOf = (type: string) => sizeOf(type)?.[1] ?? "bytes";
+  const sizeCommandOf = (type: string) => options.isByMemory ? undefined : SIZE_COMMANDS.get(type);
+  const unitOf = (type: string) => sizeCommandOf(type)?.[1] ?? "bytes";
   const summaries = new Map<string, TypeSummary>(
-    [...SIZES.keys()].map((type) => [type, { keys: 0, total: 0 }]),
+    [...SIZE_COMMANDS.keys()].map((type) => [type, { keys: 0, total: 0 }]),
   );
   let keyCount = 0;
   let nameBytes = 0;
@@ -86,7 +86,7 @@ export async function bigKeys(session: CliSession, options: BigKeysOptions): Pro
     const typeReplies = await client.callAll(keys.map((key) => ["TYPE", key]));
     const types = typeReplies.map((reply) => reply instanceof Status ? reply.text : "none");
     const sizes = await client.callAll(keys.map((key, i) => {
-      const size = sizeOf(types[i]);
+      const size = sizeCommandOf(types[i]);
       return size === undefined ? ["MEMORY", "USAGE", key] : [size[0], key];
     }));
     const denial = [...typeReplies, ...sizes].find((reply) =>

@@ -51,8 +51,8 @@ export async function cli(args: readonly string[], isRedisCli = false): Promise<
   const session = new CliSession(isRedisCli ? asRedisCli(options) : options);
   try {
     if (settings["connect-timeout"] > 0) await connectWithin(session, settings["connect-timeout"]);
-    const isGood = await runAsked(session, settings, positionals);
-    return isGood || !settings["exit-code"] ? 0 : 1;
+    const succeeded = await runRequested(session, settings, positionals);
+    return succeeded || !settings["exit-code"] ? 0 : 1;
   } catch (error) {
     if (!(error instanceof ConnectionError || error instanceof PipeInputError)) throw error;
     console.error(error.message);
@@ -84,7 +84,7 @@ async function connectWithin(session: CliSession, timeoutMs: number): Promise<vo
 type CliSettings = Settings<typeof CLI_FLAGS>;
 
 /** Runs what the command line requests. Returns whether there was no error reply. */
-async function runAsked(
+async function runRequested(
   session: CliSession,
   settings: CliSettings,
   positionals: readonly string[],
@@ -147,8 +147,8 @@ function sessionOptions(settings: CliSettings): SessionOptions {
 function outputFormat(settings: CliSettings): OutputFormat {
   if (settings.json) return "json";
   if (settings.csv) return "csv";
-  const isForPeople = process.stdout.isTTY || settings["no-raw"];
-  return settings.raw || !isForPeople ? "raw" : "formatted";
+  const prefersFormatted = process.stdout.isTTY || settings["no-raw"];
+  return settings.raw || !prefersFormatted ? "raw" : "formatted";
 }
 
 function unquoted(arg: Bytes): Bytes {
@@ -160,13 +160,13 @@ function unquoted(arg: Bytes): Bytes {
 
 /** Runs each line when it arrives, as the writer may wait for a reply before the next line. */
 async function runLines(session: CliSession, input: AsyncIterable<Uint8Array>): Promise<boolean> {
-  let isGood = true;
+  let succeeded = true;
   for await (const line of linesOf(input)) {
     const outcome = await runLine(session, line);
     if (outcome === "left") break;
-    if (outcome === "failed") isGood = false;
+    if (outcome === "failed") succeeded = false;
   }
-  return isGood;
+  return succeeded;
 }
 
 async function* linesOf(input: AsyncIterable<Uint8Array>): AsyncGenerator<Bytes> {

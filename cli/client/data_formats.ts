@@ -25,7 +25,7 @@ export function csvReply(reply: Reply): Bytes {
   const text = textOf(reply);
   if (text !== undefined) return quoteBytes(text);
   const items = itemsOf(reply) ?? entriesOf(reply)?.flat();
-  return items === undefined ? plain(reply, "NULL") : items.map(csvReply).join(",");
+  return items === undefined ? formatScalar(reply, "NULL") : items.map(csvReply).join(",");
 }
 
 /** Formats a reply as redis-cli --json does. The bytes of strings are not changed. */
@@ -37,7 +37,7 @@ export function jsonReply(reply: Reply): Bytes {
   const items = itemsOf(reply);
   if (items !== undefined) return `[${items.map(jsonReply).join(",")}]`;
   const entries = entriesOf(reply);
-  if (entries === undefined) return plain(reply, "null");
+  if (entries === undefined) return formatScalar(reply, "null");
   const members = entries.map(([key, value]) => {
     const name = textOf(key) ?? jsonReply(key);
     return `${JSON.stringify(name)}:${jsonReply(value)}`;
@@ -51,11 +51,11 @@ function textOf(reply: Reply): Bytes | undefined {
   return undefined;
 }
 
-function plain(reply: Reply, nil: string): string {
+function formatScalar(reply: Reply, nilText: string): string {
   if (reply instanceof DoubleReply) return reply.text;
   if (reply instanceof BigNumberReply) return reply.digits;
   if (reply instanceof BooleanReply) return String(reply.value);
-  return reply === null || reply instanceof NilArray ? nil : String(reply);
+  return reply === null || reply instanceof NilArray ? nilText : String(reply);
 }
 
 function itemsOf(reply: Reply): readonly Reply[] | undefined {

@@ -60,11 +60,11 @@ function formatItems(
 ): Bytes {
   if (items.length === 0) return `(empty ${kind})\n`;
   const width = String(items.length).length;
-  const inner = prefix + " ".repeat(width + 2);
+  const innerPrefix = prefix + " ".repeat(width + 2);
   return items
     .map((item, i) => {
       const number = String(i + 1).padStart(width);
-      return `${i === 0 ? "" : prefix}${number}${mark} ${formatReply(item, inner)}`;
+      return `${i === 0 ? "" : prefix}${number}${mark} ${formatReply(item, innerPrefix)}`;
     })
     .join("");
 }
@@ -73,14 +73,14 @@ function formatMap(reply: MapReply | KeyedReply, prefix: string): Bytes {
   const { entries } = reply;
   if (entries.length === 0) return "(empty hash)\n";
   const width = String(entries.length).length;
-  const inner = prefix + " ".repeat(width + 2);
+  const innerPrefix = prefix + " ".repeat(width + 2);
   return entries
     .map(([key, value], i) => {
       const number = String(i + 1).padStart(width);
-      const shownKey = formatReply(key, inner).slice(0, -1);
-      const shownValue = formatReply(value, inner);
+      const shownKey = formatReply(key, innerPrefix).slice(0, -1);
+      const shownValue = formatReply(value, innerPrefix);
       // A value with several lines starts on its own line.
-      const gap = shownValue.indexOf("\n") < shownValue.length - 1 ? `\n${inner}` : "";
+      const gap = shownValue.indexOf("\n") < shownValue.length - 1 ? `\n${innerPrefix}` : "";
       return `${i === 0 ? "" : prefix}${number}# ${shownKey} => ${gap}${shownValue}`;
     })
     .join("");
@@ -104,8 +104,8 @@ export function rawReply(reply: Reply): Bytes {
     return reply.entries.map(([key, value]) => `${rawReply(key)} ${rawReply(value)}`).join("\n");
   }
   if (reply instanceof PairsReply) return reply.pairs.map(rawReply).join("\n");
-  const isSet = reply instanceof SetReply || reply instanceof PushReply;
-  return (isSet ? reply.items : itemsOf(reply)).map(rawReply).join("\n");
+  const isSetOrPush = reply instanceof SetReply || reply instanceof PushReply;
+  return (isSetOrPush ? reply.items : itemsOf(reply)).map(rawReply).join("\n");
 }
 
 const ESCAPES = new Map([

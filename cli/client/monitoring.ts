@@ -3,7 +3,7 @@ import { ErrorReply } from "../../src/resp/reply.ts";
 import { rawReply } from "./format_reply.ts";
 import type { CliSession, OutputFormat } from "./session.ts";
 
-const INTERVAL_MS = 1000;
+const DEFAULT_INTERVAL_MS = 1000;
 const PING_PAUSE_MS = 10;
 const ROWS_PER_HEADER = 20;
 const STAT_WIDTHS = [11, 9, 8, 8, 20, 0];
@@ -12,7 +12,7 @@ const STAT_HEADER = "------- data ------ --------------------- load ------------
 
 /** `--stat`: writes a row of INFO's counters for each interval. Returns only after an error. */
 export async function stat(session: CliSession, intervalMs: number): Promise<false> {
-  let requestsBefore: number | undefined;
+  let previousRequests: number | undefined;
   for (let row = 0;; row++) {
     const reply = await (await session.connect()).call("INFO");
     if (reply instanceof ErrorReply) {
@@ -32,11 +32,11 @@ export async function stat(session: CliSession, intervalMs: number): Promise<fal
       field("used_memory_human"),
       field("connected_clients"),
       field("blocked_clients"),
-      `${requests} (+${Math.max(0, requests - (requestsBefore ?? requests))})`,
+      `${requests} (+${Math.max(0, requests - (previousRequests ?? requests))})`,
       field("total_connections_received"),
     ]));
-    requestsBefore = requests;
-    await sleep(intervalMs || INTERVAL_MS);
+    previousRequests = requests;
+    await sleep(intervalMs || DEFAULT_INTERVAL_MS);
   }
 }
 
@@ -54,21 +54,21 @@ export async function latency(
   intervalMs: number,
 ): Promise<boolean> {
   const client = await session.connect();
-  const endMs = performance.now() + (intervalMs || INTERVAL_MS);
+  const endMs = performance.now() + (intervalMs || DEFAULT_INTERVAL_MS);
   let minMs = Infinity;
   let maxMs = 0;
   let totalMs = 0;
   for (let count = 1;; count++) {
     const startMs = performance.now();
     const reply = await client.call("PING");
-    const tookMs = performance.now() - startMs;
+    const roundTripMs = performance.now() - startMs;
     if (reply instanceof ErrorReply) {
       session.show(reply);
       return false;
     }
-    minMs = Math.min(minMs, tookMs);
-    maxMs = Math.max(maxMs, tookMs);
-    totalMs += tookMs;
+    minMs = Math.min(minMs, roundTripMs);
+    maxMs = Math.max(maxMs, roundTripMs);
+    totalMs += roundTripMs;
     const min = Math.floor(minMs);
     const max = Math.ceil(maxMs);
     const avg = (totalMs / count).toFixed(2);

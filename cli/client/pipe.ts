@@ -23,19 +23,20 @@ export async function pipeRequests(
 ): Promise<boolean> {
   await session.noteOneShard("--pipe");
   const client = await session.connect();
-  const marker = randomUUID();
+  const endMarker = randomUUID();
   const finished = Promise.withResolvers<void>();
   let replies = 0;
   let errors = 0;
   client.onMessage = (reply) => {
-    if (reply === marker) return finished.resolve();
+    if (reply === endMarker) return finished.resolve();
     replies++;
     if (!(reply instanceof ErrorReply)) return;
     errors++;
     session.write(`${reply.text}\n`);
   };
   const problem = await new RequestSender(client).sendAll(input);
-  await client.send(toBuffer(encodeRequest(["ECHO", marker])));
+  await client.send(toBuffer(encodeRequest(["ECHO", endMarker])));
+  // If the connection closes first, the PING rejects with its ConnectionError.
   await Promise.race([finished.promise, client.closed.then(() => client.call("PING"))]);
   session.write(`errors: ${errors}, replies: ${replies}\n`);
   if (problem !== undefined) throw new PipeInputError(`--pipe: ${problem}`);
@@ -49,7 +50,7 @@ export async function pipeRequests(
 class RequestSender {
   readonly #client: RespClient;
   readonly #decoder = new RequestDecoder();
-  #sent = 0;
+  #sentCount = 0;
   #isInTransaction = false;
 
   constructor(client: RespClient) {
@@ -66,8 +67,8 @@ class RequestSender {
   }
 
   async #sendUntilProblem(input: AsyncIterable<Uint8Array>): Promise<string | undefined> {
-    const truncated = () =>
-      `the input ends within request ${this.#sent + 1}, which was not sent: ` +
+    const truncatedMessage = () =>
+      `the input ends within request ${this.#sentCount + 1}, which was not sent: ` +
       "check that the file is complete";
     let hasEnded = false;
     try {
@@ -77,11 +78,11 @@ class RequestSender {
       await this.#send(toBuffer("\r\n"));
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error;
-      if (hasEnded) return truncated();
-      return `request ${this.#sent + 1} is invalid (${error.message}): ` +
+      if (hasEnded) return truncatedMessage();
+      return `request ${this.#sentCount + 1} is invalid (${error.message}): ` +
         "it and the rest of the input were not sent";
     }
-    return this.#decoder.isBetweenRequests ? undefined : truncated();
+    return this.#decoder.isBetweenRequests ? undefined : truncatedMessage();
   }
 
   /** Sends the requests that a chunk completes, also those before an invalid one. */
@@ -90,7 +91,7 @@ class RequestSender {
     this.#decoder.push(chunk);
     try {
       for (let argv = this.#decoder.next(); argv !== undefined; argv = this.#decoder.next()) {
-        this.#sent++;
+        this.#sentCount++;
         requests += encodeRequest(argv);
         if (/^multi$/i.test(argv[0])) this.#isInTransaction = true;
         else if (/^(exec|discard|reset)$/i.test(argv[0])) this.#isInTransaction = false;

@@ -27,25 +27,25 @@ export async function prompt(session: CliSession, historyPath: string): Promise<
     if (history.length > 0 && holdsSecret(history[0])) history.shift();
   });
   await reportConnectionErrors(() => session.connect());
-  const ask = () => {
+  const showPrompt = () => {
     lines.setPrompt(session.promptText);
     lines.prompt();
   };
-  let running = false;
+  let isCommandRunning = false;
   // Ctrl-C ends the running command, which is the only way to end a subscription. At the prompt it
   // exits.
-  lines.on("SIGINT", () => running ? session.close() : lines.close());
-  ask();
+  lines.on("SIGINT", () => isCommandRunning ? session.close() : lines.close());
+  showPrompt();
   for await (const line of lines) {
     if (historyPath !== "") appendHistory(historyPath, line);
-    running = true;
-    let isOver = false;
+    isCommandRunning = true;
+    let hasQuit = false;
     await reportConnectionErrors(async () => {
-      isOver = await runLine(session, utf8Encode(line)) === "left";
+      hasQuit = await runLine(session, utf8Encode(line)) === "left";
     });
-    if (isOver) break;
-    running = false;
-    ask();
+    if (hasQuit) break;
+    isCommandRunning = false;
+    showPrompt();
   }
   lines.close();
 }
@@ -72,17 +72,17 @@ async function complete(session: CliSession, text: string): Promise<[string[], s
     return [[], text];
   }
   if (!Array.isArray(names)) return [[], text];
-  const lower = typed === typed.toLowerCase() && typed !== "";
+  const isLowerCase = typed === typed.toLowerCase() && typed !== "";
   const matches = names
     .map(String)
     .filter((name) => name.toLowerCase().startsWith(typed.toLowerCase()))
-    .map((name) => lower ? name.toLowerCase() : name.toUpperCase())
+    .map((name) => isLowerCase ? name.toLowerCase() : name.toUpperCase())
     .sort();
   return [matches, typed];
 }
 
-const LINES_MAX = 1_000;
-const PRIVATE = { mode: 0o600 };
+const HISTORY_LINES_MAX = 1_000;
+const OWNER_ONLY = { mode: 0o600 };
 
 /** Returns the lines of earlier prompts, newest first. Truncates the file when it is too long. */
 export function loadHistory(path: string): string[] {
@@ -92,11 +92,11 @@ export function loadHistory(path: string): string[] {
   } catch {
     return [];
   }
-  if (lines.length > 2 * LINES_MAX) {
-    lines = lines.slice(-LINES_MAX);
-    tryWrite(() => writeFileSync(path, lines.join("\n") + "\n", PRIVATE));
+  if (lines.length > 2 * HISTORY_LINES_MAX) {
+    lines = lines.slice(-HISTORY_LINES_MAX);
+    tryWrite(() => writeFileSync(path, lines.join("\n") + "\n", OWNER_ONLY));
   }
-  return lines.slice(-LINES_MAX).reverse();
+  return lines.slice(-HISTORY_LINES_MAX).reverse();
 }
 
 /**
@@ -105,7 +105,7 @@ export function loadHistory(path: string): string[] {
 export function appendHistory(path: string, line: string): void {
   if (line.trim() === "" || holdsSecret(line)) return;
   tryWrite(() => {
-    appendFileSync(path, line.replaceAll("\n", " ") + "\n", PRIVATE);
+    appendFileSync(path, line.replaceAll("\n", " ") + "\n", OWNER_ONLY);
     // The file may have been created by another program and be readable by others.
     chmodSync(path, 0o600);
   });

@@ -34,7 +34,7 @@ export class RespClient {
   onMessage: (reply: Reply) => void = () => {};
   readonly #connection: RespConnection;
   readonly #decoder = new ReplyDecoder();
-  readonly #waiting: PromiseWithResolvers<Reply>[] = [];
+  readonly #pendingReplies: PromiseWithResolvers<Reply>[] = [];
   /** The received text that was not a valid reply. It ends the connection. */
   malformed: string | undefined;
   #failure: ConnectionError | undefined;
@@ -59,21 +59,25 @@ export class RespClient {
   /** Connects. Throws ConnectionError. */
   static async connect(host: string, port: number, tls?: TlsClientOptions): Promise<RespClient> {
     const client = new RespClient({ host, port, tls });
-    return await client.#connected(hostPort(host, port), tls !== undefined);
+    return await client.#awaitOpen(hostPort(host, port), tls !== undefined);
   }
 
   /** Connects to a Unix socket. Throws ConnectionError. */
   static async connectToSocket(path: string): Promise<RespClient> {
-    return await new RespClient({ path }).#connected(path, /* isTls */ false);
+    return await new RespClient({ path }).#awaitOpen(path, /* isTls */ false);
   }
 
-  async #connected(address: string, isTls: boolean): Promise<this> {
+  async #awaitOpen(address: string, isTls: boolean): Promise<this> {
     const connection = this.#connection;
     await connection.opened(CONNECT_TIMEOUT_MS);
     if (connection.state === "open") return this;
     const cause = this.#failure?.cause;
-    const step = connection.state === "handshake" ? ` to the TLS handshake. ${TLS_REMEDY}` : "";
-    const reason = cause instanceof Error ? connectReason(cause, isTls) : `no answer${step}`;
+    const handshakeHint = connection.state === "handshake"
+      ? ` to the TLS handshake. ${TLS_REMEDY}`
+      : "";
+    const reason = cause instanceof Error
+      ? connectFailureReason(cause, isTls)
+      : `no answer${handshakeHint}`;
     this.close();
     throw new ConnectionError(`Could not connect to Balsa at ${address}: ${reason}`);
   }
@@ -91,19 +95,19 @@ export class RespClient {
   /** Sends one request and returns its reply, also an error reply. Throws ConnectionError. */
   call(...args: readonly Bytes[]): Promise<Reply> {
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
-    const waiting = Promise.withResolvers<Reply>();
-    this.#waiting.push(waiting);
+    const pending = Promise.withResolvers<Reply>();
+    this.#pendingReplies.push(pending);
     this.#connection.write(toBuffer(encodeRequest(args)));
-    return waiting.promise;
+    return pending.promise;
   }
 
   /** Pipelines requests and returns their replies, including errors. Throws ConnectionError. */
   callAll(requests: readonly (readonly Bytes[])[]): Promise<Reply[]> {
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
     const replies = requests.map(() => {
-      const waiting = Promise.withResolvers<Reply>();
-      this.#waiting.push(waiting);
-      return waiting.promise;
+      const pending = Promise.withResolvers<Reply>();
+      this.#pendingReplies.push(pending);
+      return pending.promise;
     });
     this.#connection.write(joinBuffers(requests.map((argv) => toBuffer(encodeRequest(argv)))));
     return Promise.all(replies);
@@ -131,9 +135,9 @@ export class RespClient {
     }
     for (const reply of replies) {
       this.#hasReplied = true;
-      const waiting = reply instanceof PushReply ? undefined : this.#waiting.shift();
-      if (waiting === undefined) this.onMessage(reply);
-      else waiting.resolve(reply);
+      const pending = reply instanceof PushReply ? undefined : this.#pendingReplies.shift();
+      if (pending === undefined) this.onMessage(reply);
+      else pending.resolve(reply);
     }
   }
 
@@ -141,12 +145,12 @@ export class RespClient {
     if (this.#failure !== undefined) return;
     this.#failure = new ConnectionError(message, { cause });
     this.#connection.close();
-    for (const waiting of this.#waiting.splice(0)) waiting.reject(this.#failure);
+    for (const pending of this.#pendingReplies.splice(0)) pending.reject(this.#failure);
     this.#closed.resolve();
   }
 }
 
-function connectReason(error: Error, isTls: boolean): string {
+function connectFailureReason(error: Error, isTls: boolean): string {
   const code = "code" in error ? error.code : undefined;
   // A plain port answers a TLS handshake with RESP or HTTP, or closes the connection.
   if (isTls && (code === "ECONNRESET" || NOT_TLS.test(`${code} ${error.message}`))) {

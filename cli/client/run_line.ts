@@ -37,8 +37,8 @@ export async function runLine(session: CliSession, line: Bytes): Promise<LineOut
   return await session.repeat(args, times) ? "done" : "failed";
 }
 
-function refuse(session: CliSession, why: string): LineOutcome {
-  session.write(`${why}\n`);
+function refuse(session: CliSession, message: string): LineOutcome {
+  session.write(`${message}\n`);
   return "failed";
 }
 

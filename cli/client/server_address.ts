@@ -113,18 +113,18 @@ interface ServerUri {
 const URI =
   /^rediss?:\/\/(?:(?:([^:@/]*):)?([^@/]*)@)?(\[[^\]]+\]|[^:/?#]*)(?::(\d{1,5}))?(?:\/(\d*))?$/i;
 const SOCKET_URI = /^unix:\/\/(?:(?:([^:@/]*):)?([^@/]*)@)?(\/[^?#]+)(?:\?db=(\d+))?$/i;
-const FORMS =
+const URI_FORMS =
   "redis[s]://[[USER:]PASSWORD@]HOST[:PORT][/DB] or unix://[[USER:]PASSWORD@]/PATH[?db=DB]";
 
-/** Parses a URI in one of the `FORMS`. Throws UsageError. */
+/** Parses a URI in one of the `URI_FORMS`. Throws UsageError. */
 function parseServerUri(text: string): ServerUri {
-  const local = SOCKET_URI.exec(text);
-  if (local !== null) {
-    const [, user, password, path, db] = local;
-    return { socket: decoded(path), isSecure: false, ...loginOf(user, password, db) };
+  const socketMatch = SOCKET_URI.exec(text);
+  if (socketMatch !== null) {
+    const [, user, password, path, db] = socketMatch;
+    return { socket: percentDecode(path), isSecure: false, ...loginOf(user, password, db) };
   }
   const match = URI.exec(text);
-  if (match === null) throw new UsageError(`--uri: must be ${FORMS}`);
+  if (match === null) throw new UsageError(`--uri: must be ${URI_FORMS}`);
   const [, user, password, host, port, db] = match;
   return {
     host: host === "" ? undefined : host.replace(/^\[|\]$/g, ""),
@@ -140,13 +140,13 @@ function loginOf(
   db?: string,
 ): Pick<ServerUri, "user" | "password" | "db"> {
   return {
-    user: user === undefined ? undefined : decoded(user),
-    password: password === undefined ? undefined : decoded(password),
+    user: user === undefined ? undefined : percentDecode(user),
+    password: password === undefined ? undefined : percentDecode(password),
     db: db ? Number(db) : undefined,
   };
 }
 
-function decoded(text: string): string {
+function percentDecode(text: string): string {
   try {
     return decodeURIComponent(text);
   } catch {

@@ -49,7 +49,7 @@ export class CliSession {
   /** Whether the connection has watched keys or queued commands, which a redirection would lose. */
   #isPinned = false;
   /** The connection for which `noteOneShard` has run. */
-  #noted: RespClient | undefined;
+  #warnedClient: RespClient | undefined;
   /** The name in the latest TENANT USE, even if that failed. */
   #tenant: Bytes | undefined;
 
@@ -82,16 +82,16 @@ export class CliSession {
   async #open(isLogin = false, options = this.#options): Promise<RespClient> {
     const { password, user, write, warn = write } = options;
     const client = await openClient(options);
-    client.onMessage = (reply) => write(this.#format(reply, false));
-    const greetings: Bytes[][] = [];
-    if (password !== "") greetings.push(authRequest(user, password));
-    if (this.#resp3) greetings.push(["HELLO", "3"]);
-    if (this.#tenant !== undefined) greetings.push(["TENANT", "USE", this.#tenant]);
-    if (this.#db !== 0) greetings.push(["SELECT", String(this.#db)]);
-    for (const greeting of greetings) {
-      const reply = await client.call(...greeting);
+    client.onMessage = (reply) => write(this.#format(reply, /* isText */ false));
+    const setupCommands: Bytes[][] = [];
+    if (password !== "") setupCommands.push(authRequest(user, password));
+    if (this.#resp3) setupCommands.push(["HELLO", "3"]);
+    if (this.#tenant !== undefined) setupCommands.push(["TENANT", "USE", this.#tenant]);
+    if (this.#db !== 0) setupCommands.push(["SELECT", String(this.#db)]);
+    for (const command of setupCommands) {
+      const reply = await client.call(...command);
       if (!(reply instanceof ErrorReply)) continue;
-      const [name] = greeting;
+      const [name] = command;
       // Fail here, because the next commands would otherwise run in the default tenant.
       if (this.#isTenant && !isLogin && (name === "AUTH" || name === "TENANT")) {
         client.close();
@@ -117,7 +117,7 @@ export class CliSession {
     await this.connect();
   }
 
-  #shards(client: RespClient): Promise<ShardClients | undefined> | undefined {
+  #shardClients(client: RespClient): Promise<ShardClients | undefined> | undefined {
     const options = { ...this.#options, socket: undefined };
     if (!options.coversShards) return undefined;
     return ShardClients.of(
@@ -130,18 +130,18 @@ export class CliSession {
   /** Calls `read` for the server, or for each shard. Returns whether all calls returned true. */
   async readAll(read: (client: RespClient) => Promise<boolean>): Promise<boolean> {
     const client = await this.connect();
-    const shards = await this.#shards(client);
+    const shards = await this.#shardClients(client);
     if (shards === undefined) return await read(client);
-    let isGood = true;
-    await readEachShard(shards, async (shard) => void (isGood &&= await read(shard)));
-    return isGood;
+    let succeeded = true;
+    await readEachShard(shards, async (shard) => void (succeeded &&= await read(shard)));
+    return succeeded;
   }
 
   /** In a sharded cluster, warns once per connection that `what` covers only one shard. */
   async noteOneShard(what: string): Promise<void> {
     const client = await this.connect();
-    if (!this.#options.coversShards || this.#inTransaction || client === this.#noted) return;
-    this.#noted = client;
+    if (!this.#options.coversShards || this.#inTransaction || client === this.#warnedClient) return;
+    this.#warnedClient = client;
     if (await isSharded(client)) {
       console.error(`note: ${what} covers only this node's shard; balsa shard list shows all`);
     }
@@ -153,30 +153,32 @@ export class CliSession {
 
   /** Formats and writes a reply. */
   show(reply: Reply): void {
-    this.write(this.#format(reply, false));
+    this.write(this.#format(reply, /* isText */ false));
   }
 
   /** Runs a command `times` times. Returns whether there was no error reply. */
   async repeat(args: readonly Bytes[], times: number): Promise<boolean> {
     const { intervalMs } = this.#options;
-    let isGood = true;
+    let succeeded = true;
     for (let run = 0; run < times; run++) {
       if (run > 0 && intervalMs > 0) await sleep(intervalMs);
-      if (!await this.run(args)) isGood = false;
+      if (!await this.run(args)) succeeded = false;
     }
-    return isGood;
+    return succeeded;
   }
 
   /** Sends one command and writes its reply. Returns whether it was not an error. */
   async run(args: readonly Bytes[]): Promise<boolean> {
     if (coversOneShard(args)) await this.noteOneShard(args[0].toUpperCase());
     let client = await this.connect(isLogin(args));
-    const change = this.#inTransaction ? undefined : userChangeOf(args);
-    const shards = change && await this.#shards(client);
+    const userChange = this.#inTransaction ? undefined : userChangeOf(args);
+    const shards = userChange && await this.#shardClients(client);
     const isShutdown = args[0].toLowerCase() === "shutdown" && !this.#inTransaction;
-    const first = isShutdown ? await shutDown(client, args) : (await client.callAll([args]))[0];
-    if (first === undefined) return true;
-    let reply: Reply = first;
+    const firstReply = isShutdown
+      ? await shutDown(client, args)
+      : (await client.callAll([args]))[0];
+    if (firstReply === undefined) return true;
+    let reply: Reply = firstReply;
     for (let hops = 0; this.#options.followsRedirects && hops < REDIRECTS_MAX; hops++) {
       const redirect = redirectOf(reply);
       if (redirect === undefined || this.#isPinned) break;
@@ -186,21 +188,21 @@ export class CliSession {
       if (redirect.isAsk) await client.call("ASKING");
       if (wasInTransaction) {
         reply = await client.call("MULTI");
-        this.#follow(["MULTI"], reply);
+        this.#recordStateChange(["MULTI"], reply);
         if (reply instanceof ErrorReply) throw new ConnectionError(`MULTI failed: ${reply.text}`);
       }
       [reply] = await client.callAll([args]);
     }
-    if (change && shards && !(reply instanceof ErrorReply)) {
-      reply = await broadcast(shards, change) ?? reply;
+    if (userChange && shards && !(reply instanceof ErrorReply)) {
+      reply = await broadcast(shards, userChange) ?? reply;
       // Remember the new password, because the next redirection must log in again.
-      if (change[0] === "CONFIG" && /^(default)?$/.test(this.#options.user)) {
-        this.#logInAs("", change[3]);
+      if (userChange[0] === "CONFIG" && /^(default)?$/.test(this.#options.user)) {
+        this.#rememberLogin("", userChange[3]);
       }
     }
-    this.#follow(args, reply);
-    this.write(this.#format(reply, showsText(args)));
-    if (!streams(args) || reply instanceof ErrorReply) return !(reply instanceof ErrorReply);
+    this.#recordStateChange(args, reply);
+    this.write(this.#format(reply, hasTextReply(args)));
+    if (!startsStream(args) || reply instanceof ErrorReply) return !(reply instanceof ErrorReply);
     // Messages arrive until the connection ends.
     await client.closed;
     if (this.#client === undefined) return true;
@@ -211,11 +213,11 @@ export class CliSession {
    * Sends a command on a separate connection, which does not affect a transaction or subscription.
    */
   async ask(...args: readonly Bytes[]): Promise<Reply> {
-    const aside = await this.#open();
+    const separateClient = await this.#open();
     try {
-      return await aside.call(...args);
+      return await separateClient.call(...args);
     } finally {
-      aside.close();
+      separateClient.close();
     }
   }
 
@@ -224,8 +226,8 @@ export class CliSession {
     this.#client = undefined;
   }
 
-  #format(reply: Reply, text: boolean): Bytes {
-    if (text && !(reply instanceof ErrorReply)) return rawReply(reply).replace(/\n?$/, "\n");
+  #format(reply: Reply, isText: boolean): Bytes {
+    if (isText && !(reply instanceof ErrorReply)) return rawReply(reply).replace(/\n?$/, "\n");
     switch (this.#options.format) {
       case "raw":
         return rawReply(reply) + "\n";
@@ -239,7 +241,7 @@ export class CliSession {
   }
 
   /** Stores the connection state that the command changed. */
-  #follow(args: readonly Bytes[], reply: Reply): void {
+  #recordStateChange(args: readonly Bytes[], reply: Reply): void {
     const name = args[0].toUpperCase();
     if (name === "RESET" || (this.#inTransaction ? /^(EXEC|DISCARD)$/ : /^UNWATCH$/).test(name)) {
       this.#isPinned = false;
@@ -256,7 +258,7 @@ export class CliSession {
     if (name === "HELLO" && args.length > 1) this.#resp3 = args[1] === "3";
     if (name === "HELLO" && /^auth$/i.test(args[2])) {
       this.#tenant = undefined;
-      this.#logInAs(args[3], args[4]);
+      this.#rememberLogin(args[3], args[4]);
     }
     if (name === "EXEC" || name === "DISCARD") this.#inTransaction = false;
     if (name === "RESET") {
@@ -267,10 +269,10 @@ export class CliSession {
     if (!(reply instanceof Status) || reply.text !== "OK") return;
     if (name === "SELECT") this.#db = Number(args[1]);
     if (name === "MULTI") this.#inTransaction = true;
-    if (name === "AUTH") this.#logInAs(args.length === 3 ? args[1] : "", args.at(-1)!);
+    if (name === "AUTH") this.#rememberLogin(args.length === 3 ? args[1] : "", args.at(-1)!);
   }
 
-  #logInAs(user: Bytes, password: Bytes): void {
+  #rememberLogin(user: Bytes, password: Bytes): void {
     this.#options = { ...this.#options, user: utf8Decode(user), password: utf8Decode(password) };
   }
 }
@@ -281,10 +283,10 @@ function isLogin(args: readonly Bytes[]): boolean {
     (args.length === 3 && /^tenant$/i.test(args[0]) && /^use$/i.test(args[1]));
 }
 
-const STREAMS = new Set(["SUBSCRIBE", "PSUBSCRIBE", "SSUBSCRIBE", "MONITOR"]);
+const STREAMING_COMMANDS = new Set(["SUBSCRIBE", "PSUBSCRIBE", "SSUBSCRIBE", "MONITOR"]);
 
-function streams(args: readonly Bytes[]): boolean {
-  return STREAMS.has(args[0].toUpperCase());
+function startsStream(args: readonly Bytes[]): boolean {
+  return STREAMING_COMMANDS.has(args[0].toUpperCase());
 }
 
 const TEXT_REPLIES = new Set([
@@ -302,7 +304,7 @@ const TEXT_REPLIES = new Set([
 ]);
 
 /** Whether the reply is a text that is shown without quotes. */
-function showsText(args: readonly Bytes[]): boolean {
+function hasTextReply(args: readonly Bytes[]): boolean {
   const name = args[0].toUpperCase();
   return TEXT_REPLIES.has(name) || TEXT_REPLIES.has(`${name} ${args[1]?.toUpperCase()}`);
 }

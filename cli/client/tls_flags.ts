@@ -33,21 +33,21 @@ export type TlsSettings = Settings<typeof TLS_FLAGS>;
 /** Returns the options of a TLS connection; undefined without TLS. Throws UsageError. */
 export function tlsOptions(
   settings: Partial<TlsSettings>,
-  isAsked = settings.tls,
+  usesTls = settings.tls,
 ): TlsClientOptions | undefined {
-  if (isAsked !== true) return undefined;
+  if (usesTls !== true) return undefined;
   if ((settings.cert === undefined) !== (settings.key === undefined)) {
     throw new UsageError("--cert and --key must be given together");
   }
   return {
-    ca: fileAt("cacert", settings),
-    cert: fileAt("cert", settings),
-    key: fileAt("key", settings),
+    ca: readPemOfFlag("cacert", settings),
+    cert: readPemOfFlag("cert", settings),
+    key: readPemOfFlag("key", settings),
     verifies: settings.insecure ? "nothing" : "name",
   };
 }
 
-function fileAt(
+function readPemOfFlag(
   flag: "cacert" | "cert" | "key",
   settings: Partial<TlsSettings>,
 ): Buffer | undefined {

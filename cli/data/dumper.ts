@@ -41,32 +41,32 @@ export async function dumpFunctions(client: RespClient): Promise<Bytes> {
 export async function* dumpDatabase(client: RespClient, db: number): AsyncGenerator<DumpedKey[]> {
   textOf(await client.call("SELECT", String(db)), "SELECT");
   // SCAN may return a key twice, and Redis refuses to load such a file.
-  const seen = new Set<Bytes>();
+  const seenKeys = new Set<Bytes>();
   let batchKeys = BATCH_KEYS_FIRST;
   let cursor = "0";
   // The server works on one batch while the caller writes the one before.
-  let underway = Promise.resolve<DumpedKey[]>([]);
+  let pendingBatch = Promise.resolve<DumpedKey[]>([]);
   do {
     const page = await retryIfBusy(client, [["SCAN", cursor, "COUNT", SCAN_COUNT]]);
     if (!Array.isArray(page)) throw refusal("SCAN", page);
     cursor = page[0] as Bytes;
-    const keys = (page[1] as Bytes[]).filter((key) => !seen.has(key));
-    for (const key of keys) seen.add(key);
+    const keys = (page[1] as Bytes[]).filter((key) => !seenKeys.has(key));
+    for (const key of keys) seenKeys.add(key);
     for (let at = 0; at < keys.length;) {
-      const next = dumpKeys(client, db, keys.slice(at, at + batchKeys));
-      next.catch(() => {}); // It is awaited later.
+      const nextBatch = dumpKeys(client, db, keys.slice(at, at + batchKeys));
+      nextBatch.catch(() => {}); // It is awaited later.
       at += batchKeys;
-      const dumped = await underway;
-      underway = next;
+      const dumped = await pendingBatch;
+      pendingBatch = nextBatch;
       yield dumped;
       const bytes = dumped.reduce((sum, { payload }) => sum + payload.length, 1);
-      const fitting = Math.floor(BATCH_BYTES * dumped.length / bytes);
+      const keysThatFit = Math.floor(BATCH_BYTES * dumped.length / bytes);
       if (dumped.length > 0) {
-        batchKeys = Math.max(1, Math.min(fitting, 2 * batchKeys, BATCH_KEYS_MAX));
+        batchKeys = Math.max(1, Math.min(keysThatFit, 2 * batchKeys, BATCH_KEYS_MAX));
       }
     }
   } while (cursor !== "0");
-  yield await underway;
+  yield await pendingBatch;
 }
 
 /**

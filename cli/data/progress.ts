@@ -12,7 +12,7 @@ export class Progress {
   #shownAtMs = -Infinity;
   #isShown = false;
   #loggedAtMs = this.#startedAtMs;
-  #phaseAtMs = this.#startedAtMs;
+  #phaseStartedAtMs = this.#startedAtMs;
 
   /** `isLogged`: without a terminal, a line goes to standard error every ten seconds. */
   constructor({ isLogged = false } = {}) {
@@ -21,13 +21,13 @@ export class Progress {
 
   /** Resets the progress and the time estimate. */
   beginPhase(): void {
-    this.#phaseAtMs = performance.now();
+    this.#phaseStartedAtMs = performance.now();
   }
 
   /** Shows the line, at most five times a second. `share` (0 to 1) is undefined when unknown. */
   update(share: number | undefined, text: string): void {
     const nowMs = performance.now();
-    const line = () => progressLine(share, text, nowMs - this.#phaseAtMs);
+    const line = () => progressLine(share, text, nowMs - this.#phaseStartedAtMs);
     if (!process.stderr.isTTY) {
       if (!this.#isLogged || nowMs - this.#loggedAtMs < LOG_INTERVAL_MS) return;
       this.#loggedAtMs = nowMs;
@@ -62,10 +62,10 @@ export function progressLine(share: number | undefined, text: string, elapsedMs:
   const percent = `${Math.floor(Math.min(1, share) * 100)} %`.padStart(5);
   if (share <= 0 || elapsedMs < ESTIMATE_AFTER_MS) return `${percent}  ${text}`;
   const leftMs = Math.max(0, elapsedMs / share - elapsedMs);
-  return `${percent}  ${text}  ${duration(Math.ceil(leftMs / 1000))} left`;
+  return `${percent}  ${text}  ${durationText(Math.ceil(leftMs / 1000))} left`;
 }
 
-function duration(seconds: number): string {
+function durationText(seconds: number): string {
   if (seconds < 60) return `${seconds} s`;
   const minutes = Math.floor(seconds / 60);
   if (minutes < 60) return `${minutes} min ${seconds % 60} s`;

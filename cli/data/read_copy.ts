@@ -11,14 +11,14 @@ const STALE_ATTEMPTS = 5;
  * How many chunks of 64 KiB are requested ahead. A distant node needs many to fill the link. A
  * nearby node gets few, because its other clients wait while it answers these requests.
  */
-const AHEAD = { min: 4, perRoundTripMs: 2, max: 128 } as const;
+const READ_AHEAD = { min: 4, perRoundTripMs: 2, max: 128 } as const;
 
 /** The node refuses, or its copy is damaged. */
 export class CopyError extends Error {
   override name = "CopyError";
 }
 
-/** Accepts a copy that is less than was asked for, with a warning. Without `flag`, throws CopyError. */
+/** Warns of a defect of the copy if the setting `flag` is on. Otherwise throws CopyError. */
 export function accept<Flag extends string>(
   settings: Readonly<Record<NoInfer<Flag>, boolean>>,
   flag: Flag,
@@ -47,13 +47,13 @@ export async function awaitWrites(
 ): Promise<void> {
   // A node without a majority would close the connection after a linearizable read.
   await client.call("CLIENT", "CONSISTENCY", "stale", "1ms");
-  for (let left = STALE_ATTEMPTS;; left--) {
-    let read = await client.call("EXISTS", "");
+  for (let attemptsLeft = STALE_ATTEMPTS;; attemptsLeft--) {
+    let reply = await client.call("EXISTS", "");
     // Each shard answers a read without a key.
-    if (redirectOf(read) !== undefined) read = await client.call("DBSIZE");
-    if (!(read instanceof ErrorReply)) return;
-    if (left > 1 && read.text.startsWith("STALE ")) continue;
-    const reason = utf8Decode(read.text);
+    if (redirectOf(reply) !== undefined) reply = await client.call("DBSIZE");
+    if (!(reply instanceof ErrorReply)) return;
+    if (attemptsLeft > 1 && reply.text.startsWith("STALE ")) continue;
+    const reason = utf8Decode(reply.text);
     const defect =
       `the latest writes may be missing, as no leader confirms this node's data (${reason})`;
     return accept(settings, "allow-stale", defect);
@@ -85,15 +85,18 @@ export async function* copyChunks(
     offset += chunkBytes;
     yield chunk;
   }
-  const requested: Promise<Bytes>[] = [];
-  while (offset < bytes || requested.length > 0) {
-    const ahead = Math.min(AHEAD.max, AHEAD.min + Math.floor(roundTripMs * AHEAD.perRoundTripMs));
-    for (; offset < bytes && requested.length < ahead; offset += chunkBytes) {
+  const pendingChunks: Promise<Bytes>[] = [];
+  while (offset < bytes || pendingChunks.length > 0) {
+    const readAhead = Math.min(
+      READ_AHEAD.max,
+      READ_AHEAD.min + Math.floor(roundTripMs * READ_AHEAD.perRoundTripMs),
+    );
+    for (; offset < bytes && pendingChunks.length < readAhead; offset += chunkBytes) {
       const chunk = read(offset, Math.min(chunkBytes, bytes - offset));
       chunk.catch(() => {}); // It is awaited below.
-      requested.push(chunk);
+      pendingChunks.push(chunk);
     }
-    yield await requested.shift()!;
+    yield await pendingChunks.shift()!;
   }
   // A read at the end of the copy closes it on the node.
   await read(bytes, 0);

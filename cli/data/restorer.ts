@@ -40,16 +40,16 @@ export interface Destination {
 const BATCH_REQUESTS = 500;
 const BATCH_BYTES = 2 ** 20;
 /** Batches sent before the first is answered. */
-const BATCHES_UNDERWAY = 4;
+const BATCHES_IN_FLIGHT_MAX = 4;
 /** The bytes of a collection that can safely be stored within one unit of a tenant's max-work. */
 const BYTES_PER_WORK = 4096;
 
 /** Transient errors during an election or startup. The command had no effect. */
-const IS_PASSING = /^(BUSY|CLUSTERDOWN|TRYAGAIN|LOADING)\b/;
+const TRANSIENT_ERROR = /^(BUSY|CLUSTERDOWN|TRYAGAIN|LOADING)\b/;
 /** Errors that every other key would get too. */
-const IS_FINAL = /^(NOAUTH|NOPERM|READONLY)\b/;
+const FATAL_ERROR = /^(NOAUTH|NOPERM|READONLY)\b/;
 /** The refusal of a command that exceeds a tenant's max-work. */
-const IS_TOO_LONG = /^ERR The command takes too long/;
+const TOO_LONG_ERROR = /^ERR The command takes too long/;
 
 const DAMAGED = new ErrorReply("the value is damaged");
 const EXISTS = new ErrorReply("BUSYKEY");
@@ -68,15 +68,15 @@ export class Restorer implements Destination {
   readonly wholeBytesMax: number;
   readonly #limitBytes: number;
   /** The temporary key of the collection whose parts are being sent. */
-  #incomplete: Bytes | undefined;
+  #temporaryKey: Bytes | undefined;
   readonly #client: RestorePipeline;
   readonly #tally: Tally;
   readonly #replaces: boolean;
   #batch: Task[] = [];
   #batchBytes = 0;
   /** Keys that were refused for their size. */
-  #refused: RdbKey[] = [];
-  #underway: Promise<void>[] = [];
+  #oversizedKeys: RdbKey[] = [];
+  #batchesInFlight: Promise<void>[] = [];
   #db = 0;
   /** Why the server has no such database. */
   #dbRefusal: string | undefined;
@@ -115,29 +115,31 @@ export class Restorer implements Destination {
       return;
     }
     if (item.content.length > this.#limitBytes) {
-      if (item.kind === "function") return this.#tally.omit("refused", task.name, this.#tooLarge);
-      this.#refused.push(item);
+      if (item.kind === "function") {
+        return this.#tally.omit("refused", task.name, this.#tooLargeText);
+      }
+      this.#oversizedKeys.push(item);
     } else {
       this.#batch.push(task);
       this.#batchBytes += item.content.length;
     }
-    if (this.#refused.length > 0) return await this.finish();
+    if (this.#oversizedKeys.length > 0) return await this.finish();
     const isFull = this.#batch.length >= BATCH_REQUESTS || this.#batchBytes >= BATCH_BYTES;
-    if (isFull) await this.#send();
+    if (isFull) await this.#sendBatch();
   }
 
   async finish(): Promise<void> {
-    await this.#send();
-    await Promise.all(this.#underway.splice(0));
-    await this.#dropIncomplete();
-    for (const item of this.#refused.splice(0)) {
-      const value = decoded(item);
+    await this.#sendBatch();
+    await Promise.all(this.#batchesInFlight.splice(0));
+    await this.#deleteTemporaryKey();
+    for (const item of this.#oversizedKeys.splice(0)) {
+      const value = decodeValue(item);
       if (value !== undefined) await this.#putLarge({ ...item, kind: "large key", value });
       else this.#tally.omit("refused", keyName(item.key, item.db), DAMAGED.text);
     }
   }
 
-  get #tooLarge(): string {
+  get #tooLargeText(): string {
     return tooLargeToCopy("the value", this.#limitBytes);
   }
 
@@ -146,32 +148,30 @@ export class Restorer implements Destination {
     const { content, part } = item;
     if (part === "first") {
       await this.finish();
-      await this.#begin(item);
+      await this.#beginParts(item);
     }
-    if (this.#incomplete === undefined) return;
-    const add = commandToAdd(this.#incomplete, readValue(content));
-    const reply = content.length > this.#limitBytes
-      ? new ErrorReply(this.#tooLarge)
-      : add === undefined
-      ? DAMAGED
-      : await this.#call(add);
-    if (part === "last" || reply instanceof ErrorReply) await this.#end(item, reply);
+    if (this.#temporaryKey === undefined) return;
+    const add = commandToAdd(this.#temporaryKey, readValue(content));
+    let reply: Reply;
+    if (content.length > this.#limitBytes) reply = new ErrorReply(this.#tooLargeText);
+    else reply = add === undefined ? DAMAGED : await this.#call(add);
+    if (part === "last" || reply instanceof ErrorReply) await this.#endParts(item, reply);
   }
 
   async #putLarge(item: LargeKey): Promise<void> {
-    await this.#begin(item);
-    if (this.#incomplete === undefined) return;
+    await this.#beginParts(item);
+    if (this.#temporaryKey === undefined) return;
     let reply: Reply = null;
-    for (const request of rebuild(this.#incomplete, item.value, this.wholeBytesMax)) {
+    for (const request of rebuild(this.#temporaryKey, item.value, this.wholeBytesMax)) {
       const isTooLarge = request.some(({ length }) => length > this.#limitBytes);
-      reply = isTooLarge ? new ErrorReply(this.#tooLarge) : await this.#call(request);
+      reply = isTooLarge ? new ErrorReply(this.#tooLargeText) : await this.#call(request);
       if (reply instanceof ErrorReply) break;
     }
-    await this.#end(item, reply);
+    await this.#endParts(item, reply);
   }
 
   /** Chooses the temporary key for the parts of a value, unless the value is left out. */
-  async #begin({ key, db }: RdbKey | LargeKey): Promise<void> {
+  async #beginParts({ key, db }: RdbKey | LargeKey): Promise<void> {
     const name = keyName(key, db);
     if (this.#dbRefusal !== undefined) return this.#tally.omit("refused", name, this.#dbRefusal);
     if (!this.#replaces && await this.#call(["EXISTS", key]) === 1) {
@@ -180,13 +180,14 @@ export class Restorer implements Destination {
     const temporary = this.#client.inSlotOf?.(key, key + PARTS_SUFFIX) ?? key + PARTS_SUFFIX;
     // An interrupted import may have left the temporary key behind.
     const reply = await this.#call(["DEL", temporary]);
-    if (reply instanceof ErrorReply) this.#count({ name, type: "" }, reply, /* mayRetry */ false);
-    else this.#incomplete = temporary;
+    if (reply instanceof ErrorReply) {
+      this.#recordReply({ name, type: "" }, reply, /* mayRetry */ false);
+    } else this.#temporaryKey = temporary;
   }
 
   /** Renames the temporary key to the real one, unless `reply`, the last part's, is an error. */
-  async #end({ key, db, type, expireAtMs }: RdbKey | LargeKey, reply: Reply): Promise<void> {
-    const temporary = this.#incomplete!;
+  async #endParts({ key, db, type, expireAtMs }: RdbKey | LargeKey, reply: Reply): Promise<void> {
+    const temporary = this.#temporaryKey!;
     if (!(reply instanceof ErrorReply) && expireAtMs !== undefined) {
       reply = await this.#call(["PEXPIREAT", temporary, String(expireAtMs)]);
     }
@@ -196,21 +197,21 @@ export class Restorer implements Destination {
     const isExpired = reply instanceof ErrorReply && (expireAtMs ?? Infinity) <= Date.now();
     const outcome = reply === 0 ? EXISTS : reply;
     if (isExpired) this.#tally.expired++;
-    else this.#count({ name: keyName(key, db), type }, outcome, /* mayRetry */ false);
-    await this.#dropIncomplete();
+    else this.#recordReply({ name: keyName(key, db), type }, outcome, /* mayRetry */ false);
+    await this.#deleteTemporaryKey();
   }
 
-  async #dropIncomplete(): Promise<void> {
-    if (this.#incomplete !== undefined) await this.#call(["DEL", this.#incomplete]);
-    this.#incomplete = undefined;
+  async #deleteTemporaryKey(): Promise<void> {
+    if (this.#temporaryKey !== undefined) await this.#call(["DEL", this.#temporaryKey]);
+    this.#temporaryKey = undefined;
   }
 
   /** Sends one request, and retries it after transient errors. */
   async #call(request: readonly Bytes[]): Promise<Reply> {
     for (let retry = 0;; retry++) {
       const [reply] = await this.#client.callAll([request]);
-      const isPassing = reply instanceof ErrorReply && IS_PASSING.test(reply.text);
-      if (!isPassing || retry === RETRIES_MAX) return reply;
+      const isTransient = reply instanceof ErrorReply && TRANSIENT_ERROR.test(reply.text);
+      if (!isTransient || retry === RETRIES_MAX) return reply;
       await sleep(RETRY_MS);
     }
   }
@@ -226,25 +227,27 @@ export class Restorer implements Destination {
     this.#dbRefusal = missingDatabase(db, tenant !== undefined);
   }
 
-  async #send(): Promise<void> {
+  async #sendBatch(): Promise<void> {
     if (this.#batch.length === 0) return;
-    const sent = this.#settle(this.#batch);
+    const sent = this.#sendUntilAnswered(this.#batch);
     // The error is thrown where the promise is awaited.
     sent.catch(() => {});
-    this.#underway.push(sent);
+    this.#batchesInFlight.push(sent);
     this.#batch = [];
     this.#batchBytes = 0;
-    if (this.#underway.length >= BATCHES_UNDERWAY) await this.#underway.shift();
+    if (this.#batchesInFlight.length >= BATCHES_IN_FLIGHT_MAX) await this.#batchesInFlight.shift();
   }
 
   /** Sends requests, and retries those with transient errors until all are answered. */
-  async #settle(tasks: readonly Task[]): Promise<void> {
-    let left = tasks;
+  async #sendUntilAnswered(tasks: readonly Task[]): Promise<void> {
+    let unanswered = tasks;
     let { keys } = this.#tally;
-    for (let retry = 0; left.length > 0; retry++) {
+    for (let retry = 0; unanswered.length > 0; retry++) {
       if (retry > 0) await sleep(RETRY_MS);
-      const replies = await this.#client.callAll(left.map(({ request }) => request));
-      left = left.filter((task, i) => !this.#count(task, replies[i], retry < RETRIES_MAX));
+      const replies = await this.#client.callAll(unanswered.map(({ request }) => request));
+      unanswered = unanswered.filter((task, i) =>
+        !this.#recordReply(task, replies[i], retry < RETRIES_MAX)
+      );
       // Reset the retries after progress, because under max-rate each attempt stores only some
       // keys.
       if (this.#tally.keys > keys) [retry, keys] = [0, this.#tally.keys];
@@ -252,22 +255,26 @@ export class Restorer implements Destination {
   }
 
   /** Counts an answer; false when the request is to be sent again. */
-  #count({ name, type, whole }: Omit<Task, "request">, reply: Reply, mayRetry: boolean): boolean {
+  #recordReply(
+    { name, type, whole }: Omit<Task, "request">,
+    reply: Reply,
+    mayRetry: boolean,
+  ): boolean {
     if (!(reply instanceof ErrorReply)) {
       this.#tally.add(type);
       return true;
     }
     const { text } = reply;
-    if (mayRetry && IS_PASSING.test(text)) return false;
-    if (IS_FINAL.test(text)) throw new ConnectionError(`The server refuses: ${text}`);
+    if (mayRetry && TRANSIENT_ERROR.test(text)) return false;
+    if (FATAL_ERROR.test(text)) throw new ConnectionError(`The server refuses: ${text}`);
     const library = type === LIBRARY ? /Library '?(.+?)'? already exists$/.exec(text) : null;
     const existing = library !== null ? `library "${library[1]}"` : name;
     const exists = library !== null || text.startsWith("BUSYKEY");
     if (exists) this.#tally.omit("exists", existing, "exists already");
-    else if (whole !== undefined && (isTooMuchMemory(reply) || IS_TOO_LONG.test(text))) {
-      this.#refused.push(whole);
+    else if (whole !== undefined && (isTooMuchMemory(reply) || TOO_LONG_ERROR.test(text))) {
+      this.#oversizedKeys.push(whole);
     } else if (isTooMuchMemory(reply) && this.#limitBytes < Infinity) {
-      this.#tally.omit("refused", name, this.#tooLarge);
+      this.#tally.omit("refused", name, this.#tooLargeText);
     } else this.#tally.omit("refused", name, text);
     return true;
   }
@@ -285,7 +292,7 @@ function taskOf(item: Restorable, replaces: boolean): Task {
   return { request, name: keyName(key, db), type, whole: item };
 }
 
-function decoded({ content, version }: RdbKey): DumpedValue | undefined {
+function decodeValue({ content, version }: RdbKey): DumpedValue | undefined {
   return readValue(content, version >= VALKEY_VERSION_MIN ? "valkey" : "redis");
 }
 
@@ -299,7 +306,7 @@ export class Checker implements Destination {
 
   put(item: Restorable): Promise<void> {
     if (item.kind === "function") this.#tally.add(LIBRARY);
-    else if (decoded(item) === undefined) {
+    else if (decodeValue(item) === undefined) {
       this.#tally.omit("refused", keyName(item.key, item.db), DAMAGED.text);
     } else this.#tally.add(item.type);
     return Promise.resolve();

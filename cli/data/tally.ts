@@ -8,7 +8,7 @@ const REPORTED_MAX = 10;
 /** Why something in the file did not get into the server. */
 export type Omission = "exists" | "refused" | "module";
 
-const OMISSIONS: Readonly<Record<Omission, string>> = {
+const OMISSION_TEXTS: Readonly<Record<Omission, string>> = {
   exists: "exist already",
   refused: "refused",
   module: "of types that Balsa does not have",
@@ -16,8 +16,8 @@ const OMISSIONS: Readonly<Record<Omission, string>> = {
 
 /** Counts what is imported and what is left out. */
 export class Tally {
-  readonly #imported = new Map<string, number>();
-  readonly #omitted = new Map<Omission, number>();
+  readonly #importedByType = new Map<string, number>();
+  readonly #omittedCounts = new Map<Omission, number>();
   readonly #report: (line: string) => void;
   readonly #replaceFlag: string;
   /** Keys whose time to live had ended. */
@@ -32,34 +32,34 @@ export class Tally {
 
   /** `type` is that of a key, or `function library`. */
   add(type: string, count = 1): void {
-    this.#imported.set(type, (this.#imported.get(type) ?? 0) + count);
+    this.#importedByType.set(type, (this.#importedByType.get(type) ?? 0) + count);
     if (type !== LIBRARY) this.keys += count;
   }
 
   omit(why: Omission, what: string, reason: string): void {
-    const count = (this.#omitted.get(why) ?? 0) + 1;
-    this.#omitted.set(why, count);
+    const count = (this.#omittedCounts.get(why) ?? 0) + 1;
+    this.#omittedCounts.set(why, count);
     if (count <= REPORTED_MAX) this.#report(`${what}: ${reason}`);
     if (count === REPORTED_MAX + 1) this.#report("… (the others are only counted)");
   }
 
   /** Whether only expired keys were left out. */
   get isComplete(): boolean {
-    return this.#omitted.size === 0;
+    return this.#omittedCounts.size === 0;
   }
 
   omitted(why: Omission): number {
-    return this.#omitted.get(why) ?? 0;
+    return this.#omittedCounts.get(why) ?? 0;
   }
 
   /** What was imported by type, and what was not. */
   lines(): string[] {
-    const imported = [...this.#imported].sort(([a], [b]) => a < b ? -1 : 1);
+    const imported = [...this.#importedByType].sort(([a], [b]) => a < b ? -1 : 1);
     const rows = imported.map(([type, count]) => [String(count), type]);
     if (this.expired > 0) rows.push([String(this.expired), "left out: expired meanwhile"]);
-    for (const [why, count] of this.#omitted) {
+    for (const [why, count] of this.#omittedCounts) {
       const remedy = why === "exists" ? ` (${this.#replaceFlag} overwrites them)` : "";
-      rows.push([String(count), `left out: ${OMISSIONS[why]}${remedy}`]);
+      rows.push([String(count), `left out: ${OMISSION_TEXTS[why]}${remedy}`]);
     }
     const width = maxOf(rows.map(([count]) => count.length), 0);
     return rows.map(([count, what]) => `  ${count.padStart(width)}  ${what}`);

@@ -2,7 +2,7 @@ import { rmSync, statSync, writeSync } from "node:fs";
 import { type FileHandle, open, rename, rm } from "node:fs/promises";
 import process from "node:process";
 
-const INTERRUPTED = 130;
+const INTERRUPTED_EXIT_CODE = 130;
 /**
  * The bytes written between two syncs. One long fsync at the end would delay the fsyncs of a server
  * on the same disk, by 300 ms for 100 MB.
@@ -52,11 +52,11 @@ export async function writeWhole<T>(
   if (isDirectory) throw Object.assign(new Error("it is a directory"), { code: "EISDIR" });
   const temporary = `${path}.${process.pid}.tmp`;
   const file = await open(temporary, "wx", 0o600);
-  const stop = () => {
+  const onInterrupt = () => {
     rmSync(temporary, { force: true });
-    process.exit(INTERRUPTED);
+    process.exit(INTERRUPTED_EXIT_CODE);
   };
-  process.once("SIGINT", stop).once("SIGTERM", stop);
+  process.once("SIGINT", onInterrupt).once("SIGTERM", onInterrupt);
   try {
     let result: T;
     try {
@@ -72,6 +72,6 @@ export async function writeWhole<T>(
     await rm(temporary, { force: true });
     throw error;
   } finally {
-    process.off("SIGINT", stop).off("SIGTERM", stop);
+    process.off("SIGINT", onInterrupt).off("SIGTERM", onInterrupt);
   }
 }

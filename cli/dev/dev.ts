@@ -10,13 +10,13 @@ import { shardLines } from "../shards/report.ts";
 import { patiently, ShardAdmin, TransientError } from "../shards/shard_admin.ts";
 import { UsageError } from "../usage_error.ts";
 import { DEV_FLAGS } from "./flags.ts";
-import { DevNode } from "./node.ts";
+import { DevNode, type DevNodeEvents } from "./node.ts";
 import { type DevNodePlan, type DevPlan, HOST, planDev } from "./plan.ts";
 import { LeaderWatch } from "./watch.ts";
 
 /** How long the nodes may take to shut down. */
-const STOP_MS = 15_000;
-const RESTART_MS = 1000;
+const STOP_TIMEOUT_MS = 15_000;
+const RESTART_DELAY_MS = 1000;
 
 const HELP = `Usage: balsa dev [FLAGS]
 
@@ -79,46 +79,46 @@ class DevCluster {
   readonly #password: string;
   readonly #clientPort: number;
   readonly #watches: readonly LeaderWatch[];
-  readonly #restarts: boolean;
-  readonly #unready: Set<DevNode>;
+  readonly #restartsNodes: boolean;
+  readonly #unreadyNodes: Set<DevNode>;
   /** Whether the cluster has been bootstrapped. Until then, a node's exit aborts the start. */
-  #isFounded: boolean;
+  #isBootstrapped: boolean;
   /** The shards that have not had a leader yet. */
-  readonly #leaderless: Set<readonly DevNodePlan[]>;
+  readonly #leaderlessShards: Set<readonly DevNodePlan[]>;
   #isReadyReported = false;
-  #stopping = false;
-  readonly #failed = Promise.withResolvers<string>();
+  #isStopping = false;
+  readonly #failure = Promise.withResolvers<string>();
 
   constructor(plan: DevPlan, settings: Settings<typeof DEV_FLAGS>) {
     const { password = "" } = settings;
     this.#plan = plan;
-    this.#restarts = settings.restart;
+    this.#restartsNodes = settings.restart;
     this.#clientPort = settings["proxy-port"] ?? plan.nodes[0].respPort;
-    this.#isFounded = plan.isResumed;
+    this.#isBootstrapped = plan.isResumed;
     const environment: Record<string, string> = { BALSA_CLUSTER_SECRET: plan.clusterSecret };
     if (password !== "") environment.BALSA_PASSWORD = password;
-    const events = {
-      log: (node: DevNode, line: string) => console.error(`${node.plan.name} | ${line}`),
-      ready: (node: DevNode) => this.#ready(node),
-      ended: (node: DevNode, how: string) => this.#ended(node, how),
+    const events: DevNodeEvents = {
+      log: (node, line) => console.error(`${node.plan.name} | ${line}`),
+      ready: (node) => this.#onNodeReady(node),
+      ended: (node, how) => this.#onNodeEnded(node, how),
     };
     this.#nodes = plan.nodes.map((each) => new DevNode(each, environment, events));
-    this.#unready = new Set(this.#nodes);
+    this.#unreadyNodes = new Set(this.#nodes);
     this.#password = password;
-    this.#leaderless = new Set(plan.shards);
+    this.#leaderlessShards = new Set(plan.shards);
     this.#watches = plan.shards.map((nodes, at) =>
       this.#watch(nodes, plan.shards.length > 1 ? ` in shard ${at + 1}` : "")
     );
   }
 
-  #watch(nodes: readonly DevNodePlan[], where: string): LeaderWatch {
+  #watch(nodes: readonly DevNodePlan[], shardSuffix: string): LeaderWatch {
     const watched = nodes.map(({ respPort }) => ({ host: HOST, port: respPort }));
     return new LeaderWatch(watched, this.#password, (leader) => {
-      if (leader === undefined) return console.log(`no leader${where}`);
+      if (leader === undefined) return console.log(`no leader${shardSuffix}`);
       const { name, respPort } = nodes[leader.node];
       const address = hostPort(HOST, respPort);
       console.log(`${name} leads (${address}, node ${leader.id}, term ${leader.term})`);
-      this.#leaderless.delete(nodes);
+      this.#leaderlessShards.delete(nodes);
       this.#reportReady();
     });
   }
@@ -127,7 +127,7 @@ class DevCluster {
     const stopped = stopRequested();
     // When the output is closed, there is no terminal left to press Ctrl-C in.
     process.stderr.on("error", () => {});
-    process.stdout.on("error", () => this.#failed.resolve("the output was closed"));
+    process.stdout.on("error", () => this.#failure.resolve("the output was closed"));
     process.on("SIGHUP", () => {
       // This fails if the signal came from a terminal that was closed.
       process.stdout.write("received SIGHUP: the nodes reload their certificates\n");
@@ -135,14 +135,14 @@ class DevCluster {
     });
     for (const node of this.#nodes) node.start();
     for (const watch of this.#watches) void watch.run();
-    const reason = await Promise.race([stopped.then(() => undefined), this.#failed.promise]);
+    const reason = await Promise.race([stopped.then(() => undefined), this.#failure.promise]);
     if (reason !== undefined) console.error(`balsa: ${reason}`);
     await this.#stop();
     return reason === undefined ? 0 : 1;
   }
 
   async #stop(): Promise<void> {
-    this.#stopping = true;
+    this.#isStopping = true;
     for (const watch of this.#watches) watch.stop();
     const running = this.#nodes.filter((node) => node.isRunning).length;
     console.log(`stopping ${running} ${running === 1 ? "node" : "nodes"}`);
@@ -152,44 +152,48 @@ class DevCluster {
         console.error(`${node.plan.name} did not stop in time and was killed`);
         node.kill();
       }
-    }, STOP_MS);
+    }, STOP_TIMEOUT_MS);
     await Promise.all(this.#nodes.map((node) => node.stop()));
     clearTimeout(timer);
     console.log("stopped");
   }
 
-  #ready(node: DevNode): void {
-    this.#unready.delete(node);
-    if (this.#unready.size === 0) this.#isFounded = true;
+  #onNodeReady(node: DevNode): void {
+    this.#unreadyNodes.delete(node);
+    if (this.#unreadyNodes.size === 0) this.#isBootstrapped = true;
     this.#reportReady();
   }
 
   #reportReady(): void {
-    if (this.#isReadyReported || this.#leaderless.size > 0 || this.#unready.size > 0) return;
+    if (this.#isReadyReported || this.#leaderlessShards.size > 0 || this.#unreadyNodes.size > 0) {
+      return;
+    }
     this.#isReadyReported = true;
     const example = `-p ${this.#clientPort} SET hello world`;
     if (this.#plan.shards.length === 1) return console.log(`ready: redis-cli ${example}`);
     joinShards(this.#plan, this.#password).then(
       () => console.log(`ready: redis-cli -c ${example}`),
-      (error) => this.#failed.resolve(`cannot join the shards: ${error.message}`),
+      (error) => this.#failure.resolve(`cannot join the shards: ${error.message}`),
     );
   }
 
-  #ended(node: DevNode, how: string): void {
-    if (this.#stopping) return;
+  #onNodeEnded(node: DevNode, how: string): void {
+    if (this.#isStopping) return;
     const { name, respPort, configPath } = node.plan;
     const address = hostPort(HOST, respPort);
-    if (!this.#isFounded) return this.#failed.resolve(`${name} (${address}) did not start: ${how}`);
+    if (!this.#isBootstrapped) {
+      return this.#failure.resolve(`${name} (${address}) did not start: ${how}`);
+    }
     console.log(`${name} died (${address}, ${how})`);
-    if (!this.#restarts) console.log(`start it again: balsa serve --config ${configPath}`);
-    if (this.#restarts) {
+    if (!this.#restartsNodes) console.log(`start it again: balsa serve --config ${configPath}`);
+    if (this.#restartsNodes) {
       setTimeout(() => {
-        if (this.#stopping) return;
+        if (this.#isStopping) return;
         console.log(`${name} starts again`);
         node.start();
-      }, RESTART_MS);
+      }, RESTART_DELAY_MS);
     } else if (!this.#nodes.some((each) => each.isRunning)) {
-      this.#failed.resolve("all nodes died");
+      this.#failure.resolve("all nodes died");
     }
   }
 }

@@ -7,7 +7,12 @@ import { READY_TEXT } from "../serve/banner.ts";
 import { passHangup, STOP_AT_STDIN_END } from "../serve/stop_signals.ts";
 
 /** Settings that make sense for a single node only. */
-const DROPPED = ["BALSA_ADVERTISE", "BALSA_CONFIG", "BALSA_JOIN", "BALSA_OLD_CLUSTER_SECRET"];
+const UNINHERITED_VARIABLES = [
+  "BALSA_ADVERTISE",
+  "BALSA_CONFIG",
+  "BALSA_JOIN",
+  "BALSA_OLD_CLUSTER_SECRET",
+];
 
 export interface DevNodeEvents {
   /** Called for each line of the node's log. */
@@ -46,7 +51,7 @@ export class DevNode {
   start(): void {
     const { program, args } = selfCommand();
     const env: Record<string, string | undefined> = { ...process.env, ...this.#environment };
-    for (const name of DROPPED) delete env[name];
+    for (const name of UNINHERITED_VARIABLES) delete env[name];
     for (const name of Object.keys(env)) if (REDIS_VARIABLE.test(name)) delete env[name];
     env[STOP_AT_STDIN_END] = "1";
     const child = spawn(program, [...args, ...this.plan.args], { env, stdio: "pipe" });
@@ -83,16 +88,16 @@ export class DevNode {
   }
 }
 
-function onLines(stream: NodeJS.ReadableStream | null, take: (line: string) => void): void {
+function onLines(stream: NodeJS.ReadableStream | null, onLine: (line: string) => void): void {
   if (stream === null) return;
   let rest = "";
   stream.setEncoding("utf8");
   stream.on("data", (chunk) => {
     const lines = (rest + chunk).split("\n");
     rest = lines.pop() ?? "";
-    for (const line of lines) take(line);
+    for (const line of lines) onLine(line);
   });
   stream.on("end", () => {
-    if (rest !== "") take(rest);
+    if (rest !== "") onLine(rest);
   });
 }

@@ -68,20 +68,22 @@ export interface DevPlan {
 export function planDev(settings: Settings<typeof DEV_FLAGS>): DevPlan {
   const { data } = settings;
   makeDirectory(data);
-  const found = readRecord(join(data, RECORD_FILE));
-  const held = found === undefined ? [] : shardsOf(found);
-  const count = settings.nodes ?? held[0]?.length ?? NODES_DEFAULT;
-  const shardCount = settings.shards ?? Math.max(1, held.length);
-  if (count < held[0]?.length) {
-    throw new UsageError(`--nodes ${count}: ${data} holds a cluster of ${held[0].length} nodes`);
+  const storedRecord = readRecord(join(data, RECORD_FILE));
+  const existingShards = storedRecord === undefined ? [] : shardsOf(storedRecord);
+  const count = settings.nodes ?? existingShards[0]?.length ?? NODES_DEFAULT;
+  const shardCount = settings.shards ?? Math.max(1, existingShards.length);
+  if (count < existingShards[0]?.length) {
+    throw new UsageError(
+      `--nodes ${count}: ${data} holds a cluster of ${existingShards[0].length} nodes`,
+    );
   }
-  if (shardCount < held.length) {
-    throw new UsageError(`--shards ${shardCount}: ${data} holds ${held.length} shards`);
+  if (shardCount < existingShards.length) {
+    throw new UsageError(`--shards ${shardCount}: ${data} holds ${existingShards.length} shards`);
   }
   if (shardCount > 1 && (settings["proxy-port"] ?? settings["proxy-http-port"]) !== undefined) {
     throw new UsageError("a proxy cannot serve several shards: use a cluster client");
   }
-  const record = extend(found, { count, shardCount }, settings.port);
+  const record = extendRecord(storedRecord, { count, shardCount }, settings.port);
   refuseSharedPorts(settings, record.peerPorts);
   writePrivately(join(data, RECORD_FILE), record);
   const { joinedShards = 1 } = record;
@@ -89,7 +91,7 @@ export function planDev(settings: Settings<typeof DEV_FLAGS>): DevPlan {
   for (const node of nodes) writePrivately(node.configPath, configOf(node, record.clusterSecret));
   return {
     clusterSecret: record.clusterSecret,
-    isResumed: found !== undefined && shardCount === joinedShards,
+    isResumed: storedRecord !== undefined && shardCount === joinedShards,
     nodes,
     shards: shardsOf(record).map((positions) => positions.map((i) => nodes[i])),
     joinedShards,
@@ -116,18 +118,18 @@ function planNode(
   const httpPort = settings["http-port"] === 0 ? 0 : settings["http-port"] + i;
   const peerPort = record.peerPorts[i];
   const args = ["serve"];
-  const set = (flag: string, value: string | number) => args.push(`--${flag}`, `${value}`);
-  set("data", resolve(settings.data, name));
-  set("host", HOST);
-  set("port", respPort);
-  set("http-port", httpPort);
-  set("peer-port", peerPort);
-  set("log-level", settings["log-level"]);
+  const addFlag = (flag: string, value: string | number) => args.push(`--${flag}`, `${value}`);
+  addFlag("data", resolve(settings.data, name));
+  addFlag("host", HOST);
+  addFlag("port", respPort);
+  addFlag("http-port", httpPort);
+  addFlag("peer-port", peerPort);
+  addFlag("log-level", settings["log-level"]);
   const founders = members.slice(0, record.founders).map((at) => record.peerPorts[at]);
   if (record.founders > 1 || rank >= record.founders) {
-    set("join", founders.map((each) => `${HOST}:${each}`).join(","));
+    addFlag("join", founders.map((each) => `${HOST}:${each}`).join(","));
   }
-  if (record.founders > 1 && rank < record.founders) set("bootstrap-expect", record.founders);
+  if (record.founders > 1 && rank < record.founders) addFlag("bootstrap-expect", record.founders);
   const configPath = join(settings.data, `${name}.json`);
   return { name, respPort, httpPort, peerPort, args, configPath };
 }
@@ -142,25 +144,26 @@ function configOf({ args }: DevNodePlan, clusterSecret: string): Record<string, 
   return { ...config, "cluster-secret": clusterSecret };
 }
 
-function extend(
-  found: DevRecord | undefined,
+/** Adds nodes to the stored record, or to a new one, until each shard has `count` nodes. */
+function extendRecord(
+  storedRecord: DevRecord | undefined,
   { count, shardCount }: { readonly count: number; readonly shardCount: number },
   firstPort: number,
 ): DevRecord {
-  const record: DevRecord = found ?? {
+  const record: DevRecord = storedRecord ?? {
     clusterSecret: randomBytes(24).toString("base64url"),
     founders: count,
     peerPorts: [],
   };
-  const held = shardsOf(record);
+  const existingShards = shardsOf(record);
   const shardOf = record.peerPorts.map((_, i) => record.shardOf?.[i] ?? 0);
   for (let shard = 0; shard < shardCount; shard++) {
-    for (let rank = held[shard]?.length ?? 0; rank < count; rank++) shardOf.push(shard);
+    for (let rank = existingShards[shard]?.length ?? 0; rank < count; rank++) shardOf.push(shard);
   }
-  const fits = firstPort + PEER_PORT_OFFSET + shardOf.length - 1 <= PORT_MAX;
-  const first = firstPort + (fits ? PEER_PORT_OFFSET : -PEER_PORT_OFFSET);
+  const fitsAbove = firstPort + PEER_PORT_OFFSET + shardOf.length - 1 <= PORT_MAX;
+  const firstPeerPort = firstPort + (fitsAbove ? PEER_PORT_OFFSET : -PEER_PORT_OFFSET);
   const peerPorts = [...record.peerPorts];
-  for (let next = first + peerPorts.length; peerPorts.length < shardOf.length; next++) {
+  for (let next = firstPeerPort + peerPorts.length; peerPorts.length < shardOf.length; next++) {
     if (!peerPorts.includes(next)) peerPorts.push(next);
   }
   return { ...record, peerPorts, ...(shardCount > 1 && { shardOf }) };
@@ -170,14 +173,14 @@ function refuseSharedPorts(
   settings: Settings<typeof DEV_FLAGS>,
   peerPorts: readonly number[],
 ): void {
-  const seen = new Map<number, string>();
+  const useByPort = new Map<number, string>();
   const claim = (port: number, use: string) => {
     if (port > PORT_MAX) throw new UsageError(`${use} would be ${port}: choose lower ports`);
-    const other = seen.get(port);
+    const other = useByPort.get(port);
     if (other !== undefined) {
       throw new UsageError(`port ${port} would be ${other} and ${use}: choose other ports`);
     }
-    seen.set(port, use);
+    useByPort.set(port, use);
   };
   for (const flag of ["proxy-port", "proxy-http-port"] as const) {
     if (settings[flag] !== undefined) claim(settings[flag], `--${flag}`);

@@ -7,9 +7,9 @@ const POLL_MS = 250;
 /**
  * The timeout for a node's answer, so that a suspended node (SIGSTOP) does not block the others.
  */
-const ANSWER_MS = 1000;
+const ANSWER_TIMEOUT_MS = 1000;
 /** After this many rounds without a leader, its loss is reported. */
-const MISSED_ROUNDS = 2;
+const LEADERLESS_ROUNDS_MAX = 2;
 
 /** The current leader, as the nodes report it. */
 export interface Leadership {
@@ -20,81 +20,86 @@ export interface Leadership {
   readonly term: number;
 }
 
-interface Watched {
+interface NodeAddress {
   readonly host: string;
   readonly port: number;
 }
 
 /** Asks the nodes for the leader at regular intervals. */
 export class LeaderWatch {
-  readonly #nodes: readonly Watched[];
+  readonly #nodes: readonly NodeAddress[];
   readonly #password: string;
-  readonly #changed: (leader: Leadership | undefined) => void;
+  readonly #onChange: (leader: Leadership | undefined) => void;
   readonly #clients: (RespClient | undefined)[] = [];
   #leader: Leadership | undefined;
   /** The number of rounds without a leader. */
-  #missed = 0;
-  #stopped = false;
+  #leaderlessRounds = 0;
+  #isStopped = false;
 
   /**
-   * `changed` is called with each new leader, and with undefined when there has been none for a
+   * `onChange` is called with each new leader, and with undefined when there has been none for a
    * while.
    */
   constructor(
-    nodes: readonly Watched[],
+    nodes: readonly NodeAddress[],
     password: string,
-    changed: (leader: Leadership | undefined) => void,
+    onChange: (leader: Leadership | undefined) => void,
   ) {
     this.#nodes = nodes;
     this.#password = password;
-    this.#changed = changed;
+    this.#onChange = onChange;
   }
 
   async run(): Promise<void> {
-    while (!this.#stopped) {
-      this.#note(await Promise.all(this.#nodes.map((_, i) => this.#ask(i))));
+    while (!this.#isStopped) {
+      this.#updateLeader(await Promise.all(this.#nodes.map((_, i) => this.#queryLeadership(i))));
       await sleep(POLL_MS);
     }
   }
 
   stop(): void {
-    this.#stopped = true;
+    this.#isStopped = true;
     for (const client of this.#clients) client?.close();
   }
 
   /** Updates the leader. A deposed leader may still claim to lead, so the latest term counts. */
-  #note(answers: readonly (Leadership | undefined)[]): void {
-    if (this.#stopped) return;
+  #updateLeader(answers: readonly (Leadership | undefined)[]): void {
+    if (this.#isStopped) return;
     let leader: Leadership | undefined;
     for (const answer of answers) {
       if (answer !== undefined && answer.term >= (leader?.term ?? 0)) leader = answer;
     }
-    this.#missed = leader === undefined ? this.#missed + 1 : 0;
-    const before = this.#leader;
+    this.#leaderlessRounds = leader === undefined ? this.#leaderlessRounds + 1 : 0;
+    const previous = this.#leader;
     if (leader === undefined) {
-      if (before === undefined || this.#missed < MISSED_ROUNDS) return;
-    } else if (before?.node === leader.node && before.term === leader.term) {
+      if (previous === undefined || this.#leaderlessRounds < LEADERLESS_ROUNDS_MAX) return;
+    } else if (previous?.node === leader.node && previous.term === leader.term) {
       return;
-    } else if (before !== undefined && leader.term < before.term) {
+    } else if (previous !== undefined && leader.term < previous.term) {
       return;
     }
     this.#leader = leader;
-    this.#changed(leader);
+    this.#onChange(leader);
   }
 
   /** Returns the leadership of node `i`; undefined when it does not lead or does not answer. */
-  async #ask(i: number): Promise<Leadership | undefined> {
+  async #queryLeadership(i: number): Promise<Leadership | undefined> {
     try {
-      const info = await within(SYSTEM_CLOCK, ANSWER_MS, this.#info(i), () => undefined);
-      if (info === undefined) this.#drop(i);
+      const info = await within(
+        SYSTEM_CLOCK,
+        ANSWER_TIMEOUT_MS,
+        this.#readInfo(i),
+        () => undefined,
+      );
+      if (info === undefined) this.#disconnect(i);
       return parseLeader(i, info ?? "");
     } catch {
-      this.#drop(i);
+      this.#disconnect(i);
       return undefined;
     }
   }
 
-  async #info(i: number): Promise<string> {
+  async #readInfo(i: number): Promise<string> {
     const client = this.#clients[i]?.open ? this.#clients[i] : await this.#connect(i);
     const reply = await client.call("INFO", "raft");
     return typeof reply === "string" ? reply : "";
@@ -103,13 +108,13 @@ export class LeaderWatch {
   async #connect(i: number): Promise<RespClient> {
     const { host, port } = this.#nodes[i];
     const client = await RespClient.connect(host, port);
-    if (this.#stopped) client.close();
+    if (this.#isStopped) client.close();
     this.#clients[i] = client;
     if (this.#password !== "") await client.call("AUTH", utf8Encode(this.#password));
     return client;
   }
 
-  #drop(i: number): void {
+  #disconnect(i: number): void {
     this.#clients[i]?.close();
     this.#clients[i] = undefined;
   }

@@ -73,7 +73,7 @@ function report(
 ): void {
   console.log(`${keyCount(counts.keys)} exported to ${path} (${seconds} s)`);
   console.log(loadedBy(counts, target));
-  for (const line of limitsOf(counts, target)) console.error(line);
+  for (const line of incompatibilities(counts, target)) console.error(line);
   if (tenantsLeftOut) {
     console.error(
       `The file leaves out ${tenantCount(tenantsLeftOut)}: ` +
@@ -99,7 +99,7 @@ async function writeForTarget(
   const { counts, target } = summary;
   const server = target.startsWith("valkey") ? "Valkey" : "Redis";
   if (settings.for === undefined || loadedBy(counts, target).includes(server)) return summary;
-  const reasons = limitsOf(counts, target).join("; ");
+  const reasons = incompatibilities(counts, target).join("; ");
   throw new CopyError(
     `${server} cannot load these data (${reasons}). Leave out --for to accept that`,
   );
@@ -117,9 +117,9 @@ async function writeCluster(
   acceptShards(clients, settings);
   const joined = new JoinedRdb(file);
   const parts: Summary[] = [];
-  await readEachShard(clients, async (shard, check) => {
+  await readEachShard(clients, async (shard, throwIfSlotsMoved) => {
     // Check after each write, because a key-by-key export would miss slots that move away and back.
-    const write = (bytes: Uint8Array) => joined.write(bytes).then(check);
+    const write = (bytes: Uint8Array) => joined.write(bytes).then(throwIfSlotsMoved);
     parts.push(await writeData(shard, { write }, progress, settings));
     joined.endPart();
   });
@@ -153,60 +153,58 @@ async function writeData(
   const address = serverAddress(settings);
   if (isTenantPassword(address.password)) {
     const name = await enterTenant(client, address.password, tenant);
-    const needs = `needs --tenant ${name} with an administrator's password`;
-    if (target !== DEFAULT_TARGET) throw new CopyError(`--for ${needs}`);
-    accept(settings, "allow-non-atomic", `${ONE_BY_ONE}: a consistent copy ${needs}`);
-    return { counts: await writeValues(client, file, progress), target };
+    const requirement = `needs --tenant ${name} with an administrator's password`;
+    if (target !== DEFAULT_TARGET) throw new CopyError(`--for ${requirement}`);
+    accept(settings, "allow-non-atomic", `${ONE_BY_ONE}: a consistent copy ${requirement}`);
+    return { counts: await writeKeyByKey(client, file, progress), target };
   }
   progress.update(undefined, PREPARING);
   await awaitWrites(client, settings);
   const tenantsLeftOut = tenant === undefined
     ? Number((await readInfo(client, "server")).tenants ?? 0)
     : 0;
-  const making = tenant !== undefined
-    ? client.call("RAFT.BACKUP", "RDB", target, utf8Encode(tenant))
-    : target === DEFAULT_TARGET
-    ? client.call("RAFT.BACKUP", "RDB")
-    : client.call("RAFT.BACKUP", "RDB", target);
-  const made = await withProgress(making, address, progress);
+  const request = ["RAFT.BACKUP", "RDB"];
+  if (tenant !== undefined) request.push(target, utf8Encode(tenant));
+  else if (target !== DEFAULT_TARGET) request.push(target);
+  const reply = await withProgress(client.call(...request), address, progress);
   progress.beginPhase();
-  if (!Array.isArray(made)) {
-    const refusal = copyRefusal(made);
+  if (!Array.isArray(reply)) {
+    const refusal = copyRefusal(reply);
     // The fallback cannot serve another target, because DUMP encodes for the default target.
     if (target !== DEFAULT_TARGET) throw refusal;
     await enterTenant(client, address.password, tenant);
     accept(settings, "allow-non-atomic", `${ONE_BY_ONE}: ${refusal.message}`);
-    const counts = await writeValues(client, file, progress);
+    const counts = await writeKeyByKey(client, file, progress);
     return { counts, target, tenantsLeftOut };
   }
-  const { id, bytes, counts } = decodeRdbCopy(made);
-  let written = 0;
+  const { id, bytes, counts } = decodeRdbCopy(reply);
+  let writtenBytes = 0;
   for await (const chunk of copyChunks(client, id, bytes)) {
     await file.write(toBuffer(chunk));
-    written += chunk.length;
-    const keys = Math.round(counts.keys * written / bytes);
-    progress.update(written / bytes, `${keyCount(keys)} received`);
+    writtenBytes += chunk.length;
+    const keys = Math.round(counts.keys * writtenBytes / bytes);
+    progress.update(writtenBytes / bytes, `${keyCount(keys)} received`);
   }
   return { counts, target, tenantsLeftOut };
 }
 
-/** Shows the node's progress until `making` settles, by polling INFO on a second connection. */
+/** Shows the node's progress until the reply comes, by polling INFO on a second connection. */
 async function withProgress<T>(
-  making: Promise<T>,
+  pendingReply: Promise<T>,
   address: ServerAddress,
   progress: Progress,
 ): Promise<T> {
-  let done = 0;
+  let keysDone = 0;
   let total = 0;
-  let isOver = false;
+  let isSettled = false;
   let observer: RespClient | undefined;
   const observe = async () => {
     observer = await connectTo(address);
-    while (!isOver) {
+    while (!isSettled) {
       const info = await observer.call("INFO", "persistence");
       const field = (name: string) =>
         Number(new RegExp(`${name}:(\\d+)`).exec(`${info}`)?.[1] ?? 0);
-      done = field("current_save_keys_processed");
+      keysDone = field("current_save_keys_processed");
       total = field("current_save_keys_total");
       await sleep(POLL_MS);
     }
@@ -215,19 +213,19 @@ async function withProgress<T>(
   const timer = setInterval(() => {
     // Without that connection, the elapsed time is all that is shown.
     observing ??= observe().catch(() => {}).finally(() => observer?.close());
-    const text = total === 0 ? `${progress.seconds} s` : `${done} of ${keyCount(total)}`;
-    progress.update(total === 0 ? undefined : done / total, `${PREPARING}: ${text}`);
+    const text = total === 0 ? `${progress.seconds} s` : `${keysDone} of ${keyCount(total)}`;
+    progress.update(total === 0 ? undefined : keysDone / total, `${PREPARING}: ${text}`);
   }, POLL_MS);
   try {
-    return await making;
+    return await pendingReply;
   } finally {
-    isOver = true;
+    isSettled = true;
     clearInterval(timer);
     observer?.close();
   }
 }
 
-async function writeValues(
+async function writeKeyByKey(
   client: RespClient,
   file: Output,
   progress: Progress,
@@ -241,10 +239,10 @@ async function writeValues(
     ctime: String(createdAt),
   }));
   await put(writer.functions(await dumpFunctions(client)));
-  const sizes = await databases(client);
-  const total = [...sizes.values()].reduce((sum, size) => sum + size, 0);
+  const keyCounts = await databases(client);
+  const total = [...keyCounts.values()].reduce((sum, size) => sum + size, 0);
   const counts = noCounts();
-  for (const db of sizes.keys()) {
+  for (const db of keyCounts.keys()) {
     for await (const dumped of dumpDatabase(client, db)) {
       const parts = dumped.map(({ key, payload, expireAtMs }) =>
         toBuffer(writer.key(db, key, payload, expireAtMs))
@@ -278,29 +276,39 @@ function loadedBy(counts: WrittenCounts, target: RdbTarget): string {
   const names = types.filter(({ rdbType }) => rdbType === undefined)
     .map(({ label, exported }) => exported.moduleLabel ?? label);
   const labels = [...new Set(names)].map((name) => `the ${name} module`).join(" and ");
-  const module = labels && ` (with ${labels})`;
+  const moduleNote = labels && ` (with ${labels})`;
   const isForValkey = target.startsWith("valkey");
-  const ofCore = streams88 > 0 ? "8.8" : streams86 > 0 ? "8.6" : newer > 0 ? "7.4" : "7.0";
-  const redis = [ofCore, ...types.map(({ exported }) => exported.redisMin ?? ofCore)].sort().at(-1);
+  let coreRedisMin = newer > 0 ? "7.4" : "7.0";
+  if (streams86 > 0) coreRedisMin = "8.6";
+  if (streams88 > 0) coreRedisMin = "8.8";
+  const oldestRedis = [
+    coreRedisMin,
+    ...types.map(({ exported }) => exported.redisMin ?? coreRedisMin),
+  ].sort().at(-1);
+  // Later servers crash on the long form of a stream element: see commands/rdb/back_length.ts.
   const isLongForm = ambiguous > 0 && (target === "redis-7.0" || target === "valkey-9.0");
-  if (!isForValkey && !isLongForm) servers.push(`Redis ${redis} and newer${module}`);
-  else if (!isForValkey && redis !== "8.8") servers.push(`Redis ${redis} to 8.6${module}`);
-  if (streams86 + streams88 === 0 && (isForValkey || newer === 0)) {
-    const first = !isForValkey ? "7.2" : ambiguous > 0 && !isLongForm ? "9.1" : "9.0";
-    const versions = !isLongForm ? `${first} and newer` : isForValkey ? first : `${first} to 9.0`;
-    servers.push(`Valkey ${versions}${module}`);
+  if (!isForValkey && !isLongForm) servers.push(`Redis ${oldestRedis} and newer${moduleNote}`);
+  else if (!isForValkey && oldestRedis !== "8.8") {
+    servers.push(`Redis ${oldestRedis} to 8.6${moduleNote}`);
   }
-  const able = servers.filter((server, at) =>
+  if (streams86 + streams88 === 0 && (isForValkey || newer === 0)) {
+    let oldestValkey = "7.2";
+    if (isForValkey) oldestValkey = ambiguous > 0 && !isLongForm ? "9.1" : "9.0";
+    let versions = `${oldestValkey} and newer`;
+    if (isLongForm) versions = isForValkey ? oldestValkey : `${oldestValkey} to 9.0`;
+    servers.push(`Valkey ${versions}${moduleNote}`);
+  }
+  const compatibleServers = servers.filter((server, at) =>
     at === 0 ||
     types.every(({ exported }) => exported.loadedBy.some((name) => server.startsWith(name)))
   );
-  return `The file can be loaded by: ${able.join(", ")}`;
+  return `The file can be loaded by: ${compatibleServers.join(", ")}`;
 }
 
 /** Why other servers do not load a file, a line for each reason. */
-function limitsOf(counts: WrittenCounts, target: RdbTarget): readonly string[] {
+function incompatibilities(counts: WrittenCounts, target: RdbTarget): readonly string[] {
   const { newer, modules, streams86, streams88, ambiguous } = counts;
-  const isMarked = target === "redis-8.8";
+  const isForRedis88 = target === "redis-8.8";
   const reasons: readonly (readonly [what: string, count: number, text: string])[] = [
     [
       "Hashes whose fields expire",
@@ -313,13 +321,13 @@ function limitsOf(counts: WrittenCounts, target: RdbTarget): readonly string[] {
     ["Streams with ids of XADD IDMP", streams86, "They need Redis 8.6 or newer"],
     [
       "Streams with entries that XNACK released",
-      streams88 - (isMarked ? ambiguous : 0),
+      streams88 - (isForRedis88 ? ambiguous : 0),
       "They need Redis 8.8 or newer",
     ],
     [
       "Streams with a field or value of exactly 16378, 2097146 or 268435450 bytes",
       ambiguous,
-      isMarked
+      isForRedis88
         ? "Servers store these differently: for a server other than Redis 8.8, name it with --for"
         : "Servers that are not named above may load the file, and crash when these are read",
     ],

@@ -55,16 +55,18 @@ export async function importData(args: readonly string[]): Promise<number> {
   }
   const sources = await Promise.all(positionals.map(openSource));
   const hasAof = sources.some(({ isAof }) => isAof);
-  const run = new Import(settings, address);
+  const importer = new Import(settings, address);
   for (const { note } of sources) if (note !== undefined) console.log(`reading ${note}`);
   if (!hasAof && (settings.data === undefined || settings["dry-run"])) {
-    return await run.read(joinSources(sources), "auto");
+    return await importer.read(joinSources(sources), "auto");
   }
   if (settings.data !== undefined) keepOwner(settings.data);
-  const what = `cannot import ${positionals.join(", ")}`;
+  const errorPrefix = `cannot import ${positionals.join(", ")}`;
   const load = async (driver: Driver) =>
-    await (hasAof ? run.convert(sources, driver) : run.read(joinSources(sources), driver));
-  return await withSqlite(settings["sqlite-driver"], process.argv.slice(2), load, what);
+    await (hasAof
+      ? importer.convert(sources, driver)
+      : importer.read(joinSources(sources), driver));
+  return await withSqlite(settings["sqlite-driver"], process.argv.slice(2), load, errorPrefix);
 }
 
 /** The target server, if any. Without one, the client modules are not loaded. */
@@ -80,33 +82,37 @@ export class Import {
   isComplete = false;
   /** Why the files cannot be read. A starting node reports that itself. */
   failure: string | undefined;
-  readonly #scratch: string | undefined;
+  readonly #startupScratchDir: string | undefined;
   readonly #settings: ImportSettings;
   readonly #address: ServerAddress | undefined;
   readonly #progress = new Progress();
   readonly #tally = new Tally((line) => this.#progress.warn(line));
   /** Whether the end of an append-only file is missing. */
-  #isCut = false;
+  #isLogTruncated = false;
 
-  /** `scratch`: the directory for temporary files, when a starting node imports. */
-  constructor(settings: ImportSettings, address: ServerAddress | undefined, scratch?: string) {
-    this.#scratch = scratch;
+  /** `startupScratchDir`: the directory for temporary files, when a starting node imports. */
+  constructor(
+    settings: ImportSettings,
+    address: ServerAddress | undefined,
+    startupScratchDir?: string,
+  ) {
+    this.#startupScratchDir = startupScratchDir;
     this.#settings = settings;
     this.#address = address;
   }
 
   /** Imports RDB files. */
   async read(source: Source, driver: Driver): Promise<number> {
-    const { data, "dry-run": isDry } = this.#settings;
-    if (data !== undefined && !isDry) return await this.#readIntoDirectory(source, data, driver);
+    const { data, "dry-run": isDryRun } = this.#settings;
+    if (data !== undefined && !isDryRun) return await this.#readIntoDirectory(source, data, driver);
     const { importIntoServer } = await import("./into_server.ts");
     try {
       const failure = await importIntoServer({
         source,
-        selection: this.#selection(),
+        selection: this.#newSelection(),
         tally: this.#tally,
         progress: this.#progress,
-        address: isDry ? undefined : this.#address,
+        address: isDryRun ? undefined : this.#address,
         tenant: this.#settings.tenant,
         replaces: this.#settings.replace,
       });
@@ -120,23 +126,23 @@ export class Import {
 
   async #readIntoDirectory(source: Source, data: string, driver: Driver): Promise<number> {
     const { makeData } = await import("./new_data.ts");
-    const selection = this.#selection();
+    const selection = this.#newSelection();
     const failure = await makeData(
       { path: data, driver, databaseCount: selection.databaseCount },
       this.#tally,
-      (loading) => transfer(source, selection, loading, this.#progress),
+      (destination) => transfer(source, selection, destination, this.#progress),
     );
     if (failure !== undefined) return this.#fail(failure, `${data} was not created`);
     const code = this.#report(undefined);
-    if (this.#scratch === undefined) console.log(`start it:  balsa serve --data ${data}`);
+    if (this.#startupScratchDir === undefined) console.log(`start it:  balsa serve --data ${data}`);
     return code;
   }
 
   /** Imports sources of which some are append-only logs. */
   async convert(sources: readonly Source[], driver: Driver): Promise<number> {
-    const directory = mkdtempSync(join(this.#scratch ?? tmpdir(), "balsa-import-"));
-    const remove = () => rmSync(directory, { recursive: true, force: true });
-    process.once("exit", remove);
+    const directory = mkdtempSync(join(this.#startupScratchDir ?? tmpdir(), "balsa-import-"));
+    const removeDirectory = () => rmSync(directory, { recursive: true, force: true });
+    process.once("exit", removeDirectory);
     try {
       const dumps: Source[] = [];
       for (const source of sources) {
@@ -155,15 +161,15 @@ export class Import {
       this.#progress.warn(`balsa: ${error.message}; nothing was imported`);
       return 1;
     } finally {
-      process.off("exit", remove);
-      remove();
+      process.off("exit", removeDirectory);
+      removeDirectory();
     }
   }
 
   /** Replays an append-only log into an RDB file in `directory`. */
   async #replay(source: Source, directory: string, driver: Driver): Promise<Source> {
     const { convertAof } = await import("../../src/node/imports/convert_aof.ts");
-    const selection = this.#selection();
+    const selection = this.#newSelection();
     const path = await convertAof({
       files: source.files,
       directory,
@@ -175,7 +181,7 @@ export class Import {
       omitted: (item) => selection.takes(item),
       refused: (what, reason) => this.#tally.omit("refused", what, reason),
       cut: (line) => {
-        this.#isCut = true;
+        this.#isLogTruncated = true;
         this.#progress.warn(line);
       },
     });
@@ -187,13 +193,13 @@ export class Import {
   #fail(failure: string, outcome: string): number {
     this.failure = failure;
     this.#progress.clear();
-    if (this.#scratch === undefined) console.error(`balsa: ${failure}; ${outcome}`);
+    if (this.#startupScratchDir === undefined) console.error(`balsa: ${failure}; ${outcome}`);
     return 1;
   }
 
   /** A starting node only warns of module data other than keys, because it needs only the keys. */
-  #selection(): Selection {
-    const warn = this.#scratch === undefined
+  #newSelection(): Selection {
+    const warn = this.#startupScratchDir === undefined
       ? undefined
       : (line: string) => this.#progress.warn(line);
     return new Selection(this.#settings, this.#tally, warn);
@@ -204,18 +210,18 @@ export class Import {
     this.#progress.clear();
     const tally = this.#tally;
     const verb = this.#settings["dry-run"] ? "can be imported" : "imported";
-    const done = `${keyCount(tally.keys)} ${verb}`;
-    console.log([`${done} (${this.#progress.seconds} s)`, ...tally.lines()].join("\n"));
+    const summary = `${keyCount(tally.keys)} ${verb}`;
+    console.log([`${summary} (${this.#progress.seconds} s)`, ...tally.lines()].join("\n"));
     if (failure !== undefined) {
-      console.error(`balsa: ${failure}; ${done} before that`);
+      console.error(`balsa: ${failure}; ${summary} before that`);
       return 1;
     }
     if (!this.#settings["dry-run"]) console.log(`${STANDALONE_HINT}.`);
     const isModuleError = !this.#settings["skip-modules"] && tally.omitted("module") > 0;
     if (isModuleError) console.error("balsa: --skip-modules leaves them out without error");
-    const isLeftOut = tally.omitted("exists") + tally.omitted("refused") > 0;
-    this.isComplete = !isModuleError && !isLeftOut;
-    return this.isComplete && !this.#isCut ? 0 : 1;
+    const hasOmissions = tally.omitted("exists") + tally.omitted("refused") > 0;
+    this.isComplete = !isModuleError && !hasOmissions;
+    return this.isComplete && !this.#isLogTruncated ? 0 : 1;
   }
 }
 

@@ -9,16 +9,16 @@ import { keyName, LIBRARY, type Tally } from "../data/tally.ts";
 const WHOLE_BYTES_MAX = 16 * 2 ** 20;
 
 /** Puts keys into a new data directory, without a server. */
-class Loading implements Destination {
+class DirectoryDestination implements Destination {
   readonly wholeBytesMax = WHOLE_BYTES_MAX;
-  readonly #made: LoadedDirectory;
+  readonly #directory: LoadedDirectory;
   readonly #loader: DataLoader;
   readonly #tally: Tally;
   readonly #libraries: Extract<Restorable, { kind: "function" }>[] = [];
 
-  constructor(made: LoadedDirectory, tally: Tally, databaseCount: number) {
-    this.#made = made;
-    this.#loader = new DataLoader(made, databaseCount);
+  constructor(directory: LoadedDirectory, tally: Tally, databaseCount: number) {
+    this.#directory = directory;
+    this.#loader = new DataLoader(directory, databaseCount);
     this.#tally = tally;
   }
 
@@ -38,7 +38,7 @@ class Loading implements Destination {
     if (this.#libraries.length === 0) return;
     // Import this lazily, because it loads all commands, which is slow.
     const { libraryCommand, Replay } = await import("../../src/node/imports/replay.ts");
-    const storage = await this.#made.open();
+    const storage = await this.#directory.open();
     const replay = new Replay(storage);
     for (const library of this.#libraries) {
       const problem = replay.run(libraryCommand(library));
@@ -70,13 +70,13 @@ export async function makeData(
   fill: (destination: Destination) => Promise<string | undefined>,
 ): Promise<string | undefined> {
   try {
-    await LoadedDirectory.make(path, driver, async (made) => {
-      const loading = new Loading(made, tally, databaseCount);
+    await LoadedDirectory.make(path, driver, async (directory) => {
+      const destination = new DirectoryDestination(directory, tally, databaseCount);
       try {
-        const failure = await fill(loading);
+        const failure = await fill(destination);
         if (failure !== undefined) throw new RdbFileError(failure);
       } finally {
-        loading.abandon();
+        destination.abandon();
       }
     });
     return undefined;

@@ -48,14 +48,14 @@ export interface SourceFile {
 export async function openSource(path: string): Promise<Source> {
   if (path === "-") return await openPipe();
   const stats = statsOf(path);
-  if (stats.isDirectory()) return ofDirectory(path);
-  if (path.endsWith(".manifest")) return ofManifest(path);
+  if (stats.isDirectory()) return sourceOfDirectory(path);
+  if (path.endsWith(".manifest")) return sourceOfManifest(path);
   const start = stats.isFile() ? await contentStart(path) : Buffer.alloc(0);
-  refuseOthers(start, path);
+  refuseArchiveOrBackup(start, path);
   return ofFiles([path], isAof(fromUint8Array(start)));
 }
 
-/** A source with a single file, which may be a temporary one. */
+/** A source with these files, which may be temporary ones. */
 export function ofFiles(paths: readonly string[], isLog: boolean, note?: string): Source {
   let bytes: number | undefined = 0;
   for (const path of paths) {
@@ -65,7 +65,7 @@ export function ofFiles(paths: readonly string[], isLog: boolean, note?: string)
   const files = paths.map((path) => {
     const { isPacked, chunks } = contentOf(path);
     if (isPacked) bytes = undefined;
-    return { name: path, chunks: repeatable(chunks, () => contentOf(path).chunks) };
+    return { name: path, chunks: rereadable(chunks, () => contentOf(path).chunks) };
   });
   return { files, isAof: isLog, bytes, note };
 }
@@ -78,7 +78,7 @@ export function joinSources(sources: readonly Source[]): Source {
 }
 
 /** Yields `first`, and what `open` returns when it is read again. */
-function repeatable<T>(first: AsyncIterable<T>, open: () => AsyncIterable<T>): AsyncIterable<T> {
+function rereadable<T>(first: AsyncIterable<T>, open: () => AsyncIterable<T>): AsyncIterable<T> {
   let next: AsyncIterable<T> | undefined = first;
   return {
     [Symbol.asyncIterator]() {
@@ -89,9 +89,9 @@ function repeatable<T>(first: AsyncIterable<T>, open: () => AsyncIterable<T>): A
   };
 }
 
-function contentOf(path: string): ReturnType<typeof unpacked> {
+function contentOf(path: string): ReturnType<typeof decompressed> {
   const isFile = statsOf(path).isFile();
-  return unpacked(
+  return decompressed(
     startOf(firstBytes(path)),
     path,
     (isPacked) =>
@@ -131,9 +131,9 @@ async function contentStart(path: string): Promise<Buffer> {
 async function openPipe(): Promise<Source> {
   const name = "standard input";
   const packed = await peek(process.stdin);
-  const content = unpacked(startOf(packed.start), name, () => packed.chunks);
+  const content = decompressed(startOf(packed.start), name, () => packed.chunks);
   const { start, chunks } = await peek(content.chunks);
-  refuseOthers(startOf(start), name);
+  refuseArchiveOrBackup(startOf(start), name);
   const files = [{ name, chunks }];
   return { files, isAof: isAof(fromUint8Array(startOf(start))), bytes: undefined };
 }
@@ -146,10 +146,10 @@ function startOf({ buffer, byteOffset, byteLength }: Uint8Array): Buffer {
  * The data in a redis-server's directory. Prefers the append-only log, which contains everything
  * that a dump does. Modification times do not decide, because copying a file changes them.
  */
-function ofDirectory(path: string): Source {
+function sourceOfDirectory(path: string): Source {
   const names = readdirSync(path).sort();
   const manifest = names.find(isManifest);
-  if (manifest !== undefined) return ofManifest(join(path, manifest));
+  if (manifest !== undefined) return sourceOfManifest(join(path, manifest));
   const logs = names.filter((name) => /^(?!temp-).*\.aof$/.test(name)).map((name) =>
     join(path, name)
   );
@@ -175,7 +175,9 @@ function ofDirectory(path: string): Source {
 /** The source for the log and the dump of a redis-server, of which at least one is given. */
 export function ofRedisFiles(log: string | undefined, dump: string | undefined): Source {
   if (log === undefined) return ofFiles([dump!], /* isLog */ false, dump);
-  const source = log.endsWith(".manifest") ? ofManifest(log) : ofFiles([log], /* isLog */ true);
+  const source = log.endsWith(".manifest")
+    ? sourceOfManifest(log)
+    : ofFiles([log], /* isLog */ true);
   if (dump === undefined) return { ...source, note: log };
   const note = `${log}, as Redis does with appendonly yes; to import ${dump}, name that file`;
   const changedAtMs = maxOf(source.files.map(({ name }) => statsOf(name).mtimeMs));
@@ -201,8 +203,8 @@ function isManifest(name: string): boolean {
   return /^(?!temp-).*\.manifest$/.test(name);
 }
 
-function ofManifest(path: string): Source {
-  const files = filesOf(path);
+function sourceOfManifest(path: string): Source {
+  const files = manifestFiles(path);
   const missing = files.find((file) => !existsSync(file));
   if (missing !== undefined) throw new UsageError(`${path} names ${missing}, which is not there`);
   return ofFiles(files, /* isLog */ true);
@@ -215,18 +217,20 @@ interface ManifestLine {
 }
 
 /** The base and what was written after it, in order: `file NAME seq 1 type b` in each line. */
-function filesOf(manifest: string): string[] {
+function manifestFiles(manifest: string): string[] {
   const lines = fromUint8Array(readFileSync(manifest)).split(/\r\n?|\n/)
     .filter((line) => line.trim() !== "" && !line.startsWith("#"))
-    .map((line) => lineOf(line, manifest));
+    .map((line) => parseManifestLine(line, manifest));
   const ofType = (type: string) => lines.filter((line) => line.type === type);
-  const later = ofType("i").sort((a, b) => a.sequence - b.sequence);
-  const files = [...ofType("b"), ...later].map(({ file }) => join(dirname(manifest), file));
+  const incrementalFiles = ofType("i").sort((a, b) => a.sequence - b.sequence);
+  const files = [...ofType("b"), ...incrementalFiles].map(({ file }) =>
+    join(dirname(manifest), file)
+  );
   if (files.length === 0) throw new UsageError(`${manifest} names no file`);
   return files;
 }
 
-function lineOf(line: string, manifest: string): ManifestLine {
+function parseManifestLine(line: string, manifest: string): ManifestLine {
   const args = splitInline(line) ?? [];
   const fields = new Map(args.flatMap((word, i) => i % 2 === 0 ? [[word, args[i + 1]]] : []));
   const file = fields.get("file");
@@ -256,10 +260,11 @@ function statsOf(path: string): Stats {
   }
 }
 
-// Not a named import: Node.js has zstd since 22.15, and earlier versions would fail to start.
+// zlib is imported as a namespace, because Node.js has zstd since 22.15, and a named import would
+// keep earlier versions from starting.
 
 /** Compression formats, with their magic bytes in hex. */
-const PACKERS = [
+const COMPRESSION_FORMATS = [
   { name: "gzip", start: "1f8b", unpacker: () => zlib.createGunzip({ chunkSize: CHUNK_BYTES }) },
   {
     name: "zstd",
@@ -277,24 +282,24 @@ const PACKERS = [
   readonly unpacker?: () => Transform | undefined;
 }[];
 /** The offset of the magic string in a tar archive. */
-const TAR_AT = 257;
-const TAR = "ustar";
-const BACKUP = "balsa backup ";
+const TAR_MAGIC_OFFSET = 257;
+const TAR_MAGIC = "ustar";
+const BACKUP_MAGIC = "balsa backup ";
 
 /**
  * Returns the content of a file, decompressed if necessary. `start`: its first bytes. `open` is
  * passed whether it is compressed. Throws UsageError for an unsupported format.
  */
-function unpacked(
+function decompressed(
   start: Buffer,
   name: string,
   open: (isPacked: boolean) => Readable | AsyncIterable<Uint8Array>,
 ): { readonly isPacked: boolean; readonly chunks: AsyncIterable<Uint8Array> } {
-  const packer = PACKERS.find((each) => start.toString("hex").startsWith(each.start));
-  if (packer === undefined) return { isPacked: false, chunks: open(/* isPacked */ false) };
-  const unpacker = "unpacker" in packer ? packer.unpacker() : undefined;
+  const format = COMPRESSION_FORMATS.find((each) => start.toString("hex").startsWith(each.start));
+  if (format === undefined) return { isPacked: false, chunks: open(/* isPacked */ false) };
+  const unpacker = "unpacker" in format ? format.unpacker() : undefined;
   if (unpacker === undefined) {
-    throw new UsageError(`${name} is compressed with ${packer.name}: decompress it first`);
+    throw new UsageError(`${name} is compressed with ${format.name}: decompress it first`);
   }
   const chunks = open(/* isPacked */ true);
   const stream = chunks instanceof Readable ? chunks : Readable.from(chunks);
@@ -303,11 +308,13 @@ function unpacked(
 }
 
 /** Throws UsageError if this is the start of an archive, or of a file of `balsa backup`. */
-function refuseOthers(start: Buffer, name: string): void {
-  if (start.toString("latin1", TAR_AT, TAR_AT + TAR.length) === TAR) {
+function refuseArchiveOrBackup(start: Buffer, name: string): void {
+  if (
+    start.toString("latin1", TAR_MAGIC_OFFSET, TAR_MAGIC_OFFSET + TAR_MAGIC.length) === TAR_MAGIC
+  ) {
     throw new UsageError(`${name} is a tar archive: unpack it first`);
   }
-  if (start.toString("latin1", 0, BACKUP.length) === BACKUP) {
+  if (start.toString("latin1", 0, BACKUP_MAGIC.length) === BACKUP_MAGIC) {
     throw new UsageError(`${name} is a Balsa backup: use balsa restore`);
   }
 }

@@ -48,7 +48,7 @@ export class Selection {
     return this.#db === undefined && this.#pattern === undefined;
   }
 
-  /** Whether an item is to be restored. */
+  /** Returns whether an item is to be restored. Counts a selected item that cannot be restored. */
   takes(item: RdbItem): item is Restorable {
     switch (item.kind) {
       case "aux":
@@ -57,7 +57,7 @@ export class Selection {
         return this.isAll;
       case "module": {
         const { key, db, name } = item;
-        if (!this.#has(db, key)) return false;
+        if (!this.#matches(db, key)) return false;
         if (key === undefined && this.#warn !== undefined) {
           this.#warn(
             `warning: skipping data other than keys of the module type ${name}: ` +
@@ -70,11 +70,11 @@ export class Selection {
         return false;
       }
       case "key":
-        return this.#has(item.db, item.key) && this.#takesKey(item);
+        return this.#matches(item.db, item.key) && this.#admitKey(item);
     }
   }
 
-  #takesKey({ db, key, expireAtMs, part = "last" }: RdbKey): boolean {
+  #admitKey({ db, key, expireAtMs, part = "last" }: RdbKey): boolean {
     const isExpired = expireAtMs !== undefined && expireAtMs <= Date.now();
     if (!isExpired && db < this.databaseCount) return true;
     if (part !== "last") return false;
@@ -83,7 +83,7 @@ export class Selection {
     return false;
   }
 
-  #has(db: number, key: Bytes | undefined): boolean {
+  #matches(db: number, key: Bytes | undefined): boolean {
     if (key === undefined) return this.isAll;
     return (this.#db === undefined || db === this.#db) &&
       (this.#pattern === undefined || globMatches(this.#pattern, key));
@@ -98,7 +98,7 @@ export async function transfer(
   progress: Progress,
 ): Promise<string | undefined> {
   /** The first file with each library. All dumps of a Redis Cluster have the same ones. */
-  const libraries = new Map<Bytes, SourceFile>();
+  const firstFileByLibrary = new Map<Bytes, SourceFile>();
   let [file] = source.files;
   let readBytes = 0;
   let keys = 0;
@@ -106,11 +106,11 @@ export async function transfer(
     for (const item of items) {
       if (!selection.takes(item)) continue;
       if (item.kind === "function") {
-        if ((libraries.get(item.content) ?? file) !== file) continue;
-        libraries.set(item.content, file);
+        if ((firstFileByLibrary.get(item.content) ?? file) !== file) continue;
+        firstFileByLibrary.set(item.content, file);
       }
-      const done = destination.put(item);
-      if (done !== undefined) await done;
+      const pending = destination.put(item);
+      if (pending !== undefined) await pending;
       if (item.kind !== "key" || (item.part ?? "last") === "last") keys++;
     }
   };
@@ -127,8 +127,9 @@ export async function transfer(
       await restore(reader.end());
     }
   } catch (error) {
-    const isOfSource = error instanceof RdbFileError || (error instanceof Error && "code" in error);
-    if (!isOfSource) throw error;
+    const isReadError = error instanceof RdbFileError ||
+      (error instanceof Error && "code" in error);
+    if (!isReadError) throw error;
     failure = source.files.length > 1 ? `${file.name}: ${error.message}` : error.message;
   }
   await destination.finish();

@@ -80,7 +80,10 @@ export async function init(args: readonly string[]): Promise<number> {
   if (nodes !== undefined) {
     const keys = keyFile === undefined ? [randomBytes(BACKUP_KEY_BYTES)] : readKeys(keyFile);
     const backupKey = keys.map((key) => `${Buffer.from(key).toString("hex")}\n`).join("");
-    await create(out, planNodes({ list: nodes, flag: "--nodes" }, ports), { backupTo, backupKey });
+    await createCluster(out, planNodes({ list: nodes, flag: "--nodes" }, ports), {
+      backupTo,
+      backupKey,
+    });
     return 0;
   }
   if (backupTo !== undefined) throw new UsageError("--backup-to: only with --nodes");
@@ -95,7 +98,7 @@ export async function init(args: readonly string[]): Promise<number> {
 }
 
 /** Creates the folders of a new cluster. After a failure, removes what it has written. */
-async function create(
+async function createCluster(
   out: string,
   nodes: readonly PlannedNode[],
   { backupTo, backupKey }: { readonly backupTo?: string; readonly backupKey: string },
@@ -137,12 +140,12 @@ async function addNodes(
   const members = cluster.nodes.map(nodeIn);
   const added = planNodes({ list, flag: "--add-node" }, ports, members);
   if (added.length === 0) throw new UsageError("--add-node needs the address of a machine");
-  const [model, environment] = [NODE_FILE, ENVIRONMENT_FILE]
+  const [templateConfig, environment] = [NODE_FILE, ENVIRONMENT_FILE]
     .map((file) => readTextFile(join(cluster.nodes[0], file)));
   const keyFile = join(cluster.nodes[0], texts.BACKUP_KEY_FILE);
   const backupKey = fs.existsSync(keyFile) ? fs.readFileSync(keyFile) : undefined;
   for (const node of added) {
-    const config = texts.addedConfigText(node, members, model);
+    const config = texts.addedConfigText(node, members, templateConfig);
     const folder = await writeNode(cluster.path, node, { config, environment, backupKey });
     console.log(`${folder}  for ${node.host}: start it like the others, and it joins them`);
   }
@@ -159,12 +162,13 @@ function addProxy(cluster: ClusterFolder, text: string, ports: Partial<Ports>): 
     throw new UsageError("--https-port and --peer-port: only for nodes");
   }
   const nodes = cluster.nodes.map(nodeIn);
-  const { name, host, port: given = ports.resp } = machineOf(text, "--add-proxy");
+  const { name, host, port: givenPort = ports.resp } = machineOf(text, "--add-proxy");
   const isFree = (port: number) =>
     port > 0 && port <= 65_535 && !nodes.flatMap(addressesOf).includes(hostPort(host, port));
-  const resp = (given === undefined ? [DEFAULT_PORTS.resp, PROXY_PORT_BESIDE_NODE] : [given]).find(
-    isFree,
-  );
+  const candidates = givenPort === undefined
+    ? [DEFAULT_PORTS.resp, PROXY_PORT_BESIDE_NODE]
+    : [givenPort];
+  const resp = candidates.find(isFree);
   const http = resp && PROXY_HTTP_OFFSETS.map((offset) => resp + offset).find(isFree);
   if (!resp || !http) throw new UsageError("--add-proxy: a node has that port: name another");
   const folder = unusedPath(cluster.path, `proxy-${name}`);

@@ -41,33 +41,38 @@ export function machineOf(text: string, flag: string): Owner & { host: string; p
 }
 
 /**
- * Plans the nodes of a list of HOST[:PORT], in addition to the `present` nodes. A port that is not
+ * Plans the nodes of a list of HOST[:PORT], in addition to the `existing` nodes. A port that is not
  * `given` keeps its usual offset from the RESP port. Throws a UsageError that names `flag`.
  */
 export function planNodes(
   { list, flag }: { readonly list: string; readonly flag: string },
   given: Partial<Ports>,
-  present: readonly PlannedNode[] = [],
+  existing: readonly PlannedNode[] = [],
 ): PlannedNode[] {
   const machines = list.split(/[\s,]+/).filter(Boolean).map((text) => machineOf(text, flag));
-  const allHosts = [...present, ...machines].map(({ host }) => host);
+  const allHosts = [...existing, ...machines].map(({ host }) => host);
   if (allHosts.some(isLoopback) && !allHosts.every(isLoopback)) {
     throw new UsageError(`${flag}: other machines cannot reach ${allHosts.find(isLoopback)}`);
   }
-  const usual = present[0]?.ports ?? DEFAULT_PORTS;
-  const nodes = machines.map(({ name, host, hosts, port: resp = given.resp ?? usual.resp }) => {
-    const shifted = (port: number) => port === 0 ? 0 : port + resp - usual.resp;
-    const { https = shifted(usual.https), peer = shifted(usual.peer) } = given;
+  const basePorts = existing[0]?.ports ?? DEFAULT_PORTS;
+  const nodes = machines.map(({ name, host, hosts, port: resp = given.resp ?? basePorts.resp }) => {
+    const shifted = (port: number) => port === 0 ? 0 : port + resp - basePorts.resp;
+    const { https = shifted(basePorts.https), peer = shifted(basePorts.peer) } = given;
     if (https < 0 || peer < 1 || Math.max(https, peer) > PORT_MAX) {
       throw new UsageError(`${flag}: port ${resp} needs --https-port and --peer-port`);
     }
-    const isShared = allHosts.indexOf(host) !== allHosts.lastIndexOf(host);
-    return { name: isShared ? `${name}-${resp}` : name, host, hosts, ports: { resp, https, peer } };
+    const sharesHost = allHosts.indexOf(host) !== allHosts.lastIndexOf(host);
+    return {
+      name: sharesHost ? `${name}-${resp}` : name,
+      host,
+      hosts,
+      ports: { resp, https, peer },
+    };
   });
-  const used = [...present, ...nodes].flatMap(addressesOf);
-  const twice = used.find((address, i) => used.indexOf(address) !== i);
-  if (twice === undefined) return nodes;
-  throw new UsageError(`${flag}: ${twice} would be used twice: name another machine or port`);
+  const usedAddresses = [...existing, ...nodes].flatMap(addressesOf);
+  const duplicate = usedAddresses.find((address, i) => usedAddresses.indexOf(address) !== i);
+  if (duplicate === undefined) return nodes;
+  throw new UsageError(`${flag}: ${duplicate} would be used twice: name another machine or port`);
 }
 
 /** All addresses at which a node listens. */

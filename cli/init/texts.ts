@@ -56,13 +56,13 @@ ${backupTo === undefined ? "# " : ""}backup-key-file ${BACKUP_KEY_FILE}
 `;
 }
 
-/** The balsa.conf of an added node: a member's file, `model`, with the new node's addresses. */
+/** The balsa.conf of an added node: a member's file, `template`, with the new node's addresses. */
 export function addedConfigText(
   { name, host, ports }: PlannedNode,
   members: readonly PlannedNode[],
-  model: string,
+  template: string,
 ): string {
-  const own = {
+  const nodeSettings = {
     "host": listenHost(host),
     "advertise": host,
     "tls-cert-file": `${name}.pem`,
@@ -72,13 +72,14 @@ export function addedConfigText(
     "peer-port": `${ports.peer}`,
     "join": addressList(members, "peer"),
   };
-  return editDirectives(model, new Map(Object.entries(own)))
+  return editDirectives(template, new Map(Object.entries(nodeSettings)))
     .replace(/(?<=^# The settings of )[^,]+/, host)
     .replace(/^[ \t]*(bootstrap-expect|prefer-leader|replica|feed-from)\s.*\n/gim, "");
 }
 
 function listenHost(host: string): string {
-  return isLoopback(host) ? host : isIP(host) === 4 ? "0.0.0.0" : "*";
+  if (isLoopback(host)) return host;
+  return isIP(host) === 4 ? "0.0.0.0" : "*";
 }
 
 export interface ProxyPorts {
@@ -101,21 +102,22 @@ PROXY_FLAGS="${proxyFlags(nodes, ports, "/etc/balsa-proxy/ca.pem")}"
 
 /** What to do with the folders in `out`. It shows no secret. */
 export function nextSteps(out: string, { nodes, backupTo }: ClusterPlan): string {
-  const first = addressList(nodes.slice(0, 1), "resp");
-  const all = (port: keyof Ports) => [...new Set(nodes.map(({ ports }) => ports[port]))].join(", ");
+  const firstAddress = addressList(nodes.slice(0, 1), "resp");
+  const portList = (port: keyof Ports) =>
+    [...new Set(nodes.map(({ ports }) => ports[port]))].join(", ");
   return [
     ...nodes.map(({ name, host }) => `${join(out, name)}  for ${host}`),
     `${join(out, CERTIFICATES)}  the CA, to renew and add certificates; keep it off the nodes`,
     "",
     "Next steps (docs/first-cluster.md has them for systemd):",
     "",
-    `1. Copy each folder to its machine. Open port ${all("peer")} between the machines, and`,
-    `   ${all("resp")} and ${all("https")} to clients.`,
+    `1. Copy each folder to its machine. Open port ${portList("peer")} between the machines, and`,
+    `   ${portList("resp")} and ${portList("https")} to clients.`,
     "2. In the folder, on each machine:",
     "     balsa serve --config balsa.conf",
     "3. When all run, on any of them:",
     "     balsa status --check --config balsa.conf",
-    `4. Connect clients to any node, such as rediss://default:PASSWORD@${first}.`,
+    `4. Connect clients to any node, such as rediss://default:PASSWORD@${firstAddress}.`,
     "   They need ca.pem, and the password in balsa.conf. For an application's proxy:",
     `     balsa init --out ${out} --add-proxy HOST`,
     "",

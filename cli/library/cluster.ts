@@ -12,24 +12,25 @@ const NODES_MAX = 9;
 const POLL_MS = 20;
 const LEADER_WAIT_MS = 15_000;
 /** The timeout of a status request, because the queried node may be paused. */
-const ANSWER_MS = 1000;
+const ANSWER_TIMEOUT_MS = 1000;
 /** The settings that differ between the nodes, or by which the nodes find each other. */
-const PER_NODE = [
+const PER_NODE_SETTINGS = [
   ...["host", "port", "http-port", "peer-port", "tls-port", "https-port", "sentinel-port"],
   ...["unixsocket", "advertise", "join", "bootstrap-expect"],
 ];
 
 /** Starts a cluster on this machine, with a process for each node. */
 export const startCluster: StartCluster = async (options = {}) => {
-  const { nodes: asked, proxy: hasProxy, log, ...settings } = options;
-  const count = asked ?? NODES_DEFAULT;
+  const { nodes: requestedCount, proxy: hasProxy, log, ...settings } = options;
+  const count = requestedCount ?? NODES_DEFAULT;
   if (!Number.isInteger(count) || count < 1 || count > NODES_MAX) {
     throw new RangeError(`nodes: ${count} is not a whole number from 1 to ${NODES_MAX}`);
   }
-  const texts = flagTextsOf(settings, PER_NODE);
-  const data = await dataDirectory(texts.data);
-  const token = texts.token ?? randomToken();
+  const flagTexts = flagTextsOf(settings, PER_NODE_SETTINGS);
+  const data = await dataDirectory(flagTexts.data);
+  const token = flagTexts.token ?? randomToken();
   const block = await reserveBlock(CLUSTER_PORTS);
+  // Two ports for the proxy, then three for each node: RESP, HTTP and peers.
   const [proxyPort, proxyHttpPort, ...ports] = block.ports.slice(0, 2 + count * 3);
   const secret = randomToken();
   const processes = Array.from({ length: count }, (_, i) => {
@@ -37,7 +38,7 @@ export const startCluster: StartCluster = async (options = {}) => {
     const peers = ports.filter((_, at) => at % 3 === 2).map((each) => `127.0.0.1:${each}`);
     const invocation = invocationOf({
       "cluster-secret": secret,
-      ...texts,
+      ...flagTexts,
       token,
       data: join(data.path, String(i)),
       port: `${port}`,
@@ -48,7 +49,7 @@ export const startCluster: StartCluster = async (options = {}) => {
     return new ClusterProcess(invocation, log);
   });
   const addressAt = ([port, httpPort]: readonly number[]) =>
-    addressOf({ host: "127.0.0.1", port, httpPort, password: texts.password }, token);
+    addressOf({ host: "127.0.0.1", port, httpPort, password: flagTexts.password }, token);
   const nodes = processes.map((_, i) => addressAt(ports.slice(i * 3)));
   const args = [
     `--nodes=${nodes.map(({ host, port }) => `${host}:${port}`)}`,
@@ -72,11 +73,11 @@ export const startCluster: StartCluster = async (options = {}) => {
     leader: () => leaderOf(nodes, processes),
     kill: async (node) => await processAt(processes, node).kill(),
     restart: async (node) => {
-      const found = processAt(processes, node);
+      const child = processAt(processes, node);
       if (isClosed) throw new Error("The cluster is closed");
-      const ready = found.start().then(() => true);
+      const ready = child.start().then(() => true);
       while (!await Promise.race([ready, waitWithoutTimers(POLL_MS)])) {
-        if (found.isListening && !(found.isRunning && hasMajority())) return;
+        if (child.isListening && !(child.isRunning && hasMajority())) return;
       }
     },
     pause: async (node) => await processAt(processes, node).pause(),
@@ -94,8 +95,8 @@ export const startCluster: StartCluster = async (options = {}) => {
 };
 
 function processAt(processes: readonly ClusterProcess[], node: number): ClusterProcess {
-  const found = processes[node];
-  if (found !== undefined) return found;
+  const child = processes[node];
+  if (child !== undefined) return child;
   throw new RangeError(`There is no node ${node}: the nodes are 0 to ${processes.length - 1}`);
 }
 
@@ -106,10 +107,10 @@ async function leaderOf(
 ): Promise<number> {
   for (let waitedMs = 0; waitedMs < LEADER_WAIT_MS; waitedMs += POLL_MS) {
     const terms = await Promise.all(
-      nodes.map((_, i) => processes[i].isRunning && ledTerm(nodes[i])),
+      nodes.map((_, i) => processes[i].isRunning && leaderTerm(nodes[i])),
     );
-    const latest = maxOf(terms.map(Number));
-    if (latest > 0) return terms.indexOf(latest);
+    const latestTerm = maxOf(terms.map(Number));
+    if (latestTerm > 0) return terms.indexOf(latestTerm);
     await waitWithoutTimers(POLL_MS);
   }
   throw new Error("There is no leader: a majority of the nodes must be running");
@@ -121,12 +122,12 @@ async function waitWithoutTimers(delayMs: number): Promise<void> {
 }
 
 /** The term in which the node leads; 0 when it does not lead. */
-async function ledTerm({ httpUrl, token }: BalsaCluster["nodes"][number]): Promise<number> {
+async function leaderTerm({ httpUrl, token }: BalsaCluster["nodes"][number]): Promise<number> {
   try {
     const headers = { Authorization: `Bearer ${token}` };
     const response = await fetch(`${httpUrl}/cluster`, {
       headers,
-      signal: AbortSignal.timeout(ANSWER_MS),
+      signal: AbortSignal.timeout(ANSWER_TIMEOUT_MS),
     });
     const { role, term } = await response.json() as { role?: string; term?: number };
     return role === "leader" ? term ?? 0 : 0;

@@ -55,26 +55,28 @@ export class ClusterProcess {
     this.#child = child;
     child.stdin.on("error", () => {}); // the process may have ended already
     this.#ready = new Promise((resolve, reject) => {
-      const lines: string[] = [];
-      const take = (text: string) => {
+      const lastLines: string[] = [];
+      const onOutput = (text: string) => {
         for (const line of text.split("\n").filter((each) => each !== "")) {
-          lines.push(line);
+          lastLines.push(line);
           this.#log?.(line);
           if (line.startsWith(PEERS_TEXT)) this.#isListening = true;
           if (line === READY_TEXT) resolve();
         }
-        lines.splice(0, lines.length - QUOTED_LINES);
+        lastLines.splice(0, lastLines.length - QUOTED_LINES);
       };
-      child.stdout.setEncoding("utf8").on("data", take);
-      child.stderr.setEncoding("utf8").on("data", take);
-      this.#ended = new Promise<void>((ended) => {
-        const end = (reason: string) => {
+      child.stdout.setEncoding("utf8").on("data", onOutput);
+      child.stderr.setEncoding("utf8").on("data", onOutput);
+      this.#ended = new Promise<void>((resolveEnded) => {
+        const onEnd = (reason: string) => {
           if (this.#child === child) this.#child = undefined;
-          ended();
-          reject(new Error(`A node exited before it was ready (${reason}): ${lines.join(" / ")}`));
+          resolveEnded();
+          reject(
+            new Error(`A node exited before it was ready (${reason}): ${lastLines.join(" / ")}`),
+          );
         };
-        child.on("error", (error) => end(error.message));
-        child.on("exit", (code, signal) => end(signal ?? `exit code ${code}`));
+        child.on("error", (error) => onEnd(error.message));
+        child.on("exit", (code, signal) => onEnd(signal ?? `exit code ${code}`));
       });
     });
     return this.#ready;

@@ -31,37 +31,42 @@ export const startBalsa: StartBalsa = async (options = {}) => {
   const worker = new Worker(new URL(WORKER, import.meta.url), { workerData, execArgv: [] });
   const ready = Promise.withResolvers<NodeAccess>();
   const ended = Promise.withResolvers<void>();
-  let paused: { readonly lock: Int32Array; readonly begun: PromiseWithResolvers<void> } | undefined;
-  const end = (error: Error) => {
+  let activePause:
+    | { readonly lock: Int32Array; readonly begun: PromiseWithResolvers<void> }
+    | undefined;
+  const onEnd = (error: Error) => {
     ready.reject(error);
     ended.resolve();
   };
   worker.on("message", (report: NodeReport) => {
     if (report.kind === "log") log?.(report.line);
     else if (report.kind === "ready") ready.resolve(report);
-    else if (report.kind === "paused") paused?.begun.resolve();
+    else if (report.kind === "paused") activePause?.begun.resolve();
     else if (report.kind === "stopped") ended.resolve();
-    else end(Object.assign(new Error(report.message), { name: report.name, code: report.code }));
+    else onEnd(Object.assign(new Error(report.message), { name: report.name, code: report.code }));
   });
   worker.on("error", (error: Error) => {
     log?.(`the node has failed: ${error.stack}`);
-    end(error);
+    onEnd(error);
   });
-  worker.on("exit", () => end(new Error("The node ended before it was ready")));
+  worker.on("exit", () => onEnd(new Error("The node ended before it was ready")));
   let closing: Promise<void> | undefined;
   const pause = async () => {
     if (closing !== undefined) throw new Error("The node is closed");
-    if (paused === undefined) {
-      paused = { lock: new Int32Array(new SharedArrayBuffer(4)), begun: Promise.withResolvers() };
-      worker.postMessage(paused.lock.buffer);
+    if (activePause === undefined) {
+      activePause = {
+        lock: new Int32Array(new SharedArrayBuffer(4)),
+        begun: Promise.withResolvers(),
+      };
+      worker.postMessage(activePause.lock.buffer);
     }
-    await Promise.race([paused.begun.promise, ended.promise]);
+    await Promise.race([activePause.begun.promise, ended.promise]);
   };
   const resume = async () => {
-    if (paused === undefined) return;
-    const { lock, begun } = paused;
+    if (activePause === undefined) return;
+    const { lock, begun } = activePause;
     await Promise.race([begun.promise, ended.promise]);
-    paused = undefined;
+    activePause = undefined;
     Atomics.store(lock, 0, 1);
     Atomics.notify(lock, 0);
   };
@@ -92,16 +97,21 @@ export function addressOf(
   { host, port, httpPort, password }: NodeAccess,
   token: string,
 ): BalsaAddress {
-  const user = password ? `:${encodeURIComponent(password)}@` : "";
+  const credentials = password ? `:${encodeURIComponent(password)}@` : "";
   const httpUrl = `http://${hostPort(host, httpPort)}`;
-  return { url: `redis://${user}${hostPort(host, port)}`, host, port, httpUrl, token };
+  return { url: `redis://${credentials}${hostPort(host, port)}`, host, port, httpUrl, token };
 }
 
 /** Returns the requested directory, or creates a temporary one that `remove` deletes. */
 export async function dataDirectory(
-  asked: string | undefined,
+  requestedPath: string | undefined,
 ): Promise<{ readonly path: string; remove(): Promise<void> }> {
-  if (asked !== undefined) return { path: resolve(asked), remove: () => Promise.resolve() };
+  if (requestedPath !== undefined) {
+    return {
+      path: resolve(requestedPath),
+      remove: () => Promise.resolve(),
+    };
+  }
   const path = await mkdtemp(join(tmpdir(), "balsa-"));
   return { path, remove: () => rm(path, { recursive: true, force: true }) };
 }

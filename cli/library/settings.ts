@@ -5,7 +5,7 @@ import { checkedValue } from "../value_kinds.ts";
 
 const FLAGS: FlagTable = NODE_FLAGS;
 /** The name of the flag for each name and alias. */
-const NAMES: ReadonlyMap<string, string> = new Map(
+const CANONICAL_NAMES: ReadonlyMap<string, string> = new Map(
   Object.entries(FLAGS).flatMap(([name, { aliases = [] }]) =>
     [name, ...aliases].map((each) => [each, name] as const)
   ),
@@ -28,10 +28,10 @@ export function flagTextsOf(options: object, reserved: readonly string[] = []): 
   const texts: Record<string, string> = {};
   for (const [option, value] of Object.entries(options)) {
     if (value === undefined || value === null) continue;
-    const spelt = option.replace(/[A-Z]/g, "-$&").toLowerCase();
-    const name = NAMES.get(spelt);
+    const kebabName = option.replace(/[A-Z]/g, "-$&").toLowerCase();
+    const name = CANONICAL_NAMES.get(kebabName);
     if (name === undefined) {
-      console.warn(`balsa: the option ${option} is unknown and is ignored (${hintFor(spelt)})`);
+      console.warn(`balsa: the option ${option} is unknown and is ignored (${hintFor(kebabName)})`);
     } else if (reserved.includes(name)) {
       console.warn(`balsa: the option ${option} is ignored: the cluster chooses its addresses`);
     } else {
@@ -56,16 +56,17 @@ export function invocationOf(texts: FlagTexts): Invocation {
 }
 
 function textOf({ kind, isCumulative, isRepeatable }: Flag<unknown>, value: unknown): string {
-  if (Array.isArray(value)) return value.join(isCumulative ? "\n" : isRepeatable ? " " : ",");
+  if (Array.isArray(value) && isCumulative) return value.join("\n");
+  if (Array.isArray(value)) return value.join(isRepeatable ? " " : ",");
   if (typeof value !== "boolean") return String(value);
   if (kind.placeholder === "on|off") return value ? "on" : "off";
   return value ? "yes" : "no";
 }
 
-function hintFor(spelt: string): string {
+function hintFor(kebabName: string): string {
   const guess = nearest(
-    spelt,
-    [...NAMES.keys(), "nodes", "proxy", "log"].filter((each) => each !== spelt),
+    kebabName,
+    [...CANONICAL_NAMES.keys(), "nodes", "proxy", "log"].filter((each) => each !== kebabName),
   );
   if (guess === undefined) return "balsa serve --help lists the settings";
   return `did you mean ${guess.replace(/-(.)/g, (_, letter) => letter.toUpperCase())}?`;

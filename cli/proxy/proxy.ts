@@ -124,18 +124,18 @@ const HELP_FOOTER =
 
 /** `balsa proxy`: serves clients until it is stopped. Returns the exit code. */
 export async function proxy(args: readonly string[]): Promise<number> {
-  const ignored = unknownVariables();
+  const warnings = unknownVariableWarnings();
   const { settings, positionals } = parseCommandLine(PROXY_FLAGS, {
     args,
     environment: process.env,
     variablePrefix: "proxy-",
-    warn: (text) => ignored.push(text),
+    warn: (text) => warnings.push(text),
     helpText: HELP,
     helpFooter: HELP_FOOTER,
   });
   if (positionals.length > 0) throw new UsageError(`proxy takes flags only: ${positionals[0]}`);
   const logger = createLogger({ level: settings["log-level"], format: settings["log-format"] });
-  for (const text of ignored) logger.warn(text);
+  for (const text of warnings) logger.warn(text);
   const config = { ...configOf(settings), ...await hostsOf(settings.host, logger) };
   const stopped = stopRequested();
   // Ignore a closed terminal or log reader, because clients must not lose their connections.
@@ -165,7 +165,7 @@ export async function proxy(args: readonly string[]): Promise<number> {
 }
 
 /** Returns a warning for each BALSA_PROXY_… variable that is no setting. */
-function unknownVariables(): string[] {
+function unknownVariableWarnings(): string[] {
   const known = Object.keys(withAliases(PROXY_FLAGS)).map((flag) =>
     environmentName(`proxy-${flag}`)
   );

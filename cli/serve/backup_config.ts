@@ -10,13 +10,13 @@ import type { ServeSettings } from "./flags.ts";
 
 const KEY_BYTES = 32;
 const KEEP_DEFAULT = [{ count: 7, periodMs: DAY_MS }, { count: 4, periodMs: 7 * DAY_MS }];
-const NEED_A_LOCATION = ["backup-keep", "backup-key-file"] as const;
+const FLAGS_NEEDING_LOCATION = ["backup-keep", "backup-key-file"] as const;
 
 /** The continuous backups of a node; undefined without them. Throws UsageError. */
 export function backupConfig(settings: ServeSettings): BackupConfig | undefined {
   const url = settings["backup-to"];
   if (url === undefined) {
-    for (const name of NEED_A_LOCATION) {
+    for (const name of FLAGS_NEEDING_LOCATION) {
       if (settings[name] === undefined) continue;
       throw new UsageError(`--${name} needs a backup location: --backup-to`);
     }
@@ -58,7 +58,7 @@ export function readKeys(path: string): Uint8Array[] {
   } catch (error) {
     throw new UsageError(`--backup-key-file: cannot read ${path}: ${messageOf(error)}`);
   }
-  const noKey = (where: string) =>
+  const noKeyError = (where: string) =>
     new UsageError(
       `--backup-key-file: ${where} has no 32-byte key: create one with openssl rand -hex 32`,
     );
@@ -67,8 +67,8 @@ export function readKeys(path: string): Uint8Array[] {
     if (line === "" || line.startsWith("#")) return [];
     if (/^[0-9a-f]{64}$/i.test(line)) return [Buffer.from(line, "hex")];
     if (/^[A-Za-z0-9+/]{43}=?$/.test(line)) return [Buffer.from(line, "base64")];
-    throw noKey(at === 0 ? path : `line ${at + 1} of ${path}`);
+    throw noKeyError(at === 0 ? path : `line ${at + 1} of ${path}`);
   });
-  if (keys.length === 0) throw noKey(path);
+  if (keys.length === 0) throw noKeyError(path);
   return keys;
 }

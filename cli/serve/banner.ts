@@ -26,11 +26,11 @@ export function listenerLines(
   const resp = server.respAddress;
   const { httpAddress } = server;
   const http = config.isHttpForProbes ? undefined : httpAddress;
-  const isClear = config.port !== "off";
-  const lines = isClear ? [`RESP on ${hostPort(resp.host, resp.port)}`] : [];
+  const hasPlainPort = config.port !== "off";
+  const lines = hasPlainPort ? [`RESP on ${hostPort(resp.host, resp.port)}`] : [];
   if (httpAddress !== undefined) {
-    const what = config.isHttpForProbes ? "only /health and /ready" : "HTTP";
-    lines.push(`${what} on http://${hostPort(httpAddress.host, httpAddress.port)}`);
+    const label = config.isHttpForProbes ? "only /health and /ready" : "HTTP";
+    lines.push(`${label} on http://${hostPort(httpAddress.host, httpAddress.port)}`);
   }
   const { tlsAddress: tls, httpsAddress: https } = server;
   if (tls !== undefined) lines.push(`RESP with TLS on ${hostPort(tls.host, tls.port)}`);
@@ -40,19 +40,23 @@ export function listenerLines(
   if (socket) lines.push(`Unix socket at ${utf8Decode(socket)}`);
   const { host, port } = server.peerAddress;
   lines.push(`${PEERS_TEXT} ${hostPort(host, port)}`);
-  const web = http ?? https;
-  if (config.hasConsole && web !== undefined) {
-    const scheme = web === http ? "http" : "https";
-    lines.push(`console on ${scheme}://${hostPort(clientHost(web.host), web.port)}/console`);
+  const consoleAddress = http ?? https;
+  if (config.hasConsole && consoleAddress !== undefined) {
+    const scheme = consoleAddress === http ? "http" : "https";
+    lines.push(
+      `console on ${scheme}://${
+        hostPort(clientHost(consoleAddress.host), consoleAddress.port)
+      }/console`,
+    );
   }
   const auth = config.password === "" ? "" : " -a PASSWORD";
-  const tlsFlags = isClear ? "" : " --tls --cacert FILE";
-  const target = isClear || tls !== undefined
+  const tlsFlags = hasPlainPort ? "" : " --tls --cacert FILE";
+  const target = hasPlainPort || tls !== undefined
     ? `-h ${clientHost(resp.host)} -p ${resp.port}${tlsFlags}`
     : `-s ${utf8Decode(socket ?? "")}`;
   const client = `redis-cli ${target}${auth}`;
   lines.push("");
-  if (isClear || tls !== undefined || socket) lines.push(`  ${client} SET hello world`);
+  if (hasPlainPort || tls !== undefined || socket) lines.push(`  ${client} SET hello world`);
   if (http !== undefined) {
     const bearer = config.token === "" ? "" : "-H 'Authorization: Bearer TOKEN' ";
     lines.push(`  curl ${bearer}http://${hostPort(clientHost(http.host), http.port)}/get/hello`);

@@ -4,7 +4,8 @@ import { bareHost } from "../peer_address.ts";
 import { UsageError } from "../usage_error.ts";
 
 const ANY_IPV4 = "0.0.0.0";
-const ANY = "::";
+const ANY_IPV6 = "::";
+const REDIS_WILDCARDS = new Map([["*", ANY_IPV4], ["::*", ANY_IPV6]]);
 
 /** The addresses of `--host` or `bind`. */
 export interface BoundAddresses {
@@ -26,16 +27,18 @@ export function boundAddresses(text: string): BoundAddresses {
   const all = addresses.map((address) => {
     const host = bareHost(address.replace(/^-/, ""));
     return {
-      host: host === "*" ? ANY_IPV4 : host === "::*" ? ANY : host,
+      host: REDIS_WILDCARDS.get(host) ?? host,
       isOptional: address[0] === "-",
     };
   });
   const has = (wanted: string) => all.some(({ host }) => host === wanted);
-  if (has(ANY) && has(ANY_IPV4)) return { main: "*", others: [] };
-  if (bareHost(text) === ANY) return { main: ANY, others: [] };
-  if (has(ANY)) {
+  if (has(ANY_IPV6) && has(ANY_IPV4)) return { main: "*", others: [] };
+  if (bareHost(text) === ANY_IPV6) return { main: ANY_IPV6, others: [] };
+  // A wildcard covers the other addresses of its family, so those are dropped, as are duplicates.
+  if (has(ANY_IPV6)) {
     const kept = all.filter(({ host }, at) =>
-      (host === ANY || !host.includes(":")) && all.findIndex((each) => each.host === host) === at
+      (host === ANY_IPV6 || !host.includes(":")) &&
+      all.findIndex((each) => each.host === host) === at
     );
     const first = kept.find((each) => !each.isOptional) ?? kept[0];
     return { main: first.host, others: kept.filter((each) => each !== first), isIpv6Only: true };

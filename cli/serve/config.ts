@@ -24,11 +24,14 @@ export function serveConfig(given: ServeSettings, isLibrary = false): ServeConfi
   const { password } = settings;
   refuseUnprotected(settings);
   const tls = tlsConfig(settings);
-  const policy = tls || followsByTls(settings) ? tlsPolicy(givenParameters(settings)) : undefined;
+  const policy = tls || replicatesOverTls(settings)
+    ? tlsPolicy(givenParameters(settings))
+    : undefined;
   const port = isPlainRespOff(settings, isLibrary) ? "off" : settings.port;
-  const isHttpOpened = settings["http-port"] !== undefined &&
+  const isHttpPortChosen = settings["http-port"] !== undefined &&
     !(isLibrary && settings["http-port"] === "auto");
-  const plainHttp = settings["plain-http"] ?? (port !== "off" || isHttpOpened ? "all" : "probes");
+  const plainHttp = settings["plain-http"] ??
+    (port !== "off" || isHttpPortChosen ? "all" : "probes");
   const totalBytes = Math.min(memoryBytes(), (settings["memory-mb"] ?? Infinity) * MIB);
   const memory = planMemory(totalBytes, valueBytesMax(), {
     cacheMb: settings["cache-mb"],
@@ -42,7 +45,7 @@ export function serveConfig(given: ServeSettings, isLibrary = false): ServeConfi
     isHttpForProbes: plainHttp === "probes",
     peerPort: settings["peer-port"] ?? defaultPeerPort(port === "off" ? tls?.port ?? 0 : port),
     tls: tls && { ...tls, policy },
-    sourceTls: tls === undefined && followsByTls(settings)
+    sourceTls: tls === undefined && replicatesOverTls(settings)
       ? { ...sourceTls(settings), policy }
       : undefined,
     password: password ?? "",
@@ -89,7 +92,7 @@ export function serveConfig(given: ServeSettings, isLibrary = false): ServeConfi
   refuseMetricsToken(config);
   refuseSamePort(config);
   refuseRedisTls(settings, config);
-  refuseWrongCluster(config);
+  refuseInvalidClusterSettings(config);
   return config;
 }
 
@@ -113,7 +116,7 @@ export function unusedTlsFiles(
   warnings: string[],
 ): Partial<Record<typeof TLS_FILES[number], undefined>> {
   const isUsed = settings["tls-port"] || settings["https-port"] ||
-    settings["tls-peers"] !== "off" || followsByTls(settings);
+    settings["tls-peers"] !== "off" || replicatesOverTls(settings);
   const unused = isUsed ? [] : TLS_FILES.filter((name) => settings[name] !== undefined);
   for (const name of unused) warnings.push(`${name} has no effect: there is no tls-port`);
   return Object.fromEntries(unused.map((name) => [name, undefined]));
@@ -127,10 +130,10 @@ function tlsConfig(settings: ServeSettings): TlsConfig | undefined {
   const { certFile, keyFile, caFile } = tlsFiles(settings);
   const isForClients = port !== "off" || httpPort !== "off";
   if (!isForClients && peers === "off") {
-    const given = TLS_FILES.find((name) => settings[name] !== undefined);
-    if (given === undefined || followsByTls(settings)) return undefined;
+    const givenFile = TLS_FILES.find((name) => settings[name] !== undefined);
+    if (givenFile === undefined || replicatesOverTls(settings)) return undefined;
     throw new UsageError(
-      `--${given} needs a port for TLS, --tls-port or --https-port, or --tls-peers, or ` +
+      `--${givenFile} needs a port for TLS, --tls-port or --https-port, or --tls-peers, or ` +
         "--tls-replication yes",
     );
   }
@@ -152,7 +155,7 @@ function tlsConfig(settings: ServeSettings): TlsConfig | undefined {
 }
 
 /** Whether replication from a Redis server uses TLS at startup. */
-function followsByTls(settings: ServeSettings): boolean {
+function replicatesOverTls(settings: ServeSettings): boolean {
   return givenParameters(settings)["tls-replication"] === "yes";
 }
 
@@ -213,10 +216,12 @@ function feedFrom(settings: ServeSettings): string {
   throw new UsageError(`--feed-from: ${JSON.stringify(address)} is not a HOST:PORT`);
 }
 
-function refuseWrongCluster(config: ServeConfig): void {
-  const nameless = config.dnsServers?.find((server) => isIP(hostOf(server)) === 0);
-  if (nameless !== undefined) {
-    throw new UsageError(`--dns-server: ${hostOf(nameless)} is a name: give the server's address`);
+function refuseInvalidClusterSettings(config: ServeConfig): void {
+  const nonAddress = config.dnsServers?.find((server) => isIP(hostOf(server)) === 0);
+  if (nonAddress !== undefined) {
+    throw new UsageError(
+      `--dns-server: ${hostOf(nonAddress)} is a name: give the server's address`,
+    );
   }
   const { host, join, bootstrapExpect, clusterSecrets: [clusterSecret] } = config;
   const isMember = join.length > 0 || bootstrapExpect > 0;
@@ -232,8 +237,8 @@ function refuseWrongCluster(config: ServeConfig): void {
         "--bootstrap-expect",
     );
   }
-  const isByName = join.some((target) => target.startsWith("dns:"));
-  if (bootstrapExpect > 1 && !isByName && join.length < bootstrapExpect - 1) {
+  const joinsByDns = join.some((target) => target.startsWith("dns:"));
+  if (bootstrapExpect > 1 && !joinsByDns && join.length < bootstrapExpect - 1) {
     throw new UsageError(
       `--bootstrap-expect ${bootstrapExpect} needs the addresses of the nodes: ` +
         "--join HOST:PEERPORT,… or --join dns:NAME, the same on each of them",
@@ -311,10 +316,10 @@ function refuseMetricsToken({ metricsToken, password, token, readonlyToken }: Se
 
 function trustedProxies(text: string | undefined): readonly string[] | undefined {
   const networks = text?.match(/[^\s,]+/g) ?? undefined;
-  const wrong = networks?.find((network) => parseNetwork(network) === undefined);
-  if (wrong === undefined) return networks;
+  const invalidNetwork = networks?.find((network) => parseNetwork(network) === undefined);
+  if (invalidNetwork === undefined) return networks;
   throw new UsageError(
-    `--trusted-proxies: ${JSON.stringify(wrong)} is not an IP address, ` +
+    `--trusted-proxies: ${JSON.stringify(invalidNetwork)} is not an IP address, ` +
       "or a network such as 10.0.0.0/8",
   );
 }

@@ -63,7 +63,7 @@ export async function configureNode(
   // In Redis, `protected-mode no` admits remote clients without a password.
   const insecure = settings.insecure || parameters["protected-mode"] === "no" ||
     allowsEmptyPassword(environment);
-  const { password, ...origin } = givenPassword(settings, environment, insecure);
+  const { password, ...passwordOrigin } = givenPassword(settings, environment, insecure);
   const volume = examineVolume(settings.data, settings, isVolume || redisFile !== undefined);
   if (!isLibrary && !settings.replica) requireRailwayVolume(volume, environment);
   const isSocketOnly = isRedisServer && settings.port === 0 && !settings["tls-port"] &&
@@ -74,7 +74,7 @@ export async function configureNode(
   );
   const host = main === "*" ? await allAddresses() : main;
   const isRemote = (each: OtherHost) => !isLoopback(each.host);
-  const declared = settings.user || parameters["aclfile"]
+  const declaredUsers = settings.user || parameters["aclfile"]
     ? await (await import("./users.ts")).configuredUsers({
       lines: settings.user,
       parameters,
@@ -87,14 +87,14 @@ export async function configureNode(
   const withoutEffect = settingsWithoutEffect(settings);
   const warnings: string[] = [];
   // As Redis's protected mode, which accepts only local clients without a password.
-  const isProtected = insecure ||
-    (declared.password && (settings.token !== "" || settings["http-port"] === 0));
-  const otherHosts = others.filter((each) => isProtected || !isRemote(each));
+  const mayServeRemoteClients = insecure ||
+    (declaredUsers.password && (settings.token !== "" || settings["http-port"] === 0));
+  const otherHosts = others.filter((each) => mayServeRemoteClients || !isRemote(each));
   for (const { host } of others.filter((each) => !otherHosts.includes(each))) {
     warnings.push(`bind ${host} has no effect without a password or protected-mode no`);
   }
   // If "::" is among the later addresses, the advertised address may differ from the first.
-  const isPeerElsewhere = settings["cluster-secret"] && settings.advertise &&
+  const advertisesOtherHost = settings["cluster-secret"] && settings.advertise &&
     otherHosts.some((each) => each.host === "::") && hostOf(settings.advertise) !== host;
   const renames = [
     ...settings["rename-command"]?.split("\n") ?? [],
@@ -107,18 +107,18 @@ export async function configureNode(
         ...(isRedisServer || redisFile !== undefined) && unusedTlsFiles(settings, warnings),
         host,
         insecure,
-        password: declared.password,
+        password: declaredUsers.password,
         data: volume.dataDirectory,
       },
       isLibrary,
     ),
-    passwordAlias: origin.alias,
+    passwordAlias: passwordOrigin.alias,
     otherHosts,
     isIpv6Only,
-    ...isPeerElsewhere && { peerHost: await allAddresses() },
+    ...advertisesOtherHost && { peerHost: await allAddresses() },
     renamedCommands: renamedCommands(renames, (warning) => warnings.push(warning)),
     dumpPlace: dumpPlace(volume),
-    declaredUsers: declared,
+    declaredUsers,
     onMembership: (isMember) => recordMembership(volume.dataDirectory, isMember),
     parameters,
     given,
@@ -130,13 +130,13 @@ export async function configureNode(
   return {
     config,
     volume,
-    passwordVariable: origin.variable,
+    passwordVariable: passwordOrigin.variable,
     warnings: [
-      ...origin.warnings,
+      ...passwordOrigin.warnings,
       ...unreadVariables(environment, config),
       ...warnings,
       ...hostWarnings(config),
-      ...declared.warnings,
+      ...declaredUsers.warnings,
       ...withoutEffect.map(noEffectWarning),
     ],
   };
@@ -174,14 +174,14 @@ export function givenPassword(
   const { password, config } = settings;
   const hasDirectives = config !== undefined && !config.endsWith(".json");
   const warnings = hasDirectives ? equalsSignWarnings(settings) : [];
-  const inherited = password === undefined ? redisPassword(environment) : undefined;
-  if (inherited === undefined) {
+  const imagePassword = password === undefined ? redisPassword(environment) : undefined;
+  if (imagePassword === undefined) {
     const alias = hasDirectives && password
       ? aliasOf(password, password.replace(/^= /, ""))
       : undefined;
     return { password, alias, warnings };
   }
-  const { secret, verbatim, variable, problem } = inherited;
+  const { secret, verbatim, variable, problem } = imagePassword;
   if (secret === "" && !mayBeEmpty) {
     throw new UsageError(`${problem}. For no password, set ALLOW_EMPTY_PASSWORD=yes`);
   }
@@ -189,9 +189,9 @@ export function givenPassword(
   return { password: verbatim, alias: aliasOf(verbatim, secret), variable, warnings };
 }
 
-function aliasOf(password: string, meant: string): PasswordAlias | undefined {
-  if (meant === password || meant === "") return undefined;
-  return { alias: utf8Encode(meant), password: utf8Encode(password) };
+function aliasOf(password: string, cleanPassword: string): PasswordAlias | undefined {
+  if (cleanPassword === password || cleanPassword === "") return undefined;
+  return { alias: utf8Encode(cleanPassword), password: utf8Encode(password) };
 }
 
 function equalsSignWarnings(settings: Readonly<Record<string, unknown>>): string[] {
@@ -204,7 +204,7 @@ function equalsSignWarnings(settings: Readonly<Record<string, unknown>>): string
  * Commands that a redis.conf would not mention, each with the commands that it can replace. Such a
  * command is disabled too if all of those are renamed or disabled.
  */
-const EQUIVALENTS: Readonly<Record<string, readonly string[]>> = {
+const EQUIVALENT_COMMANDS: Readonly<Record<string, readonly string[]>> = {
   sflush: ["flushall", "flushdb"],
   scannames: ["keys", "scan"],
   restorepart: ["restore"],
@@ -237,9 +237,9 @@ function renamedCommands(
     }
     renamed.set(newName, original);
   }
-  for (const [name, others] of Object.entries(EQUIVALENTS)) {
-    const areGone = others.every((other) => originalOf(other) !== other);
-    if (areGone && !renamed.has(name)) renamed.set(name, "");
+  for (const [name, others] of Object.entries(EQUIVALENT_COMMANDS)) {
+    const areAllRenamed = others.every((other) => originalOf(other) !== other);
+    if (areAllRenamed && !renamed.has(name)) renamed.set(name, "");
   }
   return renamed.size > 0 ? renamed : undefined;
 }

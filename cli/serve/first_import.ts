@@ -12,13 +12,13 @@ import { importDirectoryIn, type RedisFiles } from "./volume.ts";
 
 /**
  * Creates the node's data directory from Redis's files. The directory appears atomically, so a
- * start after an interruption imports again. Throws if any data would be left out. `present`: all
- * of Redis's files, including one that is not imported.
+ * start after an interruption imports again. Throws if any data would be left out.
+ * `presentFiles`: all of Redis's files, including one that is not imported.
  */
 export async function importAtFirstStart(
   config: ServeConfig,
   files: RedisFiles,
-  present: RedisFiles,
+  presentFiles: RedisFiles,
 ): Promise<void> {
   const { dataDirectory, sqliteDriver } = config;
   const volume = dirname(dataDirectory);
@@ -28,37 +28,40 @@ export async function importAtFirstStart(
         "one node on it without --join and --bootstrap-expect, and join empty nodes to that one",
     );
   }
-  const work = importDirectoryIn(volume);
-  rmSync(work, { recursive: true, force: true });
-  mkdirSync(work, { mode: 0o700 });
+  const workDirectory = importDirectoryIn(volume);
+  rmSync(workDirectory, { recursive: true, force: true });
+  mkdirSync(workDirectory, { mode: 0o700 });
   try {
-    const data = join(work, "data");
+    const data = join(workDirectory, "data");
     const args = [`--data=${data}`];
     if (config.parameters?.databases) args.push(`--databases=${config.parameters.databases}`);
     const { settings } = parseCommandLine(IMPORT_FLAGS, { args });
-    const run = new Import(settings, undefined, work);
+    const importer = new Import(settings, /* address */ undefined, workDirectory);
     const source = ofRedisFiles(files.log, files.dump);
     await whileLoading(
-      work,
-      () => source.isAof ? run.convert([source], sqliteDriver) : run.read(source, sqliteDriver),
+      workDirectory,
+      () =>
+        source.isAof
+          ? importer.convert([source], sqliteDriver)
+          : importer.read(source, sqliteDriver),
     );
-    if (run.failure !== undefined) {
+    if (importer.failure !== undefined) {
       const file = files.log ?? files.dump;
       throw new Error(
-        `cannot import ${file}: ${run.failure}. Nothing was changed. Replace it with an intact ` +
+        `cannot import ${file}: ${importer.failure}. Nothing was changed. Replace it with an intact ` +
           `copy, or move it out of ${volume} to start without its data`,
       );
     }
-    if (!run.isComplete) {
+    if (!importer.isComplete) {
       throw new Error(
         `cannot import all Redis data in ${volume}. Nothing was changed. To choose the file ` +
           `or accept the loss, run: balsa import FILE --data ${dataDirectory}`,
       );
     }
-    recordImport(data, present);
+    recordImport(data, presentFiles);
     renameSync(data, dataDirectory);
     syncDirectory(volume);
   } finally {
-    rmSync(work, { recursive: true, force: true });
+    rmSync(workDirectory, { recursive: true, force: true });
   }
 }

@@ -10,7 +10,7 @@ import { NODE_FLAGS } from "./parameter_flags.ts";
 import { redisArguments } from "./redis_arguments.ts";
 
 const FLAGS = withAliases(NODE_FLAGS);
-const OWN_PARAMETERS: readonly string[] = [
+const BALSA_ONLY_PARAMETERS: readonly string[] = [
   "command-memory-limit",
   "db",
   "durability",
@@ -23,7 +23,7 @@ const REDIS_NAMES: ReadonlySet<string> = new Set(
     "rename-command",
     ...CONFIG_PARAMETERS.flatMap(({ name, alias }) => [name, alias ?? name]),
   ]
-    .filter((name) => !OWN_PARAMETERS.includes(name)),
+    .filter((name) => !BALSA_ONLY_PARAMETERS.includes(name)),
 );
 
 /**
@@ -37,12 +37,12 @@ export function meansRedisServer(args: readonly string[]): boolean {
     const { args: flags, file } = redisArguments(args, /* isRedisServer */ false);
     if (file?.endsWith(".json")) return false;
     const { values } = parseTokens(FLAGS, file === undefined ? flags : flags.slice(1));
-    const inFile = file === undefined || file === "-"
+    const fileSettings = file === undefined || file === "-"
       ? {}
       : readConfigFile(FLAGS, file, (path) => readFileSync(path), () => {});
     // Ignore --peer-port here, so that it does not open the client ports that `--port 0` turns off.
     if (values.get("port") === "0" && values.has("unixsocket")) values.delete("peer-port");
-    return [...values.keys(), ...Object.keys(inFile)].every((name) => REDIS_NAMES.has(name));
+    return [...values.keys(), ...Object.keys(fileSettings)].every((name) => REDIS_NAMES.has(name));
   } catch (error) {
     // The server reports the error when it starts.
     if (error instanceof UsageError) return true;

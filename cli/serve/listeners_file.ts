@@ -4,9 +4,9 @@ import * as v from "valibot";
 import { utf8Decode } from "../../src/base/bytes.ts";
 import type { RunningServer, ServeConfig } from "../../src/server/config.ts";
 
-const NAME = "listeners.json";
+const FILE_NAME = "listeners.json";
 
-const LISTENERS = v.object({
+const LISTENERS_SCHEMA = v.object({
   host: v.string(),
   port: v.optional(v.number()),
   socket: v.optional(v.string()),
@@ -19,7 +19,7 @@ const LISTENERS = v.object({
 });
 
 /** Where a node on this machine accepts clients. */
-export type Listeners = v.InferOutput<typeof LISTENERS>;
+export type Listeners = v.InferOutput<typeof LISTENERS_SCHEMA>;
 
 /**
  * Records the listeners in the data directory for `balsa healthcheck`, which does not see the
@@ -36,7 +36,7 @@ export function recordListeners(config: ServeConfig, server: RunningServer): () 
     httpsPort: server.httpsAddress?.port,
     ...(tls?.authClients === "yes" && { certFile: tls.certFile, keyFile: tls.keyFile }),
   };
-  const path = join(config.dataDirectory, NAME);
+  const path = join(config.dataDirectory, FILE_NAME);
   try {
     // An existing file would keep its mode.
     rmSync(path, { force: true });
@@ -51,7 +51,10 @@ export function recordListeners(config: ServeConfig, server: RunningServer): () 
 /** The record of the node that runs on this data directory; undefined without one. */
 export function recordedListeners(dataDirectory: string): Listeners | undefined {
   try {
-    return v.parse(LISTENERS, JSON.parse(readFileSync(join(dataDirectory, NAME), "utf8")));
+    return v.parse(
+      LISTENERS_SCHEMA,
+      JSON.parse(readFileSync(join(dataDirectory, FILE_NAME), "utf8")),
+    );
   } catch {
     return undefined;
   }

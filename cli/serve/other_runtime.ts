@@ -47,9 +47,9 @@ export function findOtherRuntime(
 /** Returns the Deno that `npm install` adds to the source, then the runtimes on the PATH. */
 function candidateRuntimes(script: string): Runtime[] {
   if (isBunExecutable()) return [];
-  const own = join(dirname(resolve(script)), "../node_modules/.bin/deno");
-  const known = [{ program: "node", ...NODE }, { program: "deno", ...DENO }];
-  return existsSync(own) ? [{ program: own, ...DENO }, ...known] : known;
+  const bundledDeno = join(dirname(resolve(script)), "../node_modules/.bin/deno");
+  const onPath = [{ program: "node", ...NODE }, { program: "deno", ...DENO }];
+  return existsSync(bundledDeno) ? [{ program: bundledDeno, ...DENO }, ...onPath] : onPath;
 }
 
 /** Runs a command on the other runtime until it exits. Returns the exit code. */

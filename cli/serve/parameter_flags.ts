@@ -9,7 +9,7 @@ import { SERVE_FLAGS } from "./flags.ts";
 import { SECRET_PARAMETERS } from "../../src/commands/config/config.ts";
 
 /** Names that `balsa serve` already uses for its own flags. */
-const TAKEN = new Set(
+const SERVE_FLAG_NAMES = new Set(
   Object.entries(SERVE_FLAGS).flatMap(([name, flag]) => [
     name,
     ...("aliases" in flag ? flag.aliases : []),
@@ -35,12 +35,12 @@ export const DESCRIBED_PARAMETERS: Readonly<Record<string, { placeholder: string
 
 /** The parameters of CONFIG SET as flags, by name, except those with a flag of `balsa serve`. */
 export const PARAMETER_FLAGS: Readonly<Record<string, Flag<Bytes>>> = Object.fromEntries(
-  CONFIG_PARAMETERS.filter(({ name }) => !TAKEN.has(name)).map((parameter) => {
+  CONFIG_PARAMETERS.filter(({ name }) => !SERVE_FLAG_NAMES.has(name)).map((parameter) => {
     const aliases = parameter.alias === undefined ? [] : [parameter.alias];
     const { name, isRepeatable, value: defaultText } = parameter;
     const { placeholder = "VALUE", help = "as CONFIG SET takes it" } = DESCRIBED_PARAMETERS[name] ??
       {};
-    const kind = { ...valueOf(parameter), placeholder };
+    const kind = { ...valueKindOf(parameter), placeholder };
     return [name, {
       kind,
       help,
@@ -57,7 +57,7 @@ export const NODE_FLAGS = { ...SERVE_FLAGS, ...PARAMETER_FLAGS };
 
 /** The parameters that accept more than one value and have an effect. */
 export const CHANGEABLE: readonly string[] = CONFIG_PARAMETERS
-  .filter((parameter) => !isFixed(parameter) && !TAKEN.has(parameter.name))
+  .filter((parameter) => !isFixed(parameter) && !SERVE_FLAG_NAMES.has(parameter.name))
   .filter((parameter) => !ACCEPTED_PARAMETERS.includes(parameter)).map(({ name }) => name);
 
 /**
@@ -84,7 +84,7 @@ function isGiven(settings: Readonly<Record<string, unknown>>, { name }: ConfigPa
 /**
  * The kind of a parameter's value, as for CONFIG SET. A file may also have a number, true or false.
  */
-function valueOf(parameter: ConfigParameter): Omit<ValueKind<Bytes>, "placeholder"> {
+function valueKindOf(parameter: ConfigParameter): Omit<ValueKind<Bytes>, "placeholder"> {
   const { type, value } = parameter;
   const { parse } = isFixed(parameter) && !ACCEPTED_PARAMETERS.includes(parameter)
     ? fixed(value, type)
@@ -93,13 +93,14 @@ function valueOf(parameter: ConfigParameter): Omit<ValueKind<Bytes>, "placeholde
     fromText: (text) => text,
     schema: v.pipe(
       v.union([v.string(), v.number(), v.boolean()], "must be text, a number, true or false"),
-      v.transform((given) =>
-        utf8Encode(given === true ? "yes" : given === false ? "no" : `${given}`)
-      ),
+      v.transform((given) => {
+        if (typeof given === "boolean") return given ? "yes" : "no";
+        return utf8Encode(`${given}`);
+      }),
       v.rawTransform(({ dataset, addIssue, NEVER }) => {
         const parsed = parse(dataset.value);
         if ("value" in parsed) return parsed.value;
-        addIssue({ message: forFlag(parsed.error) });
+        addIssue({ message: rewordForFlag(parsed.error) });
         return NEVER;
       }),
     ),
@@ -107,7 +108,7 @@ function valueOf(parameter: ConfigParameter): Omit<ValueKind<Bytes>, "placeholde
 }
 
 /** Rewords an error of CONFIG SET, so that it can follow the value of a flag. */
-function forFlag(error: string): string {
+function rewordForFlag(error: string): string {
   const text = error
     .replace(/argument\(s\) must be one of the following:/, "must be one of")
     .replace(/argument couldn't be parsed into/, "must be")

@@ -8,13 +8,13 @@ import { NODE_FLAGS } from "./parameter_flags.ts";
 const FLAGS = withAliases(NODE_FLAGS);
 
 /** Redis's parameters that take several values. */
-const SEVERAL_VALUES = new Set([
+const MULTI_VALUE_PARAMETERS = new Set([
   ...["save", "bind", "client-output-buffer-limit", "replicaof", "slaveof", "tls-protocols"],
   ...["oom-score-adj-values", "latency-tracking-info-percentiles", "ignore-warnings"],
   ...["shutdown-on-sigint", "shutdown-on-sigterm", "user"],
 ]);
 /** Parameters whose values may begin with "-". */
-const ANY_TEXT = new Set(["requirepass", "masterauth", "primaryauth"]);
+const FREE_TEXT_PARAMETERS = new Set(["requirepass", "masterauth", "primaryauth"]);
 
 /** A command line of redis-server in the form of `balsa serve`. */
 export interface RedisArguments {
@@ -39,31 +39,34 @@ export function redisArguments(given: readonly string[], isRedisServer: boolean)
   const lastInclude = tokens.findLastIndex((token) => token.toLowerCase() === "--include");
   for (let at = 0; at < tokens.length; at++) {
     const name = tokens[at].startsWith("--") ? tokens[at].slice(2).toLowerCase() : "";
+    const isFlag = /^[\w-]+$/.test(name);
     let end = at + 1;
     while (end < tokens.length && !tokens[end].startsWith("--")) end++;
     const values = tokens.slice(at + 1, end);
-    const isWhole = values.length > 0 || name === "save";
-    if ((SEVERAL_VALUES.has(name) && isWhole) || isSpecialDirective(name)) {
+    const hasItsValues = values.length > 0 || name === "save";
+    if ((MULTI_VALUE_PARAMETERS.has(name) && hasItsValues) || isSpecialDirective(name)) {
       // The password of a user may have blanks.
-      const split = values.flatMap((value) => /^>/.test(value) ? value : value.trim().split(/\s+/))
+      const splitValues = values.flatMap((value) =>
+        /^>/.test(value) ? value : value.trim().split(/\s+/)
+      )
         // No shell has removed the quotes of '--rename-command FLUSHALL ""'.
         .map((token) => name === "rename-command" && /^(""|'')$/.test(token) ? "" : token);
-      directives.push({ name, args: split, where: "the command line" });
+      directives.push({ name, args: splitValues, where: "the command line" });
       at = end - 1;
     } else if (name === "include" && values.length !== 1) {
       throw new UsageError("--include takes one file: repeat it for several");
     } else if (
-      (ANY_TEXT.has(name) || at <= lastInclude && /^[\w-]+$/.test(name)) && values.length > 0
+      (FREE_TEXT_PARAMETERS.has(name) || (isFlag && at <= lastInclude)) && values.length > 0
     ) {
       // An included file overrides the flags before it.
       directives.push({ name, args: [tokens[++at]], where: "the command line" });
-    } else args.push(/^[\w-]+$/.test(name) ? `--${name}` : tokens[at]);
+    } else args.push(isFlag ? `--${name}` : tokens[at]);
   }
   const differences: string[] = [];
-  const all = directives.flatMap((each) =>
+  const expanded = directives.flatMap((each) =>
     each.name === "include" ? includedDirectives(FLAGS, each.args[0]) : each
   );
-  const settings = settingsOf(all, (warning) => differences.push(warning));
+  const settings = settingsOf(expanded, (warning) => differences.push(warning));
   const flags = [...settings].map(([name, { value, difference }]) => {
     if (difference !== undefined) differences.push(difference);
     return `--${name}=${value}`;

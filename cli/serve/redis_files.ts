@@ -10,43 +10,46 @@ import type { DumpPlace } from "../../src/server/config.ts";
 import type { RedisFiles, Volume } from "./volume.ts";
 
 /** A file in the data directory that identifies the node's last dump, or the imported files. */
-const RECORD = "redis_files.json";
+const RECORD_FILE = "redis_files.json";
 /**
  * The bytes hashed at each end of a file. An RDB file starts with its time, ends with a checksum.
  */
 const END_BYTES = 4096;
 
-const STAMP = v.object({ content: v.string(), modifiedS: v.number() });
-const KNOWN = v.object({
-  log: v.optional(STAMP),
-  dump: v.optional(STAMP),
+const FINGERPRINT_SCHEMA = v.object({ content: v.string(), modifiedS: v.number() });
+const RECORD_SCHEMA = v.object({
+  log: v.optional(FINGERPRINT_SCHEMA),
+  dump: v.optional(FINGERPRINT_SCHEMA),
   isDumpOwn: v.optional(v.boolean()),
   /** The log index whose data these files have; "first" before the node's first start. */
   index: v.optional(v.union([v.number(), v.literal("first")])),
 });
-type Stamp = v.InferOutput<typeof STAMP>;
-type Known = v.InferOutput<typeof KNOWN>;
+type Fingerprint = v.InferOutput<typeof FINGERPRINT_SCHEMA>;
+type FilesRecord = v.InferOutput<typeof RECORD_SCHEMA>;
 
 /** Records in a new data directory that these files were present at its import. */
 export function recordImport(dataDirectory: string, files: RedisFiles): void {
   writeRecord(dataDirectory, {
-    log: stampOf(files.log),
-    dump: stampOf(files.dump),
+    log: fingerprintOf(files.log),
+    dump: fingerprintOf(files.dump),
     index: "first",
   });
 }
 
 /** Logs each of Redis's files that a redis-server would load at this start, and the node does not. */
 export function reportUnloaded({ dataDirectory, files }: Volume, logger: Logger): void {
-  const known = readRecord(dataDirectory);
+  const record = readRecord(dataDirectory);
   for (const kind of ["log", "dump"] as const) {
     const path = files[kind];
     if (path === undefined) continue;
     const remedy =
       "To replace the data with it, move it away, send FLUSHALL, and run balsa import on it";
-    const now = stampOf(path);
-    const then = known[kind];
-    if (then === undefined || now?.content !== then.content || now.modifiedS !== then.modifiedS) {
+    const current = fingerprintOf(path);
+    const recorded = record[kind];
+    if (
+      recorded === undefined || current?.content !== recorded.content ||
+      current.modifiedS !== recorded.modifiedS
+    ) {
       logger.warn(
         `${path} is NOT loaded: it is not the file that this node last wrote or imported, and ` +
           `the node keeps its own data. ${remedy}`,
@@ -57,47 +60,47 @@ export function reportUnloaded({ dataDirectory, files }: Volume, logger: Logger)
 
 /** Makes SAVE write where a redis-server would, and preserve the files that this node did not write. */
 export function dumpPlace({ path: directory, dataDirectory, files }: Volume): DumpPlace {
-  const isOthers = (path: string): boolean => {
+  const isForeignDump = (path: string): boolean => {
     const { dump, isDumpOwn } = readRecord(dataDirectory);
-    return fs.existsSync(path) && !(isDumpOwn && dump?.content === stampOf(path)?.content);
+    return fs.existsSync(path) && !(isDumpOwn && dump?.content === fingerprintOf(path)?.content);
   };
   return {
     directory,
     savedIndex(path, current) {
-      const known = readRecord(dataDirectory);
-      if (known.index === "first") {
-        writeRecord(dataDirectory, { ...known, index: current });
+      const record = readRecord(dataDirectory);
+      if (record.index === "first") {
+        writeRecord(dataDirectory, { ...record, index: current });
         return current;
       }
-      const dump = stampOf(path);
-      if (dump === undefined) return known.isDumpOwn ? undefined : known.index;
+      const dump = fingerprintOf(path);
+      if (dump === undefined) return record.isDumpOwn ? undefined : record.index;
       // A dump that somebody has put here keeps its name until the data change.
-      return dump.content === known.dump?.content ? known.index : current;
+      return dump.content === record.dump?.content ? record.index : current;
     },
     others(path) {
       const log = files.log?.endsWith(".manifest") ? dirname(files.log) : files.log;
       const hasLog = log !== undefined && log !== directory && fs.existsSync(log);
-      return [...hasLog ? [log] : [], ...isOthers(path) ? [path] : []];
+      return [...hasLog ? [log] : [], ...isForeignDump(path) ? [path] : []];
     },
     setAside(paths, logger) {
       for (const path of paths) renameOutdated(path, unusedName(path), logger);
     },
     withdraw(path, logger) {
       if (!fs.existsSync(path)) return;
-      renameOutdated(path, isOthers(path) ? unusedName(path) : `${path}.outdated`, logger);
+      renameOutdated(path, isForeignDump(path) ? unusedName(path) : `${path}.outdated`, logger);
     },
     async prepare(file, path, logger) {
-      const near = await onFileSystemOf(file, directory);
-      if (isOthers(path)) {
-        const kept = unusedName(path);
-        fs.renameSync(path, kept);
-        logger.warn("keeping a dump that this node did not write", { path, as: kept });
+      const temporary = await moveIntoDirectory(file, directory);
+      if (isForeignDump(path)) {
+        const keptPath = unusedName(path);
+        fs.renameSync(path, keptPath);
+        logger.warn("keeping a dump that this node did not write", { path, as: keptPath });
       }
-      return near;
+      return temporary;
     },
     written(path, index) {
-      const known = readRecord(dataDirectory);
-      writeRecord(dataDirectory, { ...known, dump: stampOf(path), isDumpOwn: true, index });
+      const record = readRecord(dataDirectory);
+      writeRecord(dataDirectory, { ...record, dump: fingerprintOf(path), isDumpOwn: true, index });
       fs.rmSync(`${path}.outdated`, { force: true });
     },
   };
@@ -126,33 +129,33 @@ function renameOutdated(path: string, as: string, logger: Logger): void {
 /**
  * Moves a file into the directory, by copying if it is on another file system. Returns its path.
  */
-async function onFileSystemOf(file: string, directory: string): Promise<string> {
-  const near = join(directory, "temp-balsa.rdb");
+async function moveIntoDirectory(file: string, directory: string): Promise<string> {
+  const temporary = join(directory, "temp-balsa.rdb");
   try {
-    fs.renameSync(file, near);
-    return near;
+    fs.renameSync(file, temporary);
+    return temporary;
   } catch (error) {
     if (errnoOf(error) !== "EXDEV") throw error;
   }
   try {
-    await copyFile(file, near);
-    const copy = await open(near, "r+");
+    await copyFile(file, temporary);
+    const copy = await open(temporary, "r+");
     await copy.sync().finally(() => copy.close());
   } catch (error) {
-    fs.rmSync(near, { force: true });
+    fs.rmSync(temporary, { force: true });
     throw error;
   }
   fs.rmSync(file);
-  return near;
+  return temporary;
 }
 
 /** Fingerprints a file, or a manifest's files, by size, ends and time. Undefined if unreadable. */
-function stampOf(path: string | undefined): Stamp | undefined {
+function fingerprintOf(path: string | undefined): Fingerprint | undefined {
   if (path === undefined) return undefined;
   const hash = createHash("sha256");
   let modifiedS = 0;
   try {
-    for (const file of path.endsWith(".manifest") ? filesBeside(path) : [path]) {
+    for (const file of path.endsWith(".manifest") ? filesOfManifest(path) : [path]) {
       const { size, mtimeMs } = fs.statSync(file);
       hash.update(`${size} `).update(endsOf(file, size));
       modifiedS = Math.max(modifiedS, Math.floor(mtimeMs / 1000));
@@ -163,7 +166,7 @@ function stampOf(path: string | undefined): Stamp | undefined {
   return { content: hash.digest("hex"), modifiedS };
 }
 
-function filesBeside(manifest: string): string[] {
+function filesOfManifest(manifest: string): string[] {
   return fs.readdirSync(dirname(manifest)).sort()
     .filter((name) => name.startsWith(basename(manifest, "manifest")))
     .map((name) => join(dirname(manifest), name));
@@ -182,14 +185,17 @@ function endsOf(path: string, size: number): Buffer {
 }
 
 /** A missing or unreadable record counts as empty. That causes a warning, but loses no data. */
-function readRecord(dataDirectory: string): Known {
+function readRecord(dataDirectory: string): FilesRecord {
   try {
-    return v.parse(KNOWN, JSON.parse(fs.readFileSync(join(dataDirectory, RECORD), "utf8")));
+    return v.parse(
+      RECORD_SCHEMA,
+      JSON.parse(fs.readFileSync(join(dataDirectory, RECORD_FILE), "utf8")),
+    );
   } catch {
     return {};
   }
 }
 
-function writeRecord(dataDirectory: string, known: Known): void {
-  fs.writeFileSync(join(dataDirectory, RECORD), JSON.stringify(known), { mode: 0o600 });
+function writeRecord(dataDirectory: string, record: FilesRecord): void {
+  fs.writeFileSync(join(dataDirectory, RECORD_FILE), JSON.stringify(record), { mode: 0o600 });
 }

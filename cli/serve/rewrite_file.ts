@@ -20,7 +20,7 @@ import { SERVE_FLAGS } from "./flags.ts";
 const FLAG_NAMES: readonly (readonly string[])[] = Object.entries(SERVE_FLAGS).map((
   [name, flag],
 ) => [name, ...("aliases" in flag ? flag.aliases : [])]);
-const PASSWORD = "requirepass";
+const PASSWORD_PARAMETER = "requirepass";
 
 /**
  * Writes parameters, with their names in CONFIG GET, to a configuration file. Keeps the rest of the
@@ -29,9 +29,9 @@ const PASSWORD = "requirepass";
  */
 export function rewriteConfigFile(path: string, values: ReadonlyMap<string, Bytes>): void {
   // For a symbolic link, replace its target.
-  const real = realpathSync(path);
-  const text = decodeText(readFileSync(real));
-  replaceFile(real, isDirectives(text) ? withDirectives(text, values) : withKeys(text, values));
+  const realPath = realpathSync(path);
+  const text = decodeText(readFileSync(realPath));
+  replaceFile(realPath, isDirectives(text) ? withDirectives(text, values) : withKeys(text, values));
 }
 
 /** The text of a JSON file with other values. New keys have the names of Balsa's flags. */
@@ -46,9 +46,12 @@ function withKeys(text: string, values: ReadonlyMap<string, Bytes>): string {
 
 /** The text of a redis.conf with other values. New lines have Redis's names. */
 function withDirectives(text: string, values: ReadonlyMap<string, Bytes>): string {
-  const present = directiveNames(text);
+  const presentNames = directiveNames(text);
   const lines = [...values].map(([name, value]) =>
-    [namesOf(name).find((each) => present.includes(each)) ?? name, textOf(name, value)] as const
+    [
+      namesOf(name).find((each) => presentNames.includes(each)) ?? name,
+      textOf(name, value),
+    ] as const
   );
   return editDirectives(text, new Map(lines));
 }
@@ -58,7 +61,7 @@ function namesOf(name: string): readonly string[] {
 }
 
 function jsonValue(name: string, value: Bytes): string | number {
-  const isNumber = name !== PASSWORD && /^(?:0|-?[1-9]\d{0,14})$/.test(value);
+  const isNumber = name !== PASSWORD_PARAMETER && /^(?:0|-?[1-9]\d{0,14})$/.test(value);
   return isNumber ? Number(value) : textOf(name, value);
 }
 
@@ -110,8 +113,8 @@ const REST_OF_LINE = /^(?:[ \t]|\/\*.*?\*\/)*(?:\/\/[^\r\n]*|#[^\r\n]*)?/;
  */
 export function editJson(text: string, values: ReadonlyMap<string, unknown>): string {
   const members = objectMembers(text);
-  const known = new Set(members.map(({ name }) => name));
-  const added = [...values].filter(([name]) => !known.has(name))
+  const existingKeys = new Set(members.map(({ name }) => name));
+  const added = [...values].filter(([name]) => !existingKeys.has(name))
     .map(([name, value]) => `${JSON.stringify(name)}: ${JSON.stringify(value)}`);
   let edited = added.length === 0 ? text : withMembers(text, members.at(-1), added);
   // Edit from the end, so that earlier positions stay valid.
@@ -134,8 +137,9 @@ function withMembers(text: string, last: JsonMember | undefined, added: readonly
     const lines = added.map((line) => `${newline}  ${line}`).join();
     return text.slice(0, open) + lines + newline + text.slice(open).trimStart();
   }
-  const line = text.slice(text.lastIndexOf("\n", last.nameAt) + 1, last.nameAt);
-  if (line.trim() !== "") {
+  const indent = text.slice(text.lastIndexOf("\n", last.nameAt) + 1, last.nameAt);
+  // If the last key does not begin its line, the new keys go on the same line.
+  if (indent.trim() !== "") {
     return text.slice(0, last.end) + added.map((each) => `, ${each}`).join("") +
       text.slice(last.end);
   }
@@ -144,7 +148,7 @@ function withMembers(text: string, last: JsonMember | undefined, added: readonly
   // A comment after the last value stays with it.
   const afterLast = hasComma ? comma + 1 : last.end;
   const at = afterLast + REST_OF_LINE.exec(text.slice(afterLast))![0].length;
-  const lines = added.map((each) => `${newline}${line}${each}`).join();
+  const lines = added.map((each) => `${newline}${indent}${each}`).join();
   return text.slice(0, last.end) + (hasComma ? "" : ",") + text.slice(last.end, at) + lines +
     (hasComma ? "," : "") + text.slice(at);
 }

@@ -39,13 +39,13 @@ export async function serve(
   // A node must outlive its terminal, so ignore SIGHUP and output errors.
   process.on("SIGHUP", () => {});
   for (const output of [process.stdout, process.stderr]) output.on("error", () => {});
-  const unknown = unknownVariables(process.env).map(describeUnknown);
+  const variableWarnings = unknownVariables(process.env).map(describeUnknown);
   try {
-    return await serveWith(args, unknown, isRedisServer, isVolume);
+    return await serveWith(args, variableWarnings, isRedisServer, isVolume);
   } catch (error) {
     // A misspelt variable may be the reason for the error.
     if (error instanceof UsageError) {
-      for (const line of unknown) console.error(`balsa: ${line}`);
+      for (const line of variableWarnings) console.error(`balsa: ${line}`);
     }
     throw error;
   }
@@ -56,19 +56,20 @@ const REDIS_SERVER_DEFAULTS = { BALSA_DATA: ".", BALSA_HTTP_PORT: "0" };
 
 async function serveWith(
   args: readonly string[],
-  unknown: readonly string[],
+  variableWarnings: readonly string[],
   isRedisServer: boolean,
   isVolume: boolean,
 ): Promise<number> {
-  const visibleSecrets = hideSecrets(NODE_FLAGS, args);
-  const line = redisArguments(args, isRedisServer);
-  const ignored: string[] = [];
+  const secretWarnings = hideSecrets(NODE_FLAGS, args);
+  // The same arguments in the form of `balsa serve`.
+  const converted = redisArguments(args, isRedisServer);
+  const flagWarnings: string[] = [];
   const { settings, positionals, help, differences, given } = parseCommandLine(NODE_FLAGS, {
-    args: line.args,
+    args: converted.args,
     environment: { ...(isRedisServer && REDIS_SERVER_DEFAULTS), ...process.env },
-    readFile: (path) => readFileSync(path === "-" && line.file === "-" ? 0 : path),
-    prefersFile: line.file !== undefined,
-    warn: (text) => ignored.push(text),
+    readFile: (path) => readFileSync(path === "-" && converted.file === "-" ? 0 : path),
+    prefersFile: converted.file !== undefined,
+    warn: (text) => flagWarnings.push(text),
   });
   if (help) {
     console.log(serveHelp());
@@ -82,27 +83,27 @@ async function serveWith(
         "start without --jitless and BUN_JSC_useWasm=0",
     );
   }
-  const all: Readonly<Record<string, unknown>> = settings;
-  if (isRedisServer && all.daemonize === "yes" && line.file !== "-") {
+  const untypedSettings: Readonly<Record<string, unknown>> = settings;
+  if (isRedisServer && untypedSettings.daemonize === "yes" && converted.file !== "-") {
     return await (await import("./daemonize.ts")).daemonize(args);
   }
-  const { config: common, ...start } = await configureNode(settings, {
+  const { config: nodeConfig, ...start } = await configureNode(settings, {
     environment: process.env,
     given,
     isRedisServer,
     isVolume,
-    redisFile: line.file,
+    redisFile: converted.file,
   });
-  const config = { ...common, program: selfCommand() };
+  const config = { ...nodeConfig, program: selfCommand() };
   return await run(config, {
     command: [isRedisServer ? "redis-server" : "serve", ...args],
     ...start,
     warnings: [
-      ...unknown,
-      ...visibleSecrets,
-      ...line.differences,
+      ...variableWarnings,
+      ...secretWarnings,
+      ...converted.differences,
       ...differences,
-      ...ignored,
+      ...flagWarnings,
       ...start.warnings,
       ...config.backup?.url.startsWith("s3://") ? await awsWarnings() : [],
     ],
@@ -136,10 +137,10 @@ export function serveHelp(): string {
     }),
     "",
     "Redis's parameters are flags too, with values as CONFIG SET takes them:",
-    ...wrapped(listed.map((name) => `--${name}`)),
+    ...wrapWords(listed.map((name) => `--${name}`)),
     "",
     "These are accepted, but have no effect. A warning at startup gives the reason:",
-    ...wrapped(ACCEPTED_PARAMETERS.map(({ name }) => `--${name}`)),
+    ...wrapWords(ACCEPTED_PARAMETERS.map(({ name }) => `--${name}`)),
     "",
     "Each flag but --user and --rename-command is also an environment variable (--http-port:",
     "BALSA_HTTP_PORT). Any flag can be a key in the --config file (a redis.conf, or JSON such as",
@@ -150,7 +151,7 @@ export function serveHelp(): string {
 }
 
 /** Wraps words to the width of the help text. */
-function wrapped(words: readonly string[]): string[] {
+function wrapWords(words: readonly string[]): string[] {
   const lines = [" "];
   for (const word of words) {
     if (lines.at(-1)!.length + word.length >= HELP_WIDTH) lines.push(" ");
@@ -160,12 +161,12 @@ function wrapped(words: readonly string[]): string[] {
 }
 
 /** What a start needs besides the node's configuration. */
-interface Start extends Omit<ConfiguredNode, "config"> {
+interface StartOptions extends Omit<ConfiguredNode, "config"> {
   /** The arguments that repeat this start on another runtime. */
   readonly command: readonly string[];
 }
 
-async function run(config: ServeConfig, start: Start): Promise<number> {
+async function run(config: ServeConfig, start: StartOptions): Promise<number> {
   const { command, volume, passwordVariable, warnings } = start;
   const { toImport } = volume;
   const [{ createLogger }, { Supervisor }] = await Promise.all([
@@ -186,7 +187,7 @@ async function run(config: ServeConfig, start: Start): Promise<number> {
 
   if (existsSync(volume.path)) keepOwner(volume.path);
   recordVolume(volume.path);
-  const signalled = stopRequested();
+  const stopSignal = stopRequested();
   try {
     if (toImport !== undefined) {
       logger.info("importing the data of a redis-server", {
@@ -195,7 +196,7 @@ async function run(config: ServeConfig, start: Start): Promise<number> {
       });
       await (await import("./first_import.ts")).importAtFirstStart(config, toImport, volume.files);
     } else reportUnloaded(volume, logger);
-    await supervisor.run(signalled);
+    await supervisor.run(stopSignal);
     logger.info("stopped");
     return 0;
   } catch (error) {
@@ -206,7 +207,7 @@ async function run(config: ServeConfig, start: Start): Promise<number> {
         logger.info("SQLite of this runtime is too old: continuing on another runtime", {
           on: runtime[0],
         });
-        return await serveElsewhere(runtime, command, signalled);
+        return await serveElsewhere(runtime, command, stopSignal);
       }
     }
     logger.error(describeStartError(error), errorFields(error));

@@ -11,16 +11,18 @@ const SAME_SIGNAL_MS = 500;
 export const STOP_AT_STDIN_END = "BALSA_STOP_AT_STDIN_END";
 
 /**
- * Resolves at the first SIGTERM, SIGINT or one of `more`, with the name of the signal. A second
- * signal exits the process immediately.
+ * Resolves at the first SIGTERM, SIGINT or one of `extraSignals`, with the name of the signal. A
+ * second signal exits the process immediately.
  */
-export function stopRequested(more: readonly NodeJS.Signals[] = []): Promise<string> {
+export function stopRequested(extraSignals: readonly NodeJS.Signals[] = []): Promise<string> {
   return new Promise((resolve) => {
-    let firstMs: number | undefined;
-    for (const signal of ["SIGTERM", "SIGINT", ...more] as const) {
+    let firstSignalAtMs: number | undefined;
+    for (const signal of ["SIGTERM", "SIGINT", ...extraSignals] as const) {
       process.on(signal, () => {
-        if (firstMs !== undefined && performance.now() - firstMs > SAME_SIGNAL_MS) process.exit(1);
-        firstMs ??= performance.now();
+        if (firstSignalAtMs !== undefined && performance.now() - firstSignalAtMs > SAME_SIGNAL_MS) {
+          process.exit(1);
+        }
+        firstSignalAtMs ??= performance.now();
         resolve(signal);
       });
     }

@@ -21,7 +21,7 @@ const READY_POLL_MS = 100;
 export class Supervisor {
   readonly #config: ServeConfig;
   readonly #logger: Logger;
-  readonly #stop = new AbortController();
+  readonly #stopController = new AbortController();
   /** Undefined while a node starts. */
   #server: RunningServer | undefined;
   #hasReportedReady = false;
@@ -39,12 +39,12 @@ export class Supervisor {
   }
 
   /** Resolves when the node has stopped for good. Rejects if it has failed. */
-  async run(signalled: Promise<string>): Promise<void> {
+  async run(stopSignal: Promise<string>): Promise<void> {
     const config = this.#config;
     const logger = this.#logger;
-    void signalled.then((reason) => {
+    void stopSignal.then((reason) => {
       logger.info("stopping", { reason });
-      this.#stop.abort();
+      this.#stopController.abort();
       void this.#server?.stop(config.drainMs);
     });
     await this.#start(config);
@@ -57,7 +57,7 @@ export class Supervisor {
       this.#server?.reloadCertificates();
     });
     while (this.#server !== undefined) {
-      const next = await this.#serve(this.#server);
+      const next = await this.#awaitStop(this.#server);
       this.#server = undefined;
       if (next !== undefined) await this.#start(next.config, next.damage);
     }
@@ -66,13 +66,13 @@ export class Supervisor {
 
   /** Leaves `#server` undefined if a signal ends a repair. */
   async #start(config: ServeConfig, damage?: Damage): Promise<void> {
-    const { signal } = this.#stop;
-    const begin = () => startServer(config, this.#logger, { damage, signal });
+    const { signal } = this.#stopController;
+    const start = () => startServer(config, this.#logger, { damage, signal });
     try {
       // Data are converted or repaired before the node listens.
       const { dataDirectory } = config;
       this.#server =
-        await (hasNodeData(dataDirectory) ? whileLoading(dataDirectory, begin) : begin());
+        await (hasNodeData(dataDirectory) ? whileLoading(dataDirectory, start) : start());
     } catch (error) {
       if (error !== signal.reason) throw error;
     }
@@ -80,7 +80,7 @@ export class Supervisor {
   }
 
   /** Waits until a node stops. Returns how the next one starts, if there is one. */
-  async #serve(
+  async #awaitStop(
     server: RunningServer,
   ): Promise<{ config: ServeConfig; damage?: Damage } | undefined> {
     const config = withSamePorts(this.#config, server);
@@ -89,7 +89,7 @@ export class Supervisor {
       await server.stopped;
     } catch (error) {
       const damage = damageOf(error);
-      if (damage === undefined || this.#stop.signal.aborted) throw error;
+      if (damage === undefined || this.#stopController.signal.aborted) throw error;
       return { config, damage };
     }
     if (server.joins.length === 0) return undefined;

@@ -67,8 +67,8 @@ export async function configuredUsers(settings: UserSettings): Promise<Configure
   }
   // Use a random password, so that nobody can log in while the node joins, or if the default user
   // is deleted.
-  const unknown = randomBytes(32).toString("hex");
-  return { users, file: file && requiringDefault(file), password: unknown, warnings: [] };
+  const randomPassword = randomBytes(32).toString("hex");
+  return { users, file: file && requireDefaultUser(file), password: randomPassword, warnings: [] };
 }
 
 /** Redis resolves the name in its `dir`, and Balsa's flags in the working directory. */
@@ -94,7 +94,7 @@ function aclFile(path: string, channels: Bytes): AclFile {
   };
 }
 
-function requiringDefault(file: AclFile): AclFile {
+function requireDefaultUser(file: AclFile): AclFile {
   const read = () => {
     const users = file.read();
     if (users.has("default")) return users;

@@ -6,11 +6,11 @@ import { UsageError } from "../usage_error.ts";
 import type { Environment } from "../flags.ts";
 
 /** The name of the node's data directory within a directory that has Redis's or other files. */
-const INNER = "balsa-data";
+const INNER_DIRECTORY = "balsa-data";
 /** The file that marks a data directory. */
-const MARKER = "format";
+const MARKER_FILE = "format";
 /** These files together also mark a data directory, because a node recreates a lost marker. */
-const OF_A_NODE = ["lock.db", "log.db", "state.db"];
+const NODE_FILES = ["lock.db", "log.db", "state.db"];
 
 /** The data files of a redis-server. */
 export interface RedisFiles {
@@ -31,18 +31,18 @@ export interface Volume {
 
 /** Whether a node has used this data directory. */
 export function hasNodeData(path: string): boolean {
-  return isFile(join(path, MARKER)) || OF_A_NODE.every((name) => isFile(join(path, name)));
+  return isFile(join(path, MARKER_FILE)) || NODE_FILES.every((name) => isFile(join(path, name)));
 }
 
 /** The directory in which a first start with `--data path` imports Redis's files. */
 export function importDirectoryIn(path: string): string {
-  return join(path, `${INNER}.importing`);
+  return join(path, `${INNER_DIRECTORY}.importing`);
 }
 
 /** The data directory of a node that has run with `--data path`. */
 export function dataDirectoryIn(path: string): string {
-  const isInner = !hasNodeData(path) && hasNodeData(join(path, INNER));
-  return isInner ? join(path, INNER) : path;
+  const isInner = !hasNodeData(path) && hasNodeData(join(path, INNER_DIRECTORY));
+  return isInner ? join(path, INNER_DIRECTORY) : path;
 }
 
 /**
@@ -55,29 +55,31 @@ export function examineVolume(
   isShared: boolean,
 ): Volume {
   const path = resolve(given);
-  const named = (name: string, fallback: string) => String(settings[name] ?? fallback);
-  const logName = named("appendfilename", "appendonly.aof");
-  const logDirectory = join(path, named("appenddirname", "appendonlydir"));
+  const fileNameOf = (name: string, fallback: string) => String(settings[name] ?? fallback);
+  const logName = fileNameOf("appendfilename", "appendonly.aof");
+  const logDirectory = join(path, fileNameOf("appenddirname", "appendonlydir"));
   const log = [join(logDirectory, `${logName}.manifest`), join(path, logName)].find(isFile);
-  const dump = [join(path, named("dbfilename", "dump.rdb"))].find(isFile);
+  const dump = [join(path, fileNameOf("dbfilename", "dump.rdb"))].find(isFile);
   const files = { log, dump };
   const dataDirectory = dataDirectoryIn(path);
   if (hasNodeData(dataDirectory)) return { path, dataDirectory, files };
   if (log === undefined && dump === undefined) {
     // An unreadable log must not be mistaken for a missing one.
     if (namesIn(path).length > 0) requireAccess(logDirectory, constants.R_OK | constants.X_OK);
-    const hasOthers = namesIn(path).some((name) => name !== "lost+found");
-    return { path, dataDirectory: isShared && hasOthers ? join(path, INNER) : path, files };
+    const hasOtherFiles = namesIn(path).some((name) => name !== "lost+found");
+    return {
+      path,
+      dataDirectory: isShared && hasOtherFiles ? join(path, INNER_DIRECTORY) : path,
+      files,
+    };
   }
   requireAccess(path, constants.W_OK);
   requireAccess(logDirectory, constants.R_OK | constants.X_OK);
-  const toImport = settings.appendonly === "yes" && log !== undefined
-    ? { log }
-    : settings.appendonly === "no" && dump !== undefined
-    ? { dump }
-    : files;
+  let toImport: RedisFiles = files;
+  if (settings.appendonly === "yes" && log !== undefined) toImport = { log };
+  if (settings.appendonly === "no" && dump !== undefined) toImport = { dump };
   for (const file of Object.values(toImport)) if (file) requireAccess(file, constants.R_OK);
-  return { path, dataDirectory: join(path, INNER), files, toImport };
+  return { path, dataDirectory: join(path, INNER_DIRECTORY), files, toImport };
 }
 
 /**

@@ -8,7 +8,7 @@ import { Rebalancer } from "./rebalancer.ts";
 import { differenceLines, shardLines } from "./report.ts";
 import { patiently, type ShardAdmin } from "./shard_admin.ts";
 
-const DRY_RUN = "dry run: nothing was changed";
+const DRY_RUN_NOTICE = "dry run: nothing was changed";
 
 export interface ShardOptions {
   readonly yes?: boolean;
@@ -26,23 +26,23 @@ export interface ShardRequest {
 }
 
 export async function rebalance({ admin, options, print }: ShardRequest): Promise<object> {
-  const isDry = options["dry-run"];
-  const moves = await new Rebalancer(admin, print).run({ isDry });
+  const isDryRun = options["dry-run"];
+  const moves = await new Rebalancer(admin, print).run({ isDryRun });
   const status = await patiently(() => admin.status());
   const count = countSlots(moves.flatMap(({ slots }) => slots));
   const moved = `${count} ${count === 1 ? "slot" : "slots"} moved`;
   if (status.shards.length === 1) print("nothing to move: balsa shard add adds a second shard");
   else if (count === 0) print("nothing to move: the shards are as even as their slots allow");
-  else if (isDry) print(DRY_RUN);
+  else if (isDryRun) print(DRY_RUN_NOTICE);
   else print([moved, ...shardLines(status)].join("\n"));
   differenceLines(status).forEach((line) => print(line));
-  return { dryRun: isDry, moves };
+  return { dryRun: isDryRun, moves };
 }
 
 export async function remove(
   { admin, operands: [operand], options, print }: ShardRequest,
 ): Promise<object> {
-  const isDry = options["dry-run"];
+  const isDryRun = options["dry-run"];
   const { self, shards } = await admin.status();
   const { id, members, slots, status } = await findShard(shards, operand, admin.address);
   if (shards.length === 1) throw new AnswerError("ERR The only shard cannot be removed");
@@ -51,8 +51,8 @@ export async function remove(
   const isLostAndEmpty = !status?.leader && slots.length === 0;
   const moves = isLostAndEmpty
     ? []
-    : await new Rebalancer(admin, print).run({ leaving: id, isDry });
-  if (isDry) print(`would remove shard ${shortShardId(id)}\n${DRY_RUN}`);
+    : await new Rebalancer(admin, print).run({ leaving: id, isDryRun });
+  if (isDryRun) print(`would remove shard ${shortShardId(id)}\n${DRY_RUN_NOTICE}`);
   else {
     await patiently(async () => {
       const isListed = (await admin.status()).shards.some((shard) => shard.id === id);
@@ -67,7 +67,7 @@ export async function remove(
         : `${shards.length - 1} shards are left: cross-slot commands fail until only one is`,
     );
   }
-  return { id, dryRun: isDry, moves };
+  return { id, dryRun: isDryRun, moves };
 }
 
 /** `balsa shard sync`. Never retried on another node, which might have other definitions. */
@@ -82,12 +82,14 @@ export async function sync({ admin, print }: ShardRequest): Promise<object> {
       "and its settings for eviction and notifications",
   );
   const { problems } = await admin.status();
-  const left = problems.filter(({ code }) => /^shard_(flags_differ|backup_missing)$/.test(code));
-  if (left.length === 0) return { id: self };
+  const remainingProblems = problems.filter(({ code }) =>
+    /^shard_(flags_differ|backup_missing)$/.test(code)
+  );
+  if (remainingProblems.length === 0) return { id: self };
   throw new AnswerError(
     [
       "ERR Some differences need a restart:",
-      ...left.map((each) => `- ${each.message}: ${each.remedy}`),
+      ...remainingProblems.map((each) => `- ${each.message}: ${each.remedy}`),
     ].join("\n"),
   );
 }
@@ -97,10 +99,10 @@ export async function fix(request: ShardRequest): Promise<object> {
   const { admin, print } = request;
   const { self, problems } = await admin.status();
   const name = `shard ${shortShardId(self)}`;
-  const found = problems.filter(({ code }) => code.startsWith("slots_"));
-  if (found.length > 0) {
+  const slotProblems = problems.filter(({ code }) => code.startsWith("slots_"));
+  if (slotProblems.length > 0) {
     const effect = `These slots go to ${name}. Keys that it lacks are lost.`;
-    await confirm(request, [...found.map(({ message }) => message), effect].join("\n"));
+    await confirm(request, [...slotProblems.map(({ message }) => message), effect].join("\n"));
   }
   const result: Fix = JSON.parse(String(await admin.call(["RAFT.SHARD", "FIX"])));
   const { emptied, kept } = result;

@@ -10,8 +10,8 @@ import { differenceLines } from "./report.ts";
 import { patiently, type ShardAdmin } from "./shard_admin.ts";
 
 /** The timeout of a replacement. It is long, because a copy first scans all its keys. */
-const REPLACE_MS = 600_000;
-const WHOLE_ID = /^[0-9a-f]{32}$/;
+const REPLACE_TIMEOUT_MS = 600_000;
+const FULL_SHARD_ID = /^[0-9a-f]{32}$/;
 
 const FIRST_ADD_NOTICE = [
   "With a second shard, this becomes a Redis Cluster. From now on:",
@@ -32,13 +32,13 @@ export async function add(request: ShardRequest): Promise<object> {
   }
   const id = await addShard(admin, address);
   await admin.agreed();
-  const known = shards.find((shard) => shard.id === id);
+  const existing = shards.find((shard) => shard.id === id);
   const name = `shard ${shortShardId(id)} at ${address}`;
-  if (known === undefined) {
+  if (existing === undefined) {
     print(`${name} was added without slots: balsa shard rebalance gives it some`);
-  } else print(`${name} is ${known.status ? "already part of the cluster" : "connected again"}`);
+  } else print(`${name} is ${existing.status ? "already part of the cluster" : "connected again"}`);
   differenceLines(await admin.status()).forEach((line) => print(line));
-  return { id, added: known === undefined };
+  return { id, added: existing === undefined };
 }
 
 /**
@@ -65,25 +65,25 @@ async function replace(request: ShardRequest, addresses: readonly string[]): Pro
   const { admin, options, print } = request;
   const { shards } = await admin.status();
   // An unfinished replacement is repeated with an id that is no longer listed.
-  const lost = await Promise.all(
+  const lostIds = await Promise.all(
     options.replace!.split(" ").map(async (name) =>
-      WHOLE_ID.test(name) ? name : (await findShard(shards, name, admin.address)).id
+      FULL_SHARD_ID.test(name) ? name : (await findShard(shards, name, admin.address)).id
     ),
   );
   await confirm(
     request,
     [
-      ...lost.map((id, at) => `The cluster at ${addresses[at]} takes the slots of shard ${id}.`),
+      ...lostIds.map((id, at) => `The cluster at ${addresses[at]} takes the slots of shard ${id}.`),
       "Keys that it lacks are lost, and the old nodes must never start again.",
       "To repeat this command after an interruption, give --replace that whole id.",
     ].join("\n"),
   );
-  const pairs = lost.flatMap((id, at) => [utf8Encode(addresses[at]), "REPLACE", id]);
-  const id = await admin.call(["RAFT.SHARD", "ADD", ...pairs], REPLACE_MS * lost.length);
+  const pairs = lostIds.flatMap((id, at) => [utf8Encode(addresses[at]), "REPLACE", id]);
+  const id = await admin.call(["RAFT.SHARD", "ADD", ...pairs], REPLACE_TIMEOUT_MS * lostIds.length);
   await admin.agreed();
-  for (const each of lost) print(`shard ${shortShardId(each)} is replaced`);
+  for (const each of lostIds) print(`shard ${shortShardId(each)} is replaced`);
   differenceLines(await admin.status()).forEach((line) => print(line));
-  return { id, replaced: lost };
+  return { id, replaced: lostIds };
 }
 
 /**

@@ -9,7 +9,7 @@ import { answerWithin, ConnectionError, RespClient } from "../client/resp_client
 import type { ServerAddress } from "../client/server_address.ts";
 import { isLoopback, parseAddress, type PeerAddress } from "../peer_address.ts";
 
-const PROBE_MS = 3000;
+const PROBE_TIMEOUT_MS = 3000;
 /** A shorter prefix could be meant as the number of a node or of a shard. */
 const PREFIX_LENGTH_MIN = 4;
 
@@ -23,18 +23,18 @@ export async function findShard(
   credentials: ServerAddress,
 ): Promise<ShardStatus> {
   const address = parseAddress(operand);
-  let found = shards.filter((shard) =>
+  let matches = shards.filter((shard) =>
     address ? hasAddress(shard, address) : hasId(shard, operand.toLowerCase())
   );
-  if (found.length === 0 && address !== undefined) {
+  if (matches.length === 0 && address !== undefined) {
     const status = await probe({ ...credentials, ...address });
-    found = shards.filter(({ id }) => id === status?.clusterId);
+    matches = shards.filter(({ id }) => id === status?.clusterId);
   }
-  if (found.length === 1) return found[0];
-  const known = shards.map(({ id, members }) => `${shortShardId(id)} (${members[0]?.address})`);
-  const what = found.length === 0 ? "no shard" : "several shards";
+  if (matches.length === 1) return matches[0];
+  const shardList = shards.map(({ id, members }) => `${shortShardId(id)} (${members[0]?.address})`);
+  const what = matches.length === 0 ? "no shard" : "several shards";
   throw new AnswerError(
-    `ERR ${JSON.stringify(operand)} names ${what}. Shards: ${known.join(", ")}`,
+    `ERR ${JSON.stringify(operand)} names ${what}. Shards: ${shardList.join(", ")}`,
   );
 }
 
@@ -64,12 +64,14 @@ export async function probe(
   let client: RespClient | undefined;
   try {
     client = await RespClient.connect(host, port, tls);
-    let [reply] = await answerWithin(PROBE_MS, client.callAll([request]));
+    let [reply] = await answerWithin(PROBE_TIMEOUT_MS, client.callAll([request]));
     // A new cluster may have the password, but not the user yet.
-    for (const name of password === "" ? [] : new Set([user || "default", "default"])) {
-      if (!(reply instanceof ErrorReply && /^(NOAUTH|NOPERM) /.test(reply.text))) break;
+    for (const name of new Set([user || "default", "default"])) {
+      const needsLogin: boolean = reply instanceof ErrorReply &&
+        /^(NOAUTH|NOPERM) /.test(reply.text);
+      if (!needsLogin || password === "") break;
       const login = ["AUTH", utf8Encode(name), utf8Encode(password)];
-      [, reply] = await answerWithin(PROBE_MS, client.callAll([login, request]));
+      [, reply] = await answerWithin(PROBE_TIMEOUT_MS, client.callAll([login, request]));
     }
     if (!(reply instanceof ErrorReply)) return statusOf(reply);
     throw new AnswerError(

@@ -20,7 +20,7 @@ export class JoinedRdb implements Output {
   #partChecksum = new Crc64();
   #isInHeader = true;
   /** Buffered bytes: the incomplete header of the current part, or what may be its trailer. */
-  #held: Bytes = "";
+  #buffered: Bytes = "";
 
   constructor(output: Output) {
     this.#output = output;
@@ -28,42 +28,42 @@ export class JoinedRdb implements Output {
 
   /** Takes the next bytes of the current part. */
   async write(bytes: Uint8Array): Promise<void> {
-    this.#held += fromUint8Array(bytes);
+    this.#buffered += fromUint8Array(bytes);
     if (this.#isInHeader) {
-      const header = headerOf(this.#held);
+      const header = headerOf(this.#buffered);
       if (header === undefined) return;
       this.#isInHeader = false;
-      const taken = this.#take(header.length);
-      if (this.#libraries === undefined) await this.#put(taken);
-      const written = this.#libraries ??= header.libraries;
-      this.omitsLibraries ||= header.libraries.some((code) => !written.includes(code));
+      const headerBytes = this.#consume(header.length);
+      if (this.#libraries === undefined) await this.#emit(headerBytes);
+      const firstLibraries = this.#libraries ??= header.libraries;
+      this.omitsLibraries ||= header.libraries.some((code) => !firstLibraries.includes(code));
     }
-    await this.#put(this.#take(Math.max(0, this.#held.length - TRAILER_BYTES)));
+    await this.#emit(this.#consume(Math.max(0, this.#buffered.length - TRAILER_BYTES)));
   }
 
   /** Verifies the part's checksum, because the new checksum would hide damage. Throws CopyError. */
   endPart(): void {
-    if (this.#take(1) !== END || this.#held !== this.#partChecksum.digest) {
+    if (this.#consume(1) !== END || this.#buffered !== this.#partChecksum.digest) {
       throw new CopyError("a shard sent a damaged copy");
     }
     this.#partChecksum = new Crc64();
     this.#isInHeader = true;
-    this.#held = "";
+    this.#buffered = "";
   }
 
   async end(): Promise<void> {
-    await this.#put(END);
+    await this.#emit(END);
     await this.#output.write(toBuffer(this.#checksum.digest));
   }
 
-  #take(length: number): Bytes {
-    const taken = this.#held.slice(0, length);
-    this.#held = this.#held.slice(length);
+  #consume(length: number): Bytes {
+    const taken = this.#buffered.slice(0, length);
+    this.#buffered = this.#buffered.slice(length);
     this.#partChecksum.add(taken);
     return taken;
   }
 
-  #put(bytes: Bytes): Promise<void> {
+  #emit(bytes: Bytes): Promise<void> {
     this.#checksum.add(bytes);
     return this.#output.write(toBuffer(bytes));
   }
@@ -77,8 +77,10 @@ function headerOf(start: Bytes): { length: number; libraries: Bytes[] } | undefi
     for (;;) {
       const opcode = reader.byte();
       if (opcode === OPCODE.function) libraries.push(reader.string());
-      else if (opcode === OPCODE.aux) { for (let left = 2; left > 0; left--) reader.skipString(); }
-      else return { length: reader.position - 1, libraries };
+      else if (opcode === OPCODE.aux) {
+        reader.skipString(); // name
+        reader.skipString(); // value
+      } else return { length: reader.position - 1, libraries };
     }
   } catch (error) {
     if (error instanceof CutOff) return undefined;

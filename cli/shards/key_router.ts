@@ -35,7 +35,7 @@ export async function routed(
 class KeyRouter implements RestorePipeline {
   readonly #clients: ShardClients;
   /** The database that each connection has selected. */
-  readonly #selected = new WeakMap<RespClient, Bytes>();
+  readonly #selectedDb = new WeakMap<RespClient, Bytes>();
   #db: Bytes = "0";
 
   constructor(clients: ShardClients) {
@@ -80,7 +80,7 @@ class KeyRouter implements RestorePipeline {
     const [reply] = await client.callAll([request]);
     if (!(reply instanceof ErrorReply)) {
       this.#db = request[1];
-      this.#selected.set(client, this.#db);
+      this.#selectedDb.set(client, this.#db);
     }
     return reply;
   }
@@ -88,10 +88,10 @@ class KeyRouter implements RestorePipeline {
   /** Sends requests to a shard, and refreshes the slot table after a redirection. */
   async #send(name: string, requests: readonly Request[]): Promise<Reply[]> {
     const client = await this.#clients.to(name);
-    if ((this.#selected.get(client) ?? "0") !== this.#db) {
+    if ((this.#selectedDb.get(client) ?? "0") !== this.#db) {
       const reply = await client.call("SELECT", this.#db);
       if (reply instanceof ErrorReply) return requests.map(() => reply);
-      this.#selected.set(client, this.#db);
+      this.#selectedDb.set(client, this.#db);
     }
     const replies = await client.callAll(requests);
     if (replies.some(redirectOf)) this.#clients.shards = await listShards(client);

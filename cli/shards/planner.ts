@@ -9,10 +9,11 @@ export const MOVE_BYTES_MAX = 256_000_000;
 /** With less data than this, all slots count as empty, because it does not predict later keys. */
 const DATA_BYTES_MIN = 64_000;
 /**
- * Differences between shards, relative to a fair share. Moves start at `UNEVEN`, and aim at `EVEN`.
+ * Differences between shards, relative to a fair share. Moves start at `START_GAP`, and aim at
+ * `TARGET_GAP`.
  */
-const UNEVEN = 0.05;
-const EVEN = 0.01;
+const START_GAP = 0.05;
+const TARGET_GAP = 0.01;
 /** A shorter run of empty slots between used slots is not worth moving as a separate range. */
 const EMPTY_RUN_MIN = 32;
 
@@ -29,7 +30,7 @@ export interface PlannedMove {
 }
 
 /** A shard's slots and load during planning. */
-interface Share {
+interface ShardLoad {
   readonly id: ShardId;
   /** Descending: a shard gives away its last slots first. */
   slots: number[];
@@ -46,7 +47,8 @@ export function planRebalance(shards: readonly OwnedSlots[], bytes: Float64Array
   const weights = hasData ? bytes : new Float64Array(SLOTS);
   const shares = sharesOf(shards, weights);
   const fair = fairLoad(weights, shares.length);
-  for (let gap = UNEVEN; shiftData(shares, weights, { fair, gap });) gap = EVEN;
+  let gap = START_GAP;
+  while (shiftData(shares, weights, { fair, gap })) gap = TARGET_GAP;
   while (spreadEmptySlots(shares, weights, hasData ? EMPTY_RUN_MIN : 1));
   return movesTo(shares, shards, bytes);
 }
@@ -66,9 +68,9 @@ export function planRemoval(
     Float64Array.from([...shares.map(({ load }) => load), ...slots.map((slot) => weights[slot])]),
     shares.length,
   );
-  let target: Share | undefined;
+  let target: ShardLoad | undefined;
   for (const slot of slots) {
-    if (!target || target.load + weights[slot] / 2 > fair) target = byLoad(shares).at(-1)!;
+    if (!target || target.load + weights[slot] / 2 > fair) target = sortedByLoad(shares).at(-1)!;
     target.slots.push(slot);
     target.load += weights[slot];
   }
@@ -88,34 +90,36 @@ function fairLoad(parts: Float64Array, shards: number): number {
 
 /** Gives the smallest shard some data of a larger one. Returns false if that would not help. */
 function shiftData(
-  shares: readonly Share[],
+  shares: readonly ShardLoad[],
   weights: Float64Array,
   { fair, gap }: { readonly fair: number; readonly gap: number },
 ): boolean {
-  const sources = byLoad(shares);
+  const sources = sortedByLoad(shares);
   const target = sources.pop()!;
   for (const source of sources) {
     const difference = source.load - target.load;
     if (difference <= gap * fair) break;
-    const slack = fair * EVEN / 8;
+    const slack = fair * TARGET_GAP / 8;
     const toFair = Math.min(source.load - fair, fair - target.load);
-    let wanted = toFair > slack ? toFair : difference / 2;
-    let taken: number[] = [];
+    // The load to move: until one of the two has its fair share, or else until both are equal.
+    let loadToMove = toFair > slack ? toFair : difference / 2;
+    let slotsToMove: number[] = [];
     for (const slot of source.slots) {
-      if (wanted <= slack) break;
-      if (weights[slot] > wanted) continue;
-      taken.push(slot);
-      wanted -= weights[slot];
+      if (loadToMove <= slack) break;
+      if (weights[slot] > loadToMove) continue;
+      slotsToMove.push(slot);
+      loadToMove -= weights[slot];
     }
-    taken.length = taken.findLastIndex((slot) => weights[slot] > 0) + 1;
-    if (taken.length === 0) {
+    // Leave the trailing empty slots with the source.
+    slotsToMove.length = slotsToMove.findLastIndex((slot) => weights[slot] > 0) + 1;
+    if (slotsToMove.length === 0) {
       // All slots are larger than wanted, but the smallest may still reduce the difference.
-      taken = source.slots.filter((slot) => weights[slot] > 0)
+      slotsToMove = source.slots.filter((slot) => weights[slot] > 0)
         .filter((slot) => weights[slot] < difference - gap * fair)
         .sort((a, b) => weights[a] - weights[b]).slice(0, 1);
     }
-    if (taken.length === 0) continue;
-    hand(taken, [source, target], weights);
+    if (slotsToMove.length === 0) continue;
+    transferSlots(slotsToMove, [source, target], weights);
     return true;
   }
   return false;
@@ -123,7 +127,7 @@ function shiftData(
 
 /** Gives runs of empty slots to the shards with too few slots. Returns whether there were any. */
 function spreadEmptySlots(
-  shares: readonly Share[],
+  shares: readonly ShardLoad[],
   weights: Float64Array,
   runMin: number,
 ): boolean {
@@ -137,7 +141,7 @@ function spreadEmptySlots(
       const run = wanted < runMin ? [] : longestEmptyRun(source, weights).slice(0, wanted);
       if (run.length < runMin) to--;
       else {
-        hand(run, [source, ranked[to]], weights);
+        transferSlots(run, [source, ranked[to]], weights);
         isChanged = true;
       }
     }
@@ -145,15 +149,19 @@ function spreadEmptySlots(
   return isChanged;
 }
 
-function longestEmptyRun({ slots }: Share, weights: Float64Array): number[] {
+function longestEmptyRun({ slots }: ShardLoad, weights: Float64Array): number[] {
   const runs = rangesFrom(slots.filter((slot) => weights[slot] === 0));
   return slotsIn(runs.sort((a, b) => countSlots([a]) - countSlots([b])).slice(-1)).reverse();
 }
 
-function hand(slots: number[], [source, target]: [Share, Share], weights: Float64Array): void {
-  const given = new Set(slots);
+function transferSlots(
+  slots: number[],
+  [source, target]: [ShardLoad, ShardLoad],
+  weights: Float64Array,
+): void {
+  const moved = new Set(slots);
   const load = sum(slots.map((slot) => weights[slot]));
-  source.slots = source.slots.filter((slot) => !given.has(slot));
+  source.slots = source.slots.filter((slot) => !moved.has(slot));
   target.slots = target.slots.concat(slots).sort((a, b) => b - a);
   source.load -= load;
   target.load += load;
@@ -161,7 +169,7 @@ function hand(slots: number[], [source, target]: [Share, Share], weights: Float6
 
 /** The moves from the owners `before` to those `after`. No slot moves twice. */
 function movesTo(
-  after: readonly Share[],
+  after: readonly ShardLoad[],
   before: readonly OwnedSlots[],
   bytes: Float64Array,
 ): PlannedMove[] {
@@ -170,12 +178,13 @@ function movesTo(
     [...Map.groupBy(slotsIn(slots).reverse(), (slot) => owners.get(slot)!)]
       .filter(([target]) => target !== source)
       .flatMap(([target, moved]) =>
-        split(moved, bytes).map((part) => ({ source, target, ...part }))
+        splitIntoMoves(moved, bytes).map((part) => ({ source, target, ...part }))
       )
   );
 }
 
-function split(
+/** Splits slots into moves of up to MOVE_BYTES_MAX. */
+function splitIntoMoves(
   slots: readonly number[],
   bytes: Float64Array,
 ): Pick<PlannedMove, "slots" | "bytes">[] {
@@ -193,7 +202,7 @@ function split(
   return parts.map((each) => ({ ...each, slots: rangesFrom(each.slots) }));
 }
 
-function sharesOf(shards: readonly OwnedSlots[], weights: Float64Array): Share[] {
+function sharesOf(shards: readonly OwnedSlots[], weights: Float64Array): ShardLoad[] {
   return shards.map(({ id, slots: ranges }) => {
     const slots = slotsIn(ranges).reverse();
     return { id, slots, load: sum(slots.map((slot) => weights[slot])) };
@@ -201,7 +210,7 @@ function sharesOf(shards: readonly OwnedSlots[], weights: Float64Array): Share[]
 }
 
 /** The largest first. */
-function byLoad(shares: readonly Share[]): Share[] {
+function sortedByLoad(shares: readonly ShardLoad[]): ShardLoad[] {
   return shares.toSorted((a, b) => b.load - a.load);
 }
 

@@ -37,25 +37,28 @@ export class Rebalancer {
 
   /** Makes the shards even, or empties `leaving`. Throws ConnectionError or AnswerError. */
   async run(
-    { leaving, isDry = false }: { readonly leaving?: ShardId; readonly isDry?: boolean } = {},
+    { leaving, isDryRun = false }: {
+      readonly leaving?: ShardId;
+      readonly isDryRun?: boolean;
+    } = {},
   ): Promise<PlannedMove[]> {
     try {
       const moves = await this.#plan(leaving);
       const total = moves.reduce((sum, { bytes }) => sum + bytes, 1);
-      let done = 0;
+      let movedBytes = 0;
       this.#progress.beginPhase();
       for (const [at, move] of moves.entries()) {
         const position = `${at + 1}/${moves.length}`;
-        const verb = isDry ? "would move" : "moving";
+        const verb = isDryRun ? "would move" : "moving";
         this.#print(`${position} ${verb} ${moveText(move)} (${sizeText(move.bytes)})`);
-        if (isDry) continue;
+        if (isDryRun) continue;
         await this.#move(move, (sentBytes) => {
-          const bytes = done + Math.min(sentBytes, move.bytes);
+          const bytes = movedBytes + Math.min(sentBytes, move.bytes);
           this.#progress.update(bytes / total, `move ${position}, ${sizeText(bytes)}`);
         });
-        done += move.bytes;
+        movedBytes += move.bytes;
       }
-      if (!isDry) await this.#finish();
+      if (!isDryRun) await this.#awaitCleanup();
       return moves;
     } finally {
       this.#progress.clear();
@@ -66,14 +69,14 @@ export class Rebalancer {
     const layout = (shards: readonly ShardStatus[]): string =>
       shards.map(({ id, slots }) => `${id} ${slots}`).join();
     for (;;) {
-      const shards = await this.#idle();
+      const shards = await this.#awaitIdle();
       const hasNothingToGive = leaving !== undefined &&
         !shards.some(({ id, slots }) => id === leaving && slots.length > 0);
       if (shards.length === 1 || hasNothingToGive) return [];
-      const bytes = await this.#measure(shards);
+      const bytes = await this.#measureSlots(shards);
       // Start over if another client has moved slots, which may have been counted twice or not at
       // all.
-      if (layout(await this.#idle()) !== layout(shards)) continue;
+      if (layout(await this.#awaitIdle()) !== layout(shards)) continue;
       return leaving === undefined
         ? planRebalance(shards, bytes)
         : planRemoval(shards, bytes, leaving);
@@ -81,9 +84,9 @@ export class Rebalancer {
   }
 
   /** The shards, once all answer and no move runs. */
-  async #idle(): Promise<readonly ShardStatus[]> {
+  async #awaitIdle(): Promise<readonly ShardStatus[]> {
     for (const announced = new Set<string>();; await sleep(POLL_MS)) {
-      const shards = await patiently(() => this.#shards());
+      const shards = await patiently(() => this.#healthyShards());
       const [move] = shards.flatMap(({ moves = [] }) => moves);
       if (move === undefined) return shards;
       if (!announced.has(move.name)) this.#print(`waiting for the move of ${moveText(move)}`);
@@ -93,7 +96,7 @@ export class Rebalancer {
   }
 
   /** Throws TransientError unless all shards have a leader, and all slots an owner or a move. */
-  async #shards(): Promise<readonly ShardStatus[]> {
+  async #healthyShards(): Promise<readonly ShardStatus[]> {
     const { shards } = await this.#admin.status();
     const down = shards.find(({ status }) => !status?.leader);
     if (down !== undefined) {
@@ -110,7 +113,7 @@ export class Rebalancer {
   }
 
   /** The bytes of each slot, in all databases and tenants. */
-  async #measure(shards: readonly ShardStatus[]): Promise<Float64Array> {
+  async #measureSlots(shards: readonly ShardStatus[]): Promise<Float64Array> {
     const total = shards.reduce((sum, { keys = 0 }) => sum + keys, 1);
     const bytes = new Float64Array(SLOTS);
     let keys = 0;
@@ -121,6 +124,7 @@ export class Rebalancer {
           this.#admin.callShard(id, ["RAFT.SHARD", "SIZES", cursor])
         );
         const [next, sizes] = page as [Bytes, number[]];
+        // Three numbers for each slot: the slot, its keys and its bytes.
         for (let at = 0; at < sizes.length; at += 3) {
           keys += sizes[at + 1];
           bytes[sizes[at]] += sizes[at + 2];
@@ -132,22 +136,31 @@ export class Rebalancer {
     return bytes;
   }
 
-  async #move(move: PlannedMove, sent: (bytes: number) => void): Promise<void> {
-    const before = await patiently(() => this.#shards().then(() => this.#migrations(move)));
-    const ended = before.filter((each) => each.phase === "success" || hasFailed(each));
-    const find = async (): Promise<Migration | undefined> =>
-      (await this.#migrations(move)).find(({ name }) => !ended.some((old) => old.name === name));
+  async #move(move: PlannedMove, onProgress: (bytes: number) => void): Promise<void> {
+    const earlier = await patiently(() =>
+      this.#healthyShards().then(() => this.#matchingMigrations(move))
+    );
+    const ended = earlier.filter((each) => each.phase === "success" || hasFailed(each));
+    const findMigration = async (): Promise<Migration | undefined> =>
+      (await this.#matchingMigrations(move)).find(({ name }) =>
+        !ended.some((old) => old.name === name)
+      );
     for (;; await sleep(POLL_MS)) {
-      const found = await patiently(async () => {
-        const shards = await this.#shards();
-        sent(shards.find(({ id }) => id === move.source)?.moves?.[0]?.sentBytes ?? 0);
-        return await find() ?? await this.#begin(move, shards).then(find, async (error) =>
-          // An earlier request without an answer may have been carried out meanwhile.
-          await find() ?? Promise.reject(error));
+      const migration = await patiently(async () => {
+        const shards = await this.#healthyShards();
+        onProgress(shards.find(({ id }) => id === move.source)?.moves?.[0]?.sentBytes ?? 0);
+        const existing = await findMigration();
+        if (existing !== undefined) return existing;
+        // After an error, an earlier request without an answer may have been carried out meanwhile.
+        const findOrThrow = async (error: unknown) =>
+          await findMigration() ?? Promise.reject(error);
+        return await this.#startMigration(move, shards).then(findMigration, findOrThrow);
       });
-      if (found?.phase === "success") return;
-      if (found === undefined || !hasFailed(found)) continue;
-      const outcome = found.phase === "failed" ? `has failed: ${found.message}` : "was cancelled";
+      if (migration?.phase === "success") return;
+      if (migration === undefined || !hasFailed(migration)) continue;
+      const outcome = migration.phase === "failed"
+        ? `has failed: ${migration.message}`
+        : "was cancelled";
       throw new AnswerError(
         `The move of ${moveText(move)} ${outcome}. These slots stay where they were; ` +
           "running the command again continues",
@@ -155,7 +168,7 @@ export class Rebalancer {
     }
   }
 
-  async #begin(
+  async #startMigration(
     { source, target, slots }: PlannedMove,
     shards: readonly ShardStatus[],
   ): Promise<void> {
@@ -169,7 +182,7 @@ export class Rebalancer {
   }
 
   /** The migrations of the source that equal `move`. */
-  async #migrations({ source, target, slots }: PlannedMove): Promise<Migration[]> {
+  async #matchingMigrations({ source, target, slots }: PlannedMove): Promise<Migration[]> {
     // After a read, the node has applied all that its shard has committed.
     await this.#admin.callShard(source, ["DBSIZE"]);
     const wanted = slots.map((range) => range.join("-")).join(" ");
@@ -179,8 +192,8 @@ export class Rebalancer {
       );
   }
 
-  async #finish(): Promise<void> {
-    while ((await this.#idle()).some(({ isPurging }) => isPurging)) {
+  async #awaitCleanup(): Promise<void> {
+    while ((await this.#awaitIdle()).some(({ isPurging }) => isPurging)) {
       this.#progress.update(undefined, "deleting the moved keys at their source");
       await sleep(POLL_MS);
     }

@@ -22,7 +22,8 @@ import { keyCount } from "../data/tally.ts";
 import { formatTable } from "../format_table.ts";
 
 /** The problems that RAFT.SHARD STATUS checks itself. Its results replace those of the leaders. */
-const COMPARED = /^(shards_differ|shard_(flags_differ|backup_missing|unchecked)|slots_\w+)$/;
+const CROSS_SHARD_PROBLEM =
+  /^(shards_differ|shard_(flags_differ|backup_missing|unchecked)|slots_\w+)$/;
 
 /** The report of the asked node's shard, with all shards and the problems of all. */
 export interface ShardedReport extends StatusReport, Omit<ShardsStatus, "problems"> {
@@ -31,17 +32,25 @@ export interface ShardedReport extends StatusReport, Omit<ShardsStatus, "problem
 
 export function shardedReport(own: StatusReport, all: ShardsStatus): ShardedReport {
   const { self, shards } = all;
-  const ofShards = shards.flatMap(({ id, status }) =>
+  const shardProblems = shards.flatMap(({ id, status }) =>
     ((id === self ? own : status)?.problems ?? [])
-      .filter(({ code }) => !COMPARED.test(code))
+      .filter(({ code }) => !CROSS_SHARD_PROBLEM.test(code))
       .map((problem) =>
         problem.code === "shard_down"
           ? problem
           : { ...problem, shard: id, message: `shard ${shortShardId(id)}: ${problem.message}` }
       )
   );
-  const distinct = new Map([...all.problems, ...ofShards].map((each) => [each.message, each]));
-  return { ...own, self, shards, problems: [...distinct.values()], warnings: [...distinct.keys()] };
+  const byMessage = new Map(
+    [...all.problems, ...shardProblems].map((each) => [each.message, each]),
+  );
+  return {
+    ...own,
+    self,
+    shards,
+    problems: [...byMessage.values()],
+    warnings: [...byMessage.keys()],
+  };
 }
 
 /** The text of `balsa status`. */

@@ -34,7 +34,7 @@ const SHARD_FLAGS = {
   yes: switchFlag("skip any confirmation"),
 } as const satisfies FlagTable;
 const DRY_RUN_FLAGS: FlagTable = { "dry-run": switchFlag("print the moves, and change nothing") };
-const REPEATABLE = "It can be interrupted and repeated: a move that has begun ends by itself.";
+const REPEATABLE_NOTE = "It can be interrupted and repeated: a move that has begun ends by itself.";
 
 const ACTIONS: Readonly<Record<string, Action>> = {
   add: {
@@ -55,7 +55,7 @@ const ACTIONS: Readonly<Record<string, Action>> = {
     run: add,
   },
   rebalance: {
-    help: ["Moves slots until the shards have equal amounts of data.", REPEATABLE],
+    help: ["Moves slots until the shards have equal amounts of data.", REPEATABLE_NOTE],
     flags: DRY_RUN_FLAGS,
     run: rebalance,
   },
@@ -65,7 +65,7 @@ const ACTIONS: Readonly<Record<string, Action>> = {
       "Moves all slots of a shard to the others, and removes it.",
       "SHARD is its id (at least 4 characters), or the CLUSTER MYID or HOST:PORT of one of its nodes.",
       "A shard that is down can be removed only if it has no slots.",
-      REPEATABLE,
+      REPEATABLE_NOTE,
     ],
     flags: DRY_RUN_FLAGS,
     run: remove,
@@ -90,8 +90,8 @@ const ACTIONS: Readonly<Record<string, Action>> = {
 /** `balsa shard ACTION`. Returns the exit code: 1 after an error. */
 export async function shard(args: readonly string[]): Promise<number> {
   // Flags may come before the action too.
-  const all = { ...SHARD_FLAGS, ...DRY_RUN_FLAGS, ...ACTIONS.add.flags };
-  const { positionals: [verb = "", ...operands], help } = parseCommandLine(all, {
+  const allFlags = { ...SHARD_FLAGS, ...DRY_RUN_FLAGS, ...ACTIONS.add.flags };
+  const { positionals: [verb = "", ...operands], help } = parseCommandLine(allFlags, {
     args,
     mixed: true,
   });
@@ -136,9 +136,9 @@ function checkUsage(
   const { operand } = ACTIONS[verb];
   const count = replace?.split(" ").length ?? (operand ? 1 : 0);
   if (operands.length !== count) throw new UsageError(`usage: ${usage(verb)}`);
-  const wrong = operands.find((each) => operand === "HOST:PORT" && !parseAddress(each));
-  if (wrong !== undefined) {
-    throw new UsageError(`${JSON.stringify(wrong)} is not a HOST:PORT of a node`);
+  const invalidAddress = operands.find((each) => operand === "HOST:PORT" && !parseAddress(each));
+  if (invalidAddress !== undefined) {
+    throw new UsageError(`${JSON.stringify(invalidAddress)} is not a HOST:PORT of a node`);
   }
   if (verb === "fix" && !yes && !process.stdin.isTTY) {
     throw new UsageError("fix needs --yes without a terminal: it gives up the keys of lost slots");

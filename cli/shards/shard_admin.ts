@@ -16,23 +16,23 @@ import {
 } from "../client/shards/topology.ts";
 
 export const POLL_MS = 100;
-const ANSWER_MS = 15_000;
+const ANSWER_TIMEOUT_MS = 15_000;
 /** How long a shard may be without a leader, or out of reach. */
-const PATIENCE_MS = 20_000;
+const RETRY_PERIOD_MS = 20_000;
 const NOT_AGREED = "UNKNOWN Some nodes do not know the change yet: see balsa status";
 
 /** An error that may go away after an election or a short wait. */
 export class TransientError extends AnswerError {}
 
-/** Runs an idempotent step, and retries it after transient errors for up to `PATIENCE_MS`. */
+/** Runs an idempotent step, and retries it after transient errors for up to `RETRY_PERIOD_MS`. */
 export async function patiently<T>(step: () => Promise<T>): Promise<T> {
   for (let untilMs: number | undefined;; await sleep(POLL_MS)) {
     try {
       return await step();
     } catch (error) {
-      untilMs ??= performance.now() + PATIENCE_MS;
-      const mayPass = error instanceof TransientError || error instanceof ConnectionError;
-      if (!mayPass || performance.now() > untilMs) throw error;
+      untilMs ??= performance.now() + RETRY_PERIOD_MS;
+      const isRetryable = error instanceof TransientError || error instanceof ConnectionError;
+      if (!isRetryable || performance.now() > untilMs) throw error;
     }
   }
 }
@@ -70,12 +70,12 @@ export class ShardAdmin {
 
   /** Sends a request to the connected node. */
   async call(request: readonly Bytes[], timeoutMs?: number): Promise<Reply> {
-    return ask(await this.#connected(), request, timeoutMs);
+    return callOrThrow(await this.#openClient(), request, timeoutMs);
   }
 
   /** Sends a request to a shard of the latest `status`. */
   async callShard(id: ShardId, request: readonly Bytes[]): Promise<Reply> {
-    return ask(await this.#clients.to(shortShardId(id)), request);
+    return callOrThrow(await this.#clients.to(shortShardId(id)), request);
   }
 
   async status(): Promise<ShardsStatus> {
@@ -86,9 +86,9 @@ export class ShardAdmin {
 
   /** The shards with their addresses for clients; none if the cluster was never seen sharded. */
   async listed(): Promise<readonly ListedShard[]> {
-    const client = await this.#connected();
-    if (await inTime(client, isSharded(client))) {
-      this.#clients.shards = await inTime(client, listShards(client));
+    const client = await this.#openClient();
+    if (await closeIfLate(client, isSharded(client))) {
+      this.#clients.shards = await closeIfLate(client, listShards(client));
     }
     return this.#clients.shards;
   }
@@ -100,21 +100,21 @@ export class ShardAdmin {
 
   /** Waits until all reachable nodes, except those of `removed`, serve and list the same shards. */
   agreed(removed: ShardId = ""): Promise<void> {
-    const silent = new Set<string>();
+    const unreachableNodes = new Set<string>();
     const viewOf = async (node: ListedNode): Promise<string[]> => {
       let client: RespClient | undefined;
       try {
         client = await dialAny(dialAs(this.address), [node]);
-        const view = (await inTime(client, listShards(client))).map(summaryOf).sort().join();
+        const view = (await closeIfLate(client, listShards(client))).map(summaryOf).sort().join();
         // A new shard lists itself before it is admitted, and refuses subscribers until then.
-        const reply = await inTime(client, client.call("SUBSCRIBE", "balsa-shard"));
+        const reply = await closeIfLate(client, client.call("SUBSCRIBE", "balsa-shard"));
         if (reply instanceof ErrorReply && reply.text.endsWith(SEPARATION_TEXTS.shard_removed)) {
           throw new TransientError(NOT_AGREED);
         }
         return [view];
       } catch (error) {
         if (!(error instanceof ConnectionError)) throw error;
-        silent.add(`${node.id} ${node.port}`);
+        unreachableNodes.add(`${node.id} ${node.port}`);
         return [];
       } finally {
         client?.close();
@@ -123,7 +123,7 @@ export class ShardAdmin {
     return patiently(async () => {
       const nodes = (await this.listed()).filter(({ name }) => name !== shortShardId(removed))
         .flatMap(({ nodes }) => nodes)
-        .filter(({ id, port, isOnline }) => isOnline && !silent.has(`${id} ${port}`));
+        .filter(({ id, port, isOnline }) => isOnline && !unreachableNodes.has(`${id} ${port}`));
       if (new Set((await Promise.all(nodes.map(viewOf))).flat()).size > 1) {
         throw new TransientError(NOT_AGREED);
       }
@@ -135,7 +135,7 @@ export class ShardAdmin {
     this.#clients.close();
   }
 
-  async #connected(): Promise<RespClient> {
+  async #openClient(): Promise<RespClient> {
     if (this.#client.open) return this.#client;
     const nodes = this.#clients.shards.toReversed().flatMap(({ nodes }) => nodes);
     return this.#client = await dialAny(dialAs(this.address), [...nodes, this.address]);
@@ -148,19 +148,23 @@ function summaryOf({ name, slots, nodes: [{ id, port, isOnline }] }: ListedShard
 }
 
 /** Closes the connection if the answer does not come. */
-function inTime<T>(client: RespClient, answer: Promise<T>, timeoutMs = ANSWER_MS): Promise<T> {
+function closeIfLate<T>(
+  client: RespClient,
+  answer: Promise<T>,
+  timeoutMs = ANSWER_TIMEOUT_MS,
+): Promise<T> {
   return answerWithin(timeoutMs, answer).catch((error) => {
     client.close();
     throw error;
   });
 }
 
-async function ask(
+async function callOrThrow(
   client: RespClient,
   request: readonly Bytes[],
   timeoutMs?: number,
 ): Promise<Reply> {
-  const [reply] = await inTime(client, client.callAll([request]), timeoutMs);
+  const [reply] = await closeIfLate(client, client.callAll([request]), timeoutMs);
   if (!(reply instanceof ErrorReply)) return reply;
   const text = utf8Decode(reply.text);
   if (text.startsWith("ERR unknown command")) {

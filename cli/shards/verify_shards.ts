@@ -37,19 +37,16 @@ export async function verifyShards(
   // Shards answer at different moments, so a whole move may lie between two answers.
   const isMisowned = hasWrongOwners(shards) && hasWrongOwners((await admin.status()).shards);
   const results = verified.map(({ fields }) => fields.result);
-  const intact = results.filter((each) => each === "ok").length;
-  const result = isMisowned || results.includes("failed")
-    ? "failed"
-    : intact < shards.length
-    ? "incomplete"
-    : "ok";
+  const intactCount = results.filter((each) => each === "ok").length;
+  let result: Verification["result"] = intactCount < shards.length ? "incomplete" : "ok";
+  if (isMisowned || results.includes("failed")) result = "failed";
   const error = isMisowned ? "not every slot has exactly one owner" : undefined;
   return {
     fields: { result, error, shards: verified.map(({ fields }) => fields) },
     lines: [
       ...verified.flatMap(({ lines }) => lines),
       ...moveLines(shards),
-      error ?? `${intact} of ${shards.length} shards are verified and intact`,
+      error ?? `${intactCount} of ${shards.length} shards are verified and intact`,
     ],
   };
 }

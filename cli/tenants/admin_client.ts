@@ -38,9 +38,9 @@ export async function listTenants(client: RespClient, name?: string): Promise<Li
   return (reply as Reply[]).map((each) => Object.fromEntries(fieldsOf(each)) as ListedTenant);
 }
 
-const SUMMED = ["keys", "used-memory", "connections", "commands", "rejected"];
+const SUMMED_FIELDS = ["keys", "used-memory", "connections", "commands", "rejected"];
 
-const ANSWER_MS = 5000;
+const ANSWER_TIMEOUT_MS = 5000;
 
 /**
  * As `listTenants`, with the usage of all shards added up. `missing-shards` names those that have
@@ -54,33 +54,33 @@ export async function listTenantsOfShards(
   const own = await listTenants(client, name);
   const clients = await ShardClients.of(client, dialAs(address));
   if (clients === undefined) return own;
-  const missing: string[] = [];
+  const missingShards: string[] = [];
   const others = await Promise.all(
     clients.shards.slice(1).map(async (shard) => {
       try {
         if (!shard.nodes.some(({ isOnline }) => isOnline)) throw new ConnectionError("it is down");
         return await answerWithin(
-          ANSWER_MS,
-          clients.to(shard.name).then((to) => listTenants(to, name)),
+          ANSWER_TIMEOUT_MS,
+          clients.to(shard.name).then((shardClient) => listTenants(shardClient, name)),
         );
       } catch (error) {
         const isDown = error instanceof ConnectionError ||
           (error instanceof AnswerError && /^(CLUSTERDOWN|LOADING|SHUTDOWN) /.test(error.message));
         if (!isDown) throw error;
-        missing.push(shard.name);
+        missingShards.push(shard.name);
         return [];
       }
     }),
   ).finally(() => clients.close());
-  const parts = Map.groupBy([own, ...others].flat(), ({ id }) => id);
+  const partsByTenant = Map.groupBy([own, ...others].flat(), ({ id }) => id);
   return own.map((tenant) => {
     const total = (field: string): number =>
-      parts.get(tenant.id)!.reduce((sum, part) => sum + Number(part[field]), 0);
+      partsByTenant.get(tenant.id)!.reduce((sum, part) => sum + Number(part[field]), 0);
     return {
       ...tenant,
-      ...Object.fromEntries(SUMMED.map((field) => [field, total(field)])),
-      shards: clients.shards.length - missing.length,
-      ...missing.length > 0 && { "missing-shards": missing.sort().join(" ") },
+      ...Object.fromEntries(SUMMED_FIELDS.map((field) => [field, total(field)])),
+      shards: clients.shards.length - missingShards.length,
+      ...missingShards.length > 0 && { "missing-shards": missingShards.sort().join(" ") },
     };
   });
 }

@@ -54,7 +54,8 @@ const ACTIONS: Readonly<Record<string, Action>> = {
     operand: "NAME",
     summary: "Changes the given limits of a tenant.",
     flags: LIMIT_FLAGS,
-    missing: (options) => limitsOf(options).length === 0 && "a limit, such as --maxmemory 500mb",
+    missing: (options) =>
+      limitArguments(options).length === 0 && "a limit, such as --maxmemory 500mb",
     run: set,
   },
   rotate: {
@@ -91,9 +92,12 @@ const COLUMNS = ["name", "keys", "used-memory", "connections", ...Object.keys(LI
 /** `balsa tenant ACTION`. Returns the exit code: 1 after an error. */
 export async function tenant(args: readonly string[]): Promise<number> {
   // Flags may come before the action too.
-  const all = Object.values(ACTIONS)
+  const allFlags = Object.values(ACTIONS)
     .reduce<FlagTable>((table, { flags }) => ({ ...table, ...flags }), TENANT_FLAGS);
-  const { positionals: [verb = "", ...names], help } = parseCommandLine(all, { args, mixed: true });
+  const { positionals: [verb = "", ...names], help } = parseCommandLine(allFlags, {
+    args,
+    mixed: true,
+  });
   const action = Object.hasOwn(ACTIONS, verb) ? ACTIONS[verb] : undefined;
   if (help) {
     console.log(action === undefined ? tenantHelp() : actionHelp(verb));
@@ -149,14 +153,14 @@ function actionHelp(verb: string): string {
   return [`Usage: ${usage(verb)}`, summary, flagHelp({ ...flags, ...TENANT_FLAGS })].join("\n\n");
 }
 
-function limitsOf(options: Options): string[] {
+function limitArguments(options: Options): string[] {
   return Object.keys(LIMIT_FLAGS)
     .flatMap((name) => options[name] === undefined ? [] : [name, String(options[name])]);
 }
 
 async function add({ client, address, name, options }: Request): Promise<Outcome> {
   await warnIfUnprotected(address);
-  const fields = await issueCredentials(client, address, ["ADD", name, ...limitsOf(options)]);
+  const fields = await issueCredentials(client, address, ["ADD", name, ...limitArguments(options)]);
   return { fields, lines: credentialLines(fields) };
 }
 
@@ -176,7 +180,7 @@ async function list({ client, address, name }: Request): Promise<Outcome> {
 }
 
 async function set({ client, name, options }: Request): Promise<Outcome> {
-  const limits = limitsOf(options);
+  const limits = limitArguments(options);
   await callTenant(client, ["SET", name, ...limits]);
   return { fields: { name }, lines: [`tenant ${name} now has ${limits.join(" ")}`] };
 }
@@ -198,8 +202,10 @@ async function revoke({ client, name, options }: Request): Promise<Outcome> {
 async function remove({ client, address, name, options }: Request): Promise<Outcome> {
   if (!options.yes) {
     const [{ keys, "missing-shards": missing }] = await listTenantsOfShards(client, address, name);
-    const more = missing ? ", and those on the shards that are down" : "";
-    console.error(`This deletes tenant ${name} with its ${keyCount(Number(keys))}${more}.`);
+    const downShardsNote = missing ? ", and those on the shards that are down" : "";
+    console.error(
+      `This deletes tenant ${name} with its ${keyCount(Number(keys))}${downShardsNote}.`,
+    );
     if (!await confirmed(process.stderr)) throw new AnswerError("nothing was changed");
   }
   await callTenant(client, ["REMOVE", name]);

@@ -26,46 +26,55 @@ interface Ownership {
 }
 
 /** Reads the keys of one shard. `check` throws if its slots have changed since the start. */
-export type ShardReader = (client: RespClient, check: () => Promise<void>) => Promise<void>;
+export type ShardReader = (
+  client: RespClient,
+  throwIfSlotsMoved: () => Promise<void>,
+) => Promise<void>;
 
 /**
  * Reads the shards one after the other, and closes `clients`. Waits up to a minute for each shard's
  * running moves. Throws ConnectionError unless every slot was read exactly once, from its owner.
  */
 export async function readEachShard(clients: ShardClients, read: ShardReader): Promise<void> {
-  const covered: SlotRange[] = [];
+  const coveredSlots: SlotRange[] = [];
   try {
     // Shards without slots come last, because they are needed only if they have just got slots.
     for (const { name } of clients.shards.toSorted((a, b) => b.slots.length - a.slots.length)) {
-      if (hasEachSlotOnce(covered)) break;
+      if (hasEachSlotOnce(coveredSlots)) break;
       const client = await clients.to(name);
-      let before = await ownership(client);
-      for (let retry = 0; before.isMoving && retry < RETRIES_MAX; retry++) {
+      let initial = await readOwnership(client);
+      for (let retry = 0; initial.isMoving && retry < RETRIES_MAX; retry++) {
         await sleep(RETRY_MS);
-        before = await ownership(client);
+        initial = await readOwnership(client);
       }
-      const check = async (): Promise<void> => {
-        if ((await ownership(client)).version !== before.version) {
+      const throwIfSlotsMoved = async (): Promise<void> => {
+        if ((await readOwnership(client)).version !== initial.version) {
           throw new ConnectionError(SLOTS_MOVED);
         }
       };
       // Check even after a failed read, because a move is the more useful error.
-      if (before.slots.length > 0) await read(client, check).finally(check);
-      pushAll(covered, before.slots);
+      if (initial.slots.length > 0) {
+        await read(client, throwIfSlotsMoved).finally(throwIfSlotsMoved);
+      }
+      pushAll(coveredSlots, initial.slots);
     }
   } finally {
     clients.close();
   }
-  if (!hasEachSlotOnce(covered)) throw new ConnectionError(SLOTS_MOVED);
+  if (!hasEachSlotOnce(coveredSlots)) throw new ConnectionError(SLOTS_MOVED);
 }
 
-async function ownership(client: RespClient): Promise<Ownership> {
+async function readOwnership(client: RespClient): Promise<Ownership> {
   const moves = migrationsOf(await retryIfBusy(client, [LIST_MIGRATIONS])).filter((move) =>
     !hasFailed(move)
   );
   const [{ slots }] = await listShards(client);
-  const done = moves.filter(({ phase }) => phase === "success").map(({ name }) => name);
-  return { slots, version: `${slots} ${done}`, isMoving: done.length < moves.length };
+  const finishedMoves = moves.filter(({ phase }) => phase === "success").map(({ name }) => name);
+  return {
+    slots,
+    version: `${slots} ${finishedMoves}`,
+    isMoving: finishedMoves.length < moves.length,
+  };
 }
 
 export const LIST_MIGRATIONS = ["CLUSTER", "GETSLOTMIGRATIONS"] as const;

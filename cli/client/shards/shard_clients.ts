@@ -5,7 +5,7 @@ import { enterTenant } from "../tenant.ts";
 import { isSharded, type ListedShard, listShards } from "./topology.ts";
 
 /** The timeout of a login, because a suspended node accepts connections but never answers. */
-const LOGIN_MS = 5000;
+const LOGIN_TIMEOUT_MS = 5000;
 
 /** Connects to a node and logs in. Throws ConnectionError. */
 export type Dial = (node: Listener) => Promise<RespClient>;
@@ -26,11 +26,12 @@ export async function dialAny(dial: Dial, nodes: readonly Listener[]): Promise<R
   for (const node of nodes.filter(({ port, socket }) => port !== 0 || socket !== undefined)) {
     const opening = dial(node);
     try {
+      // The timeout begins after the DNS lookup.
       await Promise.race([lookedUp(node.host), opening]);
-      return await answerWithin(LOGIN_MS, opening);
+      return await answerWithin(LOGIN_TIMEOUT_MS, opening);
     } catch (error) {
       if (!(error instanceof ConnectionError)) throw error;
-      opening.then((late) => late.close(), () => {});
+      opening.then((lateClient) => lateClient.close(), () => {});
       failure = error;
     }
   }
@@ -41,7 +42,7 @@ export async function dialAny(dial: Dial, nodes: readonly Listener[]): Promise<R
 export class ShardClients {
   shards: readonly ListedShard[];
   readonly #dial: Dial;
-  readonly #open = new Map<string, Promise<RespClient>>();
+  readonly #clientsByShard = new Map<string, Promise<RespClient>>();
   #isClosed = false;
 
   constructor(shards: readonly ListedShard[], dial: Dial) {
@@ -60,21 +61,23 @@ export class ShardClients {
   /** The connection to a shard, if possible to its leader. Throws ConnectionError. */
   to(name: string): Promise<RespClient> {
     if (this.#isClosed) return Promise.reject(new ConnectionError("Connection closed"));
-    const known = this.#open.get(name);
+    const known = this.#clientsByShard.get(name);
     if (known !== undefined) return known;
     const nodes = this.shards.find((shard) => shard.name === name)?.nodes ?? [];
     const opening = dialAny(this.#dial, nodes).catch((cause) => {
       if (!(cause instanceof ConnectionError)) throw cause;
       throw new ConnectionError(`Cannot reach shard ${name}. ${cause.message}`, { cause });
     });
-    const forget = (): void => void this.#open.delete(name);
-    opening.then((client) => client.closed.then(forget), forget);
-    this.#open.set(name, opening);
+    const remove = (): void => void this.#clientsByShard.delete(name);
+    opening.then((client) => client.closed.then(remove), remove);
+    this.#clientsByShard.set(name, opening);
     return opening;
   }
 
   close(): void {
     this.#isClosed = true;
-    for (const opening of this.#open.values()) opening.then((client) => client.close(), () => {});
+    for (const opening of this.#clientsByShard.values()) {
+      opening.then((client) => client.close(), () => {});
+    }
   }
 }

@@ -39,14 +39,16 @@ export async function listShards(client: Pipeline): Promise<ListedShard[]> {
     throw new ConnectionError(`The server refuses to list its shards: ${reply.text}`);
   }
   return (reply as Reply[]).map(fieldsOf).map((shard) => {
-    const ends = shard.get("slots") as number[];
+    const bounds = shard.get("slots") as number[];
     const nodes = (shard.get("nodes") as Reply[]).map(fieldsOf).map((node) => ({
       id: String(node.get("id")),
       host: String(node.get("endpoint")),
       port: Number(node.get("port")),
       isOnline: node.get("health") === "online",
     }));
-    const slots = ends.flatMap((first, at): SlotRange[] => at % 2 ? [] : [[first, ends[at + 1]]]);
+    const slots = bounds.flatMap((first, at): SlotRange[] =>
+      at % 2 ? [] : [[first, bounds[at + 1]]]
+    );
     return { name: shortShardId(nodes[0].id), slots, nodes };
   });
 }
