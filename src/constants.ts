@@ -217,7 +217,7 @@ export const SCRIPT_UNITS_MAX = 500_000_000;
 /** The limit in state machine version 1, and for compiling scripts and loading libraries. */
 export const SCRIPT_UNITS_MAX_BEFORE = 100_000_000;
 /**
- * The limit for Lua's heap. The `_BEFORE` limit applies before state machine version 5, and to
+ * The limit for Lua's heap. The legacy limit applies before state machine version 5, and to
  * compiling.
  */
 export const SCRIPT_HEAP_BYTES_MAX = 1536 * 1024 * 1024;

@@ -10,13 +10,13 @@ export function writeAuditLine(
   event: string,
   fields: LogFields,
 ): void {
-  const shown: Record<string, LogFields[string]> = { category: "audit" };
+  const loggedFields: Record<string, LogFields[string]> = { category: "audit" };
   for (const [name, value] of Object.entries(fields)) {
-    shown[name] = typeof value === "string" ? shortened(value) : value;
+    loggedFields[name] = typeof value === "string" ? truncate(value) : value;
   }
-  (logger.audit ?? logger)[level](event, shown);
+  (logger.audit ?? logger)[level](event, loggedFields);
 }
 
-function shortened(text: Bytes): string {
+function truncate(text: Bytes): string {
   return utf8Decode(text.slice(0, FIELD_BYTES_MAX)) + (text.length > FIELD_BYTES_MAX ? "…" : "");
 }

@@ -29,14 +29,14 @@ export function loadWords(
 export function countOnes(bytes: Bytes | Uint8Array): number {
   let count = 0;
   for (let start = 0; start < bytes.length; start += chunk.length) {
-    count += onesOfWords(loadWords(bytes, start, bytes.length, 0));
+    count += countOnesInWords(loadWords(bytes, start, bytes.length, /* filler */ 0));
   }
   return count;
 }
 
-function onesOfWords(length: number): number {
+function countOnesInWords(wordCount: number): number {
   let count = 0;
-  for (let at = 0; at < length; at++) if (words[at] !== 0) count += population(words[at]);
+  for (let at = 0; at < wordCount; at++) if (words[at] !== 0) count += population(words[at]);
   return count;
 }
 

@@ -13,15 +13,15 @@ const BACKSLASH = 92;
 
 /** Converts ASCII letters to lower case, and keeps all other bytes. */
 export function lowerAscii(text: Bytes): Bytes {
-  return isAscii(text) ? text.toLowerCase() : withLetters(text, UPPER_A, LOWER_A);
+  return isAscii(text) ? text.toLowerCase() : convertCase(text, UPPER_A, LOWER_A);
 }
 
 /** Converts ASCII letters to upper case, and keeps all other bytes. */
 export function upperAscii(text: Bytes): Bytes {
-  return withLetters(text, LOWER_A, UPPER_A);
+  return convertCase(text, LOWER_A, UPPER_A);
 }
 
-function withLetters(text: Bytes, fromA: number, toA: number): Bytes {
+function convertCase(text: Bytes, fromA: number, toA: number): Bytes {
   const bytes = toBuffer(text);
   for (let at = 0; at < bytes.length; at++) {
     if (bytes[at] >= fromA && bytes[at] < fromA + LETTERS) bytes[at] += toA - fromA;

@@ -17,12 +17,12 @@ export class ByteWriter {
   }
 
   uint8(value: number): void {
-    const at = this.#take(1);
+    const at = this.#advance(1);
     this.#buffer[at] = value;
   }
 
   uint32(value: number): void {
-    const at = this.#take(4);
+    const at = this.#advance(4);
     const buffer = this.#buffer;
     buffer[at] = value >>> 24;
     buffer[at + 1] = value >>> 16;
@@ -37,12 +37,12 @@ export class ByteWriter {
   }
 
   double(value: number): void {
-    const at = this.#take(8);
+    const at = this.#advance(8);
     this.#buffer.writeDoubleBE(value, at);
   }
 
   bytes(bytes: Bytes): void {
-    const at = this.#take(bytes.length);
+    const at = this.#advance(bytes.length);
     writeBytes(this.#buffer, bytes, at);
   }
 
@@ -53,7 +53,7 @@ export class ByteWriter {
   }
 
   array(array: Uint8Array): void {
-    const at = this.#take(array.length);
+    const at = this.#advance(array.length);
     this.#buffer.set(array, at);
   }
 
@@ -95,11 +95,11 @@ export class ByteWriter {
 
   /** Grows in one step for this many more bytes. */
   reserve(count: number): void {
-    this.length = this.#take(count);
+    this.length = this.#advance(count);
   }
 
   /** Makes space for more bytes. Returns where they begin. */
-  #take(count: number): number {
+  #advance(count: number): number {
     const at = this.length;
     this.length = at + count;
     if (this.length > this.#buffer.length) this.#grow(at);

@@ -10,7 +10,7 @@ const LOOPED_ASCII_MAX = 128;
 /** Up to this length, a loop copies any other string faster than the base64 conversion. */
 const LOOPED_BINARY_MAX = 256;
 /** The chunk size for base64. Longer strings take several times as long per byte. */
-const CHUNK_BYTES = 24 * 1024;
+const BASE64_CHUNK_BYTES = 24 * 1024;
 
 /** Methods of Buffer in Bun, Deno and Node that are missing from Deno's types. */
 type DetourBuffer = Buffer & {
@@ -30,8 +30,8 @@ export function writeByDetour(buffer: Buffer, text: string, at: number): void {
   const out = buffer as DetourBuffer;
   if (Buffer.byteLength(text) === length) return void out.utf8Write(text, at, length);
   if (length <= LOOPED_BINARY_MAX) return writeByLoop(out, text, at);
-  for (let from = 0; from < length; from += CHUNK_BYTES) {
-    const chunk = text.slice(from, from + CHUNK_BYTES);
+  for (let from = 0; from < length; from += BASE64_CHUNK_BYTES) {
+    const chunk = text.slice(from, from + BASE64_CHUNK_BYTES);
     try {
       out.base64Write(btoa(chunk), at + from, chunk.length);
     } catch {
@@ -89,12 +89,12 @@ export function sliceBytes(buffer: Buffer, start: number, end: number): Bytes {
 const IS_LATIN1_SLOW = "Deno" in globalThis;
 
 /** Up to this length, a loop copies a string faster than a call of the runtime. */
-const COPIED_LENGTH_MAX = IS_LATIN1_SLOW ? LOOPED_ASCII_MAX : 14;
+const LOOPED_COPY_MAX = IS_LATIN1_SLOW ? LOOPED_ASCII_MAX : 14;
 
 /** Copies a string into a buffer that has space for it from `at` on. */
 export function writeBytes(buffer: Buffer, bytes: Bytes, at: number): void {
   const { length } = bytes;
-  if (length <= COPIED_LENGTH_MAX) writeByLoop(buffer, bytes, at);
+  if (length <= LOOPED_COPY_MAX) writeByLoop(buffer, bytes, at);
   else if (IS_LATIN1_SLOW) writeByDetour(buffer, bytes, at);
   else (buffer as LatinBuffer).latin1Write(bytes, at, length);
 }
@@ -159,12 +159,12 @@ export function toBuffer(bytes: Bytes): Buffer {
 }
 
 /** Longer texts are checked by the runtime's own code, which takes a tenth of the time. */
-const LOOPED_LENGTH_MAX = 32;
+const LOOPED_ASCII_CHECK_MAX = 32;
 
 /** Whether each byte is below 128. */
 export function isAscii(text: string): boolean {
   const { length } = text;
-  if (length > LOOPED_LENGTH_MAX) return Buffer.byteLength(text) === length;
+  if (length > LOOPED_ASCII_CHECK_MAX) return Buffer.byteLength(text) === length;
   let bits = 0;
   for (let at = 0; at < length; at++) bits |= text.charCodeAt(at);
   return bits < 0x80;

@@ -23,7 +23,7 @@ export interface Clock {
 }
 
 /** Date.now() has steps of this many microseconds; the monotonic clock gives the finer digits. */
-const FINE_US = 1000;
+const DATE_STEP_US = 1000;
 /** The offset of the wall clock from `performance.now()`, corrected at each reading. */
 let wallAheadUs = 0;
 let lastWallUs = 0;
@@ -33,11 +33,11 @@ let lastWallUs = 0;
  * `performance.now()`. The result never decreases, unless the wall clock was set back.
  */
 function wallUs(): number {
-  const fromUs = Date.now() * FINE_US;
-  const runningUs = Math.floor(performance.now() * 1000 + wallAheadUs);
-  const us = Math.max(fromUs, Math.min(fromUs + FINE_US - 1, runningUs));
-  wallAheadUs += us - runningUs;
-  const isSetBack = lastWallUs - us > 2 * FINE_US;
+  const coarseUs = Date.now() * DATE_STEP_US;
+  const fineUs = Math.floor(performance.now() * 1000 + wallAheadUs);
+  const us = Math.max(coarseUs, Math.min(coarseUs + DATE_STEP_US - 1, fineUs));
+  wallAheadUs += us - fineUs;
+  const isSetBack = lastWallUs - us > 2 * DATE_STEP_US;
   return lastWallUs = isSetBack ? us : Math.max(lastWallUs, us);
 }
 

@@ -7,8 +7,9 @@ const HALF_BYTES = 8;
 
 /** 32 hexadecimal digits. `origin`: the ID of the cluster whose data the new one has. */
 export function newClusterId(origin?: string): string {
-  const half = () => randomHex(SYSTEM_ENTROPY, HALF_BYTES);
-  return half() + (origin?.length === 4 * HALF_BYTES ? origin.slice(2 * HALF_BYTES) : half());
+  const randomHalf = () => randomHex(SYSTEM_ENTROPY, HALF_BYTES);
+  return randomHalf() +
+    (origin?.length === 4 * HALF_BYTES ? origin.slice(2 * HALF_BYTES) : randomHalf());
 }
 
 /** Whether the data of two clusters have a common origin. */

@@ -5,9 +5,9 @@ const TIMESTAMP =
 
 /** Returns undefined for an invalid text. A date without a time is midnight in UTC. */
 export function parseTimestamp(text: string): number | undefined {
-  const found = TIMESTAMP.exec(text);
-  if (found === null) return undefined;
-  const [, day, time = "00:00:00", fraction = "0", sign, hours = "0", minutes = "0"] = found;
+  const match = TIMESTAMP.exec(text);
+  if (match === null) return undefined;
+  const [, day, time = "00:00:00", fraction = "0", sign, hours = "0", minutes = "0"] = match;
   const ms = Date.parse(`${day}T${time}Z`);
   // Runtimes differ in what they make of a day such as February 30.
   if (formatTimestamp(ms) !== `${day}T${time}Z`) return undefined;

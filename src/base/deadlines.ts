@@ -3,7 +3,7 @@ import type { Clock, Timer } from "./clock.ts";
 /**
  * All tasks run at least this often, because no event reports a full disk or a changed wall clock.
  */
-const REVIEW_MS = 1000;
+const RUN_ALL_INTERVAL_MS = 1000;
 /**
  * When the earliest deadline moves later by less than this, the timer is left to fire early,
  * because that is cheaper than replacing it.
@@ -51,11 +51,11 @@ export class Deadlines {
    * The time for which the timer is set, which is never before the moment of setting it. If the
    * process pauses while tasks run, this time is therefore later than `plannedMs`.
    */
-  #wakeMs = Infinity;
-  /** When all tasks next run regardless of their deadlines: see `REVIEW_MS`. */
-  #reviewMs = -Infinity;
+  #timerDueMs = Infinity;
+  /** When all tasks next run regardless of their deadlines: see `RUN_ALL_INTERVAL_MS`. */
+  #nextRunAllMs = -Infinity;
   /** Whether all deadlines already account for activity, so that `noteActivity` has no work. */
-  #isActive = false;
+  #isActivityScheduled = false;
 
   constructor(options: DeadlinesOptions) {
     this.#options = options;
@@ -82,8 +82,8 @@ export class Deadlines {
 
   /** Call it when a request arrives or entries are applied. Most calls only check a flag. */
   noteActivity(): void {
-    if (this.#isActive) return;
-    this.#isActive = true;
+    if (this.#isActivityScheduled) return;
+    this.#isActivityScheduled = true;
     const nowMs = this.nowMs = this.#options.clock.monotonicMs();
     for (const task of this.#tasks) task.dueMs = Math.min(task.dueMs, nowMs + task.afterActivityMs);
     this.#setTimer();
@@ -105,20 +105,21 @@ export class Deadlines {
   move(task: Task, dueMs: number): void {
     const isLater = dueMs > task.dueMs;
     task.dueMs = dueMs;
-    if (isLater ? !this.#isActive : dueMs < this.#wakeMs) this.#setTimer();
+    const mayMoveTimer = isLater ? !this.#isActivityScheduled : dueMs < this.#timerDueMs;
+    if (mayMoveTimer) this.#setTimer();
   }
 
-  #setTimer(wokeMs?: number): void {
+  #setTimer(wokeAtMs?: number): void {
     if (this.#state !== "sleeping") return;
-    let dueMs = this.#reviewMs;
+    let dueMs = this.#nextRunAllMs;
     for (const task of this.#tasks) dueMs = Math.min(dueMs, task.dueMs);
-    if (dueMs >= this.#wakeMs && dueMs < this.#wakeMs + POSTPONE_MS_MIN) return;
+    if (dueMs >= this.#timerDueMs && dueMs < this.#timerDueMs + POSTPONE_MS_MIN) return;
     const { clock } = this.#options;
     const nowMs = clock.monotonicMs();
     // Repeated events must not keep replacing a timer that is about to fire.
-    if (this.#wakeMs <= nowMs + 1) return;
-    this.#wakeMs = Math.max(dueMs, nowMs);
-    this.plannedMs = Math.max(dueMs, wokeMs ?? nowMs);
+    if (this.#timerDueMs <= nowMs + 1) return;
+    this.#timerDueMs = Math.max(dueMs, nowMs);
+    this.plannedMs = Math.max(dueMs, wokeAtMs ?? nowMs);
     this.#timer?.cancel();
     this.#timer = clock.after(Math.max(1, Math.ceil(dueMs - nowMs)), this.#wake);
   }
@@ -128,17 +129,17 @@ export class Deadlines {
     this.#state = "running";
     this.#timer = undefined;
     const nowMs = this.nowMs = clock.monotonicMs();
-    const isReview = nowMs >= this.#reviewMs;
-    if (isReview) this.#reviewMs = nowMs + REVIEW_MS;
+    const runsAll = nowMs >= this.#nextRunAllMs;
+    if (runsAll) this.#nextRunAllMs = nowMs + RUN_ALL_INTERVAL_MS;
     try {
-      onWake?.(Math.max(0, nowMs - this.#wakeMs));
+      onWake?.(Math.max(0, nowMs - this.#timerDueMs));
       for (const task of this.#tasks) {
-        if (task.dueMs > nowMs && !isReview) continue;
-        if (task.afterActivityMs !== Infinity) this.#isActive = false;
+        if (task.dueMs > nowMs && !runsAll) continue;
+        if (task.afterActivityMs !== Infinity) this.#isActivityScheduled = false;
         task.dueMs = Infinity;
         const dueMs = task.run(nowMs);
         if (this.#state !== "running") return;
-        // The task may have caused activity or a review.
+        // The task may have caused activity, or made all tasks due.
         task.dueMs = Math.min(task.dueMs, dueMs);
       }
     } catch (error) {
@@ -146,7 +147,7 @@ export class Deadlines {
       return fatal(error);
     }
     this.#state = "sleeping";
-    this.#wakeMs = Infinity;
+    this.#timerDueMs = Infinity;
     this.#setTimer(nowMs);
   };
 }

@@ -4,8 +4,8 @@ import { positionIn } from "./json_text.ts";
 /**
  * Only this many bytes are searched for the position of an invalid character, to limit the work.
  */
-const LOCATED_BYTES_MAX = 1024 * 1024;
-const UTF8_MARK = [0xef, 0xbb, 0xbf];
+const ERROR_SEARCH_BYTES_MAX = 1024 * 1024;
+const UTF8_BOM = [0xef, 0xbb, 0xbf];
 
 /**
  * Decodes a file or request body. It is in UTF-8, unless it begins with the byte order mark of
@@ -36,7 +36,7 @@ export function asValidUtf8(bytes: Uint8Array): Uint8Array {
 
 function encodingError(bytes: Uint8Array): Error {
   const encoding = encodingOf(bytes);
-  const start = new TextDecoder(encoding).decode(bytes.subarray(0, LOCATED_BYTES_MAX), {
+  const start = new TextDecoder(encoding).decode(bytes.subarray(0, ERROR_SEARCH_BYTES_MAX), {
     stream: true,
   });
   const at = start.indexOf("\ufffd");
@@ -50,12 +50,12 @@ function encodingError(bytes: Uint8Array): Error {
  */
 export function asUtf8(bytes: Uint8Array): Uint8Array {
   if (encodingOf(bytes) !== "utf-8") return new TextEncoder().encode(decodeText(bytes));
-  return UTF8_MARK.every((byte, i) => bytes[i] === byte) ? bytes.subarray(UTF8_MARK.length) : bytes;
+  return UTF8_BOM.every((byte, i) => bytes[i] === byte) ? bytes.subarray(UTF8_BOM.length) : bytes;
 }
 
 /** `asUtf8` for a stream. It passes each chunk on as soon as the encoding is known. */
 export async function* streamAsUtf8(stream: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
-  const chunks = withWholeMark(stream);
+  const chunks = withWholeBom(stream);
   const first = (await chunks.next()).value!;
   if (encodingOf(first) === "utf-8") {
     yield asUtf8(first);
@@ -75,16 +75,16 @@ export async function* streamAsUtf8(stream: AsyncIterable<Uint8Array>): AsyncGen
 }
 
 /** Joins the first chunks of a stream until they are long enough for any byte order mark. */
-async function* withWholeMark(stream: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void> {
+async function* withWholeBom(stream: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void> {
   let head: Uint8Array = new Uint8Array();
   for await (const chunk of stream) {
-    if (head.length >= UTF8_MARK.length) yield chunk;
+    if (head.length >= UTF8_BOM.length) yield chunk;
     else {
       head = Buffer.concat([head, chunk]);
-      if (head.length >= UTF8_MARK.length) yield head;
+      if (head.length >= UTF8_BOM.length) yield head;
     }
   }
-  if (head.length < UTF8_MARK.length) yield head;
+  if (head.length < UTF8_BOM.length) yield head;
 }
 
 /** The encoding that the byte order mark names; UTF-8 if there is none. */

@@ -6,8 +6,8 @@ const SMALL_WORDS: Bytes[] = new Array(4096).fill("");
 /** Encodes an unsigned 32-bit number as four bytes, big-endian. */
 export function word(value: number): Bytes {
   if (value >= SMALL_WORDS.length) return makeWord(value);
-  const known = SMALL_WORDS[value];
-  return known === "" ? SMALL_WORDS[value] = makeWord(value) : known;
+  const cached = SMALL_WORDS[value];
+  return cached === "" ? SMALL_WORDS[value] = makeWord(value) : cached;
 }
 
 function makeWord(value: number): Bytes {
@@ -31,10 +31,10 @@ export function littleEndian(value: number, size: number): Bytes {
 /** Encodes an integer as little-endian. */
 export function signed(value: bigint, size: number): Bytes {
   let text = "";
-  let left = BigInt.asUintN(8 * size, value);
+  let rest = BigInt.asUintN(8 * size, value);
   for (let i = 0; i < size; i++) {
-    text += String.fromCharCode(Number(left & 0xffn));
-    left >>= 8n;
+    text += String.fromCharCode(Number(rest & 0xffn));
+    rest >>= 8n;
   }
   return text;
 }

@@ -9,7 +9,7 @@ export class Histogram {
   /**
    * The bucket of the last value. The search starts there, because the next value is usually near.
    */
-  #latest = 0;
+  #lastBucket = 0;
 
   constructor(bounds: readonly number[]) {
     this.bounds = bounds;
@@ -18,10 +18,10 @@ export class Histogram {
 
   observe(value: number): void {
     const { bounds } = this;
-    let bucket = this.#latest;
+    let bucket = this.#lastBucket;
     while (bucket > 0 && value <= bounds[bucket - 1]) bucket--;
     while (bucket < bounds.length && value > bounds[bucket]) bucket++;
-    this.#latest = bucket;
+    this.#lastBucket = bucket;
     this.counts[bucket]++;
     this.sum += value;
     this.count++;
@@ -33,10 +33,10 @@ export class Histogram {
    */
   percentile(percent: number): number {
     const rank = Math.max(1, Math.ceil(this.count * percent / 100));
-    let seen = 0;
+    let cumulativeCount = 0;
     for (let bucket = 0; bucket < this.bounds.length; bucket++) {
-      seen += this.counts[bucket];
-      if (seen >= rank) return this.bounds[bucket];
+      cumulativeCount += this.counts[bucket];
+      if (cumulativeCount >= rank) return this.bounds[bucket];
     }
     return this.bounds[this.bounds.length - 1];
   }
@@ -51,30 +51,30 @@ export const TIME_BOUNDS_MS: readonly number[] = [
 /** The largest recent value: of the current period and the previous one. */
 export class RecentMax {
   readonly #periodMs: number;
-  #now = 0;
-  #before = 0;
-  #sinceMs = 0;
+  #currentMax = 0;
+  #previousMax = 0;
+  #periodStartMs = 0;
 
   constructor(periodMs: number) {
     this.#periodMs = periodMs;
   }
 
   get value(): number {
-    return Math.max(this.#now, this.#before);
+    return Math.max(this.#currentMax, this.#previousMax);
   }
 
   add(value: number): void {
-    if (value > this.#now) this.#now = value;
+    if (value > this.#currentMax) this.#currentMax = value;
   }
 
   tick(nowMs: number): void {
-    if (nowMs - this.#sinceMs < this.#periodMs) return;
-    this.#sinceMs = nowMs;
-    this.#before = this.#now;
-    this.#now = 0;
+    if (nowMs - this.#periodStartMs < this.#periodMs) return;
+    this.#periodStartMs = nowMs;
+    this.#previousMax = this.#currentMax;
+    this.#currentMax = 0;
   }
 
   reset(): void {
-    this.#now = this.#before = 0;
+    this.#currentMax = this.#previousMax = 0;
   }
 }

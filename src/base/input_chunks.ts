@@ -23,8 +23,8 @@ export class InputChunks {
    */
   keeps(chunk: Buffer, unparsedBytes: number): boolean {
     if (this.bytes === 0 && unparsedBytes < JOINED_BYTES) return false;
-    const isJoined = this.bytes > 0 && this.#chunks.at(-1)!.length < JOINED_BYTES;
-    this.#chunks.push(isJoined ? joinBuffers([this.#chunks.pop()!, chunk]) : chunk);
+    const joinsLastChunk = this.bytes > 0 && this.#chunks.at(-1)!.length < JOINED_BYTES;
+    this.#chunks.push(joinsLastChunk ? joinBuffers([this.#chunks.pop()!, chunk]) : chunk);
     this.bytes += chunk.length;
     return true;
   }

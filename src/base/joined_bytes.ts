@@ -11,21 +11,21 @@ export interface JoinedBytes {
 }
 
 /** The arguments that came in parts, by argument list. */
-const JOINED = new WeakMap<readonly Bytes[], JoinedBytes[]>();
+const JOINED_BY_ARGV = new WeakMap<readonly Bytes[], JoinedBytes[]>();
 
 /** Adds an argument that came in parts. */
 export function pushJoined(argv: Bytes[], parts: readonly Bytes[]): void {
   let whole = "";
   for (const part of parts) whole += part;
   argv.push(whole);
-  const others = JOINED.get(argv);
-  if (others === undefined) JOINED.set(argv, [{ whole, parts }]);
+  const others = JOINED_BY_ARGV.get(argv);
+  if (others === undefined) JOINED_BY_ARGV.set(argv, [{ whole, parts }]);
   else others.push({ whole, parts });
 }
 
 /** The arguments of this list that came in parts. */
 export function joinedIn(argv: readonly Bytes[]): readonly JoinedBytes[] | undefined {
-  return JOINED.get(argv);
+  return JOINED_BY_ARGV.get(argv);
 }
 
 /** The parts of a byte string, if it is one of `joined`. */
@@ -44,8 +44,8 @@ export function headOf(
   joined?: readonly JoinedBytes[],
 ): Bytes {
   const [first] = partsOf(bytes, joined) ?? [bytes];
-  const from = first.length < length ? bytes : first;
-  return fromUint8Array(toBuffer(from.slice(0, length)));
+  const source = first.length < length ? bytes : first;
+  return fromUint8Array(toBuffer(source.slice(0, length)));
 }
 
 /**

@@ -94,12 +94,12 @@ class JsonTextReader {
   }
 
   read(): unknown {
-    this.#skip();
-    if (this.#at === this.#text.length) throw this.#wrong("there is nothing in it");
+    this.#skipBlanks();
+    if (this.#at === this.#text.length) throw this.#error("there is nothing in it");
     const value = this.#value();
-    this.#skip();
+    this.#skipBlanks();
     if (this.#at < this.#text.length) {
-      throw this.#wrong("there is text after the end of the JSON value");
+      throw this.#error("there is text after the end of the JSON value");
     }
     return value;
   }
@@ -108,35 +108,35 @@ class JsonTextReader {
     const char = this.#text[this.#at];
     if (char === '"') return this.#string();
     if (char === "{" || char === "[") {
-      if (++this.#depth > DEPTH_MAX) throw this.#wrong("nested too deep");
+      if (++this.#depth > DEPTH_MAX) throw this.#error("nested too deep");
       const value = char === "{" ? this.#object() : this.#array();
       this.#depth--;
       return value;
     }
     const start = this.#at;
-    const word = this.#take(WORD) ?? "";
+    const word = this.#consume(WORD) ?? "";
     if (NUMBER.test(word)) return Number(word);
     if (CONSTANTS.has(word)) return CONSTANTS.get(word);
     this.#at = start;
-    if (word === "") throw this.#wrong("a value is missing");
+    if (word === "") throw this.#error("a value is missing");
     if (OTHER_QUOTE.test(word)) {
-      throw this.#wrong(`${word[0]} is not a valid quote in JSON: write "`);
+      throw this.#error(`${word[0]} is not a valid quote in JSON: write "`);
     }
     const constant = word.toLowerCase();
-    if (CONSTANTS.has(constant)) throw this.#wrong(`write ${constant} in lower case`);
-    throw this.#wrong('neither a number, true nor false: put text in quotes ("…")');
+    if (CONSTANTS.has(constant)) throw this.#error(`write ${constant} in lower case`);
+    throw this.#error('neither a number, true nor false: put text in quotes ("…")');
   }
 
   #object(): Record<string, unknown> {
     const entries: [string, unknown][] = [];
     this.#items("}", () => {
-      if (this.#text[this.#at] !== '"') throw this.#wrong('put the name in double quotes ("…")');
+      if (this.#text[this.#at] !== '"') throw this.#error('put the name in double quotes ("…")');
       const nameAt = this.#at;
       const name = this.#string();
-      this.#skip();
-      if (this.#text[this.#at] !== ":") throw this.#wrong("a colon is missing after the name");
+      this.#skipBlanks();
+      if (this.#text[this.#at] !== ":") throw this.#error("a colon is missing after the name");
       this.#at++;
-      this.#skip();
+      this.#skipBlanks();
       const start = this.#at;
       entries.push([name, this.#value()]);
       if (this.#depth === 1) this.members.push({ name, nameAt, start, end: this.#at });
@@ -154,24 +154,25 @@ class JsonTextReader {
   #items(end: "}" | "]", readItem: () => void): void {
     const start = this.#at++;
     for (let isFirst = true;; isFirst = false) {
-      this.#skip();
-      if (this.#isNext(start, end)) {
+      this.#skipBlanks();
+      if (this.#isAtClosingBracket(start, end)) {
         if (isFirst || this.#isLoose) break;
-        throw this.#wrong(`there is a comma before the ${end}: leave it out`);
+        throw this.#error(`there is a comma before the ${end}: leave it out`);
       }
       readItem();
-      this.#skip();
-      if (this.#isNext(start, end)) break;
-      if (this.#text[this.#at] !== ",") throw this.#wrong("a comma is missing before this");
+      this.#skipBlanks();
+      if (this.#isAtClosingBracket(start, end)) break;
+      if (this.#text[this.#at] !== ",") throw this.#error("a comma is missing before this");
       this.#at++;
     }
     this.#at++;
   }
 
-  #isNext(start: number, end: string): boolean {
+  /** Throws if the text ends while the bracket at `start` is still open. */
+  #isAtClosingBracket(start: number, end: string): boolean {
     if (this.#at < this.#text.length) return this.#text[this.#at] === end;
     const position = positionIn(this.#text, start);
-    throw this.#wrong(`a ${end} is missing: the ${this.#text[start]} of ${position} is not closed`);
+    throw this.#error(`a ${end} is missing: the ${this.#text[start]} of ${position} is not closed`);
   }
 
   #string(): string {
@@ -179,7 +180,7 @@ class JsonTextReader {
     const end = closingQuote(this.#text, start);
     const quoted = this.#text.slice(start, end + 1);
     if (end === this.#text.length || /[\r\n]/.test(quoted)) {
-      throw this.#wrong("the text that begins here has no closing quote in its line");
+      throw this.#error("the text that begins here has no closing quote in its line");
     }
     this.#at = end + 1;
     try {
@@ -187,7 +188,7 @@ class JsonTextReader {
     } catch {
       const escape = /\\(?!["\\/bfnrt]|u[0-9a-fA-F]{4})/.exec(quoted.replaceAll("\\\\", "  "));
       this.#at = start + (escape?.index ?? 0);
-      throw this.#wrong(
+      throw this.#error(
         escape === null
           ? "the text that begins here holds a control character, such as a tab: write \\t"
           : "write a backslash as \\\\",
@@ -196,31 +197,31 @@ class JsonTextReader {
   }
 
   /** Skips blanks and comments. */
-  #skip(): void {
+  #skipBlanks(): void {
     for (;;) {
-      this.#take(this.#isLoose ? LOOSE_BLANKS : STRICT_BLANKS);
+      this.#consume(this.#isLoose ? LOOSE_BLANKS : STRICT_BLANKS);
       const start = this.#at;
-      if (this.#take(COMMENT) === undefined) break;
+      if (this.#consume(COMMENT) === undefined) break;
       if (this.#isLoose) continue;
       this.#at = start;
-      throw this.#wrong("JSON has no comments: leave it out");
+      throw this.#error("JSON has no comments: leave it out");
     }
     const next = this.#text.charAt(this.#at);
     if (next !== "" && (next <= " " || /\s/.test(next))) {
       const code = next.charCodeAt(0).toString(16).toUpperCase().padStart(4, "0");
       const advice = next === "\0" ? "save the text as UTF-8" : "delete it";
-      throw this.#wrong(`the character U+${code}, which is not allowed here: ${advice}`);
+      throw this.#error(`the character U+${code}, which is not allowed here: ${advice}`);
     }
   }
 
-  #take(pattern: RegExp): string | undefined {
+  #consume(pattern: RegExp): string | undefined {
     pattern.lastIndex = this.#at;
     const found = pattern.exec(this.#text)?.[0];
     if (found !== undefined) this.#at += found.length;
     return found;
   }
 
-  #wrong(what: string): JsonTextError {
-    return new JsonTextError(`${positionIn(this.#text, this.#at)}: ${what}`);
+  #error(problem: string): JsonTextError {
+    return new JsonTextError(`${positionIn(this.#text, this.#at)}: ${problem}`);
   }
 }

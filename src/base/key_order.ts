@@ -1,9 +1,9 @@
 /** Up to this many indexes are sorted by insertion. */
-const FEW = 16;
+const INSERTION_SORT_MAX = 16;
 /** The maximum depth of splitting into buckets. A bucket that is still large is merge-sorted. */
 const DISTRIBUTIONS_MAX = 3;
 /** The number of steps between two progress reports. It is a power of two. */
-const STEPS = 4096;
+const STEPS_PER_REPORT = 4096;
 
 export interface KeyOrderOptions {
   /** Only the indexes from this one on are sorted. */
@@ -38,7 +38,7 @@ class KeySorter {
   readonly #tie: KeyOrderOptions["tie"];
   readonly #step: KeyOrderOptions["step"];
   /** Temporary space for the part of `#order` that is being rearranged. */
-  #spare: Int32Array | undefined;
+  #scratch: Int32Array | undefined;
 
   constructor(keys: Float64Array, order: Int32Array, { tie, step }: KeyOrderOptions) {
     this.#keys = keys;
@@ -49,7 +49,7 @@ class KeySorter {
 
   /** Sorts the positions [from, to) of the order. */
   sort(from: number, to: number, distributionsLeft: number): void {
-    if (to - from <= FEW) return this.#sortByInsertion(from, to);
+    if (to - from <= INSERTION_SORT_MAX) return this.#sortByInsertion(from, to);
     const ends = distributionsLeft > 0 ? this.#distribute(from, to) : undefined;
     if (ends === undefined) return this.#sortByMerging(from, to);
     for (let bucket = 0, start = from; start < to; bucket++) {
@@ -73,21 +73,21 @@ class KeySorter {
       if (key < low && key !== -Infinity) low = key;
       if (key > high && key !== Infinity) high = key;
     }
-    const last = to - from - 1;
-    const scale = last / (high - low);
+    const lastBucket = to - from - 1;
+    const scale = lastBucket / (high - low);
     if (!(scale > 0 && scale < Infinity)) return undefined;
-    const spare = this.#copyToSpare(from, to);
-    const places = new Int32Array(last + 2);
+    const scratch = this.#copyToScratch(from, to);
+    const offsets = new Int32Array(lastBucket + 2);
     for (let i = from; i < to; i++) {
-      places[bucketOf((keys[spare[i]] - low) * scale, last) + 1]++;
-      this.#progress(i);
+      offsets[bucketOf((keys[scratch[i]] - low) * scale, lastBucket) + 1]++;
+      this.#reportProgress(i);
     }
-    for (let bucket = 1; bucket <= last; bucket++) places[bucket] += places[bucket - 1];
+    for (let bucket = 1; bucket <= lastBucket; bucket++) offsets[bucket] += offsets[bucket - 1];
     for (let i = from; i < to; i++) {
-      order[from + places[bucketOf((keys[spare[i]] - low) * scale, last)]++] = spare[i];
-      this.#progress(i);
+      order[from + offsets[bucketOf((keys[scratch[i]] - low) * scale, lastBucket)]++] = scratch[i];
+      this.#reportProgress(i);
     }
-    return places;
+    return offsets;
   }
 
   #sortByInsertion(from: number, to: number): void {
@@ -97,29 +97,29 @@ class KeySorter {
       let at = next;
       for (; at > from && this.#isBefore(index, order[at - 1]); at--) order[at] = order[at - 1];
       order[at] = index;
-      this.#progress(next);
+      this.#reportProgress(next);
     }
   }
 
   #sortByMerging(from: number, to: number): void {
     const order = this.#order;
     const middle = (from + to) >>> 1;
-    this.sort(from, middle, 0);
-    this.sort(middle, to, 0);
+    this.sort(from, middle, /* distributionsLeft */ 0);
+    this.sort(middle, to, /* distributionsLeft */ 0);
     if (!this.#isBefore(order[middle], order[middle - 1])) return;
-    const spare = this.#copyToSpare(from, middle);
+    const scratch = this.#copyToScratch(from, middle);
     for (let at = from, left = from, right = middle; left < middle; at++) {
-      const takesRight = right < to && this.#isBefore(order[right], spare[left]);
-      order[at] = takesRight ? order[right++] : spare[left++];
-      this.#progress(at);
+      const takesRight = right < to && this.#isBefore(order[right], scratch[left]);
+      order[at] = takesRight ? order[right++] : scratch[left++];
+      this.#reportProgress(at);
     }
   }
 
-  #copyToSpare(from: number, to: number): Int32Array {
+  #copyToScratch(from: number, to: number): Int32Array {
     const order = this.#order;
-    const spare = this.#spare ??= new Int32Array(order.length);
-    for (let i = from; i < to; i++) spare[i] = order[i];
-    return spare;
+    const scratch = this.#scratch ??= new Int32Array(order.length);
+    for (let i = from; i < to; i++) scratch[i] = order[i];
+    return scratch;
   }
 
   #isBefore(a: number, b: number): boolean {
@@ -128,13 +128,16 @@ class KeySorter {
     return this.#tie !== undefined && this.#tie(a, b) < 0;
   }
 
-  /** Each pass visits consecutive positions, so it reports once for every STEPS of them. */
-  #progress(position: number): void {
-    if ((position & (STEPS - 1)) === STEPS - 1) this.#step?.(STEPS);
+  /** Each pass visits consecutive positions, so it reports once per STEPS_PER_REPORT of them. */
+  #reportProgress(position: number): void {
+    if ((position & (STEPS_PER_REPORT - 1)) === STEPS_PER_REPORT - 1) {
+      this.#step?.(STEPS_PER_REPORT);
+    }
   }
 }
 
 /** Infinite keys belong to the first and the last bucket. */
-function bucketOf(position: number, last: number): number {
-  return position <= 0 ? 0 : position >= last ? last : position | 0;
+function bucketOf(position: number, lastBucket: number): number {
+  if (position <= 0) return 0;
+  return position >= lastBucket ? lastBucket : position | 0;
 }

@@ -2,7 +2,7 @@ import { crc32 } from "node:zlib";
 import { type Buffer, type Bytes, sliceBytes } from "./bytes.ts";
 
 /** For longer names the native checksum is faster. */
-const LONG_NAME = 128;
+const FNV_LENGTH_MAX = 128;
 const FNV_PRIME = 0x01000193;
 
 /**
@@ -11,25 +11,25 @@ const FNV_PRIME = 0x01000193;
  */
 export function hashOf(name: Bytes, seed: number): number {
   let hash = seed ^ name.length;
-  if (name.length > LONG_NAME) {
+  if (name.length > FNV_LENGTH_MAX) {
     hash = crc32(name, hash >>> 0);
   } else {
     for (let at = 0; at < name.length; at++) {
       hash = Math.imul(hash ^ name.charCodeAt(at), FNV_PRIME);
     }
   }
-  return mixed(hash);
+  return finalMix(hash);
 }
 
 /** `hashOf` for the name in the bytes [start, end) of a buffer. */
 export function hashOfRange(source: Buffer, start: number, end: number, seed: number): number {
-  if (end - start > LONG_NAME) return hashOf(sliceBytes(source, start, end), seed);
+  if (end - start > FNV_LENGTH_MAX) return hashOf(sliceBytes(source, start, end), seed);
   let hash = seed ^ (end - start);
   for (let at = start; at < end; at++) hash = Math.imul(hash ^ source[at], FNV_PRIME);
-  return mixed(hash);
+  return finalMix(hash);
 }
 
-function mixed(hash: number): number {
+function finalMix(hash: number): number {
   hash = Math.imul(hash ^ (hash >>> 15), 0x2c1b3c6d);
   return (hash ^ (hash >>> 12)) | 1;
 }
@@ -45,6 +45,6 @@ export class NameMap<T> {
 
   /** The Map that holds a name, or would hold it. */
   shardOf(name: Bytes): Map<Bytes, T> {
-    return this.#shards[hashOf(name, 0) >>> (32 - SHARD_BITS)] ??= new Map();
+    return this.#shards[hashOf(name, /* seed */ 0) >>> (32 - SHARD_BITS)] ??= new Map();
   }
 }

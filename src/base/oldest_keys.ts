@@ -27,7 +27,10 @@ export class OldestKeys<Key, Value> {
       if (this.#map.get(key) === value) return key;
     }
     const count = Math.min(BATCH_MAX, this.#map.size * BATCH_SHARE);
-    for (const [key, value] of this.#map) if (batch.push({ key, value }) >= count) break;
+    for (const [key, value] of this.#map) {
+      batch.push({ key, value });
+      if (batch.length >= count) break;
+    }
     return batch.reverse().at(-1)?.key;
   }
 }

@@ -1,7 +1,7 @@
 import type { Bytes } from "./bytes.ts";
 
 /** Fewer texts than this are sorted by comparison. */
-const FEW = 32;
+const RADIX_SORT_MIN = 32;
 /** The radix. Each byte of a prefix becomes a digit: the byte plus 1, or 0 after the text's end. */
 const BASE = 257;
 const PREFIX_BYTES_MAX = 4;
@@ -11,7 +11,7 @@ const PREFIX_BYTES_MAX = 4;
 const LEVELS_MAX = 32;
 
 /** The most texts that are processed between two calls of `step`, which takes about 10 ms. */
-const STEPS = 32_768;
+const STEPS_PER_REPORT = 32_768;
 
 /** A sort in progress. `order` holds indexes into `texts`, and only `order` is rearranged. */
 export interface TextOrder {
@@ -48,53 +48,54 @@ export function orderTexts(
   depth = 0,
   level = 0,
 ): void {
-  if (to - from < FEW) return orderFew(texts, from, to);
-  if (level === LEVELS_MAX) return orderMany(texts, from, to);
+  if (to - from < RADIX_SORT_MIN) return orderByInsertion(texts, from, to);
+  if (level === LEVELS_MAX) return orderByComparison(texts, from, to);
   const { order, descending, step } = texts;
   // A prefix and an index must fit into one number.
-  const most = Number.MAX_SAFE_INTEGER / (to - from);
-  const length = BASE ** PREFIX_BYTES_MAX < most ? PREFIX_BYTES_MAX : PREFIX_BYTES_MAX - 1;
+  const prefixLimit = Number.MAX_SAFE_INTEGER / (to - from);
+  const length = BASE ** PREFIX_BYTES_MAX < prefixLimit ? PREFIX_BYTES_MAX : PREFIX_BYTES_MAX - 1;
   const largest = BASE ** length - 1;
   const start = depth + commonBytes(texts, from, to, depth);
   const keys = new Float64Array(to - from);
   for (let i = 0; i < keys.length; i++) {
-    if (i % STEPS === STEPS - 1) step(STEPS);
+    if (i % STEPS_PER_REPORT === STEPS_PER_REPORT - 1) step(STEPS_PER_REPORT);
     const prefix = prefixAt(texts.texts[order[from + i]], start, length);
     keys[i] = descending ? largest - prefix : prefix;
   }
-  step(keys.length % STEPS);
+  step(keys.length % STEPS_PER_REPORT);
   orderNumbers(order, keys, from, (key, begin, end) => {
     // Texts that end within this prefix are equal.
-    const isEnded = (descending ? largest - key : key) % BASE === 0;
-    if (!isEnded) orderTexts(texts, begin, end, start + length, level + 1);
+    const endsInPrefix = (descending ? largest - key : key) % BASE === 0;
+    if (!endsInPrefix) orderTexts(texts, begin, end, start + length, level + 1);
   });
 }
 
 /**
- * Sorts the indexes of `order` from `from` on by their keys, and calls `same` for each run of equal
- * keys. Keys are non-negative integers. The largest key times the number of keys must be a safe
- * integer.
+ * Sorts the indexes of `order` from `from` on by their keys, and calls `onEqualKeys` for each run
+ * of equal keys. Keys are non-negative integers. The largest key times the number of keys must be a
+ * safe integer.
  */
 export function orderNumbers(
   order: Uint32Array,
   keys: Float64Array,
   from: number,
-  same: (key: number, from: number, to: number) => void,
+  onEqualKeys: (key: number, from: number, to: number) => void,
 ): void {
   const count = keys.length;
-  const before = order.slice(from, from + count);
+  const unsorted = order.slice(from, from + count);
+  // Pack each position into its key, so that the native sort of numbers is enough.
   for (let i = 0; i < count; i++) keys[i] = keys[i] * count + i;
   keys.sort();
-  let first = 0;
+  let runStart = 0;
   let key = -1;
   for (let i = 0; i <= count; i++) {
     const next = i < count ? quotient(keys[i], count) : -1;
     if (next !== key) {
-      if (i - first > 1) same(key, from + first, from + i);
-      first = i;
+      if (i - runStart > 1) onEqualKeys(key, from + runStart, from + i);
+      runStart = i;
       key = next;
     }
-    if (i < count) order[from + i] = before[keys[i] - next * count];
+    if (i < count) order[from + i] = unsorted[keys[i] - next * count];
   }
 }
 
@@ -104,7 +105,7 @@ function quotient(value: number, divisor: number): number {
   return result * divisor > value ? result - 1 : result;
 }
 
-function orderFew({ texts, order, descending }: TextOrder, from: number, to: number): void {
+function orderByInsertion({ texts, order, descending }: TextOrder, from: number, to: number): void {
   for (let i = from + 1; i < to; i++) {
     const index = order[i];
     const text = texts[index];
@@ -118,10 +119,16 @@ function orderFew({ texts, order, descending }: TextOrder, from: number, to: num
   }
 }
 
-function orderMany({ texts, order, descending }: TextOrder, from: number, to: number): void {
+function orderByComparison(
+  { texts, order, descending }: TextOrder,
+  from: number,
+  to: number,
+): void {
   const sign = descending ? -1 : 1;
-  const compare = (a: number, b: number) =>
-    texts[a] === texts[b] ? 0 : texts[a] < texts[b] ? -sign : sign;
+  const compare = (a: number, b: number) => {
+    if (texts[a] === texts[b]) return 0;
+    return texts[a] < texts[b] ? -sign : sign;
+  };
   order.set(Array.from(order.subarray(from, to)).sort(compare), from);
 }
 

@@ -12,7 +12,7 @@ const PAUSE_GROWTH = 4;
 const FORGET_AFTER_MS = 60_000;
 const LINES_MAX = 200;
 
-interface Line {
+interface LineState {
   reportedMs: number;
   seenMs: number;
   pauseMs: number;
@@ -28,7 +28,7 @@ export class RepeatedLines {
   readonly #logger: Logger;
   readonly #clock: Clock;
   /** The line that was logged longest ago comes first. */
-  readonly #lines = new Map<string, Line>();
+  readonly #lines = new Map<string, LineState>();
 
   constructor(logger: Logger, clock: Clock) {
     this.#logger = logger;
@@ -48,16 +48,16 @@ export class RepeatedLines {
     const nowMs = this.#clock.monotonicMs();
     const name = `${message} ${key}`;
     const line = this.#lines.get(name);
-    const isNews = line === undefined || nowMs - line.seenMs >= FORGET_AFTER_MS;
-    if (!isNews && nowMs - line.reportedMs < line.pauseMs) {
+    const isNew = line === undefined || nowMs - line.seenMs >= FORGET_AFTER_MS;
+    if (!isNew && nowMs - line.reportedMs < line.pauseMs) {
       line.unlogged++;
       line.seenMs = nowMs;
       return;
     }
     this.#lines.delete(name);
-    const pauseMs = isNews ? PAUSE_MS_MIN : Math.min(line.pauseMs * PAUSE_GROWTH, PAUSE_MS_MAX);
+    const pauseMs = isNew ? PAUSE_MS_MIN : Math.min(line.pauseMs * PAUSE_GROWTH, PAUSE_MS_MAX);
     this.#lines.set(name, { reportedMs: nowMs, seenMs: nowMs, pauseMs, unlogged: 0 });
     if (this.#lines.size > LINES_MAX) this.#lines.delete(this.#lines.keys().next().value!);
-    this.#logger[level](message, isNews ? fields : { ...fields, times: line.unlogged + 1 });
+    this.#logger[level](message, isNew ? fields : { ...fields, times: line.unlogged + 1 });
   }
 }

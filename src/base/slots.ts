@@ -3,7 +3,7 @@ import type { Bytes } from "./bytes.ts";
 export const SLOTS = 16_384;
 const POLYNOMIAL = 0x1021;
 
-const TABLE: readonly number[] = Array.from({ length: 256 }, (_, byte) => {
+const CRC16_TABLE: readonly number[] = Array.from({ length: 256 }, (_, byte) => {
   let crc = byte << 8;
   for (let bit = 0; bit < 8; bit++) crc = (crc & 0x8000) === 0 ? crc << 1 : (crc << 1) ^ POLYNOMIAL;
   return crc & 0xffff;
@@ -16,7 +16,7 @@ export function keySlot(key: Bytes): number {
   const hashed = close > open + 1 ? key.slice(open + 1, close) : key;
   let crc = 0;
   for (let i = 0; i < hashed.length; i++) {
-    crc = ((crc << 8) & 0xffff) ^ TABLE[((crc >> 8) ^ hashed.charCodeAt(i)) & 0xff];
+    crc = ((crc << 8) & 0xffff) ^ CRC16_TABLE[((crc >> 8) ^ hashed.charCodeAt(i)) & 0xff];
   }
   return crc % SLOTS;
 }

@@ -4,7 +4,7 @@ import { type Bytes, utf8Decode, utf8Encode } from "./bytes.ts";
 /** Only words within these lengths are stemmed. The minimum is the same as in RediSearch. */
 const STEMMED_LENGTH_MIN = 4;
 const STEMMED_LENGTH_MAX = 64;
-const KNOWN_STEMS_MAX = 20_000;
+const CACHED_STEMS_MAX = 20_000;
 
 /** The languages that have a stemmer, in lower case. */
 export const LANGUAGES: readonly string[] = snowball.algorithms();
@@ -30,23 +30,23 @@ export function stemmerOf(language: string): Stemmer {
 
 function newStemmer(language: string): Stemmer {
   const algorithm = snowball.newStemmer(language);
-  const known = new Map<Bytes, Bytes>();
+  const cache = new Map<Bytes, Bytes>();
   const stemOf = (word: Bytes): Bytes => {
     if (word.length < STEMMED_LENGTH_MIN || word.length > STEMMED_LENGTH_MAX) return word;
-    let stem = known.get(word);
+    let stem = cache.get(word);
     if (stem !== undefined) return stem;
     const decoded = utf8Decode(word);
     // Cache a copy, because a slice of a longer string would keep that whole string in memory.
     const copy = utf8Encode(decoded);
     if (copy !== word) return word;
-    if (known.size === KNOWN_STEMS_MAX) known.clear();
+    if (cache.size === CACHED_STEMS_MAX) cache.clear();
     stem = utf8Encode(algorithm.stem(decoded));
-    known.set(copy, stem);
+    cache.set(copy, stem);
     return stem;
   };
   // The English algorithm removes a leading apostrophe, and otherwise keeps the first letter.
-  const keepsStart = language === "english";
+  const keepsFirstLetter = language === "english";
   const hasStem = (word: Bytes, stem: Bytes): boolean =>
-    (!keepsStart || word[0] === stem[0] || word[0] === "'") && stemOf(word) === stem;
+    (!keepsFirstLetter || word[0] === stem[0] || word[0] === "'") && stemOf(word) === stem;
   return Object.assign(stemOf, { hasStem });
 }

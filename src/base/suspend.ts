@@ -8,7 +8,7 @@ export interface BootTime {
 }
 
 /** A jump of the wall clock up to this size is ignored, because leases tolerate that much error. */
-const STEP_MS = 15;
+const IGNORED_STEP_MS_MAX = 15;
 
 interface PendingTimer {
   readonly dueMs: number;
@@ -44,7 +44,7 @@ class SuspendAwareClock implements Clock {
    */
   #bootAheadMs = NaN;
   /** How long the last reading of the boot time took, which bounds the error of `#bootAheadMs`. */
-  #readingMs = 0;
+  #lastReadDurationMs = 0;
 
   constructor(system: Clock, bootTime: () => BootTime | undefined) {
     this.#system = system;
@@ -57,7 +57,9 @@ class SuspendAwareClock implements Clock {
   readonly monotonicMs = (): number => {
     const systemMs = this.#system.monotonicMs();
     const stepMs = this.#system.wallMs() - systemMs - this.#wallAheadMs;
-    return Math.abs(stepMs) <= STEP_MS ? systemMs + this.#suspendedMs : this.#afterStep();
+    return Math.abs(stepMs) <= IGNORED_STEP_MS_MAX
+      ? systemMs + this.#suspendedMs
+      : this.#handleStep();
   };
 
   readonly after = (delayMs: number, run: () => void): Timer => {
@@ -77,7 +79,7 @@ class SuspendAwareClock implements Clock {
   };
 
   /** Adds the time of a suspension, if there was one. Returns the monotonic time. */
-  #afterStep(): number {
+  #handleStep(): number {
     const system = this.#system;
     const startMs = system.monotonicMs();
     const wallMs = system.wallMs();
@@ -88,11 +90,11 @@ class SuspendAwareClock implements Clock {
     const wallStepMs = wallAheadMs - this.#wallAheadMs;
     const bootStepMs = bootAheadMs - this.#bootAheadMs;
     // The process may be preempted between two readings.
-    const errorMs = (boot?.resolutionMs ?? 0) + this.#readingMs + systemMs - startMs + 1;
+    const errorMs = (boot?.resolutionMs ?? 0) + this.#lastReadDurationMs + systemMs - startMs + 1;
     this.#wallAheadMs = wallAheadMs;
     if (boot !== undefined) {
       this.#bootAheadMs = bootAheadMs;
-      this.#readingMs = systemMs - startMs;
+      this.#lastReadDurationMs = systemMs - startMs;
     }
     if (!(bootStepMs > errorMs)) return systemMs + this.#suspendedMs;
     // Prefer the wall clock's step, which is more precise, unless the wall clock was also set.

@@ -22,7 +22,7 @@ export function compileModule(packed: PackedModule | BuiltInModule): WebAssembly
 /** Returns the content of a module's .wasm file. */
 export function unpackModule({ sha256, data }: PackedModule): Uint8Array<ArrayBuffer> {
   const bytes = inflateRawSync(Buffer.from(data, "base64"));
-  const found = createHash("sha256").update(bytes).digest("hex");
-  assert(found === sha256, "the module is the one that was built");
+  const actualSha256 = createHash("sha256").update(bytes).digest("hex");
+  assert(actualSha256 === sha256, "the module is the one that was built");
   return bytes;
 }

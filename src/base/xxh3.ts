@@ -1,5 +1,6 @@
 // The XXH3 hash function, in its 64-bit and 128-bit variants. All constants, and the separate
-// algorithms for each range of input lengths, come from the xxHash specification.
+// algorithms for each range of input lengths, come from the xxHash specification. All numbers are
+// little-endian: that is the `true` in each call of a DataView.
 
 import { assert } from "./assert.ts";
 import { type Bytes, toBuffer, viewOf } from "./bytes.ts";
@@ -51,9 +52,9 @@ export function xxh128(data: Bytes): Hash128 {
   assert(data.length >= 4, "shorter inputs have a form of their own");
   const input = viewOf(toBuffer(data));
   const length = BigInt(data.length);
-  if (length <= 8) return wideUpTo8(input);
-  if (length <= 16) return wideUpTo16(input);
-  if (length <= 240) return wideUpTo240(input);
+  if (length <= 8) return hash128UpTo8(input);
+  if (length <= 16) return hash128UpTo16(input);
+  if (length <= 240) return hash128UpTo240(input);
   const lanes = lanesOf(input);
   return {
     low: lanes.merged(length * PRIME64_1, 11),
@@ -61,7 +62,7 @@ export function xxh128(data: Bytes): Hash128 {
   };
 }
 
-function wideUpTo8(input: DataView): Hash128 {
+function hash128UpTo8(input: DataView): Hash128 {
   const length = input.byteLength;
   const first = BigInt(input.getUint32(0, true));
   const last = BigInt(input.getUint32(length - 4, true));
@@ -73,24 +74,24 @@ function wideUpTo8(input: DataView): Hash128 {
   return { low: low ^ (low >> 28n), high: avalanche(high) };
 }
 
-function wideUpTo16(input: DataView): Hash128 {
+function hash128UpTo16(input: DataView): Hash128 {
   const length = input.byteLength;
   const last = input.getBigUint64(length - 8, true);
   const product = (secret(32) ^ secret(40) ^ input.getBigUint64(0, true) ^ last) * PRIME64_1;
   const keyed = secret(48) ^ secret(56) ^ last;
   const high = wrap((product >> 64n) + keyed + (keyed & 0xffffffffn) * (PRIME32_2 - 1n));
-  const low = wrap(product + (BigInt(length - 1) << 54n)) ^ reversed(high);
+  const low = wrap(product + (BigInt(length - 1) << 54n)) ^ swapBytes(high);
   const mixed = ((high << 64n) | low) * PRIME64_2;
   return { low: avalanche(wrap(mixed)), high: avalanche(wrap(mixed >> 64n)) };
 }
 
-function wideUpTo240(input: DataView): Hash128 {
+function hash128UpTo240(input: DataView): Hash128 {
   const length = input.byteLength;
   let a = BigInt(length) * PRIME64_1;
   let b = 0n;
   const word = (at: number) => input.getBigUint64(at, true);
   const mix = (sum: bigint, at: number, otherAt: number, secretAt: number) =>
-    wrap(sum + folded(word(at) ^ secret(secretAt), word(at + 8) ^ secret(secretAt + 8))) ^
+    wrap(sum + multiplyFold(word(at) ^ secret(secretAt), word(at + 8) ^ secret(secretAt + 8))) ^
     wrap(word(otherAt) + word(otherAt + 8));
   const mixBoth = (first: number, second: number, secretAt: number) => {
     a = mix(a, first, second, secretAt);
@@ -113,22 +114,22 @@ function hashUpTo16(input: DataView): bigint {
   if (length > 8) {
     const low = secret(24) ^ secret(32) ^ input.getBigUint64(0, true);
     const high = secret(40) ^ secret(48) ^ input.getBigUint64(length - 8, true);
-    return avalanche(wrap(BigInt(length) + reversed(low) + high + folded(low, high)));
+    return avalanche(wrap(BigInt(length) + swapBytes(low) + high + multiplyFold(low, high)));
   }
   if (length >= 4) {
     const first = BigInt(input.getUint32(0, true));
     const last = BigInt(input.getUint32(length - 4, true));
     let value = secret(8) ^ secret(16) ^ (last | (first << 32n));
-    value ^= rotated(value, 49n) ^ rotated(value, 24n);
+    value ^= rotateLeft(value, 49n) ^ rotateLeft(value, 24n);
     value = wrap(value * PRIME_MX2);
     value = wrap((value ^ ((value >> 35n) + BigInt(length))) * PRIME_MX2);
     return value ^ (value >> 28n);
   }
-  if (length === 0) return oldAvalanche(secret(56) ^ secret(64));
+  if (length === 0) return xxh64Avalanche(secret(56) ^ secret(64));
   const [first, middle, last] = [0, length >> 1, length - 1].map((at) => input.getUint8(at));
   const combined = last | (length << 8) | (first << 16) | (middle << 24);
   const mixed = SECRET.getUint32(0, true) ^ SECRET.getUint32(4, true) ^ combined;
-  return oldAvalanche(BigInt(mixed >>> 0));
+  return xxh64Avalanche(BigInt(mixed >>> 0));
 }
 
 function hashUpTo240(input: DataView): bigint {
@@ -136,7 +137,7 @@ function hashUpTo240(input: DataView): bigint {
   let sum = BigInt(length) * PRIME64_1;
   const mix = (at: number, secretAt: number) => {
     const low = input.getBigUint64(at, true) ^ secret(secretAt);
-    sum += folded(low, input.getBigUint64(at + 8, true) ^ secret(secretAt + 8));
+    sum += multiplyFold(low, input.getBigUint64(at + 8, true) ^ secret(secretAt + 8));
   };
   if (length <= 128) {
     for (let i = (length - 1) >> 5; i >= 0; i--) {
@@ -226,7 +227,7 @@ class Lanes {
     let sum = start;
     for (let lane = 0; lane < 8; lane += 2) {
       const low = this.#lane(lane) ^ secret(secretAt + lane * 8);
-      sum += folded(low, this.#lane(lane + 1) ^ secret(secretAt + 8 + lane * 8));
+      sum += multiplyFold(low, this.#lane(lane + 1) ^ secret(secretAt + 8 + lane * 8));
     }
     return avalanche(wrap(sum));
   }
@@ -245,17 +246,17 @@ function wrap(value: bigint): bigint {
 }
 
 /** Multiplies and XORs the two halves of the product. */
-function folded(a: bigint, b: bigint): bigint {
+function multiplyFold(a: bigint, b: bigint): bigint {
   const product = a * b;
   return wrap(product) ^ (product >> 64n);
 }
 
-function rotated(value: bigint, bits: bigint): bigint {
+function rotateLeft(value: bigint, bits: bigint): bigint {
   return wrap(value << bits) | (value >> (64n - bits));
 }
 
 /** Reverses the bytes of a value. */
-function reversed(value: bigint): bigint {
+function swapBytes(value: bigint): bigint {
   const view = new DataView(new ArrayBuffer(8));
   view.setBigUint64(0, value, true);
   return view.getBigUint64(0);
@@ -267,7 +268,7 @@ function avalanche(value: bigint): bigint {
 }
 
 /** The final mixing step of XXH64, which XXH3 uses for inputs of up to 3 bytes. */
-function oldAvalanche(value: bigint): bigint {
+function xxh64Avalanche(value: bigint): bigint {
   let mixed = wrap((value ^ (value >> 33n)) * PRIME64_2);
   mixed = wrap((mixed ^ (mixed >> 29n)) * PRIME64_3);
   return mixed ^ (mixed >> 32n);

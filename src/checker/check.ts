@@ -49,7 +49,7 @@ export function explain(verdict: Verdict): string | undefined {
   }
 }
 
-const SHOWN_MAX = 200;
+const SHOWN_CHARS_MAX = 200;
 
 function describe(operation: Operation): string {
   const { name, value, result, call, end, at } = operation;
@@ -63,13 +63,13 @@ function describe(operation: Operation): string {
 }
 
 function shorten(text: string): string {
-  if (text.length <= SHOWN_MAX) return text;
-  const half = SHOWN_MAX / 2;
+  if (text.length <= SHOWN_CHARS_MAX) return text;
+  const half = SHOWN_CHARS_MAX / 2;
   return `${text.slice(0, half)}…${text.slice(-half)}`;
 }
 
 /** A lower limit than for the verdict, because shrinking runs many searches. */
-const STEPS_MAX = 20_000;
+const SHRINK_STEPS_MAX = 20_000;
 
 /**
  * Shrinks one key's history to a minimal part that no order explains. Each step weakens some
@@ -81,29 +81,29 @@ function smallestViolation(
   operations: readonly Operation[],
   start: State = null,
 ): Operation[] {
-  const fails = (part: readonly Operation[]): boolean =>
-    search(part, start, STEPS_MAX) === "violation";
-  if (!fails(operations)) return [...operations];
-  let part = shortestPrefix(operations, fails);
+  const isViolation = (part: readonly Operation[]): boolean =>
+    search(part, start, SHRINK_STEPS_MAX) === "violation";
+  if (!isViolation(operations)) return [...operations];
+  let part = shortestPrefix(operations, isViolation);
   for (let size = Math.ceil(part.length / 2);; size = Math.ceil(size / 2)) {
     for (let end = part.length; end > 0; end -= size) {
       const weaker = weaken(part, Math.max(0, end - size), end);
-      if (fails(weaker)) part = weaker;
+      if (isViolation(weaker)) part = weaker;
     }
     if (size === 1) break;
   }
   const essential = part.filter(({ result }) => result !== undefined);
-  const seen = essential.map(({ name, result }) => name === "set" ? "" : `,${result}`).join("");
-  const tokens = new Set(seen.split(","));
+  const seenText = essential.map(({ name, result }) => name === "set" ? "" : `,${result}`).join("");
+  const seenValues = new Set(seenText.split(","));
   return part.filter(({ result, value }) =>
-    result !== undefined || (value !== undefined && tokens.has(value.replace(/,$/, "")))
+    result !== undefined || (value !== undefined && seenValues.has(value.replace(/,$/, "")))
   ).sort((a, b) => a.call - b.call);
 }
 
 /** What was known when the first `n` operations had ended, for the smallest `n` that fails. */
 function shortestPrefix(
   operations: readonly Operation[],
-  fails: (part: readonly Operation[]) => boolean,
+  isViolation: (part: readonly Operation[]) => boolean,
 ): Operation[] {
   const ends = operations.filter(({ result }) => result !== undefined)
     .map(({ end }) => end).sort((a, b) => a - b);
@@ -111,11 +111,11 @@ function shortestPrefix(
   let high = ends.length - 1;
   while (low < high) {
     const middle = (low + high) >> 1;
-    if (fails(knownAt(operations, ends[middle]))) high = middle;
+    if (isViolation(knownAt(operations, ends[middle]))) high = middle;
     else low = middle + 1;
   }
   const prefix = knownAt(operations, ends[high]);
-  return fails(prefix) ? prefix : [...operations];
+  return isViolation(prefix) ? prefix : [...operations];
 }
 
 /** The history as it was known at a time: operations in progress then have no outcome. */

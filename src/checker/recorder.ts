@@ -33,7 +33,7 @@ export class Recorder {
   readonly counts = { reads: 0, writes: 0, notDone: 0, unknown: 0 };
   /** How often each "not done" error was received. */
   readonly refusals = new Map<string, number>();
-  readonly #keys = new Map<string, KeyHistory>();
+  readonly #histories = new Map<string, KeyHistory>();
   /** A logical clock. It orders all calls and ends, because every one of them is recorded here. */
   #time = 0;
   #verdict: Verdict = { kind: "linearizable" };
@@ -45,7 +45,7 @@ export class Recorder {
 
   /** A request for each key. */
   get requests(): Request[] {
-    return [...this.#keys.values()].map(({ request }) => request);
+    return [...this.#histories.values()].map(({ request }) => request);
   }
 
   /** Records a command that is about to be sent. `at`: where it is sent. */
@@ -53,13 +53,13 @@ export class Recorder {
     const history = this.#historyOf(request);
     const call = ++this.#time;
     const isAlone = history.open.size === 0;
-    const number = ++history.calls;
+    const callNumber = ++history.calls;
     history.seen = undefined;
-    const begun = { ...request.operation, call, end: call, at };
-    history.open.add(begun);
+    const pending = { ...request.operation, call, end: call, at };
+    history.open.add(pending);
     const end = (outcome: Outcome): void => {
-      history.open.delete(begun);
-      const operation = { ...begun, end: ++this.#time };
+      history.open.delete(pending);
+      const operation = { ...pending, end: ++this.#time };
       if (outcome.kind === "not done") {
         this.counts.notDone++;
         this.refusals.set(outcome.text, (this.refusals.get(outcome.text) ?? 0) + 1);
@@ -73,14 +73,14 @@ export class Recorder {
       this.counts[request.isRead ? "reads" : "writes"]++;
       const done = { ...operation, result: outcome.result };
       history.operations.push(done);
-      if (request.isRead && isAlone && history.calls === number) history.seen = done;
+      if (request.isRead && isAlone && history.calls === callNumber) history.seen = done;
     };
-    return { end, forget: () => void history.open.delete(begun) };
+    return { end, forget: () => void history.open.delete(pending) };
   }
 
   /** Whether no command on the key is in progress, and `settle` would shorten its history. */
   canSettle(key: string): boolean {
-    const history = this.#keys.get(key);
+    const history = this.#histories.get(key);
     return history !== undefined && history.open.size === 0 &&
       history.operations.some(({ result }) => result !== undefined);
   }
@@ -90,7 +90,7 @@ export class Recorder {
    * to the value that was read, and the writes that may still take effect.
    */
   settle(key: string): void {
-    const history = this.#keys.get(key);
+    const history = this.#histories.get(key);
     if (history?.seen === undefined) return;
     this.#check(history);
     history.before = history.seen;
@@ -100,7 +100,7 @@ export class Recorder {
 
   /** Checks all remaining histories, including commands in progress, and returns the verdict. */
   check(): Verdict {
-    for (const history of this.#keys.values()) this.#check(history);
+    for (const history of this.#histories.values()) this.#check(history);
     return this.#verdict;
   }
 
@@ -113,9 +113,9 @@ export class Recorder {
 
   #historyOf(request: Request): KeyHistory {
     const { key } = request.operation;
-    const known = this.#keys.get(key);
+    const known = this.#histories.get(key);
     if (known !== undefined) return known;
-    const fresh: KeyHistory = {
+    const history: KeyHistory = {
       request,
       start: null,
       before: undefined,
@@ -124,8 +124,8 @@ export class Recorder {
       open: new Set(),
       seen: undefined,
     };
-    this.#keys.set(key, fresh);
-    return fresh;
+    this.#histories.set(key, history);
+    return history;
   }
 }
 

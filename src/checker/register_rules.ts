@@ -38,23 +38,23 @@ export class RegisterRules {
   /** The values that were written only once, or were the initial value. */
   readonly #spans = new Map<State, Span>();
   /** By value: how many operations that saw it are not linearized yet. */
-  readonly #waiting = new Map<State, number>();
+  readonly #pendingReaders = new Map<State, number>();
   /**
    * SETs whose values no operation saw, in the order of their ends, and DELs that may take effect.
    */
-  readonly #unseen: number[];
+  readonly #unseenSets: number[];
   readonly #deletions: number[];
   readonly #isLinearized: boolean[];
 
   constructor(nodes: readonly Placeable[], start: State) {
     this.#nodes = nodes;
     this.#isLinearized = nodes.map(() => false);
-    const origins = new Map<State, number>([[start, 1]]);
+    const writeCounts = new Map<State, number>([[start, 1]]);
     for (const { operation } of nodes) {
       const value = writtenBy(operation);
-      origins.set(value, (origins.get(value) ?? 0) + 1);
+      writeCounts.set(value, (writeCounts.get(value) ?? 0) + 1);
     }
-    for (const [value, count] of origins) {
+    for (const [value, count] of writeCounts) {
       if (count !== 1 || value === null) continue;
       const firstEnd = value === start ? -Infinity : Infinity;
       this.#spans.set(value, { firstEnd, lastCall: -Infinity, lastSeen: -Infinity });
@@ -68,10 +68,10 @@ export class RegisterRules {
         span.lastCall = Math.max(span.lastCall, call);
       }
       if (seen !== undefined) seen.lastSeen = Math.max(seen.lastSeen, call);
-      this.#countWaiting(operation, 1);
+      this.#countPendingReader(operation, 1);
     }
     const all = nodes.map((_, number) => number);
-    this.#unseen = all.filter((number) => this.#isUnseen(nodes[number]))
+    this.#unseenSets = all.filter((number) => this.#isUnseen(nodes[number]))
       .sort((a, b) => nodes[a].end - nodes[b].end || a - b);
     this.#deletions = all.filter((number) => {
       const { name, result } = nodes[number].operation;
@@ -105,12 +105,12 @@ export class RegisterRules {
 
   markLinearized(number: number): void {
     this.#isLinearized[number] = true;
-    this.#countWaiting(this.#nodes[number].operation, -1);
+    this.#countPendingReader(this.#nodes[number].operation, -1);
   }
 
   unmarkLinearized(number: number): void {
     this.#isLinearized[number] = false;
-    this.#countWaiting(this.#nodes[number].operation, 1);
+    this.#countPendingReader(this.#nodes[number].operation, 1);
   }
 
   /**
@@ -121,8 +121,8 @@ export class RegisterRules {
   forbids(number: number, from: State, to: State, firstEnd: number): boolean {
     const { operation } = this.#nodes[number];
     if (from !== to && this.#spans.has(from)) {
-      const own = seenBy(operation) === from ? 1 : 0;
-      if ((this.#waiting.get(from) ?? 0) > own) return true;
+      const ownReads = seenBy(operation) === from ? 1 : 0;
+      if ((this.#pendingReaders.get(from) ?? 0) > ownReads) return true;
     }
     if (operation.name === "set" && this.#shouldWait(number, firstEnd)) return true;
     const lastSeen = from === to ? undefined : this.#spans.get(to)?.lastSeen;
@@ -134,7 +134,7 @@ export class RegisterRules {
 
   /** Whether an unseen SET should be linearized before this SET: the third rule above. */
   #shouldWait(number: number, firstEnd: number): boolean {
-    for (const other of this.#unseen) {
+    for (const other of this.#unseenSets) {
       const { call, end } = this.#nodes[other];
       if (other === number) return false;
       if (this.#isLinearized[other] || call > firstEnd) continue;
@@ -151,9 +151,11 @@ export class RegisterRules {
       this.#spans.get(value)?.lastSeen === -Infinity;
   }
 
-  #countWaiting(operation: Operation, by: number): void {
+  #countPendingReader(operation: Operation, delta: number): void {
     const value = seenBy(operation);
-    if (value !== null) this.#waiting.set(value, (this.#waiting.get(value) ?? 0) + by);
+    if (value !== null) {
+      this.#pendingReaders.set(value, (this.#pendingReaders.get(value) ?? 0) + delta);
+    }
   }
 }
 

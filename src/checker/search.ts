@@ -71,14 +71,14 @@ class Search {
   readonly #requiredBits: Uint16Array;
   readonly #optionalBits: Uint16Array;
   /** By `#requiredBits` and the state: the `#optionalBits` of each order that was tried. */
-  readonly #tried = new Map<string, Uint16Array[]>();
+  readonly #triedOrders = new Map<string, Uint16Array[]>();
   readonly #stack: Choice[] = [];
   /** For a growing value: how many operations with each reply are not linearized yet. */
-  readonly #waiting: Map<string, number> | undefined;
+  readonly #pendingByReply: Map<string, number> | undefined;
   readonly #rules: RegisterRules | undefined;
   /** The number of nodes that must still be linearized, and how many of them are neutral. */
-  #remaining: number;
-  #neutral: number;
+  #remainingCount: number;
+  #remainingNeutralCount: number;
   #state: State;
 
   constructor(nodes: readonly Node[], model: Model, start: State) {
@@ -87,22 +87,22 @@ class Search {
     this.#head = linkEvents(nodes);
     this.#requiredBits = new Uint16Array(Math.ceil(nodes.length / 16));
     this.#optionalBits = new Uint16Array(this.#requiredBits.length);
-    this.#remaining = nodes.filter(({ end }) => end !== Infinity).length;
-    this.#neutral = nodes.filter(({ isNeutral }) => isNeutral).length;
+    this.#remainingCount = nodes.filter(({ end }) => end !== Infinity).length;
+    this.#remainingNeutralCount = nodes.filter(({ isNeutral }) => isNeutral).length;
     this.#state = start;
     if (nodes[0].operation.model === "register") {
       this.#rules = new RegisterRules(nodes, start);
       return;
     }
-    this.#waiting = new Map();
-    for (const { operation } of nodes) this.#countWaiting(operation, 1);
+    this.#pendingByReply = new Map();
+    for (const { operation } of nodes) this.#countPendingReply(operation, 1);
   }
 
   run(stepsMax: number): Found {
     if (this.#rules?.isViolated) return "violation";
     let event = this.#head.next;
     let isUnknownPass = false;
-    for (let steps = 0; this.#remaining > 0; steps++) {
+    for (let steps = 0; this.#remainingCount > 0; steps++) {
       if (steps > stepsMax) return "undecided";
       if (event !== undefined && event.isCall) {
         if (
@@ -134,23 +134,27 @@ class Search {
     const { state, result } = this.#model(this.#state, operation);
     if (!isUnknown && operation.result !== result) return false;
     if (end === Infinity && state === this.#state) return false;
-    if (!isNeutral && this.#waiting !== undefined && this.#isTooEarly(node, result)) return false;
-    if (this.#rules?.forbids(event.number, this.#state, state, this.#firstEnd())) return false;
-    const before = this.#stack.at(-1);
-    if (before !== undefined && this.#isOptional(before.event.number) && overwrites(operation)) {
+    if (!isNeutral && this.#pendingByReply !== undefined && this.#isTooEarly(node, result)) {
       return false;
     }
-    this.#flip(event.number);
-    if (!isNeutral && this.#isTried(state)) {
-      this.#flip(event.number);
+    if (this.#rules?.forbids(event.number, this.#state, state, this.#firstEnd())) return false;
+    const lastChoice = this.#stack.at(-1);
+    if (
+      lastChoice !== undefined && this.#isOptional(lastChoice.event.number) && overwrites(operation)
+    ) {
+      return false;
+    }
+    this.#toggleLinearized(event.number);
+    if (!isNeutral && this.#checkAndRecordTried(state)) {
+      this.#toggleLinearized(event.number);
       return false;
     }
     this.#stack.push({ event, state: this.#state, isUnknownPass });
     this.#state = state;
     unlink(event);
-    if (end !== Infinity) this.#remaining--;
-    if (isNeutral) this.#neutral--;
-    this.#countWaiting(operation, -1);
+    if (end !== Infinity) this.#remainingCount--;
+    if (isNeutral) this.#remainingNeutralCount--;
+    this.#countPendingReply(operation, -1);
     this.#rules?.markLinearized(event.number);
     return true;
   }
@@ -162,14 +166,14 @@ class Search {
       if (choice === undefined) return undefined;
       const { event, state } = choice;
       const node = this.#nodes[event.number];
-      this.#flip(event.number);
-      if (node.end !== Infinity) this.#remaining++;
-      this.#countWaiting(node.operation, 1);
+      this.#toggleLinearized(event.number);
+      if (node.end !== Infinity) this.#remainingCount++;
+      this.#countPendingReply(node.operation, 1);
       this.#rules?.unmarkLinearized(event.number);
       this.#state = state;
       relink(event);
       if (!node.isNeutral) return choice;
-      this.#neutral++;
+      this.#remainingNeutralCount++;
     }
   }
 
@@ -187,19 +191,21 @@ class Search {
    */
   #isTooEarly({ operation, end }: Node, result: Result): boolean {
     const { model } = operation;
-    if (this.#isWaiting(`read ${model === "list" ? this.#state ?? "" : this.#state}`)) return true;
-    if (operation.result === undefined && this.#isWaiting(`write ${result}`)) return true;
-    return end === Infinity && model !== "counter" && this.#neutral > 0;
+    if (this.#hasPendingReply(`read ${model === "list" ? this.#state ?? "" : this.#state}`)) {
+      return true;
+    }
+    if (operation.result === undefined && this.#hasPendingReply(`write ${result}`)) return true;
+    return end === Infinity && model !== "counter" && this.#remainingNeutralCount > 0;
   }
 
-  #isWaiting(reply: string): boolean {
-    return (this.#waiting?.get(reply) ?? 0) > 0;
+  #hasPendingReply(reply: string): boolean {
+    return (this.#pendingByReply?.get(reply) ?? 0) > 0;
   }
 
-  #countWaiting({ name, result }: Operation, by: number): void {
-    if (result === undefined || this.#waiting === undefined) return;
+  #countPendingReply({ name, result }: Operation, delta: number): void {
+    if (result === undefined || this.#pendingByReply === undefined) return;
     const reply = `${isRead(name) ? "read" : "write"} ${result}`;
-    this.#waiting.set(reply, (this.#waiting.get(reply) ?? 0) + by);
+    this.#pendingByReply.set(reply, (this.#pendingByReply.get(reply) ?? 0) + delta);
   }
 
   #isOptional(number: number): boolean {
@@ -210,14 +216,14 @@ class Search {
    * Whether an order that reached this point with a subset of these unknown writes has already
    * failed. Otherwise records this order.
    */
-  #isTried(state: State): boolean {
+  #checkAndRecordTried(state: State): boolean {
     const point = String.fromCharCode(...this.#requiredBits) + (state === null ? "-" : `+${state}`);
-    const tried = this.#tried.get(point) ?? [];
+    const tried = this.#triedOrders.get(point) ?? [];
     const isSubset = (optional: Uint16Array) =>
       optional.every((bits, i) => (bits & ~this.#optionalBits[i]) === 0);
     if (tried.some(isSubset)) return true;
     tried.push(this.#optionalBits.slice());
-    this.#tried.set(point, tried);
+    this.#triedOrders.set(point, tried);
     return false;
   }
 
@@ -225,7 +231,7 @@ class Search {
     return (this.#optionalBits[number >> 4] & 1 << (number & 15)) !== 0;
   }
 
-  #flip(number: number): void {
+  #toggleLinearized(number: number): void {
     const bits = this.#isOptional(number) ? this.#optionalBits : this.#requiredBits;
     bits[number >> 4] ^= 1 << (number & 15);
   }
@@ -247,9 +253,11 @@ export function unfinished(operations: readonly Operation[]): Operation[] {
 /** Selects the operations that matter, and narrows the end of those with an unknown outcome. */
 function nodesOf(operations: readonly Operation[]): Node[] {
   const writers = countWriters(operations);
-  const seen = firstSeen(operations);
-  const isPlain = operations.every(({ name }) => ["set", "get", "setget"].includes(name));
-  const latest = new Map<string, number>();
+  const firstSeenAt = firstSeen(operations);
+  const hasOnlySetsAndGets = operations.every(({ name }) =>
+    ["set", "get", "setget"].includes(name)
+  );
+  const lastNodeByEffect = new Map<string, number>();
   const nodes: Node[] = [];
   for (const operation of [...operations].sort((a, b) => a.call - b.call)) {
     const { name, value = "", result, call } = operation;
@@ -259,16 +267,16 @@ function nodesOf(operations: readonly Operation[]): Node[] {
     let twin = -1;
     if (isUnknown) {
       const token = tokenOf(value);
-      const isOnly = name !== "incr" && writers.get(token) === 1;
-      end = isOnly ? seen.get(token) ?? Infinity : Infinity;
-      if (end === Infinity && isOnly && isPlain) continue;
+      const isOnlyWriter = name !== "incr" && writers.get(token) === 1;
+      end = isOnlyWriter ? firstSeenAt.get(token) ?? Infinity : Infinity;
+      if (end === Infinity && isOnlyWriter && hasOnlySetsAndGets) continue;
       // If the value was seen before the write was called, keep the interval valid. The search will
       // then find no order.
       end = Math.max(end, call);
       if (end === Infinity) {
         const effect = effectOf(operation);
-        twin = latest.get(effect) ?? -1;
-        latest.set(effect, nodes.length);
+        twin = lastNodeByEffect.get(effect) ?? -1;
+        lastNodeByEffect.set(effect, nodes.length);
       }
     }
     const isNeutral = changesNothing(operation);
@@ -277,6 +285,7 @@ function nodesOf(operations: readonly Operation[]): Node[] {
   return nodes;
 }
 
+/** A written value without the comma that ends an appended one. */
 const tokenOf = (value: string): string => value.endsWith(",") ? value.slice(0, -1) : value;
 
 /** The number of writes of each value. */

@@ -50,7 +50,7 @@ export interface WorkloadOptions {
   readonly hashTags?: boolean;
 }
 
-interface Slot {
+interface ActiveKey {
   readonly model: ModelName;
   readonly isGroup: boolean;
   key: string;
@@ -62,9 +62,9 @@ export class Workload {
   readonly #random: Prng;
   readonly #prefix: string;
   readonly #hashTags: boolean;
-  readonly #slots: Slot[] = [];
-  #keys = 0;
-  #values = 0;
+  readonly #activeKeys: ActiveKey[] = [];
+  #keyCount = 0;
+  #valueCount = 0;
 
   constructor(options: WorkloadOptions) {
     this.#random = options.random;
@@ -78,29 +78,30 @@ export class Workload {
 
   /** The next command. */
   next(): Request {
-    const slot = this.#random.pick(this.#slots);
-    if (slot.commands++ >= COMMANDS_PER_KEY) this.#renew(slot);
-    const names = slot.isGroup ? ["set", "get"] as const : COMMANDS[slot.model];
+    const active = this.#random.pick(this.#activeKeys);
+    if (active.commands++ >= COMMANDS_PER_KEY) this.#replaceKey(active);
+    const names = active.isGroup ? ["set", "get"] as const : COMMANDS[active.model];
     const name = this.#random.pick(names);
-    const value = valueFor(name, ++this.#values);
-    return requestOf({ model: slot.model, key: slot.key, name, value }, slot.isGroup);
+    const value = valueFor(name, ++this.#valueCount);
+    return requestOf({ model: active.model, key: active.key, name, value }, active.isGroup);
   }
 
   /** Whether new commands on this key may come. */
   isInUse(key: string): boolean {
-    return this.#slots.some((slot) => slot.key === key);
+    return this.#activeKeys.some((active) => active.key === key);
   }
 
   #add(model: ModelName, isGroup: boolean): void {
-    const slot = { model, isGroup, key: "", commands: 0 };
-    this.#renew(slot);
-    this.#slots.push(slot);
+    const active = { model, isGroup, key: "", commands: 0 };
+    this.#replaceKey(active);
+    this.#activeKeys.push(active);
   }
 
-  #renew(slot: Slot): void {
-    const tag = slot.isGroup && this.#hashTags ? `{${this.#keys}}:` : "";
-    slot.key = `${this.#prefix}${tag}${slot.isGroup ? "group" : slot.model}:${++this.#keys}`;
-    slot.commands = 0;
+  #replaceKey(active: ActiveKey): void {
+    const tag = active.isGroup && this.#hashTags ? `{${this.#keyCount}}:` : "";
+    active.key = `${this.#prefix}${tag}${active.isGroup ? "group" : active.model}:${++this
+      .#keyCount}`;
+    active.commands = 0;
   }
 }
 
@@ -165,8 +166,8 @@ export function outcomeOf({ operation, argv, isRead }: Request, reply: Reply): O
       return { kind: "done", result: reply.map((element) => `${element},`).join("") };
     }
     // MGET must return the values of one MSET: all are equal.
-    const isWhole = reply.every((value) => value === reply[0]);
-    return { kind: "done", result: isWhole ? reply[0] : `in part: ${reply.join(" ")}` };
+    const areAllEqual = reply.every((value) => value === reply[0]);
+    return { kind: "done", result: areAllEqual ? reply[0] : `in part: ${reply.join(" ")}` };
   }
   return { kind: "unknown", text: `a reply to ${argv[0]} that it cannot have` };
 }
