@@ -48,7 +48,7 @@ export class Automaton {
    * For each step, the last value of `#position` at which the step was visited. `#position` keeps
    * counting across texts, so this array never needs clearing.
    */
-  #reachedAt = new Float64Array(0);
+  #visitedAt = new Float64Array(0);
   #position = 0;
 
   /** `willAdd` is called before each step is added, and may throw to limit their number. */
@@ -87,33 +87,33 @@ export class Automaton {
 
   build(whole: Part): void {
     this.#start = whole(MATCH);
-    this.#reachedAt = new Float64Array(this.#steps.length);
+    this.#visitedAt = new Float64Array(this.#steps.length);
   }
 
   /** Whether any part of a text matches. `work` is charged for the steps that are visited. */
   isIn(text: string, work?: WorkMeter): boolean {
     let pending: number[] = [];
-    let before: string | undefined;
+    let previousChar: string | undefined;
     for (let at = 0; at <= text.length; at++) {
       let char = at < text.length ? text[at] : undefined;
       // A surrogate pair is one character.
       if (char !== undefined && text.codePointAt(at)! > 0xffff) char += text[++at];
       const position = ++this.#position;
-      const following: number[] = [];
-      let visited = 0;
+      const nextPending: number[] = [];
+      let visitedCount = 0;
       pending.push(this.#start);
-      for (let index; (index = pending.pop()) !== undefined; visited++) {
+      for (let index; (index = pending.pop()) !== undefined; visitedCount++) {
         if (index === MATCH) return true;
-        if (this.#reachedAt[index] === position) continue;
-        this.#reachedAt[index] = position;
+        if (this.#visitedAt[index] === position) continue;
+        this.#visitedAt[index] = position;
         const { reads, assertion, next } = this.#steps[index];
         if (reads !== undefined) {
-          if (char !== undefined && reads(char)) following.push(next[0]);
-        } else if (assertion?.(before, char) !== false) pushAll(pending, next);
+          if (char !== undefined && reads(char)) nextPending.push(next[0]);
+        } else if (assertion?.(previousChar, char) !== false) pushAll(pending, next);
       }
-      work?.spend(visited / 4);
-      pending = following;
-      before = char;
+      work?.spend(visitedCount / 4);
+      pending = nextPending;
+      previousChar = char;
     }
     return false;
   }

@@ -134,13 +134,13 @@ export class ClientTraffic {
   readsWithRequests = 0;
   /** Completed commands, including those inside transactions. */
   commands = 0;
-  #lastRead = 0;
+  #lastReadWithRequest = 0;
 
   /** Counts the start of a request. Returns whether it is the first request of a socket read. */
   countRequest(): boolean {
     this.requests++;
-    if (this.#lastRead === this.reads) return false;
-    this.#lastRead = this.reads;
+    if (this.#lastReadWithRequest === this.reads) return false;
+    this.#lastReadWithRequest = this.reads;
     this.readsWithRequests++;
     return true;
   }

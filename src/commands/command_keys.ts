@@ -22,12 +22,15 @@ export function findKeys(
   argv: readonly Bytes[],
 ): readonly FoundKey[] {
   const specs = keySpecs(metadata);
-  const variable = specs.some((spec) => statusesOf(spec.flags).includes("variable_flags"));
-  const found = variable && keysAndFlags !== undefined ? undefined : findBySpecs(specs, argv);
+  const hasVariableFlags = specs.some((spec) => statusesOf(spec.flags).includes("variable_flags"));
+  const found = hasVariableFlags && keysAndFlags !== undefined
+    ? undefined
+    : findBySpecs(specs, argv);
   return found ?? keysAndFlags?.(argv) ?? [];
 }
 
 function keySpecs(metadata: CommandMetadata): readonly KeySpec[] {
+  // Element 7 holds the key specifications, and "~" marks a RESP3 set in the metadata.
   return metadata.info[7]["~"].filter((spec) => !statusesOf(spec.flags).includes("not_key"));
 }
 
@@ -69,10 +72,10 @@ function rangeOf(
   if (find_keys.type === "range") {
     const { lastkey, keystep, limit } = find_keys.spec;
     if (lastkey >= 0) return { first: begin, last: begin + lastkey, step: keystep };
-    const span = limit === 0
+    const last = limit === 0
       ? argv.length + lastkey
       : begin + Math.trunc((argv.length - begin) / limit) + lastkey;
-    return { first: begin, last: span, step: keystep };
+    return { first: begin, last, step: keystep };
   }
   const { keynumidx, firstkey, keystep } = find_keys.spec;
   const count = begin + keynumidx < argv.length ? parseOffset(argv[begin + keynumidx]) : undefined;

@@ -149,7 +149,7 @@ export class DataContext {
    */
   readWallUs: number | undefined;
   /** The offsets that turn log time into the time of day. */
-  wall: WallOffsets = takeOffset(NO_OFFSETS, 0, 0);
+  wall: WallOffsets = takeOffset(NO_OFFSETS, /* offsetMs */ 0, /* logTimeMs */ 0);
   /** The random numbers of writes. The seed comes from the entry, so all nodes draw the same. */
   entryPrng: Prng;
   /** The cluster replicates from another server, so its own clients may not change data. */
@@ -391,12 +391,12 @@ export class DataContext {
   }
 
   /** Sends the keyspace events of a key whose whole value was replaced, if it had one. */
-  notifyOverwritten(key: Bytes, before: KeyType | undefined, db = this.db): void {
-    if (before === undefined || this.notifier?.wantsOverwritten !== true) return;
-    const after = this.ops.findWithoutUse(db, key)?.type;
-    if (after === undefined) return;
+  notifyOverwritten(key: Bytes, oldType: KeyType | undefined, db = this.db): void {
+    if (oldType === undefined || this.notifier?.wantsOverwritten !== true) return;
+    const newType = this.ops.findWithoutUse(db, key)?.type;
+    if (newType === undefined) return;
     this.notify("overwritten", "overwritten", key, db);
-    if (after !== before) this.notify("type changed", "type_changed", key, db);
+    if (newType !== oldType) this.notify("type changed", "type_changed", key, db);
   }
 
   /**
@@ -476,28 +476,29 @@ export class DataContext {
 
   /** Counts the work of a random sample of `size` elements. A negative `count` allows repeats. */
   willSample(count: number, size: number): void {
-    const draws = count < 0 ? -count : count < size ? count : 0;
+    // A sample of the whole collection needs no draws.
+    const draws = count < size ? Math.abs(count) : 0;
     this.ops.work.spendOfTenant(this.db, draws * TENANT_UNITS.draw);
   }
 
   /** Returns strings for the reply, and counts them. Throws as `take` does. */
   takeAll(strings: Iterable<Bytes>): Bytes[] {
-    const taken: Bytes[] = [];
+    const collected: Bytes[] = [];
     for (const text of strings) {
       this.take(text.length);
-      taken.push(text);
+      collected.push(text);
     }
-    return taken;
+    return collected;
   }
 
   /**
-   * Returns the number that CONFIG SET gave a parameter, or else `standard`. The value comes from
-   * the replicated state, because the startup configuration may differ between nodes. For writes
-   * only.
+   * Returns the number that CONFIG SET gave a parameter, or else `defaultValue`. The value comes
+   * from the replicated state, because the startup configuration may differ between nodes. For
+   * writes only.
    */
-  setting(name: string, standard: number): number {
+  setting(name: string, defaultValue: number): number {
     const value = this.version >= SINCE.settingsInCommands ? this.settings?.find(name) : undefined;
-    return value === undefined ? standard : Number(value);
+    return value === undefined ? defaultValue : Number(value);
   }
 
   /** `nowMs` as Unix time in milliseconds. */
@@ -549,20 +550,20 @@ export class DataContext {
       if (use.isReported) use.read(key);
     }
     const record = this.noTouch ? this.ops.findWithoutUse(db, key) : this.ops.find(db, key);
-    return this.#counted(db, key, record);
+    return this.#countLookup(db, key, record);
   }
 
   /** `find` without updating the key's last use. */
   findWithoutUse(key: Bytes): KeyRecord | undefined {
-    return this.#counted(this.db, key, this.ops.findWithoutUse(this.db, key));
+    return this.#countLookup(this.db, key, this.ops.findWithoutUse(this.db, key));
   }
 
   /**
    * Returns the record unless it has expired. Counts reads, and sends an event for a missing key.
    */
-  #counted(db: number, key: Bytes, record: KeyRecord | undefined): KeyRecord | undefined {
+  #countLookup(db: number, key: Bytes, record: KeyRecord | undefined): KeyRecord | undefined {
     this.ops.work.spendOfTenant(db, TENANT_UNITS.lookup);
-    const found = this.#living(db, key, record);
+    const found = this.#unlessExpired(db, key, record);
     if (!this.isLocal && !this.isOwnScriptRead) return found;
     const event = found === undefined ? "misses" : "hits";
     this.lookups[event]++;
@@ -574,10 +575,10 @@ export class DataContext {
   /** `findWithoutUse` that is not counted as a read and sends no event for a missing key. */
   findSilently(key: Bytes): KeyRecord | undefined {
     this.ops.work.spendOfTenant(this.db, TENANT_UNITS.lookup);
-    return this.#living(this.db, key, this.ops.findWithoutUse(this.db, key));
+    return this.#unlessExpired(this.db, key, this.ops.findWithoutUse(this.db, key));
   }
 
-  #living(db: number, key: Bytes, record: KeyRecord | undefined): KeyRecord | undefined {
+  #unlessExpired(db: number, key: Bytes, record: KeyRecord | undefined): KeyRecord | undefined {
     if (record === undefined || !this.isLiving(record)) return undefined;
     if (record.type !== "hash" || !this.isEmptied(db, key, record, this.nowMs)) return record;
     this.hasSeenExpired = true;
@@ -588,20 +589,20 @@ export class DataContext {
 
   /** Whether a key is a hash whose fields have all expired at `timeMs`, and are still stored. */
   isEmptied(db: number, key: Bytes, record: KeyRecord, timeMs: number): boolean {
-    return this.#hidesFields(record) &&
+    return this.#hasExpiredFields(record) &&
       haveAllFieldsExpired(this, this.ops.collection(db, key, "hash")!, timeMs);
   }
 
   /** The number of unexpired fields of a hash. Sets `dueSeen` as `isLiving` does. */
   livingSize(hash: HashOperations): number {
-    if (!this.#hidesFields(hash)) return hash.size;
+    if (!this.#hasExpiredFields(hash)) return hash.size;
     const expired = countExpiredFields(this, hash, this.logTimeMs);
     this.dueSeen ||= countExpiredFields(this, hash, this.nowMs) > expired;
     return hash.size - expired;
   }
 
   /** Whether a hash has expired fields, which must not count. */
-  #hidesFields({ nextExpiryMs = NO_EXPIRY }: { readonly nextExpiryMs?: number }): boolean {
+  #hasExpiredFields({ nextExpiryMs = NO_EXPIRY }: { readonly nextExpiryMs?: number }): boolean {
     return nextExpiryMs !== NO_EXPIRY && this.version >= SINCE.expiredAsDeleted &&
       this.hasExpired(nextExpiryMs);
   }
@@ -612,7 +613,7 @@ export class DataContext {
     if (!this.isLiving(listed)) return false;
     if (listed.type !== "hash" || ops.sizeWithFieldExpiry(db) === 0) return true;
     return ops.nextExpiryMs() > this.nowMs ||
-      this.#living(db, listed.key, ops.findWithoutUse(db, listed.key)) !== undefined;
+      this.#unlessExpired(db, listed.key, ops.findWithoutUse(db, listed.key)) !== undefined;
   }
 
   /**

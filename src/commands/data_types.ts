@@ -78,10 +78,10 @@ const CORE_TYPES: { readonly [T in Exclude<CollectionType, ModuleTypeName>]: Dat
 /** The descriptor of a type. */
 export function dataType<T extends CollectionType>(type: T): DataType<T> {
   const name: CollectionType = type;
-  return (isModuleType(name) ? ofModule(name) : CORE_TYPES[name]) as DataType<T>;
+  return (isModuleType(name) ? moduleDataType(name) : CORE_TYPES[name]) as DataType<T>;
 }
 
-function ofModule(name: ModuleTypeName): DataType<ModuleTypeName> {
+function moduleDataType(name: ModuleTypeName): DataType<ModuleTypeName> {
   const type = moduleType(name);
   return {
     dump: (value) => ({ type: name, contents: type.dump(value) }),

@@ -8,13 +8,13 @@ import type { WorkMeter } from "../storage/meters/work_meter.ts";
 const STARS_MAX = 1000;
 
 /** Scans of up to this many characters are not metered as work. */
-const SHORT_BYTES = 64;
+const UNMETERED_BYTES_MAX = 64;
 
 const STAR = 42;
 const QUESTION = 63;
-const OPEN = 91;
+const OPEN_BRACKET = 91;
 const BACKSLASH = 92;
-const CLOSE = 93;
+const CLOSE_BRACKET = 93;
 const CARET = 94;
 const DASH = 45;
 
@@ -31,8 +31,8 @@ export function globMatches(
   start = 0,
   end = text.length,
 ): boolean {
-  if (end - start > SHORT_BYTES) work?.visitBytes(end - start);
-  return new GlobMatcher(pattern, text, start, end, work).matchFrom(0, start, 0);
+  if (end - start > UNMETERED_BYTES_MAX) work?.visitBytes(end - start);
+  return new GlobMatcher(pattern, text, start, end, work).matchFrom(0, start, /* depth */ 0);
 }
 
 /** Whether the pattern is `*`, which Redis accepts for every key without running the matcher. */
@@ -58,12 +58,12 @@ export function literalsOf(pattern: Bytes): GlobLiterals {
     const code = pattern.charCodeAt(at);
     const isEnd = at >= pattern.length;
     if (code === BACKSLASH) at++;
-    if (!isEnd && code !== STAR && code !== QUESTION && code !== OPEN) continue;
+    if (!isEnd && code !== STAR && code !== QUESTION && code !== OPEN_BRACKET) continue;
     const literal = withoutEscapes(pattern.slice(start, at));
     if (prefix === undefined) prefix = literal;
     else if (literal.length > part.length) part = literal;
     if (isEnd) return { prefix, part, isWhole: start === 0 };
-    if (code === OPEN) at = classEnd(pattern, at + 1);
+    if (code === OPEN_BRACKET) at = classEnd(pattern, at + 1);
     start = at + 1;
   }
 }
@@ -71,7 +71,7 @@ export function literalsOf(pattern: Bytes): GlobLiterals {
 /** The position of the bracket that ends a class, or of the last character. */
 function classEnd(pattern: Bytes, start: number): number {
   let at = pattern.charCodeAt(start) === CARET ? start + 1 : start;
-  for (; at < pattern.length && pattern.charCodeAt(at) !== CLOSE; at++) {
+  for (; at < pattern.length && pattern.charCodeAt(at) !== CLOSE_BRACKET; at++) {
     if (pattern.charCodeAt(at) === BACKSLASH && at + 1 < pattern.length) at++;
     else if (at + 2 < pattern.length && pattern.charCodeAt(at + 1) === DASH) at += 2;
   }
@@ -119,12 +119,12 @@ class GlobMatcher {
     while (p < pattern.length && t < end) {
       let code = pattern.charCodeAt(p);
       if (code === STAR) return this.#matchStar(p, t, depth);
-      if (code === OPEN) {
-        if (!this.#classMatches(p + 1, text.charCodeAt(t))) return this.#fails(t);
+      if (code === OPEN_BRACKET) {
+        if (!this.#classMatches(p + 1, text.charCodeAt(t))) return this.#failAt(t);
         p = this.#classEnd;
       } else if (code !== QUESTION) {
         if (code === BACKSLASH && p + 1 < pattern.length) code = pattern.charCodeAt(++p);
-        if (code !== text.charCodeAt(t)) return this.#fails(t);
+        if (code !== text.charCodeAt(t)) return this.#failAt(t);
         p++;
       } else {
         p++;
@@ -137,7 +137,7 @@ class GlobMatcher {
     return p === pattern.length && t === end;
   }
 
-  #fails(t: number): false {
+  #failAt(t: number): false {
     this.#failedAt = t;
     return false;
   }
@@ -148,7 +148,7 @@ class GlobMatcher {
     for (; t < this.#end; t++) {
       if (this.matchFrom(p + 1, t, depth + 1)) return true;
       if (this.#exhausted) return false;
-      if (this.#failedAt - t > SHORT_BYTES) this.#work?.visitBytes(this.#failedAt - t);
+      if (this.#failedAt - t > UNMETERED_BYTES_MAX) this.#work?.visitBytes(this.#failedAt - t);
     }
     this.#exhausted = true;
     return false;
@@ -166,7 +166,7 @@ class GlobMatcher {
       if (code === BACKSLASH && p + 1 < pattern.length) {
         p++;
         if (pattern.charCodeAt(p) === byte) found = true;
-      } else if (code === CLOSE) {
+      } else if (code === CLOSE_BRACKET) {
         break;
       } else if (p + 2 < pattern.length && pattern.charCodeAt(p + 1) === DASH) {
         if (inRange(byte, code, pattern.charCodeAt(p + 2))) found = true;
@@ -175,7 +175,7 @@ class GlobMatcher {
         found = true;
       }
     }
-    if (p - start > SHORT_BYTES) this.#work?.visitBytes(p - start);
+    if (p - start > UNMETERED_BYTES_MAX) this.#work?.visitBytes(p - start);
     this.#classEnd = Math.min(p + 1, pattern.length);
     return found !== negated;
   }

@@ -2,6 +2,9 @@ import { withoutLineBreaks } from "../base/byte_text.ts";
 import type { Bytes } from "../base/bytes.ts";
 import { err, ErrorReply, type Reply, Status } from "../resp/reply.ts";
 
+/** The most bytes of a client's arguments that Redis quotes in an error. */
+export const QUOTED_BYTES_MAX = 128;
+
 /** The reply of `NAME HELP`: Redis's first line, `lines`, and the line about HELP itself. */
 export function helpReply(name: string, lines: readonly string[]): readonly Reply[] {
   return [
@@ -41,7 +44,9 @@ export function quoted(bytes: Bytes, limit = Infinity): Bytes {
 /** Redis's error for an unknown subcommand of a command that has no subcommand table. */
 export function unknownSubcommandOrArity(name: string, subcommand: Bytes): ErrorReply {
   return errQuoting(
-    `unknown subcommand or wrong number of arguments for '${quoted(subcommand, 128)}'. ` +
+    `unknown subcommand or wrong number of arguments for '${
+      quoted(subcommand, QUOTED_BYTES_MAX)
+    }'. ` +
       `Try ${name.toUpperCase()} HELP.`,
   );
 }
@@ -49,9 +54,9 @@ export function unknownSubcommandOrArity(name: string, subcommand: Bytes): Error
 /** Redis's error for a command that does not exist. */
 export function unknownCommand(argv: readonly Bytes[]): ErrorReply {
   let args = "";
-  for (let i = 1; i < argv.length && args.length < 128; i++) {
-    args += `'${quoted(argv[i], 128 - args.length)}' `;
+  for (let i = 1; i < argv.length && args.length < QUOTED_BYTES_MAX; i++) {
+    args += `'${quoted(argv[i], QUOTED_BYTES_MAX - args.length)}' `;
   }
   const rest = argv.length === 1 ? "" : `, with args beginning with: ${args}`;
-  return errQuoting(`unknown command '${quoted(argv[0], 128)}'${rest}`);
+  return errQuoting(`unknown command '${quoted(argv[0], QUOTED_BYTES_MAX)}'${rest}`);
 }

@@ -19,13 +19,13 @@ import { hasLaterOption } from "./streams/legacy.ts";
 import { compares } from "./strings/get_set.ts";
 
 /** The commands and subcommands that share one difference, and the function that attaches it. */
-interface Row {
+interface DifferenceRow {
   readonly names: readonly string[];
   addTo(command: DataCommand): DataCommand;
 }
 
 /** If a command is in several rows, the later row sees its requests first. */
-export const DIFFERENCES: readonly Row[] = [
+export const DIFFERENCES: readonly DifferenceRow[] = [
   // Commands that were added. Those of a new data type have the version of their ModuleType.
   added(SINCE.redis8Commands, ["delex", "increx", "msetex", "himport|set", "lmovem", "blmovem"]),
   added(SINCE.redis8Commands, ["sflush", "restore-asking"]),
@@ -56,7 +56,7 @@ export const DIFFERENCES: readonly Row[] = [
 ];
 
 /** The commands are new in `version`. */
-function added(version: number, names: readonly string[]): Row {
+function added(version: number, names: readonly string[]): DifferenceRow {
   return { names, addTo: (command) => since(version, command) };
 }
 
@@ -65,23 +65,23 @@ function addedOption(
   version: number,
   names: readonly string[],
   isNew: (argv: readonly Bytes[]) => boolean,
-): Row {
-  return differing(names, {
+): DifferenceRow {
+  return rowOf(names, {
     version,
     earlier: (command) => refusing(command, SYNTAX_ERROR, isNew),
   });
 }
 
 /** Before `version`, requests go to `legacyRun`. */
-function changed(version: number, names: readonly string[], legacyRun: LegacyRun): Row {
+function changed(version: number, names: readonly string[], legacyRun: LegacyRun): DifferenceRow {
   const earlier = (command: DataCommand): DataCommand => {
     assert(command.waiting === undefined, "a blocking command has two handlers");
     return { ...command, run: (context, argv) => legacyRun(context, argv, command.run) };
   };
-  return differing(names, { version, earlier });
+  return rowOf(names, { version, earlier });
 }
 
-function differing(names: readonly string[], difference: Difference): Row {
+function rowOf(names: readonly string[], difference: Difference): DifferenceRow {
   return {
     names,
     addTo: (command) => ({ ...command, differences: [...command.differences ?? [], difference] }),

@@ -50,9 +50,9 @@ export function parseInt32(text: Bytes): number | ErrorReply {
 const INT32_RANGE = err(`value is out of range, value must between ${INT32_MIN} and ${INT32_MAX}`);
 
 /** A hash table of recently seen options, because a lookup is faster than converting the text. */
-const OPTIONS: Bytes[] = new Array(256).fill("");
-/** The `optionName` of the option at the same index in OPTIONS. */
-const OPTION_NAMES: string[] = new Array(256).fill("");
+const CACHED_OPTIONS: Bytes[] = new Array(256).fill("");
+/** The `optionName` of the option at the same index in CACHED_OPTIONS. */
+const CACHED_NAMES: string[] = new Array(256).fill("");
 /** Longer options are not cached. */
 const OPTION_LENGTH_MAX = 16;
 
@@ -64,9 +64,9 @@ export function optionName(text: Bytes): string {
   const { length } = text;
   if (length === 0 || length > OPTION_LENGTH_MAX) return convertedName(text);
   const at = (length * 31 + text.charCodeAt(0) * 7 + text.charCodeAt(length - 1)) & 255;
-  if (OPTIONS[at] === text) return OPTION_NAMES[at];
-  OPTIONS[at] = text;
-  return OPTION_NAMES[at] = convertedName(text);
+  if (CACHED_OPTIONS[at] === text) return CACHED_NAMES[at];
+  CACHED_OPTIONS[at] = text;
+  return CACHED_NAMES[at] = convertedName(text);
 }
 
 function convertedName(text: Bytes): string {

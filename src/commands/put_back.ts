@@ -9,16 +9,16 @@ export type PutBack = (argv: readonly Bytes[], reply: Reply) => readonly Bytes[]
 
 /** Held elements, which are popped but not yet delivered: see server/features/pops. */
 export interface HeldView {
-  /** Whether any element is held for a key for which `isMeant` is true. */
-  some(isMeant: (db: number, key: Bytes) => boolean): boolean;
-  /** Deletes the elements of the keys for which `isMeant` is true. */
-  flush(isMeant: (db: number, key: Bytes) => boolean): void;
+  /** Whether any element is held for a key for which `matches` is true. */
+  some(matches: (db: number, key: Bytes) => boolean): boolean;
+  /** Deletes the elements of the keys for which `matches` is true. */
+  flush(matches: (db: number, key: Bytes) => boolean): void;
   /** Exchanges the held elements of two databases, for SWAPDB. */
   swap(first: number, second: number): void;
 }
 
 type Push = "LPUSH" | "RPUSH";
-type Scored = readonly [member: Bytes, score: DoubleReply];
+type ScoredMember = readonly [member: Bytes, score: DoubleReply];
 
 /** For `LPOP|RPOP key [count]`. */
 export function putBackElements(push: Push): PutBack {
@@ -41,9 +41,9 @@ export function putBackMultiPop(numkeysAt: number): PutBack {
 
 /** For `ZPOPMIN|ZPOPMAX key [count]`. */
 export function putBackMembers(argv: readonly Bytes[], reply: Reply): ReturnType<PutBack> {
-  if (reply instanceof PairsReply) return zaddOf(argv[1], reply.pairs as readonly Scored[]);
+  if (reply instanceof PairsReply) return zaddOf(argv[1], reply.pairs as readonly ScoredMember[]);
   const isPopped = Array.isArray(reply) && reply.length > 0;
-  return isPopped ? zaddOf(argv[1], [reply as unknown as Scored]) : undefined;
+  return isPopped ? zaddOf(argv[1], [reply as unknown as ScoredMember]) : undefined;
 }
 
 /** For the replies `[key, member, score]` and `[key, [[member, score] …]]`. */
@@ -62,7 +62,7 @@ function pushOf(push: Push, key: Bytes, popped: Reply): ReturnType<PutBack> {
  * Returns a ZADD with NX, so that a member that was added again in the meantime keeps its new
  * score.
  */
-function zaddOf(key: Bytes, popped: readonly Scored[]): ReturnType<PutBack> {
+function zaddOf(key: Bytes, popped: readonly ScoredMember[]): ReturnType<PutBack> {
   if (popped.length === 0) return undefined;
   return ["ZADD", key, "NX"].concat(popped.flatMap(([member, { text }]) => [text, member]));
 }

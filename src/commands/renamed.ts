@@ -28,6 +28,7 @@ export function withOriginalName(
   if (name === "") return undefined;
   const request = name === argv[0] ? argv : argv.with(0, name);
   if (name.toLowerCase() !== "idempotent" || argv.length < 4) return request;
+  // IDEMPOTENT wraps another command, whose name is at index 3.
   const inner = renamed.get(argv[3].toLowerCase()) ?? argv[3];
   return inner === "" ? undefined : request.with(3, inner);
 }

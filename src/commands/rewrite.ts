@@ -66,6 +66,7 @@ export function hasWord(argv: readonly Bytes[], from: number, pattern: RegExp): 
 
 /** Returns the bulk strings of a reply. */
 export function textsOf(reply: Reply): readonly Bytes[] {
-  const items = reply instanceof SetReply ? reply.items : Array.isArray(reply) ? reply : [reply];
+  if (reply instanceof SetReply) return textsOf(reply.items);
+  const items = Array.isArray(reply) ? reply : [reply];
   return items.filter((item) => typeof item === "string");
 }

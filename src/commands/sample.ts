@@ -39,19 +39,19 @@ export function takeSample(
   if (count * SPARSE <= size) {
     const drawn = new Set<Bytes>();
     // Limit the attempts, and fall back to the full list, because most names may have expired.
-    for (let left = 4 * count + 100; drawn.size < count && left > 0;) {
-      const names = draw(Math.min(left, count - drawn.size));
+    for (let drawsLeft = 4 * count + 100; drawn.size < count && drawsLeft > 0;) {
+      const names = draw(Math.min(drawsLeft, count - drawn.size));
       for (const name of names) drawn.add(name);
-      left -= names.length;
+      drawsLeft -= names.length;
     }
     if (drawn.size === count) return [...drawn];
   }
   // Start with all names, and draw the ones to remove.
   const kept = new Set(all());
-  for (let left = 100 * size; kept.size > count && left > 0;) {
-    const names = draw(Math.min(left, kept.size - count));
+  for (let drawsLeft = 100 * size; kept.size > count && drawsLeft > 0;) {
+    const names = draw(Math.min(drawsLeft, kept.size - count));
     for (const name of names) kept.delete(name);
-    left -= names.length;
+    drawsLeft -= names.length;
   }
   return [...kept].slice(0, count);
 }

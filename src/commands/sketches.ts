@@ -70,18 +70,18 @@ export function inRedisBloom(
   };
 }
 
-const MULTIPLIER = 0x5bd1e995;
+const MURMUR_MULTIPLIER = 0x5bd1e995;
 
 /** 32-bit MurmurHash2 (Austin Appleby), little-endian. */
 export function murmurHash32(data: Bytes, seed: number): number {
   let hash = seed ^ data.length;
   let at = 0;
   for (; at + 4 <= data.length; at += 4) {
-    const word = Math.imul(uint32At(data, at), MULTIPLIER);
-    hash = Math.imul(hash, MULTIPLIER) ^ Math.imul(word ^ word >>> 24, MULTIPLIER);
+    const word = Math.imul(uint32At(data, at), MURMUR_MULTIPLIER);
+    hash = Math.imul(hash, MURMUR_MULTIPLIER) ^ Math.imul(word ^ word >>> 24, MURMUR_MULTIPLIER);
   }
   // Bytes beyond the end count as 0.
-  if (at < data.length) hash = Math.imul(hash ^ uint32At(data, at), MULTIPLIER);
-  hash = Math.imul(hash ^ hash >>> 13, MULTIPLIER);
+  if (at < data.length) hash = Math.imul(hash ^ uint32At(data, at), MURMUR_MULTIPLIER);
+  hash = Math.imul(hash ^ hash >>> 13, MURMUR_MULTIPLIER);
   return (hash ^ hash >>> 15) >>> 0;
 }

@@ -11,7 +11,7 @@ import { sentinelCommand } from "./discovery/sentinel.ts";
 import { dumpCommands } from "./keys/dump.ts";
 import { restorePartCommand } from "./keys/rebuild.ts";
 import { expireCommands } from "./keys/expire.ts";
-import { errQuoting, quoted, unknownCommand } from "./help.ts";
+import { errQuoting, quoted, QUOTED_BYTES_MAX, unknownCommand } from "./help.ts";
 import { flushSlotsCommands } from "./keys/flush_slots.ts";
 import { functionCommands } from "./scripting/functions.ts";
 import { geoCommands } from "./geo/positions.ts";
@@ -172,19 +172,18 @@ export function findCommand(name: Bytes): Command | undefined {
 export function resolve(argv: readonly Bytes[]): RunnableCommand | ErrorReply {
   const command = findCommand(argv[0]);
   if (command === undefined) return unknownCommand(argv);
-  if (command.path !== "container") return withArity(command, argv);
+  if (command.path !== "container") return checkArity(command, argv);
   if (argv.length === 1) return command.alone ?? wrongArity(command.name);
   const subcommand = command.subcommands.get(argv[1]) ??
     command.subcommands.get(argv[1].toLowerCase());
   if (subcommand === undefined) {
-    return errQuoting(
-      `unknown subcommand '${quoted(argv[1], 128)}'. Try ${command.name.toUpperCase()} HELP.`,
-    );
+    const name = quoted(argv[1], QUOTED_BYTES_MAX);
+    return errQuoting(`unknown subcommand '${name}'. Try ${command.name.toUpperCase()} HELP.`);
   }
-  return withArity(subcommand, argv);
+  return checkArity(subcommand, argv);
 }
 
-function withArity(
+function checkArity(
   command: RunnableCommand,
   argv: readonly Bytes[],
 ): RunnableCommand | ErrorReply {

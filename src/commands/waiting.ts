@@ -80,21 +80,21 @@ export function popFromFirst(
   context: DataContext,
   keys: readonly Bytes[],
   type: KeyType,
-  take: (key: Bytes) => Reply | undefined,
+  pop: (key: Bytes) => Reply | undefined,
 ): Reply | undefined {
   const { wokenBy } = context;
   if (wokenBy !== undefined) {
     // Serve this client only if the key that woke it has an element. Otherwise it would overtake
     // the clients that are blocked on its other keys.
     if (context.find(wokenBy)?.type !== type) return undefined;
-    if (context.version < SINCE.wakeOnAllKeys) return take(wokenBy);
+    if (context.version < SINCE.wakeOnAllKeys) return pop(wokenBy);
   }
   for (const key of keys) {
     const record = context.find(key);
     if (record === undefined) continue;
     if (record.type !== type) return WRONG_TYPE;
-    const taken = take(key);
-    if (taken !== undefined) return taken;
+    const reply = pop(key);
+    if (reply !== undefined) return reply;
   }
   return undefined;
 }
@@ -133,8 +133,8 @@ export function multiPopNoop<End>(parseEnd: (text: Bytes) => End | ErrorReply): 
   return (context, argv) => {
     const request = parseMultiPop(argv, 1, parseEnd);
     if (request instanceof ErrorReply) return request;
-    const isMissing = request.keys.every((key) => context.find(key) === undefined);
-    return isMissing ? NIL_ARRAY : undefined;
+    const areAllMissing = request.keys.every((key) => context.find(key) === undefined);
+    return areAllMissing ? NIL_ARRAY : undefined;
   };
 }
 
@@ -151,7 +151,9 @@ export function parseMultiPop<End>(
   const end = parseEnd(argv[endAt]);
   if (end instanceof ErrorReply) return end;
   const parser = new OptionParser(argv, endAt + 1);
-  const count = parser.accept("count", 1) ? parseAtLeast(1, parser.take(), COUNT_NOT_POSITIVE) : 1;
+  const count = parser.accept("count", /* operands */ 1)
+    ? parseAtLeast(1, parser.take(), COUNT_NOT_POSITIVE)
+    : 1;
   if (count instanceof ErrorReply) return count;
   if (!parser.isDone) return SYNTAX_ERROR;
   return { keys: argv.slice(at + 1, endAt), end, count };
