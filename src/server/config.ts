@@ -74,9 +74,9 @@ export interface DumpPlace {
   savedIndex(path: string, current: number): number | undefined;
   /** The data files in the directory that a redis-server would load, and this node did not write. */
   others(path: string): string[];
-  /** Gives such files other names. */
+  /** Renames such files. */
   setAside(paths: readonly string[], logger: Logger): void;
-  /** Gives a dump that could not be updated another name. */
+  /** Renames a dump that could not be updated. */
   withdraw(path: string, logger: Logger): void;
 }
 
@@ -213,6 +213,7 @@ export interface ServeConfig {
   readonly program?: SelfCommand;
 }
 
+/** A further address that the RESP and HTTP listeners bind to. */
 export interface OtherHost {
   readonly host: string;
   /** Whether the user expects that the machine may not have the address. */

@@ -118,7 +118,7 @@ export class Connections {
     this.limits = options.limits;
     this.#rulesChanged = options.rulesChanged;
     this.budget = options.budget;
-    const accounts = this.budget.plan.limits;
+    const accountLimits = this.budget.plan.limits;
 
     // Replies.
     const revoked = (pending: Pending) => this.access.revoked(pending);
@@ -129,7 +129,7 @@ export class Connections {
         options.ops.work.listener();
         options.loopTime.servedMs = options.loopTime.ranMs;
       },
-      repliesBytes: accounts.replies,
+      repliesBytes: accountLimits.replies,
     });
     this.waiting = new WaitQueue(options.deadlines, (session) => answers.touch(session));
     this.clientMemory = new ClientMemory(sessions, new RepeatedLines(options.logger, clock));
@@ -143,7 +143,7 @@ export class Connections {
 
     // Commands with several steps.
     const send: OwnPopsOptions["send"] = (argv, durability) =>
-      this.#sendStep(options, argv, durability);
+      this.#sendWithoutAdmission(options, argv, durability);
     this.migrations = new Migrations({ clock, submit });
     this.transactions = this.#makeTransactions(options);
     this.pops = new OwnPops({ clock, identity, held: metadata.held, send });
@@ -158,14 +158,18 @@ export class Connections {
     });
 
     // Messages that clients get without a request.
-    const deliveries = this.deliveries = new Deliveries(schedule, this.waiting, accounts.messages);
+    const deliveries = this.deliveries = new Deliveries(
+      schedule,
+      this.waiting,
+      accountLimits.messages,
+    );
     this.monitors = new Monitors(
       () => clock.wallUs(),
-      (isUsed) => this.#feedMonitors(isUsed),
+      (hasMonitors) => this.#setMonitorFeed(hasMonitors),
       deliveries,
     );
     const channels = this.channels = this.#makeChannels(options);
-    const bytesMax = accounts.tracking;
+    const bytesMax = accountLimits.tracking;
     this.tracking = new Tracking({ ...options, bytesMax, answers, sessions, deliveries });
     this.notifications = new ClientNotifications({
       ...options,
@@ -309,24 +313,25 @@ export class Connections {
   }
 
   /** Logs a command that settles held elements, even while the node is stopping or overloaded. */
-  async #sendStep(
+  async #sendWithoutAdmission(
     { enqueue, clock, requestTimeoutMs }: ConnectionsOptions,
     argv: readonly Bytes[],
     durability: Durability,
   ): Promise<Reply> {
     const startMs = clock.monotonicMs();
     const submit: Submit = (session, command, argv) => {
-      session.loggedBegins(false);
+      session.loggedBegins(/* isRead */ false);
       enqueue(makePending(requestOf(session, command, argv), command, startMs, requestTimeoutMs));
       return true;
     };
-    const session = new InnerSession(submit, 0, startMs);
+    const session = new InnerSession(submit, /* db */ 0, startMs);
     session.durability = durability;
     return (await session.run([[WAITING, argv]]))[0];
   }
 
-  #feedMonitors(isUsed: boolean): void {
-    this.answers.onBegin = !isUsed ? undefined : (session, command, argv) => {
+  /** Reports each command that begins to MONITOR, but only while a client monitors. */
+  #setMonitorFeed(hasMonitors: boolean): void {
+    this.answers.onBegin = !hasMonitors ? undefined : (session, command, argv) => {
       // Skip EXEC and MIGRATE, which report themselves to MONITOR. EXEC does so after its commands.
       if (argv[0] !== EXEC_NAME && argv[0] !== MOVED_NAME) {
         this.monitors.feed(session, command, argv);

@@ -1,7 +1,8 @@
 import { COMMAND_BYTES_MAX } from "../constants.ts";
 import { err, ErrorReply, unknownOutcome } from "../resp/reply.ts";
 
-/** Replies of the server itself, besides those of the commands. */
+// The error replies of the server itself, besides those of the commands.
+
 export const NOT_AUTHENTICATED = new ErrorReply("NOAUTH Authentication required.");
 
 /** The reply until a node has found its cluster. */

@@ -144,21 +144,22 @@ export class RaftGroup {
   readonly #leaderWork: LeaderWork;
   readonly #options: RaftGroupOptions;
   readonly #scheduler: TurnScheduler;
-  readonly #slices: ApplySlices;
-  readonly #batches: ApplyBatches;
+  readonly #applySlices: ApplySlices;
+  readonly #applyBatches: ApplyBatches;
   readonly #deadlines: Deadlines;
   readonly #raftTask: Task;
   readonly #digests: DigestHistory;
   readonly #machine: StateMachine;
   readonly #appliedWaiters = new AppliedWaiters();
-  #configuration: Configuration;
+  /** The Raft configuration for which `endTurn` last ran the timed work. */
+  #reviewedConfiguration: Configuration;
   #role: Role = "follower";
   #stopping = false;
   /** When `#checkAbsences` last ran. */
   #absencesCheckedMs = -Infinity;
   /** When this node last began a leadership transfer. */
-  #transferMs = -Infinity;
-  #afterEntry: { readonly index: number; readonly run: () => void } | undefined;
+  #lastTransferMs = -Infinity;
+  #afterEntryHook: { readonly index: number; readonly run: () => void } | undefined;
 
   constructor(options: RaftGroupOptions) {
     this.#options = options;
@@ -176,13 +177,17 @@ export class RaftGroup {
     this.runStep = options.clients.runStep;
     this.#scheduler = scheduler;
     this.#deadlines = deadlines;
-    this.#configuration = raft.configuration;
+    this.#reviewedConfiguration = raft.configuration;
     this.leadership = { isLeader: false, term: raft.status().term, leader: 0 };
-    this.#slices = new ApplySlices(clock, scheduler, log.lastIndex);
+    this.#applySlices = new ApplySlices(clock, scheduler, log.lastIndex);
     const digests = this.#digests = new DigestHistory(raft, link);
     digests.applied(ops.applied);
     const schedule = () => scheduler.schedule();
-    this.#batches = new ApplyBatches({ clock, schedule, isAwaited: () => this.#isEntryAwaited });
+    this.#applyBatches = new ApplyBatches({
+      clock,
+      schedule,
+      isAwaited: () => this.#isEntryAwaited,
+    });
     const prng = new Prng(options.seed);
 
     // Each part is built from the parts before it.
@@ -237,8 +242,11 @@ export class RaftGroup {
     const { reads } = this;
     return {
       committed: (entries) => {
-        ops.readTogether(() => this.coldEntries.pausesAt(entries, 0) || this.#apply(entries));
-        const isPaused = this.#slices.isOver || this.coldEntries.isPaused || this.#batches.isPaused;
+        ops.readTogether(() => {
+          if (!this.coldEntries.pausesAt(entries, 0)) this.#apply(entries);
+        });
+        const isPaused = this.#applySlices.isOver || this.coldEntries.isPaused ||
+          this.#applyBatches.isPaused;
         return isPaused ? ops.applied.index : undefined;
       },
       send: (messages) => link.send(messages),
@@ -357,7 +365,7 @@ export class RaftGroup {
 
   /** Whether the replay at startup is waiting for data from the disk. */
   get isReplaying(): boolean {
-    return this.coldEntries.isPaused && this.ops.applied.index < this.#slices.replayedIndex;
+    return this.coldEntries.isPaused && this.ops.applied.index < this.#applySlices.replayedIndex;
   }
 
   get isStopping(): boolean {
@@ -423,8 +431,9 @@ export class RaftGroup {
     if (nowMs - this.#absencesCheckedMs < BACKGROUND_CHECK_MS && !this.absence.isAway) return;
     this.#absencesCheckedMs = nowMs;
     const status = this.raft.status();
-    const follows = this.ops.applied.term === status.term && !this.diskStall.isStalled;
-    const contactMs = status.role === "leader" ? nowMs : follows ? status.contactMs : -Infinity;
+    const isFollowing = this.ops.applied.term === status.term && !this.diskStall.isStalled;
+    const leaderHeardMs = isFollowing ? status.contactMs : -Infinity;
+    const contactMs = status.role === "leader" ? nowMs : leaderHeardMs;
     this.absence.check(nowMs, contactMs, status.baseTimeoutMs);
     this.quarantines.check(nowMs, status, this.loopTime);
   }
@@ -439,9 +448,9 @@ export class RaftGroup {
    * 6. Processes the Raft core's output, which applies committed entries and produces replies.
    */
   endTurn(nowMs: number): void {
-    if (this.coldEntries.resumes() || this.#slices.isOver) this.raft.resumeApplying();
-    if (this.#batches.resumes()) this.raft.resumeApplying();
-    this.#slices.beginTurn();
+    if (this.coldEntries.resumes() || this.#applySlices.isOver) this.raft.resumeApplying();
+    if (this.#applyBatches.resumes()) this.raft.resumeApplying();
+    this.#applySlices.beginTurn();
     this.#tickRaft(nowMs);
     this.driver.poll();
     this.reads.runLoaded();
@@ -452,8 +461,8 @@ export class RaftGroup {
     this.driver.advance();
     this.memoryDurability.advanced();
     this.#deadlines.move(this.#raftTask, this.driver.dueMs);
-    if (this.raft.configuration === this.#configuration) return;
-    this.#configuration = this.raft.configuration;
+    if (this.raft.configuration === this.#reviewedConfiguration) return;
+    this.#reviewedConfiguration = this.raft.configuration;
     this.#deadlines.review();
   }
 
@@ -464,9 +473,9 @@ export class RaftGroup {
   #apply(entries: readonly Entry[]): void {
     this.#deadlines.noteActivity();
     this.#options.clients.entriesBegin();
-    const before = this.ops.applied;
+    const appliedBefore = this.ops.applied;
     let bytes = 0;
-    this.#slices.begin();
+    this.#applySlices.begin();
     for (let at = 0; at < entries.length; at++) {
       if (at > 0 && this.coldEntries.pausesAt(entries, at)) break;
       const entry = entries[at];
@@ -475,18 +484,21 @@ export class RaftGroup {
       this.#digests.applied(this.ops.applied);
       if (entry.kind === "normal") this.writes.entryApplied();
       else if (entry.kind === "noop") this.#noopApplied();
-      if (entry.index === this.#afterEntry?.index) this.#afterEntry.run();
-      if (this.#slices.endsAfter(entry.index)) break;
+      if (entry.index === this.#afterEntryHook?.index) this.#afterEntryHook.run();
+      if (this.#applySlices.endsAfter(entry.index)) break;
     }
-    this.memoryDurability.applied(before, entries[this.ops.applied.index - entries[0].index]);
+    this.memoryDurability.applied(
+      appliedBefore,
+      entries[this.ops.applied.index - entries[0].index],
+    );
     this.#options.clients.entriesApplied(bytes);
     if (this.time.applied(this.leadership, this.#machine.exactTimeMs)) this.#scheduler.schedule();
     this.#appliedWaiters.applied(this.#appliedPosition);
     this.reads.runConfirmed();
     this.#leaderWork.checkDataLimits();
     // Unsent commands, and a leader's own, may have waited for these entries.
-    if (this.writes.hasUnsent || isOutdated(before)) this.#scheduler.schedule();
-    this.#batches.applied(this.ops.applied.index - before.index, bytes);
+    if (this.writes.hasUnsent || isOutdated(appliedBefore)) this.#scheduler.schedule();
+    this.#applyBatches.applied(this.ops.applied.index - appliedBefore.index, bytes);
   }
 
   /**
@@ -497,7 +509,7 @@ export class RaftGroup {
     const { clients, metadata, ops } = this.#options;
     return this.#role !== "follower" || ops.applied.term !== this.leadership.term ||
       this.raft.configuration.learners.length > 0 || ops.shards.isSharded || this.isDraining ||
-      ops.applied.index <= this.#slices.replayedIndex || !this.#appliedWaiters.isEmpty ||
+      ops.applied.index <= this.#applySlices.replayedIndex || !this.#appliedWaiters.isEmpty ||
       metadata.changes.hasReaders || clients.arePresent();
   }
 
@@ -529,7 +541,7 @@ export class RaftGroup {
    * continued without this one. A leadership transfer does not count.
    */
   #leadershipLost(nowMs: number): void {
-    if (nowMs - this.#transferMs <= AWAY_MS) return;
+    if (nowMs - this.#lastTransferMs <= AWAY_MS) return;
     const { workedMs, stall } = this.loopTime;
     // After a stall, the accept queue may have writes that their clients have repeated elsewhere.
     if (nowMs - Math.min(workedMs, stall.toMs) < AWAY_MS) {
@@ -560,7 +572,7 @@ export class RaftGroup {
 
   /** Calls `run` right after the entry `index`, before the next one. It replaces an earlier call. */
   afterEntry(index: number, run: () => void): void {
-    this.#afterEntry = { index, run };
+    this.#afterEntryHook = { index, run };
   }
 
   /** On the leader: makes the log grow by an entry, even if no client writes. */
@@ -586,7 +598,7 @@ export class RaftGroup {
   transferLeader(to: NodeId): Refusal | undefined {
     this.raft.tick(this.monotonicMs());
     const refusal = this.raft.transferLeader(to);
-    if (refusal === undefined) this.#transferMs = this.monotonicMs();
+    if (refusal === undefined) this.#lastTransferMs = this.monotonicMs();
     this.#scheduler.schedule();
     return refusal;
   }

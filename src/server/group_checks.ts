@@ -46,15 +46,17 @@ export class GroupChecks {
     const isIdle = writes.isIdle && !coldWrites.isActive && reads.isIdle;
     if (isIdle && appliedWaiters.isEmpty) return Infinity;
     const overdueMs = group.loopTime.expiredMs(nowMs, requestTimeoutMs);
-    const earlyMs = group.isIsolated ? Math.max(0, requestTimeoutMs - ISOLATED_TIMEOUT_MS) : 0;
-    const waitsOn = !group.isIsolated && writes.awaitsLink(nowMs, requestTimeoutMs);
-    if (!waitsOn) writes.abandonOverdue(overdueMs + earlyMs, requestTimeoutMs);
+    const timeoutReductionMs = group.isIsolated
+      ? Math.max(0, requestTimeoutMs - ISOLATED_TIMEOUT_MS)
+      : 0;
+    const mayWaitLonger = !group.isIsolated && writes.awaitsLink(nowMs, requestTimeoutMs);
+    if (!mayWaitLonger) writes.abandonOverdue(overdueMs + timeoutReductionMs, requestTimeoutMs);
     coldWrites.abandonOverdue(overdueMs);
-    reads.abandonOverdue(overdueMs + earlyMs);
+    reads.abandonOverdue(overdueMs + timeoutReductionMs);
     // Without disk space, the entries that reads wait for would not come in time.
-    const isStuck = group.disk.isLogFull || snapshots?.missingSpace !== undefined;
-    if (isStuck) reads.refuseUnapplied(nowMs);
-    appliedWaiters.tick(isStuck ? Infinity : nowMs);
+    const isOutOfSpace = group.disk.isLogFull || snapshots?.missingSpace !== undefined;
+    if (isOutOfSpace) reads.refuseUnapplied(nowMs);
+    appliedWaiters.tick(isOutOfSpace ? Infinity : nowMs);
     return nowMs + PROMPT_CHECK_MS;
   }
 
@@ -82,16 +84,16 @@ export class GroupChecks {
       return Math.max(dueMs, nowMs + PROMPT_CHECK_MS);
     }
     if (!isLeader || group.isStopping || group.disk.isLogFull) return nowMs + PROMPT_CHECK_MS;
-    const isBehind = expiryMs <= ops.applied.logTimeMs && ops.shards.paused === undefined;
+    const hasExpiryBacklog = expiryMs <= ops.applied.logTimeMs && ops.shards.paused === undefined;
     // The entries of clients delete expired keys too.
     const isStepDue = time.nowMs() - ops.applied.logTimeMs >= EXPIRY_STEP_MS;
     // The names of deleted keys stay in memory until they are flushed.
     const awaitsFlush = this.#options.unwritten().isMuch && group.disk.takesData;
-    if (!isBehind || (isStepDue && !awaitsFlush && !group.coldExpiry.isLoading)) {
+    if (!hasExpiryBacklog || (isStepDue && !awaitsFlush && !group.coldExpiry.isLoading)) {
       group.writes.proposeTick();
       scheduler.schedule();
     }
-    return nowMs + (isBehind ? EXPIRY_STEP_MS : PROMPT_CHECK_MS);
+    return nowMs + (hasExpiryBacklog ? EXPIRY_STEP_MS : PROMPT_CHECK_MS);
   }
 
   /** Sends what other nodes and Redis servers expect regularly. */

@@ -54,7 +54,7 @@ export class GroupClients {
   readonly giveUpLogged = (pending: Pending, error: ErrorReply): void => {
     if (pending.isAbandoned) return;
     pending.session.onGiveUp?.();
-    this.reply(pending, error, 0);
+    this.reply(pending, error, /* durationMs */ 0);
     this.#loop.server.admission.separation.timedOut(pending);
   };
 
@@ -62,7 +62,7 @@ export class GroupClients {
   readonly complete = (pending: Pending, reply: Reply, durationMs: number): boolean => {
     const { answers, budget } = this.#loop.connections;
     budget.running.progressed();
-    return answers.complete(pending, reply, durationMs, "wait");
+    return answers.complete(pending, reply, durationMs, /* onNoSpace */ "wait");
   };
 
   /**
@@ -78,7 +78,7 @@ export class GroupClients {
   readonly giveUp = (pending: Pending, error: ErrorReply): void => {
     pending.session.onGiveUp?.();
     const reply = error === NOT_DONE ? this.#timeoutError(pending) : error;
-    this.#loop.connections.answers.complete(pending, reply, 0);
+    this.#loop.connections.answers.complete(pending, reply, /* durationMs */ 0);
     this.#loop.server.admission.separation.timedOut(pending);
   };
 
@@ -151,6 +151,7 @@ export class GroupClients {
     const isAlone = !group.raft.hasOtherVoters;
     // A proxy reacts to CLUSTERDOWN, so keep that error code.
     if (session.isProxied) return isAlone ? BEHIND : NOT_DONE;
-    return budget.isShort ? NO_MEMORY_IN_TIME : isAlone ? OVERLOADED : NOT_DONE;
+    if (budget.isShort) return NO_MEMORY_IN_TIME;
+    return isAlone ? OVERLOADED : NOT_DONE;
   }
 }

@@ -23,13 +23,13 @@ const PURGE_CHECK_MS = 100;
 /** How often the storage is told whether to save disk space, unless space is urgently needed. */
 const ECONOMY_CHECK_MS = 1000;
 /** The length of the periods in which key accesses are counted, to detect an idle node. */
-const QUIET_MS = 5000;
+const QUIET_PERIOD_MS = 5000;
 /** A period with fewer key accesses than this is quiet. */
-const QUIET_USES_MAX = 50;
+const QUIET_ACCESSES_MAX = 50;
 /** After this many quiet periods in a row, memory is returned to the system. */
 const RELEASE_AFTER_PERIODS = 8;
 /** After that release, `onStillIdle` is called once in this many quiet periods. */
-const COLLECT_PERIODS = 24;
+const STILL_IDLE_PERIODS = 24;
 
 export interface HousekeeperOptions {
   readonly storage: NodeStorage;
@@ -55,9 +55,9 @@ export class Housekeeper {
   /** The duration of all steps so far, in milliseconds. */
   workedMs = 0;
   readonly #options: HousekeeperOptions;
-  /** The end of the log when there was last nothing to flush and no space to release. */
-  #tidyBytes = -1;
-  readonly #scan: InitialScan;
+  /** The end of the log when there was last nothing to flush and no space to release, or -1. */
+  #tidyLogEndBytes = -1;
+  readonly #initialScan: InitialScan;
   #timer: Timer | undefined;
   #stopped = false;
   #isDiskFull = false;
@@ -65,11 +65,11 @@ export class Housekeeper {
   #purgeCheckedMs = 0;
   #economyCheckedMs = 0;
   /** The time of the last idleness check, and the count of key accesses then. */
-  #lastCheck = { ms: 0, uses: 0 };
+  #lastIdleCheck = { atMs: 0, keyAccesses: 0 };
   /** The count of key accesses at the last step or check. */
-  #seenUses = 0;
+  #seenKeyAccesses = 0;
   /** When that count was last seen to grow. */
-  #usedMs = -Infinity;
+  #lastKeyAccessMs = -Infinity;
   /**
    * The number of consecutive quiet periods. It starts high, so that the garbage from startup is
    * released soon.
@@ -80,12 +80,12 @@ export class Housekeeper {
     this.#options = options;
     const { storage: { ops, metadata }, clock, users, fatal } = options;
     const mustWait = () => ops.isReplacing || ops.unwritten.isMuch || isShort(users.diskState());
-    this.#scan = new InitialScan({ catalog: metadata.search, clock, mustWait, fatal });
+    this.#initialScan = new InitialScan({ catalog: metadata.search, clock, mustWait, fatal });
   }
 
   /** Whether everything is flushed, and no more space can be released on a nearly full disk. */
   get isTidy(): boolean {
-    return this.#options.storage.log.endBytes === this.#tidyBytes;
+    return this.#options.storage.log.endBytes === this.#tidyLogEndBytes;
   }
 
   /** Starts the work that is due. Returns the next deadline. */
@@ -99,10 +99,10 @@ export class Housekeeper {
         if (this.#stopped) return;
         if (!isDiskFull(error)) return this.#options.fatal(error);
         // No space can be released now.
-        this.#tidyBytes = this.#options.storage.log.endBytes;
+        this.#tidyLogEndBytes = this.#options.storage.log.endBytes;
       });
     }
-    this.#scan.tick();
+    this.#initialScan.tick();
     this.#releaseWhenIdle(nowMs);
     const waitMs = this.#timer === undefined ? ops.flushWaitMs() : 0;
     if (this.#timer === undefined && waitMs === 0) this.#scheduleStep(0);
@@ -117,28 +117,30 @@ export class Housekeeper {
     );
   }
 
-  #releaseWhenIdle(ms: number): void {
-    const last = this.#lastCheck;
-    if (ms - last.ms < QUIET_MS) return;
+  #releaseWhenIdle(nowMs: number): void {
+    const last = this.#lastIdleCheck;
+    if (nowMs - last.atMs < QUIET_PERIOD_MS) return;
     const { ops } = this.#options.storage;
-    this.#lastCheck = { ms, uses: this.#uses };
-    const isQuiet = this.#lastCheck.uses - last.uses < QUIET_USES_MAX;
+    this.#lastIdleCheck = { atMs: nowMs, keyAccesses: this.#keyAccesses };
+    const isQuiet = this.#lastIdleCheck.keyAccesses - last.keyAccesses < QUIET_ACCESSES_MAX;
     this.#quietPeriods = isQuiet ? this.#quietPeriods + 1 : 0;
-    const sinceRelease = this.#quietPeriods - RELEASE_AFTER_PERIODS;
-    if (sinceRelease > 0 && sinceRelease % COLLECT_PERIODS === 0) this.#options.onStillIdle();
-    if (sinceRelease !== 0) return;
+    const periodsSinceRelease = this.#quietPeriods - RELEASE_AFTER_PERIODS;
+    if (periodsSinceRelease > 0 && periodsSinceRelease % STILL_IDLE_PERIODS === 0) {
+      this.#options.onStillIdle();
+    }
+    if (periodsSinceRelease !== 0) return;
     ops.shrinkMemory();
     this.#options.onIdle();
   }
 
-  get #uses(): number {
+  get #keyAccesses(): number {
     const { ops } = this.#options.storage;
     return ops.memory.lookups + ops.changeCount;
   }
 
   stop(): void {
     this.#stopped = true;
-    this.#scan.stop();
+    this.#initialScan.stop();
     this.#timer?.cancel();
   }
 
@@ -156,11 +158,11 @@ export class Housekeeper {
     const startMs = clock.monotonicMs();
     try {
       const { budgetMs, pauseMs } = PACES[this.#pace(startMs)];
-      const more = ops.flushStep(budgetMs);
-      this.#seenUses = this.#uses;
+      const hasMore = ops.flushStep(budgetMs);
+      this.#seenKeyAccesses = this.#keyAccesses;
       this.workedMs += clock.monotonicMs() - startMs;
       this.#logFlushProblems();
-      if (more) this.#scheduleStep(ops.flusher.isActive ? pauseMs : 0);
+      if (hasMore) this.#scheduleStep(ops.flusher.isActive ? pauseMs : 0);
     } catch (error) {
       fatal(error);
     }
@@ -190,9 +192,9 @@ export class Housekeeper {
 
   /** Whether to work slowly: clients are active, and the disk has enough space for the delay. */
   #isGentle(nowMs: number): boolean {
-    if (this.#uses !== this.#seenUses) this.#usedMs = nowMs;
-    this.#seenUses = this.#uses;
-    return nowMs - this.#usedMs < ACTIVE_MS && this.#options.users.diskState() === "ample";
+    if (this.#keyAccesses !== this.#seenKeyAccesses) this.#lastKeyAccessMs = nowMs;
+    this.#seenKeyAccesses = this.#keyAccesses;
+    return nowMs - this.#lastKeyAccessMs < ACTIVE_MS && this.#options.users.diskState() === "ample";
   }
 
   async #reclaimSpace(nowMs: number): Promise<void> {
@@ -201,8 +203,8 @@ export class Housekeeper {
     if (this.#stopped) return;
     const { ops } = storage;
     const diskState = users.diskState();
-    const isHurried = diskState !== "ample" && diskState !== "tight";
-    if (isHurried || nowMs - this.#economyCheckedMs >= ECONOMY_CHECK_MS) {
+    const isSpaceUrgent = diskState !== "ample" && diskState !== "tight";
+    if (isSpaceUrgent || nowMs - this.#economyCheckedMs >= ECONOMY_CHECK_MS) {
       this.#economyCheckedMs = nowMs;
       ops.economize(diskState !== "ample");
       // Refill the reserve before other programs take the freed space, unless a failed flush needs
@@ -212,6 +214,6 @@ export class Housekeeper {
       }
     }
     const isTidy = purger.isTidy && ops.flushWaitMs() === Infinity;
-    this.#tidyBytes = isTidy ? storage.log.endBytes : -1;
+    this.#tidyLogEndBytes = isTidy ? storage.log.endBytes : -1;
   }
 }

@@ -71,21 +71,25 @@ export class LeaderSettings {
   #changes(): [name: Bytes, value: Bytes][] {
     const { config, renamedCommands, commandLimit, settings } = this.#options;
     const changes: [Bytes, Bytes][] = [];
-    const compare = (name: Bytes, initial: Bytes, wanted: (logged: Bytes) => Bytes | number) => {
+    const addIfChanged = (
+      name: Bytes,
+      initial: Bytes,
+      wantedValue: (logged: Bytes) => Bytes | number,
+    ) => {
       const logged = this.#proposed.get(name) ?? settings.find(name) ?? initial;
-      const value = String(wanted(logged));
+      const value = String(wantedValue(logged));
       if (value !== logged) changes.push([name, value]);
     };
-    compare(COMMAND_MEMORY_IN_EFFECT, "Infinity", (bytes) => commandLimit.wantedBytes(+bytes));
+    addIfChanged(COMMAND_MEMORY_IN_EFFECT, "Infinity", (bytes) => commandLimit.wantedBytes(+bytes));
     // The number of databases only grows.
     const databases = config.number("databases");
-    compare(
+    addIfChanged(
       DATABASES_IN_EFFECT,
       `${settings.databaseCount}`,
       (count) => Math.max(+count, databases),
     );
-    compare(RENAMED_IN_EFFECT, "", () => renamedText(renamedCommands));
-    compare(POP_DELIVERY_OF_LEADER, POP_DELIVERY_DEFAULT, () => config.text("pop-delivery"));
+    addIfChanged(RENAMED_IN_EFFECT, "", () => renamedText(renamedCommands));
+    addIfChanged(POP_DELIVERY_OF_LEADER, POP_DELIVERY_DEFAULT, () => config.text("pop-delivery"));
     return changes;
   }
 }

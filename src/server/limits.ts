@@ -7,7 +7,7 @@ import { REQUEST_BYTES_MAX } from "../constants.ts";
 const KEEP_ALIVE_SECONDS_MAX = 32_767;
 
 /** Requests up to this multiple of the command memory limit are read, so that they get a reply. */
-const RECEIVED_COMMANDS = 2;
+const REQUEST_LIMIT_FACTOR = 2;
 
 /** How many arguments of a command are kept, and how many bytes of each. */
 export interface KeptWords {
@@ -82,7 +82,7 @@ export class Limits {
     this.bulkBytesMax = config.number("proto-max-bulk-len");
     this.queryBufferBytesMax = config.number("client-query-buffer-limit");
     const commandBytes = Math.max(config.number("command-memory-limit"), this.#commandMemoryBytes);
-    const memoryBound = RECEIVED_COMMANDS * commandBytes;
+    const memoryBound = REQUEST_LIMIT_FACTOR * commandBytes;
     const protocolBound = Math.min(this.queryBufferBytesMax, REQUEST_BYTES_MAX);
     this.isRequestBoundByMemory = memoryBound < protocolBound;
     this.requestBytesMax = Math.min(memoryBound, protocolBound);
@@ -116,7 +116,7 @@ export class Limits {
     // A value of 0 for either parameter disables the limit.
     const isLagLimited = config.number("min-replicas-max-lag") > 0;
     this.replicasMin = isLagLimited ? config.number("min-replicas-to-write") : 0;
-    this.clientBytesMax = bytesOrShare(
+    this.clientBytesMax = parseBytesOrPercent(
       config.text("maxmemory-clients"),
       config.number("maxmemory"),
     );
@@ -124,6 +124,6 @@ export class Limits {
 }
 
 /** A number of bytes, or a percentage of `whole`. */
-function bytesOrShare(text: Bytes, whole: number): number {
+function parseBytesOrPercent(text: Bytes, whole: number): number {
   return text.endsWith("%") ? Number(text.slice(0, -1)) / 100 * whole : Number(text);
 }

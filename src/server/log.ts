@@ -4,6 +4,7 @@ import type { LogFields, Logger } from "../base/log.ts";
 import type { ConfigStore } from "../commands/config/store.ts";
 import type { LogFormat, LogLevel } from "./config.ts";
 
+/** From the most verbose level to the quietest. */
 const LEVELS: readonly LogLevel[] = ["debug", "info", "warn", "error", "none"];
 
 export interface LogOptions {
@@ -31,8 +32,8 @@ export function createLogger(options: LogOptions): Logger {
       reset: true,
       sinks: { lines: writeRecord },
       loggers: [
-        { category: "balsa", sinks: ["lines"], lowestLevel: lowestLevel(level) },
-        { category: "audit", sinks: ["lines"], lowestLevel: lowestLevel(auditLevel) },
+        { category: "balsa", sinks: ["lines"], lowestLevel: logTapeLevel(level) },
+        { category: "audit", sinks: ["lines"], lowestLevel: logTapeLevel(auditLevel) },
         { category: ["logtape", "meta"], sinks: ["lines"], lowestLevel: "error" },
       ],
     });
@@ -40,12 +41,12 @@ export function createLogger(options: LogOptions): Logger {
   setLevel(options.level);
   const logger = getLogger("balsa");
   // Braces are LogTape's placeholders, but Balsa's messages are plain text.
-  const plain = (message: string) => message.replace(/[{}]/g, "$&$&");
+  const escapeBraces = (message: string) => message.replace(/[{}]/g, "$&$&");
   return {
-    debug: (message, fields) => logger.debug(plain(message), fields),
-    info: (message, fields) => logger.info(plain(message), fields),
-    warn: (message, fields) => logger.warn(plain(message), fields),
-    error: (message, fields) => logger.error(plain(message), fields),
+    debug: (message, fields) => logger.debug(escapeBraces(message), fields),
+    info: (message, fields) => logger.info(escapeBraces(message), fields),
+    warn: (message, fields) => logger.warn(escapeBraces(message), fields),
+    error: (message, fields) => logger.error(escapeBraces(message), fields),
     setLevel,
     audit: getLogger("audit"),
   };
@@ -60,7 +61,7 @@ function writeStandardError(line: string): void {
   }
 }
 
-function lowestLevel(level: LogLevel) {
+function logTapeLevel(level: LogLevel) {
   if (level === "none") return null;
   return level === "warn" ? "warning" : level;
 }
@@ -83,7 +84,7 @@ export function formatTextLine(
   timeMs: number,
 ): string {
   const time = new Date(timeMs).toISOString();
-  let line = `${time} ${level.padEnd(5)} ${oneLine(message)}`;
+  let line = `${time} ${level.padEnd(5)} ${escapeControlCharacters(message)}`;
   for (const [name, value] of Object.entries(fields)) {
     if (value !== undefined) line += ` ${name}=${fieldText(value)}`;
   }
@@ -96,7 +97,7 @@ function fieldText(value: string | number | boolean | null): string {
 }
 
 /** Escapes control characters, so that a line stays one line, whatever a message quotes. */
-function oneLine(text: string): string {
+function escapeControlCharacters(text: string): string {
   // deno-lint-ignore no-control-regex -- control characters are what is replaced.
   return text.replace(/[\x00-\x1f\x7f]/g, (char) => JSON.stringify(char).slice(1, -1));
 }
@@ -111,7 +112,7 @@ export const LOGLEVELS: Readonly<Record<LogLevel, string>> = {
 };
 
 /** The level for each of Redis's names. */
-const LEVEL_OF_LOGLEVEL: Readonly<Record<string, LogLevel>> = {
+const LEVEL_BY_REDIS_NAME: Readonly<Record<string, LogLevel>> = {
   debug: "debug",
   verbose: "info",
   notice: "info",
@@ -119,10 +120,10 @@ const LEVEL_OF_LOGLEVEL: Readonly<Record<string, LogLevel>> = {
   nothing: "none",
 };
 
-/** Makes the log follow the parameter `loglevel`. The log is at level `started` now. */
-export function followLogLevel(config: ConfigStore, started: LogLevel, logger: Logger): void {
-  const follow = () => logger.setLevel?.(LEVEL_OF_LOGLEVEL[config.text("loglevel")]);
-  if (config.text("loglevel") !== LOGLEVELS[started]) follow();
+/** Makes the log follow the parameter `loglevel`. The log is at level `startLevel` now. */
+export function followLogLevel(config: ConfigStore, startLevel: LogLevel, logger: Logger): void {
+  const follow = () => logger.setLevel?.(LEVEL_BY_REDIS_NAME[config.text("loglevel")]);
+  if (config.text("loglevel") !== LOGLEVELS[startLevel]) follow();
   config.onChange((name) => {
     if (name === "loglevel") follow();
   });

@@ -19,6 +19,7 @@ const NOT_A_DATA_COMMAND = err("not a data command");
 
 /** Resolves the arguments of a logged command, from a client or from a node itself. */
 export function resolveLogged(argv: readonly string[]): DataCommand | ErrorReply {
+  // The names of internal commands and of wrappers begin with a zero byte.
   if (argv[0].charCodeAt(0) === 0) {
     if (argv[0] === EXEC_NAME) return resolveTransaction(argv);
     if (argv[0] === MOVED_NAME) return DELETE_MOVED;

@@ -19,7 +19,7 @@ import type { AppliedState } from "../storage/redis_operations.ts";
 import { SINCE } from "../state_versions.ts";
 
 /** An idle node deletes a stored reply this long after its expiry, because that is not urgent. */
-const FORGET_DELAY_MS = 10_000;
+const REPLY_DELETION_DELAY_MS = 10_000;
 
 /** The parts of the state that are not keys. */
 export interface Metadata {
@@ -87,7 +87,7 @@ export function sideTablesOf(metadata: Metadata): SideTable[] {
  * Infinity if never.
  */
 export function nextForgettingMs({ idempotency, proxySessions }: Metadata): number {
-  return Math.min(idempotency.nextExpiryMs() + FORGET_DELAY_MS, proxySessions.putBackMs);
+  return Math.min(idempotency.nextExpiryMs() + REPLY_DELETION_DELAY_MS, proxySessions.putBackMs);
 }
 
 /** When an idle cluster should migrate more stored replies from the format of earlier versions. */

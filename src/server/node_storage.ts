@@ -145,7 +145,7 @@ export interface NodeStorageOptions {
 export function openNodeStorage(driver: SqliteDriver, options: NodeStorageOptions): NodeStorage {
   const { disk } = options.outside ?? SYSTEM_STORAGE;
   const reserve = new DiskReserve(disk, options.path);
-  return withReserve(reserve, () => open(driver, options, reserve));
+  return withReserve(reserve, () => tryOpen(driver, options, reserve));
 }
 
 /** Runs a write. While it finds the disk full, releases a part of the reserve and tries again. */
@@ -165,21 +165,24 @@ function withReserve<T>(reserve: DiskReserve, write: () => T): T {
  * interrupted installation of a snapshot, converts the data of an earlier release, loads the state,
  * and increments the node's incarnation. Closes everything if a step fails.
  */
-function open(
+function tryOpen(
   driver: SqliteDriver,
   options: NodeStorageOptions,
   reserve: DiskReserve,
 ): NodeStorage {
-  const given = options.outside ?? SYSTEM_STORAGE;
-  const faults = new StorageFaults(given.disk);
-  const outside = { ...given, disk: faults.disk };
+  const rawOutside = options.outside ?? SYSTEM_STORAGE;
+  const faults = new StorageFaults(rawOutside.disk);
+  const outside = { ...rawOutside, disk: faults.disk };
   const { clock, disk } = outside;
   const directory = outside.openDirectory(driver, options.path);
   let log: RaftLog | undefined;
   let state: SqlDatabase | undefined;
   try {
-    const { pending, ...history } = DAMAGE_HISTORY.read(disk, directory.path) ?? { repairs: [] };
-    if (pending !== undefined && pending.kind !== "state") throw new UnrepairedError(pending);
+    const { pending, ...history } = DAMAGE_HISTORY.read(disk, directory.path) ??
+      { repairs: [] };
+    if (pending !== undefined && pending.kind !== "state") {
+      throw new UnrepairedError(pending);
+    }
     const mustInstall = Inspection.run(
       driver,
       disk,
@@ -247,9 +250,11 @@ function open(
     const parts = { log, snapshots, ops, metadata, reserve, faults };
     return assemble(driver, { ...outside, logger: options.logger, loader }, directory, parts);
   } catch (error) {
-    const opened = state;
-    if (opened !== undefined) beforeClose(() => checkpoint(opened, "closing", given.disk));
-    opened?.close();
+    const openedState = state;
+    if (openedState !== undefined) {
+      beforeClose(() => checkpoint(openedState, "closing", rawOutside.disk));
+    }
+    openedState?.close();
     log?.abandon();
     directory.close();
     throw asStateDamage(error, directory.statePath);
@@ -273,9 +278,9 @@ function checkFiles(files: Inspection, directory: DataDirectory): boolean {
   } catch (error) {
     if (damageOf(asStateDamage(error, directory.statePath))?.kind !== "state") throw error;
     disk.makeDirectory(directory.snapshotsPath);
-    const isAtStart = ({ index, term }: SnapshotInfo): boolean =>
+    const isAtLogStart = ({ index, term }: SnapshotInfo): boolean =>
       index === log?.snapshot.index && term === log.snapshot.term;
-    if (!wholeSnapshots(disk, directory.snapshotsPath).some(isAtStart)) throw error;
+    if (!wholeSnapshots(disk, directory.snapshotsPath).some(isAtLogStart)) throw error;
     return true;
   }
 }
@@ -285,11 +290,11 @@ function assemble(
   driver: SqliteDriver,
   outside: StorageOutside & Pick<NodeStorageOptions, "logger"> & { loader?: PageLoader },
   directory: DataDirectory,
-  open: Pick<NodeStorage, "log" | "ops" | "snapshots" | "metadata" | "reserve" | "faults">,
+  parts: Pick<NodeStorage, "log" | "ops" | "snapshots" | "metadata" | "reserve" | "faults">,
 ): NodeStorage {
   const { statePath, snapshotsPath } = directory;
   const { disk, clock, logger, loader } = outside;
-  const { log, ops, snapshots, faults } = open;
+  const { log, ops, snapshots, faults } = parts;
   const task = { statePath, driver: driver.name };
   // Announce only half of a thread's memory. The other half may use the margin, because the budget
   // terminates a thread that takes too much of it.
@@ -316,7 +321,7 @@ function assemble(
     loader?.close();
   };
   return {
-    ...open,
+    ...parts,
     rdb,
     maker,
     directory,
@@ -339,7 +344,7 @@ function assemble(
         return { sql, checkpointer: outside.checkpointer(sql, driver, disk) };
       });
       // The log has no entry after the snapshot yet, so an earlier release could do no harm so far.
-      withReserve(open.reserve, () => directory.mark(ops.applied.version));
+      withReserve(parts.reserve, () => directory.mark(ops.applied.version));
     },
     stateBytes: () => (disk.size(statePath) ?? 0) + (disk.size(`${statePath}-wal`) ?? 0),
     async close() {
@@ -355,7 +360,7 @@ function assemble(
       maker.stop();
       await stopReaders();
       // The threads may report the same damage again.
-      await Promise.allSettled([ops.close(false), log.stopWriter()]);
+      await Promise.allSettled([ops.close(/* flushes */ false), log.stopWriter()]);
       closeReaders();
       log.abandon();
       directory.close();

@@ -143,9 +143,9 @@ export class ServerNodeView implements NodeView {
     client: ClientView,
     user: Bytes,
     password: Bytes,
-    word: Bytes,
+    commandName: Bytes,
   ): ReturnType<NodeView["authenticate"]> {
-    return this.#access.authenticate(client as Session, user, password, word);
+    return this.#access.authenticate(client as Session, user, password, commandName);
   }
 
   clients(): Iterable<ClientView> {
@@ -201,8 +201,9 @@ export class ServerNodeView implements NodeView {
   latencies(): ReadonlyMap<string, LatencyView> {
     const { limits, metrics } = this.#options;
     const latencies = new Map<string, LatencyView>();
-    for (const [name, { calls, latencyMs }] of limits.tracksLatency ? metrics.commands : []) {
-      if (calls > 0) latencies.set(name, { calls, upToUs: cumulated(latencyMs) });
+    if (!limits.tracksLatency) return latencies;
+    for (const [name, { calls, latencyMs }] of metrics.commands) {
+      if (calls > 0) latencies.set(name, { calls, upToUs: cumulativeBuckets(latencyMs) });
     }
     return latencies;
   }
@@ -285,14 +286,14 @@ export class ServerNodeView implements NodeView {
  * Converts a histogram to pairs of an upper bound in microseconds and a cumulative count, without
  * the empty buckets. Values beyond the last bound count in the last bucket.
  */
-function cumulated({ bounds, counts }: Histogram): [number, number][] {
+function cumulativeBuckets({ bounds, counts }: Histogram): [number, number][] {
   const buckets: [number, number][] = [];
-  let seen = 0;
+  let total = 0;
   for (let bucket = 0; bucket < bounds.length; bucket++) {
     const isLast = bucket === bounds.length - 1;
-    const here = counts[bucket] + (isLast ? counts[bounds.length] : 0);
-    seen += here;
-    if (here > 0) buckets.push([Math.round(bounds[bucket] * 1000), seen]);
+    const count = counts[bucket] + (isLast ? counts[bounds.length] : 0);
+    total += count;
+    if (count > 0) buckets.push([Math.round(bounds[bucket] * 1000), total]);
   }
   return buckets;
 }

@@ -33,8 +33,9 @@ export function openAccounts(
   budget.commandBytes = () => group.commandLimit.bytes;
   budget.onEvicted = () => clientMemory.countEvicted();
   budget.arriving.onStall = budget.running.onStall = () => clientMemory.reportStall();
-  const reserve = pieceReserve(pieces, clock);
-  budget.gauge.reservedBytes = () => Math.max(reserve(), 2 * group.writes.large.nextBytes);
+  const reservedForPieces = pieceReserve(pieces, clock);
+  budget.gauge.reservedBytes = () =>
+    Math.max(reservedForPieces(), 2 * group.writes.large.nextBytes);
   connections.monitors.onAllocate = (bytes) => budget.allocates(bytes);
   backlog.heldBytesMax = budget.plan.limits.backlog;
   budget.open("documents", {
@@ -42,21 +43,24 @@ export function openAccounts(
     shrink: () => changes.recent.clear(),
   });
   budget.open("scripts", { bytes: () => scripting.bytes, shrink: () => scripting.dropCompiled() });
-  budget.open("tracking", { bytes: () => tracking.bytes, shrink: (to) => tracking.shrink(to) });
+  budget.open("tracking", {
+    bytes: () => tracking.bytes,
+    shrink: (targetBytes) => tracking.shrink(targetBytes),
+  });
   budget.open("writes", { bytes: () => group.writes.waitingBytes });
   budget.open("replies", {
     bytes: () => unread.bytes,
-    shrink: (to) => clientMemory.shedOutput(unread.bytes - to),
+    shrink: (targetBytes) => clientMemory.shedOutput(unread.bytes - targetBytes),
   });
   budget.open("clients", {
     bytes: () => connections.totals.heldBytes,
-    shrink: (to) => clientMemory.shrink(to),
+    shrink: (targetBytes) => clientMemory.shrink(targetBytes),
   });
   budget.open("pops", { bytes: () => held.bytes + held.table.dataBytes });
   const sessionsBytes = () => proxySessions.replyBytes + proxySessions.size * PROXY_SESSION_BYTES;
   budget.open("sessions", {
     bytes: sessionsBytes,
-    shrink: (to) => proxySessions.shed(sessionsBytes() - to),
+    shrink: (targetBytes) => proxySessions.shed(sessionsBytes() - targetBytes),
   });
   budget.open("backlog", { bytes: () => backlog.bytes });
   budget.open("blocked", { bytes: () => waiters.bytes });
@@ -74,17 +78,19 @@ export function openAccounts(
 }
 
 /** The reserve lapses if no chunk has arrived for this long, because the sender may have failed. */
-const STALLED_MS = 30_000;
+const RESERVE_LAPSE_MS = 30_000;
 
 /** Returns a function that gives the memory still needed by incomplete commands in the log. */
 export function pieceReserve(
   pieces: Pick<PiecesTable, "bytes" | "neededBytes">,
   clock: Pick<Clock, "monotonicMs">,
 ): () => number {
-  let seen = { bytes: 0, atMs: 0 };
+  let lastChange = { bytes: 0, atMs: 0 };
   return () => {
     const { bytes } = pieces;
-    if (bytes !== seen.bytes) seen = { bytes, atMs: clock.monotonicMs() };
-    return bytes > 0 && clock.monotonicMs() - seen.atMs < STALLED_MS ? pieces.neededBytes : 0;
+    if (bytes !== lastChange.bytes) lastChange = { bytes, atMs: clock.monotonicMs() };
+    return bytes > 0 && clock.monotonicMs() - lastChange.atMs < RESERVE_LAPSE_MS
+      ? pieces.neededBytes
+      : 0;
   };
 }

@@ -63,7 +63,7 @@ export class Server {
   readonly #group: RaftGroup;
   readonly #rules: Rules;
   readonly #proxyRetry = new ProxyRetryRule();
-  #requestMs = -Infinity;
+  #lastRequestMs = -Infinity;
 
   constructor(options: ServerOptions) {
     this.#options = options;
@@ -90,7 +90,7 @@ export class Server {
   /** Whether a client was recently active. Needed for HTTP, which keeps no session open. */
   get hasRecentRequest(): boolean {
     const { deadlines, requestTimeoutMs } = this.#options;
-    return deadlines.nowMs - this.#requestMs < requestTimeoutMs;
+    return deadlines.nowMs - this.#lastRequestMs < requestTimeoutMs;
   }
 
   get seenPosition(): number {
@@ -139,7 +139,8 @@ export class Server {
 
   /**
    * Handles one request of a session. The reply goes to `session.deliver`, now or later. Returns
-   * true if the request is taken, which it also is by a rejection. Returns false if it must wait: the caller retries it at `session.resume()`.
+   * true if the request has begun or was rejected. Returns false if it must wait: the caller
+   * retries it at `session.resume()`.
    *
    * `takesNewNames`: whether the names from `rename-command` are accepted. A listener that has
    * already checked the request by its name must pass false.
@@ -153,8 +154,9 @@ export class Server {
     }
     const command = resolve(request);
     if (command instanceof ErrorReply) return this.answers.unresolved(session, request, command);
-    const prepared = command.path === "write" &&
-      command.prepare?.(request, this.#options.node(), session);
+    const prepared = command.path === "write"
+      ? command.prepare?.(request, this.#options.node(), session)
+      : undefined;
     return this.executeInternal(session, command, withNodeLimits(command, prepared || request));
   }
 
@@ -202,7 +204,8 @@ export class Server {
   /** Runs a data command for a local command, such as CONFIG SET. Resolves to its reply. */
   async runStep(command: DataCommand, argv: readonly Bytes[]): Promise<Reply> {
     const submit: Submit = (...request) => this.submit(requestOf(...request));
-    const [reply] = await new InnerSession(submit, 0, this.answers.nowMs).run([[command, argv]]);
+    const session = new InnerSession(submit, /* db */ 0, this.answers.nowMs);
+    const [reply] = await session.run([[command, argv]]);
     return reply;
   }
 
@@ -282,13 +285,13 @@ export class Server {
     const { deadlines, requestTimeoutMs } = this.#options;
     deadlines.noteActivity();
     const isNodesOwn = request.command.isStep && session.connection === undefined;
-    if (!isNodesOwn) this.#requestMs = deadlines.nowMs;
+    if (!isNodesOwn) this.#lastRequestMs = deadlines.nowMs;
     this.admission.share.seen(session);
 
     // A write that seems to change nothing is tried as a read.
     const mayTry = request.command.noopReply !== undefined && attempt?.mayTry !== false;
-    const tried = mayTry ? this.#group.reads.noops.tried(request) : undefined;
-    let command = tried?.read ?? request.command;
+    const noopRead = mayTry ? this.#group.reads.noops.tried(request) : undefined;
+    let command = noopRead?.read ?? request.command;
     const isLogged = command.path === "write" || session.pendingLog > 0 ||
       attempt?.logsReads === true;
     const verdict = this.#rules.check(request, isLogged ? "log" : "read");
@@ -302,14 +305,14 @@ export class Server {
     if (command.waiting?.mayWait(argv)) this.#connections.blocking.begins(pending);
     if (isLogged) this.toLog(pending);
     else {
-      pending.look = tried?.look;
-      this.#toReads(pending);
+      pending.look = noopRead?.look;
+      this.#startRead(pending);
     }
     return true;
   }
 
   /** Runs a read now if its consistency level permits that, or else after the next read index. */
-  #toReads(pending: Pending): void {
+  #startRead(pending: Pending): void {
     const { reads } = this.#group;
     const { session, command } = pending;
     if (command.tries === undefined) session.writeHabit.score = 0;
@@ -324,17 +327,17 @@ export class Server {
   /** Sends a command that has begun to the log. */
   toLog(pending: Pending): void {
     const { idleWorkers } = this.#connections.blocking;
-    pending.session.loggedBegins(pending.command.path === "read");
+    pending.session.loggedBegins(/* isRead */ pending.command.path === "read");
     if (pending.command.waiting !== undefined) pending = this.#withUser(pending);
     if (pending.command.path === "read") pending = asLogged(pending, this.answers.unread);
     pending.session.attempt?.logs(pending);
     // A worker that would only block again on its empty queue may wait for the next entry.
-    if (!idleWorkers.isIdle) return idleWorkers.take(pending, (later) => this.#toWrites(later));
-    this.#toWrites(pending);
+    if (!idleWorkers.isIdle) return idleWorkers.take(pending, (later) => this.#queueWrite(later));
+    this.#queueWrite(pending);
   }
 
   /** Queues a command for the next entry. On a slow disk, it first waits for its data. */
-  #toWrites(pending: Pending): void {
+  #queueWrite(pending: Pending): void {
     const { writes, coldWrites } = this.#group;
     const { command, bytes } = pending;
     if (coldWrites.isNeeded) coldWrites.take(pending);
@@ -348,9 +351,9 @@ export class Server {
   /** Adds the user to a write that may block, so that all nodes can check it when it wakes. */
   #withUser(pending: Pending): Pending {
     const { session, command, argv } = pending;
-    const isNamed = command.path === "write" && session.tenant.traits.hasUsers &&
+    const needsUser = command.path === "write" && session.tenant.traits.hasUsers &&
       command.waiting?.mayWait(argv);
-    return isNamed ? withArguments(pending, withUser(session.user, argv)) : pending;
+    return needsUser ? withArguments(pending, withUser(session.user, argv)) : pending;
   }
 
   /** A session's output buffer has drained: runs the reads that waited for that. */

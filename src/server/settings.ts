@@ -30,10 +30,10 @@ type Group = Pick<RaftGroup, "runStep">;
 
 const NO_FILE = err("The server is running without a config file");
 /** The hash of a password in place of the password, as in the rules of ACL SETUSER. */
-const HASHED = /^#[0-9a-f]{64}$/;
+const PASSWORD_HASH = /^#[0-9a-f]{64}$/;
 
 /** The delay before warning of a setting that is not in force. A starting cluster needs less. */
-const NOT_IN_FORCE_MS = 5000;
+const NOT_IN_FORCE_WARNING_MS = 5000;
 
 export interface SettingsOptions {
   /** The configuration, with the values from the start. */
@@ -60,26 +60,26 @@ export class Settings {
   /** Called after CONFIG REWRITE with the startup values that it has changed. */
   onRewrite: (values: ReadonlyMap<string, Bytes>) => void = () => {};
   readonly #options: SettingsOptions;
-  readonly #own: OwnSettings;
+  readonly #nodeSettings: NodeSettings;
   /** The parameters whose values come from the replicated state. */
-  readonly #adopted = new Set<string>();
+  readonly #replicatedNames = new Set<string>();
   /** The parameters whose startup values apply, but have not replaced the replicated ones yet. */
-  readonly #preferred = new Set<string>();
+  readonly #preferredNames = new Set<string>();
   /** The values that the configuration names, including those that CONFIG REWRITE has written. */
-  readonly #given: Map<string, Bytes>;
+  readonly #givenValues: Map<string, Bytes>;
   /** The startup values or, after CONFIG REWRITE, those written to the configuration file. */
-  #written: ReadonlyMap<string, Bytes>;
+  #fileValues: ReadonlyMap<string, Bytes>;
   /** The latest password that this node has got from CONFIG SET. */
-  #password: Bytes = "";
+  #lastSetPassword: Bytes = "";
   /** When `reportNotInForce` will warn; Infinity once it has warned. */
   #warnAtMs: number | undefined;
 
   constructor(options: SettingsOptions) {
     this.#options = options;
     const { config, storage: { metadata, directory, disk }, logger } = options;
-    this.#written = config.changeable;
-    this.#given = new Map(
-      [...this.#written].filter(([name, value]) =>
+    this.#fileValues = config.changeable;
+    this.#givenValues = new Map(
+      [...this.#fileValues].filter(([name, value]) =>
         name === PASSWORD ? value !== "" && !options.declaresDefaultUser : options.given?.has(name)
       ),
     );
@@ -88,21 +88,21 @@ export class Settings {
       const setting = config.withoutEffect().find((each) => each.name === name);
       if (setting !== undefined) logger.warn(noEffectWarning(setting));
     });
-    this.#own = new OwnSettings(disk, directory.path, logger);
-    for (const [name, value] of this.#own.values) config.adopt(name, value);
+    this.#nodeSettings = new NodeSettings(disk, directory.path, logger);
+    for (const [name, value] of this.#nodeSettings.values) config.adopt(name, value);
     metadata.settings.changed = (name) => {
       if (name === undefined) return this.#adoptAll();
       // Ignore per-node parameters. Earlier releases replicated the announced addresses.
       if (config.isOfNode(name)) return;
-      this.#adopted.add(name);
-      config.adopt(name, this.#stored(name));
+      this.#replicatedNames.add(name);
+      config.adopt(name, this.#replicatedValue(name));
     };
     this.#adoptAll();
   }
 
   /** The values that the configuration gives to parameters which CONFIG SET can change. */
   get givenAtStart(): ReadonlyMap<string, Bytes> {
-    return this.#given;
+    return this.#givenValues;
   }
 
   /**
@@ -111,15 +111,15 @@ export class Settings {
    */
   preferStartValues(names: readonly string[]): boolean {
     const { config, logger } = this.#options;
-    const known = names.filter((name) => config.isChangeable(name));
-    const own = known.filter((name) => this.#own.values.has(name));
-    const error = this.#persistOwn(own.map((name) => [name, undefined]));
+    const changeable = names.filter((name) => config.isChangeable(name));
+    const own = changeable.filter((name) => this.#nodeSettings.values.has(name));
+    const error = this.#persistNodeValues(own.map((name) => [name, undefined]));
     if (error !== undefined) logger.warn(error.text);
-    for (const name of known) {
-      if (!config.isOfNode(name)) this.#preferred.add(name);
+    for (const name of changeable) {
+      if (!config.isOfNode(name)) this.#preferredNames.add(name);
       config.adopt(name, undefined);
     }
-    return this.#preferred.size > 0;
+    return this.#preferredNames.size > 0;
   }
 
   /**
@@ -131,7 +131,7 @@ export class Settings {
     onStored: (name: string) => void,
   ): Promise<ErrorReply | undefined> {
     const { config } = this.#options;
-    for (const name of this.#preferred) {
+    for (const name of this.#preferredNames) {
       if (this.#overridesStart(name)) {
         const start = config.atStart(name);
         const value = name === PASSWORD ? `#${hashPassword(start)}` : start;
@@ -139,7 +139,7 @@ export class Settings {
         if (reply instanceof ErrorReply) return reply;
         if (reply !== null) onStored(name);
       }
-      this.#release(name);
+      this.#stopPreferring(name);
     }
     return undefined;
   }
@@ -155,13 +155,15 @@ export class Settings {
   }
 
   /** Lets the replicated value of a preferred parameter apply again. */
-  #release(name: string): void {
-    if (this.#preferred.delete(name)) this.#options.config.adopt(name, this.#stored(name));
+  #stopPreferring(name: string): void {
+    if (this.#preferredNames.delete(name)) {
+      this.#options.config.adopt(name, this.#replicatedValue(name));
+    }
   }
 
   /** The replicated value that applies on this node. */
-  #stored(name: string): Bytes | undefined {
-    if (this.#preferred.has(name)) return undefined;
+  #replicatedValue(name: string): Bytes | undefined {
+    if (this.#preferredNames.has(name)) return undefined;
     return this.#options.storage.metadata.settings.find(name);
   }
 
@@ -171,11 +173,11 @@ export class Settings {
     return [
       ...withoutEffect.filter(({ name }) => !config.isChangeable(name)),
       ...config.withoutEffect(),
-      ...this.#notInForce,
+      ...this.#settingsNotInForce,
     ];
   }
 
-  get #notInForce(): readonly IneffectiveSetting[] {
+  get #settingsNotInForce(): readonly IneffectiveSetting[] {
     const { config, storage: { metadata } } = this.#options;
     const reason = whyNotInForce(config, metadata.settings);
     return reason === undefined ? [] : [{ name: POP_DELIVERY, reason }];
@@ -185,9 +187,13 @@ export class Settings {
    * Warns once that a setting differs from the leader's. Call it about once a second.
    */
   reportNotInForce(nowMs: number): void {
-    const [setting] = this.#notInForce;
-    if (setting === undefined) this.#warnAtMs = undefined;
-    else if (nowMs >= (this.#warnAtMs ??= nowMs + NOT_IN_FORCE_MS)) {
+    const [setting] = this.#settingsNotInForce;
+    if (setting === undefined) {
+      this.#warnAtMs = undefined;
+      return;
+    }
+    this.#warnAtMs ??= nowMs + NOT_IN_FORCE_WARNING_MS;
+    if (nowMs >= this.#warnAtMs) {
       this.#warnAtMs = Infinity;
       this.#options.logger.warn(noEffectWarning(setting));
     }
@@ -210,7 +216,7 @@ export class Settings {
     const atStart = config.text(PASSWORD);
     const user = storage.metadata.users.find(DEFAULT_USER_NAME);
     if (atStart === "" || user === undefined || this.#options.declaresDefaultUser) return;
-    if (this.#preferred.has(PASSWORD)) return;
+    if (this.#preferredNames.has(PASSWORD)) return;
     if (user.hasNodePassword || user.passwords.includes(hashPassword(atStart))) return;
     logger.warn(
       user.noPass
@@ -224,10 +230,13 @@ export class Settings {
   /** CONFIG GET: names and values of the parameters that match a pattern. */
   get(pattern: Bytes): readonly (readonly [Bytes, Bytes])[] {
     return this.#options.config.get(pattern).map(([name, value]) => {
-      const lower = name.toLowerCase();
-      if (lower === "databases") return [name, this.#databasesText(Number(value))];
-      if (lower === PASSWORD) return [name, this.#passwordOf(value)];
-      return [name, lower === "replicaof" || lower === "slaveof" ? this.#sourceText : value];
+      const lowerName = name.toLowerCase();
+      if (lowerName === "databases") return [name, this.#databasesText(Number(value))];
+      if (lowerName === PASSWORD) return [name, this.#requirepassText(value)];
+      return [
+        name,
+        lowerName === "replicaof" || lowerName === "slaveof" ? this.#sourceText : value,
+      ];
     });
   }
 
@@ -241,7 +250,7 @@ export class Settings {
     if (changes instanceof ErrorReply) return changes;
     const shared = changes.filter(({ parameter }) => !parameter.isOfNode && !parameter.immutable);
     if (shared.length > 0) return this.#setForAll(group, changes, shared);
-    const error = this.#persistOwn(ownValues(changes));
+    const error = this.#persistNodeValues(nodeValues(changes));
     if (error === undefined) config.apply(changes);
     return error;
   }
@@ -250,7 +259,9 @@ export class Settings {
   versionOf(name: Bytes): number {
     const { config, storage: { metadata: { users, settings } } } = this.#options;
     if (name === PASSWORD) return userVersion(users.find(DEFAULT_USER_NAME));
-    return settingVersion(config.isOfNode(name) ? this.#own.values.get(name) : settings.find(name));
+    return settingVersion(
+      config.isOfNode(name) ? this.#nodeSettings.values.get(name) : settings.find(name),
+    );
   }
 
   /** CONFIG SET for a parameter that must still have `version`. Resolves to null otherwise. */
@@ -266,11 +277,11 @@ export class Settings {
     const watched = isPassword
       ? { db: USERS, key: DEFAULT_USER_NAME }
       : { db: SETTINGS, key: parameter.name };
-    const write = { db: 0, argv: [SETTINGS_NAME, ...loggedWords(changes[0])] };
+    const write = { db: 0, argv: [SETTINGS_NAME, ...loggedArguments(changes[0])] };
     const args = encodeTransaction("write", [{ ...watched, version }], [write]);
     const reply = await group.runStep(EXEC_STEP, args);
     if (!(reply instanceof TransactionReply)) return reply instanceof ErrorReply ? reply : null;
-    if (isPassword) this.#password = parsed;
+    if (isPassword) this.#lastSetPassword = parsed;
     return reply.replies[0];
   }
 
@@ -285,30 +296,35 @@ export class Settings {
     shared: readonly ConfigChange[],
   ): Promise<ErrorReply | undefined> {
     const { config } = this.#options;
-    const args = [SETTINGS_NAME, ...shared.flatMap(loggedWords)];
-    const own = ownValues(changes);
-    const formerOwn = own.map(([name]) => [name, this.#own.values.get(name)] as const);
-    const error = this.#persistOwn(own);
+    const args = [SETTINGS_NAME, ...shared.flatMap(loggedArguments)];
+    const own = nodeValues(changes);
+    const formerOwn = own.map(([name]) => [name, this.#nodeSettings.values.get(name)] as const);
+    const error = this.#persistNodeValues(own);
     if (error !== undefined) return error;
     // Apply the values before the commit, so that later commands of the same transaction see them.
     const visible = changes.filter(({ parameter }) => parameter.name !== PASSWORD);
-    const former = visible.map(({ parameter }) => config.text(parameter.name));
+    const formerValues = visible.map(({ parameter }) => config.text(parameter.name));
     config.apply(visible);
     const reply = await group.runStep(CHANGE_SETTINGS, args);
     if (!(reply instanceof ErrorReply)) {
       const password = shared.find(({ parameter }) => parameter.name === PASSWORD);
-      this.#password = password?.value ?? this.#password;
-      for (const { parameter } of shared) this.#release(parameter.name);
+      this.#lastSetPassword = password?.value ?? this.#lastSetPassword;
+      for (const { parameter } of shared) this.#stopPreferring(parameter.name);
       return undefined;
     }
     // Restores the values from before, except those that another CONFIG SET has changed since.
     config.apply(visible.flatMap(({ parameter, value }, i) => {
       if (config.text(parameter.name) !== value) return [];
-      return [{ parameter, value: this.#stored(parameter.name) ?? former[i] }];
+      return [{ parameter, value: this.#replicatedValue(parameter.name) ?? formerValues[i] }];
     }));
-    const isOurs = (name: Bytes, i: number) => this.#own.values.get(name) === own[i][1];
-    const kept = this.#persistOwn(formerOwn.filter(([name], i) => isOurs(name, i)));
-    return kept === undefined ? reply : unknownOutcome(`Some values remain set: ${kept.text}`);
+    const isStillOurValue = (name: Bytes, i: number) =>
+      this.#nodeSettings.values.get(name) === own[i][1];
+    const restoreError = this.#persistNodeValues(
+      formerOwn.filter(([name], i) => isStillOurValue(name, i)),
+    );
+    return restoreError === undefined
+      ? reply
+      : unknownOutcome(`Some values remain set: ${restoreError.text}`);
   }
 
   /** CONFIG REWRITE: writes what CONFIG SET has changed to the configuration file. */
@@ -316,32 +332,34 @@ export class Settings {
     const { config, rewriteFile, given } = this.#options;
     if (rewriteFile === undefined) return NO_FILE;
     const values = new Map(config.changeable);
-    const password = this.#passwordOf(config.text(PASSWORD));
+    const password = this.#requirepassText(config.text(PASSWORD));
     // Skip a password of which this node knows only the hash, because it was set on another node.
-    if (!HASHED.test(password)) values.set(PASSWORD, password);
-    const changed = [...values].filter(([name, value]) => value !== this.#written.get(name));
+    if (!PASSWORD_HASH.test(password)) values.set(PASSWORD, password);
+    const changed = [...values].filter(([name, value]) => value !== this.#fileValues.get(name));
     try {
       if (changed.length > 0) rewriteFile(new Map(changed));
     } catch (error) {
       return errQuoting(`Rewriting config file: ${utf8Encode(messageOf(error))}`);
     }
-    this.#written = values;
+    this.#fileValues = values;
     const effective = changed.filter(([name]) => given?.get(name) !== "before file");
-    for (const [name, value] of effective) this.#given.set(name, value);
+    for (const [name, value] of effective) this.#givenValues.set(name, value);
     this.onRewrite(new Map(effective));
     return undefined;
   }
 
   /** Persists this node's own values. A value of undefined removes that parameter. */
-  #persistOwn(changes: readonly (readonly [string, Bytes | undefined])[]): ErrorReply | undefined {
+  #persistNodeValues(
+    changes: readonly (readonly [string, Bytes | undefined])[],
+  ): ErrorReply | undefined {
     if (changes.length === 0) return undefined;
-    const values = new Map(this.#own.values);
+    const values = new Map(this.#nodeSettings.values);
     for (const [name, value] of changes) {
       if (value === undefined) values.delete(name);
       else values.set(name, value);
     }
     try {
-      this.#own.replace(values);
+      this.#nodeSettings.replace(values);
       return undefined;
     } catch (error) {
       return errQuoting(
@@ -352,8 +370,8 @@ export class Settings {
 
   #adoptAll(): void {
     const { config, storage: { metadata: { settings } } } = this.#options;
-    for (const name of settings.names) if (!config.isOfNode(name)) this.#adopted.add(name);
-    for (const name of this.#adopted) config.adopt(name, this.#stored(name));
+    for (const name of settings.names) if (!config.isOfNode(name)) this.#replicatedNames.add(name);
+    for (const name of this.#replicatedNames) config.adopt(name, this.#replicatedValue(name));
   }
 
   /**
@@ -375,32 +393,32 @@ export class Settings {
    * The value of `requirepass`: the default user's password if this node knows its text, or else
    * "#" and its hash. `atStart`: the password from the startup options.
    */
-  #passwordOf(atStart: Bytes): Bytes {
+  #requirepassText(atStart: Bytes): Bytes {
     const user = this.#options.storage.metadata.users.find(DEFAULT_USER_NAME);
     if (user === undefined || (user.hasNodePassword && atStart !== "")) return atStart;
     if (user.noPass || user.passwords.length === 0) return "";
-    const known = [this.#password, atStart].find((word) =>
-      user.passwords.includes(hashPassword(word))
+    const known = [this.#lastSetPassword, atStart].find((candidate) =>
+      user.passwords.includes(hashPassword(candidate))
     );
     return known ?? `#${user.passwords[0]}`;
   }
 }
 
-function ownValues(changes: readonly ConfigChange[]): (readonly [Bytes, Bytes])[] {
+function nodeValues(changes: readonly ConfigChange[]): (readonly [Bytes, Bytes])[] {
   return changes.filter(({ parameter }) => parameter.isOfNode)
     .map(({ parameter: { name }, value }) => [name, value]);
 }
 
 /** The name and value of a change for the log. A password is logged only as its hash. */
-function loggedWords({ parameter: { name }, value }: ConfigChange): Bytes[] {
+function loggedArguments({ parameter: { name }, value }: ConfigChange): Bytes[] {
   if (name !== PASSWORD || value === "") return [name, value];
-  return [name, HASHED.test(value) ? value.slice(1) : hashPassword(value)];
+  return [name, PASSWORD_HASH.test(value) ? value.slice(1) : hashPassword(value)];
 }
 
 const FILE = "settings.json";
 
 /** The values of CONFIG SET for this node alone, in a file of its data directory. */
-class OwnSettings {
+class NodeSettings {
   readonly #disk: Disk;
   readonly #path: string;
   #values: ReadonlyMap<string, Bytes>;

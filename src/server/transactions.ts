@@ -110,7 +110,7 @@ export class Transactions {
       return answers.reject(session, command, tooMuchMemory(memoryBytes));
     }
     const queued = command.path === "local" && command.inMulti === "one step"
-      ? this.#asStep(session, transaction, command)
+      ? this.#searchAsRead(session, transaction, command)
       : command;
     transaction.writes ||= queued.path === "write";
     if (transaction.writes && transaction.searchBudget !== undefined) {
@@ -122,7 +122,7 @@ export class Transactions {
   }
 
   /** Wraps a search so that it runs as an ordinary read, without slices. */
-  #asStep(client: Session, transaction: Transaction, command: LocalCommand): DataCommand {
+  #searchAsRead(client: Session, transaction: Transaction, command: LocalCommand): DataCommand {
     const isFirst = transaction.searchBudget === undefined;
     const budget = transaction.searchBudget ??= { spent: 0 };
     const run = (context: DataContext, argv: readonly Bytes[]) => {
@@ -165,7 +165,9 @@ export class Transactions {
   #exec(session: Session, command: LocalCommand, argv: readonly Bytes[]): boolean {
     const { answers, submit } = this.#options;
     const { transaction, watches } = session;
-    if (!session.idle && (needsEarlier(session) || !session.mayAnswerLater)) return false;
+    if (!session.idle && (dependsOnEarlierCommands(session) || !session.mayAnswerLater)) {
+      return false;
+    }
     if (transaction === undefined) return answers.runLocal(session, command, argv);
     const answer = (reply: Reply) => {
       session.endTransaction();
@@ -176,7 +178,7 @@ export class Transactions {
     const watched = watches?.keys ?? [];
     const queue = session.restriction === undefined && transaction.db === undefined
       ? transaction.commands
-      : this.#inDatabases(session, transaction.commands);
+      : this.#resolveQueue(session, transaction.commands);
     const run = new TransactionRun(this.#options, session, argv, watched, queue);
     const isLocal = watched.length === 0 && queue.every((each) => each.command.path === "local");
     if (!session.idle && (isLocal || run.needsSession)) return false;
@@ -207,30 +209,30 @@ export class Transactions {
   }
 
   /**
-   * Answers an EXEC that a proxy already ran through another node. `kept`: the reply that the proxy
-   * session has stored. Only the local commands run again, because they change the session.
+   * Answers an EXEC that a proxy already ran through another node. `storedReply`: the reply that the
+   * proxy session has kept. Only the local commands run again, because they change the session.
    */
-  repeat(session: Session, kept: Reply): void {
+  repeat(session: Session, storedReply: Reply): void {
     const commands = session.transaction?.commands ?? [];
-    if (!Array.isArray(kept) || kept.length !== commands.length) {
+    if (!Array.isArray(storedReply) || storedReply.length !== commands.length) {
       session.endTransaction();
-      return this.#options.answers.give(session, kept);
+      return this.#options.answers.give(session, storedReply);
     }
     const queue = commands.map((each, at): QueuedCommand => {
-      if (each.command.path !== "local") return answeredWith(each, kept[at]);
-      return session.restriction === undefined ? each : this.#checked(session, each);
+      if (each.command.path !== "local") return answeredWith(each, storedReply[at]);
+      return session.restriction === undefined ? each : this.#recheckPermission(session, each);
     });
     this.#execLocal(session, EXEC, ["EXEC"], queue);
   }
 
-  /** Returns the checked commands with the databases in which they run. */
-  #inDatabases(session: Session, commands: readonly QueuedCommand[]): readonly QueuedCommand[] {
-    let selected: number | undefined;
+  /** Checks the commands' permissions again, and gives each the database in which it runs. */
+  #resolveQueue(session: Session, commands: readonly QueuedCommand[]): readonly QueuedCommand[] {
+    let selectedDb: number | undefined;
     return commands.map((queued) => {
-      let each = selected === undefined ? queued : { ...queued, db: selected };
-      if (session.restriction !== undefined) each = this.#checked(session, each);
+      let each = selectedDb === undefined ? queued : { ...queued, db: selectedDb };
+      if (session.restriction !== undefined) each = this.#recheckPermission(session, each);
       // A refused SELECT does not change the database of the commands after it.
-      selected = selectedBy(each, this.#options.settings) ?? selected;
+      selectedDb = selectedBy(each, this.#options.settings) ?? selectedDb;
       return each;
     });
   }
@@ -238,10 +240,10 @@ export class Transactions {
   /**
    * Returns a queued command or, if it is no longer permitted, a stub that replies with the error.
    */
-  #checked(session: Session, each: QueuedCommand): QueuedCommand {
+  #recheckPermission(session: Session, each: QueuedCommand): QueuedCommand {
     const { access } = this.#options;
-    const refused = access.refusalAtExec(session, each.command, each.argv, each.db);
-    if (refused !== undefined) return answeredWith(each, refused);
+    const refusal = access.refusalAtExec(session, each.command, each.argv, each.db);
+    if (refusal !== undefined) return answeredWith(each, refusal);
     // The user may have had no restrictions when a script was queued.
     const [command, argv] = access.asUser(session, each.command, each.argv);
     return { ...each, command, argv };
@@ -254,7 +256,7 @@ export class Transactions {
     argv: readonly Bytes[],
     queue: readonly QueuedCommand[],
   ): boolean {
-    const run = new TransactionRun(this.#options, session, argv, [], queue);
+    const run = new TransactionRun(this.#options, session, argv, /* watched */ [], queue);
     const { answers } = this.#options;
     session.endTransaction();
     const exec: LocalCommand = { ...command, run: () => run.runLocal() };
@@ -282,11 +284,11 @@ class TransactionRun {
    * Whether the EXEC blocks the session's later commands. A timeout ends that, even if the EXEC
    * runs later.
    */
-  #isHolding = false;
+  #isHoldingSession = false;
   /** Size of the replies read so far. */
   #readBytes = 0;
   /** When the last data command ended, on the monotonic clock; undefined after any other. */
-  #endedMs: number | undefined;
+  #lastCommandEndedMs: number | undefined;
   /** The protocol version of each reply. */
   #protocols: (2 | 3)[] = [];
 
@@ -312,24 +314,24 @@ class TransactionRun {
   submitted(): void {
     // A refused EXEC is already answered, and leaves its session idle.
     if (!this.needsSession || this.#isDone || this.#session.idle) return;
-    this.#hold();
+    this.#holdSession();
     this.#session.onGiveUp = () => {
       this.#isGivenUp = true;
-      this.#done();
+      this.#markDone();
     };
   }
 
   /** Runs the whole EXEC on the data, with reads and local commands: its client is on this node. */
   run(context: DataContext): Reply {
     if (!areUnchanged(context, this.#watched)) {
-      this.#done();
+      this.#markDone();
       return NIL_ARRAY;
     }
     const replies: (Reply | Promise<Reply>)[] = [];
     const written = new WrittenReplies();
     this.#protocols = [];
     this.#readBytes = 0;
-    this.#endedMs = undefined;
+    this.#lastCommandEndedMs = undefined;
     const { work } = context.ops;
     try {
       for (const each of this.#queue) {
@@ -354,20 +356,20 @@ class TransactionRun {
     written: WrittenReplies,
   ): Reply | Promise<Reply> {
     if (each.command.path !== "local") return this.#runData(context, each, written);
-    this.#endedMs = undefined;
+    this.#lastCommandEndedMs = undefined;
     return this.#runLocal(each.command, each.argv);
   }
 
   /** Runs an EXEC without data commands. */
   runLocal(): Reply | Promise<Reply> {
     // Commands that would block by themselves (WAIT) do not block in a transaction.
-    this.#hold();
+    this.#holdSession();
     const replies = this.#queue.map(({ command, argv }) => {
       const reply = this.#runLocal(command as LocalCommand, argv);
       this.#protocols.push(this.#session.protocol);
       return reply;
     });
-    this.#done();
+    this.#markDone();
     return hasNoPromise(replies)
       ? this.#replyOf(replies, [])
       : Promise.all(replies).then((settled) => this.#replyOf(settled, []));
@@ -379,17 +381,17 @@ class TransactionRun {
    */
   #finish(replies: (Reply | Promise<Reply>)[], written: readonly Reply[]): Reply {
     if (hasNoPromise(replies)) {
-      this.#done();
+      this.#markDone();
       return this.#replyOf(replies, written);
     }
     const { answers, fatal } = this.#options;
     Promise.all(replies).then((settled) => {
-      this.#done();
+      this.#markDone();
       answers.give(this.#session, this.#replyOf(settled, written));
       this.#session.subscription?.confirmed();
     }).catch(fatal);
-    const known = replies.map((reply) => reply instanceof Promise ? null : reply);
-    return new TransactionReply(known, written);
+    const placeholders = replies.map((reply) => reply instanceof Promise ? null : reply);
+    return new TransactionReply(placeholders, written);
   }
 
   #replyOf(replies: readonly Reply[], written: readonly Reply[]): Reply {
@@ -397,17 +399,17 @@ class TransactionRun {
     return new TransactionReply(replies, written, isMixed ? this.#protocols : undefined);
   }
 
-  #hold(): void {
-    this.#isHolding = true;
+  #holdSession(): void {
+    this.#isHoldingSession = true;
     this.#session.localBegins();
   }
 
-  #done(): void {
+  #markDone(): void {
     this.#isDone = true;
     if (this.#session.tracking !== undefined) this.#session.tracking.isCaching = false;
     this.#options.monitor(this.#session, EXEC, this.#argv);
-    if (!this.#isHolding) return;
-    this.#isHolding = false;
+    if (!this.#isHoldingSession) return;
+    this.#isHoldingSession = false;
     this.#session.localEnds();
     this.#session.onGiveUp = undefined;
   }
@@ -438,22 +440,30 @@ class TransactionRun {
     const { isLocal } = context;
     if (command.path === "read") context.isLocal = true;
     this.#options.monitor(this.#session, command, argv, db);
-    const isNoted = this.#session.tracking !== undefined;
-    const data = command as DataCommand;
-    const startMs = this.#endedMs ?? this.#options.answers.monotonicMs();
-    const noted = isNoted ? this.#options.noting(this.#session, data, true) : data;
+    const isTracked = this.#session.tracking !== undefined;
+    const dataCommand = command as DataCommand;
+    const startMs = this.#lastCommandEndedMs ?? this.#options.answers.monotonicMs();
+    const runnable = isTracked
+      ? this.#options.noting(this.#session, dataCommand, /* isOneOfMany */ true)
+      : dataCommand;
     const reply = command.path === "read"
-      ? this.#read(context, noted, argv)
-      : written.run(context, noted, argv);
+      ? this.#runRead(context, runnable, argv)
+      : written.run(context, runnable, argv);
     context.callObserver?.release();
     context.isLocal = isLocal;
     this.#options.answers.audit?.ran(this.#session, command, argv, reply, db);
-    this.#endedMs = this.#options.answers.ran(this.#session, command, argv, startMs, reply);
+    this.#lastCommandEndedMs = this.#options.answers.ran(
+      this.#session,
+      command,
+      argv,
+      startMs,
+      reply,
+    );
     return reply;
   }
 
   /** Returns a read's reply, or an error in its place if all replies together become too long. */
-  #read(context: DataContext, command: DataCommand, argv: readonly Bytes[]): Reply {
+  #runRead(context: DataContext, command: DataCommand, argv: readonly Bytes[]): Reply {
     if (this.#restriction !== this.#session.restriction) {
       const revoked = this.#options.access.refusalAtExec(this.#session, command, argv, context.db);
       if (revoked !== undefined) return revoked;
@@ -485,12 +495,13 @@ function mayChangeTenant(
   { name }: RunnableCommand,
   argv: readonly Bytes[],
 ): boolean {
+  // HELLO protover AUTH user password has five arguments.
   const authenticates = name === "auth" || (name === "hello" && argv.length > 4);
   return authenticates && (!tenant.traits.hasUsers || argv.some(isTenantPassword));
 }
 
 /** Whether the outcome of EXEC may depend on commands of the client that are in progress. */
-function needsEarlier({ transaction, mayWatch }: Session): boolean {
+function dependsOnEarlierCommands({ transaction, mayWatch }: Session): boolean {
   return transaction === undefined || transaction.isBroken || mayWatch;
 }
 
