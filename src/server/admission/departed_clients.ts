@@ -8,7 +8,7 @@ import { Wait, type WaitQueue } from "../clients/wait_queue.ts";
 import type { Absence } from "../clients/absence.ts";
 
 /** Local commands that affect more than their own connection, but are not classified as writes. */
-const ADMINISTRATIVE: ReadonlySet<string> = new Set([
+const ADMINISTRATIVE_COMMANDS: ReadonlySet<string> = new Set([
   "config|set acl|setuser acl|deluser acl|load client|kill client|pause migrate replicaof slaveof",
   "tenant|add tenant|set tenant|rotate tenant|revoke tenant|remove tenant|replace",
   "failover sentinel|failover raft.transfer_leader",
@@ -65,6 +65,6 @@ export class DepartedClients implements Rule {
     const { scripting, hasOtherNodes } = this.#options;
     const { command } = request;
     if (!hasOtherNodes()) return command.path === "write" && command.putBack !== undefined;
-    return mayWrite(scripting, request) || ADMINISTRATIVE.has(command.name);
+    return mayWrite(scripting, request) || ADMINISTRATIVE_COMMANDS.has(command.name);
   }
 }

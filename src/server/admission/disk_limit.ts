@@ -11,7 +11,7 @@ import type { ClientRequest } from "../clients/request.ts";
 import { Wait, type WaitQueue } from "../clients/wait_queue.ts";
 import type { Rule, Verdict } from "./rule.ts";
 
-const FREE_SPACE = new Wait("the free disk space does not cover all pending writes");
+const WAIT_FOR_SPACE = new Wait("the free disk space does not cover all pending writes");
 
 export interface DiskLimitOptions {
   readonly disk: DiskSpace;
@@ -43,13 +43,13 @@ export class DiskLimit implements Rule {
     let verdict: Verdict = "run";
     if (this.#isTooFullFor(request)) verdict = DISK_FULL;
     else if (!this.#fits(request)) {
-      if (waiting.waitedMs(FREE_SPACE, session) < SHRINK_WAIT_MS) {
+      if (waiting.waitedMs(WAIT_FOR_SPACE, session) < SHRINK_WAIT_MS) {
         disk.requestShrink();
-        return waiting.add(FREE_SPACE, session, nowMs + PROMPT_CHECK_MS);
+        return waiting.add(WAIT_FOR_SPACE, session, nowMs + PROMPT_CHECK_MS);
       }
       verdict = NO_SPACE_FOR_IT;
     }
-    waiting.remove(FREE_SPACE, session);
+    waiting.remove(WAIT_FOR_SPACE, session);
     return verdict;
   }
 

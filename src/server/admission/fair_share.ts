@@ -10,13 +10,13 @@ import { Wait, type WaitQueue } from "../clients/wait_queue.ts";
 import type { Rule, Stage, Verdict } from "./rule.ts";
 
 /** The node counts as shared for this long after commands of two different sessions alternate. */
-const ACTIVE_MS = 1000;
+const SHARED_MS = 1000;
 /** The target time to apply the commands that one session has in the log. */
 const SHARE_MS = 5;
 /** A session may always have this many bytes in the log, however slow its commands are. */
 const SHARE_BYTES_MIN = 16 * 1024;
 /** A command that takes less time than this causes no pause. */
-const LONG_MS = 15;
+const SLOW_COMMAND_MS = 15;
 /** A command with fewer arguments is slow only by accident, as during garbage collection. */
 const ARGUMENTS_MIN = 1024;
 /** The longest pause after a successful write. */
@@ -58,7 +58,7 @@ export class FairShare implements Rule {
   /** The share: how many bytes a session may have in the log while the node is shared. */
   #bytesMax = SESSION_LOG_BYTES_MAX;
   /** The session of the last command; undefined if it is on another node, null before the first. */
-  #latest: Session | undefined | null = null;
+  #lastSession: Session | undefined | null = null;
   /** Until this time, several sessions count as active, and the two rules apply. */
   #sharedUntilMs = -Infinity;
   /** When this node began to apply the current entries. */
@@ -72,17 +72,17 @@ export class FairShare implements Rule {
 
   /** Call when a command arrives or is applied. `session`: its session, if that is on this node. */
   seen(session: Session | undefined): void {
-    if (session === this.#latest) return;
-    if (this.#latest !== null) this.#sharedUntilMs = this.#options.deadlines.nowMs + ACTIVE_MS;
-    this.#latest = session;
+    if (session === this.#lastSession) return;
+    if (this.#lastSession !== null) this.#sharedUntilMs = this.#options.deadlines.nowMs + SHARED_MS;
+    this.#lastSession = session;
   }
 
   /** A session that has used up its share must wait for replies before it sends more. */
   check({ session }: Pick<ClientRequest, "session">): Verdict {
-    const isTaken = session.unansweredBytes >= this.#bytesMax && this.#isShared;
+    const isShareUsedUp = session.unansweredBytes >= this.#bytesMax && this.#isShared;
     // Resume at half of the share, so that the next entry is written while the last is applied.
-    session.waitForLess(isTaken ? this.#bytesMax / 2 : 0);
-    return isTaken ? SHARE_TAKEN : "run";
+    session.waitForLess(isShareUsedUp ? this.#bytesMax / 2 : 0);
+    return isShareUsedUp ? SHARE_TAKEN : "run";
   }
 
   /** Call before applying entries. */
@@ -94,8 +94,8 @@ export class FairShare implements Rule {
   applied(bytes: number): void {
     const durationMs = this.#applyingMs;
     if (durationMs < SHARE_MS && bytes < this.#bytesMax / 2) return;
-    const fitting = durationMs > 0 ? bytes * SHARE_MS / durationMs : Infinity;
-    const bytesMax = Math.min(fitting, 2 * this.#bytesMax, SESSION_LOG_BYTES_MAX);
+    const fittingBytes = durationMs > 0 ? bytes * SHARE_MS / durationMs : Infinity;
+    const bytesMax = Math.min(fittingBytes, 2 * this.#bytesMax, SESSION_LOG_BYTES_MAX);
     this.#bytesMax = Math.max(bytesMax, SHARE_BYTES_MIN);
   }
 
@@ -121,9 +121,9 @@ export class FairShare implements Rule {
     return this.#stopwatchMs() - this.#applyingSinceMs;
   }
 
-  #pause(session: Session, tookMs: number, maxMs: number): void {
-    if (tookMs < LONG_MS || !this.#isShared) return;
-    this.pauses.add(session, this.#options.clock.monotonicMs() + Math.min(2 * tookMs, maxMs));
+  #pause(session: Session, durationMs: number, maxMs: number): void {
+    if (durationMs < SLOW_COMMAND_MS || !this.#isShared) return;
+    this.pauses.add(session, this.#options.clock.monotonicMs() + Math.min(2 * durationMs, maxMs));
   }
 }
 

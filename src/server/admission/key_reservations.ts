@@ -14,10 +14,10 @@ import type { Rule, Verdict } from "./rule.ts";
 import { KeySet } from "./key_set.ts";
 import { isQueued } from "./request_effects.ts";
 
-/** `RESERVE, id, age in ms, tenant, hasLeft, KeySet…`: a reservation of the sender. */
-const RESERVE = "reserve-keys";
-/** `RESERVED, last id, id…`: of the sender's reservations up to the last id, only these remain. */
-const RESERVED = "reserved-keys";
+/** `RESERVE_MESSAGE, id, age in ms, tenant, hasLeft, KeySet…`: a reservation of the sender. */
+const RESERVE_MESSAGE = "reserve-keys";
+/** `LIST_MESSAGE, last id, id…`: the sender's remaining reservations, up to the last id. */
+const LIST_MESSAGE = "reserved-keys";
 /** A node with reservations lists them this often. */
 const RENEW_MS = 250;
 /**
@@ -110,11 +110,11 @@ export interface KeyReservationsOptions {
 export class KeyReservations implements Rule, PeerListener {
   readonly wait: Wait = new Wait("an earlier write has reserved one of the keys");
   readonly #options: KeyReservationsOptions;
-  readonly #own = new Map<Session, OwnReservation>();
-  readonly #arriving = new Map<ClientConnection | undefined, ArrivingReservation>();
-  readonly #others = new Map<NodeId, Reservation[]>();
+  readonly #ownBySession = new Map<Session, OwnReservation>();
+  readonly #arrivingByConnection = new Map<ClientConnection | undefined, ArrivingReservation>();
+  readonly #othersByNode = new Map<NodeId, Reservation[]>();
   /** The sessions whose requests `clientLeft` has searched. */
-  readonly #left = new WeakSet<Session>();
+  readonly #searchedSessions = new WeakSet<Session>();
   #lastId = 0;
   #lastArrivalMs = -Infinity;
   /** When this node last listed its reservations. */
@@ -122,17 +122,18 @@ export class KeyReservations implements Rule, PeerListener {
 
   constructor(options: KeyReservationsOptions) {
     this.#options = options;
-    options.peers.on(RESERVE, (from, args) => this.#receive(from, args));
-    options.peers.on(RESERVED, (from, [, lastId, ...ids]) => {
+    options.peers.on(RESERVE_MESSAGE, (from, args) => this.#receive(from, args));
+    options.peers.on(LIST_MESSAGE, (from, [, lastId, ...ids]) => {
       const nowMs = options.clock.monotonicMs();
-      for (const each of this.#others.get(from) ?? []) each.seenMs = nowMs;
-      this.#keep(from, ({ id }) => id > Number(lastId) || ids.includes(`${id}`));
+      for (const each of this.#othersByNode.get(from) ?? []) each.seenMs = nowMs;
+      this.#retainOfNode(from, ({ id }) => id > Number(lastId) || ids.includes(`${id}`));
     });
     options.peers.watch(this);
   }
 
   get isActive(): boolean {
-    return this.#own.size + this.#arriving.size > 0 || this.#others.size > 0;
+    return this.#ownBySession.size + this.#arrivingByConnection.size > 0 ||
+      this.#othersByNode.size > 0;
   }
 
   /**
@@ -143,28 +144,28 @@ export class KeyReservations implements Rule, PeerListener {
     const { connection, tenant, bytes, beforeBytes, afterBytes } = arrival;
     const steps = (count: number) => Math.ceil(count / ARRIVING_STEP_BYTES);
     if (steps(beforeBytes) === steps(afterBytes) || !this.#options.large.isLarge(bytes)) return;
-    const known = this.#arriving.get(connection);
+    const known = this.#arrivingByConnection.get(connection);
     if (known !== undefined) {
       known.checks = 0;
       return;
     }
     const keys = KeySet.ofIncomplete(arrival.commands(), arrival.mayRun);
     if (keys.isEmpty) return;
-    const cause = { arrivedMs: this.#arrivalNow(), hasLeft: false, checks: 0 };
-    this.#arriving.set(connection, this.#announce(tenant, keys, cause));
+    const cause = { arrivedMs: this.#nextArrivalMs(), hasLeft: false, checks: 0 };
+    this.#arrivingByConnection.set(connection, this.#announce(tenant, keys, cause));
     this.#options.onChange();
   }
 
   /** Call when a request of the session must wait, for any reason. */
   waits(session: Session): void {
-    session.waitingSinceMs = this.#arrivedMs(session) ?? this.#arrivalNow();
+    session.waitingSinceMs = this.#arrivedMs(session) ?? this.#nextArrivalMs();
   }
 
   /** Call when a large write begins. */
   largeBegins(large: Pending): void {
     const { session } = large;
-    if (this.#own.get(session)?.hasLeft) return;
-    const arrivedMs = this.#arrivedMs(session) ?? this.#arrivalNow();
+    if (this.#ownBySession.get(session)?.hasLeft) return;
+    const arrivedMs = this.#arrivedMs(session) ?? this.#nextArrivalMs();
     this.#reserve(session, KeySet.of([large.argv]), { arrivedMs, hasLeft: false, large });
   }
 
@@ -173,24 +174,26 @@ export class KeyReservations implements Rule, PeerListener {
    * that end, and whenever the session has submitted requests afterwards.
    */
   clientLeft(session: Session): void {
-    const earlier = this.#own.get(session);
-    const cold = this.#options.coldWrites.waitingOf(session);
+    const earlier = this.#ownBySession.get(session);
+    const coldWrites = this.#options.coldWrites.waitingOf(session);
     const large = earlier?.large;
-    if (large === undefined && cold.length === 0 && session.waitingSinceMs === undefined) return;
+    if (large === undefined && coldWrites.length === 0 && session.waitingSinceMs === undefined) {
+      return;
+    }
     // No more input follows, so one search of its requests is enough.
-    if (this.#left.has(session)) return;
-    this.#left.add(session);
-    const begun = large === undefined ? cold : [large, ...cold];
+    if (this.#searchedSessions.has(session)) return;
+    this.#searchedSessions.add(session);
+    const begun = large === undefined ? coldWrites : [large, ...coldWrites];
     const waiting = session.attempt?.isOver ? [] : [
       ...session.transaction?.commands.map(({ argv }) => argv) ?? [],
       ...session.waitingRequests().filter((argv) => this.#options.mayRun(session, argv)),
     ];
     const keys = KeySet.of([...begun.map(({ argv }) => argv), ...waiting]);
     if (keys.isEmpty) return;
-    const nowMs = this.#arrivalNow();
+    const nowMs = this.#nextArrivalMs();
     const arrivedMs = Math.min(
       earlier?.arrivedMs ?? nowMs,
-      cold.at(0)?.startMs ?? nowMs,
+      coldWrites.at(0)?.startMs ?? nowMs,
       session.waitingSinceMs ?? nowMs,
     );
     session.hasLeftEarly = nowMs - arrivedMs < AWAY_MS;
@@ -204,16 +207,18 @@ export class KeyReservations implements Rule, PeerListener {
   check(request: ClientRequest): Verdict {
     const { session, command, argv, bytes } = request;
     const { transaction } = session;
-    const own = this.#own.get(session);
+    const own = this.#ownBySession.get(session);
     if (command.path !== "write" && command.name !== "exec") return "run";
     if (own?.isOverdue) return CLIENT_LEFT;
     // The commands of a transaction are checked together, at its EXEC.
-    if (transaction === undefined ? command.name === "exec" : isQueued(request)) return "run";
+    if (isQueued(request)) return "run";
+    if (transaction === undefined && command.name === "exec") return "run";
     const arrivedMs = own?.hasLeft ? own.arrivedMs : this.#arrivedMs(session) ?? Infinity;
-    const arriving = this.#arriving.get(session.connection);
+    const arriving = this.#arrivingByConnection.get(session.connection);
     // The large commands of one node keep their order without a wait, because they share a queue.
     const isLarge = this.#options.large.isLarge(bytes);
-    const earlier = [...this.#allOwn, ...[...this.#others.values()].flat()].filter((each) =>
+    const reservations = [...this.#allOwn, ...[...this.#othersByNode.values()].flat()];
+    const earlier = reservations.filter((each) =>
       each !== own && each !== arriving && each.tenant === session.tenantId &&
       each.arrivedMs < arrivedMs &&
       !(isLarge && "large" in each && !each.hasLeft)
@@ -227,7 +232,7 @@ export class KeyReservations implements Rule, PeerListener {
   /** Call when a request of the session has begun. */
   proceeded(session: Session): void {
     session.waitingSinceMs = undefined;
-    const own = this.#own.get(session);
+    const own = this.#ownBySession.get(session);
     if (own?.isOverdue === false) own.seenMs = this.#options.clock.monotonicMs();
   }
 
@@ -236,32 +241,35 @@ export class KeyReservations implements Rule, PeerListener {
     if (!this.isActive) return Infinity;
     const { clock, loopTime, requestTimeoutMs } = this.#options;
     const nowMs = clock.monotonicMs();
-    const count = this.#allOwn.length;
+    const countBefore = this.#allOwn.length;
     let dueMs = Infinity;
-    for (const [connection, arriving] of this.#arriving) {
+    for (const [connection, arriving] of this.#arrivingByConnection) {
       if (nowMs - arriving.seenMs >= ARRIVING_CHECK_MS) {
         arriving.seenMs = nowMs;
-        if (++arriving.checks > ARRIVING_CHECKS) this.#arriving.delete(connection);
+        if (++arriving.checks > ARRIVING_CHECKS) this.#arrivingByConnection.delete(connection);
       }
       dueMs = Math.min(dueMs, arriving.seenMs + ARRIVING_CHECK_MS);
     }
-    for (const [session, own] of this.#own) {
-      if (!this.#isNeeded(session, own)) this.#own.delete(session);
+    for (const [session, own] of this.#ownBySession) {
+      if (!this.#isNeeded(session, own)) this.#ownBySession.delete(session);
       else if (session.pendingLog > 0) own.seenMs = nowMs;
       else if (own.hasLeft && !own.isOverdue && nowMs - own.seenMs >= requestTimeoutMs) {
         own.isOverdue = true;
         session.resume();
       }
     }
-    const left = this.#allOwn.length;
-    if (left < count || !this.isActive) this.#released();
-    if (left < count || (count > 0 && nowMs - this.#listedMs >= RENEW_MS)) this.#list();
-    for (const node of this.#others.keys()) {
-      this.#keep(node, ({ seenMs }) => loopTime.listenedMs(seenMs, nowMs) < LAPSE_MS);
+    const countAfter = this.#allOwn.length;
+    if (countAfter < countBefore || !this.isActive) this.#releaseWaiters();
+    if (countAfter < countBefore || (countBefore > 0 && nowMs - this.#listedMs >= RENEW_MS)) {
+      this.#broadcastList();
     }
-    return Math.min(dueMs, (left > 0 ? this.#listedMs : nowMs) + RENEW_MS);
+    for (const node of this.#othersByNode.keys()) {
+      this.#retainOfNode(node, ({ seenMs }) => loopTime.listenedMs(seenMs, nowMs) < LAPSE_MS);
+    }
+    return Math.min(dueMs, (countAfter > 0 ? this.#listedMs : nowMs) + RENEW_MS);
   }
 
+  /** Drops the peer's earlier reservations, and sends it those of this node. */
   connected({ nodeId }: PeerRun): void {
     this.disconnected(nodeId);
     this.interrupted(nodeId);
@@ -269,26 +277,27 @@ export class KeyReservations implements Rule, PeerListener {
 
   /** A node that has died sends no further chunk, so its keys are free immediately. */
   disconnected(node: NodeId): void {
-    this.#keep(node, () => false);
+    this.#retainOfNode(node, () => false);
   }
 
+  /** Sends this node's reservations again, because the peer may have missed them. */
   interrupted(node: NodeId): void {
-    for (const own of this.#allOwn) this.#options.peers.send(node, ...this.#message(own));
+    for (const own of this.#allOwn) this.#options.peers.send(node, ...this.#messageFor(own));
   }
 
   /** The reservations of this node that delay other writes. */
   get #allOwn(): Reservation[] {
-    const own = [...this.#own.values()].filter(({ isOverdue }) => !isOverdue);
-    return [...own, ...this.#arriving.values()];
+    const own = [...this.#ownBySession.values()].filter(({ isOverdue }) => !isOverdue);
+    return [...own, ...this.#arrivingByConnection.values()];
   }
 
   /** When the session's next request began to arrive, if it has waited or was received in parts. */
   #arrivedMs({ waitingSinceMs, connection }: Session): number | undefined {
-    return waitingSinceMs ?? this.#arriving.get(connection)?.arrivedMs;
+    return waitingSinceMs ?? this.#arrivingByConnection.get(connection)?.arrivedMs;
   }
 
   /** Returns the time of an arrival. Each is later than the last, so that any two are ordered. */
-  #arrivalNow(): number {
+  #nextArrivalMs(): number {
     const nowMs = this.#options.clock.monotonicMs();
     this.#lastArrivalMs = Math.max(nowMs, this.#lastArrivalMs + ARRIVAL_STEP_MS);
     return this.#lastArrivalMs;
@@ -300,13 +309,16 @@ export class KeyReservations implements Rule, PeerListener {
     keys: KeySet,
     cause: Pick<OwnReservation, "arrivedMs" | "hasLeft" | "large">,
   ): void {
-    const replaces = this.#own.has(session);
-    this.#own.set(session, this.#announce(session.tenantId, keys, { ...cause, isOverdue: false }));
-    this.#arriving.delete(session.connection);
+    const replaces = this.#ownBySession.has(session);
+    this.#ownBySession.set(
+      session,
+      this.#announce(session.tenantId, keys, { ...cause, isOverdue: false }),
+    );
+    this.#arrivingByConnection.delete(session.connection);
     // The keys of a finished large command are free now. Otherwise the session keeps its keys, so
     // the next regular list is early enough, and cannot overtake the announcement.
-    if (replaces && !cause.hasLeft) this.#list();
-    this.#released();
+    if (replaces && !cause.hasLeft) this.#broadcastList();
+    this.#releaseWaiters();
   }
 
   /** Creates a reservation of this node, and sends it to the others. */
@@ -319,49 +331,50 @@ export class KeyReservations implements Rule, PeerListener {
     const seenMs = clock.monotonicMs();
     if (this.#allOwn.length === 0) this.#listedMs = seenMs;
     const own = { ...cause, id: ++this.#lastId, tenant, keys, seenMs };
-    peers.broadcast(...this.#message(own));
+    peers.broadcast(...this.#messageFor(own));
     return own;
   }
 
   /** The arguments for sending a reservation. */
-  #message(own: Reservation): readonly [words: readonly Bytes[], priority?: "urgent"] {
+  #messageFor(own: Reservation): readonly [args: readonly Bytes[], priority?: "urgent"] {
     const ageMs = Math.max(0, this.#options.clock.monotonicMs() - own.arrivedMs);
     const numbers = [own.id, ageMs, own.tenant, Number(own.hasLeft)];
     const keys = own.keys.encode();
-    const args = [RESERVE, ...numbers.map(String), ...keys];
+    const args = [RESERVE_MESSAGE, ...numbers.map(String), ...keys];
     return keys[0].length > URGENT_BYTES_MAX ? [args] : [args, "urgent"];
   }
 
-  #list(): void {
+  #broadcastList(): void {
     const { clock, peers } = this.#options;
     const ids = this.#allOwn.map(({ id }) => `${id}`);
-    peers.broadcast([RESERVED, `${this.#lastId}`, ...ids], "urgent");
+    peers.broadcast([LIST_MESSAGE, `${this.#lastId}`, ...ids], "urgent");
     this.#listedMs = clock.monotonicMs();
   }
 
   #receive(from: NodeId, args: readonly Bytes[]): void {
+    // The name, four numbers, and the two arguments of a KeySet.
     if (args.length < 7) return;
     const [id, ageMs, tenant, hasLeft] = args.slice(1, 5).map(Number);
-    const known = this.#others.get(from) ?? [];
+    const known = this.#othersByNode.get(from) ?? [];
     if (known.some((each) => each.id === id)) return;
-    const seenMs = this.#arrivalNow();
+    const seenMs = this.#nextArrivalMs();
     const keys = KeySet.decode(args.slice(5));
     known.push({ id, tenant, keys, arrivedMs: seenMs - ageMs, hasLeft: hasLeft === 1, seenMs });
-    this.#others.set(from, known);
+    this.#othersByNode.set(from, known);
     this.#options.onChange();
   }
 
   /** Drops the reservations of another node, except those that `remains` selects. */
-  #keep(node: NodeId, remains: (reservation: Reservation) => boolean): void {
-    const known = this.#others.get(node) ?? [];
+  #retainOfNode(node: NodeId, remains: (reservation: Reservation) => boolean): void {
+    const known = this.#othersByNode.get(node) ?? [];
     const kept = known.filter(remains);
     if (kept.length === known.length) return;
-    if (kept.length > 0) this.#others.set(node, kept);
-    else this.#others.delete(node);
-    this.#released();
+    if (kept.length > 0) this.#othersByNode.set(node, kept);
+    else this.#othersByNode.delete(node);
+    this.#releaseWaiters();
   }
 
-  #released(): void {
+  #releaseWaiters(): void {
     this.#options.waiting.release(this.wait);
     this.#options.onChange();
   }
@@ -372,9 +385,9 @@ export class KeyReservations implements Rule, PeerListener {
       return session.largeInProgress || this.#options.coldWrites.waitingOf(session).length > 0;
     }
     // Requests that wait until their own client reads its replies must not delay other clients.
-    const waits = session.waitingSinceMs !== undefined && !session.closed &&
+    const isWaiting = session.waitingSinceMs !== undefined && !session.closed &&
       !session.outputBlocked && !session.attempt?.isOver;
-    return waits || session.pendingLog > 0;
+    return isWaiting || session.pendingLog > 0;
   }
 }
 

@@ -36,13 +36,14 @@ export class KeySet {
   static of(requests: readonly (readonly Bytes[])[]): KeySet {
     const hashes: number[] = [];
     let hasScript = false;
-    const all = requests.flatMap((argv) =>
+    const commands = requests.flatMap((argv) =>
       argv[0] === EXEC_NAME ? decodeTransaction(argv).writes.map((each) => each.argv) : [argv]
     );
-    for (const request of all) {
+    for (const request of commands) {
       let argv = withoutUser(request);
       let command = resolve(argv);
       if (!(command instanceof ErrorReply) && command.name === "idempotent") {
+        // The wrapped command follows the name and two arguments.
         argv = argv.slice(3);
         command = resolve(argv);
       }
@@ -50,9 +51,9 @@ export class KeySet {
       const metadata = catalogNow()?.get(command.name)?.metadata;
       const found = metadata === undefined ? [] : findKeys(command, metadata, argv);
       if (found.length === 0 || hashes.length + found.length > KEYS_MAX) {
-        return new KeySet(undefined, false);
+        return new KeySet(/* all keys */ undefined, /* hasScript */ false);
       }
-      for (const { key } of found) hashes.push(hashOf(key, 0));
+      for (const { key } of found) hashes.push(hashOf(key, /* seed */ 0));
       hasScript ||= command.runsScript === true;
     }
     return new KeySet(Int32Array.from(hashes).sort(), hasScript);
@@ -68,7 +69,7 @@ export class KeySet {
   ): KeySet {
     const last = requests.at(-1)?.slice(0, INCOMPLETE_ARGUMENTS_MAX) ?? [];
     const arity = Math.abs(findCommand(last[0] ?? "")?.arity ?? 0);
-    // At least one argument is missing.
+    // At least one argument is missing. Pad the request with empty ones, so that it resolves.
     do last.push(""); while (last.length < arity);
     const keys = KeySet.of([...requests.slice(0, -1), ...mayRun(last) ? [last] : []]);
     return keys.#hashes === undefined ? KeySet.of([]) : keys;
@@ -81,7 +82,7 @@ export class KeySet {
     return new KeySet(array, hasScript === "1");
   }
 
-  /** The set as two words of a message. */
+  /** The set as two arguments of a message. */
   encode(): readonly Bytes[] {
     const hashes = this.#hashes && fromUint8Array(new Uint8Array(this.#hashes.buffer));
     return [hashes ?? ALL_KEYS, this.hasScript ? "1" : "0"];
@@ -97,11 +98,12 @@ export class KeySet {
     if (this.isEmpty || other.isEmpty) return false;
     const own = this.#hashes;
     const others = other.#hashes;
-    return own === undefined || others === undefined || own.some((hash) => has(others, hash));
+    return own === undefined || others === undefined ||
+      own.some((hash) => binarySearchHas(others, hash));
   }
 }
 
-function has(sorted: Int32Array, hash: number): boolean {
+function binarySearchHas(sorted: Int32Array, hash: number): boolean {
   let low = 0;
   let high = sorted.length;
   while (low < high) {

@@ -16,7 +16,7 @@ const SLOW_MS = 20;
  * The estimated duration of an unknown script. Once that script is sent, its estimate is SLOW_MS
  * until the first run has been measured.
  */
-const NEW_MS = 1;
+const UNKNOWN_SCRIPT_MS = 1;
 /** After a faster run, an estimate falls to no less than this fraction of its old value. */
 const DECAY = 1 / 4;
 /** The limit for the number of estimates. At the limit, all are discarded. */
@@ -46,7 +46,7 @@ export class Pacing implements Rule {
   /** The duration of the scripts that each session has sent since it was last idle. */
   readonly #sentMs = new WeakMap<Session, number>();
   /** The session whose slow script is in progress. */
-  #holder: Session | undefined;
+  #slowScriptSession: Session | undefined;
   /** How long commands have run in this turn (iteration of the event loop). */
   #turnMs = 0;
 
@@ -59,18 +59,18 @@ export class Pacing implements Rule {
     const { waiting } = this.#options;
     const { session } = request;
     if (waiting.has(NEXT_TURN, session)) return NEXT_TURN;
-    const names = scriptsOf(request);
+    const names = scriptNamesOf(request);
     if (names.length === 0) return "run";
     let durationMs = 0;
-    for (const name of names) durationMs += this.#estimatesMs.get(name) ?? NEW_MS;
+    for (const name of names) durationMs += this.#estimatesMs.get(name) ?? UNKNOWN_SCRIPT_MS;
     const sentMs = durationMs + (session.idle ? 0 : this.#sentMs.get(session) ?? 0);
     if (sentMs >= SLOW_MS && !session.idle) return OWN_SCRIPTS;
     if (durationMs >= SLOW_MS) {
       if (this.#hasSlowScript) return waiting.add(SLOW_SCRIPT, session);
-      this.#holder = session;
+      this.#slowScriptSession = session;
     }
     this.#sentMs.set(session, sentMs);
-    for (const name of names) if (!this.#estimatesMs.has(name)) this.#estimate(name, SLOW_MS);
+    for (const name of names) if (!this.#estimatesMs.has(name)) this.#setEstimate(name, SLOW_MS);
     return "run";
   }
 
@@ -83,10 +83,10 @@ export class Pacing implements Rule {
   ): void {
     this.#turnMs += durationMs;
     if (this.#turnMs >= TURN_MS) this.#options.waiting.add(NEXT_TURN, session);
-    const name = scriptOf(command, argv);
+    const name = scriptNameOf(command, argv);
     if (name === undefined) return;
-    this.#estimate(name, Math.max(durationMs, (this.#estimatesMs.get(name) ?? 0) * DECAY));
-    if (session === this.#holder) this.#holder = undefined;
+    this.#setEstimate(name, Math.max(durationMs, (this.#estimatesMs.get(name) ?? 0) * DECAY));
+    if (session === this.#slowScriptSession) this.#slowScriptSession = undefined;
   }
 
   /** Resumes the waiting sessions, ahead of the sessions that were just answered. */
@@ -108,38 +108,43 @@ export class Pacing implements Rule {
    * out together instead of one after another.
    */
   get #hasSlowScript(): boolean {
-    const holder = this.#holder;
+    const holder = this.#slowScriptSession;
     return holder !== undefined &&
       holder.pendingLog + holder.pendingReads > holder.deferredReads.length &&
       this.#options.raft.status().leader !== 0;
   }
 
-  #estimate(name: Bytes, durationMs: number): void {
+  #setEstimate(name: Bytes, durationMs: number): void {
     const estimates = this.#estimatesMs;
     if (estimates.size === SCRIPTS_MAX && !estimates.has(name)) estimates.clear();
     estimates.set(name, durationMs);
   }
 }
 
-const NONE: readonly Bytes[] = [];
+const NO_SCRIPTS: readonly Bytes[] = [];
 
 /** The scripts that a request starts: its own, or those that EXEC finds queued. */
-function scriptsOf({ session: { transaction }, command, argv }: ClientRequest): readonly Bytes[] {
+function scriptNamesOf(
+  { session: { transaction }, command, argv }: ClientRequest,
+): readonly Bytes[] {
   if (transaction === undefined) {
-    const name = scriptOf(command, argv);
-    return name === undefined ? NONE : [name];
+    const name = scriptNameOf(command, argv);
+    return name === undefined ? NO_SCRIPTS : [name];
   }
-  if (command.name !== "exec") return NONE;
-  return transaction.commands.flatMap(({ command, argv }) => scriptOf(command, argv) ?? NONE);
+  if (command.name !== "exec") return NO_SCRIPTS;
+  return transaction.commands.flatMap(({ command, argv }) =>
+    scriptNameOf(command, argv) ?? NO_SCRIPTS
+  );
 }
 
 /** Names the script or function of a request; undefined if it runs none. */
-function scriptOf(command: RunnableCommand, request: readonly Bytes[]): Bytes | undefined {
+function scriptNameOf(command: RunnableCommand, request: readonly Bytes[]): Bytes | undefined {
   if (command.path === "local" || (!command.runsScript && command.name !== "idempotent")) {
     return undefined;
   }
   const argv = withoutUser(request);
   if (!runsScript(command, argv)) return undefined;
+  // Inside IDEMPOTENT, the script comes three arguments later.
   const text = argv[command.runsScript ? 1 : 4] ?? "";
   if (text.length <= 2 * END_BYTES) return text;
   // The join copies the parts, which would otherwise keep the whole text in memory.

@@ -14,7 +14,7 @@ import { type ClientRequest, requestOf } from "../clients/request.ts";
 import { mayWrite } from "./request_effects.ts";
 import type { Rule, Verdict } from "./rule.ts";
 
-const TOO_FEW = new ErrorReply("NOREPLICAS Not enough good replicas to write.");
+const TOO_FEW_REPLICAS = new ErrorReply("NOREPLICAS Not enough good replicas to write.");
 
 /**
  * min-replicas-to-write: refuses writes while this node is connected to too few other nodes.
@@ -23,7 +23,7 @@ const TOO_FEW = new ErrorReply("NOREPLICAS Not enough good replicas to write.");
 export class ReplicaLimit implements Rule {
   readonly #limits: Pick<Limits, "replicasMin">;
   readonly #scripting: ScriptSurroundings;
-  readonly #connected = new Set<NodeId>();
+  readonly #connectedNodes = new Set<NodeId>();
 
   constructor(scripting: ScriptSurroundings, limits: Pick<Limits, "replicasMin">) {
     this.#scripting = scripting;
@@ -41,24 +41,24 @@ export class ReplicaLimit implements Rule {
 
   /** The other nodes that this node is connected to. */
   get connectedCount(): number {
-    return this.#connected.size;
+    return this.#connectedNodes.size;
   }
 
   get isUnmet(): boolean {
-    return this.#connected.size < this.min;
+    return this.#connectedNodes.size < this.min;
   }
 
   connected({ nodeId }: PeerRun): void {
-    this.#connected.add(nodeId);
+    this.#connectedNodes.add(nodeId);
   }
 
   disconnected(node: NodeId): void {
-    this.#connected.delete(node);
+    this.#connectedNodes.delete(node);
   }
 
   check(request: ClientRequest): Verdict {
     if (!this.isUnmet || this.#isPlainScript(request)) return "run";
-    return mayWrite(this.#scripting, request) ? TOO_FEW : "run";
+    return mayWrite(this.#scripting, request) ? TOO_FEW_REPLICAS : "run";
   }
 
   /**
@@ -86,5 +86,5 @@ export class ReplicaLimit implements Rule {
 function runAsRead(read: DataCommand, context: DataContext, argv: readonly Bytes[]): Reply {
   const reply = read.run(context, argv);
   if (!(reply instanceof ErrorReply) || !reply.text.startsWith(READ_ONLY.text)) return reply;
-  return new ErrorReply(TOO_FEW.text + reply.text.slice(READ_ONLY.text.length));
+  return new ErrorReply(TOO_FEW_REPLICAS.text + reply.text.slice(READ_ONLY.text.length));
 }

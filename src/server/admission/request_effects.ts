@@ -10,11 +10,11 @@ import { promisesToRead } from "../reads/script_reads.ts";
  * that IDEMPOTENT wraps. Returns false for scripts, whose effect is unknown.
  */
 export function addsData({ session: { transaction }, command, argv }: ClientRequest): boolean {
-  if (command.name !== "exec") return adds(command, argv);
-  return transaction?.commands.some((each) => adds(each.command, each.argv)) ?? false;
+  if (command.name !== "exec") return commandAddsData(command, argv);
+  return transaction?.commands.some((each) => commandAddsData(each.command, each.argv)) ?? false;
 }
 
-function adds(command: RunnableCommand, argv: readonly Bytes[]): boolean {
+function commandAddsData(command: RunnableCommand, argv: readonly Bytes[]): boolean {
   return innerCommand(command, argv)?.denyOom === true;
 }
 

@@ -27,9 +27,9 @@ export const QUEUED_BYTES_MIN = 4096;
 /** Commands with fewer arguments need no extra charge: the size of their input covers them. */
 const ARGUMENTS_MIN = 64;
 /** The commands whose key or channel names stay in memory after the reply. */
-const LISTING = /^(watch|[ps]?subscribe)$/;
+const KEEPS_NAMES = /^(watch|[ps]?subscribe)$/;
 
-const TOO_MANY = new ErrorReply(
+const TOO_MANY_NAMES = new ErrorReply(
   "OOM This connection watches, waits for or subscribes to too many names for the memory of this node",
 );
 
@@ -57,20 +57,20 @@ export class RequestMemory implements Rule {
   /** The reservation of each session, which lasts until the session has no request in progress. */
   readonly #holders = new Map<Session, Holder>();
   /** The part of each reservation that is for the long replies of logged reads. */
-  readonly #readers = new Map<Session, number>();
+  readonly #reservedReplyBytes = new Map<Session, number>();
   /** While memory is short, a long reply keeps its reservation until it is sent. */
-  readonly #sending = new Map<Holder, Session>();
+  readonly #sendingHolders = new Map<Holder, Session>();
 
   constructor(options: RequestMemoryOptions) {
     this.#options = options;
     this.#budget = options.budget;
-    options.unread.isReserved = () => this.#readers.size > 0 && this.#isTight;
+    options.unread.isReserved = () => this.#reservedReplyBytes.size > 0 && this.#isTight;
   }
 
   /** The memory of a command that may run is reserved, so no later rule may delay the command. */
   check(request: ClientRequest, stage: Stage): Verdict {
     const { session, command } = request;
-    if (stage === "read") return this.#reserve(request, 0, 0);
+    if (stage === "read") return this.#reserve(request, /* loggedBytes */ 0, /* replyBytes */ 0);
     const replyBytes = this.#longReplyBytes(request);
     if (replyBytes > 0 && command.path === "read" && !this.#mayLogReply(session, replyBytes)) {
       return LONG_REPLY;
@@ -90,16 +90,19 @@ export class RequestMemory implements Rule {
     let holder = this.#holders.get(session);
     const heldBytes = holder === undefined ? 0 : running.bytesOf(holder);
     // A pipeline must drain from time to time, because only then is its reservation released.
-    const readBytes = this.#readers.get(session) ?? 0;
-    const mustEnd = heldBytes > (running.hasWaiters ? 0 : SESSION_LOG_BYTES_MAX + readBytes);
-    if (mustEnd && !session.idle) return REQUESTS_IN_PROGRESS;
+    const earlierReplyBytes = this.#reservedReplyBytes.get(session) ?? 0;
+    const mustDrain =
+      heldBytes > (running.hasWaiters ? 0 : SESSION_LOG_BYTES_MAX + earlierReplyBytes);
+    if (mustDrain && !session.idle) return REQUESTS_IN_PROGRESS;
     if (isSmall) return "run";
     if (holder === undefined) {
       holder = this.#holderFor(session);
       this.#holders.set(session, holder);
     }
     const isAdmitted = running.add(holder, bytes);
-    if (replyBytes > 0) this.#readers.set(session, readBytes + (isAdmitted ? replyBytes : 0));
+    if (replyBytes > 0) {
+      this.#reservedReplyBytes.set(session, earlierReplyBytes + (isAdmitted ? replyBytes : 0));
+    }
     return isAdmitted ? "run" : REQUESTS_IN_PROGRESS;
   }
 
@@ -123,32 +126,33 @@ export class RequestMemory implements Rule {
   /** Releases the bytes of the requests that are answered, and resumes the waiting ones. */
   update(): void {
     const { arriving, running } = this.#budget;
-    const { size } = this.#holders;
+    const countBefore = this.#holders.size;
     if (arriving.hasWaiters) arriving.serve();
-    if (size === 0) return;
+    if (countBefore === 0) return;
     for (const [session, holder] of this.#holders) {
       // Deferred reads do not count, so that a client that reads no replies delays only itself.
       if (session.pendingLog + session.pendingReads > session.deferredReads.length) continue;
       if (running.isWaiting(holder) && running.bytesOf(holder) === 0 && !session.closed) continue;
-      if (this.#readers.delete(session) && this.#isSending(session) && !running.isWaiting(holder)) {
-        this.#sending.set(holder, session);
+      const hadLongReplies = this.#reservedReplyBytes.delete(session);
+      if (hadLongReplies && this.#isSending(session) && !running.isWaiting(holder)) {
+        this.#sendingHolders.set(holder, session);
         holder.movedBytes = () => session.outputBufferBytes;
         running.hold(holder, running.bytesOf(holder));
       } else running.release(holder);
       this.#holders.delete(session);
     }
-    if (this.#holders.size < size) running.serve();
+    if (this.#holders.size < countBefore) running.serve();
   }
 
   /** As `update`, and releases the bytes of replies that are sent. Returns the next deadline. */
   tick(nowMs: number): number {
     this.update();
-    for (const [holder, session] of this.#sending) {
+    for (const [holder, session] of this.#sendingHolders) {
       if (this.#isSending(session) && !this.#budget.running.isStalled(holder)) continue;
-      this.#sending.delete(holder);
+      this.#sendingHolders.delete(holder);
       this.#budget.running.release(holder);
     }
-    return this.#sending.size > 0 ? nowMs + PROMPT_CHECK_MS : Infinity;
+    return this.#sendingHolders.size > 0 ? nowMs + PROMPT_CHECK_MS : Infinity;
   }
 
   #isSending({ closed, outputBufferBytes }: Session): boolean {
@@ -180,16 +184,17 @@ export class MemoryTimeouts implements Rule {
   /** Set at the first timeout. */
   isActive = false;
   /** The `waitingSinceMs` of each session's overdue request, which identifies that request. */
-  readonly #overdue = new WeakMap<Session, number | undefined>();
+  readonly #overdueRequests = new WeakMap<Session, number | undefined>();
 
   add(session: Session): void {
     this.isActive = true;
-    this.#overdue.set(session, session.waitingSinceMs);
+    this.#overdueRequests.set(session, session.waitingSinceMs);
   }
 
   check({ session }: ClientRequest): Verdict {
     const { waitingSinceMs } = session;
-    const isOverdue = waitingSinceMs !== undefined && waitingSinceMs === this.#overdue.get(session);
+    const isOverdue = waitingSinceMs !== undefined &&
+      waitingSinceMs === this.#overdueRequests.get(session);
     return isOverdue ? NO_MEMORY_IN_TIME : "run";
   }
 }
@@ -208,11 +213,13 @@ export function keptNamesRule(budget: MemoryBudget): Rule {
         // Only reads count here. Blocked writes are replicated, and have their own account.
         session.blockedBytes = mayBlock && command.path === "read" ? waiterBytes(request) : 0;
       }
-      if (argv.length < ARGUMENTS_MIN || !(mayBlock || LISTING.test(command.name))) return "run";
+      if (argv.length < ARGUMENTS_MIN || !(mayBlock || KEEPS_NAMES.test(command.name))) {
+        return "run";
+      }
       const indexBytes = command.name === "psubscribe" ? INDEXED_PATTERN_BYTES : 0;
       const bytes = request.bytes + argv.length * (LISTED_NAME_BYTES + indexBytes);
       const fits = heldBytesOf(session) + bytes <= budget.plan.heldBytes;
-      return fits && budget.allocates(bytes, LEVEL.last) ? "run" : TOO_MANY;
+      return fits && budget.allocates(bytes, LEVEL.last) ? "run" : TOO_MANY_NAMES;
     },
   };
 }

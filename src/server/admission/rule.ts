@@ -54,6 +54,7 @@ export class Rules {
   /** Returns the first verdict of a stage that is not "run". */
   check(request: ClientRequest, stage: Stage): Verdict {
     const { active } = this;
+    // This is `active[stage]`, without a lookup by a variable key for each request.
     const rules = stage === "arrival" ? active.arrival : stage === "log" ? active.log : active.read;
     for (let at = 0; at < rules.length; at++) {
       const verdict = rules[at].check(request, stage);

@@ -27,10 +27,10 @@ export const SEPARATION_TEXTS: Readonly<Record<Separation, string>> = {
 };
 
 /** The commands after which a client only listens: subscriptions and replication. */
-const LISTENING = /^([ps]?subscribe|p?sync)$/;
+const LISTENING_COMMANDS = /^([ps]?subscribe|p?sync)$/;
 
 /** The local commands that read or change the data. RAFT.BACKUP stays available, to save it. */
-const LOCAL_DATA =
+const LOCAL_DATA_COMMANDS =
   /^(ft\.|search\.|tenant\|(?!use|help)|cluster\|(\w+keysinslot|slot-stats)$|(vsim|vlinks|migrate|debug|watch|(bg)?save)$)/;
 
 /**
@@ -50,19 +50,21 @@ export class SeparationRule implements Rule {
     const separation = this.separation!;
     if (isTemporary(separation) && session.hasChosenStale) return "run";
     const { name } = command;
-    const needsOthers = command.path === "local"
-      ? LISTENING.test(name) || (name === "monitor" && !isTemporary(separation)) ||
+    const needsOtherNodes = command.path === "local"
+      ? LISTENING_COMMANDS.test(name) || (name === "monitor" && !isTemporary(separation)) ||
         (name.endsWith("publish") && separation !== "shard_removed")
       : command.waiting?.mayWait(withoutUser(argv));
     const isOutdated = separation === "node_removed" ||
-      (separation === "second_cluster" && !precedesCopy(request));
-    const isRefused = needsOthers || (isOutdated && usesData(request));
+      (separation === "second_cluster" && !isBackupBarrier(request));
+    const isRefused = needsOtherNodes || (isOutdated && usesData(request));
     return isRefused ? new ErrorReply(`CLUSTERDOWN ${SEPARATION_TEXTS[separation]}`) : "run";
   }
 
   /** An isolated node closes the connection after a CLUSTERDOWN reply. */
   rejected({ session }: ClientRequest, reply: ErrorReply): void {
-    if (reply.text.startsWith("CLUSTERDOWN ") && this.#dismisses(session)) session.dismiss(false);
+    if (reply.text.startsWith("CLUSTERDOWN ") && this.#shouldDisconnect(session)) {
+      session.dismiss(/* now */ false);
+    }
   }
 
   /**
@@ -71,29 +73,30 @@ export class SeparationRule implements Rule {
    * exits after an error.
    */
   timedOut({ session, command, argv }: ClientRequest<DataCommand>): void {
-    if (!this.#dismisses(session)) return;
-    session.dismiss(command.waiting?.mayWait(withoutUser(argv)) === true);
+    if (!this.#shouldDisconnect(session)) return;
+    session.dismiss(/* now */ command.waiting?.mayWait(withoutUser(argv)) === true);
   }
 
-  #dismisses(session: Session): boolean {
+  #shouldDisconnect(session: Session): boolean {
     return isTemporary(this.separation) && !session.hasChosenStale;
   }
 
   /** Whether the session waits for messages or data that it cannot get here. */
   strands(session: Session): boolean {
-    const waits = session.type !== "normal" || session.tracking !== undefined ||
+    const isWaiting = session.type !== "normal" || session.tracking !== undefined ||
       session.blocked !== undefined;
-    if (isTemporary(this.separation)) return waits && !session.hasChosenStale;
-    return this.isActive && (waits || session.monitor !== undefined);
+    if (isTemporary(this.separation)) return isWaiting && !session.hasChosenStale;
+    return this.isActive && (isWaiting || session.monitor !== undefined);
   }
 }
 
 /** Whether this is a read by which a backup or an export waits for earlier writes. */
-function precedesCopy({ command: { name }, argv }: ClientRequest): boolean {
+function isBackupBarrier({ command: { name }, argv }: ClientRequest): boolean {
   const args = withoutUser(argv);
   return name === "dbsize" || (name === "exists" && args.length === 2 && args[1] === "");
 }
 
 function usesData({ command }: ClientRequest): boolean {
-  return command.path !== "local" || command.name === "exec" || LOCAL_DATA.test(command.name);
+  return command.path !== "local" || command.name === "exec" ||
+    LOCAL_DATA_COMMANDS.test(command.name);
 }

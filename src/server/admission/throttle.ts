@@ -20,7 +20,7 @@ const ARGUMENTS_MAX = 256;
 /** The approximate size of a written element. */
 const ELEMENT_BYTES = 128;
 
-const FLUSH = new Wait("the client writes faster than state.db is flushed");
+const WAIT_FOR_FLUSH = new Wait("the client writes faster than state.db is flushed");
 
 export interface WriteThrottleOptions {
   readonly ops: Pick<RedisOperations, "findWithoutUse">;
@@ -38,7 +38,7 @@ export interface WriteThrottleOptions {
 export class WriteThrottle implements Rule {
   readonly #options: WriteThrottleOptions;
   /** The session that sent the latest large copy, such as COPY or SUNIONSTORE of large keys. */
-  #copier: Session | undefined;
+  #copyingSession: Session | undefined;
 
   constructor(options: WriteThrottleOptions) {
     this.#options = options;
@@ -46,7 +46,7 @@ export class WriteThrottle implements Rule {
 
   /** The number of clients that wait until their writes are in state.db. */
   get heldCount(): number {
-    return this.#options.waiting.count(FLUSH);
+    return this.#options.waiting.count(WAIT_FOR_FLUSH);
   }
 
   /** Charges an applied command's unflushed changes to its session, if that is on this node. */
@@ -60,14 +60,12 @@ export class WriteThrottle implements Rule {
     const { session } = request;
     // Do not throttle on a full disk. Only deletions are accepted then, and the flush may need them
     // before it can catch up.
-    if (!writes(request) || !this.#options.takesData()) return "run";
+    if (!writesNow(request) || !this.#options.takesData()) return "run";
     const unwritten = this.#options.unwritten();
     const mustWait = copiesData(request.command, request.argv) && this.#isLargeCopy(request)
-      ? this.#delaysCopy(session, unwritten)
-      : unwritten.isMuch &&
-        (session.unwritten.bytes(unwritten) > unwritten.reserveBytes * SHARE_MAX ||
-          isBulkWrite(request));
-    return mustWait ? this.#options.waiting.add(FLUSH, session) : "run";
+      ? !this.#tryBeginCopy(session, unwritten)
+      : unwritten.isMuch && (exceedsShare(session, unwritten) || isBulkWrite(request));
+    return mustWait ? this.#options.waiting.add(WAIT_FOR_FLUSH, session) : "run";
   }
 
   /** Resumes the sessions that need not wait any more. Returns when to check again. */
@@ -75,19 +73,20 @@ export class WriteThrottle implements Rule {
     if (this.heldCount === 0) return Infinity;
     const { unwritten, takesData, waiting } = this.#options;
     const mustWait = (unwritten().isMuch || this.#isCopying) && takesData();
-    if (!mustWait) waiting.release(FLUSH);
+    if (!mustWait) waiting.release(WAIT_FOR_FLUSH);
     return nowMs + PROMPT_CHECK_MS;
   }
 
   get #isCopying(): boolean {
-    return this.#copier !== undefined && this.#copier.pendingLog > 0 && !this.#copier.closed;
+    return this.#copyingSession !== undefined && this.#copyingSession.pendingLog > 0 &&
+      !this.#copyingSession.closed;
   }
 
   /** Large copies run one at a time, because several together could take unbounded memory. */
-  #delaysCopy(session: Session, unwritten: UnwrittenData): boolean {
-    if (unwritten.isMuch || this.#isCopying || !session.idle) return true;
-    this.#copier = session;
-    return false;
+  #tryBeginCopy(session: Session, unwritten: UnwrittenData): boolean {
+    if (unwritten.isMuch || this.#isCopying || !session.idle) return false;
+    this.#copyingSession = session;
+    return true;
   }
 
   /** Whether the keys that a copying request names have more than BULK_WRITE_BYTES. */
@@ -99,6 +98,10 @@ export class WriteThrottle implements Rule {
     }
     return bytes > BULK_WRITE_BYTES;
   }
+}
+
+function exceedsShare(session: Session, unwritten: UnwrittenData): boolean {
+  return session.unwritten.bytes(unwritten) > unwritten.reserveBytes * SHARE_MAX;
 }
 
 /** Whether a command writes enough by itself to use up the reserve of the other clients. */
@@ -113,7 +116,7 @@ function copiesData(command: RunnableCommand, argv: readonly Bytes[]): boolean {
 }
 
 /** Whether a request changes data now. Commands after MULTI do so only with EXEC. */
-function writes({ session: { transaction }, command: { path, name } }: ClientRequest): boolean {
+function writesNow({ session: { transaction }, command: { path, name } }: ClientRequest): boolean {
   if (transaction === undefined) return path === "write";
   return name === "exec" && transaction.hasWrites;
 }

@@ -10,7 +10,7 @@ import type { Logger } from "../../base/log.ts";
  */
 const STEP_MS = 25;
 /** The close of a connection is expected within this many steps after its last data. */
-const END_STEPS = 4;
+const CLOSE_STEPS = 4;
 /**
  * With `bytes` of buffered input, more may be queued at the sender, ahead of the close. The close
  * is then expected within `steps`.
@@ -30,7 +30,7 @@ export type Presence = "connected" | "left" | "undecided";
  * The states in which the node has a leader again, and is draining its sockets. The state is
  * `reported` if only other nodes noticed the absence.
  */
-type Return = "returning" | "reported";
+type ReturnState = "returning" | "reported";
 
 export interface AbsenceOptions {
   readonly clock: Clock;
@@ -51,10 +51,10 @@ export interface AbsenceOptions {
  * A pause that is noticed only afterwards skips `away`. The rules are (docs/internals/protocol.md):
  * - The node is away after a second without running, or without a leader. A long command does not
  *   count, because all nodes run it (A1).
- * - The node sends no commands until it has read its sockets for END_STEPS. It then withdraws the
+ * - The node sends no commands until it has read its sockets for CLOSE_STEPS. It then withdraws the
  *   commands of closed connections. After a long absence it also withdraws all commands that are
  *   that old, because their close may arrive much later (A3).
- * - The next write on a connection from before the return waits END_STEPS, to see whether a close
+ * - The next write on a connection from before the return waits CLOSE_STEPS, to see whether a close
  *   follows. This applies for twice the length of the absence, and at most RETRANSMIT_MS_MAX,
  *   within which TCP retransmits the client's data (A4).
  */
@@ -62,21 +62,24 @@ export class Absence {
   /** Whether the last absence was so long that the end of a connection may come much later. */
   wasLong = false;
   readonly #options: AbsenceOptions;
-  #state: "present" | "away" | Return = "present";
+  #state: "present" | "away" | ReturnState = "present";
   /** When the node last took part in its group. */
-  #presentMs: number | undefined;
+  #lastPresentMs: number | undefined;
   /** When the last absence began. */
   #leftMs = -Infinity;
   /** When the last absence ended. */
   #returnedMs = -Infinity;
   /** An absence of at least this duration counts as long. */
-  #longMs = ISOLATED_MS;
-  /** Connections accepted up to this time may carry input of clients that have left. */
-  #acceptedMs = -Infinity;
+  #longAbsenceMs = ISOLATED_MS;
+  /**
+   * Connections accepted up to this time may carry input of clients that have left.
+   * Infinity while the accept queue drains.
+   */
+  #acceptedUntilMs = -Infinity;
   /** Such input may arrive until this time. */
   #recentUntilMs = -Infinity;
   /** The verdicts on the old connections that have sent a request since the return. */
-  #decisions = new WeakMap<ClientConnection, Presence>();
+  #verdicts = new WeakMap<ClientConnection, Presence>();
   /** The connections that await a verdict, with the step at which their request arrived. */
   #undecided: { readonly connection: ClientConnection; readonly step: number }[] = [];
   /** The number of timer steps so far. */
@@ -84,7 +87,7 @@ export class Absence {
   /** The step at which the node becomes `present` again. */
   #returnStep = 0;
   /** The step at which the accept queue counts as drained. */
-  #acceptStep = 0;
+  #acceptDrainedStep = 0;
   #timer: Timer | undefined;
 
   constructor(options: AbsenceOptions) {
@@ -108,8 +111,8 @@ export class Absence {
 
   /** Call after the loop was paused since `fromMs`, so that clients may have left unnoticed. */
   paused(fromMs: number, nowMs: number): void {
-    this.#acceptStep = this.#step + ACCEPT_STEPS;
-    this.#acceptedMs = Infinity;
+    this.#acceptDrainedStep = this.#step + ACCEPT_STEPS;
+    this.#acceptedUntilMs = Infinity;
     this.#beginReturn(fromMs, nowMs);
   }
 
@@ -122,12 +125,12 @@ export class Absence {
     const limitMs = Math.max(AWAY_MS, baseTimeoutMs);
     // A node cannot hear its leader during a long command.
     const workedMs = this.#state === "away" ? -Infinity : this.#options.loopTime.workedMs;
-    const lastMs = Math.max(this.#presentMs ?? nowMs, workedMs);
-    this.#longMs = Math.max(ISOLATED_MS, ISOLATED_TIMEOUTS * baseTimeoutMs);
+    const lastMs = Math.max(this.#lastPresentMs ?? nowMs, workedMs);
+    this.#longAbsenceMs = Math.max(ISOLATED_MS, ISOLATED_TIMEOUTS * baseTimeoutMs);
     const hasContact = nowMs - contactMs < limitMs;
-    this.#presentMs = hasContact ? Math.max(lastMs, contactMs) : lastMs;
+    this.#lastPresentMs = hasContact ? Math.max(lastMs, contactMs) : lastMs;
     if (hasContact && this.#state === "away") this.#beginReturn(lastMs, nowMs);
-    else if (nowMs - this.#presentMs >= limitMs) this.#state = "away";
+    else if (nowMs - this.#lastPresentMs >= limitMs) this.#state = "away";
   }
 
   /** Call when other nodes have continued without this one. */
@@ -138,7 +141,7 @@ export class Absence {
 
   /** Whether a connection that was accepted at this time may be from before the return. */
   precedesReturn(createdAtMs: number): boolean {
-    return createdAtMs <= this.#acceptedMs && this.isRecent;
+    return createdAtMs <= this.#acceptedUntilMs && this.isRecent;
   }
 
   /**
@@ -146,15 +149,18 @@ export class Absence {
    */
   presenceOf(connection: ClientConnection): Presence {
     if (!this.precedesReturn(connection.createdAtMs)) return "connected";
-    const known = this.#decisions.get(connection);
-    if (known === "connected") return known;
+    const verdict = this.#verdicts.get(connection);
+    if (verdict === "connected") return verdict;
     // Extend the wait while the accept queue drains. Node.js accepts only one connection per turn.
-    const isQueued = this.#acceptedMs === Infinity && connection.createdAtMs > this.#returnedMs;
+    const wasInAcceptQueue = this.#acceptedUntilMs === Infinity &&
+      connection.createdAtMs > this.#returnedMs;
     const isEarly = this.#options.loopTime.ranMs < this.#returnedMs + ACCEPT_MS_MAX;
-    if (known === undefined && isQueued && isEarly) this.#acceptStep = this.#step + ACCEPT_STEPS;
+    if (verdict === undefined && wasInAcceptQueue && isEarly) {
+      this.#acceptDrainedStep = this.#step + ACCEPT_STEPS;
+    }
     if (connection.hasEnded) return "left";
-    if (known === undefined) {
-      this.#decisions.set(connection, "undecided");
+    if (verdict === undefined) {
+      this.#verdicts.set(connection, "undecided");
       this.#undecided.push({ connection, step: this.#step });
       this.#scheduleStep();
     }
@@ -177,22 +183,23 @@ export class Absence {
     const isLate = startMs < this.#returnedMs ||
       (!hasLeftEarly && ranMs - Math.max(startMs, workedMs) >= AWAY_MS);
     if (!isLate || connection === undefined || isAbandoned) return false;
-    return connection.hasEnded || (this.wasLong && this.#returnedMs - startMs >= this.#longMs);
+    return connection.hasEnded ||
+      (this.wasLong && this.#returnedMs - startMs >= this.#longAbsenceMs);
   }
 
-  #beginReturn(leftMs: number, nowMs: number, state: Return = "returning"): void {
+  #beginReturn(leftMs: number, nowMs: number, state: ReturnState = "returning"): void {
     // One absence is often noticed in several ways.
-    const isSame = leftMs <= this.#returnedMs && this.isAway;
-    this.#leftMs = isSame ? Math.min(leftMs, this.#leftMs) : leftMs;
+    const isSameAbsence = leftMs <= this.#returnedMs && this.isAway;
+    this.#leftMs = isSameAbsence ? Math.min(leftMs, this.#leftMs) : leftMs;
     const awayMs = nowMs - this.#leftMs;
-    this.wasLong = awayMs >= this.#longMs;
+    this.wasLong = awayMs >= this.#longAbsenceMs;
     this.#state = state;
     this.#returnedMs = nowMs;
-    this.#returnStep = this.#step + END_STEPS;
-    this.#acceptedMs = Math.max(this.#acceptedMs, nowMs);
+    this.#returnStep = this.#step + CLOSE_STEPS;
+    this.#acceptedUntilMs = Math.max(this.#acceptedUntilMs, nowMs);
     const recentMs = Math.min(2 * awayMs, RETRANSMIT_MS_MAX);
     this.#recentUntilMs = Math.max(this.#recentUntilMs, nowMs + recentMs);
-    this.#decisions = new WeakMap();
+    this.#verdicts = new WeakMap();
     this.#undecided = [];
     this.#scheduleStep();
     this.#options.onChange();
@@ -209,20 +216,21 @@ export class Absence {
     loopTime.running(nowMs);
     this.#timer = undefined;
     const step = ++this.#step;
-    if (step === this.#acceptStep) this.#acceptedMs = nowMs;
+    if (step === this.#acceptDrainedStep) this.#acceptedUntilMs = nowMs;
     const undecided = this.#undecided.splice(0);
     for (const each of undecided) {
       const { hasEnded, queryBufferBytes = 0 } = each.connection;
-      const isLong = queryBufferBytes >= LONG_INPUT.bytes && !hasEnded;
-      if (step < each.step + (isLong ? LONG_INPUT.steps : END_STEPS)) this.#undecided.push(each);
-      else this.#decisions.set(each.connection, hasEnded ? "left" : "connected");
+      const hasLongInput = queryBufferBytes >= LONG_INPUT.bytes && !hasEnded;
+      if (step < each.step + (hasLongInput ? LONG_INPUT.steps : CLOSE_STEPS)) {
+        this.#undecided.push(each);
+      } else this.#verdicts.set(each.connection, hasEnded ? "left" : "connected");
     }
     if (step === this.#returnStep && this.isAway && this.#state !== "away") {
       this.#state = "present";
       logger.debug("this node is back", { awayMs: Math.round(this.#returnedMs - this.#leftMs) });
       onReturn();
     }
-    const lastStep = Math.max(this.#returnStep, this.#acceptStep);
+    const lastStep = Math.max(this.#returnStep, this.#acceptDrainedStep);
     // Keep the timer running, so that waiting requests get their verdict while `isRecent` is true.
     if (step < lastStep || undecided.length > 0) this.#scheduleStep();
     onChange();

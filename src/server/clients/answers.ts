@@ -77,10 +77,10 @@ export class Answers {
   pacing: Pick<CommandObserver, "ran"> | undefined;
   readonly #options: AnswersOptions;
   /** The last reading of the clock for `turnMs`. */
-  readonly #reading = { ms: 0, usesLeft: 0 };
+  readonly #cachedClock = { ms: 0, usesLeft: 0 };
   #stepsInTurn = 0;
   /** Sessions with new replies since the last flush. */
-  #touched: Session[] = [];
+  #touchedSessions: Session[] = [];
 
   constructor(options: AnswersOptions) {
     this.#options = options;
@@ -151,15 +151,15 @@ export class Answers {
    */
   runLocal(session: Session, command: LocalCommand, argv: readonly Bytes[]): boolean {
     const joins = session.mayJoin(command);
-    const isEarly = !session.idle && !joins;
+    const hasEarlierCommands = !session.idle && !joins;
     const mayRunEarly = command.ignoresEarlierCommands || command.runsInTurn;
-    if (isEarly && !(mayRunEarly && session.mayAnswerLater)) return false;
+    if (hasEarlierCommands && !(mayRunEarly && session.mayAnswerLater)) return false;
     session.lastActiveMs = this.nowMs;
     session.lastCommand = command.name;
     this.metrics.countRequest(session.traffic);
     const isSkipped = session.replyMode === "skip" && command.name !== "client|reply";
     if (session.replyMode === "skip") session.replyMode = "on";
-    if (isEarly && command.runsInTurn) {
+    if (hasEarlierCommands && command.runsInTurn) {
       const bytes = argv.reduce((sum, arg) => sum + arg.length, 0);
       session.runLater((refusal = session.tenant.isValid ? undefined : TENANT_REMOVED) => {
         if (refusal === undefined) this.#run(session, command, argv, isSkipped, deliverNow);
@@ -173,15 +173,15 @@ export class Answers {
   }
 
   /**
-   * Runs a local command, and passes its reply to `give`. A command that returns a promise blocks
-   * the session's later commands until the promise resolves.
+   * Runs a local command, and passes its reply to `deliverReply`. A command that returns a promise
+   * blocks the session's later commands until the promise resolves.
    */
   #run(
     session: Session,
     command: LocalCommand,
     argv: readonly Bytes[],
     isSkipped: boolean,
-    give: typeof deliver,
+    deliverReply: typeof deliver,
   ): void {
     const { clock, fatal } = this.#options;
     const startMs = clock.monotonicMs();
@@ -189,10 +189,10 @@ export class Answers {
     const reply = command.run({ client: session, node: this.#options.node(session) }, argv);
     if (this.onBegin !== undefined) this.onBegin(session, command, argv);
     const silent = isSkipped || session.replyMode !== "on";
-    const ranMs = clock.monotonicMs() - startMs;
+    const durationMs = clock.monotonicMs() - startMs;
     const finish = (value: Reply, latencyMs: number) => {
-      this.metrics.countCall(command, ranMs, value, latencyMs);
-      this.#report(session, command, argv, ranMs, value);
+      this.metrics.countCall(command, durationMs, value, latencyMs);
+      this.#report(session, command, argv, durationMs, value);
       this.audit?.ran(session, command, argv, value);
       if (!command.runsInTurn) session.attempt?.answered(value);
       this.touch(session);
@@ -200,10 +200,10 @@ export class Answers {
       // commands that ignore earlier ones concern only their own session.
       if (!command.ignoresEarlierCommands) this.#options.schedule();
       // Pub/sub messages are delivered whatever CLIENT REPLY says.
-      if (!silent || value instanceof SequenceReply) give(session, value);
+      if (!silent || value instanceof SequenceReply) deliverReply(session, value);
     };
     if (!(reply instanceof Promise)) {
-      finish(reply, ranMs);
+      finish(reply, durationMs);
       return this.ownMessages.end();
     }
     this.ownMessages.end();
@@ -291,9 +291,9 @@ export class Answers {
     const wantsReply = !pending.silent && !session.localRunning;
     if (wantsReply && session.deliver(reply, onNoSpace) === false) return false;
     session.attempt?.answered(reply, pending);
-    const waiting = session.answered();
-    for (let i = 0; i < waiting.length; i++) {
-      const next = waiting[i];
+    const readyReplies = session.answered();
+    for (let i = 0; i < readyReplies.length; i++) {
+      const next = readyReplies[i];
       if (typeof next === "function") next(reply === WITHDRAWN ? WITHDRAWN : undefined);
       else session.deliver(next);
     }
@@ -320,17 +320,17 @@ export class Answers {
    * fast command.
    */
   turnMs(): number {
-    const reading = this.#reading;
-    if (reading.usesLeft-- === 0) {
-      reading.usesLeft = CALLS_PER_CLOCK_READ - 1;
-      reading.ms = this.#options.clock.monotonicMs();
+    const cached = this.#cachedClock;
+    if (cached.usesLeft-- === 0) {
+      cached.usesLeft = CALLS_PER_CLOCK_READ - 1;
+      cached.ms = this.#options.clock.monotonicMs();
     }
-    return reading.ms;
+    return cached.ms;
   }
 
   /** Makes the next call of `turnMs` read the clock again. */
   resetTurnClock(): void {
-    this.#reading.usesLeft = this.#stepsInTurn = 0;
+    this.#cachedClock.usesLeft = this.#stepsInTurn = 0;
   }
 
   /** Marks a session, so that `flush` sends its output at the end of this turn. */
@@ -339,16 +339,16 @@ export class Answers {
     this.step();
     session.touched = true;
     session.onActivity?.();
-    this.#touched.push(session);
+    this.#touchedSessions.push(session);
     this.#options.scheduleOutput();
   }
 
   /** Sends the delivered replies, then resumes the sessions that waited for that. */
   flush(): void {
     this.resetTurnClock();
-    const touched = this.#touched;
+    const touched = this.#touchedSessions;
     if (touched.length === 0) return;
-    this.#touched = [];
+    this.#touchedSessions = [];
     for (const session of touched) {
       this.step();
       session.touched = false;
@@ -398,18 +398,18 @@ function refusalReply(
 
 /** Delays the pub/sub messages that a command causes for its own client until after its reply. */
 export class OwnMessages {
-  #running: Session | undefined;
+  #runningSession: Session | undefined;
   #messages: PushReply[] = [];
 
   /** A command of this session begins. */
   begin(session: Session): void {
     this.end();
-    this.#running = session;
+    this.#runningSession = session;
   }
 
   /** Delivers a message. If a command of the session is running, the message waits for `end`. */
   deliver(session: Session, message: PushReply): void {
-    if (session === this.#running) this.#messages.push(message);
+    if (session === this.#runningSession) this.#messages.push(message);
     else session.deliver(message);
   }
 
@@ -417,8 +417,8 @@ export class OwnMessages {
    * Delivers the delayed messages. Call when the command is answered, or will be answered later.
    */
   end(): void {
-    const session = this.#running;
-    this.#running = undefined;
+    const session = this.#runningSession;
+    this.#runningSession = undefined;
     if (this.#messages.length === 0) return;
     const messages = this.#messages;
     this.#messages = [];

@@ -16,9 +16,9 @@ interface AuditedCommand {
   readonly target: (argv: readonly Bytes[]) => readonly Bytes[];
 }
 
-const none = (): readonly Bytes[] => [];
+const noArguments = (): readonly Bytes[] => [];
 const argumentsIn = (from: number, to?: number) => (argv: readonly Bytes[]) => argv.slice(from, to);
-const parameters = (argv: readonly Bytes[]) => argv.filter((_, at) => at >= 2 && at % 2 === 0);
+const parameterNames = (argv: readonly Bytes[]) => argv.filter((_, at) => at >= 2 && at % 2 === 0);
 
 /** A restore sends a command for each key, so these lines are summarized. */
 const KEYS_RESTORED = "keys restored";
@@ -27,32 +27,40 @@ export const DATA_DOWNLOADED = "data downloaded";
 const ROWS: readonly (readonly [event: string, names: string, AuditedCommand["target"]])[] = [
   ["users changed", "acl|setuser", argumentsIn(2, 3)],
   ["users changed", "acl|deluser", argumentsIn(2)],
-  ["users changed", "acl|load acl|save", none],
+  ["users changed", "acl|load acl|save", noArguments],
   ["token issued", "acl|resttoken", argumentsIn(2, 3)],
   ["tenant changed", "tenant|add tenant|set tenant|rotate tenant|revoke", argumentsIn(2, 3)],
   ["tenant changed", "tenant|remove tenant|replace", argumentsIn(2, 4)],
   ["tenant entered", "tenant|use", argumentsIn(2, 3)],
-  ["settings changed", "config|set", parameters],
+  ["settings changed", "config|set", parameterNames],
   [
     "settings changed",
     "config|rewrite raft.cluster|clear raft.cluster|resume raft.shard|sync",
-    none,
+    noArguments,
   ],
   ["settings changed", "replicaof slaveof", argumentsIn(1, 3)],
   ["members changed", "raft.node|add raft.node|promote raft.node|remove", argumentsIn(2, 4)],
   ["members changed", "raft.cluster|join raft.shard|add raft.shard|remove", argumentsIn(2, 3)],
-  ["slots changed", "raft.shard|fix cluster|migrateslots cluster|cancelslotmigrations", none],
-  ["leader changed", "raft.transfer_leader failover cluster|failover sentinel|failover", none],
-  ["data flushed", "flushall flushdb sflush function|flush script|flush", none],
+  [
+    "slots changed",
+    "raft.shard|fix cluster|migrateslots cluster|cancelslotmigrations",
+    noArguments,
+  ],
+  [
+    "leader changed",
+    "raft.transfer_leader failover cluster|failover sentinel|failover",
+    noArguments,
+  ],
+  ["data flushed", "flushall flushdb sflush function|flush script|flush", noArguments],
   ["databases swapped", "swapdb", argumentsIn(1, 3)],
   [
     "index dropped",
     "ft.dropindex ft.drop ft._dropindexifx ft._dropifx search.drop",
     argumentsIn(1, 2),
   ],
-  [DATA_DOWNLOADED, "raft.backup sync psync", none],
-  [KEYS_RESTORED, "restore restore-asking restorepart", none],
-  ["functions restored", "function|restore", none],
+  [DATA_DOWNLOADED, "raft.backup sync psync", noArguments],
+  [KEYS_RESTORED, "restore restore-asking restorepart", noArguments],
+  ["functions restored", "function|restore", noArguments],
 ];
 
 /** The audited commands, by full name, such as "acl|setuser". */
@@ -66,7 +74,7 @@ const AUDITED_COMMANDS: ReadonlyMap<Bytes, AuditedCommand> = new Map(
 const SUMMARY_MS = 10_000;
 /** Beyond this many sources of repeated events, further ones are counted together. */
 const SOURCES_MAX = 100;
-const OTHERS: Actor = { user: "(others)", address: "(others)" };
+const OTHER_ACTORS: Actor = { user: "(others)", address: "(others)" };
 
 /** Who has caused an event. A user name in parentheses is not an ACL user. */
 export interface Actor {
@@ -77,7 +85,7 @@ export interface Actor {
 
 type Level = "info" | "warn";
 
-interface Repeated {
+interface RepeatedEvent {
   readonly level: Level;
   readonly event: string;
   readonly fields: LogFields;
@@ -89,7 +97,7 @@ interface Repeated {
 export class AuditLog {
   readonly #logger: Logger;
   readonly #clock: Pick<Clock, "after">;
-  readonly #repeated = new Map<string, Repeated>();
+  readonly #repeatedEvents = new Map<string, RepeatedEvent>();
   #timer: Timer | undefined;
 
   constructor(logger: Logger, clock: Pick<Clock, "after">) {
@@ -128,9 +136,11 @@ export class AuditLog {
     const fields = { command: name.replace("|", " ").toUpperCase(), error };
     // Do not log the arguments of a failed command, because a secret may be in the wrong position.
     if (error !== undefined && error !== "UNKNOWN") {
-      return this.#repeat("info", "command failed", actor, fields);
+      return this.#recordRepeatable("info", "command failed", actor, fields);
     }
-    if (audited.event === KEYS_RESTORED) return this.#repeat("info", audited.event, actor, fields);
+    if (audited.event === KEYS_RESTORED) {
+      return this.#recordRepeatable("info", audited.event, actor, fields);
+    }
     this.record(audited.event, actor, {
       ...fields,
       target: audited.target(withoutUser(argv)).join(",") || undefined,
@@ -143,14 +153,14 @@ export class AuditLog {
    * The unknown users of one host are counted together.
    */
   loginFailed({ remoteAddress: address }: Session, user: Bytes | (() => Bytes)): void {
-    if (typeof user === "string") this.#repeat("warn", "login failed", { user, address });
-    else this.#repeat("warn", "login failed", { user: "(unknown)", address }, {}, user);
+    if (typeof user === "string") this.#recordRepeatable("warn", "login failed", { user, address });
+    else this.#recordRepeatable("warn", "login failed", { user: "(unknown)", address }, {}, user);
   }
 
   /** Records a permission denial, without the name of the key or channel. */
   denied(session: Session, reason: string, object: Bytes): void {
     const command = reason === "command" ? object.replace("|", " ").toUpperCase() : undefined;
-    this.#repeat("info", "permission denied", actorOf(session), { reason, command });
+    this.#recordRepeatable("info", "permission denied", actorOf(session), { reason, command });
   }
 
   /** Writes the counts that are still due. */
@@ -160,40 +170,49 @@ export class AuditLog {
   }
 
   /** Writes the first event of its kind from a host, and counts the next ones. */
-  #repeat(
+  #recordRepeatable(
     level: Level,
     event: string,
     actor: Actor,
-    more: LogFields = {},
+    extraFields: LogFields = {},
     nameOf?: () => Bytes,
   ): void {
-    let fields: LogFields = { ...actor, address: actor.address.replace(/:\d+$/, ""), ...more };
+    let fields: LogFields = {
+      ...actor,
+      address: actor.address.replace(/:\d+$/, ""),
+      ...extraFields,
+    };
     const key = () => event + JSON.stringify(fields);
-    if (this.#repeated.size >= SOURCES_MAX && !this.#repeated.has(key())) fields = { ...OTHERS };
-    const known = this.#repeated.get(key());
-    if (known !== undefined) return void known.times++;
-    this.#repeated.set(key(), { level, event, fields, times: 0 });
+    if (this.#repeatedEvents.size >= SOURCES_MAX && !this.#repeatedEvents.has(key())) {
+      fields = { ...OTHER_ACTORS };
+    }
+    const known = this.#repeatedEvents.get(key());
+    if (known !== undefined) {
+      known.times++;
+      return;
+    }
+    this.#repeatedEvents.set(key(), { level, event, fields, times: 0 });
     writeAuditLine(this.#logger, level, event, {
       ...actor,
       user: nameOf?.() ?? actor.user,
-      ...more,
+      ...extraFields,
     });
-    this.#schedule();
+    this.#scheduleSummary();
   }
 
-  #schedule(): void {
+  #scheduleSummary(): void {
     this.#timer ??= this.#clock.after(SUMMARY_MS, () => {
       this.#timer = undefined;
       this.#summarize();
-      if (this.#repeated.size > 0) this.#schedule();
+      if (this.#repeatedEvents.size > 0) this.#scheduleSummary();
     });
   }
 
-  /** Writes a line for each event that was repeated, and forgets the events that were not. */
+  /** Writes a line for each event that was repeated, and drops the events that were not. */
   #summarize(): void {
-    for (const [key, repeated] of this.#repeated) {
+    for (const [key, repeated] of this.#repeatedEvents) {
       const { level, event, fields, times } = repeated;
-      if (times === 0) this.#repeated.delete(key);
+      if (times === 0) this.#repeatedEvents.delete(key);
       else writeAuditLine(this.#logger, level, event, { ...fields, times });
       repeated.times = 0;
     }

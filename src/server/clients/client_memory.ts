@@ -14,7 +14,7 @@ const CHECK_MS = 100;
 /** Growth of less than this per client does not trigger an early measurement. */
 const BYTES_PER_CLIENT = 64;
 /** The memory of a deferred read, without its arguments. */
-const READ_BYTES = 200;
+const DEFERRED_READ_BYTES = 200;
 
 /**
  * maxmemory-clients: while the clients together exceed the limit, disconnects the largest one.
@@ -24,7 +24,7 @@ export class ClientMemory {
   /** The number of clients that were disconnected to free memory. */
   evicted = 0;
   readonly #sessions: Map<number, Session>;
-  readonly #lines: Pick<RepeatedLines, "log">;
+  readonly #logLines: Pick<RepeatedLines, "log">;
   #maxBytes = 0;
   #measuredMs = -Infinity;
   /** The clients' memory at the last measurement. */
@@ -34,16 +34,24 @@ export class ClientMemory {
 
   constructor(sessions: Map<number, Session>, lines: Pick<RepeatedLines, "log">) {
     this.#sessions = sessions;
-    this.#lines = lines;
+    this.#logLines = lines;
   }
 
   countEvicted(): void {
     this.evicted++;
-    this.#lines.log("warn", "closed a client for memory: add memory, or send less at a time", {});
+    this.#logLines.log(
+      "warn",
+      "closed a client for memory: add memory, or send less at a time",
+      {},
+    );
   }
 
   reportStall(): void {
-    this.#lines.log("info", "a stalled client lost its turn: others were waiting for memory", {});
+    this.#logLines.log(
+      "info",
+      "a stalled client lost its turn: others were waiting for memory",
+      {},
+    );
   }
 
   /** The setting `maxmemory-clients`; 0 for no limit. */
@@ -54,13 +62,13 @@ export class ClientMemory {
   set maxBytes(bytes: number) {
     const isLower = bytes > 0 && (this.#maxBytes === 0 || bytes < this.#maxBytes);
     this.#maxBytes = bytes;
-    if (isLower) this.#measure();
+    if (isLower) this.#enforceLimit();
   }
 
   tick(nowMs: number): void {
     if (this.#maxBytes === 0 || nowMs - this.#measuredMs < CHECK_MS) return;
     this.#measuredMs = nowMs;
-    this.#measure();
+    this.#enforceLimit();
   }
 
   /** A client's buffers have grown. Measures immediately if the limit may be exceeded. */
@@ -68,7 +76,7 @@ export class ClientMemory {
     if (this.#maxBytes === 0) return;
     this.#grownBytes += bytes;
     if (this.#usedBytes + this.#grownBytes <= this.#maxBytes) return;
-    if (this.#grownBytes >= this.#sessions.size * BYTES_PER_CLIENT) this.#measure();
+    if (this.#grownBytes >= this.#sessions.size * BYTES_PER_CLIENT) this.#enforceLimit();
   }
 
   /** Disconnects the largest clients, until the account `clients` has at most this size. */
@@ -93,7 +101,7 @@ export class ClientMemory {
     this.#evict(sessions, sizeOf, Math.max(0, totalBytes - bytes));
   }
 
-  #measure(): void {
+  #enforceLimit(): void {
     const evictable = [...this.#sessions.values()].filter((session) => !session.noEvict);
     this.#usedBytes = this.#evict(evictable, memoryOf, this.#maxBytes);
     this.#grownBytes = 0;
@@ -103,7 +111,7 @@ export class ClientMemory {
   #evict(sessions: Session[], sizeOf: (session: Session) => number, bytesMax: number): number {
     const drop = (session: Session) => {
       this.countEvicted();
-      session.close(true);
+      session.close(/* now */ true);
       // Remove it now, because its socket reports the close only later.
       this.#sessions.delete(session.id);
     };
@@ -118,7 +126,7 @@ export function heldBytesOf(session: Session): number {
     name.length + libName.length + libVersion.length + fieldsetsBytes(session.fieldsets);
   if (session.localRunning) bytes += session.blockedBytes;
   for (const read of session.deferredReads) {
-    bytes += READ_BYTES + read.bytes + read.argv.length * ARGUMENT_OVERHEAD_BYTES;
+    bytes += DEFERRED_READ_BYTES + read.bytes + read.argv.length * ARGUMENT_OVERHEAD_BYTES;
   }
   for (const prefix of tracking?.prefixes ?? []) bytes += TRACKED_PREFIX_BYTES + prefix.length;
   return bytes + session.laterBytes;

@@ -44,14 +44,14 @@ export class ClientTotals {
  * visited again until it calls `onActivity`.
  */
 export class ClientTable extends Map<number, Session> {
-  /** The clients that `totals` must visit, because they are not included in `#inactive`. */
-  readonly #uncounted = new Set<Session>();
+  /** The clients that `totals` must visit, because they are not included in `#inactiveTotals`. */
+  readonly #uncachedSessions = new Set<Session>();
   /** The cached totals of the inactive clients. */
-  readonly #inactive = new ClientTotals();
+  readonly #inactiveTotals = new ClientTotals();
 
   override set(id: number, session: Session): this {
     this.delete(id);
-    this.#uncounted.add(session);
+    this.#uncachedSessions.add(session);
     return super.set(id, session);
   }
 
@@ -59,33 +59,33 @@ export class ClientTable extends Map<number, Session> {
     const session = this.get(id);
     if (session === undefined) return false;
     session.onActivity?.();
-    this.#uncounted.delete(session);
+    this.#uncachedSessions.delete(session);
     return super.delete(id);
   }
 
   /** `nowMs`: on the monotonic clock. */
   totals(nowMs: number): ClientTotals {
     const totals = new ClientTotals();
-    for (const session of this.#uncounted) {
+    for (const session of this.#uncachedSessions) {
       const isActive = session.lastActiveMs > nowMs - ACTIVE_MS;
       if (isActive) totals.active++;
       if (isActive || hasWorkLeft(session)) totals.count(session);
-      else this.#countOnce(session);
+      else this.#cacheAsInactive(session);
     }
-    totals.add(this.#inactive, 1);
+    totals.add(this.#inactiveTotals, 1);
     return totals;
   }
 
   /** Adds a client to the cached totals, until its next activity. */
-  #countOnce(session: Session): void {
-    const own = new ClientTotals();
-    own.count(session);
-    this.#inactive.add(own, 1);
-    this.#uncounted.delete(session);
+  #cacheAsInactive(session: Session): void {
+    const clientTotals = new ClientTotals();
+    clientTotals.count(session);
+    this.#inactiveTotals.add(clientTotals, 1);
+    this.#uncachedSessions.delete(session);
     session.onActivity = () => {
       session.onActivity = undefined;
-      this.#inactive.add(own, -1);
-      this.#uncounted.add(session);
+      this.#inactiveTotals.add(clientTotals, -1);
+      this.#uncachedSessions.add(session);
     };
   }
 }

@@ -11,9 +11,9 @@ const STEPS_PER_TURN = 5000;
 /** The memory of a queued delivery, besides its message. */
 const DELIVERY_BYTES = 128;
 /** When a tenant's queued deliveries exceed this share of `bytesMax`, its commands wait. */
-const HOLDING_SHARE = 1 / 4;
+const THROTTLE_SHARE = 1 / 4;
 /** These commands must not overtake a message. */
-const ORDERED = /subscribe$|publish$|^(exec|reset|quit)$/;
+const ORDERED_COMMANDS = /subscribe$|publish$|^(exec|reset|quit)$/;
 
 /** Sends a message, and returns the number of its steps. */
 type Delivery = () => number;
@@ -67,7 +67,9 @@ export class Deliveries {
   delay({ session, command: { name } }: ClientRequest): Wait | undefined {
     const backlog = this.#backlogs.get(session.tenantId);
     if (backlog === undefined || backlog.bytes === 0) return undefined;
-    if (backlog.bytes <= this.#bytesMax * HOLDING_SHARE && !ORDERED.test(name)) return undefined;
+    if (backlog.bytes <= this.#bytesMax * THROTTLE_SHARE && !ORDERED_COMMANDS.test(name)) {
+      return undefined;
+    }
     return this.#waiting.add(backlog.wait, session);
   }
 
@@ -79,7 +81,7 @@ export class Deliveries {
       backlog.stepsLeft = STEPS_PER_TURN;
       if (backlog.bytes === 0) this.#backlogs.delete(tenant);
       else this.#schedule();
-      if (backlog.bytes > this.#bytesMax * HOLDING_SHARE) continue;
+      if (backlog.bytes > this.#bytesMax * THROTTLE_SHARE) continue;
       for (const session of this.#waiting.sessions(backlog.wait)) {
         this.#waiting.resumeNow(backlog.wait, session);
       }
@@ -92,8 +94,10 @@ function drain(backlog: Backlog, bytesMax: number): void {
   while (backlog.bytes > (backlog.stepsLeft > 0 ? 0 : bytesMax)) {
     const [deliver, bytes] = backlog.deliveries[backlog.first++];
     backlog.bytes -= bytes;
+    // Each kilobyte of a message makes its steps count once more.
     backlog.stepsLeft -= 1 + deliver() * (1 + bytes / 1024);
   }
+  // Remove the finished deliveries once they are half of the array.
   if (backlog.first * 2 < backlog.deliveries.length) return;
   backlog.deliveries = backlog.deliveries.slice(backlog.first);
   backlog.first = 0;

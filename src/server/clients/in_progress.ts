@@ -3,16 +3,16 @@ import { PIPELINE_DEPTH_MAX, SESSION_LOG_BYTES_MAX } from "../../constants.ts";
 import type { ErrorReply, Reply } from "../../resp/reply.ts";
 
 /** Runs a local command and delivers its reply, or delivers `refusal` instead. */
-type Later = (refusal?: ErrorReply) => void;
-type Ready = Reply | Later;
+type DelayedCommand = (refusal?: ErrorReply) => void;
+type Delayed = Reply | DelayedCommand;
 
 /** A reply or command that waits until `after` replies to earlier commands have been delivered. */
-interface ReadyReply {
+interface DelayedItem {
   readonly after: number;
-  readonly reply: Ready;
+  readonly reply: Delayed;
 }
 
-const NONE: readonly Ready[] = [];
+const NONE: readonly Delayed[] = [];
 
 /**
  * The commands of one client that are in progress.
@@ -29,33 +29,33 @@ const NONE: readonly Ready[] = [];
  *   reads or logged commands.
  */
 export class InProgress<T> {
-  #reads = 0;
-  #logged = 0;
-  #isLocal = false;
+  #readCount = 0;
+  #loggedCount = 0;
+  #isLocalRunning = false;
   /** The number of commands that have joined the local command, and are answered with it. */
-  #joined = 0;
+  #joinedCount = 0;
   /** Encoded size of this client's commands in the log, counted since the log last had none. */
   #logBytes = 0;
   #unansweredBytes = 0;
   /** See `waitForLess`. */
   #resumeBytes = 0;
   #hasLarge = false;
-  #deferred: T[] = [];
+  #deferredReads: T[] = [];
   /** Replies that wait for those of earlier commands. */
-  #ready: ReadyReply[] = [];
-  /** The size of the local commands in `#ready`, counted since it was last empty. */
-  #readyBytes = 0;
+  #delayed: DelayedItem[] = [];
+  /** The size of the local commands in `#delayed`, counted since it was last empty. */
+  #delayedBytes = 0;
   /** The number of replies given so far to commands that were in progress. */
-  #answered = 0;
+  #answeredCount = 0;
 
   /** Reads in progress. */
   get pendingReads(): number {
-    return this.#reads;
+    return this.#readCount;
   }
 
   /** Commands in the log, or on their way there. */
   get pendingLog(): number {
-    return this.#logged;
+    return this.#loggedCount;
   }
 
   /** The approximate size of this client's logged commands that are not answered yet. */
@@ -75,7 +75,7 @@ export class InProgress<T> {
 
   /** Whether a command that changes the session, or answers asynchronously, excludes all others. */
   get localRunning(): boolean {
-    return this.#isLocal;
+    return this.#isLocalRunning;
   }
 
   /** One of the commands in the log is large: nothing may overtake it. */
@@ -85,78 +85,78 @@ export class InProgress<T> {
 
   /** The size of the local commands that wait for earlier replies. */
   get laterBytes(): number {
-    return this.#readyBytes;
+    return this.#delayedBytes;
   }
 
   /** Reads that wait until the client has read its earlier replies. */
   get deferredReads(): readonly T[] {
-    return this.#deferred;
+    return this.#deferredReads;
   }
 
   get idle(): boolean {
-    return this.#reads === 0 && this.#logged === 0 && !this.#isLocal;
+    return this.#readCount === 0 && this.#loggedCount === 0 && !this.#isLocalRunning;
   }
 
   /** The number of requests that have begun and await their replies, at the end of a turn. */
   get unanswered(): number {
     return Math.max(
-      this.#reads + this.#logged + this.#ready.length,
-      Number(this.#isLocal) + this.#joined,
+      this.#readCount + this.#loggedCount + this.#delayed.length,
+      Number(this.#isLocalRunning) + this.#joinedCount,
     );
   }
 
   /** Whether a command may run now whose reply comes after those of the commands in progress. */
   get mayAnswerLater(): boolean {
-    return !this.#isLocal && this.#ready.length < PIPELINE_DEPTH_MAX &&
-      this.#readyBytes < SESSION_LOG_BYTES_MAX;
+    return !this.#isLocalRunning && this.#delayed.length < PIPELINE_DEPTH_MAX &&
+      this.#delayedBytes < SESSION_LOG_BYTES_MAX;
   }
 
   /** Queues a reply behind those of the commands in progress. Returns false if there are none. */
-  answerLater(reply: Ready): boolean {
-    const before = this.#reads + this.#logged;
-    if (before === 0) return false;
-    this.#ready.push({ after: this.#answered + before, reply });
+  answerLater(reply: Delayed): boolean {
+    const earlierCount = this.#readCount + this.#loggedCount;
+    if (earlierCount === 0) return false;
+    this.#delayed.push({ after: this.#answeredCount + earlierCount, reply });
     return true;
   }
 
   /**
    * Queues a local command behind the commands in progress, of which there must be at least one.
    */
-  runLater(run: Later, bytes: number): void {
-    this.#readyBytes += bytes;
+  runLater(run: DelayedCommand, bytes: number): void {
+    this.#delayedBytes += bytes;
     assert(this.answerLater(run), "a command waits only for others");
   }
 
   /** A command in progress has got its reply. Returns the replies that come next. */
-  answered(): readonly Ready[] {
-    this.#answered++;
-    if (this.#ready.length === 0 || this.#ready[0].after > this.#answered) return NONE;
-    const later = this.#ready.findIndex(({ after }) => after > this.#answered);
-    const next = this.#ready.splice(0, later < 0 ? this.#ready.length : later);
-    if (this.#ready.length === 0) this.#readyBytes = 0;
+  answered(): readonly Delayed[] {
+    this.#answeredCount++;
+    if (this.#delayed.length === 0 || this.#delayed[0].after > this.#answeredCount) return NONE;
+    const firstNotDue = this.#delayed.findIndex(({ after }) => after > this.#answeredCount);
+    const next = this.#delayed.splice(0, firstNotDue < 0 ? this.#delayed.length : firstNotDue);
+    if (this.#delayed.length === 0) this.#delayedBytes = 0;
     return next.map(({ reply }) => reply);
   }
 
   /** Whether this client has reached its limit of commands in the log. */
   get isLogFull(): boolean {
-    if (this.#hasLarge || this.#logged >= PIPELINE_DEPTH_MAX) return true;
+    if (this.#hasLarge || this.#loggedCount >= PIPELINE_DEPTH_MAX) return true;
     return this.#logBytes >= SESSION_LOG_BYTES_MAX;
   }
 
   readBegins(): void {
-    assert(this.#logged === 0, "a read does not overtake a command in the log");
-    this.#reads++;
+    assert(this.#loggedCount === 0, "a read does not overtake a command in the log");
+    this.#readCount++;
   }
 
   readEnds(): void {
-    assert(this.#reads > 0, "a read that ends had begun");
-    this.#reads--;
+    assert(this.#readCount > 0, "a read that ends had begun");
+    this.#readCount--;
   }
 
   /** A command goes to the log: a new one, or a read that must follow others there. */
   loggedBegins(isRead: boolean): void {
-    assert(isRead || this.#reads === 0, "a write does not overtake a read");
-    this.#logged++;
+    assert(isRead || this.#readCount === 0, "a write does not overtake a read");
+    this.#loggedCount++;
   }
 
   /** Counts the size of a command that has begun. */
@@ -168,51 +168,51 @@ export class InProgress<T> {
 
   /** A command in the log is answered, or blocked. */
   loggedEnds(): void {
-    assert(this.#logged > 0, "a command that leaves the log was there");
+    assert(this.#loggedCount > 0, "a command that leaves the log was there");
     // Subtract the average size, because the commands of a pipeline are mostly similar.
-    this.#unansweredBytes -= this.#unansweredBytes / this.#logged;
-    if (--this.#logged > 0) return;
+    this.#unansweredBytes -= this.#unansweredBytes / this.#loggedCount;
+    if (--this.#loggedCount > 0) return;
     this.#hasLarge = false;
     this.#logBytes = 0;
   }
 
   localBegins(): void {
-    assert(!this.#isLocal, "one local command at a time");
-    this.#isLocal = true;
+    assert(!this.#isLocalRunning, "one local command at a time");
+    this.#isLocalRunning = true;
   }
 
   localJoins(): void {
-    assert(this.#isLocal, "a command joins one in progress");
-    this.#joined++;
+    assert(this.#isLocalRunning, "a command joins one in progress");
+    this.#joinedCount++;
   }
 
   localEnds(): void {
-    assert(this.#isLocal, "a local command that ends had begun");
-    this.#isLocal = false;
-    this.#joined = 0;
+    assert(this.#isLocalRunning, "a local command that ends had begun");
+    this.#isLocalRunning = false;
+    this.#joinedCount = 0;
   }
 
   /** Defers a read, which stays in progress. */
   defer(read: T): void {
-    this.#deferred.push(read);
+    this.#deferredReads.push(read);
   }
 
   /** Returns the deferred reads, to retry them. */
   takeDeferred(): T[] {
-    const reads = this.#deferred;
-    this.#deferred = [];
+    const reads = this.#deferredReads;
+    this.#deferredReads = [];
     return reads;
   }
 
   /** The oldest deferred read was answered in another way. */
   dropFirstDeferred(): void {
-    this.#deferred.shift();
+    this.#deferredReads.shift();
     this.readEnds();
   }
 
   /** Drops the deferred reads, as their replies are no longer needed. */
   dropDeferred(): void {
-    this.#reads -= this.#deferred.length;
-    this.#deferred = [];
+    this.#readCount -= this.#deferredReads.length;
+    this.#deferredReads = [];
   }
 }

@@ -19,7 +19,7 @@ export class InnerSession extends Session {
   readonly outputBlocked = false;
   readonly #submit: Submit;
   #calls: readonly InnerCall[] = [];
-  #next = 0;
+  #nextCall = 0;
   #replies: Reply[] = [];
   #resolve: (replies: readonly Reply[]) => void = () => {};
 
@@ -34,10 +34,10 @@ export class InnerSession extends Session {
   run(calls: readonly InnerCall[]): Promise<readonly Reply[]> {
     return new Promise((resolve) => {
       this.#calls = calls;
-      this.#next = 0;
+      this.#nextCall = 0;
       this.#replies = [];
       this.#resolve = resolve;
-      this.#work();
+      this.#submitCalls();
     });
   }
 
@@ -50,16 +50,18 @@ export class InnerSession extends Session {
   }
 
   override resume(): void {
-    this.#work();
+    this.#submitCalls();
   }
 
   override close(): void {
     this.closed = true;
   }
 
-  #work(): void {
-    while (this.#next < this.#calls.length && this.#submit(this, ...this.#calls[this.#next])) {
-      this.#next++;
+  #submitCalls(): void {
+    while (
+      this.#nextCall < this.#calls.length && this.#submit(this, ...this.#calls[this.#nextCall])
+    ) {
+      this.#nextCall++;
     }
   }
 }

@@ -30,18 +30,20 @@ export class DefaultLevels {
   consistencyOf(tenant: TenantId): Consistency {
     const { consistency } = this.#tables.tenants.of(tenant).settings;
     if (consistency !== undefined) return consistency as Consistency;
-    const isLease = this.#consistency === "lease" && this.#committed("consistency") === "lease";
+    const isLease = this.#consistency === "lease" &&
+      this.#committedValue("consistency") === "lease";
     return isLease ? "lease" : "linearizable";
   }
 
   durabilityOf(tenant: TenantId): Durability {
     const { durability } = this.#tables.tenants.of(tenant).settings;
     if (durability !== undefined) return durability as Durability;
-    const isMemory = this.#durability === "memory" && this.#committed("durability") === "memory";
+    const isMemory = this.#durability === "memory" &&
+      this.#committedValue("durability") === "memory";
     return isMemory ? "memory" : "disk";
   }
 
-  #committed(name: string): string {
+  #committedValue(name: string): string {
     return this.#tables.settings.find(name) ?? this.#config.atStart(name);
   }
 }

@@ -37,7 +37,7 @@ export interface SessionSubscription extends SubscriptionView {
   join(change: () => void): void;
   afterHeld(run: () => void): void;
   confirmed(): void;
-  endShardChannels(isMeant: (name: Bytes) => boolean): void;
+  endShardChannels(isAffected: (name: Bytes) => boolean): void;
   close(): void;
 }
 

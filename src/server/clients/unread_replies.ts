@@ -109,7 +109,8 @@ export class UnreadReplies {
     if (typeof reply !== "string" && this.#held.has(reply)) return undefined;
     // Check the process's memory too. One entry may answer any number of clients, and no account is
     // shrunk meanwhile.
-    const isContended = bytes > SINGLE_BYTES_MIN && this.#bytes >= this.bytesMax * CONTENDED_SHARE;
+    const isContended = bytes > LONG_REPLY_BYTES_MIN &&
+      this.#bytes >= this.bytesMax * CONTENDED_SHARE;
     if (isContended && this.isProcessFull()) {
       return onNoSpace === "lose" ? REPLY_DROPPED : NO_SPACE_NOW;
     }
@@ -128,7 +129,7 @@ export class UnreadReplies {
     // A single value is already in memory, and most clients cannot ask for less of it.
     const isValue = typeof reply === "string";
     if (isValue && (this.freeBytes > 0 || this.#held.has(reply))) return undefined;
-    return this.#refusal(isValue ? 0 : bytes + ownBytes, ownBytes);
+    return this.#noSpaceError(isValue ? 0 : bytes + ownBytes, ownBytes);
   }
 
   /**
@@ -137,24 +138,26 @@ export class UnreadReplies {
    */
   refusalFor(error: unknown, ownBytes = 0): ErrorReply {
     if (error instanceof ShortOfMemory) return NO_SPACE_NOW;
-    if (error instanceof ReplyTooLong) return this.#refusal(0, ownBytes);
+    if (error instanceof ReplyTooLong) return this.#noSpaceError(0, ownBytes);
     throw error;
   }
 
-  #refusal(bytes: number, ownBytes: number): ErrorReply {
-    const ofOthers = this.#bytes - ownBytes;
-    if (bytes <= this.bytesMax && ofOthers >= this.bytesMax * CONTENDED_SHARE) return NO_SPACE_NOW;
+  #noSpaceError(bytes: number, ownBytes: number): ErrorReply {
+    const othersBytes = this.#bytes - ownBytes;
+    if (bytes <= this.bytesMax && othersBytes >= this.bytesMax * CONTENDED_SHARE) {
+      return NO_SPACE_NOW;
+    }
     return err(`reply exceeds the limit of ${this.bytesMax} bytes (--replies-mb): ask for less`);
   }
 }
 
 /** Longer replies are held one by one, so that a value that several clients read counts once. */
-const SINGLE_BYTES_MIN = 4096;
+const LONG_REPLY_BYTES_MIN = 4096;
 
 /** The replies of a batch, which are released together. */
 export class HeldReplies {
   readonly #unread: UnreadReplies;
-  #long: HeldReply[] = [];
+  #longReplies: HeldReply[] = [];
   #shortBytes = 0;
 
   constructor(unread: UnreadReplies) {
@@ -163,19 +166,19 @@ export class HeldReplies {
 
   /** Holds a reply of this size, and returns the copy to keep. */
   add(reply: Reply, bytes: number): Reply {
-    if (bytes < SINGLE_BYTES_MIN) {
+    if (bytes < LONG_REPLY_BYTES_MIN) {
       this.#shortBytes += bytes;
       this.#unread.hold(bytes);
       return reply;
     }
     const held = this.#unread.take(reply, bytes);
-    this.#long.push(held);
+    this.#longReplies.push(held);
     return held.reply;
   }
 
   release(): void {
-    for (const held of this.#long) held.release();
-    this.#long = [];
+    for (const held of this.#longReplies) held.release();
+    this.#longReplies = [];
     this.#unread.hold(-this.#shortBytes);
     this.#shortBytes = 0;
   }

@@ -11,7 +11,7 @@ export class Wait {
 }
 
 /** The sessions that wait for one reason. */
-interface Waiting {
+interface WaitingSessions {
   /** Since when each one waits, longest first. */
   readonly sinceMs: Map<Session, number>;
   /** When all of these sessions retry. */
@@ -23,7 +23,7 @@ interface Waiting {
  * through admission again when it is resumed. All times are on the monotonic clock.
  */
 export class WaitQueue {
-  readonly #byReason = new Map<Wait, Waiting>();
+  readonly #byReason = new Map<Wait, WaitingSessions>();
   readonly #deadlines: Deadlines;
   readonly #resume: (session: Session) => void;
   readonly #task: Task;
@@ -104,7 +104,7 @@ export class WaitQueue {
   }
 
   /** Usually no session waits, and a request then pays for no lookup. */
-  #find(wait: Wait): Waiting | undefined {
+  #find(wait: Wait): WaitingSessions | undefined {
     return this.#byReason.size === 0 ? undefined : this.#byReason.get(wait);
   }
 

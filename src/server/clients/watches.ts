@@ -18,7 +18,7 @@ export class Watchers implements TouchListener {
   readonly #byKey = new Map<string, Set<Watches>>();
   readonly #idleChanged: () => void;
   /** The watches that the current command has made dirty. */
-  #dirtied: Watches[] = [];
+  #dirtiedWatches: Watches[] = [];
 
   /** `idleChanged` is called when the first key is watched, and when none is any more. */
   constructor(idleChanged: () => void) {
@@ -42,23 +42,25 @@ export class Watchers implements TouchListener {
     }
     if (isSignalOnly(kind)) return;
     const isGone = kind !== "set";
-    for (const watches of this.#byKey.get(nameOf(db, key)) ?? []) watches.touched(db, key, isGone);
+    for (const watches of this.#byKey.get(qualifiedName(db, key)) ?? []) {
+      watches.touched(db, key, isGone);
+    }
   }
 
   /** Call before and after each command, so that `retract` reverts only that command's changes. */
   begins(): void {
-    if (this.#dirtied.length > 0) this.#dirtied = [];
+    if (this.#dirtiedWatches.length > 0) this.#dirtiedWatches = [];
   }
 
   /** Reverts the watches that the current command made dirty, because the command was undone. */
   retract(): void {
-    for (const watches of this.#dirtied) watches.isDirty = false;
-    this.#dirtied = [];
+    for (const watches of this.#dirtiedWatches) watches.isDirty = false;
+    this.#dirtiedWatches = [];
   }
 
   /** Only for Watches: a watched key has changed. */
   dirtied(watches: Watches): void {
-    this.#dirtied.push(watches);
+    this.#dirtiedWatches.push(watches);
   }
 
   /**
@@ -66,24 +68,24 @@ export class Watchers implements TouchListener {
    * that have left the shard.
    */
   allTouched(isAffected: (key: Bytes) => boolean = () => true): void {
-    for (const [name, all] of this.#byKey) {
+    for (const [name, watchesOfKey] of this.#byKey) {
       if (!isAffected(name.slice(name.indexOf(":") + 1))) continue;
-      for (const watches of all) watches.isDirty = true;
+      for (const watches of watchesOfKey) watches.isDirty = true;
     }
   }
 
   #databaseTouched(db: number): void {
-    for (const all of this.#byKey.values()) {
-      for (const watches of all) watches.databaseTouched(db);
+    for (const watchesOfKey of this.#byKey.values()) {
+      for (const watches of watchesOfKey) watches.databaseTouched(db);
     }
   }
 
   /** Only for Watches. */
   enter(db: number, key: Bytes, watches: Watches): void {
-    const name = nameOf(db, key);
-    const all = this.#byKey.get(name);
-    if (all !== undefined) {
-      all.add(watches);
+    const name = qualifiedName(db, key);
+    const watchesOfKey = this.#byKey.get(name);
+    if (watchesOfKey !== undefined) {
+      watchesOfKey.add(watches);
       return;
     }
     this.#byKey.set(name, new Set([watches]));
@@ -92,10 +94,10 @@ export class Watchers implements TouchListener {
 
   /** Only for Watches. */
   leave(db: number, key: Bytes, watches: Watches): void {
-    const name = nameOf(db, key);
-    const all = this.#byKey.get(name);
-    all?.delete(watches);
-    if (all?.size !== 0) return;
+    const name = qualifiedName(db, key);
+    const watchesOfKey = this.#byKey.get(name);
+    watchesOfKey?.delete(watches);
+    if (watchesOfKey?.size !== 0) return;
     this.#byKey.delete(name);
     if (this.isIdle) this.#idleChanged();
   }
@@ -130,7 +132,7 @@ export class Watches {
   /** Watches keys as they are now. If a key is watched already, its earlier version counts. */
   add(keys: readonly WatchedKey[]): void {
     for (const watched of keys) {
-      const name = nameOf(watched.db, watched.key);
+      const name = qualifiedName(watched.db, watched.key);
       if (this.#keys.has(name)) continue;
       this.#keys.set(name, watched);
       this.bytes += LISTED_NAME_BYTES + 3 * name.length;
@@ -147,17 +149,17 @@ export class Watches {
 
   touched(db: number, key: Bytes, isGone: boolean): void {
     // The deletion of a key that had expired is not a change.
-    if (isGone && this.#keys.get(nameOf(db, key))?.version === 0) return;
-    this.#dirty();
+    if (isGone && this.#keys.get(qualifiedName(db, key))?.version === 0) return;
+    this.#markDirty();
   }
 
   databaseTouched(db: number): void {
     for (const watched of this.#keys.values()) {
-      if (watched.db === db && watched.version !== 0) this.#dirty();
+      if (watched.db === db && watched.version !== 0) this.#markDirty();
     }
   }
 
-  #dirty(): void {
+  #markDirty(): void {
     if (!this.isDirty) this.#watchers.dirtied(this);
     this.isDirty = true;
   }
@@ -173,6 +175,6 @@ export function areUnchanged(context: DataContext, keys: readonly WatchedKey[]):
   return keys.every(({ db, key, version }) => watchedKey(context, db, key).version === version);
 }
 
-function nameOf(db: number, key: Bytes): string {
+function qualifiedName(db: number, key: Bytes): string {
   return `${db}:${key}`;
 }
