@@ -25,13 +25,13 @@ export class Admissions {
   }
 
   /** Records an admission, and drops the records of earlier terms and removed nodes. */
-  note(request: ClusterRequest, given: Admission, status: RaftStatus): void {
+  note(request: ClusterRequest, admission: Admission, status: RaftStatus): void {
     const nonce = nonceOf(request);
     if (nonce === undefined) return;
-    for (const [each, known] of this.#byNonce) {
-      if (!isCurrent(known, status)) this.#byNonce.delete(each);
+    for (const [knownNonce, known] of this.#byNonce) {
+      if (!isCurrent(known, status)) this.#byNonce.delete(knownNonce);
     }
-    this.#byNonce.set(nonce, given);
+    this.#byNonce.set(nonce, admission);
   }
 }
 

@@ -19,6 +19,9 @@ import { SINCE } from "../../state_versions.ts";
 
 /** Of a longer string, only this many bytes are hashed: half from the start, half from the end. */
 const LONG_TEXT = 64;
+/** "nil" and "obj" in ASCII. They stand for a null reply, and for the remaining RESP3 types. */
+const NIL_TAG = 0x6e696c;
+const OBJECT_TAG = 0x6f626a;
 
 /**
  * Mixes the reply to a write into a digest (unsigned 32 bits). Two nodes whose data differ soon
@@ -30,7 +33,7 @@ export function digestReply(digest: number, reply: Reply, version: number): numb
     const isWide = (reply | 0) !== reply && version >= SINCE.wholeDigests;
     return isWide ? digestText(digest, String(reply)) : mix(digest, reply | 0);
   }
-  if (reply === null) return mix(digest, 0x6e696c);
+  if (reply === null) return mix(digest, NIL_TAG);
   if (typeof reply === "string") return digestText(digest, reply);
   if (Array.isArray(reply)) {
     let mixed = mix(digest, reply.length);
@@ -46,7 +49,7 @@ export function digestReply(digest: number, reply: Reply, version: number): numb
   if (reply instanceof KeyedReply) return digestReply(digest, reply.entries, version);
   if (reply instanceof ByProtocolReply) return digestReply(digest, reply.resp2, version);
   if (typeof reply === "bigint") return digestText(digest, String(reply));
-  const mixed = mix(digest, 0x6f626a);
+  const mixed = mix(digest, OBJECT_TAG);
   return version >= SINCE.wholeDigests ? digestReply(mixed, contentOf(reply), version) : mixed;
 }
 

@@ -7,8 +7,8 @@ import type { PeerLink } from "../peer_link.ts";
 
 /** How often the leader sends its digest to the other nodes. */
 const ANNOUNCE_INTERVAL_MS = 1000;
-/** The number of latest applied entries whose digests are remembered. */
-const REMEMBERED = 8192;
+/** The number of latest applied entries whose digests are kept. */
+const HISTORY_LENGTH = 8192;
 /** The number of indexes for which the digests of other nodes are kept. */
 const COMPARISONS_MAX = 8;
 
@@ -17,10 +17,11 @@ export function majorityDigest(
   digests: ReadonlyMap<NodeId, number>,
   { voters, votersOutgoing }: Configuration,
 ): number | undefined {
-  const wins = (digest: number, ids: readonly NodeId[]): boolean =>
+  const hasMajority = (digest: number, ids: readonly NodeId[]): boolean =>
     ids.filter((id) => digests.get(id) === digest).length * 2 > ids.length;
   return [...digests.values()].find((digest) =>
-    wins(digest, voters) && (votersOutgoing.length === 0 || wins(digest, votersOutgoing))
+    hasMajority(digest, voters) &&
+    (votersOutgoing.length === 0 || hasMajority(digest, votersOutgoing))
   );
 }
 
@@ -33,8 +34,8 @@ export class DigestHistory {
   /**
    * A ring buffer of the latest applied indexes. `#digests` has their digests at the same slots.
    */
-  readonly #indexes = new Float64Array(REMEMBERED);
-  readonly #digests = new Float64Array(REMEMBERED);
+  readonly #indexes = new Float64Array(HISTORY_LENGTH);
+  readonly #digests = new Float64Array(HISTORY_LENGTH);
   /** By index: the digests that nodes have sent. Includes this node's once it has been sent. */
   readonly #comparisons = new Map<number, Map<NodeId, number>>();
   readonly #raft: RaftCore;
@@ -55,8 +56,8 @@ export class DigestHistory {
 
   /** Records this node's digest. Throws DivergenceError if a majority has a different one. */
   applied({ index, digest }: Pick<AppliedState, "index" | "digest">): void {
-    this.#indexes[index % REMEMBERED] = index;
-    this.#digests[index % REMEMBERED] = digest;
+    this.#indexes[index % HISTORY_LENGTH] = index;
+    this.#digests[index % HISTORY_LENGTH] = digest;
     if (this.#comparisons.has(index)) this.#compare(index);
   }
 
@@ -86,8 +87,8 @@ export class DigestHistory {
    */
   differs(index: number, digest: number): boolean {
     if (index > this.#raft.durableIndex) return false;
-    return this.#indexes[index % REMEMBERED] === index &&
-      this.#digests[index % REMEMBERED] !== digest;
+    return this.#indexes[index % HISTORY_LENGTH] === index &&
+      this.#digests[index % HISTORY_LENGTH] !== digest;
   }
 
   /**
@@ -98,13 +99,15 @@ export class DigestHistory {
     const digests = this.#comparisons.get(index) as Map<NodeId, number>;
     if (![...digests.values()].some((digest) => this.differs(index, digest))) return;
     const { id: self, configuration } = this.#raft.status();
-    const own = this.#digests[index % REMEMBERED];
+    const ownDigest = this.#digests[index % HISTORY_LENGTH];
     if (!digests.has(self)) {
-      digests.set(self, own);
+      digests.set(self, ownDigest);
       for (const id of memberIds(configuration)) {
-        if (id !== self) this.#link.announceDigest(id, index, own);
+        if (id !== self) this.#link.announceDigest(id, index, ownDigest);
       }
     }
-    if ((majorityDigest(digests, configuration) ?? own) !== own) throw new DivergenceError(index);
+    if ((majorityDigest(digests, configuration) ?? ownDigest) !== ownDigest) {
+      throw new DivergenceError(index);
+    }
   }
 }

@@ -26,7 +26,7 @@ export interface ReportedTime {
 /** The precision to which the clocks of two nodes agree. Smaller differences are ignored. */
 export const EXACT_MS = 20;
 /** How long the wall clock must differ before the log adopts it, as it may soon be corrected. */
-const DIFFERENCE_MS = 2000;
+const ADOPT_WALL_CLOCK_MS = 2000;
 /**
  * If the wall clock and the monotonic clock diverge by more than this, the wall clock was set. Also
  * the threshold for a pause of the process, and for adopting a peer's log time.
@@ -80,11 +80,11 @@ export class LogClock {
   /** Whether this node knows the cluster's log time, rather than only a lower bound. */
   #isKnown = false;
   /** See ReportedTime. The latest guess wins, and a node that was down may have missed it. */
-  #guessedIn = 0;
+  #guessedInTerm = 0;
   /** Whether log time came from a peer other than the leader, whose message may have been slow. */
   #isFromFollower = false;
   /** The latest term in which this node has led and applied all earlier entries. */
-  #ledTerm = 0;
+  #lastLedTerm = 0;
   /** How far the wall clock is ahead of the monotonic clock. */
   #wallAheadMs = NaN;
   /** When `running` was last called. */
@@ -95,7 +95,7 @@ export class LogClock {
   /** Since when the wall clock has differed from the offset in the log; Infinity if it agrees. */
   #differsSinceMs = Infinity;
   /** The wall clock offset that this leader puts in entries; undefined: the same as in the log. */
-  #wall: WallOffsets | undefined;
+  #leaderWallOffsets: WallOffsets | undefined;
   /**
    * Whether the wall clock offset in the log predates the start of this process: no other node has
    * led since then, and this node has not compared the offset with its wall clock yet.
@@ -107,25 +107,27 @@ export class LogClock {
     const { ops, log } = options;
     const { version, logTimeMs } = ops.applied;
     const uptime = options.uptime();
-    const known = log.clockRecord;
+    const record = log.clockRecord;
     // Distrust an uptime that puts applied entries in the future. A container may report its own
     // uptime instead of the machine's.
-    this.#isKnown = uptime !== undefined && uptime.boot === known?.boot &&
-      uptime.ms + known.aheadMs > logTimeMs - JUMP_MS;
+    this.#isKnown = uptime !== undefined && uptime.boot === record?.boot &&
+      uptime.ms + record.aheadMs > logTimeMs - JUMP_MS;
     // Before its first flush, state.db has version 1 although the log and the record are newer.
-    const isElapsed = version >= SINCE.elapsedLogTime;
-    if (!isElapsed && !this.#isKnown) return;
+    const hasElapsedLogTime = version >= SINCE.elapsedLogTime;
+    if (!hasElapsedLogTime && !this.#isKnown) return;
     // If the machine was rebooted since the last entry, at least its uptime has passed. But data
     // that were copied from another machine may be newer than the boot, so the wall clock caps this
     // lower bound.
     const passedMs = options.clock.wallMs() - ops.applied.wall.offsetMs - logTimeMs;
     const nowMs = this.#isKnown
-      ? uptime!.ms + known!.aheadMs
+      ? uptime!.ms + record!.aheadMs
       : logTimeMs + Math.min(uptime?.ms ?? 0, passedMs);
     this.#setTo(Math.max(nowMs, logTimeMs));
     // This lets `#detectJump` also find a clock that was set while the process was down.
-    if (this.#isKnown && isElapsed) this.#wallAheadMs = this.#aheadMs + ops.applied.wall.offsetMs;
-    if (this.#isKnown) this.#guessedIn = known!.guessedIn ?? 0;
+    if (this.#isKnown && hasElapsedLogTime) {
+      this.#wallAheadMs = this.#aheadMs + ops.applied.wall.offsetMs;
+    }
+    if (this.#isKnown) this.#guessedInTerm = record!.guessedIn ?? 0;
   }
 
   /** Whether this node may timestamp entries. Without log time, keys would expire early. */
@@ -150,12 +152,12 @@ export class LogClock {
     const { wall } = ops.applied;
     if (!this.#isKnown) return clock.wallUs();
     const isInLog = this.offsetMs() === wall.offsetMs;
-    return timeOfDayUs(isInLog ? wall : this.#wall!, exactNowMs);
+    return timeOfDayUs(isInLog ? wall : this.#leaderWallOffsets!, exactNowMs);
   }
 
   /** How far the wall clock is ahead of log time, for the next entry. */
   offsetMs(): number {
-    return (this.#wall ?? this.#options.ops.applied.wall).offsetMs;
+    return (this.#leaderWallOffsets ?? this.#options.ops.applied.wall).offsetMs;
   }
 
   /** Log time for the peers; undefined while this node does not know it. */
@@ -163,7 +165,7 @@ export class LogClock {
     if (!this.#isKnown || this.#options.ops.applied.version < SINCE.elapsedLogTime) {
       return undefined;
     }
-    return { logTimeMs: this.nowMs(), guessedIn: this.#guessedIn };
+    return { logTimeMs: this.nowMs(), guessedIn: this.#guessedInTerm };
   }
 
   /**
@@ -173,14 +175,16 @@ export class LogClock {
    */
   heard({ logTimeMs, guessedIn }: ReportedTime, isFromLeader: boolean, hasLeader: boolean): void {
     const aheadMs = logTimeMs - this.#estimateMs();
-    const isFaster = this.#isFromFollower && guessedIn === this.#guessedIn && aheadMs > EXACT_MS;
-    const isBetter = isFromLeader || (!hasLeader && (guessedIn > this.#guessedIn || isFaster));
+    const isLessDelayed = this.#isFromFollower && guessedIn === this.#guessedInTerm &&
+      aheadMs > EXACT_MS;
+    const isBetter = isFromLeader ||
+      (!hasLeader && (guessedIn > this.#guessedInTerm || isLessDelayed));
     if (this.#isKnown && !isBetter) return;
     // Ignore a report that was queued while this node was paused: it would revive expired keys.
-    const isBehind = this.#isKnown && guessedIn === this.#guessedIn && aheadMs < -JUMP_MS;
+    const isBehind = this.#isKnown && guessedIn === this.#guessedInTerm && aheadMs < -JUMP_MS;
     if (isBehind && this.#hasBacklog()) return;
-    if (!this.#isKnown || isFaster || Math.abs(aheadMs) > JUMP_MS) this.#setTo(logTimeMs);
-    this.#guessedIn = guessedIn;
+    if (!this.#isKnown || isLessDelayed || Math.abs(aheadMs) > JUMP_MS) this.#setTo(logTimeMs);
+    this.#guessedInTerm = guessedIn;
     this.#isFromFollower = !isFromLeader;
     this.#isKnown = true;
   }
@@ -199,9 +203,9 @@ export class LogClock {
     if (!isOwn) return false;
     this.#isKnown = true;
     this.#isFromFollower = false;
-    const isNew = term !== this.#ledTerm;
-    this.#ledTerm = term;
-    return isNew;
+    const isNewTerm = term !== this.#lastLedTerm;
+    this.#lastLedTerm = term;
+    return isNewTerm;
   }
 
   /** Detects pauses of the process. A node with peers must call this several times a second. */
@@ -212,14 +216,14 @@ export class LogClock {
 
   /** When `tick` will make the log follow a changed wall clock, on the monotonic clock. */
   get dueMs(): number {
-    return this.#differsSinceMs + DIFFERENCE_MS;
+    return this.#differsSinceMs + ADOPT_WALL_CLOCK_MS;
   }
 
   /**
-   * Checks the clocks. Returns true if the log needs a new timestamp: either `dueMs`, in log time,
-   * has passed, or the wall clock's offset differs from the one in the log.
+   * Checks the clocks. Returns true if the log needs a new timestamp: either `dueLogTimeMs` has
+   * passed, or the wall clock's offset differs from the one in the log.
    */
-  tick(isLeader: boolean, dueMs: number): boolean {
+  tick(isLeader: boolean, dueLogTimeMs: number): boolean {
     const { clock, ops } = this.#options;
     const monotonicMs = clock.monotonicMs();
     const wallMs = clock.wallMs();
@@ -236,10 +240,10 @@ export class LogClock {
       // Read the wall clock again, because writing the clock record may have taken a while.
       if (this.#isKnown) this.#followWall(monotonicMs, nowMs, clock.wallMs() - nowMs);
     } else {
-      this.#wall = undefined;
+      this.#leaderWallOffsets = undefined;
       this.#differsSinceMs = Infinity;
     }
-    return dueMs <= nowMs || this.offsetMs() !== wall.offsetMs;
+    return dueLogTimeMs <= nowMs || this.offsetMs() !== wall.offsetMs;
   }
 
   /** Advances the estimate to an applied entry's time. `isOwn`: this leader proposed the entry. */
@@ -257,7 +261,7 @@ export class LogClock {
     const wallMs = this.#options.clock.wallMs();
     const nowMs = Math.max(logTimeMs, wallMs);
     this.#setTo(nowMs);
-    this.#wall = takeOffset(wall, wallMs - nowMs, nowMs);
+    this.#leaderWallOffsets = takeOffset(wall, wallMs - nowMs, nowMs);
   }
 
   #estimateMs(): number {
@@ -276,7 +280,7 @@ export class LogClock {
 
   /** Guesses log time when no node knows it. Only the wall clock shows how long all were down. */
   #guessDowntime(term: number): void {
-    this.#guessedIn = term;
+    this.#guessedInTerm = term;
     const { ops, clock, logger } = this.#options;
     const downtimeMs = clock.wallMs() - ops.applied.wall.offsetMs - this.#estimateMs();
     logger.info("all machines were restarted: log time advances by the wall clock", {
@@ -295,6 +299,7 @@ export class LogClock {
   #detectJump(aheadMs: number): void {
     const jumpMs = Math.round(aheadMs - this.#wallAheadMs);
     this.#wallAheadMs = aheadMs;
+    // The negation also covers the first call, in which `jumpMs` may be NaN.
     if (!(Math.abs(jumpMs) > JUMP_MS)) return;
     this.jumps++;
     this.lastJumpMs = jumpMs;
@@ -310,10 +315,10 @@ export class LogClock {
     if (uptime === undefined || !this.#isKnown) return;
     const { boot } = uptime;
     const aheadMs = Math.round(this.#estimateMs() - uptime.ms);
-    const known = log.clockRecord;
-    const guessedIn = this.#guessedIn;
-    const isSame = known?.boot === boot && Math.abs(known.aheadMs - aheadMs) <= RECORDED_MS;
-    if (isSame && (known.guessedIn ?? 0) === guessedIn) return;
+    const record = log.clockRecord;
+    const guessedIn = this.#guessedInTerm;
+    const isSame = record?.boot === boot && Math.abs(record.aheadMs - aheadMs) <= RECORDED_MS;
+    if (isSame && (record.guessedIn ?? 0) === guessedIn) return;
     try {
       log.setClockRecord({ boot, aheadMs, guessedIn });
     } catch (error) {
@@ -324,7 +329,7 @@ export class LogClock {
 
   /**
    * Adopts the leader's wall clock for the next entries if it has differed from the offset in the
-   * log for DIFFERENCE_MS, or immediately if it was set before the process started.
+   * log for ADOPT_WALL_CLOCK_MS, or immediately if it was set before the process started.
    */
   #followWall(monotonicMs: number, nowMs: number, offsetMs: number): void {
     const isInherited = this.#isOffsetInherited;
@@ -333,11 +338,11 @@ export class LogClock {
       this.#differsSinceMs = Infinity;
     } else if (!isInherited && this.#differsSinceMs === Infinity) {
       this.#differsSinceMs = monotonicMs;
-    } else if (isInherited || monotonicMs - this.#differsSinceMs >= DIFFERENCE_MS) {
+    } else if (isInherited || monotonicMs - this.#differsSinceMs >= ADOPT_WALL_CLOCK_MS) {
       const byMs = offsetMs - this.offsetMs();
       this.#options.logger.info("time of day follows the wall clock", { byMs });
       this.#differsSinceMs = Infinity;
-      this.#wall = takeOffset(this.#options.ops.applied.wall, offsetMs, nowMs);
+      this.#leaderWallOffsets = takeOffset(this.#options.ops.applied.wall, offsetMs, nowMs);
     }
   }
 }

@@ -26,7 +26,7 @@ export interface LogUsers {
 }
 
 /** The size at which compaction begins. Tests set a smaller one. */
-const SOFT_MAX = Number(testSwitch("LOG_BYTES") ?? LOG_BYTES_SOFT_MAX);
+const SOFT_MAX_BYTES = Number(testSwitch("LOG_BYTES") ?? LOG_BYTES_SOFT_MAX);
 /** The share of the file system that the log may use; four times as much if followers lag. */
 const VOLUME_SHARE = 1 / 16;
 /** On an exhausted disk, compaction starts at this share of the usual minimum size. */
@@ -38,7 +38,7 @@ const SHRINK_STEPS = 3;
 
 /** The size at which purging of the log begins, on a file system of `volumeBytes`. */
 export function logBytesOn(volumeBytes: number): number {
-  return Math.min(SOFT_MAX, volumeBytes * VOLUME_SHARE);
+  return Math.min(SOFT_MAX_BYTES, volumeBytes * VOLUME_SHARE);
 }
 
 /**
@@ -56,8 +56,8 @@ export function logBytesOn(volumeBytes: number): number {
 export class LogPurger {
   readonly #storage: NodeStorage;
   readonly #logger: Logger;
-  readonly #softMax: number;
-  readonly #hardMax: number;
+  readonly #softMaxBytes: number;
+  readonly #hardMaxBytes: number;
   /** A new `Mark` is recorded when the log has grown by this much. */
   readonly #markBytes: number;
   /** The recorded positions that are not purged yet, oldest first. */
@@ -67,14 +67,14 @@ export class LogPurger {
   #isPurging = false;
   #shrunkAtMs = -Infinity;
   /** The position of the last known flush, and where the log ended then. */
-  #flushed = { index: 0, endBytes: 0 };
+  #lastFlush = { index: 0, endBytes: 0 };
 
   /** `softMax`: bytes at which the log begins to be purged. */
-  constructor(storage: NodeStorage, logger: Logger, softMax = SOFT_MAX) {
+  constructor(storage: NodeStorage, logger: Logger, softMax = SOFT_MAX_BYTES) {
     this.#storage = storage;
     this.#logger = logger;
-    this.#softMax = softMax;
-    this.#hardMax = softMax * (LOG_BYTES_HARD_MAX / LOG_BYTES_SOFT_MAX);
+    this.#softMaxBytes = softMax;
+    this.#hardMaxBytes = softMax * (LOG_BYTES_HARD_MAX / LOG_BYTES_SOFT_MAX);
     this.#markBytes = softMax / 16;
   }
 
@@ -83,12 +83,12 @@ export class LogPurger {
    * monotonic clock.
    */
   async run(nowMs: number, users: LogUsers): Promise<void> {
-    this.#mark(nowMs);
+    this.#recordMark(nowMs);
     this.#hurryFlush();
     if (this.#isPurging) return;
     const diskState = users.diskState();
     const target = diskState === "ample"
-      ? this.#target(nowMs, users)
+      ? this.#dueTarget(nowMs, users)
       : this.#lastPurgeable(diskState, users);
     if (target !== undefined || diskState === "ample") this.isTidy = false;
     if (target !== undefined) await this.purgeTo(target);
@@ -130,9 +130,9 @@ export class LogPurger {
     if (index >= latest.index) return latest;
     const { log } = this.#storage;
     if (index <= log.snapshot.index) return undefined;
-    const between = log.entries(index + 1, latest.index + 1, this.#markBytes) ?? [];
-    const hasSameMembers = between.length === latest.index - index &&
-      between.every(({ kind }) => kind !== "configuration");
+    const entriesBetween = log.entries(index + 1, latest.index + 1, this.#markBytes) ?? [];
+    const hasSameMembers = entriesBetween.length === latest.index - index &&
+      entriesBetween.every(({ kind }) => kind !== "configuration");
     if (hasSameMembers) return { ...latest, index, term: log.term(index)! };
     return this.#marks.findLast(({ meta }) => meta.index <= index)?.meta;
   }
@@ -140,7 +140,7 @@ export class LogPurger {
   /**
    * Records the position of state.db as a `Mark`, if the log has grown enough since the last one.
    */
-  #mark(timeMs: number): void {
+  #recordMark(timeMs: number): void {
     const { log, ops } = this.#storage;
     const last = this.#marks.at(-1);
     if (last !== undefined && log.endBytes - last.endBytes < this.#markBytes) return;
@@ -156,24 +156,24 @@ export class LogPurger {
   #hurryFlush(): void {
     const { log, ops } = this.#storage;
     const { index } = ops.durable;
-    if (index !== this.#flushed.index) this.#flushed = { index, endBytes: log.endBytes };
+    if (index !== this.#lastFlush.index) this.#lastFlush = { index, endBytes: log.endBytes };
     // The running flush covers these entries. Another would write the same pages again.
     if (ops.unwritten.isFlushing) return;
-    const bytesMax = (ops.isUnfinished ? this.#hardMax : this.#softMax) / 2;
-    if (log.endBytes - this.#flushed.endBytes > bytesMax) ops.schedule.isUrgent = true;
+    const bytesMax = (ops.isUnfinished ? this.#hardMaxBytes : this.#softMaxBytes) / 2;
+    if (log.endBytes - this.#lastFlush.endBytes > bytesMax) ops.schedule.isUrgent = true;
   }
 
   /** The position to purge to while disk space is ample; undefined if no purge is due. */
-  #target(nowMs: number, users: LogUsers): SnapshotMeta | undefined {
+  #dueTarget(nowMs: number, users: LogUsers): SnapshotMeta | undefined {
     const { log } = this.#storage;
-    const isLong = log.bytes > this.#softMax;
+    const isLong = log.bytes > this.#softMaxBytes;
     const isOld = (mark: Mark) => nowMs - mark.timeMs > LOG_AGE_MAX_MS;
     if (!isLong && (log.bytes < this.#markBytes || !this.#marks.some(isOld))) return undefined;
-    const limit = this.#limit(users, this.#hardMax);
+    const limit = this.#purgeLimitIndex(users, this.#hardMaxBytes);
     let target: Mark | undefined;
     for (const mark of this.#marks) {
-      const isOlderHalf = isLong && log.endBytes - mark.endBytes >= this.#softMax / 2;
-      const isDue = isOlderHalf || isOld(mark) || log.bytes > this.#hardMax;
+      const isOlderHalf = isLong && log.endBytes - mark.endBytes >= this.#softMaxBytes / 2;
+      const isDue = isOlderHalf || isOld(mark) || log.bytes > this.#hardMaxBytes;
       if (isDue && mark.meta.index <= limit) target = mark;
     }
     return target?.meta;
@@ -188,7 +188,7 @@ export class LogPurger {
     if (log.bytes < bytesMin) return undefined;
     const { durable } = this;
     if (diskState !== "tight") return durable;
-    const limit = this.#limit(users, this.#softMax);
+    const limit = this.#purgeLimitIndex(users, this.#softMaxBytes);
     if (durable.index <= limit) return durable;
     return this.#marks.findLast(({ meta }) => meta.index <= limit)?.meta;
   }
@@ -205,15 +205,17 @@ export class LogPurger {
   }
 
   /**
-   * The last index that may be purged. Followers and snapshots may retain up to `hardMax` bytes.
+   * The last index that may be purged. Followers and snapshots may retain up to `retainedBytesMax`.
    */
-  #limit(users: LogUsers, hardMax: number): number {
+  #purgeLimitIndex(users: LogUsers, retainedBytesMax: number): number {
     const { log } = this.#storage;
     // Allow a snapshot to retain more. If the entries after it are purged during its transfer, the
     // whole state must be sent again. On a link that is faster than the writes, the log grows by
     // less than the size of the state during one transfer.
-    let limit = log.bytes < hardMax + this.#storage.stateBytes() ? users.snapshotHold() : Infinity;
-    if (log.bytes > hardMax) return limit;
+    let limit = log.bytes < retainedBytesMax + this.#storage.stateBytes()
+      ? users.snapshotHold()
+      : Infinity;
+    if (log.bytes > retainedBytesMax) return limit;
     const { peers, configuration } = users.status();
     for (const { id, active, state, match } of peers) {
       // A slow replica must not prevent compaction. It gets a snapshot instead.

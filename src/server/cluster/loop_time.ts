@@ -47,9 +47,9 @@ export class LoopTime {
   /** The recent delays, oldest first. */
   readonly #delays: { fromMs: number; toMs: number }[] = [];
   /** When the work of this iteration began. */
-  #startMs: number | undefined;
+  #iterationStartMs: number | undefined;
   /** The usage at the moment when this iteration became long. `cause` compares with it. */
-  #before: (Usage & { readonly atMs: number }) | undefined;
+  #baselineUsage: (Usage & { readonly atMs: number }) | undefined;
 
   constructor(deadlines: Pick<Deadlines, "plannedMs">, usage: () => Usage | undefined) {
     this.#deadlines = deadlines;
@@ -63,35 +63,35 @@ export class LoopTime {
     const dueMs = this.#dueMs;
     this.ranMs = nowMs;
     this.lag.paused(Math.max(PROMPT_CHECK_MS, nowMs - dueMs), nowMs);
-    if (nowMs - dueMs > PROMPT_MS) this.#noteDelay(this.#startMs ?? dueMs, nowMs);
+    if (nowMs - dueMs > PROMPT_MS) this.#recordDelay(this.#iterationStartMs ?? dueMs, nowMs);
     if (nowMs - dueMs >= AWAY_MS) this.onPause(ranMs, nowMs);
   }
 
   /** Notes progress within an iteration. Returns how long that iteration has lasted. */
   working(nowMs: number): number {
-    const startMs = this.#startMs ??= Math.min(nowMs, this.#dueMs);
+    const startMs = this.#iterationStartMs ??= Math.min(nowMs, this.#dueMs);
     this.running(nowMs);
     if (nowMs - startMs <= PROMPT_MS) return nowMs - startMs;
     this.workedMs = nowMs;
-    this.#noteDelay(startMs, nowMs);
-    const usage = this.#before === undefined && this.#usage();
-    if (usage) this.#before = { ...usage, atMs: nowMs };
+    this.#recordDelay(startMs, nowMs);
+    const usage = this.#baselineUsage === undefined ? this.#usage() : undefined;
+    if (usage) this.#baselineUsage = { ...usage, atMs: nowMs };
     return nowMs - startMs;
   }
 
   /** The iteration is over. Call it after each turn, and at each timer. */
   endIteration(): void {
-    this.#startMs = this.#before = undefined;
+    this.#iterationStartMs = this.#baselineUsage = undefined;
   }
 
   /** Why the current iteration is long. */
   get cause(): SlowCause {
-    const before = this.#before;
-    const now = this.#usage();
-    if (before === undefined || now === undefined) return "computing";
-    const elapsedMs = this.ranMs - before.atMs;
-    if (now.cpuMs - before.cpuMs >= elapsedMs / 3) return "computing";
-    return now.diskMs - before.diskMs >= elapsedMs / 2 ? "disk" : "starved";
+    const baseline = this.#baselineUsage;
+    const current = this.#usage();
+    if (baseline === undefined || current === undefined) return "computing";
+    const elapsedMs = this.ranMs - baseline.atMs;
+    if (current.cpuMs - baseline.cpuMs >= elapsedMs / 3) return "computing";
+    return current.diskMs - baseline.diskMs >= elapsedMs / 2 ? "disk" : "starved";
   }
 
   /**
@@ -123,9 +123,10 @@ export class LoopTime {
     return Math.max(this.ranMs, this.#deadlines.plannedMs);
   }
 
-  #noteDelay(fromMs: number, toMs: number): void {
+  #recordDelay(fromMs: number, toMs: number): void {
     if (this.#delays.at(-1)?.fromMs === fromMs) this.#delays.pop();
-    if (this.#delays.push({ fromMs, toMs }) > DELAYS_MAX) this.#delays.shift();
+    this.#delays.push({ fromMs, toMs });
+    if (this.#delays.length > DELAYS_MAX) this.#delays.shift();
     if (toMs - fromMs >= STALL_MS) this.stall = { fromMs, toMs };
   }
 }
@@ -161,6 +162,7 @@ export class Lag {
 
   /** The lag in milliseconds. */
   get ms(): number {
+    // The second-longest of the four delays of both periods.
     const [first, second] = this.#current;
     return Math.max(second.ms, this.#previous[1].ms, Math.min(first.ms, this.#previous[0].ms));
   }
@@ -172,15 +174,15 @@ export class Lag {
       this.#previous = this.#current;
       this.#current = noDelays();
     }
-    this.#note(Math.min(durationMs, PAUSE_MS_MAX), nowMs - durationMs, nowMs);
+    this.#recordDelay(Math.min(durationMs, PAUSE_MS_MAX), nowMs - durationMs, nowMs);
   }
 
   /** Records how long the disk took for a write of the log, which ran from `startMs` to `endMs`. */
   wrote(durationMs: number, startMs: number, endMs: number): void {
-    this.#note(Math.min(durationMs, WRITE_MS_MAX), startMs, endMs);
+    this.#recordDelay(Math.min(durationMs, WRITE_MS_MAX), startMs, endMs);
   }
 
-  #note(ms: number, startMs: number, endMs: number): void {
+  #recordDelay(ms: number, startMs: number, endMs: number): void {
     if (ms <= this.#current[1].ms) return;
     const overlapping = [...this.#current, ...this.#previous].sort(longestFirst)
       .find((each) => each.endMs > startMs);

@@ -33,16 +33,18 @@ export class LostWritesRecords {
 
   /** Records a loss. Idempotent. Resolves to the error if it fails. */
   add(lost: LostWrites): Promise<ErrorReply | undefined> {
-    return this.#change(recordOf(lost));
+    return this.#changeSettings(recordOf(lost));
   }
 
   /** Removes all records that this node has applied. Resolves as `add` does. */
   async clear(): Promise<ErrorReply | undefined> {
     const names = lostWritesNames(this.#settings);
-    return names.length === 0 ? undefined : await this.#change(names.flatMap((name) => [name, ""]));
+    return names.length === 0
+      ? undefined
+      : await this.#changeSettings(names.flatMap((name) => [name, ""]));
   }
 
-  async #change(pairs: readonly Bytes[]): Promise<ErrorReply | undefined> {
+  async #changeSettings(pairs: readonly Bytes[]): Promise<ErrorReply | undefined> {
     const reply = await this.#runStep(CHANGE_SETTINGS, [SETTINGS_NAME, ...pairs]);
     return reply instanceof ErrorReply ? reply : undefined;
   }

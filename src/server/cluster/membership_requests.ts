@@ -95,9 +95,11 @@ export function isLoading(id: NodeId, index: number): boolean {
 export class Cluster implements ClusterView {
   readonly #options: ClusterOptions;
   /** Since when each member that is not connected has been missing. */
-  readonly #absentMs = new Map<NodeId, number>();
+  readonly #absentSinceMs = new Map<NodeId, number>();
   /** The round of heartbeats at which a learner was found to have caught up. */
-  #caughtUp: { readonly id: NodeId; readonly term: number; readonly round: number } | undefined;
+  #caughtUpLearner:
+    | { readonly id: NodeId; readonly term: number; readonly round: number }
+    | undefined;
   readonly #admissions = new Admissions();
 
   constructor(options: ClusterOptions) {
@@ -109,8 +111,10 @@ export class Cluster implements ClusterView {
     const status = group.raft.status();
     const { configuration } = status;
     const { voters, votersOutgoing, learners, addresses } = configuration;
-    const roleOf = (id: NodeId) =>
-      isReplica(configuration, id) ? "replica" : learners.includes(id) ? "learner" : "voter";
+    const roleOf = (id: NodeId) => {
+      if (isReplica(configuration, id)) return "replica";
+      return learners.includes(id) ? "learner" : "voter";
+    };
     const ids = [...new Set([...voters, ...votersOutgoing, ...learners])].sort((a, b) => a - b);
     const members = ids.map((id): MemberView => {
       const peer = status.peers.find((each) => each.id === id);
@@ -156,10 +160,10 @@ export class Cluster implements ClusterView {
   }
 
   leaderFound(): Promise<void> | undefined {
-    return this.#isLeaderThere || this.isIsolated ? undefined : this.#waitForLeader();
+    return this.#isLeaderReachable || this.isIsolated ? undefined : this.#waitForLeader();
   }
 
-  get #isLeaderThere(): boolean {
+  get #isLeaderReachable(): boolean {
     const { leader } = this.#options.group.leadership;
     return leader !== 0 && this.#isSelfOrConnected(leader);
   }
@@ -167,7 +171,9 @@ export class Cluster implements ClusterView {
   async #waitForLeader(): Promise<void> {
     const { clock } = this.#options;
     const deadlineMs = clock.monotonicMs() + LEADER_WAIT_MS;
-    while (!this.#isLeaderThere && clock.monotonicMs() < deadlineMs) await sleep(clock, RETRY_MS);
+    while (!this.#isLeaderReachable && clock.monotonicMs() < deadlineMs) {
+      await sleep(clock, RETRY_MS);
+    }
   }
 
   snapshot(): ReturnType<ClusterView["snapshot"]> {
@@ -200,17 +206,17 @@ export class Cluster implements ClusterView {
   async holders(index: number): Promise<number> {
     const { group } = this.#options;
     const { isLeader, leader } = group.leadership;
-    const known = holdersHere(group, index);
+    const knownCount = holdersHere(group, index);
     const { configuration, durableCommit } = group.raft.status();
     const address = configuration.addresses[leader];
     // Ask only about entries that are committed on disks. A later leader may have replaced an entry
     // that is committed only in memory.
-    if (isLeader || address === undefined || index > durableCommit) return known;
+    if (isLeader || address === undefined || index > durableCommit) return knownCount;
     try {
       const answer = await this.#options.ask(leader, address, { kind: "holders", id: index });
-      return answer.ok ? Math.max(known, answer.id) : known;
+      return answer.ok ? Math.max(knownCount, answer.id) : knownCount;
     } catch {
-      return known;
+      return knownCount;
     }
   }
 
@@ -225,10 +231,10 @@ export class Cluster implements ClusterView {
     let answer: ClusterAnswer = { ok: false, error: "no leader" };
     // If the answer to a removal was lost and the node is not a member, the removal took effect.
     let isUnanswered = false;
-    let asked = 0;
-    const explained = (given: ClusterAnswer): ClusterAnswer => {
+    let askedCount = 0;
+    const finalAnswer = (given: ClusterAnswer): ClusterAnswer => {
       if (given.ok) return given;
-      if (isUnanswered && request.kind === "remove" && given.error === noMember(request.id)) {
+      if (isUnanswered && request.kind === "remove" && given.error === noMemberText(request.id)) {
         return { ok: true, id: request.id };
       }
       // Another node signals an unknown outcome by this text.
@@ -242,14 +248,14 @@ export class Cluster implements ClusterView {
         // outcome.
         if (answer.ok) return answer;
         if (request.kind === "remove" && answer.error === UNCONFIRMED) isUnanswered = true;
-        else if (!RETRIED.has(answer.error)) return explained(answer);
+        else if (!TRANSIENT_REFUSALS.has(answer.error)) return finalAnswer(answer);
       } else if (leader !== 0 || this.#isRemoved) {
         const { addresses } = group.raft.status().configuration;
         // A removed node is not informed of the leader, so it asks any member.
         const members = Object.keys(addresses).map(Number);
-        const to = leader === 0 ? members[asked++ % members.length] : leader;
+        const to = leader === 0 ? members[askedCount++ % members.length] : leader;
         try {
-          return explained(await this.#options.ask(to, addresses[to] ?? "", request));
+          return finalAnswer(await this.#options.ask(to, addresses[to] ?? "", request));
         } catch (error) {
           logger.debug("leader not reached", { leader, reason: String(error) });
           isUnanswered = true;
@@ -258,7 +264,7 @@ export class Cluster implements ClusterView {
       }
       await sleep(this.#options.clock, RETRY_MS);
     }
-    return explained(answer);
+    return finalAnswer(answer);
   }
 
   get #isRemoved(): boolean {
@@ -296,17 +302,17 @@ export class Cluster implements ClusterView {
       if (ok) logger.info("learner has caught up and becomes a voter", { node: id });
       break;
     }
-    this.#caughtUp = undefined;
+    this.#caughtUpLearner = undefined;
   }
 
   /** Whether a majority of the future voters has answered since this learner caught up. */
   #isSafeToPromote(id: NodeId): boolean {
     const status = this.#options.group.raft.status();
     const { term, round } = status;
-    if (this.#caughtUp?.id !== id || this.#caughtUp.term !== term) {
-      this.#caughtUp = { id, term, round };
+    if (this.#caughtUpLearner?.id !== id || this.#caughtUpLearner.term !== term) {
+      this.#caughtUpLearner = { id, term, round };
     }
-    return missingVoters(status, { kind: "promote", id }, this.#caughtUp.round).length === 0;
+    return missingVoters(status, { kind: "promote", id }, this.#caughtUpLearner.round).length === 0;
   }
 
   /** Waits until the voters that a change needs answer a heartbeat. Returns an error on timeout. */
@@ -316,7 +322,7 @@ export class Cluster implements ClusterView {
     const deadlineMs = group.monotonicMs() + Math.max(ANSWER_WAIT_MS, 2 * baseTimeoutMs);
     for (;;) {
       const status = group.raft.status();
-      if (!group.leadership.isLeader || status.term !== term) return TEXTS.not_leader;
+      if (!group.leadership.isLeader || status.term !== term) return REFUSAL_TEXTS.not_leader;
       const missing = missingVoters(status, change, round);
       if (missing.length === 0) return undefined;
       if (group.monotonicMs() >= deadlineMs) return noMajorityText(change, missing, status);
@@ -339,11 +345,11 @@ export class Cluster implements ClusterView {
     for (const id of members) {
       // Skip members that are connected, or whose address is unknown ("").
       if (this.#isSelfOrConnected(id) || addresses[id] === "") {
-        this.#absentMs.delete(id);
+        this.#absentSinceMs.delete(id);
         continue;
       }
-      const sinceMs = this.#absentMs.get(id) ?? nowMs;
-      this.#absentMs.set(id, sinceMs);
+      const sinceMs = this.#absentSinceMs.get(id) ?? nowMs;
+      this.#absentSinceMs.set(id, sinceMs);
       const isLearner = learners.includes(id);
       // A member with an older ID needs more proof, because it may be the lost node, seen over a
       // connection that is not closed yet.
@@ -368,11 +374,11 @@ export class Cluster implements ClusterView {
    */
   #mayReplace(id: NodeId): boolean {
     const { identity, isConnected, isReached } = this.#options;
-    return id > JOINED_ID_BASE && (id === identity.nodeId || isConnected(id) && isReached(id));
+    return id > JOINED_ID_BASE && (id === identity.nodeId || (isConnected(id) && isReached(id)));
   }
 
   /** Whether another running member advertises this address. */
-  #isTaken(id: NodeId, address: string, { addresses }: Configuration): boolean {
+  #isAddressTaken(id: NodeId, address: string, { addresses }: Configuration): boolean {
     const { identity, addressOf, ownAddress } = this.#options;
     return Object.keys(addresses).map(Number).some((other) =>
       other !== id && (other === identity.nodeId ? ownAddress() : addressOf(other)) === address
@@ -426,8 +432,10 @@ export class Cluster implements ClusterView {
     }
     if (request.kind === "set_address") {
       const { id, address } = request;
-      if (this.#isTaken(id, address, status.configuration)) return { ok: false, error: TAKEN };
-      if (!this.#isAt(id, address)) return { ok: false, error: NOT_CONNECTED };
+      if (this.#isAddressTaken(id, address, status.configuration)) {
+        return { ok: false, error: ADDRESS_TAKEN };
+      }
+      if (!this.#isAtAddress(id, address)) return { ok: false, error: NOT_CONNECTED };
     }
     const admission = this.#admissions.find(request, status);
     // Derive the ID from the index of the entry that admits the node, so that IDs are unique.
@@ -464,7 +472,7 @@ export class Cluster implements ClusterView {
    * Whether a node is still at this address. A delayed request may come from a node that has since
    * lost its data, and rejoined with another ID.
    */
-  #isAt(id: NodeId, address: string): boolean {
+  #isAtAddress(id: NodeId, address: string): boolean {
     const { identity, addressOf } = this.#options;
     return id === identity.nodeId || addressOf(id) === address;
   }
@@ -473,9 +481,9 @@ export class Cluster implements ClusterView {
   #transferRefusal(id: NodeId, { peers, lastIndex }: RaftStatus): string | undefined {
     if (this.#options.isPreferred) return "the leader is preferred too";
     const peer = peers.find((each) => each.id === id);
-    const isClose = peer?.active && peer.state === "replicate" &&
+    const isCaughtUp = peer?.active && peer.state === "replicate" &&
       lastIndex - peer.match <= PROMOTE_LAG_MAX;
-    if (!isClose) return "it has not caught up";
+    if (!isCaughtUp) return "it has not caught up";
     return this.#options.group.disk.isShort(id) ? "its disk is full" : undefined;
   }
 
@@ -499,9 +507,9 @@ export class Cluster implements ClusterView {
       // A target with the whole log is told to campaign, and may win after the leader has given up.
       target ||= transferTarget;
       if (transferTarget !== 0) endIndex = lastIndex;
-      const isTold = peers.some(({ id, match }) => id === target && match >= endIndex);
+      const isToldToCampaign = peers.some(({ id, match }) => id === target && match >= endIndex);
       const isGivenUp = role === "leader" && transferTarget === 0;
-      if (isGivenUp && isTold) {
+      if (isGivenUp && isToldToCampaign) {
         const waitMs = Math.max(ANSWER_WAIT_MS, 2 * baseTimeoutMs);
         deadlineMs = Math.min(deadlineMs, group.monotonicMs() + waitMs);
       } else if (isGivenUp) {
@@ -523,11 +531,11 @@ function isInEffect(change: MembershipChange, configuration: Configuration): boo
   return addresses[change.id] === change.address;
 }
 
-const TAKEN = "another member has that address: give each node its own in --advertise";
+const ADDRESS_TAKEN = "another member has that address: give each node its own in --advertise";
 const NOT_CONNECTED = "the leader has not reached it at that address yet";
 /** Nodes compare this text with the answers of other releases, so it must not change. */
 export const UNCONFIRMED = "not confirmed in time: it may still take effect";
-const TEXTS: Record<Refusal, string> = {
+const REFUSAL_TEXTS: Record<Refusal, string> = {
   not_leader: "not the leader",
   transferring: "leadership is being transferred",
   window_full: "too many writes are waiting",
@@ -536,17 +544,17 @@ const TEXTS: Record<Refusal, string> = {
   invalid: "the members do not allow this change",
 };
 /** The transient refusals, after which `request` tries again. */
-const RETRIED = new Set([
-  TEXTS.not_leader,
-  TEXTS.transferring,
-  TEXTS.change_pending,
-  TEXTS.no_own_term_commit,
+const TRANSIENT_REFUSALS = new Set([
+  REFUSAL_TEXTS.not_leader,
+  REFUSAL_TEXTS.transferring,
+  REFUSAL_TEXTS.change_pending,
+  REFUSAL_TEXTS.no_own_term_commit,
   NOT_CONNECTED,
-  TAKEN,
+  ADDRESS_TAKEN,
 ]);
 
 /** Nodes compare this text with the answers of other releases, so it must not change. */
-function noMember(id: NodeId): string {
+function noMemberText(id: NodeId): string {
   return `node ${id} is no member`;
 }
 
@@ -556,14 +564,14 @@ function refusalText(
   configuration: Configuration,
 ): string {
   const { voters, addresses } = configuration;
-  if (reason !== "invalid" || !("id" in request)) return TEXTS[reason];
+  if (reason !== "invalid" || !("id" in request)) return REFUSAL_TEXTS[reason];
   const { kind, id } = request;
   const isMember = addresses[id] !== undefined;
-  if (kind === "add") return isMember ? `node ${id} is a member already` : TEXTS.invalid;
+  if (kind === "add") return isMember ? `node ${id} is a member already` : REFUSAL_TEXTS.invalid;
   if (kind === "transfer" && id === 0) return "there is no other voter to lead";
-  if (!isMember) return noMember(id);
+  if (!isMember) return noMemberText(id);
   if (kind === "transfer") return `node ${id} is not a voter`;
   if (isReplica(configuration, id)) return `node ${id} is a replica: it never votes`;
   if (kind === "promote") return `node ${id} is a voter already`;
-  return voters.length === 1 ? "the last voter cannot be removed" : TEXTS.invalid;
+  return voters.length === 1 ? "the last voter cannot be removed" : REFUSAL_TEXTS.invalid;
 }

@@ -33,7 +33,7 @@ export class MemoryDurability {
   readonly #options: MemoryDurabilityOptions;
   /** The last durable applied state, then the later ones in order. Empty if all are durable. */
   readonly #states: Readonly<AppliedState>[] = [];
-  #waiting: { readonly index: number; readonly run: () => void }[] = [];
+  #durableWaiters: { readonly index: number; readonly run: () => void }[] = [];
   /** Whether a `memory` entry was proposed or received since the last tick. */
   #isUsed = false;
   /** The time of the last tick that followed a call of `use`. */
@@ -66,14 +66,14 @@ export class MemoryDurability {
   /** Calls `run` once the entry `index` is durable: immediately, or at the end of a later turn. */
   whenDurable(index: number, run: () => void): void {
     if (index <= this.#options.raft.durableIndex) run();
-    else this.#waiting.push({ index, run });
+    else this.#durableWaiters.push({ index, run });
   }
 
   /** Call before a `memory` entry is proposed or received. Sets the sync record's mark. */
   use(): void {
     this.#isUsed = true;
     this.#options.log.setHasUnsynced(true);
-    this.#review();
+    this.#updateCountsUnsynced();
   }
 
   /**
@@ -94,7 +94,7 @@ export class MemoryDurability {
       if (this.#states.length === 0) this.#states.push(before);
       this.#states.push(ops.applied);
     }
-    if (raft.countsUnsynced) this.#review();
+    if (raft.countsUnsynced) this.#updateCountsUnsynced();
   }
 
   /** Call after the Raft core has advanced, because more entries may now be durable. */
@@ -102,16 +102,16 @@ export class MemoryDurability {
     const states = this.#states;
     if (states.length === 0) return;
     const { raft: { durableIndex }, onDurable } = this.#options;
-    const count = states.findIndex(({ index }) => index > durableIndex);
-    // `count` is the number of durable states, or -1 if all are durable. The first was durable
-    // before, so 1 means no progress.
-    if (count !== 1) {
-      states.splice(0, count === -1 ? states.length : count - 1);
+    const durableCount = states.findIndex(({ index }) => index > durableIndex);
+    // `durableCount` is the number of durable states, or -1 if all are durable. The first was
+    // durable before, so 1 means no progress.
+    if (durableCount !== 1) {
+      states.splice(0, durableCount === -1 ? states.length : durableCount - 1);
       onDurable();
     }
-    if (this.#waiting.length === 0) return;
-    const due = this.#waiting.filter(({ index }) => index <= durableIndex);
-    this.#waiting = this.#waiting.filter(({ index }) => index > durableIndex);
+    if (this.#durableWaiters.length === 0) return;
+    const due = this.#durableWaiters.filter(({ index }) => index <= durableIndex);
+    this.#durableWaiters = this.#durableWaiters.filter(({ index }) => index > durableIndex);
     for (const { run } of due) run();
   }
 
@@ -133,7 +133,7 @@ export class MemoryDurability {
   }
 
   /** Tells the Raft core whether unsynced entries may count towards a commit. */
-  #review(): void {
+  #updateCountsUnsynced(): void {
     const { raft, log } = this.#options;
     raft.countsUnsynced = log.hasUnsynced && this.isAllowed;
   }

@@ -55,7 +55,7 @@ export const SYNC_DELAY_MS = 8;
 const DELAYED_BYTES_MAX = 1024 * 1024;
 
 /** The part of one `Ready` that must be written to the log, and what waits for that write. */
-interface Persist {
+interface PersistWork {
   readonly entries: readonly Entry[];
   readonly hardState: HardState | undefined;
   /** The commit index to write with these entries. */
@@ -67,7 +67,7 @@ interface Persist {
   readonly sinceMs: number;
 }
 
-type Gathered = Pick<Persist, "entries" | "hardState" | "commit">;
+type MergedWork = Pick<PersistWork, "entries" | "hardState" | "commit">;
 
 /**
  * Drives the Raft core: takes each `Ready`, persists its entries and vote, sends its messages,
@@ -92,9 +92,9 @@ export class RaftDriver {
   readonly #events: RaftEvents;
   readonly #localDisk: Pick<LocalDisk, "takes">;
   /** The work that is not durable yet, in order. */
-  readonly #unwritten: Persist[] = [];
+  readonly #unwritten: PersistWork[] = [];
   /** The number of items at the start of `#unwritten` that the log is writing. */
-  #inProgress = 0;
+  #writingCount = 0;
   /** When the current write began. */
   #writingSinceMs = 0;
   /** When the next write must begin: -Infinity for immediately, Infinity if no entries wait. */
@@ -103,8 +103,8 @@ export class RaftDriver {
   #delayedBytes = 0;
   /** Whether clients wait for one of the queued entries to be durable. */
   #isAwaited = false;
-  #tickMs = 0;
-  #isFull = false;
+  #lastTickMs = 0;
+  #isDiskFull = false;
   /** Whether entries may take all free disk space, as in the last write before a stop. */
   #mayFillDisk = false;
   /** When to try again to write to a full disk. */
@@ -134,7 +134,7 @@ export class RaftDriver {
 
   /** Whether the last write failed for lack of space. If so, nothing new may be proposed. */
   get diskFull(): boolean {
-    return this.#isFull;
+    return this.#isDiskFull;
   }
 
   /** Whether any work of the core is not durable yet. */
@@ -144,14 +144,14 @@ export class RaftDriver {
 
   /** Whether another thread is writing the log. */
   get isWriting(): boolean {
-    return this.#inProgress > 0;
+    return this.#writingCount > 0;
   }
 
   /** When the next tick is due. */
   get dueMs(): number {
     const dueMs = this.raft.nextTickMs();
-    if (this.#inProgress > 0) return dueMs;
-    return Math.min(dueMs, this.#isFull ? this.#retryAtMs : this.#writeAtMs);
+    if (this.#writingCount > 0) return dueMs;
+    return Math.min(dueMs, this.#isDiskFull ? this.#retryAtMs : this.#writeAtMs);
   }
 
   /** How long the oldest entry that this node has not synced has waited, in milliseconds. */
@@ -161,15 +161,15 @@ export class RaftDriver {
   }
 
   /**
-   * Blocks until all work of the core is durable, or the disk is full. `isLast`: no flush has to
-   * follow, so the entries may take all free space.
+   * Blocks until all work of the core is durable, or the disk is full. `isBeforeStop`: no flush has
+   * to follow, so the entries may take all free space.
    */
-  syncAll(isLast = false): void {
-    this.#mayFillDisk = isLast;
+  syncAll(isBeforeStop = false): void {
+    this.#mayFillDisk = isBeforeStop;
     // Drain the core first. An entry left there would make a clean stop count as a crash.
-    if (isLast) this.advance();
-    for (let isRetry = isLast; this.#unwritten.length > 0; isRetry = false) {
-      if (this.#isFull && !isRetry) break;
+    if (isBeforeStop) this.advance();
+    for (let isRetry = isBeforeStop; this.#unwritten.length > 0; isRetry = false) {
+      if (this.#isDiskFull && !isRetry) break;
       this.#writeAtMs = -Infinity;
       this.#isAwaited = true;
       this.#write(isRetry);
@@ -190,17 +190,17 @@ export class RaftDriver {
   /** Runs the timers; `nowMs` on a monotonic clock. Call `advance` after it. */
   tick(nowMs: number): void {
     this.raft.tick(nowMs);
-    this.#tickMs = nowMs;
+    this.#lastTickMs = nowMs;
     if (nowMs >= this.#writeAtMs) this.#write();
-    if (this.#isFull && nowMs >= this.#retryAtMs) {
+    if (this.#isDiskFull && nowMs >= this.#retryAtMs) {
       this.#retryAtMs = nowMs + DISK_FULL_RETRY_MS;
-      this.#write(true);
+      this.#write(/* isRetry */ true);
     }
   }
 
   /** Collects the result of the worker thread's write, if it has ended. Call `advance` after it. */
   poll(): void {
-    if (this.#inProgress > 0) this.#log.poll();
+    if (this.#writingCount > 0) this.#log.poll();
   }
 
   /** Processes the core's output until there is none left. */
@@ -245,7 +245,7 @@ export class RaftDriver {
         commit: ready.commit,
         token: ready.persistToken,
         messages: ready.messagesAfterPersist,
-        sinceMs: this.#tickMs,
+        sinceMs: this.#lastTickMs,
       }, ready.mayDelay);
     }
     if (ready.committed.length > 0) {
@@ -267,7 +267,7 @@ export class RaftDriver {
     if (ready.installSnapshot !== undefined) this.#events.install(ready.installSnapshot);
   }
 
-  #persist(persist: Persist, mayDelay: boolean): void {
+  #persist(persist: PersistWork, mayDelay: boolean): void {
     const { entries, sinceMs } = persist;
     this.#unwritten.push(persist);
     this.#isAwaited ||= !mayDelay;
@@ -286,12 +286,14 @@ export class RaftDriver {
    * the disk was full, so items are written one by one, because a small one may fit.
    */
   #write(isRetry = false): void {
-    while (this.#unwritten.length > 0 && this.#inProgress === 0 && (!this.#isFull || isRetry)) {
+    while (
+      this.#unwritten.length > 0 && this.#writingCount === 0 && (!this.#isDiskFull || isRetry)
+    ) {
       // Infinity means that no entries are delayed: the queue has only messages that waited for
       // earlier writes.
-      if (this.#writeAtMs > this.#tickMs && this.#writeAtMs !== Infinity) return;
-      const gathered = this.#gather(this.#isFull ? 1 : Infinity);
-      this.#inProgress = gathered.count;
+      if (this.#writeAtMs > this.#lastTickMs && this.#writeAtMs !== Infinity) return;
+      const gathered = this.#gather(this.#isDiskFull ? 1 : Infinity);
+      this.#writingCount = gathered.count;
       const isAwaited = this.#isAwaited;
       if (gathered.count === this.#unwritten.length) {
         this.#writeAtMs = Infinity;
@@ -301,12 +303,12 @@ export class RaftDriver {
       this.#writingSinceMs = this.#clock.monotonicMs();
       if (!this.#append(gathered, isAwaited)) return;
       const nowMs = this.#clock.monotonicMs();
-      this.#written(nowMs - this.#writingSinceMs, nowMs);
+      this.#onWritten(nowMs - this.#writingSinceMs, nowMs);
     }
   }
 
   /** Merges what one transaction can write: consecutive entries, and the latest vote. */
-  #gather(countMax: number): Gathered & { count: number } {
+  #gather(countMax: number): MergedWork & { count: number } {
     let { hardState, commit } = this.#unwritten[0];
     const entries = this.#unwritten[0].entries.slice();
     let count = 1;
@@ -326,7 +328,7 @@ export class RaftDriver {
    * Returns true if the write is already durable, and false if it is in progress or the disk is
    * full. Throws on any other failure.
    */
-  #append({ entries, hardState, commit }: Gathered, isAwaited: boolean): boolean {
+  #append({ entries, hardState, commit }: MergedWork, isAwaited: boolean): boolean {
     // The commit index is only a hint, so it waits for the next append and costs no fsync.
     const voteChanged = hardState !== undefined &&
       (hardState.term !== this.#durableTerm || hardState.votedFor !== this.#durableVote);
@@ -343,7 +345,7 @@ export class RaftDriver {
     const votedFor = voteChanged ? hardState.votedFor : this.#durableVote;
     try {
       const state = { term, votedFor, commit };
-      const isDurable = this.#log.append(entries, state, this.#ended, !isAwaited);
+      const isDurable = this.#log.append(entries, state, this.#onWorkerWriteEnded, !isAwaited);
       this.isLogSlow = !isDurable && isAwaited;
       if (voteChanged) {
         assert(isDurable, "a vote is durable at once");
@@ -359,26 +361,26 @@ export class RaftDriver {
   }
 
   /** Called when the log's worker thread has finished a write. */
-  readonly #ended = (outcome: AppendOutcome): void => {
+  readonly #onWorkerWriteEnded = (outcome: AppendOutcome): void => {
     if (outcome === "full") return this.#markDiskFull();
     const nowMs = this.#clock.monotonicMs();
     // Exclude pauses of the event loop, which are not the disk's fault.
-    this.#written(this.#loopTime.listenedMs(this.#writingSinceMs, nowMs), nowMs);
+    this.#onWritten(this.#loopTime.listenedMs(this.#writingSinceMs, nowMs), nowMs);
     this.#write();
   };
 
   /** Call when a write did not fit on the disk. Its work stays queued for a retry. */
   #markDiskFull(): void {
-    this.#inProgress = 0;
-    this.#isFull = true;
+    this.#writingCount = 0;
+    this.#isDiskFull = true;
   }
 
   /** Call when the current write is durable. Tells the core, and sends the waiting messages. */
-  #written(durationMs: number, nowMs: number): void {
+  #onWritten(durationMs: number, nowMs: number): void {
     this.#loopTime.lag.wrote(durationMs, this.#writingSinceMs, nowMs);
-    const written = this.#unwritten.splice(0, this.#inProgress);
-    this.#inProgress = 0;
-    this.#isFull = false;
+    const written = this.#unwritten.splice(0, this.#writingCount);
+    this.#writingCount = 0;
+    this.#isDiskFull = false;
     for (const [at, { token, messages }] of written.entries()) {
       if (token !== undefined) this.raft.persisted(token);
       if (messages.length === 0 || isSuperseded(messages, written[at + 1]?.messages)) continue;
@@ -389,8 +391,10 @@ export class RaftDriver {
 
 /** Whether `messages` is a single acknowledgement that the first of `next` makes redundant. */
 function isSuperseded(messages: readonly Message[], next: readonly Message[] | undefined): boolean {
-  const a = messages[0];
-  const b = next?.[0];
-  return messages.length === 1 && a.type === "append_response" && b?.type === "append_response" &&
-    a.success && b.success && a.to === b.to && a.term === b.term && a.index <= b.index;
+  const ack = messages[0];
+  const nextAck = next?.[0];
+  return messages.length === 1 && ack.type === "append_response" &&
+    nextAck?.type === "append_response" &&
+    ack.success && nextAck.success && ack.to === nextAck.to && ack.term === nextAck.term &&
+    ack.index <= nextAck.index;
 }

@@ -4,19 +4,19 @@ import type { MembershipChange, NodeId, RaftStatus } from "../../raft/types.ts";
 /**
  * On the leader: returns the unreachable voters that would stop the cluster after a change, or
  * nothing if the change is safe. A voter is reachable if it has answered a heartbeat sent after the
- * round `since`. An open connection or an earlier answer is no proof, because the node may have
- * just died.
+ * round `sinceRound`. An open connection or an earlier answer is no proof, because the node may
+ * have just died.
  */
 export function missingVoters(
   { id: self, configuration, peers }: RaftStatus,
   change: MembershipChange,
-  since: number,
+  sinceRound: number,
 ): readonly NodeId[] {
   const next = changed(configuration, change);
   // Raft refuses an impossible change itself, and learners do not count for a majority.
   if (next === undefined || next.votersOutgoing.length === 0) return [];
   const isMissing = (id: NodeId) =>
-    id !== self && !peers.some((peer) => peer.id === id && peer.roundAcked > since);
+    id !== self && !peers.some((peer) => peer.id === id && peer.roundAcked > sinceRound);
   // Joint consensus needs a majority of the new voters and one of the old voters.
   for (const voters of [next.voters, next.votersOutgoing]) {
     const missing = voters.filter(isMissing);

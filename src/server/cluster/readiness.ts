@@ -12,7 +12,7 @@ export interface Readiness {
 }
 
 /** The parts of a Raft group that readiness depends on. */
-interface Sources {
+interface GroupParts {
   readonly leadership: Leadership;
   readonly ops: Pick<RedisOperations, "applied">;
   readonly raft: Pick<RaftCore, "status">;
@@ -35,12 +35,13 @@ export function hasStarted({ ready, reason }: Readiness): boolean {
   return ready || reason === NO_SPACE;
 }
 
-export function readinessOf(group: Sources, phase: Phase): Readiness {
-  const reason = obstacle(group, phase);
+export function readinessOf(group: GroupParts, phase: Phase): Readiness {
+  const reason = whyNotReady(group, phase);
   return { ready: reason === "", reason };
 }
 
-function obstacle(group: Sources, { isStopping, hasPendingSettings }: Phase): string {
+/** Returns "" if the node is ready. */
+function whyNotReady(group: GroupParts, { isStopping, hasPendingSettings }: Phase): string {
   if (isStopping) return "stopping";
   if (group.diskStall.isStalled) return "the disk does not respond";
   const { awaitsVoters } = group.raft.status();

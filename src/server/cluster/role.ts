@@ -25,9 +25,7 @@ const SILENT_SECONDS_MAX = 2;
  * - While the cluster follows another server, each node is a replica of that server, and shows its
  *   offset.
  */
-export function roleOf(
-  group: RaftGroup,
-): RoleView {
+export function roleOf(group: RaftGroup): RoleView {
   const { configuration, peers, applied } = group.raft.status();
   // The leader of a second cluster, or one whose disk has stalled, is not shown as master.
   const isCutOff = group.isIsolated && group.leadership.isLeader;
@@ -56,22 +54,22 @@ export function roleOf(
     const silentSeconds = (heardMs: number) =>
       Math.max(0, Math.floor((group.monotonicMs() - heardMs) / 1000));
     // List only the peers that can acknowledge, because a client may WAIT for all listed replicas.
-    const following = peers.filter(({ id, match, state, heardMs, isFed }) =>
+    const followingPeers = peers.filter(({ id, match, state, heardMs, isFed }) =>
       (state === "replicate" || isFed) && !isLoading(id, match) &&
       silentSeconds(heardMs) < SILENT_SECONDS_MAX
     );
-    const nodes = following.map(({ id, match, heardMs }) => ({
+    const nodes = followingPeers.map(({ id, match, heardMs }) => ({
       ...addressOf(id),
       isAwaited: !isReplica(configuration, id),
       offset: offsetAt(match),
       silentSeconds: silentSeconds(heardMs),
     }));
-    const others = online.map(({ session, port, offset }) => {
+    const redisReplicas = online.map(({ session, port, offset }) => {
       const { host } = splitAddress(session.remoteAddress);
       const silent = silentSeconds(session.lastActiveMs);
       return { host, port, offset: Math.max(0, offset), silentSeconds: silent, isAwaited: true };
     });
-    const replicas = [...nodes, ...others].sort((a, b) => +b.isAwaited - +a.isAwaited);
+    const replicas = [...nodes, ...redisReplicas].sort((a, b) => +b.isAwaited - +a.isAwaited);
     return { role: "master", offset: offsetAt(applied), replicas };
   }
   const { nodeId } = group.identity;
@@ -80,7 +78,8 @@ export function roleOf(
     return { role: "master", offset: applied, replicas: [] };
   }
   const { host, port } = addressOf(leader);
-  const state = leader === 0 ? "connect" : group.isReceivingSnapshot ? "sync" : "connected";
+  const linkState = group.isReceivingSnapshot ? "sync" : "connected";
+  const state = leader === 0 ? "connect" : linkState;
   return { role: "slave", leaderHost: host, leaderPort: port, state, offset: applied };
 }
 

@@ -26,21 +26,21 @@ export class SlowPeers {
   readonly #options: SlowPeersOptions;
   /** For each peer, the arrival of the first and the last notice of its latest stall. */
   readonly #stalls = new Map<NodeId, { firstMs: number; lastMs: number; cause: SlowCause }>();
-  readonly #connected = new Set<NodeId>();
+  readonly #connectedNodes = new Set<NodeId>();
 
   constructor(options: SlowPeersOptions) {
     this.#options = options;
     const { peers, monotonicMs } = options;
-    peers.on(STALLED, (from, [, word]) => {
+    peers.on(STALLED, (from, [, causeName]) => {
       const lastMs = monotonicMs();
       const firstMs = this.isStalled(from) ? this.#stalls.get(from)!.firstMs : lastMs;
-      const cause = CAUSES.find((each) => each === word) ?? "computing";
+      const cause = CAUSES.find((each) => each === causeName) ?? "computing";
       this.#stalls.set(from, { firstMs, lastMs, cause });
     });
     peers.watch({
-      connected: ({ nodeId }) => this.#connected.add(nodeId),
+      connected: ({ nodeId }) => this.#connectedNodes.add(nodeId),
       disconnected: (node) => {
-        this.#connected.delete(node);
+        this.#connectedNodes.delete(node);
         this.#stalls.delete(node);
       },
     });
@@ -63,10 +63,10 @@ export class SlowPeers {
   shouldReplace(leader: NodeId): boolean {
     if (this.#quietMs(leader) >= BREAK_MS || this.causeOf(leader) === undefined) return false;
     const { raft: { configuration: { voters } }, self } = this.#options;
-    const ready = voters.filter((id) =>
-      id === self || this.#connected.has(id) && !this.isStalled(id)
+    const responsiveVoters = voters.filter((id) =>
+      id === self || (this.#connectedNodes.has(id) && !this.isStalled(id))
     );
-    return voters.includes(self) && 2 * ready.length > voters.length;
+    return voters.includes(self) && 2 * responsiveVoters.length > voters.length;
   }
 
   /** For how long this node has listened without receiving a stall notice from a peer. */

@@ -64,7 +64,7 @@ export class StateVersions {
   /** This node and its connected peers. */
   readonly #members = new Map<NodeId, Member>();
   /** The last version that this node has proposed in its term as leader; 0 if none. */
-  #proposed = 0;
+  #proposedVersion = 0;
 
   constructor(options: StateVersionsOptions) {
     this.#options = options;
@@ -97,7 +97,7 @@ export class StateVersions {
   }
 
   roleChanged(): void {
-    this.#proposed = 0;
+    this.#proposedVersion = 0;
   }
 
   /** On the leader: raises the version if that is due. Returns whether other entries may follow. */
@@ -107,9 +107,9 @@ export class StateVersions {
     // The entries of earlier leaders may still raise outdated data, so apply them first.
     if (isOutdated(applied) && applied.term !== raft.status().term) return false;
     const version = Math.max(STATE_VERSION_PREVIOUS, this.#acceptedByAll());
-    if (version > Math.max(this.applied, this.#proposed)) {
+    if (version > Math.max(this.applied, this.#proposedVersion)) {
       if (!writes.proposeOwn([RAISE_NAME, String(version)])) return false;
-      this.#proposed = version;
+      this.#proposedVersion = version;
       logger.info("raising the state machine version", { version });
     }
     return !isOutdated(applied);

@@ -7,7 +7,7 @@ import { DEFAULT_TENANT } from "../../storage/databases.ts";
 import type { NodeStorage } from "../node_storage.ts";
 import { decodeBatch, type Segment } from "../entries/batch.ts";
 
-type Data = Pick<NodeStorage, "log" | "ops" | "metadata">;
+type Storage = Pick<NodeStorage, "log" | "ops" | "metadata">;
 
 /** The node id of the leader's own commands. A client's command has the id of its node. */
 const LEADER_ITSELF = 0;
@@ -18,15 +18,15 @@ const READ_BYTES = 1024 * 1024;
  * Whether a node is a cluster of one that holds only CONFIG SET values, and has no client command
  * left to apply. Such a node can be reset without losing data.
  */
-export function isUnused(data: Data): boolean {
-  const { log, ops } = data;
+export function isUnused(storage: Storage): boolean {
+  const { log, ops } = storage;
   const { index, configuration } = ops.applied;
   const members = configuration === ""
     ? log.snapshot.configuration
     : decodeConfiguration(toBuffer(configuration));
   const self = log.identity?.nodeId;
   const isAlone = (members: Configuration) => memberIds(members).every((id) => id === self);
-  if (!isAlone(members) || !holdsNothing(data)) return false;
+  if (!isAlone(members) || !holdsNothing(storage)) return false;
   for (let next = Math.max(index + 1, log.firstIndex); next <= log.lastIndex;) {
     const entries = log.entries(next, log.lastIndex + 1, READ_BYTES) ?? [];
     assert(entries.length > 0, "the entries after the applied one exist");
@@ -39,7 +39,7 @@ export function isUnused(data: Data): boolean {
   return true;
 }
 
-function holdsNothing({ ops, metadata }: Data): boolean {
+function holdsNothing({ ops, metadata }: Storage): boolean {
   const { users, tenants, scripts, libraries } = metadata;
   return users.size + tenants.size + scripts.dataBytes + libraries.dataBytes === 0 &&
     !ops.shards.isSharded &&

@@ -7,9 +7,9 @@ import type { NodeStorage } from "../node_storage.ts";
  * The cap on the safety _margin_: space that is kept free, so that everything accepted can always
  * be written.
  */
-const FREE_BYTES_MAX = 32 * 1024 * 1024;
+const MARGIN_BYTES_MAX = 32 * 1024 * 1024;
 /** Below that cap, the margin is this fraction of the file system. */
-const FREE_SHARE = 0.05;
+const MARGIN_SHARE = 0.05;
 /** With less than this fraction of the margin free, the next append may fail. */
 const EXHAUSTED_SHARE = 0.25;
 /** With less than this multiple of the margin free, the node deletes all that it does not need. */
@@ -47,7 +47,7 @@ export function isShort(diskState: DiskState): boolean {
 
 /** The number of bytes that should stay free on the file system that holds `path`. */
 export function diskMarginBytes(disk: Disk, path: string): number {
-  return Math.min(FREE_BYTES_MAX, disk.totalBytes(path) * FREE_SHARE);
+  return Math.min(MARGIN_BYTES_MAX, disk.totalBytes(path) * MARGIN_SHARE);
 }
 
 /** The free space on the file system of the data directory, for what will be written to it. */
@@ -92,7 +92,7 @@ export class DiskGuard implements LocalDisk {
   #crowdedSinceMs = Infinity;
   #diskState: DiskState = "ample";
   /** The free space at the last check, less the data that was still to be written to state.db. */
-  #spare = Infinity;
+  #netFreeBytes = Infinity;
   /** Whether `requestShrink` was called since the last measurement. */
   #isShrinkRequested = false;
 
@@ -105,7 +105,7 @@ export class DiskGuard implements LocalDisk {
     const { clock, storage } = this.#options;
     // Fast writes can fill a disk between two periodic checks. Test the log's growth and not the
     // clock, because every request calls this getter.
-    if (this.#isOutdated) this.tick(clock.monotonicMs());
+    if (this.#isCheckOverdue) this.tick(clock.monotonicMs());
     return storage.ops.diskFull && !isShort(this.#diskState) ? "low" : this.#diskState;
   }
 
@@ -115,8 +115,9 @@ export class DiskGuard implements LocalDisk {
   }
 
   get spareBytes(): number {
-    const bytes = (this.#spare - this.#marginBytes * EXHAUSTED_SHARE) / WRITES_OF_A_COMMAND;
-    return bytes - this.#loggedSince;
+    const bytes = (this.#netFreeBytes - this.#marginBytes * EXHAUSTED_SHARE) /
+      WRITES_OF_A_COMMAND;
+    return bytes - this.#loggedSinceCheckBytes;
   }
 
   get loggedBytes(): number {
@@ -124,7 +125,7 @@ export class DiskGuard implements LocalDisk {
   }
 
   takes(bytes: number): boolean {
-    const spare = this.#spare - this.#loggedSince * WRITES_OF_A_COMMAND;
+    const spare = this.#netFreeBytes - this.#loggedSinceCheckBytes * WRITES_OF_A_COMMAND;
     // Allow the use of the reserve. Other processes may have filled the disk since the entry was
     // accepted, and deletions are queued behind the entry.
     const bytesMax = Math.max(spare, this.#options.storage.reserve.bytesFor("append"));
@@ -136,29 +137,29 @@ export class DiskGuard implements LocalDisk {
   }
 
   /** The number of bytes appended to the log since the last check. */
-  get #loggedSince(): number {
+  get #loggedSinceCheckBytes(): number {
     return this.loggedBytes - this.#checkedAtBytes;
   }
 
   /** Whether so much was logged since the last check that the next one is due immediately. */
-  get #isOutdated(): boolean {
-    return this.#loggedSince > this.#marginBytes * CHECK_SHARE;
+  get #isCheckOverdue(): boolean {
+    return this.#loggedSinceCheckBytes > this.#marginBytes * CHECK_SHARE;
   }
 
   tick(nowMs: number): void {
     const isAmple = this.#diskState === "ample";
     const intervalMs = isAmple ? CHECK_INTERVAL_MS : CHECK_INTERVAL_MS_MIN;
-    if (nowMs - this.#checkedAtMs < intervalMs && !this.#isOutdated) return;
+    if (nowMs - this.#checkedAtMs < intervalMs && !this.#isCheckOverdue) return;
     this.#checkedAtMs = nowMs;
     this.#checkedAtBytes = this.loggedBytes;
     const { storage, logger, onShrunk } = this.#options;
-    const before = this.#diskState;
+    const previousState = this.#diskState;
     const diskState = this.#diskState = this.#measure(nowMs);
     if (diskState === "crowded") storage.ops.schedule.isUrgent = true;
-    else if (before === "crowded") onShrunk();
+    else if (previousState === "crowded") onShrunk();
     const { freeBytes } = this;
-    if (diskState !== before) logger.debug("disk state changed", { diskState, freeBytes });
-    if (isShort(diskState) === isShort(before)) return;
+    if (diskState !== previousState) logger.debug("disk state changed", { diskState, freeBytes });
+    if (isShort(diskState) === isShort(previousState)) return;
     const warning = "disk nearly full: writes that add data are refused, deletions are accepted";
     if (isShort(diskState)) logger.warn(warning, { freeBytes });
     else logger.info("disk has free space again: all writes are accepted", { freeBytes });
@@ -173,17 +174,17 @@ export class DiskGuard implements LocalDisk {
     const { storage: { disk, directory, reserve, ops }, isTidy } = this.#options;
     const free = this.freeBytes = disk.freeBytes(directory.path);
     const growth = ops.growthBytes;
-    const left = free - ops.memory.dirtyBytes * WRITES_OF_A_FLUSH;
-    this.#spare = left - growth;
+    const freeAfterFlush = free - ops.memory.dirtyBytes * WRITES_OF_A_FLUSH;
+    this.#netFreeBytes = freeAfterFlush - growth;
     const isShrinkRequested = this.#isShrinkRequested;
     this.#isShrinkRequested = false;
     if (free > this.#marginBytes + reserve.missingBytes) {
-      for (let parts = PARTS_PER_CHECK; parts > 0 && reserve.restore(); parts--);
+      for (let part = 0; part < PARTS_PER_CHECK; part++) if (!reserve.restore()) break;
     }
-    const share = free / this.#marginBytes;
+    const freeMargins = free / this.#marginBytes;
     // An exhausted quota does not show in the free space, only in failed writes, which spend the
     // reserve. And if a checkpoint does not fit, only deletions can make state.db fit.
-    const hasEnoughSpace = share >= (isShort(this.#diskState) ? RECOVERED_MARGINS : 1) &&
+    const hasEnoughSpace = freeMargins >= (isShort(this.#diskState) ? RECOVERED_MARGINS : 1) &&
       !reserve.isSpent &&
       growth <= free;
     if (hasEnoughSpace) this.#crowdedSinceMs = Infinity;
@@ -191,9 +192,9 @@ export class DiskGuard implements LocalDisk {
     const mayShrink = !isShort(this.#diskState) && !isTidy() &&
       nowMs - this.#crowdedSinceMs < SHRINK_WAIT_MS;
     if (!hasEnoughSpace && mayShrink) return "crowded";
-    if (share < EXHAUSTED_SHARE) return "exhausted";
+    if (freeMargins < EXHAUSTED_SHARE) return "exhausted";
     if (!hasEnoughSpace) return "low";
-    if (left < this.#marginBytes) return "crowded";
-    return share < TIGHT_MARGINS || isShrinkRequested ? "tight" : "ample";
+    if (freeAfterFlush < this.#marginBytes) return "crowded";
+    return freeMargins < TIGHT_MARGINS || isShrinkRequested ? "tight" : "ample";
   }
 }

@@ -9,7 +9,7 @@ import type { PeerLink } from "../peer_link.ts";
 /** The bit of a node's report that says that its disk is nearly full. */
 const IS_SHORT = 1;
 /** The bit of a leader's report that says that the cluster accepts no more data. */
-const REFUSES = 2;
+const REFUSES_DATA = 2;
 /** A report is the sum of these two bits and the free space (free_space.ts) times this factor. */
 const FREE_SPACE_FACTOR = 4;
 
@@ -49,12 +49,12 @@ export class DiskSpace {
   /** The number of voters at the last tick. */
   votersCount = 1;
   /** The connected nodes, with the two flag bits of their last report; undefined: none yet. */
-  readonly #reports = new Map<NodeId, number | undefined>();
+  readonly #flagsByNode = new Map<NodeId, number | undefined>();
   /** The flag bits of this node's report. */
-  #own = 0;
+  #ownFlags = 0;
   #leader: NodeId = 0;
   /** When this node's disk was last seen nearly full. */
-  #shortMs = -Infinity;
+  #lastShortMs = -Infinity;
   #reportedMs = -Infinity;
   #reportedAtBytes = -1;
   /** When to ask another voter to lead, on the monotonic clock; Infinity while there is space. */
@@ -94,29 +94,31 @@ export class DiskSpace {
 
   /** Whether the cluster has free space for more data, as far as this node knows. */
   get takesData(): boolean {
-    return ((this.#reports.get(this.#leader) ?? this.#own) & REFUSES) === 0;
+    return ((this.#flagsByNode.get(this.#leader) ?? this.#ownFlags) & REFUSES_DATA) === 0;
   }
 
   /** Whether another node has reported that its disk is nearly full. */
   isShort(node: NodeId): boolean {
-    return ((this.#reports.get(node) ?? 0) & IS_SHORT) !== 0;
+    return ((this.#flagsByNode.get(node) ?? 0) & IS_SHORT) !== 0;
   }
 
   connected(node: NodeId): void {
-    this.#reports.set(node, undefined);
+    this.#flagsByNode.set(node, undefined);
     this.#options.link.reportSpace(node, this.#report);
   }
 
   disconnected(node: NodeId): void {
-    this.#reports.delete(node);
+    this.#flagsByNode.delete(node);
     this.#freeSpace.disconnected(node);
   }
 
   received(from: NodeId, report: number): void {
-    if (!this.#reports.has(from)) return;
+    if (!this.#flagsByNode.has(from)) return;
     // Health reports and the leader's decision depend on these flags.
-    if (this.#reports.get(from) !== report % FREE_SPACE_FACTOR) this.#options.deadlines.review();
-    this.#reports.set(from, report % FREE_SPACE_FACTOR);
+    if (this.#flagsByNode.get(from) !== report % FREE_SPACE_FACTOR) {
+      this.#options.deadlines.review();
+    }
+    this.#flagsByNode.set(from, report % FREE_SPACE_FACTOR);
     this.#freeSpace.received(from, Math.floor(report / FREE_SPACE_FACTOR));
   }
 
@@ -133,12 +135,12 @@ export class DiskSpace {
     const status = raft.status();
     this.#exchangeReports(status, nowMs);
     this.#handOverWhenFull(status.role === "leader", nowMs);
-    if (this.isLogFull !== this.#wasLogFull) this.#logChange();
-    if (this.state === "ample" && this.#own === 0 && !this.isLogFull) return Infinity;
+    if (this.isLogFull !== this.#wasLogFull) this.#logFullnessChange();
+    if (this.state === "ample" && this.#ownFlags === 0 && !this.isLogFull) return Infinity;
     return nowMs + (this.state === "crowded" ? PROMPT_CHECK_MS : BACKGROUND_CHECK_MS);
   }
 
-  #logChange(): void {
+  #logFullnessChange(): void {
     const { logger } = this.#options;
     this.#wasLogFull = this.isLogFull;
     if (this.isLogFull) logger.error("disk full: log.db cannot be written");
@@ -168,30 +170,33 @@ export class DiskSpace {
     const { id, leader, configuration, peers } = status;
     this.#leader = leader;
     this.votersCount = configuration.voters.length;
-    this.#freeSpace.tick(status, (node) => this.#reports.has(node));
-    if (isShort(this.state)) this.#shortMs = nowMs;
-    const before = this.#own;
-    this.#own = nowMs - this.#shortMs < SHORT_MS_MIN ? IS_SHORT : 0;
+    this.#freeSpace.tick(status, (node) => this.#flagsByNode.has(node));
+    if (isShort(this.state)) this.#lastShortMs = nowMs;
+    const previousFlags = this.#ownFlags;
+    this.#ownFlags = nowMs - this.#lastShortMs < SHORT_MS_MIN ? IS_SHORT : 0;
     if (leader === id) {
       const { voters } = configuration;
-      const short = voters.filter((voter) => voter === id ? this.#own !== 0 : this.isShort(voter));
-      const isQuorumLeft = (voters.length - short.length) * 2 > voters.length;
-      const isToStay = this.#own !== 0 && this.#bestWithFreeSpace(peers, voters) === undefined;
-      if (!isQuorumLeft || isToStay) this.#own |= REFUSES;
+      const fullVoters = voters.filter((voter) =>
+        voter === id ? this.#ownFlags !== 0 : this.isShort(voter)
+      );
+      const hasMajorityWithSpace = (voters.length - fullVoters.length) * 2 > voters.length;
+      const mustLeadWhileFull = this.#ownFlags !== 0 &&
+        this.#bestWithFreeSpace(peers, voters) === undefined;
+      if (!hasMajorityWithSpace || mustLeadWhileFull) this.#ownFlags |= REFUSES_DATA;
     }
-    if (this.#own !== before) this.#options.deadlines.review();
-    const hasChanged = this.#own !== before || this.#freeSpace.hasChanged;
+    if (this.#ownFlags !== previousFlags) this.#options.deadlines.review();
+    const hasChanged = this.#ownFlags !== previousFlags || this.#freeSpace.hasChanged;
     const { loggedBytes } = this.#options.localDisk;
     const isOld = nowMs - this.#reportedMs >= REPEAT_MS && loggedBytes !== this.#reportedAtBytes;
     if (!hasChanged && !isOld) return;
     this.#reportedAtBytes = loggedBytes;
     this.#reportedMs = nowMs;
     this.#freeSpace.reported();
-    for (const node of this.#reports.keys()) link.reportSpace(node, this.#report);
+    for (const node of this.#flagsByNode.keys()) link.reportSpace(node, this.#report);
   }
 
   get #report(): number {
-    return this.#own + this.#freeSpace.units * FREE_SPACE_FACTOR;
+    return this.#ownFlags + this.#freeSpace.units * FREE_SPACE_FACTOR;
   }
 
   /** The voter that should lead in place of this node, whose disk is full; undefined: none. */
@@ -204,7 +209,7 @@ export class DiskSpace {
   #bestWithFreeSpace(peers: readonly PeerStatus[], voters: readonly NodeId[]): NodeId | undefined {
     let best: PeerStatus | undefined;
     for (const peer of peers) {
-      const report = this.#reports.get(peer.id);
+      const report = this.#flagsByNode.get(peer.id);
       if (report === undefined || (report & IS_SHORT) !== 0) continue;
       if (!peer.active || !voters.includes(peer.id)) continue;
       if (best === undefined || peer.match > best.match) best = peer;

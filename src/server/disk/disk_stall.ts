@@ -26,7 +26,7 @@ export class DiskStall {
   /** Changes whenever the awaited write or read ends. */
   #progress = 0;
   /** When the current wait for the disk began; Infinity if the node is not waiting. */
-  #sinceMs = Infinity;
+  #waitingSinceMs = Infinity;
 
   constructor(group: Group, options: Pick<GroupOptions, "logger" | "deadlines">) {
     this.#group = group;
@@ -47,10 +47,12 @@ export class DiskStall {
     const awaitsWrite = driver.isWriting &&
       Math.max(durableCommit, this.#othersIndex) > persistedIndex;
     const progress = awaitsRead ? durableIndex + coldEntries.loads : persistedIndex;
-    if (!awaitsRead && !awaitsWrite) this.#sinceMs = Infinity;
-    else if (progress !== this.#progress || this.#sinceMs === Infinity) this.#sinceMs = nowMs;
+    if (!awaitsRead && !awaitsWrite) this.#waitingSinceMs = Infinity;
+    else if (progress !== this.#progress || this.#waitingSinceMs === Infinity) {
+      this.#waitingSinceMs = nowMs;
+    }
     this.#progress = progress;
-    const waitedMs = loopTime.listenedMs(this.#sinceMs, nowMs);
+    const waitedMs = loopTime.listenedMs(this.#waitingSinceMs, nowMs);
     const isStalled = waitedMs > Math.max(DISK_STALL_MS, baseTimeoutMs);
     if (isStalled !== this.isStalled) {
       const { logger, deadlines } = this.#options;
@@ -59,7 +61,7 @@ export class DiskStall {
       else logger.info("the disk responds again");
       deadlines.review();
     }
-    if (this.isStalled && role === "leader") this.#group.transferLeader(0);
-    return this.#sinceMs === Infinity ? Infinity : nowMs + CHECK_MS;
+    if (this.isStalled && role === "leader") this.#group.transferLeader(/* any voter */ 0);
+    return this.#waitingSinceMs === Infinity ? Infinity : nowMs + CHECK_MS;
   }
 }

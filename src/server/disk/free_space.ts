@@ -21,11 +21,11 @@ interface Report {
  */
 export class ClusterFreeSpace {
   readonly #localDisk: Pick<LocalDisk, "spareBytes" | "loggedBytes">;
-  readonly #reported = new Map<NodeId, Report>();
+  readonly #reports = new Map<NodeId, Report>();
   /** The space that a majority has, as the leader has reported or computed it. */
-  #leader: Report | undefined;
+  #majorityReport: Report | undefined;
   /** Whether commands must also fit on this node's disk: it is the leader, or knows no leader. */
-  #isOwnNeeded = true;
+  #mustFitLocally = true;
   #reportedUnits = 0;
 
   constructor(localDisk: Pick<LocalDisk, "spareBytes" | "loggedBytes">) {
@@ -34,42 +34,43 @@ export class ClusterFreeSpace {
 
   /** Whether there is space for commands of this size that are not in the log yet. */
   hasSpaceFor(bytes: number): boolean {
-    if (this.#isOwnNeeded && bytes >= this.#localDisk.spareBytes) return false;
-    return this.#leader === undefined || bytes < this.#left(this.#leader);
+    if (this.#mustFitLocally && bytes >= this.#localDisk.spareBytes) return false;
+    return this.#majorityReport === undefined || bytes < this.#bytesLeft(this.#majorityReport);
   }
 
   /** A node has reported its free space. */
   received(from: NodeId, units: number): void {
     const bytes = units > UNITS_MAX ? Infinity : (units - 1) * UNIT_BYTES;
-    this.#reported.set(from, { bytes, loggedBytes: this.#localDisk.loggedBytes });
+    this.#reports.set(from, { bytes, loggedBytes: this.#localDisk.loggedBytes });
   }
 
   disconnected(node: NodeId): void {
-    this.#reported.delete(node);
+    this.#reports.delete(node);
   }
 
   /** Updates the estimate. `isConnected`: whether this node can reach another. */
   tick({ id, leader, configuration }: RaftStatus, isConnected: (node: NodeId) => boolean): void {
-    this.#isOwnNeeded = leader === id || leader === 0;
+    this.#mustFitLocally = leader === id || leader === 0;
     if (leader !== id) {
-      this.#leader = this.#reported.get(leader);
+      this.#majorityReport = this.#reports.get(leader);
       return;
     }
     const { voters } = configuration;
-    const all = voters.filter((voter) => voter === id || isConnected(voter)).map((voter) => {
+    const reachable = voters.filter((voter) => voter === id || isConnected(voter));
+    const bytesOfVoters = reachable.map((voter) => {
       if (voter === id) return this.#localDisk.spareBytes;
-      const report = this.#reported.get(voter);
-      return report === undefined ? Infinity : this.#left(report);
+      const report = this.#reports.get(voter);
+      return report === undefined ? Infinity : this.#bytesLeft(report);
     });
     // Without a connected majority, commands fail for that reason, and not for lack of space.
-    const bytes = all.sort((a, b) => b - a)[Math.floor(voters.length / 2)] ?? Infinity;
-    this.#leader = { bytes, loggedBytes: this.#localDisk.loggedBytes };
+    const bytes = bytesOfVoters.sort((a, b) => b - a)[Math.floor(voters.length / 2)] ?? Infinity;
+    this.#majorityReport = { bytes, loggedBytes: this.#localDisk.loggedBytes };
   }
 
   /** The free space that this node reports, in `UNIT_BYTES`, plus one. */
   get units(): number {
-    const ofMajority = this.#isOwnNeeded ? this.#leader?.bytes : undefined;
-    const bytes = ofMajority ?? this.#localDisk.spareBytes;
+    const majorityBytes = this.#mustFitLocally ? this.#majorityReport?.bytes : undefined;
+    const bytes = majorityBytes ?? this.#localDisk.spareBytes;
     return 1 + Math.max(0, Math.min(Math.floor(bytes / UNIT_BYTES), UNITS_MAX));
   }
 
@@ -83,7 +84,7 @@ export class ClusterFreeSpace {
   }
 
   /** The reported space minus the log growth since the report, which is the same on each node. */
-  #left({ bytes, loggedBytes }: Report): number {
+  #bytesLeft({ bytes, loggedBytes }: Report): number {
     return bytes - (this.#localDisk.loggedBytes - loggedBytes);
   }
 }

@@ -9,7 +9,7 @@ const BEHIND_MS = 2000;
 /** The leader must also be behind by this multiple of that voter's own reported lag. */
 const LAG_FACTOR = 3;
 /** The limit for the length of `#goals`. */
-const GOALS_MAX = 64;
+const POSITIONS_MAX = 64;
 
 type Group = Pick<
   RaftGroup,
@@ -28,7 +28,11 @@ export class SlowDisk {
   readonly #group: Group;
   readonly #logger: Logger;
   /** The positions that voters have reported and this node has not reached, oldest first. */
-  readonly #goals: { readonly node: NodeId; readonly index: number; readonly atMs: number }[] = [];
+  readonly #unreachedPositions: {
+    readonly node: NodeId;
+    readonly index: number;
+    readonly atMs: number;
+  }[] = [];
 
   constructor(group: Group, logger: Logger) {
     this.#group = group;
@@ -38,16 +42,18 @@ export class SlowDisk {
   /** Another node has stored and applied the entries up to `index`. */
   reported(node: NodeId, index: number, atMs: number): void {
     const { raft, role, durableIndex } = this.#group;
-    if (index <= Math.max(durableIndex, this.#goals.at(-1)?.index ?? 0)) return;
-    if ((role !== "leader" && !this.isSlow) || this.#goals.length === GOALS_MAX) return;
-    if (isVoter(raft.configuration, node)) this.#goals.push({ node, index, atMs });
+    if (index <= Math.max(durableIndex, this.#unreachedPositions.at(-1)?.index ?? 0)) return;
+    if ((role !== "leader" && !this.isSlow) || this.#unreachedPositions.length === POSITIONS_MAX) {
+      return;
+    }
+    if (isVoter(raft.configuration, node)) this.#unreachedPositions.push({ node, index, atMs });
   }
 
   /** Returns when to check again. */
   check(nowMs: number): number {
     const { role, driver, coldEntries, durableIndex, loopTime } = this.#group;
-    while (this.#goals[0]?.index <= durableIndex) this.#goals.shift();
-    const [oldest] = this.#goals;
+    while (this.#unreachedPositions[0]?.index <= durableIndex) this.#unreachedPositions.shift();
+    const [oldest] = this.#unreachedPositions;
     if (oldest === undefined) {
       this.isSlow = false;
       return Infinity;

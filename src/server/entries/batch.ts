@@ -177,7 +177,8 @@ export function encodeBatch(
   let bytes = BATCH_HEADER_BYTES + (isFormat1 ? 0 : WALL_BYTES);
   for (const segment of segments) bytes += segmentBytes(segment);
   const out = new ByteWriter(bytes);
-  out.uint8(isFormat1 ? 1 : defersExpiry ? 3 : 2);
+  if (isFormat1) out.uint8(1);
+  else out.uint8(defersExpiry ? 3 : 2);
   out.double(timeMs);
   out.uint32(seed);
   out.uint8(segments.length);
@@ -255,18 +256,18 @@ export function encodeArguments(argv: readonly Bytes[]): Bytes {
 /** The result of `encodeArguments` in parts, none of which is empty. */
 export function* encodeInParts(argv: readonly Bytes[]): Generator<Bytes, undefined> {
   const joined = joinedIn(argv);
-  const short = new ByteWriter(Math.min(argumentsBytes(argv), 2 * PART_BYTES));
-  short.uint32(argv.length);
+  const shortArguments = new ByteWriter(Math.min(argumentsBytes(argv), 2 * PART_BYTES));
+  shortArguments.uint32(argv.length);
   for (const argument of argv) {
     const isShort = argument.length < PART_BYTES / 2;
-    short.uint32(argument.length);
-    if (isShort) short.bytes(argument);
-    if (isShort && short.length < PART_BYTES) continue;
-    yield short.text;
-    short.clear();
+    shortArguments.uint32(argument.length);
+    if (isShort) shortArguments.bytes(argument);
+    if (isShort && shortArguments.length < PART_BYTES) continue;
+    yield shortArguments.text;
+    shortArguments.clear();
     if (!isShort) yield* partsOf(argument, joined) ?? [argument];
   }
-  if (short.length > 0) yield short.text;
+  if (shortArguments.length > 0) yield shortArguments.text;
 }
 
 /** Decodes the argument list that `encodeArguments` wrote; throws BatchFormatError. */
@@ -294,8 +295,8 @@ function readSegment(reader: Reader): Segment {
   const firstSequence = reader.double();
   const commands: BatchCommand[] = [];
   for (let left = reader.uint32(); left > 0; left--) {
-    const first = reader.uint8();
-    const db = first === WIDE_DATABASE ? reader.uint32() : first;
+    const dbByte = reader.uint8();
+    const db = dbByte === WIDE_DATABASE ? reader.uint32() : dbByte;
     const count = reader.uint32();
     const argv = readArguments(reader, count < HAS_TICKET ? count : count - HAS_TICKET);
     commands.push(count < HAS_TICKET ? { db, argv } : { db, argv, ticket: readTicket(reader) });
@@ -312,7 +313,7 @@ function readArguments(reader: Reader, count = reader.uint32()): Bytes[] {
 /** Reads strings from parts, and refuses to read past the last one. */
 class PartsReader {
   readonly #parts: readonly Bytes[];
-  #part = 0;
+  #partIndex = 0;
   #at = 0;
   /**
    * A copy of the current part, from which short strings are read. Slices of the part itself would
@@ -325,7 +326,7 @@ class PartsReader {
   }
 
   uint32(): number {
-    const part = this.#parts[this.#part];
+    const part = this.#parts[this.#partIndex];
     if (part === undefined || this.#at + 4 >= part.length) return readWord(this.bytes(4), 0);
     this.#at += 4;
     return readWord(part, this.#at - 4);
@@ -334,42 +335,42 @@ class PartsReader {
   /** Adds the next `length` bytes to a list of arguments. */
   pushTo(argv: Bytes[], length: number): void {
     if (length < JOINED_BYTES_MIN) argv.push(this.bytes(length));
-    else pushJoined(argv, this.#take(length));
+    else pushJoined(argv, this.#takeSlices(length));
   }
 
   bytes(length: number): Bytes {
-    const size = this.#parts[this.#part]?.length ?? 0;
+    const size = this.#parts[this.#partIndex]?.length ?? 0;
     if (length * 2 < size && this.#at + length <= size) {
-      const buffer = this.#buffer ??= toBuffer(this.#parts[this.#part]);
+      const buffer = this.#buffer ??= toBuffer(this.#parts[this.#partIndex]);
       const start = this.#at;
-      if (start + length === size) this.#next();
+      if (start + length === size) this.#nextPart();
       else this.#at += length;
       return sliceBytes(buffer, start, start + length);
     }
-    return this.#take(length).join("");
+    return this.#takeSlices(length).join("");
   }
 
-  #take(length: number): Bytes[] {
-    const found: Bytes[] = [];
-    for (let left = length; left > 0; left -= found[found.length - 1].length) {
-      const part = this.#parts[this.#part];
+  #takeSlices(length: number): Bytes[] {
+    const slices: Bytes[] = [];
+    for (let left = length; left > 0; left -= slices[slices.length - 1].length) {
+      const part = this.#parts[this.#partIndex];
       if (part === undefined) throw new BatchFormatError("Cannot read a command: it ends early");
-      found.push(part.slice(this.#at, this.#at + left));
+      slices.push(part.slice(this.#at, this.#at + left));
       this.#at += left;
       if (this.#at < part.length) break;
-      this.#next();
+      this.#nextPart();
     }
-    return found;
+    return slices;
   }
 
-  #next(): void {
-    this.#part++;
+  #nextPart(): void {
+    this.#partIndex++;
     this.#at = 0;
     this.#buffer = undefined;
   }
 
   end(): void {
-    if (this.#part < this.#parts.length) {
+    if (this.#partIndex < this.#parts.length) {
       throw new BatchFormatError("Cannot read a command: too long");
     }
   }
@@ -385,40 +386,42 @@ class Reader {
   }
 
   uint8(): number {
-    return this.#buffer[this.#take(1)];
+    return this.#buffer[this.#advance(1)];
   }
 
   uint32(): number {
-    const at = this.#take(4);
+    const at = this.#advance(4);
     const buffer = this.#buffer;
     return (buffer[at] << 24 | buffer[at + 1] << 16 | buffer[at + 2] << 8 | buffer[at + 3]) >>> 0;
   }
 
   double(): number {
-    return this.#buffer.readDoubleBE(this.#take(8));
+    return this.#buffer.readDoubleBE(this.#advance(8));
   }
 
   bytes(length: number): Bytes {
-    const start = this.#take(length);
+    const start = this.#advance(length);
     return sliceWord(this.#buffer, start, start + length);
   }
 
   end(): void {
     if (this.#at !== this.#buffer.length) {
-      throw new BatchFormatError(`Cannot read a log entry: ${this.#rest()} bytes too many`);
+      throw new BatchFormatError(
+        `Cannot read a log entry: ${this.#remainingBytes()} bytes too many`,
+      );
     }
   }
 
-  #take(length: number): number {
+  #advance(length: number): number {
     const start = this.#at;
-    if (length > this.#rest()) {
+    if (length > this.#remainingBytes()) {
       throw new BatchFormatError(`Cannot read a log entry: it ends at byte ${this.#buffer.length}`);
     }
     this.#at += length;
     return start;
   }
 
-  #rest(): number {
+  #remainingBytes(): number {
     return this.#buffer.length - this.#at;
   }
 }

@@ -35,6 +35,7 @@ export function prefetchKeys(
 
 /** Guesses the first key, for EVALSHA and nearly all other commands. A wrong guess is harmless. */
 function likelyKey(argv: readonly Bytes[]): Bytes {
+  // EVALSHA sha1 numkeys key
   if (argv.length > 3 && argv[1].length === SHA1_LENGTH && argv[2].length === 1) return argv[3];
   return argv.length > 1 ? argv[1] : "";
 }

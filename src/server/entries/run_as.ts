@@ -64,10 +64,10 @@ export function asFull(
   command: DataCommand,
   argv: readonly Bytes[],
 ): readonly [DataCommand, readonly Bytes[]] {
-  return [runningFull(command), [FULL_NAME, ...argv]];
+  return [runningAboveMaxmemory(command), [FULL_NAME, ...argv]];
 }
 
-function runningFull(command: DataCommand): DataCommand {
+function runningAboveMaxmemory(command: DataCommand): DataCommand {
   const run = (context: DataContext, args: readonly Bytes[]) => {
     context.isFull = true;
     const reply = command.run(context, args.slice(1));
@@ -98,14 +98,14 @@ function runningWithCounts(command: DataCommand): DataCommand {
 
 /** Resolves the arguments of a logged command, with or without the wrappers above. */
 export function resolveScript(args: readonly Bytes[]): RunnableCommand | ErrorReply {
-  if (args[0] === AS_NAME) return resolveAs(args);
+  if (args[0] === AS_NAME) return resolveWithUser(args);
   if (args[0] === COUNTS_NAME) {
     const command = resolveScript(args.slice(2));
     return command instanceof ErrorReply ? command : runningWithCounts(command as DataCommand);
   }
   if (args[0] !== FULL_NAME) return resolve(args);
   const command = resolveScript(args.slice(1));
-  return command instanceof ErrorReply ? command : runningFull(command as DataCommand);
+  return command instanceof ErrorReply ? command : runningAboveMaxmemory(command as DataCommand);
 }
 
 /**
@@ -123,24 +123,25 @@ export function asUser(
     const run = (context: DataContext, args: readonly Bytes[]) => {
       const { user: name, restriction: user } = session;
       if (user === undefined) return command.run(context, args);
-      return runFor(context, command, args, { name, user, refused });
+      return runWithScriptUser(context, command, args, { name, user, refused });
     };
     return [{ ...command, run }, argv];
   }
-  const run = (context: DataContext, args: readonly Bytes[]) => runAs(context, args, refused);
+  const run = (context: DataContext, args: readonly Bytes[]) =>
+    runAsLoggedUser(context, args, refused);
   return [{ ...command, run }, [AS_NAME, session.user, ...argv]];
 }
 
-function resolveAs(args: readonly Bytes[]): DataCommand | ErrorReply {
+function resolveWithUser(args: readonly Bytes[]): DataCommand | ErrorReply {
   const command = resolve(args.slice(2));
   if (command instanceof ErrorReply) return command;
   assert(command.path === "write", "a command that may write");
   // WaitingCommands checks the user.
   if (command.waiting !== undefined) return command;
-  return { ...command, run: (context, argv) => runAs(context, argv) };
+  return { ...command, run: (context, argv) => runAsLoggedUser(context, argv) };
 }
 
-function runAs(
+function runAsLoggedUser(
   context: DataContext,
   args: readonly Bytes[],
   refused?: (denial: Denial) => void,
@@ -150,10 +151,10 @@ function runAs(
   assert(!(command instanceof ErrorReply) && command.path === "write", "it was checked before");
   // A user that was deleted in the meantime has no permissions.
   const user = context.users?.find(args[1]) ?? NEW_USER;
-  return runFor(context, command, argv, { name: args[1], user, refused });
+  return runWithScriptUser(context, command, argv, { name: args[1], user, refused });
 }
 
-function runFor(
+function runWithScriptUser(
   context: DataContext,
   command: DataCommand,
   argv: readonly Bytes[],
