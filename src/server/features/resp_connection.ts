@@ -28,7 +28,7 @@ export class RespConnection {
   readonly #socket: DialedSocket;
   readonly #events: RespConnectionEvents;
   readonly #lookup: Promise<void> | undefined;
-  readonly #waiting = new Set<() => void>();
+  readonly #waiterChecks = new Set<() => void>();
   #state: "connecting" | "handshake" | "open" | "closed" = "connecting";
 
   /** Begins to connect. */
@@ -37,21 +37,23 @@ export class RespConnection {
     const tls = "path" in address ? undefined : address.tls;
     const socket = this.socket = this.#socket = dial(address);
     this.#lookup = "path" in address ? undefined : lookedUp(address.host);
-    const enter = (state: "handshake" | "open") => {
+    const enterState = (state: "handshake" | "open") => {
       if (this.#state === "closed" || this.#state === "open") return;
       this.#state = state;
-      this.#changed();
+      this.#checkWaiters();
     };
-    socket.once("connect", () => enter(tls === undefined ? "open" : "handshake"));
-    socket.once("secureConnect", () => enter("open"));
+    socket.once("connect", () => enterState(tls === undefined ? "open" : "handshake"));
+    socket.once("secureConnect", () => enterState("open"));
     socket.on("data", (chunk: Buffer) => {
       if (this.#state !== "closed") events.received(chunk);
-      this.#changed();
+      this.#checkWaiters();
     });
-    socket.on("drain", () => this.#changed());
+    socket.on("drain", () => this.#checkWaiters());
     socket.on("error", (error) => this.close(error));
     // An end during the handshake is followed by an error with the reason.
-    socket.on("end", () => this.#state === "open" && this.close());
+    socket.on("end", () => {
+      if (this.#state === "open") this.close();
+    });
     socket.on("close", () => this.close());
     socket.once("timeout", () => this.close());
   }
@@ -87,12 +89,14 @@ export class RespConnection {
     return new Promise((resolve) => {
       const end = (isInTime: boolean) => {
         clearTimeout(timer);
-        this.#waiting.delete(check);
+        this.#waiterChecks.delete(check);
         resolve(isInTime);
       };
       const timer = setTimeout(() => end(false), Math.min(timeoutMs, TIMER_MS_MAX));
-      const check = () => isOver() && end(true);
-      this.#waiting.add(check);
+      const check = () => {
+        if (isOver()) end(true);
+      };
+      this.#waiterChecks.add(check);
     });
   }
 
@@ -101,11 +105,11 @@ export class RespConnection {
     this.#state = "closed";
     this.#socket.destroy();
     this.#events.closed(error);
-    this.#changed();
+    this.#checkWaiters();
   }
 
-  #changed(): void {
-    for (const check of this.#waiting) check();
+  #checkWaiters(): void {
+    for (const check of this.#waiterChecks) check();
   }
 }
 

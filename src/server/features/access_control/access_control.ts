@@ -111,20 +111,22 @@ export class AccessControl implements Rule {
   log: AclLogEntry[] = [];
   /** The number of refusals since the start, by reason. */
   readonly refused = { auth: 0, command: 0, key: 0, channel: 0, database: 0 };
-  #entries = 0;
-  #anticipated: UserChanges = new Map();
+  #nextEntryId = 0;
+  #anticipatedChanges: UserChanges = new Map();
   #prefersNodePassword = false;
-  #openUsers: readonly Bytes[] | undefined;
+  #noPassUsers: readonly Bytes[] | undefined;
   readonly #options: AccessControlOptions;
-  #default: { readonly password: Bytes; readonly stored?: User; readonly user: User } | undefined;
+  #cachedDefault:
+    | { readonly password: Bytes; readonly stored?: User; readonly user: User }
+    | undefined;
 
   constructor(options: AccessControlOptions) {
     this.#options = options;
-    options.users.changed = (name) => this.#changed(name);
-    options.replay.listeners.add(() => this.#changed(undefined));
+    options.users.changed = (name) => this.#onUserChanged(name);
+    options.replay.listeners.add(() => this.#onUserChanged(undefined));
     options.tenants.listeners.add((_id, isNew) => {
       // A new tenant has no clients.
-      if (!isNew) this.#changed(undefined);
+      if (!isNew) this.#onUserChanged(undefined);
     });
   }
 
@@ -142,22 +144,22 @@ export class AccessControl implements Rule {
    * Applies user changes on this node before they are replicated. Replaces those of the last call.
    */
   anticipate(changes: UserChanges): void {
-    this.#anticipated = changes;
-    this.#changed(undefined);
+    this.#anticipatedChanges = changes;
+    this.#onUserChanged(undefined);
   }
 
   /** Whether the node's password replaces the default user's replicated passwords on this node. */
   preferNodePassword(isPreferred: boolean): void {
     this.#prefersNodePassword = isPreferred;
-    this.#default = undefined;
-    this.#changed(DEFAULT_USER_NAME);
+    this.#cachedDefault = undefined;
+    this.#onUserChanged(DEFAULT_USER_NAME);
   }
 
   /** The users' names, in byte order. */
   get names(): readonly Bytes[] {
     const names = new Set([
       ...this.#options.users.names,
-      ...this.#anticipated.keys(),
+      ...this.#anticipatedChanges.keys(),
       DEFAULT_USER_NAME,
     ]);
     return [...names].filter((name) => this.user(name) !== undefined).sort();
@@ -165,26 +167,26 @@ export class AccessControl implements Rule {
 
   /** Whether any users are defined, besides the default user with the node's password. */
   get hasUsers(): boolean {
-    return this.#options.users.size > 0 || this.#anticipated.size > 0;
+    return this.#options.users.size > 0 || this.#anticipatedChanges.size > 0;
   }
 
   user(name: Bytes): User | undefined {
-    const user = this.#anticipated.has(name)
-      ? this.#anticipated.get(name)
+    const user = this.#anticipatedChanges.has(name)
+      ? this.#anticipatedChanges.get(name)
       : this.#options.users.find(name);
     return name === DEFAULT_USER_NAME ? this.#defaultUser(user) : user;
   }
 
   #defaultUser(stored: User | undefined): User {
     const password = this.nodePassword;
-    if (this.#default?.password !== password || this.#default.stored !== stored) {
+    if (this.#cachedDefault?.password !== password || this.#cachedDefault.stored !== stored) {
       const hash = password && hashPassword(password);
       const user = this.#prefersNodePassword && stored !== undefined
         ? withOnlyPassword(stored, hash)
         : defaultUserAt(stored, hash);
-      this.#default = { password, stored, user };
+      this.#cachedDefault = { password, stored, user };
     }
-    return this.#default.user;
+    return this.#cachedDefault.user;
   }
 
   /**
@@ -199,10 +201,10 @@ export class AccessControl implements Rule {
   /** The users with `nopass` who can log in only from loopback. */
   get localOnlyUsers(): readonly Bytes[] {
     if (this.trusts({ isRemote: true })) return [];
-    return this.#openUsers ??= this.names.filter((name) => this.#isOpen(name));
+    return this.#noPassUsers ??= this.names.filter((name) => this.#isNoPassUser(name));
   }
 
-  #isOpen(name: Bytes): boolean {
+  #isNoPassUser(name: Bytes): boolean {
     const user = this.user(name);
     return user !== undefined && user.isOn && user.noPass;
   }
@@ -223,7 +225,7 @@ export class AccessControl implements Rule {
    */
   connected(session: Session): void {
     if (!session.authenticated) return;
-    this.#options.logins.add(session, false, () => !this.passwordRequired);
+    this.#options.logins.add(session, /* hasPassword */ false, () => !this.passwordRequired);
   }
 
   disconnected(session: Session): void {
@@ -249,7 +251,7 @@ export class AccessControl implements Rule {
   /** The rules that restrict a user; undefined if it may do everything. */
   restrictionOf(name: Bytes): User | undefined {
     if (!this.hasUsers && name === DEFAULT_USER_NAME) return undefined;
-    const user = this.user(name) ?? NOTHING;
+    const user = this.user(name) ?? NO_PERMISSIONS;
     return isUnrestricted(user) ? undefined : user;
   }
 
@@ -263,10 +265,10 @@ export class AccessControl implements Rule {
       if (this.trusts(client)) return true;
       if (name === DEFAULT_USER_NAME) user = defaultUser(this.nodePassword);
     }
-    const given = Buffer.from(this.hashOf(name, password));
+    const givenHash = Buffer.from(this.hashOf(name, password));
     let isRight = false;
     for (const hash of user?.passwords ?? [DUMMY_HASH]) {
-      if (timingSafeEqual(given, Buffer.from(hash))) isRight = true;
+      if (timingSafeEqual(givenHash, Buffer.from(hash))) isRight = true;
     }
     return isRight && user?.isOn === true;
   }
@@ -280,18 +282,18 @@ export class AccessControl implements Rule {
     return isAlias ? hashPassword(passwordAlias.password) : hash;
   }
 
-  /** AUTH and HELLO AUTH. `word`: the command name as the client wrote it. */
+  /** AUTH and HELLO AUTH. `commandName`: the command name as the client wrote it. */
   authenticate(
     session: Session,
     name: Bytes,
     password: Bytes,
-    word: Bytes,
+    commandName: Bytes,
   ): ErrorReply | undefined | Promise<ErrorReply | undefined> {
     const logIn = () => this.#logIn(session, name, password);
     if (logIn()) return undefined;
     const refuse = () => {
-      this.note(session, { reason: "auth", object: word, username: name });
-      return this.#isOpen(name) && !this.trusts(session) ? LOCAL_ONLY : WRONG_PASSWORD;
+      this.note(session, { reason: "auth", object: commandName, username: name });
+      return this.#isNoPassUser(name) && !this.trusts(session) ? LOCAL_ONLY : WRONG_PASSWORD;
     };
     return this.#options.logins.beforeRefusal()?.then(() => logIn() ? undefined : refuse()) ??
       refuse();
@@ -304,12 +306,12 @@ export class AccessControl implements Rule {
       !this.needsPassword(session);
     const isValid = () => this.checkPassword(name, password, session);
     if (isMistyped || !isValid()) return false;
-    this.#options.logins.add(session, true, isValid);
+    this.#options.logins.add(session, /* hasPassword */ true, isValid);
     session.authenticated = true;
     session.user = name;
-    const before = session.restriction;
+    const previousRestriction = session.restriction;
     session.enter(DEFAULT_CLIENT_TENANT);
-    this.#applyRules(session, before);
+    this.#applyRules(session, previousRestriction);
     return true;
   }
 
@@ -359,9 +361,9 @@ export class AccessControl implements Rule {
     if (command.path === "local" || !(isScript || checksUser(command, argv))) {
       return [command, request];
     }
-    const plain = argv === request ? command : resolve(argv) as typeof command;
+    const unwrappedCommand = argv === request ? command : resolve(argv) as typeof command;
     const onDenied = (denial: Denial) => this.note(session, denial, isScript ? "lua" : undefined);
-    const script = asUser(session, plain, argv, onDenied);
+    const script = asUser(session, unwrappedCommand, argv, onDenied);
     const hasCounts = request[0] === COUNTS_NAME;
     const marked = request[hasCounts ? 2 : 0] === FULL_NAME ? asFull(...script) : script;
     return hasCounts ? withCounts(request[1], ...marked) : marked;
@@ -424,7 +426,7 @@ export class AccessControl implements Rule {
     return new ErrorReply(
       "NOPERM ACLs rules changed between the moment the transaction was accumulated and the " +
         "EXEC call. This command is no longer allowed for the following reason: " +
-        AT_EXEC[denial.reason],
+        EXEC_DENIAL_TEXTS[denial.reason],
     );
   }
 
@@ -449,7 +451,7 @@ export class AccessControl implements Rule {
     );
     const entry = at >= 0
       ? this.log.splice(at, 1)[0]
-      : { count: 0, id: this.#entries++, createdAtMs: atMs, reason, context, object, username };
+      : { count: 0, id: this.#nextEntryId++, createdAtMs: atMs, reason, context, object, username };
     this.log.unshift({ ...entry, count: entry.count + 1, atMs, clientInfo });
     this.log.length = Math.min(this.log.length, this.#options.limits.aclLogMax);
   }
@@ -468,8 +470,9 @@ export class AccessControl implements Rule {
       this.names.some((name) => this.user(name)!.passwords.includes(hash));
   }
 
-  #changed(name: Bytes | undefined): void {
-    this.#openUsers = undefined;
+  /** Checks the sessions of a user again; with undefined, those of all users. */
+  #onUserChanged(name: Bytes | undefined): void {
+    this.#noPassUsers = undefined;
     // During a replay, the table has outdated users, which must not disconnect current sessions.
     if (this.#options.replay.isActive) return;
     for (const session of [...this.#options.sessions.values()]) {
@@ -485,7 +488,7 @@ export class AccessControl implements Rule {
     this.note(session, { reason: "auth", object: "AUTH" });
     this.#options.logins.remove(session);
     session.authenticated = false;
-    session.restriction = NOTHING;
+    session.restriction = NO_PERMISSIONS;
     this.#disconnect(session);
   }
 
@@ -493,26 +496,28 @@ export class AccessControl implements Rule {
    * Gives a session its user's current rules. Disconnects the session if it still receives data
    * that the rules no longer allow.
    */
-  #applyRules(session: Session, before = session.restriction): void {
-    if (!session.tenant.traits.hasUsers) return this.#checkLogin(session);
+  #applyRules(session: Session, previousRestriction = session.restriction): void {
+    if (!session.tenant.traits.hasUsers) return this.#checkTenantLogin(session);
     session.restriction = this.restrictionOf(session.user);
     if (session.restriction === undefined) return;
     const isRefused = (argv: readonly Bytes[]) =>
       this.refusal(session, resolve(argv) as RunnableCommand, argv, session.db) !== undefined;
-    if (this.user(session.user) === undefined || standingRequests(session).some(isRefused)) {
+    if (this.user(session.user) === undefined || longLivedRequests(session).some(isRefused)) {
       this.#disconnect(session);
-    } else if (session.tracking !== undefined && mayHaveLostKeys(before, session.restriction)) {
+    } else if (
+      session.tracking !== undefined && mayHaveLostKeys(previousRestriction, session.restriction)
+    ) {
       this.#options.keysRevoked(session);
     }
   }
 
   /** Disconnects a tenant's session whose login is no longer valid. */
-  #checkLogin(session: Session): void {
+  #checkTenantLogin(session: Session): void {
     const { tenant } = session;
     const mayUse = () => {
       const argv = ["tenant", "use", tenant.name];
       const sender = { user: session.user, restriction: this.restrictionOf(session.user) };
-      return this.refusal(sender, resolve(argv) as RunnableCommand, argv, 0) === undefined;
+      return this.refusal(sender, resolve(argv) as RunnableCommand, argv, /* db */ 0) === undefined;
     };
     if (!tenant.isValid || !(tenant.credential ?? mayUse())) this.#disconnect(session);
   }
@@ -529,7 +534,7 @@ export class AccessControl implements Rule {
 const LOGGED_BYTES_MAX = 4096;
 
 /** The rules for a deleted user. */
-const NOTHING = NEW_USER;
+const NO_PERMISSIONS = NEW_USER;
 
 const NO_DEBUG = err(
   'DEBUG command not allowed. If the enable-debug-command option is set to "local", you can run ' +
@@ -538,7 +543,7 @@ const NO_DEBUG = err(
 );
 const NOT_LOADED = new ErrorReply("LOADING the rules of users are being loaded, try again");
 
-const AT_EXEC = {
+const EXEC_DENIAL_TEXTS = {
   database: "no permission to access the database",
   command: "no permission to execute the command or subcommand",
   key: "no permission to touch the specified keys",
@@ -551,14 +556,15 @@ function foreignSortOption(argv: readonly Bytes[]): "BY" | "GET" | undefined {
     const option = argv[i].toLowerCase();
     if (option === "get") return "GET";
     if (option === "by" && argv[i + 1].includes("*")) return "BY";
-    if (option === "limit") i++;
-    if (option === "by" || option === "store" || option === "limit") i++;
+    // Skip the option's values.
+    if (option === "limit") i += 2;
+    else if (option === "by" || option === "store") i++;
   }
   return undefined;
 }
 
 /** The long-lived requests, such as subscriptions, for which a session still receives data. */
-function standingRequests(session: Session): (readonly Bytes[])[] {
+function longLivedRequests(session: Session): (readonly Bytes[])[] {
   const { subscription, monitor, tracking, replicationCommand } = session;
   const requests = SUBSCRIBE_COMMANDS.flatMap(([space, command]) =>
     subscription?.names(space).map((name) => [command, name]) ?? []

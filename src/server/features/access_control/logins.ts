@@ -17,15 +17,15 @@ const RECENT_MS = 250;
 /** The pause after a failed confirmation. Writes during the pause get that failure's error. */
 const RETRY_MS = 200;
 /** The most confirmations for new logins that are in flight at a time. */
-const ASKING_MAX = 16;
+const IN_FLIGHT_MAX = 16;
 /** How long the rejection of a password waits for user changes that this node may be missing. */
 const REFUSAL_WAIT_MS = 500;
 
 /** Local commands that change the cluster through its leader. */
-const CHANGES =
+const CLUSTER_CHANGES =
   /^(acl\|load|tenant\|(?!list|use|help).*|raft\.(node|shard)\|(add|promote|remove|fix|sync)|raft\.(transfer_leader|cluster\|clear)|(cluster\||sentinel\|)?failover|cluster\|migrateslots|replicaof|slaveof|migrate)$/;
 
-const CONFIRMATION = new Wait("the session's login is not yet confirmed");
+const WAIT_FOR_CONFIRMATION = new Wait("the session's login is not yet confirmed");
 
 /** A login that was checked against user definitions that may have been outdated. */
 interface UnconfirmedLogin {
@@ -59,12 +59,12 @@ export interface LoginsOptions {
 export class Logins implements Rule {
   readonly #options: LoginsOptions;
   readonly #unconfirmed = new Map<Session, UnconfirmedLogin>();
-  #rounds = 0;
+  #lastRound = 0;
   #failedRound = 0;
-  #asking = 0;
-  #isAskDue = false;
-  #retry: Timer | undefined;
-  #askedMs = -Infinity;
+  #requestsInFlight = 0;
+  #isRequestDue = false;
+  #retryTimer: Timer | undefined;
+  #lastRequestMs = -Infinity;
   /** The node has all changes from before this time, on the monotonic clock. */
   #currentAtMs = -Infinity;
 
@@ -90,7 +90,7 @@ export class Logins implements Rule {
     if (nowMs - this.#currentAtMs < RECENT_MS / 2) return true;
     if (this.#options.hasLease()) this.#currentAtMs = nowMs;
     else if (nowMs - this.#currentAtMs >= RECENT_MS) return false;
-    else if (nowMs - this.#askedMs >= RECENT_MS / 2) void this.catchUp();
+    else if (nowMs - this.#lastRequestMs >= RECENT_MS / 2) void this.catchUp();
     return true;
   }
 
@@ -98,9 +98,9 @@ export class Logins implements Rule {
   add(session: Session, hasPassword: boolean, isValid: () => boolean): void {
     this.#unconfirmed.delete(session);
     if (hasPassword ? this.#options.hasLease() : this.areRecent()) return;
-    this.#unconfirmed.set(session, { round: this.#rounds + 1, hasPassword, isValid });
+    this.#unconfirmed.set(session, { round: this.#lastRound + 1, hasPassword, isValid });
     if (this.#unconfirmed.size === 1) this.#options.rulesChanged();
-    this.#ask();
+    this.#requestConfirmation();
   }
 
   /** A session has closed, or its login was revoked. */
@@ -108,14 +108,14 @@ export class Logins implements Rule {
     this.#unconfirmed.delete(session);
   }
 
-  /** Requests a confirmation. If `ASKING_MAX` are in flight, further logins share the next one. */
-  #ask(): void {
-    this.#isAskDue = this.#asking >= ASKING_MAX;
-    if (this.#isAskDue) return;
-    this.#asking++;
+  /** Requests a confirmation. Beyond `IN_FLIGHT_MAX`, further logins share the next one. */
+  #requestConfirmation(): void {
+    this.#isRequestDue = this.#requestsInFlight >= IN_FLIGHT_MAX;
+    if (this.#isRequestDue) return;
+    this.#requestsInFlight++;
     void this.catchUp().then(() => {
-      this.#asking--;
-      if (this.#isAskDue) this.#ask();
+      this.#requestsInFlight--;
+      if (this.#isRequestDue) this.#requestConfirmation();
     });
   }
 
@@ -128,7 +128,7 @@ export class Logins implements Rule {
     if (!isChange) return "run";
     const { clock, resume } = this.#options;
     if (login.failure && clock.monotonicMs() < login.failure.untilMs) return login.failure.reply;
-    if (login.awaitedMs !== undefined) return CONFIRMATION;
+    if (login.awaitedMs !== undefined) return WAIT_FOR_CONFIRMATION;
     login.awaitedMs = clock.monotonicMs();
     void this.catchUp().then((reply) => {
       login.awaitedMs = undefined;
@@ -136,7 +136,7 @@ export class Logins implements Rule {
       login.failure = { reply, untilMs: clock.monotonicMs() + RETRY_MS };
       resume(session);
     });
-    return CONFIRMATION;
+    return WAIT_FOR_CONFIRMATION;
   }
 
   /** Whether a request makes a change that needs the leader anyway. */
@@ -145,7 +145,7 @@ export class Logins implements Rule {
     if (command.path === "write") {
       return !command.onlyReads?.(argv) && !this.#options.promisesToRead(request);
     }
-    return CHANGES.test(command.name) ||
+    return CLUSTER_CHANGES.test(command.name) ||
       parametersOf(command, argv).some((name) =>
         !CONFIG_PARAMETERS.some((each) => each.isOfNode && each.name === name)
       );
@@ -157,26 +157,26 @@ export class Logins implements Rule {
    */
   async catchUp(writer?: ClientConnection): Promise<ErrorReply | undefined> {
     const { clock, runStep } = this.#options;
-    const round = ++this.#rounds;
-    const askedMs = this.#askedMs = clock.monotonicMs();
+    const round = ++this.#lastRound;
+    const requestedMs = this.#lastRequestMs = clock.monotonicMs();
     // Confirm within the read, so that a later change of users cannot revoke these logins.
     const confirm = () => {
-      this.#currentAtMs = Math.max(this.#currentAtMs, askedMs);
+      this.#currentAtMs = Math.max(this.#currentAtMs, requestedMs);
       this.#confirm(round);
       return OK;
     };
     const reply = await runStep(readCommand("auth", 1, confirm, { isStep: true }), ["dbsize"]);
     if (!(reply instanceof ErrorReply)) {
-      return this.#hasLeft(writer, askedMs) ? WITHDRAWN : undefined;
+      return this.#hasLeft(writer, requestedMs) ? WITHDRAWN : undefined;
     }
     writer?.attempt?.check(reply);
-    this.#retry ??= clock.after(RETRY_MS, () => {
-      this.#retry = undefined;
+    this.#retryTimer ??= clock.after(RETRY_MS, () => {
+      this.#retryTimer = undefined;
       for (const session of this.#unconfirmed.keys()) {
         if (session.closed) this.#unconfirmed.delete(session);
       }
       // Retry only if no later round has started, because that round confirms these logins too.
-      if (this.#failedRound === this.#rounds && this.#unconfirmed.size > 0) void this.catchUp();
+      if (this.#failedRound === this.#lastRound && this.#unconfirmed.size > 0) void this.catchUp();
     });
     this.#failedRound = Math.max(this.#failedRound, round);
     return reply;
@@ -207,7 +207,7 @@ export class Logins implements Rule {
       if (login.round > round) continue;
       this.#unconfirmed.delete(session);
       if (login.awaitedMs === undefined) continue;
-      if (this.#hasLeft(session.connection, login.awaitedMs)) session.close(true);
+      if (this.#hasLeft(session.connection, login.awaitedMs)) session.close(/* now */ true);
       else this.#options.resume(session);
     }
   }

@@ -29,7 +29,7 @@ export const UNBLOCKED: ErrorReply = new ErrorReply(
   "UNBLOCKED client unblocked via CLIENT UNBLOCK",
 );
 /** The reply of an unblocked client. STOPPING is not sent: the connection closes instead. */
-const REPLIES: Readonly<Record<Ending, Reply>> = {
+const UNBLOCK_REPLIES: Readonly<Record<Ending, Reply>> = {
   timeout: NIL_ARRAY,
   error: UNBLOCKED,
   gone: NIL_ARRAY,
@@ -69,7 +69,8 @@ class BlockedClient {
   /** The timer for the next retry. Set only if the passing of time may serve the command. */
   retry: Timer | undefined;
   /** Cancellations in progress. `settle` is passed whether the client was still blocked. */
-  readonly endings: { readonly kind: Ending; readonly settle: (found: boolean) => void }[] = [];
+  readonly endings: { readonly kind: Ending; readonly settle: (wasBlocked: boolean) => void }[] =
+    [];
   /** The client was answered, or has disconnected. */
   isOver = false;
   /** The command was served, and its reply waits for the release of the elements. */
@@ -95,35 +96,35 @@ export class Blocking implements LocalBlocking {
   readonly idleWorkers: IdleWorkers;
   readonly #options: BlockingOptions;
   /** The clients whose command is blocked in the replicated state, by its sequence number. */
-  readonly #inLog = new Map<number, BlockedClient>();
-  /** The clients whose read is blocked on this node only, by its position in `#readers`. */
-  readonly #reading = new Map<number, BlockedClient>();
-  readonly #readers: Waiters;
-  #lastReader = 0;
+  readonly #loggedClients = new Map<number, BlockedClient>();
+  /** The clients whose read is blocked on this node only, by its position in `#readWaiters`. */
+  readonly #readingClients = new Map<number, BlockedClient>();
+  readonly #readWaiters: Waiters;
+  #lastReadPosition = 0;
 
   constructor(options: BlockingOptions) {
     this.#options = options;
     this.node = options.identity.nodeId;
     this.incarnation = options.identity.incarnation;
-    this.#readers = new Waiters(() => options.touches.update());
-    options.touches.add(this.#readers);
+    this.#readWaiters = new Waiters(() => options.touches.update());
+    options.touches.add(this.#readWaiters);
     this.idleWorkers = new IdleWorkers(options);
   }
 
   /** The number of blocked clients. */
   get count(): number {
-    return this.#inLog.size + this.#reading.size;
+    return this.#loggedClients.size + this.#readingClients.size;
   }
 
   /** Starts a command that may block. The session starts no other command until the reply. */
   begins({ session }: Pending): void {
     session.localBegins();
-    session.onGiveUp = () => this.#lift(session);
+    session.onGiveUp = () => this.#releaseSession(session);
   }
 
   /** Called when a command that might have blocked is answered immediately. */
   answered({ session, command, argv }: Pending): void {
-    if (command.waiting?.mayWait(withoutUser(argv))) this.#lift(session);
+    if (command.waiting?.mayWait(withoutUser(argv))) this.#releaseSession(session);
   }
 
   // --- in the log ------------------------------------------------------------------------------
@@ -131,7 +132,7 @@ export class Blocking implements LocalBlocking {
   /** Called when this node's command with this sequence number has blocked. */
   waits(sequence: number, pending: Pending, waiting: Waiting): void {
     const client = new BlockedClient(pending, sequence);
-    this.#inLog.set(sequence, client);
+    this.#loggedClients.set(sequence, client);
     // Count this for a closed session too, which otherwise keeps its reserved keys and memory.
     if (!pending.isAbandoned) pending.session.loggedEnds();
     if (pending.isAbandoned || pending.session.closed) {
@@ -150,19 +151,19 @@ export class Blocking implements LocalBlocking {
     const serve = () => this.#serve(waiter, reply, heldAs);
     // A write with `memory` durability may serve a client that requires `disk` durability. That
     // client's reply must wait until the entry is synced.
-    if (this.#inLog.get(waiter.sequence)?.pending.inMemory !== false) serve();
+    if (this.#loggedClients.get(waiter.sequence)?.pending.inMemory !== false) serve();
     else this.#options.whenDurable(serve);
   }
 
   /** Releases the elements, then replies. If they were put back first, the client stays blocked. */
   #releaseFirst(waiter: Waiter, reply: Reply): void {
     const { sequence } = waiter;
-    const client = this.#inLog.get(sequence);
+    const client = this.#loggedClients.get(sequence);
     if (client === undefined || client.isOver) return this.#serve(waiter, reply, "at-most-once");
     client.isReleasing = true;
     this.#options.pops.release(sequence, client.pending, (isReleased) => {
       client.isReleasing = false;
-      if (isReleased === undefined) this.#leaveLog(sequence, OUTCOME_UNKNOWN);
+      if (isReleased === undefined) this.#finishLogged(sequence, OUTCOME_UNKNOWN);
       else if (isReleased) this.served(waiter, reply);
       else this.dropped(waiter);
     });
@@ -172,39 +173,41 @@ export class Blocking implements LocalBlocking {
   #serve(waiter: Waiter, reply: Reply, heldAs: HeldAs | undefined): void {
     const { pops, revoked } = this.#options;
     const { sequence, argv, db } = waiter;
-    const client = this.#inLog.get(sequence);
-    const isThere = client !== undefined && !client.isOver;
+    const client = this.#loggedClients.get(sequence);
+    const isClientWaiting = client !== undefined && !client.isOver;
     // Before state machine version 5, the log does not record the user, so the command was served
     // without a permission check.
-    const refusal = isThere ? revoked(client.pending) : undefined;
-    const isGiven = isThere && refusal === undefined;
+    const refusal = isClientWaiting ? revoked(client.pending) : undefined;
+    const isDelivered = isClientWaiting && refusal === undefined;
     const session = client?.pending.session;
     // A proxy's client has left only if the proxy says so. Otherwise the session may move to
     // another node, which sends the kept reply, so the elements must not be put back.
     const mayMove = session?.attempt !== undefined && !session.inputEnded;
     if (heldAs === "session") session?.attempt?.holds(client!.pending);
-    else if (heldAs !== undefined) pops.replies(sequence, isGiven ? client.pending : undefined);
-    else if (!isGiven && client !== undefined && !mayMove) {
+    else if (heldAs !== undefined) pops.replies(sequence, isDelivered ? client.pending : undefined);
+    else if (!isDelivered && client !== undefined && !mayMove) {
       const args = commandOf(waiter).putBack?.(argv, reply);
       if (args !== undefined) this.#send(client, args, db);
     }
     const isWithheld = refusal !== undefined && !(reply instanceof ErrorReply);
     const answer = isWithheld ? unknownOutcome(`The reply is withheld: ${refusal.text}`) : refusal;
-    this.#leaveLog(sequence, answer ?? reply);
+    this.#finishLogged(sequence, answer ?? reply);
   }
 
-  cancelled(sequence: number, found: boolean): void {
-    const client = this.#inLog.get(sequence);
+  cancelled(sequence: number, wasBlocked: boolean): void {
+    const client = this.#loggedClients.get(sequence);
     // Ignore a cancellation during a release, because the release decides the outcome.
     const ending = client?.isReleasing ? undefined : client?.endings.shift();
     if (client === undefined || ending === undefined) return;
-    if (found && ending.kind === "timeout") this.idleWorkers.timedOut(client.pending, client.keys);
-    if (found) this.#leaveLog(sequence, REPLIES[ending.kind]);
-    ending.settle(found);
+    if (wasBlocked && ending.kind === "timeout") {
+      this.idleWorkers.timedOut(client.pending, client.keys);
+    }
+    if (wasBlocked) this.#finishLogged(sequence, UNBLOCK_REPLIES[ending.kind]);
+    ending.settle(wasBlocked);
   }
 
   retried(sequence: number, afterMs: number | undefined): void {
-    const client = this.#inLog.get(sequence);
+    const client = this.#loggedClients.get(sequence);
     if (client === undefined || client.endings.length > 0 || afterMs === undefined) return;
     this.#planRetry(client, Math.max(afterMs, RETRY_MS_MIN));
   }
@@ -212,17 +215,17 @@ export class Blocking implements LocalBlocking {
   #planRetry(client: BlockedClient, afterMs: number): void {
     client.retry?.cancel();
     client.retry = this.#options.clock.after(Math.min(afterMs, TIMER_MS_MAX), () => {
-      if (!client.isOver) this.#send(client, [RETRY_NAME, String(client.id)], 0);
+      if (!client.isOver) this.#send(client, [RETRY_NAME, String(client.id)], /* db */ 0);
     });
   }
 
   dropped(waiter: Waiter): void {
-    const client = this.#inLog.get(waiter.sequence);
+    const client = this.#loggedClients.get(waiter.sequence);
     if (client === undefined) return;
     // A cancellation in progress would not find the command any more.
-    if (client.endings.length > 0) return this.cancelled(waiter.sequence, true);
+    if (client.endings.length > 0) return this.cancelled(waiter.sequence, /* wasBlocked */ true);
     // A proxy session may have moved to another node by now, so let the proxy repeat the command.
-    if (client.pending.ticket !== undefined) return this.#leaveLog(waiter.sequence, NOT_DONE);
+    if (client.pending.ticket !== undefined) return this.#finishLogged(waiter.sequence, NOT_DONE);
     client.isDropped = true;
     const { position, sequence, keys, user, argv } = waiter;
     const args = [REWAIT_NAME, String(position), String(sequence), String(keys.length)];
@@ -230,17 +233,17 @@ export class Blocking implements LocalBlocking {
   }
 
   rewaited(from: number, to: number): void {
-    const client = this.#inLog.get(from);
+    const client = this.#loggedClients.get(from);
     if (client === undefined) return;
     // A retry that was in progress has missed the dropped command, so schedule another.
     if (client.retry !== undefined) this.#planRetry(client, RETRY_MS_MIN);
-    this.#inLog.delete(from);
+    this.#loggedClients.delete(from);
     client.isDropped = false;
     client.id = to;
-    this.#inLog.set(to, client);
+    this.#loggedClients.set(to, client);
     // Pending cancellations name the old sequence number, so send them again with the new one.
     for (let left = client.endings.length; left > 0; left--) {
-      this.#send(client, [CANCEL_NAME, String(to)], 0);
+      this.#send(client, [CANCEL_NAME, String(to)], /* db */ 0);
     }
   }
 
@@ -249,11 +252,11 @@ export class Blocking implements LocalBlocking {
    * the snapshot is unknown.
    */
   snapshotInstalled(): void {
-    for (const [sequence, { isDropped, isReleasing }] of [...this.#inLog]) {
+    for (const [sequence, { isDropped, isReleasing }] of [...this.#loggedClients]) {
       if (isDropped || isReleasing || this.#isWaiting(sequence)) continue;
-      this.#leaveLog(sequence, OUTCOME_UNKNOWN);
+      this.#finishLogged(sequence, OUTCOME_UNKNOWN);
     }
-    this.#readers.allTouched();
+    this.#readWaiters.allTouched();
   }
 
   /** Handles a command whose log entry a snapshot replaced. Returns true if it is still blocked. */
@@ -264,7 +267,7 @@ export class Blocking implements LocalBlocking {
     if (!this.#isWaiting(sequence) || waiting === undefined) return false;
     // An abandoned command has lost its arguments, and needs no timeout.
     const timeoutMs = pending.isAbandoned ? 0 : waiting.timeoutMs(withoutUser(pending.argv));
-    const retryMs = waiting.retryMs && RETRY_MS_MIN;
+    const retryMs = waiting.retryMs === undefined ? undefined : RETRY_MS_MIN;
     this.waits(sequence, pending, new Waiting([], timeoutMs, undefined, retryMs));
     return true;
   }
@@ -272,7 +275,7 @@ export class Blocking implements LocalBlocking {
   #rewaitsInSnapshot(sequence: number, { argv }: Pending): boolean {
     const isWaiting = this.#isWaiting(sequence);
     if (isWaiting) this.rewaited(Number(argv[2]), sequence);
-    else this.#leaveLog(Number(argv[2]), OUTCOME_UNKNOWN);
+    else this.#finishLogged(Number(argv[2]), OUTCOME_UNKNOWN);
     return isWaiting;
   }
 
@@ -280,10 +283,10 @@ export class Blocking implements LocalBlocking {
     return this.#options.waiters().find(this.node, this.incarnation, sequence) !== undefined;
   }
 
-  /** Answers and forgets a client whose command was blocked in the replicated state. */
-  #leaveLog(sequence: number, reply: Reply): void {
-    const client = this.#inLog.get(sequence);
-    this.#inLog.delete(sequence);
+  /** Answers and removes a client whose command was blocked in the replicated state. */
+  #finishLogged(sequence: number, reply: Reply): void {
+    const client = this.#loggedClients.get(sequence);
+    this.#loggedClients.delete(sequence);
     if (client === undefined) return;
     for (const { settle } of client.endings.splice(0)) settle(false);
     this.#answer(client, reply);
@@ -293,11 +296,11 @@ export class Blocking implements LocalBlocking {
   #cancel(
     client: BlockedClient,
     kind: Ending,
-    settle: (found: boolean) => void = () => {},
+    settle: (wasBlocked: boolean) => void = () => {},
   ): void {
     const isFirst = client.endings.length === 0;
     client.endings.push({ kind, settle });
-    this.#send(client, [CANCEL_NAME, String(client.id)], 0);
+    this.#send(client, [CANCEL_NAME, String(client.id)], /* db */ 0);
     if (!isFirst) return;
     const { clock, requestTimeoutMs } = this.#options;
     client.timer?.cancel();
@@ -325,60 +328,60 @@ export class Blocking implements LocalBlocking {
 
   /** Runs a read that may block. Returns undefined if it blocks, or must go through the log. */
   read(context: DataContext, pending: Pending, command: DataCommand): Reply | undefined {
-    const served = command.waiting!.tryServe(context, pending.argv);
+    const outcome = command.waiting!.tryServe(context, pending.argv);
     // The read will run again through the log, and only that run may block it.
     if (isUndecided(context, pending.session)) return undefined;
-    if (!(served instanceof Waiting)) {
+    if (!(outcome instanceof Waiting)) {
       this.answered(pending);
-      return served;
+      return outcome;
     }
-    if (served.argv !== undefined) pending.session.blockedAs?.(served.argv);
-    const position = ++this.#lastReader;
+    if (outcome.argv !== undefined) pending.session.blockedAs?.(outcome.argv);
+    const position = ++this.#lastReadPosition;
     const client = new BlockedClient(pending, position);
-    this.#reading.set(position, client);
-    this.#readers.add({
+    this.#readingClients.set(position, client);
+    this.#readWaiters.add({
       position,
       node: 0,
       incarnation: 0,
       sequence: position,
       db: pending.db,
-      argv: served.argv ?? pending.argv,
-      keys: [...new Set(served.keys)],
+      argv: outcome.argv ?? pending.argv,
+      keys: [...new Set(outcome.keys)],
     });
-    this.#block(client, served.timeoutMs, (kind) => {
-      this.#leaveReading(position, REPLIES[kind]);
+    this.#block(client, outcome.timeoutMs, (kind) => {
+      this.#finishRead(position, UNBLOCK_REPLIES[kind]);
     });
     return undefined;
   }
 
   get hasReadyReads(): boolean {
-    return this.#readers.hasReady;
+    return this.#readWaiters.hasReady;
   }
 
   /** Answers the blocked reads that found their data. */
   serveReads(context: DataContext, attempt: Attempt): void {
-    this.#readers.serve(
+    this.#readWaiters.serve(
       context,
       attempt,
-      ({ position }, reply) => this.#leaveReading(position, reply),
-      true,
+      ({ position }, reply) => this.#finishRead(position, reply),
+      /* areReads */ true,
     );
   }
 
   /** Ends each blocked read for whose keys `refusalOf` returns an error. */
   endReads(refusalOf: (keys: readonly Bytes[]) => ErrorReply | undefined): void {
-    for (const { position, keys } of [...this.#readers.all()]) {
+    for (const { position, keys } of [...this.#readWaiters.all()]) {
       const refusal = refusalOf(keys);
-      if (refusal !== undefined) this.#leaveReading(position, refusal);
+      if (refusal !== undefined) this.#finishRead(position, refusal);
     }
   }
 
-  #leaveReading(position: number, reply: Reply): void {
-    const client = this.#reading.get(position);
+  #finishRead(position: number, reply: Reply): void {
+    const client = this.#readingClients.get(position);
     if (client === undefined) return;
-    this.#reading.delete(position);
-    const waiter = this.#readers.find(0, 0, position);
-    if (waiter !== undefined) this.#readers.remove(waiter);
+    this.#readingClients.delete(position);
+    const waiter = this.#readWaiters.find(/* node */ 0, /* incarnation */ 0, position);
+    if (waiter !== undefined) this.#readWaiters.remove(waiter);
     this.#answer(client, reply);
   }
 
@@ -395,7 +398,7 @@ export class Blocking implements LocalBlocking {
         // A client that is gone gets no reply.
         if (kind === "gone") client.isOver = true;
         return new Promise((settle) => {
-          if (this.#inLog.get(client.id) === client) {
+          if (this.#loggedClients.get(client.id) === client) {
             this.#cancel(client, kind, settle);
           } else {
             end(kind);
@@ -406,13 +409,14 @@ export class Blocking implements LocalBlocking {
     };
     const waitedMs = session.attempt?.blocks() || this.idleWorkers.waitedMs(session);
     if (timeoutMs > 0) {
-      const isShared = timeoutMs >= TIMEOUT_INTERVAL_MS && this.#inLog.get(client.id) === client;
+      const isShared = timeoutMs >= TIMEOUT_INTERVAL_MS &&
+        this.#loggedClients.get(client.id) === client;
       this.#startTimeout(client, Math.max(1, Math.ceil(timeoutMs - waitedMs)), () => {
         if (!isShared) return end("timeout");
         client.timer = this.idleWorkers.timeOut(() => end("timeout")) ?? client.timer;
       });
     }
-    if (session.inputEnded) session.close(true);
+    if (session.inputEnded) session.close(/* now */ true);
     else if (session.isFinishing) end("close");
   }
 
@@ -431,13 +435,13 @@ export class Blocking implements LocalBlocking {
     if (client.isOver) return;
     client.isOver = true;
     session.blocked = undefined;
-    this.#lift(session);
-    if (reply === STOPPING) session.dismiss(false);
-    else this.#options.answers.complete(client.pending, reply, 0);
+    this.#releaseSession(session);
+    if (reply === STOPPING) session.dismiss(/* now */ false);
+    else this.#options.answers.complete(client.pending, reply, /* durationMs */ 0);
   }
 
   /** Lets the session start its next command. */
-  #lift(session: Session): void {
+  #releaseSession(session: Session): void {
     session.localEnds();
     session.onGiveUp = undefined;
     this.idleWorkers.applied(session);

@@ -35,13 +35,13 @@ export class WaiterDrops {
   readonly #options: WaiterDropsOptions;
   readonly #waiters: Waiters;
   /** Connected nodes, and the incarnation of each. */
-  readonly #connected = new Map<NodeId, number>();
+  readonly #incarnationByNode = new Map<NodeId, number>();
   readonly #held: Pick<HeldPops, "isEmpty" | "owners">;
   /** The drops to propose: for each node, the incarnation below which all are dropped. */
-  #due = new Map<NodeId, number>();
+  #dueDrops = new Map<NodeId, number>();
   /** The nodes found lost at the last check. All incarnations below the value are lost. */
   #suspects = new Map<NodeId, number>();
-  #checkMs = -Infinity;
+  #nextCheckMs = -Infinity;
   /** The last log index when the latest drop was proposed. */
   #proposedIndex = 0;
   #isLeader = false;
@@ -57,37 +57,37 @@ export class WaiterDrops {
   }
 
   connected(node: NodeId, incarnation: number): void {
-    this.#connected.set(node, incarnation);
+    this.#incarnationByNode.set(node, incarnation);
   }
 
   disconnected(node: NodeId, isLeader: boolean): void {
-    this.#connected.delete(node);
+    this.#incarnationByNode.delete(node);
     this.stalled.delete(node);
     if (!isLeader) return;
     this.#options.writes.peerGone(node);
-    if (this.#mayHaveWaiters) this.#due.set(node, Infinity);
+    if (this.#mayHaveWaiters) this.#dueDrops.set(node, Infinity);
   }
 
   /** This node's role has changed. */
   roleChanged(isLeader: boolean): void {
-    this.#due = new Map();
+    this.#dueDrops = new Map();
     this.#suspects = new Map();
     this.#proposedIndex = 0;
     this.#isLeader = isLeader;
     if (!isLeader || !this.#mayHaveWaiters) return;
     const { raft, identity } = this.#options;
     const members = new Set(memberIds(raft.status().configuration));
-    for (const [node, incarnation] of this.#connected) {
-      if (members.has(node)) this.#due.set(node, incarnation);
+    for (const [node, incarnation] of this.#incarnationByNode) {
+      if (members.has(node)) this.#dueDrops.set(node, incarnation);
     }
-    this.#due.set(identity.nodeId, identity.incarnation);
+    this.#dueDrops.set(identity.nodeId, identity.incarnation);
     // Covers nodes that joined and left again in entries that are not applied yet.
-    this.#due.set(OTHER_NODES, Infinity);
+    this.#dueDrops.set(OTHER_NODES, Infinity);
   }
 
   /** On the leader: drops a running node, so that it has no blocked commands or held elements. */
   drop(node: NodeId): void {
-    this.#due.set(node, Infinity);
+    this.#dueDrops.set(node, Infinity);
     this.#options.schedule();
   }
 
@@ -99,41 +99,43 @@ export class WaiterDrops {
       this.#suspects.clear();
       return Infinity;
     }
-    if (nowMs < this.#checkMs) return this.#checkMs;
+    if (nowMs < this.#nextCheckMs) return this.#nextCheckMs;
     const { peers, applied } = raft.status();
     if (applied < this.#proposedIndex) return nowMs + CHECK_MS;
-    const before = this.#suspects;
+    const previousSuspects = this.#suspects;
     this.#suspects = new Map();
     let dueMs = Infinity;
     for (const { node, incarnation } of [...this.#waiters.owners, ...this.#held.owners]) {
       const peer = peers.find(({ id }) => id === node);
-      const living = this.#livingRun(node, peer, nowMs);
-      if (incarnation < living) this.#suspects.set(node, living);
+      const liveIncarnation = this.#liveIncarnation(node, peer, nowMs);
+      if (incarnation < liveIncarnation) this.#suspects.set(node, liveIncarnation);
       else if (peer !== undefined) dueMs = Math.min(dueMs, peer.heardMs + AWAY_MS);
     }
-    for (const [node, living] of this.#suspects) {
-      if (before.get(node) === living) this.#due.set(node, living);
+    for (const [node, liveIncarnation] of this.#suspects) {
+      if (previousSuspects.get(node) === liveIncarnation) this.#dueDrops.set(node, liveIncarnation);
     }
-    if (this.#due.size > 0) schedule();
-    this.#checkMs = nowMs + CHECK_MS;
-    return this.#suspects.size > 0 ? this.#checkMs : Math.max(this.#checkMs, dueMs);
+    if (this.#dueDrops.size > 0) schedule();
+    this.#nextCheckMs = nowMs + CHECK_MS;
+    return this.#suspects.size > 0 ? this.#nextCheckMs : Math.max(this.#nextCheckMs, dueMs);
   }
 
   /** The incarnation of a node that can answer clients; Infinity if the node cannot. */
-  #livingRun(node: NodeId, peer: PeerStatus | undefined, nowMs: number): number {
+  #liveIncarnation(node: NodeId, peer: PeerStatus | undefined, nowMs: number): number {
     const { nodeId, incarnation } = this.#options.identity;
     if (node === nodeId) return incarnation;
     const isSilent = peer === undefined || (!peer.active && nowMs - peer.heardMs >= AWAY_MS);
-    return isSilent || this.stalled.has(node) ? Infinity : this.#connected.get(node) ?? Infinity;
+    return isSilent || this.stalled.has(node)
+      ? Infinity
+      : this.#incarnationByNode.get(node) ?? Infinity;
   }
 
   /**
    * Proposes the drops that are due. Returns false if that must be retried before other proposals.
    */
   propose(): boolean {
-    if (this.#due.size === 0) return true;
-    if (!this.#options.writes.proposeOwn(dropWords(this.#due))) return false;
-    this.#due = new Map();
+    if (this.#dueDrops.size === 0) return true;
+    if (!this.#options.writes.proposeOwn(dropWords(this.#dueDrops))) return false;
+    this.#dueDrops = new Map();
     this.#proposedIndex = this.#options.raft.status().lastIndex;
     return true;
   }

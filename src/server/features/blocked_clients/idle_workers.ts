@@ -13,7 +13,7 @@ export interface IdleWorkersOptions {
 }
 
 /** A repeated command that is deferred until this node's next log entry. */
-interface Deferred {
+interface DeferredCommand {
   readonly pending: Pending;
   readonly send: (pending: Pending) => void;
   readonly sinceMs: number;
@@ -35,14 +35,14 @@ export class IdleWorkers implements TouchListener {
   /** "first": the interval after a timeout that was logged immediately. "shared": a later one. */
   #interval: "none" | "first" | "shared" = "none";
   /** The timeouts that wait for the end of the interval. */
-  readonly #due = new Set<() => void>();
+  readonly #dueTimeouts = new Set<() => void>();
   /** The commands that timed out in this interval. */
-  readonly #timedOut = new Map<Session, Pending>();
+  readonly #timedOutCommands = new Map<Session, Pending>();
   /** The keys of those commands. None of them has changed since the timeout. */
-  readonly #keys = new Set<Bytes>();
-  readonly #deferred: Deferred[] = [];
+  readonly #unchangedKeys = new Set<Bytes>();
+  readonly #deferred: DeferredCommand[] = [];
   /** Deferred commands that were sent to the log, but are not applied yet. */
-  readonly #sent = new WeakMap<Session, Deferred>();
+  readonly #sentCommands = new WeakMap<Session, DeferredCommand>();
 
   constructor(options: IdleWorkersOptions) {
     this.#options = options;
@@ -56,10 +56,10 @@ export class IdleWorkers implements TouchListener {
   /** Calls `expire` now or, if another timeout has just occurred, at the end of the interval. */
   timeOut(expire: () => void): Timer | undefined {
     if (this.#interval !== "none") {
-      this.#due.add(expire);
-      return { cancel: () => void this.#due.delete(expire) };
+      this.#dueTimeouts.add(expire);
+      return { cancel: () => void this.#dueTimeouts.delete(expire) };
     }
-    this.#begin("first");
+    this.#beginInterval("first");
     expire();
     return undefined;
   }
@@ -67,8 +67,8 @@ export class IdleWorkers implements TouchListener {
   /** Called when the timeout of a command that waited for these keys has been applied. */
   timedOut(pending: Pending, keys: readonly Bytes[]): void {
     if (this.isIdle || keys.length === 0) return;
-    this.#timedOut.set(pending.session, pending);
-    for (const key of keys) this.#keys.add(key);
+    this.#timedOutCommands.set(pending.session, pending);
+    for (const key of keys) this.#unchangedKeys.add(key);
   }
 
   /** Sends a command to the log, or defers it to the next entry if it would only block again. */
@@ -78,12 +78,12 @@ export class IdleWorkers implements TouchListener {
       this.#sendDeferred();
       return send(pending);
     }
-    const deferred: Deferred = {
+    const deferred: DeferredCommand = {
       pending,
       send,
       sinceMs: this.#options.clock.monotonicMs(),
       onApplied: [],
-      blocked: { end: (kind) => this.#end(deferred, kind) },
+      blocked: { end: (kind) => this.#unblockDeferred(deferred, kind) },
     };
     this.#deferred.push(deferred);
     pending.session.blocked = deferred.blocked;
@@ -91,30 +91,31 @@ export class IdleWorkers implements TouchListener {
 
   /** How long the session's command has waited, if it was deferred; otherwise 0. */
   waitedMs(session: Session): number {
-    const sent = this.#sent.get(session);
+    const sent = this.#sentCommands.get(session);
     return sent === undefined ? 0 : this.#options.clock.monotonicMs() - sent.sinceMs;
   }
 
   /** The session's command is now blocked in the log, or has ended. */
   applied(session: Session): void {
-    const sent = this.#sent.get(session);
+    const sent = this.#sentCommands.get(session);
     if (sent === undefined) return;
-    this.#sent.delete(session);
+    this.#sentCommands.delete(session);
     if (session.blocked === sent.blocked) session.blocked = undefined;
     for (const run of sent.onApplied) run();
   }
 
   touched(kind: TouchKind, _db: number, key: Bytes): void {
-    if (kind === "aside" || (kind !== "flush" && kind !== "swap" && !this.#keys.has(key))) return;
-    this.#forget();
+    const isWholeDatabase = kind === "flush" || kind === "swap";
+    if (kind === "aside" || (!isWholeDatabase && !this.#unchangedKeys.has(key))) return;
+    this.#clearTimedOut();
     // Sending may look up keys, which must not happen within another command.
     if (this.#deferred.length > 0) this.#options.clock.after(0, () => this.#sendDeferred());
   }
 
   #isRepeated({ session, db, argv }: Pending): boolean {
-    const last = this.#timedOut.get(session);
+    const last = this.#timedOutCommands.get(session);
     if (last === undefined) return false;
-    this.#timedOut.delete(session);
+    this.#timedOutCommands.delete(session);
     return !session.inputEnded && !session.isFinishing && last.db === db &&
       last.argv.length === argv.length && last.argv.every((arg, at) => arg === argv[at]);
   }
@@ -123,7 +124,7 @@ export class IdleWorkers implements TouchListener {
    * Unblocks a deferred command. Resolves to whether the client was still blocked, which the log
    * order decides.
    */
-  #end(deferred: Deferred, kind: Ending): Promise<boolean> {
+  #unblockDeferred(deferred: DeferredCommand, kind: Ending): Promise<boolean> {
     const { pending } = deferred;
     pending.isWithdrawn ||= kind === "gone";
     this.#sendDeferred();
@@ -138,12 +139,12 @@ export class IdleWorkers implements TouchListener {
     for (const deferred of this.#deferred.splice(0)) {
       const { pending, send, sinceMs } = deferred;
       pending.deadlineMs += nowMs - sinceMs;
-      this.#sent.set(pending.session, deferred);
+      this.#sentCommands.set(pending.session, deferred);
       send(pending);
     }
   }
 
-  #begin(interval: "none" | "first" | "shared"): void {
+  #beginInterval(interval: "none" | "first" | "shared"): void {
     const { clock, touches } = this.#options;
     const wasIdle = this.isIdle;
     this.#interval = interval;
@@ -152,15 +153,15 @@ export class IdleWorkers implements TouchListener {
   }
 
   #endInterval(): void {
-    this.#forget();
+    this.#clearTimedOut();
     this.#sendDeferred();
-    this.#begin(this.#due.size > 0 ? "shared" : "none");
-    for (const expire of this.#due) expire();
-    this.#due.clear();
+    this.#beginInterval(this.#dueTimeouts.size > 0 ? "shared" : "none");
+    for (const expire of this.#dueTimeouts) expire();
+    this.#dueTimeouts.clear();
   }
 
-  #forget(): void {
-    this.#timedOut.clear();
-    this.#keys.clear();
+  #clearTimedOut(): void {
+    this.#timedOutCommands.clear();
+    this.#unchangedKeys.clear();
   }
 }

@@ -40,25 +40,25 @@ export async function waitForReplicas(
   const { group, cluster, clock } = options;
   const { index } = group.ops.applied;
   const isInTransaction = session.localRunning;
-  const known = holdersHere(group, index);
+  const knownCount = holdersHere(group, index);
   const isReached = (count: number) => count >= wanted && (!onDisk || group.durableIndex >= index);
-  if (isReached(known) || isInTransaction) return known;
+  if (isReached(knownCount) || isInTransaction) return knownCount;
   const waitedMs = session.attempt?.blocks() ?? 0;
   // After a proxy session has moved here, leave time to ask the leader at least once.
   const leftMs = Math.max(timeoutMs - waitedMs, Math.min(timeoutMs, FINISHING_MS));
   let endMs = timeoutMs === 0 ? Infinity : clock.monotonicMs() + leftMs;
-  let ended: Ending | undefined;
+  let unblockReason: Ending | undefined;
   session.blocked = {
     end: (kind) => {
       if (kind === "close") return Promise.resolve(false);
-      const isFirst = ended === undefined;
-      ended ??= kind;
+      const isFirst = unblockReason === undefined;
+      unblockReason ??= kind;
       return Promise.resolve(isFirst);
     },
   };
-  let count = known;
-  let asking: Promise<void> | undefined;
-  const nap = (delayMs: number) =>
+  let count = knownCount;
+  let leaderQuery: Promise<void> | undefined;
+  const sleepWithinTimeout = (delayMs: number) =>
     sleep(clock, Math.max(0, Math.min(delayMs, endMs - clock.monotonicMs())));
   try {
     for (;;) {
@@ -66,18 +66,18 @@ export async function waitForReplicas(
       if (isLeader) {
         count = holdersHere(group, index) + (options.countFollowers?.() ?? 0);
       } else {
-        asking ??= cluster.holders(index).then((held) => {
-          count = held;
-          asking = undefined;
+        leaderQuery ??= cluster.holders(index).then((holderCount) => {
+          count = holderCount;
+          leaderQuery = undefined;
         });
         // An unreachable leader answers late or never, but the client's timeout must still apply.
-        await Promise.race([asking, nap(ASK_MS)]);
+        await Promise.race([leaderQuery, sleepWithinTimeout(ASK_MS)]);
       }
       if (session.isFinishing) endMs = Math.min(endMs, clock.monotonicMs() + FINISHING_MS);
-      if (ended === "error") return UNBLOCKED;
-      const isOver = ended !== undefined || clock.monotonicMs() >= endMs;
+      if (unblockReason === "error") return UNBLOCKED;
+      const isOver = unblockReason !== undefined || clock.monotonicMs() >= endMs;
       if (isReached(count) || isOver) return count;
-      await nap(isLeader || group.durableIndex < index ? POLL_MS : ASK_MS);
+      await sleepWithinTimeout(isLeader || group.durableIndex < index ? POLL_MS : ASK_MS);
     }
   } finally {
     session.blocked = undefined;

@@ -35,7 +35,7 @@ export interface Waiter {
 }
 
 /** The table row that stores the last position assigned. */
-const LAST = 0;
+const LAST_POSITION_ROW = 0;
 
 /** Runs a function that may throw. Returns an error reply if it does. */
 export type Attempt = <T>(run: () => T) => T | ErrorReply;
@@ -62,7 +62,7 @@ export class Waiters implements TouchListener {
   readonly #table: WaitersTable | undefined;
   readonly #idleChanged: () => void;
   /** The last position assigned. */
-  #last = 0;
+  #lastPosition = 0;
   #byPosition = new Map<number, Waiter>();
   /** By `runId`, and then by sequence. */
   #byRun = new Map<string, Map<number, Waiter>>();
@@ -72,11 +72,11 @@ export class Waiters implements TouchListener {
    * The number of commands that wait for a stream, by key. All of them must be woken if the key is
    * deleted, even if other commands are ahead of them.
    */
-  #streams = new Map<KeyId, number>();
+  #streamWaiterCounts = new Map<KeyId, number>();
   #conditions = new Map<Bytes, Condition>();
   #conditionOf = new Map<Waiter, Condition>();
   /** Changed keys that commands wait for, in the order of their first changes. */
-  #ready = new Map<KeyId, readonly [db: number, key: Bytes]>();
+  #readyKeys = new Map<KeyId, readonly [db: number, key: Bytes]>();
 
   /** `idleChanged` is called when the first command blocks, and when the last one is removed. */
   constructor(idleChanged: () => void, table?: WaitersTable) {
@@ -101,12 +101,12 @@ export class Waiters implements TouchListener {
 
   /** Whether a key has changed that a command waits for. */
   get hasReady(): boolean {
-    return this.#ready.size > 0;
+    return this.#readyKeys.size > 0;
   }
 
   /** The number of keys that commands wait for, and of keys whose deletion unblocks a command. */
   get keyCounts(): { readonly all: number; readonly orNone: number } {
-    return { all: this.#byKey.size, orNone: this.#streams.size };
+    return { all: this.#byKey.size, orNone: this.#streamWaiterCounts.size };
   }
 
   /** The node incarnations that have blocked commands. */
@@ -124,13 +124,13 @@ export class Waiters implements TouchListener {
 
   /** Returns a position greater than all positions assigned so far. */
   nextPosition(): number {
-    this.#last++;
-    this.#table?.set(LAST, String(this.#last));
-    return this.#last;
+    this.#lastPosition++;
+    this.#table?.set(LAST_POSITION_ROW, String(this.#lastPosition));
+    return this.#lastPosition;
   }
 
   add(waiter: Waiter): void {
-    this.#enter(waiter);
+    this.#addToIndexes(waiter);
     this.#table?.set(waiter.position, encodeWaiter(waiter));
     if (this.size === 1) this.#idleChanged();
   }
@@ -138,7 +138,7 @@ export class Waiters implements TouchListener {
   remove(waiter: Waiter): void {
     this.#byPosition.delete(waiter.position);
     this.bytes -= waiterBytes(waiter);
-    this.#countStreams(waiter, -1);
+    this.#countStreamWaiters(waiter, -1);
     this.#leaveCondition(waiter);
     const ofRun = this.#byRun.get(runId(waiter));
     ofRun?.delete(waiter.sequence);
@@ -163,7 +163,7 @@ export class Waiters implements TouchListener {
     // This kind of change cannot serve a blocked command.
     if (kind === "aside") return;
     const id = idOf(db, key);
-    if (this.#byKey.has(id)) this.#ready.set(id, [db, key]);
+    if (this.#byKey.has(id)) this.#readyKeys.set(id, [db, key]);
   }
 
   /** Marks all keys as changed, for when changes may have happened without a notification. */
@@ -173,29 +173,32 @@ export class Waiters implements TouchListener {
 
   /**
    * Serves the commands whose keys have changed, including keys that serving another command
-   * changes. `served` is called with each unblocked command. As in Redis, each round handles all
+   * changes. `onServed` is called with each unblocked command. As in Redis, each round handles all
    * keys changed so far. With `areReads`, consecutive identical commands share one reply.
    */
   serve(
     context: DataContext,
-    attempt: Attempt,
-    served: (waiter: Waiter, reply: Reply) => void,
+    runGuarded: Attempt,
+    onServed: (waiter: Waiter, reply: Reply) => void,
     areReads = false,
   ): void {
-    let last: { readonly waiter: Waiter; readonly reply: Reply } | undefined;
-    while (this.#ready.size > 0) {
-      const ready = this.#ready;
-      this.#ready = new Map();
+    let lastServed: { readonly waiter: Waiter; readonly reply: Reply } | undefined;
+    while (this.#readyKeys.size > 0) {
+      const ready = this.#readyKeys;
+      this.#readyKeys = new Map();
       for (const [id, [db, key]] of ready) {
-        for (const waiter of this.#queue(id, context.version >= SINCE.sharedWaitConditions)) {
-          const reply: Reply | Waiting = last !== undefined && isSameCommand(last.waiter, waiter)
-            ? last.reply
-            : attempt(() => tryAgain(context, waiter, db, key));
-          if (reply === "nothing" && !this.#hasStreams(id, context.version)) break;
+        for (
+          const waiter of this.#queueOf(id, context.version >= SINCE.sharedWaitConditions)
+        ) {
+          const reply: Reply | Waiting =
+            lastServed !== undefined && isSameCommand(lastServed.waiter, waiter)
+              ? lastServed.reply
+              : runGuarded(() => tryAgain(context, waiter, db, key));
+          if (reply === "nothing" && !this.#hasStreamWaiters(id, context.version)) break;
           if (reply === "nothing" || reply instanceof Waiting) continue;
-          if (areReads) last = { waiter, reply };
+          if (areReads) lastServed = { waiter, reply };
           this.remove(waiter);
-          served(waiter, reply);
+          onServed(waiter, reply);
         }
       }
     }
@@ -203,19 +206,20 @@ export class Waiters implements TouchListener {
 
   /**
    * Iterates over the commands that wait for a key. The caller may remove commands meanwhile. With
-   * `skips`, once a command stays blocked, later commands with the same condition are skipped.
+   * `skipsUnmet`, once a command stays blocked, later commands with the same condition are skipped.
    */
-  *#queue(id: KeyId, skips: boolean): Iterable<Waiter> {
+  *#queueOf(id: KeyId, skipsUnmet: boolean): Iterable<Waiter> {
     const queue = this.#byKey.get(id) ?? [];
-    let unmet: Set<Condition> | undefined;
-    for (let at = 0, staying = 0; at < queue.length && staying < queue.length;) {
+    let unmetConditions: Set<Condition> | undefined;
+    let stillBlocked = 0;
+    for (let at = 0; at < queue.length && stillBlocked < queue.length;) {
       const waiter = queue[at];
-      const condition = skips ? this.#conditionOf.get(waiter) : undefined;
-      if (condition === undefined || !unmet?.has(condition)) {
+      const condition = skipsUnmet ? this.#conditionOf.get(waiter) : undefined;
+      if (condition === undefined || !unmetConditions?.has(condition)) {
         yield waiter;
         if (condition !== undefined && this.#conditionOf.has(waiter)) {
-          (unmet ??= new Set()).add(condition);
-          staying += condition.count;
+          (unmetConditions ??= new Set()).add(condition);
+          stillBlocked += condition.count;
         }
       }
       at = queue[at] === waiter ? at + 1 : indexOf(queue, waiter.position);
@@ -239,32 +243,34 @@ export class Waiters implements TouchListener {
     if (--condition.count === 0) this.#conditions.delete(condition.name);
   }
 
-  #hasStreams(id: KeyId, version: number): boolean {
-    return version < SINCE.streamWaitersByKey ? this.#streams.size > 0 : this.#streams.has(id);
+  #hasStreamWaiters(id: KeyId, version: number): boolean {
+    return version < SINCE.streamWaitersByKey
+      ? this.#streamWaiterCounts.size > 0
+      : this.#streamWaiterCounts.has(id);
   }
 
-  #countStreams(waiter: Waiter, change: 1 | -1): void {
+  #countStreamWaiters(waiter: Waiter, change: 1 | -1): void {
     if (waitingOf(waiter).type !== "stream") return;
     for (const key of waiter.keys) {
       const id = idOf(waiter.db, key);
-      const count = (this.#streams.get(id) ?? 0) + change;
-      if (count > 0) this.#streams.set(id, count);
-      else this.#streams.delete(id);
+      const count = (this.#streamWaiterCounts.get(id) ?? 0) + change;
+      if (count > 0) this.#streamWaiterCounts.set(id, count);
+      else this.#streamWaiterCounts.delete(id);
     }
   }
 
   #databaseTouched(db: number): void {
     for (const waiter of [...this.#byPosition.values()].sort((a, b) => a.position - b.position)) {
       if (waiter.db !== db) continue;
-      for (const key of waiter.keys) this.#ready.set(idOf(db, key), [db, key]);
+      for (const key of waiter.keys) this.#readyKeys.set(idOf(db, key), [db, key]);
     }
   }
 
-  #enter(waiter: Waiter): void {
+  #addToIndexes(waiter: Waiter): void {
     assert(!this.#byPosition.has(waiter.position), "each waiter has a position of its own");
     this.#byPosition.set(waiter.position, waiter);
     this.bytes += waiterBytes(waiter);
-    this.#countStreams(waiter, 1);
+    this.#countStreamWaiters(waiter, 1);
     this.#enterCondition(waiter);
     const run = runId(waiter);
     this.#byRun.set(run, (this.#byRun.get(run) ?? new Map()).set(waiter.sequence, waiter));
@@ -280,14 +286,14 @@ export class Waiters implements TouchListener {
     this.#byPosition = new Map();
     this.#byRun = new Map();
     this.#byKey = new Map();
-    this.#ready = new Map();
-    this.#streams = new Map();
+    this.#readyKeys = new Map();
+    this.#streamWaiterCounts = new Map();
     this.#conditions = new Map();
     this.#conditionOf = new Map();
-    this.#last = this.bytes = 0;
+    this.#lastPosition = this.bytes = 0;
     for (const [position, data] of table.rows) {
-      if (position === LAST) this.#last = Number(data);
-      else this.#enter(decodeWaiter(position, data));
+      if (position === LAST_POSITION_ROW) this.#lastPosition = Number(data);
+      else this.#addToIndexes(decodeWaiter(position, data));
     }
     this.#idleChanged();
   }

@@ -77,8 +77,8 @@ export interface LocalWaiters {
   readonly incarnation: number;
   /** The command was served, with this reply. `heldAs` is set if its elements are held. */
   served(waiter: Waiter, reply: Reply, heldAs?: HeldAs): void;
-  /** The command was cancelled. `found`: it was still blocked. */
-  cancelled(sequence: number, found: boolean): void;
+  /** The command was cancelled. `wasBlocked`: it was still blocked. */
+  cancelled(sequence: number, wasBlocked: boolean): void;
   /** A retry found the command still blocked. `afterMs`: when to retry next; undefined: never. */
   retried(sequence: number, afterMs: number | undefined): void;
   /** The command was dropped, although its client is still connected. */
@@ -96,8 +96,8 @@ export interface LocalBlocking extends LocalWaiters {
   /** Runs a read that may block, only on this node. Returns undefined if the read blocks. */
   read(context: DataContext, pending: Pending, command: DataCommand): Reply | undefined;
   readonly hasReadyReads: boolean;
-  /** Answers the blocked reads that found their data. `attempt` runs each. */
-  serveReads(context: DataContext, attempt: Attempt): void;
+  /** Answers the blocked reads that found their data. `runGuarded` runs each. */
+  serveReads(context: DataContext, runGuarded: Attempt): void;
 }
 
 /** Runs the commands of the log that may block, and those that unblock or drop them. */
@@ -134,15 +134,15 @@ export class WaitingCommands {
     if (this.#context.isReplica && argv[0] !== REWAIT_NAME) return READ_ONLY;
     if (argv[0] === REWAIT_NAME) return this.#rewait(origin, db, argv);
     const request = splitUser(argv);
-    const served = refusalOf(this.#context, request) ??
+    const outcome = refusalOf(this.#context, request) ??
       commandAt(this.#context.version, command).waiting!.tryServe(this.#context, request.argv);
-    if (!(served instanceof Waiting)) return served;
+    if (!(outcome instanceof Waiting)) return outcome;
     if (!this.#hasSpace(waiterBytes(request))) return TOO_MUCH_BLOCKED;
-    const keys = [...new Set(served.keys)];
+    const keys = [...new Set(outcome.keys)];
     const position = this.#waiters.nextPosition();
     const { user } = request;
-    this.#waiters.add({ ...origin, position, db, keys, user, argv: served.argv ?? request.argv });
-    return served;
+    this.#waiters.add({ ...origin, position, db, keys, user, argv: outcome.argv ?? request.argv });
+    return outcome;
   }
 
   #hasSpace(bytes: number): boolean {
@@ -154,11 +154,11 @@ export class WaitingCommands {
 
   /**
    * Serves the commands whose keys have changed. `cause` is the node whose command changed them.
-   * `attempt` wraps each retry, and `replied` is called with each reply.
+   * `runGuarded` wraps each retry, and `onReply` is called with each reply.
    */
-  serve(cause: Run | undefined, attempt: Attempt, replied: (reply: Reply) => void): void {
-    this.#waiters.serve(this.#context, attempt, (waiter, reply) => {
-      replied(reply);
+  serve(cause: Run | undefined, runGuarded: Attempt, onReply: (reply: Reply) => void): void {
+    this.#waiters.serve(this.#context, runGuarded, (waiter, reply) => {
+      onReply(reply);
       const command = commandOf(waiter);
       const inProxySession = this.proxySessions?.served(command, waiter, reply);
       let heldAs: HeldAs | undefined;
@@ -171,14 +171,14 @@ export class WaitingCommands {
   /** Ends each blocked command for which `refusalOf` returns an error. */
   end(
     refusalOf: (waiter: Waiter) => ErrorReply | undefined,
-    replied: (reply: Reply) => void,
+    onReply: (reply: Reply) => void,
   ): void {
     const all = [...this.#waiters.all()].sort((a, b) => a.position - b.position);
     for (const waiter of all) {
       const refusal = refusalOf(waiter);
       if (refusal === undefined) continue;
       this.#waiters.remove(waiter);
-      replied(refusal);
+      onReply(refusal);
       if (this.#isLocal(waiter)) this.#local.served(waiter, refusal);
     }
   }
@@ -211,10 +211,13 @@ export class WaitingCommands {
   }
 
   #drop(argv: readonly Bytes[]): Reply {
-    const before = new Map<number, number>();
-    for (let at = 1; at < argv.length; at += 2) before.set(Number(argv[at]), Number(argv[at + 1]));
-    const others = before.get(OTHER_NODES) ?? 0;
-    const isDropped = ({ node, incarnation }: Run) => incarnation < (before.get(node) ?? others);
+    const dropBelow = new Map<number, number>();
+    for (let at = 1; at < argv.length; at += 2) {
+      dropBelow.set(Number(argv[at]), Number(argv[at + 1]));
+    }
+    const othersDropBelow = dropBelow.get(OTHER_NODES) ?? 0;
+    const isDropped = ({ node, incarnation }: Run) =>
+      incarnation < (dropBelow.get(node) ?? othersDropBelow);
     const dropped = [...this.#waiters.all()].filter(isDropped);
     for (const waiter of dropped) this.#waiters.remove(waiter);
     this.#pops.drop(isDropped);
@@ -234,14 +237,12 @@ export class WaitingCommands {
   }
 
   #isLocal({ node, incarnation }: Run): boolean {
-    const { node: own, incarnation: run } = this.#local;
-    return !this.#replay.isActive && node === own && incarnation === run;
+    const local = this.#local;
+    return !this.#replay.isActive && node === local.node && incarnation === local.incarnation;
   }
 }
 
-/**
- * The command table entry shared by all internal commands in `NAMES`. `WaitingCommands` runs them.
- */
+/** The command table entry shared by all of `INTERNAL_NAMES`. `WaitingCommands` runs them. */
 export const WAITING: DataCommand = {
   name: "waiting",
   arity: -2,
@@ -252,7 +253,7 @@ export const WAITING: DataCommand = {
   waiting: { tryServe: () => null, type: "list", mayWait: () => false, timeoutMs: () => 0 },
 };
 
-const NAMES: readonly Bytes[] = [
+const INTERNAL_NAMES: readonly Bytes[] = [
   CANCEL_NAME,
   DROP_NAME,
   REWAIT_NAME,
@@ -264,12 +265,12 @@ const NAMES: readonly Bytes[] = [
 
 /** Returns `WAITING` for the name of an internal command; undefined for any other name. */
 export function resolveWaiting(name: Bytes): DataCommand | undefined {
-  return NAMES.includes(name) ? WAITING : undefined;
+  return INTERNAL_NAMES.includes(name) ? WAITING : undefined;
 }
 
-/** Builds a DROP_NAME command. `before`: by node, the incarnation below which to drop. */
-export function dropWords(before: ReadonlyMap<number, number>): Bytes[] {
+/** Builds a DROP_NAME command. `dropBelow`: by node, the incarnation below which to drop. */
+export function dropWords(dropBelow: ReadonlyMap<number, number>): Bytes[] {
   const args: Bytes[] = [DROP_NAME];
-  for (const [node, incarnation] of before) args.push(String(node), String(incarnation));
+  for (const [node, incarnation] of dropBelow) args.push(String(node), String(incarnation));
   return args;
 }

@@ -40,7 +40,7 @@ export class ColdEntries {
   pausesAt(entries: readonly Entry[], at: number): boolean {
     const { misses } = this.#ops;
     if (!misses.isSlow && this.#attempt === undefined) return false;
-    const attempt = this.#attempt ??= new Attempt(misses, true, this.#schedule);
+    const attempt = this.#attempt ??= new Attempt(misses, /* isUrgent */ true, this.#schedule);
     if (attempt.isWaiting) {
       this.isPaused = true;
       return true;
@@ -53,8 +53,8 @@ export class ColdEntries {
       if (at === entries.length - 1 || !attempt.isReusable) this.#attempt = undefined;
       return false;
     }
-    for (let left = COST_AHEAD_MAX; left > 0 && ++at < entries.length && !attempt.isFull;) {
-      left -= 1 + this.#load(attempt, entries[at]);
+    for (let costLeft = COST_AHEAD_MAX; costLeft > 0 && ++at < entries.length && !attempt.isFull;) {
+      costLeft -= 1 + this.#load(attempt, entries[at]);
     }
     // Load the expired keys for one entry only. Until they are applied, all entries would find the
     // same keys.

@@ -20,7 +20,7 @@ export class ColdExpiry {
    * AHEAD_KEYS, because entries in flight may delete the other half.
    */
   #loadedKeys = 0;
-  #checkMs = 0;
+  #nextCheckMs = 0;
 
   constructor(ops: RedisOperations) {
     this.#ops = ops;
@@ -34,8 +34,8 @@ export class ColdExpiry {
 
   /** `nowMs` is on the monotonic clock. */
   tick(nowMs: number, logTimeMs: () => number): void {
-    if (!this.#ops.misses.isSlow || (nowMs < this.#checkMs && this.#loadedKeys > 0)) return;
-    this.#checkMs = nowMs + CHECK_MS;
+    if (!this.#ops.misses.isSlow || (nowMs < this.#nextCheckMs && this.#loadedKeys > 0)) return;
+    this.#nextCheckMs = nowMs + CHECK_MS;
     this.#load(logTimeMs());
   }
 

@@ -6,34 +6,35 @@ export class ColdTask {
   readonly #misses: CacheMisses;
   readonly #clock: Clock;
   readonly #deadlineMs: number;
-  readonly #waited: (isLoaded: boolean) => void;
+  readonly #onWaitEnded: (isLoaded: boolean) => void;
   readonly #attempt: Attempt;
-  #stops = 0;
+  #interruptions = 0;
   #wait: { readonly sinceMs: number; readonly timer: Timer } | undefined;
 
-  /** `waited` is called once per interruption: when the pages are loaded, or at the deadline. */
+  /** `onWaitEnded` is called once per interruption: after the load, or at the deadline. */
   constructor(
     misses: CacheMisses,
     clock: Clock,
     deadlineMs: number,
-    waited: (isLoaded: boolean) => void,
+    onWaitEnded: (isLoaded: boolean) => void,
   ) {
     this.#misses = misses;
     this.#clock = clock;
     this.#deadlineMs = deadlineMs;
-    this.#waited = waited;
-    this.#attempt = new Attempt(misses, true, () => this.#endWait(true));
+    this.#onWaitEnded = onWaitEnded;
+    const onLoaded = () => this.#endWait(/* isLoaded */ true);
+    this.#attempt = new Attempt(misses, /* isUrgent */ true, onLoaded);
   }
 
   /** Runs a slice, which must change no data. Returns its result, or undefined if interrupted. */
   run<T extends object>(slice: () => T): T | undefined {
-    if (this.#stops >= STOPS_MAX) return slice();
+    if (this.#interruptions >= STOPS_MAX) return slice();
     let result: T | undefined;
     if (this.#attempt.run(() => result = slice())) return result;
-    this.#stops++;
+    this.#interruptions++;
     const sinceMs = this.#clock.monotonicMs();
     const leftMs = Math.max(0, this.#deadlineMs - sinceMs);
-    const timer = this.#clock.after(leftMs, () => this.#endWait(false));
+    const timer = this.#clock.after(leftMs, () => this.#endWait(/* isLoaded */ false));
     this.#wait = { sinceMs, timer };
     return undefined;
   }
@@ -44,6 +45,6 @@ export class ColdTask {
     this.#wait.timer.cancel();
     this.#misses.waitMs.observe(this.#clock.monotonicMs() - this.#wait.sinceMs);
     this.#wait = undefined;
-    this.#waited(isLoaded);
+    this.#onWaitEnded(isLoaded);
   }
 }

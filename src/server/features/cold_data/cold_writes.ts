@@ -18,7 +18,7 @@ const WAITING_BYTES_MAX = 4 * 1024 * 1024;
 const EARLIER_WRITES = new Wait("the session's earlier writes wait for data from a slow disk");
 
 /** The commands of one session, of which the first waits for the disk. */
-interface Waiting {
+interface SessionQueue {
   readonly commands: Pending[];
   bytes: number;
   readonly attempt: Attempt;
@@ -45,12 +45,12 @@ export interface ColdWritesOptions {
 export class ColdWrites implements Rule {
   readonly stages: readonly Stage[] = ["log"];
   readonly #options: ColdWritesOptions;
-  readonly #waiting = new Map<Session, Waiting>();
+  readonly #queues = new Map<Session, SessionQueue>();
   /** The sessions whose loads have ended. */
-  readonly #loaded = new Set<Session>();
+  readonly #loadedSessions = new Set<Session>();
   #bytes = 0;
   /** During CLIENT PAUSE: the sessions whose writes were waiting when it began. */
-  readonly #paused = new Set<Session>();
+  readonly #pausedSessions = new Set<Session>();
 
   constructor(options: ColdWritesOptions) {
     this.#options = options;
@@ -58,64 +58,65 @@ export class ColdWrites implements Rule {
 
   /** Whether any command waits for the disk. */
   get isActive(): boolean {
-    return this.#waiting.size > 0;
+    return this.#queues.size > 0;
   }
 
   /** Whether commands must pass through `take`, because they may have to wait. */
   get isNeeded(): boolean {
-    return this.#waiting.size > 0 || this.#options.ops.misses.isSlow;
+    return this.#queues.size > 0 || this.#options.ops.misses.isSlow;
   }
 
   /** A session with a full or paused queue must wait until its earlier commands are answered. */
   check({ session }: ClientRequest): Verdict {
-    const isFull = (this.#waiting.get(session)?.bytes ?? 0) >= SESSION_LOG_BYTES_MAX;
-    return isFull || this.#paused.has(session) ? EARLIER_WRITES : "run";
+    const isFull = (this.#queues.get(session)?.bytes ?? 0) >= SESSION_LOG_BYTES_MAX;
+    return isFull || this.#pausedSessions.has(session) ? EARLIER_WRITES : "run";
   }
 
   /** The commands of a session that wait for the disk. */
   waitingOf(session: Session): readonly Pending[] {
-    return this.#waiting.get(session)?.commands ?? [];
+    return this.#queues.get(session)?.commands ?? [];
   }
 
   /**
    * Sends a command, once its data are loaded and the earlier ones of its session are sent.
    * `earlier`: the attempt that has already loaded some of the data.
    */
-
   take(pending: Pending, earlier?: Attempt): void {
     const { ops, clock, send } = this.#options;
     const { session, command, bytes } = pending;
-    let waiting = this.#waiting.get(session);
+    let queue = this.#queues.get(session);
     // Internal commands never wait, because they must keep their order across sessions.
     const mayWait = ops.misses.isSlow && !(session instanceof InnerSession) &&
       this.#bytes + bytes <= WAITING_BYTES_MAX && !watchesMissingKey(pending);
     if (!mayWait) {
-      if (waiting !== undefined) this.#end(session, waiting).forEach(send);
+      if (queue !== undefined) this.#endWait(session, queue).forEach(send);
       return send(pending);
     }
-    const attempt = waiting?.attempt ?? earlier ?? this.#attemptOf(session);
-    if (waiting === undefined || attempt.isReusable) loadData(attempt, ops, pending, command);
-    if (waiting === undefined) {
+    const attempt = queue?.attempt ?? earlier ?? this.#newAttempt(session);
+    if (queue === undefined || attempt.isReusable) loadData(attempt, ops, pending, command);
+    if (queue === undefined) {
       if (!attempt.isWaiting) return send(pending);
-      waiting = { commands: [], bytes: 0, attempt, sinceMs: clock.monotonicMs() };
-      this.#waiting.set(session, waiting);
-      if (this.#waiting.size === 1) this.#options.rulesChanged();
+      queue = { commands: [], bytes: 0, attempt, sinceMs: clock.monotonicMs() };
+      this.#queues.set(session, queue);
+      if (this.#queues.size === 1) this.#options.rulesChanged();
     }
-    waiting.commands.push(pending);
-    waiting.bytes += bytes;
+    queue.commands.push(pending);
+    queue.bytes += bytes;
     this.#bytes += bytes;
   }
 
   /** Call when CLIENT PAUSE begins or ends. Waiting writes are paused too, and do not time out. */
   pause(isPaused: boolean): void {
     const { clock, requestTimeoutMs, schedule } = this.#options;
-    for (const [session, { commands }] of this.#waiting) {
+    for (const [session, { commands }] of this.#queues) {
       if (isPaused) {
-        const writes = commands.some(({ command }) => (command.tries ?? command).path === "write");
-        if (writes) this.#paused.add(session);
-      } else if (this.#paused.delete(session)) {
+        const hasWrite = commands.some(({ command }) =>
+          (command.tries ?? command).path === "write"
+        );
+        if (hasWrite) this.#pausedSessions.add(session);
+      } else if (this.#pausedSessions.delete(session)) {
         for (const each of commands) each.deadlineMs = clock.monotonicMs() + requestTimeoutMs;
-        this.#loaded.add(session);
+        this.#loadedSessions.add(session);
         schedule();
       }
     }
@@ -123,13 +124,15 @@ export class ColdWrites implements Rule {
 
   /** Sends the commands whose loads have ended. */
   sendLoaded(): void {
-    if (this.#loaded.size === 0) return;
-    for (const session of this.#loaded) {
-      this.#loaded.delete(session);
-      const waiting = this.#waiting.get(session);
-      if (waiting === undefined || waiting.attempt.isWaiting || this.#paused.has(session)) continue;
-      const { attempt } = waiting;
-      for (const [at, pending] of this.#end(session, waiting).entries()) {
+    if (this.#loadedSessions.size === 0) return;
+    for (const session of this.#loadedSessions) {
+      this.#loadedSessions.delete(session);
+      const queue = this.#queues.get(session);
+      if (queue === undefined || queue.attempt.isWaiting || this.#pausedSessions.has(session)) {
+        continue;
+      }
+      const { attempt } = queue;
+      for (const [at, pending] of this.#endWait(session, queue).entries()) {
         this.take(pending, at === 0 || attempt.isReusable ? attempt : undefined);
       }
     }
@@ -137,29 +140,29 @@ export class ColdWrites implements Rule {
 
   /** Fails the commands that have timed out, and the later commands of their sessions. */
   abandonOverdue(nowMs: number): void {
-    for (const [session, waiting] of this.#waiting) {
-      const { commands } = waiting;
-      if (this.#paused.has(session)) continue;
+    for (const [session, queue] of this.#queues) {
+      const { commands } = queue;
+      if (this.#pausedSessions.has(session)) continue;
       // Keep the replies in order: the session's earlier commands in the log are answered first.
       if (commands[0].deadlineMs > nowMs || session.pendingLog > commands.length) continue;
-      for (const pending of this.#end(session, waiting)) {
+      for (const pending of this.#endWait(session, queue)) {
         this.#options.giveUp(pending, DISK_READ_TIMEOUT);
       }
     }
   }
 
   /** Ends the wait of a session, and returns its commands. */
-  #end(session: Session, { commands, bytes, sinceMs }: Waiting): readonly Pending[] {
-    this.#waiting.delete(session);
-    this.#paused.delete(session);
+  #endWait(session: Session, { commands, bytes, sinceMs }: SessionQueue): readonly Pending[] {
+    this.#queues.delete(session);
+    this.#pausedSessions.delete(session);
     this.#bytes -= bytes;
     this.#options.ops.misses.waitMs.observe(this.#options.clock.monotonicMs() - sinceMs);
     return commands;
   }
 
-  #attemptOf(session: Session): Attempt {
-    return new Attempt(this.#options.ops.misses, true, () => {
-      this.#loaded.add(session);
+  #newAttempt(session: Session): Attempt {
+    return new Attempt(this.#options.ops.misses, /* isUrgent */ true, () => {
+      this.#loadedSessions.add(session);
       this.#options.schedule();
     });
   }

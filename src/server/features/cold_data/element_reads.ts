@@ -13,26 +13,30 @@ interface Call {
 type ElementReads = (call: Call, run: (read: () => void) => void) => void;
 
 /** One read for every `step`th argument from `first` on, or for `first` alone without `step`. */
-function named(read: (call: Call, at: number) => void, first: number, step?: number): ElementReads {
+function forArguments(
+  read: (call: Call, at: number) => void,
+  first: number,
+  step?: number,
+): ElementReads {
   return (call, run) => {
     for (let at = first; at < call.argv.length; at += step ?? Infinity) run(() => read(call, at));
   };
 }
 
-function field({ ops, db, key, argv }: Call, at: number): void {
+function readField({ ops, db, key, argv }: Call, at: number): void {
   ops.collection(db, key, "hash")?.get(argv[at]);
 }
 
-function member({ ops, db, key, argv }: Call, at: number): void {
+function readMember({ ops, db, key, argv }: Call, at: number): void {
   ops.collection(db, key, "set")?.has(argv[at]);
 }
 
-function score({ ops, db, key, argv }: Call, at: number): void {
+function readScore({ ops, db, key, argv }: Call, at: number): void {
   ops.collection(db, key, "zset")?.score(argv[at]);
 }
 
 /** Reads a member's pages in both orders: by its name, and by its current score. */
-function rank({ ops, db, key, argv }: Call, at: number): void {
+function readRank({ ops, db, key, argv }: Call, at: number): void {
   ops.collection(db, key, "zset")?.rank(argv[at]);
 }
 
@@ -40,17 +44,17 @@ const zadd: ElementReads = (call, run) => {
   const { ops, db, key, argv } = call;
   // Scan backwards, and stop at the options before the pairs, which are not numbers.
   for (let at = argv.length - 1; at >= 3 && !Number.isNaN(+argv[at - 1]); at -= 2) {
-    run(() => rank(call, at));
-    run(() => ops.collection(db, key, "zset")?.countBelow(+argv[at - 1], true));
+    run(() => readRank(call, at));
+    run(() => ops.collection(db, key, "zset")?.countBelow(+argv[at - 1], /* inclusive */ true));
   }
 };
 
 const zincrby: ElementReads = (call, run) => {
   const { ops, db, key, argv: [, , increment, name] } = call;
-  run(() => rank(call, 3));
+  run(() => readRank(call, 3));
   run(() => {
     const zset = ops.collection(db, key, "zset");
-    zset?.countBelow((zset.score(name) ?? 0) + (+increment || 0), true);
+    zset?.countBelow((zset.score(name) ?? 0) + (+increment || 0), /* inclusive */ true);
   });
 };
 
@@ -65,7 +69,8 @@ function zpop(end: "min" | "max"): ElementReads {
 
 const listEnds: ElementReads = ({ ops, db, key }, run) => {
   const length = ops.collection(db, key, "list")?.length ?? 0;
-  for (const at of length === 0 ? [] : [0, length - 1]) {
+  if (length === 0) return;
+  for (const at of [0, length - 1]) {
     run(() => ops.collection(db, key, "list")!.at(at));
   }
 };
@@ -76,12 +81,12 @@ const streamEnds: ElementReads = ({ ops, db, key }, run) => {
 };
 
 const READS: readonly (readonly [names: string, reads: ElementReads])[] = [
-  ["hset hmset", named(field, 2, 2)],
-  ["hget hexists hsetnx hincrby hincrbyfloat", named(field, 2)],
-  ["hmget hdel", named(field, 2, 1)],
-  ["sadd srem sismember smismember", named(member, 2, 1)],
-  ["zscore zmscore", named(score, 2, 1)],
-  ["zrem", named(rank, 2, 1)],
+  ["hset hmset", forArguments(readField, 2, 2)],
+  ["hget hexists hsetnx hincrby hincrbyfloat", forArguments(readField, 2)],
+  ["hmget hdel", forArguments(readField, 2, 1)],
+  ["sadd srem sismember smismember", forArguments(readMember, 2, 1)],
+  ["zscore zmscore", forArguments(readScore, 2, 1)],
+  ["zrem", forArguments(readRank, 2, 1)],
   ["zadd", zadd],
   ["zincrby", zincrby],
   ["zpopmin bzpopmin", zpop("min")],

@@ -24,7 +24,7 @@ export function loadData(
   command?: DataCommand,
 ): void {
   const round = new Round(attempt, ops, logged);
-  tryLogged(round, logged, command);
+  tryLoadLogged(round, logged, command);
   round.end();
 }
 
@@ -36,11 +36,11 @@ export function loadCommands(
   commands: readonly BatchCommand[],
 ): void {
   const round = new Round(attempt, ops, batch);
-  for (const logged of commands) tryLogged(round, logged);
+  for (const logged of commands) tryLoadLogged(round, logged);
   round.end();
 }
 
-function tryLogged(round: Round, logged: BatchCommand, command?: DataCommand): void {
+function tryLoadLogged(round: Round, logged: BatchCommand, command?: DataCommand): void {
   try {
     loadLogged(round, logged, command);
   } catch (error) {
@@ -53,7 +53,7 @@ function loadLogged(round: Round, { db, argv }: BatchCommand, command?: DataComm
   if (argv[0] === EXEC_NAME) {
     const { watched, writes } = decodeTransaction(argv);
     for (const { db, key } of watched) round.loadKey(db, key);
-    for (const write of writes) tryLogged(round, write);
+    for (const write of writes) tryLoadLogged(round, write);
   } else if (argv[0] === EVICT_NAME) {
     for (let at = 1; at < argv.length; at += 3) round.loadKey(+argv[at], argv[at + 1]);
   } else {
@@ -104,17 +104,17 @@ const RESUMED_READS_MIN = 128;
 class Round {
   readonly ops: RedisOperations;
   readonly #attempt: Attempt;
-  readonly #list: object;
+  readonly #readsId: object;
   /** The number of leading keys whose reads are finished, and of finished reads of the next key. */
-  readonly #ended: { keys: number; elements: number };
-  #keys = 0;
+  readonly #finished: { keys: number; elements: number };
+  #nextKeyIndex = 0;
 
-  /** `list` identifies the same reads across the rounds of the attempt. */
-  constructor(attempt: Attempt, ops: RedisOperations, list: object) {
+  /** `readsId` identifies the same reads across the rounds of the attempt. */
+  constructor(attempt: Attempt, ops: RedisOperations, readsId: object) {
     this.ops = ops;
     this.#attempt = attempt;
-    this.#list = list;
-    this.#ended = attempt.endedReads?.get(list) ?? { keys: 0, elements: 0 };
+    this.#readsId = readsId;
+    this.#finished = attempt.endedReads?.get(readsId) ?? { keys: 0, elements: 0 };
   }
 
   /** Whether the attempt may start no more loads. */
@@ -124,28 +124,30 @@ class Round {
 
   /** Loads the next key. If the key has pages, `elements` supplies the reads that load some. */
   loadKey(db: number, key: Bytes, elements?: (run: (read: () => void) => void) => void): void {
-    const ended = this.#ended;
-    const at = this.#keys++;
+    const finished = this.#finished;
+    const at = this.#nextKeyIndex++;
     let hasPages = false;
-    if (at < ended.keys || !this.#run(() => hasPages = this.ops.load(db, key))) return;
-    const isNext = at === ended.keys;
+    if (at < finished.keys || !this.#run(() => hasPages = this.ops.load(db, key))) return;
+    const isFirstUnfinished = at === finished.keys;
     let count = 0;
     if (hasPages) {
       elements?.((read) => {
         const element = count++;
-        if (isNext && element < ended.elements) return;
-        if (this.#run(read) && isNext && element === ended.elements) ended.elements++;
+        if (isFirstUnfinished && element < finished.elements) return;
+        if (this.#run(read) && isFirstUnfinished && element === finished.elements) {
+          finished.elements++;
+        }
       });
     }
-    if (!isNext || ended.elements < count) return;
-    ended.keys++;
-    ended.elements = 0;
+    if (!isFirstUnfinished || finished.elements < count) return;
+    finished.keys++;
+    finished.elements = 0;
   }
 
   /** Records where the next round begins. */
   end(): void {
-    if (this.#ended.keys + this.#ended.elements < RESUMED_READS_MIN) return;
-    (this.#attempt.endedReads ??= new WeakMap()).set(this.#list, this.#ended);
+    if (this.#finished.keys + this.#finished.elements < RESUMED_READS_MIN) return;
+    (this.#attempt.endedReads ??= new WeakMap()).set(this.#readsId, this.#finished);
   }
 
   /** Returns false if the read needs another round. */

@@ -33,7 +33,7 @@ export interface DataLimit {
 type Scope = Omit<DataLimit, "maxBytes">;
 
 const DEFAULT_SCOPE: Scope = { tenant: DEFAULT_TENANT };
-const NONE: readonly DataLimit[] = [];
+const NO_LIMITS: readonly DataLimit[] = [];
 
 /** The limits in force for a tenant, and its eviction policy. */
 interface TenantRules {
@@ -64,7 +64,7 @@ export class DataLimits {
   readonly #held: Tables["held"];
   readonly #rules = new Map<TenantId, TenantRules>();
   /** The number of tenants with limits, with an LFU policy, and with both limits and LRU. */
-  readonly #counts = { limited: 0, lfu: 0, lru: 0 };
+  readonly #tenantCounts = { limited: 0, lfu: 0, lru: 0 };
   /** The policies of the parameter `db`. */
   readonly #policies = new Map<number, EvictionPolicy | undefined>();
   #peak = { bytes: 0, atMs: 0 };
@@ -74,15 +74,15 @@ export class DataLimits {
     this.#held = held;
     this.#ops = ops;
     ops.usage.use.isCountedIn = (db) => this.policyOf(db)?.by === "lfu";
-    this.#takeConfig(config);
-    this.#takeTenants(tenants);
+    this.#loadConfig(config);
+    this.#loadTenants(tenants);
     config.onChange((name) => {
-      if (/^(db|maxmemory.*|lfu-.*)$/.test(name)) this.#takeConfig(config);
+      if (/^(db|maxmemory.*|lfu-.*)$/.test(name)) this.#loadConfig(config);
     });
-    tenants.listeners.add((id) => this.#takeTenants(tenants, id));
+    tenants.listeners.add((id) => this.#loadTenants(tenants, id));
   }
 
-  #takeConfig(config: ConfigStore): void {
+  #loadConfig(config: ConfigStore): void {
     const { use } = this.#ops.usage;
     use.logFactor = config.number("lfu-log-factor");
     use.decayMinutes = config.number("lfu-decay-time");
@@ -99,10 +99,10 @@ export class DataLimits {
     this.#rulesChanged();
   }
 
-  #takeTenants(tenants: TenantsTable, changed?: TenantId): void {
-    const ids = changed === undefined
+  #loadTenants(tenants: TenantsTable, changedId?: TenantId): void {
+    const ids = changedId === undefined
       ? [...this.#rules.keys(), ...[...tenants.all].map(({ id }) => id)]
-      : [changed];
+      : [changedId];
     for (const id of ids) {
       const tenant = tenants.withId(id);
       if (tenant !== undefined) {
@@ -111,7 +111,7 @@ export class DataLimits {
           limitError(text.replace(/\.$/, ""), tenant, "maxmemory");
         this.#setRules(id, [limit], settingOf(tenant, "maxmemory-policy"), explain);
       } else if (!tenants.of(id).exists) {
-        this.#count(id, -1);
+        this.#countTenant(id, -1);
         this.#rules.delete(id);
         this.watched.delete(id);
       }
@@ -126,34 +126,34 @@ export class DataLimits {
     explain: TenantRules["explain"],
   ): void {
     const limits = all.filter(({ maxBytes }) => maxBytes > 0);
-    this.#count(tenant, -1);
+    this.#countTenant(tenant, -1);
     this.#rules.set(tenant, { limits, policy: parsePolicy(policy), explain });
-    this.#count(tenant, 1);
+    this.#countTenant(tenant, 1);
     this.watched.delete(tenant);
     this.watch(tenant);
   }
 
-  #count(tenant: TenantId, change: 1 | -1): void {
+  #countTenant(tenant: TenantId, change: 1 | -1): void {
     const by = this.#rules.get(tenant)?.policy?.by;
     const isLimited = this.of(tenant).length > 0;
-    if (isLimited) this.#counts.limited += change;
-    if (by === "lfu" || (by === "lru" && isLimited)) this.#counts[by] += change;
+    if (isLimited) this.#tenantCounts.limited += change;
+    if (by === "lfu" || (by === "lru" && isLimited)) this.#tenantCounts[by] += change;
   }
 
   #rulesChanged(): void {
-    const { limited, lfu, lru } = this.#counts;
+    const { limited, lfu, lru } = this.#tenantCounts;
     this.isInUse = limited > 0;
     // Access statistics are kept only while a policy needs them.
-    const ofDatabases = [...this.#policies.values()].map((policy) => policy?.by);
-    const isCounted = lfu > 0 || ofDatabases.includes("lfu");
+    const databasePolicies = [...this.#policies.values()].map((policy) => policy?.by);
+    const countsFrequency = lfu > 0 || databasePolicies.includes("lfu");
     const evictsByAge = lru > 0 ||
-      (ofDatabases.includes("lru") && this.of(DEFAULT_TENANT).length > 0);
-    this.#ops.usage.use.configure(isCounted || evictsByAge, isCounted);
+      (databasePolicies.includes("lru") && this.of(DEFAULT_TENANT).length > 0);
+    this.#ops.usage.use.configure(countsFrequency || evictsByAge, countsFrequency);
   }
 
   /** The limits in force for a tenant: its maxmemory, and those of single databases. */
   of(tenant: TenantId): readonly DataLimit[] {
-    return this.#rules.get(tenant)?.limits ?? NONE;
+    return this.#rules.get(tenant)?.limits ?? NO_LIMITS;
   }
 
   /** Adds the tenant's remedy to `error`. The tenant must have limits. */
@@ -174,9 +174,9 @@ export class DataLimits {
     return db === undefined ? this.#ops.databases(tenant) : [db];
   }
 
-  /** The bytes that count toward a limit, assuming `more` additional bytes of data. */
-  usedBytes(scope: Scope = DEFAULT_SCOPE, more = 0): number {
-    const data = this.dataBytes(scope) + more;
+  /** The bytes that count toward a limit, assuming `extraBytes` additional bytes of data. */
+  usedBytes(scope: Scope = DEFAULT_SCOPE, extraBytes = 0): number {
+    const data = this.dataBytes(scope) + extraBytes;
     const serverBytes = scope.db === undefined
       ? Math.min(SERVER_BYTES, data * SERVER_SHARE_MAX)
       : 0;

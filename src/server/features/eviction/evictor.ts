@@ -61,9 +61,9 @@ export class Evictor {
   #isLeader = false;
   #freeShare = FREE_SHARE;
   /** The default tenant's limits that `#freeShare` was adapted to. */
-  #seen: readonly DataLimit[] = [];
+  #adaptedLimits: readonly DataLimit[] = [];
   /** The index of the last eviction entry that this leader has proposed. */
-  #index = 0;
+  #lastEvictionIndex = 0;
 
   constructor(options: EvictorOptions, limits: DataLimits) {
     this.#options = options;
@@ -74,24 +74,25 @@ export class Evictor {
   /** This node's role has changed. */
   roleChanged(isLeader: boolean): void {
     this.#isLeader = isLeader;
-    this.#index = 0;
+    this.#lastEvictionIndex = 0;
     this.#victims.clear();
   }
 
   /** Schedules `propose` if there is work. Call it after applying entries, and periodically. */
   checkLimits(): void {
-    if (this.#isDue && this.#exceeded().length > 0) this.#options.schedule();
+    if (this.#isDue && this.#exceededLimits().length > 0) this.#options.schedule();
   }
 
   /**
    * The exceeded limits that have evictable keys. Stops watching a metered tenant without such
    * limits until its next write.
    */
-  #exceeded(): DataLimit[] {
+  #exceededLimits(): DataLimit[] {
     const limits = this.#limits;
     return [...limits.watched].flatMap((tenant) => {
       const exceeded = limits.of(tenant).filter((limit) =>
-        this.#excess(limit) > 0 && limits.databasesOf(limit).some((db) => limits.evictable(db) > 0)
+        this.#excessBytes(limit) > 0 &&
+        limits.databasesOf(limit).some((db) => limits.evictable(db) > 0)
       );
       if (exceeded.length === 0 && traitsOf(tenant).isMetered) limits.watched.delete(tenant);
       return exceeded;
@@ -101,18 +102,18 @@ export class Evictor {
   /** Proposes the deletion of some keys if the data have come near a limit. */
   propose(): void {
     if (!this.#isDue) return;
-    if (this.#seen !== this.#limits.of(DEFAULT_TENANT)) {
-      this.#seen = this.#limits.of(DEFAULT_TENANT);
+    if (this.#adaptedLimits !== this.#limits.of(DEFAULT_TENANT)) {
+      this.#adaptedLimits = this.#limits.of(DEFAULT_TENANT);
       this.#freeShare = FREE_SHARE;
     }
     const { writes, clock, raft, levels } = this.#options;
     const args: Bytes[] = [];
-    const exceeded = this.#exceeded();
+    const exceeded = this.#exceededLimits();
     if (exceeded.length === 0) return;
     const startMs = clock.monotonicMs();
     const endMs = startMs + Math.min(STEP_MS_MAX, STEP_MS * (this.#freeShare / FREE_SHARE) ** 2);
     this.#reads.run(() => {
-      for (const limit of exceeded) this.#choose(limit, args, endMs);
+      for (const limit of exceeded) this.#chooseVictims(limit, args, endMs);
     });
     this.workedMs += clock.monotonicMs() - startMs;
     // Rotate the tenants, because the first one may fill the whole entry.
@@ -125,7 +126,7 @@ export class Evictor {
       : Math.max(FREE_SHARE, this.#freeShare * 0.9);
     const inMemory = exceeded.every(({ tenant }) => levels.durabilityOf(tenant) === "memory");
     if (writes.proposeOwn([EVICT_NAME, ...args], inMemory)) {
-      this.#index = raft.status().lastIndex;
+      this.#lastEvictionIndex = raft.status().lastIndex;
     }
   }
 
@@ -135,31 +136,31 @@ export class Evictor {
    */
   get #isDue(): boolean {
     return this.#isLeader && this.#limits.watched.size > 0 && !this.#options.isFollowing() &&
-      this.#options.ops.applied.index >= this.#index && !this.#options.awaitsFlush();
+      this.#options.ops.applied.index >= this.#lastEvictionIndex && !this.#options.awaitsFlush();
   }
 
-  /** The excess over a limit once the pending writes are applied and `freed` bytes are evicted. */
-  #excess(limit: DataLimit, freed = 0): number {
+  /** The excess over a limit once the pending writes are applied and `freedBytes` are evicted. */
+  #excessBytes(limit: DataLimit, freedBytes = 0): number {
     const keptFree = Math.min(limit.maxBytes * this.#freeShare, FREE_BYTES_MAX);
     // Count pending writes only up to half of the limit, because evicting everything would not help
     // writes that cannot fit anyway.
-    const inProgress = Math.min(
+    const pendingBytes = Math.min(
       this.#options.writes.waitingBytesOf(limit.tenant),
       limit.maxBytes / 2,
     );
-    return this.#limits.usedBytes(limit, inProgress - freed) - (limit.maxBytes - keptFree);
+    return this.#limits.usedBytes(limit, pendingBytes - freedBytes) - (limit.maxBytes - keptFree);
   }
 
   /** Adds keys to `args` until their deletion makes enough space. */
-  #choose(limit: DataLimit, args: Bytes[], endMs: number): void {
+  #chooseVictims(limit: DataLimit, args: Bytes[], endMs: number): void {
     const { ops, clock } = this.#options;
     const databases = this.#limits.databasesOf(limit);
     const chosen = new Map(databases.map((db) => [db, new Set<string>()]));
-    let bytes = 0;
-    let freed = 0;
+    let nameBytes = 0;
+    let freedBytes = 0;
     while (
-      this.#excess(limit, freed) > 0 && args.length < 3 * KEYS_PER_ENTRY &&
-      bytes < NAME_BYTES_PER_ENTRY
+      this.#excessBytes(limit, freedBytes) > 0 && args.length < 3 * KEYS_PER_ENTRY &&
+      nameBytes < NAME_BYTES_PER_ENTRY
     ) {
       const db = this.#drawDatabase(databases);
       const policy = db === undefined ? undefined : this.#limits.policyOf(db);
@@ -170,8 +171,8 @@ export class Evictor {
       if (victim === undefined) return;
       keys.add(victim.key);
       args.push(String(db), victim.key, String(victim.version));
-      freed += victim.bytes;
-      bytes += victim.key.length;
+      freedBytes += victim.bytes;
+      nameBytes += victim.key.length;
       if (clock.monotonicMs() >= endMs) return;
     }
   }
@@ -181,7 +182,10 @@ export class Evictor {
     let keys = 0;
     for (const db of databases) keys += this.#limits.evictable(db);
     let left = Math.floor(this.#options.prng.next() * keys);
-    return databases.find((db) => (left -= this.#limits.evictable(db)) < 0);
+    return databases.find((db) => {
+      left -= this.#limits.evictable(db);
+      return left < 0;
+    });
   }
 
   #victimsOf(db: number): Victims {

@@ -8,7 +8,7 @@ const POOL_SIZE = 16;
 /** Sampling stops once the names of the candidates have this total size. */
 const POOL_BYTES = 2 * GROUP_BYTES;
 /** The number of keys sampled together for volatile-ttl. */
-const EARLIEST = 64;
+const TTL_SAMPLE_SIZE = 64;
 
 interface Candidate {
   readonly sample: KeySample;
@@ -38,7 +38,7 @@ export class Victims {
     chosen: ReadonlySet<string>,
   ): KeySample | undefined {
     if (by === "ttl") {
-      return sampler.earliest(chosen.size + EARLIEST).find(({ key }) => !chosen.has(key));
+      return sampler.earliest(chosen.size + TTL_SAMPLE_SIZE).find(({ key }) => !chosen.has(key));
     }
     if (by !== this.#by) this.#pool = [];
     this.#by = by;
@@ -54,12 +54,16 @@ export class Victims {
       this.#add({ sample, score: scoreOf(sample, by) });
     }
     for (let best = this.#pool.pop(); best !== undefined; best = this.#pool.pop()) {
-      const now = sampler.again(best.sample);
+      const current = sampler.again(best.sample);
       // Skip a key that was used, changed or deleted since it was sampled.
-      if (now === undefined || scoreOf(now, by) < best.score || chosen.has(now.key)) continue;
+      if (current === undefined || scoreOf(current, by) < best.score || chosen.has(current.key)) {
+        continue;
+      }
       // Drop long names from the pool to bound memory, because each database has its own pool.
-      if (this.#pool.some(isLong)) this.#pool = this.#pool.filter((each) => !isLong(each));
-      return now;
+      if (this.#pool.some(hasLongName)) {
+        this.#pool = this.#pool.filter((each) => !hasLongName(each));
+      }
+      return current;
     }
     return undefined;
   }
@@ -75,7 +79,7 @@ export class Victims {
   }
 }
 
-function isLong({ sample }: Candidate): boolean {
+function hasLongName({ sample }: Candidate): boolean {
   return sample.key.length > SHORT_NAME_BYTES;
 }
 

@@ -7,7 +7,7 @@ import { ReplyDecoder } from "../../../resp/reply_decoder.ts";
 import { RespConnection } from "../resp_connection.ts";
 
 /** Requests are written in chunks of this size. The timeout applies to each chunk. */
-const PIECE_BYTES = 64 * 1024;
+const CHUNK_BYTES = 64 * 1024;
 /** Limit for an incomplete reply: the target answers each request with one line. */
 const REPLY_BYTES_MAX = 64 * 1024;
 
@@ -29,9 +29,9 @@ export class MigrationConnection {
   readonly #connection: RespConnection;
   readonly #decoder = new ReplyDecoder();
   #replies: Reply[] = [];
-  #expected = 0;
+  #expectedReplies = 0;
   /** Bytes received since the last complete reply. */
-  #partBytes = 0;
+  #partialReplyBytes = 0;
 
   private constructor(host: string, port: number) {
     this.#connection = new RespConnection({ host, port }, {
@@ -63,17 +63,19 @@ export class MigrationConnection {
    */
   async exchange(requests: readonly (readonly Bytes[])[], timeoutMs: number): Promise<Exchange> {
     this.#replies = [];
-    this.#expected = requests.length;
-    for (const piece of piecesOf(requests)) {
-      if (this.isClosed) return this.#failed("writing", false);
-      if (this.#connection.write(toBuffer(piece))) continue;
-      if (!await this.#connection.drained(timeoutMs)) return this.#failed("writing", true);
+    this.#expectedReplies = requests.length;
+    for (const chunk of chunksOf(requests)) {
+      if (this.isClosed) return this.#fail("writing", /* isTimeout */ false);
+      if (this.#connection.write(toBuffer(chunk))) continue;
+      if (!await this.#connection.drained(timeoutMs)) {
+        return this.#fail("writing", /* isTimeout */ true);
+      }
     }
     while (this.#replies.length < requests.length) {
-      if (this.isClosed) return this.#failed("reading", false);
+      if (this.isClosed) return this.#fail("reading", /* isTimeout */ false);
       const count = this.#replies.length;
       if (!await this.#connection.until(() => this.#replies.length > count, timeoutMs)) {
-        return this.#failed("reading", true);
+        return this.#fail("reading", /* isTimeout */ true);
       }
     }
     return { replies: this.#replies, isTimeout: false };
@@ -81,7 +83,7 @@ export class MigrationConnection {
 
   /** Marks the connection idle: it closes after `maxMs`, and does not keep the process alive. */
   rest(maxMs: number): void {
-    this.#expected = 0;
+    this.#expectedReplies = 0;
     this.#replies = [];
     this.#connection.socket.setTimeout(maxMs);
     this.#connection.socket.unref();
@@ -97,41 +99,42 @@ export class MigrationConnection {
     this.#connection.close();
   }
 
-  #failed(failed: "writing" | "reading", isTimeout: boolean): Exchange {
+  #fail(failed: "writing" | "reading", isTimeout: boolean): Exchange {
     this.close();
     return { replies: this.#replies, failed, isTimeout };
   }
 
   #receive(chunk: Buffer): void {
-    const before = this.#replies.length;
-    this.#partBytes += chunk.length;
+    const countBefore = this.#replies.length;
+    this.#partialReplyBytes += chunk.length;
     try {
       pushAll(this.#replies, this.#decoder.decode(fromUint8Array(chunk)));
     } catch {
       return this.close();
     }
-    if (this.#replies.length > before) this.#partBytes = 0;
-    const isTooMuch = this.#replies.length > this.#expected || this.#partBytes > REPLY_BYTES_MAX;
+    if (this.#replies.length > countBefore) this.#partialReplyBytes = 0;
+    const isTooMuch = this.#replies.length > this.#expectedReplies ||
+      this.#partialReplyBytes > REPLY_BYTES_MAX;
     if (isTooMuch) this.close();
   }
 }
 
-/** Encodes the requests in RESP, in chunks of about PIECE_BYTES. */
-function* piecesOf(requests: readonly (readonly Bytes[])[]): Generator<Bytes> {
-  let piece = "";
+/** Encodes the requests in RESP, in chunks of about CHUNK_BYTES. */
+function* chunksOf(requests: readonly (readonly Bytes[])[]): Generator<Bytes> {
+  let chunk = "";
   for (const part of partsOf(requests)) {
-    if (piece.length + part.length <= PIECE_BYTES) {
-      piece += part;
+    if (chunk.length + part.length <= CHUNK_BYTES) {
+      chunk += part;
       continue;
     }
-    if (piece !== "") yield piece;
+    if (chunk !== "") yield chunk;
     let at = 0;
-    for (; part.length - at > PIECE_BYTES; at += PIECE_BYTES) {
-      yield part.slice(at, at + PIECE_BYTES);
+    for (; part.length - at > CHUNK_BYTES; at += CHUNK_BYTES) {
+      yield part.slice(at, at + CHUNK_BYTES);
     }
-    piece = part.slice(at);
+    chunk = part.slice(at);
   }
-  if (piece !== "") yield piece;
+  if (chunk !== "") yield chunk;
 }
 
 /** Yields a value separately from its header, because it may be nearly the longest legal string. */
@@ -173,9 +176,11 @@ export class MigrationConnections {
 
   /** Opens a new connection; undefined if that fails. */
   async open({ host, port, timeoutMs }: Target): Promise<MigrationConnection | undefined> {
-    const number = /^\d{1,5}$/.test(port) ? Number(port) : 0;
-    if (host === "" || host.includes("\0") || number === 0 || number > 65535) return undefined;
-    const connection = await MigrationConnection.open(utf8Decode(host), number, timeoutMs);
+    const portNumber = /^\d{1,5}$/.test(port) ? Number(port) : 0;
+    if (host === "" || host.includes("\0") || portNumber === 0 || portNumber > 65535) {
+      return undefined;
+    }
+    const connection = await MigrationConnection.open(utf8Decode(host), portNumber, timeoutMs);
     if (connection === undefined) return undefined;
     this.#open.add(connection);
     connection.onClose = () => this.#open.delete(connection);

@@ -29,7 +29,7 @@ export interface MigrationsOptions {
 export class Migrations {
   readonly connections = new MigrationConnections();
   readonly #options: MigrationsOptions;
-  #running = 0;
+  #runningCount = 0;
   #isStopped = false;
   readonly #waiting: (() => void)[] = [];
 
@@ -39,14 +39,14 @@ export class Migrations {
 
   /** Moves keys of a database to another server. */
   async run(db: number, request: MigrateRequest): Promise<Reply> {
-    if (this.#running < RUNNING_MAX) this.#running++;
+    if (this.#runningCount < RUNNING_MAX) this.#runningCount++;
     else await new Promise<void>((resolve) => this.#waiting.push(resolve));
     try {
       const isStopped = () => this.#isStopped;
       return await new Migration(this.#options, this.connections, isStopped, db, request).run();
     } finally {
       const next = this.#waiting.shift();
-      if (next === undefined) this.#running--;
+      if (next === undefined) this.#runningCount--;
       else next();
     }
   }
@@ -68,7 +68,7 @@ class Migration {
   readonly #session: InnerSession;
   readonly #request: MigrateRequest;
   /** The index of the first key that was not looked up yet. */
-  #next = 0;
+  #nextKeyIndex = 0;
   #error: ErrorReply | undefined;
 
   constructor(
@@ -86,8 +86,8 @@ class Migration {
 
   async run(): Promise<Reply> {
     let hasFound = false;
-    while (this.#next < this.#request.keys.length) {
-      const dumped = this.#isStopped() ? STOPPING : await this.#dumpSome();
+    while (this.#nextKeyIndex < this.#request.keys.length) {
+      const dumped = this.#isStopped() ? STOPPING : await this.#dumpBatch();
       if (dumped instanceof ErrorReply) {
         return hasFound ? unknownOutcome(`Only some keys were sent: ${dumped.text}`) : dumped;
       }
@@ -99,16 +99,16 @@ class Migration {
   }
 
   /** Dumps the next keys that exist, by a linearizable read. */
-  async #dumpSome(): Promise<readonly DumpedKey[] | ErrorReply> {
+  async #dumpBatch(): Promise<readonly DumpedKey[] | ErrorReply> {
     const { keys } = this.#request;
     let dumped: DumpedKey[] = [];
-    let end = this.#next;
+    let end = this.#nextKeyIndex;
     const run = (context: DataContext) => {
       // Reset the result, because the read runs again if a key has expired by the clock, but not
       // yet by log time.
       dumped = [];
       let bytes = 0;
-      for (end = this.#next; end < keys.length && bytes < BATCH_BYTES; end++) {
+      for (end = this.#nextKeyIndex; end < keys.length && bytes < BATCH_BYTES; end++) {
         const record = context.find(keys[end]);
         if (record === undefined) continue;
         const each = dumpKey(context, keys[end], record);
@@ -120,7 +120,7 @@ class Migration {
     const command: DataCommand = { name: "dump", arity: -1, path: "read", run };
     const [reply] = await this.#session.run([[command, encodeTransaction("read", [], [])]]);
     if (reply instanceof ErrorReply) return reply;
-    this.#next = end;
+    this.#nextKeyIndex = end;
     return dumped;
   }
 
@@ -129,11 +129,11 @@ class Migration {
    */
   async #move(dumped: readonly DumpedKey[]): Promise<boolean> {
     const { replies, failed } = await this.#restore(dumped) ?? { replies: [] };
-    const taken = dumped.filter((_, i) => i < replies.length && isOk(replies[i]));
+    const restoredKeys = dumped.filter((_, i) => i < replies.length && isOk(replies[i]));
     const refusal = replies.find((reply) => !isOk(reply));
-    if (refusal !== undefined) this.#fail(refusedBy(refusal));
-    if (failed !== undefined) this.#fail(ioError(failed));
-    if (!this.#request.copy && taken.length > 0) await this.#delete(taken);
+    if (refusal !== undefined) this.#recordError(refusedBy(refusal));
+    if (failed !== undefined) this.#recordError(ioError(failed));
+    if (!this.#request.copy && restoredKeys.length > 0) await this.#delete(restoredKeys);
     return failed === undefined && replies.length > 0;
   }
 
@@ -147,7 +147,7 @@ class Migration {
     }
     const fresh = await this.#connections.open(this.#request);
     if (fresh === undefined) {
-      this.#fail(CANNOT_CONNECT);
+      this.#recordError(CANNOT_CONNECT);
       return undefined;
     }
     const last = await this.#restoreOver(fresh, dumped);
@@ -162,24 +162,28 @@ class Migration {
   ): Promise<Exchange | undefined | "gone"> {
     const { timeoutMs } = this.#request;
     const prelude = this.#preludeOf(connection);
-    const opened = await connection.exchange(prelude, timeoutMs);
-    if (isGone(opened)) return "gone";
-    if (opened.failed !== undefined) {
-      this.#fail(ioError(opened.failed));
+    const preludeExchange = await connection.exchange(prelude, timeoutMs);
+    if (isGone(preludeExchange)) return "gone";
+    if (preludeExchange.failed !== undefined) {
+      this.#recordError(ioError(preludeExchange.failed));
       return undefined;
     }
-    const refusal = opened.replies.find((reply) => !isOk(reply));
+    const refusal = preludeExchange.replies.find((reply) => !isOk(reply));
     if (refusal !== undefined) {
       connection.close();
-      this.#fail(refusedBy(refusal));
+      this.#recordError(refusedBy(refusal));
       return undefined;
     }
     connection.db = this.#request.targetDb;
-    const done = await connection.exchange(dumped.map((each) => this.#restoreOf(each)), timeoutMs);
+    const restoreExchange = await connection.exchange(
+      dumped.map((each) => this.#restoreCommand(each)),
+      timeoutMs,
+    );
     this.#connections.give(this.#request, connection);
-    return isGone(done) && prelude.length === 0 ? "gone" : done;
+    return isGone(restoreExchange) && prelude.length === 0 ? "gone" : restoreExchange;
   }
 
+  /** The commands that must precede the RESTOREs on a connection. */
   #preludeOf(connection: MigrationConnection): Bytes[][] {
     const { credentials, targetDb } = this.#request;
     const prelude: Bytes[][] = [];
@@ -189,21 +193,21 @@ class Migration {
     return prelude;
   }
 
-  #restoreOf({ key, expiresInMs, payload }: DumpedKey): Bytes[] {
+  #restoreCommand({ key, expiresInMs, payload }: DumpedKey): Bytes[] {
     const ttl = expiresInMs === NO_EXPIRY ? "0" : String(Math.max(1, expiresInMs));
     return ["RESTORE", key, ttl, payload, ...this.#request.replace ? ["REPLACE"] : []];
   }
 
   /** Deletes the keys that have not changed, with one command for each. */
-  async #delete(taken: readonly DumpedKey[]): Promise<void> {
-    const calls = taken.map((each): InnerCall => [DELETE_MOVED, encodeMoved(each)]);
+  async #delete(restoredKeys: readonly DumpedKey[]): Promise<void> {
+    const calls = restoredKeys.map((each): InnerCall => [DELETE_MOVED, encodeMoved(each)]);
     const replies = await this.#session.run(calls);
     const at = replies.findIndex((reply) => reply !== 1);
-    if (at >= 0) this.#error = notDeleted(taken[at].key, replies[at]);
+    if (at >= 0) this.#error = notDeleted(restoredKeys[at].key, replies[at]);
   }
 
   /** Notes an error. The first one is the reply. */
-  #fail(error: ErrorReply): void {
+  #recordError(error: ErrorReply): void {
     this.#error ??= error;
   }
 }

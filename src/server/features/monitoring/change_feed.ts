@@ -46,12 +46,12 @@ export class ChangeFeed {
   }
 
   /** The changes of the next entries after an index, oldest first; empty if there are none. */
-  read(after: number): readonly EntryChanges[] {
-    const entries = this.#changes.read(after);
-    const last = this.durableIndex();
-    if ((entries.at(-1)?.index ?? 0) <= last) return entries;
+  read(afterIndex: number): readonly EntryChanges[] {
+    const entries = this.#changes.read(afterIndex);
+    const durableIndex = this.durableIndex();
+    if ((entries.at(-1)?.index ?? 0) <= durableIndex) return entries;
     this.#wakeSoon();
-    return entries.filter(({ index }) => index <= last);
+    return entries.filter(({ index }) => index <= durableIndex);
   }
 
   /** Calls `wake` whenever there is more to read, until the returned function is called. */

@@ -86,7 +86,7 @@ class Rows {
 export class History {
   readonly #nodes = new Map<NodeId, Rows>();
   readonly #clock: Pick<Clock, "monotonicMs">;
-  #before: { readonly atMs: number; readonly source: HistorySource } | undefined;
+  #lastSample: { readonly atMs: number; readonly source: HistorySource } | undefined;
 
   constructor(clock: Pick<Clock, "monotonicMs">) {
     this.#clock = clock;
@@ -99,12 +99,12 @@ export class History {
     wallMs: number,
     read: () => HistorySource,
   ): readonly number[] | undefined {
-    const before = this.#before;
-    if (before !== undefined && nowMs - before.atMs < HISTORY_STEP_MS) return undefined;
+    const previous = this.#lastSample;
+    if (previous !== undefined && nowMs - previous.atMs < HISTORY_STEP_MS) return undefined;
     const source = read();
-    this.#before = { atMs: nowMs, source };
-    if (before === undefined) return undefined;
-    const row = [wallMs, ...rowOf(before.source, source, (nowMs - before.atMs) / 1000)];
+    this.#lastSample = { atMs: nowMs, source };
+    if (previous === undefined) return undefined;
+    const row = [wallMs, ...rowOf(previous.source, source, (nowMs - previous.atMs) / 1000)];
     this.received(self, row);
     return row;
   }
@@ -139,25 +139,27 @@ export class History {
   }
 }
 
-function rowOf(before: HistorySource, now: HistorySource, seconds: number): number[] {
-  const passed = new Histogram(TIME_BOUNDS_MS);
-  for (let i = 0; i < passed.counts.length; i++) {
-    passed.counts[i] = Math.max(0, now.latencies[i] - before.latencies[i]);
-    passed.count += passed.counts[i];
+function rowOf(previous: HistorySource, current: HistorySource, seconds: number): number[] {
+  const latencies = new Histogram(TIME_BOUNDS_MS);
+  for (let i = 0; i < latencies.counts.length; i++) {
+    latencies.counts[i] = Math.max(0, current.latencies[i] - previous.latencies[i]);
+    latencies.count += latencies.counts[i];
   }
   // CONFIG RESETSTAT resets some counters.
-  const added = (name: keyof Counters) => {
-    const difference = now.counters[name] - before.counters[name];
-    return difference < 0 ? now.counters[name] : difference;
+  const increaseOf = (name: keyof Counters) => {
+    const difference = current.counters[name] - previous.counters[name];
+    return difference < 0 ? current.counters[name] : difference;
   };
   return METRIC_NAMES.map((name) => {
     if (name === "p50" || name === "p99") {
-      return passed.count === 0 ? 0 : passed.percentile(name === "p50" ? 50 : 99);
+      return latencies.count === 0 ? 0 : latencies.percentile(name === "p50" ? 50 : 99);
     }
-    if (name === "fsyncMs") return added("fsyncs") === 0 ? 0 : added("fsyncMs") / added("fsyncs");
-    return name in now.gauges
-      ? now.gauges[name as keyof Gauges]
-      : added(name as keyof Counters) / seconds;
+    if (name === "fsyncMs") {
+      return increaseOf("fsyncs") === 0 ? 0 : increaseOf("fsyncMs") / increaseOf("fsyncs");
+    }
+    return name in current.gauges
+      ? current.gauges[name as keyof Gauges]
+      : increaseOf(name as keyof Counters) / seconds;
   });
 }
 

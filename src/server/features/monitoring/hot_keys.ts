@@ -18,9 +18,9 @@ import { requestBytes } from "../replication/source_stream.ts";
 /** The number of hottest keys that are kept whenever more than twice as many are being counted. */
 const KEYS_MAX = 4096;
 
-type Times = Pick<Clock, "wallMs" | "monotonicMs">;
+type RecordingClock = Pick<Clock, "wallMs" | "monotonicMs">;
 
-interface Count {
+interface Recording {
   readonly options: HotKeysOptions;
   readonly startedAtMs: number;
   readonly startMs: number;
@@ -34,26 +34,26 @@ interface Count {
 
 /** Counts which keys this node's clients use most, for HOTKEYS. Costs nothing while it is off. */
 export class HotKeys implements HotKeysView {
-  readonly #clock: Times;
+  readonly #clock: RecordingClock;
   readonly #prng = new Prng(1);
-  #count: Count | undefined;
+  #recording: Recording | undefined;
 
-  constructor(clock: Times) {
+  constructor(clock: RecordingClock) {
     this.#clock = clock;
   }
 
   get isActive(): boolean {
-    const count = this.#count;
-    if (count === undefined || count.ended !== undefined) return false;
-    const { durationS } = count.options;
-    const tookMs = this.#clock.monotonicMs() - count.startMs;
+    const recording = this.#recording;
+    if (recording === undefined || recording.ended !== undefined) return false;
+    const { durationS } = recording.options;
+    const tookMs = this.#clock.monotonicMs() - recording.startMs;
     if (durationS === 0 || tookMs < durationS * 1000) return true;
-    count.ended = { tookMs: durationS * 1000, cpu: process.cpuUsage(count.cpuBefore) };
+    recording.ended = { tookMs: durationS * 1000, cpu: process.cpuUsage(recording.cpuBefore) };
     return false;
   }
 
   start(options: HotKeysOptions): void {
-    this.#count = {
+    this.#recording = {
       options,
       startedAtMs: this.#clock.wallMs(),
       startMs: this.#clock.monotonicMs(),
@@ -66,19 +66,19 @@ export class HotKeys implements HotKeysView {
   }
 
   stop(): boolean {
-    const count = this.#count;
-    if (!this.isActive || count === undefined) return false;
-    count.ended = this.#usageOf(count);
+    const recording = this.#recording;
+    if (!this.isActive || recording === undefined) return false;
+    recording.ended = this.#usageOf(recording);
     return true;
   }
 
   /** The time and the CPU time since tracking began. */
-  #usageOf({ startMs, cpuBefore }: Count): NonNullable<Count["ended"]> {
+  #usageOf({ startMs, cpuBefore }: Recording): NonNullable<Recording["ended"]> {
     return { tookMs: this.#clock.monotonicMs() - startMs, cpu: process.cpuUsage(cpuBefore) };
   }
 
   reset(): void {
-    this.#count = undefined;
+    this.#recording = undefined;
   }
 
   /** Counts a command that ran. Commands with several keys count for each in equal parts. */
@@ -89,28 +89,28 @@ export class HotKeys implements HotKeysView {
     durationMs: number,
     reply: Reply,
   ): void {
-    if (this.#count === undefined || !this.isActive) return;
-    const { options, sums } = this.#count;
+    if (this.#recording === undefined || !this.isActive) return;
+    const { options, sums } = this.#recording;
     if (options.ratio > 1 && this.#prng.next() * options.ratio >= 1) return;
-    const known = catalogNow()?.get(command.name);
-    const keys = known === undefined ? [] : findKeys(command, known.metadata, argv);
+    const catalogEntry = catalogNow()?.get(command.name);
+    const keys = catalogEntry === undefined ? [] : findKeys(command, catalogEntry.metadata, argv);
     if (keys.length === 0) return;
-    const us = durationMs * 1000;
+    const durationUs = durationMs * 1000;
     const bytes = requestBytes(argv) + encodeReply(reply, protocol).length;
-    this.#count.totalUs += us;
-    this.#count.totalBytes += bytes;
+    this.#recording.totalUs += durationUs;
+    this.#recording.totalBytes += bytes;
     for (const { key } of keys) {
-      if (options.metrics.includes("cpu")) add(sums.cpu, key, us / keys.length);
-      if (options.metrics.includes("net")) add(sums.net, key, bytes / keys.length);
+      if (options.metrics.includes("cpu")) addToSum(sums.cpu, key, durationUs / keys.length);
+      if (options.metrics.includes("net")) addToSum(sums.net, key, bytes / keys.length);
     }
   }
 
   report(): HotKeysReport | undefined {
     const { isActive } = this;
-    const count = this.#count;
-    if (count === undefined) return undefined;
-    const { options, startedAtMs, totalUs, totalBytes, sums } = count;
-    const { tookMs, cpu } = count.ended ?? this.#usageOf(count);
+    const recording = this.#recording;
+    if (recording === undefined) return undefined;
+    const { options, startedAtMs, totalUs, totalBytes, sums } = recording;
+    const { tookMs, cpu } = recording.ended ?? this.#usageOf(recording);
     return {
       ...options,
       isActive,
@@ -128,8 +128,8 @@ export class HotKeys implements HotKeysView {
   }
 }
 
-function add(sums: Map<Bytes, number>, key: Bytes, number: number): void {
-  sums.set(key, (sums.get(key) ?? 0) + number);
+function addToSum(sums: Map<Bytes, number>, key: Bytes, amount: number): void {
+  sums.set(key, (sums.get(key) ?? 0) + amount);
   if (sums.size <= 2 * KEYS_MAX) return;
   const kept = hottest(sums, KEYS_MAX);
   sums.clear();

@@ -93,7 +93,7 @@ function modulesSection(): Lines {
 }
 
 /** The name of the operating system. It is read once, because it cannot change. */
-let system: string | undefined;
+let osName: string | undefined;
 
 function serverSection(sources: InfoSources): Lines {
   const { group, config, sqlite, respPort, startedMs, limits, runId } = sources;
@@ -106,7 +106,7 @@ function serverSection(sources: InfoSources): Lines {
     ["redis_git_dirty", 0],
     ["redis_build_id", 0],
     ["redis_mode", sources.group.ops.shards.isSharded ? "cluster" : "standalone"],
-    ["os", system ??= `${type()} ${release()} ${machine()}`],
+    ["os", osName ??= `${type()} ${release()} ${machine()}`],
     ["arch_bits", 64],
     ["runtime", `${RUNTIME_NAME} ${RUNTIME_VERSION}`],
     ["sqlite_driver", sqlite.name],
@@ -344,11 +344,13 @@ function linkLines(group: InfoSources["group"]): [string, string | number][] {
 function leaderLinkLines(group: InfoSources["group"]): [string, number][] {
   const { leader, contactMs } = group.raft.status();
   const silentSeconds = Math.max(0, Math.floor((group.monotonicMs() - contactMs) / 1000));
-  const known = Number.isFinite(silentSeconds) ? silentSeconds : -1;
+  const reportedSeconds = Number.isFinite(silentSeconds) ? silentSeconds : -1;
   return [
-    ["master_last_io_seconds_ago", leader === 0 ? -1 : known],
+    ["master_last_io_seconds_ago", leader === 0 ? -1 : reportedSeconds],
     ["master_sync_in_progress", group.isReceivingSnapshot ? 1 : 0],
-    ...(leader === 0 ? [["master_link_down_since_seconds", known] as [string, number]] : []),
+    ...(leader === 0
+      ? [["master_link_down_since_seconds", reportedSeconds] as [string, number]]
+      : []),
   ];
 }
 
@@ -356,7 +358,7 @@ function replicationSection({ group, admission, parameters, log, isProxied }: In
   const view = isProxied ? proxiedRoleOf(group) : roleOf(group);
   const { source, replicas: { id, offset, backlog, problem } } = group;
   const { isFollowing } = source.table;
-  const votes = isVoter(group.raft.status().configuration, log.identity!.nodeId);
+  const isVoting = isVoter(group.raft.status().configuration, log.identity!.nodeId);
   let lines: [string, string | number][];
   if (view.role === "master") {
     const awaited = view.replicas.filter((each) => each.isAwaited);
@@ -366,6 +368,8 @@ function replicationSection({ group, admission, parameters, log, isProxied }: In
       lines.push([`slave${i}`, text]);
     }
   } else {
+    // Sentinel never promotes a replica with priority 0.
+    const memberPriority = isVoting ? 100 : 0;
     lines = [
       ["role", "slave"],
       ["master_host", view.leaderHost],
@@ -374,8 +378,7 @@ function replicationSection({ group, admission, parameters, log, isProxied }: In
       ...linkLines(group),
       ["slave_read_repl_offset", view.offset],
       ["slave_repl_offset", view.offset],
-      // Sentinel never promotes a replica with priority 0.
-      ["slave_priority", isFollowing ? parameters.number("replica-priority") : votes ? 100 : 0],
+      ["slave_priority", isFollowing ? parameters.number("replica-priority") : memberPriority],
       ["slave_read_only", isFollowing ? 1 : 0],
       ["replica_announced", parameters.flag("replica-announced") ? 1 : 0],
       ["connected_slaves", 0],
@@ -384,15 +387,13 @@ function replicationSection({ group, admission, parameters, log, isProxied }: In
   const { min, connectedCount } = admission.replicaLimit;
   if (min > 0) lines.push(["min_slaves_good_slaves", connectedCount]);
   if (problem !== "") lines.push(["repl_stream_problem", oneLine(problem)]);
+  const offsetWithoutStream = isFollowing ? Math.max(0, view.offset) : log.lastIndex;
   return [
     ...lines,
     ["master_failover_state", "no-failover"],
     ["master_replid", id ?? (log.identity?.clusterId ?? "").padEnd(40, "0")],
     ["master_replid2", "0".repeat(40)],
-    [
-      "master_repl_offset",
-      id !== undefined ? offset : isFollowing ? Math.max(0, view.offset) : log.lastIndex,
-    ],
+    ["master_repl_offset", id === undefined ? offsetWithoutStream : offset],
     ["second_repl_offset", -1],
     ["repl_backlog_active", id === undefined ? 0 : 1],
     ["repl_backlog_size", backlog.bytesMax],

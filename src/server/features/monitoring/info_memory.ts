@@ -24,7 +24,7 @@ export function memorySection(sources: InfoSources): InfoLines {
   const nowMs = group.monotonicMs();
   const { bytes: peak, atMs: peakAtMs } = dataLimits.peak(nowMs);
   // The live memory by the node's own accounting. used_memory_heap also includes garbage.
-  const needed = programBytes + logCacheBytes() + clientBytes + scripts.bytes + heldBytes;
+  const liveBytes = programBytes + logCacheBytes() + clientBytes + scripts.bytes + heldBytes;
   return [
     ["used_memory", used],
     ["used_memory_human", human(used)],
@@ -73,8 +73,8 @@ export function memorySection(sources: InfoSources): InfoLines {
     ["allocator_rss_bytes", rss - active],
     ["rss_overhead_ratio", "1.00"],
     ["rss_overhead_bytes", 0],
-    ["mem_fragmentation_ratio", ratio(rss, needed)],
-    ["mem_fragmentation_bytes", rss - needed],
+    ["mem_fragmentation_ratio", ratio(rss, liveBytes)],
+    ["mem_fragmentation_bytes", rss - liveBytes],
     // Recent entries of the log, which are sent to other nodes.
     ["mem_replication_backlog", logCacheBytes()],
     ["mem_clients_slaves", clients.replicaBytes],

@@ -1,4 +1,5 @@
 import { formatLines } from "./info_sources.ts";
+
 /** Fields of INFO about work that Balsa never has: forks, defragmentation, threads for sockets. */
 const FIELDS: Readonly<Record<string, readonly string[]>> = {
   memory: [

@@ -7,7 +7,7 @@ import type { InfoLines } from "./info_sources.ts";
 const KEYS_MAX = 100_000;
 
 /** What Redis counts, in its order. */
-const NAMES: readonly (readonly [KeyType, string])[] = [
+const FIELD_NAMES: readonly (readonly [KeyType, string])[] = [
   ["string", "strings_sizes"],
   ["list", "lists_items"],
   ["set", "sets_items"],
@@ -29,7 +29,7 @@ export function keySizesSection(ops: RedisOperations, tenant: TenantId): InfoLin
       const bin = size === 0 ? 0 : Math.floor(Math.log2(size)) + 1;
       bins[bin] = (bins[bin] ?? 0) + 1;
     }
-    for (const [type, name] of NAMES) {
+    for (const [type, name] of FIELD_NAMES) {
       const bins = counts.get(type);
       if (bins !== undefined) lines.push([`db${databaseNumber(db)}_distrib_${name}`, textOf(bins)]);
     }
@@ -40,12 +40,12 @@ export function keySizesSection(ops: RedisOperations, tenant: TenantId): InfoLin
 function textOf(bins: readonly number[]): string {
   const parts: string[] = [];
   // `forEach` leaves out what was never set.
-  bins.forEach((count, bin) => parts.push(`${bin === 0 ? 0 : powerOf(bin - 1)}=${count}`));
+  bins.forEach((count, bin) => parts.push(`${bin === 0 ? 0 : powerOfTwoText(bin - 1)}=${count}`));
   return parts.join();
 }
 
 /** 2^exponent as Redis writes it: 512, 1K, 2K, 1M. */
-function powerOf(exponent: number): string {
+function powerOfTwoText(exponent: number): string {
   const unit = Math.floor(exponent / 10);
   return `${2 ** (exponent % 10)}${["", "K", "M", "G", "T", "P"][unit]}`;
 }

@@ -9,6 +9,7 @@ import { databaseNumber, type TenantId, tenantOf } from "../../../storage/databa
 import type { Answers } from "../../clients/answers.ts";
 import type { Deliveries } from "../../clients/deliveries.ts";
 import type { Session } from "../../clients/session.ts";
+import type { KeptWords } from "../../limits.ts";
 import { CallTimer } from "../../metrics/metrics.ts";
 import { redacted } from "./redacted.ts";
 import { trim } from "./slow_log.ts";
@@ -22,13 +23,13 @@ export interface Monitor {
 }
 
 /** Administrative commands, which are not reported, as in Redis. */
-const ADMIN =
+const ADMIN_COMMANDS =
   /^(acl\||client\|(kill|list|no-evict|pause|unblock|unpause)|config\||latency\||module\||slowlog\||raft\.|tenant\||(bgrewriteaof|bgsave|debug|failover|monitor|pfdebug|pfselftest|replicaof|save|shutdown|slaveof)$)/;
 
 /** A byte takes up to four characters, and a line is copied four times. */
 const LINE_FACTOR = 16;
 /** The limits to which a command is truncated if the node has no memory for all of it. */
-const SHORTENED = { wordsMax: 128, bytesMax: 4096 } as const;
+const TRUNCATION_LIMITS: KeptWords = { wordsMax: 128, bytesMax: 4096 };
 
 const ESCAPES: Readonly<Record<string, string>> = {
   "\\": "\\\\",
@@ -47,26 +48,30 @@ export class Monitors {
   readonly #wallUs: () => number;
   readonly #deliveries: Deliveries;
   readonly #monitors = new Map<TenantId, Set<Monitor>>();
-  readonly #changed: (isUsed: boolean) => void;
+  readonly #onUseChanged: (isUsed: boolean) => void;
 
-  /** `changed` is called when the first monitor is added, and when the last one is removed. */
-  constructor(wallUs: () => number, changed: (isUsed: boolean) => void, deliveries: Deliveries) {
+  /** `onUseChanged` is called when the first monitor is added, and when the last one is removed. */
+  constructor(
+    wallUs: () => number,
+    onUseChanged: (isUsed: boolean) => void,
+    deliveries: Deliveries,
+  ) {
     this.#deliveries = deliveries;
     this.#wallUs = wallUs;
-    this.#changed = changed;
+    this.#onUseChanged = onUseChanged;
   }
 
   add(monitor: Monitor): void {
-    const own = this.#monitors.get(monitor.tenant) ?? new Set();
-    if (this.#monitors.size === 0) this.#changed(true);
-    this.#monitors.set(monitor.tenant, own.add(monitor));
+    const tenantMonitors = this.#monitors.get(monitor.tenant) ?? new Set();
+    if (this.#monitors.size === 0) this.#onUseChanged(true);
+    this.#monitors.set(monitor.tenant, tenantMonitors.add(monitor));
   }
 
   remove(monitor: Monitor): void {
-    const own = this.#monitors.get(monitor.tenant);
-    if (!own?.delete(monitor) || own.size > 0) return;
+    const tenantMonitors = this.#monitors.get(monitor.tenant);
+    if (!tenantMonitors?.delete(monitor) || tenantMonitors.size > 0) return;
     this.#monitors.delete(monitor.tenant);
-    if (this.#monitors.size === 0) this.#changed(false);
+    if (this.#monitors.size === 0) this.#onUseChanged(false);
   }
 
   /** Calls `report` with a line for each command, until the returned function is called. */
@@ -78,14 +83,14 @@ export class Monitors {
 
   /** Reports a command of a session. A session that quits gets no more lines, not even this one. */
   feed(session: Session, command: RunnableCommand, argv: readonly Bytes[], db = session.db): void {
-    if (this.#monitors.size === 0 || ADMIN.test(command.name)) return;
+    if (this.#monitors.size === 0 || ADMIN_COMMANDS.test(command.name)) return;
     if (command.name === "quit") session.monitor?.close();
     this.#send(db, session.remoteAddress === "" ? "0.0.0.0:0" : session.remoteAddress, argv);
   }
 
   /** Reports a command that a script has called. */
   feedCalled(command: RunnableCommand, argv: readonly Bytes[], db: number): void {
-    if (this.#monitors.size === 0 || ADMIN.test(command.name)) return;
+    if (this.#monitors.size === 0 || ADMIN_COMMANDS.test(command.name)) return;
     this.#send(db, "lua", argv);
   }
 
@@ -95,13 +100,13 @@ export class Monitors {
     if (monitors === undefined) return;
     const nowUs = Math.floor(this.#wallUs());
     const seconds = Math.floor(nowUs / 1_000_000);
-    const rest = String(nowUs % 1_000_000).padStart(6, "0");
+    const microseconds = String(nowUs % 1_000_000).padStart(6, "0");
     const bytes = argv.reduce((sum, { length }) => sum + length, 0);
     const shown = this.onAllocate(LINE_FACTOR * bytes)
       ? redacted(argv)
-      : trim(redacted(argv), SHORTENED, joinedIn(argv));
-    const args = shown.map(represent).join(" ");
-    const line = `${seconds}.${rest} [${databaseNumber(db)} ${from}] ${args}`;
+      : trim(redacted(argv), TRUNCATION_LIMITS, joinedIn(argv));
+    const args = shown.map(quote).join(" ");
+    const line = `${seconds}.${microseconds} [${databaseNumber(db)} ${from}] ${args}`;
     this.#deliveries.run(tenantOf(db), line.length, () => {
       for (const monitor of monitors) monitor.receive(line);
       return monitors.size;
@@ -109,15 +114,17 @@ export class Monitors {
   }
 }
 
-const ESCAPED = /[^ !#-[\]-~]/;
+const NEEDS_ESCAPE = /[^ !#-[\]-~]/;
 const BYTE_TEXTS = Array.from({ length: 256 }, (_, code) => {
   const char = String.fromCharCode(code);
-  return ESCAPED.test(char) ? ESCAPES[char] ?? `\\x${code.toString(16).padStart(2, "0")}` : char;
+  return NEEDS_ESCAPE.test(char)
+    ? ESCAPES[char] ?? `\\x${code.toString(16).padStart(2, "0")}`
+    : char;
 });
 
 /** The bytes in double quotes, with the escapes of C. */
-function represent(bytes: Bytes): Bytes {
-  if (!ESCAPED.test(bytes)) return `"${bytes}"`;
+function quote(bytes: Bytes): Bytes {
+  if (!NEEDS_ESCAPE.test(bytes)) return `"${bytes}"`;
   // `replace` would hold an object for each match.
   const out = Buffer.allocUnsafe(4 * bytes.length);
   let length = 0;

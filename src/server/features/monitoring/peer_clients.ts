@@ -26,21 +26,24 @@ export class PeerClients {
   readonly #options: PeerClientsOptions;
   /** The connected members. */
   readonly #nodes = new Set<NodeId>();
-  readonly #waiting = new Map<string, (lines: readonly Bytes[]) => void>();
+  readonly #pendingAnswers = new Map<string, (lines: readonly Bytes[]) => void>();
   #lastId = 0;
 
   constructor(options: PeerClientsOptions) {
     this.#options = options;
     const { peers, clock, sessions } = options;
-    peers.on("clients?", (from, [, id, asker]) => {
-      const tenant = Number(asker);
-      const named = [...sessions.values()].filter((session) =>
+    peers.on("clients?", (from, [, id, tenantText]) => {
+      const tenant = Number(tenantText);
+      const namedSessions = [...sessions.values()].filter((session) =>
         session.name !== "" && (traitsOf(tenant).administersNode || session.tenantId === tenant)
       );
       const nowMs = clock.monotonicMs();
-      peers.send(from, ["clients", id].concat(named.map((each) => clientInfoLine(each, nowMs))));
+      peers.send(
+        from,
+        ["clients", id].concat(namedSessions.map((each) => clientInfoLine(each, nowMs))),
+      );
     });
-    peers.on("clients", (_from, args) => this.#waiting.get(args[1])?.(args.slice(2)));
+    peers.on("clients", (_from, args) => this.#pendingAnswers.get(args[1])?.(args.slice(2)));
     peers.watch(this);
   }
 
@@ -57,9 +60,9 @@ export class PeerClients {
     if (this.#nodes.size === 0) return undefined;
     const nodes = [...this.#nodes].sort((a, b) => a - b);
     return Promise.all(nodes.map(async (node, at) => {
-      const shifted = (id: string) => String((at + 1) * ID_FACTOR + Number(id));
+      const offsetId = (id: string) => String((at + 1) * ID_FACTOR + Number(id));
       const lines = await this.#ask(node, tenant);
-      return lines.map((line) => `${line.replace(/\d+/, shifted)} node=${node}`);
+      return lines.map((line) => `${line.replace(/\d+/, offsetId)} node=${node}`);
     })).then((lists) => lists.flat());
   }
 
@@ -69,11 +72,11 @@ export class PeerClients {
     return new Promise((resolve) => {
       const settle = (lines: readonly Bytes[] = []) => {
         timer.cancel();
-        this.#waiting.delete(id);
+        this.#pendingAnswers.delete(id);
         resolve(lines);
       };
       const timer = clock.after(ANSWER_MS_MAX, () => settle());
-      this.#waiting.set(id, settle);
+      this.#pendingAnswers.set(id, settle);
       if (!peers.send(node, ["clients?", id, String(tenant)])) settle();
     });
   }

@@ -19,8 +19,8 @@ const DIAGNOSTICS: ReadonlySet<Bytes> = new Set([
 ]);
 
 /** Whether a node runs this command for another one. */
-export function isDiagnostic([name, second]: readonly Bytes[]): boolean {
-  return DIAGNOSTICS.has(`${name} ${second}`);
+export function isDiagnostic([name, subcommand]: readonly Bytes[]): boolean {
+  return DIAGNOSTICS.has(`${name} ${subcommand}`);
 }
 
 export interface PeerCommandsOptions {
@@ -38,13 +38,13 @@ export interface PeerCommandsOptions {
 export class PeerCommands {
   readonly #options: PeerCommandsOptions;
   /** By node and ID. */
-  readonly #waiting = new Map<string, (reply: Bytes | undefined) => void>();
+  readonly #pendingAnswers = new Map<string, (reply: Bytes | undefined) => void>();
   #lastId = 0;
 
   constructor(options: PeerCommandsOptions) {
     this.#options = options;
     const { peers, services } = options;
-    peers.on("ran", (from, [, id, reply]) => this.#waiting.get(`${from} ${id}`)?.(reply));
+    peers.on("ran", (from, [, id, reply]) => this.#pendingAnswers.get(`${from} ${id}`)?.(reply));
     peers.on("run", (from, [, id, ...argv]) => {
       if (!isDiagnostic(argv)) return;
       const answer = async () => peers.send(from, ["ran", id, await this.#run(argv)]);
@@ -74,11 +74,11 @@ export class PeerCommands {
     return new Promise((resolve) => {
       const settle = (reply?: Bytes) => {
         timer.cancel();
-        this.#waiting.delete(`${node} ${id}`);
+        this.#pendingAnswers.delete(`${node} ${id}`);
         resolve(reply);
       };
       const timer = clock.after(ANSWER_MS_MAX, () => settle());
-      this.#waiting.set(`${node} ${id}`, settle);
+      this.#pendingAnswers.set(`${node} ${id}`, settle);
       if (!peers.send(node, ["run", id, ...argv])) settle();
     });
   }

@@ -12,7 +12,7 @@ import { redacted } from "./redacted.ts";
 
 /** The overhead of an entry and of each of its arguments, besides their text. */
 const ENTRY_BYTES = 128;
-const WORD_BYTES = 48;
+const ARGUMENT_BYTES = 48;
 
 /** How often commands were slow, and for how long. */
 export class SlowCounts {
@@ -74,7 +74,7 @@ export function accountOf(logs: () => CommandLog[]): Account {
 
 function bytesOf({ argv, clientName }: SlowLogEntry): number {
   return argv.reduce(
-    (sum, word) => sum + WORD_BYTES + word.length,
+    (sum, arg) => sum + ARGUMENT_BYTES + arg.length,
     ENTRY_BYTES + clientName.length,
   );
 }
@@ -116,11 +116,13 @@ export function trim(
   joined: readonly JoinedBytes[] | undefined,
 ): Bytes[] {
   const kept = argv.slice(0, argv.length > wordsMax ? wordsMax - 1 : wordsMax).map((arg) => {
-    const more = arg.length - bytesMax;
-    return more > 0 ? `${headOf(arg, bytesMax, joined)}... (${more} more bytes)` : arg;
+    const omittedBytes = arg.length - bytesMax;
+    return omittedBytes > 0
+      ? `${headOf(arg, bytesMax, joined)}... (${omittedBytes} more bytes)`
+      : arg;
   });
-  const missing = argv.length - kept.length;
-  return missing > 0 ? [...kept, `... (${missing} more arguments)`] : kept;
+  const omittedCount = argv.length - kept.length;
+  return omittedCount > 0 ? [...kept, `... (${omittedCount} more arguments)`] : kept;
 }
 
 /** The logs of COMMANDLOG for commands with large requests, and with large replies. */
@@ -139,15 +141,21 @@ export class LargeCommandLogs {
   ran(session: Session, argv: readonly Bytes[], reply: Reply): void {
     const { largeRequests, largeReplies } = this.#limits;
     if (largeRequests.bytes >= 0) {
-      this.#measured(this.requests, largeRequests, session, argv, encodedBytes(argv, 2));
+      this.#logIfLarge(
+        this.requests,
+        largeRequests,
+        session,
+        argv,
+        encodedBytes(argv, /* protocol */ 2),
+      );
     }
     if (largeReplies.bytes >= 0) {
       const bytes = encodedBytes(reply, session.protocol);
-      this.#measured(this.replies, largeReplies, session, argv, bytes);
+      this.#logIfLarge(this.replies, largeReplies, session, argv, bytes);
     }
   }
 
-  #measured(
+  #logIfLarge(
     log: CommandLog,
     limits: SizeLogLimits,
     session: Session,

@@ -30,7 +30,7 @@ interface Row {
 /** The memory overhead of a hold, besides its arguments. */
 const HOLD_BYTES = 256;
 /** The memory overhead of an argument, besides its characters. */
-const WORD_BYTES = 32;
+const ARGUMENT_BYTES = 32;
 
 /**
  * The _held_ elements: those that were popped, but are not yet known to have reached their client.
@@ -44,27 +44,26 @@ export class HeldPops implements HeldView {
   /** The memory of all holds. */
   bytes = 0;
   /** By `runId`, and then by sequence. No inner map is empty, and each row is also in `table`. */
-  readonly #runs = new Map<string, Map<number, Row>>();
+  readonly #rowsByRun = new Map<string, Map<number, Row>>();
   readonly #bytesByDatabase = new Map<number, number>();
 
   constructor() {
     this.table.loaded = () => {
-      this.#runs.clear();
+      this.#rowsByRun.clear();
       this.#bytesByDatabase.clear();
       this.elements = this.bytes = 0;
-      for (const [position, data] of this.table.rows) this.#enter(decodeHold(data), position);
+      for (const [position, data] of this.table.rows) this.#addRow(decodeHold(data), position);
     };
   }
 
   get isEmpty(): boolean {
-    return this.#runs.size === 0;
+    return this.#rowsByRun.size === 0;
   }
 
   /** The node incarnations that hold elements. */
   get owners(): Run[] {
-    return [...this.#runs.values()].map((rows) => rows.values().next().value!.hold).filter((run) =>
-      !isOfProxySession(run)
-    );
+    const runs = [...this.#rowsByRun.values()].map((rows) => rows.values().next().value!.hold);
+    return runs.filter((run) => !isOfProxySession(run));
   }
 
   bytesIn(db: number): number {
@@ -77,46 +76,46 @@ export class HeldPops implements HeldView {
     return sum;
   }
 
-  /** The holds for which `isMeant` is true, in the order of their pops. */
-  where(isMeant: (hold: Hold) => boolean): Hold[] {
-    const rows = [...this.#runs.values()].flatMap((rows) => [...rows.values()]);
-    return inOrder(rows.filter(({ hold }) => isMeant(hold)));
+  /** The holds for which `matches` is true, in the order of their pops. */
+  where(matches: (hold: Hold) => boolean): Hold[] {
+    const rows = [...this.#rowsByRun.values()].flatMap((rows) => [...rows.values()]);
+    return inOrder(rows.filter(({ hold }) => matches(hold)));
   }
 
   /** The holds of one node incarnation's commands with these sequence numbers, in pop order. */
   of(run: Run, sequences: readonly number[]): Hold[] {
-    const rows = this.#runs.get(runId(run));
+    const rows = this.#rowsByRun.get(runId(run));
     return inOrder(sequences.flatMap((sequence) => rows?.get(sequence) ?? []));
   }
 
   /** Like `of`, for commands of any node incarnations. */
   at(origins: readonly Origin[]): Hold[] {
     return inOrder(
-      origins.flatMap((each) => this.#runs.get(runId(each))?.get(each.sequence) ?? []),
+      origins.flatMap((each) => this.#rowsByRun.get(runId(each))?.get(each.sequence) ?? []),
     );
   }
 
   add(hold: Hold): void {
-    this.#enter(hold, this.table.append(encodeHold(hold), tenantOf(hold.db)));
+    this.#addRow(hold, this.table.append(encodeHold(hold), tenantOf(hold.db)));
   }
 
   remove(hold: Hold): void {
     const id = runId(hold);
-    const rows = this.#runs.get(id);
+    const rows = this.#rowsByRun.get(id);
     const row = rows?.get(hold.sequence);
     assert(rows !== undefined && row !== undefined, "a hold ends once");
     rows.delete(hold.sequence);
-    if (rows.size === 0) this.#runs.delete(id);
+    if (rows.size === 0) this.#rowsByRun.delete(id);
     this.table.delete(row.position);
     this.#count(row, -1);
   }
 
-  some(isMeant: (db: number, key: Bytes) => boolean): boolean {
-    return this.where(({ db, words }) => isMeant(db, words[1])).length > 0;
+  some(matches: (db: number, key: Bytes) => boolean): boolean {
+    return this.where(({ db, words }) => matches(db, words[1])).length > 0;
   }
 
-  flush(isMeant: (db: number, key: Bytes) => boolean): void {
-    for (const hold of this.where(({ db, words }) => isMeant(db, words[1]))) this.remove(hold);
+  flush(matches: (db: number, key: Bytes) => boolean): void {
+    for (const hold of this.where(({ db, words }) => matches(db, words[1]))) this.remove(hold);
   }
 
   swap(first: number, second: number): void {
@@ -126,11 +125,11 @@ export class HeldPops implements HeldView {
     }
   }
 
-  #enter(hold: Hold, position: number): void {
-    const rows = this.#runs.get(runId(hold)) ?? new Map<number, Row>();
-    this.#runs.set(runId(hold), rows);
+  #addRow(hold: Hold, position: number): void {
+    const rows = this.#rowsByRun.get(runId(hold)) ?? new Map<number, Row>();
+    this.#rowsByRun.set(runId(hold), rows);
     assert(!rows.has(hold.sequence), "a command pops once");
-    const bytes = hold.words.reduce((sum, arg) => sum + WORD_BYTES + arg.length, HOLD_BYTES);
+    const bytes = hold.words.reduce((sum, arg) => sum + ARGUMENT_BYTES + arg.length, HOLD_BYTES);
     const row = { hold, position, bytes };
     rows.set(hold.sequence, row);
     this.#count(row, 1);
@@ -161,6 +160,7 @@ export function isOfProxySession({ node }: Run): boolean {
 
 /** The number of elements of a hold. */
 export function elementsOf({ words }: Hold): number {
+  // ZADD has an option, and a score for each member.
   return words[0] === "ZADD" ? (words.length - 3) / 2 : words.length - 2;
 }
 

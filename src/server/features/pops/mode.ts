@@ -37,6 +37,7 @@ export function whyNotInForce(
   return `the leader has ${ofLeader(settings)}: start all nodes with one value, or use CONFIG SET`;
 }
 
+/** The mode that the latest leader was started with. */
 function ofLeader(settings: SettingsTable): Bytes {
   return settings.find(POP_DELIVERY_OF_LEADER) ?? POP_DELIVERY_DEFAULT;
 }

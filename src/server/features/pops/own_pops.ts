@@ -39,7 +39,7 @@ export class OwnPops implements LocalPops {
   readonly #options: OwnPopsOptions;
   /** By sequence, from a pop's reply or release until the command that ends its hold is applied. */
   readonly #pops = new Map<number, OwnPop>();
-  #due: OwnPop[] = [];
+  #duePops: OwnPop[] = [];
   #timer: Timer | undefined;
 
   constructor(options: OwnPopsOptions) {
@@ -89,15 +89,15 @@ export class OwnPops implements LocalPops {
    * whose replies the node has never seen. Their elements are put back.
    */
   snapshotInstalled(): void {
-    const held = new Set(
+    const heldSequences = new Set(
       this.#options.held
         .where(({ node, incarnation }) => node === this.node && incarnation === this.incarnation)
         .map(({ sequence }) => sequence),
     );
     for (const sequence of [...this.#pops.keys()]) {
-      if (!held.delete(sequence)) this.ended(sequence, undefined);
+      if (!heldSequences.delete(sequence)) this.ended(sequence, undefined);
     }
-    for (const sequence of held) this.putBack(sequence);
+    for (const sequence of heldSequences) this.putBack(sequence);
   }
 
   #add(sequence: number, inMemory: boolean, onRelease?: OnRelease): OwnPop {
@@ -109,14 +109,14 @@ export class OwnPops implements LocalPops {
   #endSoon(pop: OwnPop, ending: Bytes): void {
     assert((pop.ending ?? ending) === ending, "a pop is released or put back, never both");
     pop.ending = ending;
-    this.#due.push(pop);
+    this.#duePops.push(pop);
     this.#timer ??= this.#options.clock.after(GATHER_MS, () => this.#sendDue());
   }
 
   #sendDue(): void {
     this.#timer = undefined;
-    const due = this.#due.filter(({ sequence }) => this.#pops.has(sequence));
-    this.#due = [];
+    const due = this.#duePops.filter(({ sequence }) => this.#pops.has(sequence));
+    this.#duePops = [];
     for (const name of [RELEASE_NAME, PUT_BACK_NAME]) {
       const pops = due.filter(({ ending }) => ending === name);
       // The latest pops first, so that put-back elements have their former order.

@@ -118,8 +118,8 @@ export class PopCommands {
     if (command.putBack === undefined || this.#context.version < SINCE.heldPops) return undefined;
     const { node, incarnation, db, argv } = blocked;
     const mode = this.#modeIn(db);
-    const isPresent = node === cause?.node && incarnation === cause.incarnation;
-    if (mode === "at-most-once" && isPresent) return undefined;
+    const isSameNode = node === cause?.node && incarnation === cause.incarnation;
+    if (mode === "at-most-once" && isSameNode) return undefined;
     return this.#hold(blocked, db, command.putBack(argv, reply)) ? mode : undefined;
   }
 
@@ -130,8 +130,8 @@ export class PopCommands {
     if (argv[0] === PUT_BACK_NAME) this.#putBack(holds);
     else for (const hold of holds) this.#held.remove(hold);
     if (this.#isLocal(origin)) {
-      const found = new Set(holds.map(({ sequence }) => sequence));
-      for (const sequence of sequences) this.#local.ended(sequence, found.has(sequence));
+      const heldSequences = new Set(holds.map(({ sequence }) => sequence));
+      for (const sequence of sequences) this.#local.ended(sequence, heldSequences.has(sequence));
     }
     return holds.length;
   }
@@ -203,16 +203,16 @@ export function putBack(context: DataContext, { db, words, expireAtMs }: Hold): 
   const key = words[1];
   if (context.isReplica || !context.ops.shards.owns(keySlot(key))) return false;
   context.db = db;
-  const expires = expireAtMs !== NO_EXPIRY && context.findSilently(key) === undefined;
-  if (expires && context.isPast(expireAtMs)) return false;
-  if (!run(context, words)) return false;
-  if (!expires) return true;
+  const needsExpiry = expireAtMs !== NO_EXPIRY && context.findSilently(key) === undefined;
+  if (needsExpiry && context.isPast(expireAtMs)) return false;
+  if (!runWithoutLimit(context, words)) return false;
+  if (!needsExpiry) return true;
   const leftMs = Math.ceil(dueMs(context.wall, expireAtMs) - context.nowMs);
-  return run(context, ["PEXPIRE", key, String(leftMs)]);
+  return runWithoutLimit(context, ["PEXPIRE", key, String(leftMs)]);
 }
 
 /** Runs a command without the memory limit, because the elements fitted before their pop. */
-function run(context: DataContext, argv: readonly Bytes[]): boolean {
+function runWithoutLimit(context: DataContext, argv: readonly Bytes[]): boolean {
   const command = resolve(argv) as DataCommand;
   const reply = context.ops.work.memory.freeing(() => runCommand(context, command, argv));
   return !(reply instanceof ErrorReply);

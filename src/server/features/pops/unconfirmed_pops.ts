@@ -15,33 +15,33 @@ const LEAVE_MS = 50;
  */
 export class UnconfirmedPops implements PopReceiver {
   readonly #clock: Pick<Clock, "after">;
-  #written: () => number;
+  #writtenPosition: () => number;
   /** The pops whose reply is not in the output yet. */
-  #awaited: SettlePop[] = [];
+  #unqueuedPops: SettlePop[] = [];
   /** The pops whose reply is in the output, with the positions where the replies end, ascending. */
-  readonly #queued: { readonly settle: SettlePop; readonly end: number }[] = [];
+  readonly #queuedPops: { readonly settle: SettlePop; readonly end: number }[] = [];
   #timer: Timer | undefined;
 
-  /** `written` returns the position up to which the operating system has accepted the output. */
-  constructor(clock: Pick<Clock, "after">, written: () => number) {
+  /** `writtenPosition` returns how much of the output the operating system has accepted. */
+  constructor(clock: Pick<Clock, "after">, writtenPosition: () => number) {
     this.#clock = clock;
-    this.#written = written;
+    this.#writtenPosition = writtenPosition;
   }
 
   add(settle: SettlePop): void {
-    this.#awaited.push(settle);
+    this.#unqueuedPops.push(settle);
   }
 
   replyLost(): void {
-    for (const settle of this.#awaited.splice(0)) settle(false);
+    for (const settle of this.#unqueuedPops.splice(0)) settle(/* isDelivered */ false);
   }
 
   /** The output now ends at this position, and includes the replies of all added pops. */
   queued(end: number): void {
-    if (this.#awaited.length === 0) return;
-    assert(end >= (this.#queued.at(-1)?.end ?? 0), "a connection's output only grows");
-    for (const settle of this.#awaited) this.#queued.push({ settle, end });
-    this.#awaited = [];
+    if (this.#unqueuedPops.length === 0) return;
+    assert(end >= (this.#queuedPops.at(-1)?.end ?? 0), "a connection's output only grows");
+    for (const settle of this.#unqueuedPops) this.#queuedPops.push({ settle, end });
+    this.#unqueuedPops = [];
     this.#scheduleRelease();
   }
 
@@ -50,22 +50,24 @@ export class UnconfirmedPops implements PopReceiver {
    * The elements of all later replies are put back.
    */
   closed(position: number): void {
-    this.#written = () => position;
+    this.#writtenPosition = () => position;
     this.replyLost();
-    for (const { settle } of this.#queued.splice(this.#countUpTo(position))) settle(false);
+    for (const { settle } of this.#queuedPops.splice(this.#countUpTo(position))) settle(false);
   }
 
   #scheduleRelease(): void {
-    if (this.#timer !== undefined || this.#queued.length === 0) return;
-    const written = this.#written();
+    if (this.#timer !== undefined || this.#queuedPops.length === 0) return;
+    const writtenPosition = this.#writtenPosition();
     this.#timer = this.#clock.after(LEAVE_MS, () => {
       this.#timer = undefined;
-      for (const { settle } of this.#queued.splice(0, this.#countUpTo(written))) settle(true);
+      for (const { settle } of this.#queuedPops.splice(0, this.#countUpTo(writtenPosition))) {
+        settle(true);
+      }
       this.#scheduleRelease();
     });
   }
 
   #countUpTo(position: number): number {
-    return this.#queued.findLastIndex(({ end }) => end <= position) + 1;
+    return this.#queuedPops.findLastIndex(({ end }) => end <= position) + 1;
   }
 }

@@ -85,7 +85,7 @@ interface Parts {
 }
 
 /** The results of the earlier attempts: the last write, the kept replies and the held pops. */
-interface Earlier {
+interface EarlierResults {
   readonly last: number;
   readonly replies: Map<number, Reply>;
   readonly pops: ReadonlySet<number>;
@@ -128,73 +128,75 @@ export class ProxySessionAttempt implements AttemptView {
    * What earlier attempts have done. "none": nothing that matters. "unknown": they may have run
    * requests, and are not fenced yet. "asked": the fence is on its way through the log.
    */
-  #earlier: Earlier | "none" | "unknown" | "asked" = "none";
+  #earlierAttempts: EarlierResults | "none" | "unknown" | "asked" = "none";
   /** Whether this node has applied the writes of the earlier attempts; "asked" while it waits. */
   #caughtUp: boolean | "asked";
   #hasRepeatedLogin = false;
   /** Whether a stale read has started without a fence, although a later request may have run. */
   #readsUnfenced = false;
   /** The number of the current request. */
-  #number = 0;
-  #others = NO_WORDS;
+  #requestNumber = 0;
+  #execOthers = NO_WORDS;
   /** The proxy has confirmed the replies up to this request number. */
-  #confirmed: number;
+  #confirmedNumber: number;
   /** The number of this attempt's last logged command. */
-  #tail = 0;
-  readonly #unkept = new UnkeptReplies();
-  /** Whether the current request has yet to be entered in `#unkept`. */
+  #lastLoggedNumber = 0;
+  readonly #unkeptReplies = new UnkeptReplies();
+  /** Whether the current request has yet to be entered in `#unkeptReplies`. */
   #isUnkept = false;
   /** The request numbers of logged reads that have no ticket, because no other node runs them. */
-  #withoutTicket: WeakMap<Pending, number> | undefined;
+  #numbersWithoutTicket: WeakMap<Pending, number> | undefined;
   #isWriteHeld = false;
   /** The request whose confirmation must be logged, to release its held elements or long reply. */
-  #toSettle = 0;
+  #toSettleNumber = 0;
   /** The last confirmation that was sent to the log. */
-  #settled = 0;
+  #settledNumber = 0;
   /** The number of confirmations that were sent to the log, but are not applied yet. */
-  #settling = 0;
+  #settlingCount = 0;
   /** The first pop whose client got an error instead of the elements. */
-  #undone = Infinity;
+  #firstUndoneNumber = Infinity;
   /** Whether requests of earlier attempts may still take effect. */
   isUnfenced: boolean;
   /** Whether this node has applied all that the client has seen; "asked" while it waits. */
   #hasPosition: boolean | "asked";
   /** The number of the request that `AttemptStart.waitedMs` refers to. */
-  #oldest: number | undefined;
+  #oldestNumber: number | undefined;
   /** When that request began to wait, on the monotonic clock. */
-  readonly #oldestMs: number | undefined;
+  readonly #oldestSinceMs: number | undefined;
 
   constructor(parts: Parts, start: AttemptStart, events: AttemptEvents) {
     this.isUnfenced = start.sent > start.confirmed;
     this.#hasPosition = !start.position;
-    if (start.waitedMs !== undefined) this.#oldestMs = parts.server.monotonicMs() - start.waitedMs;
+    if (start.waitedMs !== undefined) {
+      this.#oldestSinceMs = parts.server.monotonicMs() - start.waitedMs;
+    }
     this.#parts = parts;
     this.#start = start;
     this.#events = events;
-    this.#confirmed = start.confirmed;
+    this.#confirmedNumber = start.confirmed;
     this.#caughtUp = start.attempt === 0;
   }
 
   get mayTry(): boolean {
-    return !this.isFollowed && !this.#unkept.hasOpen && !this.#isConfirmationMissing;
+    return !this.isFollowed && !this.#unkeptReplies.hasOpen && !this.#isConfirmationMissing;
   }
 
   /** Whether the proxy should confirm replies immediately, and not only with its next request. */
   get awaitsConfirmation(): boolean {
-    return this.#isWriteHeld || this.#toSettle > this.#confirmed;
+    return this.#isWriteHeld || this.#toSettleNumber > this.#confirmedNumber;
   }
 
   /** Whether a confirmation has yet to be logged. If so, the proxy must repeat it after a move. */
   get isUnsettled(): boolean {
-    return this.#toSettle > this.#settled || this.#settling > 0;
+    return this.#toSettleNumber > this.#settledNumber || this.#settlingCount > 0;
   }
 
   get isRepeated(): boolean {
-    return this.#number <= this.#start.sent;
+    return this.#requestNumber <= this.#start.sent;
   }
 
   get awaitsFence(): boolean {
-    return this.#earlier === "asked";
+    return this.#earlierAttempts === "asked";
   }
 
   get isBlocked(): boolean {
@@ -211,7 +213,7 @@ export class ProxySessionAttempt implements AttemptView {
 
   blocks(): number {
     this.#events.changed();
-    const sinceMs = this.#number === this.#oldest ? this.#oldestMs : undefined;
+    const sinceMs = this.#requestNumber === this.#oldestNumber ? this.#oldestSinceMs : undefined;
     return sinceMs === undefined ? 0 : this.#parts.server.monotonicMs() - sinceMs;
   }
 
@@ -231,33 +233,33 @@ export class ProxySessionAttempt implements AttemptView {
     const { server } = this.#parts;
     if (this.isOver) return server.answers.reject(session, undefined, NOT_DONE);
     this.#identify(session, number);
-    if (number > this.#start.answered) this.#oldest ??= number;
+    if (number > this.#start.answered) this.#oldestNumber ??= number;
     if (this.#hasPosition !== true && isStale(session.consistency)) {
       if (this.#hasPosition === false) void this.#reachPosition(session);
       return false;
     }
-    if (this.#earlier === "unknown" && this.#needsFence(session, argv, number)) {
+    if (this.#earlierAttempts === "unknown" && this.#needsFence(session, argv, number)) {
       if (!session.idle) return false;
-      void this.#resume(session);
+      void this.#fenceEarlierAttempts(session);
     }
-    if (this.#earlier === "asked") return false;
+    if (this.#earlierAttempts === "asked") return false;
     const command = server.commandOf(argv);
     if (command !== undefined) {
-      const isTaken = this.#afterMove(session, command, argv, number);
+      const isTaken = this.#handleAfterMove(session, command, argv, number);
       if (isTaken !== undefined) return isTaken;
     }
     const isQueued = session.transaction !== undefined && command?.name !== "exec" &&
       command?.inMulti !== "immediate";
     const repetition = isQueued ? "runs again" : repetitionOf(command, argv, session.authenticated);
-    if (this.#unkept.hasOpen && session.idle) this.#unkept.endOpen();
-    const previous = this.#number;
-    this.#number = number;
-    this.#others = NO_WORDS;
+    if (this.#unkeptReplies.hasOpen && session.idle) this.#unkeptReplies.endOpen();
+    const previousNumber = this.#requestNumber;
+    this.#requestNumber = number;
+    this.#execOthers = NO_WORDS;
     this.#isUnkept = repetition === "kept reply";
     const isTaken = server.execute(session, argv, takesNewNames);
-    if (!isTaken) this.#number = previous;
-    else if (repetition === "runs first") this.#unkept.needsConfirmation(number);
-    else if (this.#isUnkept) this.#unkept.expect(number);
+    if (!isTaken) this.#requestNumber = previousNumber;
+    else if (repetition === "runs first") this.#unkeptReplies.needsConfirmation(number);
+    else if (this.#isUnkept) this.#unkeptReplies.expect(number);
     this.#isUnkept = false;
     return isTaken;
   }
@@ -265,12 +267,14 @@ export class ProxySessionAttempt implements AttemptView {
   holdsWrite(): boolean {
     this.#isWriteHeld = this.#isConfirmationMissing;
     if (this.#isWriteHeld) this.#events.changed();
-    return this.#isWriteHeld || this.#unkept.hasOpen;
+    return this.#isWriteHeld || this.#unkeptReplies.hasOpen;
   }
 
   answered(reply: Reply, pending?: Pending): void {
     // The unfenced read may have waited for the disk, and seen a later write of its session.
-    if (this.#readsUnfenced && this.#earlier === "unknown" && this.#hasLaterWrite) this.#fail();
+    if (this.#readsUnfenced && this.#earlierAttempts === "unknown" && this.#hasLaterWrite) {
+      this.#fail();
+    }
     if (pending?.inMemory && this.memoryTimeline === undefined) {
       if ((pending.command.tries ?? pending.command).path === "write") {
         this.memoryTimeline = this.#parts.ownProxySessions.timeline;
@@ -278,25 +282,25 @@ export class ProxySessionAttempt implements AttemptView {
       }
     }
     const number = pending === undefined
-      ? this.#number
-      : pending.ticket?.number ?? this.#withoutTicket?.get(pending);
+      ? this.#requestNumber
+      : pending.ticket?.number ?? this.#numbersWithoutTicket?.get(pending);
     if (number === undefined) return;
-    if (this.#isUnkept && number === this.#number) {
+    if (this.#isUnkept && number === this.#requestNumber) {
       this.#isUnkept = false;
-      this.#unkept.expect(number);
+      this.#unkeptReplies.expect(number);
     }
-    if (!this.#unkept.hasOpen) return;
+    if (!this.#unkeptReplies.hasOpen) return;
     // Do not carry the replies of a transaction's local commands. These commands run again, and
     // their replies may contain secrets.
     if (reply instanceof TransactionReply) {
       reply = pending === undefined ? reply.replies.map(() => null) : reply.replies;
     }
     const bytesMax = this.logsReads ? CARRIED_IN_REQUEST_BYTES : CARRIED_BYTES;
-    this.#unkept.answered(number, reply, bytesMax);
+    this.#unkeptReplies.answered(number, reply, bytesMax);
   }
 
   executes(queue: readonly QueuedCommand[]): void {
-    this.#others = encodeOthers(queue);
+    this.#execOthers = encodeOthers(queue);
   }
 
   ticket(): Ticket {
@@ -304,11 +308,11 @@ export class ProxySessionAttempt implements AttemptView {
     return {
       id,
       attempt: this.#start.attempt,
-      number: this.#number,
+      number: this.#requestNumber,
       previous: 0,
-      confirmed: this.#delivered,
+      confirmed: this.#deliveredNumber,
       sentMs,
-      others: this.#others,
+      others: this.#execOthers,
       notes: NO_WORDS,
     };
   }
@@ -325,26 +329,30 @@ export class ProxySessionAttempt implements AttemptView {
     const isKept = isWrite ||
       (argv[0] === EXEC_NAME ? !omitsOthers(ticket) : !mayWait && runsAnywhere(command, argv));
     if (!isKept) {
-      (this.#withoutTicket ??= new WeakMap()).set(pending, ticket.number);
+      (this.#numbersWithoutTicket ??= new WeakMap()).set(pending, ticket.number);
       pending.ticket = undefined;
       return;
     }
-    ticket.previous = this.#tail > this.#confirmed ? this.#tail : 0;
-    this.#tail = ticket.number;
-    const reads = !isWrite || ticket.others.length > 0;
-    ticket.notes = encodeNotes(reads ? readerOf(session) : undefined, this.#unkept.take());
+    ticket.previous = this.#lastLoggedNumber > this.#confirmedNumber ? this.#lastLoggedNumber : 0;
+    this.#lastLoggedNumber = ticket.number;
+    const hasReads = !isWrite || ticket.others.length > 0;
+    ticket.notes = encodeNotes(
+      hasReads ? readerOf(session) : undefined,
+      this.#unkeptReplies.take(),
+    );
     // A blocking command may time out, and the log keeps no reply for a timeout.
     if (mayWait) return;
-    if (ticket.number === this.#number) this.#isUnkept = false;
-    this.#unkept.forget(ticket.number);
+    if (ticket.number === this.#requestNumber) this.#isUnkept = false;
+    this.#unkeptReplies.forget(ticket.number);
   }
 
   runsAgain({ ticket }: Pending): void {
-    if (ticket !== undefined) this.#unkept.needsConfirmation(ticket.number);
+    if (ticket !== undefined) this.#unkeptReplies.needsConfirmation(ticket.number);
   }
 
   holds(pending: Pending): void {
-    pending.isPutBack = !this.#delivers(pending.session, pending.ticket!.number) && !pending.silent;
+    pending.isPutBack = !this.#recordHeldPop(pending.session, pending.ticket!.number) &&
+      !pending.silent;
   }
 
   check(reply: ErrorReply): void {
@@ -356,17 +364,19 @@ export class ProxySessionAttempt implements AttemptView {
    * until the session's next command.
    */
   settleSoon(): void {
-    if (this.#tail > this.#confirmed) this.#toSettle = Math.max(this.#toSettle, this.#tail);
+    if (this.#lastLoggedNumber > this.#confirmedNumber) {
+      this.#toSettleNumber = Math.max(this.#toSettleNumber, this.#lastLoggedNumber);
+    }
   }
 
   /** The proxy has passed on the replies up to this number. */
   confirm(confirmed: number): void {
-    if (!(confirmed > this.#confirmed)) return;
-    this.#confirmed = confirmed;
-    this.#unkept.confirm(confirmed);
-    if (this.#toSettle > this.#settled) {
-      this.#settled = confirmed;
-      this.#await(this.#settle("confirm"));
+    if (!(confirmed > this.#confirmedNumber)) return;
+    this.#confirmedNumber = confirmed;
+    this.#unkeptReplies.confirm(confirmed);
+    if (this.#toSettleNumber > this.#settledNumber) {
+      this.#settledNumber = confirmed;
+      this.#trackSettlement(this.#settle("confirm"));
     }
     if (!this.#isWriteHeld) return;
     this.#isWriteHeld = false;
@@ -375,7 +385,9 @@ export class ProxySessionAttempt implements AttemptView {
 
   /** Logs a confirmation that an earlier attempt, with this session ID, may not have logged. */
   confirmEarlier(id: Bytes): void {
-    this.#await(this.#parts.ownProxySessions.settleIfKnown(this.#step("confirm", id)));
+    this.#trackSettlement(
+      this.#parts.ownProxySessions.settleIfKnown(this.#settleStep("confirm", id)),
+    );
   }
 
   /**
@@ -384,9 +396,11 @@ export class ProxySessionAttempt implements AttemptView {
    */
   close(earlierId: Bytes): Promise<boolean> {
     this.end();
-    if (this.#tail > 0 || typeof this.#earlier === "object") return this.#settle("close");
+    if (this.#lastLoggedNumber > 0 || typeof this.#earlierAttempts === "object") {
+      return this.#settle("close");
+    }
     if (earlierId === "") return Promise.resolve(true);
-    return this.#parts.ownProxySessions.settleIfKnown(this.#step("abandon", earlierId));
+    return this.#parts.ownProxySessions.settleIfKnown(this.#settleStep("abandon", earlierId));
   }
 
   /** Called when the connection to the proxy has ended. The client may still be connected. */
@@ -416,11 +430,11 @@ export class ProxySessionAttempt implements AttemptView {
   }
 
   get #isConfirmationMissing(): boolean {
-    return this.#confirmed < Math.min(this.#unkept.toConfirm, this.confirmable);
+    return this.#confirmedNumber < Math.min(this.#unkeptReplies.toConfirm, this.confirmable);
   }
 
-  get #delivered(): number {
-    return Math.min(this.#confirmed, this.#undone - 1);
+  get #deliveredNumber(): number {
+    return Math.min(this.#confirmedNumber, this.#firstUndoneNumber - 1);
   }
 
   /**
@@ -428,15 +442,18 @@ export class ProxySessionAttempt implements AttemptView {
    * user switches to another ID, whose earlier attempts must be fenced separately.
    */
   #identify(session: Session, number: number): void {
-    const { tenantId: tenant, user } = this.#session = session;
+    this.#session = session;
+    const { tenantId: tenant, user } = session;
     if (tenant === this.#owner.tenant && user === this.#owner.user) return;
     const { name, sent, confirmed } = this.#start;
     const mayHaveRun = sent > confirmed &&
-      (this.id === "" || number <= sent || this.#earlier === "unknown");
+      (this.id === "" || number <= sent || this.#earlierAttempts === "unknown");
     this.#owner = { tenant, user };
-    this.#earlier = mayHaveRun ? "unknown" : "none";
-    this.#tail = 0;
-    for (const each of this.#unkept.take()) this.#unkept.needsConfirmation(each.number);
+    this.#earlierAttempts = mayHaveRun ? "unknown" : "none";
+    this.#lastLoggedNumber = 0;
+    for (const each of this.#unkeptReplies.take()) {
+      this.#unkeptReplies.needsConfirmation(each.number);
+    }
     const hash = createHash("sha256").update(JSON.stringify([name, tenant, user])).digest();
     this.id = sliceBytes(hash, 0, PROXY_SESSION_ID_BYTES);
     this.#events.changed();
@@ -454,7 +471,7 @@ export class ProxySessionAttempt implements AttemptView {
     if (mayWrite || position === undefined) return true;
     if (number < sent) {
       const isHarmless = command?.path === "read" ||
-        repetitionOf(command, argv, true) === "runs again";
+        repetitionOf(command, argv, /* isLoggedIn */ true) === "runs again";
       const mayHaveExpired = this.sentMs - sinceMs >= PROXY_SESSION_CERTAIN_MS;
       if (!isHarmless || !isStale(session.consistency) || mayHaveExpired || this.#hasLaterWrite) {
         return true;
@@ -464,8 +481,8 @@ export class ProxySessionAttempt implements AttemptView {
     }
     // The proxy may have answered a write with an error, and that write may still be applied. Only
     // stale reads skip the fence, because they must work without a majority.
-    if (number !== this.#oldest || confirmed < answered) return !isStale(session.consistency);
-    this.#earlier = "none";
+    if (number !== this.#oldestNumber || confirmed < answered) return !isStale(session.consistency);
+    this.#earlierAttempts = "none";
     this.isUnfenced = false;
     return false;
   }
@@ -482,9 +499,9 @@ export class ProxySessionAttempt implements AttemptView {
     server.answers.touch(session);
   }
 
-  /** Fences the earlier attempts through the log, and loads their results into `#earlier`. */
-  async #resume(session: Session): Promise<void> {
-    this.#earlier = "asked";
+  /** Fences the earlier attempts through the log, and puts their results in `#earlierAttempts`. */
+  async #fenceEarlierAttempts(session: Session): Promise<void> {
+    this.#earlierAttempts = "asked";
     this.#events.changed();
     const { attempt, answered, sent, sinceMs, timeline } = this.#start;
     const record = await this.#parts.ownProxySessions.resume({
@@ -501,7 +518,7 @@ export class ProxySessionAttempt implements AttemptView {
     if (record === undefined) return this.#fail();
     this.isUnfenced = false;
     this.#events.changed();
-    this.#earlier = {
+    this.#earlierAttempts = {
       last: record.last,
       replies: new Map(record.replies.map(({ number, reply }) => [number, reply])),
       pops: new Set(record.pops.map(({ number }) => number)),
@@ -513,7 +530,7 @@ export class ProxySessionAttempt implements AttemptView {
    * Handles a request whose result depends on earlier attempts. Returns the result for `execute`,
    * or undefined if the request may run normally.
    */
-  #afterMove(
+  #handleAfterMove(
     session: Session,
     command: RunnableCommand,
     argv: readonly Bytes[],
@@ -539,9 +556,13 @@ export class ProxySessionAttempt implements AttemptView {
         return true;
       }
     }
-    if (typeof this.#earlier !== "object" || number > this.#earlier.last) return undefined;
+    if (typeof this.#earlierAttempts !== "object" || number > this.#earlierAttempts.last) {
+      return undefined;
+    }
     if (!session.idle) return false;
-    return this.#repeat(session, command, argv, number, this.#earlier) || undefined;
+    return this.#answerFromKept(session, command, argv, number, this.#earlierAttempts)
+      ? true
+      : undefined;
   }
 
   async #catchUp(session: Session): Promise<void> {
@@ -555,22 +576,22 @@ export class ProxySessionAttempt implements AttemptView {
    * Answers a request up to the session's last write with its kept reply, or with UNKNOWN (S5).
    * Returns false if the request does not depend on the data, and so runs again.
    */
-  #repeat(
+  #answerFromKept(
     session: Session,
     command: RunnableCommand,
     argv: readonly Bytes[],
     number: number,
-    { replies, pops }: Earlier,
+    { replies, pops }: EarlierResults,
   ): boolean {
     const { server, transactions } = this.#parts;
     const isQueueing = session.transaction !== undefined;
     const runsAgain = isQueueing
       ? command.name !== "exec"
-      : repetitionOf(command, argv, true) !== "kept reply";
+      : repetitionOf(command, argv, /* isLoggedIn */ true) !== "kept reply";
     if (runsAgain) return false;
     let reply = replies.has(number) ? replies.get(number) as Reply : NOT_KEPT;
     replies.delete(number);
-    if (pops.has(number) && !this.#delivers(session, number)) reply = POP_UNDONE;
+    if (pops.has(number) && !this.#recordHeldPop(session, number)) reply = POP_UNDONE;
     if (isQueueing) transactions.repeat(session, reply);
     else server.answers.give(session, reply);
     this.invalidate(session);
@@ -581,28 +602,30 @@ export class ProxySessionAttempt implements AttemptView {
    * Records a reply whose popped elements are held until its confirmation (S6). Returns false if
    * the client has disconnected, so that the elements will be put back.
    */
-  #delivers(session: Session, number: number): boolean {
-    this.#toSettle = Math.max(this.#toSettle, number);
-    if (session.connection?.hasEnded) this.#undone = Math.min(this.#undone, number);
-    return number < this.#undone;
+  #recordHeldPop(session: Session, number: number): boolean {
+    this.#toSettleNumber = Math.max(this.#toSettleNumber, number);
+    if (session.connection?.hasEnded) {
+      this.#firstUndoneNumber = Math.min(this.#firstUndoneNumber, number);
+    }
+    return number < this.#firstUndoneNumber;
   }
 
-  #step(kind: Settle["kind"], id: Bytes): Settle {
-    return { kind, id, attempt: this.#start.attempt, confirmed: this.#delivered };
+  #settleStep(kind: Settle["kind"], id: Bytes): Settle {
+    return { kind, id, attempt: this.#start.attempt, confirmed: this.#deliveredNumber };
   }
 
   #settle(kind: Settle["kind"]): Promise<boolean> {
     return this.#parts.ownProxySessions.settle(
-      this.#step(kind, this.id),
+      this.#settleStep(kind, this.id),
       this.#session!.durability,
     );
   }
 
-  #await(settled: Promise<boolean>): void {
-    this.#settling++;
+  #trackSettlement(settled: Promise<boolean>): void {
+    this.#settlingCount++;
     void settled.then((isApplied) => {
       if (!isApplied) return this.#fail();
-      if (--this.#settling === 0) this.#events.changed();
+      if (--this.#settlingCount === 0) this.#events.changed();
     });
   }
 

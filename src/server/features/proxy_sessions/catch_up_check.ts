@@ -20,7 +20,7 @@ export interface CatchUpCheckOptions {
 export class CatchUpCheck {
   readonly #options: CatchUpCheckOptions;
   /** Since when a check has been due without a read succeeding in time; Infinity: none is due. */
-  #dueMs = -Infinity;
+  #dueSinceMs = -Infinity;
   #checkedMs = -Infinity;
   #reviewedMs = -Infinity;
   #checkedIndex = 0;
@@ -33,32 +33,32 @@ export class CatchUpCheck {
   /**
    * Returns the readiness to report. Only this method starts checks, so none run without a proxy.
    */
-  review(now: NodeStanding): NodeStanding {
+  review(current: NodeStanding): NodeStanding {
     const nowMs = this.#options.monotonicMs();
     // After a long gap, the process was paused or had no proxy, so it must pass a new check.
-    if (nowMs - this.#reviewedMs >= GRACE_MS) this.#dueMs = -Infinity;
+    if (nowMs - this.#reviewedMs >= GRACE_MS) this.#dueSinceMs = -Infinity;
     this.#reviewedMs = nowMs;
-    if (now.standing !== "serves") {
-      this.#dueMs = Math.min(this.#dueMs, nowMs);
-      return now;
+    if (current.standing !== "serves") {
+      this.#dueSinceMs = Math.min(this.#dueSinceMs, nowMs);
+      return current;
     }
-    if (now.isLeader) this.#dueMs = Infinity;
+    if (current.isLeader) this.#dueSinceMs = Infinity;
     else if (
       nowMs - this.#checkedMs >= CHECK_MS && this.#options.appliedIndex() !== this.#checkedIndex
     ) {
-      this.#dueMs = Math.min(this.#dueMs, nowMs);
+      this.#dueSinceMs = Math.min(this.#dueSinceMs, nowMs);
     }
-    if (this.#dueMs <= nowMs && !this.#isReading) void this.#check(nowMs);
-    return nowMs - this.#dueMs < GRACE_MS
-      ? now
-      : { ...now, standing: "waits", reason: "it is catching up", lags: true };
+    if (this.#dueSinceMs <= nowMs && !this.#isReading) void this.#check(nowMs);
+    return nowMs - this.#dueSinceMs < GRACE_MS
+      ? current
+      : { ...current, standing: "waits", reason: "it is catching up", lags: true };
   }
 
   async #check(startMs: number): Promise<void> {
     const { read, monotonicMs, appliedIndex } = this.#options;
     this.#isReading = true;
     this.#checkedMs = startMs;
-    if (await read() && monotonicMs() - startMs <= CAUGHT_UP_MS) this.#dueMs = Infinity;
+    if (await read() && monotonicMs() - startMs <= CAUGHT_UP_MS) this.#dueSinceMs = Infinity;
     this.#checkedIndex = appliedIndex();
     this.#isReading = false;
   }

@@ -29,7 +29,7 @@ export const NOT_KEPT: ErrorReply = unknownOutcome(
 );
 
 /** A command of a transaction. `argv` is empty if only the client's node can run it. */
-interface Other extends BatchCommand {
+interface NonWriteCommand extends BatchCommand {
   readonly position: number;
 }
 
@@ -40,8 +40,8 @@ function resolveRead(argv: readonly Bytes[]): RunnableCommand | ErrorReply {
 /** Whether any node can run a read from its arguments alone. */
 export function runsAnywhere(command: RunnableCommand, argv: readonly Bytes[]): boolean {
   if (command.path !== "read") return false;
-  const known = resolveRead(argv);
-  return !(known instanceof ErrorReply) && asReader(known, argv).path === "read";
+  const resolved = resolveRead(argv);
+  return !(resolved instanceof ErrorReply) && asReader(resolved, argv).path === "read";
 }
 
 /** Whether the ticket of an EXEC omits the arguments of one of its commands that do not write. */
@@ -55,16 +55,17 @@ export function encodeOthers(queue: readonly QueuedCommand[]): Bytes[] {
   let bytes = 0;
   for (const [position, { command, db, argv }] of queue.entries()) {
     if (command.path === "write") continue;
-    const isSent = runsAnywhere(command, argv) &&
-      (bytes += argumentsBytes(argv)) <= OTHERS_BYTES_MAX;
+    const isPortable = runsAnywhere(command, argv);
+    if (isPortable) bytes += argumentsBytes(argv);
+    const isSent = isPortable && bytes <= OTHERS_BYTES_MAX;
     args.push(String(position), String(db), String(isSent ? argv.length : 0));
     if (isSent) pushAll(args, argv);
   }
   return args;
 }
 
-function decodeOthers(args: readonly Bytes[]): Other[] {
-  const others: Other[] = [];
+function decodeOthers(args: readonly Bytes[]): NonWriteCommand[] {
+  const others: NonWriteCommand[] = [];
   for (let at = 0; at < args.length;) {
     const [position, db, count] = args.slice(at, at + 3).map(Number);
     at += 3;
@@ -82,17 +83,19 @@ export function runTransaction(
 ): Reply {
   const others = decodeOthers(ticket.others);
   const reader = readerIn(ticket);
-  const all: Reply[] = [];
+  const replies: Reply[] = [];
   let next = 0;
   let bytesLeft = context.memoryBytes;
   const reply = runWrites(context, args, (written) => {
-    if (written.length > 0) all.push(written[written.length - 1]);
-    while (others[next]?.position === all.length) {
-      all.push(readAside(context, others[next++], reader, bytesLeft));
-      bytesLeft -= memoryBytes(all[all.length - 1]);
+    if (written.length > 0) replies.push(written[written.length - 1]);
+    while (others[next]?.position === replies.length) {
+      replies.push(readAside(context, others[next++], reader, bytesLeft));
+      bytesLeft -= memoryBytes(replies[replies.length - 1]);
     }
   });
-  return reply instanceof TransactionReply ? new TransactionReply(all, reply.dataReplies) : reply;
+  return reply instanceof TransactionReply
+    ? new TransactionReply(replies, reply.dataReplies)
+    : reply;
 }
 
 /** Runs a read whose failure or cost must not change what this node applies. */
@@ -140,9 +143,9 @@ type Repetition =
   | "runs first";
 
 /** Besides searches, the local commands that read or change the replicated state. */
-const ON_STATE = /^(exec|wait|waitaof|migrate|ft\.cursor|acl\|(list|users|getuser|dryrun))$/;
+const STATE_COMMANDS = /^(exec|wait|waitaof|migrate|ft\.cursor|acl\|(list|users|getuser|dryrun))$/;
 /** The local commands that concern only their own connection. */
-const ON_CONNECTION =
+const CONNECTION_COMMANDS =
   /^(discard|unwatch|readonly|readwrite|asking|[ps]?(un)?subscribe|command.*|client\|(?!kill|(un)?pause|unblock).*)$/;
 
 /**
@@ -160,8 +163,8 @@ export function repetitionOf(
   if (ignoresEarlierCommands || runsInTurn) return "runs again";
   // If a repeated second login failed, the writes after it would run again as the former user.
   if (isLogin(command, argv)) return isLoggedIn ? "runs first" : "runs again";
-  if (ON_STATE.test(name)) return "kept reply";
-  return name === "hello" || ON_CONNECTION.test(name) ? "runs again" : "runs first";
+  if (STATE_COMMANDS.test(name)) return "kept reply";
+  return name === "hello" || CONNECTION_COMMANDS.test(name) ? "runs again" : "runs first";
 }
 
 export function isLogin({ name }: RunnableCommand, argv: readonly Bytes[]): boolean {

@@ -19,7 +19,7 @@ export interface OwnProxySessionsOptions extends Pick<OwnPopsOptions, "clock" | 
   readonly runStep: RunStep;
 }
 
-interface Due {
+interface DueStep {
   readonly step: Settle;
   readonly durability: Durability;
   readonly done: (isApplied: boolean) => void;
@@ -28,7 +28,7 @@ interface Due {
 /** Logs the fences, confirmations and ends of the proxy sessions on this node. */
 export class OwnProxySessions {
   readonly #options: OwnProxySessionsOptions;
-  readonly #due: Due[] = [];
+  readonly #dueSteps: DueStep[] = [];
 
   constructor(options: OwnProxySessionsOptions) {
     this.#options = options;
@@ -46,7 +46,7 @@ export class OwnProxySessions {
 
   /** Waits until this node has applied every acknowledged write. Resolves to false on failure. */
   async catchUp(): Promise<boolean> {
-    return await this.#read(() => 1) === 1;
+    return await this.#linearizableRead(() => 1) === 1;
   }
 
   /** Resolves to the session once its earlier attempts are fenced; to undefined if that fails. */
@@ -60,24 +60,26 @@ export class OwnProxySessions {
 
   /** Resolves to whether the step was applied. */
   settle(step: Settle, durability: Durability): Promise<boolean> {
-    if (this.#due.length === 0) this.#options.clock.after(GATHER_MS, () => this.#sendDue());
-    return new Promise((done) => this.#due.push({ step, durability, done }));
+    if (this.#dueSteps.length === 0) this.#options.clock.after(GATHER_MS, () => this.#sendDue());
+    return new Promise((done) => this.#dueSteps.push({ step, durability, done }));
   }
 
   /** Like `settle`, for an unauthenticated client. An invented ID must not cause a log entry. */
   async settleIfKnown(step: Settle): Promise<boolean> {
-    const found = await this.#read(() => Number(this.#options.table.find(step.id) !== undefined));
+    const found = await this.#linearizableRead(() =>
+      Number(this.#options.table.find(step.id) !== undefined)
+    );
     return found === 1 ? await this.settle(step, "disk") : found === 0;
   }
 
-  #read(run: () => Reply): Promise<Reply> {
+  #linearizableRead(run: () => Reply): Promise<Reply> {
     const read = { name: "session", arity: 1, path: "read", isStep: true, run } as const;
     return this.#options.runStep(read, ["session"]);
   }
 
   #sendDue(): void {
-    while (this.#due.length > 0) {
-      const due = this.#due.splice(0, STEPS_MAX);
+    while (this.#dueSteps.length > 0) {
+      const due = this.#dueSteps.splice(0, STEPS_MAX);
       const argv = [PROXY_SESSION_NAME].concat(due.map(({ step }) => JSON.stringify(step)));
       const level = due.some(({ durability }) => durability === "disk") ? "disk" : "memory";
       void this.#options.send(argv, level).then((reply) => {

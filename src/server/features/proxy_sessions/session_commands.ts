@@ -29,7 +29,7 @@ import { REPLICATED_LIMITS } from "../../../storage/meters/replicated_limits.ts"
 export const PROXY_SESSION_BYTES = 512;
 const PROXY_SESSIONS_MAX = 200_000;
 
-const TOO_MANY = new ErrorReply(
+const TOO_MANY_SESSIONS = new ErrorReply(
   "BUSY Too many connections of proxies have written recently: retry, or raise 'command-memory-limit'",
 );
 
@@ -118,7 +118,7 @@ export class ProxySessionCommands implements WaitingProxySessions {
   read(record: ProxySessionRecord, logged: BatchCommand): void {
     const context = this.#context;
     const ticket = logged.ticket!;
-    context.beginCommand(logged.db, true);
+    context.beginCommand(logged.db, /* isLocal */ true);
     const bytesMax = this.#table.replyBytesMax(context.memoryBytes);
     const reply = logged.argv[0] === EXEC_NAME
       ? runTransaction(context, logged.argv, ticket)
@@ -184,7 +184,7 @@ export class ProxySessionCommands implements WaitingProxySessions {
       pushAll(pops, this.#table.takePops(record, Infinity));
       this.#table.remove(record);
     }
-    this.#context.beginCommand(0);
+    this.#context.beginCommand(/* db */ 0);
     this.#options.pops.endForProxySession(pops, "put back");
   }
 
@@ -193,11 +193,11 @@ export class ProxySessionCommands implements WaitingProxySessions {
    * record cannot show which requests ran. All sent requests then count as run, so none runs twice.
    */
   #resume(step: Resume): Reply {
-    const known = this.#table.find(step.id);
-    const record = known ?? this.#create(step.id, step.tenant);
+    const existingRecord = this.#table.find(step.id);
+    const record = existingRecord ?? this.#create(step.id, step.tenant);
     if (record instanceof ErrorReply) return record;
     if (step.attempt < record.attempt) return NOT_DONE;
-    const isCertain = (known !== undefined || this.#isRecent(step.sinceMs)) &&
+    const isCertain = (existingRecord !== undefined || this.#isRecent(step.sinceMs)) &&
       step.timeline === this.#options.metadata.settings.timelines.skippedVersions;
     this.#confirm(record, step.confirmed);
     this.#fence(record, step.attempt, step.answered);
@@ -212,9 +212,9 @@ export class ProxySessionCommands implements WaitingProxySessions {
     if (record === undefined) return;
     this.#confirm(record, confirmed);
     if (kind === "confirm" || attempt < record.attempt) return;
-    const mayGetMore = record.isFenced || kind === "abandon";
+    const mayGetLateCommands = record.isFenced || kind === "abandon";
     this.#fence(record, attempt, Infinity);
-    if (!mayGetMore) this.#table.remove(record);
+    if (!mayGetLateCommands) this.#table.remove(record);
   }
 
   #confirm(record: ProxySessionRecord, confirmed: number): void {
@@ -224,16 +224,16 @@ export class ProxySessionCommands implements WaitingProxySessions {
     this.#options.pops.endForProxySession(this.#table.takePops(record, confirmed), "release");
   }
 
-  /** Fences the earlier attempts. The client will never get the replies up to `lost`. */
-  #fence(record: ProxySessionRecord, attempt: number, lost: number): void {
+  /** Fences the earlier attempts. The client will never get the replies up to `lostNumber`. */
+  #fence(record: ProxySessionRecord, attempt: number, lostNumber: number): void {
     const waiter = this.#waiterOf(record);
     record.attempt = attempt;
     record.tail = 0;
     record.isFenced = true;
     this.#table.setBlocked(record, undefined);
-    this.#table.forget(record, lost);
+    this.#table.forget(record, lostNumber);
     if (waiter !== undefined) this.#options.unblock(waiter);
-    this.#options.pops.endForProxySession(this.#table.takePops(record, lost), "put back");
+    this.#options.pops.endForProxySession(this.#table.takePops(record, lostNumber), "put back");
   }
 
   #keepCarried(record: ProxySessionRecord, { notes }: Ticket): void {
@@ -265,13 +265,13 @@ export class ProxySessionCommands implements WaitingProxySessions {
   }
 
   #create(id: Bytes, tenant: TenantId): ProxySessionRecord | ErrorReply {
-    const max = Math.min(
+    const sessionsMax = Math.min(
       PROXY_SESSIONS_MAX,
       REPLICATED_LIMITS.sessions(this.#context.memoryBytes) / PROXY_SESSION_BYTES,
     );
-    const isFull = this.#table.size >= max ||
-      this.#table.countOf(tenant) >= max * traitsOf(tenant).spaceShare;
-    if (isFull) return TOO_MANY;
+    const isFull = this.#table.size >= sessionsMax ||
+      this.#table.countOf(tenant) >= sessionsMax * traitsOf(tenant).spaceShare;
+    if (isFull) return TOO_MANY_SESSIONS;
     const record = this.#table.create(id, tenant);
     this.#table.touch(record, this.#context.logTimeMs);
     return record;

@@ -82,13 +82,14 @@ function readinessForProxies(
     return [separation === "isolated" ? separation : "down", SEPARATION_TEXTS[separation]];
   }
   const limitMs = Math.max(PROXY_MOVE_MS, baseTimeoutMs);
-  const heardMs = role !== "leader" ? contactMs : raft.hasOtherVoters ? quorumHeardMs : Infinity;
+  const majorityHeardMs = raft.hasOtherVoters ? quorumHeardMs : Infinity;
+  const heardMs = role === "leader" ? majorityHeardMs : contactMs;
   const nowMs = group.monotonicMs();
   const isOld = (sinceMs: number) => loopTime.listenedMs(sinceMs, nowMs) >= limitMs;
   const hasLeader = leader !== 0 && applied.term === term && !isOld(heardMs);
   if (!hasLeader || absence.isNoticed) return ["waits", "it has no leader"];
   if (driver.diskFull) return ["waits", "it waits for its disk"];
-  if (isOld(nowMs - driver.unsyncedMs)) return ["waits", "it waits for its disk", true];
+  if (isOld(nowMs - driver.unsyncedMs)) return ["waits", "it waits for its disk", /* lags */ true];
   if (group.isReceivingSnapshot) return ["waits", "it is catching up"];
   return group.isDraining ? ["drains", "it stops"] : ["serves", ""];
 }

@@ -60,12 +60,12 @@ export class ProxySessionTable extends StreamedTable {
   /** The memory of all kept replies. */
   replyBytes = 0;
   readonly #records = new Map<Bytes, ProxySessionRecord>();
-  readonly #counts = new Map<TenantId, number>();
+  readonly #countByTenant = new Map<TenantId, number>();
   readonly #byBlocked = new Map<string, ProxySessionRecord>();
   /** The sessions that have held pops. */
-  readonly #holding = new Set<ProxySessionRecord>();
+  readonly #recordsWithPops = new Set<ProxySessionRecord>();
   /** The sessions that the next flush must write. */
-  readonly #changed = new Set<ProxySessionRecord>();
+  readonly #changedRecords = new Set<ProxySessionRecord>();
   #generation = 0;
 
   constructor() {
@@ -87,12 +87,12 @@ export class ProxySessionTable extends StreamedTable {
   /** The log time at which an expiry next puts back elements; Infinity: none will. */
   get putBackMs(): number {
     let usedMs = Infinity;
-    for (const record of this.#holding) usedMs = Math.min(usedMs, record.usedMs);
+    for (const record of this.#recordsWithPops) usedMs = Math.min(usedMs, record.usedMs);
     return usedMs + PROXY_SESSION_LIFE_MS + SWEEP_MS;
   }
 
   countOf(tenant: TenantId): number {
-    return this.#counts.get(tenant) ?? 0;
+    return this.#countByTenant.get(tenant) ?? 0;
   }
 
   find(id: Bytes): ProxySessionRecord | undefined {
@@ -101,11 +101,11 @@ export class ProxySessionTable extends StreamedTable {
 
   /** The session of a blocked command. */
   blockedAs(origin: Origin): ProxySessionRecord | undefined {
-    return this.#byBlocked.size === 0 ? undefined : this.#byBlocked.get(nameOf(origin));
+    return this.#byBlocked.size === 0 ? undefined : this.#byBlocked.get(originId(origin));
   }
 
   create(id: Bytes, tenant: TenantId): ProxySessionRecord {
-    return this.#enter({
+    return this.#addRecord({
       id,
       tenant,
       attempt: 0,
@@ -123,24 +123,24 @@ export class ProxySessionTable extends StreamedTable {
   /** Marks a record as used and as changed. Call it with each change of a record. */
   touch(record: ProxySessionRecord, nowMs: number): void {
     record.usedMs = nowMs;
-    this.#changed.add(record);
+    this.#changedRecords.add(record);
   }
 
   setBlocked(record: ProxySessionRecord, blocked: Numbered | undefined): void {
-    if (record.blocked !== undefined) this.#byBlocked.delete(nameOf(record.blocked));
+    if (record.blocked !== undefined) this.#byBlocked.delete(originId(record.blocked));
     record.blocked = blocked;
-    if (blocked !== undefined) this.#byBlocked.set(nameOf(blocked), record);
+    if (blocked !== undefined) this.#byBlocked.set(originId(blocked), record);
   }
 
   addPop(record: ProxySessionRecord, pop: Numbered): void {
     record.pops.push(pop);
-    this.#holding.add(record);
+    this.#recordsWithPops.add(record);
   }
 
   /** Removes and returns the held pops up to a number. */
   takePops(record: ProxySessionRecord, number: number): Numbered[] {
     const taken = record.pops.splice(0, countUpTo(record.pops, number));
-    if (record.pops.length === 0) this.#holding.delete(record);
+    if (record.pops.length === 0) this.#recordsWithPops.delete(record);
     return taken;
   }
 
@@ -149,9 +149,9 @@ export class ProxySessionTable extends StreamedTable {
     return (REPLICATED_LIMITS.sessions(commandBytes) - this.replyBytes) / 2;
   }
 
-  keep(record: ProxySessionRecord, number: number, reply: Reply, bytesMax: number): void {
-    const kept = keptOf(number, reply, this.#generation);
-    if (kept.bytes > this.replyBytesMax(bytesMax)) return;
+  keep(record: ProxySessionRecord, number: number, reply: Reply, commandBytes: number): void {
+    const kept = makeKeptReply(number, reply, this.#generation);
+    if (kept.bytes > this.replyBytesMax(commandBytes)) return;
     this.replyBytes += kept.bytes;
     record.replies.push(kept);
   }
@@ -167,15 +167,15 @@ export class ProxySessionTable extends StreamedTable {
     });
   }
 
-  /** Forgets the replies up to a number. */
+  /** Drops the replies up to a number. */
   forget({ replies }: ProxySessionRecord, number: number): void {
     const count = countUpTo(replies, number);
-    if (count > 0) this.#uncount(replies.splice(0, count));
+    if (count > 0) this.#subtractBytes(replies.splice(0, count));
   }
 
-  /** Forgets the replies to the reads after the last write. */
+  /** Drops the replies to the reads after the last write. */
   forgetReads({ replies, last }: ProxySessionRecord): void {
-    this.#uncount(replies.splice(countUpTo(replies, last)));
+    this.#subtractBytes(replies.splice(countUpTo(replies, last)));
   }
 
   remove(record: ProxySessionRecord): void {
@@ -183,37 +183,43 @@ export class ProxySessionTable extends StreamedTable {
     this.forget(record, Infinity);
     this.setBlocked(record, undefined);
     this.#records.delete(record.id);
-    this.#changed.delete(record);
-    this.#counts.set(record.tenant, this.countOf(record.tenant) - 1);
+    this.#changedRecords.delete(record);
+    this.#countByTenant.set(record.tenant, this.countOf(record.tenant) - 1);
     if (record.storedAs !== 0) this.delete(record.storedAs);
   }
 
   protected loaded(values: Iterable<readonly [number, Bytes[]]>): void {
-    const indexes = [this.#records, this.#counts, this.#byBlocked, this.#holding, this.#changed];
+    const indexes = [
+      this.#records,
+      this.#countByTenant,
+      this.#byBlocked,
+      this.#recordsWithPops,
+      this.#changedRecords,
+    ];
     for (const index of indexes) index.clear();
     this.replyBytes = 0;
-    for (const [storedAs, parts] of values) this.#enter(decode(storedAs, parts));
+    for (const [storedAs, parts] of values) this.#addRecord(decode(storedAs, parts));
   }
 
   protected *takeChanged(): Generator<readonly [number, Encoder]> {
     const generation = this.#generation++;
-    for (const record of this.#changed) {
+    for (const record of this.#changedRecords) {
       yield [record.storedAs ||= this.newNumber(), encoderOf(record, generation)];
     }
-    this.#changed.clear();
+    this.#changedRecords.clear();
   }
 
-  #enter(record: ProxySessionRecord): ProxySessionRecord {
+  #addRecord(record: ProxySessionRecord): ProxySessionRecord {
     assert(!this.#records.has(record.id), "a session has one record");
     this.#records.set(record.id, record);
-    this.#counts.set(record.tenant, this.countOf(record.tenant) + 1);
+    this.#countByTenant.set(record.tenant, this.countOf(record.tenant) + 1);
     this.setBlocked(record, record.blocked);
-    if (record.pops.length > 0) this.#holding.add(record);
+    if (record.pops.length > 0) this.#recordsWithPops.add(record);
     for (const { bytes } of record.replies) this.replyBytes += bytes;
     return record;
   }
 
-  #uncount(replies: readonly KeptReply[]): void {
+  #subtractBytes(replies: readonly KeptReply[]): void {
     for (const { bytes } of replies) this.replyBytes -= bytes;
   }
 }
@@ -224,11 +230,11 @@ function countUpTo(items: readonly { readonly number: number }[], number: number
   return count;
 }
 
-function keptOf(number: number, reply: Reply, generation: number): KeptReply {
+function makeKeptReply(number: number, reply: Reply, generation: number): KeptReply {
   return { number, reply, bytes: REPLY_BYTES + memoryBytes(reply), generation };
 }
 
-function nameOf(origin: Origin): string {
+function originId(origin: Origin): string {
   return `${runId(origin)}:${origin.sequence}`;
 }
 
@@ -256,7 +262,7 @@ function decode(storedAs: number, parts: readonly Bytes[]): ProxySessionRecord {
   const args = decodeParts(parts);
   const replies = Array.from(
     unpackNumbered(args),
-    ({ number, reply }) => keptOf(number, reply, 0),
+    ({ number, reply }) => makeKeptReply(number, reply, 0),
   );
   return { ...JSON.parse(args[0]), replies, storedAs };
 }

@@ -36,7 +36,9 @@ export function readerIn({ notes }: Ticket): Reader {
 }
 
 export function packNumbered({ number, reply }: NumberedReply, args: Bytes[]): void {
-  const at = args.push(String(number), "") - 1;
+  // Reserve a place for the structure, which precedes the strings that packing appends.
+  args.push(String(number), "");
+  const at = args.length - 1;
   args[at] = packReplyInto(reply, args);
 }
 

@@ -4,7 +4,7 @@ import type { NumberedReply } from "./ticket_notes.ts";
 
 /** The overhead of a reply besides its content. */
 const REPLY_BYTES = 16;
-const NONE: readonly NumberedReply[] = [];
+const NO_REPLIES: readonly NumberedReply[] = [];
 
 /**
  * The unconfirmed replies of an attempt that no other node has. The attempt's next write carries
@@ -15,30 +15,30 @@ export class UnkeptReplies {
   /** The last request whose reply cannot be carried. The next write waits for its confirmation. */
   toConfirm = 0;
   /** The requests that have no reply yet. */
-  readonly #open = new Set<number>();
+  readonly #openRequests = new Set<number>();
   #replies: (NumberedReply & { readonly bytes: number })[] = [];
   #bytes = 0;
 
   get hasOpen(): boolean {
-    return this.#open.size > 0;
+    return this.#openRequests.size > 0;
   }
 
   expect(number: number): void {
-    this.#open.add(number);
+    this.#openRequests.add(number);
   }
 
   /**
    * Stops expecting a reply, because the request has not started or all nodes compute its reply.
    */
   forget(number: number): void {
-    this.#open.delete(number);
+    this.#openRequests.delete(number);
   }
 
   /**
    * Stores an expected reply. If the total would exceed `bytesMax`, it must be confirmed instead.
    */
   answered(number: number, reply: Reply, bytesMax: number): void {
-    if (!this.#open.delete(number)) return;
+    if (!this.#openRequests.delete(number)) return;
     const bytes = REPLY_BYTES + memoryBytes(reply);
     if (this.#bytes + bytes > bytesMax) return this.needsConfirmation(number);
     this.#bytes += bytes;
@@ -46,7 +46,7 @@ export class UnkeptReplies {
   }
 
   needsConfirmation(number: number): void {
-    this.#open.delete(number);
+    this.#openRequests.delete(number);
     this.toConfirm = Math.max(this.toConfirm, number);
   }
 
@@ -55,7 +55,7 @@ export class UnkeptReplies {
    * confirmed.
    */
   endOpen(): void {
-    for (const number of this.#open) this.needsConfirmation(number);
+    for (const number of this.#openRequests) this.needsConfirmation(number);
   }
 
   confirm(confirmed: number): void {
@@ -67,6 +67,6 @@ export class UnkeptReplies {
   /** Removes and returns the stored replies. */
   take(): readonly NumberedReply[] {
     this.#bytes = 0;
-    return this.#replies.length === 0 ? NONE : this.#replies.splice(0);
+    return this.#replies.length === 0 ? NO_REPLIES : this.#replies.splice(0);
   }
 }
