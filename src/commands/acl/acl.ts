@@ -36,7 +36,7 @@ const CATEGORIES = categoriesAt(STATE_VERSION_NEWEST);
 /** The maximum number of bits that ACL GENPASS generates. */
 const GENPASS_BITS_MAX = 4096;
 const GENPASS_BITS_DEFAULT = 256;
-const NO_FILE = err(
+const NO_ACL_FILE = err(
   "This Redis instance is not configured to use an ACL file. You may want to specify users via " +
     "the ACL SETUSER command and then issue a CONFIG REWRITE (assuming you have a Redis " +
     "configuration file set) in order to store users in the Redis configuration.",
@@ -122,9 +122,9 @@ export function aclCommand(table: () => Table, resolve: Resolve): Command {
     // Add the field `databases` last and only if needed, because Redis has no such field and some
     // clients read the other fields by position.
     const hasDatabases = user.selectors.some(({ databases }) => databases !== undefined);
-    const databases = (selector: Selector): [Reply, Reply][] =>
+    const databasesField = (selector: Selector): [Reply, Reply][] =>
       hasDatabases ? [["databases", describeDatabases(selector)]] : [];
-    const rules = (selector: Selector): [Reply, Reply][] => [
+    const ruleFields = (selector: Selector): [Reply, Reply][] => [
       ["commands", describeCommands(selector)],
       ["keys", describeKeys(selector)],
       ["channels", selector.allChannels ? "&*" : describeChannels(selector)],
@@ -133,12 +133,14 @@ export function aclCommand(table: () => Table, resolve: Resolve): Command {
     return new MapReply([
       ["flags", new SetReply(flagsOf(user))],
       ["passwords", user.passwords],
-      ...rules(root),
+      ...ruleFields(root),
       [
         "selectors",
-        others.map((selector) => new MapReply([...rules(selector), ...databases(selector)])),
+        others.map((selector) =>
+          new MapReply([...ruleFields(selector), ...databasesField(selector)])
+        ),
       ],
-      ...databases(root),
+      ...databasesField(root),
     ]);
   };
 
@@ -164,10 +166,10 @@ export function aclCommand(table: () => Table, resolve: Resolve): Command {
     ["getuser", 3, getUser],
     ["help", 2, () => helpReply("ACL", HELP_LINES)],
     ["list", 2, list],
-    ["load", 2, ({ node }) => node.acl.file?.load() ?? NO_FILE],
+    ["load", 2, ({ node }) => node.acl.file?.load() ?? NO_ACL_FILE],
     ["log", -2, aclLogReply],
     ["resttoken", 4, makeRestToken],
-    ["save", 2, ({ node }) => node.acl.file?.save() ?? NO_FILE],
+    ["save", 2, ({ node }) => node.acl.file?.save() ?? NO_ACL_FILE],
     ["users", 2, ({ node }) => node.acl.names],
     ["whoami", 2, ({ client }) => client.user],
   ], aclChangeCommands(table));
@@ -181,7 +183,7 @@ function redact(argv: readonly Bytes[]): readonly Bytes[] {
   return ["getuser", "deluser", "resttoken"].includes(subcommand) ? redactRange(argv, 2) : argv;
 }
 
-const COUNT_DEFAULT = 10;
+const LOG_COUNT_DEFAULT = 10;
 
 /** ACL LOG [count | RESET] */
 function aclLogReply({ node }: LocalContext, argv: readonly Bytes[]): Reply {
@@ -191,7 +193,7 @@ function aclLogReply({ node }: LocalContext, argv: readonly Bytes[]): Reply {
     log.reset();
     return OK;
   }
-  const count = argv.length === 2 ? COUNT_DEFAULT : parseOffset(argv[2]);
+  const count = argv.length === 2 ? LOG_COUNT_DEFAULT : parseOffset(argv[2]);
   if (count === undefined) return NOT_INTEGER;
   const nowMs = Math.floor(node.nowUs() / 1000);
   return log.entries.slice(0, Math.max(0, count)).map((entry) => entryReply(entry, nowMs));

@@ -34,23 +34,24 @@ export function catalogNow(): Catalog | undefined {
 export async function loadCatalog(table: ReadonlyMap<string, Command>): Promise<Catalog> {
   const metadata = await loadMetadata(table);
   if (catalog !== undefined) return catalog;
-  const made = new Map<Bytes, CatalogCommand>();
+  const byName = new Map<Bytes, CatalogCommand>();
   for (const command of table.values()) {
     const subcommands = command.path === "container" ? [...command.subcommands.values()] : [];
     for (const each of [command, ...subcommands]) {
-      const known = metadata[each.name];
-      const categories = new Set(statusesOf(known.info[5]).map((category) => category.slice(1)));
+      const commandMetadata = metadata[each.name];
+      const aclCategories = statusesOf(commandMetadata.info[5]);
+      const categories = new Set(aclCategories.map((category) => category.slice(1)));
       const names = each === command ? subcommands.map(({ name }) => name) : [];
-      made.set(each.name, {
+      byName.set(each.name, {
         name: each.name,
-        number: made.get(each.name)?.number ?? made.size,
-        metadata: known,
+        number: byName.get(each.name)?.number ?? byName.size,
+        metadata: commandMetadata,
         categories,
         subcommands: names,
       });
     }
   }
-  return catalog = made;
+  return catalog = byName;
 }
 
 /** Subcommands that are newer than their container. */
@@ -119,19 +120,19 @@ class CommandSet {
     if (name[0] === "@") {
       const category = name.slice(1);
       for (const command of this.#catalog.values()) {
-        if (command.categories.has(category)) this.#change(command, allows);
+        if (command.categories.has(category)) this.#setCommand(command, allows);
       }
       return;
     }
     const command = this.#catalog.get(name);
-    if (command !== undefined) return this.#change(command, allows);
+    if (command !== undefined) return this.#setCommand(command, allows);
     const bar = name.lastIndexOf("|");
     if (bar < 0) return;
-    const of = name.slice(0, bar);
+    const commandName = name.slice(0, bar);
     const argument = name.slice(bar + 1);
     this.#firstArguments ??= new Map();
-    const known = this.#firstArguments.get(of) ?? [];
-    if (!known.includes(argument)) this.#firstArguments.set(of, [...known, argument]);
+    const allowed = this.#firstArguments.get(commandName) ?? [];
+    if (!allowed.includes(argument)) this.#firstArguments.set(commandName, [...allowed, argument]);
   }
 
   #setAll(allows: boolean): void {
@@ -139,7 +140,7 @@ class CommandSet {
     this.#firstArguments = undefined;
   }
 
-  #change({ name, subcommands }: CatalogCommand, allows: boolean): void {
+  #setCommand({ name, subcommands }: CatalogCommand, allows: boolean): void {
     for (const each of [name, ...subcommands]) {
       const { number } = this.#catalog.get(each)!;
       if (allows) this.#bits[number >> 3] |= 1 << (number & 7);
@@ -150,7 +151,7 @@ class CommandSet {
 }
 
 /** Caches the command set of each selector. */
-const SETS = new WeakMap<Selector, CommandSet>();
+const BY_SELECTOR = new WeakMap<Selector, CommandSet>();
 /**
  * Caches command sets by the text of their rules, so that selectors with the same rules share one.
  */
@@ -162,12 +163,12 @@ const SHARED_RULES_BYTES_MAX = 1024;
 
 /** The commands that a selector allows. */
 export function commandsOf(catalog: Catalog, selector: Selector): CommandSet {
-  const known = SETS.get(selector);
-  if (known !== undefined) return known;
+  const cached = BY_SELECTOR.get(selector);
+  if (cached !== undefined) return cached;
   const rules = selector.commands.join(" ");
   const set = BY_RULES.get(rules) ?? new CommandSet(catalog, selector.commands);
   if (BY_RULES.size >= BY_RULES_MAX) BY_RULES.clear();
   if (rules.length <= SHARED_RULES_BYTES_MAX) BY_RULES.set(rules, set);
-  SETS.set(selector, set);
+  BY_SELECTOR.set(selector, set);
   return set;
 }

@@ -27,9 +27,9 @@ import { estimate } from "../../storage/meters/estimates.ts";
 /** ACL SETUSER and ACL DELUSER. They go through the log, so every node has the same users. */
 export function aclChangeCommands(table: () => ReadonlyMap<string, Command>): DataCommand[] {
   const traits = { refusedOnReplica: false, noScript: true, needsDisks: () => true };
-  const setUser: DataRun = (context, argv) => change(table(), context, argv);
+  const setUser: DataRun = (context, argv) => applySetUser(table(), context, argv);
   return [
-    writeCommand("acl|setuser", -3, setUser, { ...traits, prepare: prepared }),
+    writeCommand("acl|setuser", -3, setUser, { ...traits, prepare: prepareSetUser }),
     writeCommand("acl|deluser", -3, deleteUsers, traits),
   ];
 }
@@ -39,12 +39,12 @@ export function aclChangeCommands(table: () => ReadonlyMap<string, Command>): Da
  * carries the receiving node's setting for a new user: the password hash for the default user, and
  * `acl-pubsub-default` for other users. New selectors get `acl-pubsub-default` too.
  */
-function prepared(argv: readonly Bytes[], node: NodeView): readonly Bytes[] {
+function prepareSetUser(argv: readonly Bytes[], node: NodeView): readonly Bytes[] {
   const { nodePassword, newUserChannels } = node.acl;
   const [hash = ""] = defaultUser(nodePassword).passwords;
-  const base = argv[2] === DEFAULT_USER_NAME ? hash : newUserChannels;
+  const nodeSetting = argv[2] === DEFAULT_USER_NAME ? hash : newUserChannels;
   const rules = withChannelDefault(argv.slice(3).map(hashedRule), newUserChannels);
-  return [...argv.slice(0, 3), base, ...rules];
+  return [...argv.slice(0, 3), nodeSetting, ...rules];
 }
 
 /** Adds `channels`, the rule of `acl-pubsub-default`, to each selector and after each reset. */
@@ -68,7 +68,7 @@ export function vocabularyAt(table: ReadonlyMap<string, Command>, version: numbe
   };
 }
 
-function change(
+function applySetUser(
   table: ReadonlyMap<string, Command>,
   context: DataContext,
   argv: readonly Bytes[],
@@ -76,34 +76,34 @@ function change(
   const { users } = context;
   assert(users !== undefined, "it runs where the state is changed");
   const name = argv[2];
-  const knows = vocabularyAt(table, context.version);
-  if (knows.spaces.test(name)) return err("Usernames can't contain spaces or null characters");
+  const vocabulary = vocabularyAt(table, context.version);
+  if (vocabulary.spaces.test(name)) return err("Usernames can't contain spaces or null characters");
   const isDefault = name === DEFAULT_USER_NAME;
-  const known = users.find(name);
-  if (known === undefined && users.size >= USERS_MAX) return err("there are too many users");
+  const existing = users.find(name);
+  if (existing === undefined && users.size >= USERS_MAX) return err("there are too many users");
   let user: User = isDefault
-    ? defaultUserAt(known, argv[3])
-    : known ?? withRule(NEW_USER, argv[3], knows);
-  const given = argv.slice(4);
-  const rules = mergeSelectors(given, context.version);
+    ? defaultUserAt(existing, argv[3])
+    : existing ?? withRule(NEW_USER, argv[3], vocabulary);
+  const ruleArgs = argv.slice(4);
+  const rules = mergeSelectors(ruleArgs, context.version);
   if (typeof rules === "number") {
-    const start = quoted(given[rules]);
+    const start = quoted(ruleArgs[rules]);
     return errQuoting(`Unmatched parenthesis in acl selector starting at '${start}'.`);
   }
   for (const rule of rules) {
     context.hold(estimate("aclRulePart", context.version) * countChars(rule, " ,"));
     try {
-      user = withRule(user, rule, knows);
+      user = withRule(user, rule, vocabulary);
     } catch (error) {
       if (!(error instanceof RuleError)) throw error;
       return errQuoting(`Error in ACL SETUSER modifier '${quoted(rule)}': ${error.message}`);
     }
   }
   const hasNodePassword = isDefault && context.version >= SINCE.keptNodePassword &&
-    (known === undefined || known.hasNodePassword) && !rules.some(changesPasswords);
+    (existing === undefined || existing.hasNodePassword) && !rules.some(changesPasswords);
   const growth = users.growth(name, user);
   // A small change to an existing user may revoke a permission, so it may exceed the limit.
-  const usedBytes = known !== undefined && growth <= SMALL_BYTES ? users.bytes / 2 : users.bytes;
+  const usedBytes = existing !== undefined && growth <= SMALL_BYTES ? users.bytes / 2 : users.bytes;
   const refusal = context.refusedGrowth("users", usedBytes, growth);
   if (refusal !== undefined) return refusal;
   users.set(name, hasNodePassword ? { ...user, hasNodePassword } : user);

@@ -38,13 +38,13 @@ export function denialOf(
     if (selectors.length === 0) return { reason: "command", object: command.name, at: 0 };
     user = { ...user, selectors };
   }
-  let worst: Denial | undefined;
+  let mostSpecific: Denial | undefined;
   for (const selector of user.selectors) {
     const denial = denialBy(catalog, selector, command, argv, db, databaseCount);
     if (denial === undefined) return undefined;
-    if (worst === undefined || isMoreSpecific(denial, worst)) worst = denial;
+    if (mostSpecific === undefined || isMoreSpecific(denial, mostSpecific)) mostSpecific = denial;
   }
-  return worst;
+  return mostSpecific;
 }
 
 /**
@@ -56,9 +56,9 @@ function mayFlush(catalog: Catalog, selector: Selector): boolean {
   return names.has("flushall") || names.has("flushdb") || selector.commands.includes("+sflush");
 }
 
-function isMoreSpecific(denial: Denial, than: Denial): boolean {
-  const more = REASONS.indexOf(denial.reason) - REASONS.indexOf(than.reason);
-  return more > 0 || (more === 0 && denial.at > than.at);
+function isMoreSpecific(denial: Denial, other: Denial): boolean {
+  const rankDifference = REASONS.indexOf(denial.reason) - REASONS.indexOf(other.reason);
+  return rankDifference > 0 || (rankDifference === 0 && denial.at > other.at);
 }
 
 /** Whether a selector lets the user run the command and read all keys of `db`. */
@@ -82,6 +82,7 @@ export function writesPrefix(
   { command, argv, db }: { command: RunnableCommand; argv: readonly Bytes[]; db: number },
   prefix: Bytes,
 ): boolean {
+  // Mask escapes and character classes, because a `*` in them is not a wildcard.
   const isOpenEnded = (pattern: Bytes) =>
     pattern.replace(/\\.|\[(\\.|[^\]])*\]?/gs, "?").endsWith("*");
   const covers = (pattern: Bytes) =>
@@ -136,8 +137,8 @@ function denialBy(
   databaseCount: number,
 ): Denial | undefined {
   if (selector.databases !== undefined) {
-    const known = catalog.get(command.name)!;
-    const denial = databaseDenial(selector.databases, known, argv, db, databaseCount);
+    const entry = catalog.get(command.name)!;
+    const denial = databaseDenial(selector.databases, entry, argv, db, databaseCount);
     if (denial !== undefined) return denial;
   }
   if (!allowsCommand(catalog, selector, command, argv)) {
@@ -182,11 +183,11 @@ function keysOf(
   return metadata !== undefined && mayHaveKeys(metadata) ? findKeys(command, metadata, argv) : [];
 }
 
-const WRITES = ["insert", "delete", "update"];
+const WRITE_FLAGS = ["insert", "delete", "update"];
 
 function allowsKey({ keys }: Selector, { key, flags }: FoundKey): boolean {
   const reads = flags.includes("access");
-  const writes = WRITES.some((flag) => flags.includes(flag));
+  const writes = WRITE_FLAGS.some((flag) => flags.includes(flag));
   return keys.some(({ pattern, read, write }) =>
     (read || !reads) && (write || !writes) && globMatches(pattern, key)
   );

@@ -37,8 +37,8 @@ export function databaseDenial(
 ): Denial | undefined {
   for (const at of databaseArguments(command.name, argv)) {
     // The command itself refuses an invalid database number.
-    const named = parseOffset(argv[at]) ?? -1;
-    if (named >= 0 && named < count && !databases.includes(named)) {
+    const targetDb = parseOffset(argv[at]) ?? -1;
+    if (targetDb >= 0 && targetDb < count && !databases.includes(targetDb)) {
       return { reason: "database", object: argv[at], at };
     }
   }

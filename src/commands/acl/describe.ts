@@ -45,12 +45,12 @@ export function describeChannels({ channels }: Selector): Bytes {
 
 /** Returns the command rules in their order, without those that a later one overrides. */
 export function describeCommands({ commands }: Selector): Bytes {
-  const later = new Set<Bytes>();
+  const laterNames = new Set<Bytes>();
   const kept: Bytes[] = [];
   for (const rule of commands.toReversed()) {
     const name = rule.slice(1);
-    if (!later.has(name) && !later.has(name.split("|", 1)[0])) kept.push(rule);
-    later.add(name);
+    if (!laterNames.has(name) && !laterNames.has(name.split("|", 1)[0])) kept.push(rule);
+    laterNames.add(name);
   }
   return kept.reverse().join(" ");
 }

@@ -11,10 +11,8 @@ export function legacyDenialReply({ reason, object }: Denial): ErrorReply {
 
 /** `scriptDenialReply` of Redis 7.0. */
 export function legacyScriptDenialReply({ reason }: Denial): ErrorReply {
-  const what = reason === "command"
-    ? "run this command or subcommand"
-    : reason === "key"
-    ? "access at least one of the keys mentioned in the command arguments"
-    : "publish to the channel mentioned in the command";
+  let what = "publish to the channel mentioned in the command";
+  if (reason === "command") what = "run this command or subcommand";
+  if (reason === "key") what = "access at least one of the keys mentioned in the command arguments";
   return err(`The user executing the script can't ${what}`);
 }

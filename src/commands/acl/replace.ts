@@ -23,7 +23,7 @@ export const REPLACE_USERS: DataCommand = since(SINCE.declaredUsers, {
   path: "write",
   refusedOnReplica: false,
   isStep: true,
-  run: replace,
+  run: replaceUsers,
 });
 
 /** The arguments of `REPLACE_USERS`. */
@@ -32,13 +32,13 @@ export function encodeUserChanges(changes: UserChanges): Bytes[] {
   return [USERS_NAME, ...pairs];
 }
 
-function replace({ users }: DataContext, argv: readonly Bytes[]): Reply {
+function replaceUsers({ users }: DataContext, argv: readonly Bytes[]): Reply {
   assert(users !== undefined, "it runs where the state is changed");
-  let size = users.size;
+  let newUserCount = users.size;
   for (let i = 1; i < argv.length; i += 2) {
-    size += Number(argv[i + 1] !== "") - Number(users.find(argv[i]) !== undefined);
+    newUserCount += Number(argv[i + 1] !== "") - Number(users.find(argv[i]) !== undefined);
   }
-  if (size > USERS_MAX) return err("there are too many users");
+  if (newUserCount > USERS_MAX) return err("there are too many users");
   for (let i = 1; i < argv.length; i += 2) {
     if (argv[i + 1] === "") users.delete(argv[i]);
     else users.set(argv[i], JSON.parse(argv[i + 1]));

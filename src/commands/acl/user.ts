@@ -56,7 +56,7 @@ export function categoriesAt(version: number): readonly string[] {
   return [...CORE_CATEGORIES, ...types.map((type) => type.aclCategory), ...search];
 }
 
-const NO_SELECTOR: Selector = {
+const EMPTY_SELECTOR: Selector = {
   allKeys: false,
   keys: [],
   allChannels: false,
@@ -70,7 +70,7 @@ export const NEW_USER: User = {
   noPass: false,
   sanitize: "",
   passwords: [],
-  selectors: [NO_SELECTOR],
+  selectors: [EMPTY_SELECTOR],
 };
 
 /** The default user, which every new connection starts with. */
@@ -109,24 +109,23 @@ export function defaultUserAt(stored: User | undefined, hash: Bytes): User {
  */
 export function mergeSelectors(rules: readonly Bytes[], version: number): Bytes[] | number {
   const merged: Bytes[] = [];
-  let open = -1;
+  let openAt = -1;
   let selector = "";
   for (const [at, rule] of rules.entries()) {
-    if (
-      (open < 0 || version < SINCE.flatAclSelectors) && rule.startsWith("(") && !rule.endsWith(")")
-    ) {
-      open = at;
+    const mayOpen = openAt < 0 || version < SINCE.flatAclSelectors;
+    if (mayOpen && rule.startsWith("(") && !rule.endsWith(")")) {
+      openAt = at;
       selector = rule;
-    } else if (open < 0) {
+    } else if (openAt < 0) {
       merged.push(rule);
     } else {
       selector += ` ${rule}`;
       if (!rule.endsWith(")")) continue;
-      open = -1;
+      openAt = -1;
       merged.push(selector);
     }
   }
-  return open < 0 ? merged : open;
+  return openAt < 0 ? merged : openAt;
 }
 
 /** Returns the rule with its password hashed, so that the log has no clear text. */
@@ -136,7 +135,7 @@ export function hashedRule(rule: Bytes): Bytes {
 }
 
 /** Returns the user changed by one rule of ACL SETUSER. Throws a RuleError. */
-export function withRule(user: User, rule: Bytes, known: Vocabulary): User {
+export function withRule(user: User, rule: Bytes, vocabulary: Vocabulary): User {
   if (rule === "") return user;
   switch (rule.toLowerCase()) {
     case "on":
@@ -160,14 +159,17 @@ export function withRule(user: User, rule: Bytes, known: Vocabulary): User {
   if (first === "<" || first === "!") return withoutPassword(user, rule);
   if (first === "(" && rule.endsWith(")")) {
     // Copy each rule, because a string slice would keep the whole selector text in memory.
-    const rules = rule.slice(1, -1).split(" ").filter((word) => word !== "").map((word) =>
-      headOf(word, Infinity)
+    const rules = rule.slice(1, -1).split(" ").filter((part) => part !== "").map((part) =>
+      headOf(part, Infinity)
     );
-    const selector = rules.reduce((made, word) => narrowed(made, word, known), NO_SELECTOR);
+    const selector = rules.reduce(
+      (partial, part) => withSelectorRule(partial, part, vocabulary),
+      EMPTY_SELECTOR,
+    );
     return { ...user, selectors: [...user.selectors, selector] };
   }
   const [root, ...others] = user.selectors;
-  return { ...user, selectors: [narrowed(root, rule, known), ...others] };
+  return { ...user, selectors: [withSelectorRule(root, rule, vocabulary), ...others] };
 }
 
 function withPassword(user: User, rule: Bytes): User {
@@ -194,7 +196,7 @@ function hashOf(rule: Bytes): Bytes {
 }
 
 /** Returns the selector changed by one rule, which may widen or narrow it. Throws a RuleError. */
-function narrowed(selector: Selector, rule: Bytes, known: Vocabulary): Selector {
+function withSelectorRule(selector: Selector, rule: Bytes, vocabulary: Vocabulary): Selector {
   switch (rule.toLowerCase()) {
     case "allkeys":
     case "~*":
@@ -213,14 +215,14 @@ function narrowed(selector: Selector, rule: Bytes, known: Vocabulary): Selector 
     case "-@all":
       return { ...selector, commands: ["-@all"] };
   }
-  if (known.hasDatabases && /^(db=|(all|reset)dbs$)/i.test(rule)) {
+  if (vocabulary.hasDatabases && /^(db=|(all|reset)dbs$)/i.test(rule)) {
     return withDatabases(selector, rule.toLowerCase());
   }
   const first = rule[0];
-  if (first === "~" || first === "%") return withKeys(selector, rule, known);
-  if (first === "&") return withChannels(selector, rule.slice(1), known);
+  if (first === "~" || first === "%") return withKeys(selector, rule, vocabulary);
+  if (first === "&") return withChannels(selector, rule.slice(1), vocabulary);
   if (first !== "+" && first !== "-") throw new RuleError("Syntax error");
-  const command = commandRule(rule.toLowerCase(), known);
+  const command = checkCommandRule(rule.toLowerCase(), vocabulary);
   // The last rule for a command decides, so an equal earlier rule is dropped.
   const commands = [...selector.commands.filter((each) => each !== command), command];
   return { ...selector, commands };
@@ -229,33 +231,35 @@ function narrowed(selector: Selector, rule: Bytes, known: Vocabulary): Selector 
 /** A rule replaces the list of databases. As in Valkey, it may name databases that do not exist. */
 function withDatabases({ databases: _replaced, ...selector }: Selector, rule: Bytes): Selector {
   if (rule === "alldbs") return selector;
-  const words = rule === "resetdbs" ? [] : rule.slice("db=".length).split(",");
-  const databases = words.map((word) => {
-    if (!/^[+-]?\d+$/.test(word)) throw new RuleError("Syntax error");
-    const db = Number(word);
+  const numbers = rule === "resetdbs" ? [] : rule.slice("db=".length).split(",");
+  const databases = numbers.map((text) => {
+    if (!/^[+-]?\d+$/.test(text)) throw new RuleError("Syntax error");
+    const db = Number(text);
     if (db < 0 || db >= 2 ** 31) throw new RuleError("The provided database ID is out of range");
-    return Math.abs(db);
+    return Math.abs(db); // Turns -0 into 0.
   });
   return { ...selector, databases: [...new Set(databases)].sort((a, b) => a - b) };
 }
 
-function keyPattern(rule: Bytes, known: Vocabulary): KeyPattern {
-  if (rule[0] === "~") return { pattern: spaceless(rule.slice(1), known), read: true, write: true };
+function parseKeyPattern(rule: Bytes, vocabulary: Vocabulary): KeyPattern {
+  if (rule[0] === "~") {
+    return { pattern: rejectSpaces(rule.slice(1), vocabulary), read: true, write: true };
+  }
   const match = /^%(r|w|rw|wr)(?:~|$)/i.exec(rule);
   if (match === null) throw new RuleError("Syntax error");
   const access = match[1].toLowerCase();
-  const pattern = spaceless(rule.slice(match[0].length), known);
+  const pattern = rejectSpaces(rule.slice(match[0].length), vocabulary);
   return { pattern, read: access.includes("r"), write: access.includes("w") };
 }
 
-function withKeys(selector: Selector, rule: Bytes, known: Vocabulary): Selector {
+function withKeys(selector: Selector, rule: Bytes, vocabulary: Vocabulary): Selector {
   if (selector.allKeys) {
     throw new RuleError(
       "Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid and does not " +
         "have any effect. Try 'resetkeys' to start with an empty list of patterns",
     );
   }
-  const added = keyPattern(rule, known);
+  const added = parseKeyPattern(rule, vocabulary);
   const isKnown = selector.keys.some(({ pattern }) => pattern === added.pattern);
   if (!isKnown) return { ...selector, keys: [...selector.keys, added] };
   const keys = selector.keys.map((each) =>
@@ -266,18 +270,18 @@ function withKeys(selector: Selector, rule: Bytes, known: Vocabulary): Selector 
   return { ...selector, keys };
 }
 
-function withChannels(selector: Selector, pattern: Bytes, known: Vocabulary): Selector {
+function withChannels(selector: Selector, pattern: Bytes, vocabulary: Vocabulary): Selector {
   if (selector.allChannels) {
     throw new RuleError(
       "Adding a pattern after the * pattern (or the 'allchannels' flag) is not valid and does " +
         "not have any effect. Try 'resetchannels' to start with an empty list of channels",
     );
   }
-  if (selector.channels.includes(spaceless(pattern, known))) return selector;
+  if (selector.channels.includes(rejectSpaces(pattern, vocabulary))) return selector;
   return { ...selector, channels: [...selector.channels, pattern] };
 }
 
-function spaceless(pattern: Bytes, { spaces }: Vocabulary): Bytes {
+function rejectSpaces(pattern: Bytes, { spaces }: Vocabulary): Bytes {
   if (spaces.test(pattern)) throw new RuleError("Syntax error");
   return pattern;
 }
@@ -285,22 +289,22 @@ function spaceless(pattern: Bytes, { spaces }: Vocabulary): Bytes {
 /**
  * Checks a rule of the form `+name`, `-name`, `+@category`, `-@category` or `+name|first-argument`.
  */
-function commandRule(rule: Bytes, { kindOf, categories }: Vocabulary): Bytes {
+function checkCommandRule(rule: Bytes, { kindOf, categories }: Vocabulary): Bytes {
   const name = rule.slice(1);
   if (name.startsWith("@")) {
     if (categories.includes(name.slice(1))) return rule;
-    throw new RuleError(UNKNOWN);
+    throw new RuleError(UNKNOWN_NAME);
   }
   if (kindOf(name) !== undefined) return rule;
   const bar = name.lastIndexOf("|");
   const kind = bar < 0 ? undefined : kindOf(name.slice(0, bar));
-  if (kind === undefined || rule[0] === "-") throw new RuleError(UNKNOWN);
+  if (kind === undefined || rule[0] === "-") throw new RuleError(UNKNOWN_NAME);
   if (kind === "subcommand") {
     throw new RuleError("Allowing first-arg of a subcommand is not supported");
   }
   if (bar === name.length - 1) throw new RuleError("Syntax error");
-  if (kind === "container") throw new RuleError(UNKNOWN);
+  if (kind === "container") throw new RuleError(UNKNOWN_NAME);
   return rule;
 }
 
-const UNKNOWN = "Unknown command or category name in ACL";
+const UNKNOWN_NAME = "Unknown command or category name in ACL";

@@ -67,37 +67,37 @@ function parseLine(line: string): ReplyDataObject[] {
   const tokens = line.match(/\.\.\.|[[\]<>()|]|\w[\w.-]*\w:|\w+(?:[.-]\w+)*[#%@]?/g) ?? [];
   let at = 0;
 
-  function sequence(): ReplyDataObject[] {
+  function parseSequence(): ReplyDataObject[] {
     const items: ReplyDataObject[] = [];
     while (at < tokens.length && !"])>|".includes(tokens[at])) {
-      const next = item();
+      const next = parseItem();
       const isRepeated = tokens[at] === "...";
       if (isRepeated) at++;
-      items.push(isRepeated ? flagged(next, "multiple") : next);
+      items.push(isRepeated ? withFlag(next, "multiple") : next);
     }
     return items;
   }
 
-  function item(): ReplyDataObject {
+  function parseItem(): ReplyDataObject {
     const token = tokens[at++];
-    if (token.endsWith(":")) return { ...item(), name: token.slice(0, -1) };
+    if (token.endsWith(":")) return { ...parseItem(), name: token.slice(0, -1) };
     if ("[(<".includes(token)) {
-      const choices = [grouped("block", sequence())];
-      while (tokens[at++] === "|") choices.push(grouped("block", sequence()));
+      const choices = [grouped("block", parseSequence())];
+      while (tokens[at++] === "|") choices.push(grouped("block", parseSequence()));
       const group = grouped("oneof", choices);
-      return token === "[" ? flagged(group, "optional") : group;
+      return token === "[" ? withFlag(group, "optional") : group;
     }
     const name = token.replace(/\W$/, "");
     if (/^[A-Z]/.test(token)) {
       const hasValue = /^[a-z]/.test(tokens[at] ?? "");
-      if (hasValue) return { ...item(), token };
+      if (hasValue) return { ...parseItem(), token };
       return { name: name.toLowerCase(), type: "pure-token", token };
     }
     const type = TYPES[token.slice(-1)] ?? "string";
     return type === "key" ? { name, type, key_spec_index: 0 } : { name, type };
   }
 
-  const all = sequence();
+  const all = parseSequence();
   assert(at === tokens.length, "the brackets of a syntax match");
   return all;
 }
@@ -108,8 +108,8 @@ function grouped(type: "block" | "oneof", items: readonly ReplyDataObject[]): Re
   return { name: `${items[0].name}-${type}`, type, arguments: items };
 }
 
-function flagged(argument: ReplyDataObject, flag: "optional" | "multiple"): ReplyDataObject {
-  const before = (argument.flags as Statuses | undefined)?.["~+"] ?? [];
-  const flags = flag === "optional" ? [flag, ...before] : [...before, flag];
+function withFlag(argument: ReplyDataObject, flag: "optional" | "multiple"): ReplyDataObject {
+  const oldFlags = (argument.flags as Statuses | undefined)?.["~+"] ?? [];
+  const flags = flag === "optional" ? [flag, ...oldFlags] : [...oldFlags, flag];
   return { ...argument, flags: { "~+": flags } };
 }

@@ -39,7 +39,7 @@ export function describe(command: Command, description: Description): CommandMet
     ],
   } = description;
   const { first, last, step } = command.keys ?? { first: 0, last: 0, step: 0 };
-  const search = movableKeys ?? fixedKeys(command);
+  const keySearch = movableKeys ?? fixedKeys(command);
   const { sourceKeys } = description;
   const sources = sourceKeys ? [{ flags: statuses(["RO", "access"]), ...sourceKeys }] : [];
   return {
@@ -55,7 +55,9 @@ export function describe(command: Command, description: Description): CommandMet
       step,
       statuses(categories),
       { "~": tips },
-      { "~": search === undefined ? [] : [{ flags: statuses(access), ...search }, ...sources] },
+      {
+        "~": keySearch === undefined ? [] : [{ flags: statuses(access), ...keySearch }, ...sources],
+      },
     ],
     docs: {
       summary,
@@ -68,7 +70,9 @@ export function describe(command: Command, description: Description): CommandMet
 }
 
 function flagsOf({ path, denyOom }: Command): readonly string[] {
-  const flags = path === "write" ? ["write"] : path === "read" ? ["readonly"] : [];
+  const flags: string[] = [];
+  if (path === "write") flags.push("write");
+  if (path === "read") flags.push("readonly");
   return denyOom ? [...flags, "denyoom"] : flags;
 }
 

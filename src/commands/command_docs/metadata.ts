@@ -19,8 +19,8 @@ const DESCRIPTIONS: Descriptions = {
 /** Returns the metadata of the commands of `table`. The first call loads it from its file. */
 export function loadMetadata(table: ReadonlyMap<string, Command>): Promise<Metadata> {
   loading ??= import("./redis_7_0.json", { with: { type: "json" } }).then((module) => {
-    const old = module.default as unknown as Metadata;
-    const all: Record<string, CommandMetadata> = { ...old, ...changedCommands(old) };
+    const redis70 = module.default as unknown as Metadata;
+    const all: Record<string, CommandMetadata> = { ...redis70, ...changedCommands(redis70) };
     for (const command of table.values()) {
       const subcommands = command.path === "container" ? command.subcommands.values() : [];
       for (const each of [command, ...subcommands]) {

@@ -17,7 +17,7 @@ const ADMIN = {
   categories: ["@admin", "@slow", "@dangerous"],
   tips: ["request_policy:special"],
 } as const;
-const OF_HASH = {
+const HIMPORT = {
   since: "8.10.0",
   group: "hash",
   complexity: "O(1)",
@@ -33,7 +33,7 @@ function countedKeys(keystep: number): Description["movableKeys"] {
   };
 }
 
-function countsSet(summary: string, options: string): Description {
+function setCountCommand(summary: string, options: string): Description {
   return {
     summary,
     since: "8.10.0",
@@ -44,7 +44,7 @@ function countsSet(summary: string, options: string): Description {
   };
 }
 
-function onFields(
+function fieldsCommand(
   summary: string,
   since: string,
   afterKey: (string | ReplyDataObject)[],
@@ -54,15 +54,15 @@ function onFields(
   return { summary, since, group: "hash", complexity, arguments: syntax, flags: ["fast"] };
 }
 
-function setsExpiry(summary: string, time: string | ReplyDataObject): Description {
+function setExpiryCommand(summary: string, time: string | ReplyDataObject): Description {
   return {
-    ...onFields(summary, "7.4.0", [time, oneOf("condition", "NX|XX|GT|LT"), FIELDS]),
+    ...fieldsCommand(summary, "7.4.0", [time, oneOf("condition", "NX|XX|GT|LT"), FIELDS]),
     access: ["RW", "update"],
   };
 }
 
-function readsExpiry(summary: string): Description {
-  return onFields(summary, "7.4.0", [FIELDS]);
+function readExpiryCommand(summary: string): Description {
+  return fieldsCommand(summary, "7.4.0", [FIELDS]);
 }
 
 /** Commands that Redis added after 7.0. */
@@ -130,8 +130,14 @@ export const addedCommands: Descriptions = {
     tips: ["request_policy:multi_shard", "response_policy:all_succeeded"],
     movableKeys: countedKeys(2),
   },
-  sunioncard: countsSet("Counts the members of the union of sets.", "[APPROX] [LIMIT limit#]"),
-  sdiffcard: countsSet("Counts the members of the first set that no other has.", "[LIMIT limit#]"),
+  sunioncard: setCountCommand(
+    "Counts the members of the union of sets.",
+    "[APPROX] [LIMIT limit#]",
+  ),
+  sdiffcard: setCountCommand(
+    "Counts the members of the first set that no other has.",
+    "[LIMIT limit#]",
+  ),
   xdelex: {
     summary: "Deletes entries of a stream, with regard to its consumer groups.",
     since: "8.2.0",
@@ -177,45 +183,50 @@ export const addedCommands: Descriptions = {
     flags: ["fast"],
     access: ["RW", "update"],
   },
-  hexpire: setsExpiry(
+  hexpire: setExpiryCommand(
     "Set expiry for hash field using relative time to expire (seconds)",
     "seconds#",
   ),
-  hpexpire: setsExpiry(
+  hpexpire: setExpiryCommand(
     "Set expiry for hash field using relative time to expire (milliseconds)",
     "milliseconds#",
   ),
-  hexpireat: setsExpiry("Set expiry for hash field using an absolute Unix timestamp (seconds)", {
-    name: "unix-time-seconds",
-    type: "unix-time",
-  }),
-  hpexpireat: setsExpiry(
+  hexpireat: setExpiryCommand(
+    "Set expiry for hash field using an absolute Unix timestamp (seconds)",
+    {
+      name: "unix-time-seconds",
+      type: "unix-time",
+    },
+  ),
+  hpexpireat: setExpiryCommand(
     "Set expiry for hash field using an absolute Unix timestamp (milliseconds)",
     { name: "unix-time-milliseconds", type: "unix-time" },
   ),
   hpersist: {
-    ...onFields("Removes the expiration time for each specified field", "7.4.0", [FIELDS]),
+    ...fieldsCommand("Removes the expiration time for each specified field", "7.4.0", [FIELDS]),
     access: ["RW", "update"],
   },
-  httl: readsExpiry("Returns the TTL in seconds of a hash field."),
-  hpttl: readsExpiry("Returns the TTL in milliseconds of a hash field."),
-  hexpiretime: readsExpiry(
+  httl: readExpiryCommand("Returns the TTL in seconds of a hash field."),
+  hpttl: readExpiryCommand("Returns the TTL in milliseconds of a hash field."),
+  hexpiretime: readExpiryCommand(
     "Returns the expiration time of a hash field as a Unix timestamp, in seconds.",
   ),
-  hpexpiretime: readsExpiry(
+  hpexpiretime: readExpiryCommand(
     "Returns the expiration time of a hash field as a Unix timestamp, in msec.",
   ),
   hgetdel: {
-    ...onFields("Returns the value of a field and deletes it from the hash.", "8.0.0", [FIELDS]),
+    ...fieldsCommand("Returns the value of a field and deletes it from the hash.", "8.0.0", [
+      FIELDS,
+    ]),
     access: ["RW", "access", "delete"],
   },
-  hgetex: onFields(
+  hgetex: fieldsCommand(
     "Get the value of one or more fields of a given hash key, and optionally set their expiration.",
     "8.0.0",
     [expiration("PERSIST"), FIELDS],
   ),
   hsetex: {
-    ...onFields(
+    ...fieldsCommand(
       "Set the value of one or more fields of a given hash key, and optionally set their expiration.",
       "8.0.0",
       [oneOf("condition", "FNX|FXX"), expiration("KEEPTTL"), FIELDS_AND_VALUES],
@@ -254,19 +265,19 @@ export const addedCommands: Descriptions = {
     complexity: "O(1)",
   },
   himport: {
-    ...OF_HASH,
+    ...HIMPORT,
     summary: "A container for commands that create hashes with the same fields.",
     complexity: "Depends on subcommand.",
   },
   "himport|prepare": {
-    ...OF_HASH,
+    ...HIMPORT,
     summary: "Gives a name to a list of fields, for this connection.",
     tips: ALL_SHARDS,
     complexity: "O(N) where N is the number of fields.",
     arguments: "fieldset-name field...",
   },
   "himport|set": {
-    ...OF_HASH,
+    ...HIMPORT,
     summary: "Creates a hash with prepared fields and the given values.",
     categories: ["@write", "@hash", "@slow"],
     access: ["OW", "update"],
@@ -274,13 +285,13 @@ export const addedCommands: Descriptions = {
     arguments: "key@ fieldset-name value...",
   },
   "himport|discard": {
-    ...OF_HASH,
+    ...HIMPORT,
     summary: "Forgets a list of fields.",
     tips: ALL_SHARDS,
     arguments: "fieldset-name",
   },
   "himport|discardall": {
-    ...OF_HASH,
+    ...HIMPORT,
     summary: "Forgets all lists of fields.",
     tips: ALL_SHARDS,
   },

@@ -34,20 +34,23 @@ function changed(
   note: string,
   change: (argument: ReplyDataObject) => readonly ReplyDataObject[],
 ): CommandMetadata {
-  const { history, arguments: before, ...rest } = docs;
+  const { history, arguments: oldArguments, ...rest } = docs;
   const changes = (history as { "~"?: readonly ReplyData[] } | undefined)?.["~"] ?? [];
   return {
     info,
     docs: {
       ...rest,
       history: { "~": [...changes, [since, note]] },
-      arguments: (before as readonly ReplyDataObject[]).flatMap(change),
+      arguments: (oldArguments as readonly ReplyDataObject[]).flatMap(change),
     },
   };
 }
 
 /** A `change` that inserts arguments after the argument with this name. */
-function after(name: string, added: Syntax): (argument: ReplyDataObject) => ReplyDataObject[] {
+function insertAfter(
+  name: string,
+  added: Syntax,
+): (argument: ReplyDataObject) => ReplyDataObject[] {
   return (argument) => argument.name === name ? [argument, ...argumentsOf(added)] : [argument];
 }
 
@@ -55,7 +58,7 @@ function after(name: string, added: Syntax): (argument: ReplyDataObject) => Repl
 function withScore({ info: [arity, ...otherInfo], docs }: CommandMetadata): CommandMetadata {
   const command: CommandMetadata = { info: [-Math.abs(arity), ...otherInfo], docs };
   const note = "Added the optional `WITHSCORE` argument.";
-  return changed(command, "7.2.0", note, after("member", "[WITHSCORE]"));
+  return changed(command, "7.2.0", note, insertAfter("member", "[WITHSCORE]"));
 }
 
 /** XREAD or XREADGROUP with the bounds for all streams, which they have had since 8.10. */
@@ -65,7 +68,7 @@ function withBounds(command: CommandMetadata): CommandMetadata {
     command,
     "8.10.0",
     note,
-    after("count", "[MAXCOUNT maxcount#] [MAXSIZE maxsize#]"),
+    insertAfter("count", "[MAXCOUNT maxcount#] [MAXSIZE maxsize#]"),
   );
 }
 
@@ -113,51 +116,51 @@ const TIPS_IN_72: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** Commands that have had another arity, fewer flags or other tips since 7.2. */
-function changedIn72(before: Metadata): Metadata {
-  const changed: Record<string, CommandMetadata> = {};
+function changedIn72(redis70: Metadata): Metadata {
+  const updates: Record<string, CommandMetadata> = {};
   // Scripts may call these commands, which do not block in a script.
   for (const name of ["blmove", "blpop", "brpop", "brpoplpush", "bzpopmax", "bzpopmin", "wait"]) {
-    const { info: [arity, flags, ...rest], docs } = before[name];
-    changed[name] = { info: [arity, withoutFlag(flags, "noscript"), ...rest], docs };
+    const { info: [arity, flags, ...rest], docs } = redis70[name];
+    updates[name] = { info: [arity, withoutFlag(flags, "noscript"), ...rest], docs };
   }
   for (const [name, tips] of Object.entries(TIPS_IN_72)) {
-    const { info: [arity, flags, first, last, step, categories, , keys], docs } = before[name];
+    const { info: [arity, flags, first, last, step, categories, , keys], docs } = redis70[name];
     const info = [arity, flags, first, last, step, categories, { "~": tips }, keys] as const;
-    changed[name] = { info, docs };
+    updates[name] = { info, docs };
   }
   // SINTERSTORE overwrites its destination, as SUNIONSTORE does.
-  const { sinterstore, sunionstore } = before;
-  changed.sinterstore = { ...sinterstore, info: sunionstore.info };
+  const { sinterstore, sunionstore } = redis70;
+  updates.sinterstore = { ...sinterstore, info: sunionstore.info };
   for (const name of ["command|getkeys", "command|getkeysandflags"]) {
-    const { info: [, ...rest], docs } = before[name];
-    changed[name] = { info: [-3, ...rest], docs };
+    const { info: [, ...rest], docs } = redis70[name];
+    updates[name] = { info: [-3, ...rest], docs };
   }
-  return changed;
+  return updates;
 }
 
 /** The updated metadata of the Redis 7.0 commands that later versions have changed. */
-export function changedCommands(before: Metadata): Metadata {
-  const { zrank, zrevrank, set, bitop, xadd, xtrim, xread, xreadgroup, lmove, blmove } = before;
-  const references = "Added the `KEEPREF`, `DELREF` and `ACKED` options.";
+export function changedCommands(redis70: Metadata): Metadata {
+  const { zrank, zrevrank, set, bitop, xadd, xtrim, xread, xreadgroup, lmove, blmove } = redis70;
+  const referencesNote = "Added the `KEEPREF`, `DELREF` and `ACKED` options.";
   const comparisons = argumentsOf(COMPARISONS.split("|")).map((each) => ({
     ...each,
     since: "8.4.0",
   }));
   return {
-    ...changedIn72(before),
+    ...changedIn72(redis70),
     zrank: withScore(zrank),
     zrevrank: withScore(zrevrank),
     xadd: changed(
-      changed(xadd, "8.2.0", references, after("nomkstream", [REFERENCES])),
+      changed(xadd, "8.2.0", referencesNote, insertAfter("nomkstream", [REFERENCES])),
       "8.6.0",
       "Added the `IDMP` and `IDMPAUTO` options.",
-      after("condition", [IDEMPOTENT]),
+      insertAfter("condition", [IDEMPOTENT]),
     ),
     xread: withBounds(xread),
     xtrim: changed(
       xtrim,
       "8.2.0",
-      references,
+      referencesNote,
       (argument) => [argument.name === "trim" ? withChoices(argument, [REFERENCES]) : argument],
     ),
     lmovem: movingMany(lmove, "Moves several elements from one list to another, and returns them."),
@@ -169,10 +172,10 @@ export function changedCommands(before: Metadata): Metadata {
       xreadgroup,
       "8.4.0",
       "Added the `CLAIM` option.",
-      after("milliseconds", "[CLAIM min-idle-time#]"),
+      insertAfter("milliseconds", "[CLAIM min-idle-time#]"),
     )),
     "client|kill": changed(
-      before["client|kill"],
+      redis70["client|kill"],
       "7.4.0",
       "`MAXAGE` option.",
       (filter) => [{

@@ -3,7 +3,7 @@ import type { Description, Descriptions } from "./describe.ts";
 
 const LOG_TYPE = "type:<SLOW|LARGE-REQUEST|LARGE-REPLY>";
 
-function ofCommandLog(summary: string, more: Partial<Description>): Description {
+function commandLogCommand(summary: string, overrides: Partial<Description>): Description {
   return {
     summary,
     since: "8.1.0",
@@ -11,18 +11,18 @@ function ofCommandLog(summary: string, more: Partial<Description>): Description 
     complexity: "O(N) where N is the number of entries",
     flags: ["admin", "loading", "stale"],
     categories: ["@admin", "@slow", "@dangerous"],
-    ...more,
+    ...overrides,
   };
 }
 
-function ofMigration(summary: string, more: Partial<Description> = {}): Description {
+function migrationCommand(summary: string, overrides: Partial<Description> = {}): Description {
   const complexity = "O(N) where N is the number of migrations";
-  return ofCommandLog(summary, {
+  return commandLogCommand(summary, {
     since: "9.0.0",
     group: "cluster",
     complexity,
     flags: ["admin", "stale"],
-    ...more,
+    ...overrides,
   });
 }
 
@@ -30,11 +30,11 @@ const SLOT_RANGES = block("range", MULTIPLE, "start-slot# end-slot#");
 
 /** Commands that Valkey has and Redis does not. `since` is a version of Valkey. */
 export const valkeyCommands: Descriptions = {
-  "cluster|migrateslots": ofMigration("Moves slots from this shard to others.", {
+  "cluster|migrateslots": migrationCommand("Moves slots from this shard to others.", {
     arguments: [block("migration", MULTIPLE, ["SLOTSRANGE", SLOT_RANGES, "NODE node-id"])],
   }),
-  "cluster|getslotmigrations": ofMigration("Returns the running and recent moves of slots."),
-  "cluster|cancelslotmigrations": ofMigration("Cancels the moves of slots from this shard."),
+  "cluster|getslotmigrations": migrationCommand("Returns the running and recent moves of slots."),
+  "cluster|cancelslotmigrations": migrationCommand("Cancels the moves of slots from this shard."),
   delifeq: {
     summary: "Deletes a key if its value equals a string.",
     since: "9.0.0",
@@ -62,16 +62,16 @@ export const valkeyCommands: Descriptions = {
     flags: ["noscript", "loading", "stale"],
     categories: ["@slow", "@connection"],
   },
-  commandlog: ofCommandLog("A container for the logs of slow and large commands.", {
+  commandlog: commandLogCommand("A container for the logs of slow and large commands.", {
     flags: [],
     categories: ["@slow"],
   }),
-  "commandlog|get": ofCommandLog("Returns the latest entries of a log.", {
+  "commandlog|get": commandLogCommand("Returns the latest entries of a log.", {
     arguments: `count# ${LOG_TYPE}`,
   }),
-  "commandlog|len": ofCommandLog("Returns the length of a log.", { arguments: LOG_TYPE }),
-  "commandlog|reset": ofCommandLog("Removes all entries of a log.", { arguments: LOG_TYPE }),
-  "commandlog|help": ofCommandLog("Returns help on the subcommands.", {
+  "commandlog|len": commandLogCommand("Returns the length of a log.", { arguments: LOG_TYPE }),
+  "commandlog|reset": commandLogCommand("Removes all entries of a log.", { arguments: LOG_TYPE }),
+  "commandlog|help": commandLogCommand("Returns help on the subcommands.", {
     flags: ["loading", "stale"],
     categories: ["@slow"],
   }),

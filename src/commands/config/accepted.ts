@@ -22,7 +22,7 @@ const SLICE_SIZE: ConfigType = {
 };
 
 /** CONFIG SET refuses the parameter, as it does in Redis. */
-const FIXED = { immutable: true } as const;
+const IMMUTABLE = { immutable: true } as const;
 /** CONFIG SET accepts only the parameter's current value. */
 const UNCHANGEABLE = { immutable: "another value" } as const;
 
@@ -59,15 +59,15 @@ export const ACCEPTED_PARAMETERS: readonly ConfigParameter[] = [
     ["aof-rewrite-incremental-fsync", "yes", yesNo()],
     ["aof-timestamp-enabled", "no", yesNo()],
     ["aof-use-rdb-preamble", "yes", yesNo()],
-    ["appenddirname", "appendonlydir", text(), FIXED],
-    ["appendfilename", "appendonly.aof", text(), FIXED],
+    ["appenddirname", "appendonlydir", text(), IMMUTABLE],
+    ["appendfilename", "appendonly.aof", text(), IMMUTABLE],
     ["auto-aof-rewrite-min-size", "64mb", memory(0n, ULONG_MAX)],
     ["auto-aof-rewrite-percentage", "100", integer(0n, INT_MAX)],
   ]),
   ...because("RDB files are always written and checked in the same way", [
     ["rdb-del-sync-files", "no", yesNo()],
     ["rdb-save-incremental-fsync", "yes", yesNo()],
-    ["rdbchecksum", "yes", yesNo(), FIXED],
+    ["rdbchecksum", "yes", yesNo(), IMMUTABLE],
     ["rdbcompression", "yes", yesNo()],
   ]),
   ...because("RESTORE always checks the whole payload", [
@@ -80,11 +80,11 @@ export const ACCEPTED_PARAMETERS: readonly ConfigParameter[] = [
       ["cluster-allow-reads-when-down", "no", yesNo()],
       ["cluster-allow-replica-migration", "yes", yesNo()],
       ["cluster-compatibility-sample-ratio", "0", integer(0n, 100n)],
-      ["cluster-config-file", "nodes.conf", text(), FIXED],
+      ["cluster-config-file", "nodes.conf", text(), IMMUTABLE],
       ["cluster-link-sendbuf-limit", "0", memory(0n, ULONG_MAX)],
       ["cluster-migration-barrier", "1", integer(0n, INT_MAX)],
       ["cluster-node-timeout", "15000", integer(0n, LONG_MAX)],
-      ["cluster-port", "0", integer(0n, INT_MAX), FIXED],
+      ["cluster-port", "0", integer(0n, INT_MAX), IMMUTABLE],
       ["cluster-replica-no-failover", "no", yesNo(), { alias: "cluster-slave-no-failover" }],
       ["cluster-replica-validity-factor", "10", integer(0n, INT_MAX), {
         alias: "cluster-slave-validity-factor",
@@ -127,7 +127,7 @@ export const ACCEPTED_PARAMETERS: readonly ConfigParameter[] = [
     ["active-defrag-threshold-upper", "100", integer(0n, INT_MAX)],
     ["activedefrag", "no", yesNo()],
     ["activerehashing", "yes", yesNo()],
-    ["disable-thp", "yes", yesNo(), { alsoHonored: "no", ...FIXED }],
+    ["disable-thp", "yes", yesNo(), { alsoHonored: "no", ...IMMUTABLE }],
     ["jemalloc-bg-thread", "yes", yesNo(), { alsoHonored: "no" }],
   ]),
   ...because("deleted data are always freed in the same way", [
@@ -146,13 +146,13 @@ export const ACCEPTED_PARAMETERS: readonly ConfigParameter[] = [
   ]),
   ...because("one thread serves all clients, with fixed socket options", [
     ["bind-source-addr", "", text()],
-    ["io-threads", "1", integer(0n, INT_MAX), FIXED],
+    ["io-threads", "1", integer(0n, INT_MAX), IMMUTABLE],
     ["io-threads-do-reads", "no", yesNo()],
     ["lookahead", "16", integer(1n, INT_MAX)],
     ["max-new-connections-per-cycle", "10", integer(0n, INT_MAX)],
     ["max-new-tls-connections-per-cycle", "1", integer(0n, INT_MAX)],
-    ["socket-mark-id", "0", integer(0n, 2n * INT_MAX + 1n), FIXED],
-    ["tcp-backlog", "511", integer(0n, INT_MAX), FIXED],
+    ["socket-mark-id", "0", integer(0n, 2n * INT_MAX + 1n), IMMUTABLE],
+    ["tcp-backlog", "511", integer(0n, INT_MAX), IMMUTABLE],
   ]),
   ...because("a script ends after a number of steps, the same on all nodes", [
     ["busy-reply-threshold", "5000", integer(0n, LONG_MAX), { alias: "lua-time-limit" }],
@@ -169,8 +169,8 @@ export const ACCEPTED_PARAMETERS: readonly ConfigParameter[] = [
     ["array-sparse-kmin", "5", integer(0n, 256n)],
   ]),
   ...because("this feature of Redis does not exist", [
-    ["enable-module-command", "no", text(), FIXED],
-    ["enable-protected-configs", "no", text(), FIXED],
+    ["enable-module-command", "no", text(), IMMUTABLE],
+    ["enable-protected-configs", "no", text(), IMMUTABLE],
     ["key-memory-histograms", "no", yesNo(), UNCHANGEABLE],
     ["vset-force-single-threaded-execution", "no", yesNo()],
   ]),
@@ -199,22 +199,22 @@ export const ACCEPTED_PARAMETERS: readonly ConfigParameter[] = [
     ["tls-session-caching", "yes", yesNo()],
   ]),
   ...because("the log goes to standard error, and only loglevel and --log-format change it", [
-    ["always-show-logo", "no", yesNo(), FIXED],
+    ["always-show-logo", "no", yesNo(), IMMUTABLE],
     ["crash-log-enabled", "yes", yesNo()],
     ["crash-memcheck-enabled", "yes", yesNo(), { alsoHonored: "no" }],
     ["hide-user-data-from-log", "yes", yesNo()],
     ["ignore-warnings", "", text(), UNCHANGEABLE],
-    ["logfile", "", text(), FIXED],
-    ["syslog-enabled", "no", yesNo(), FIXED],
-    ["syslog-facility", "local0", text(), FIXED],
-    ["syslog-ident", "redis", text(), FIXED],
+    ["logfile", "", text(), IMMUTABLE],
+    ["syslog-enabled", "no", yesNo(), IMMUTABLE],
+    ["syslog-facility", "local0", text(), IMMUTABLE],
+    ["syslog-ident", "redis", text(), IMMUTABLE],
   ]),
   ...because("the process runs in the foreground, and writes no PID file", [
-    ["daemonize", "no", yesNo(), FIXED],
-    ["pidfile", "", text(), FIXED],
+    ["daemonize", "no", yesNo(), IMMUTABLE],
+    ["pidfile", "", text(), IMMUTABLE],
   ]),
   ...because("systemd is not notified of the start; use the service type exec", [
-    ["supervised", "no", text(), FIXED],
+    ["supervised", "no", text(), IMMUTABLE],
   ]),
   ...because("set the title, CPU affinity and OOM score of the process in its service manager", [
     ["aof-rewrite-cpulist", "", text(), { alias: "aof_rewrite_cpulist", ...UNCHANGEABLE }],
@@ -224,7 +224,7 @@ export const ACCEPTED_PARAMETERS: readonly ConfigParameter[] = [
     ["oom-score-adj-values", "0 200 800", text()],
     ["proc-title-template", "{title} {listen-addr} {server-mode}", text()],
     ["server-cpulist", "", text(), { alias: "server_cpulist", ...UNCHANGEABLE }],
-    ["set-proc-title", "yes", yesNo(), { alsoHonored: "no", ...FIXED }],
+    ["set-proc-title", "yes", yesNo(), { alsoHonored: "no", ...IMMUTABLE }],
   ]),
   ...because(
     "a node that stops waits up to 5 s for commands in progress, and treats SIGINT as SIGTERM",
@@ -239,8 +239,8 @@ export const ACCEPTED_PARAMETERS: readonly ConfigParameter[] = [
 function because(reason: string, table: readonly Row[]): ConfigParameter[] {
   return table.map(([name, value, type, { alsoHonored, ...more } = {}]) => {
     const parsed = type.parse(value);
-    const honored = ["value" in parsed ? parsed.value : value, alsoHonored];
-    const whyNoEffect = (given: Bytes) => honored.includes(given) ? undefined : reason;
+    const honoredValues = ["value" in parsed ? parsed.value : value, alsoHonored];
+    const whyNoEffect = (given: Bytes) => honoredValues.includes(given) ? undefined : reason;
     return { name, value, type, ...more, whyNoEffect };
   });
 }
@@ -249,10 +249,12 @@ function because(reason: string, table: readonly Row[]): ConfigParameter[] {
 export function savePoints(): ConfigType {
   return {
     parse: (text) => {
-      const words = text.split(" ").filter((word) => word !== "");
-      const isValid = words.length % 2 === 0 &&
-        words.every((word, i) => /^\d{1,9}$/.test(word) && (i % 2 === 1 || Number(word) > 0));
-      return isValid ? { value: words.join(" ") } : { error: "Invalid save parameters" };
+      const numbers = text.split(" ").filter((number) => number !== "");
+      const isValid = numbers.length % 2 === 0 &&
+        numbers.every((number, i) =>
+          /^\d{1,9}$/.test(number) && (i % 2 === 1 || Number(number) > 0)
+        );
+      return isValid ? { value: numbers.join(" ") } : { error: "Invalid save parameters" };
     },
   };
 }

@@ -23,23 +23,24 @@ export const CHANGE_SETTINGS: DataCommand = since(SINCE.replicatedSettings, {
   path: "write",
   refusedOnReplica: false,
   isStep: true,
-  run: change,
+  run: changeSettings,
 });
 
-function change(context: DataContext, argv: readonly Bytes[]): Reply {
+function changeSettings(context: DataContext, argv: readonly Bytes[]): Reply {
   const { settings } = context;
   assert(settings !== undefined, "it runs where the state is changed");
   for (let i = 1; i < argv.length; i += 2) {
+    // The number of databases never shrinks.
     if (argv[i] === DATABASES_IN_EFFECT && Number(argv[i + 1]) < settings.databaseCount) continue;
     if (argv[i] === PASSWORD) setPassword(context, argv[i + 1]);
-    else if (isCleared(context, argv[i], argv[i + 1])) settings.delete(argv[i]);
+    else if (clearsLostWrites(context, argv[i], argv[i + 1])) settings.delete(argv[i]);
     else if (argv[i].startsWith(LOST_WRITES)) recordLoss(context, argv[i], argv[i + 1]);
     else settings.set(argv[i], argv[i + 1]);
   }
   return OK;
 }
 
-function isCleared({ version }: DataContext, name: Bytes, value: Bytes): boolean {
+function clearsLostWrites({ version }: DataContext, name: Bytes, value: Bytes): boolean {
   return value === "" && name.startsWith(LOST_WRITES) && version >= SINCE.lostWrites;
 }
 
@@ -53,12 +54,12 @@ function recordLoss(
   json: Bytes,
 ): void {
   assert(settings !== undefined, "it runs where the state is changed");
-  const known = lostWritesIn(settings);
+  const knownLosses = lostWritesIn(settings);
   settings.set(name, json);
   if (version < SINCE.timelines) return;
   const { from, to, folder } = JSON.parse(json) as LostWrites;
   // Several nodes may report the same loss.
-  const isKnown = known.some((lost) => lost.from === from && !lost.folder === !folder);
+  const isKnown = knownLosses.some((lost) => lost.from === from && !lost.folder === !folder);
   if (isKnown || from > ops.applied.index + 1) return;
   if (folder !== undefined) settings.timelines.start(ops, from, wallMs);
   else if (to === undefined) settings.timelines.start(ops, from);

@@ -23,8 +23,8 @@ function set({ node }: LocalContext, argv: readonly Bytes[]): Reply | Promise<Re
   if (argv.length % 2 === 1) return SYNTAX_ERROR;
   const pairs: [Bytes, Bytes][] = [];
   for (let i = 2; i < argv.length; i += 2) pairs.push([argv[i], argv[i + 1]]);
-  const done = node.configSet(pairs);
-  return done instanceof Promise ? done.then((error) => error ?? OK) : done ?? OK;
+  const outcome = node.configSet(pairs);
+  return outcome instanceof Promise ? outcome.then((error) => error ?? OK) : outcome ?? OK;
 }
 
 /** CONFIG RESETSTAT */

@@ -13,16 +13,16 @@ export interface DatabaseLimit {
 /** Parses a canonical value of the parameter `db`. */
 export function parseDatabaseLimits(text: Bytes): ReadonlyMap<number, DatabaseLimit> {
   const limits = new Map<number, DatabaseLimit>();
-  for (const word of text.split(" ").filter((each) => each !== "")) {
-    const colon = word.indexOf(":");
+  for (const entry of text.split(" ").filter((each) => each !== "")) {
+    const colon = entry.indexOf(":");
     const fields = new Map(
-      word.slice(colon + 1).split(",").map((each) => {
+      entry.slice(colon + 1).split(",").map((each) => {
         const [name, value] = each.split("=");
         return [name, value];
       }),
     );
     const maxBytes = Number(fields.get("maxmemory") ?? 0);
-    limits.set(Number(word.slice(0, colon)), { maxBytes, policy: fields.get("policy") });
+    limits.set(Number(entry.slice(0, colon)), { maxBytes, policy: fields.get("policy") });
   }
   return limits;
 }
@@ -31,13 +31,13 @@ export function parseDatabaseLimits(text: Bytes): ReadonlyMap<number, DatabaseLi
  * `N:maxmemory=BYTES,policy=NAME …`: a limit and a policy for single databases. Databases that the
  * new value omits keep theirs; `N:maxmemory=0` removes both.
  */
-export function databaseLimits(bytes: ConfigType, policy: ConfigType): ConfigType {
-  const types = new Map([["maxmemory", bytes], ["policy", policy]]);
+export function databaseLimits(sizeType: ConfigType, policy: ConfigType): ConfigType {
+  const types = new Map([["maxmemory", sizeType], ["policy", policy]]);
   return {
     parse(text, previous = "") {
       const limits = new Map(parseDatabaseLimits(previous));
-      for (const word of text.split(" ").filter((each) => each !== "")) {
-        const [, number, rest] = /^([0-9]+):(.+)$/s.exec(word) ?? [];
+      for (const entry of text.split(" ").filter((each) => each !== "")) {
+        const [, number, rest] = /^([0-9]+):(.+)$/s.exec(entry) ?? [];
         if (rest === undefined) {
           return { error: "argument must be like 1:maxmemory=100mb,policy=allkeys-lru" };
         }

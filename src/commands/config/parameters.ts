@@ -115,13 +115,13 @@ export const CONFIG_PARAMETERS: readonly ConfigParameter[] = [
     name: "proto-max-bulk-len",
     value: "512mb",
     type: memory(MEBIBYTE, LONG_MAX),
-    whyNoEffect: above(512n * MEBIBYTE),
+    whyNoEffect: noEffectAbove(512n * MEBIBYTE),
   },
   {
     name: "client-query-buffer-limit",
     value: "1gb",
     type: memory(MEBIBYTE, LONG_MAX),
-    whyNoEffect: above(1024n * MEBIBYTE),
+    whyNoEffect: noEffectAbove(1024n * MEBIBYTE),
   },
   {
     name: "loglevel",
@@ -191,9 +191,9 @@ export const CONFIG_PARAMETERS: readonly ConfigParameter[] = [
     value: "64",
     type: memory(0n, LONG_MAX),
   },
-  ofStateMachine("hll-sparse-max-bytes", SPARSE_BYTES_DEFAULT, memory(0n, LONG_MAX)),
-  ofStateMachine("stream-idmp-duration", PRODUCED_LIMITS.durationS, integer(1n, 86400n)),
-  ofStateMachine("stream-idmp-maxsize", PRODUCED_LIMITS.sizeMax, integer(1n, 10000n)),
+  stateMachineParameter("hll-sparse-max-bytes", SPARSE_BYTES_DEFAULT, memory(0n, LONG_MAX)),
+  stateMachineParameter("stream-idmp-duration", PRODUCED_LIMITS.durationS, integer(1n, 86400n)),
+  stateMachineParameter("stream-idmp-maxsize", PRODUCED_LIMITS.sizeMax, integer(1n, 10000n)),
   { name: "stream-node-max-bytes", value: "4096", type: memory(0n, LONG_MAX) },
   { name: "stream-node-max-entries", value: "100", type: integer(0n, LONG_MAX) },
 
@@ -276,7 +276,7 @@ export const CONFIG_PARAMETERS: readonly ConfigParameter[] = [
 ];
 
 /** The `whyNoEffect` of a limit on requests, which cannot be raised above its default. */
-function above(defaultBytes: bigint): ConfigParameter["whyNoEffect"] {
+function noEffectAbove(defaultBytes: bigint): ConfigParameter["whyNoEffect"] {
   return (value) => BigInt(value) > defaultBytes ? "a request is limited to 512 MiB" : undefined;
 }
 
@@ -305,8 +305,8 @@ function dumpName(): ConfigType {
       if (/[/\\\0]/.test(text) || text === "." || text === "..") {
         return { error: "dbfilename can't be a path, just a filename" };
       }
-      const isTaken = /^(state|log|lock)\.db|^(format|reserve|restoring|snapshots|\w+\.json)/i;
-      return text === "" || isTaken.test(text)
+      const reservedName = /^(state|log|lock)\.db|^(format|reserve|restoring|snapshots|\w+\.json)/i;
+      return text === "" || reservedName.test(text)
         ? { error: `dbfilename can't be "${text}": a file of the node has such a name` }
         : { value: text };
     },
@@ -314,13 +314,17 @@ function dumpName(): ConfigType {
 }
 
 /** A parameter that writes read with `DataContext.setting`, so only CONFIG SET can change it. */
-function ofStateMachine(name: string, standard: number, type: ConfigType): ConfigParameter {
+function stateMachineParameter(
+  name: string,
+  defaultValue: number,
+  type: ConfigType,
+): ConfigParameter {
   return {
     name,
-    value: `${standard}`,
+    value: `${defaultValue}`,
     type,
     whyNoEffect: (value, atStart) =>
-      value === atStart && Number(value) !== standard
+      value === atStart && Number(value) !== defaultValue
         ? "all nodes must use the same value, so set it with CONFIG SET"
         : undefined,
   };

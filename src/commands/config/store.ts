@@ -27,19 +27,19 @@ export class ConfigStore {
   /** The values at the start, used until CONFIG SET changes them. */
   readonly #atStart: ReadonlyMap<ConfigParameter, Bytes>;
   /** The parameters that were given at the start. */
-  readonly #named = new Set<ConfigParameter>();
+  readonly #givenAtStart = new Set<ConfigParameter>();
   readonly #listeners: ConfigListener[] = [];
   readonly #clientsMax: number;
   #withoutEffect: readonly IneffectiveSetting[];
 
   /**
    * Both arguments map names to values that replace the defaults, also of immutable parameters.
-   * `named` holds the values that were given at the start by these names. Throws on an invalid
+   * `given` holds the values that were given at the start by these names. Throws on an invalid
    * value. `clientsMax` is the highest `maxclients` that the system allows.
    */
   constructor(
     initial: Readonly<Record<string, Bytes>> = {},
-    named: Readonly<Record<string, Bytes>> = {},
+    given: Readonly<Record<string, Bytes>> = {},
     clientsMax = Infinity,
   ) {
     this.#clientsMax = clientsMax;
@@ -48,11 +48,11 @@ export class ConfigStore {
       if (parameter.alias !== undefined) this.#byName.set(parameter.alias, parameter);
       this.#values.set(parameter, canonical(parameter, parameter.value));
     }
-    for (const [name, value] of Object.entries({ ...initial, ...named })) {
+    for (const [name, value] of Object.entries({ ...initial, ...given })) {
       const parameter = this.#byName.get(name);
       assert(parameter !== undefined, `no parameter ${name}`);
-      this.#values.set(parameter, this.#fitted(parameter, canonical(parameter, value)));
-      if (Object.hasOwn(named, name)) this.#named.add(parameter);
+      this.#values.set(parameter, this.#capToSystem(parameter, canonical(parameter, value)));
+      if (Object.hasOwn(given, name)) this.#givenAtStart.add(parameter);
     }
     this.#atStart = new Map(this.#values);
     this.#withoutEffect = this.#findWithoutEffect();
@@ -85,7 +85,7 @@ export class ConfigStore {
 
   /** Checks a CONFIG SET and returns its changes, or Redis's error. */
   check(pairs: readonly (readonly [Bytes, Bytes])[]): readonly ConfigChange[] | ErrorReply {
-    const wanted = new Map<string, readonly [ConfigParameter, Bytes]>();
+    const requested = new Map<string, readonly [ConfigParameter, Bytes]>();
     for (const [name, value] of pairs) {
       const lower = name.toLowerCase();
       const parameter = this.#byName.get(lower);
@@ -95,20 +95,20 @@ export class ConfigStore {
         );
       }
       const isSame = parameter.immutable === "another value" && value === this.#valueOf(parameter);
-      if (parameter.immutable && !isSame) return failed(name, "can't set immutable config");
+      if (parameter.immutable && !isSame) return setError(name, "can't set immutable config");
       // An alias counts as a separate parameter, so one command may set both names.
-      if (wanted.has(lower)) return failed(name, "duplicate parameter");
-      wanted.set(lower, [parameter, value]);
+      if (requested.has(lower)) return setError(name, "duplicate parameter");
+      requested.set(lower, [parameter, value]);
     }
     const changes: ConfigChange[] = [];
-    for (const [name, [parameter, text]] of wanted) {
+    for (const [name, [parameter, text]] of requested) {
       if (text.length > VALUE_BYTES_MAX) {
-        return failed(name, `a value may have at most ${VALUE_BYTES_MAX} bytes`);
+        return setError(name, `a value may have at most ${VALUE_BYTES_MAX} bytes`);
       }
       const parsed = parameter.type.parse(text, this.#valueOf(parameter));
-      if ("error" in parsed) return failed(name, parsed.error);
-      if (this.#fitted(parameter, parsed.value) !== parsed.value) {
-        return failed(
+      if ("error" in parsed) return setError(name, parsed.error);
+      if (this.#capToSystem(parameter, parsed.value) !== parsed.value) {
+        return setError(
           name,
           "The operating system is not able to handle the specified number of " +
             `clients, try with ${this.#clientsMax}`,
@@ -130,7 +130,7 @@ export class ConfigStore {
     if (parameter === undefined || atStart === undefined) return;
     const parsed = parameter.type.parse(value ?? atStart);
     if ("value" in parsed) {
-      this.apply([{ parameter, value: this.#fitted(parameter, parsed.value) }]);
+      this.apply([{ parameter, value: this.#capToSystem(parameter, parsed.value) }]);
     }
   }
 
@@ -140,7 +140,7 @@ export class ConfigStore {
   }
 
   /** Lowers a value to what the system allows. */
-  #fitted({ name }: ConfigParameter, value: Bytes): Bytes {
+  #capToSystem({ name }: ConfigParameter, value: Bytes): Bytes {
     return name === "maxclients" ? String(Math.min(Number(value), this.#clientsMax)) : value;
   }
 
@@ -160,12 +160,14 @@ export class ConfigStore {
   overridden(): readonly {
     readonly name: string;
     readonly start: Bytes;
+    /** The value in use. */
     readonly counts: Bytes;
   }[] {
     return [...this.#atStart].flatMap(([parameter, start]) => {
-      const isSaid = this.#named.has(parameter) || start !== canonical(parameter, parameter.value);
+      const wasGiven = this.#givenAtStart.has(parameter) ||
+        start !== canonical(parameter, parameter.value);
       const counts = this.#valueOf(parameter);
-      return isSaid && counts !== start ? [{ name: parameter.name, start, counts }] : [];
+      return wasGiven && counts !== start ? [{ name: parameter.name, start, counts }] : [];
     });
   }
 
@@ -195,7 +197,9 @@ export class ConfigStore {
   /** Calls `listener` with the value of a parameter, now and whenever it changes. */
   follow(name: string, listener: (value: Bytes) => void): void {
     listener(this.text(name));
-    this.onChange((changed, value) => changed === name && listener(value));
+    this.onChange((changed, value) => {
+      if (changed === name) listener(value);
+    });
   }
 
   /** The value of a parameter as CONFIG GET shows it. Does not accept aliases. */
@@ -246,7 +250,7 @@ function canonical(parameter: ConfigParameter, text: Bytes): Bytes {
   return parsed.value;
 }
 
-function failed(name: Bytes, why: string): ErrorReply {
+function setError(name: Bytes, why: string): ErrorReply {
   return err(
     `CONFIG SET failed (possibly related to argument '${quoted(name)}') - ${why}`,
   );

@@ -135,20 +135,20 @@ export function yesNo(): ConfigType {
 }
 
 /** One of some words. */
-export function choice(...words: readonly string[]): ConfigType {
+export function choice(...names: readonly string[]): ConfigType {
   return {
     parse: (text) => {
       const value = text.toLowerCase();
-      return words.includes(value)
+      return names.includes(value)
         ? { value }
-        : { error: `argument(s) must be one of the following: ${words.join(", ")}` };
+        : { error: `argument(s) must be one of the following: ${names.join(", ")}` };
     },
   };
 }
 
 /** One or more of some words. */
-export function choices(...words: readonly string[]): ConfigType {
-  const one = choice(...words);
+export function choices(...names: readonly string[]): ConfigType {
+  const one = choice(...names);
   return {
     parse: (text) =>
       text.split(" ").map((word) => one.parse(word)).find((parsed) => "error" in parsed) ??
@@ -212,11 +212,11 @@ const NO_OUTPUT_LIMIT: OutputLimit = { hardBytes: 0, softBytes: 0, softSeconds: 
 
 /** Parses a canonical value of `client-output-buffer-limit`. */
 export function parseOutputLimits(text: Bytes): ReadonlyMap<string, OutputLimit> {
-  const words = text.split(" ");
+  const fields = text.split(" ");
   const limits = new Map<string, OutputLimit>();
-  for (let at = 0; at + 3 < words.length; at += 4) {
-    const [hardBytes, softBytes, softSeconds] = words.slice(at + 1, at + 4).map(Number);
-    limits.set(words[at], { hardBytes, softBytes, softSeconds });
+  for (let at = 0; at + 3 < fields.length; at += 4) {
+    const [hardBytes, softBytes, softSeconds] = fields.slice(at + 1, at + 4).map(Number);
+    limits.set(fields[at], { hardBytes, softBytes, softSeconds });
   }
   return limits;
 }
@@ -228,19 +228,19 @@ export function parseOutputLimits(text: Bytes): ReadonlyMap<string, OutputLimit>
 export function outputLimits(defaults: Bytes): ConfigType {
   return {
     parse: (text, previous = defaults) => {
-      const words = text.split(" ").filter((word) => word !== "");
-      if (words.length === 0 || words.length % 4 !== 0) {
+      const fields = text.split(" ").filter((word) => word !== "");
+      if (fields.length === 0 || fields.length % 4 !== 0) {
         return { error: "Wrong number of arguments in buffer limit configuration." };
       }
       const limits = new Map(parseOutputLimits(previous));
-      for (let at = 0; at < words.length; at += 4) {
-        const name = words[at].toLowerCase();
+      for (let at = 0; at < fields.length; at += 4) {
+        const name = fields[at].toLowerCase();
         const found = CLIENT_CLASSES.find((each) => each.includes(name));
         if (found === undefined) {
           return { error: "Invalid client class specified in buffer limit configuration." };
         }
-        const [hard, soft] = words.slice(at + 1, at + 3).map(parseMemory);
-        const softSeconds = INTEGER.test(words[at + 3]) ? Number(words[at + 3]) : -1;
+        const [hard, soft] = fields.slice(at + 1, at + 3).map(parseMemory);
+        const softSeconds = INTEGER.test(fields[at + 3]) ? Number(fields[at + 3]) : -1;
         if (hard === undefined || soft === undefined || softSeconds < 0) {
           return {
             error: "Error in hard, soft or soft_seconds setting in buffer limit configuration.",
@@ -279,9 +279,10 @@ export function eventClasses(): ConfigType {
       if ([...letters].some((letter) => !known.includes(letter))) {
         return { error: "Invalid event class character. Use 'Ag$lshzxeKEtmdnocaSTIV'." };
       }
-      const kept = (of: string) => [...of].filter((letter) => letters.has(letter)).join("");
-      const classes = kept(ALL_CLASSES) === ALL_CLASSES ? "A" : kept(ALL_CLASSES);
-      return { value: classes + kept(NEW_KEYS + OTHER_CLASSES) };
+      const chosenFrom = (group: string) =>
+        [...group].filter((letter) => letters.has(letter)).join("");
+      const classes = chosenFrom(ALL_CLASSES) === ALL_CLASSES ? "A" : chosenFrom(ALL_CLASSES);
+      return { value: classes + chosenFrom(NEW_KEYS + OTHER_CLASSES) };
     },
   };
 }

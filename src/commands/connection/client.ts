@@ -57,18 +57,18 @@ function info({ client, node }: LocalContext, argv: readonly Bytes[]): Reply {
 
 /** CLIENT LIST [option value …] */
 function list(context: LocalContext, argv: readonly Bytes[]): Reply | Promise<Reply> {
-  const clients = listed(context, argv);
+  const clients = selectClients(context, argv);
   if (clients instanceof ErrorReply) return clients;
   const nowMs = context.node.monotonicMs();
   const request = { client: context.client, argv };
   const lines = clients.map((client) => clientInfoLine(client, nowMs, request));
-  const reply = (more: readonly Bytes[]) =>
-    new VerbatimReply("txt", lines.concat(more).map((line) => `${line}\n`).join(""));
-  const elsewhere = argv.length === 2 ? context.node.clientsElsewhere(context.client) : undefined;
-  return elsewhere === undefined ? reply([]) : elsewhere.then(reply);
+  const replyWith = (moreLines: readonly Bytes[]) =>
+    new VerbatimReply("txt", lines.concat(moreLines).map((line) => `${line}\n`).join(""));
+  const remoteLines = argv.length === 2 ? context.node.clientsElsewhere(context.client) : undefined;
+  return remoteLines === undefined ? replyWith([]) : remoteLines.then(replyWith);
 }
 
-function listed(context: LocalContext, argv: readonly Bytes[]): ClientView[] | ErrorReply {
+function selectClients(context: LocalContext, argv: readonly Bytes[]): ClientView[] | ErrorReply {
   const { node } = context;
   const isById = argv.length > 3 && optionName(argv[2]) === "id";
   const ids = isById ? argv.slice(3).map(parseOffset) : [];
@@ -151,7 +151,7 @@ function pause({ node }: LocalContext, argv: readonly Bytes[]): Reply {
 
 /** CLIENT UNPAUSE */
 function unpause({ node }: LocalContext): Reply {
-  node.pauseClients(0, "all");
+  node.pauseClients(/* timeoutMs */ 0, "all");
   return OK;
 }
 

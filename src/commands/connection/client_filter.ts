@@ -12,12 +12,16 @@ import { ageSecondsOf, flagsOf, idleSecondsOf, parseClientType } from "./client_
 export type ClientFilter = (client: ClientView) => boolean;
 
 /** Makes the filter of an option. `title` is the option's name for errors, as "NOT-DB". */
-type Parse = (value: Bytes, context: LocalContext, title: string) => ClientFilter | ErrorReply;
+type FilterParser = (
+  value: Bytes,
+  context: LocalContext,
+  title: string,
+) => ClientFilter | ErrorReply;
 
 const ID_NOT_POSITIVE = err("client-id should be greater than 0");
 
 /** The options that also exist with the prefix NOT-. */
-const PROPERTIES: ReadonlyMap<string, Parse> = new Map<string, Parse>([
+const NEGATABLE_OPTIONS: ReadonlyMap<string, FilterParser> = new Map<string, FilterParser>([
   ["addr", (value) => (client) => client.remoteAddress === value],
   ["laddr", (value) => (client) => client.localAddress === value],
   ["ip", (value) => (client) => client.remoteAddress.replace(/^\[|\]?:\d+$/g, "") === value],
@@ -38,33 +42,40 @@ const PROPERTIES: ReadonlyMap<string, Parse> = new Map<string, Parse>([
     if (db >= 0 && db < node.databaseCount) return (client) => databaseNumber(client.db) === db;
     return err(`${title} number should be between 0 and ${node.databaseCount - 1}`);
   }],
-  ["flags", letters("flags", /^[OSMPxbtRBdcuAUreTIiEN]*$/, flagsOf)],
-  ["capa", letters("capa", /^r*$/, (client) => client.acceptsRedirects ? "r" : "")],
+  ["flags", lettersOption("flags", /^[OSMPxbtRBdcuAUreTIiEN]*$/, flagsOf)],
+  ["capa", lettersOption("capa", /^r*$/, (client) => client.acceptsRedirects ? "r" : "")],
 ]);
 
-const OTHER_OPTIONS: ReadonlyMap<string, Parse> = new Map<string, Parse>([
-  ["maxage", atLeast("maxage", ageSecondsOf)],
-  ["idle", atLeast("idle", idleSecondsOf)],
-  ["skipme", (value, { client: asking }) => {
+const OTHER_OPTIONS: ReadonlyMap<string, FilterParser> = new Map<string, FilterParser>([
+  ["maxage", minSecondsOption("maxage", ageSecondsOf)],
+  ["idle", minSecondsOption("idle", idleSecondsOf)],
+  ["skipme", (value, { client: caller }) => {
     const answer = optionName(value);
     if (answer !== "yes" && answer !== "no") return SYNTAX_ERROR;
-    return (client) => answer === "no" || client.id !== asking.id;
+    return (client) => answer === "no" || client.id !== caller.id;
   }],
 ]);
 
 /** An option that selects the clients with all of its letters. */
-function letters(name: string, valid: RegExp, of: (client: ClientView) => string): Parse {
+function lettersOption(
+  name: string,
+  valid: RegExp,
+  lettersOf: (client: ClientView) => string,
+): FilterParser {
   return (value, _context, title) => {
     if (valid.test(value)) {
       const wanted = [...new Set(value)];
-      return (client) => wanted.every((each) => of(client).includes(each));
+      return (client) => wanted.every((each) => lettersOf(client).includes(each));
     }
     const filter = title.startsWith("NOT-") ? title : "provided";
     return errQuoting(`Unknown ${name} found in the ${filter} filter: ${quoted(value)}`);
   };
 }
 
-function atLeast(name: string, secondsOf: (client: ClientView, nowMs: number) => number): Parse {
+function minSecondsOption(
+  name: string,
+  secondsOf: (client: ClientView, nowMs: number) => number,
+): FilterParser {
   return (value, { node }) => {
     const seconds = parseOffset(value);
     if (seconds === undefined) return err(`${name} is not an integer or out of range`);
@@ -97,7 +108,7 @@ export function parseClientFilter(
       const wanted = new Set(ids);
       filter = (client) => wanted.has(client.id);
     } else {
-      const parse = PROPERTIES.get(name) ?? OTHER_OPTIONS.get(option);
+      const parse = NEGATABLE_OPTIONS.get(name) ?? OTHER_OPTIONS.get(option);
       filter = parse?.(parser.take(), context, option.toUpperCase()) ?? SYNTAX_ERROR;
     }
     if (filter instanceof ErrorReply) return filter;
@@ -120,11 +131,11 @@ function takeIntegers(parser: OptionParser): number[] {
 export function clientKill(context: LocalContext, argv: readonly Bytes[]): Reply {
   const isOldForm = argv.length === 3;
   const args = isOldForm ? [argv[0], argv[1], "addr", argv[2]] : argv;
-  const filter = parseClientFilter(context, args, !isOldForm);
+  const filter = parseClientFilter(context, args, /* skipsMe */ !isOldForm);
   if (filter instanceof ErrorReply) return filter;
   const victims = [...context.node.clients()].filter(filter);
   // The calling client still receives the reply.
-  for (const victim of victims) victim.close(victim.id !== context.client.id);
+  for (const victim of victims) victim.close(/* now */ victim.id !== context.client.id);
   if (!isOldForm) return victims.length;
   return victims.length === 0 ? err("No such client") : OK;
 }

@@ -24,9 +24,12 @@ interface Request {
 }
 
 /** Size of the request in bytes, if it was sent as a RESP array. */
-function bytesOf(argv: readonly Bytes[]): number {
-  const head = (number: number) => String(number).length + 3;
-  return argv.reduce((sum, each) => sum + head(each.length) + each.length + 2, head(argv.length));
+function respBytesOf(argv: readonly Bytes[]): number {
+  const headerBytes = (number: number) => String(number).length + 3;
+  return argv.reduce(
+    (sum, each) => sum + headerBytes(each.length) + each.length + 2,
+    headerBytes(argv.length),
+  );
 }
 
 /** Returns how long the client has been connected. */
@@ -86,7 +89,7 @@ export function memoryOf(client: ClientView): number {
  */
 export function clientInfoLine(client: ClientView, nowMs: number, request?: Request): Bytes {
   const argv = request?.client === client ? request.argv : [];
-  const requestBytes = argv.length > 0 ? bytesOf(argv) : 0;
+  const requestBytes = argv.length > 0 ? respBytesOf(argv) : 0;
   const argvBytes = argv.reduce((sum, arg) => sum + arg.length, 0);
   const queryBytes = client.queryBufferBytes + requestBytes;
   const { traffic, subscription, transaction, watches, tracking } = client;

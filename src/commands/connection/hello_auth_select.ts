@@ -70,13 +70,15 @@ type Login = readonly [user: Bytes, password: Bytes];
 function authenticate(
   { client, node }: LocalContext,
   [user, password]: Login,
-  arg: Bytes,
+  commandName: Bytes,
   proceed: () => Reply,
 ): Reply | Promise<Reply> {
-  const done = isTenantPassword(password)
+  const outcome = isTenantPassword(password)
     ? node.tenants.login(client, user, password)
-    : node.authenticate(client, user, password, arg);
-  return done instanceof Promise ? done.then((error) => error ?? proceed()) : done ?? proceed();
+    : node.authenticate(client, user, password, commandName);
+  return outcome instanceof Promise
+    ? outcome.then((error) => error ?? proceed())
+    : outcome ?? proceed();
 }
 
 /** HELLO [protover [AUTH username password] [SETNAME clientname]] */

@@ -51,34 +51,37 @@ function parseOptions(node: NodeView, argv: readonly Bytes[]): TrackingOptions |
 /** Returns why the options conflict with each other or with the client's current tracking mode. */
 function conflictOf(client: ClientView, options: TrackingOptions): string | undefined {
   const { bcast, optin, optout, prefixes } = options;
-  const before = client.tracking;
+  const current = client.tracking;
   if (!bcast && prefixes.length > 0) return "PREFIX option requires BCAST mode to be enabled";
-  if (before !== undefined && before.bcast !== bcast) return switching("BCAST mode on/off");
+  if (current !== undefined && current.bcast !== bcast) return switchError("BCAST mode on/off");
   if (bcast && (optin || optout)) return "OPTIN and OPTOUT are not compatible with BCAST";
   if (optin && optout) return "You can't specify both OPTIN mode and OPTOUT mode";
-  if ((optin && before?.optout) || (optout && before?.optin)) {
-    return switching("OPTIN/OPTOUT mode");
+  if ((optin && current?.optout) || (optout && current?.optin)) {
+    return switchError("OPTIN/OPTOUT mode");
   }
-  return bcast ? overlapOf(prefixes, before?.prefixes ?? []) : undefined;
+  return bcast ? overlapOf(prefixes, current?.prefixes ?? []) : undefined;
 }
 
-function switching(what: string): string {
+function switchError(what: string): string {
   return `You can't switch ${what} before disabling tracking for this client, and then ` +
     "re-enabling it with a different mode.";
 }
 
-function overlapOf(prefixes: readonly Bytes[], before: readonly Bytes[]): string | undefined {
+function overlapOf(
+  prefixes: readonly Bytes[],
+  existingPrefixes: readonly Bytes[],
+): string | undefined {
   const overlaps = (a: Bytes, b: Bytes) => a.startsWith(b) || b.startsWith(a);
   for (const [i, prefix] of prefixes.entries()) {
-    const own = before.find((each) => overlaps(each, prefix));
-    if (own !== undefined) return overlapping(prefix, "an existing prefix", own);
+    const existing = existingPrefixes.find((each) => overlaps(each, prefix));
+    if (existing !== undefined) return overlapError(prefix, "an existing prefix", existing);
     const other = prefixes.slice(i + 1).find((each) => overlaps(each, prefix));
-    if (other !== undefined) return overlapping(prefix, "another provided prefix", other);
+    if (other !== undefined) return overlapError(prefix, "another provided prefix", other);
   }
   return undefined;
 }
 
-function overlapping(prefix: Bytes, what: string, other: Bytes): string {
+function overlapError(prefix: Bytes, what: string, other: Bytes): string {
   return `Prefix '${prefix}' overlaps with ${what} '${other}'. ` +
     "Prefixes for a single client must not overlap.";
 }

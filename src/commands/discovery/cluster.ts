@@ -91,25 +91,26 @@ const NO_SLOT = err("Invalid slot");
 const INVALID_COUNT = err("Invalid slot or number of keys");
 const LEADS_ALREADY = err("You should send CLUSTER FAILOVER to a replica");
 
-function parameter({ node }: LocalContext, name: Bytes): Bytes | undefined {
+function configValue({ node }: LocalContext, name: Bytes): Bytes | undefined {
   return node.configGet(name)[0]?.[1];
 }
 
 function healthOf({ isConnected, isLoading }: Endpoint["member"]): "online" | "loading" | "fail" {
-  return !isConnected ? "fail" : isLoading ? "loading" : "online";
+  if (!isConnected) return "fail";
+  return isLoading ? "loading" : "online";
 }
 
 /** CLUSTER SLOTS: each range with the nodes of its shard. The leader is the master. */
 function slots(context: LocalContext): Reply {
-  const type = parameter(context, "cluster-preferred-endpoint-type");
+  const endpointType = configValue(context, "cluster-preferred-endpoint-type");
   return listShards(context).flatMap(({ slots, endpoints }) => {
     if (endpoints[0].port === 0) return [];
     const listed = endpoints.filter(({ member }, i) => i === 0 || healthOf(member) === "online");
     const nodes = listed.map((endpoint) => {
-      const host = preferredHost(type, endpoint);
-      const others = ([["ip", endpoint.host], ["hostname", hostnameOf(endpoint)]] as const)
+      const host = preferredHost(endpointType, endpoint);
+      const otherAddresses = ([["ip", endpoint.host], ["hostname", hostnameOf(endpoint)]] as const)
         .filter(([, name]) => name !== "" && name !== host);
-      return [host, endpoint.port, endpoint.id, new MapReply(others)];
+      return [host, endpoint.port, endpoint.id, new MapReply(otherAddresses)];
     });
     return slots.map((range) => [...range, ...nodes] as const);
   }).sort(([a], [b]) => a - b);
@@ -117,14 +118,14 @@ function slots(context: LocalContext): Reply {
 
 /** CLUSTER SHARDS */
 function shards(context: LocalContext): Reply {
-  const type = parameter(context, "cluster-preferred-endpoint-type");
+  const endpointType = configValue(context, "cluster-preferred-endpoint-type");
   const describe = (endpoint: Endpoint, i: number, applied: number) =>
     mapOf({
       id: endpoint.id,
       port: endpoint.port,
       "tls-port": context.client.isSecure ? endpoint.port : undefined,
       ip: endpoint.host,
-      endpoint: preferredHost(type, endpoint) ?? "",
+      endpoint: preferredHost(endpointType, endpoint) ?? "",
       hostname: hostnameOf(endpoint) || undefined,
       role: i === 0 ? "master" : "replica",
       // Only a leader knows each member's offset. Clients treat 0 as a replica that is still
@@ -169,12 +170,12 @@ function nodes(context: LocalContext): Reply {
 }
 
 /** CLUSTER REPLICAS id: the lines of a shard's other members. `id` must be the master's. */
-function replicas(context: LocalContext, [, , asked]: readonly Bytes[]): Reply {
+function replicas(context: LocalContext, [, , wantedId]: readonly Bytes[]): Reply {
   const shard = listShards(context).find(({ endpoints }) =>
-    endpoints.some(({ id }) => id === asked)
+    endpoints.some(({ id }) => id === wantedId)
   );
-  if (shard === undefined) return errQuoting(`Unknown node ${quoted(asked, 128)}`);
-  if (asked !== shard.endpoints[0].id) return err("The specified node is not a master");
+  if (shard === undefined) return errQuoting(`Unknown node ${quoted(wantedId, 128)}`);
+  if (wantedId !== shard.endpoints[0].id) return err("The specified node is not a master");
   return nodeLines(shard).slice(1);
 }
 
@@ -197,10 +198,10 @@ function links({ node }: LocalContext): Reply {
 }
 
 /** CLUSTER COUNT-FAILURE-REPORTS id: this node's own report is the only one. */
-function failureReports(context: LocalContext, [, , asked]: readonly Bytes[]): Reply {
+function failureReports(context: LocalContext, [, , wantedId]: readonly Bytes[]): Reply {
   const all = listShards(context).flatMap(({ endpoints }) => endpoints);
-  const found = all.find(({ id }) => id === asked);
-  if (found === undefined) return errQuoting(`Unknown node ${quoted(asked, 128)}`);
+  const found = all.find(({ id }) => id === wantedId);
+  if (found === undefined) return errQuoting(`Unknown node ${quoted(wantedId, 128)}`);
   return Number(!found.member.isConnected);
 }
 
@@ -208,11 +209,11 @@ function failureReports(context: LocalContext, [, , asked]: readonly Bytes[]): R
  * Reports "cluster support disabled" behind a proxy, or with one shard and `cluster-enabled no`.
  */
 function ifEnabled(run: LocalRun): LocalRun {
-  return (context, argv) =>
-    context.client.isProxied ||
-      (!context.node.shards.table.isSharded && parameter(context, "cluster-enabled") === "no")
-      ? NO_CLUSTER
-      : run(context, argv);
+  return (context, argv) => {
+    const isDisabled = context.client.isProxied ||
+      (!context.node.shards.table.isSharded && configValue(context, "cluster-enabled") === "no");
+    return isDisabled ? NO_CLUSTER : run(context, argv);
+  };
 }
 
 /** CLUSTER INFO. The state is that of this shard, as with `cluster-require-full-coverage no`. */
@@ -221,14 +222,14 @@ function info(context: LocalContext): Reply {
   const epoch = ownEpoch(context);
   const { moves } = context.node.shards.table.state;
   const shards = listShards(context);
-  const served = countSlots(shards.flatMap(({ isUp, slots }) => isUp ? slots : []));
+  const servedSlots = countSlots(shards.flatMap(({ isUp, slots }) => isUp ? slots : []));
   const otherNodes = shards.slice(1).flatMap(({ endpoints }) => endpoints);
   const lines = [
     `cluster_state:${shards[0]?.isUp ? "ok" : "fail"}`,
     `cluster_slots_assigned:${SLOTS}`,
-    `cluster_slots_ok:${served}`,
+    `cluster_slots_ok:${servedSlots}`,
     "cluster_slots_pfail:0",
-    `cluster_slots_fail:${SLOTS - served}`,
+    `cluster_slots_fail:${SLOTS - servedSlots}`,
     `cluster_known_nodes:${members.length + otherNodes.length}`,
     `cluster_size:${Math.max(1, shards.filter(({ slots }) => slots.length > 0).length)}`,
     `cluster_current_epoch:${shards.reduce((max, each) => Math.max(max, each.epoch), epoch)}`,
@@ -286,13 +287,14 @@ function keysInSlot(context: DataContext, argv: readonly Bytes[]): Reply {
   for (const key of context.ops.keys(context.db)) {
     if (keySlot(key) !== slot || context.findSilently(key) === undefined) continue;
     context.take(key.length);
-    if (found.push(key) === count) break;
+    found.push(key);
+    if (found.length === count) break;
   }
   return found;
 }
 
 /** Defines a subcommand of CLUSTER that reads data. */
-function onKeys(name: string, arity: number, run: DataRun): LocalCommand {
+function dataSubcommand(name: string, arity: number, run: DataRun): LocalCommand {
   const read = readCommand(name, arity, run, { readOnlyToken: false });
   return localCommand(name, arity, () => OK, { onData: () => read });
 }
@@ -329,7 +331,7 @@ const HELP = [
 ];
 
 const refuse: LocalRun = () => SELF_MANAGED;
-const MANAGING = [
+const REFUSED_SUBCOMMANDS = [
   ["addslots", -3],
   ["addslotsrange", -4],
   ["delslots", -3],
@@ -362,12 +364,12 @@ export const clusterCommands: readonly Command[] = [
     ["slots", 2, ifEnabled(slots)],
     ["setslot", -4, () => NO_SETSLOT],
     ...slotMigrationCommands,
-    ...MANAGING.map(([name, arity]) => [name, arity, refuse] as const),
+    ...REFUSED_SUBCOMMANDS.map(([name, arity]) => [name, arity, refuse] as const),
     ["help", 2, () => helpReply("CLUSTER", HELP)],
   ], [
-    onKeys("cluster|countkeysinslot", 3, countKeys),
-    onKeys("cluster|getkeysinslot", 4, keysInSlot),
-    onKeys("cluster|slot-stats", -4, slotStats),
+    dataSubcommand("cluster|countkeysinslot", 3, countKeys),
+    dataSubcommand("cluster|getkeysinslot", 4, keysInSlot),
+    dataSubcommand("cluster|slot-stats", -4, slotStats),
   ]),
   // Reads are linearizable on every node, unless CLIENT CONSISTENCY says otherwise.
   localCommand("readonly", 1, markReadOnly(/* isReadOnly */ true), { noHttp: true }),
@@ -385,11 +387,11 @@ function markReadOnly(isReadOnly: boolean): (context: LocalContext) => Reply {
 
 const NO_METRIC = err("Unrecognized sort metric for ORDERBY.");
 const BAD_LIMIT = err("Limit has to lie in between 1 and 16384 (maximum number of slots).");
-const TWICE = err("Multiple filters of the same type are disallowed.");
+const REPEATED_OPTION = err("Multiple filters of the same type are disallowed.");
 const LIMIT_DEFAULT = 16;
 
 /** Chooses among the slots of this shard, which are in order. */
-type Choice = (slots: number[], counts: Uint32Array) => number[];
+type SlotSelector = (slots: number[], counts: Uint32Array) => number[];
 
 /**
  * CLUSTER SLOT-STATS SLOTSRANGE start end | ORDERBY KEY-COUNT [LIMIT limit] [ASC|DESC]
@@ -399,11 +401,9 @@ type Choice = (slots: number[], counts: Uint32Array) => number[];
  */
 function slotStats(context: DataContext, argv: readonly Bytes[]): Reply {
   const form = optionName(argv[2]);
-  const choose = form === "slotsrange" && argv.length === 5
-    ? parseRange(argv)
-    : form === "orderby"
-    ? parseOrder(argv)
-    : unknownSubcommandOrArity("cluster", argv[1]);
+  const isRange = form === "slotsrange" && argv.length === 5;
+  if (!isRange && form !== "orderby") return unknownSubcommandOrArity("cluster", argv[1]);
+  const choose = isRange ? parseRange(argv) : parseOrder(argv);
   if (choose instanceof ErrorReply) return choose;
   const { ops, tenantId } = context;
   const counts = new Uint32Array(SLOTS);
@@ -415,7 +415,7 @@ function slotStats(context: DataContext, argv: readonly Bytes[]): Reply {
   return choose(owned, counts).map((slot) => [slot, new MapReply([["key-count", counts[slot]]])]);
 }
 
-function parseRange(argv: readonly Bytes[]): Choice | ErrorReply {
+function parseRange(argv: readonly Bytes[]): SlotSelector | ErrorReply {
   const [first = -1, last = -1] = argv.slice(3).map(parseOffset);
   if (first < 0 || last < 0 || first >= SLOTS || last >= SLOTS) return INVALID_SLOT;
   if (first > last) {
@@ -424,7 +424,7 @@ function parseRange(argv: readonly Bytes[]): Choice | ErrorReply {
   return (slots) => slots.filter((slot) => slot >= first && slot <= last);
 }
 
-function parseOrder(argv: readonly Bytes[]): Choice | ErrorReply {
+function parseOrder(argv: readonly Bytes[]): SlotSelector | ErrorReply {
   if (optionName(argv[3]) !== "key-count") return NO_METRIC;
   let limit: number | undefined;
   let sign: 1 | -1 | undefined;
@@ -433,10 +433,10 @@ function parseOrder(argv: readonly Bytes[]): Choice | ErrorReply {
     if (parser.accept("limit", 1)) {
       const value = parseOffset(parser.take()) ?? 0;
       if (value < 1 || value > SLOTS) return BAD_LIMIT;
-      if (limit !== undefined) return TWICE;
+      if (limit !== undefined) return REPEATED_OPTION;
       limit = value;
     } else if (parser.accept("asc") || parser.accept("desc")) {
-      if (sign !== undefined) return TWICE;
+      if (sign !== undefined) return REPEATED_OPTION;
       sign = name === "asc" ? 1 : -1;
     } else return SYNTAX_ERROR;
   }

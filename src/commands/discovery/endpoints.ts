@@ -60,8 +60,8 @@ export function endpointsFor(
 /** The host that a member announces for this protocol, or else for the other one; "" if none. */
 function announcedHost({ announcement }: MemberView, protocol: Protocol): Bytes {
   const { replicaIp, clusterIp, clusterHostname } = announcement ?? {};
-  const ofCluster = clusterIp || clusterHostname;
-  return (protocol === "sentinel" ? replicaIp || ofCluster : ofCluster || replicaIp) ?? "";
+  const clusterHost = clusterIp || clusterHostname;
+  return (protocol === "sentinel" ? replicaIp || clusterHost : clusterHost || replicaIp) ?? "";
 }
 
 /**
@@ -90,9 +90,11 @@ function portOf(member: MemberView, protocol: Protocol, isSecure: boolean): numb
     : clusterPort || replicaPort;
   if (!isSecure) return clientPort && (announced || clientPort);
   // A TLS-only node reports its TLS port as both ports.
-  const only = clientPort === clientTlsPort ? announced : undefined;
-  const secure = protocol === "sentinel" ? only || clusterTlsPort : clusterTlsPort || only;
-  return clientTlsPort && (secure || clientTlsPort);
+  const announcedIfTlsOnly = clientPort === clientTlsPort ? announced : undefined;
+  const announcedTls = protocol === "sentinel"
+    ? announcedIfTlsOnly || clusterTlsPort
+    : clusterTlsPort || announcedIfTlsOnly;
+  return clientTlsPort && (announcedTls || clientTlsPort);
 }
 
 /** Splits "host:port". The host has no brackets, and a missing port is 0. */

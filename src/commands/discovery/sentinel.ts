@@ -14,7 +14,7 @@ const NO_SUCH_MASTER = err("No such master with that name");
 const NO_GOOD_REPLICA = new ErrorReply("NOGOODSLAVE No suitable replica to promote");
 const SELF_MANAGED = err("the cluster manages its members itself: see RAFT.NODE and --join");
 /** The value of `down-after-milliseconds` in replies. It has no effect. */
-const HEALTHY_REPLICA_MS = 1000;
+const DOWN_AFTER_MS = 1000;
 
 /**
  * Runs the command once this node is connected to a leader, or after a short timeout. A client that
@@ -22,8 +22,10 @@ const HEALTHY_REPLICA_MS = 1000;
  */
 function withLeader(run: LocalRun): LocalRun {
   return (context, argv) => {
-    const found = context.node.cluster.leaderFound();
-    return found === undefined ? run(context, argv) : found.then(() => run(context, argv));
+    const leaderFound = context.node.cluster.leaderFound();
+    return leaderFound === undefined
+      ? run(context, argv)
+      : leaderFound.then(() => run(context, argv));
   };
 }
 
@@ -57,14 +59,14 @@ function masterAddress(context: LocalContext, argv: readonly Bytes[]): Reply {
 function masterReply(name: Bytes, context: LocalContext): Reply {
   const endpoints = instances(context);
   const [leader] = endpoints;
-  const isThere = leader?.member.isLeader === true;
+  const hasLeader = leader?.member.isLeader === true;
   return new MapReply([
     ["name", name],
-    ["ip", isThere ? leader.host : ""],
-    ["port", String(isThere ? leader.port : 0)],
-    ["runid", isThere ? leader.id : ""],
-    ["flags", isThere ? "master" : "master,o_down"],
-    ...LINK,
+    ["ip", hasLeader ? leader.host : ""],
+    ["port", String(hasLeader ? leader.port : 0)],
+    ["runid", hasLeader ? leader.id : ""],
+    ["flags", hasLeader ? "master" : "master,o_down"],
+    ...LINK_FIELDS,
     ["role-reported", "master"],
     ["config-epoch", String(context.node.cluster.status().term)],
     ["num-slaves", String(replicasAmong(endpoints, context.client).length)],
@@ -78,13 +80,13 @@ function masterReply(name: Bytes, context: LocalContext): Reply {
 /**
  * The fields about Sentinel's connection to an instance, with the values of a healthy connection.
  */
-const LINK: readonly (readonly [string, string])[] = [
+const LINK_FIELDS: readonly (readonly [string, string])[] = [
   ["link-pending-commands", "0"],
   ["link-refcount", "1"],
   ["last-ping-sent", "0"],
   ["last-ok-ping-reply", "0"],
   ["last-ping-reply", "0"],
-  ["down-after-milliseconds", String(HEALTHY_REPLICA_MS)],
+  ["down-after-milliseconds", String(DOWN_AFTER_MS)],
   ["info-refresh", "0"],
 ];
 
@@ -96,7 +98,7 @@ function replicaReply(endpoint: Endpoint, leader: Endpoint | undefined): Reply {
     ["port", String(endpoint.port)],
     ["runid", endpoint.id],
     ["flags", isUp ? "slave" : "s_down,slave,disconnected"],
-    ...LINK,
+    ...LINK_FIELDS,
     ["role-reported", "slave"],
     ["master-link-down-time", "0"],
     ["master-link-status", leader === undefined ? "err" : "ok"],
@@ -116,7 +118,7 @@ function sentinelReply(endpoint: Endpoint): Reply {
     ["port", String(endpoint.port)],
     ["runid", endpoint.id],
     ["flags", endpoint.member.isConnected ? "sentinel" : "s_down,sentinel,disconnected"],
-    ...LINK,
+    ...LINK_FIELDS,
     ["last-hello-message", "0"],
     ["voted-leader", "?"],
     ["voted-leader-epoch", "0"],
@@ -159,6 +161,7 @@ const checkQuorum = forMaster((_context, endpoints) => {
 /** SENTINEL FAILOVER master: transfers the leadership to the most up-to-date voter. */
 const failover = forMaster(async ({ node }, endpoints) => {
   if (votersOf(endpoints).length < 2) return NO_GOOD_REPLICA;
+  // The ID 0 leaves the choice of the voter to the leader.
   const answer = await node.cluster.request({ kind: "transfer", id: 0 });
   return answer.ok ? OK : failureReply(answer);
 });

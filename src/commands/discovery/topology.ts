@@ -39,13 +39,15 @@ export function ownEpoch({ node }: LocalContext): number {
 export function listShards(context: LocalContext): readonly ListedShard[] {
   const { table: { isSharded, state }, isAwaited } = context.node.shards;
   const { clusterId, term, applied } = context.node.cluster.status();
-  const ofSlots = slotEpochs(state);
+  const slotEpochSum = slotEpochs(state);
   const endpoints = ownEndpoints(context);
+  let slots: readonly SlotRange[] = [];
+  if (!isAwaited) slots = isSharded ? slotsOf(state.runs, state.self) : [[0, SLOTS - 1]];
   const own: ListedShard = {
     id: isSharded ? state.self : clusterId,
-    slots: isAwaited ? [] : isSharded ? slotsOf(state.runs, state.self) : [[0, SLOTS - 1]],
+    slots,
     endpoints,
-    epoch: term + ofSlots,
+    epoch: term + slotEpochSum,
     applied,
     isUp: !isAwaited && endpoints[0]?.member.isLeader,
   };
@@ -53,7 +55,7 @@ export function listShards(context: LocalContext): readonly ListedShard[] {
     id,
     slots: slotsOf(state.runs, id),
     endpoints: endpointsOfShard(state, id, context.client),
-    epoch: (state.nodes[id]?.term ?? 0) + ofSlots,
+    epoch: (state.nodes[id]?.term ?? 0) + slotEpochSum,
     applied: state.nodes[id]?.applied ?? 0,
     isUp: !state.nodes[id]?.isDown,
   }));

@@ -51,14 +51,14 @@ export function answerFromCounts(
   if (name === "pubsub|numpat") return counts.patterns;
   const space = name.startsWith("pubsub|shard") ? "shard" : "channel";
   work.spend(counts[space].length + argv.length);
-  const known = new Map(counts[space]);
+  const countByName = new Map(counts[space]);
   if (name.endsWith("channels")) {
     if (argv.length > 3) return unknownSubcommandOrArity("pubsub", argv[1]);
     if (!counts.isComplete) return NOT_LISTED;
-    return [...known.keys()].filter((each) => globMatches(argv[2] ?? "*", each, work));
+    return [...countByName.keys()].filter((each) => globMatches(argv[2] ?? "*", each, work));
   }
   const names = argv.slice(2);
   for (const each of names) asked(each);
-  if (!counts.isComplete && names.some((each) => !known.has(each))) return NOT_COUNTED;
-  return names.flatMap((each) => [each, known.get(each) ?? 0]);
+  if (!counts.isComplete && names.some((each) => !countByName.has(each))) return NOT_COUNTED;
+  return names.flatMap((each) => [each, countByName.get(each) ?? 0]);
 }

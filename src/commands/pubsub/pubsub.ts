@@ -20,13 +20,13 @@ import type { ChannelSpace, SubscriberCounts, SubscriptionView } from "./view.ts
  * SUBSCRIBE, PSUBSCRIBE, SSUBSCRIBE: replies with a message for each name once every node knows the
  * subscription.
  */
-function subscribe(arg: Bytes, space: ChannelSpace): LocalRun {
+function subscribe(replyKind: Bytes, space: ChannelSpace): LocalRun {
   return ({ client, node }, argv) => {
     const subscription = node.pubsub.subscription(client);
     const reply = new SequenceReply(
       argv.slice(1).map((name) => {
         subscription.add(space, name);
-        return new PushReply([arg, name, subscriptionCount(subscription, space)]);
+        return new PushReply([replyKind, name, subscriptionCount(subscription, space)]);
       }),
     );
     const announced = subscription.announced();
@@ -38,16 +38,18 @@ function subscribe(arg: Bytes, space: ChannelSpace): LocalRun {
  * UNSUBSCRIBE, PUNSUBSCRIBE, SUNSUBSCRIBE: replies with a message for each name, or with one nil
  * message if there were none.
  */
-function unsubscribe(arg: Bytes, space: ChannelSpace): LocalRun {
+function unsubscribe(replyKind: Bytes, space: ChannelSpace): LocalRun {
   return ({ client, node }, argv) => {
     const subscription = node.pubsub.subscription(client);
     const names = argv.length > 1 ? argv.slice(1) : subscription.names(space);
     const replies = names.map((name) => {
       subscription.remove(space, name);
-      return new PushReply([arg, name, subscriptionCount(subscription, space)]);
+      return new PushReply([replyKind, name, subscriptionCount(subscription, space)]);
     });
     if (replies.length > 0) return new SequenceReply(replies);
-    return new SequenceReply([new PushReply([arg, null, subscriptionCount(subscription, space)])]);
+    return new SequenceReply([
+      new PushReply([replyKind, null, subscriptionCount(subscription, space)]),
+    ]);
   };
 }
 
@@ -82,7 +84,7 @@ const NO_SUBSCRIBERS: SubscriberCounts = { names: () => [], nameCount: () => 0, 
  * nothing from the replicas. A replica recognizes a cluster client because that client has sent
  * READONLY.
  */
-function reported({ client, node }: LocalContext): SubscriberCounts {
+function reportedSubscribers({ client, node }: LocalContext): SubscriberCounts {
   if (node.shards.table.isSharded) return node.pubsub.here;
   if (!client.isReadOnly) return node.pubsub;
   const { leader, nodeId } = node.cluster.status();
@@ -93,7 +95,7 @@ function reported({ client, node }: LocalContext): SubscriberCounts {
 function channels(space: ChannelSpace): LocalRun {
   return (context, argv) => {
     if (argv.length > 3) return unknownSubcommandOrArity("pubsub", argv[1]);
-    const names = [...reported(context).names(space)];
+    const names = [...reportedSubscribers(context).names(space)];
     return argv.length === 2 ? names : names.filter((each) => globMatches(argv[2], each));
   };
 }
@@ -101,14 +103,14 @@ function channels(space: ChannelSpace): LocalRun {
 /** PUBSUB NUMSUB [channel …]; PUBSUB SHARDNUMSUB [channel …] */
 function counts(space: ChannelSpace): LocalRun {
   return (context, argv) => {
-    const subscribers = reported(context);
+    const subscribers = reportedSubscribers(context);
     return argv.slice(2).flatMap((name) => [name, subscribers.count(space, name)]);
   };
 }
 
 /** PUBSUB NUMPAT */
 function patterns(context: LocalContext): Reply {
-  return reported(context).nameCount("pattern");
+  return reportedSubscribers(context).nameCount("pattern");
 }
 
 const HELP_LINES = [
