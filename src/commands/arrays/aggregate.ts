@@ -23,14 +23,14 @@ type Value = number | LongDouble;
 /** The number of significant digits in a reply. */
 const DIGITS = 17;
 /** The work of one operation on long doubles. */
-const SLOW_UNITS = 20;
+const LONG_DOUBLE_WORK = 20;
 const BITWISE: Readonly<Record<string, (a: bigint, b: bigint) => bigint>> = {
   and: (a, b) => a & b,
   or: (a, b) => a | b,
   xor: (a, b) => a ^ b,
 };
 
-function long(value: Value): LongDouble {
+function asLongDouble(value: Value): LongDouble {
   return typeof value === "number" ? toLongDouble(value) : value;
 }
 
@@ -44,7 +44,7 @@ function parseValue(text: Bytes): Value | undefined {
 /** Adds two values. Returns undefined if the sum is NaN. */
 function sum(a: Value, b: Value): Value | undefined {
   if (typeof a === "number" && typeof b === "number" && Number.isSafeInteger(a + b)) return a + b;
-  const [x, y] = [long(a), long(b)];
+  const [x, y] = [asLongDouble(a), asLongDouble(b)];
   if (isInfinite(x) && isInfinite(y)) return x.negative === y.negative ? x : undefined;
   if (isInfinite(x) || isInfinite(y)) return isInfinite(x) ? x : y;
   if (x.mantissa === 0n && y.mantissa === 0n) return x.negative ? y : x;
@@ -53,17 +53,15 @@ function sum(a: Value, b: Value): Value | undefined {
 
 function compare(a: Value, b: Value): number {
   if (typeof a === "number" && typeof b === "number") return a - b;
-  const [x, y] = [long(a), long(b)];
-  const [left, right] = [x, y].map((each) => isInfinite(each) ? each.negative ? -1 : 1 : 0);
-  return left !== 0 || right !== 0 ? left - right : compareLongDoubles(x, y);
+  return compareLongDoubles(asLongDouble(a), asLongDouble(b));
 }
 
 /** The value without its fraction; undefined beyond 64 bits. */
 function truncated(value: Value): bigint | undefined {
   if (typeof value === "number") return BigInt(value);
   if (isInfinite(value)) return undefined;
-  const size = value.mantissa << BigInt(value.exponent);
-  const integer = value.negative ? -size : size;
+  const magnitude = value.mantissa << BigInt(value.exponent);
+  const integer = value.negative ? -magnitude : magnitude;
   return integer >= INT64_MIN && integer <= INT64_MAX ? integer : undefined;
 }
 
@@ -74,19 +72,20 @@ function format(value: Value): Bytes {
   if (isInfinite(value)) return `${sign}inf`;
   const { mantissa, exponent } = value;
   if (mantissa === 0n) return `${sign}0`;
-  const exact = String(
+  const exactDigits = String(
     exponent < 0 ? mantissa * 5n ** BigInt(-exponent) : mantissa << BigInt(exponent),
   );
-  let kept = BigInt(exact.slice(0, DIGITS).padEnd(DIGITS, "0"));
-  const rest = exact.slice(DIGITS);
+  let kept = BigInt(exactDigits.slice(0, DIGITS).padEnd(DIGITS, "0"));
+  const rest = exactDigits.slice(DIGITS);
+  // Round half to even.
   if (/^50*$/.test(rest) ? kept % 2n === 1n : rest >= "5") kept++;
-  const power = exact.length - 1 + Math.min(0, exponent) + String(kept).length - DIGITS;
+  const power = exactDigits.length - 1 + Math.min(0, exponent) + String(kept).length - DIGITS;
   const digits = String(kept).replace(/0+$/, "");
   const withPoint = (text: string, at: number) =>
     text.length > at ? `${text.slice(0, at)}.${text.slice(at)}` : text.padEnd(at, "0");
   if (power < -4 || power >= DIGITS) {
-    const size = String(Math.abs(power)).padStart(2, "0");
-    return `${sign}${withPoint(digits, 1)}e${power < 0 ? "-" : "+"}${size}`;
+    const powerDigits = String(Math.abs(power)).padStart(2, "0");
+    return `${sign}${withPoint(digits, 1)}e${power < 0 ? "-" : "+"}${powerDigits}`;
   }
   return sign + withPoint("0".repeat(Math.max(0, -power)) + digits, Math.max(0, power) + 1);
 }
@@ -110,7 +109,9 @@ export function arop(context: DataContext, argv: readonly Bytes[]): Reply {
   let bits: bigint | undefined;
   for (const [, text] of elements) {
     const value = parseValue(text);
-    if (typeof value !== "number" || typeof result === "object") context.ops.work.spend(SLOW_UNITS);
+    if (typeof value !== "number" || typeof result === "object") {
+      context.ops.work.spend(LONG_DOUBLE_WORK);
+    }
     if (value === undefined) continue;
     if (name in BITWISE) {
       const integer = truncated(value);

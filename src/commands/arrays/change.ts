@@ -137,13 +137,13 @@ export function arring(context: DataContext, argv: readonly Bytes[]): Reply {
   return indexReply(context, last);
 }
 
-/** Up to `most` of the newest values of a ring, back to the first gap, oldest first. */
-function newestOf(context: DataContext, array: PagedArray, most: Uint64): Bytes[] {
+/** Up to `countMax` of the newest values of a ring, back to the first gap, oldest first. */
+function newestOf(context: DataContext, array: PagedArray, countMax: Uint64): Bytes[] {
   const { length, insertedAt } = array;
   const values: Bytes[] = [];
   const newest = insertedAt === undefined ? before(length) : remainder(insertedAt, length);
   for (const index of backwards(newest, length)) {
-    const value = values.length < most && values.length < length ? array.get(index) : undefined;
+    const value = values.length < countMax && values.length < length ? array.get(index) : undefined;
     if (value === undefined) break;
     context.hold(ITEM_BYTES + value.length);
     values.push(value);

@@ -39,9 +39,8 @@ function doubleText(value: number): Bytes {
 export function inlineDouble(text: Bytes): number | undefined {
   if (text.length > 32 || !/^-?\d+\.\d+$/.test(text)) return undefined;
   const value = Number(text);
-  return writeDouble(value).charCodeAt(0) % 4 === 0 && doubleText(value) === text
-    ? value
-    : undefined;
+  const hasFreeTagBits = writeDouble(value).charCodeAt(0) % 4 === 0;
+  return hasFreeTagBits && doubleText(value) === text ? value : undefined;
 }
 
 function writeElement(text: Bytes): Bytes {

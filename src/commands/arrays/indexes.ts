@@ -11,10 +11,11 @@ export const INDEX_MAX: bigint = UINT64_MAX - 1n;
 const INDEX = /^[ \t-\r]*\+?0*(\d{1,20})$/;
 
 /** Parses an index as C's strtoull does, but without a minus sign. */
-export function parseIndex(text: Bytes, most = INDEX_MAX): Uint64 {
+export function parseIndex(text: Bytes, max = INDEX_MAX): Uint64 {
   const digits = INDEX.exec(text)?.[1];
+  // A number with fewer than 16 digits is a safe integer.
   if (digits !== undefined && digits.length < 16) return Number(digits);
-  if (digits === undefined || BigInt(digits) > most) fail("invalid array index");
+  if (digits === undefined || BigInt(digits) > max) fail("invalid array index");
   return toUint64(BigInt(digits));
 }
 

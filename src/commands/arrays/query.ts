@@ -115,7 +115,8 @@ export function arlastitems(context: DataContext, argv: readonly Bytes[]): Reply
   const { length, insertedAt, size } = array;
   const values: Reply[] = [];
   for (const index of backwards(insertedAt ?? before(length), length)) {
-    if (values.push(valueAt(context, array, index)) === Math.min(count, size)) break;
+    values.push(valueAt(context, array, index));
+    if (values.length === Math.min(count, size)) break;
   }
   return argv.length === 4 ? values : values.reverse();
 }
@@ -123,7 +124,8 @@ export function arlastitems(context: DataContext, argv: readonly Bytes[]): Reply
 /** The slices of a directory block in Redis. */
 const BLOCK_SLICES = 2048n;
 
-function powerOfTwoFrom(value: number, least: number): number {
+/** Rounds `value` up to a power of two that is not below `least`, itself a power of two. */
+function ceilPowerOfTwo(value: number, least: number): number {
   while (least < value) least *= 2;
   return least;
 }
@@ -142,9 +144,9 @@ export function arinfo(context: DataContext, argv: readonly Bytes[]): Reply {
     const [element] = array.elements(from, INDEX_MAX);
     if (element === undefined) break;
     const [first] = element;
-    const next = BigInt(first) / BigInt(sliceSize);
-    if (next / BLOCK_SLICES !== slice / BLOCK_SLICES) sums.blocks++;
-    slice = next;
+    const nextSlice = BigInt(first) / BigInt(sliceSize);
+    if (nextSlice / BLOCK_SLICES !== slice / BLOCK_SLICES) sums.blocks++;
+    slice = nextSlice;
     const end = toUint64((slice + 1n) * BigInt(sliceSize) - 1n);
     const count = array.countIn(first, end);
     context.ops.work.spend(32);
@@ -152,10 +154,10 @@ export function arinfo(context: DataContext, argv: readonly Bytes[]): Reply {
       const [[last]] = array.elements(end, first);
       sums.dense++;
       sums.denseCount += count;
-      sums.denseSize += powerOfTwoFrom(Number(BigInt(last) - BigInt(first)) + 1, 8);
+      sums.denseSize += ceilPowerOfTwo(Number(BigInt(last) - BigInt(first)) + 1, 8);
     } else {
       sums.sparse++;
-      sums.sparseSize += Math.min(powerOfTwoFrom(count, 4), sparseMax);
+      sums.sparseSize += Math.min(ceilPowerOfTwo(count, 4), sparseMax);
     }
     if (end > INDEX_MAX) break;
     from = addUint64(end, 1);
@@ -169,8 +171,8 @@ export function arinfo(context: DataContext, argv: readonly Bytes[]): Reply {
     "next-insert-index": next > INDEX_MAX ? 0 : indexReply(context, next),
     "slices": sums.dense + sums.sparse,
     "directory-size": isFlat
-      ? powerOfTwoFrom(Number(slice) + 1, 1)
-      : powerOfTwoFrom(sums.blocks, 4),
+      ? ceilPowerOfTwo(Number(slice) + 1, 1)
+      : ceilPowerOfTwo(sums.blocks, 4),
     "super-dir-entries": isFlat ? 0 : sums.blocks,
     "slice-size": sliceSize,
     ...isFull && {
@@ -186,7 +188,7 @@ export function arinfo(context: DataContext, argv: readonly Bytes[]): Reply {
 const PREDICATES_MAX = 250;
 const REGEX_BYTES_MAX = 2048;
 /** The approximate memory of a compiled pattern, per byte of its source. */
-const STEP_BYTES = 400;
+const REGEX_MEMORY_PER_BYTE = 400;
 
 /**
  * Tests a value. `folded` is the value in lower case if case is ignored, and otherwise the value.
@@ -206,7 +208,8 @@ function testOf(kind: string, text: Bytes, ignoresCase: boolean, work: WorkMeter
 }
 
 function parseBound(text: Bytes): Uint64 | "+" {
-  return text === "+" ? text : text === "-" ? 0 : parseIndex(text);
+  if (text === "+") return text;
+  return text === "-" ? 0 : parseIndex(text);
 }
 
 /** ARGREP key start end predicate [predicate ...] [AND | OR] [LIMIT limit] [WITHVALUES] [NOCASE] */
@@ -226,14 +229,15 @@ export function argrep(context: DataContext, argv: readonly Bytes[]): Reply {
     else if (parser.accept("limit", 1)) limit = parseLimit(parser.take());
     else if (/^(exact|match|glob|re)$/.test(name) && parser.accept(name, 1)) {
       const text = parser.take();
-      if (predicates.push([name, text]) > PREDICATES_MAX) {
+      predicates.push([name, text]);
+      if (predicates.length > PREDICATES_MAX) {
         fail(`too many predicates, maximum is ${PREDICATES_MAX}`);
       }
       if (name !== "re") continue;
       if (text.length > REGEX_BYTES_MAX) {
         fail(`regular expression is too long, maximum is ${REGEX_BYTES_MAX} bytes`);
       }
-      context.take(text.length * STEP_BYTES);
+      context.take(text.length * REGEX_MEMORY_PER_BYTE);
     } else return SYNTAX_ERROR;
   }
   if (predicates.length === 0) return SYNTAX_ERROR;

@@ -10,7 +10,7 @@ const REPETITIONS_MAX = 255;
 /**
  * The maximum number of parts in a compiled pattern, counting each copy that a repetition makes.
  */
-const STEPS_MAX = 20_000;
+const PARTS_MAX = 20_000;
 
 const CLASSES: Readonly<Record<string, RegExp>> = {
   alnum: /[a-zA-Z0-9]/,
@@ -47,7 +47,7 @@ const ASSERTIONS: Readonly<Record<string, Assertion>> = {
   "\\>": (before, after) => isWordChar(before) && !isWordChar(after),
 };
 
-function invalid(reason: string): never {
+function failInvalid(reason: string): never {
   fail(`invalid regular expression: ${reason}`);
 }
 
@@ -61,7 +61,7 @@ export class Regex {
   readonly #work: WorkMeter;
   #at = 0;
   #depth = 0;
-  #parts = 0;
+  #partCount = 0;
   #ignoresCase: boolean;
 
   /** Refuses an invalid pattern. */
@@ -70,7 +70,7 @@ export class Regex {
     this.#ignoresCase = ignoresCase;
     this.#work = work;
     this.#automaton.build(this.#alternatives());
-    work.spend(this.#parts + source.length * 16);
+    work.spend(this.#partCount + source.length * 16);
   }
 
   /** Whether any part of the text matches. */
@@ -79,7 +79,7 @@ export class Regex {
   }
 
   /** Consumes the text that a pattern matches at the current position. */
-  #take(pattern: RegExp): RegExpExecArray | undefined {
+  #consume(pattern: RegExp): RegExpExecArray | undefined {
     const match = pattern.exec(this.#source.slice(this.#at));
     this.#at += match?.[0].length ?? 0;
     return match ?? undefined;
@@ -88,7 +88,7 @@ export class Regex {
   /** Parses sequences that are separated by `|`. */
   #alternatives(): Part {
     const choices = [this.#sequence()];
-    while (this.#take(/^\|/)) choices.push(this.#sequence());
+    while (this.#consume(/^\|/)) choices.push(this.#sequence());
     return this.#automaton.oneOf(choices);
   }
 
@@ -99,17 +99,17 @@ export class Regex {
     while (this.#at < this.#source.length && !ends.includes(this.#source[this.#at])) {
       let part = this.#atom();
       for (let bounds; (bounds = this.#bounds()) !== undefined;) {
-        part = this.#automaton.repeated(this.#counted(part), bounds);
+        part = this.#automaton.repeated(this.#countedPart(part), bounds);
       }
-      parts.push(this.#counted(part));
+      parts.push(this.#countedPart(part));
     }
     return (next) => parts.reduceRight((after, part) => part(after), next);
   }
 
   /** A part whose copies count towards the limit. */
-  #counted(part: Part): Part {
+  #countedPart(part: Part): Part {
     return (next) => {
-      if (++this.#parts > STEPS_MAX) invalid("Out of memory");
+      if (++this.#partCount > PARTS_MAX) failInvalid("Out of memory");
       return part(next);
     };
   }
@@ -117,86 +117,92 @@ export class Regex {
   /** Parses a repetition such as `*` or `{2,5}`. Undefined if none follows. */
   #bounds(): Bounds | undefined {
     let bounds: Bounds;
-    const sign = this.#take(/^[*+?{]/)?.[0];
+    const sign = this.#consume(/^[*+?{]/)?.[0];
     if (sign === undefined) return undefined;
     if (sign === "{") {
-      const [text, least, comma, most] = this.#take(/^(\d*)(,?)(\d*)/)!;
-      if (this.#at === this.#source.length) invalid("Missing '}'");
-      if (text === "" || !this.#take(/^\}/)) invalid("Invalid contents of {}");
+      const [text, least, comma, most] = this.#consume(/^(\d*)(,?)(\d*)/)!;
+      if (this.#at === this.#source.length) failInvalid("Missing '}'");
+      if (text === "" || !this.#consume(/^\}/)) failInvalid("Invalid contents of {}");
       const min = Number(least);
-      const max = comma === "" ? min : most === "" ? Infinity : Number(most);
+      let max = min;
+      if (comma !== "") max = most === "" ? Infinity : Number(most);
       bounds = [min, max];
-      if (min > max) invalid("Invalid contents of {}");
+      if (min > max) failInvalid("Invalid contents of {}");
       if (Math.max(min, Number(most)) > REPETITIONS_MAX) {
-        invalid(`Maximum repetition in {} larger than ${REPETITIONS_MAX}`);
+        failInvalid(`Maximum repetition in {} larger than ${REPETITIONS_MAX}`);
       }
     } else bounds = [sign === "+" ? 1 : 0, sign === "?" ? 1 : Infinity];
-    if (this.#take(/^[*+]/)) invalid("Invalid use of repetition operators");
+    if (this.#consume(/^[*+]/)) failInvalid("Invalid use of repetition operators");
     // Ignore the lazy modifier, because greediness does not change whether a pattern matches.
-    this.#take(/^\?/);
+    this.#consume(/^\?/);
     return bounds;
   }
 
   /** Parses an assertion, a group, a class or a single character. */
   #atom(): Part {
-    const assertion = ASSERTIONS[this.#take(/^(?:[$^]|\\[bB<>])/)?.[0] ?? ""];
+    const assertion = ASSERTIONS[this.#consume(/^(?:[$^]|\\[bB<>])/)?.[0] ?? ""];
     if (assertion !== undefined) return this.#automaton.asserting(assertion);
     if (/[*+?{]/.test(this.#source[this.#at])) return (next) => next;
     const char = this.#source[this.#at++];
     if (char === "(") return this.#group();
     if (char === "[") return this.#bracket();
     if (char === "\\") return this.#escape();
-    return this.#reading((byte) => char === "." || byte === char);
+    return this.#bytePart((byte) => char === "." || byte === char);
   }
 
   #group(): Part {
-    const outer = this.#ignoresCase;
-    const [, on, off = "", end] = this.#take(/^\?([inrU]*)(?:-([inrU]*))?([:)])/) ?? [];
-    if (on === undefined && this.#take(/^\?/)) invalid("Invalid regexp");
-    if (on !== undefined) this.#ignoresCase = !off.includes("i") && (outer || on.includes("i"));
+    const outerIgnoresCase = this.#ignoresCase;
+    const [, flagsOn, flagsOff = "", end] = this.#consume(/^\?([inrU]*)(?:-([inrU]*))?([:)])/) ??
+      [];
+    if (flagsOn === undefined && this.#consume(/^\?/)) failInvalid("Invalid regexp");
+    if (flagsOn !== undefined) {
+      this.#ignoresCase = !flagsOff.includes("i") && (outerIgnoresCase || flagsOn.includes("i"));
+    }
     // Flags without a colon apply to the rest of the enclosing group.
     if (end === ")") return (next) => next;
     this.#depth++;
     const inner = this.#alternatives();
     this.#depth--;
-    this.#ignoresCase = outer;
-    return this.#take(/^\)/) ? inner : invalid("Missing ')'");
+    this.#ignoresCase = outerIgnoresCase;
+    return this.#consume(/^\)/) ? inner : failInvalid("Missing ')'");
   }
 
   #escape(): Part {
-    const char = this.#source[this.#at++] ?? invalid("Trailing backslash");
+    const char = this.#source[this.#at++] ?? failInvalid("Trailing backslash");
     if (/\d/.test(char)) fail("regular expression backreferences are not supported");
     const pattern = ESCAPED_CLASSES[char.toLowerCase()];
-    if (pattern !== undefined) return this.#reading((byte) => pattern.test(byte), char < "a");
+    const isUpperCase = char < "a";
+    if (pattern !== undefined) return this.#bytePart((byte) => pattern.test(byte), isUpperCase);
     let literal = CONTROLS[char] ?? char;
     if (char === "x") {
-      const [, wide, short] = this.#take(/^(?:\{([\da-f]*)\}|(?!\{)([\da-f]{0,2}))/i) ??
-        invalid("Missing '}'");
-      literal = String.fromCharCode(Math.min(256, parseInt(`0${wide ?? short}`, 16)));
+      const [, bracedHex, bareHex] = this.#consume(/^(?:\{([\da-f]*)\}|(?!\{)([\da-f]{0,2}))/i) ??
+        failInvalid("Missing '}'");
+      literal = String.fromCharCode(Math.min(256, parseInt(`0${bracedHex ?? bareHex}`, 16)));
     }
-    return this.#reading((byte) => byte === literal);
+    return this.#bytePart((byte) => byte === literal);
   }
 
   #bracket(): Part {
-    const isNegated = this.#take(/^\^/) !== undefined;
+    const isNegated = this.#consume(/^\^/) !== undefined;
     const tests: ((byte: Bytes) => boolean)[] = [];
     do {
-      if (this.#take(/^\[[.=]/)) invalid("Unknown collating element");
-      if (this.#take(/^\[:/)) {
-        const name = this.#take(/^([^:]*):\]/)?.[1] ?? "";
-        if (!Object.hasOwn(CLASSES, name)) invalid("Unknown character class name");
+      if (this.#consume(/^\[[.=]/)) failInvalid("Unknown collating element");
+      if (this.#consume(/^\[:/)) {
+        const name = this.#consume(/^([^:]*):\]/)?.[1] ?? "";
+        if (!Object.hasOwn(CLASSES, name)) failInvalid("Unknown character class name");
         tests.push((byte) => CLASSES[name].test(byte));
         continue;
       }
-      const [, low, high = low] = this.#take(/^([^])(?:-([^\]]))?/) ?? invalid("Missing ']'");
-      if (low > high) invalid("Invalid character range");
+      const [, low, high = low] = this.#consume(/^([^])(?:-([^\]]))?/) ??
+        failInvalid("Missing ']'");
+      if (low > high) failInvalid("Invalid character range");
       tests.push((byte) => byte >= low && byte <= high);
-    } while (!this.#take(/^\]/));
-    return this.#reading((byte) => tests.some((test) => test(byte)), isNegated);
+    } while (!this.#consume(/^\]/));
+    return this.#bytePart((byte) => tests.some((test) => test(byte)), isNegated);
   }
 
   /** A part that reads one byte. */
-  #reading(test: (byte: Bytes) => boolean, isNegated = false): Part {
+  #bytePart(test: (byte: Bytes) => boolean, isNegated = false): Part {
     const bytes = new Uint8Array(256);
     for (let code = 0; code < 256; code++) {
       const byte = String.fromCharCode(code);

@@ -39,7 +39,8 @@ function entry(
   }];
 }
 
-const FREES = { denyOom: false };
+/** For writes that add no data, and so may run above `maxmemory`. */
+const NO_GROWTH = { denyOom: false };
 const RANGE = "start# end#";
 
 /** The arrays of Redis 8.8. */
@@ -51,15 +52,15 @@ export const arrayType: ModuleType<typeof ARRAY, ArrayContents> = {
     entry(writes("armset", -4, armset), "fast", "(index# value)...", "Sets elements."),
     entry(writes("arinsert", -3, arinsert), "fast", "value...", "Sets elements at the cursor."),
     entry(writes("arring", -4, arring), "slow", "size# value...", "Inserts into a ring buffer."),
-    entry(writes("arseek", 3, arseek, FREES), "fast", "index#", "Moves the cursor."),
-    entry(writes("ardel", -3, ardel, FREES), "fast", "index#...", "Deletes elements."),
-    entry(writes("ardelrange", -4, ardelrange, FREES), "slow", `(${RANGE})...`, "Deletes ranges."),
+    entry(writes("arseek", 3, arseek, NO_GROWTH), "fast", "index#", "Moves the cursor."),
+    entry(writes("ardel", -3, ardel, NO_GROWTH), "fast", "index#...", "Deletes elements."),
     entry(
-      reads("arget", 3, arget),
-      "fast",
-      "index#",
-      "Returns an element.",
+      writes("ardelrange", -4, ardelrange, NO_GROWTH),
+      "slow",
+      `(${RANGE})...`,
+      "Deletes ranges.",
     ),
+    entry(reads("arget", 3, arget), "fast", "index#", "Returns an element."),
     entry(reads("armget", -3, armget), "fast", "index#...", "Returns elements."),
     entry(reads("argetrange", 4, argetrange), "slow", RANGE, "Returns a range, with its gaps."),
     entry(
@@ -87,16 +88,7 @@ export const arrayType: ModuleType<typeof ARRAY, ArrayContents> = {
       "count# [REV]",
       "Returns the last insertions.",
     ),
-    entry(
-      reads(
-        "arlen",
-        2,
-        arlen,
-      ),
-      "fast",
-      "",
-      "Returns the highest index plus 1.",
-    ),
+    entry(reads("arlen", 2, arlen), "fast", "", "Returns the highest index plus 1."),
     entry(
       reads("arcount", 2, (context, argv) => context.count(argv[1], ARRAY)),
       "fast",

@@ -51,7 +51,7 @@ function bitfield(context: DataContext, argv: readonly Bytes[]): Reply {
     if (name !== "get") lengthBytes = Math.max(lengthBytes, Math.ceil((offset + bits) / 8));
   }
   if (lengthBytes > STRING_BYTES_MAX) return TOO_LONG;
-  if (record?.long !== undefined) return inParts(context, argv[1], record, operations);
+  if (record?.long !== undefined) return runOnLongString(context, argv[1], record, operations);
   const value = record?.value ?? "";
   const becomesLong = lengthBytes >= LONG_STRING_BYTES_MIN && lengthBytes > value.length;
   // Before version 6, the whole string is built first, with all its zeros.
@@ -73,13 +73,13 @@ function bitfield(context: DataContext, argv: readonly Bytes[]): Reply {
 }
 
 /** Runs the operations on a long string, and touches only the bytes of their fields. */
-function inParts(
+function runOnLongString(
   context: DataContext,
   key: Bytes,
   record: KeyRecord,
   operations: readonly Operation[],
 ): Reply {
-  const writes = operations.some(({ name }) => name !== "get");
+  const hasWrites = operations.some(({ name }) => name !== "get");
   const replies = operations.map((operation) => {
     const { name, offset, bits } = operation;
     const start = Math.floor(offset / 8);
@@ -89,7 +89,7 @@ function inParts(
     if (name !== "get") writePart(context, key, record, start, fromUint8Array(bytes));
     return reply;
   });
-  if (writes) context.notify("string", "setbit", key);
+  if (hasWrites) context.notify("string", "setbit", key);
   return replies;
 }
 
@@ -100,7 +100,7 @@ function bitfieldRo(context: DataContext, argv: readonly Bytes[]): Reply {
   if (operations.some((operation) => operation.name !== "get")) return GET_ONLY;
   const record = context.find(argv[1]);
   if (record !== undefined && record.type !== "string") return WRONG_TYPE;
-  if (record?.long !== undefined) return inParts(context, argv[1], record, operations);
+  if (record?.long !== undefined) return runOnLongString(context, argv[1], record, operations);
   const value = record?.value ?? "";
   context.ops.work.copyBytes(value.length);
   const bytes = toBuffer(value);
@@ -141,12 +141,12 @@ function parseType(text: Bytes): { signed: boolean; bits: number } | ErrorReply 
 
 function runOperation(bytes: Uint8Array, operation: Operation): Reply {
   const { name, signed, bits, offset, operand } = operation;
-  const before = read(bytes, offset, bits, signed);
+  const before = readField(bytes, offset, bits, signed);
   if (name === "get") return toReply(before);
   const wanted = name === "set" ? asField(operand, signed) : before + operand;
   const after = fit(wanted, operation);
   if (after === undefined) return null;
-  write(bytes, offset, bits, after);
+  writeField(bytes, offset, bits, after);
   return toReply(name === "set" ? before : after);
 }
 
@@ -162,12 +162,12 @@ function fit(value: bigint, { name, signed, bits, overflow }: Operation): bigint
   if (value >= min && value <= max) return value;
   if (overflow === "fail") return undefined;
   // For SET, Redis's comparison itself overflows for very low values, and treats them as too high.
-  const above = value > max || (name === "set" && bits < 64 && max - value > INT64_MAX);
-  if (overflow === "sat") return above ? max : min;
+  const isTooHigh = value > max || (name === "set" && bits < 64 && max - value > INT64_MAX);
+  if (overflow === "sat") return isTooHigh ? max : min;
   return signed ? BigInt.asIntN(bits, value) : BigInt.asUintN(bits, value);
 }
 
-function read(bytes: Uint8Array, offset: number, bits: number, signed: boolean): bigint {
+function readField(bytes: Uint8Array, offset: number, bits: number, signed: boolean): bigint {
   let value = 0n;
   const last = Math.floor((offset + bits - 1) / 8);
   for (let index = Math.floor(offset / 8); index <= last; index++) {
@@ -177,17 +177,17 @@ function read(bytes: Uint8Array, offset: number, bits: number, signed: boolean):
   return signed ? BigInt.asIntN(bits, value) : BigInt.asUintN(bits, value);
 }
 
-function write(bytes: Uint8Array, offset: number, bits: number, value: bigint): void {
+function writeField(bytes: Uint8Array, offset: number, bits: number, value: bigint): void {
   const first = Math.floor(offset / 8);
   const last = Math.floor((offset + bits - 1) / 8);
   const shift = BigInt(last * 8 + 8 - offset - bits);
   const mask = ((1n << BigInt(bits)) - 1n) << shift;
   let patch = BigInt.asUintN(bits, value) << shift;
-  let keep = ~mask;
+  let keepMask = ~mask;
   for (let index = last; index >= first; index--) {
-    bytes[index] = (bytes[index] & Number(keep & 0xffn)) | Number(patch & 0xffn);
+    bytes[index] = (bytes[index] & Number(keepMask & 0xffn)) | Number(patch & 0xffn);
     patch >>= 8n;
-    keep >>= 8n;
+    keepMask >>= 8n;
   }
 }
 

@@ -20,13 +20,13 @@ import { type Commands } from "../rewrite.ts";
 import { lengthOf, readPart, writePart } from "../strings/parts.ts";
 import { STRING_BYTES_MAX, TOO_LONG } from "../strings/ranges.ts";
 
-const OFFSET_RANGE = err("bit offset is not an integer or out of range");
-const BIT_RANGE = err("bit is not an integer or out of range");
+const OFFSET_OUT_OF_RANGE = err("bit offset is not an integer or out of range");
+const BIT_OUT_OF_RANGE = err("bit is not an integer or out of range");
 const NOT_A_BIT = err("The bit argument must be 1 or 0.");
-const ONE_SOURCE = err("BITOP NOT must be called with a single source key.");
+const NOT_NEEDS_ONE_SOURCE = err("BITOP NOT must be called with a single source key.");
 const PART_BITS = 8 * PART_BYTES;
 /** The most parts of a long string whose set bits are counted in one step. */
-const STRETCH_PARTS = 64;
+const RANGE_PARTS_MAX = 64;
 const BITOP_KEYS: KeyPositions = { first: 2, last: -1, step: 1 };
 
 /**
@@ -34,28 +34,28 @@ const BITOP_KEYS: KeyPositions = { first: 2, last: -1, step: 1 };
  * offset is beyond the longest possible string.
  */
 export function parseBitOffset(text: Bytes, bits: number): number | ErrorReply {
-  const scaled = bits > 0 && text.startsWith("#");
-  const value = parseInt64(scaled ? text.slice(1) : text);
-  if (value === undefined) return OFFSET_RANGE;
-  const offset = Number(value) * (scaled ? bits : 1);
-  return offset >= 0 && offset < BULK_BYTES_MAX * 8 ? offset : OFFSET_RANGE;
+  const isScaled = bits > 0 && text.startsWith("#");
+  const value = parseInt64(isScaled ? text.slice(1) : text);
+  if (value === undefined) return OFFSET_OUT_OF_RANGE;
+  const offset = Number(value) * (isScaled ? bits : 1);
+  return offset >= 0 && offset < BULK_BYTES_MAX * 8 ? offset : OFFSET_OUT_OF_RANGE;
 }
 
 /** SETBIT key offset value */
 function setbit(context: DataContext, argv: readonly Bytes[]): Reply {
-  const offset = parseBitOffset(argv[2], 0);
+  const offset = parseBitOffset(argv[2], /* bits */ 0);
   if (offset instanceof ErrorReply) return offset;
   const bit = parseInt64(argv[3]);
-  if (bit !== 0 && bit !== 1) return BIT_RANGE;
+  if (bit !== 0 && bit !== 1) return BIT_OUT_OF_RANGE;
   const record = context.find(argv[1]);
   if (record !== undefined && record.type !== "string") return WRONG_TYPE;
   const index = Math.floor(offset / 8);
   if (index >= STRING_BYTES_MAX) return TOO_LONG;
-  const found = record === undefined ? "" : readPart(record, index, index + 1);
-  const byte = found === "" ? 0 : found.charCodeAt(0);
+  const oldByte = record === undefined ? "" : readPart(record, index, index + 1);
+  const byte = oldByte === "" ? 0 : oldByte.charCodeAt(0);
   const mask = 0x80 >> (offset % 8);
   const changed = bit === 1 ? byte | mask : byte & ~mask;
-  if (changed !== byte || found === "") {
+  if (changed !== byte || oldByte === "") {
     writePart(context, argv[1], record, index, String.fromCharCode(changed));
     context.notify("string", "setbit", argv[1]);
   }
@@ -64,7 +64,7 @@ function setbit(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** GETBIT key offset */
 function getbit(context: DataContext, argv: readonly Bytes[]): Reply {
-  const offset = parseBitOffset(argv[2], 0);
+  const offset = parseBitOffset(argv[2], /* bits */ 0);
   if (offset instanceof ErrorReply) return offset;
   const record = context.find(argv[1]);
   if (record === undefined) return 0;
@@ -93,7 +93,7 @@ function bitcount(context: DataContext, argv: readonly Bytes[]): Reply {
 /** The error for the range of BITCOUNT, whatever the key holds. */
 export function countRangeError(argv: readonly Bytes[]): ErrorReply | undefined {
   if (argv.length === 3 || argv.length > 5) return SYNTAX_ERROR;
-  if (argv.slice(2, 4).some((word) => parseOffset(word) === undefined)) return NOT_INTEGER;
+  if (argv.slice(2, 4).some((arg) => parseOffset(arg) === undefined)) return NOT_INTEGER;
   return bitsOfUnit(argv[4]) === undefined ? SYNTAX_ERROR : undefined;
 }
 
@@ -114,10 +114,10 @@ function countBitsOf(
 ): number {
   let count = 0;
   ops.work.visitBytes(Math.max(0, last - first) / 8);
-  for (const { from, to, ones } of stretchesOf(record, first, last)) {
+  for (const { from, to, ones } of bitRangesOf(record, first, last)) {
     if (ones !== undefined) count += ones;
     else {
-      const [part, at] = bytesWith(record, from, to);
+      const [part, at] = bytesCovering(record, from, to);
       count += countBits(part, from - at, to - at);
     }
   }
@@ -126,9 +126,10 @@ function countBitsOf(
 
 /** The offset of the first bit from first to last that equals `bit`, or -1. */
 function firstBitOf(record: KeyRecord, bit: 0 | 1, first: number, last: number): number {
-  for (const { from, to, ones } of stretchesOf(record, first, last)) {
+  for (const { from, to, ones } of bitRangesOf(record, first, last)) {
+    // Skip a range that consists only of the other bit.
     if (ones === (bit === 1 ? 0 : to - from + 1)) continue;
-    const [part, at] = bytesWith(record, from, to);
+    const [part, at] = bytesCovering(record, from, to);
     const found = firstBit(part, bit, from - at, to - at);
     if (found >= 0) return at + found;
   }
@@ -136,22 +137,22 @@ function firstBitOf(record: KeyRecord, bit: 0 | 1, first: number, last: number):
 }
 
 /** A range of bits. `ones` counts its set bits if it consists of whole parts of a long string. */
-interface Stretch {
+interface BitRange {
   readonly from: number;
   readonly to: number;
   readonly ones?: number;
 }
 
 /** Splits the bits from first to last into ranges. */
-function* stretchesOf({ long }: KeyRecord, first: number, last: number): Generator<Stretch> {
+function* bitRangesOf({ long }: KeyRecord, first: number, last: number): Generator<BitRange> {
   const firstPart = Math.ceil(first / PART_BITS);
   const endPart = Math.floor((last + 1) / PART_BITS);
   let from = first;
   if (long !== undefined && firstPart < endPart) {
     from = firstPart * PART_BITS;
     if (first < from) yield { from: first, to: from - 1 };
-    for (let part = firstPart; part < endPart; part += STRETCH_PARTS) {
-      const end = Math.min(endPart, part + STRETCH_PARTS);
+    for (let part = firstPart; part < endPart; part += RANGE_PARTS_MAX) {
+      const end = Math.min(endPart, part + RANGE_PARTS_MAX);
       yield { from, to: end * PART_BITS - 1, ones: long.countOnes(part, end) };
       from = end * PART_BITS;
     }
@@ -160,7 +161,7 @@ function* stretchesOf({ long }: KeyRecord, first: number, last: number): Generat
 }
 
 /** The bytes with the bits from first to last, and the offset of their first bit. */
-function bytesWith(
+function bytesCovering(
   record: KeyRecord,
   first: number,
   last: number,
@@ -186,17 +187,17 @@ function bitpos(context: DataContext, argv: readonly Bytes[]): Reply {
   const [first, last] = clampRange(start, end, bits / unit);
   if (first > last) return -1;
   const position = firstBitOf(record, bit, first * unit, last * unit + unit - 1);
-  const passed = (position < 0 ? last * unit : position) - first * unit;
-  context.ops.work.visitBytes(Math.max(0, passed) / 8);
+  const scannedBits = (position < 0 ? last * unit : position) - first * unit;
+  context.ops.work.visitBytes(Math.max(0, scannedBits) / 8);
   // Without an end argument, the string counts as followed by endless zeros.
   if (position < 0 && bit === 0 && argv.length < 5) return bits;
   return position;
 }
 
 /** The number of bits in a unit: 8 for BYTE, 1 for BIT; undefined for another word. */
-function bitsOfUnit(word: Bytes | undefined): number | undefined {
-  if (word === undefined) return 8;
-  const name = optionName(word);
+function bitsOfUnit(arg: Bytes | undefined): number | undefined {
+  if (arg === undefined) return 8;
+  const name = optionName(arg);
   if (name === "byte") return 8;
   return name === "bit" ? 1 : undefined;
 }
@@ -216,7 +217,7 @@ function bitop(context: DataContext, argv: readonly Bytes[]): Reply {
   const operation = optionName(argv[1]);
   const isNewer = NEWER_OPERATIONS.includes(operation);
   if (!isNewer && !["and", "or", "xor", "not"].includes(operation)) return SYNTAX_ERROR;
-  if (operation === "not" && argv.length !== 4) return ONE_SOURCE;
+  if (operation === "not" && argv.length !== 4) return NOT_NEEDS_ONE_SOURCE;
   if (isNewer && operation !== "one" && argv.length < 5) {
     return err(`BITOP ${operation.toUpperCase()} must be called with at least two source keys.`);
   }
@@ -232,9 +233,9 @@ function bitop(context: DataContext, argv: readonly Bytes[]): Reply {
   const result = combine(sources, operation);
   context.willKeep(result.length);
   if (result.length > 0) {
-    const before = context.typeToOverwrite(argv[2]);
+    const oldType = context.typeToOverwrite(argv[2]);
     context.ops.set(context.db, argv[2], result, NO_EXPIRY, "raw");
-    context.notifyOverwritten(argv[2], before);
+    context.notifyOverwritten(argv[2], oldType);
     context.notify("string", "set", argv[2]);
   } else if (context.find(argv[2]) !== undefined) {
     context.ops.del(context.db, argv[2]);
@@ -248,13 +249,13 @@ function combine(sources: readonly Bytes[], operation: string): Bytes {
     case "not":
       return inverted(sources[0]);
     case "one":
-      return bitsOfOne(sources);
+      return bitsSetOnce(sources);
     case "diff":
     case "diff1":
     case "andor":
       return combineWithUnion(sources, operation);
     default:
-      return combined(sources, operation);
+      return combineAll(sources, operation);
   }
 }
 
@@ -265,20 +266,20 @@ function inverted(source: Bytes): Bytes {
 }
 
 /** Combines all sources by "and", "or" or "xor". Short ones are padded with zero bytes. */
-function combined(sources: readonly Bytes[], operation: string): Bytes {
+function combineAll(sources: readonly Bytes[], operation: string): Bytes {
   let length = 0;
   for (const source of sources) length = Math.max(length, source.length);
   const result = toBuffer(sources[0].padEnd(length, "\0"));
   for (let index = 1; index < sources.length; index++) {
     const source = toBuffer(sources[index]);
-    const common = source.length;
+    const sourceLength = source.length;
     if (operation === "and") {
-      for (let at = 0; at < common; at++) result[at] &= source[at];
-      result.fill(0, common);
+      for (let at = 0; at < sourceLength; at++) result[at] &= source[at];
+      result.fill(0, sourceLength);
     } else if (operation === "or") {
-      for (let at = 0; at < common; at++) result[at] |= source[at];
+      for (let at = 0; at < sourceLength; at++) result[at] |= source[at];
     } else {
-      for (let at = 0; at < common; at++) result[at] ^= source[at];
+      for (let at = 0; at < sourceLength; at++) result[at] ^= source[at];
     }
   }
   return fromUint8Array(result);
@@ -289,7 +290,7 @@ function combineWithUnion(
   [source, ...others]: readonly Bytes[],
   operation: "diff" | "diff1" | "andor",
 ): Bytes {
-  const union = combined(others, "or");
+  const union = combineAll(others, "or");
   const length = Math.max(source.length, union.length);
   const result = toBuffer(source.padEnd(length, "\0"));
   const other = toBuffer(union.padEnd(length, "\0"));
@@ -302,7 +303,7 @@ function combineWithUnion(
 }
 
 /** Returns the bits that are set in exactly one source. */
-function bitsOfOne(sources: readonly Bytes[]): Bytes {
+function bitsSetOnce(sources: readonly Bytes[]): Bytes {
   const length = sources.reduce((most, source) => Math.max(most, source.length), 0);
   const any = new Uint8Array(length);
   const several = new Uint8Array(length);
@@ -355,12 +356,12 @@ export function countBits(value: Bytes, first: number, last: number): number {
 
 /** The offset of the first bit from first to last that equals `bit`, or -1. */
 export function firstBit(value: Bytes, bit: 0 | 1, first: number, last: number): number {
-  const none = bit === 1 ? 0 : 0xff;
+  const byteToSkip = bit === 1 ? 0 : 0xff;
   const lastByte = Math.floor(last / 8);
   for (let start = Math.floor(first / 8); start <= lastByte; start += words.byteLength) {
-    const length = loadWords(value, start, lastByte + 1, none);
+    const length = loadWords(value, start, lastByte + 1, byteToSkip);
     for (let at = 0; at < length; at++) {
-      if (words[at] === (none === 0 ? 0 : -1)) continue;
+      if (words[at] === (byteToSkip === 0 ? 0 : -1)) continue;
       for (let byte = start + 4 * at; byte < start + 4 * at + 4; byte++) {
         const found = firstBitOfByte(value, bit, byte, first, last);
         if (found >= 0) return found;

@@ -52,7 +52,7 @@ function create(
 
 /** BF.RESERVE key error_rate capacity [EXPANSION expansion] [NONSCALING] */
 function reserve(context: DataContext, argv: readonly Bytes[]): Reply {
-  const options = reserveOptions(argv);
+  const options = parseReserveOptions(argv);
   if (options instanceof ErrorReply) return options;
   const found = existingFilter(context, argv[1]);
   if (found !== NOT_FOUND) return found instanceof ErrorReply ? found : err("item exists");
@@ -61,7 +61,7 @@ function reserve(context: DataContext, argv: readonly Bytes[]): Reply {
 }
 
 /** As in RedisBloom, unknown arguments are ignored. */
-function reserveOptions(argv: readonly Bytes[]): BloomOptions | ErrorReply {
+function parseReserveOptions(argv: readonly Bytes[]): BloomOptions | ErrorReply {
   if (argv.length > 7) return wrongArity("bf.reserve");
   const errorRate = parseDouble(argv[2]);
   if (errorRate === undefined) return err("bad error rate");
@@ -136,7 +136,7 @@ function insert(context: DataContext, argv: readonly Bytes[]): Reply {
     } else if (arg[0] !== "c" && arg[0] !== "e") {
       return new ErrorReply("Unknown argument received");
     } else if (++at < argv.length) {
-      const refusal = setNumber(options, arg, argv[at]);
+      const refusal = setNumericOption(options, arg, argv[at]);
       if (refusal !== undefined) return new ErrorReply(refusal);
     }
   }
@@ -145,7 +145,7 @@ function insert(context: DataContext, argv: readonly Bytes[]): Reply {
 }
 
 /** Sets CAPACITY, ERROR or EXPANSION. Returns the text of the error for a bad value. */
-function setNumber(options: BloomOptions, arg: Bytes, text: Bytes): Bytes | undefined {
+function setNumericOption(options: BloomOptions, arg: Bytes, text: Bytes): Bytes | undefined {
   if (arg.startsWith("er")) {
     const errorRate = parseDouble(text);
     if (!isErrorRate(errorRate)) return "Bad error rate";

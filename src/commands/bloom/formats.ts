@@ -72,7 +72,7 @@ export function readRdb(reader: Reader, version: number): BloomContents {
     arrays.push(array);
     return { capacity, errorRate, bitsPerItem, hashes, bytes, log2Bits, items: unsigned() };
   });
-  return { header: checked({ flags, expansion, filters }, items), bits: (at) => [arrays[at]] };
+  return { header: checkHeader({ flags, expansion, filters }, items), bits: (at) => [arrays[at]] };
 }
 
 /** The first chunk of BF.SCANDUMP. Its numbers are little-endian. */
@@ -110,7 +110,7 @@ export function readHeaderChunk(chunk: Bytes): BloomHeader | undefined {
       if (bits !== bytes * 8) throw new BadDump();
       return { capacity, errorRate, bitsPerItem, hashes, bytes, log2Bits, items };
     });
-    return reader.isAtEnd ? checked({ flags, expansion, filters }, items) : undefined;
+    return reader.isAtEnd ? checkHeader({ flags, expansion, filters }, items) : undefined;
   } catch (error) {
     if (error instanceof BadDump) return undefined;
     throw error;
@@ -122,7 +122,7 @@ function readFilters(count: number, read: () => SubFilter): SubFilter[] {
   return Array.from({ length: count }, read);
 }
 
-function checked(header: BloomHeader, items: number): BloomHeader {
+function checkHeader(header: BloomHeader, items: number): BloomHeader {
   if (!isValid(header) || totalOf(header, "items") !== items) throw new BadDump();
   return header;
 }

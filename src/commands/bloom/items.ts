@@ -45,7 +45,10 @@ export class BloomItems {
     const filter = { ...header.filters[index], items: header.filters[index].items + 1 };
     const start = totalOf(header, "bytes") - filter.bytes;
     const positions: number[] = [];
-    everyPosition(hash, filter, start, (position) => positions.push(position) > 0);
+    everyPosition(hash, filter, start, (position) => {
+      positions.push(position);
+      return true;
+    });
     this.#stored.setBits(positions, index, filter);
     this.#header = { ...header, filters: header.filters.with(index, filter) };
     return "added";
@@ -82,7 +85,8 @@ function everyPosition(
     if (!test(start * 8 + (upper * 0x10000 + (low & 0xffff)) % bits)) return false;
     const sum = low + step.low;
     low = sum >>> 0;
-    high = (high + step.high + (sum === low ? 0 : 1)) >>> 0;
+    const carry = sum === low ? 0 : 1;
+    high = (high + step.high + carry) >>> 0;
   }
   return true;
 }

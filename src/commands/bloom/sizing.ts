@@ -66,12 +66,12 @@ function withFilter(
 ): BloomHeader | undefined {
   if (capacity === 0 || errorRate === 0) return undefined;
   const bitsPerItem = -naturalLog(errorRate) / LN_2_SQUARED;
-  const needed = capacity * bitsPerItem;
-  let bits = Math.max(1, Math.floor(needed));
+  const neededBits = capacity * bitsPerItem;
+  let bits = Math.max(1, Math.floor(neededBits));
   let log2Bits = 0;
   if ((header.flags & EXACT_SIZE) === 0) {
-    for (bits = 1; bits <= needed; bits *= 2) log2Bits++;
-    capacity += Math.floor(Math.floor(bits - needed) / bitsPerItem);
+    for (bits = 1; bits <= neededBits; bits *= 2) log2Bits++;
+    capacity += Math.floor(Math.floor(bits - neededBits) / bitsPerItem);
   }
   const bytes = Math.ceil(bits / 64) * 8;
   const hashes = Math.ceil(LN_2 * bitsPerItem);

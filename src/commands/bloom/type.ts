@@ -29,6 +29,7 @@ const INSERT = "[CAPACITY capacity#] [ERROR error%] [EXPANSION expansion#] [NOCR
 const INFO = oneOf("single_value", "CAPACITY|SIZE|FILTERS|ITEMS|EXPANSION");
 const CHUNK = "iterator# data";
 
+/** Describes a command for COMMAND DOCS. */
 function bloom(
   access: "@read" | "@write",
   since: string,

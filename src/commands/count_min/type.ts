@@ -58,20 +58,20 @@ function bytesOf([width, depth]: readonly number[]): number {
   return width * depth * COUNTER_BYTES;
 }
 
-function fits(header: readonly number[]): boolean {
+function isValidSize(header: readonly number[]): boolean {
   return bytesOf(header) > 0 && bytesOf(header) <= SKETCH_BYTES_MAX &&
     header[FIELD.depth] <= DEPTH_MAX;
 }
 
-function existing(context: DataContext, key: Bytes): PagedCountMin {
+function existingSketch(context: DataContext, key: Bytes): PagedCountMin {
   return sketchAt(context, key, TYPE) ?? refuse("CMS: key does not exist");
 }
 
-/** Creates a sketch. `size` parses the width and the depth, after the key has been checked. */
-function init(context: DataContext, argv: readonly Bytes[], size: () => number[]): Reply {
+/** Creates a sketch. `parseSize` parses the width and the depth, after the key has been checked. */
+function init(context: DataContext, argv: readonly Bytes[], parseSize: () => number[]): Reply {
   if (context.find(argv[1]) !== undefined) refuse("CMS: key already exists");
-  const header = [...size(), 0];
-  if (!fits(header)) {
+  const header = [...parseSize(), 0];
+  if (!isValidSize(header)) {
     refuse(`CMS: a sketch may have at most 16 GiB (4 bytes a counter) and a depth of ${DEPTH_MAX}`);
   }
   newSketch(context, argv[1], TYPE).create(header, bytesOf(header));
@@ -94,6 +94,7 @@ function initByProbability(context: DataContext, argv: readonly Bytes[]): Reply 
     const probability = parseDouble(argv[3]) ?? 0;
     if (error <= 0 || error >= 1) refuse("CMS: invalid overestimation value");
     if (probability <= 0 || probability >= 1) refuse("CMS: invalid prob value");
+    // The depth is log2(1 / probability), rounded up.
     let depth = 0;
     for (let reached = 1; reached > probability; reached /= 2) depth++;
     return [Math.ceil(2 / error), depth];
@@ -101,7 +102,7 @@ function initByProbability(context: DataContext, argv: readonly Bytes[]): Reply 
 }
 
 /** Adds to the counters of an item, and returns the least of them. */
-function count(
+function addAndEstimate(
   sketch: PagedCountMin,
   [width, depth]: readonly number[],
   item: Bytes,
@@ -121,7 +122,7 @@ function count(
 /** CMS.INCRBY key item increment [item increment ...] */
 function incrby(context: DataContext, argv: readonly Bytes[]): Reply {
   if (argv.length % 2 !== 0) return wrongArity("cms.incrby");
-  const sketch = existing(context, argv[1]);
+  const sketch = existingSketch(context, argv[1]);
   const amounts = argv.filter((_, at) => at > 1 && at % 2 === 1).map((text) => {
     const amount = parseOffset(text) ?? refuse("CMS: Cannot parse number");
     return amount < 0 ? refuse("CMS: Number cannot be negative") : amount;
@@ -129,7 +130,7 @@ function incrby(context: DataContext, argv: readonly Bytes[]): Reply {
   const { header } = sketch;
   const replies = amounts.map((amount, at) => {
     header[FIELD.total] = Math.min(header[FIELD.total] + amount, Number.MAX_SAFE_INTEGER);
-    const least = count(sketch, header, argv[2 + 2 * at], amount);
+    const least = addAndEstimate(sketch, header, argv[2 + 2 * at], amount);
     return least === UINT32_MAX ? OVERFLOW : least;
   });
   sketch.save(header);
@@ -139,14 +140,14 @@ function incrby(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** CMS.QUERY key item [item ...] */
 function query(context: DataContext, argv: readonly Bytes[]): Reply {
-  const sketch = existing(context, argv[1]);
+  const sketch = existingSketch(context, argv[1]);
   const { header } = sketch;
-  return argv.slice(2).map((item) => count(sketch, header, item, 0));
+  return argv.slice(2).map((item) => addAndEstimate(sketch, header, item, /* amount */ 0));
 }
 
 /** CMS.MERGE destination numkeys source [source ...] [WEIGHTS weight [weight ...]] */
 function merge(context: DataContext, argv: readonly Bytes[]): Reply {
-  const target = existing(context, argv[1]);
+  const target = existingSketch(context, argv[1]);
   const keyCount = parseOffset(argv[2]) ?? refuse("CMS: invalid numkeys");
   if (keyCount <= 0) refuse("CMS: Number of keys must be positive");
   const weightsAt = argv.findIndex((arg, at) => at > 2 && optionName(arg) === "weights");
@@ -159,7 +160,7 @@ function merge(context: DataContext, argv: readonly Bytes[]): Reply {
     const weight = weightsAt < 0
       ? 1
       : parseOffset(argv[weightsAt + 1 + at]) ?? refuse("CMS: invalid weight value");
-    const sketch = existing(context, key);
+    const sketch = existingSketch(context, key);
     const { header } = sketch;
     if (header[FIELD.width] !== width || header[FIELD.depth] !== depth) {
       refuse("CMS: width/depth is not equal");
@@ -167,24 +168,23 @@ function merge(context: DataContext, argv: readonly Bytes[]): Reply {
     return { sketch, weight, total: header[FIELD.total] };
   });
   // Use BigInt for large weights, because they may cancel each other, and doubles would round.
-  const exact = context.version >= SINCE.moduleArguments &&
-      weightsAt >= 0 && sources.some(({ weight }) => Math.abs(weight) * keyCount > 2 ** 20)
-    ? argv.slice(weightsAt + 1).map(BigInt)
-    : undefined;
+  const needsBigInt = context.version >= SINCE.moduleArguments && weightsAt >= 0 &&
+    sources.some(({ weight }) => Math.abs(weight) * keyCount > 2 ** 20);
+  const bigWeights = needsBigInt ? argv.slice(weightsAt + 1).map(BigInt) : undefined;
   const sumOf = (valueOf: (source: number) => number) =>
-    exact === undefined
+    bigWeights === undefined
       ? sources.reduce((sum, { weight }, at) => sum + weight * valueOf(at), 0)
-      : Number(exact.reduce((sum, weight, at) => sum + weight * BigInt(valueOf(at)), 0n));
+      : Number(bigWeights.reduce((sum, weight, at) => sum + weight * BigInt(valueOf(at)), 0n));
   const total = sumOf((at) => sources[at].total);
   if (total < 0 || total > Number.MAX_SAFE_INTEGER) refuse("CMS: MERGE overflow");
   const sketches = [target, ...sources.map(({ sketch }) => sketch)];
   const offsets = [...new Set(sketches.flatMap((sketch) => sketch.usedOffsets()))];
   context.hold(offsets.length * SKETCH_PART_BYTES);
   const parts = offsets.map((offset) => {
-    const read = sources.map(({ sketch }) => sketch.read(offset, SKETCH_PART_BYTES));
+    const sourceParts = sources.map(({ sketch }) => sketch.read(offset, SKETCH_PART_BYTES));
     const sums = Array.from(
       { length: SKETCH_PART_BYTES / COUNTER_BYTES },
-      (_, at) => sumOf((source) => uint32At(read[source], at * COUNTER_BYTES)),
+      (_, at) => sumOf((source) => uint32At(sourceParts[source], at * COUNTER_BYTES)),
     );
     if (sums.some((sum) => sum < 0 || sum > UINT32_MAX)) refuse("CMS: MERGE overflow");
     context.ops.work.spend(sums.length);
@@ -199,7 +199,7 @@ function merge(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** CMS.INFO key */
 function info(context: DataContext, argv: readonly Bytes[]): Reply {
-  const [width, depth, count] = existing(context, argv[1]).header;
+  const [width, depth, count] = existingSketch(context, argv[1]).header;
   return namedValues({ width, depth, count });
 }
 
@@ -250,7 +250,9 @@ export const countMinType: ModuleType<typeof TYPE, Contents> = {
       Math.min(readUnsignedField(reader), Number.MAX_SAFE_INTEGER)
     );
     const counters = readStringField(reader);
-    if (version !== 0 || !fits(header) || counters.length !== bytesOf(header)) throw new BadDump();
+    if (version !== 0 || !isValidSize(header) || counters.length !== bytesOf(header)) {
+      throw new BadDump();
+    }
     return { header, counters: () => [counters] };
   },
   *rebuild(key, { header: [width, depth, total], counters }, bytesMax) {

@@ -17,7 +17,7 @@ import {
 import { murmurHash64 } from "../hyperloglogs/murmur_hash.ts";
 import { legacyUsedParts } from "./legacy.ts";
 
-const WORD = 2 ** 32;
+const TWO_POW_32 = 2 ** 32;
 /** The factor that hashes a fingerprint, to find its alternate bucket. */
 const MULTIPLIER = 0x5bd1e995;
 const EMPTY = "\0";
@@ -62,6 +62,7 @@ export function shapeOf(numbers: readonly number[]): Shape {
   return { filters, buckets, items, deletions, bucketSize, iterations, expansion };
 }
 
+/** Rounds up to a power of two. */
 export function powerOfTwoFrom(value: number): number {
   let power = 1;
   while (power < value) power *= 2;
@@ -91,15 +92,16 @@ function alternate({ fingerprint, high, low }: Entry): Entry {
   const product = fingerprint.charCodeAt(0) * MULTIPLIER;
   return {
     fingerprint,
-    high: (high ^ Math.floor(product / WORD)) >>> 0,
+    high: (high ^ Math.floor(product / TWO_POW_32)) >>> 0,
     low: (low ^ product) >>> 0,
   };
 }
 
-function inBucket(fingerprint: Bytes, bucket: number): Entry {
-  return { fingerprint, high: Math.floor(bucket / WORD), low: bucket % WORD };
+function entryInBucket(fingerprint: Bytes, bucket: number): Entry {
+  return { fingerprint, high: Math.floor(bucket / TWO_POW_32), low: bucket % TWO_POW_32 };
 }
 
+/** Reads and changes a stored filter during one command. */
 export class CuckooFilter {
   readonly sketch: PagedCuckoo;
   readonly shape: Shape;
@@ -128,7 +130,7 @@ export class CuckooFilter {
     let count = 0;
     for (let filter = 0; filter < this.shape.filters; filter++) {
       for (const each of [entry, alternate(entry)]) {
-        count += this.#read(this.#offsetOf(filter, each)).split(entry.fingerprint).length - 1;
+        count += this.#readBucket(this.#offsetOf(filter, each)).split(entry.fingerprint).length - 1;
       }
     }
     return count;
@@ -155,8 +157,10 @@ export class CuckooFilter {
     if (!this.#replaceNewest(entry, entry.fingerprint, EMPTY)) return false;
     shape.items = Math.max(0, shape.items - 1);
     shape.deletions++;
-    const isDue = shape.filters > 1 && shape.deletions > shape.items * 0.1;
-    if (isDue && this.bytes <= COMPACTED_BYTES_MAX) this.compact(/* isThorough */ false, version);
+    const isCompactionDue = shape.filters > 1 && shape.deletions > shape.items * 0.1;
+    if (isCompactionDue && this.bytes <= COMPACTED_BYTES_MAX) {
+      this.compact(/* isThorough */ false, version);
+    }
     return true;
   }
 
@@ -194,7 +198,7 @@ export class CuckooFilter {
       for (let at = 0; at < part.length; at++) {
         if (part[at] === EMPTY) continue;
         const offset = first + at;
-        const entry = inBucket(part[at], Math.floor((offset - start) / this.shape.bucketSize));
+        const entry = entryInBucket(part[at], Math.floor((offset - start) / this.shape.bucketSize));
         let target = 0;
         while (target < filter && !this.#replace(target, entry, EMPTY, part[at])) target++;
         if (target < filter) this.sketch.write(offset, EMPTY);
@@ -215,11 +219,13 @@ export class CuckooFilter {
   #offsetOf(filter: number, { high, low }: Entry): number {
     const { bucketSize } = this.shape;
     const buckets = (this.offsets[filter + 1] - this.offsets[filter]) / bucketSize;
-    const bucket = buckets <= WORD ? low % buckets : high % (buckets / WORD) * WORD + low;
+    const bucket = buckets <= TWO_POW_32
+      ? low % buckets
+      : high % (buckets / TWO_POW_32) * TWO_POW_32 + low;
     return this.offsets[filter] + bucket * bucketSize;
   }
 
-  #read(offset: number): Bytes {
+  #readBucket(offset: number): Bytes {
     return this.sketch.read(offset, this.shape.bucketSize);
   }
 
@@ -227,7 +233,7 @@ export class CuckooFilter {
   #replace(filter: number, entry: Entry, from: Bytes, to: Bytes): boolean {
     for (const each of [entry, alternate(entry)]) {
       const offset = this.#offsetOf(filter, each);
-      const slot = this.#read(offset).indexOf(from);
+      const slot = this.#readBucket(offset).indexOf(from);
       if (slot < 0) continue;
       this.sketch.write(offset + slot, to);
       return true;
@@ -235,6 +241,7 @@ export class CuckooFilter {
     return false;
   }
 
+  /** Tries `#replace` on each sub-filter, from the newest to the oldest, until it succeeds. */
   #replaceNewest(entry: Entry, from: Bytes, to: Bytes): boolean {
     let filter = this.shape.filters - 1;
     while (filter >= 0 && !this.#replace(filter, entry, from, to)) filter--;
@@ -244,20 +251,23 @@ export class CuckooFilter {
   /** Makes space in the last sub-filter by moving entries. It changes nothing if that fails. */
   #displace(entry: Entry): boolean {
     const { filters, bucketSize, iterations } = this.shape;
-    const changed = new Map<number, Bytes>();
-    const bucketAt = (offset: number) => changed.get(offset) ?? this.#read(offset);
+    const changedBuckets = new Map<number, Bytes>();
+    const bucketAt = (offset: number) => changedBuckets.get(offset) ?? this.#readBucket(offset);
     let offset = this.#offsetOf(filters - 1, entry);
     for (let step = 0; step < iterations; step++) {
       this.sketch.work.spend(4);
       const bucket = bucketAt(offset);
       const slot = step % bucketSize;
-      changed.set(offset, bucket.slice(0, slot) + entry.fingerprint + bucket.slice(slot + 1));
+      changedBuckets.set(
+        offset,
+        bucket.slice(0, slot) + entry.fingerprint + bucket.slice(slot + 1),
+      );
       entry = alternate({ ...entry, fingerprint: bucket[slot] });
       offset = this.#offsetOf(filters - 1, entry);
-      const free = bucketAt(offset).indexOf(EMPTY);
-      if (free < 0) continue;
-      for (const [at, bytes] of changed) this.sketch.write(at, bytes);
-      this.sketch.write(offset + free, entry.fingerprint);
+      const freeSlot = bucketAt(offset).indexOf(EMPTY);
+      if (freeSlot < 0) continue;
+      for (const [at, bytes] of changedBuckets) this.sketch.write(at, bytes);
+      this.sketch.write(offset + freeSlot, entry.fingerprint);
       return true;
     }
     return false;

@@ -64,12 +64,12 @@ interface Contents {
   bytes(filter: number): Iterable<Bytes>;
 }
 
-function existing(context: DataContext, key: Bytes): CuckooFilter {
+function existingFilter(context: DataContext, key: Bytes): CuckooFilter {
   return new CuckooFilter(sketchAt(context, key, TYPE) ?? refuse(NOT_FOUND));
 }
 
 /** As in RedisBloom, a key of another type counts as missing. */
-function ifPresent(context: DataContext, key: Bytes): CuckooFilter | undefined {
+function findFilter(context: DataContext, key: Bytes): CuckooFilter | undefined {
   const sketch = context.read(key, TYPE);
   return sketch === undefined || sketch instanceof ErrorReply
     ? undefined
@@ -98,16 +98,16 @@ function create(context: DataContext, key: Bytes, settings: typeof DEFAULTS): Pa
 function reserve(context: DataContext, argv: readonly Bytes[]): Reply {
   if (argv.length % 2 === 0) return wrongArity("cf.reserve");
   const capacity = parseOffset(argv[2]) ?? refuse("Bad capacity");
-  const option = (name: string, least: number, most: number) => {
+  const integerOption = (name: string, least: number, most: number) => {
     const at = argv.findIndex((arg, at) => at > 2 && optionName(arg) === name.toLowerCase());
     if (at < 0) return undefined;
     if (parseOffset(argv[at + 1] ?? "") === undefined) refuse(`Couldn't parse ${name}`);
     const outOfRange = `${name}: value must be in the range [${least}, ${most}]`;
     return integerIn(argv[at + 1], least, most, outOfRange);
   };
-  const iterations = option("MAXITERATIONS", 1, 65_535) ?? DEFAULTS.iterations;
-  const bucketSize = option("BUCKETSIZE", 1, 255) ?? DEFAULTS.bucketSize;
-  const expansion = option("EXPANSION", 0, 32_768) ?? DEFAULTS.expansion;
+  const iterations = integerOption("MAXITERATIONS", 1, 65_535) ?? DEFAULTS.iterations;
+  const bucketSize = integerOption("BUCKETSIZE", 1, 255) ?? DEFAULTS.bucketSize;
+  const expansion = integerOption("EXPANSION", 0, 32_768) ?? DEFAULTS.expansion;
   if (capacity < 2 * bucketSize || capacity > CAPACITY_MAX) {
     refuse(`Capacity must be in the range [2 * BUCKETSIZE, ${CAPACITY_MAX}]`);
   }
@@ -117,7 +117,10 @@ function reserve(context: DataContext, argv: readonly Bytes[]): Reply {
   return OK;
 }
 
-/** Returns 1 for each added item, 0 for one that exists, and -1 if the filter is full. */
+/**
+ * Returns 1 for each added item, 0 for one that exists, and -1 if the filter is full. A missing key
+ * is created with `capacity`, or is an error if `capacity` is undefined.
+ */
 function addItems(
   context: DataContext,
   argv: readonly Bytes[],
@@ -129,9 +132,10 @@ function addItems(
       create(context, argv[1], { ...DEFAULTS, capacity: capacity ?? refuse(NOT_FOUND) }),
   );
   if (filter.shape.filters >= EXPANSIONS_MAX) refuse("Maximum expansions reached");
-  const results = items.map((item) =>
-    isUnique && filter.count(item) > 0 ? 0 : filter.add(item) ? 1 : -1
-  );
+  const results = items.map((item) => {
+    if (isUnique && filter.count(item) > 0) return 0;
+    return filter.add(item) ? 1 : -1;
+  });
   if (results.includes(1)) {
     filter.save();
     announce(context, argv);
@@ -154,26 +158,26 @@ function insertOption({ version }: DataContext, arg: Bytes): string | undefined 
   return ["capacity", "nocreate", "items"].find(([letter]) => letter === arg[0]?.toLowerCase());
 }
 
-/** CF.INSERT and CF.INSERTNX key [CAPACITY capacity] [NOCREATE] ITEMS item [item ...] */
+/** CF.INSERT_SYNTAX and CF.INSERTNX key [CAPACITY capacity] [NOCREATE] ITEMS item [item ...] */
 function insert(isUnique: boolean): DataRun {
   return (context, argv) => {
-    const tooFew = wrongArity(argv[0].toLowerCase());
+    const arityError = wrongArity(argv[0].toLowerCase());
     let capacity = DEFAULTS.capacity;
-    let creates = true;
+    let mayCreate = true;
     let at = 2;
-    const next = () => argv[at++] ?? refuse(tooFew);
+    const nextArg = () => argv[at++] ?? refuse(arityError);
     for (;;) {
-      const name = insertOption(context, next());
+      const name = insertOption(context, nextArg());
       if (name === "items") break;
-      if (name === "nocreate") creates = false;
+      if (name === "nocreate") mayCreate = false;
       else if (name !== "capacity") refuse("Unknown argument received");
-      else capacity = parseOffset(next()) ?? refuse("Bad capacity");
+      else capacity = parseOffset(nextArg()) ?? refuse("Bad capacity");
       if (capacity < 2 * DEFAULTS.bucketSize || capacity > CAPACITY_MAX) {
         refuse(`Capacity must be in the range [cf-bucket-size * 2, ${CAPACITY_MAX}]`);
       }
     }
-    if (at === argv.length) return tooFew;
-    const options = { isUnique, capacity: creates ? capacity : undefined };
+    if (at === argv.length) return arityError;
+    const options = { isUnique, capacity: mayCreate ? capacity : undefined };
     const results = addItems(context, argv, argv.slice(at), options);
     if (isUnique) return results;
     return results.map((result) => result === 1 ? new BooleanReply(true) : FULL);
@@ -182,13 +186,13 @@ function insert(isUnique: boolean): DataRun {
 
 /** CF.MEXISTS key item [item ...] */
 function mexists(context: DataContext, argv: readonly Bytes[]): Reply[] {
-  const filter = ifPresent(context, argv[1]);
+  const filter = findFilter(context, argv[1]);
   return argv.slice(2).map((item) => new BooleanReply((filter?.count(item) ?? 0) > 0));
 }
 
 /** CF.DEL key item */
 function del(context: DataContext, argv: readonly Bytes[]): Reply {
-  const filter = ifPresent(context, argv[1]) ?? refuse("Not found");
+  const filter = findFilter(context, argv[1]) ?? refuse("Not found");
   if (!filter.delete(argv[2], context.version)) return new BooleanReply(false);
   filter.save();
   announce(context, argv);
@@ -197,7 +201,7 @@ function del(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** CF.COMPACT key */
 function compact(context: DataContext, argv: readonly Bytes[]): Reply {
-  const filter = ifPresent(context, argv[1]) ?? refuse("Cuckoo filter was not found");
+  const filter = findFilter(context, argv[1]) ?? refuse("Cuckoo filter was not found");
   filter.compact(/* isThorough */ true, context.version);
   filter.save();
   announce(context, argv);
@@ -206,7 +210,7 @@ function compact(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** CF.INFO key */
 function info(context: DataContext, argv: readonly Bytes[]): Reply {
-  const { shape, bytes } = existing(context, argv[1]);
+  const { shape, bytes } = existingFilter(context, argv[1]);
   return namedValues({
     "Size": 40 + 16 * shape.filters + bytes,
     "Number of buckets": shape.buckets,
@@ -221,7 +225,7 @@ function info(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** CF.DEBUG key */
 function debug(context: DataContext, argv: readonly Bytes[]): Reply {
-  const { shape } = existing(context, argv[1]);
+  const { shape } = existingFilter(context, argv[1]);
   return `bktsize:${shape.bucketSize} buckets:${shape.buckets} items:${shape.items} ` +
     `deletes:${shape.deletions} filters:${shape.filters} max_iterations:${shape.iterations} ` +
     `expansion:${shape.expansion}`;
@@ -246,7 +250,7 @@ function readHeaderChunk(chunk: Bytes): Shape {
 /** CF.SCANDUMP key iterator. The iterator of a chunk is 1 plus the offset of its end. */
 function scandump(context: DataContext, argv: readonly Bytes[]): Reply {
   const iterator = integerIn(argv[2], 0, Infinity, "Invalid position");
-  const { sketch, shape, offsets } = existing(context, argv[1]);
+  const { sketch, shape, offsets } = existingFilter(context, argv[1]);
   const limit = offsets.find((offset) => offset >= iterator);
   if (shape.items === 0 || limit === undefined) return [0, null];
   if (iterator === 0) return [1, headerChunk(shape)];
@@ -266,7 +270,7 @@ function loadchunk(context: DataContext, argv: readonly Bytes[]): Reply {
     if (!isValid(shape)) refuse("Couldn't create filter!");
     createIn(newSketch(context, key, TYPE), shape);
   } else {
-    const filter = existing(context, key);
+    const filter = existingFilter(context, key);
     const start = iterator - 1 - chunk.length;
     if (chunk === "" || start < 0 || iterator - 1 > filter.bytes) refuse("Couldn't load chunk!");
     filter.sketch.write(start, chunk);
@@ -278,13 +282,14 @@ function loadchunk(context: DataContext, argv: readonly Bytes[]): Reply {
 
 function read(reader: Reader, version: number): Contents {
   // The formats before RedisBloom 2.2 have no settings.
-  const isEarly = version < RDB_VERSION && reader.readsAllModuleForms;
-  const numbers = Array.from({ length: isEarly ? 3 : 7 }, () => readUnsignedField(reader));
+  const isOldFormat = version < RDB_VERSION && reader.readsAllModuleForms;
+  const numbers = Array.from({ length: isOldFormat ? 3 : 7 }, () => readUnsignedField(reader));
   const { bucketSize, iterations, expansion } = DEFAULTS;
-  const shape = shapeOf([...numbers, 0, bucketSize, iterations, expansion]);
-  if ((version !== RDB_VERSION && !isEarly) || !isValid(shape)) throw new BadDump();
+  // The defaults count only where `numbers` ends early.
+  const shape = shapeOf([...numbers, /* deletions */ 0, bucketSize, iterations, expansion]);
+  if ((version !== RDB_VERSION && !isOldFormat) || !isValid(shape)) throw new BadDump();
   const filters = offsetsOf(shape).slice(1).map((end, at, ends) => {
-    const buckets = isEarly ? shape.buckets : readUnsignedField(reader);
+    const buckets = isOldFormat ? shape.buckets : readUnsignedField(reader);
     const bytes = readStringField(reader);
     const size = end - (ends[at - 1] ?? 0);
     if (bytes.length !== size || buckets * shape.bucketSize !== size) throw new BadDump();
@@ -293,8 +298,8 @@ function read(reader: Reader, version: number): Contents {
   return { shape, bytes: (filter) => [filters[filter]] };
 }
 
-const INSERT = "key@ [CAPACITY capacity#] [NOCREATE] (ITEMS) item...";
-const FREES = { denyOom: false };
+const INSERT_SYNTAX = "key@ [CAPACITY capacity#] [NOCREATE] (ITEMS) item...";
+const NO_GROWTH = { denyOom: false };
 
 /** Cuckoo filters, as RedisBloom has them. */
 export const cuckooType: ModuleType<typeof TYPE, Contents> = {
@@ -313,14 +318,18 @@ export const cuckooType: ModuleType<typeof TYPE, Contents> = {
       "key@ item",
       "Adds an item unless it may be present.",
     ],
-    [writes("cf.insert", -4, insert(/* isUnique */ false)), INSERT, "Adds items."],
+    [writes("cf.insert", -4, insert(/* isUnique */ false)), INSERT_SYNTAX, "Adds items."],
     [
       writes("cf.insertnx", -4, insert(/* isUnique */ true)),
-      INSERT,
+      INSERT_SYNTAX,
       "Adds items unless they may be present.",
     ],
-    [writes("cf.del", 3, del, FREES), "key@ item", "Deletes one copy of an item."],
-    [writes("cf.compact", 2, compact, FREES), "key@", "Drops the sub-filters that are not needed."],
+    [writes("cf.del", 3, del, NO_GROWTH), "key@ item", "Deletes one copy of an item."],
+    [
+      writes("cf.compact", 2, compact, NO_GROWTH),
+      "key@",
+      "Drops the sub-filters that are not needed.",
+    ],
     [
       reads("cf.exists", 3, (context, argv) => mexists(context, argv)[0]),
       "key@ item",
@@ -328,7 +337,7 @@ export const cuckooType: ModuleType<typeof TYPE, Contents> = {
     ],
     [reads("cf.mexists", -3, mexists), "key@ item...", "Tests whether items may be present."],
     [
-      reads("cf.count", 3, (context, argv) => ifPresent(context, argv[1])?.count(argv[2]) ?? 0),
+      reads("cf.count", 3, (context, argv) => findFilter(context, argv[1])?.count(argv[2]) ?? 0),
       "key@ item",
       "Estimates how often an item was added.",
     ],

@@ -72,7 +72,8 @@ export class Distance {
   compare(other: Distance): number {
     if (isClearlyAbove(this.#estimate, other.#estimate)) return 1;
     if (isClearlyAbove(other.#estimate, this.#estimate)) return -1;
-    return this.meters > other.meters ? 1 : this.meters === other.meters ? 0 : -1;
+    if (this.meters === other.meters) return 0;
+    return this.meters > other.meters ? 1 : -1;
   }
 }
 
@@ -80,14 +81,14 @@ export class Distance {
 export class ShapeTest {
   readonly #center: Position;
   /** Half the height of a rectangle; undefined for a circle. */
-  readonly #heightMeters: number | undefined;
+  readonly #halfHeightMeters: number | undefined;
   /** The radius of a circle, or half the width of a rectangle. */
   readonly #reachMeters: number;
   readonly #reachHaversine: number;
 
   constructor({ longitude, latitude, unitMeters, radius, width, height }: Shape) {
     this.#center = { longitude, latitude };
-    this.#heightMeters = radius === undefined ? height * unitMeters / 2 : undefined;
+    this.#halfHeightMeters = radius === undefined ? height * unitMeters / 2 : undefined;
     this.#reachMeters = radius === undefined ? width * unitMeters / 2 : radius * unitMeters;
     const angle = Math.min(this.#reachMeters / EARTH_RADIUS_METERS, Math.PI);
     this.#reachHaversine = Math.sin(angle / 2) ** 2;
@@ -95,12 +96,15 @@ export class ShapeTest {
 
   contains(position: Position): boolean {
     const center = this.#center;
-    if (this.#heightMeters === undefined) return this.#reaches(center, position);
-    if (latitudeMeters(position.latitude, center.latitude) > this.#heightMeters) return false;
-    return this.#reaches(position, { longitude: center.longitude, latitude: position.latitude });
+    if (this.#halfHeightMeters === undefined) return this.#isWithinReach(center, position);
+    if (latitudeMeters(position.latitude, center.latitude) > this.#halfHeightMeters) return false;
+    return this.#isWithinReach(position, {
+      longitude: center.longitude,
+      latitude: position.latitude,
+    });
   }
 
-  #reaches(from: Position, to: Position): boolean {
+  #isWithinReach(from: Position, to: Position): boolean {
     const estimate = estimateHaversine(from, to);
     if (isClearlyAbove(estimate, this.#reachHaversine)) return false;
     if (isClearlyAbove(this.#reachHaversine, estimate)) return true;

@@ -80,8 +80,8 @@ export function positionOf(score: number): Position {
 /** The center of the cell whose interleaved bits are in two 32-bit words. */
 function positionOfWords(high: number, low: number): Position {
   return {
-    longitude: middleOf(gather(high >> 1) * 2 ** 16 + gather(low >> 1), LONGITUDE_MAX),
-    latitude: middleOf(gather(high) * 2 ** 16 + gather(low), LATITUDE_MAX),
+    longitude: middleOf(gatherBits(high >> 1) * 2 ** 16 + gatherBits(low >> 1), LONGITUDE_MAX),
+    latitude: middleOf(gatherBits(high) * 2 ** 16 + gatherBits(low), LATITUDE_MAX),
   };
 }
 
@@ -89,14 +89,14 @@ function positionOfWords(high: number, low: number): Position {
 function middleOf(part: number, max: number): number {
   const parts = 1 << STEP_MAX;
   const middle = (edgeOf(part, parts, max) + upperEdgeOf(part, parts, max)) / 2;
-  return middle > max ? max : middle < -max ? -max : middle;
+  return Math.max(-max, Math.min(max, middle));
 }
 
 const ALPHABET = "0123456789bcdefghjkmnpqrstuvwxyz";
 
 /** The standard geohash of a position in 11 characters. Its latitudes go up to 90. */
 export function geohashText(position: Position): string {
-  const cell = BigInt(interleave(cellOf(position, STEP_MAX, 90)));
+  const cell = BigInt(interleave(cellOf(position, STEP_MAX, /* latitudeMax */ 90)));
   let text = "";
   // Ten characters take 50 of the 52 bits. As in Redis, the eleventh is always 0.
   for (let shift = 47n; shift > 0n; shift -= 5n) text += ALPHABET[Number((cell >> shift) & 31n)];
@@ -105,12 +105,12 @@ export function geohashText(position: Position): string {
 
 /** Interleaves the bits of x and y, x first. */
 function interleave({ x, y }: Cell): number {
-  const high = spread(Math.floor(x / 2 ** 16)) * 2 + spread(Math.floor(y / 2 ** 16));
-  return high * 2 ** 32 + (spread(x % 2 ** 16) * 2 + spread(y % 2 ** 16));
+  const high = spreadBits(Math.floor(x / 2 ** 16)) * 2 + spreadBits(Math.floor(y / 2 ** 16));
+  return high * 2 ** 32 + (spreadBits(x % 2 ** 16) * 2 + spreadBits(y % 2 ** 16));
 }
 
 /** Inserts a 0 before each of 16 bits. */
-function spread(bits: number): number {
+function spreadBits(bits: number): number {
   let wide = bits;
   wide = (wide | (wide << 8)) & 0x00ff00ff;
   wide = (wide | (wide << 4)) & 0x0f0f0f0f;
@@ -119,7 +119,7 @@ function spread(bits: number): number {
 }
 
 /** Extracts every second bit of 32, beginning with the lowest. */
-function gather(bits: number): number {
+function gatherBits(bits: number): number {
   let dense = bits & 0x55555555;
   dense = (dense | (dense >>> 1)) & 0x33333333;
   dense = (dense | (dense >>> 2)) & 0x0f0f0f0f;
@@ -224,8 +224,8 @@ function boundsOf({ longitude, latitude, unitMeters, radius, width, height }: Sh
   const reachY = unitMeters * (radius ?? height / 2);
   const reachX = unitMeters * (radius ?? width / 2);
   const deltaLatitude = reachY / EARTH_RADIUS_METERS / RADIANS;
-  const nearest = latitude < 0 ? latitude - deltaLatitude : latitude + deltaLatitude;
-  const deltaLongitude = reachX / EARTH_RADIUS_METERS / cos(nearest * RADIANS) / RADIANS;
+  const polewardLatitude = latitude < 0 ? latitude - deltaLatitude : latitude + deltaLatitude;
+  const deltaLongitude = reachX / EARTH_RADIUS_METERS / cos(polewardLatitude * RADIANS) / RADIANS;
   return {
     minLongitude: longitude - deltaLongitude,
     maxLongitude: longitude + deltaLongitude,
@@ -258,6 +258,6 @@ function cellsAround(cell: Cell, bounds: Area): (Cell | undefined)[] {
       (up > 0 && area.maxLatitude > bounds.maxLatitude) ||
       (right < 0 && area.minLongitude < bounds.minLongitude) ||
       (right > 0 && area.maxLongitude > bounds.maxLongitude));
-  const moves = [[0, 0], [0, 1], [0, -1], [1, 0], [-1, 0], [1, 1], [-1, 1], [1, -1], [-1, -1]];
-  return moves.map(([right, up]) => isWanted(right, up) ? neighbour(cell, right, up) : undefined);
+  const offsets = [[0, 0], [0, 1], [0, -1], [1, 0], [-1, 0], [1, 1], [-1, 1], [1, -1], [-1, -1]];
+  return offsets.map(([right, up]) => isWanted(right, up) ? neighbour(cell, right, up) : undefined);
 }

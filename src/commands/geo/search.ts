@@ -26,14 +26,14 @@ import { type Position, positionOf, type Shape, spansOf, spansOfPolygon } from "
 import { formatDistance, memberPosition, positionReply } from "./positions.ts";
 import { asin, cos, sin } from "./trigonometry.ts";
 
-const BAD_COUNT = err("invalid number of vertices");
-const TOO_FEW = err("GEOSEARCH BYPOLYGON must have at least 3 vertices");
+const BAD_VERTEX_COUNT = err("invalid number of vertices");
+const TOO_FEW_VERTICES = err("GEOSEARCH BYPOLYGON must have at least 3 vertices");
 
 /** Parses "count longitude latitude …" from argv[at] on, or returns Valkey's error. */
 function parsePolygon(argv: readonly Bytes[], at: number): Position[] | ErrorReply {
   const count = parseInt32(argv[at]);
-  if (count instanceof ErrorReply) return BAD_COUNT;
-  if (count < 3 || at + 2 * count >= argv.length) return TOO_FEW;
+  if (count instanceof ErrorReply) return BAD_VERTEX_COUNT;
+  if (count < 3 || at + 2 * count >= argv.length) return TOO_FEW_VERTICES;
   const vertices: Position[] = [];
   for (let i = 0; i < count; i++) {
     const vertex = parsePosition(argv, at + 1 + 2 * i);
@@ -69,11 +69,11 @@ function centerOf(vertices: readonly Position[]): Position {
     y += cos(latitude * RADIANS) * sin(longitude * RADIANS);
     z += sin(latitude * RADIANS);
   }
-  return { longitude: degreesOf(y, x), latitude: degreesOf(z, Math.sqrt(x * x + y * y)) };
+  return { longitude: atan2Degrees(y, x), latitude: atan2Degrees(z, Math.sqrt(x * x + y * y)) };
 }
 
 /** atan2 in degrees. `Math.atan2` is not used because its result may differ between nodes. */
-function degreesOf(y: number, x: number): number {
+function atan2Degrees(y: number, x: number): number {
   const length = Math.sqrt(x * x + y * y);
   if (length === 0) return 0;
   const across = Math.abs(x) / length;
@@ -91,7 +91,7 @@ const ANY_WITHOUT_COUNT = err("the ANY argument requires COUNT argument");
 const VERTICES_PER_UNIT = 16;
 
 /** How the arguments of a command differ from those of the others. */
-interface Form {
+interface CommandForm {
   /**
    * The arguments after the key: "longitude latitude radius unit" or "member radius unit".
    * Undefined: only options follow.
@@ -134,7 +134,7 @@ const NO_SIZE: ShapeSize = { unitMeters: 1, radius: 0, width: 0, height: 0 };
  * of FROM… and BY…; GEOSEARCHSTORE destination source … [STOREDIST];
  * GEORADIUS key longitude latitude radius unit …; GEORADIUSBYMEMBER key member radius unit ….
  */
-function search(form: Form): DataRun {
+function search(form: CommandForm): DataRun {
   const keyAt = form.stores === "first" ? 2 : 1;
   return (context, argv) => {
     const zset = context.read(argv[keyAt], "zset");
@@ -158,10 +158,10 @@ function search(form: Form): DataRun {
     if (error !== undefined) return error;
     const { from, size, storeKey } = request;
     if (zset === undefined || from === undefined || size === undefined) {
-      return storeKey === undefined ? [] : storeSortedSet(context, storeKey, [], "");
+      return storeKey === undefined ? [] : storeSortedSet(context, storeKey, [], /* event */ "");
     }
     const shape = { ...from, ...size };
-    const points = sorted(pointsInside(context, zset, shape, request), request);
+    const points = sortAndLimit(pointsInside(context, zset, shape, request), request);
     if (storeKey === undefined) {
       return points.map((point) => pointReply(context, point, shape, request));
     }
@@ -172,7 +172,7 @@ function search(form: Form): DataRun {
 /** Parses the fixed arguments before the options, if the command has any. */
 function parseFixed(
   argv: readonly Bytes[],
-  { fixed }: Form,
+  { fixed }: CommandForm,
   zset: SortedSetOperations | undefined,
   request: Request,
 ): ErrorReply | undefined {
@@ -193,13 +193,14 @@ function parseFixed(
 
 function parseOptions(
   argv: readonly Bytes[],
-  form: Form,
+  form: CommandForm,
   zset: SortedSetOperations | undefined,
   request: Request,
   version: number,
 ): ErrorReply | undefined {
-  const first = form.fixed === "position" ? 6 : form.fixed === "member" ? 5 : form.stores ? 3 : 2;
-  for (const parser = new OptionParser(argv, first); !parser.isDone;) {
+  let optionsAt = form.stores ? 3 : 2;
+  if (form.fixed !== undefined) optionsAt = form.fixed === "position" ? 6 : 5;
+  for (const parser = new OptionParser(argv, optionsAt); !parser.isDone;) {
     const { name } = parser;
     if (parser.accept("withdist")) request.withDist = true;
     else if (parser.accept("withhash")) request.withHash = true;
@@ -219,12 +220,12 @@ function parseOptions(
       request.storeDistance = name === "storedist";
     } else if (form.stores === "first" && parser.accept("storedist")) request.storeDistance = true;
     else {
-      const args = form.fixed === undefined
+      const consumedArgs = form.fixed === undefined
         ? parseShapeOption(argv, parser.at, zset, request, version)
         : 0;
-      if (args instanceof ErrorReply) return args;
-      if (args === 0) return SYNTAX_ERROR;
-      parser.skip(args);
+      if (consumedArgs instanceof ErrorReply) return consumedArgs;
+      if (consumedArgs === 0) return SYNTAX_ERROR;
+      parser.skip(consumedArgs);
     }
   }
   return undefined;
@@ -239,25 +240,23 @@ function parseShapeOption(
   version: number,
 ): number | ErrorReply {
   const name = optionName(argv[at]);
-  const left = argv.length - at - 1;
+  const remainingArgs = argv.length - at - 1;
   const { from, isFromMember, size } = request;
   if (request.polygon !== undefined) return 0;
-  if (
-    name === "bypolygon" && version >= SINCE.redis88Options && left >= 2 &&
-    (from ?? size) === undefined
-  ) {
+  const hasShape = from !== undefined || size !== undefined;
+  if (name === "bypolygon" && version >= SINCE.redis88Options && remainingArgs >= 2 && !hasShape) {
     const polygon = parsePolygon(argv, at + 1);
     if (polygon instanceof ErrorReply) return polygon;
     [request.polygon, request.from, request.size] = [polygon, centerOf(polygon), NO_SIZE];
     return 2 + 2 * polygon.length;
   }
-  if (name === "frommember" && left >= 1 && (from === undefined || isFromMember)) {
+  if (name === "frommember" && remainingArgs >= 1 && (from === undefined || isFromMember)) {
     const position = zset === undefined ? NOWHERE : memberPosition(zset, argv[at + 1]);
     if (position === undefined) return NO_MEMBER;
     [request.from, request.isFromMember] = [position, true];
     return 2;
   }
-  if (name === "fromlonlat" && left >= 2 && !isFromMember) {
+  if (name === "fromlonlat" && remainingArgs >= 2 && !isFromMember) {
     const position = parsePosition(argv, at + 1);
     if (position instanceof ErrorReply) return position;
     request.from = position;
@@ -265,7 +264,7 @@ function parseShapeOption(
   }
   const isBox = name === "bybox";
   if (name !== "byradius" && !isBox) return 0;
-  if (left < (isBox ? 3 : 2)) return 0;
+  if (remainingArgs < (isBox ? 3 : 2)) return 0;
   if (size !== undefined && (size.radius === undefined) !== isBox) return 0;
   const parsed = isBox ? parseBox(argv, at + 1) : parseRadius(argv, at + 1);
   if (parsed instanceof ErrorReply) return parsed;
@@ -276,7 +275,7 @@ function parseShapeOption(
 /** Returns the error for options that conflict or are missing. */
 function conflictIn(
   argv: readonly Bytes[],
-  form: Form,
+  form: CommandForm,
   { from, size, withDist, withHash, withCoord, count, any, storeKey }: Request,
 ): ErrorReply | undefined {
   if (storeKey !== undefined && (withDist || withHash || withCoord)) {
@@ -315,8 +314,8 @@ function pointsInside(
 ): Point[] {
   const { ops, version } = context;
   const { polygon, any, count } = request;
-  const isCounted = version >= SINCE.countedCopies;
-  const pointsMax = isCounted && count > 0 ? Math.max(POINTS_MAX, 2 * count) : Infinity;
+  const truncatesEarly = version >= SINCE.countedCopies;
+  const pointsMax = truncatesEarly && count > 0 ? Math.max(POINTS_MAX, 2 * count) : Infinity;
   const limit = any ? count : 0;
   const pointBytes = estimate("geoPoint", version);
   const center: Position = { longitude: shape.longitude, latitude: shape.latitude };
@@ -328,10 +327,8 @@ function pointsInside(
   };
   let points: Point[] = [];
   for (const { from, to } of polygon ? spansOfPolygon(shape, polygon) : spansOf(shape)) {
-    const [start, end] = [
-      zset.countBelow(from, /* inclusive */ false),
-      zset.countBelow(to, /* inclusive */ false),
-    ];
+    const start = zset.countBelow(from, /* inclusive */ false);
+    const end = zset.countBelow(to, /* inclusive */ false);
     for (const run of zset.rangeRuns(start, end - 1)) {
       for (let at = 0; at < run.count; at++) {
         run.meter(ops.work, at);
@@ -344,7 +341,7 @@ function pointsInside(
         }
         if (limit > 0 && points.length >= limit) return points;
         ops.work.memory.need(points.length * pointBytes);
-        if (points.length === pointsMax) points = sorted(points, request);
+        if (points.length === pointsMax) points = sortAndLimit(points, request);
       }
     }
   }
@@ -352,7 +349,7 @@ function pointsInside(
 }
 
 /** Sorts the members and applies the count. COUNT without an order returns the nearest members. */
-function sorted(points: Point[], { order, count, any }: Request): Point[] {
+function sortAndLimit(points: Point[], { order, count, any }: Request): Point[] {
   const wanted = count === 0 ? points.length : Math.min(count, points.length);
   if (order !== "none" || (count > 0 && !any)) {
     const compare = order === "desc" ? farthestFirst : nearestFirst;
@@ -390,7 +387,7 @@ function storePoints(
   key: Bytes,
   points: readonly Point[],
   { unitMeters }: Shape,
-  form: Form,
+  form: CommandForm,
   { storeDistance }: Request,
 ): number {
   const members = points.map(({ name, score, distance }) => ({
@@ -411,12 +408,12 @@ function georadiusKeys(argv: readonly Bytes[]): readonly FoundKey[] {
   return sourceAndTarget(argv[1], target);
 }
 
-const GEOSEARCH: Form = { fixed: undefined, stores: undefined };
-const GEOSEARCHSTORE: Form = { fixed: undefined, stores: "first" };
-const GEORADIUS: Form = { fixed: "position", stores: "option" };
-const GEORADIUS_RO: Form = { fixed: "position", stores: undefined };
-const BY_MEMBER: Form = { fixed: "member", stores: "option" };
-const BY_MEMBER_RO: Form = { fixed: "member", stores: undefined };
+const GEOSEARCH: CommandForm = { fixed: undefined, stores: undefined };
+const GEOSEARCHSTORE: CommandForm = { fixed: undefined, stores: "first" };
+const GEORADIUS: CommandForm = { fixed: "position", stores: "option" };
+const GEORADIUS_RO: CommandForm = { fixed: "position", stores: undefined };
+const BY_MEMBER: CommandForm = { fixed: "member", stores: "option" };
+const BY_MEMBER_RO: CommandForm = { fixed: "member", stores: undefined };
 
 /**
  * Not replicated verbatim with COUNT, STOREDIST or BYPOLYGON, because servers differ in the last

@@ -25,14 +25,14 @@ const TABLE_SIZE = 52;
 const STEEP = 0.7;
 
 /** a + b, exactly. */
-function sum(a: number, b: number): Pair {
+function exactSum(a: number, b: number): Pair {
   const high = a + b;
   const part = high - a;
   return { high, low: (a - (high - part)) + (b - part) };
 }
 
 /** a * b, exactly. */
-function product(a: number, b: number): Pair {
+function exactProduct(a: number, b: number): Pair {
   const high = a * b;
   const splitA = SPLITTER * a;
   const highA = splitA - (splitA - a);
@@ -44,13 +44,13 @@ function product(a: number, b: number): Pair {
 }
 
 function add(a: Pair, b: Pair): Pair {
-  const { high, low } = sum(a.high, b.high);
-  return sum(high, low + a.low + b.low);
+  const { high, low } = exactSum(a.high, b.high);
+  return exactSum(high, low + a.low + b.low);
 }
 
 function multiply(a: Pair, b: Pair): Pair {
-  const { high, low } = product(a.high, b.high);
-  return sum(high, low + (a.high * b.low + a.low * b.high));
+  const { high, low } = exactProduct(a.high, b.high);
+  return exactSum(high, low + (a.high * b.low + a.low * b.high));
 }
 
 function negate({ high, low }: Pair): Pair {
@@ -89,7 +89,7 @@ function seriesEntry(angle: number): Entry {
     power *= angle;
     factorial *= n;
     const high = power / factorial;
-    const { high: back, low } = product(high, factorial);
+    const { high: back, low } = exactProduct(high, factorial);
     const term = { high, low: ((power - back) - low) / factorial };
     sums[n % 2] = add(sums[n % 2], n % 4 < 2 ? term : negate(term));
   }
@@ -102,37 +102,38 @@ function sineOf(angle: Pair): Pair {
   const at = Math.floor(angle.high / STEP + 0.5);
   const { sine, cosine } = table[at];
   const rest = angle.high - at * STEP;
-  // Taylor series for `rest`, which is at most STEP / 2: `bow` is sin(rest) - rest, and `dip` is
-  // cos(rest) - 1.
+  // Taylor series for `rest`, which is at most STEP / 2: `sinTail` is sin(rest) - rest, and
+  // `cosTail` is cos(rest) - 1.
   const square = rest * rest;
-  const bow = rest * square *
+  const sinTail = rest * square *
     (-1 / 6 + square * (1 / 120 - square * (1 / 5040 - square * (1 / 362880))));
-  const dip = square * (-1 / 2 + square * (1 / 24 - square * (1 / 720 - square * (1 / 40320))));
-  const slope = product(cosine.high, rest);
-  const { high, low } = sum(sine.high, slope.high);
-  const small = cosine.high * bow + sine.high * dip + cosine.low * rest + slope.low + sine.low +
+  const cosTail = square * (-1 / 2 + square * (1 / 24 - square * (1 / 720 - square * (1 / 40320))));
+  const slope = exactProduct(cosine.high, rest);
+  const { high, low } = exactSum(sine.high, slope.high);
+  const correction = cosine.high * sinTail + sine.high * cosTail + cosine.low * rest + slope.low +
+    sine.low +
     angle.low * (cosine.high - sine.high * rest);
-  return sum(high, low + small);
+  return exactSum(high, low + correction);
 }
 
 /** The sine of an angle between -π and π. */
 export function sin(angle: number): number {
-  const size = Math.abs(angle);
-  const acute = size <= HALF_PI.high
-    ? { high: size, low: 0 }
-    : sum(2 * HALF_PI.high - size, 2 * HALF_PI.low);
+  const magnitude = Math.abs(angle);
+  const acute = magnitude <= HALF_PI.high
+    ? { high: magnitude, low: 0 }
+    : exactSum(2 * HALF_PI.high - magnitude, 2 * HALF_PI.low);
   const value = acute.high < 0 ? -sineOf(negate(acute)).high : sineOf(acute).high;
   return angle < 0 ? -value : value;
 }
 
 /** The cosine of an angle. Beyond π it is only as exact as the engine's. */
 export function cos(angle: number): number {
-  const size = Math.abs(angle);
-  if (!(size <= 2 * HALF_PI.high)) return Math.cos(angle);
-  const { high, low } = sum(HALF_PI.high - size, HALF_PI.low);
+  const magnitude = Math.abs(angle);
+  if (!(magnitude <= 2 * HALF_PI.high)) return Math.cos(angle);
+  const { high, low } = exactSum(HALF_PI.high - magnitude, HALF_PI.low);
   // The subtraction is exact only for close numbers, so add the lost part.
-  const lost = (HALF_PI.high - (HALF_PI.high - size)) - size;
-  const complement = sum(high, low + lost);
+  const roundingError = (HALF_PI.high - (HALF_PI.high - magnitude)) - magnitude;
+  const complement = exactSum(high, low + roundingError);
   return complement.high < 0 ? -sineOf(negate(complement)).high : sineOf(complement).high;
 }
 
@@ -144,8 +145,8 @@ export function asin(value: number): number {
   const half = (1 - value) / 2;
   const root = Math.sqrt(half);
   if (root === 0) return HALF_PI.high;
-  const { high, low } = product(root, root);
-  const { high: angle, low: rest } = arcsineOf(sum(root, ((half - high) - low) / (2 * root)));
+  const { high, low } = exactProduct(root, root);
+  const { high: angle, low: rest } = arcsineOf(exactSum(root, ((half - high) - low) / (2 * root)));
   return add(HALF_PI, { high: -2 * angle, low: -2 * rest }).high;
 }
 
@@ -161,5 +162,5 @@ function arcsineOf(value: Pair): Pair {
     angle += (value.high - sineOf({ high: angle, low: 0 }).high) / cos(angle);
   }
   const found = sineOf({ high: angle, low: 0 });
-  return sum(angle, ((value.high - found.high) + (value.low - found.low)) / cos(angle));
+  return exactSum(angle, ((value.high - found.high) + (value.low - found.low)) / cos(angle));
 }

@@ -126,7 +126,9 @@ function hexpire(unit: ExpiryUnit, command: string) {
       const field = findField(context, hash, name);
       if (field === undefined) return FIELD_ABSENT;
       const [current, next] = [field.expireAtMs, expireAtMs].map((at) => context.wallTimeOf(at));
-      if (condition !== undefined && !holds(condition, current, next)) return CONDITION_FAILED;
+      if (condition !== undefined && !conditionHolds(condition, current, next)) {
+        return CONDITION_FAILED;
+      }
       return setExpiry(context, hash, name, field, expireAtMs);
     });
     const deleted = fields.filter((_, at) => replies[at] === FIELD_DELETED);
@@ -137,7 +139,7 @@ function hexpire(unit: ExpiryUnit, command: string) {
   };
 }
 
-function holds(condition: string, currentMs: number, nextMs: number): boolean {
+function conditionHolds(condition: string, currentMs: number, nextMs: number): boolean {
   switch (condition) {
     case "nx":
       return currentMs === NO_EXPIRY;
@@ -187,10 +189,10 @@ function hpersist(context: DataContext, argv: readonly Bytes[]): Reply {
 }
 
 /**
- * HTTL key FIELDS numfields field [field ...] and the like. `answer` converts an expiry to the
+ * HTTL key FIELDS numfields field [field ...] and the like. `toReply` converts an expiry to the
  * reply.
  */
-function fieldTimes(answer: (expireAtMs: number, nowMs: number) => number) {
+function fieldTimes(toReply: (expireAtMs: number, nowMs: number) => number) {
   return (context: DataContext, argv: readonly Bytes[]): Reply => {
     const hash = context.read(argv[1], "hash");
     if (hash instanceof ErrorReply) return hash;
@@ -201,7 +203,7 @@ function fieldTimes(answer: (expireAtMs: number, nowMs: number) => number) {
       if (field === undefined) return FIELD_ABSENT;
       return field.expireAtMs === NO_EXPIRY
         ? NEVER_EXPIRES
-        : answer(context.wallTimeOf(field.expireAtMs), context.wallMs);
+        : toReply(context.wallTimeOf(field.expireAtMs), context.wallMs);
     });
   };
 }

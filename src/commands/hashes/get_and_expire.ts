@@ -71,12 +71,12 @@ interface Options {
   fields: readonly Bytes[] | undefined;
 }
 
-/** Parses the options of HGETEX or (`pairs`) HSETEX in any order. */
+/** Parses the options of HGETEX or HSETEX in any order. */
 export function parseOptions(
   context: DataContext,
   argv: readonly Bytes[],
   command: string,
-  pairs: boolean,
+  isSetEx: boolean,
 ): Options | ErrorReply {
   const options: Options = {
     expireAtMs: undefined,
@@ -89,9 +89,9 @@ export function parseOptions(
     const { word } = parser;
     const name = parser.takeName();
     const unit = EXPIRY_UNITS.get(name);
-    if (unit !== undefined || name === (pairs ? "keepttl" : "persist")) {
+    if (unit !== undefined || name === (isSetEx ? "keepttl" : "persist")) {
       if (options.keep || options.expireAtMs !== undefined) {
-        return pairs ? ONE_OF_SETEX : ONE_OF_GETEX;
+        return isSetEx ? ONE_OF_SETEX : ONE_OF_GETEX;
       }
       if (unit === undefined) {
         options.keep = true;
@@ -101,10 +101,10 @@ export function parseOptions(
       const expireAtMs = fieldExpiry(context, parser.take(), unit, command);
       if (expireAtMs instanceof ErrorReply) return expireAtMs;
       options.expireAtMs = expireAtMs;
-    } else if (pairs && (name === "fnx" || name === "fxx")) {
+    } else if (isSetEx && (name === "fnx" || name === "fxx")) {
       if (options.condition !== undefined) return ONE_CONDITION;
       options.condition = name;
-    } else if (pairs && (name === "nx" || name === "xx")) {
+    } else if (isSetEx && (name === "nx" || name === "xx")) {
       if (options.keyCondition !== undefined) return ONE_KEY_CONDITION;
       options.keyCondition = name;
     } else if (name === "fields") {
@@ -112,7 +112,7 @@ export function parseOptions(
       if (parser.isDone) return wrongArity(command);
       const count = parseOffset(parser.take());
       if (count === undefined || count < 1 || count >= 2 ** 31) return BAD_COUNT;
-      const argumentCount = count * (pairs ? 2 : 1);
+      const argumentCount = count * (isSetEx ? 2 : 1);
       if (argumentCount > parser.left) return WRONG_NUMBER;
       options.fields = parser.takeMany(argumentCount);
     } else return unknownArgument(word);
@@ -124,9 +124,9 @@ export function parseOptions(
 function hgetex(context: DataContext, argv: readonly Bytes[]): Reply {
   const existing = context.read(argv[1], "hash");
   if (existing instanceof ErrorReply) return existing;
-  const options = parseOptions(context, argv, "hgetex", /* pairs */ false);
+  const options = parseOptions(context, argv, "hgetex", /* isSetEx */ false);
   if (options instanceof ErrorReply) return options;
-  const { fields = [], expireAtMs, keep } = options;
+  const { fields = [], expireAtMs, keep: persists } = options;
   if (existing === undefined) return fields.map(() => null);
   const hash = context.edit(argv[1], "hash");
   if (hash instanceof ErrorReply) return hash;
@@ -136,13 +136,14 @@ function hgetex(context: DataContext, argv: readonly Bytes[]): Reply {
     const field = findField(context, hash, name);
     if (field === undefined) return null;
     const value = context.takeLong(field.value);
-    if (expireAtMs === undefined && (!keep || field.expireAtMs === NO_EXPIRY)) return value;
+    if (expireAtMs === undefined && (!persists || field.expireAtMs === NO_EXPIRY)) return value;
     if (isPast) hash.remove(name);
     else hash.set(name, value, expireAtMs ?? NO_EXPIRY);
     changed.push(name);
     return value;
   });
-  context.notifyFields(isPast ? "hdel" : keep ? "hpersist" : "hexpire", argv[1], changed);
+  const expiryEvent = persists ? "hpersist" : "hexpire";
+  context.notifyFields(isPast ? "hdel" : expiryEvent, argv[1], changed);
   if (hash.size === 0) context.notify("generic", "del", argv[1]);
   return values;
 }
@@ -152,21 +153,23 @@ function hgetex(context: DataContext, argv: readonly Bytes[]): Reply {
  * FIELDS numfields field value [field value ...]
  */
 function hsetex(context: DataContext, argv: readonly Bytes[]): Reply {
-  const options = parseOptions(context, argv, "hsetex", /* pairs */ true);
+  const options = parseOptions(context, argv, "hsetex", /* isSetEx */ true);
   if (options instanceof ErrorReply) return options;
   const hash = context.edit(argv[1], "hash");
   if (hash instanceof ErrorReply) return hash;
-  const { fields = [], expireAtMs, keep, condition, keyCondition } = options;
+  const { fields = [], expireAtMs, keep: keepsTtl, condition, keyCondition } = options;
   if (keyCondition !== undefined && (hash.size > 0) !== (keyCondition === "xx")) return 0;
-  for (let at = 0; at < fields.length && condition !== undefined; at += 2) {
-    const exists = findField(context, hash, fields[at]) !== undefined;
-    if (exists !== (condition === "fxx")) return 0;
+  if (condition !== undefined) {
+    for (let at = 0; at < fields.length; at += 2) {
+      const exists = findField(context, hash, fields[at]) !== undefined;
+      if (exists !== (condition === "fxx")) return 0;
+    }
   }
   const isPast = expireAtMs !== undefined && context.isPast(expireAtMs);
   for (let at = 0; at < fields.length; at += 2) {
-    const kept = keep ? findField(context, hash, fields[at])?.expireAtMs : undefined;
+    const keptExpiryMs = keepsTtl ? findField(context, hash, fields[at])?.expireAtMs : undefined;
     if (isPast) hash.remove(fields[at]);
-    else hash.set(fields[at], fields[at + 1], expireAtMs ?? kept ?? NO_EXPIRY);
+    else hash.set(fields[at], fields[at + 1], expireAtMs ?? keptExpiryMs ?? NO_EXPIRY);
   }
   const names = fields.filter((_, at) => at % 2 === 0);
   context.notifyFields("hset", argv[1], names);

@@ -17,16 +17,16 @@ const FIELDSETS_BYTES_MAX = 4 * 1024 * 1024;
 const NAME_BYTES = 32;
 
 const DUPLICATE = err("duplicate field name in fieldset");
-const TOO_MUCH = err("the fieldsets of a connection may take up to 4 MiB: discard some");
+const FIELDSETS_TOO_LARGE = err("the fieldsets of a connection may take up to 4 MiB: discard some");
 const NO_FIELDSET = err("no such fieldset");
 const WRONG_COUNT = err("value count does not match fieldset field count");
 
 /**
  * In the log, a fieldset's name is replaced by this marker, the number of fields, and the fields.
  */
-const FIELDS = "\0fields";
+const FIELDS_MARKER = "\0fields";
 /** In the log, this marker replaces the name of a fieldset that does not exist. */
-const NO_FIELDS = "\0none";
+const NO_FIELDSET_MARKER = "\0none";
 
 /** The memory of prepared fieldsets, in bytes. */
 export function fieldsetsBytes(fieldsets: Fieldsets): number {
@@ -42,7 +42,7 @@ export function fieldsetsBytes(fieldsets: Fieldsets): number {
 function prepare({ client }: LocalContext, [, , name, ...fields]: readonly Bytes[]): Reply {
   if (new Set(fields).size < fields.length) return DUPLICATE;
   const fieldsets = new Map(client.fieldsets).set(name, fields);
-  if (fieldsetsBytes(fieldsets) > FIELDSETS_BYTES_MAX) return TOO_MUCH;
+  if (fieldsetsBytes(fieldsets) > FIELDSETS_BYTES_MAX) return FIELDSETS_TOO_LARGE;
   client.fieldsets = fieldsets;
   return OK;
 }
@@ -50,9 +50,9 @@ function prepare({ client }: LocalContext, [, , name, ...fields]: readonly Bytes
 /** HIMPORT DISCARD fieldset */
 function discard({ client }: LocalContext, [, , name]: readonly Bytes[]): Reply {
   const fieldsets = new Map(client.fieldsets);
-  const isThere = fieldsets.delete(name);
+  const existed = fieldsets.delete(name);
   client.fieldsets = fieldsets;
-  return isThere ? 1 : 0;
+  return existed ? 1 : 0;
 }
 
 /** HIMPORT DISCARDALL */
@@ -68,14 +68,14 @@ function fieldsOf(
   name: Bytes,
 ): readonly Bytes[] | undefined {
   let fields = fieldsets.get(name);
-  for (const { argv: [command, step, ...args] } of transaction?.commands ?? []) {
+  for (const { argv: [command, subcommand, ...args] } of transaction?.commands ?? []) {
     if (command.toLowerCase() !== "himport") continue;
-    const kind = step.toLowerCase();
-    const isMeant = args[0] === name;
-    if (kind === "prepare" && isMeant) {
+    const kind = subcommand.toLowerCase();
+    const isSameName = args[0] === name;
+    if (kind === "prepare" && isSameName) {
       const prepared = args.slice(1);
       if (new Set(prepared).size === prepared.length) fields = prepared;
-    } else if (kind === "discardall" || (kind === "discard" && isMeant)) fields = undefined;
+    } else if (kind === "discardall" || (kind === "discard" && isSameName)) fields = undefined;
   }
   return fields;
 }
@@ -85,10 +85,10 @@ function fieldsOf(
  * order of their length, and of their bytes.
  */
 function set(context: DataContext, argv: readonly Bytes[]): Reply {
-  const [, , key, mark] = argv;
+  const [, , key, marker] = argv;
   const old = context.read(key, "hash");
   if (old instanceof ErrorReply) return old;
-  if (mark !== FIELDS) return NO_FIELDSET;
+  if (marker !== FIELDS_MARKER) return NO_FIELDSET;
   const count = Number(argv[4]);
   const fields = argv.slice(5, 5 + count);
   const values = argv.slice(5 + count);
@@ -108,10 +108,10 @@ function set(context: DataContext, argv: readonly Bytes[]): Reply {
 const SET = writeCommand("himport|set", -5, set, {
   keys: SUBCOMMAND_KEY,
   denyOom: true,
-  prepare: ([command, step, key, name, ...values], _node, client) => {
+  prepare: ([command, subcommand, key, name, ...values], _node, client) => {
     const fields = fieldsOf(client, name);
-    if (fields === undefined) return [command, step, key, NO_FIELDS, ""];
-    return [command, step, key, FIELDS, String(fields.length), ...fields, ...values];
+    if (fields === undefined) return [command, subcommand, key, NO_FIELDSET_MARKER, ""];
+    return [command, subcommand, key, FIELDS_MARKER, String(fields.length), ...fields, ...values];
   },
 });
 

@@ -16,7 +16,7 @@ import { elementsAt, parseCursor, parseScanOptions } from "../keys/scan.ts";
 import { elementsReply } from "../keys/scan_elements.ts";
 
 /** The most fields of a hash that HSCAN returns in one reply when it runs in the log. */
-const WHOLE_MAX = 128;
+const ONE_REPLY_FIELDS_MAX = 128;
 
 /** HRANDFIELD key [count [WITHVALUES]] */
 function hrandfield(context: DataContext, argv: readonly Bytes[]): Reply {
@@ -34,15 +34,16 @@ function hrandfield(context: DataContext, argv: readonly Bytes[]): Reply {
   const hash = context.read(argv[1], "hash");
   if (hash instanceof ErrorReply) return hash;
   if (hash === undefined) return count === undefined ? null : [];
-  const all = () => [...bulkStrings(livingFields(context, hash, "names"))];
+  const allNames = () => [...bulkStrings(livingFields(context, hash, "names"))];
   const size = context.livingSize(hash);
   // If most fields have expired, draw from a list of the others.
-  const listed = size * 2 < hash.size ? all() : undefined;
-  const drawOne = () => listed?.[context.prng.below(listed.length)] ?? randomField(context, hash);
+  const livingNames = size * 2 < hash.size ? allNames() : undefined;
+  const drawOne = () =>
+    livingNames?.[context.prng.below(livingNames.length)] ?? randomField(context, hash);
   if (count === undefined) return drawOne();
   const draw = (length: number) => Array.from({ length }, () => context.takeLong(drawOne()));
   context.willSample(count, size);
-  const names = takeSample(count, size, all, draw);
+  const names = takeSample(count, size, allNames, draw);
   if (!withValues) return names;
   return new PairsReply(names.map((name) => {
     const field = hash.get(name);
@@ -90,7 +91,7 @@ function hscan(context: DataContext, argv: readonly Bytes[]): Reply {
  * match the pattern.
  */
 function allFields(context: DataContext, hash: HashOperations): Iterable<Run> {
-  for (const run of hash.runs(1)) {
+  for (const run of hash.runs(/* units */ 1)) {
     for (let at = 0; at < run.count; at++) {
       run.meter(context.ops.work, at);
       context.takeIfLong(run.nameLength(at));
@@ -111,7 +112,7 @@ function isCompact(
 ): boolean {
   return isLocal || version < SINCE.stableCursors
     ? record?.encoding === "listpack"
-    : hash.size <= WHOLE_MAX;
+    : hash.size <= ONE_REPLY_FIELDS_MAX;
 }
 
 /** The commands that iterate over a hash. */

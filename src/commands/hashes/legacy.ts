@@ -32,7 +32,7 @@ export function legacyHexpire(context: DataContext, argv: readonly Bytes[], run:
 
 /** HGETEX checks the type of its key before its options. */
 export function legacyHgetex(context: DataContext, argv: readonly Bytes[], run: DataRun): Reply {
-  const error = optionsError(context, argv, false);
+  const error = optionsError(context, argv, /* isSetEx */ false);
   if (error === undefined) return run(context, argv);
   const hash = context.read(argv[1], "hash");
   return hash instanceof ErrorReply ? hash : error;
@@ -40,36 +40,36 @@ export function legacyHgetex(context: DataContext, argv: readonly Bytes[], run: 
 
 /** HSETEX had no NX and XX. */
 export function legacyHsetex(context: DataContext, argv: readonly Bytes[], run: DataRun): Reply {
-  return optionsError(context, argv, true) ?? run(context, argv);
+  return optionsError(context, argv, /* isSetEx */ true) ?? run(context, argv);
 }
 
-/** The first error of HGETEX or (`pairs`) HSETEX, if the request has a syntax error. */
+/** The first error of HGETEX or HSETEX, if the request has a syntax error. */
 function optionsError(
   context: DataContext,
   argv: readonly Bytes[],
-  pairs: boolean,
+  isSetEx: boolean,
 ): ErrorReply | undefined {
-  const found = syntaxError(argv, pairs);
+  const found = syntaxError(argv, isSetEx);
   if (found === undefined) return undefined;
   // Earlier arguments may have an invalid time or conflicting options, whose error comes first.
   const earlier = parseOptions(
     context,
     argv.slice(0, found.at),
-    pairs ? "hsetex" : "hgetex",
-    pairs,
+    isSetEx ? "hsetex" : "hgetex",
+    isSetEx,
   );
-  const isFirst = earlier instanceof ErrorReply && earlier !== MISSING_FIELDS &&
+  const hasEarlierError = earlier instanceof ErrorReply && earlier !== MISSING_FIELDS &&
     earlier !== MISSING_TIME;
-  return isFirst ? earlier : found.error;
+  return hasEarlierError ? earlier : found.error;
 }
 
 /** The first argument that is unknown, misplaced or missing, and its error. */
 function syntaxError(
   argv: readonly Bytes[],
-  pairs: boolean,
+  isSetEx: boolean,
 ): { readonly at: number; readonly error: ErrorReply } | undefined {
-  const flags = pairs ? ["keepttl", "fnx", "fxx"] : ["persist"];
-  const mismatch = pairs ? WRONG_NUMBER : FIELDS_MISMATCH;
+  const flags = isSetEx ? ["keepttl", "fnx", "fxx"] : ["persist"];
+  const mismatch = isSetEx ? WRONG_NUMBER : FIELDS_MISMATCH;
   let hasFields = false;
   for (let at = 2; at < argv.length; at++) {
     const name = optionName(argv[at]);
@@ -78,15 +78,15 @@ function syntaxError(
     } else if (name === "fields") {
       if (hasFields) return { at, error: REPEATED_FIELDS };
       const count = parseOffset(argv[at + 1] ?? "") ?? 0;
-      if (count < 1) return { at, error: pairs ? BAD_COUNT : FIELDS_POSITIVE };
-      const last = at + 1 + count * (pairs ? 2 : 1);
+      if (count < 1) return { at, error: isSetEx ? BAD_COUNT : FIELDS_POSITIVE };
+      const last = at + 1 + count * (isSetEx ? 2 : 1);
       if (last >= argv.length) return { at, error: mismatch };
       hasFields = true;
       at = last;
     } else if (!flags.includes(name)) {
       if (hasFields) return { at, error: mismatch };
-      return { at, error: pairs ? unknownArgument(argv[at]) : NO_FIELDS };
+      return { at, error: isSetEx ? unknownArgument(argv[at]) : NO_FIELDS };
     }
   }
-  return hasFields ? undefined : { at: argv.length, error: pairs ? MISSING_FIELDS : NO_FIELDS };
+  return hasFields ? undefined : { at: argv.length, error: isSetEx ? MISSING_FIELDS : NO_FIELDS };
 }

@@ -35,13 +35,13 @@ export function livingFields(
   hash: HashOperations,
   parts: ElementParts,
 ): BulkArray {
-  const counted = context.version < SINCE.chargedForWhatItHolds ? "both" : parts;
+  const chargedParts = context.version < SINCE.chargedForWhatItHolds ? "both" : parts;
   const isLiving = livingTest(context, hash);
   const writer = new BulkWriter();
   let count = 0;
-  for (const run of hash.runs(1)) {
+  for (const run of hash.runs(/* units */ 1)) {
     if (isLiving === undefined) {
-      context.takeRun(run, counted);
+      context.takeRun(run, chargedParts);
       addFields(writer, run, parts, 0, run.count);
       count += run.count;
       continue;
@@ -50,7 +50,7 @@ export function livingFields(
     for (let at = 0; at < run.count; at++) {
       run.meter(context.ops.work, at);
       if (!isLiving(run, at)) continue;
-      context.take(run.bytesOf(counted, at, at + 1));
+      context.take(run.bytesOf(chargedParts, at, at + 1));
       addFields(writer, run, parts, at, at + 1);
       count++;
     }

@@ -8,7 +8,7 @@ import type { Commands } from "../rewrite.ts";
 
 /** Replicates a hash as commands, because Redis and Valkey dump expiring fields differently. */
 export function hashContentOf(key: Bytes, fields: readonly DumpedField[]): Commands {
-  return [["DEL", key], ...assignments(key, fields)];
+  return [["DEL", key], ...setCommands(key, fields)];
 }
 
 /**
@@ -21,11 +21,11 @@ export function rewriteExpiries(
   context: DataContext,
 ): Commands {
   const key = argv[1];
-  const names = namedFields(argv, 1);
-  const { present, removal } = fieldsNow(context, key, names, /* withValues */ false);
-  const lasting = present.filter(({ expireAtMs }) => expireAtMs === NO_EXPIRY);
-  const persist = lasting.length === 0 ? [] : [["HPERSIST", key, ...fieldList(lasting)]];
-  return [...removal, ...persist, ...expiries(key, present)];
+  const names = namedFields(argv, /* width */ 1);
+  const { present, removal } = currentFields(context, key, names, /* withValues */ false);
+  const persistent = present.filter(({ expireAtMs }) => expireAtMs === NO_EXPIRY);
+  const persist = persistent.length === 0 ? [] : [["HPERSIST", key, ...fieldList(persistent)]];
+  return [...removal, ...persist, ...expiryCommands(key, present)];
 }
 
 /** Replicates HSETEX as the current values and expiries of its fields. */
@@ -34,7 +34,7 @@ export function rewriteSetFields(
   _: Reply,
   context: DataContext,
 ): Commands {
-  return rewriteFields(context, argv[1], namedFields(argv, 2));
+  return rewriteFields(context, argv[1], namedFields(argv, /* width */ 2));
 }
 
 /** Replicates HINCRBYFLOAT as the current value and expiry of its field. */
@@ -52,8 +52,8 @@ function rewriteFields(
   key: Bytes,
   names: readonly Bytes[],
 ): Commands {
-  const { present, removal } = fieldsNow(context, key, names, /* withValues */ true);
-  return [...assignments(key, present), ...removal];
+  const { present, removal } = currentFields(context, key, names, /* withValues */ true);
+  return [...setCommands(key, present), ...removal];
 }
 
 /** The names in `FIELDS count …` of a valid request. `width`: the arguments per field. */
@@ -62,7 +62,7 @@ function namedFields(argv: readonly Bytes[], width: number): readonly Bytes[] {
   return Array.from({ length: Number(argv[at + 1]) }, (_, i) => argv[at + 2 + i * width]);
 }
 
-function fieldsNow(
+function currentFields(
   context: DataContext,
   key: Bytes,
   names: readonly Bytes[],
@@ -86,13 +86,13 @@ function fieldsNow(
   return { present, removal: absent.length === 0 ? [] : [["HDEL", key, ...absent]] };
 }
 
-function assignments(key: Bytes, fields: readonly DumpedField[]): Commands {
+function setCommands(key: Bytes, fields: readonly DumpedField[]): Commands {
   if (fields.length === 0) return [];
   const pairs = fields.flatMap(({ name, value }) => [name, value]);
-  return [["HSET", key, ...pairs], ...expiries(key, fields)];
+  return [["HSET", key, ...pairs], ...expiryCommands(key, fields)];
 }
 
-function expiries(key: Bytes, fields: readonly DumpedField[]): Commands {
+function expiryCommands(key: Bytes, fields: readonly DumpedField[]): Commands {
   const expiring = fields.filter(({ expireAtMs }) => expireAtMs !== NO_EXPIRY);
   const byTime = Map.groupBy(expiring, ({ expireAtMs }) => Math.floor(expireAtMs));
   return Array.from(byTime, ([atMs, due]) => ["HPEXPIREAT", key, String(atMs), ...fieldList(due)]);

@@ -34,23 +34,23 @@ const DENSE = new Status("dense");
 const SPARSE = new Status("sparse");
 
 /** Returns the HyperLogLog at a key; undefined when the key does not exist. */
-function findLog(context: DataContext, key: Bytes): HyperLogLog | ErrorReply | undefined {
+function findHll(context: DataContext, key: Bytes): HyperLogLog | ErrorReply | undefined {
   const record = context.find(key);
-  return record && logOf(context, record);
+  return record && hllOf(context, record);
 }
 
-function sparseBytesOf(context: DataContext): number {
+function sparseBytesMaxOf(context: DataContext): number {
   return context.setting("hll-sparse-max-bytes", SPARSE_BYTES_DEFAULT);
 }
 
-function logOf(context: DataContext, record: KeyRecord): HyperLogLog | ErrorReply {
+function hllOf(context: DataContext, record: KeyRecord): HyperLogLog | ErrorReply {
   if (record.type !== "string") return WRONG_TYPE;
-  return HyperLogLog.from(record.value, sparseBytesOf(context)) ?? NOT_HYPERLOGLOG;
+  return HyperLogLog.from(record.value, sparseBytesMaxOf(context)) ?? NOT_HYPERLOGLOG;
 }
 
-function store(context: DataContext, key: Bytes, log: HyperLogLog): void {
+function store(context: DataContext, key: Bytes, hll: HyperLogLog): void {
   const expireAtMs = context.find(key)?.expireAtMs ?? NO_EXPIRY;
-  context.ops.set(context.db, key, log.toValue(), expireAtMs, "raw");
+  context.ops.set(context.db, key, hll.toValue(), expireAtMs, "raw");
 }
 
 /** PFADD key [element ...] */
@@ -58,15 +58,15 @@ function pfadd(context: DataContext, argv: readonly Bytes[]): Reply {
   // Charge extra, because the hash is slow and a sparse value is searched from its start.
   context.ops.work.charge(argv.reduce((units, { length }) => units + 40 + length / 2, 0));
   if (pfaddNoop(context, argv) !== undefined) return 0;
-  const found = findLog(context, argv[1]);
+  const found = findHll(context, argv[1]);
   if (found instanceof ErrorReply) return found;
-  const log = found ?? HyperLogLog.empty(sparseBytesOf(context));
+  const hll = found ?? HyperLogLog.empty(sparseBytesMaxOf(context));
   let changed = found === undefined;
   for (let index = 2; index < argv.length; index++) {
-    if (log.add(argv[index])) changed = true;
+    if (hll.add(argv[index])) changed = true;
   }
   if (changed) {
-    store(context, argv[1], log);
+    store(context, argv[1], hll);
     context.notify("string", "pfadd", argv[1]);
   }
   return changed ? 1 : 0;
@@ -82,7 +82,7 @@ function pfaddNoop(context: DataContext, argv: readonly Bytes[]): Reply | undefi
 }
 
 /** Caches the value that PFCOUNT has counted last, and the result. */
-const counted: { value: Bytes; cardinality: Reply } = { value: "", cardinality: 0 };
+const lastCount: { value: Bytes; cardinality: Reply } = { value: "", cardinality: 0 };
 
 /**
  * PFCOUNT key [key ...]
@@ -94,11 +94,11 @@ function pfcount(context: DataContext, argv: readonly Bytes[]): Reply {
     const record = context.find(argv[1]);
     if (record === undefined) return 0;
     context.ops.work.spend(REGISTERS / 8);
-    if (record.value !== "" && record.value === counted.value) return counted.cardinality;
-    const log = logOf(context, record);
-    if (log instanceof ErrorReply) return log;
-    const cardinality = log.cardinality();
-    if (record.long === undefined) Object.assign(counted, { value: record.value, cardinality });
+    if (record.value !== "" && record.value === lastCount.value) return lastCount.cardinality;
+    const hll = hllOf(context, record);
+    if (hll instanceof ErrorReply) return hll;
+    const cardinality = hll.cardinality();
+    if (record.long === undefined) Object.assign(lastCount, { value: record.value, cardinality });
     return cardinality;
   }
   const union = unionOf(context, argv);
@@ -109,12 +109,12 @@ function pfcount(context: DataContext, argv: readonly Bytes[]): Reply {
 function pfmerge(context: DataContext, argv: readonly Bytes[]): Reply {
   const union = unionOf(context, argv);
   if (union instanceof ErrorReply) return union;
-  const found = findLog(context, argv[1]);
+  const found = findHll(context, argv[1]);
   if (found instanceof ErrorReply) return found;
-  const log = found ?? HyperLogLog.empty(sparseBytesOf(context));
-  if (union.anyDense) log.makeDense();
-  log.raiseAll(union.registers);
-  store(context, argv[1], log);
+  const hll = found ?? HyperLogLog.empty(sparseBytesMaxOf(context));
+  if (union.anyDense) hll.makeDense();
+  hll.raiseAll(union.registers);
+  store(context, argv[1], hll);
   // Redis sends the event "pfadd" for PFMERGE too.
   context.notify("string", "pfadd", argv[1]);
   return OK;
@@ -122,24 +122,25 @@ function pfmerge(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** PFDEBUG GETREG|DECODE|ENCODING|TODENSE key */
 function pfdebug(context: DataContext, argv: readonly Bytes[]): Reply {
-  const log = findLog(context, argv[2]);
-  if (log === undefined) return NO_KEY;
-  if (log instanceof ErrorReply) return log;
-  const wasDense = log.isDense;
+  const hll = findHll(context, argv[2]);
+  if (hll === undefined) return NO_KEY;
+  if (hll instanceof ErrorReply) return hll;
+  const wasDense = hll.isDense;
   switch (optionName(argv[1])) {
     case "encoding":
       return wasDense ? DENSE : SPARSE;
     case "decode":
-      return wasDense ? NOT_SPARSE : log.describeRuns();
+      return wasDense ? NOT_SPARSE : hll.describeRuns();
     case "todense":
     case "getreg":
       break;
     default:
       return errQuoting(`Unknown PFDEBUG subcommand '${quoted(argv[1])}'`);
   }
-  log.makeDense();
-  if (!wasDense) store(context, argv[2], log);
-  return optionName(argv[1]) === "getreg" ? Array.from(log.registers()) : wasDense ? 0 : 1;
+  hll.makeDense();
+  if (!wasDense) store(context, argv[2], hll);
+  if (optionName(argv[1]) === "getreg") return Array.from(hll.registers());
+  return wasDense ? 0 : 1;
 }
 
 /** PFSELFTEST: does nothing, as the tests are in the test suite. */
@@ -158,11 +159,11 @@ function unionOf(context: DataContext, argv: readonly Bytes[]): Union | ErrorRep
   const registers = new Uint8Array(REGISTERS);
   let anyDense = false;
   for (let index = 1; index < argv.length; index++) {
-    const log = findLog(context, argv[index]);
-    if (log instanceof ErrorReply) return log;
-    if (log === undefined) continue;
-    if (log.isDense) anyDense = true;
-    const others = log.registers();
+    const hll = findHll(context, argv[index]);
+    if (hll instanceof ErrorReply) return hll;
+    if (hll === undefined) continue;
+    if (hll.isDense) anyDense = true;
+    const others = hll.registers();
     context.ops.work.spend(REGISTERS / 8);
     for (let at = 0; at < REGISTERS; at++) registers[at] = Math.max(registers[at], others[at]);
   }
@@ -170,7 +171,7 @@ function unionOf(context: DataContext, argv: readonly Bytes[]): Union | ErrorRep
 }
 
 /** Wraps `run` to return Redis's error for a corrupt value, which stays unchanged. */
-function guarded(run: DataRun): DataRun {
+function catchCorruption(run: DataRun): DataRun {
   return (context, argv) => {
     try {
       return run(context, argv);
@@ -183,9 +184,9 @@ function guarded(run: DataRun): DataRun {
 
 /** The commands that estimate the number of distinct elements. */
 export const hyperloglogCommands: readonly Command[] = [
-  writeCommand("pfadd", -2, guarded(pfadd), { ...ADDS_TO_KEY, noopReply: pfaddNoop }),
-  readCommand("pfcount", -2, guarded(pfcount), { keys: ALL_KEYS, countsAsWrite: true }),
-  writeCommand("pfmerge", -2, guarded(pfmerge), {
+  writeCommand("pfadd", -2, catchCorruption(pfadd), { ...ADDS_TO_KEY, noopReply: pfaddNoop }),
+  readCommand("pfcount", -2, catchCorruption(pfcount), { keys: ALL_KEYS, countsAsWrite: true }),
+  writeCommand("pfmerge", -2, catchCorruption(pfmerge), {
     keys: ALL_KEYS,
     // Without a source, Redis's key specifications find no key at all.
     keysAndFlags: ([, key]) => [{ key, flags: ["RW", "access", "insert"] }],
@@ -193,7 +194,7 @@ export const hyperloglogCommands: readonly Command[] = [
     copiesData: "always",
     rewrite: verbatim,
   }),
-  writeCommand("pfdebug", 3, guarded(pfdebug), {
+  writeCommand("pfdebug", 3, catchCorruption(pfdebug), {
     denyOom: true,
     keys: SUBCOMMAND_KEY,
     rewrite: verbatim,

@@ -94,7 +94,8 @@ function denseCount(index: number, byte: number, next: number): number {
 function runOf(byte: number, next: number): Run {
   const isLong = byte >= 0x40 && byte < 0x80;
   const count = byte >= 0x80 ? ((byte >> 2) & 31) + 1 : 0;
-  const length = byte >= 0x80 ? byte & 3 : isLong ? ((byte & 0x3f) << 8) | next : byte;
+  let length = byte >= 0x80 ? byte & 3 : byte;
+  if (isLong) length = ((byte & 0x3f) << 8) | next;
   return { bytes: isLong ? 2 : 1, count, length: length + 1 };
 }
 
@@ -117,24 +118,24 @@ export class HyperLogLog {
   #bytes: Uint8Array;
   #length: number;
   /** A sparse value that would grow beyond this becomes dense. */
-  readonly #sparseBytes: number;
+  readonly #sparseBytesMax: number;
 
-  private constructor(value: Bytes, sparseBytes: number) {
-    this.#sparseBytes = Math.min(sparseBytes, SPARSE_BYTES_MAX);
+  private constructor(value: Bytes, sparseBytesMax: number) {
+    this.#sparseBytesMax = Math.min(sparseBytesMax, SPARSE_BYTES_MAX);
     this.#length = value.length;
-    this.#bytes = new Uint8Array(Math.max(value.length, this.#sparseBytes));
+    this.#bytes = new Uint8Array(Math.max(value.length, this.#sparseBytesMax));
     writeBytes(asBuffer(this.#bytes), value, 0);
   }
 
   /** Returns an empty HyperLogLog. */
-  static empty(sparseBytes = SPARSE_BYTES_DEFAULT): HyperLogLog {
+  static empty(sparseBytesMax = SPARSE_BYTES_DEFAULT): HyperLogLog {
     // The sparse encoding, a stale cache of 0, and one run of zeros for all registers.
-    return new HyperLogLog(MAGIC + "\x01" + "\0".repeat(10) + "\x80" + "\x7f\xff", sparseBytes);
+    return new HyperLogLog(MAGIC + "\x01" + "\0".repeat(10) + "\x80" + "\x7f\xff", sparseBytesMax);
   }
 
   /** Reads a string value; undefined when it is not a HyperLogLog. */
-  static from(value: Bytes, sparseBytes = SPARSE_BYTES_DEFAULT): HyperLogLog | undefined {
-    return isHyperLogLog(value) ? new HyperLogLog(value, sparseBytes) : undefined;
+  static from(value: Bytes, sparseBytesMax = SPARSE_BYTES_DEFAULT): HyperLogLog | undefined {
+    return isHyperLogLog(value) ? new HyperLogLog(value, sparseBytesMax) : undefined;
   }
 
   /** Returns the value as a string. */
@@ -268,13 +269,13 @@ export class HyperLogLog {
   /** Raises a register by splitting its run into up to three. May make the value dense. */
   #raiseSparse(index: number, count: number): boolean {
     if (count > SPARSE_COUNT_MAX) return this.#raiseAsDense(index, count);
-    let before = HEADER_BYTES;
+    let previousAt = HEADER_BYTES;
     let at = HEADER_BYTES;
     let start = 0;
     while (at < this.#length) {
       const { bytes, length } = this.#runAt(at);
       if (index < start + length) break;
-      before = at;
+      previousAt = at;
       at += bytes;
       start += length;
     }
@@ -287,13 +288,13 @@ export class HyperLogLog {
       ...encodeRun(run.count, start + run.length - index - 1),
     ];
     const growth = runs.length - run.bytes;
-    if (growth > 0 && this.#length + growth > this.#sparseBytes) {
+    if (growth > 0 && this.#length + growth > this.#sparseBytesMax) {
       return this.#raiseAsDense(index, count);
     }
     this.#bytes.copyWithin(at + runs.length, at + run.bytes, this.#length);
     this.#bytes.set(runs, at);
     this.#length += growth;
-    this.#mergeRuns(before);
+    this.#mergeRuns(previousAt);
     return true;
   }
 
@@ -356,13 +357,13 @@ function sigma(share: number): number {
   let x = share;
   let y = 1;
   let z = share;
-  let before: number;
+  let previousZ: number;
   do {
     x *= x;
-    before = z;
+    previousZ = z;
     z += x * y;
     y += y;
-  } while (before !== z);
+  } while (previousZ !== z);
   return z;
 }
 
@@ -372,12 +373,12 @@ function tau(share: number): number {
   let x = share;
   let y = 1;
   let z = 1 - share;
-  let before: number;
+  let previousZ: number;
   do {
     x = Math.sqrt(x);
-    before = z;
+    previousZ = z;
     y *= 0.5;
     z -= (1 - x) * (1 - x) * y;
-  } while (before !== z);
+  } while (previousZ !== z);
   return z / 3;
 }

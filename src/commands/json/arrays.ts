@@ -29,7 +29,7 @@ export const NO_ARRAY = err("Path does not exist or not an array");
 const OUT_OF_BOUNDS = err("index out of bounds");
 const NOT_INTEGER = new ErrorReply("Couldn't parse as integer");
 
-function integerOf(text: Bytes): number {
+function parseIntegerArg(text: Bytes): number {
   return parseOffset(text) ?? fail(NOT_INTEGER);
 }
 
@@ -39,20 +39,20 @@ function fromStart(index: number, length: number): number {
 }
 
 /** The parts that all changes of arrays share. */
-const ARRAYS = {
+const ARRAY_CHANGE = {
   none: NO_ARRAY,
   addedBytes: 0,
   accepts: (value: JsonValue) => Array.isArray(value),
 } as const satisfies Partial<ValueChange>;
 
 /** A change that adds values to each array, at the index that `indexIn` returns. */
-function adding(
+function insertion(
   event: Bytes,
   values: readonly JsonValue[],
   indexIn: (length: number) => number,
 ): ValueChange {
   return {
-    ...ARRAYS,
+    ...ARRAY_CHANGE,
     event,
     addedBytes: values.reduce((bytes: number, value) => bytes + heldBytesOf(value), 0),
     check: (matches) => {
@@ -66,7 +66,7 @@ function adding(
     },
     run: (json, value, location) => {
       const { length } = value as JsonValue[];
-      splice(json, location, indexIn(length), 0, values.map(copyValue));
+      splice(json, location, indexIn(length), /* count */ 0, values.map(copyValue));
       return length + values.length;
     },
   };
@@ -88,7 +88,7 @@ function arrappend(context: DataContext, argv: readonly Bytes[]): Reply {
   if (argv.length < 4) return wrongArity("json.arrappend");
   const path = pathOf(context, argv[2]);
   const values = argv.slice(3).map((text) => valueOf(context, text));
-  const change = adding("json.arrappend", values, (length) => length);
+  const change = insertion("json.arrappend", values, (length) => length);
   return changeMatches(context, argv[1], path, change);
 }
 
@@ -96,9 +96,9 @@ function arrappend(context: DataContext, argv: readonly Bytes[]): Reply {
 function arrinsert(context: DataContext, argv: readonly Bytes[]): Reply {
   if (argv.length < 5) return wrongArity("json.arrinsert");
   const path = pathOf(context, argv[2]);
-  const index = integerOf(argv[3]);
+  const index = parseIntegerArg(argv[3]);
   const values = argv.slice(4).map((text) => valueOf(context, text));
-  const change = adding("json.arrinsert", values, (length) => fromStart(index, length));
+  const change = insertion("json.arrinsert", values, (length) => fromStart(index, length));
   return changeMatches(context, argv[1], path, change);
 }
 
@@ -106,7 +106,7 @@ function arrinsert(context: DataContext, argv: readonly Bytes[]): Reply {
 function arrpop(context: DataContext, argv: readonly Bytes[]): Reply {
   const index = parseOffset(argv[3] ?? "") ?? -1;
   return changeMatches(context, argv[1], pathOf(context, argv[2]), {
-    ...ARRAYS,
+    ...ARRAY_CHANGE,
     event: "json.arrpop",
     isChange: (value) => (value as JsonValue[]).length > 0,
     run: (json, value, location) => {
@@ -135,10 +135,10 @@ function arrpopNoop(context: DataContext, argv: readonly Bytes[]): Reply | undef
 /** JSON.ARRTRIM key path start stop. The element at `stop` stays. */
 function arrtrim(context: DataContext, argv: readonly Bytes[]): Reply {
   const path = pathOf(context, argv[2]);
-  const start = integerOf(argv[3]);
-  const stop = integerOf(argv[4]);
+  const start = parseIntegerArg(argv[3]);
+  const stop = parseIntegerArg(argv[4]);
   return changeMatches(context, argv[1], path, {
-    ...ARRAYS,
+    ...ARRAY_CHANGE,
     event: "json.arrtrim",
     run: (json, value, location) => {
       const { length } = value as JsonValue[];
@@ -162,8 +162,8 @@ function arrindex(context: DataContext, argv: readonly Bytes[]): Reply {
   if (argv.length > 6) return wrongArity("json.arrindex");
   const path = pathOf(context, argv[2]);
   const sought = valueOf(context, argv[3]);
-  const start = integerOf(argv[4] ?? "0");
-  const stop = integerOf(argv[5] ?? "0");
+  const start = parseIntegerArg(argv[4] ?? "0");
+  const stop = parseIntegerArg(argv[5] ?? "0");
   const root = readDocument(context, argv[1])?.root;
   if (root === undefined) return NO_PATH;
   const indexIn = (value: JsonValue): Reply => {

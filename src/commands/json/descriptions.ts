@@ -1,7 +1,7 @@
 import { block, MULTIPLE, oneOf, OPTIONAL, type Syntax } from "../command_docs/arguments.ts";
 import type { Description, Descriptions } from "../command_docs/describe.ts";
 
-function json(
+function describeJson(
   access: "@read" | "@write",
   since: string,
   syntax: Syntax,
@@ -19,11 +19,11 @@ function json(
 }
 
 function reads(syntax: Syntax, summary: string): Description {
-  return json("@read", "1.0.0", syntax, summary);
+  return describeJson("@read", "1.0.0", syntax, summary);
 }
 
 function writes(syntax: Syntax, summary: string, since = "1.0.0"): Description {
-  return json("@write", since, syntax, summary);
+  return describeJson("@write", since, syntax, summary);
 }
 
 const SET: Syntax = [

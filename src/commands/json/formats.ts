@@ -26,13 +26,13 @@ export const VERSION = { nodes: 0, textAndIndex: 2, text: 3, cbor: 4 } as const;
 export function readRdb(reader: Reader, version: number): JsonValue {
   if (version === VERSION.text || version === VERSION.textAndIndex) return readText(reader);
   if (!reader.readsAllModuleForms) throw new BadDump();
-  if (version === VERSION.nodes) return readNode(reader, new Budget(reader), 0);
+  if (version === VERSION.nodes) return readNode(reader, new MemoryBudget(reader), /* depth */ 0);
   if (version !== VERSION.cbor) throw new BadDump();
   const bytes = readStringField(reader);
-  const budget = new Budget(reader);
+  const budget = new MemoryBudget(reader);
   budget.take(bytes.length);
   try {
-    return readCbor(new Reader(bytes), budget, 0);
+    return readCbor(new Reader(bytes), budget, /* depth */ 0);
   } catch (error) {
     // The field was read completely, so a truncated value means corruption, not missing input.
     throw error instanceof CutOff ? new BadDump() : error;
@@ -50,7 +50,7 @@ function readText(reader: Reader): JsonValue {
 }
 
 /** Counts the memory of a document as it grows, as `parsedBytes` does for a text. */
-class Budget {
+class MemoryBudget {
   readonly #reader: Reader;
   #bytes = 0;
 
@@ -71,12 +71,12 @@ class Budget {
   }
 }
 
-function finite(value: number): JsonValue {
+function finiteDouble(value: number): JsonValue {
   if (!Number.isFinite(value)) throw new BadDump();
   return doubleValue(value);
 }
 
-function integer(value: number | bigint): number | bigint {
+function narrowInteger(value: number | bigint): number | bigint {
   return Number.isSafeInteger(Number(value)) ? Number(value) : value;
 }
 
@@ -93,7 +93,7 @@ const NODE = {
 } as const;
 
 /** Reads a value in the format of RedisJSON 1. It is inside `depth` arrays and objects. */
-function readNode(reader: Reader, budget: Budget, depth: number): JsonValue {
+function readNode(reader: Reader, budget: MemoryBudget, depth: number): JsonValue {
   budget.take(COUNTED_VALUE_BYTES);
   switch (readUnsignedField(reader)) {
     case NODE.null:
@@ -101,9 +101,9 @@ function readNode(reader: Reader, budget: Budget, depth: number): JsonValue {
     case NODE.string:
       return readStringField(reader);
     case NODE.double:
-      return finite(readDoubleField(reader));
+      return finiteDouble(readDoubleField(reader));
     case NODE.integer:
-      return integer(BigInt.asIntN(64, BigInt(readWideField(reader))));
+      return narrowInteger(BigInt.asIntN(64, BigInt(readWideField(reader))));
     case NODE.boolean:
       return readStringField(reader) === "1";
     case NODE.array: {
@@ -137,41 +137,41 @@ interface Packing {
   decode(bytes: Bytes): JsonValue[];
 }
 
-function integers(
+function integerPacking(
   type: { BYTES_PER_ELEMENT: number; new (buffer: ArrayBuffer): ArrayLike<number | bigint> },
 ): Packing {
   return {
     bytes: type.BYTES_PER_ELEMENT,
-    decode: (bytes) => Array.from(new type(bufferOf(bytes)), integer),
+    decode: (bytes) => Array.from(new type(bufferOf(bytes)), narrowInteger),
   };
 }
 
-function floats(type: { bytes: number; decode(bytes: Bytes): ArrayLike<number> }): Packing {
-  return { bytes: type.bytes, decode: (bytes) => Array.from(type.decode(bytes), finite) };
+function floatPacking(type: { bytes: number; decode(bytes: Bytes): ArrayLike<number> }): Packing {
+  return { bytes: type.bytes, decode: (bytes) => Array.from(type.decode(bytes), finiteDouble) };
 }
 
 function bufferOf(bytes: Bytes): ArrayBuffer {
   return new Uint8Array(toBuffer(bytes)).buffer;
 }
 
-const FLOAT16 = floats(COMPONENT_TYPES.FLOAT16);
-const FLOAT32 = floats(COMPONENT_TYPES.FLOAT32);
-const FLOAT64 = floats({ bytes: 8, decode: (bytes) => new Float64Array(bufferOf(bytes)) });
+const FLOAT16 = floatPacking(COMPONENT_TYPES.FLOAT16);
+const FLOAT32 = floatPacking(COMPONENT_TYPES.FLOAT32);
+const FLOAT64 = floatPacking({ bytes: 8, decode: (bytes) => new Float64Array(bufferOf(bytes)) });
 
 /** By tag, the typed arrays of RFC 8746, and RedisJSON's own for bfloat16. */
 const TYPED_ARRAYS = new Map<number, Packing>([
-  [64, integers(Uint8Array)],
-  [69, integers(Uint16Array)],
-  [70, integers(Uint32Array)],
-  [71, integers(BigUint64Array)],
-  [72, integers(Int8Array)],
-  [77, integers(Int16Array)],
-  [78, integers(Int32Array)],
-  [79, integers(BigInt64Array)],
+  [64, integerPacking(Uint8Array)],
+  [69, integerPacking(Uint16Array)],
+  [70, integerPacking(Uint32Array)],
+  [71, integerPacking(BigUint64Array)],
+  [72, integerPacking(Int8Array)],
+  [77, integerPacking(Int16Array)],
+  [78, integerPacking(Int32Array)],
+  [79, integerPacking(BigInt64Array)],
   [84, FLOAT16],
   [85, FLOAT32],
   [86, FLOAT64],
-  [0x10000, floats(COMPONENT_TYPES.BFLOAT16)],
+  [0x10000, floatPacking(COMPONENT_TYPES.BFLOAT16)],
 ]);
 
 /** By their first byte, the items that have none of the types in `MAJOR`. */
@@ -195,7 +195,7 @@ function readCborString(reader: Reader, major: number): Bytes {
 }
 
 /** Reads a value in CBOR. The upper 3 bits of its first byte are the major type. */
-function readCbor(reader: Reader, budget: Budget, depth: number): JsonValue {
+function readCbor(reader: Reader, budget: MemoryBudget, depth: number): JsonValue {
   budget.take(COUNTED_VALUE_BYTES);
   const first = reader.byte();
   const literal = LITERALS.get(first);
@@ -208,7 +208,7 @@ function readCbor(reader: Reader, budget: Budget, depth: number): JsonValue {
       return argument;
     case MAJOR.negative:
       if (argument >= 2n ** 63n) throw new BadDump();
-      return integer(-1n - BigInt(argument));
+      return narrowInteger(-1n - BigInt(argument));
     case MAJOR.text:
       return reader.take(Number(argument));
     case MAJOR.array: {

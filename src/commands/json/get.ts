@@ -61,15 +61,15 @@ function get(context: DataContext, argv: readonly Bytes[]): Reply {
   let bytes = 0;
   const values = parsed.map((path) => {
     const matches = matchesAt(context, root, path, isLegacy);
-    if (paths.length > 1 || matches.length > 1) bytes = needValues(context, matches, bytes);
+    if (paths.length > 1 || matches.length > 1) bytes = checkValuesFit(context, matches, bytes);
     return valueOf(matches, isLegacy);
   });
   if (values.includes(undefined)) return NO_PATH;
   const isCompact = layout.indent + layout.newline + layout.space === "";
   const write = (value: JsonValue) => {
-    if (isCompact) return charged(context, writeJson(value));
+    if (isCompact) return chargeText(context, writeJson(value));
     context.hold(layoutBytes(value, layout) * estimate("jsonLayoutByte", context.version));
-    return charged(context, layOut(value, layout));
+    return chargeText(context, layOut(value, layout));
   };
   if (paths.length === 1) return write(values[0] as JsonValue);
   const byPath = new JsonObject();
@@ -78,7 +78,7 @@ function get(context: DataContext, argv: readonly Bytes[]): Reply {
 }
 
 /** Charges the work of writing a text to the command, and returns the text. */
-function charged(context: DataContext, text: Bytes): Bytes {
+function chargeText(context: DataContext, text: Bytes): Bytes {
   context.ops.work.charge(text.length / 4);
   return text;
 }
@@ -104,10 +104,14 @@ function valueOf(matches: readonly Match[], isLegacy: boolean): JsonValue | unde
  * values of a path such as `$..*` contain each other, so together they may be far larger than their
  * document.
  */
-function needValues({ ops, version }: DataContext, matches: readonly Match[], bytes = 0): number {
-  const share = estimate("jsonValueByte", version);
+function checkValuesFit(
+  { ops, version }: DataContext,
+  matches: readonly Match[],
+  bytes = 0,
+): number {
+  const memoryFactor = estimate("jsonValueByte", version);
   for (const { value } of matches) {
-    bytes += heldBytesOf(value) * share;
+    bytes += heldBytesOf(value) * memoryFactor;
     ops.work.memory.need(bytes);
   }
   return bytes;
@@ -120,10 +124,10 @@ function mget(context: DataContext, argv: readonly Bytes[]): Reply {
     const found = context.read(key, JSON_TYPE);
     if (found === undefined || found instanceof ErrorReply) return null;
     const matches = matchesAt(context, found.root as JsonValue, path, path.isLegacy);
-    if (matches.length > 1) needValues(context, matches);
+    if (matches.length > 1) checkValuesFit(context, matches);
     const value = valueOf(matches, path.isLegacy);
     if (value === undefined) return null;
-    const text = charged(context, writeJson(value));
+    const text = chargeText(context, writeJson(value));
     context.take(text.length);
     return text;
   });
@@ -135,7 +139,7 @@ function resp(context: DataContext, argv: readonly Bytes[]): Reply {
   const root = readDocument(context, argv[1])?.root;
   if (root === undefined) return null;
   const matches = matchesAt(context, root, path, path.isLegacy);
-  if (matches.length > 1) needValues(context, matches);
+  if (matches.length > 1) checkValuesFit(context, matches);
   return eachReply(matches, path, NO_PATH, respOf);
 }
 

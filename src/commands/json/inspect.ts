@@ -21,7 +21,7 @@ import {
 const NOT_OBJECT = err("Path does not exist or not an object");
 
 /** How a read-only command such as JSON.ARRLEN answers, and its errors, which follow RedisJSON. */
-interface Measure {
+interface Inspection {
   /** The reply to a value; undefined if it has another type. */
   readonly of: (value: JsonValue) => Reply | undefined;
   /** The error for a JSONPath when the key does not exist. */
@@ -33,21 +33,22 @@ interface Measure {
 }
 
 /** A command that inspects values of one type. */
-function measuring({ of, noKey, noPath, wrongType }: Measure): DataRun {
+function inspectCommand({ of, noKey, noPath, wrongType }: Inspection): DataRun {
   return (context, argv) => {
     const path = pathOf(context, argv[2]);
     const root = readDocument(context, argv[1])?.root;
     if (root === undefined) return path.isLegacy ? null : noKey;
     const replyTo = (value: JsonValue) => {
       const reply = of(value);
-      return reply !== undefined ? reply : path.isLegacy ? wrongType(value) : null;
+      if (reply !== undefined) return reply;
+      return path.isLegacy ? wrongType(value) : null;
     };
     return eachReply(selectIn(context, root, path), path, noPath, replyTo);
   };
 }
 
 /** JSON.ARRLEN key [path] */
-const arrlen = measuring({
+const arrlen = inspectCommand({
   of: (value) => Array.isArray(value) ? value.length : undefined,
   noKey: NO_KEY,
   noPath: NO_PATH,
@@ -55,7 +56,7 @@ const arrlen = measuring({
 });
 
 /** JSON.STRLEN key [path] */
-const strlen = measuring({
+const strlen = inspectCommand({
   of: (value) => typeof value === "string" ? value.length : undefined,
   noKey: NO_KEY,
   noPath: NO_PATH,
@@ -63,7 +64,7 @@ const strlen = measuring({
 });
 
 /** JSON.OBJLEN key [path] */
-const objlen = measuring({
+const objlen = inspectCommand({
   of: (value) => value instanceof JsonObject ? value.size : undefined,
   noKey: NO_PATH,
   noPath: null,
@@ -71,7 +72,7 @@ const objlen = measuring({
 });
 
 /** JSON.OBJKEYS key [path] */
-const objkeys = measuring({
+const objkeys = inspectCommand({
   of: (value) => value instanceof JsonObject ? [...value.names] : undefined,
   noKey: NO_KEY,
   noPath: null,

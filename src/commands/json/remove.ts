@@ -26,7 +26,7 @@ function del(context: DataContext, argv: readonly Bytes[]): Reply {
   if (root === undefined) return 0;
   const locations = outermost(selectIn(context, root, path));
   if (locations.length === 0) return 0;
-  if (locations[0].length === 0 || isEmptiedBy(context, argv[1], locations)) {
+  if (locations[0].length === 0 || removeAndCheckEmpty(context, argv[1], locations)) {
     context.ops.del(context.db, argv[1]);
   }
   announce(context, "json.del", argv[1]);
@@ -34,7 +34,7 @@ function del(context: DataContext, argv: readonly Bytes[]): Reply {
 }
 
 /** Removes the locations. Returns whether the root is empty afterwards. */
-function isEmptiedBy(
+function removeAndCheckEmpty(
   context: DataContext,
   key: Bytes,
   locations: readonly JsonLocation[],
@@ -59,7 +59,9 @@ function clear(context: DataContext, argv: readonly Bytes[]): Reply {
   const locations = outermost(matches);
   for (const location of locations) {
     const value = valueAt(json.root as JsonValue, location);
-    const cleared = Array.isArray(value) ? [] : value instanceof JsonObject ? new JsonObject() : 0;
+    let cleared: JsonValue = 0;
+    if (Array.isArray(value)) cleared = [];
+    else if (value instanceof JsonObject) cleared = new JsonObject();
     setAt(json, location, cleared);
   }
   if (locations.length > 0) announce(context, "json.clear", argv[1]);

@@ -83,16 +83,17 @@ function calculate(
  * The all-integer arrays in which a result may exceed the signed 64-bit range. RedisJSON uses
  * unsigned arithmetic only in such arrays, and so does the state machine from version 6 on.
  */
-function integerArrays(
+function unsignedArraysOf(
   { version, ops }: DataContext,
   matches: readonly Match[],
-  by: JsonValue,
+  operand: JsonValue,
   operation: Operation,
 ): ReadonlySet<JsonValue | undefined> {
-  if (version < SINCE.redis88Json || !isInteger(by)) return new Set();
+  if (version < SINCE.redis88Json || !isInteger(operand)) return new Set();
   const isLarge = (value: JsonValue) =>
     isInteger(value) &&
-    !(isSigned(value) && isSigned(by) && isSigned(operation.ofIntegers(BigInt(value), BigInt(by))));
+    !(isSigned(value) && isSigned(operand) &&
+      isSigned(operation.ofIntegers(BigInt(value), BigInt(operand))));
   const parents = new Set(
     matches.filter(({ value }) => isLarge(value)).map(({ parent }) => parent?.value),
   );
@@ -108,18 +109,18 @@ function isSigned(value: number | bigint): boolean {
 }
 
 /** JSON.NUMINCRBY|JSON.NUMMULTBY|JSON.NUMPOWBY key path number */
-function calculation(name: string, operation: Operation): DataCommand {
+function arithmeticCommand(name: string, operation: Operation): DataCommand {
   return jsonWrite(name, 4, (context, argv) => {
     const path = pathOf(context, argv[2]);
-    const by = valueOf(context, argv[3]);
-    if (numberOf(by) === undefined) return BAD_NUMBER;
+    const operand = valueOf(context, argv[3]);
+    if (numberOf(operand) === undefined) return BAD_NUMBER;
     const json = editDocument(context, argv[1]);
     const matches = selectIn(context, json.root as JsonValue, path);
     if (operation === POWER) context.ops.work.spend(matches.length * POWER_UNITS);
     // Compute all results first, so that any error occurs before the first change.
-    const unsigned = integerArrays(context, matches, by, operation);
+    const unsignedArrays = unsignedArraysOf(context, matches, operand, operation);
     const results = matches.map(({ value, parent }) =>
-      calculate(value, by, operation, unsigned.has(parent?.value))
+      calculate(value, operand, operation, unsignedArrays.has(parent?.value))
     );
     const numbers = matches.filter((_, at) => results[at] !== null);
     const values = results.filter((result) => result !== null);
@@ -153,10 +154,10 @@ function strappend(context: DataContext, argv: readonly Bytes[]): Reply {
     addedBytes: heldBytesOf(text),
     accepts: (value) => typeof value === "string",
     run: (json, value, location) => {
-      const whole = value as Bytes + text;
-      if (location.length === 0) json.assign(whole);
+      const appended = value as Bytes + text;
+      if (location.length === 0) json.assign(appended);
       else json.change({ kind: "append", location, text });
-      return whole.length;
+      return appended.length;
     },
   });
 }
@@ -171,16 +172,16 @@ function toggle(context: DataContext, argv: readonly Bytes[]): Reply {
     accepts: (value) => typeof value === "boolean",
     run: (json, value, location) => {
       setAt(json, location, !value);
-      return path.isLegacy ? String(!value) : value ? 0 : 1;
+      return path.isLegacy ? String(!value) : Number(!value);
     },
   });
 }
 
 /** The JSON commands on numbers, strings and booleans. */
 export const jsonScalarCommands: readonly Command[] = [
-  calculation("json.numincrby", ADD),
-  calculation("json.nummultby", MULTIPLY),
-  calculation("json.numpowby", POWER),
+  arithmeticCommand("json.numincrby", ADD),
+  arithmeticCommand("json.nummultby", MULTIPLY),
+  arithmeticCommand("json.numpowby", POWER),
   jsonWrite("json.strappend", -3, strappend, { denyOom: true }),
   jsonWrite("json.toggle", 3, toggle),
 ];

@@ -26,7 +26,7 @@ import { outermost, valueAt } from "./paths/locations.ts";
 import { type JsonPath, lastStep } from "./paths/path.ts";
 import { locationOf } from "./paths/select.ts";
 
-const DYNAMIC = err("wrong static path");
+const NOT_STATIC_PATH = err("wrong static path");
 const NO_ELEMENT = err("array index out of range");
 
 /** What to do with the value of SET, MSET or MERGE. */
@@ -53,13 +53,21 @@ interface Targets {
  * Finds where to put a value. If the path has no match, it must consist of names and indexes only,
  * because other paths do not determine where to add the value.
  */
-function targetsOf(context: DataContext, root: JsonValue, path: JsonPath, all = false): Targets {
+function targetsOf(
+  context: DataContext,
+  root: JsonValue,
+  path: JsonPath,
+  includesNested = false,
+): Targets {
   const matches = selectIn(context, root, path);
   if (matches.length > 0) {
-    return { existing: all ? matches.map(locationOf) : outermost(matches), added: undefined };
+    return {
+      existing: includesNested ? matches.map(locationOf) : outermost(matches),
+      added: undefined,
+    };
   }
   const last = lastStep(path);
-  if (last === undefined) fail(DYNAMIC);
+  if (last === undefined) fail(NOT_STATIC_PATH);
   if (typeof last === "number") fail(NO_ELEMENT);
   const [parent] = selectIn(context, root, { ...path, segments: path.segments.slice(0, -1) });
   const isObject = parent !== undefined && parent.value instanceof JsonObject;
@@ -93,14 +101,14 @@ const PACKINGS: readonly string[] = ["bf16", "fp16", "fp32", "fp64"];
 
 /** Parses the options of JSON.SET, and returns NX or XX in lower case, or "". */
 function conditionOf({ version }: DataContext, argv: readonly Bytes[]): string {
-  const hasHints = version >= SINCE.moduleArguments;
+  const acceptsFormats = version >= SINCE.moduleArguments;
   let condition = "";
   for (const parser = new OptionParser(argv, 4); !parser.isDone;) {
     if (condition === "" && parser.accept("nx")) condition = "nx";
     else if (condition === "" && parser.accept("xx")) condition = "xx";
-    else if (hasHints && parser.accept("format", 1)) {
+    else if (acceptsFormats && parser.accept("format", 1)) {
       if (!["JSON", "STRING"].includes(parser.take())) fail(err("wrong format"));
-    } else if (hasHints && parser.accept("fpha", 1)) {
+    } else if (acceptsFormats && parser.accept("fpha", 1)) {
       if (!PACKINGS.includes(parser.takeName())) fail(err("invalid FPHA type"));
     } else fail(SYNTAX_ERROR);
   }
@@ -143,25 +151,25 @@ function mset(context: DataContext, argv: readonly Bytes[]): Reply {
     assignments.push(assignmentOf(context, argv.slice(at, at + 3)));
   }
   // Check all assignments first, so that any error occurs before the first change.
-  const isNew = new Set<Bytes>();
+  const assignedRoots = new Set<Bytes>();
   for (const { key, path, value } of assignments) {
     const root = readDocument(context, key)?.root;
     if (path.segments.length === 0) {
       checkSize(context, heldBytesOf(value));
-      isNew.add(key);
-    } else if (!isNew.has(key)) {
+      assignedRoots.add(key);
+    } else if (!assignedRoots.has(key)) {
       if (root === undefined) return NOT_AT_ROOT;
       targetsOf(context, root, path);
       checkDepth(path.segments.length, value);
       checkSize(context, heldBytesOf(root) + heldBytesOf(value));
     }
   }
-  let isWhole = true;
+  let isAllSet = true;
   for (const assignment of assignments) {
     if (putOrSkip(context, assignment)) announce(context, "json.mset", assignment.key);
-    else isWhole = false;
+    else isAllSet = false;
   }
-  return isWhole || context.version >= SINCE.redis88Json ? OK : null;
+  return isAllSet || context.version >= SINCE.redis88Json ? OK : null;
 }
 
 /** Like JSON.SET, but returns false instead of an error. */
@@ -189,7 +197,7 @@ function merge(context: DataContext, argv: readonly Bytes[]): Reply {
     if (path.segments.length > 0) return NOT_AT_ROOT;
     assignRoot(context, assignment);
   } else {
-    const targets = targetsOf(context, root, path, /* all */ true);
+    const targets = targetsOf(context, root, path, /* includesNested */ true);
     const json = newDocument(context, key);
     if (targets.existing.length === 0) {
       if (!put(context, json, targets, value)) return null;
@@ -229,13 +237,13 @@ function mergeAt(
   }
   for (const [at, name] of patch.names.entries()) {
     const value = patch.values[at];
-    const before = current.get(name);
-    const inner = [...location, name];
+    const oldValue = current.get(name);
+    const memberLocation = [...location, name];
     if (value !== null) {
-      if (before === undefined) setAt(json, inner, withoutNulls(value));
-      else mergeAt(json, inner, before, value);
-    } else if (before !== undefined) {
-      json.change({ kind: "remove", location: inner });
+      if (oldValue === undefined) setAt(json, memberLocation, withoutNulls(value));
+      else mergeAt(json, memberLocation, oldValue, value);
+    } else if (oldValue !== undefined) {
+      json.change({ kind: "remove", location: memberLocation });
     }
   }
 }
@@ -243,10 +251,10 @@ function mergeAt(
 /** The result of applying a patch to a missing value. */
 function withoutNulls(patch: JsonValue): JsonValue {
   if (!(patch instanceof JsonObject)) return patch;
-  const made = new JsonObject();
+  const result = new JsonObject();
   for (const [at, name] of patch.names.entries()) {
     const value = patch.values[at];
-    if (value !== null) made.set(name, withoutNulls(value));
+    if (value !== null) result.set(name, withoutNulls(value));
   }
-  return made;
+  return result;
 }

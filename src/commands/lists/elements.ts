@@ -32,12 +32,12 @@ import { putBackElements } from "../put_back.ts";
 
 const INDEX_OUT_OF_RANGE = err("index out of range");
 /** The longest range that LRANGE meters in advance. A longer one is metered while it is read. */
-const COUNTED_AHEAD_MAX = 4096;
+const METERED_AHEAD_MAX = 4096;
 /**
  * If LTRIM drops more elements than this and keeps few, it stores the rest as a new list, which is
  * faster than removing the others.
  */
-const TRIM_ANEW_MIN = 10_000;
+const TRIM_REBUILD_MIN = 10_000;
 
 /** LPUSH|RPUSH|LPUSHX|RPUSHX key element [element ...] */
 function push(end: ListEnd, onlyExisting: boolean): DataRun {
@@ -110,7 +110,7 @@ function lindex(context: DataContext, argv: readonly Bytes[]): Reply {
   const list = context.read(argv[1], "list");
   if (list === undefined) return null;
   if (list instanceof ErrorReply) return list;
-  const index = indexIn(list, argv[2]);
+  const index = parseIndex(list, argv[2]);
   if (index === INDEX_OUT_OF_RANGE) return null;
   return index instanceof ErrorReply ? index : list.at(index);
 }
@@ -120,7 +120,7 @@ function lset(context: DataContext, argv: readonly Bytes[]): Reply {
   const list = context.edit(argv[1], "list");
   if (list instanceof ErrorReply) return list;
   if (list.length === 0) return NO_SUCH_KEY;
-  const index = indexIn(list, argv[2]);
+  const index = parseIndex(list, argv[2]);
   if (index instanceof ErrorReply) return index;
   list.replace(index, argv[3]);
   context.notify("list", "lset", argv[1]);
@@ -128,7 +128,7 @@ function lset(context: DataContext, argv: readonly Bytes[]): Reply {
 }
 
 /** Parses an index; negative ones count from the tail. */
-function indexIn(list: ListOperations, text: Bytes): number | ErrorReply {
+function parseIndex(list: ListOperations, text: Bytes): number | ErrorReply {
   const index = parseOffset(text);
   if (index === undefined) return NOT_INTEGER;
   const fromHead = index < 0 ? list.length + index : index;
@@ -165,7 +165,7 @@ function lrange(context: DataContext, argv: readonly Bytes[]): Reply {
   if (list === undefined) return [];
   if (list instanceof ErrorReply) return list;
   const { start, stop } = clip(range, list.length);
-  const isLong = stop - start >= COUNTED_AHEAD_MAX;
+  const isLong = stop - start >= METERED_AHEAD_MAX;
   const writer = new BulkWriter();
   for (const run of isLong ? list.runs(start, stop - start + 1) : list.rangeRuns(start, stop)) {
     if (isLong) context.takeRun(run, "values");
@@ -182,19 +182,19 @@ function ltrim(context: DataContext, argv: readonly Bytes[]): Reply {
   if (list instanceof ErrorReply) return list;
   if (list.length === 0) return OK;
   const { start, stop } = clip(range, list.length);
-  const kept = Math.max(0, stop - start + 1);
-  const dropped = list.length - kept;
-  const values = kept > 0 && dropped > TRIM_ANEW_MIN && dropped > kept * 2
-    ? valuesToRebuild(context, list, start, kept)
+  const keptCount = Math.max(0, stop - start + 1);
+  const droppedCount = list.length - keptCount;
+  const values = keptCount > 0 && droppedCount > TRIM_REBUILD_MIN && droppedCount > keptCount * 2
+    ? valuesToRebuild(context, list, start, keptCount)
     : undefined;
-  if (kept === 0) context.ops.del(context.db, argv[1]);
+  if (keptCount === 0) context.ops.del(context.db, argv[1]);
   else if (values !== undefined) replaceList(context, argv[1], values);
   else {
     list.drop("tail", list.length - 1 - stop);
     list.drop("head", start);
   }
   context.notify("list", "ltrim", argv[1]);
-  if (kept === 0) context.notify("generic", "del", argv[1]);
+  if (keptCount === 0) context.notify("generic", "del", argv[1]);
   return OK;
 }
 
@@ -250,7 +250,7 @@ function lrem(context: DataContext, argv: readonly Bytes[]): Reply {
   const list = context.edit(argv[1], "list");
   if (list instanceof ErrorReply) return list;
   const limit = count === 0 ? list.length : Math.abs(count);
-  const removed = list.removeEqual(argv[3], limit, count < 0);
+  const removed = list.removeEqual(argv[3], limit, /* reverse */ count < 0);
   if (removed === 0) return 0;
   context.notify("list", "lrem", argv[1]);
   if (list.length === 0) context.notify("generic", "del", argv[1]);
@@ -301,14 +301,15 @@ function valuesToRebuild(
   start: number,
   count: number,
 ): Bytes[] | undefined {
-  if (version >= SINCE.commandMemoryLimit && count > TRIM_ANEW_MIN) return undefined;
+  if (version >= SINCE.commandMemoryLimit && count > TRIM_REBUILD_MIN) return undefined;
   if (version < SINCE.countedCopies) return list.range(start, start + count - 1);
   const values: Bytes[] = [];
   let bytesLeft = memoryBytes / 4;
   for (const value of list.values(start)) {
     bytesLeft -= ITEM_BYTES + value.length;
     if (bytesLeft < 0) return undefined;
-    if (values.push(value) === count) break;
+    values.push(value);
+    if (values.length === count) break;
   }
   return values;
 }

@@ -38,10 +38,10 @@ export function moveElement(
     notifyPop(context, source, from, list);
     return list.at(0);
   }
-  const other = context.edit(target, "list");
-  if (other instanceof ErrorReply) return other;
+  const targetList = context.edit(target, "list");
+  if (targetList instanceof ErrorReply) return targetList;
   const value = list.pop(from);
-  other.push(to, value);
+  targetList.push(to, value);
   notifyPush(context, target, to);
   notifyPop(context, source, from, list);
   return value;

@@ -103,18 +103,18 @@ function move(
 ): Reply {
   const list = context.edit(source, "list");
   if (list instanceof ErrorReply) return list;
-  const other = source === target ? list : context.edit(target, "list");
-  if (other instanceof ErrorReply) return other;
+  const targetList = source === target ? list : context.edit(target, "list");
+  if (targetList instanceof ErrorReply) return targetList;
   const first = from === "head" ? 0 : list.length - count;
   const block = list.range(first, first + count - 1);
   // Moving elements one by one between the same ends of two lists reverses their order.
   const moved = isBulk || from !== to ? block : block.toReversed();
-  if (other === list && count === list.length) {
+  if (targetList === list && count === list.length) {
     // Popping all elements would delete the key and its expiry.
     for (const [at, value] of moved.entries()) list.replace(at, value);
   } else {
     for (let i = 0; i < count; i++) list.pop(from);
-    for (const value of to === "head" ? moved.toReversed() : moved) other.push(to, value);
+    for (const value of to === "head" ? moved.toReversed() : moved) targetList.push(to, value);
   }
   notifyPush(context, target, to);
   notifyPop(context, source, from, list);

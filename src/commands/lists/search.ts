@@ -58,11 +58,12 @@ function indexesOf(
   const reverse = rank < 0;
   const last = list.length - 1;
   const found: number[] = [];
-  let skip = Math.abs(rank) - 1;
+  let matchesToSkip = Math.abs(rank) - 1;
   for (const offset of list.offsetsOf(value, reverse, maxLength || Infinity)) {
-    if (skip-- > 0) continue;
+    if (matchesToSkip-- > 0) continue;
     context.takeRow(0);
-    if (found.push(reverse ? last - offset : offset) === count) break;
+    found.push(reverse ? last - offset : offset);
+    if (found.length === count) break;
   }
   return found;
 }

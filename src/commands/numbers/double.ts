@@ -16,12 +16,12 @@ const NONZERO = /^[^e]*[1-9]/i;
  * or values that are too large or too small for a double. Undefined for anything else.
  */
 export function parseDouble(text: Bytes): number | undefined {
-  const plain = parseDigits(text);
-  if (plain !== undefined) return plain;
+  const integer = parseDigits(text);
+  if (integer !== undefined) return integer;
   const value = readDouble(text);
   if (value === undefined) return undefined;
   if (Math.abs(value) === Infinity) return INFINITE.test(text) ? value : undefined;
-  return value === 0 && vanishes(text) ? undefined : value;
+  return value === 0 && underflowsToZero(text) ? undefined : value;
 }
 
 /**
@@ -30,8 +30,8 @@ export function parseDouble(text: Bytes): number | undefined {
  */
 export function strtod(text: Bytes): number | undefined {
   // Fast paths for the most common range bounds.
-  const plain = parseDigits(text);
-  if (plain !== undefined) return plain;
+  const integer = parseDigits(text);
+  if (integer !== undefined) return integer;
   if (text === "-inf" || text === "+inf") return text === "-inf" ? -Infinity : Infinity;
   const end = text.indexOf("\0");
   const line = end < 0 ? text : text.slice(0, end);
@@ -41,13 +41,14 @@ export function strtod(text: Bytes): number | undefined {
 
 /** Up to this many digits are exact in a double. */
 const EXACT_DIGITS_MAX = 15;
+const ZERO_CODE = 48;
 
 /** Parses a short text of digits only, as most scores are. Undefined for any other text. */
 export function parseDigits(text: Bytes): number | undefined {
   if (text.length === 0 || text.length > EXACT_DIGITS_MAX) return undefined;
   let value = 0;
   for (let at = 0; at < text.length; at++) {
-    const digit = text.charCodeAt(at) - 48;
+    const digit = text.charCodeAt(at) - ZERO_CODE;
     if (digit < 0 || digit > 9) return undefined;
     value = value * 10 + digit;
   }
@@ -62,12 +63,15 @@ function readDouble(text: Bytes): number | undefined {
   if (hex === null) return undefined;
   const [, sign, whole, fraction = "", power = "0"] = hex;
   if (whole + fraction === "") return undefined;
-  const value = scaled(BigInt("0x" + whole + fraction), Number(power) - 4 * fraction.length);
+  const value = timesPowerOfTwo(
+    BigInt("0x" + whole + fraction),
+    Number(power) - 4 * fraction.length,
+  );
   return sign === "-" ? -value : value;
 }
 
 /** Returns integer * 2^exponent as the nearest double. */
-function scaled(integer: bigint, exponent: number): number {
+function timesPowerOfTwo(integer: bigint, exponent: number): number {
   if (integer === 0n) return 0;
   // Keep 64 bits, and set the last one if any dropped bit is set. That is enough for correct
   // rounding.
@@ -82,44 +86,48 @@ function scaled(integer: bigint, exponent: number): number {
   if (power > 1024) return Infinity;
   if (power >= 0) return Number(value << BigInt(power));
   // Subnormal numbers have fewer bits: round only once, to the bits that they hold.
-  const lost = -1074 - power;
-  if (lost <= 0) {
+  const lostBits = -1074 - power;
+  if (lostBits <= 0) {
     return Number(value) * 2 ** Math.max(power, -1000) * 2 ** Math.min(0, power + 1000);
   }
-  if (lost > 65) return 0;
-  const kept = value >> BigInt(lost);
-  const rest = value - (kept << BigInt(lost));
-  const half = 1n << BigInt(lost - 1);
-  const up = rest > half || (rest === half && (kept & 1n) === 1n);
-  return Number(up ? kept + 1n : kept) * 2 ** -1074;
+  if (lostBits > 65) return 0;
+  const kept = value >> BigInt(lostBits);
+  const rest = value - (kept << BigInt(lostBits));
+  const half = 1n << BigInt(lostBits - 1);
+  const roundsUp = rest > half || (rest === half && (kept & 1n) === 1n);
+  return Number(roundsUp ? kept + 1n : kept) * 2 ** -1074;
 }
 
 /** Whether a text that parses as 0 is a number other than 0. */
-function vanishes(text: Bytes): boolean {
+function underflowsToZero(text: Bytes): boolean {
   return /^[+-]?0x/i.test(text) ? /^[^p]*x[^p]*[1-9a-f]/i.test(text) : NONZERO.test(text);
 }
 
 /** Formats a double as Redis 7.0 does: C's `%.17g`, exact to 17 digits, ties to even. */
 export function formatDouble(value: number): Bytes {
   if (Number.isSafeInteger(value)) return integerText(value);
-  const size = Math.abs(value);
+  const magnitude = Math.abs(value);
   // At most five digits before the point and ten after it: the shortest text is exact.
-  if (size < 1e5 && Number.isInteger(value * 2 ** 10)) return String(value);
-  if (size >= 1e-3 && size < 1e15 && !mayTie(value)) return withoutZeros(value.toPrecision(17));
+  if (magnitude < 1e5 && Number.isInteger(value * 2 ** 10)) return String(value);
+  if (magnitude >= 1e-3 && magnitude < 1e15 && !mayTie(value)) {
+    return withoutZeros(value.toPrecision(17));
+  }
   if (value === Infinity) return "inf";
   if (value === -Infinity) return "-inf";
   const [digits, power] = seventeenDigits(value).split("e");
   const exponent = Number(power);
   const sign = value < 0 ? "-" : "";
-  const all = digits.replace(/[-.]/g, "");
+  const allDigits = digits.replace(/[-.]/g, "");
   if (exponent < -4 || exponent >= 17) {
-    const fraction = all.slice(1).replace(/0+$/, "");
-    const sized = String(Math.abs(exponent)).padStart(2, "0");
-    const mantissa = fraction === "" ? all[0] : `${all[0]}.${fraction}`;
-    return `${sign}${mantissa}e${exponent < 0 ? "-" : "+"}${sized}`;
+    const fraction = allDigits.slice(1).replace(/0+$/, "");
+    const exponentDigits = String(Math.abs(exponent)).padStart(2, "0");
+    const mantissa = fraction === "" ? allDigits[0] : `${allDigits[0]}.${fraction}`;
+    return `${sign}${mantissa}e${exponent < 0 ? "-" : "+"}${exponentDigits}`;
   }
-  const whole = exponent < 0 ? "0" : all.slice(0, exponent + 1);
-  const fraction = exponent < 0 ? "0".repeat(-exponent - 1) + all : all.slice(exponent + 1);
+  const whole = exponent < 0 ? "0" : allDigits.slice(0, exponent + 1);
+  const fraction = exponent < 0
+    ? "0".repeat(-exponent - 1) + allDigits
+    : allDigits.slice(exponent + 1);
   const shown = fraction.replace(/0+$/, "");
   return sign + (shown === "" ? whole : `${whole}.${shown}`);
 }
@@ -128,10 +136,10 @@ export function formatDouble(value: number): Bytes {
  * The hash bits of a direct-mapped cache from doubles to their texts. The cache helps because the
  * scores at the top of a ranking are read repeatedly.
  */
-const RECENT_BITS = 12;
-const recentValues = new Float64Array(2 ** RECENT_BITS);
-const recentTexts: Bytes[] = new Array(2 ** RECENT_BITS).fill("");
-const MIXER = 0x9e3779b1;
+const CACHE_BITS = 12;
+const cachedValues = new Float64Array(2 ** CACHE_BITS);
+const cachedTexts: Bytes[] = new Array(2 ** CACHE_BITS).fill("");
+const HASH_MULTIPLIER = 0x9e3779b1;
 const double = new Float64Array(1);
 const halves = new Int32Array(double.buffer);
 
@@ -139,12 +147,13 @@ const halves = new Int32Array(double.buffer);
 export function formatShortDouble(value: number): Bytes {
   if (Number.isSafeInteger(value)) return integerText(value);
   double[0] = value;
-  const slot = Math.imul(Math.imul(halves[0], MIXER) ^ halves[1], MIXER) >>> (32 - RECENT_BITS);
-  if (recentValues[slot] !== value) {
-    recentTexts[slot] = shortText(value);
-    recentValues[slot] = value;
+  const slot = Math.imul(Math.imul(halves[0], HASH_MULTIPLIER) ^ halves[1], HASH_MULTIPLIER) >>>
+    (32 - CACHE_BITS);
+  if (cachedValues[slot] !== value) {
+    cachedTexts[slot] = shortText(value);
+    cachedValues[slot] = value;
   }
-  return recentTexts[slot];
+  return cachedTexts[slot];
 }
 
 /** A reply with the text of `formatShortDouble`. */
@@ -190,7 +199,7 @@ function mayTie(value: number): boolean {
 /** Removes the trailing zeros of a fraction that has at least one nonzero digit. */
 export function withoutZeros(text: string): string {
   let end = text.length;
-  while (text.charCodeAt(end - 1) === 48) end--;
+  while (text.charCodeAt(end - 1) === ZERO_CODE) end--;
   return text.slice(0, end);
 }
 

@@ -4,8 +4,8 @@
  */
 
 /** A fixed-point number is a bigint with this many bits after the point. */
-const POINT = 192n;
-const ONE = 1n << POINT;
+const FRACTION_BITS = 192n;
+const ONE = 1n << FRACTION_BITS;
 /** The exponents of the last bit of the smallest and of the largest double. */
 const EXPONENT_MIN = -1074;
 const EXPONENT_MAX = 971;
@@ -15,7 +15,9 @@ const LN_2 = lnOfSignificand(2n * ONE);
 /** The natural logarithm of a positive, finite number. */
 export function naturalLog(value: number): number {
   const fixed = fixedLog(value);
-  return fixed < 0n ? -toDouble(-fixed, -Number(POINT)) : toDouble(fixed, -Number(POINT));
+  return fixed < 0n
+    ? -toDouble(-fixed, -Number(FRACTION_BITS))
+    : toDouble(fixed, -Number(FRACTION_BITS));
 }
 
 /** `base ** exponent`, for finite numbers. */
@@ -24,7 +26,7 @@ export function power(base: number, exponent: number): number {
   if (base < 0 && !Number.isInteger(exponent)) return NaN;
   const sign = (base < 0 || Object.is(base, -0)) && Math.abs(exponent % 2) === 1 ? -1 : 1;
   if (base === 0) return sign * (exponent > 0 ? 0 : Infinity);
-  const factor = split(Math.abs(exponent));
+  const factor = splitDouble(Math.abs(exponent));
   const product = fixedLog(Math.abs(base)) * factor.integer << BigInt(factor.exponent);
   return sign * exponential(exponent < 0 ? -product : product);
 }
@@ -35,12 +37,12 @@ function exponential(x: bigint): number {
   if (k > 1100n || k < -1100n) return k > 0n ? Infinity : 0;
   const rest = x - k * LN_2;
   let sum = 0n;
-  for (let term = ONE, n = 1n; term > 0n; term = (term * rest >> POINT) / n++) sum += term;
-  return toDouble(sum, Number(k - POINT));
+  for (let term = ONE, n = 1n; term > 0n; term = (term * rest >> FRACTION_BITS) / n++) sum += term;
+  return toDouble(sum, Number(k - FRACTION_BITS));
 }
 
 /** A positive, finite double as `integer` * 2^`exponent`, where `integer` has 53 bits. */
-function split(value: number): { integer: bigint; exponent: number } {
+function splitDouble(value: number): { integer: bigint; exponent: number } {
   VIEW.setFloat64(0, value);
   const bits = VIEW.getBigUint64(0);
   const biased = Number(bits >> 52n);
@@ -52,16 +54,18 @@ function split(value: number): { integer: bigint; exponent: number } {
 
 /** The natural logarithm as a fixed-point number. */
 function fixedLog(value: number): bigint {
-  const { integer, exponent } = split(value);
-  return lnOfSignificand(integer << (POINT - 52n)) + BigInt(exponent + 52) * LN_2;
+  const { integer, exponent } = splitDouble(value);
+  return lnOfSignificand(integer << (FRACTION_BITS - 52n)) + BigInt(exponent + 52) * LN_2;
 }
 
 /** For x from 1 to 2: ln x = 2 (z + z^3 / 3 + z^5 / 5 + …), where z = (x - 1) / (x + 1). */
 function lnOfSignificand(x: bigint): bigint {
-  const z = ((x - ONE) << POINT) / (x + ONE);
-  const square = z * z >> POINT;
+  const z = ((x - ONE) << FRACTION_BITS) / (x + ONE);
+  const square = z * z >> FRACTION_BITS;
   let sum = 0n;
-  for (let term = z, n = 1n; term > 0n; term = term * square >> POINT, n += 2n) sum += term / n;
+  for (let term = z, n = 1n; term > 0n; term = term * square >> FRACTION_BITS, n += 2n) {
+    sum += term / n;
+  }
   return 2n * sum;
 }
 
@@ -69,9 +73,9 @@ function lnOfSignificand(x: bigint): bigint {
 function toDouble(integer: bigint, exponent: number): number {
   if (integer === 0n) return 0;
   // The exponent of the result's last bit.
-  const last = Math.max(EXPONENT_MIN, exponent + integer.toString(2).length - 53);
-  if (last > EXPONENT_MAX) return Infinity;
-  const shift = BigInt(last - exponent);
+  const lastBitExponent = Math.max(EXPONENT_MIN, exponent + integer.toString(2).length - 53);
+  if (lastBitExponent > EXPONENT_MAX) return Infinity;
+  const shift = BigInt(lastBitExponent - exponent);
   let kept = integer >> shift;
   if (shift > 0n) {
     const rest = integer - (kept << shift);
@@ -79,6 +83,6 @@ function toDouble(integer: bigint, exponent: number): number {
     if (rest > half || (rest === half && kept % 2n === 1n)) kept++;
   }
   // The leading bit of `kept` adds 1 to the exponent field.
-  VIEW.setBigUint64(0, (BigInt(last - EXPONENT_MIN) << 52n) + kept);
+  VIEW.setBigUint64(0, (BigInt(lastBitExponent - EXPONENT_MIN) << 52n) + kept);
   return VIEW.getFloat64(0);
 }

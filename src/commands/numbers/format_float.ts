@@ -9,34 +9,34 @@ const DECIMALS = 17;
  * to 17 decimals, ties to even, never "-0".
  */
 export function formatLongDouble(number: LongDouble): Bytes {
-  const text = fixed(number, DECIMALS).replace(/\.?0+$/, "");
+  const text = formatFixed(number, DECIMALS).replace(/\.?0+$/, "");
   return number.negative && text !== "0" ? "-" + text : text;
 }
 
 /** `formatLongDouble` for a double. */
 export function formatHumanDouble(value: number): Bytes {
   // `toFixed` is exact too, but rounds ties up. Only multiples of 2^-18 can be ties.
-  const isPlain = Number.isFinite(value) && Math.abs(value) >= 1 &&
+  const canUseToFixed = Number.isFinite(value) && Math.abs(value) >= 1 &&
     !Number.isInteger(value * 2 ** (DECIMALS + 1));
-  if (isPlain) return withoutZeros(value.toFixed(DECIMALS));
+  if (canUseToFixed) return withoutZeros(value.toFixed(DECIMALS));
   return formatLongDouble(toLongDouble(value));
 }
 
 /** Formats a double as C's `%.6f`. */
 export function formatSixDecimals(value: number): Bytes {
   const sign = value < 0 || Object.is(value, -0) ? "-" : "";
-  return sign + (Math.abs(value) === Infinity ? "inf" : fixed(toLongDouble(value), 6));
+  return sign + (Math.abs(value) === Infinity ? "inf" : formatFixed(toLongDouble(value), 6));
 }
 
 /** Formats the number without its sign, with this number of decimals (at least one). */
-function fixed(number: LongDouble, decimals: number): string {
-  const scaled = scale(number.mantissa * 10n ** BigInt(decimals), number.exponent);
+function formatFixed(number: LongDouble, decimals: number): string {
+  const scaled = timesPowerOfTwo(number.mantissa * 10n ** BigInt(decimals), number.exponent);
   const digits = scaled.toString().padStart(decimals + 1, "0");
   return `${digits.slice(0, -decimals)}.${digits.slice(-decimals)}`;
 }
 
 /** Returns value * 2^exponent as the nearest integer, ties to even. */
-function scale(value: bigint, exponent: number): bigint {
+function timesPowerOfTwo(value: bigint, exponent: number): bigint {
   if (exponent >= 0) return value << BigInt(exponent);
   const shift = BigInt(-exponent);
   const quotient = value >> shift;

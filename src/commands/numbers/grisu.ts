@@ -20,11 +20,11 @@ interface Wide {
 }
 
 const LIMB = 2 ** 22;
-const WORD = 2 ** 32;
+const TWO_POW_32 = 2 ** 32;
 
-/** The table of powers of ten begins at 10^TEN_MIN, and has every TEN_STEP-th power. */
-const TEN_MIN = -348;
-const TEN_STEP = 8;
+/** The exponent of the first power of ten in the table, and the step between exponents. */
+const DECIMAL_EXPONENT_MIN = -348;
+const DECIMAL_EXPONENT_STEP = 8;
 const POWER_COUNT = 87;
 /** Filled on first use, to keep startup fast. */
 const POWERS: Power[] = [];
@@ -46,7 +46,7 @@ export function grisu(value: number): Decimal {
   const low = words[0];
   const high = words[1];
   const exponentBits = high >>> 20;
-  if (exponentBits === 0) return shortest(value);
+  if (exponentBits === 0) return subnormalDigits(value);
   // 1075 is the bias for an integer mantissa of 53 bits, which is shifted left by 11 bits below.
   const exponent = exponentBits - 1075 - 11;
   const power = powerFor(exponent);
@@ -62,10 +62,10 @@ export function grisu(value: number): Decimal {
   const upper = times(first + 2 ** 10, second, third, power);
   const lower = times(first - (isPowerOfTwo ? 2 ** 9 : 2 ** 10), second, third, power);
   // Narrow the bounds by the possible rounding error.
-  const width = (upper.high - lower.high) * WORD + upper.low - lower.low - 2;
-  const distance = (upper.high - middle.high) * WORD + upper.low - middle.low - 1;
+  const width = (upper.high - lower.high) * TWO_POW_32 + upper.low - lower.low - 2;
+  const distance = (upper.high - middle.high) * TWO_POW_32 + upper.low - middle.low - 1;
   const bound = upper.low === 0
-    ? { high: upper.high - 1, low: WORD - 1 }
+    ? { high: upper.high - 1, low: TWO_POW_32 - 1 }
     : { high: upper.high, low: upper.low - 1 };
   const found = digitsBelow(bound, width, distance, fractionBits);
   return { digits: found.digits, scale: found.scale - power.ten };
@@ -89,9 +89,9 @@ function digitsBelow(
   let restHigh = high - whole * one;
   let restLow = low;
   if (restHigh === 0 && restLow <= width) {
-    const all = digits.length;
+    const digitCount = digits.length;
     digits = digits.replace(/0+$/, "");
-    return { digits, scale: all - digits.length };
+    return { digits, scale: digitCount - digits.length };
   }
   let widthHigh = 0;
   let widthLow = width;
@@ -99,14 +99,14 @@ function digitsBelow(
   let distanceLow = distance;
   for (let scale = -1;; scale--) {
     // Multiply the remainder, the width and the distance by 10, which yields the next digit.
-    let carry = Math.floor(restLow * 10 / WORD);
-    restLow = restLow * 10 - carry * WORD;
+    let carry = Math.floor(restLow * 10 / TWO_POW_32);
+    restLow = restLow * 10 - carry * TWO_POW_32;
     restHigh = restHigh * 10 + carry;
-    carry = Math.floor(widthLow * 10 / WORD);
-    widthLow = widthLow * 10 - carry * WORD;
+    carry = Math.floor(widthLow * 10 / TWO_POW_32);
+    widthLow = widthLow * 10 - carry * TWO_POW_32;
     widthHigh = widthHigh * 10 + carry;
-    carry = Math.floor(distanceLow * 10 / WORD);
-    distanceLow = distanceLow * 10 - carry * WORD;
+    carry = Math.floor(distanceLow * 10 / TWO_POW_32);
+    distanceLow = distanceLow * 10 - carry * TWO_POW_32;
     distanceHigh = distanceHigh * 10 + carry;
     let digit = Math.floor(restHigh / one);
     restHigh -= digit * one;
@@ -129,7 +129,7 @@ function digitsBelow(
 
 /** Whether `high` * 2^32 + `low` is above 0. Both may be negative. */
 function isPositive(high: number, low: number): boolean {
-  const sum = high + Math.floor(low / WORD);
+  const sum = high + Math.floor(low / TWO_POW_32);
   return sum > 0 || (sum === 0 && low !== 0);
 }
 
@@ -144,12 +144,12 @@ function times(first: number, second: number, third: number, by: Power): Wide {
   const bits88 = third * by.third;
   const whole = Math.floor(bits88 / 2 ** 8);
   const low = (bits88 - whole * 2 ** 8) * 2 ** 24 + bits64;
-  const carry = Math.floor(low / WORD);
-  return { high: whole + carry, low: low - carry * WORD };
+  const carry = Math.floor(low / TWO_POW_32);
+  return { high: whole + carry, low: low - carry * TWO_POW_32 };
 }
 
 /** The digits of a number below 2^-1022, which has fewer bits. */
-function shortest(value: number): Decimal {
+function subnormalDigits(value: number): Decimal {
   const [mantissa, exponent] = value.toExponential().split("e");
   const digits = mantissa.replace(".", "");
   return { digits, scale: Number(exponent) + 1 - digits.length };
@@ -157,9 +157,11 @@ function shortest(value: number): Decimal {
 
 /** Returns a power of ten that brings a number with this binary exponent into range. */
 function powerFor(exponent: number): Power {
-  for (let i = POWERS.length; i < POWER_COUNT; i++) POWERS.push(powerOf(TEN_MIN + TEN_STEP * i));
+  for (let i = POWERS.length; i < POWER_COUNT; i++) {
+    POWERS.push(powerOf(DECIMAL_EXPONENT_MIN + DECIMAL_EXPONENT_STEP * i));
+  }
   const estimate = Math.trunc(-(exponent + POWERS.length) * Math.log10(2));
-  let at = Math.trunc((estimate - TEN_MIN) / TEN_STEP);
+  let at = Math.trunc((estimate - DECIMAL_EXPONENT_MIN) / DECIMAL_EXPONENT_STEP);
   while (-(exponent + POWERS[at].exponent + 64) > FRACTION_BITS_MAX) at++;
   while (-(exponent + POWERS[at].exponent + 64) < FRACTION_BITS_MIN) at--;
   return POWERS[at];

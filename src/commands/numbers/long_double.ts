@@ -57,12 +57,14 @@ function parseDecimal(
   const value = BigInt(digits);
   if (value === 0n) return { negative, mantissa: 0n, exponent: 0 };
   const exponent = Number(power) - fraction.length;
-  const leading = exponent + value.toString().length - 1;
-  if (leading > DECIMAL_EXPONENT_MAX || leading < DECIMAL_EXPONENT_MIN) return undefined;
+  const leadingExponent = exponent + value.toString().length - 1;
+  if (leadingExponent > DECIMAL_EXPONENT_MAX || leadingExponent < DECIMAL_EXPONENT_MIN) {
+    return undefined;
+  }
   const rounded = exponent >= 0
     ? round(negative, value * 10n ** BigInt(exponent), 1n, 0)
     : round(negative, value, 10n ** BigInt(-exponent), 0);
-  return usable(rounded);
+  return ifInRange(rounded);
 }
 
 function parseHex([, sign, whole, fraction = "", power = "0"]: string[]): LongDouble | undefined {
@@ -72,15 +74,15 @@ function parseHex([, sign, whole, fraction = "", power = "0"]: string[]): LongDo
   const value = BigInt("0x" + digits);
   if (value === 0n) return { negative, mantissa: 0n, exponent: 0 };
   const exponent = Number(power) - 4 * fraction.length;
-  const leading = exponent + bitLength(value);
-  if (leading > BITS_MAX + 1 || leading < EXPONENT_MIN - 1) return undefined;
-  return usable(round(negative, value, 1n, exponent));
+  const leadingExponent = exponent + bitLength(value);
+  if (leadingExponent > BITS_MAX + 1 || leadingExponent < EXPONENT_MIN - 1) return undefined;
+  return ifInRange(round(negative, value, 1n, exponent));
 }
 
 /**
  * Checks a rounded number that was finite and not 0; undefined if rounding made it infinite or 0.
  */
-function usable(number: LongDouble): LongDouble | undefined {
+function ifInRange(number: LongDouble): LongDouble | undefined {
   return number.mantissa > 0n ? number : undefined;
 }
 
@@ -88,7 +90,7 @@ function usable(number: LongDouble): LongDouble | undefined {
 export function addLongDoubles(a: LongDouble, b: LongDouble): LongDouble | undefined {
   if (isInfinite(a) || isInfinite(b)) return undefined;
   const exponent = Math.min(a.exponent, b.exponent);
-  const sum = aligned(a, exponent) + aligned(b, exponent);
+  const sum = alignedMantissa(a, exponent) + alignedMantissa(b, exponent);
   if (sum === 0n) return ZERO;
   const rounded = round(sum < 0n, sum < 0n ? -sum : sum, 1n, exponent);
   return isInfinite(rounded) ? undefined : rounded;
@@ -107,14 +109,21 @@ export function negated(number: LongDouble): LongDouble {
 
 /** Below 0 if `a` is less than `b`, 0 if they are equal, otherwise above 0. */
 export function compareLongDoubles(a: LongDouble, b: LongDouble): number {
-  const [sizeA, sizeB] = [a, b].map((each) => isInfinite(each) ? (each.negative ? -1 : 1) : 0);
-  if (sizeA !== 0 || sizeB !== 0) return sizeA - sizeB;
+  if (isInfinite(a) || isInfinite(b)) return infinitySign(a) - infinitySign(b);
   const exponent = Math.min(a.exponent, b.exponent);
-  const difference = aligned(a, exponent) - aligned(b, exponent);
-  return difference < 0n ? -1 : difference > 0n ? 1 : 0;
+  const difference = alignedMantissa(a, exponent) - alignedMantissa(b, exponent);
+  if (difference === 0n) return 0;
+  return difference < 0n ? -1 : 1;
 }
 
-function aligned(number: LongDouble, exponent: number): bigint {
+/** -1 or 1 for an infinity, and 0 for a finite number. */
+function infinitySign(number: LongDouble): number {
+  if (!isInfinite(number)) return 0;
+  return number.negative ? -1 : 1;
+}
+
+/** The signed mantissa that the number has with this exponent. */
+function alignedMantissa(number: LongDouble, exponent: number): bigint {
   if (number.mantissa === 0n) return 0n;
   const shifted = number.mantissa << BigInt(number.exponent - exponent);
   return number.negative ? -shifted : shifted;

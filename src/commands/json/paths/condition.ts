@@ -30,7 +30,7 @@ export function holds(condition: Condition, value: JsonValue, finder: ValueFinde
       const left = valuesOf(condition.left, value, finder);
       const right = valuesOf(condition.right, value, finder);
       if (finder.work?.isCalibrated) finder.work.charge(unitsOf(left, condition.comparison, right));
-      if (condition.comparison === "=~") needPatterns(right, finder);
+      if (condition.comparison === "=~") checkPatternsFit(right, finder);
       return finder.version >= SINCE.redis88Json
         ? compareLists(left, condition.comparison, right)
         : legacyCompare(left, condition.comparison, right);
@@ -39,7 +39,7 @@ export function holds(condition: Condition, value: JsonValue, finder: ValueFinde
 }
 
 /** Checks that the command has the memory to compile each pattern. Throws TooMuchMemory. */
-function needPatterns(patterns: readonly JsonValue[], { version, work }: ValueFinder): void {
+function checkPatternsFit(patterns: readonly JsonValue[], { version, work }: ValueFinder): void {
   const bytes = estimate("jsonPatternByte", version);
   for (const pattern of patterns) {
     if (typeof pattern === "string") work?.memory.need(pattern.length * bytes);
@@ -97,7 +97,7 @@ function compare(a: JsonValue, comparison: Comparison, b: JsonValue): boolean {
     case ">=":
       return isLess(b, a) || isSame(a, b);
     case "=~":
-      return typeof a === "string" && typeof b === "string" && matches(a, b);
+      return typeof a === "string" && typeof b === "string" && matchesPattern(a, b);
   }
 }
 
@@ -116,13 +116,13 @@ function isLess(a: JsonValue, b: JsonValue): boolean {
 }
 
 /** Caches the last compiled pattern, because a filter uses the same pattern for each value. */
-let known: { readonly text: string; readonly pattern: Pattern | undefined } | undefined;
+let lastCompiled: { readonly text: string; readonly pattern: Pattern | undefined } | undefined;
 
-function matches(text: string, patternText: string): boolean {
-  if (known?.text !== patternText) {
-    known = { text: patternText, pattern: Pattern.of(utf8Decode(patternText)) };
+function matchesPattern(text: string, patternText: string): boolean {
+  if (lastCompiled?.text !== patternText) {
+    lastCompiled = { text: patternText, pattern: Pattern.of(utf8Decode(patternText)) };
   }
-  return known.pattern?.isIn(utf8Decode(text)) ?? false;
+  return lastCompiled.pattern?.isIn(utf8Decode(text)) ?? false;
 }
 
 /** `compareLists` before version 6, where two paths without a value are equal. */
@@ -132,9 +132,9 @@ function legacyCompare(
   right: readonly JsonValue[],
 ): boolean {
   if (left.length === 0 || right.length === 0) {
-    return comparison === "==" || comparison === "!="
-      ? (left.length === right.length) === (comparison === "==")
-      : false;
+    const areBothEmpty = left.length === right.length;
+    if (comparison === "==") return areBothEmpty;
+    return comparison === "!=" && !areBothEmpty;
   }
   return left.some((a) => right.some((b) => compare(a, comparison, b)));
 }

@@ -32,7 +32,7 @@ function treeOf(matches: readonly Match[], repeats?: Map<number, number>): Branc
 }
 
 /** Orders later elements first, so that removing one does not shift the others. */
-function inOrder(branch: Branch): (Bytes | number)[] {
+function stepsInRemovalOrder(branch: Branch): (Bytes | number)[] {
   return [...branch.inner?.keys() ?? []].sort((a, b) => {
     if (typeof a === "number") return (b as number) - a;
     const [x, y] = [indexOf(a), indexOf(b as Bytes)];
@@ -55,7 +55,9 @@ export function outermost(matches: readonly Match[]): JsonLocation[] {
   const locations: JsonLocation[] = [];
   const visit = (branch: Branch, location: JsonLocation) => {
     if (branch.match !== undefined) locations.push(location);
-    else for (const step of inOrder(branch)) visit(branch.inner!.get(step)!, location.concat(step));
+    else {for (const step of stepsInRemovalOrder(branch)) {
+        visit(branch.inner!.get(step)!, location.concat(step));
+      }}
   };
   visit(treeOf(matches), []);
   return locations;
@@ -72,7 +74,9 @@ export function changeEach<T>(
 ): T[] {
   const results: T[] = new Array(matches.length);
   const visit = (branch: Branch, location: JsonLocation) => {
-    for (const step of inOrder(branch)) visit(branch.inner!.get(step)!, location.concat(step));
+    for (const step of stepsInRemovalOrder(branch)) {
+      visit(branch.inner!.get(step)!, location.concat(step));
+    }
     const { match } = branch;
     if (match !== undefined) results[match] = change(matches[match].value, location, match);
   };

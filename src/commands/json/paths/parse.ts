@@ -29,11 +29,11 @@ const CONDITION_DEPTH_MAX = 64;
  */
 export function parsePath(text: Bytes, version: number = STATE_VERSION_NEWEST): JsonPath {
   if (text[0] === "$" && (text.length === 1 || text[1] === "." || text[1] === "[")) {
-    return { isLegacy: false, segments: new PathParser(text, 1, version).path() };
+    return { isLegacy: false, segments: new PathParser(text, /* at */ 1, version).path() };
   }
   if (text === ".") return { isLegacy: true, segments: [] };
   const full = text[0] === "." || text[0] === "[" ? text : "." + text;
-  return { isLegacy: true, segments: new PathParser(full, 0, version).path() };
+  return { isLegacy: true, segments: new PathParser(full, /* at */ 0, version).path() };
 }
 
 /** A recursive descent parser for JSONPath, including filters. Its methods throw PathError. */
@@ -59,16 +59,16 @@ class PathParser {
   #segments(): Segment[] {
     const segments: Segment[] = [];
     for (;;) {
-      const isDeep = this.#take("..");
-      if (!isDeep && !this.#take(".") && this.#text[this.#at] !== "[") return segments;
+      const isDeep = this.#accept("..");
+      if (!isDeep && !this.#accept(".") && this.#text[this.#at] !== "[") return segments;
       segments.push({ isDeep, selectors: this.#selectors() });
     }
   }
 
   #selectors(): readonly Selector[] {
-    if (this.#take("[")) return this.#brackets();
-    if (this.#take("*")) return [{ kind: "all" }];
-    const name = this.#match(NAME);
+    if (this.#accept("[")) return this.#brackets();
+    if (this.#accept("*")) return [{ kind: "all" }];
+    const name = this.#consume(NAME);
     if (name === undefined) this.#fail("a name, '*' or '['");
     return [{ kind: "name", name }];
   }
@@ -76,31 +76,31 @@ class PathParser {
   #brackets(): readonly Selector[] {
     const selectors: Selector[] = [];
     do {
-      this.#match(SPACES);
+      this.#consume(SPACES);
       selectors.push(this.#selector());
-      this.#match(SPACES);
-    } while (this.#take(","));
-    if (!this.#take("]")) this.#fail("',' or ']'");
+      this.#consume(SPACES);
+    } while (this.#accept(","));
+    if (!this.#accept("]")) this.#fail("',' or ']'");
     return selectors;
   }
 
   #selector(): Selector {
-    if (this.#take("*")) return { kind: "all" };
-    if (this.#take("?")) return { kind: "filter", condition: this.#or() };
+    if (this.#accept("*")) return { kind: "all" };
+    if (this.#accept("?")) return { kind: "filter", condition: this.#or() };
     const quote = this.#text[this.#at];
     if (quote === '"' || quote === "'") return { kind: "name", name: this.#quoted(quote) };
     const start = this.#integer();
-    this.#match(SPACES);
-    if (!this.#take(":")) {
+    this.#consume(SPACES);
+    if (!this.#accept(":")) {
       if (start === undefined) this.#fail("a string, an index, '*', ':' or '?'");
       return { kind: "index", index: start };
     }
-    this.#match(SPACES);
+    this.#consume(SPACES);
     const end = this.#integer();
-    this.#match(SPACES);
+    this.#consume(SPACES);
     let step: number | undefined;
-    if (this.#take(":")) {
-      this.#match(SPACES);
+    if (this.#accept(":")) {
+      this.#consume(SPACES);
       step = this.#integer();
       if (step !== undefined && step < 1) this.#fail("a step of 1 or more");
     }
@@ -108,7 +108,7 @@ class PathParser {
   }
 
   #integer(): number | undefined {
-    const text = this.#match(INTEGER);
+    const text = this.#consume(INTEGER);
     return text === undefined ? undefined : Number(text);
   }
 
@@ -128,8 +128,10 @@ class PathParser {
 
   #escaped(): Bytes {
     const char = this.#text[++this.#at];
-    const pair = this.#version >= SINCE.surrogatesInPaths ? this.#match(SURROGATE_PAIR) : undefined;
-    const escape = pair ?? this.#match(CODE_UNIT);
+    const pair = this.#version >= SINCE.surrogatesInPaths
+      ? this.#consume(SURROGATE_PAIR)
+      : undefined;
+    const escape = pair ?? this.#consume(CODE_UNIT);
     if (escape !== undefined) {
       // The caller steps over the last character.
       this.#at--;
@@ -143,24 +145,24 @@ class PathParser {
   #or(): Condition {
     if (++this.#depth > CONDITION_DEPTH_MAX) this.#fail("a shorter filter");
     const parts = [this.#and()];
-    while (this.#takeSymbol("||")) parts.push(this.#and());
+    while (this.#acceptAfterSpaces("||")) parts.push(this.#and());
     this.#depth--;
     return parts.length === 1 ? parts[0] : { kind: "or", parts };
   }
 
   #and(): Condition {
     const parts = [this.#term()];
-    while (this.#takeSymbol("&&")) parts.push(this.#term());
+    while (this.#acceptAfterSpaces("&&")) parts.push(this.#term());
     return parts.length === 1 ? parts[0] : { kind: "and", parts };
   }
 
   #term(): Condition {
     let isNegated = false;
-    while (this.#takeSymbol("!")) isNegated = !isNegated;
+    while (this.#acceptAfterSpaces("!")) isNegated = !isNegated;
     let condition: Condition;
-    if (this.#takeSymbol("(")) {
+    if (this.#acceptAfterSpaces("(")) {
       condition = this.#or();
-      if (!this.#takeSymbol(")")) this.#fail("')'");
+      if (!this.#acceptAfterSpaces(")")) this.#fail("')'");
     } else {
       condition = this.#comparison();
     }
@@ -169,8 +171,8 @@ class PathParser {
 
   #comparison(): Condition {
     const left = this.#operand();
-    this.#match(SPACES);
-    const comparison = this.#match(COMPARISON) as Comparison | undefined;
+    this.#consume(SPACES);
+    const comparison = this.#consume(COMPARISON) as Comparison | undefined;
     if (comparison !== undefined) {
       return { kind: "compare", comparison, left, right: this.#operand() };
     }
@@ -180,9 +182,9 @@ class PathParser {
   }
 
   #operand(): Operand {
-    this.#match(SPACES);
-    if (this.#take("@")) return this.#query(/* isFromRoot */ false);
-    if (this.#take("$")) return this.#query(/* isFromRoot */ true);
+    this.#consume(SPACES);
+    if (this.#accept("@")) return this.#query(/* isFromRoot */ false);
+    if (this.#accept("$")) return this.#query(/* isFromRoot */ true);
     const quote = this.#text[this.#at];
     const value = quote === "'" ? this.#quoted(quote) : this.#literal();
     return { kind: "value", value };
@@ -204,18 +206,18 @@ class PathParser {
     }
   }
 
-  #take(symbol: string): boolean {
+  #accept(symbol: string): boolean {
     if (!this.#text.startsWith(symbol, this.#at)) return false;
     this.#at += symbol.length;
     return true;
   }
 
-  #takeSymbol(symbol: string): boolean {
-    this.#match(SPACES);
-    return this.#take(symbol);
+  #acceptAfterSpaces(symbol: string): boolean {
+    this.#consume(SPACES);
+    return this.#accept(symbol);
   }
 
-  #match(pattern: RegExp): string | undefined {
+  #consume(pattern: RegExp): string | undefined {
     pattern.lastIndex = this.#at;
     const match = pattern.exec(this.#text);
     if (match === null) return undefined;

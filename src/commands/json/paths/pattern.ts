@@ -51,7 +51,7 @@ class BadPattern extends Error {}
  * steps. The limits decide whether a write succeeds, so they must be the same on all nodes.
  */
 export class Pattern {
-  readonly #automaton = new Automaton((step, index) => this.#count(step, index));
+  readonly #automaton = new Automaton((step, index) => this.#countStep(step, index));
   readonly #text: readonly string[];
   #at = 0;
   #groups = 0;
@@ -91,7 +91,7 @@ export class Pattern {
   }
 
   /** Counts a step. The count decides which patterns a write accepts, so it must never change. */
-  #count({ reads, assertion, next }: Step, index: number): void {
+  #countStep({ reads, assertion, next }: Step, index: number): void {
     const jumps = (reads ?? assertion) !== undefined && next[0] !== index - 1;
     this.#steps += jumps ? 2 : 1;
     if (this.#steps > PATTERN_STEPS_MAX) throw new BadPattern();
@@ -99,17 +99,17 @@ export class Pattern {
 
   #alternatives(flags: Flags): Part {
     const parts = [this.#sequence(flags)];
-    while (this.#take("|")) parts.push(this.#sequence(flags));
+    while (this.#accept("|")) parts.push(this.#sequence(flags));
     return parts.length === 1 ? parts[0] : this.#automaton.oneOf(parts);
   }
 
   #sequence(flags: Flags): Part {
     const parts: Part[] = [];
-    let now = flags;
+    let currentFlags = flags;
     for (let char = this.#peek; char !== undefined && char !== "|" && char !== ")";) {
-      const changed = this.#flagsAhead(now);
-      if (changed !== undefined) now = changed;
-      else parts.push(this.#repeated(this.#atom(now)));
+      const changed = this.#inlineFlags(currentFlags);
+      if (changed !== undefined) currentFlags = changed;
+      else parts.push(this.#repeated(this.#atom(currentFlags)));
       char = this.#peek;
     }
     return (next) => parts.reduceRight((to, part) => part(to), next);
@@ -119,7 +119,7 @@ export class Pattern {
     return this.#text[this.#at];
   }
 
-  #take(char: string): boolean {
+  #accept(char: string): boolean {
     if (this.#peek !== char) return false;
     this.#at++;
     return true;
@@ -132,7 +132,7 @@ export class Pattern {
   }
 
   /** Reads `(?i)`, which changes the flags of what follows. */
-  #flagsAhead(flags: Flags): Flags | undefined {
+  #inlineFlags(flags: Flags): Flags | undefined {
     const ahead = this.#text.slice(this.#at, this.#at + 10).join("");
     const match = /^\(\?([a-zA-Z-]+)\)/.exec(ahead);
     if (match === null) return undefined;
@@ -146,7 +146,7 @@ export class Pattern {
       case "(":
         return this.#group(flags);
       case "[":
-        return this.#char(this.#charClass(), flags);
+        return this.#classPart(this.#charClass(), flags);
       case ".":
         return this.#automaton.reading(flags.dotAll ? () => true : (each) => each !== "\n");
       case "^":
@@ -167,14 +167,14 @@ export class Pattern {
   #group(flags: Flags): Part {
     if (++this.#groups > GROUPS_MAX) throw new BadPattern();
     let inner = flags;
-    if (this.#take("?")) {
+    if (this.#accept("?")) {
       let head = "";
       do head += this.#next(); while (!/[:>]$/.test(head));
       if (head.endsWith(":")) inner = withFlags(flags, head.slice(0, -1));
       else if (!/^P?<\w+>$/.test(head)) throw new BadPattern();
     }
     const part = this.#alternatives(inner);
-    if (!this.#take(")")) throw new BadPattern();
+    if (!this.#accept(")")) throw new BadPattern();
     return part;
   }
 
@@ -182,7 +182,7 @@ export class Pattern {
     const char = this.#next();
     const assertion = ASSERTIONS[char];
     if (assertion !== undefined) return this.#automaton.asserting(assertion);
-    if (/[dwsDWS]/.test(char)) return this.#char("\\" + char, flags);
+    if (/[dwsDWS]/.test(char)) return this.#classPart("\\" + char, flags);
     return this.#literal(this.#escapedChar(char), flags);
   }
 
@@ -190,8 +190,11 @@ export class Pattern {
   #escapedChar(char: string): string {
     if (char === "x" || char === "u") {
       let digits = "";
-      if (this.#take("{")) { while (!this.#take("}")) digits += this.#next(); }
-      else while (digits.length < (char === "x" ? 2 : 4)) digits += this.#next();
+      if (this.#accept("{")) {
+        while (!this.#accept("}")) digits += this.#next();
+      } else {
+        while (digits.length < (char === "x" ? 2 : 4)) digits += this.#next();
+      }
       const code = /^[0-9a-f]+$/i.test(digits) ? parseInt(digits, 16) : Infinity;
       if (code > 0x10ffff) throw new BadPattern();
       return String.fromCodePoint(code);
@@ -202,7 +205,7 @@ export class Pattern {
 
   /** Reads a class in brackets, and returns it in JavaScript's syntax. */
   #charClass(): string {
-    let text = this.#take("^") ? "[^" : "[";
+    let text = this.#accept("^") ? "[^" : "[";
     for (let isFirst = true; isFirst || this.#peek !== "]"; isFirst = false) {
       const char = this.#next();
       if (char === "[") throw new BadPattern();
@@ -219,19 +222,19 @@ export class Pattern {
   }
 
   #literal(char: string, flags: Flags): Part {
-    if (flags.ignoreCase) return this.#char(quotedChar(char), flags);
+    if (flags.ignoreCase) return this.#classPart(quotedChar(char), flags);
     return this.#automaton.reading((each) => each === char);
   }
 
   /** Matches one character against a class in JavaScript's syntax, which takes constant time. */
-  #char(source: string, { ignoreCase }: Flags): Part {
-    let known: RegExp;
+  #classPart(source: string, { ignoreCase }: Flags): Part {
+    let regExp: RegExp;
     try {
-      known = new RegExp(`^${source}$`, ignoreCase ? "iu" : "u");
+      regExp = new RegExp(`^${source}$`, ignoreCase ? "iu" : "u");
     } catch {
       throw new BadPattern();
     }
-    return this.#automaton.reading((char) => known.test(char));
+    return this.#automaton.reading((char) => regExp.test(char));
   }
 
   /** Reads `*`, `+`, `?` or `{2,3}` after a part. Lazy ones match the same texts. */
@@ -239,7 +242,7 @@ export class Pattern {
     const [least, most] = this.#bounds();
     if (least === 1 && most === 1) return part;
     if (++this.#repetitions > PATTERN_STEPS_MAX) throw new BadPattern();
-    this.#take("?");
+    this.#accept("?");
     return this.#repeated(this.#automaton.repeated(part, [least, most], () => {
       // Count the copies, because the step limit does not bound parts that have no steps.
       this.#copies += least;
@@ -248,21 +251,19 @@ export class Pattern {
   }
 
   #bounds(): Bounds {
-    if (this.#take("*")) return [0, Infinity];
-    if (this.#take("+")) return [1, Infinity];
-    if (this.#take("?")) return [0, 1];
+    if (this.#accept("*")) return [0, Infinity];
+    if (this.#accept("+")) return [1, Infinity];
+    if (this.#accept("?")) return [0, 1];
     if (this.#peek !== "{") return [1, 1];
     const ahead = this.#text.slice(this.#at, this.#at + 16).join("");
     const match = /^\{(\d+)(,(\d*))?\}/.exec(ahead);
     if (match === null) throw new BadPattern();
     this.#at += match[0].length;
     const least = Number(match[1]);
-    const most = match[2] === undefined ? least : match[3] === "" ? Infinity : Number(match[3]);
-    if (
-      most < least || least > PATTERN_STEPS_MAX || (most !== Infinity && most > PATTERN_STEPS_MAX)
-    ) {
-      throw new BadPattern();
-    }
+    let most = least;
+    if (match[2] !== undefined) most = match[3] === "" ? Infinity : Number(match[3]);
+    const isTooMany = least > PATTERN_STEPS_MAX || (most !== Infinity && most > PATTERN_STEPS_MAX);
+    if (most < least || isTooMany) throw new BadPattern();
     return [least, most];
   }
 }
@@ -270,12 +271,12 @@ export class Pattern {
 function withFlags(flags: Flags, letters: string): Flags {
   const [on, off = ""] = letters.split("-");
   if (/[^imsuU]/.test(on + off)) throw new BadPattern();
-  const is = (letter: string, before: boolean) =>
-    on.includes(letter) || (before && !off.includes(letter));
+  const isOn = (letter: string, wasOn: boolean) =>
+    on.includes(letter) || (wasOn && !off.includes(letter));
   return {
-    ignoreCase: is("i", flags.ignoreCase),
-    multiLine: is("m", flags.multiLine),
-    dotAll: is("s", flags.dotAll),
+    ignoreCase: isOn("i", flags.ignoreCase),
+    multiLine: isOn("m", flags.multiLine),
+    dotAll: isOn("s", flags.dotAll),
   };
 }
 

@@ -34,7 +34,7 @@ const VISIT_UNITS = 4;
  */
 const MATCHES_MAX = 2 ** 22;
 /** The memory of matches is checked once per this many matches. */
-const COUNTED_MATCHES = 1024;
+const MATCHES_PER_MEMORY_CHECK = 1024;
 
 /**
  * Returns the values at a path, in the document's order. Throws PathError if there are too many.
@@ -70,64 +70,64 @@ export class Selection {
     for (const { isDeep, selectors } of segments) {
       const found: Match[] = [];
       for (const match of matches) {
-        if (isDeep) this.#deep(match, selectors, found);
-        else this.#all(match, selectors, found);
+        if (isDeep) this.#selectDeep(match, selectors, found);
+        else this.#applySelectors(match, selectors, found);
       }
       matches = found;
     }
     return matches;
   }
 
-  #deep(match: Match, selectors: readonly Selector[], found: Match[]): void {
+  #selectDeep(match: Match, selectors: readonly Selector[], found: Match[]): void {
     this.work?.spend(VISIT_UNITS);
-    if (!this.#deepestFirst) this.#all(match, selectors, found);
+    if (!this.#deepestFirst) this.#applySelectors(match, selectors, found);
     const { value } = match;
-    const inner = valuesIn(value);
-    for (let at = 0; at < inner.length; at++) {
-      if (!isContainer(inner[at])) continue;
+    const children = valuesIn(value);
+    for (let at = 0; at < children.length; at++) {
+      if (!isContainer(children[at])) continue;
       const step = value instanceof JsonObject ? value.names[at] : at;
-      this.#deep({ value: inner[at], parent: match, step }, selectors, found);
+      this.#selectDeep({ value: children[at], parent: match, step }, selectors, found);
     }
-    if (this.#deepestFirst) this.#all(match, selectors, found);
+    if (this.#deepestFirst) this.#applySelectors(match, selectors, found);
   }
 
-  #all(match: Match, selectors: readonly Selector[], found: Match[]): void {
+  #applySelectors(match: Match, selectors: readonly Selector[], found: Match[]): void {
     this.work?.charge(selectors.length / 4);
-    for (const selector of selectors) this.#one(match, selector, found);
+    for (const selector of selectors) this.#applySelector(match, selector, found);
   }
 
-  #one(parent: Match, selector: Selector, found: Match[]): void {
+  #applySelector(parent: Match, selector: Selector, found: Match[]): void {
     const { value } = parent;
     if (selector.kind === "name") {
       const child = value instanceof JsonObject ? value.get(selector.name) : undefined;
-      if (child !== undefined) this.#add(found, child, parent, selector.name);
+      if (child !== undefined) this.#addMatch(found, child, parent, selector.name);
       return;
     }
     if (selector.kind === "index" || selector.kind === "slice") {
       if (!Array.isArray(value)) return;
       const [start, end, step] = rangeOf(selector, value.length);
-      for (let at = start; at < end; at += step) this.#add(found, value[at], parent, at);
+      for (let at = start; at < end; at += step) this.#addMatch(found, value[at], parent, at);
       return;
     }
-    const inner = valuesIn(value);
-    this.work?.spend(inner.length);
-    for (let at = 0; at < inner.length; at++) {
-      if (selector.kind === "filter" && !holds(selector.condition, inner[at], this)) continue;
+    const children = valuesIn(value);
+    this.work?.spend(children.length);
+    for (let at = 0; at < children.length; at++) {
+      if (selector.kind === "filter" && !holds(selector.condition, children[at], this)) continue;
       const step = value instanceof JsonObject ? value.names[at] : at;
-      this.#add(found, inner[at], parent, step);
+      this.#addMatch(found, children[at], parent, step);
     }
   }
 
-  #add(found: Match[], value: JsonValue, parent: Match, step: Bytes | number): void {
+  #addMatch(found: Match[], value: JsonValue, parent: Match, step: Bytes | number): void {
     if (--this.#matchesLeft < 0) {
       throw new PathError(`ERR the path matches more than ${MATCHES_MAX} values`);
     }
     this.work?.charge(1);
     found.push({ value, parent, step });
-    if (found.length % COUNTED_MATCHES !== 0) return;
+    if (found.length % MATCHES_PER_MEMORY_CHECK !== 0) return;
     const memory = this.work?.memory;
-    const match = memory?.isWriting ? "jsonWriteMatch" : "jsonReadMatch";
-    memory?.need(found.length * estimate(match, this.version));
+    const estimateName = memory?.isWriting ? "jsonWriteMatch" : "jsonReadMatch";
+    memory?.need(found.length * estimate(estimateName, this.version));
   }
 }
 
