@@ -92,14 +92,14 @@ function renamenx(context: DataContext, argv: readonly Bytes[]): Reply {
 }
 
 function renameKey(context: DataContext, from: Bytes, to: Bytes): void {
-  const before = context.typeToOverwrite(to);
+  const oldType = context.typeToOverwrite(to);
   const { ops, db } = context;
   const type = moduleType(ops.findWithoutUse(db, from)!.type);
   ops.rename(db, from, db, to);
   type?.renamed?.(context, from, to);
   context.notify("generic", "rename_from", from);
   context.notify("generic", "rename_to", to);
-  context.notifyOverwritten(to, before);
+  context.notifyOverwritten(to, oldType);
 }
 
 /** COPY source destination [DB destination-db] [REPLACE] */
@@ -119,11 +119,11 @@ function copy(context: DataContext, argv: readonly Bytes[]): Reply {
   if (record === undefined) return 0;
   const type = moduleType(record.type);
   if (!replace && context.findInDatabase(toDb, argv[2]) !== undefined) return 0;
-  const before = context.typeToOverwrite(argv[2], toDb);
+  const oldType = context.typeToOverwrite(argv[2], toDb);
   context.ops.copy(context.db, argv[1], toDb, argv[2]);
   type?.copied?.(context, toDb, argv[2]);
   context.notify("generic", "copy_to", argv[2], toDb);
-  context.notifyOverwritten(argv[2], before, toDb);
+  context.notifyOverwritten(argv[2], oldType, toDb);
   return 1;
 }
 

@@ -44,8 +44,8 @@ function dump(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** Returns the value of a key in the format that RESTORE accepts. */
 export function dumpPayload(context: DataContext, key: Bytes, record: KeyRecord): Bytes {
-  needWhole(context, key, record);
-  const value = partsToWrite(context, key, record) ?? valueOf(context, key, record);
+  chargeWholeValue(context, key, record);
+  const value = lazyValueToWrite(context, key, record) ?? valueOf(context, key, record);
   const { work } = context.ops;
   return withFooter(valueParts(value, work), versionOf(value), work);
 }
@@ -53,7 +53,7 @@ export function dumpPayload(context: DataContext, key: Bytes, record: KeyRecord)
 /**
  * Returns a list or stream that is read lazily while it is written, to avoid holding it in memory.
  */
-function partsToWrite(
+function lazyValueToWrite(
   { ops, db, wall, version }: DataContext,
   key: Bytes,
   { type }: KeyRecord,
@@ -68,15 +68,17 @@ function partsToWrite(
   const stream = type === "stream" ? ops.collection(db, key, type) : undefined;
   if (stream === undefined) return undefined;
   const outline = shiftTimes(stream.outline(), wall.offsetMs);
-  const whole = () => ({ ...outline, entries: stream.range(ID_ZERO, ID_MAX) });
-  const target = version >= SINCE.exactDumps && isAmbiguous(whole()) ? DEFAULT_TARGET : undefined;
-  return { type: "stream", contents: { ...whole(), target } };
+  const wholeStream = () => ({ ...outline, entries: stream.range(ID_ZERO, ID_MAX) });
+  const target = version >= SINCE.exactDumps && isAmbiguous(wholeStream())
+    ? DEFAULT_TARGET
+    : undefined;
+  return { type: "stream", contents: { ...wholeStream(), target } };
 }
 
 /** Reads the value of a key without changing it. */
 export function valueOf(context: DataContext, key: Bytes, record: KeyRecord): DumpedValue {
   const { ops, db, wall } = context;
-  needWhole(context, key, record);
+  chargeWholeValue(context, key, record);
   const { type } = record;
   if (type === "string") return { type, value: record.value };
   if (type === "hash" && context.version >= SINCE.expiredAsDeleted) {
@@ -110,7 +112,7 @@ function restore(context: DataContext, argv: readonly Bytes[]): Reply {
   if (value === undefined) return BAD_DATA;
   const unit = { seconds: false, relative: !options.absolute };
   const expireAtMs = ttl === 0 ? NO_EXPIRY : expiryTimeMs(ttl, unit, context) ?? NO_EXPIRY;
-  const before = context.typeToOverwrite(key);
+  const oldType = context.typeToOverwrite(key);
   context.ops.del(context.db, key);
   if (context.isPast(expireAtMs)) {
     if (existed) context.notify("generic", "del", key);
@@ -121,7 +123,7 @@ function restore(context: DataContext, argv: readonly Bytes[]): Reply {
   if (expireAtMs !== NO_EXPIRY) context.ops.setExpiry(context.db, key, expireAtMs);
   if (options.use !== undefined) context.ops.usage.set(context.db, key, options.use);
   context.notify("generic", "restore", key);
-  context.notifyOverwritten(key, before);
+  context.notifyOverwritten(key, oldType);
   return OK;
 }
 
@@ -137,7 +139,7 @@ export function loadValue(
   expireAtMs: number | undefined,
 ): boolean {
   const maker = version >= VALKEY_VERSION_MIN ? "valkey" : "redis";
-  const value = readValue(content, maker, undefined, context.version);
+  const value = readValue(content, maker, /* work */ undefined, context.version);
   if (value === undefined) return false;
   store(context, key, value);
   if (expireAtMs !== undefined) loadExpiry(context, key, expireAtMs);
@@ -161,18 +163,18 @@ interface RestoreOptions {
 /** Parses the options of RESTORE. */
 function parseOptions(argv: readonly Bytes[]): RestoreOptions | ErrorReply {
   const options: RestoreOptions = { replace: false, absolute: false, use: undefined };
-  let usage: string | undefined;
+  let usageOption: string | undefined;
   for (const parser = new OptionParser(argv, 4); !parser.isDone;) {
     if (parser.accept("replace")) options.replace = true;
     else if (parser.accept("absttl")) options.absolute = true;
-    else if (usage !== "freq" && parser.accept("idletime", 1)) {
-      usage = "idletime";
+    else if (usageOption !== "freq" && parser.accept("idletime", 1)) {
+      usageOption = "idletime";
       const idleS = parseOffset(parser.take());
       if (idleS === undefined) return NOT_INTEGER;
       if (idleS < 0) return NEGATIVE_IDLE_TIME;
       options.use = { idleS };
-    } else if (usage !== "idletime" && parser.accept("freq", 1)) {
-      usage = "freq";
+    } else if (usageOption !== "idletime" && parser.accept("freq", 1)) {
+      usageOption = "freq";
       const uses = parseOffset(parser.take());
       if (uses === undefined) return NOT_INTEGER;
       if (uses < 0 || uses > 255) return NO_FREQUENCY;
@@ -220,7 +222,7 @@ export const dumpCommands: readonly Command[] = [
 ];
 
 /** Checks that the command may read the whole value. Throws TooMuchMemory. */
-function needWhole(context: DataContext, key: Bytes, record: KeyRecord): void {
+function chargeWholeValue(context: DataContext, key: Bytes, record: KeyRecord): void {
   const bytes = wholeBytes(context, key, record);
   context.ops.work.memory.need(bytes);
   context.ops.work.charge(bytes / 8);

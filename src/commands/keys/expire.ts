@@ -41,7 +41,7 @@ function expire(
   const record = context.find(argv[1]);
   if (record === undefined) return 0;
   const current = context.wallTimeOf(record.expireAtMs);
-  if (!holds(condition, context.wallTimeOf(expireAtMs), current)) return 0;
+  if (!conditionHolds(condition, context.wallTimeOf(expireAtMs), current)) return 0;
   expireKey(context, argv[1], expireAtMs);
   return 1;
 }
@@ -69,7 +69,11 @@ function parseCondition(argv: readonly Bytes[]): Condition | ErrorReply {
 }
 
 /** Whether the condition allows a change from `currentMs` (NO_EXPIRY: never) to `nextMs`. */
-function holds(condition: Readonly<Condition>, nextMs: number, currentMs: number): boolean {
+function conditionHolds(
+  condition: Readonly<Condition>,
+  nextMs: number,
+  currentMs: number,
+): boolean {
   if (condition.nx && currentMs !== NO_EXPIRY) return false;
   if (condition.xx && currentMs === NO_EXPIRY) return false;
   if (condition.gt && nextMs <= currentMs) return false;
@@ -78,17 +82,17 @@ function holds(condition: Readonly<Condition>, nextMs: number, currentMs: number
 
 /** TTL key */
 function ttl(context: DataContext, argv: readonly Bytes[]): Reply {
-  return seconds(remaining(context, argv[1]));
+  return toSeconds(remainingMs(context, argv[1]));
 }
 
 /** PTTL key */
 function pttl(context: DataContext, argv: readonly Bytes[]): Reply {
-  return remaining(context, argv[1]);
+  return remainingMs(context, argv[1]);
 }
 
 /** EXPIRETIME key */
 function expiretime(context: DataContext, argv: readonly Bytes[]): Reply {
-  return seconds(expiryOf(context, argv[1]));
+  return toSeconds(expiryOf(context, argv[1]));
 }
 
 /** PEXPIRETIME key */
@@ -104,13 +108,13 @@ function expiryOf(context: DataContext, key: Bytes): number {
   return Math.min(EXPIRY_MS_MAX, context.wallTimeOf(record.expireAtMs));
 }
 
-function remaining(context: DataContext, key: Bytes): number {
+function remainingMs(context: DataContext, key: Bytes): number {
   const wallMs = expiryOf(context, key);
   return wallMs < 0 ? wallMs : Math.max(0, wallMs - context.wallMs);
 }
 
 /** Converts to seconds, rounded as in Redis. Negative replies stay unchanged. */
-function seconds(milliseconds: number): number {
+function toSeconds(milliseconds: number): number {
   return milliseconds < 0 ? milliseconds : Math.floor((milliseconds + 500) / 1000);
 }
 

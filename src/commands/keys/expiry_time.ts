@@ -37,8 +37,8 @@ export function expiryTimeMs(
 ): number | undefined {
   if (typeof value === "number") {
     const timeMs = unit.seconds ? value * 1000 : value;
-    if (!unit.relative) return bounded(expiryAt(wall, bounded(timeMs)));
-    return bounded(timeMs + nowMs);
+    if (!unit.relative) return clampExpiry(expiryAt(wall, clampExpiry(timeMs)));
+    return clampExpiry(timeMs + nowMs);
   }
   if (unit.seconds && (value > INT64_MAX / 1000n || value < -(INT64_MAX / 1000n))) return undefined;
   const scaled = unit.seconds ? value * 1000n : value;
@@ -46,7 +46,7 @@ export function expiryTimeMs(
   return scaled > 0n ? EXPIRY_MS_MAX : -EXPIRY_MS_MAX;
 }
 
-function bounded(timeMs: number): number {
+function clampExpiry(timeMs: number): number {
   return Math.max(-EXPIRY_MS_MAX, Math.min(EXPIRY_MS_MAX, timeMs));
 }
 

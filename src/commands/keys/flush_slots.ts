@@ -20,22 +20,22 @@ function sflush(context: DataContext, argv: readonly Bytes[]): Reply {
   if (args.length % 2 !== 0 || args.length === 0) return wrongArity("sflush");
   const ranges = parseRanges(args);
   if (ranges instanceof ErrorReply) return ranges;
-  const isMeant = slotMask(ranges).map((one, slot) => context.ops.shards.owns(slot) ? one : 0);
-  if (isMeant.every((one) => one === 1)) {
+  const flushMask = slotMask(ranges).map((bit, slot) => context.ops.shards.owns(slot) ? bit : 0);
+  if (flushMask.every((bit) => bit === 1)) {
     context.ops.deleteAll(context.db);
     context.onFlush();
   } else {
     const keys: Bytes[] = [];
     for (const key of context.ops.keys(context.db)) {
       // Count the names, because those of deleted keys stay in memory until the next flush.
-      if (isMeant[keySlot(key)] === 1) keys.push(context.takeLong(key));
+      if (flushMask[keySlot(key)] === 1) keys.push(context.takeLong(key));
     }
     const remove = () => keys.forEach((key) => context.ops.del(context.db, key));
     if (context.version < SINCE.chargedForWhatItHolds) remove();
     else context.ops.work.memory.freeing(remove);
   }
-  context.held?.flush((db, key) => db === context.db && isMeant[keySlot(key)] === 1);
-  return rangesOf(isMeant);
+  context.held?.flush((db, key) => db === context.db && flushMask[keySlot(key)] === 1);
+  return rangesOf(flushMask);
 }
 
 /** Parses `first last [first last ...]`. */

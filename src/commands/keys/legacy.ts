@@ -18,29 +18,29 @@ const SHARED_INTEGERS = 10_000;
 /** The reference count that Redis 7 reports for a shared object. */
 const SHARED_REFCOUNT = 2147483647;
 /** An argument that is neither a cursor nor an option, and so makes the current handler fail. */
-const INVALID_WORD = "?";
+const INVALID_ARGUMENT = "?";
 
 /**
  * The legacy SCAN, SSCAN and ZSCAN: cursors are parsed as in Redis 7.0, and NOVALUES and NOSCORES
  * are rejected.
  */
 export function legacyScanArguments(cursorAt: number): LegacyRun {
-  return (context, argv, run) => run(context, translated(argv, cursorAt));
+  return (context, argv, run) => run(context, translateScan(argv, cursorAt));
 }
 
 /** The legacy HSCAN: like `legacyScanArguments`, but NOVALUES is accepted as the last argument. */
 export function legacyHscan(context: DataContext, argv: readonly Bytes[], run: DataRun): Reply {
-  const isLast = argv.length > 3 && optionName(argv[argv.length - 1]) === "novalues";
-  if (!isLast) return run(context, translated(argv, 2));
-  return run(context, translated(argv.slice(0, -1), 2).toSpliced(3, 0, "NOVALUES"));
+  const endsWithNoValues = argv.length > 3 && optionName(argv[argv.length - 1]) === "novalues";
+  if (!endsWithNoValues) return run(context, translateScan(argv, 2));
+  return run(context, translateScan(argv.slice(0, -1), 2).toSpliced(3, 0, "NOVALUES"));
 }
 
 /** Translates a request to one that has the same meaning in the current version. */
-function translated(argv: readonly Bytes[], cursorAt: number): readonly Bytes[] {
+function translateScan(argv: readonly Bytes[], cursorAt: number): readonly Bytes[] {
   const args = argv.with(cursorAt, cursorOfRedis7(argv[cursorAt]));
   for (let at = cursorAt + 1; at < args.length; at++) {
     const name = optionName(args[at]);
-    if (name === "novalues" || name === "noscores") args[at] = INVALID_WORD;
+    if (name === "novalues" || name === "noscores") args[at] = INVALID_ARGUMENT;
     if (name !== "withtype") at++;
   }
   return args;
@@ -49,7 +49,7 @@ function translated(argv: readonly Bytes[], cursorAt: number): readonly Bytes[] 
 /** Redis 7.0's cursor: no leading space, empty means 0, and a negative number wraps around. */
 function cursorOfRedis7(text: Bytes): Bytes {
   const [line] = text.split("\0", 1);
-  if (/^\s/.test(line)) return INVALID_WORD;
+  if (/^\s/.test(line)) return INVALID_ARGUMENT;
   if (line === "") return "0";
   return (parseInt64(line) ?? 0) < 0 ? String(BigInt.asUintN(64, BigInt(line))) : line;
 }
@@ -60,11 +60,11 @@ export function legacyScan(context: DataContext, cursor: number, options: ScanOp
     ? { cursor: 0, keys: [] }
     : context.ops.scan(context.db, cursor, options.count);
   const { pattern, type, withTypes } = options;
-  const checked = type !== undefined || withTypes || context.ops.sizeWithExpiry(context.db) > 0;
+  const needsLookup = type !== undefined || withTypes || context.ops.sizeWithExpiry(context.db) > 0;
   const found: Bytes[] = [];
   for (const key of page.keys) {
     if (pattern !== undefined && !globMatches(pattern, key, context.ops.work)) continue;
-    if (checked) {
+    if (needsLookup) {
       const record = context.findSilently(key);
       if (record === undefined || (type !== undefined && record.type !== type)) continue;
       if (withTypes) {
@@ -142,5 +142,5 @@ export function legacyHasRightFooter(context: DataContext, payload: Bytes): bool
 /** `restored` of the first release, which knew fewer types of values. */
 export function legacyRestored(payload: Bytes, version: number): DumpedValue | undefined {
   if (LATER_TYPES.has(payload.charCodeAt(0))) return undefined;
-  return readValue(payload.slice(0, -FOOTER_BYTES), "redis", undefined, version);
+  return readValue(payload.slice(0, -FOOTER_BYTES), "redis", /* work */ undefined, version);
 }

@@ -8,7 +8,7 @@ import type { LocalContext, MigrateRequest } from "../local_context.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import { redactRange } from "../redact.ts";
 
-const FIRST_OPTION = 6;
+const FIRST_OPTION_AT = 6;
 /** The number of arguments of each option. */
 const ARGUMENT_COUNTS: ReadonlyMap<string, number> = new Map([["auth", 1], ["auth2", 2]]);
 const TIMEOUT_DEFAULT_MS = 1000;
@@ -28,7 +28,7 @@ interface OptionSpan {
 
 /** Yields the options of a request. KEYS, if present, is the last one. */
 function* optionsOf(argv: readonly Bytes[]): Generator<OptionSpan> {
-  for (let at = FIRST_OPTION; at < argv.length; at++) {
+  for (let at = FIRST_OPTION_AT; at < argv.length; at++) {
     const name = optionName(argv[at]);
     const last = at + (ARGUMENT_COUNTS.get(name) ?? 0);
     yield { name, at, last };

@@ -120,37 +120,35 @@ function memoryEstimate(
 ): MemoryEstimate {
   return (elements) => {
     let bytes = 0;
-    let seen = 0;
+    let sampleCount = 0;
     for (const element of elements) {
       for (const part of element) bytes += typeof part === "string" ? part.length : 8;
-      if (++seen === samples) break;
+      if (++sampleCount === samples) break;
     }
-    const isLoose = ["hashtable", "skiplist"].includes(encodingOf(context, key, record));
-    const mean = bytes / Math.max(1, seen) + (isLoose ? ELEMENT_BYTES : COMPACT_ELEMENT_BYTES);
+    const isTableEncoded = ["hashtable", "skiplist"].includes(encodingOf(context, key, record));
+    const mean = bytes / Math.max(1, sampleCount) +
+      (isTableEncoded ? ELEMENT_BYTES : COMPACT_ELEMENT_BYTES);
     return COLLECTION_BYTES + Math.round(mean * record.size);
   };
 }
 
 /** The memory in bytes that Redis uses for the name of a key. */
 function keyMemoryBytes(key: Bytes): number {
-  const dictionaryEntry = 24;
+  const dictionaryEntryBytes = 24;
   const header = key.length < 32 ? 1 : headerBytes(key);
-  return dictionaryEntry + allocatedBytes(key.length + 1 + header);
+  return dictionaryEntryBytes + allocatedBytes(key.length + 1 + header);
 }
 
 /**
  * The memory in bytes that Redis uses for a string value. Users compare MEMORY USAGE with Redis.
  */
 function stringMemoryBytes(value: Bytes): number {
-  const object = 16;
-  let valueBytes = object;
-  if (parseInt64(value) === undefined) {
-    const stringBytes = value.length + 1 + headerBytes(value);
-    valueBytes = value.length <= EMBEDDED_BYTES_MAX
-      ? allocatedBytes(object + stringBytes)
-      : object + allocatedBytes(stringBytes);
-  }
-  return valueBytes;
+  const objectBytes = 16;
+  if (parseInt64(value) !== undefined) return objectBytes;
+  const stringBytes = value.length + 1 + headerBytes(value);
+  return value.length <= EMBEDDED_BYTES_MAX
+    ? allocatedBytes(objectBytes + stringBytes)
+    : objectBytes + allocatedBytes(stringBytes);
 }
 
 /** The size of the header of a Redis string in bytes. */

@@ -94,7 +94,7 @@ function* stepsOf(
   value: LazyValue,
   bytesMax: number,
 ): Generator<RebuildStep<DumpedValue>> {
-  const adding = (part: DumpedValue) =>
+  const stepToAdd = (part: DumpedValue) =>
     needsNewerVersion(part) ? { part: payloadOf(part) } : { command: commandToAdd(key, part)! };
   switch (value.type) {
     case "string":
@@ -105,18 +105,18 @@ function* stepsOf(
     case "list":
     case "set":
       for (const items of runsOf(value.items, bytesMax, ({ length }) => length)) {
-        yield adding({ type: value.type, items });
+        yield stepToAdd({ type: value.type, items });
       }
       return;
     case "zset":
       for (const members of runsOf(value.members, bytesMax, ({ name }) => name.length * 2)) {
-        yield adding({ type: "zset", members });
+        yield stepToAdd({ type: "zset", members });
       }
       return;
     case "hash": {
       const bytesOf = ({ name, value }: DumpedField) => ITEM_BYTES + name.length + value.length;
       for (const fields of runsOf(value.fields, bytesMax, bytesOf)) {
-        yield adding({ type: "hash", fields });
+        yield stepToAdd({ type: "hash", fields });
       }
       return;
     }
@@ -135,8 +135,8 @@ function* stepsOf(
 function* streamSteps(stream: StreamSource, bytesMax: number): Generator<RebuildStep<DumpedValue>> {
   const { lastId, maxDeletedId, entriesAdded, groups, produced } = stream;
   const empty = { lastId, maxDeletedId, entriesAdded, entries: [], nodes: [], groups: [] };
-  const part = (some: Partial<StreamContents>) => ({
-    part: payloadOf({ type: "stream", contents: { ...empty, ...some } }),
+  const part = (partContents: Partial<StreamContents>) => ({
+    part: payloadOf({ type: "stream", contents: { ...empty, ...partContents } }),
   });
   const outline = {
     ...empty,
@@ -144,14 +144,14 @@ function* streamSteps(stream: StreamSource, bytesMax: number): Generator<Rebuild
     produced,
   };
   yield { first: { type: "stream", contents: outline } };
-  const all = stream.entries[Symbol.iterator]();
-  const filled = mapped(stream.nodes.filter(({ live }) => live > 0), (node) => ({
+  const entryIterator = stream.entries[Symbol.iterator]();
+  const nodesWithEntries = mapped(stream.nodes.filter(({ live }) => live > 0), (node) => ({
     node,
-    entries: Array.from({ length: node.live }, (): StreamEntry => all.next().value),
+    entries: Array.from({ length: node.live }, (): StreamEntry => entryIterator.next().value),
   }));
   const bytesOf = ({ entries }: { entries: StreamEntry[] }) =>
     entries.flatMap(({ words }) => words).reduce((sum, word) => sum + ITEM_BYTES + word.length, 0);
-  for (const run of runsOf(filled, bytesMax, bytesOf)) {
+  for (const run of runsOf(nodesWithEntries, bytesMax, bytesOf)) {
     yield part({ nodes: run.map(({ node }) => node), entries: run.flatMap((one) => one.entries) });
   }
   for (const group of groups) {

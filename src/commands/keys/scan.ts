@@ -21,15 +21,15 @@ import { SHORT_NAME_BYTES } from "../../storage/groups.ts";
 const COUNT_DEFAULT = 10;
 const KEYS_PER_PAGE = 1000;
 /** For each unit of COUNT, how many key ids SCAN searches for a literal part of its pattern. */
-const SEARCHED_FACTOR = 50;
+const SEARCH_SPAN_FACTOR = 50;
 /** The most key ids that one such search covers, which takes a few milliseconds. */
-const SEARCHED_MAX = 10_000;
+const SEARCH_SPAN_MAX = 10_000;
 const NAMES_PER_PAGE = 5000;
 /** The maximum number of deleted rows that a read skips for one page, which takes some ms. */
 const GAPS_MAX = 4096;
 /** The units of work for a key or an element that is compared with a pattern. */
-const PASSED_UNITS = 4;
-const NOT_OF_HASH = err("NOVALUES option can only be used in HSCAN");
+const MATCH_UNITS = 4;
+const NOVALUES_NEEDS_HASH = err("NOVALUES option can only be used in HSCAN");
 export const INVALID_CURSOR = err("invalid cursor");
 
 /** KEYS pattern */
@@ -38,12 +38,12 @@ function keys(context: DataContext, argv: readonly Bytes[]): Reply {
   const { prefix, part } = literalsOf(argv[1]);
   if (isLocal && prefix + part !== "") {
     // Truncate the literals, because they only narrow the search and SQLite copies them often.
-    const [from, inner] = [prefix, part].map((text) => text.slice(0, SHORT_NAME_BYTES));
-    return keysByName(context, argv[1], from, inner);
+    const [from, shortPart] = [prefix, part].map((text) => text.slice(0, SHORT_NAME_BYTES));
+    return keysByName(context, argv[1], from, shortPart);
   }
   const pattern = matchesAll(argv[1]) ? undefined : argv[1];
   const hasPages = isLocal || ops.work.isCalibrated || version >= SINCE.searchingScans;
-  return hasPages ? keysById(context, pattern) : legacyKeys(context, pattern, PASSED_UNITS);
+  return hasPages ? keysById(context, pattern) : legacyKeys(context, pattern, MATCH_UNITS);
 }
 
 /** KEYS from the index of names. Not used in the log, as its pages depend on what was flushed. */
@@ -72,7 +72,7 @@ function keysById(context: DataContext, pattern: Bytes | undefined): Reply {
   for (let before = Infinity; before !== 0;) {
     const { next, found } = ops.page(db, { before, count: KEYS_PER_PAGE, gapsMax: Infinity });
     // If the work meter `isCalibrated`, `ops.page` has already charged the keys to the tenant.
-    if (!ops.work.isCalibrated) ops.work.spend(found.length * PASSED_UNITS);
+    if (!ops.work.isCalibrated) ops.work.spend(found.length * MATCH_UNITS);
     for (const key of found) {
       if (pattern !== undefined && !globMatches(pattern, key.key, ops.work)) continue;
       if (!context.isListed(db, key)) continue;
@@ -125,7 +125,7 @@ function pageOfKeys(
   const part = literals.part.length > literals.prefix.length ? literals.part : literals.prefix;
   const found = page.found.filter(({ key }) => key.includes(part));
   if (part === "" || found.length * 2 > request.count) return page;
-  const span = Math.min(request.count * SEARCHED_FACTOR, SEARCHED_MAX);
+  const span = Math.min(request.count * SEARCH_SPAN_FACTOR, SEARCH_SPAN_MAX);
   const more = ops.search(db, {
     before: page.next,
     span,
@@ -139,7 +139,7 @@ function pageOfKeys(
 interface Paged<Found> {
   /** A number that changes when all elements are replaced together: see scan_cursor.ts. */
   readonly lineage: number;
-  /** The work units for each element. Default: PASSED_UNITS. */
+  /** The work units for each element. Default: MATCH_UNITS. */
   readonly units?: number;
   page(request: PageRequest): { readonly next: number; readonly found: Found };
 }
@@ -152,10 +152,10 @@ function pageAt<Found extends { readonly length: number }>(
   elements: Paged<Found>,
 ): { readonly cursor: Bytes; readonly found?: Found } {
   const { lineage } = elements;
-  const isLong = version < SINCE.shortCursors;
+  const usesLongCursors = version < SINCE.shortCursors;
   // A read accepts the new format early, because a lagging node may get a cursor from a node that
   // has already applied the new version.
-  const position = positionOf(cursor, lineage, isLong && !isLocal);
+  const position = positionOf(cursor, lineage, usesLongCursors && !isLocal);
   if (position === undefined) return { cursor: "0" };
   const { before, restarts } = position;
   const { next, found } = elements.page({
@@ -164,8 +164,8 @@ function pageAt<Found extends { readonly length: number }>(
     // A script may store the result, so it must be the same on every node.
     gapsMax: isLocal ? GAPS_MAX : Infinity,
   });
-  ops.work.spend(found.length * (elements.units ?? PASSED_UNITS));
-  return { cursor: cursorOf(next, lineage, restarts, isLong), found };
+  ops.work.spend(found.length * (elements.units ?? MATCH_UNITS));
+  return { cursor: cursorOf(next, lineage, restarts, usesLongCursors), found };
 }
 
 /** Returns a page of HSCAN, SSCAN or ZSCAN and the next cursor. */
@@ -201,7 +201,7 @@ export function parseScanOptions(
   start: number,
   over: "keys" | "hash" | "set" | "zset",
 ): ScanOptions | ErrorReply {
-  const typed = over === "keys";
+  const isKeyScan = over === "keys";
   const options: ScanOptions = {
     count: COUNT_DEFAULT,
     pattern: undefined,
@@ -218,12 +218,12 @@ export function parseScanOptions(
     } else if (parser.accept("match", 1)) {
       const pattern = parser.take();
       options.pattern = matchesAll(pattern) ? undefined : pattern;
-    } else if (typed && parser.accept("type", 1)) {
+    } else if (isKeyScan && parser.accept("type", 1)) {
       const name = parser.takeName();
       options.type = KEY_TYPES.find((type) => type.toLowerCase() === name) ?? name;
-    } else if (typed && parser.accept("withtype")) options.withTypes = true;
+    } else if (isKeyScan && parser.accept("withtype")) options.withTypes = true;
     else if (parser.accept("novalues")) {
-      if (over !== "hash") return NOT_OF_HASH;
+      if (over !== "hash") return NOVALUES_NEEDS_HASH;
       options.namesOnly = true;
     } else if (over === "zset" && parser.accept("noscores")) options.namesOnly = true;
     else return SYNTAX_ERROR;

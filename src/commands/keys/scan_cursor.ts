@@ -32,7 +32,7 @@ const FORMATS: readonly Format[] = [
   ...LONG_FORMATS,
 ];
 /** A cursor below this that fits no format is from the first release. */
-const OLD_END = 2 ** 44;
+const LEGACY_CURSORS_END = 2 ** 44;
 /**
  * The number of restart counts that a cursor can hold. At the last one, no further restart happens.
  */
@@ -41,7 +41,7 @@ const RESTARTS = 8;
  * The factor by which pages grow with each restart. A page soon holds all elements, so the last
  * iteration is complete.
  */
-const GROWTH = 4;
+const PAGE_GROWTH = 4;
 
 /**
  * The maximum number of elements in one page. A larger COUNT is reduced, so that no page blocks the
@@ -58,21 +58,23 @@ export interface ScanPosition {
 }
 
 /**
- * The start of the page for a cursor; undefined for an invalid cursor. `isLong`: only the formats
- * from before version 8 are known.
+ * The start of the page for a cursor; undefined for an invalid cursor. `usesLongCursors`: only the
+ * formats from before version 8 are known.
  */
 export function positionOf(
   cursor: number,
   lineage: number,
-  isLong = false,
+  usesLongCursors = false,
 ): ScanPosition | undefined {
-  const format = formatOf(cursor, isLong ? LONG_FORMATS : FORMATS);
-  if (format === undefined) return cursor < OLD_END ? { before: Infinity, restarts: 0 } : undefined;
+  const format = formatOf(cursor, usesLongCursors ? LONG_FORMATS : FORMATS);
+  if (format === undefined) {
+    return cursor < LEGACY_CURSORS_END ? { before: Infinity, restarts: 0 } : undefined;
+  }
   const { first, positions, lineages } = format;
   const high = Math.floor((cursor - first) / positions);
   const restarts = Math.floor(high / lineages) % RESTARTS;
-  const isSame = high % lineages === lineage % lineages;
-  if (isSame || restarts === RESTARTS - 1) return { before: cursor % positions, restarts };
+  const isSameLineage = high % lineages === lineage % lineages;
+  if (isSameLineage || restarts === RESTARTS - 1) return { before: cursor % positions, restarts };
   return { before: Infinity, restarts: restarts + 1 };
 }
 
@@ -91,15 +93,20 @@ export function beforeOf(cursor: number): number {
  * The cursor for the page that starts before this position; "0" when position 0, the end, is
  * reached.
  */
-export function cursorOf(before: number, lineage: number, restarts: number, isLong = false): Bytes {
+export function cursorOf(
+  before: number,
+  lineage: number,
+  restarts: number,
+  usesLongCursors = false,
+): Bytes {
   if (before === 0) return "0";
   const { first, positions, lineages } =
-    (isLong ? LONG_FORMATS : FORMATS).find(({ positions }) => before < positions) ??
+    (usesLongCursors ? LONG_FORMATS : FORMATS).find(({ positions }) => before < positions) ??
       LONG_FORMATS[1];
   return String(first + (restarts * lineages + lineage % lineages) * positions + before);
 }
 
 /** The number of elements in a page. */
 export function pageCount(count: number, { restarts }: ScanPosition): number {
-  return Math.min(COUNT_MAX, count * GROWTH ** restarts);
+  return Math.min(COUNT_MAX, count * PAGE_GROWTH ** restarts);
 }

@@ -13,8 +13,8 @@ import { INVALID_CURSOR, parseScanOptions } from "./scan.ts";
 const COUNT_MAX = 20_000;
 /** The limit with DELIMITER, where each group needs its own lookup. */
 const FOLDERS_MAX = 1000;
-const NOT_HERE = err("SCANNAMES cannot run in a script or transaction that writes");
-const NO_FOLDERS = err("DELIMITER needs a pattern whose only wildcard is a * at its end");
+const NOT_IN_LOG = err("SCANNAMES cannot run in a script or transaction that writes");
+const NOT_PREFIX_PATTERN = err("DELIMITER needs a pattern whose only wildcard is a * at its end");
 
 /**
  * SCANNAMES cursor [MATCH pattern] [COUNT count] [TYPE type] [DELIMITER delimiter]
@@ -26,13 +26,13 @@ const NO_FOLDERS = err("DELIMITER needs a pattern whose only wildcard is a * at 
  */
 function scanNames(context: DataContext, argv: readonly Bytes[]): Reply {
   // Not allowed in the log, because the contents of a page depend on what the node has flushed.
-  if (!context.isLocal) return NOT_HERE;
+  if (!context.isLocal) return NOT_IN_LOG;
   const [, cursor] = argv;
   if (cursor !== "0" && !cursor.startsWith(">")) return INVALID_CURSOR;
   const rest = argv.slice(2);
-  const at = rest.findIndex((arg, i) => i % 2 === 0 && optionName(arg) === "delimiter");
-  const [, delimiter] = at < 0 ? [] : rest.splice(at, 2);
-  if (at >= 0 && !delimiter) return SYNTAX_ERROR;
+  const delimiterAt = rest.findIndex((arg, i) => i % 2 === 0 && optionName(arg) === "delimiter");
+  const [, delimiter] = delimiterAt < 0 ? [] : rest.splice(delimiterAt, 2);
+  if (delimiterAt >= 0 && !delimiter) return SYNTAX_ERROR;
   const options = parseScanOptions(rest, 0, "keys");
   if (options instanceof ErrorReply) return options;
   const { pattern = "*", type, withTypes } = options;
@@ -49,16 +49,16 @@ function scanNames(context: DataContext, argv: readonly Bytes[]): Reply {
   if (range.to !== undefined && range.from >= range.to) return ["0", []];
   if (delimiter !== undefined) {
     if (type !== undefined) return SYNTAX_ERROR;
-    if (isWhole || !/^(?:[^*?[\\]|\\[^])*\*$/.test(pattern)) return NO_FOLDERS;
+    if (isWhole || !/^(?:[^*?[\\]|\\[^])*\*$/.test(pattern)) return NOT_PREFIX_PATTERN;
     const count = Math.min(options.count, FOLDERS_MAX);
     const { next, found } = ops.folders(db, { ...range, prefix, delimiter, count });
     return [cursorOf(next), found.slice()];
   }
   const count = Math.min(options.count, COUNT_MAX);
   const { next, found } = ops.names(db, { ...range, part, count });
-  const all = options.pattern === undefined;
+  const hasNoPattern = options.pattern === undefined;
   const names = found.filter((key) =>
-    (all || globMatches(pattern, key.key)) && (type === undefined || key.type === type) &&
+    (hasNoPattern || globMatches(pattern, key.key)) && (type === undefined || key.type === type) &&
     context.isListed(db, key)
   );
   return [cursorOf(next), names.map(({ key }) => key)];

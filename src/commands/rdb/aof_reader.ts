@@ -12,7 +12,7 @@ const ARGUMENTS_MAX = 2 ** 24;
 const ARGUMENT_BYTES_MAX = 512 * 2 ** 20;
 
 /** Thrown when the bytes end within a command. */
-class CommandCut extends Error {
+class IncompleteCommand extends Error {
   readonly neededBytes: number;
 
   constructor(neededBytes: number) {
@@ -24,7 +24,7 @@ class CommandCut extends Error {
 /** Reads the commands of an append-only file of Redis in chunks. */
 class AofReader {
   #chunks: Bytes[] = [];
-  #heldBytes = 0;
+  #bufferedBytes = 0;
   /** Parsing resumes when this many bytes are buffered. */
   #neededBytes = 0;
   /** The file offset of the buffered bytes. `#at` is the read position within them. */
@@ -44,23 +44,23 @@ class AofReader {
 
   /** The number of buffered bytes after the last whole command. */
   get cutBytes(): number {
-    return this.#heldBytes;
+    return this.#bufferedBytes;
   }
 
   /** The commands that `chunk` completes. Throws RdbFileError, after those before the damage. */
   *push(chunk: Bytes): Generator<readonly Bytes[]> {
     this.#chunks.push(chunk);
-    this.#heldBytes += chunk.length;
-    if (this.#heldBytes < this.#neededBytes) return;
+    this.#bufferedBytes += chunk.length;
+    if (this.#bufferedBytes < this.#neededBytes) return;
     this.#bytes = this.#chunks.join("");
     this.#at = 0;
     this.#neededBytes = 0;
     for (let start = 0; start < this.#bytes.length; start = this.#at) {
       let argv: readonly Bytes[];
       try {
-        argv = this.#command();
+        argv = this.#readCommand();
       } catch (error) {
-        if (!(error instanceof CommandCut)) throw error;
+        if (!(error instanceof IncompleteCommand)) throw error;
         this.#at = start;
         this.#neededBytes = error.neededBytes - start;
         break;
@@ -71,42 +71,42 @@ class AofReader {
     const rest = this.#bytes.slice(this.#at);
     this.#bytes = "";
     this.#chunks = [rest];
-    this.#heldBytes = rest.length;
+    this.#bufferedBytes = rest.length;
   }
 
   /** The arguments of the next command; none for an annotation such as `#TS:1700000000`. */
-  #command(): readonly Bytes[] {
-    const first = this.#line();
+  #readCommand(): readonly Bytes[] {
+    const first = this.#readLine();
     if (first[0] === "#") return [];
     const argv: Bytes[] = [];
-    for (let left = this.#number(first, "*", ARGUMENTS_MAX); left > 0; left--) {
-      const length = this.#number(this.#line(), "$", ARGUMENT_BYTES_MAX);
+    for (let left = this.#parseLength(first, "*", ARGUMENTS_MAX); left > 0; left--) {
+      const length = this.#parseLength(this.#readLine(), "$", ARGUMENT_BYTES_MAX);
       const end = this.#at + length;
-      if (end + 2 > this.#bytes.length) throw new CommandCut(end + 2);
+      if (end + 2 > this.#bytes.length) throw new IncompleteCommand(end + 2);
       argv.push(this.#bytes.slice(this.#at, end));
-      if (this.#bytes[end] !== "\r" || this.#bytes[end + 1] !== "\n") throw this.#damage();
+      if (this.#bytes[end] !== "\r" || this.#bytes[end + 1] !== "\n") throw this.#damageError();
       this.#at = end + 2;
     }
     return argv;
   }
 
-  #line(): Bytes {
+  #readLine(): Bytes {
     const end = this.#bytes.indexOf("\r\n", this.#at);
     const length = (end < 0 ? this.#bytes.length : end) - this.#at;
-    if (length > LINE_BYTES_MAX) throw this.#damage();
-    if (end < 0) throw new CommandCut(this.#bytes.length + 1);
+    if (length > LINE_BYTES_MAX) throw this.#damageError();
+    if (end < 0) throw new IncompleteCommand(this.#bytes.length + 1);
     const line = this.#bytes.slice(this.#at, end);
     this.#at = end + 2;
     return line;
   }
 
-  #number(line: Bytes, sign: Bytes, max: number): number {
-    const value = line[0] === sign && /^.\d{1,10}$/.test(line) ? Number(line.slice(1)) : Infinity;
-    if (value > max) throw this.#damage();
+  #parseLength(line: Bytes, prefix: Bytes, max: number): number {
+    const value = line[0] === prefix && /^.\d{1,10}$/.test(line) ? Number(line.slice(1)) : Infinity;
+    if (value > max) throw this.#damageError();
     return value;
   }
 
-  #damage(): RdbFileError {
+  #damageError(): RdbFileError {
     return new RdbFileError(`the file is damaged at byte ${this.#offset}: no command begins there`);
   }
 }
@@ -119,24 +119,24 @@ export interface AofCommand {
 
 /** Reads an append-only file of Redis in chunks: data in RDB format, commands, or both. */
 export class AofFileReader {
-  #data: RdbFileReader | undefined;
-  #commands: AofReader | undefined;
+  #rdbReader: RdbFileReader | undefined;
+  #commandReader: AofReader | undefined;
 
   /** The items that `chunk` completes. Throws RdbFileError, after the items before the damage. */
   *push(chunk: Bytes): Generator<RdbItem | AofCommand> {
     if (chunk === "") return;
-    if (this.#data === undefined && this.#commands === undefined) {
-      if (/^[*#]/.test(chunk)) this.#commands = new AofReader();
-      else this.#data = new RdbFileReader({ mayContinue: true });
+    if (this.#rdbReader === undefined && this.#commandReader === undefined) {
+      if (/^[*#]/.test(chunk)) this.#commandReader = new AofReader();
+      else this.#rdbReader = new RdbFileReader({ mayContinue: true });
     }
     let rest = chunk;
-    if (this.#commands === undefined) {
-      yield* this.#data!.push(chunk);
-      if (this.#data!.endsAt === undefined) return;
-      rest = this.#data!.takeRest();
-      this.#commands = new AofReader(this.#data!.endsAt);
+    if (this.#commandReader === undefined) {
+      yield* this.#rdbReader!.push(chunk);
+      if (this.#rdbReader!.endsAt === undefined) return;
+      rest = this.#rdbReader!.takeRest();
+      this.#commandReader = new AofReader(this.#rdbReader!.endsAt);
     }
-    for (const argv of this.#commands.push(rest)) yield { kind: "command", argv };
+    for (const argv of this.#commandReader.push(rest)) yield { kind: "command", argv };
   }
 
   /**
@@ -144,8 +144,8 @@ export class AofFileReader {
    * ends within its data.
    */
   *end(): Generator<RdbItem | AofCommand, number | undefined> {
-    if (this.#commands === undefined) yield* this.#data?.end() ?? [];
-    return (this.#commands?.cutBytes ?? 0) > 0 ? this.#commands?.offset : undefined;
+    if (this.#commandReader === undefined) yield* this.#rdbReader?.end() ?? [];
+    return (this.#commandReader?.cutBytes ?? 0) > 0 ? this.#commandReader?.offset : undefined;
   }
 }
 

@@ -63,9 +63,9 @@ export class Crc64 {
   addArray(bytes: Uint8Array): void {
     let high = this.#high | 0;
     let low = this.#low | 0;
-    const whole = bytes.length - bytes.length % 8;
+    const alignedEnd = bytes.length - bytes.length % 8;
     let at = 0;
-    for (; at < whole; at += 8) {
+    for (; at < alignedEnd; at += 8) {
       // The index of a byte in table n is n * 0x100 plus the byte.
       const a = (low ^ bytes[at]) & 0xff | 0x700;
       const b = ((low >>> 8) ^ bytes[at + 1]) & 0xff | 0x600;
@@ -107,10 +107,10 @@ export function crc64(bytes: Bytes | readonly Bytes[], work?: WorkMeter): Bytes 
   let used = 0;
   for (const part of typeof bytes === "string" ? [bytes] : bytes) {
     for (let at = 0; at < part.length;) {
-      const some = part.slice(at, at + chunk.length - used);
-      at += some.length;
-      writeBytes(chunk, some, used);
-      used += some.length;
+      const slice = part.slice(at, at + chunk.length - used);
+      at += slice.length;
+      writeBytes(chunk, slice, used);
+      used += slice.length;
       if (used < chunk.length) continue;
       sum.addArray(chunk);
       used = 0;

@@ -73,7 +73,7 @@ export class RdbFileError extends Error {
 type Buffer = ReturnType<typeof toBuffer>;
 
 /** Chunks up to this total size are concatenated in a reused buffer. */
-const JOINED_BYTES = 2 * 2 ** 20;
+const JOIN_BUFFER_BYTES = 2 * 2 ** 20;
 /** The memory limit of each part of a collection after the first. */
 const PART_BYTES_MAX = 2 * 2 ** 20;
 /**
@@ -88,7 +88,7 @@ const NO_CHECKSUM = "\0".repeat(CHECKSUM_BYTES);
 const CHECKSUM_VERSION = 5;
 
 /** The type of a module's value in the release candidates of Redis 4.0. */
-const MODULE_OF_CANDIDATE = 6;
+const PRERELEASE_MODULE_TYPE = 6;
 
 /**
  * Reads an RDB file of Redis or Valkey in chunks. It buffers only the last chunk and one incomplete
@@ -98,8 +98,8 @@ export class RdbFileReader {
   readonly #checksum = new Crc64();
   /** Chunks that are buffered until there are enough bytes to continue. */
   #chunks: Buffer[] = [];
-  #joined: Buffer | undefined;
-  #heldBytes = 0;
+  #joinBuffer: Buffer | undefined;
+  #bufferedBytes = 0;
   /** Parsing resumes when this many bytes are buffered. */
   #neededBytes = HEADER_BYTES;
   /** The file offset of the buffered bytes. */
@@ -123,7 +123,9 @@ export class RdbFileReader {
   /** The key whose value is being read. */
   #key: Bytes | undefined;
   /** The collection that is being returned in parts, with the elements or nodes still to come. */
-  #divided: { readonly key: Bytes; readonly type: number; readonly left: number } | undefined;
+  #splitCollection:
+    | { readonly key: Bytes; readonly type: number; readonly left: number }
+    | undefined;
 
   constructor(options: RdbFileOptions = {}) {
     this.#mayContinue = options.mayContinue ?? false;
@@ -150,36 +152,37 @@ export class RdbFileReader {
 
   /** Like `push`. The caller may reuse the buffer once it has consumed the items. */
   *pushBuffer(chunk: Buffer): Generator<RdbItem> {
-    if (this.#isEnded) return this.#refuseMore(sliceBytes(chunk, 0, chunk.length));
-    this.#heldBytes += chunk.length;
-    const isEnough = this.#heldBytes >= this.#neededBytes;
+    if (this.#isEnded) return this.#handleTrailingBytes(sliceBytes(chunk, 0, chunk.length));
+    this.#bufferedBytes += chunk.length;
+    const isEnough = this.#bufferedBytes >= this.#neededBytes;
+    // Copy a chunk that has to wait, because the caller may reuse its buffer.
     this.#chunks.push(isEnough ? chunk : joinBuffers([chunk]));
-    if (isEnough) yield* this.#read();
+    if (isEnough) yield* this.#parseBuffered();
   }
 
   /** Yields the items that are still buffered. Throws RdbFileError unless the file is complete. */
   *end(): Generator<RdbItem> {
-    if (!this.#isEnded && this.#heldBytes > 0) yield* this.#read();
+    if (!this.#isEnded && this.#bufferedBytes > 0) yield* this.#parseBuffered();
     if (this.#isEnded) return;
-    const size = this.#offset + this.#heldBytes;
-    throw this.#unreadable(
+    const size = this.#offset + this.#bufferedBytes;
+    throw this.#unreadableError(
       size === 0 ? "the file is empty" : `the file is cut off at byte ${size}`,
     );
   }
 
-  *#read(): Generator<RdbItem> {
+  *#parseBuffered(): Generator<RdbItem> {
     const bytes = this.#join();
     let at = 0;
-    let summed = 0;
-    const addUpTo = (end: number) => {
-      this.#checksum.addArray(bytes.subarray(summed, end));
-      summed = end;
+    let checksummedEnd = 0;
+    const checksumUpTo = (end: number) => {
+      this.#checksum.addArray(bytes.subarray(checksummedEnd, end));
+      checksummedEnd = end;
     };
     let neededBytes = 0;
     const text = sliceBytes(bytes, 0, bytes.length);
     while (!this.#isEnded) {
       // The end record updates the checksum itself, as the stored checksum is excluded.
-      if (bytes[at] === OPCODE.end) addUpTo(at);
+      if (bytes[at] === OPCODE.end) checksumUpTo(at);
       const reader = new Reader(text, at);
       reader.skippedBytesMax = this.#valueBytesMax;
       let item: RdbItem | undefined;
@@ -193,20 +196,20 @@ export class RdbFileReader {
         if (error instanceof TooMuchMemory) throw new ValueTooLarge(this.#key);
         if (!(error instanceof BadDump)) throw error;
         const reason = error.message === "" ? "" : `: ${error.message}`;
-        throw this.#unreadable(`the file is damaged at byte ${this.#offset + at}${reason}`);
+        throw this.#unreadableError(`the file is damaged at byte ${this.#offset + at}${reason}`);
       }
       at = reader.position;
       if (item !== undefined) yield item;
     }
-    if (!this.#isEnded) addUpTo(at);
-    this.#keep(bytes.subarray(at), at, neededBytes);
+    if (!this.#isEnded) checksumUpTo(at);
+    this.#bufferRest(bytes.subarray(at), at, neededBytes);
   }
 
   /**
    * The error for bytes that cannot be parsed. For a file of a later version it names both possible
    * causes, because a new type or opcode is indistinguishable from damage.
    */
-  #unreadable(problem: string): RdbFileError {
+  #unreadableError(problem: string): RdbFileError {
     if (this.#laterVersion === undefined) return new RdbFileError(problem);
     return new RdbFileError(
       `the file has version ${this.#laterVersion} of the format, and data that only a later ` +
@@ -218,35 +221,35 @@ export class RdbFileReader {
   #join(): Buffer {
     const chunks = this.#chunks;
     if (chunks.length === 1) return chunks[0];
-    if (this.#heldBytes > JOINED_BYTES) return joinBuffers(chunks);
+    if (this.#bufferedBytes > JOIN_BUFFER_BYTES) return joinBuffers(chunks);
     // Reuse the buffer, because allocating one for each chunk would take longer than the copy.
-    this.#joined = growBuffer(this.#joined, 0, JOINED_BYTES, JOINED_BYTES);
+    this.#joinBuffer = growBuffer(this.#joinBuffer, 0, JOIN_BUFFER_BYTES, JOIN_BUFFER_BYTES);
     let at = 0;
-    for (const chunk of chunks) at += chunk.copy(this.#joined, at);
-    return this.#joined.subarray(0, at);
+    for (const chunk of chunks) at += chunk.copy(this.#joinBuffer, at);
+    return this.#joinBuffer.subarray(0, at);
   }
 
   /** Buffers an incomplete value until `neededBytes` have arrived and the buffer has doubled. */
-  #keep(rest: Buffer, readBytes: number, neededBytes: number): void {
+  #bufferRest(rest: Buffer, readBytes: number, neededBytes: number): void {
     this.#offset += readBytes;
     // Copy a single chunk, because it is still the caller's buffer.
     this.#chunks = [this.#chunks.length === 1 ? joinBuffers([rest]) : rest];
-    this.#heldBytes = rest.length;
-    const usefulBytes = Math.max(this.#valueBytesMax, rest.length + JOINED_BYTES);
+    this.#bufferedBytes = rest.length;
+    const usefulBytes = Math.max(this.#valueBytesMax, rest.length + JOIN_BUFFER_BYTES);
     const retryBytes = Math.min(2 * rest.length, usefulBytes, VALUE_BYTES_MAX);
     this.#neededBytes = Math.max(neededBytes, retryBytes);
     if (neededBytes > VALUE_BYTES_MAX) {
-      throw this.#unreadable(
+      throw this.#unreadableError(
         `the file is damaged at byte ${this.#offset}, or has a value of more than 500 MiB there`,
       );
     }
-    if (this.#isEnded) this.#refuseMore(sliceBytes(rest, 0, rest.length));
+    if (this.#isEnded) this.#handleTrailingBytes(sliceBytes(rest, 0, rest.length));
   }
 
   /**
    * Handles bytes after the RDB data: keeps them for `takeRest` if `mayContinue`, or else throws.
    */
-  #refuseMore(rest: Bytes): void {
+  #handleTrailingBytes(rest: Bytes): void {
     if (this.#mayContinue) this.#rest += rest;
     if (rest === "" || this.#mayContinue) return;
     throw new RdbFileError(
@@ -272,8 +275,8 @@ export class RdbFileReader {
   }
 
   #readItem(reader: Reader): RdbItem | undefined {
-    if (this.#divided !== undefined) {
-      const { key, type, left } = this.#divided;
+    if (this.#splitCollection !== undefined) {
+      const { key, type, left } = this.#splitCollection;
       return this.#readElements(reader, key, type, left);
     }
     this.#key = undefined;
@@ -337,7 +340,7 @@ export class RdbFileReader {
       return this.#readElements(reader, key, type, reader.length());
     }
     const db = this.#db;
-    if (type === MODULE_OF_CANDIDATE) {
+    if (type === PRERELEASE_MODULE_TYPE) {
       throw new BadDump("modules' data of a release candidate of Redis 4.0 cannot be read");
     }
     const start = reader.position;
@@ -363,14 +366,16 @@ export class RdbFileReader {
 
   /** Reads a collection of `left` elements or nodes, or its next part if it is large. */
   #readElements(reader: Reader, key: Bytes, type: number, left: number): RdbKey {
-    const isFirst = this.#divided === undefined;
+    const isFirst = this.#splitCollection === undefined;
     const start = reader.position;
     const bytes = Math.min(this.#wholeBytesMax, isFirst ? Infinity : PART_BYTES_MAX);
     const count = skipPart(reader, type, left, bytes);
     const isLast = count === left;
     const expireAtMs = this.#expireAtMs;
     if (isLast) this.#expireAtMs = undefined;
-    this.#divided = isLast ? undefined : { key, type, left: left - count };
+    this.#splitCollection = isLast ? undefined : { key, type, left: left - count };
+    let part: RdbKey["part"] = isLast ? "last" : "middle";
+    if (isFirst) part = isLast ? undefined : "first";
     return {
       kind: "key",
       db: this.#db,
@@ -380,7 +385,7 @@ export class RdbFileReader {
       version: this.#versionOf(type),
       expireAtMs,
       memoryBytes: reader.skippedBytes,
-      part: isFirst ? (isLast ? undefined : "first") : isLast ? "last" : "middle",
+      part,
     };
   }
 

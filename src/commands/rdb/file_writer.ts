@@ -20,34 +20,34 @@ export class RdbFileWriter {
     const parts = Object.entries(auxFields).map(([name, value]) =>
       opcode(OPCODE.aux) + writeString(name) + writeString(value)
     );
-    return this.#counted(`REDIS${String(VERSION).padStart(4, "0")}${parts.join("")}`);
+    return this.#addToChecksum(`REDIS${String(VERSION).padStart(4, "0")}${parts.join("")}`);
   }
 
   /** Libraries as FUNCTION DUMP returns them; they precede all keys. */
   functions(payload: Bytes): Bytes {
     assert(this.#db === undefined, "functions stand before all keys");
-    return this.#counted(withoutFooter(payload));
+    return this.#addToChecksum(withoutFooter(payload));
   }
 
   /** A key with its value as DUMP returns it. `expireAtMs` is a Unix time; undefined for none. */
   key(db: number, key: Bytes, payload: Bytes, expireAtMs?: number): Bytes {
     const value = withoutFooter(payload);
-    let before = "";
-    if (db !== this.#db) before += opcode(OPCODE.selectDb) + writeLength(db);
+    let prefix = "";
+    if (db !== this.#db) prefix += opcode(OPCODE.selectDb) + writeLength(db);
     this.#db = db;
     if (expireAtMs !== undefined) {
-      before += opcode(OPCODE.expiryMs) + signed(BigInt(expireAtMs), 8);
+      prefix += opcode(OPCODE.expiryMs) + signed(BigInt(expireAtMs), 8);
     }
-    return this.#counted(before + value[0] + writeString(key) + value.slice(1));
+    return this.#addToChecksum(prefix + value[0] + writeString(key) + value.slice(1));
   }
 
   /** The end, with the checksum. */
   end(): Bytes {
-    const end = this.#counted(opcode(OPCODE.end));
+    const end = this.#addToChecksum(opcode(OPCODE.end));
     return end + this.#checksum.digest;
   }
 
-  #counted(bytes: Bytes): Bytes {
+  #addToChecksum(bytes: Bytes): Bytes {
     this.#checksum.add(bytes);
     return bytes;
   }

@@ -42,33 +42,33 @@ class ListpackWriter {
     if (number !== undefined) return this.integer(number);
     const at = this.#beginString(length);
     writeBytes(this.#buffer, item, at);
-    this.#end(at + length);
+    this.#endElement(at + length);
   }
 
   /** Writes an integer in the shortest encoding that holds it. */
   integer(value: Int64): void {
-    this.#makeSpace(0);
+    this.#reserve(0);
     const number = Number(value);
     const at = this.#at;
     const out = this.#view;
     if (number >= 0 && number < 128) {
       out.setUint8(at, number);
-      return this.#end(at + 1);
+      return this.#endElement(at + 1);
     }
     if (number >= -4096 && number < 4096) {
       out.setUint16(at, 0xc000 | (number & 0x1fff));
-      return this.#end(at + 2);
+      return this.#endElement(at + 2);
     }
     for (let size = 2, limit = 2 ** 15; size <= 4; size++, limit *= 256) {
       if (number < -limit || number >= limit) continue;
       // 0xf1 stands for two bytes.
       out.setUint8(at, 0xef + size);
       out.setInt32(at + 1, number, true);
-      return this.#end(at + 1 + size);
+      return this.#endElement(at + 1 + size);
     }
     out.setUint8(at, 0xf4);
     out.setBigInt64(at + 1, BigInt(value), true);
-    this.#end(at + 9);
+    this.#endElement(at + 9);
   }
 
   /** Returns the listpack, and begins the next one. */
@@ -86,12 +86,12 @@ class ListpackWriter {
   clear(): void {
     this.#count = 0;
     this.#at = HEADER_BYTES;
-    if (this.#buffer.length > KEPT_BYTES) this.#use(asBuffer(new Uint8Array(KEPT_BYTES)));
+    if (this.#buffer.length > KEPT_BYTES) this.#setBuffer(asBuffer(new Uint8Array(KEPT_BYTES)));
   }
 
   /** Writes the header of a string. Returns where the string begins. */
   #beginString(length: number): number {
-    this.#makeSpace(length);
+    this.#reserve(length);
     const at = this.#at;
     if (length < 64) {
       this.#buffer[at] = 0x80 | length;
@@ -110,7 +110,7 @@ class ListpackWriter {
    * Writes the size of the element that ends here, with 7 bits a byte. All bytes but the first have
    * the highest bit set.
    */
-  #end(at: number): void {
+  #endElement(at: number): void {
     const size = at - this.#at;
     const count = backLengthBytes(size) - (this.form === "short" && isAmbiguousSize(size) ? 1 : 0);
     this.#buffer[at] = (size >>> (7 * (count - 1))) & 127;
@@ -119,13 +119,13 @@ class ListpackWriter {
     this.#count++;
   }
 
-  #makeSpace(bytes: number): void {
+  #reserve(bytes: number): void {
     const needed = this.#at + bytes + FRAME_BYTES;
     if (needed <= this.#buffer.length) return;
-    this.#use(growBuffer(this.#buffer, this.#at, needed, needed + this.#at));
+    this.#setBuffer(growBuffer(this.#buffer, this.#at, needed, needed + this.#at));
   }
 
-  #use(buffer: Buffer): void {
+  #setBuffer(buffer: Buffer): void {
     this.#buffer = buffer;
     this.#view = viewOf(buffer);
   }
@@ -136,13 +136,13 @@ function mayBeInteger(length: number, first: number): boolean {
   return length <= INTEGER_LENGTH_MAX && first >= MINUS && first <= NINE;
 }
 
-const shared = new ListpackWriter();
+const sharedWriter = new ListpackWriter();
 
 /** An empty writer. The next call returns the same one. */
 export function beginListpack(form: BackLengthForm = "long"): ListpackWriter {
-  shared.clear();
-  shared.form = form;
-  return shared;
+  sharedWriter.clear();
+  sharedWriter.form = form;
+  return sharedWriter;
 }
 
 /** Writes a listpack with these elements. */

@@ -29,9 +29,9 @@ export function readListpack(packed: Bytes, readsShortForm = true): Bytes[] {
   const count = reader.little(2);
   const items: Bytes[] = [];
   for (let first = reader.byte(); first !== END; first = reader.byte()) {
-    const before = reader.position;
+    const start = reader.position;
     items.push(readListpackElement(reader, first));
-    const size = reader.position - before + 1;
+    const size = reader.position - start + 1;
     const isShort = readsShortForm && isAmbiguousSize(size) && packed[reader.position] !== "\0";
     reader.skip(backLengthBytes(size) - (isShort ? 1 : 0));
   }
@@ -68,8 +68,8 @@ export function readZiplist(packed: Bytes): Bytes[] {
   const count = reader.little(2);
   const items: Bytes[] = [];
   // Each element begins with the length of the one before it.
-  for (let before = reader.byte(); before !== END; before = reader.byte()) {
-    if (before === LONG_LENGTH) reader.little(4);
+  for (let previousLength = reader.byte(); previousLength !== END; previousLength = reader.byte()) {
+    if (previousLength === LONG_LENGTH) reader.little(4);
     items.push(readZiplistElement(reader, reader.byte()));
   }
   if (count !== COUNT_UNKNOWN && count !== items.length) throw new BadDump();
@@ -125,7 +125,7 @@ export function writeIntset(items: readonly Bytes[]): Bytes | undefined {
   }
   numbers.sort((a, b) => a < b ? -1 : 1);
   const fits = (bits: number) => numbers.every((n) => BigInt.asIntN(bits, n) === n);
-  const size = fits(16) ? 2 : fits(32) ? 4 : 8;
+  const size = [2, 4].find((bytes) => fits(8 * bytes)) ?? 8;
   const parts = numbers.map((number) => signed(number, size));
   return littleEndian(size, 4) + littleEndian(numbers.length, 4) + parts.join("");
 }

@@ -43,9 +43,9 @@ export function readValue(
     reader.readsAllModuleForms = stateVersion >= SINCE.allModuleForms;
     const type = reader.byte();
     const value = maker === "valkey" && type >= VALKEY_HASH
-      ? readOfValkey(reader, type)
+      ? readValkeyHash(reader, type)
       : readTyped(reader, type, stateVersion);
-    return isWhole(value, work) ? value : undefined;
+    return isValidValue(value, work) ? value : undefined;
   } catch (error) {
     if (error instanceof BadDump) return undefined;
     throw error;
@@ -53,7 +53,7 @@ export function readValue(
 }
 
 /** Checks that collections are not empty and have no duplicate elements. */
-function isWhole(value: DumpedValue, work: WorkMeter | undefined): boolean {
+function isValidValue(value: DumpedValue, work: WorkMeter | undefined): boolean {
   switch (value.type) {
     case "list":
       return value.items.length > 0;
@@ -74,28 +74,28 @@ function readTyped(reader: Reader, type: number, stateVersion: number): DumpedVa
     case RDB_TYPE.string:
       return { type: "string", value: reader.string() };
     case RDB_TYPE.list:
-      return { type: "list", items: strings(reader, 1) };
+      return { type: "list", items: readStrings(reader, /* perElement */ 1) };
     case RDB_TYPE.listZiplist:
       return { type: "list", items: reader.unpacked(readZiplist) };
     case RDB_TYPE.listQuicklist:
     case RDB_TYPE.listQuicklist2:
-      return { type: "list", items: quicklist(reader, type === RDB_TYPE.listQuicklist2) };
+      return { type: "list", items: readQuicklist(reader, type === RDB_TYPE.listQuicklist2) };
     case RDB_TYPE.set:
-      return { type: "set", items: strings(reader, 1) };
+      return { type: "set", items: readStrings(reader, /* perElement */ 1) };
     case RDB_TYPE.setIntset:
       return { type: "set", items: reader.unpacked(readIntset) };
     case RDB_TYPE.setListpack:
       return { type: "set", items: nextListpack(reader) };
     case RDB_TYPE.zset:
-      return sortedSet(reader, textScore);
+      return readSortedSet(reader, readTextScore);
     case RDB_TYPE.zset2:
-      return sortedSet(reader, () => reader.double());
+      return readSortedSet(reader, () => reader.double());
     case RDB_TYPE.zsetZiplist:
       return sortedSetOf(reader.unpacked(readZiplist));
     case RDB_TYPE.zsetListpack:
       return sortedSetOf(nextListpack(reader));
     case RDB_TYPE.hash:
-      return hashOf(strings(reader, 2));
+      return hashOf(readStrings(reader, /* perElement */ 2));
     case RDB_TYPE.hashZipmap:
       return hashOf(reader.unpacked(readZipmap));
     case RDB_TYPE.hashZiplist:
@@ -103,14 +103,14 @@ function readTyped(reader: Reader, type: number, stateVersion: number): DumpedVa
     case RDB_TYPE.hashListpack:
       return hashOf(nextListpack(reader));
     case RDB_TYPE.hashWithTimes:
-      return { type: "hash", fields: expiringFields(reader, 1) };
+      return { type: "hash", fields: readExpiringFields(reader, /* earliestMs */ 1) };
     case RDB_TYPE.hashWithExpiries:
-      return { type: "hash", fields: expiringFields(reader, earliest(reader)) };
+      return { type: "hash", fields: readExpiringFields(reader, readEarliestExpiry(reader)) };
     case RDB_TYPE.hashListpackWithExpiries:
-      earliest(reader);
-      return { type: "hash", fields: packedFields(reader) };
+      readEarliestExpiry(reader);
+      return { type: "hash", fields: readPackedFields(reader) };
     case RDB_TYPE.hashListpackWithTimes:
-      return { type: "hash", fields: packedFields(reader) };
+      return { type: "hash", fields: readPackedFields(reader) };
     case RDB_TYPE.streamListpacks:
     case RDB_TYPE.streamListpacks2:
     case RDB_TYPE.streamListpacks3:
@@ -119,16 +119,16 @@ function readTyped(reader: Reader, type: number, stateVersion: number): DumpedVa
       return { type: "stream", contents: readStream(reader, type) };
     case RDB_TYPE.module: {
       const { name, version } = readModuleFormat(reader);
-      return readDescribed(reader, moduleType(name), version, stateVersion);
+      return readModuleValue(reader, moduleType(name), version, stateVersion);
     }
     default: {
-      const described = MODULE_TYPES.find(({ rdbType }) => rdbType === type);
-      return readDescribed(reader, described, /* version */ 0, stateVersion);
+      const descriptor = MODULE_TYPES.find(({ rdbType }) => rdbType === type);
+      return readModuleValue(reader, descriptor, /* version */ 0, stateVersion);
     }
   }
 }
 
-function readDescribed(
+function readModuleValue(
   reader: Reader,
   type: ModuleType | undefined,
   version: number,
@@ -142,29 +142,27 @@ function nextListpack(reader: Reader): Bytes[] {
   return reader.unpacked((packed) => readListpack(packed, reader.readsShortForm));
 }
 
-/** Reads a count, then `each` strings per counted element. */
-function strings(reader: Reader, each: number): Bytes[] {
+/** Reads a count, then `perElement` strings per counted element. */
+function readStrings(reader: Reader, perElement: number): Bytes[] {
   const items: Bytes[] = [];
-  for (let left = reader.length() * each; left > 0; left--) items.push(reader.string());
+  for (let left = reader.length() * perElement; left > 0; left--) items.push(reader.string());
   return items;
 }
 
-function quicklist(reader: Reader, hasListpacks: boolean): Bytes[] {
+function readQuicklist(reader: Reader, hasListpacks: boolean): Bytes[] {
   const items: Bytes[] = [];
   for (let left = reader.length(); left > 0; left--) {
     const kind = hasListpacks ? reader.length() : PACKED_NODE;
     const node = reader.string();
     if (kind === PLAIN_NODE) items.push(node);
     else if (kind !== PACKED_NODE) throw new BadDump();
-    else {pushAll(
-        items,
-        hasListpacks ? readListpack(node, reader.readsShortForm) : readZiplist(node),
-      );}
+    else if (hasListpacks) pushAll(items, readListpack(node, reader.readsShortForm));
+    else pushAll(items, readZiplist(node));
   }
   return items;
 }
 
-function sortedSet(reader: Reader, readScore: (reader: Reader) => number): DumpedValue {
+function readSortedSet(reader: Reader, readScore: (reader: Reader) => number): DumpedValue {
   const members: { name: Bytes; score: number }[] = [];
   for (let left = reader.length(); left > 0; left--) {
     members.push({ name: reader.string(), score: readScore(reader) });
@@ -172,7 +170,7 @@ function sortedSet(reader: Reader, readScore: (reader: Reader) => number): Dumpe
   return { type: "zset", members };
 }
 
-function textScore(reader: Reader): number {
+function readTextScore(reader: Reader): number {
   const size = reader.byte();
   if (size === NAN) return NaN;
   if (size === POSITIVE_INFINITY) return Infinity;
@@ -203,7 +201,7 @@ function inPairs<T>(items: readonly Bytes[], make: (first: Bytes, second: Bytes)
 }
 
 /** Reads the time when the first field of a hash expires, in Unix milliseconds. */
-function earliest(reader: Reader): number {
+function readEarliestExpiry(reader: Reader): number {
   return reader.little(6) + reader.little(2) * 2 ** 48;
 }
 
@@ -211,19 +209,23 @@ function earliest(reader: Reader): number {
  * Reads fields with expiry, as Redis 7.4 writes them: 0 for no expiry, else the distance from
  * `earliestMs` plus 1.
  */
-function expiringFields(reader: Reader, earliestMs: number): DumpedField[] {
+function readExpiringFields(reader: Reader, earliestMs: number): DumpedField[] {
   const fields: DumpedField[] = [];
   for (let left = reader.length(); left > 0; left--) {
-    const later = reader.length();
+    const offsetMs = reader.length();
     const name = reader.string();
     const value = reader.string();
-    fields.push({ name, value, expireAtMs: later === 0 ? NO_EXPIRY : earliestMs + later - 1 });
+    fields.push({
+      name,
+      value,
+      expireAtMs: offsetMs === 0 ? NO_EXPIRY : earliestMs + offsetMs - 1,
+    });
   }
   return fields;
 }
 
 /** Reads the fields of a small hash of Redis 7.4: name, value and expiry, which is 0 for none. */
-function packedFields(reader: Reader): DumpedField[] {
+function readPackedFields(reader: Reader): DumpedField[] {
   const items = nextListpack(reader);
   if (items.length % 3 !== 0) throw new BadDump();
   const fields: DumpedField[] = [];
@@ -237,7 +239,7 @@ function packedFields(reader: Reader): DumpedField[] {
 }
 
 /** Reads Valkey's own type: each field with its value and its expiry, which is -1 for none. */
-function readOfValkey(reader: Reader, type: number): DumpedValue {
+function readValkeyHash(reader: Reader, type: number): DumpedValue {
   if (type !== VALKEY_HASH) throw new BadDump();
   const fields: DumpedField[] = [];
   for (let left = reader.length(); left > 0; left--) {
@@ -255,9 +257,9 @@ const SMALL_COUNT_MAX = 1024;
 /** Whether no two names are the same. */
 function areDistinct(names: readonly Bytes[], work: WorkMeter | undefined): boolean {
   if (names.length <= SMALL_COUNT_MAX) return new Set(names).size === names.length;
-  const known = new NameMap<true>();
+  const seenNames = new NameMap<true>();
   for (const name of names) {
-    const shard = known.shardOf(name);
+    const shard = seenNames.shardOf(name);
     if (shard.has(name)) return false;
     shard.set(name, true);
     work?.step();

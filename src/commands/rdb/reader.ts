@@ -3,7 +3,7 @@ import { toUint64, type Uint64 } from "../../base/int64.ts";
 import { ITEM_BYTES, TooMuchMemory } from "../../storage/meters/memory_meter.ts";
 import type { WorkMeter } from "../../storage/meters/work_meter.ts";
 
-/** Thrown for an invalid value. Only `readValue` catches it. */
+/** Thrown for an invalid value. */
 export class BadDump extends Error {
   override name = "BadDump";
 }
@@ -47,7 +47,7 @@ export class Reader {
   readonly #work: WorkMeter | undefined;
 
   /** The strings and packed items that were read. A field and its value are two. */
-  #items = 0;
+  #itemCount = 0;
 
   /** `work` counts each string. */
   constructor(bytes: Bytes, at = 0, work?: WorkMeter) {
@@ -66,8 +66,8 @@ export class Reader {
     const packed = this.string();
     this.need(packed.length * UNPACKED_FACTOR);
     const items = unpack(packed);
-    this.#items += items.length;
-    this.need(this.#items * ITEM_BYTES / 2);
+    this.#itemCount += items.length;
+    this.need(this.#itemCount * ITEM_BYTES / 2);
     return items;
   }
 
@@ -151,7 +151,7 @@ export class Reader {
 
   /** Reads a string in any encoding. */
   string(): Bytes {
-    this.need(++this.#items * ITEM_BYTES / 2);
+    this.need(++this.#itemCount * ITEM_BYTES / 2);
     this.#work?.step();
     const first = this.byte();
     if (first >> 6 !== 3) return this.take(this.#lengthFrom(first));
@@ -219,11 +219,13 @@ function decompress(packed: Bytes, size: number): Bytes {
   for (let i = 0; i < length;) {
     const control = packed.charCodeAt(i++);
     if (control < 32) {
+      // A run of literal bytes.
       const end = i + control + 1;
       if (end > length || at + control + 1 > size) throw new BadDump();
       while (i < end) out[at++] = packed.charCodeAt(i++);
       continue;
     }
+    // A copy of earlier output. A length of 9 or more continues in the next byte.
     let count = (control >> 5) + 2;
     if (count === 9) count += packed.charCodeAt(i++);
     let from = at - ((control & 0x1f) * 256 + packed.charCodeAt(i++)) - 1;

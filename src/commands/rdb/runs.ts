@@ -21,14 +21,14 @@ export function* runsOf<T>(
   let run: T[] = [];
   let bytes = 0;
   for (const item of items) {
-    const more = ITEM_BYTES + bytesOf(item);
-    if (run.length > 0 && bytes + more > bytesMax) {
+    const itemBytes = ITEM_BYTES + bytesOf(item);
+    if (run.length > 0 && bytes + itemBytes > bytesMax) {
       yield run;
       run = [];
       bytes = 0;
     }
     run.push(item);
-    bytes += more;
+    bytes += itemBytes;
   }
   if (run.length > 0) yield run;
 }

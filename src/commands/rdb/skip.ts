@@ -49,6 +49,7 @@ export function skipValue(reader: Reader, type: number, maker: DumpMaker): void 
     case RDB_TYPE.array:
       return skipArray(reader);
     case RDB_TYPE.hashWithExpiries:
+      // The earliest expiry precedes the elements.
       reader.skip(TIME_BYTES);
   }
   repeat(reader, elementSkipper(reader, type));
@@ -94,11 +95,11 @@ function unknownType(type: number): BadDump {
   return new BadDump(`${type} is not a known value type`);
 }
 
-/** Two strings, and the bytes after them. */
-function skipPair(reader: Reader, after: number): void {
+/** Skips two strings, and the bytes after them. */
+function skipPair(reader: Reader, bytesAfter: number): void {
   reader.skipString();
   reader.skipString();
-  reader.skip(after);
+  reader.skip(bytesAfter);
 }
 
 /** Reads a count, and runs `skip` this many times. */
@@ -107,14 +108,14 @@ function repeat(reader: Reader, skip: () => void): void {
 }
 
 function skipStream(reader: Reader, type: number): void {
-  const isFirst = type === RDB_TYPE.streamListpacks;
+  const isFirstFormat = type === RDB_TYPE.streamListpacks;
   repeat(reader, () => skipPair(reader, 0));
   reader.countSkipped(Number(reader.wideLength()) * ITEM_BYTES);
   // The last id; then the first one, the greatest deleted one, and a counter.
-  skipLengths(reader, isFirst ? 2 : 7);
+  skipLengths(reader, isFirstFormat ? 2 : 7);
   repeat(reader, () => {
     reader.skipString();
-    skipLengths(reader, isFirst ? 2 : 3);
+    skipLengths(reader, isFirstFormat ? 2 : 3);
     repeat(reader, () => {
       reader.skip(RAW_ID_BYTES + TIME_BYTES);
       reader.wideLength();
@@ -142,8 +143,8 @@ function skipStream(reader: Reader, type: number): void {
 /** Elements with their positions: strings, or 8 bytes for a number. */
 function skipArray(reader: Reader): void {
   const count = reader.wideLength();
-  const hasInsertPlace = reader.length() === 1;
-  if (hasInsertPlace) reader.wideLength();
+  const hasCursor = reader.length() === 1;
+  if (hasCursor) reader.wideLength();
   for (let left = Number(count); left > 0; left--) {
     reader.wideLength();
     const kind = reader.length();

@@ -35,22 +35,22 @@ export function readStream(reader: Reader, type: number): StreamContents {
   for (let left = reader.length(); left > 0; left--) {
     const key = reader.string();
     if (key.length !== RAW_ID_BYTES) throw new BadDump();
-    nodes.push(readNode(rawId(new Reader(key)), reader, entries));
+    nodes.push(readNode(readRawId(new Reader(key)), reader, entries));
   }
   checkOrder(nodes);
   if (reader.length() !== entries.length) throw new BadDump();
   const counters = readCounters(reader, type, entries.length);
   const last = entries.at(-1);
   if (last !== undefined && compareIds(last, counters.lastId) > 0) throw new BadDump();
-  const counted = { ...counters, firstEntryId: entries[0], length: entries.length };
+  const streamSummary = { ...counters, firstEntryId: entries[0], length: entries.length };
   const groups: DumpedGroup[] = [];
   for (let left = reader.length(); left > 0; left--) {
     const name = reader.string();
     const lastId = readId(reader);
     const entriesRead = type === RDB_TYPE.streamListpacks
-      ? estimatedReadCount(counted, lastId)
+      ? estimatedReadCount(streamSummary, lastId)
       : signedOf(reader.wideLength());
-    groups.push({ name, lastId, entriesRead, ...readMembers(reader, type) });
+    groups.push({ name, lastId, entriesRead, ...readConsumersAndPending(reader, type) });
   }
   if (new Set(groups.map(({ name }) => name)).size < groups.length) throw new BadDump();
   const produced = type >= RDB_TYPE.streamListpacks4 ? readProduced(reader) : undefined;
@@ -64,7 +64,7 @@ function readProduced(reader: Reader): ProducedContents | undefined {
   const ids: ProducedId[] = [];
   for (let left = reader.length(); left > 0; left--) {
     const producer = reader.string();
-    for (let own = reader.length(); own > 0; own--) {
+    for (let remaining = reader.length(); remaining > 0; remaining--) {
       ids.push({ producer, iid: reader.string(), ...readId(reader), place: ids.length });
     }
   }
@@ -97,47 +97,50 @@ function readNode(id: StreamId, reader: Reader, entries: StreamEntry[]): StreamN
     if (at >= items.length) throw new BadDump();
     return items[at++];
   };
-  const live = count(next());
-  const deleted = count(next());
+  const live = parseCount(next());
+  const deleted = parseCount(next());
   const fields: Bytes[] = [];
-  for (let left = count(next()); left > 0; left--) fields.push(next());
+  for (let left = parseCount(next()); left > 0; left--) fields.push(next());
   if (next() !== "0") throw new BadDump();
-  const before = entries.length;
+  const firstAt = entries.length;
   let lastId = id;
   for (let left = live + deleted; left > 0; left--) {
     const start = at;
-    const flags = count(next());
-    lastId = { ms: sum(id.ms, next()), seq: sum(id.seq, next()) };
-    const isSame = (flags & SAME_FIELDS) !== 0;
-    const size = isSame ? fields.length : count(next());
+    const flags = parseCount(next());
+    lastId = { ms: addOffset(id.ms, next()), seq: addOffset(id.seq, next()) };
+    const hasSameFields = (flags & SAME_FIELDS) !== 0;
+    const size = hasSameFields ? fields.length : parseCount(next());
     const words: Bytes[] = [];
-    for (let i = 0; i < size; i++) words.push(isSame ? fields[i] : next(), next());
-    if (count(next()) !== at - start - 1) throw new BadDump();
+    for (let i = 0; i < size; i++) words.push(hasSameFields ? fields[i] : next(), next());
+    if (parseCount(next()) !== at - start - 1) throw new BadDump();
     if ((flags & DELETED) === 0) entries.push({ ...lastId, words });
   }
-  if (at !== items.length || entries.length - before !== live) throw new BadDump();
+  if (at !== items.length || entries.length - firstAt !== live) throw new BadDump();
   const counts = listpackIntegerBytes(live) + listpackIntegerBytes(deleted);
   const bytes = listpack.length - LISTPACK_EMPTY_BYTES - counts;
-  for (const { words } of entries.slice(before)) if (words.length === 0) throw new BadDump();
-  checkOrder(entries.slice(before));
+  for (const { words } of entries.slice(firstAt)) if (words.length === 0) throw new BadDump();
+  checkOrder(entries.slice(firstAt));
   return { ...idOf(id), fields, live, deleted, bytes, lastId };
 }
 
 /** Checks that each ID is greater than the one before. */
 function checkOrder(ids: readonly (StreamId & { readonly lastId?: StreamId })[]): void {
   for (let i = 1; i < ids.length; i++) {
-    const before = ids[i - 1];
-    if (compareIds(before.lastId ?? before, ids[i]) >= 0) throw new BadDump();
+    const previous = ids[i - 1];
+    if (compareIds(previous.lastId ?? previous, ids[i]) >= 0) throw new BadDump();
   }
 }
 
-function readMembers(reader: Reader, type: number): Pick<DumpedGroup, "consumers" | "pending"> {
+function readConsumersAndPending(
+  reader: Reader,
+  type: number,
+): Pick<DumpedGroup, "consumers" | "pending"> {
   const unowned = new Map<Bytes, Omit<PendingEntry, "consumer">>();
   for (let left = reader.length(); left > 0; left--) {
     const raw = reader.take(RAW_ID_BYTES);
-    const id = rawId(new Reader(raw));
+    const id = readRawId(new Reader(raw));
     if (unowned.has(raw)) throw new BadDump();
-    unowned.set(raw, { ...id, deliveredAtMs: time(reader), deliveries: reader.wideLength() });
+    unowned.set(raw, { ...id, deliveredAtMs: readTime(reader), deliveries: reader.wideLength() });
   }
   /** Reads the ID of a pending entry, and takes that entry out of `unowned`. */
   const takeEntry = () => {
@@ -151,16 +154,16 @@ function readMembers(reader: Reader, type: number): Pick<DumpedGroup, "consumers
   const pending: PendingEntry[] = [];
   for (let left = reader.length(); left > 0; left--) {
     const name = reader.string();
-    const seenAtMs = time(reader);
-    const activeAtMs = type >= RDB_TYPE.streamListpacks3 ? time(reader) : seenAtMs;
+    const seenAtMs = readTime(reader);
+    const activeAtMs = type >= RDB_TYPE.streamListpacks3 ? readTime(reader) : seenAtMs;
     consumers.push({ name, seenAtMs, activeAtMs });
-    for (let own = reader.length(); own > 0; own--) {
+    for (let remaining = reader.length(); remaining > 0; remaining--) {
       pending.push({ ...takeEntry(), consumer: name });
     }
   }
   if (type >= RDB_TYPE.streamListpacks5) {
-    const count = reader.length();
-    for (let at = 0; at < count; at++) {
+    const releasedCount = reader.length();
+    for (let at = 0; at < releasedCount; at++) {
       pending.push({ ...takeEntry(), consumer: undefined, deliveredAtMs: RELEASED_FIRST + at });
     }
   }
@@ -173,23 +176,23 @@ function readId(reader: Reader): StreamId {
   return { ms: reader.wideLength(), seq: reader.wideLength() };
 }
 
-function rawId(reader: Reader): StreamId {
+function readRawId(reader: Reader): StreamId {
   return { ms: reader.wide(), seq: reader.wide() };
 }
 
-function time(reader: Reader): number {
+function readTime(reader: Reader): number {
   return Number(reader.signed(8));
 }
 
 /** Reads a count from a listpack. */
-function count(item: Bytes): number {
+function parseCount(item: Bytes): number {
   const value = parseInt64(item);
   if (typeof value !== "number" || value < 0) throw new BadDump();
   return value;
 }
 
 /** Adds the offset that a listpack stores for a part of an ID to the node's own ID part. */
-function sum(part: Uint64, item: Bytes): Uint64 {
+function addOffset(part: Uint64, item: Bytes): Uint64 {
   const value = parseInt64(item);
   if (value === undefined) throw new BadDump();
   return addUint64(part, value < 0 ? toUint64(BigInt(value)) : value);

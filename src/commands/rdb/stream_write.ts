@@ -62,9 +62,10 @@ export interface StoredGroups {
 /** Whether the stream has a field or value whose element has two forms. It may read the entries. */
 export function isAmbiguous({ nodes, entries }: Pick<StreamSource, "nodes" | "entries">): boolean {
   if (!nodes.some(({ bytes }) => bytes >= AMBIGUOUS_LENGTH_MIN)) return false;
-  const hasOne = (words: readonly Bytes[]) => words.some(({ length }) => isAmbiguousLength(length));
-  if (nodes.some(({ live, fields }) => live > 0 && hasOne(fields))) return true;
-  for (const { words } of entries) if (hasOne(words)) return true;
+  const hasAmbiguous = (words: readonly Bytes[]) =>
+    words.some(({ length }) => isAmbiguousLength(length));
+  if (nodes.some(({ live, fields }) => live > 0 && hasAmbiguous(fields))) return true;
+  for (const { words } of entries) if (hasAmbiguous(words)) return true;
   return false;
 }
 
@@ -79,11 +80,11 @@ export function streamType(
     "groups" | "storedGroups" | "produced" | "target"
   >,
 ) {
-  let isReleased = groups.some(({ pending }) =>
+  let hasReleased = groups.some(({ pending }) =>
     pending.some(({ consumer }) => consumer === undefined)
   );
-  for (const group of storedGroups?.each() ?? []) isReleased ||= group.releasedCount > 0;
-  if (isReleased || target === "redis-8.8") return RDB_TYPE.streamListpacks5;
+  for (const group of storedGroups?.each() ?? []) hasReleased ||= group.releasedCount > 0;
+  if (hasReleased || target === "redis-8.8") return RDB_TYPE.streamListpacks5;
   return produced === undefined ? RDB_TYPE.streamListpacks2 : RDB_TYPE.streamListpacks4;
 }
 
@@ -110,18 +111,18 @@ export function* streamParts(contents: StreamSource, work?: WorkMeter): Generato
   let first: StreamId | undefined;
   let length = 0;
   let at = 0;
-  let own: StreamEntry[] = [];
+  let nodeEntries: StreamEntry[] = [];
   for (const entry of contents.entries) {
     first ??= entry;
-    own.push(entry);
+    nodeEntries.push(entry);
     length++;
-    if (own.length < nodes[at].live) continue;
+    if (nodeEntries.length < nodes[at].live) continue;
     work?.pressure.copies(2 * nodes[at].bytes);
-    yield writeString(rawId(nodes[at])) + writeString(writeNode(nodes[at], own, form));
+    yield writeString(rawId(nodes[at])) + writeString(writeNode(nodes[at], nodeEntries, form));
     at++;
-    own = [];
+    nodeEntries = [];
   }
-  assert(at === nodes.length && own.length === 0, "each entry belongs to a node");
+  assert(at === nodes.length && nodeEntries.length === 0, "each entry belongs to a node");
   let parts = writeLength(length);
   for (const id of [lastId, first ?? ID_ZERO, maxDeletedId]) parts += writeId(id);
   const { storedGroups } = contents;
@@ -129,7 +130,9 @@ export function* streamParts(contents: StreamSource, work?: WorkMeter): Generato
   yield parts + writeLength(entriesAdded) + writeLength(groupCount);
   const type = streamType(contents);
   if (storedGroups === undefined) {
-    for (const group of groups) yield [...groupParts(writtenGroup(group), type, 0)].join("");
+    for (const group of groups) {
+      yield [...groupParts(writtenGroup(group), type, /* shiftMs */ 0)].join("");
+    }
   } else {
     for (const group of storedGroups.each()) yield* groupParts(group, type, storedGroups.shiftMs);
   }
@@ -155,17 +158,20 @@ export function shiftGroups(groups: Groups, byMs: number): Groups {
 function writeNode(node: StreamNode, entries: readonly StreamEntry[], form: BackLengthForm): Bytes {
   const { fields } = node;
   const out = beginListpack(form);
-  for (const number of [entries.length, 0, fields.length]) out.integer(number);
+  for (const number of [entries.length, /* deleted */ 0, fields.length]) out.integer(number);
   for (const field of fields) out.string(field);
   out.integer(0);
   for (const { ms, seq, words } of entries) {
-    const isSame = hasNodeFields(node, words);
-    out.integer(isSame ? SAME_FIELDS : 0);
+    const hasSameFields = hasNodeFields(node, words);
+    out.integer(hasSameFields ? SAME_FIELDS : 0);
     out.integer(difference(ms, node.ms));
     out.integer(difference(seq, node.seq));
-    if (!isSame) out.integer(words.length / 2);
-    for (let i = isSame ? 1 : 0; i < words.length; i += isSame ? 2 : 1) out.string(words[i]);
-    out.integer(isSame ? words.length / 2 + 3 : words.length + 4);
+    if (!hasSameFields) out.integer(words.length / 2);
+    for (let i = hasSameFields ? 1 : 0; i < words.length; i += hasSameFields ? 2 : 1) {
+      out.string(words[i]);
+    }
+    // The number of listpack elements of this entry, so that Redis can iterate backwards.
+    out.integer(hasSameFields ? words.length / 2 + 3 : words.length + 4);
   }
   return out.take();
 }
@@ -196,8 +202,8 @@ function writtenGroup({ consumers, pending, ...position }: DumpedGroup): Written
 }
 
 function* groupParts(group: WrittenGroup, type: number, shiftMs: number): Generator<Bytes> {
-  const read = BigInt.asUintN(64, BigInt(group.entriesRead));
-  yield writeString(group.name) + writeId(group.lastId) + writeLength(read);
+  const readCount = BigInt.asUintN(64, BigInt(group.entriesRead));
+  yield writeString(group.name) + writeId(group.lastId) + writeLength(readCount);
   yield writeLength(group.pendingCount);
   for (const entry of group.pendingFrom(ID_ZERO)) {
     const deliveredAtMs = entry.consumer === undefined ? 0 : entry.deliveredAtMs + shiftMs;
@@ -223,9 +229,9 @@ function writeProduced(produced: StreamContents["produced"]): Bytes {
     { ...PRODUCED_LIMITS, ids: [], added: 0, duplicates: 0 };
   const byProducer = Map.groupBy(ids, ({ producer }) => producer);
   let parts = writeLength(durationS) + writeLength(sizeMax) + writeLength(byProducer.size);
-  for (const [producer, own] of byProducer) {
-    parts += writeString(producer) + writeLength(own.length);
-    for (const id of own) parts += writeString(id.iid) + writeId(id);
+  for (const [producer, producerIds] of byProducer) {
+    parts += writeString(producer) + writeLength(producerIds.length);
+    for (const id of producerIds) parts += writeString(id.iid) + writeId(id);
   }
   return parts + writeLength(added) + writeLength(duplicates);
 }

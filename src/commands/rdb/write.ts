@@ -27,8 +27,8 @@ const INTSET_ENTRIES_MAX = 512;
 const NODE_BYTES_MAX = 8192;
 /** The bytes that a list element counts for in its listpack, besides its string. */
 const LIST_ITEM_BYTES = 8;
-/** The number of elements that `typedRows` writes into one part. */
-const JOINED_AT_ONCE = 1024;
+/** The number of elements that `writeRows` writes into one part. */
+const ROWS_PER_PART = 1024;
 
 /**
  * A value to write. The elements of a list and the entries of a stream may come a few at a time.
@@ -55,7 +55,7 @@ export function writeValue(value: WrittenValue, work?: WorkMeter): Bytes {
 export function valueParts(value: WrittenValue, work?: WorkMeter): Bytes[] {
   switch (value.type) {
     case "string":
-      return typed(RDB_TYPE.string, [writeString(value.value)]);
+      return withTypeByte(RDB_TYPE.string, [writeString(value.value)]);
     case "list":
       return "values" in value
         ? writeList(value.values, value.packsAll, work)
@@ -67,10 +67,10 @@ export function valueParts(value: WrittenValue, work?: WorkMeter): Bytes[] {
       if (members.length <= COMPACT_ENTRIES_MAX) {
         const flat = members.flatMap(({ name, score }) => [name, formatCompactDouble(score)]);
         if (isCompact(flat, 2)) {
-          return typed(RDB_TYPE.zsetListpack, [writeString(writeListpack(flat))]);
+          return withTypeByte(RDB_TYPE.zsetListpack, [writeString(writeListpack(flat))]);
         }
       }
-      return typedRows(RDB_TYPE.zset2, writeLength(members.length), members.toReversed(), {
+      return writeRows(RDB_TYPE.zset2, writeLength(members.length), members.toReversed(), {
         write: (out, { name, score }) => {
           putString(out, name);
           putDouble(out, score);
@@ -81,14 +81,17 @@ export function valueParts(value: WrittenValue, work?: WorkMeter): Bytes[] {
     case "hash":
       return writeHash(value.fields, work);
     case "stream":
-      return typed(streamType(value.contents), writeStream(value.contents, work));
+      return withTypeByte(streamType(value.contents), writeStream(value.contents, work));
     default:
-      return typed(rdbTypeOf(value.type), collected(moduleValueParts(value.type, value.contents)));
+      return withTypeByte(
+        rdbTypeOf(value.type),
+        collectParts(moduleValueParts(value.type, value.contents)),
+      );
   }
 }
 
 /** Throws TooMuchMemory if the parts would not fit into one string. */
-function collected(parts: Iterable<Bytes>): Bytes[] {
+function collectParts(parts: Iterable<Bytes>): Bytes[] {
   let bytes = 0;
   return Array.from(parts, (part) => {
     bytes += part.length;
@@ -116,15 +119,15 @@ export function needsNewerVersion(value: WrittenValue): boolean {
 
 /** The first RDB version that has the form in which `writeValue` writes the value. */
 export function versionOf(value: WrittenValue): number {
-  const described = moduleType(value.type);
-  if (described?.rdbType !== undefined) return described.rdbVersion;
+  const descriptor = moduleType(value.type);
+  if (descriptor?.rdbType !== undefined) return descriptor.rdbVersion;
   if (value.type !== "stream") return needsNewerVersion(value) ? VERSION_EXPIRIES : VERSION;
   const type = streamType(value.contents);
   if (type === RDB_TYPE.streamListpacks5) return VERSION_RELEASED;
   return type === RDB_TYPE.streamListpacks4 ? VERSION_PRODUCERS : VERSION;
 }
 
-function typed(type: number, parts: readonly Bytes[]): Bytes[] {
+function withTypeByte(type: number, parts: readonly Bytes[]): Bytes[] {
   return [String.fromCharCode(type), ...parts];
 }
 
@@ -133,31 +136,33 @@ interface RowWriting<T> {
   readonly work: WorkMeter | undefined;
 }
 
-/** The buffer that all calls of `typedRows` share. It retains this much memory. */
-const rows = new ByteWriter(64 * 1024);
+/** The buffer that all calls of `writeRows` share. It retains this much memory. */
+const rowBuffer = new ByteWriter(64 * 1024);
 
-/** Like `typed`, for any number of elements: joining a million parts at once would take 0.2 s. */
-function typedRows<T>(
+/**
+ * Like `withTypeByte`, for any number of elements: joining a million parts at once takes 0.2 s.
+ */
+function writeRows<T>(
   type: number,
   head: Bytes,
   elements: readonly T[],
   { write, work }: RowWriting<T>,
 ): Bytes[] {
   const parts = [head];
-  for (let at = 0; at < elements.length; at += JOINED_AT_ONCE) {
-    const end = Math.min(elements.length, at + JOINED_AT_ONCE);
-    rows.clear();
-    for (let i = at; i < end; i++) write(rows, elements[i]);
-    parts.push(rows.text);
+  for (let at = 0; at < elements.length; at += ROWS_PER_PART) {
+    const end = Math.min(elements.length, at + ROWS_PER_PART);
+    rowBuffer.clear();
+    for (let i = at; i < end; i++) write(rowBuffer, elements[i]);
+    parts.push(rowBuffer.text);
     work?.step(end - at);
   }
-  rows.clear();
-  return typed(type, parts);
+  rowBuffer.clear();
+  return withTypeByte(type, parts);
 }
 
-/** Whether the elements are few and short. Each element consists of `each` strings. */
-function isCompact(strings: readonly Bytes[], each: number): boolean {
-  return strings.length <= COMPACT_ENTRIES_MAX * each &&
+/** Whether the elements are few and short. Each element consists of `perElement` strings. */
+function isCompact(strings: readonly Bytes[], perElement: number): boolean {
+  return strings.length <= COMPACT_ENTRIES_MAX * perElement &&
     strings.every(({ length }) => length <= COMPACT_BYTES_MAX);
 }
 
@@ -188,24 +193,24 @@ function writeList(
     out.string(item);
   }
   endNode();
-  return typed(RDB_TYPE.listQuicklist2, [writeLength(nodes.length), ...nodes]);
+  return withTypeByte(RDB_TYPE.listQuicklist2, [writeLength(nodes.length), ...nodes]);
 }
 
 function writeSet(items: readonly Bytes[], work: WorkMeter | undefined): Bytes[] {
   const intset = items.length <= INTSET_ENTRIES_MAX ? writeIntset(items) : undefined;
-  if (intset !== undefined) return typed(RDB_TYPE.setIntset, [writeString(intset)]);
-  return typedRows(RDB_TYPE.set, writeLength(items.length), items, { write: putString, work });
+  if (intset !== undefined) return withTypeByte(RDB_TYPE.setIntset, [writeString(intset)]);
+  return writeRows(RDB_TYPE.set, writeLength(items.length), items, { write: putString, work });
 }
 
 function writeHash(fields: readonly DumpedField[], work: WorkMeter | undefined): Bytes[] {
-  let earliest = NO_EXPIRY;
-  for (const { expireAtMs } of fields) earliest = Math.min(earliest, expireAtMs);
-  if (earliest !== NO_EXPIRY) {
-    const head = littleEndian(earliest, 8) + writeLength(fields.length);
-    return typedRows(RDB_TYPE.hashWithExpiries, head, fields, {
+  let earliestMs = NO_EXPIRY;
+  for (const { expireAtMs } of fields) earliestMs = Math.min(earliestMs, expireAtMs);
+  if (earliestMs !== NO_EXPIRY) {
+    const head = littleEndian(earliestMs, 8) + writeLength(fields.length);
+    return writeRows(RDB_TYPE.hashWithExpiries, head, fields, {
       write: (out, field) => {
         out.bytes(
-          writeLength(field.expireAtMs === NO_EXPIRY ? 0 : field.expireAtMs - earliest + 1),
+          writeLength(field.expireAtMs === NO_EXPIRY ? 0 : field.expireAtMs - earliestMs + 1),
         );
         putField(out, field);
       },
@@ -214,9 +219,11 @@ function writeHash(fields: readonly DumpedField[], work: WorkMeter | undefined):
   }
   if (fields.length <= COMPACT_ENTRIES_MAX) {
     const flat = fields.flatMap(({ name, value }) => [name, value]);
-    if (isCompact(flat, 2)) return typed(RDB_TYPE.hashListpack, [writeString(writeListpack(flat))]);
+    if (isCompact(flat, 2)) {
+      return withTypeByte(RDB_TYPE.hashListpack, [writeString(writeListpack(flat))]);
+    }
   }
-  return typedRows(RDB_TYPE.hash, writeLength(fields.length), fields, { write: putField, work });
+  return writeRows(RDB_TYPE.hash, writeLength(fields.length), fields, { write: putField, work });
 }
 
 function putField(out: ByteWriter, { name, value }: DumpedField): void {
