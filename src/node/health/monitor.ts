@@ -61,17 +61,17 @@ export class HealthMonitor {
    * disconnect, because a node with wrong data disconnects to repair itself.
    */
   readonly #divergedAt = new Map<NodeId, number>();
-  #space: Pick<
+  #diskHealth: Pick<
     NodeHealth,
     "lowSpace" | "snapshotSpace" | "blockedSnapshot" | "blockedCheckpoints"
   > = {};
   /** The commit index at the start of the current lag period, and of the one before. */
-  #commits = { current: 0, previous: 0, sinceMs: -Infinity };
-  readonly #reporting: Task;
-  /** A summary of the problems that `#checkData` last saw, to detect a change. */
+  #commitIndexes = { current: 0, previous: 0, sinceMs: -Infinity };
+  readonly #reportTask: Task;
+  /** A summary of the problems that `#checkDataProblems` last saw, to detect a change. */
   #dataProblems = "";
   /** A summary of the last report that was sent, and when it was sent. */
-  #sent = { summary: "", atMs: -Infinity };
+  #lastSent = { summary: "", atMs: -Infinity };
 
   constructor(options: HealthMonitorOptions) {
     this.#options = options;
@@ -89,13 +89,13 @@ export class HealthMonitor {
     core.cluster.router.on("health", (from, [, json = ""]) => {
       services.run(SERVICE, () => this.#receive(from, json));
     });
-    group.reportedPath = (leader) => this.#recent(leader)?.facts.isMemoryPath === true;
-    this.#reporting = deadlines.add((nowMs) => {
-      services.run(SERVICE, () => this.#check(nowMs));
+    group.reportedPath = (leader) => this.#recentReport(leader)?.facts.isMemoryPath === true;
+    this.#reportTask = deadlines.add((nowMs) => {
+      services.run(SERVICE, () => this.#sendReportIfDue(nowMs));
       return Infinity;
     });
     deadlines.add(() => {
-      services.run(SERVICE, () => this.#checkData());
+      services.run(SERVICE, () => this.#checkDataProblems());
       return Infinity;
     }, BACKGROUND_CHECK_MS);
   }
@@ -105,34 +105,34 @@ export class HealthMonitor {
    * leader's verdict while it has a recent one, so that all nodes show the same. Otherwise the node
    * evaluates its own observations.
    */
-  complete(bare: ClusterStatus): ClusterStatus {
-    const members = bare.members.map((member) => {
-      const isSelf = member.id === bare.nodeId;
+  complete(bareStatus: ClusterStatus): ClusterStatus {
+    const members = bareStatus.members.map((member) => {
+      const isSelf = member.id === bareStatus.nodeId;
       const reported = this.#reports.get(member.id)?.facts;
-      const about = isSelf ? this.#about() : reported;
-      const applied = isSelf ? bare.applied : reported?.applied ?? member.match ?? 0;
+      const facts = isSelf ? this.#releaseAndPorts() : reported;
+      const applied = isSelf ? bareStatus.applied : reported?.applied ?? member.match ?? 0;
       const isEmpty = member.isConnected && !member.isLeader && isLoading(member.id, applied);
       return {
         ...member,
         ...isEmpty && { isLoading: true as const },
-        release: about?.release,
-        consolePorts: about?.consolePorts,
+        release: facts?.release,
+        consolePorts: facts?.consolePorts,
       };
     });
-    const status = { ...bare, members };
-    const verdict = this.#verdict(status);
+    const status = { ...bareStatus, members };
+    const verdict = this.#leaderVerdict(status);
     const backup = this.#options.core.backup?.status;
     if (verdict !== undefined) {
       return { ...status, backup: verdict.backup ?? backup, problems: verdict.problems };
     }
-    const own = { ...status, backup };
-    return { ...own, problems: problemsOf(this.#input(own)) };
+    const withBackup = { ...status, backup };
+    return { ...withBackup, problems: problemsOf(this.#gatherInput(withBackup)) };
   }
 
   /** Returns the backup status that `complete` would add, without evaluating the other problems. */
   backupHealth(): BackupHealth {
     const { loop: { group, shards }, core: { backup } } = this.#options;
-    const verdict = this.#verdict(group.raft.status());
+    const verdict = this.#leaderVerdict(group.raft.status());
     const status = verdict?.backup ?? backup?.status;
     if (status === undefined) return { status, lacksShard: false };
     const problems = verdict?.problems ?? shards.problems();
@@ -146,39 +146,45 @@ export class HealthMonitor {
   backupFindings(): Finding[] {
     const { loop: { group }, core: { backup } } = this.#options;
     return group.raft.configuration.voters.flatMap((id) => {
-      const { backupPlace, backupFinding } = this.#recent(id)?.facts ?? {};
+      const { backupPlace, backupFinding } = this.#recentReport(id)?.facts ?? {};
       return backupPlace === backup?.place ? backupFinding ?? [] : [];
     });
   }
 
   /** The recent verdict of a connected leader in its term. Undefined on the leader itself. */
-  #verdict({ leader, term }: Pick<ClusterStatus, "leader" | "term">): HealthReport["verdict"] {
-    const verdict = this.#recent(leader)?.verdict;
+  #leaderVerdict(
+    { leader, term }: Pick<ClusterStatus, "leader" | "term">,
+  ): HealthReport["verdict"] {
+    const verdict = this.#recentReport(leader)?.verdict;
     const { cluster } = this.#options.core;
     return verdict?.term === term && cluster.isConnected(leader) ? verdict : undefined;
   }
 
   /** Triggers a report if requests have caused or ended a problem. Cheap: it builds no status. */
-  #checkData(): void {
+  #checkDataProblems(): void {
     const { dataLimits, source } = this.#options.loop.group;
     const exceeded = dataLimits.of(DEFAULT_TENANT).map((limit) => dataLimits.refusesWrites(limit));
     const link = source.table.isFollowing && source.table.state.link;
     const problems = `${exceeded} ${link} ${this.#isLoading}`;
-    if (problems !== this.#dataProblems) this.#options.core.deadlines.runSoon(this.#reporting);
+    if (problems !== this.#dataProblems) this.#options.core.deadlines.runSoon(this.#reportTask);
     this.#dataProblems = problems;
   }
 
   /** Sends this node's report if it has changed, or if REPORT_REPEAT_MS has passed. */
-  #check(nowMs: number): void {
+  #sendReportIfDue(nowMs: number): void {
     const { loop: { group }, core } = this.#options;
-    const isDue = nowMs - this.#sent.atMs >= REPORT_REPEAT_MS;
+    const isDue = nowMs - this.#lastSent.atMs >= REPORT_REPEAT_MS;
     if (isDue) this.#checkDisk();
     if (isDue) group.commandLimit.review();
     if (memberIds(group.raft.configuration).length === 1) return;
     const status = core.cluster.view(group).status();
     const { term, leader, nodeId, commit, members, backup, problems = [] } = status;
-    if (nowMs - this.#commits.sinceMs >= LAG_PERIOD_MS) {
-      this.#commits = { current: commit, previous: this.#commits.current, sinceMs: nowMs };
+    if (nowMs - this.#commitIndexes.sinceMs >= LAG_PERIOD_MS) {
+      this.#commitIndexes = {
+        current: commit,
+        previous: this.#commitIndexes.current,
+        sinceMs: nowMs,
+      };
     }
     const connected = members.filter(({ isConnected }) => isConnected).map(({ id }) => id);
     for (const id of this.#reports.keys()) if (!connected.includes(id)) this.#reports.delete(id);
@@ -197,8 +203,8 @@ export class HealthMonitor {
       this.#isLoading,
       verdict && [term, verdict.backupSample, problems.map(({ code, node }) => [code, node])],
     ]);
-    if (!isDue && summary === this.#sent.summary) return;
-    this.#sent = { summary, atMs: nowMs };
+    if (!isDue && summary === this.#lastSent.summary) return;
+    this.#lastSent = { summary, atMs: nowMs };
     const report: HealthReport = { facts, verdict };
     core.cluster.router.broadcast(["health", utf8Encode(JSON.stringify(report))], "urgent");
   }
@@ -214,12 +220,12 @@ export class HealthMonitor {
     // The free space that is needed to receive a snapshot of the current data.
     const snapshotBytes = (disk.size(directory.statePath) ?? 0) + ops.growthBytes +
       diskMarginBytes(disk, directory.path);
-    const below = (neededBytes: number) =>
+    const shortfall = (neededBytes: number) =>
       freeBytes < neededBytes ? { freeBytes, neededBytes } : undefined;
-    this.#space = {
+    this.#diskHealth = {
       blockedCheckpoints: this.#blockedCheckpoints(),
-      lowSpace: below(Math.min(totalBytes * FREE_SHARE_MIN, FREE_BYTES_MIN)),
-      snapshotSpace: below(snapshotBytes),
+      lowSpace: shortfall(Math.min(totalBytes * FREE_SHARE_MIN, FREE_BYTES_MIN)),
+      snapshotSpace: shortfall(snapshotBytes),
       blockedSnapshot: cluster.snapshots.missingSpace,
     };
   }
@@ -236,19 +242,19 @@ export class HealthMonitor {
 
   #receive(from: NodeId, json: Bytes): void {
     const { loop: { group }, core: { deadlines, backup } } = this.#options;
-    const before = this.#reports.get(from);
-    const report = before?.json === json ? before : parseReport(utf8Decode(json));
+    const previous = this.#reports.get(from);
+    const report = previous?.json === json ? previous : parseReport(utf8Decode(json));
     if (report === undefined) return;
-    const isNews = group.leadership.isLeader && report !== before &&
-      summaryOf(report.facts) !== (before && summaryOf(before.facts));
-    if (isNews) deadlines.runSoon(this.#reporting);
+    const hasChangedFacts = group.leadership.isLeader && report !== previous &&
+      summaryOf(report.facts) !== (previous && summaryOf(previous.facts));
+    if (hasChangedFacts) deadlines.runSoon(this.#reportTask);
     this.#reports.set(from, { ...report, json, receivedMs: group.monotonicMs() });
     const { index, ageMs = 0 } = report.verdict?.backup ?? {};
     // Ignore a backup status whose index and age are both 0, because a new leader reports that
     // before it has read the backup location.
-    const isKnown = index !== undefined && index + ageMs > 0;
+    const isBackupIndexKnown = index !== undefined && index + ageMs > 0;
     if (report.verdict !== undefined && from === group.leadership.leader) {
-      if (isKnown) backup?.leaderReported(index);
+      if (isBackupIndexKnown) backup?.leaderReported(index);
       backup?.leaderSampled(report.verdict.term, report.verdict.backupSample);
     }
     const { applied, digest, commandMemoryBytes, isDiskStalled } = report.facts;
@@ -261,13 +267,13 @@ export class HealthMonitor {
     else if (applied >= (this.#divergedAt.get(from) ?? Infinity)) this.#divergedAt.delete(from);
   }
 
-  #recent(node: NodeId): HealthReport | undefined {
+  #recentReport(node: NodeId): HealthReport | undefined {
     const report = this.#reports.get(node);
     const ageMs = this.#options.loop.group.monotonicMs() - (report?.receivedMs ?? -Infinity);
     return ageMs <= REPORT_AGE_MS_MAX ? report : undefined;
   }
 
-  #about(): Pick<NodeHealth, "release" | "consolePorts"> {
+  #releaseAndPorts(): Pick<NodeHealth, "release" | "consolePorts"> {
     return { release: BALSA_VERSION, consolePorts: this.#options.consolePorts?.() };
   }
 
@@ -287,7 +293,7 @@ export class HealthMonitor {
       digest: durableState.digest,
       isDiskStalled: group.diskStall.isStalled || undefined,
       isDiskSlow: group.slowDisk.isSlow || undefined,
-      ...this.#space,
+      ...this.#diskHealth,
       damage: this.#options.verifier.finding,
       repairs: this.#repairs.filter(({ atMs }) => group.wallMs() - atMs < REPAIRS_MS).length,
       olderPeers: cluster.olderPeers.names,
@@ -301,7 +307,7 @@ export class HealthMonitor {
       localOnlyUsers: unlessEmpty(this.#localOnlyUsers()),
       whyStopped: cluster.whyStopped,
       secondClusters: unlessEmpty(cluster.watch?.secondClusters ?? []),
-      ...this.#about(),
+      ...this.#releaseAndPorts(),
       backupPlace: backup?.place,
       backupFinding: backup?.finding,
       shardsNotBackedUp: backup?.missingShards.slice(),
@@ -314,14 +320,14 @@ export class HealthMonitor {
     };
   }
 
-  #input(status: ClusterStatus): HealthInput {
+  #gatherInput(status: ClusterStatus): HealthInput {
     const { loop: { group, shards }, core: { cluster } } = this.#options;
     const { disk, source: { table: { isFollowing, state } } } = group;
     const { peers, contactMs } = group.raft.status();
     const nowMs = group.monotonicMs();
     const healthOf = (id: NodeId): MemberHealth => {
       if (id === status.nodeId) return { own: this.#ownHealth() };
-      const own = this.#recent(id)?.facts;
+      const own = this.#recentReport(id)?.facts;
       // Only the leader has `peers`.
       const peer = peers.find((each) => each.id === id);
       // During a long command a node sends no reports, and only its leader or its followers get its
@@ -333,7 +339,7 @@ export class HealthMonitor {
         isSilent: group.loopTime.listenedMs(heardMs, nowMs) > SILENT_MS_MAX &&
           !group.slowPeers.isStalled(id),
         slowCause: group.slowPeers.causeOf(id),
-        isLagging: (own?.applied ?? peer?.match ?? Infinity) < this.#commits.previous,
+        isLagging: (own?.applied ?? peer?.match ?? Infinity) < this.#commitIndexes.previous,
         divergedAt: this.#divergedAt.get(id),
       };
     };

@@ -139,29 +139,29 @@ export function problemsOf(input: HealthInput): readonly Problem[] {
   // Members of an older release may be running well, so no remedy for lost members applies.
   if (input.status.leader === 0 && refusesOlderNodes(input)) {
     const message = "no leader: this node serves nothing beside nodes of an older release";
-    return [problem("no_leader", message, UPGRADE_PATHS), ...versions(input)];
+    return [problem("no_leader", message, UPGRADE_PATHS), ...versionProblems(input)];
   }
   const checks = [
-    secondClusters,
-    quorum,
-    members,
-    addresses,
-    damage,
-    losses,
-    versions,
-    limits,
-    disks,
-    checkpoints,
-    backups,
-    backupLocations,
-    source,
-    nodes,
-    access,
-    unknowns,
+    secondClusterProblems,
+    quorumProblems,
+    memberProblems,
+    addressProblems,
+    damageProblems,
+    lostWriteProblems,
+    versionProblems,
+    limitProblems,
+    diskProblems,
+    checkpointProblems,
+    backupProblems,
+    backupLocationProblems,
+    sourceProblems,
+    certificateAndServiceProblems,
+    accessProblems,
+    missingReportProblems,
   ];
   const all = checks.flatMap((check) => [...check(input)]).concat(input.shardProblems ?? []);
-  const having = (wanted: string) => all.filter(({ severity }) => severity === wanted);
-  return [...having("critical"), ...having("warning")];
+  const withSeverity = (wanted: string) => all.filter(({ severity }) => severity === wanted);
+  return [...withSeverity("critical"), ...withSeverity("warning")];
 }
 
 type Problems = Iterable<Problem>;
@@ -189,8 +189,8 @@ function hasMajority(input: HealthInput): boolean {
   return voters.filter((voter) => !isDown(voter, input)).length * 2 > voters.length;
 }
 
-function* secondClusters(input: HealthInput): Problems {
-  const all = reports(input).map(([, own]) => own);
+function* secondClusterProblems(input: HealthInput): Problems {
+  const all = recentReports(input).map(([, own]) => own);
   const why = all.find(({ whyStopped }) => whyStopped !== undefined)?.whyStopped;
   if (why !== undefined) {
     yield problem(
@@ -210,7 +210,7 @@ function* secondClusters(input: HealthInput): Problems {
   }
 }
 
-function* quorum(input: HealthInput): Problems {
+function* quorumProblems(input: HealthInput): Problems {
   const { leader, nodeId } = input.status;
   const voters = votersOf(input);
   const down = voters.filter((member) => isDown(member, input));
@@ -251,7 +251,7 @@ function* quorum(input: HealthInput): Problems {
   }
 }
 
-function* members(input: HealthInput): Problems {
+function* memberProblems(input: HealthInput): Problems {
   // The members refuse a removed node, so they would all appear to be down.
   if (isRemoved(input)) return;
   for (const member of input.status.members) {
@@ -284,7 +284,7 @@ function* members(input: HealthInput): Problems {
     } else if (slowCause !== undefined || own?.isDiskSlow) {
       const { code, symptom, remedy } = SLOW_MEMBERS[slowCause ?? "disk"];
       yield problem(code, `${nameOf(member)} is slow: ${symptom}`, remedy, id);
-    } else if (reports(input).some(([, { slowPeers }]) => slowPeers?.includes(id))) {
+    } else if (recentReports(input).some(([, { slowPeers }]) => slowPeers?.includes(id))) {
       yield problem(
         "member_lagging",
         `${nameOf(member)} cannot catch up: its link or its disk is slower than the writes`,
@@ -302,9 +302,9 @@ function* members(input: HealthInput): Problems {
   }
 }
 
-function* addresses(input: HealthInput): Problems {
+function* addressProblems(input: HealthInput): Problems {
   // A read replica needs only the leader, and may be firewalled from the other members.
-  const findings = reports(input).filter(([{ role }]) => role !== "replica")
+  const findings = recentReports(input).filter(([{ role }]) => role !== "replica")
     .flatMap(([{ id }, own]) => own.wrongAddresses?.map((each) => ({ ...each, by: id })) ?? []);
   for (const member of input.status.members) {
     const found = findings.find(({ node }) => node === member.id);
@@ -320,8 +320,8 @@ function* addresses(input: HealthInput): Problems {
   }
 }
 
-function* damage(input: HealthInput): Problems {
-  for (const [member, { damage, repairs = 0 }] of reports(input)) {
+function* damageProblems(input: HealthInput): Problems {
+  for (const [member, { damage, repairs = 0 }] of recentReports(input)) {
     if (damage !== undefined) {
       yield problem(
         "data_damaged",
@@ -342,7 +342,7 @@ function* damage(input: HealthInput): Problems {
   }
 }
 
-function* losses({ lostWrites = [] }: HealthInput): Problems {
+function* lostWriteProblems({ lostWrites = [] }: HealthInput): Problems {
   for (const { node, from, to, folder } of lostWrites) {
     if (to === undefined) {
       yield problem(
@@ -369,14 +369,14 @@ function* losses({ lostWrites = [] }: HealthInput): Problems {
 
 /** The nodes and proxies that the members refuse, because their release is too old. */
 function olderPeersOf(input: HealthInput): readonly string[] {
-  return [...new Set(reports(input).flatMap(([, own]) => own.olderPeers ?? []))];
+  return [...new Set(recentReports(input).flatMap(([, own]) => own.olderPeers ?? []))];
 }
 
 function refusesOlderNodes(input: HealthInput): boolean {
   return isOutdated(input.status) && olderPeersOf(input).some((name) => name.startsWith("node"));
 }
 
-function* versions(input: HealthInput): Problems {
+function* versionProblems(input: HealthInput): Problems {
   const { members, version } = input.status;
   const remedy = isOutdated({ version })
     ? UPGRADE_PATHS
@@ -391,23 +391,23 @@ function* versions(input: HealthInput): Problems {
   if (refusesOlderNodes(input)) return;
   const newest = maxOf(members.map(({ knows = 0 }) => knows));
   if (newest <= version) return;
-  const old = members.filter(({ knows = 0 }) => knows <= version);
-  const holding = members.filter(({ holdsUpgrade }) => holdsUpgrade);
-  const back = version === STATE_VERSION_PREVIOUS
+  const oldMembers = members.filter(({ knows = 0 }) => knows <= version);
+  const holdingMembers = members.filter(({ holdsUpgrade }) => holdsUpgrade);
+  const downgradeHint = version === STATE_VERSION_PREVIOUS
     ? " To go back, start the previous release on each node's data directory."
     : "";
-  if (holding.length > 0) {
+  if (holdingMembers.length > 0) {
     yield problem(
       "upgrade_held",
-      `the data stay at version ${version}, because of --hold-upgrade on ${listOf(holding)}`,
-      `To finish the upgrade for good, restart without that flag.${back}`,
+      `the data stay at version ${version}, because of --hold-upgrade on ${listOf(holdingMembers)}`,
+      `To finish the upgrade for good, restart without that flag.${downgradeHint}`,
     );
   }
-  if (old.length === 0) return;
+  if (oldMembers.length === 0) return;
   yield problem(
     "upgrade_incomplete",
-    `the data stay at version ${version} until a newer release runs on ${listOf(old)}`,
-    `Upgrade the remaining nodes, one at a time.${back}`,
+    `the data stay at version ${version} until a newer release runs on ${listOf(oldMembers)}`,
+    `Upgrade the remaining nodes, one at a time.${downgradeHint}`,
   );
 }
 
@@ -415,22 +415,22 @@ function* versions(input: HealthInput): Problems {
  * Reports the limits that make nodes refuse writes. Limits from flags can differ between nodes, so
  * each distinct problem is reported once, with the nodes that have it.
  */
-function* limits(input: HealthInput): Problems {
-  const reporting = reports(input);
-  const found = new Map<string, { problem: Problem; at: MemberView[] }>();
+function* limitProblems(input: HealthInput): Problems {
+  const reporting = recentReports(input);
+  const byMessage = new Map<string, { problem: Problem; at: MemberView[] }>();
   for (const [member, own] of reporting) {
-    for (const each of refusals(own)) {
-      const at = [...found.get(each.message)?.at ?? [], member];
-      found.set(each.message, { problem: each, at });
+    for (const each of limitProblemsOfNode(own)) {
+      const at = [...byMessage.get(each.message)?.at ?? [], member];
+      byMessage.set(each.message, { problem: each, at });
     }
   }
-  for (const { problem, at } of found.values()) {
+  for (const { problem, at } of byMessage.values()) {
     const where = at.length === reporting.length ? "" : ` on ${listOf(at)}`;
     yield { ...problem, message: problem.message + where };
   }
 }
 
-function* refusals({ exceededLimits, unmetReplicasMin }: NodeHealth): Problems {
+function* limitProblemsOfNode({ exceededLimits, unmetReplicasMin }: NodeHealth): Problems {
   for (const { db, maxBytes } of exceededLimits) {
     const effect = `(${sizeText(maxBytes)}) is reached: writes that add data are refused`;
     yield db === undefined
@@ -453,7 +453,7 @@ function* refusals({ exceededLimits, unmetReplicasMin }: NodeHealth): Problems {
   );
 }
 
-function* disks(input: HealthInput): Problems {
+function* diskProblems(input: HealthInput): Problems {
   const remedy = "Delete keys or other files, or enlarge the volume.";
   if (input.isDiskFull) {
     const message = "too few voters have free disk space: writes that add data are refused";
@@ -461,10 +461,10 @@ function* disks(input: HealthInput): Problems {
   }
   for (const member of input.status.members) {
     const { lowSpace, snapshotSpace, blockedSnapshot } = input.members.get(member.id)?.own ?? {};
-    const has = ({ freeBytes }: { readonly freeBytes: number }) =>
+    const describeSpace = ({ freeBytes }: { readonly freeBytes: number }) =>
       `${nameOf(member)} has ${sizeText(freeBytes)} of free disk space`;
     if (blockedSnapshot !== undefined) {
-      const message = `${has(blockedSnapshot)}, and cannot catch up: it needs ` +
+      const message = `${describeSpace(blockedSnapshot)}, and cannot catch up: it needs ` +
         `${sizeText(blockedSnapshot.neededBytes)} to receive a snapshot`;
       yield problem("snapshot_blocked", message, snapshotRemedy(input, member), member.id);
     }
@@ -472,10 +472,12 @@ function* disks(input: HealthInput): Problems {
       const message = `${nameOf(member)} has a disk that is nearly full`;
       yield problem("disk_full", message, remedy, member.id);
     } else if (lowSpace !== undefined) {
-      const message = `${has(lowSpace)}, and should have ${sizeText(lowSpace.neededBytes)}`;
+      const message = `${describeSpace(lowSpace)}, and should have ${
+        sizeText(lowSpace.neededBytes)
+      }`;
       yield problem("disk_space_low", message, remedy, member.id);
     } else if (snapshotSpace && !blockedSnapshot && input.status.members.length > 1) {
-      const message = `${has(snapshotSpace)}, and would need ` +
+      const message = `${describeSpace(snapshotSpace)}, and would need ` +
         `${sizeText(snapshotSpace.neededBytes)} to receive a snapshot if it fell far behind`;
       const otherwise = "Otherwise such a node must join again with an empty data directory.";
       yield problem("disk_space_low", message, `${remedy} ${otherwise}`, member.id);
@@ -483,8 +485,8 @@ function* disks(input: HealthInput): Problems {
   }
 }
 
-function* checkpoints(input: HealthInput): Problems {
-  for (const [member, { blockedCheckpoints = [] }] of reports(input)) {
+function* checkpointProblems(input: HealthInput): Problems {
+  for (const [member, { blockedCheckpoints = [] }] of recentReports(input)) {
     for (const { path, walBytes } of blockedCheckpoints) {
       yield problem(
         "checkpoint_blocked",
@@ -516,10 +518,10 @@ function snapshotRemedy(input: HealthInput, blocked: MemberView): string {
 }
 
 /** The voters and shards that have the leader's `--backup-to`, but not its location. */
-function* backupLocations(input: HealthInput): Problems {
+function* backupLocationProblems(input: HealthInput): Problems {
   const { leader, backup } = input.status;
   if (backup?.failures !== 0) return;
-  for (const [member, { backupPlace, backupFinding = "found" }] of reports(input)) {
+  for (const [member, { backupPlace, backupFinding = "found" }] of recentReports(input)) {
     const { id, role } = member;
     if (id === leader || role === "replica" || backupPlace !== backup.place) continue;
     if (backupFinding === "unchecked") {
@@ -546,14 +548,14 @@ function* backupLocations(input: HealthInput): Problems {
   }
 }
 
-function* backups(input: HealthInput): Problems {
+function* backupProblems(input: HealthInput): Problems {
   const { leader, backup } = input.status;
   // A read replica never leads, so it never writes the backup.
-  const candidates = reports(input).filter(([{ role }]) => role !== "replica");
-  const expected = input.members.get(leader)?.own?.backupPlace ??
-    reports(input).find(([, own]) => own.backupPlace !== undefined)?.[1].backupPlace;
+  const candidates = recentReports(input).filter(([{ role }]) => role !== "replica");
+  const expectedPlace = input.members.get(leader)?.own?.backupPlace ??
+    recentReports(input).find(([, own]) => own.backupPlace !== undefined)?.[1].backupPlace;
   for (const [member, { backupPlace }] of candidates) {
-    if (backupPlace === expected) continue;
+    if (backupPlace === expectedPlace) continue;
     const name = nameOf(member);
     const remedy = "Restart it with the same backup flags as the other nodes.";
     if (member.id === leader) {
@@ -562,14 +564,14 @@ function* backups(input: HealthInput): Problems {
     } else {
       const message = backupPlace === undefined
         ? `${name} has no --backup-to: backups stop when it becomes the leader`
-        : `${name} backs up to ${backupPlace} when it becomes the leader, not to ${expected}`;
+        : `${name} backs up to ${backupPlace} when it becomes the leader, not to ${expectedPlace}`;
       yield problem("backup_flags_differ", message, remedy, member.id);
     }
   }
   if (backup?.index === undefined) return;
   const { place, snapshotIndex, ageMs = 0, intervalMs = 0, failures = 0, error = "" } = backup;
   const reason = error === "" ? "" : `: ${error}`;
-  const check = "that the leader can write to the backup location, and read its log.";
+  const whatToCheck = "that the leader can write to the backup location, and read its log.";
   const isOld = ageMs > intervalMs + BACKUP_DELAY_MS_MAX;
   if (backup.isSlow && !isOld) {
     const remedy = snapshotIndex === 0
@@ -579,13 +581,21 @@ function* backups(input: HealthInput): Problems {
     yield problem("backup_slow", `the backup to ${place} is delayed${reason}`, remedy);
   } else if (snapshotIndex === 0) {
     const message = `the backup at ${place} has no restorable snapshot yet${reason}`;
-    yield problem("backup_no_snapshot", message, `Wait for the first upload, or check ${check}`);
+    yield problem(
+      "backup_no_snapshot",
+      message,
+      `Wait for the first upload, or check ${whatToCheck}`,
+    );
   } else if (failures > 0) {
-    yield problem("backup_failing", `the backup to ${place} is failing${reason}`, `Check ${check}`);
+    yield problem(
+      "backup_failing",
+      `the backup to ${place} is failing${reason}`,
+      `Check ${whatToCheck}`,
+    );
   }
   if (isOld) {
     const message = `the backup lacks the writes of the last ${Math.ceil(ageMs / 1000)} s`;
-    yield problem("backup_old", message, `Check the bandwidth and ${check}`);
+    yield problem("backup_old", message, `Check the bandwidth and ${whatToCheck}`);
   }
   if (backup.lowSpace !== undefined) {
     const { unit, free, needed } = backup.lowSpace;
@@ -598,7 +608,7 @@ function* backups(input: HealthInput): Problems {
   }
 }
 
-function* source({ source }: HealthInput): Problems {
+function* sourceProblems({ source }: HealthInput): Problems {
   if (source === undefined || source.link === "connected") return;
   const { address, link } = source;
   const reason = source.problem === "" ? "" : `: ${source.problem}`;
@@ -623,8 +633,8 @@ function* source({ source }: HealthInput): Problems {
   }
 }
 
-function* nodes(input: HealthInput): Problems {
-  for (const [member, own] of reports(input)) {
+function* certificateAndServiceProblems(input: HealthInput): Problems {
+  for (const [member, own] of recentReports(input)) {
     const {
       certificateExpiresMs = Infinity,
       certificateNoticeMs = CERTIFICATE_NOTICE_MS,
@@ -675,8 +685,8 @@ function* nodes(input: HealthInput): Problems {
   }
 }
 
-function* access(input: HealthInput): Problems {
-  for (const [member, { localOnlyUsers }] of reports(input)) {
+function* accessProblems(input: HealthInput): Problems {
+  for (const [member, { localOnlyUsers }] of recentReports(input)) {
     if (localOnlyUsers === undefined) continue;
     yield problem(
       "password_missing",
@@ -690,7 +700,7 @@ function* access(input: HealthInput): Problems {
 }
 
 /** Missing reports are a problem too, so that an empty list means that everything was checked. */
-function* unknowns(input: HealthInput): Problems {
+function* missingReportProblems(input: HealthInput): Problems {
   const { nodeId, leader, members, backup } = input.status;
   if (leader !== nodeId) {
     yield problem(
@@ -718,7 +728,7 @@ function* unknowns(input: HealthInput): Problems {
 }
 
 /** The members with a recent report. */
-function reports({ status, members }: HealthInput): (readonly [MemberView, NodeHealth])[] {
+function recentReports({ status, members }: HealthInput): (readonly [MemberView, NodeHealth])[] {
   return status.members.flatMap((member) => {
     const own = members.get(member.id)?.own;
     return own === undefined ? [] : [[member, own] as const];

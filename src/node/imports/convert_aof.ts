@@ -40,9 +40,9 @@ export async function convertAof(options: ConvertAofOptions): Promise<string> {
   const { directory, driver } = options;
   const data = join(directory, "data");
   const result = join(directory, "converted.rdb");
-  await NewDirectory.make(data, driver, async (made) => {
-    await new Filling(made, options).run();
-    const { path } = await made.storage.rdb.write();
+  await NewDirectory.make(data, driver, async (newDirectory) => {
+    await new AofLoader(newDirectory, options).run();
+    const { path } = await newDirectory.storage.rdb.write();
     renameSync(path, result);
   });
   rmSync(data, { recursive: true });
@@ -50,7 +50,7 @@ export async function convertAof(options: ConvertAofOptions): Promise<string> {
 }
 
 /** Prefixes an error with the name of its file. */
-function* named<T, R>(name: string, items: Generator<T, R>): Generator<T, R> {
+function* withFileNameInErrors<T, R>(name: string, items: Generator<T, R>): Generator<T, R> {
   try {
     return yield* items;
   } catch (error) {
@@ -60,15 +60,15 @@ function* named<T, R>(name: string, items: Generator<T, R>): Generator<T, R> {
 }
 
 /** A target that installs the new state.db in a node's storage, as a snapshot. */
-function targetIn(made: NewDirectory): LoadingTarget {
-  const { driver, storage: { disk, snapshots } } = made;
+function targetIn(newDirectory: NewDirectory): LoadingTarget {
+  const { driver, storage: { disk, snapshots } } = newDirectory;
   const statePath = temporaryPath(snapshots.directory);
   return {
     driver,
     disk,
     statePath,
     take: ({ index, term, configuration }) =>
-      made.take(statePath, {
+      newDirectory.take(statePath, {
         index,
         term,
         configuration: toBuffer(configuration).toString("hex"),
@@ -82,21 +82,21 @@ function targetIn(made: NewDirectory): LoadingTarget {
  * Fills a temporary data directory from an append-only log. It loads the keys of an RDB preamble
  * directly, and then replays the commands.
  */
-class Filling {
-  readonly #made: NewDirectory;
+class AofLoader {
+  readonly #directory: NewDirectory;
   readonly #options: ConvertAofOptions;
   readonly #loader: DataLoader;
-  readonly #libraries: (readonly string[])[] = [];
+  readonly #libraryCommands: (readonly string[])[] = [];
   /** Undefined until the first command. */
   #replay: Replay | undefined;
-  #commands = 0;
+  #commandCount = 0;
 
-  constructor(made: NewDirectory, options: ConvertAofOptions) {
-    this.#made = made;
+  constructor(newDirectory: NewDirectory, options: ConvertAofOptions) {
+    this.#directory = newDirectory;
     this.#options = options;
     // Allow all databases here. Importing the result refuses those that the destination does not
     // have.
-    this.#loader = new DataLoader(targetIn(made), DATABASES_MAX);
+    this.#loader = new DataLoader(targetIn(newDirectory), DATABASES_MAX);
   }
 
   async run(): Promise<void> {
@@ -106,14 +106,15 @@ class Filling {
       for (const [at, { name, chunks }] of files.entries()) {
         const reader = new AofFileReader();
         for await (const chunk of chunks) {
-          const items = named(name, reader.push(fromUint8Array(chunk)));
-          for (const item of items) await this.#take(item, name);
+          const items = withFileNameInErrors(name, reader.push(fromUint8Array(chunk)));
+          for (const item of items) await this.#handleItem(item, name);
           readBytes += chunk.length;
-          progress(readBytes, this.#commands);
+          progress(readBytes, this.#commandCount);
         }
-        const end = named(name, reader.end());
+        const end = withFileNameInErrors(name, reader.end());
         let next = end.next();
-        for (; !next.done; next = end.next()) await this.#take(next.value, name);
+        for (; !next.done; next = end.next()) await this.#handleItem(next.value, name);
+        // For a truncated file, the generator returns the offset after the last whole command.
         if (next.value === undefined) continue;
         const where = `${name} is cut off: its last whole command ends at byte ${next.value}`;
         if (at < files.length - 1) throw new RdbFileError(where);
@@ -123,20 +124,20 @@ class Filling {
       this.#loader.abandon();
       throw error;
     }
-    const replay = await this.#started();
+    const replay = await this.#startReplayOnce();
     if (replay.unfinished > 0) {
       cut(`a MULTI has no EXEC: what follows it is left out (commands: ${replay.unfinished})`);
     }
     replay.finish();
   }
 
-  async #take(item: RdbItem | AofCommand, name: string): Promise<void> {
+  async #handleItem(item: RdbItem | AofCommand, name: string): Promise<void> {
     switch (item.kind) {
       case "command": {
-        const replay = this.#replay ?? await this.#started();
-        this.#commands++;
+        const replay = this.#replay ?? await this.#startReplayOnce();
+        this.#commandCount++;
         const problem = replay.run(item.argv);
-        const what = `command ${this.#commands} of ${name}, ${item.argv[0]}`;
+        const what = `command ${this.#commandCount} of ${name}, ${item.argv[0]}`;
         if (problem !== undefined) this.#options.refused(what, problem);
         return;
       }
@@ -148,7 +149,7 @@ class Filling {
     if (this.#replay !== undefined) {
       throw new RdbFileError(`${name} has data of its own behind the commands of other files`);
     }
-    if (item.kind === "function") return void this.#libraries.push(libraryCommand(item));
+    if (item.kind === "function") return void this.#libraryCommands.push(libraryCommand(item));
     const problem = this.#loader.add(item);
     if (problem !== undefined) this.#options.refused(`a key of ${name}`, problem);
   }
@@ -157,11 +158,11 @@ class Filling {
    * Returns the replay. The first call completes the loaded state.db, and loads the function
    * libraries.
    */
-  async #started(): Promise<Replay> {
+  async #startReplayOnce(): Promise<Replay> {
     if (this.#replay !== undefined) return this.#replay;
     await this.#loader.finish();
-    this.#replay = new Replay(this.#made.storage);
-    for (const argv of this.#libraries) this.#replay.run(argv);
+    this.#replay = new Replay(this.#directory.storage);
+    for (const argv of this.#libraryCommands) this.#replay.run(argv);
     return this.#replay;
   }
 }

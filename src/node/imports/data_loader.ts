@@ -52,7 +52,7 @@ export class DataLoader {
   readonly #applied: AppliedState;
   readonly #cacheBytes = Math.max(BATCH_BYTES, memoryBytes() * CACHE_SHARE);
   /** Why the collection that is arriving in parts was skipped. */
-  #problem: string | undefined;
+  #skipReason: string | undefined;
   #isClosed = false;
 
   /** The state records `databaseCount`, so that a node serves all keys without --databases. */
@@ -101,22 +101,22 @@ export class DataLoader {
       return `database ${db} exceeds --databases ${this.#databaseCount}`;
     }
     if (part === undefined || part === "first") {
-      this.#problem = undefined;
+      this.#skipReason = undefined;
       if (this.#ops.findWithoutUse(db, key) !== undefined) {
         throw new RdbFileError("the file has two keys of the same name");
       }
     }
-    if (this.#problem === undefined && !this.#store(item)) {
-      this.#problem = "ERR Bad data format";
+    if (this.#skipReason === undefined && !this.#store(item)) {
+      this.#skipReason = "ERR Bad data format";
       this.#ops.del(db, key);
     }
-    const isInside = part === "first" || part === "middle";
-    if (this.#ops.memory.dirtyBytes > (isInside ? this.#cacheBytes / 2 : BATCH_BYTES)) {
+    const hasMoreParts = part === "first" || part === "middle";
+    if (this.#ops.memory.dirtyBytes > (hasMoreParts ? this.#cacheBytes / 2 : BATCH_BYTES)) {
       this.#ops.setApplied(this.#applied);
       this.#ops.flushAll();
-      if (!isInside) this.#ops.reload();
+      if (!hasMoreParts) this.#ops.reload();
     }
-    return this.#problem;
+    return this.#skipReason;
   }
 
   /** Returns false if the value is damaged. */

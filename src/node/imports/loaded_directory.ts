@@ -43,13 +43,13 @@ export class LoadedDirectory implements LoadingTarget {
   async take(state: LoadedState): Promise<void> {
     this.#directory.mark(state.version);
     const file = this.disk.open(this.statePath, "r+");
-    const synced = this.disk.syncInBackground(file).finally(() => this.disk.close(file));
-    const begun = this.#beginLog(state);
+    const stateSynced = this.disk.syncInBackground(file).finally(() => this.disk.close(file));
+    const logBegun = this.#beginLog(state);
     // Wait for both even after a failure, so that the file is closed before the directory is
     // removed.
-    await Promise.allSettled([synced, begun]);
-    await synced;
-    await begun;
+    await Promise.allSettled([stateSynced, logBegun]);
+    await stateSynced;
+    await logBegun;
     this.#directory.sync();
   }
 

@@ -23,7 +23,7 @@ export class Replay {
   readonly #context: DataContext;
   /** The commands since MULTI. */
   #transaction: (readonly Bytes[])[] | undefined;
-  #count = 0;
+  #writeCount = 0;
 
   constructor(storage: NodeStorage) {
     this.#storage = storage;
@@ -67,9 +67,9 @@ export class Replay {
       const db = Number(argv[1]);
       // Fail, because the following commands must not run in the previous database.
       if (!/^\d+$/.test(argv[1]) || db >= context.databaseCount) {
-        const most = context.databaseCount;
+        const databaseCount = context.databaseCount;
         throw new RdbFileError(
-          `the log selects database ${argv[1]}, and --databases is at most ${most}`,
+          `the log selects database ${argv[1]}, and --databases is at most ${databaseCount}`,
         );
       }
       context.db = db;
@@ -82,7 +82,7 @@ export class Replay {
     // Keys do not expire, as on a replica of the server that wrote the file.
     context.isFromSource = true;
     const reply = command.run(context, argv);
-    if (++this.#count % COMMANDS_PER_CHECK === 0) this.#endEntry();
+    if (++this.#writeCount % COMMANDS_PER_CHECK === 0) this.#endEntry();
     return reply instanceof ErrorReply ? reply.text : undefined;
   }
 

@@ -50,7 +50,7 @@ export class AddressCheck {
     this.disconnected(nodeId);
     const check = { address, isReached: false, failures: 0, reason: "" };
     this.#checks.set(nodeId, check);
-    void this.#ask(nodeId, check);
+    void this.#probe(nodeId, check);
   }
 
   disconnected(node: NodeId): void {
@@ -66,7 +66,7 @@ export class AddressCheck {
    * Sends a request to the address only for its handshake, which reveals the node that listens
    * there.
    */
-  async #ask(node: NodeId, check: Check): Promise<void> {
+  async #probe(node: NodeId, check: Check): Promise<void> {
     await this.#requests.ask(check.address, { kind: "standing" }, {
       met: (id) => {
         check.isReached = id === node;
@@ -76,6 +76,6 @@ export class AddressCheck {
     });
     if (check.isReached || this.#checks.get(node) !== check) return;
     check.failures++;
-    check.retry = this.#clock.after(RETRY_MS, () => void this.#ask(node, check));
+    check.retry = this.#clock.after(RETRY_MS, () => void this.#probe(node, check));
   }
 }

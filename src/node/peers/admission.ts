@@ -47,13 +47,21 @@ export class PeerAdmission {
   identity(): PeerIdentity {
     const { identity } = this.#options.storage.log;
     const { address, stateVersion, holdsUpgrade } = this.#options;
-    const here = { address: address(), knows: stateVersion, ...holdsUpgrade && { holdsUpgrade } };
+    const common = { address: address(), knows: stateVersion, ...holdsUpgrade && { holdsUpgrade } };
     if (identity === undefined) {
-      return { clusterId: "", nodeId: 0, incarnation: 0, runs: [], term: 0, lastIndex: 0, ...here };
+      return {
+        clusterId: "",
+        nodeId: 0,
+        incarnation: 0,
+        runs: [],
+        term: 0,
+        lastIndex: 0,
+        ...common,
+      };
     }
     const { hardState, lastIndex } = this.#options.storage.log;
     const { history } = this.#options.forks;
-    return { ...identity, term: hardState.term, lastIndex, history, ...here };
+    return { ...identity, term: hardState.term, lastIndex, history, ...common };
   }
 
   /** Why a node may not connect; undefined if it may. */
@@ -77,8 +85,8 @@ export class PeerAdmission {
       const names = olderPeers.names.join(" and ");
       return `the data are not upgraded while ${names} runs an old release`;
     }
-    const unfit = this.#whyTooOld(remote) ?? forks.refusal(remote.nodeId, remote.history);
-    if (unfit !== undefined) return unfit;
+    const incompatibility = this.#whyTooOld(remote) ?? forks.refusal(remote.nodeId, remote.history);
+    if (incompatibility !== undefined) return incompatibility;
     const origin = ops.applied.origins.find(({ node }) => node === remote.nodeId);
     const reason = memory.refusal(remote, origin?.incarnation ?? 0);
     if (reason === undefined) guard(() => memory.met(remote));

@@ -10,7 +10,8 @@ import { AnswerSchema, RequestSchema } from "./questions.ts";
 import { PeerRequests } from "./requests.ts";
 import type { Whereabouts } from "./search.ts";
 
-const STOPPED = "this cluster has stopped as a second cluster, and admits nodes after balsa resume";
+const STOPPED_ERROR =
+  "this cluster has stopped as a second cluster, and admits nodes after balsa resume";
 
 export interface RequestAnswersOptions {
   readonly requests: PeerRequests;
@@ -20,7 +21,7 @@ export interface RequestAnswersOptions {
 }
 
 /** The parts of the node that exist only while its Raft group runs. */
-interface Running {
+interface RunningParts {
   readonly group: RaftGroup;
   readonly cluster: Cluster;
   readonly donor: Donor;
@@ -29,7 +30,7 @@ interface Running {
 /** Answers the requests of other nodes (`questions.ts`), which need not be members. */
 export class RequestAnswers {
   /** Undefined until the Raft group runs. */
-  running: Running | undefined;
+  running: RunningParts | undefined;
   readonly #options: RequestAnswersOptions;
 
   constructor(options: RequestAnswersOptions) {
@@ -49,13 +50,15 @@ export class RequestAnswers {
       return watch?.answer(request.profile) ?? {};
     }
     // An empty node must join the cluster that serves, although --join may name both.
-    if (request.kind === "join" && watch?.stop !== undefined) return { ok: false, error: STOPPED };
+    if (request.kind === "join" && watch?.stop !== undefined) {
+      return { ok: false, error: STOPPED_ERROR };
+    }
     if (this.running === undefined) return { ok: false, error: IN_NO_CLUSTER };
     const { group, cluster, donor } = this.running;
     if (request.kind === "majority") {
       // Forward the request, because the damaged member may not know the leader's address.
-      const leader = this.#options.peers().addressOf(group.leadership.leader);
-      const forwarded = leader && await this.#options.requests.ask(leader, request);
+      const leaderAddress = this.#options.peers().addressOf(group.leadership.leader);
+      const forwarded = leaderAddress && await this.#options.requests.ask(leaderAddress, request);
       return forwarded || await donor.confirmMajority(request.id);
     }
     if (request.kind === "lost") {
@@ -69,8 +72,8 @@ export class RequestAnswers {
     const answer = await cluster.request(request);
     if (!answer.ok) {
       // The error text signals an unknown outcome. A joining node asks again anyway.
-      const isOpen = answer.isUnknown && request.kind !== "join";
-      return { ok: false, error: isOpen ? UNCONFIRMED : answer.error };
+      const isUnconfirmed = answer.isUnknown && request.kind !== "join";
+      return { ok: false, error: isUnconfirmed ? UNCONFIRMED : answer.error };
     }
     if (request.kind !== "join") return answer;
     const { configuration } = group.raft.status();

@@ -86,18 +86,18 @@ export class ClusterNode {
   readonly snapshots: Snapshots;
   readonly clientPorts: ClientPorts;
   readonly #options: ClusterNodeOptions;
-  readonly #repeated: RepeatedLines;
+  readonly #repeatedLines: RepeatedLines;
   readonly #requests: PeerRequests;
   readonly #copies: Copies;
-  readonly #memory: PeerMemory;
+  readonly #peerMemory: PeerMemory;
   readonly #forks: Forks;
   readonly #admission: PeerAdmission;
   readonly #secrets: PeerSecrets;
   readonly #members: Members;
   readonly #answers: RequestAnswers;
   readonly #search: MemberSearch;
-  readonly #targets: JoinTargets;
-  readonly #times: PeerTimes;
+  readonly #joinTargets: JoinTargets;
+  readonly #peerTimes: PeerTimes;
   readonly #feed: Feed;
   #peers: Peers;
   #founding: Founding | undefined;
@@ -121,19 +121,19 @@ export class ClusterNode {
     const address = () => this.address;
     const group = () => this.#group;
     const guard = (write: () => void) => this.#writeOrFail(write);
-    this.#repeated = new RepeatedLines(logger, clock);
+    this.#repeatedLines = new RepeatedLines(logger, clock);
     budget.open("peers", { bytes: () => this.#peers.unsentBytes });
-    this.#memory = new PeerMemory(storage.log);
+    this.#peerMemory = new PeerMemory(storage.log);
     this.#forks = new Forks(storage, fatal);
-    this.#times = new PeerTimes(clock);
+    this.#peerTimes = new PeerTimes(clock);
     const open = (node: NodeId, handler: FrameHandler) => this.#openForSnapshot(node, handler);
     this.snapshots = new Snapshots({ ...options, clock, open });
     const { snapshots } = this;
     const from = config.feedFrom ?? "";
     this.#feed = new Feed({ from, log: storage.log, snapshots, deadlines, peers, logger });
     this.#copies = new Copies({ storage, logger, fresh: () => snapshots.synced(), clock });
-    this.router = new PeerRouter(peers, this.#repeated);
-    this.link = new ClusterLink((message) => this.#memory.heard(message));
+    this.router = new PeerRouter(peers, this.#repeatedLines);
+    this.link = new ClusterLink((message) => this.#peerMemory.heard(message));
     const requests = new PeerRequests(peers, clock, logger);
     this.#requests = requests;
     this.shardLinks = new PeerShardLinks({
@@ -143,13 +143,13 @@ export class ClusterNode {
       onPayload: (bytes) => budget.allocates(INPUT_FACTOR * bytes),
       fatal,
     });
-    this.#targets = new JoinTargets(config, outside);
+    this.#joinTargets = new JoinTargets(config, outside);
     this.clientPorts = new ClientPorts(storage.log, peers);
-    this.#search = new MemberSearch({ peers, requests, locations: () => this.#locations() });
+    this.#search = new MemberSearch({ peers, requests, locations: () => this.#searchAddresses() });
     this.olderPeers = new OlderPeers(clock, logger);
-    const shared = { storage, memory: this.#memory, address, group, guard };
+    const commonOptions = { storage, memory: this.#peerMemory, address, group, guard };
     this.#admission = new PeerAdmission({
-      ...shared,
+      ...commonOptions,
       olderPeers: this.olderPeers,
       isMember: (nodeId) => this.#members.others.has(nodeId),
       forks: this.#forks,
@@ -166,14 +166,14 @@ export class ClusterNode {
       mayBeOld: (remote, purpose) => this.#admission.mayBeOld(remote, purpose),
     });
     this.#members = new Members({
-      ...shared,
+      ...commonOptions,
       config,
       clock,
-      repeated: this.#repeated,
+      repeated: this.#repeatedLines,
       peers,
       cluster: () => this.#cluster,
     });
-    const founding = () => this.#makeFounding();
+    const founding = () => this.#ensureFounding();
     this.#answers = new RequestAnswers({ requests, peers, founding, watch: () => this.watch });
     this.#peers = this.#makePeers(config.peerPort);
     this.#addRoutes();
@@ -185,7 +185,7 @@ export class ClusterNode {
   #addRoutes(): void {
     this.router.onFrame(FRAME.clientPort, (from, payload) => this.clientPorts.heard(from, payload));
     this.router.onFrame(FRAME.records, (_from, payload) => {
-      this.#writeOrFail(() => this.#memory.learn(payload, this.#members.others));
+      this.#writeOrFail(() => this.#peerMemory.learn(payload, this.#members.others));
     });
     this.router.watch({
       connected: (peer) => {
@@ -193,14 +193,14 @@ export class ClusterNode {
         // joined a history that replaced this node's history, which cannot be detected yet. With
         // these records, that node would refuse its own leader.
         if (this.#members.others.has(peer.nodeId)) {
-          this.#peers.send(peer.nodeId, FRAME.records, this.#memory.encode());
+          this.#peers.send(peer.nodeId, FRAME.records, this.#peerMemory.encode());
         }
         this.clientPorts.sendTo(peer.nodeId);
         this.#options.deadlines.review();
       },
       disconnected: (nodeId) => {
         this.#isPeerLost = true;
-        this.#times.disconnected(nodeId);
+        this.#peerTimes.disconnected(nodeId);
         this.#addressCheck?.disconnected(nodeId);
         this.#options.deadlines.review();
       },
@@ -237,7 +237,7 @@ export class ClusterNode {
 
   /** Resolves once this node has an identity. */
   async findIdentity(): Promise<void> {
-    const founding = this.#makeFounding();
+    const founding = this.#ensureFounding();
     const { join } = this.#options.config;
     if (this.#addressCheck && join.length > 0) await founding.awaitOwnAddress();
     await founding.run();
@@ -264,11 +264,11 @@ export class ClusterNode {
     return this.#oneCluster = new OneCluster({
       ...this.#options,
       requests: this.#requests,
-      targets: this.#targets,
+      targets: this.#joinTargets,
       router: this.router,
       clock: this.#options.outside.clock,
       address: () => this.address,
-      founding: () => this.#makeFounding(),
+      founding: () => this.#ensureFounding(),
       isConnected: (node) => this.#peers.isConnected(node),
       guard: (write) => this.#writeOrFail(write),
       onChange: () => this.#options.deadlines.review(),
@@ -284,7 +284,7 @@ export class ClusterNode {
 
   /** See `Founding.foundAlone`. */
   foundAlone(): Promise<boolean> {
-    return this.#makeFounding().foundAlone();
+    return this.#ensureFounding().foundAlone();
   }
 
   /** Connects a Raft group that has started to run. */
@@ -293,7 +293,7 @@ export class ClusterNode {
     this.#group = group;
     this.clientPorts.noteOwn();
     this.snapshots.attach(group);
-    this.#times.attach(this.#peers, this.router, group);
+    this.#peerTimes.attach(this.#peers, this.router, group);
     const cluster = this.view(group);
     this.#forks.attach(group, this.router);
     group.onTermApplied = () => this.#forks.announce();
@@ -324,12 +324,12 @@ export class ClusterNode {
     return stop && describeStop(stop);
   }
 
-  #reportJoin(nowMs: number): void {
+  #warnIfNotJoined(nowMs: number): void {
     if (nowMs < this.#notJoinedLoggedMs + NOT_JOINED_NOTICE_MS) return;
     const { whyNotJoined } = this;
     if (whyNotJoined === undefined) return;
     this.#notJoinedLoggedMs = nowMs;
-    this.#repeated.log("warn", `${whyNotJoined}: ${NOT_JOINED_HINT}`, {});
+    this.#repeatedLines.log("warn", `${whyNotJoined}: ${NOT_JOINED_HINT}`, {});
   }
 
   view(group: RaftGroup): Cluster {
@@ -344,16 +344,20 @@ export class ClusterNode {
   /** Does the periodic work on membership and peers. Returns the next deadline. */
   #checkMembers(nowMs: number): number {
     this.#members.follow();
-    this.#reportJoin(nowMs);
+    this.#warnIfNotJoined(nowMs);
     this.#forks.announce();
     if (this.#isPeerLost) {
       this.#isPeerLost = false;
-      this.#writeOrFail(() => this.#memory.lost());
+      this.#writeOrFail(() => this.#peerMemory.lost());
       for (const id of this.#members.others) {
-        this.#peers.send(id, FRAME.records, this.#memory.encode());
+        this.#peers.send(id, FRAME.records, this.#peerMemory.encode());
       }
     }
-    return Math.min(this.#times.tick(nowMs), this.#search.tick(nowMs), this.#cluster!.tick(nowMs));
+    return Math.min(
+      this.#peerTimes.tick(nowMs),
+      this.#search.tick(nowMs),
+      this.#cluster!.tick(nowMs),
+    );
   }
 
   /** Does the periodic work on snapshots and on copies for clients. Returns the next deadline. */
@@ -377,7 +381,7 @@ export class ClusterNode {
     const deadlineMs = group.monotonicMs() + timeoutMs;
     while (group.leadership.isLeader && group.monotonicMs() < deadlineMs) {
       // Raft refuses transfers for a while after a failed one.
-      const refusal = group.transferLeader(0);
+      const refusal = group.transferLeader(/* the most advanced voter */ 0);
       if (refusal !== undefined && refusal !== "transferring") return;
       await sleep(this.#options.outside.clock, 5);
     }
@@ -426,18 +430,18 @@ export class ClusterNode {
       interrupted: (nodeId) => this.router.interrupted(nodeId),
       removed: () => this.#members.refused(),
       stranger: (address) => this.watch?.metStranger(address),
-      word: () => this.#times.word(),
-      heard: (from, word) => this.#times.heard(from, word),
+      word: () => this.#peerTimes.word(),
+      heard: (from, word) => this.#peerTimes.heard(from, word),
       sending: (bytes) => budget.allocates(OUTPUT_FACTOR * bytes),
       message: (from, frame) => {
         budget.allocates(INPUT_FACTOR * frame.payload.length);
         this.router.receive(from, frame);
       },
-      accepted: (connection) => this.#accepted(connection),
+      accepted: (connection) => this.#accept(connection),
     });
   }
 
-  #makeFounding(): Founding {
+  #ensureFounding(): Founding {
     const { config, storage, outside: { clock, entropy }, logger } = this.#options;
     return this.#founding ??= new Founding({
       storage,
@@ -447,7 +451,7 @@ export class ClusterNode {
       logger,
       address: this.address,
       join: config.join,
-      targets: this.#targets,
+      targets: this.#joinTargets,
       bootstrapExpect: config.bootstrapExpect,
       replica: config.replica ?? false,
       isFutureShard: config.futureShard,
@@ -505,7 +509,7 @@ export class ClusterNode {
     }
   }
 
-  #accepted(connection: PeerConnection): FrameHandler {
+  #accept(connection: PeerConnection): FrameHandler {
     if (connection.purpose === "shard") return this.shardLinks.accept(connection);
     if (connection.purpose === "request") {
       return answerRequests(connection, (request) => this.#answers.answer(request));
@@ -518,11 +522,11 @@ export class ClusterNode {
    * The addresses at which members may be. This node's own address is left out: no other member is
    * there.
    */
-  #locations(): ReadonlySet<string> {
+  #searchAddresses(): ReadonlySet<string> {
     // Refresh DNS for the next search. This search uses the previous answers.
-    void this.#targets.refresh();
+    void this.#joinTargets.refresh();
     const known = this.#group?.raft.status().configuration.addresses ?? {};
-    const locations = new Set([...this.#targets.known, ...Object.values(known)]);
+    const locations = new Set([...this.#joinTargets.known, ...Object.values(known)]);
     locations.delete(this.address);
     locations.delete("");
     return locations;

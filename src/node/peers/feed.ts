@@ -22,9 +22,9 @@ type Group = Pick<
 >;
 
 /** The limit on the size of the entries in one answer of a feeder. */
-const ANSWER_BYTES = 1024 * 1024;
+const ANSWER_BYTES_MAX = 1024 * 1024;
 /** How long a feeder delays an answer while it has no new entries. */
-const ANSWER_MS = 500;
+const ANSWER_DELAY_MS = 500;
 /** How often a fed replica reports its progress to the leader. */
 const REPORT_MS = 500;
 /** How long the leader sends no entries to a replica after such a report. */
@@ -33,9 +33,9 @@ const FED_MS = 2000;
  * A replica gives up a feeder that is silent or lags for this long. After its start, a replica also
  * searches for its feeder for this long before it falls back to the leader.
  */
-const LOST_MS = 5000;
+const FEEDER_TIMEOUT_MS = 5000;
 /** How long a replica uses the leader after it has given up its feeder. */
-const REST_MS = 10_000;
+const FALLBACK_MS = 10_000;
 
 export interface FeedOptions {
   /** The address of the node that feeds this one; "": the leader does. */
@@ -59,25 +59,28 @@ export interface FeedOptions {
 export class Feed {
   readonly #options: FeedOptions;
   /** As a feeder: the replicas that wait for the entries after an index, and since when. */
-  readonly #waiting = new Map<NodeId, { readonly after: number; readonly sinceMs: number }>();
+  readonly #waitingReplicas = new Map<
+    NodeId,
+    { readonly after: number; readonly sinceMs: number }
+  >();
   /** The node that feeds this one now; 0: the leader. */
   #feeder: NodeId = 0;
   /** When the feeder was last heard from. */
   #heardMs = 0;
   /** The feeder is not used before this time. 0 if it was never given up. */
-  #restUntilMs = 0;
+  #fallbackUntilMs = 0;
   /** The leader that received the last progress report, and when. */
-  #reported: { readonly to: NodeId; readonly atMs: number } = { to: 0, atMs: -Infinity };
+  #lastReport: { readonly to: NodeId; readonly atMs: number } = { to: 0, atMs: -Infinity };
   /** An index that the leader has applied, and when the leader reported it. */
-  #leaderAt = { index: 0, atMs: 0 };
+  #leaderProgress = { index: 0, atMs: 0 };
   /** The commit index in the feeder's last answer. */
   #feederIndex = 0;
   /** When this node began to look for its feeder. */
-  #beganMs: number | undefined;
+  #searchStartMs: number | undefined;
   /** The commit index at the last request. */
-  #askedAt = 0;
+  #commitAtLastRequest = 0;
   /** Whether the next request is waiting until this node has written the received entries. */
-  #isAskDue = false;
+  #isRequestPending = false;
 
   constructor(options: FeedOptions) {
     this.#options = options;
@@ -85,17 +88,17 @@ export class Feed {
 
   /** Does what is due. Returns the next deadline, on the monotonic clock. */
   #tick(nowMs: number, group: Group): number {
-    if (this.#waiting.size === 0 && this.#options.from === "") return Infinity;
-    for (const [id, { after, sinceMs }] of this.#waiting) {
+    if (this.#waitingReplicas.size === 0 && this.#options.from === "") return Infinity;
+    for (const [id, { after, sinceMs }] of this.#waitingReplicas) {
       const isIdle = group.durableIndex <= after ||
         (this.#hasPurged(after) && this.#options.snapshots.isSendingTo(id));
-      if (isIdle && nowMs - sinceMs < ANSWER_MS) continue;
-      this.#waiting.delete(id);
+      if (isIdle && nowMs - sinceMs < ANSWER_DELAY_MS) continue;
+      this.#waitingReplicas.delete(id);
       if (!this.#hasPurged(after)) this.#answer(id, after, group);
       else this.#answerPurged(id, after, nowMs, group);
     }
-    if (this.#options.from !== "") this.#follow(nowMs, group);
-    return nowMs + (this.#isAskDue ? PROMPT_CHECK_MS : BACKGROUND_CHECK_MS);
+    if (this.#options.from !== "") this.#chooseSource(nowMs, group);
+    return nowMs + (this.#isRequestPending ? PROMPT_CHECK_MS : BACKGROUND_CHECK_MS);
   }
 
   /** Begins to exchange frames, for a group that has started. */
@@ -104,7 +107,7 @@ export class Feed {
     deadlines.add((nowMs) => this.#tick(nowMs, group), PROMPT_CHECK_MS);
     router.onFrame(FRAME.digest, (from, payload) => {
       if (from !== group.leadership.leader) return;
-      this.#leaderApplied(payload.readDoubleBE(0), group.monotonicMs(), group);
+      this.#recordLeaderProgress(payload.readDoubleBE(0), group.monotonicMs(), group);
     });
     router.onFrame(FRAME.fed, (from, payload) => {
       const index = payload.readDoubleBE(0);
@@ -130,9 +133,10 @@ export class Feed {
 
   /** Handles a request, or the response to this node's request. */
   #receive(from: NodeId, payload: Buffer, nowMs: number, group: Group): void {
+    // A request is a single number: the index after which the replica needs entries.
     if (payload.length === NUMBER_BYTES) {
       const after = payload.readDoubleBE(0);
-      this.#waiting.set(from, { after, sinceMs: nowMs });
+      this.#waitingReplicas.set(from, { after, sinceMs: nowMs });
       this.#options.snapshots.catchUps.reached(from, after, nowMs);
       return;
     }
@@ -146,22 +150,22 @@ export class Feed {
       } else if (
         message.type === "install_snapshot" && this.#options.snapshots.holds(message.snapshot)
       ) group.raft.learn(message);
-      else return this.#giveUp(nowMs);
-      this.#ask(group);
+      else return this.#fallBackToLeader(nowMs);
+      this.#requestEntries(group);
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;
-      this.#giveUp(nowMs);
+      this.#fallBackToLeader(nowMs);
     }
   }
 
   /**
    * Notes an index that the leader has applied. The previous index is kept until this node or its
-   * feeder has reached it, so that the age of `#leaderAt` measures their lag.
+   * feeder has reached it, so that the age of `#leaderProgress` measures their lag.
    */
-  #leaderApplied(index: number, nowMs: number, group: Group): void {
+  #recordLeaderProgress(index: number, nowMs: number, group: Group): void {
     const { commit } = group.raft.status();
-    if (Math.max(commit, this.#feederIndex) < this.#leaderAt.index) return;
-    this.#leaderAt = { index, atMs: nowMs };
+    if (Math.max(commit, this.#feederIndex) < this.#leaderProgress.index) return;
+    this.#leaderProgress = { index, atMs: nowMs };
   }
 
   #hasPurged(after: number): boolean {
@@ -172,16 +176,16 @@ export class Feed {
   #answer(to: NodeId, after: number, { raft, durableIndex: index }: Group): void {
     const { log } = this.#options;
     const prevTerm = log.term(after);
-    const entries = after < index ? log.entries(after + 1, index + 1, ANSWER_BYTES) : [];
+    const entries = after < index ? log.entries(after + 1, index + 1, ANSWER_BYTES_MAX) : [];
     // The replica may be ahead of this node for a moment. That is not a failure.
-    const isKnown = after >= index || (prevTerm !== undefined && entries !== undefined);
+    const canFeed = after >= index || (prevTerm !== undefined && entries !== undefined);
     const { id: from, term } = raft.status();
-    this.#sendEntries(to, isKnown ? index : 0, {
+    this.#sendEntries(to, canFeed ? index : 0, {
       from,
       term,
       prevIndex: after,
       prevTerm: prevTerm ?? 0,
-      entries: isKnown ? entries ?? [] : [],
+      entries: canFeed ? entries ?? [] : [],
     });
   }
 
@@ -213,33 +217,36 @@ export class Feed {
   /**
    * As a replica: chooses between the feeder and the leader, and reports progress to the leader.
    */
-  #follow(nowMs: number, group: Group): void {
+  #chooseSource(nowMs: number, group: Group): void {
     const { logger, snapshots } = this.#options;
     const { configuration, id, commit, leader } = group.raft.status();
-    this.#beganMs ??= nowMs;
-    if (this.#isAskDue) {
+    this.#searchStartMs ??= nowMs;
+    if (this.#isRequestPending) {
       this.#heardMs = nowMs;
-      this.#ask(group);
+      this.#requestEntries(group);
     }
-    const isBehind = Math.max(commit, this.#feederIndex) < this.#leaderAt.index &&
-      nowMs - this.#leaderAt.atMs > LOST_MS;
-    if (this.#feeder !== 0 && (isBehind || nowMs - this.#heardMs > LOST_MS)) this.#giveUp(nowMs);
+    const isBehind = Math.max(commit, this.#feederIndex) < this.#leaderProgress.index &&
+      nowMs - this.#leaderProgress.atMs > FEEDER_TIMEOUT_MS;
+    if (this.#feeder !== 0 && (isBehind || nowMs - this.#heardMs > FEEDER_TIMEOUT_MS)) {
+      this.#fallBackToLeader(nowMs);
+    }
     // Let the leader finish a snapshot that it has begun to send.
-    const isServed = this.#feeder === 0 && snapshots.isReceiving;
-    const wantsFeeder = isReplica(configuration, id) && nowMs >= this.#restUntilMs && !isServed;
-    const feeder = wantsFeeder ? this.#find(group) : 0;
+    const isReceivingFromLeader = this.#feeder === 0 && snapshots.isReceiving;
+    const wantsFeeder = isReplica(configuration, id) && nowMs >= this.#fallbackUntilMs &&
+      !isReceivingFromLeader;
+    const feeder = wantsFeeder ? this.#findFeeder(group) : 0;
     if (feeder !== this.#feeder) {
       this.#feeder = feeder;
       this.#feederIndex = 0;
-      this.#isAskDue = feeder !== 0;
+      this.#isRequestPending = feeder !== 0;
       this.#heardMs = nowMs;
       logger.info(feeder === 0 ? "fed by the leader" : "fed by another node", { node: feeder });
-      if (feeder === 0) this.#report(leader, 0, group);
-      this.#reported = { to: 0, atMs: -Infinity };
+      if (feeder === 0) this.#report(leader, /* forMs */ 0, group);
+      this.#lastReport = { to: 0, atMs: -Infinity };
     }
     if (feeder === 0 && !this.#isSearching(nowMs, group)) return;
-    if (this.#reported.to === leader && nowMs - this.#reported.atMs < REPORT_MS) return;
-    this.#reported = { to: leader, atMs: nowMs };
+    if (this.#lastReport.to === leader && nowMs - this.#lastReport.atMs < REPORT_MS) return;
+    this.#lastReport = { to: leader, atMs: nowMs };
     this.#report(leader, FED_MS, group);
   }
 
@@ -247,8 +254,8 @@ export class Feed {
   #isSearching(nowMs: number, { raft }: Group): boolean {
     const { from } = this.#options;
     const { configuration, id } = raft.status();
-    return from !== "" && this.#feeder === 0 && this.#restUntilMs === 0 &&
-      nowMs - (this.#beganMs ?? nowMs) < LOST_MS && isReplica(configuration, id);
+    return from !== "" && this.#feeder === 0 && this.#fallbackUntilMs === 0 &&
+      nowMs - (this.#searchStartMs ?? nowMs) < FEEDER_TIMEOUT_MS && isReplica(configuration, id);
   }
 
   /** Tells another node, which may be the leader, that this node needs no entries for `forMs`. */
@@ -262,7 +269,7 @@ export class Feed {
    * Returns the connected node at the configured feeder address, which may name its peer port or
    * its client port. Returns 0 if there is none, or if that node is the leader.
    */
-  #find({ clientPorts, leadership }: Group): NodeId {
+  #findFeeder({ clientPorts, leadership }: Group): NodeId {
     const { from, peers } = this.#options;
     const found = peers().connected().find(({ nodeId, address }) => {
       if (nodeId === leadership.leader) return false;
@@ -277,16 +284,17 @@ export class Feed {
    * Asks the feeder for more entries. For backpressure, the request is delayed while a snapshot is
    * installed, and until this node has written all entries except those of the last answer.
    */
-  #ask(group: Group): void {
+  #requestEntries(group: Group): void {
     const { commit, persistedIndex } = group.raft.status();
-    this.#isAskDue = this.#options.snapshots.isInstalling || persistedIndex < this.#askedAt;
-    if (this.#isAskDue) return;
-    this.#askedAt = commit;
+    this.#isRequestPending = this.#options.snapshots.isInstalling ||
+      persistedIndex < this.#commitAtLastRequest;
+    if (this.#isRequestPending) return;
+    this.#commitAtLastRequest = commit;
     this.#options.peers().send(this.#feeder, FRAME.feed, numbers(commit));
   }
 
-  /** Makes this replica fall back to the leader for REST_MS. */
-  #giveUp(nowMs: number): void {
-    this.#restUntilMs = nowMs + REST_MS;
+  /** Makes this replica fall back to the leader for FALLBACK_MS. */
+  #fallBackToLeader(nowMs: number): void {
+    this.#fallbackUntilMs = nowMs + FALLBACK_MS;
   }
 }

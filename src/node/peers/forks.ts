@@ -22,7 +22,7 @@ export class Forks {
   readonly #storage: Pick<NodeStorage, "log">;
   readonly #fatal: (error: unknown) => void;
   /** For each node: the first index at which its committed entry differs from this node's. */
-  readonly #forks = new Map<NodeId, number>();
+  readonly #forkIndexes = new Map<NodeId, number>();
   #group: Pick<RaftGroup, "raft" | "durableIndex"> | undefined;
   #peers: PeerMessages | undefined;
   #history: History | undefined;
@@ -38,10 +38,10 @@ export class Forks {
     const { log } = this.#storage;
     const committed = Math.max(log.hardState.commit, this.#group?.durableIndex ?? 0);
     const index = Math.min(committed, log.lastIndex);
-    const known = this.#history;
-    return this.#history = known === undefined || known.lastIndex < log.snapshot.index
+    const cached = this.#history;
+    return this.#history = cached === undefined || cached.lastIndex < log.snapshot.index
       ? log.history(index)
-      : extendHistory(known, log, index);
+      : extendHistory(cached, log, index);
   }
 
   attach(group: Pick<RaftGroup, "raft" | "durableIndex">, peers: PeerMessages): void {
@@ -49,7 +49,7 @@ export class Forks {
     this.#peers = peers;
     const send = (to: NodeId) => peers.send(to, [MESSAGE, JSON.stringify(this.history)]);
     peers.on(MESSAGE, (from, [, json]) => {
-      const wasKnown = this.#forks.has(from);
+      const wasKnown = this.#forkIndexes.has(from);
       // Answer a new conflict, because the sender's entries may be newer than its last comparison.
       if (this.refusal(from, parseJson(HistorySchema, json ?? "")) !== undefined && !wasKnown) {
         send(from);
@@ -79,12 +79,12 @@ export class Forks {
   refusal(node: NodeId, history: History | undefined): string | undefined {
     const index = history && forkOf(this.history, history);
     if (index === undefined) {
-      this.#forks.delete(node);
+      this.#forkIndexes.delete(node);
       return undefined;
     }
-    this.#forks.set(node, index);
+    this.#forkIndexes.set(node, index);
     const configuration = this.#group?.raft.configuration;
-    if (configuration !== undefined && isMajority(configuration, [...this.#forks.keys()])) {
+    if (configuration !== undefined && isMajority(configuration, [...this.#forkIndexes.keys()])) {
       this.#fatal(new ForkError({ from: index, to: this.#storage.log.lastIndex }));
     }
     return `the two nodes have committed different entries from index ${index} on: ` +

@@ -75,7 +75,7 @@ export const AdmissionSchema = v.variant("ok", [
 type FoundingRecord = v.InferOutput<typeof RecordSchema>;
 
 /** The key in `#obstacles` for a problem that concerns no single address. */
-const FOUNDING = "founding";
+const GENERAL_OBSTACLE = "founding";
 const RECORD_FILE = "founding.json";
 /** The pause between two rounds of requests to the addresses of --join. */
 const RETRY_MS = 250;
@@ -127,7 +127,7 @@ export interface FoundingOptions {
  */
 export class Founding {
   readonly #options: FoundingOptions;
-  readonly #repeated: RepeatedLines;
+  readonly #repeatedLines: RepeatedLines;
   /**
    * Identifies this process in join requests: repeated requests get the same id, another process
    * gets another id.
@@ -135,18 +135,18 @@ export class Founding {
   #nonce: string | undefined;
   #record: FoundingRecord;
   /** The nodes without a cluster that answered in the last round, and this node, by boot id. */
-  #seen = new Map<string, Founder>();
+  #seenNodes = new Map<string, Founder>();
   /** For each address of --join: why this node cannot join there. Used for log lines only. */
   readonly #obstacles = new Map<string, string>();
   readonly #pact: FoundingPact;
   /** The addresses of the members that have looked for another member at this node's address. */
   readonly #callers = new Set<string>();
-  #stopped = false;
+  #isStopped = false;
 
   constructor(options: FoundingOptions) {
     this.#options = options;
     this.#pact = new FoundingPact(options.bootstrapExpect);
-    this.#repeated = new RepeatedLines(options.logger, options.clock);
+    this.#repeatedLines = new RepeatedLines(options.logger, options.clock);
     this.#record = this.#readRecord();
     this.#seeOnlySelf();
   }
@@ -161,7 +161,7 @@ export class Founding {
       state: "fresh",
       bootId: this.#record.bootId,
       address: this.#options.address,
-      seen: [...this.#seen.keys()].sort(),
+      seen: [...this.#seenNodes.keys()].sort(),
       plan: this.#plan(),
       ...(this.#isByPact ? { promised: this.#record.promised ?? [] } : {}),
     };
@@ -202,7 +202,7 @@ export class Founding {
     const why = refusal && await refusal();
     if (this.#callers.size > 0) return false;
     if (why !== undefined) throw new Error(why);
-    this.#found([...this.#seen.values()]);
+    this.#found([...this.#seenNodes.values()]);
     return true;
   }
 
@@ -216,20 +216,20 @@ export class Founding {
    */
   async awaitOwnAddress(): Promise<void> {
     const { requests, address, clock } = this.#options;
-    while (!this.#stopped) {
+    while (!this.#isStopped) {
       // Behind NAT, a node may not reach its own address.
       const asked = requests.ask(address, { kind: "standing" });
       const answer = await Promise.race([asked, sleep(clock, OWN_ADDRESS_MS)]);
       if (!v.is(StandingSchema, answer)) return;
       if (answer.state === "fresh" && answer.bootId === this.#record.bootId) return;
       const what = `another node answers at this node's address: ${ADVERTISE_HINT}`;
-      this.#repeated.log("warn", what, { address });
+      this.#repeatedLines.log("warn", what, { address });
       await sleep(clock, OWN_ADDRESS_MS);
     }
   }
 
   stop(): void {
-    this.#stopped = true;
+    this.#isStopped = true;
   }
 
   /** Resolves once the node has an identity. */
@@ -239,8 +239,8 @@ export class Founding {
     if (join.length === 0 && await this.foundAlone()) return;
     logger.info("looking for the cluster", { join: [...join, ...this.#callers].join(",") });
     let noticeAtMs = clock.monotonicMs() + FIRST_NOTICE_MS;
-    while (!this.#stopped) {
-      if (await this.#round()) return;
+    while (!this.#isStopped) {
+      if (await this.#runRound()) return;
       if (clock.monotonicMs() >= noticeAtMs) {
         noticeAtMs = clock.monotonicMs() + NOTICE_MS;
         const found = [...targets.problems, ...this.#obstacles].map(([target, why]) =>
@@ -253,21 +253,23 @@ export class Founding {
   }
 
   /** Asks each target once. Returns true once this node has an identity. */
-  async #round(): Promise<boolean> {
+  async #runRound(): Promise<boolean> {
     const { targets } = this.#options;
     if (targets.isByName) await targets.refresh();
-    const promised = (this.#record.promised ?? []).map(({ address }) => address);
-    const locations = [...new Set([...targets.known, ...promised, ...this.#callers])];
-    const answers = await Promise.all(locations.map((location) => this.#ask(location)));
+    const promisedAddresses = (this.#record.promised ?? []).map(({ address }) => address);
+    const locations = [...new Set([...targets.known, ...promisedAddresses, ...this.#callers])];
+    const answers = await Promise.all(locations.map((location) => this.#askStanding(location)));
     // Whether an existing member answers at this node's own address.
-    const isTaken = answers[locations.indexOf(this.#options.address)]?.state === "member";
+    const isAddressTaken = answers[locations.indexOf(this.#options.address)]?.state === "member";
     for (const [i, answer] of answers.entries()) {
       if (answer?.state !== "member") continue;
       // If this node is among the founders of that cluster, it takes its place there. Otherwise it
       // asks to join as a new node, unless it has promised to found another cluster.
-      const mine = answer.roster?.some(({ bootId }) => bootId === this.#record.bootId);
-      if (mine === true && answer.roster !== null) this.#found(answer.roster);
-      else if (isTaken || promised.length > 0 || !(await this.#join(locations[i]))) continue;
+      const isFounder = answer.roster?.some(({ bootId }) => bootId === this.#record.bootId);
+      if (isFounder === true && answer.roster !== null) this.#found(answer.roster);
+      else if (
+        isAddressTaken || promisedAddresses.length > 0 || !(await this.#join(locations[i]))
+      ) continue;
       return true;
     }
     const hasCluster = answers.some((answer) => answer?.state === "member");
@@ -275,29 +277,30 @@ export class Founding {
     // count on this node as a founder.
     if (hasCluster) this.#seeOnlySelf();
     const callerCount = this.#callers.size;
-    const mayFound = !hasCluster && this.#options.bootstrapExpect > 0 && promised.length === 0;
+    const mayFound = !hasCluster && this.#options.bootstrapExpect > 0 &&
+      promisedAddresses.length === 0;
     const refusal = mayFound && this.#options.refusal ? await this.#options.refusal() : undefined;
-    if (this.#stopped || this.#callers.size > callerCount) return false;
+    // A member may have contacted this node during that wait. The next round asks that member.
+    if (this.#isStopped || this.#callers.size > callerCount) return false;
     if (refusal !== undefined) {
       this.#seeOnlySelf();
-      this.#repeated.log("warn", refusal, {});
+      this.#repeatedLines.log("warn", refusal, {});
     }
-    const obstacle = isTaken
-      ? `a member has this node's address: ${ADVERTISE_HINT}`
-      : hasCluster
-      ? this.#whyNotAdmitted()
-      : refusal ?? this.#wrongSetting(answers);
+    let obstacle: string | undefined;
+    if (isAddressTaken) obstacle = `a member has this node's address: ${ADVERTISE_HINT}`;
+    else if (hasCluster) obstacle = this.#whyNotAdmitted();
+    else obstacle = refusal ?? this.#wrongSetting(answers);
     if (obstacle !== undefined) {
-      this.#obstacles.set(FOUNDING, obstacle);
+      this.#obstacles.set(GENERAL_OBSTACLE, obstacle);
       return false;
     }
-    this.#obstacles.delete(FOUNDING);
+    this.#obstacles.delete(GENERAL_OBSTACLE);
     return this.#isByPact ? this.#foundByPact(locations, answers) : this.#foundTogether(answers);
   }
 
   #seeOnlySelf(): void {
     const { bootId } = this.#record;
-    this.#seen = new Map([[bootId, { bootId, address: this.#options.address }]]);
+    this.#seenNodes = new Map([[bootId, { bootId, address: this.#options.address }]]);
   }
 
   #whyNotAdmitted(): string {
@@ -310,13 +313,13 @@ export class Founding {
   /** The setting that keeps the nodes which have answered from founding a cluster. */
   #wrongSetting(answers: readonly (Standing | undefined)[]): string | undefined {
     const { address, bootstrapExpect, replica } = this.#options;
-    const owners = new Map([[address, this.#record.bootId]]);
+    const bootIdByAddress = new Map([[address, this.#record.bootId]]);
     for (const answer of answers) {
       if (answer?.state !== "fresh") continue;
-      if ((owners.get(answer.address) ?? answer.bootId) !== answer.bootId) {
+      if ((bootIdByAddress.get(answer.address) ?? answer.bootId) !== answer.bootId) {
         return `two nodes have the address ${answer.address}: ${ADVERTISE_HINT}`;
       }
-      owners.set(answer.address, answer.bootId);
+      bootIdByAddress.set(answer.address, answer.bootId);
     }
     return bootstrapExpect === 0 && !replica && answers.some(Boolean) ? EXPECT_HINT : undefined;
   }
@@ -327,23 +330,23 @@ export class Founding {
     if (bootstrapExpect === 0) return false;
     const { bootId, promised = [] } = this.#record;
     const others = new Map<string, Candidate>();
-    const nodes = new Map<string, string | undefined>();
+    const bootIdByAddress = new Map<string, string | undefined>();
     for (const [i, answer] of answers.entries()) {
       const fresh = answer?.state === "fresh" ? answer : undefined;
-      nodes.set(locations[i], fresh?.bootId);
+      bootIdByAddress.set(locations[i], fresh?.bootId);
       if (fresh === undefined || fresh.bootId === bootId || !this.#hasSamePlan(fresh)) continue;
       others.set(fresh.bootId, { ...fresh, promised: fresh.promised ?? [] });
     }
     const own = { bootId, address };
-    this.#seen = new Map([own, ...others.values()].map((each) => [each.bootId, each]));
+    this.#seenNodes = new Map([own, ...others.values()].map((each) => [each.bootId, each]));
     const step = this.#pact.next({
       own: { ...own, seen: [], promised },
       others: [...others.values()],
-      nodes: Math.max(nodesBehind(nodes), this.#seen.size),
+      nodes: Math.max(nodesBehind(bootIdByAddress), this.#seenNodes.size),
       quietMs: targets.quietMs,
       nowMs: clock.monotonicMs(),
     });
-    if (step.kind === "wait") this.#obstacles.set(FOUNDING, step.why);
+    if (step.kind === "wait") this.#obstacles.set(GENERAL_OBSTACLE, step.why);
     if (step.kind === "promise") {
       this.#record = { ...this.#record, promised: [...step.founders] };
       this.#writeRecord();
@@ -354,7 +357,7 @@ export class Founding {
 
   #hasSamePlan({ plan, address: node }: Extract<Standing, { state: "fresh" }>): boolean {
     if (plan === this.#plan()) return true;
-    this.#repeated.log(
+    this.#repeatedLines.log(
       "warn",
       "nodes disagree on how to bootstrap: give each the same --join and --bootstrap-expect",
       { node },
@@ -362,7 +365,7 @@ export class Founding {
     return false;
   }
 
-  async #ask(target: string): Promise<Standing | undefined> {
+  async #askStanding(target: string): Promise<Standing | undefined> {
     const answer = await this.#options.requests.ask(target, { kind: "standing" }, {
       failed: (reason) => this.#obstacles.set(target, withHint(reason)),
     });
@@ -380,13 +383,13 @@ export class Founding {
     const parsed = v.safeParse(AdmissionSchema, answer);
     if (!parsed.success || !parsed.output.ok) {
       const error = parsed.success && !parsed.output.ok ? parsed.output.error : "no answer";
-      this.#repeated.log("warn", "not admitted yet", { target, error });
+      this.#repeatedLines.log("warn", "not admitted yet", { target, error });
       return false;
     }
     const { id, clusterId, configuration } = parsed.output;
     const { learners, replicas = [], addresses } = configuration;
     const withSelf = (ids: readonly number[]) => [...ids.filter((each) => each !== id), id];
-    this.#settle(clusterId, id, {
+    this.#storeIdentity(clusterId, id, {
       ...configuration,
       learners: withSelf(learners),
       ...(replica ? { replicas: withSelf(replicas) } : {}),
@@ -406,22 +409,25 @@ export class Founding {
     const { bootstrapExpect: expected, address } = this.#options;
     if (expected === 0) return false;
     const seen = new Map([[this.#record.bootId, { bootId: this.#record.bootId, address }]]);
-    const opinions: string[] = [];
+    const reportedSets: string[] = [];
     for (const answer of answers) {
       if (answer?.state !== "fresh" || !this.#hasSamePlan(answer)) continue;
       seen.set(answer.bootId, { bootId: answer.bootId, address: answer.address });
-      opinions.push(answer.seen.join());
+      reportedSets.push(answer.seen.join());
     }
-    this.#seen = seen;
+    this.#seenNodes = seen;
     if (seen.size !== expected) {
-      this.#obstacles.set(FOUNDING, `--bootstrap-expect is ${expected}, nodes found: ${seen.size}`);
+      this.#obstacles.set(
+        GENERAL_OBSTACLE,
+        `--bootstrap-expect is ${expected}, nodes found: ${seen.size}`,
+      );
       return false;
     }
     // Each other founder must have reported what it has seen. One report fewer than `expected` is
     // enough, because this node answers itself only if it is in its own --join list.
-    if (opinions.length < expected - 1) return false;
-    const own = [...seen.keys()].sort().join();
-    if (opinions.some((opinion) => opinion !== own)) return false;
+    if (reportedSets.length < expected - 1) return false;
+    const ownSet = [...seen.keys()].sort().join();
+    if (reportedSets.some((reportedSet) => reportedSet !== ownSet)) return false;
     this.#found([...seen.values()]);
     return true;
   }
@@ -431,12 +437,12 @@ export class Founding {
    */
   #found(founders: readonly Founder[]): void {
     const roster = [...founders].sort((a, b) => a.bootId < b.bootId ? -1 : 1);
-    const names = roster.map(({ bootId }) => bootId).join();
-    const clusterId = createHash("sha256").update(names).digest("hex").slice(0, 32);
+    const bootIds = roster.map(({ bootId }) => bootId).join();
+    const clusterId = createHash("sha256").update(bootIds).digest("hex").slice(0, 32);
     this.#record = { bootId: this.#record.bootId, roster };
     this.#writeRecord();
     const nodeId = roster.findIndex(({ bootId }) => bootId === this.#record.bootId) + 1;
-    this.#settle(clusterId, nodeId, {
+    this.#storeIdentity(clusterId, nodeId, {
       ...EMPTY_CONFIGURATION,
       voters: roster.map((_, i) => i + 1),
       addresses: Object.fromEntries(roster.map((founder, i) => [i + 1, founder.address])),
@@ -449,7 +455,7 @@ export class Founding {
   }
 
   /** Stores the first configuration and this node's identity in the log. */
-  #settle(clusterId: string, nodeId: number, configuration: Configuration): void {
+  #storeIdentity(clusterId: string, nodeId: number, configuration: Configuration): void {
     const { log } = this.#options.storage;
     log.reset({ index: 0, term: 0, configuration });
     log.setIdentity({ clusterId, nodeId, incarnation: 1, runs: [drawRun(this.#options.entropy)] });

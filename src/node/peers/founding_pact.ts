@@ -46,20 +46,20 @@ const AGREED_MS = 2000;
  * - Two disjoint groups cannot both have more than half of the nodes that DNS lists.
  */
 export class FoundingPact {
-  readonly #expected: number;
+  readonly #expectedCount: number;
   /** The boot ids that all nodes have seen, joined by commas; "" while the nodes disagree. */
-  #agreed = "";
-  /** When `#agreed` last changed. */
-  #agreedMs = 0;
+  #agreedIds = "";
+  /** When `#agreedIds` last changed. */
+  #agreedSinceMs = 0;
 
   constructor(expected: number) {
-    this.#expected = expected;
+    this.#expectedCount = expected;
   }
 
   /** Decides the next step. A node that another node's promise includes makes the same promise. */
   next(sight: Sight): Step {
     const { own, others } = sight;
-    if (own.promised.length > 0) return keep(own, others);
+    if (own.promised.length > 0) return keepPromise(own, others);
     const invitation = others.find(({ promised }) => includes(promised, own.bootId));
     if (invitation !== undefined) return { kind: "promise", founders: invitation.promised };
     return this.#propose(sight);
@@ -69,18 +69,18 @@ export class FoundingPact {
     const all = [own, ...others].sort((a, b) => a.bootId < b.bootId ? -1 : 1);
     const seen = all.map(({ bootId }) => bootId).join();
     const isAgreed = others.every((other) => other.seen.join() === seen);
-    if (!isAgreed || seen !== this.#agreed) {
-      this.#agreed = isAgreed ? seen : "";
-      this.#agreedMs = nowMs;
+    if (!isAgreed || seen !== this.#agreedIds) {
+      this.#agreedIds = isAgreed ? seen : "";
+      this.#agreedSinceMs = nowMs;
     }
-    const expected = this.#expected;
+    const expected = this.#expectedCount;
     if (all.length < expected) return wait(`${all.length} of ${expected} nodes are there`);
     if (nodes >= 2 * expected) {
       return wait(
         `DNS names ${nodes} nodes: --bootstrap-expect ${expected} must be more than half of them`,
       );
     }
-    if (Math.min(quietMs, nowMs - this.#agreedMs) < AGREED_MS || this.#agreed === "") {
+    if (Math.min(quietMs, nowMs - this.#agreedSinceMs) < AGREED_MS || this.#agreedIds === "") {
       return wait("the nodes do not see the same others yet");
     }
     const founders = all.slice(0, expected).map(({ bootId, address }) => ({ bootId, address }));
@@ -92,11 +92,11 @@ export class FoundingPact {
 /**
  * The step of a node that has promised: found the cluster once all others have promised the same.
  */
-function keep({ bootId: ownId, promised }: Candidate, others: readonly Candidate[]): Step {
-  const names = idsOf(promised);
+function keepPromise({ bootId: ownId, promised }: Candidate, others: readonly Candidate[]): Step {
+  const promisedIds = idsOf(promised);
   const missing = promised.filter(({ bootId }) =>
     bootId !== ownId &&
-    !others.some((other) => other.bootId === bootId && idsOf(other.promised) === names)
+    !others.some((other) => other.bootId === bootId && idsOf(other.promised) === promisedIds)
   );
   if (missing.length === 0) return { kind: "found", founders: promised };
   const where = missing.map(({ address }) => address).join(", ");

@@ -9,14 +9,14 @@ import type { Names } from "../../transport/names.ts";
 import type { Outside } from "../outside.ts";
 
 /** The prefix of a DNS name whose records list the nodes. */
-const BY_NAME = "dns:";
+const DNS_PREFIX = "dns:";
 /** The first label of a name with SRV records, as "_balsa._tcp.internal". */
-const SERVICE = /^_/;
+const SRV_NAME = /^_/;
 /**
  * An address stays valid for this long after DNS returned it, because some servers return only a
  * few addresses at a time.
  */
-const LOCATION_MS = 15_000;
+const ADDRESS_TTL_MS = 15_000;
 
 /** The peer port for DNS records without a port, unless this node has a configured peer port. */
 const PORT_DEFAULT = 16_379;
@@ -32,46 +32,47 @@ export class JoinTargets {
   readonly problems = new Map<string, string>();
   readonly #names: Names;
   readonly #clock: Clock;
-  readonly #port: number;
-  readonly #fixed: readonly string[];
-  readonly #byName: readonly string[];
+  readonly #defaultPort: number;
+  readonly #fixedAddresses: readonly string[];
+  readonly #dnsTargets: readonly string[];
   /** The addresses that DNS returned recently, each with the time of its last answer. */
-  readonly #named = new Map<string, number>();
+  readonly #resolvedAtMs = new Map<string, number>();
   /** When DNS last returned a new address. */
-  #newsMs: number;
-  #asking: Promise<void> | undefined;
+  #lastNewAddressMs: number;
+  #pendingRefresh: Promise<void> | undefined;
 
   constructor({ join, peerPort }: JoinConfig, { names, clock }: Pick<Outside, "names" | "clock">) {
     this.#names = names;
     this.#clock = clock;
-    this.#port = peerPort === 0 ? PORT_DEFAULT : peerPort;
-    this.#fixed = join.filter((target) => !target.startsWith(BY_NAME));
-    this.#byName = join.filter((target) => target.startsWith(BY_NAME));
-    this.#newsMs = clock.monotonicMs();
+    this.#defaultPort = peerPort === 0 ? PORT_DEFAULT : peerPort;
+    this.#fixedAddresses = join.filter((target) => !target.startsWith(DNS_PREFIX));
+    this.#dnsTargets = join.filter((target) => target.startsWith(DNS_PREFIX));
+    this.#lastNewAddressMs = clock.monotonicMs();
   }
 
   get isByName(): boolean {
-    return this.#byName.length > 0;
+    return this.#dnsTargets.length > 0;
   }
 
   /** The addresses known now. */
   get known(): readonly string[] {
-    return [...this.#fixed, ...this.#named.keys()];
+    return [...this.#fixedAddresses, ...this.#resolvedAtMs.keys()];
   }
 
   /** The time since DNS last returned a new address, in milliseconds. */
   get quietMs(): number {
-    return this.#clock.monotonicMs() - this.#newsMs;
+    return this.#clock.monotonicMs() - this.#lastNewAddressMs;
   }
 
   /** Queries DNS, with one query at a time. Never rejects. */
   refresh(): Promise<void> {
     if (!this.isByName) return Promise.resolve();
-    this.#asking ??= Promise.all(this.#byName.map((target) => this.#ask(target))).then(() => {
-      this.#asking = undefined;
-      this.#forget();
-    });
-    return this.#asking;
+    this.#pendingRefresh ??= Promise.all(this.#dnsTargets.map((target) => this.#resolve(target)))
+      .then(() => {
+        this.#pendingRefresh = undefined;
+        this.#dropExpired();
+      });
+    return this.#pendingRefresh;
   }
 
   /**
@@ -89,13 +90,13 @@ export class JoinTargets {
     return known.every((location) => locations.includes(location));
   }
 
-  async #ask(target: string): Promise<void> {
+  async #resolve(target: string): Promise<void> {
     try {
-      const locations = await this.#locationsOf(target.slice(BY_NAME.length));
+      const locations = await this.#locationsOf(target.slice(DNS_PREFIX.length));
       const nowMs = this.#clock.monotonicMs();
       for (const location of locations) {
-        if (!this.#named.has(location)) this.#newsMs = nowMs;
-        this.#named.set(location, nowMs);
+        if (!this.#resolvedAtMs.has(location)) this.#lastNewAddressMs = nowMs;
+        this.#resolvedAtMs.set(location, nowMs);
       }
       if (locations.length > 0) this.problems.delete(target);
       else this.problems.set(target, "DNS has no record of it");
@@ -105,19 +106,19 @@ export class JoinTargets {
   }
 
   async #locationsOf(name: string): Promise<readonly string[]> {
-    if (SERVICE.test(name)) {
+    if (SRV_NAME.test(name)) {
       return (await this.#names.services(name)).map(({ host, port }) => hostPort(host, port));
     }
     const { host, port } = /:\d+$/.test(name)
       ? splitAddress(name)
-      : { host: name, port: this.#port };
+      : { host: name, port: this.#defaultPort };
     return (await this.#names.addresses(host)).map((address) => hostPort(address, port));
   }
 
-  #forget(): void {
+  #dropExpired(): void {
     const nowMs = this.#clock.monotonicMs();
-    for (const [location, namedMs] of this.#named) {
-      if (nowMs - namedMs > LOCATION_MS) this.#named.delete(location);
+    for (const [location, resolvedMs] of this.#resolvedAtMs) {
+      if (nowMs - resolvedMs > ADDRESS_TTL_MS) this.#resolvedAtMs.delete(location);
     }
   }
 }

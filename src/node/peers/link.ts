@@ -17,12 +17,12 @@ const HASH_BYTES = 4;
 
 /** Encodes the Raft group's messages as frames, and decodes those of other nodes. */
 export class ClusterLink implements PeerLink {
-  readonly #heard: (message: Message) => void;
+  readonly #onMessage: (message: Message) => void;
   #peers: Peers | undefined;
 
-  /** `heard` is called with each Raft message from a peer, before it is handled. */
-  constructor(heard: (message: Message) => void) {
-    this.#heard = heard;
+  /** `onMessage` is called with each Raft message from a peer, before it is handled. */
+  constructor(onMessage: (message: Message) => void) {
+    this.#onMessage = onMessage;
   }
 
   /** Connects the group to the peer connections. Nothing is sent or received before this call. */
@@ -31,7 +31,7 @@ export class ClusterLink implements PeerLink {
     router.onFrame(FRAME.raft, (from, payload, isOwn) => {
       const message = decodeMessage(payload, isOwn);
       if (message.from !== from) return;
-      this.#heard(message);
+      this.#onMessage(message);
       group.peers.receive(message);
     });
     for (const type of [FRAME.forward, FRAME.forwardMemory]) {
@@ -80,7 +80,8 @@ export class ClusterLink implements PeerLink {
     if (isAmidTurn) this.#peers?.working();
     for (const message of messages) {
       if (!this.#peers?.isConnected(message.to)) continue;
-      const priority = isAmidTurn ? "immediate" : message.type === "append" ? "ordered" : "urgent";
+      const usualPriority = message.type === "append" ? "ordered" : "urgent";
+      const priority = isAmidTurn ? "immediate" : usualPriority;
       this.#peers.send(message.to, FRAME.raft, encodeMessage(message), priority);
     }
   }
@@ -107,8 +108,8 @@ export class ClusterLink implements PeerLink {
     this.#peers?.send(to, FRAME.digest, numbers(index, digest));
   }
 
-  reportSpace(to: NodeId, said: number): void {
-    this.#peers?.send(to, FRAME.freeSpace, numbers(said));
+  reportSpace(to: NodeId, report: number): void {
+    this.#peers?.send(to, FRAME.freeSpace, numbers(report));
   }
 
   reportReads(to: NodeId, hashes: Uint32Array): void {

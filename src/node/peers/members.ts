@@ -47,7 +47,7 @@ export class Members {
    */
   #isRefusedAsRemoved: boolean;
   /** Whether the configuration in this node's own log shows that the node was removed. */
-  #isOutside = false;
+  #isRemovedInLog = false;
   /** True while a request to record this node's new address is in progress. */
   #isMoving = false;
   #recordRetry: Timer | undefined;
@@ -83,7 +83,7 @@ export class Members {
    * member's refusal counts too, unless this node leads or is connected to its leader.
    */
   get isRemoved(): boolean {
-    if (this.#isOutside || !this.#isRefusedAsRemoved) return this.#isOutside;
+    if (this.#isRemovedInLog || !this.#isRefusedAsRemoved) return this.#isRemovedInLog;
     // Check the connection, because a non-voter starts no election, and so still names its last
     // leader.
     const { leader = 0, isLeader = false } = this.#options.group()?.leadership ?? {};
@@ -99,25 +99,25 @@ export class Members {
     const { leader } = group.leadership;
     // A leader that removes itself still needs its connections, to commit the removal and hand
     // over.
-    const leaving = leader in configuration.addresses ? 0 : leader;
-    if (configuration === this.#configuration && leaving === this.#leavingLeader) return;
-    this.#leavingLeader = leaving;
+    const leavingLeader = leader in configuration.addresses ? 0 : leader;
+    if (configuration === this.#configuration && leavingLeader === this.#leavingLeader) return;
+    this.#leavingLeader = leavingLeader;
     this.#configuration = configuration;
-    const own = this.#options.address();
+    const ownAddress = this.#options.address();
     const { voters, votersOutgoing, learners, addresses } = configuration;
     const members = new Map<number, string>();
     for (const member of [...voters, ...votersOutgoing, ...learners]) {
       if (member === self || addresses[member] === undefined) continue;
       // If this node has the member's address, the member has moved, or is this node's identity
       // from before it lost its data.
-      const isElsewhere = addresses[member] === own;
+      const isElsewhere = addresses[member] === ownAddress;
       members.set(member, isElsewhere ? "" : addresses[member]);
     }
     // Whether a node was admitted after the end of this node's log, and so is missing from the
     // configuration without having been removed. A joined node's id is JOINED_ID_BASE plus the
     // index of the entry that added it. The node may be this node itself.
-    const isAwaited = (id: number) => id > JOINED_ID_BASE + lastIndex;
-    this.#options.peers().setMembers(members, (id) => isAwaited(id) || id === leaving);
+    const isAdmittedLater = (id: number) => id > JOINED_ID_BASE + lastIndex;
+    this.#options.peers().setMembers(members, (id) => isAdmittedLater(id) || id === leavingLeader);
     this.others = new Set(members.keys());
     guard(() => memory.keep(this.others));
     if (self in addresses) {
@@ -130,8 +130,8 @@ export class Members {
         others: [...new Set(members.values())].filter((address) => address !== ""),
       });
     }
-    const isRemoved = addresses[self] === undefined && !isAwaited(self);
-    this.#isOutside = isRemoved;
+    const isRemoved = addresses[self] === undefined && !isAdmittedLater(self);
+    this.#isRemovedInLog = isRemoved;
     // A recovered node has no members that could accept it again.
     if (members.size === 0) this.#isRefusedAsRemoved = false;
     config.onMembership?.(!isRemoved && !this.#isRefusedAsRemoved);
@@ -146,7 +146,9 @@ export class Members {
     if (voters.length === 2 && votersOutgoing.length === 0) {
       repeated.log("warn", "two voters: losing either one stops writes; add a third", {});
     }
-    if (addresses[self] !== undefined && addresses[self] !== own) this.#moveTo(self);
+    if (addresses[self] !== undefined && addresses[self] !== ownAddress) {
+      this.#requestAddressChange(self);
+    }
   }
 
   /**
@@ -163,7 +165,7 @@ export class Members {
   }
 
   /** Asks the leader to record this node's new address in the configuration. */
-  #moveTo(self: number): void {
+  #requestAddressChange(self: number): void {
     if (this.#isMoving) return;
     this.#isMoving = true;
     const request = { kind: "set_address", id: self, address: this.#options.address() } as const;

@@ -41,7 +41,7 @@ export class PeerMemory {
   readonly #records = new Map<NodeId, PeerRecord>();
   #isLoaded = false;
   /** Whether the records in memory are newer than the durable ones. */
-  #isAhead = false;
+  #isDirty = false;
 
   constructor(log: PeerRecordStore) {
     this.#log = log;
@@ -54,15 +54,16 @@ export class PeerMemory {
    */
   refusal(remote: PeerIdentity, incarnation: number): string | undefined {
     const { nodeId } = remote;
-    const wipe = `node ${nodeId} has run since this copy of its data directory was made: ` +
+    const staleCopyReason =
+      `node ${nodeId} has run since this copy of its data directory was made: ` +
       REMEDY;
-    if (remote.incarnation < incarnation) return wipe;
-    const known = this.#known().get(nodeId);
+    if (remote.incarnation < incarnation) return staleCopyReason;
+    const known = this.#loadedRecords().get(nodeId);
     if (known === undefined) return undefined;
-    if (remote.incarnation < known.incarnation) return wipe;
+    if (remote.incarnation < known.incarnation) return staleCopyReason;
     // `runs` omits very old runs. In that case only the term and the log are compared.
-    const reported = remote.runs[remote.incarnation - known.incarnation] ?? known.run;
-    if (reported !== known.run) return wipe;
+    const reportedRun = remote.runs[remote.incarnation - known.incarnation] ?? known.run;
+    if (reportedRun !== known.run) return staleCopyReason;
     // The node is the same process as before. Do not compare its term and log, because its
     // handshake may be older than its latest messages.
     if (remote.runs[0] === known.run) return undefined;
@@ -77,7 +78,7 @@ export class PeerMemory {
 
   /** Durably records the current run of an accepted node, before any of its messages is handled. */
   met({ nodeId, incarnation, runs }: PeerIdentity): void {
-    const records = this.#known();
+    const records = this.#loadedRecords();
     const known = records.get(nodeId);
     const run = runs[0] ?? 0;
     if (known?.run === run && known.incarnation === incarnation) return;
@@ -98,54 +99,54 @@ export class PeerMemory {
     if (term > known.term) {
       known.term = term;
       known.match = 0;
-      this.#isAhead = true;
+      this.#isDirty = true;
     }
-    const isMatch = type === "install_snapshot_response" ||
+    const isAcknowledgement = type === "install_snapshot_response" ||
       (type === "append_response" && message.success);
-    if (!isMatch || message.index <= known.match) return;
+    if (!isAcknowledgement || message.index <= known.match) return;
     known.match = message.index;
-    this.#isAhead = true;
+    this.#isDirty = true;
   }
 
   /** Persists the records when a node disconnects, because it may be away for a long time. */
   lost(): void {
-    this.#log.betweenAppends(this.#writeIfAhead);
+    this.#log.betweenAppends(this.#writeIfDirty);
   }
 
-  readonly #writeIfAhead = (): void => {
-    if (this.#isAhead) this.#write();
+  readonly #writeIfDirty = (): void => {
+    if (this.#isDirty) this.#write();
   };
 
   /** Encodes the records for other nodes. */
   encode(): Buffer {
-    return Buffer.from(JSON.stringify(Object.fromEntries(this.#known())));
+    return Buffer.from(JSON.stringify(Object.fromEntries(this.#loadedRecords())));
   }
 
   /** Adopts a peer's records of `members` where they are newer. */
   learn(payload: Buffer, members: ReadonlySet<NodeId>): void {
-    const records = this.#known();
-    let isNews = false;
+    const records = this.#loadedRecords();
+    let hasChanged = false;
     // Ignore an invalid payload, so that a peer cannot cause an error.
     for (const [key, reported] of Object.entries(parseJson(RecordsSchema, payload) ?? {})) {
       const id = Number(key);
       const known = records.get(id);
       if (!members.has(id) || (known !== undefined && !isLater(reported, known))) continue;
       records.set(id, reported);
-      isNews = true;
+      hasChanged = true;
     }
-    if (isNews) this.#write();
+    if (hasChanged) this.#write();
   }
 
   /** Drops the records of all non-members. The id of a removed node is never used again. */
   keep(members: ReadonlySet<NodeId>): void {
-    const records = this.#known();
+    const records = this.#loadedRecords();
     const gone = [...records.keys()].filter((id) => !members.has(id));
     for (const id of gone) records.delete(id);
     if (gone.length > 0) this.#write();
   }
 
   /** The records, loaded from the log if they are of this node's cluster. */
-  #known(): Map<NodeId, PeerRecord> {
+  #loadedRecords(): Map<NodeId, PeerRecord> {
     const { identity, peerRecords } = this.#log;
     if (this.#isLoaded || identity === undefined) return this.#records;
     this.#isLoaded = true;
@@ -162,11 +163,11 @@ export class PeerMemory {
     try {
       const nodes = Object.fromEntries(this.#records);
       this.#log.setPeerRecords({ clusterId: identity.clusterId, nodes });
-      this.#isAhead = false;
+      this.#isDirty = false;
     } catch (error) {
       // With a full disk, the records stay in memory until the next change writes them.
       if (!isDiskFull(error)) throw error;
-      this.#isAhead = true;
+      this.#isDirty = true;
     }
   }
 }

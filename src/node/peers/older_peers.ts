@@ -10,7 +10,7 @@ const PEERS_MAX = 16;
 export class OlderPeers {
   readonly #clock: Clock;
   readonly #logger: Logger;
-  readonly #refused = new Map<string, { atMs: number; isMember: boolean }>();
+  readonly #refusals = new Map<string, { atMs: number; isMember: boolean }>();
 
   constructor(clock: Clock, logger: Logger) {
     this.#logger = logger;
@@ -19,9 +19,9 @@ export class OlderPeers {
 
   /** Records a refusal. Returns true if it is the first recent one of that peer. */
   refused(name: string, isMember = false): boolean {
-    const isNew = !this.#recent.has(name);
-    if (isNew && !isMember && this.#refused.size >= PEERS_MAX) return false;
-    this.#refused.set(name, { atMs: this.#clock.monotonicMs(), isMember });
+    const isNew = !this.#recentRefusals.has(name);
+    if (isNew && !isMember && this.#refusals.size >= PEERS_MAX) return false;
+    this.#refusals.set(name, { atMs: this.#clock.monotonicMs(), isMember });
     return isNew;
   }
 
@@ -32,22 +32,22 @@ export class OlderPeers {
 
   /** Call when a peer connects with a release that is new enough. */
   upgraded(name: string): void {
-    this.#refused.delete(name);
+    this.#refusals.delete(name);
   }
 
   get names(): string[] {
-    return [...this.#recent.keys()];
+    return [...this.#recentRefusals.keys()];
   }
 
   /** Whether a member of this node's cluster is among them. */
   get hasMember(): boolean {
-    return [...this.#recent.values()].some(({ isMember }) => isMember);
+    return [...this.#recentRefusals.values()].some(({ isMember }) => isMember);
   }
 
-  get #recent(): ReadonlyMap<string, { isMember: boolean }> {
-    for (const [name, { atMs }] of this.#refused) {
-      if (this.#clock.monotonicMs() - atMs > RECENT_MS) this.#refused.delete(name);
+  get #recentRefusals(): ReadonlyMap<string, { isMember: boolean }> {
+    for (const [name, { atMs }] of this.#refusals) {
+      if (this.#clock.monotonicMs() - atMs > RECENT_MS) this.#refusals.delete(name);
     }
-    return this.#refused;
+    return this.#refusals;
   }
 }

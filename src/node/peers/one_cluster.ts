@@ -60,7 +60,9 @@ export class OneCluster {
   /** Whether the node has started at another address than its cluster knew. */
   #hasMoved = false;
   /** The result of the last look at the backup location before the founding. */
-  #backups: { readonly lost: Stop | "unknown" | undefined; readonly atMs: number } | undefined;
+  #lastBackupCheck:
+    | { readonly lost: Stop | "unknown" | undefined; readonly atMs: number }
+    | undefined;
   /** The backup directory, unless that look has found backups there. It may be a mount point. */
   #emptyPlace: string | undefined;
   /** Whether DNS has listed only this node. The nodes that it lists later are to join this one. */
@@ -80,15 +82,19 @@ export class OneCluster {
   /** Resolves when this node may found a cluster, or to the reason why it may not. */
   async foundingRefusal(): Promise<string | undefined> {
     const { config, clock } = this.#options;
-    const isDue = this.#backups === undefined || (typeof this.#backups.lost === "object" &&
-      clock.monotonicMs() - this.#backups.atMs > BACKUP_PAUSE_MS);
-    if (isDue) this.#backups = { lost: await this.#lookAtBackups(), atMs: clock.monotonicMs() };
-    const lost = this.#backups?.lost;
+    const isDue = this.#lastBackupCheck === undefined ||
+      (typeof this.#lastBackupCheck.lost === "object" &&
+        clock.monotonicMs() - this.#lastBackupCheck.atMs > BACKUP_PAUSE_MS);
+    if (isDue) {
+      this.#lastBackupCheck = { lost: await this.#checkBackups(), atMs: clock.monotonicMs() };
+    }
+    const lost = this.#lastBackupCheck?.lost;
     // Local nodes for development start immediately. They are stopped later if they must be.
     const isLocalGroup = config.bootstrapExpect > 1 && isLoopback(config.peerHost);
-    const listens = typeof lost === "object" || (config.clusterSecrets[0] !== "" && !isLocalGroup);
+    const mustListen = typeof lost === "object" ||
+      (config.clusterSecrets[0] !== "" && !isLocalGroup);
     const leftMs = this.#startedMs + LISTEN_MS - clock.monotonicMs();
-    if (listens && leftMs > 0) await sleep(clock, leftMs);
+    if (mustListen && leftMs > 0) await sleep(clock, leftMs);
     return typeof lost === "object" ? lostClusterText(lost.address, lost.clusterId) : undefined;
   }
 
@@ -109,7 +115,7 @@ export class OneCluster {
       },
       ask: (location, profile) =>
         requests.ask(location, { kind: "compare", profile }, { isAnonymous: true }),
-      findLost: (endedBeforeMs) => this.#findLost(endedBeforeMs),
+      findLost: (endedBeforeMs) => this.#findLostCluster(endedBeforeMs),
     });
     if (watch.stop !== undefined) this.#options.onChange();
     await watch.start();
@@ -130,12 +136,13 @@ export class OneCluster {
     // A restored node has no address before its first start.
     const isFirstRestored = isRestored && raft.configuration.addresses[nodeId] === "";
     const hasJoined = this.#isNew && nodeId > JOINED_ID_BASE;
-    const foundedMs = hasJoined ? undefined : this.#isNew || isFirstRestored ? clock.wallMs() : 0;
+    let foundedMs: number | undefined;
+    if (!hasJoined) foundedMs = this.#isNew || isFirstRestored ? clock.wallMs() : 0;
     return {
       clusterId,
       origin: isRestored ? "restore" : "empty",
       ...isFirstRestored && { former: Object.values(storage.log.snapshot.configuration.addresses) },
-      ...!hasJoined && this.#backups?.lost === "unknown" && { isBackupUnchecked: true },
+      ...!hasJoined && this.#lastBackupCheck?.lost === "unknown" && { isBackupUnchecked: true },
       shared: { foundedMs, emptyPlace: hasJoined ? undefined : this.#emptyPlace, unrelated: [] },
     };
   }
@@ -148,12 +155,12 @@ export class OneCluster {
     const address = this.#options.address();
     const { isSharded, state } = storage.ops.shards;
     // Raft notices the loss of a leader or of a majority only after a timeout.
-    const isThere = (id: NodeId) => id === nodeId || isConnected(id);
+    const isReachable = (id: NodeId) => id === nodeId || isConnected(id);
     const { voters } = configuration;
     const hasLeader = others.length === 0 ||
       (leadership.leader === nodeId
-        ? 2 * voters.filter(isThere).length > voters.length
-        : leadership.leader !== 0 && isThere(leadership.leader));
+        ? 2 * voters.filter(isReachable).length > voters.length
+        : leadership.leader !== 0 && isReachable(leadership.leader));
     const { hasFoundedAlone, isRestored, isFounderHere } = founding();
     return {
       clusterId,
@@ -172,14 +179,15 @@ export class OneCluster {
     };
   }
 
-  async #lookAtBackups(): Promise<Stop | "unknown" | undefined> {
+  /** Looks for a lost cluster in the backup location. Returns "unknown" if it cannot be read. */
+  async #checkBackups(): Promise<Stop | "unknown" | undefined> {
     const { backups, config, clock, logger } = this.#options;
     const look = async () => {
       if (backups?.store.place.startsWith("file:") && !config.futureShard) {
         this.#emptyPlace = backups.store.place;
         if ((await listChains(backups.store)).length > 0) this.#emptyPlace = undefined;
       }
-      return await this.#findLost();
+      return await this.#findLostCluster();
     };
     try {
       return await within(clock, BACKUP_WAIT_MS, look(), () => {
@@ -194,7 +202,7 @@ export class OneCluster {
     }
   }
 
-  async #findLost(endedBeforeMs?: number): Promise<Stop | undefined> {
+  async #findLostCluster(endedBeforeMs?: number): Promise<Stop | undefined> {
     const { backups, config, requests, storage } = this.#options;
     // A future shard serves nothing before an operator adds it.
     if (backups === undefined || config.futureShard) return undefined;

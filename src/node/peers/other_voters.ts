@@ -6,7 +6,7 @@ import type { RaftGroup } from "../../server/group.ts";
 import type { PeerMessages } from "../../server/peer_link.ts";
 
 /** The message that asks a voter for its position. */
-const ASK = "position?";
+const POSITION_REQUEST = "position?";
 /**
  * The answer to ASK. Its arguments are the voter's durable index, and 1 if it receives a snapshot.
  */
@@ -32,7 +32,7 @@ export class OtherVoters {
 
   constructor(options: OtherVotersOptions) {
     const { group, peers, clock } = this.#options = options;
-    peers.on(ASK, (from) => {
+    peers.on(POSITION_REQUEST, (from) => {
       const args = [group.raft.durableIndex, Number(group.isReceivingSnapshot)].map(String);
       peers.send(from, [POSITION].concat(args), "urgent");
     });
@@ -52,27 +52,27 @@ export class OtherVoters {
     const { group, clock, logger } = this.#options;
     const startMs = clock.monotonicMs();
     let round = { goal: group.raft.durableIndex, beganMs: startMs };
-    let isLogged = false;
+    let hasWarned = false;
     for (;;) {
       const nowMs = clock.monotonicMs();
-      const isLong = nowMs - round.beganMs > CAUGHT_UP_MS;
-      const { lagging, canCatchUp } = this.#ask(round.goal, startMs, nowMs);
+      const isLongRound = nowMs - round.beganMs > CAUGHT_UP_MS;
+      const { lagging, canCatchUp } = this.#pollLagging(round.goal, startMs, nowMs);
       if (lagging.length === 0) {
-        if (!isLong || nowMs - startMs >= timeoutMs) return;
+        if (!isLongRound || nowMs - startMs >= timeoutMs) return;
         round = { goal: group.raft.durableIndex, beganMs: nowMs };
       } else if (!canCatchUp || nowMs - startMs >= timeoutMs) {
-        if (!isLogged) return;
+        if (!hasWarned) return;
         return logger.warn("stopping: writes pause until a lagging voter has caught up", {
           nodes: lagging.join(),
         });
-      } else if (isLong && !isLogged) {
-        isLogged = true;
+      } else if (isLongRound && !hasWarned) {
+        hasWarned = true;
         logger.warn("the stop waits for a lagging voter to catch up, as writes would pause", {
           nodes: lagging.join(),
           secondsMax: timeoutMs / 1000,
         });
       }
-      await sleep(clock, isLogged ? CAUGHT_UP_MS / 10 : PROMPT_CHECK_MS);
+      await sleep(clock, hasWarned ? CAUGHT_UP_MS / 10 : PROMPT_CHECK_MS);
     }
   }
 
@@ -80,19 +80,25 @@ export class OtherVoters {
    * Asks the voters that have not reached `goal` for their position. `lagging` lists them, and is
    * empty if a majority does not need them. `canCatchUp` says whether enough of them make progress.
    */
-  #ask(goal: number, startMs: number, nowMs: number): { lagging: NodeId[]; canCatchUp: boolean } {
+  #pollLagging(
+    goal: number,
+    startMs: number,
+    nowMs: number,
+  ): { lagging: NodeId[]; canCatchUp: boolean } {
     const { group: { raft, identity, leadership }, peers } = this.#options;
     const { voters } = raft.configuration;
     const others = voters.filter((id) => id !== identity.nodeId);
     const lagging = others.filter((id) => (this.#positions.get(id)?.index ?? -1) < goal);
-    const missing = (voters.length >> 1) + 1 - (others.length - lagging.length);
-    if (missing <= 0 || others.length === voters.length) return { lagging: [], canCatchUp: true };
-    const moving = lagging.filter((id) => {
+    const neededCount = (voters.length >> 1) + 1 - (others.length - lagging.length);
+    if (neededCount <= 0 || others.length === voters.length) {
+      return { lagging: [], canCatchUp: true };
+    }
+    const progressing = lagging.filter((id) => {
       const known = this.#positions.get(id);
       // Wait only briefly for a first answer, because a frozen node sends none.
       const untilMs = known === undefined ? startMs + CAUGHT_UP_MS : known.movedMs + STALLED_MS;
-      return nowMs < untilMs && peers.send(id, [ASK], "urgent");
+      return nowMs < untilMs && peers.send(id, [POSITION_REQUEST], "urgent");
     });
-    return { lagging, canCatchUp: moving.length >= missing && leadership.leader !== 0 };
+    return { lagging, canCatchUp: progressing.length >= neededCount && leadership.leader !== 0 };
   }
 }

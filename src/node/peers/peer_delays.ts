@@ -12,9 +12,9 @@ type Group = Pick<
 >;
 
 /** The interval between two measurements. */
-const ASK_MS = 1000;
+const MEASURE_INTERVAL_MS = 1000;
 /** The shorter interval while a voter's round trip is unknown, or there is a change to report. */
-const ASK_FIRST_MS = 100;
+const SHORT_INTERVAL_MS = 100;
 /**
  * The number of round trips kept for each voter. The shortest counts, because a busy node may delay
  * some.
@@ -30,23 +30,25 @@ export class PeerDelays {
   /** The latest round trips to each voter, in milliseconds. */
   readonly #samples = new Map<NodeId, number[]>();
   /** The lag that each voter last reported. */
-  readonly #lagsMs = new Map<NodeId, number>();
-  #askedMs = -Infinity;
+  readonly #peerLagsMs = new Map<NodeId, number>();
+  #lastRequestMs = -Infinity;
   /** Whether the round trip to every voter was known at the last request. */
-  #isComplete = false;
+  #areAllMeasured = false;
   /** This node's lag at the last request. */
-  #lagMs = 0;
+  #ownLagMs = 0;
   /** The leader at the last request. */
   #leader: NodeId = 0;
 
   /** Does what is due. Returns the next deadline, on the monotonic clock. */
   tick(nowMs: number, peers: Peers, group: Group): number {
-    const pauseMs = this.#isSettled(group) ? ASK_MS : ASK_FIRST_MS;
-    if (nowMs >= this.#askedMs + pauseMs) this.#ask(nowMs, peers, group);
+    const pauseMs = this.#isSettled(group) ? MEASURE_INTERVAL_MS : SHORT_INTERVAL_MS;
+    if (nowMs >= this.#lastRequestMs + pauseMs) this.#measure(nowMs, peers, group);
     const { voters } = group.raft.configuration;
     const isMeasuring = voters.length > 1 && voters.includes(group.identity.nodeId);
     // Regular requests need no deadline. They are sent at the periodic wake-up of all tasks.
-    return isMeasuring && !this.#isSettled(group) ? this.#askedMs + ASK_FIRST_MS : Infinity;
+    return isMeasuring && !this.#isSettled(group)
+      ? this.#lastRequestMs + SHORT_INTERVAL_MS
+      : Infinity;
   }
 
   /**
@@ -54,21 +56,21 @@ export class PeerDelays {
    * node's lag has at most doubled.
    */
   #isSettled({ loopTime: { lag }, leadership: { leader } }: Group): boolean {
-    return this.#isComplete && leader === this.#leader && lag.ms <= 2 * this.#lagMs;
+    return this.#areAllMeasured && leader === this.#leader && lag.ms <= 2 * this.#ownLagMs;
   }
 
-  #ask(nowMs: number, peers: Peers, group: Group): void {
+  #measure(nowMs: number, peers: Peers, group: Group): void {
     const { raft, loopTime: { lag }, leadership: { leader } } = group;
-    this.#askedMs = nowMs;
-    this.#lagMs = lag.ms;
+    this.#lastRequestMs = nowMs;
+    this.#ownLagMs = lag.ms;
     this.#leader = leader;
     const { configuration: { voters }, id: self } = raft.status();
     if (!voters.includes(self)) return;
     const measured = voters.filter((id) => id === self || this.#samples.has(id));
-    this.#isComplete = measured.length === voters.length;
-    const roundTripsMs = measured.map((id) => this.#to(id));
+    this.#areAllMeasured = measured.length === voters.length;
+    const roundTripsMs = measured.map((id) => this.#roundTripMs(id));
     const hasMajority = measured.length > voters.length / 2;
-    const lease = raft.shortenLease(hasMajority ? toMajority(roundTripsMs, voters) : Infinity);
+    const lease = raft.shortenLease(hasMajority ? majorityDelayMs(roundTripsMs, voters) : Infinity);
     const report = numbers(lag.ms, lease?.term ?? 0, lease?.timeoutMs ?? 0);
     for (const { nodeId } of peers.connected()) {
       if (!voters.includes(nodeId)) continue;
@@ -87,6 +89,7 @@ export class PeerDelays {
       peers.send(from, FRAME.echo, numbers(-sentMs), "urgent");
       return;
     }
+    // In a response, `sentMs` is negated.
     const delayMs = nowMs + sentMs;
     if (!(delayMs >= 0)) return;
     const samples = this.#samples.get(from) ?? [];
@@ -99,7 +102,7 @@ export class PeerDelays {
     const values = [0, 1, 2].map((at) => payload.readDoubleBE(at * NUMBER_BYTES));
     if (!values.every((value) => Number.isFinite(value) && value >= 0)) return;
     const [lagMs, term, timeoutMs] = values;
-    this.#lagsMs.set(from, lagMs);
+    this.#peerLagsMs.set(from, lagMs);
     group.slowDisk.peerLagsMs.set(from, lagMs);
     this.#setDelay(group);
     group.raft.learnShortLease({ term, timeoutMs });
@@ -107,8 +110,8 @@ export class PeerDelays {
 
   disconnected(peer: NodeId): void {
     this.#samples.delete(peer);
-    this.#lagsMs.delete(peer);
-    this.#isComplete = false;
+    this.#peerLagsMs.delete(peer);
+    this.#areAllMeasured = false;
   }
 
   /**
@@ -118,15 +121,15 @@ export class PeerDelays {
    */
   #setDelay({ raft, loopTime: { lag } }: Group): void {
     const { configuration: { voters }, id: self, leader } = raft.status();
-    const delayTo = (id: NodeId) => this.#to(id) + (this.#lagsMs.get(id) ?? 0);
+    const delayTo = (id: NodeId) => this.#roundTripMs(id) + (this.#peerLagsMs.get(id) ?? 0);
     const known = voters.filter((id) =>
-      id === self || this.#samples.has(id) || this.#lagsMs.has(id)
+      id === self || this.#samples.has(id) || this.#peerLagsMs.has(id)
     );
-    raft.delayMs = Math.max(lag.ms, toMajority(known.map(delayTo), voters), delayTo(leader));
+    raft.delayMs = Math.max(lag.ms, majorityDelayMs(known.map(delayTo), voters), delayTo(leader));
   }
 
   /** The round trip to a voter; 0 if it is not known. */
-  #to(id: NodeId): number {
+  #roundTripMs(id: NodeId): number {
     const samples = this.#samples.get(id);
     return samples === undefined ? 0 : minOf(samples);
   }
@@ -136,7 +139,7 @@ export class PeerDelays {
  * Returns the delay within which a majority of the voters answers. If fewer delays are known,
  * returns the largest.
  */
-function toMajority(delaysMs: readonly number[], voters: readonly NodeId[]): number {
+function majorityDelayMs(delaysMs: readonly number[], voters: readonly NodeId[]): number {
   const sorted = delaysMs.toSorted((a, b) => a - b);
   return sorted[Math.min(voters.length >> 1, sorted.length - 1)] ?? 0;
 }

@@ -14,7 +14,7 @@ type Group = Pick<
   "loopTime" | "slowDisk" | "identity" | "leadership" | "monotonicMs" | "raft" | "time"
 >;
 
-const NOTHING = Buffer.alloc(0);
+const EMPTY_PAYLOAD = Buffer.alloc(0);
 
 /**
  * Exchanges times between nodes: it measures round trips (PeerDelays), and sends log time in pings.
@@ -24,13 +24,16 @@ const NOTHING = Buffer.alloc(0);
 export class PeerTimes {
   readonly #clock: Clock;
   /** How far each peer's log time is ahead of this node's monotonic clock. See ReportedTime. */
-  readonly #received = new Map<NodeId, { readonly aheadMs: number; readonly guessedIn: number }>();
+  readonly #peerLogTimes = new Map<
+    NodeId,
+    { readonly aheadMs: number; readonly guessedIn: number }
+  >();
   readonly #delays = new PeerDelays();
   #peers: Peers | undefined;
   #group: Group | undefined;
   #leader: NodeId = 0;
   /** Whether this node knew the log time at the last tick. */
-  #isKnown = false;
+  #wasLogTimeKnown = false;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -44,28 +47,28 @@ export class PeerTimes {
       this.#delays.receive(from, payload, this.#clock.monotonicMs(), peers);
     });
     router.onFrame(FRAME.timing, (from, report) => this.#delays.receiveReport(from, report, group));
-    for (const peer of this.#received.keys()) this.#pass(peer);
+    for (const peer of this.#peerLogTimes.keys()) this.#forwardLogTime(peer);
   }
 
   /** The payload of a ping: a ReportedTime, or nothing while log time is not known. */
   word(): Uint8Array {
     const reported = this.#group?.time.reported;
-    return reported === undefined ? NOTHING : numbers(reported.logTimeMs, reported.guessedIn);
+    return reported === undefined ? EMPTY_PAYLOAD : numbers(reported.logTimeMs, reported.guessedIn);
   }
 
   /** Records the log time in the payload of a peer's ping. */
-  heard(from: NodeId, word: Buffer): void {
-    if (word.length < 2 * NUMBER_BYTES) return;
-    this.#received.set(from, {
-      aheadMs: word.readDoubleBE(0) - this.#clock.monotonicMs(),
-      guessedIn: word.readDoubleBE(NUMBER_BYTES),
+  heard(from: NodeId, payload: Buffer): void {
+    if (payload.length < 2 * NUMBER_BYTES) return;
+    this.#peerLogTimes.set(from, {
+      aheadMs: payload.readDoubleBE(0) - this.#clock.monotonicMs(),
+      guessedIn: payload.readDoubleBE(NUMBER_BYTES),
     });
-    this.#pass(from);
+    this.#forwardLogTime(from);
   }
 
   disconnected(peer: NodeId): void {
     this.#delays.disconnected(peer);
-    this.#received.delete(peer);
+    this.#peerLogTimes.delete(peer);
   }
 
   /**
@@ -78,25 +81,25 @@ export class PeerTimes {
     const { leader } = this.#group.leadership;
     if (leader !== this.#leader) {
       // Without a leader, the time of any peer may be used.
-      for (const peer of this.#received.keys()) {
-        if (leader === 0 || peer === leader) this.#pass(peer);
+      for (const peer of this.#peerLogTimes.keys()) {
+        if (leader === 0 || peer === leader) this.#forwardLogTime(peer);
       }
     }
     this.#leader = leader;
-    const isKnown = this.#group.time.reported !== undefined;
-    if (isKnown && !this.#isKnown) {
+    const isLogTimeKnown = this.#group.time.reported !== undefined;
+    if (isLogTimeKnown && !this.#wasLogTimeKnown) {
       for (const { nodeId } of this.#peers!.connected()) {
         this.#peers!.send(nodeId, FRAME.ping, this.word());
       }
     }
-    this.#isKnown = isKnown;
-    return isKnown ? dueMs : nowMs + PROMPT_CHECK_MS;
+    this.#wasLogTimeKnown = isLogTimeKnown;
+    return isLogTimeKnown ? dueMs : nowMs + PROMPT_CHECK_MS;
   }
 
   /** Passes a peer's current log time to this node's log clock. */
-  #pass(peer: NodeId): void {
+  #forwardLogTime(peer: NodeId): void {
     if (this.#group === undefined) return;
-    const { aheadMs, guessedIn } = this.#received.get(peer)!;
+    const { aheadMs, guessedIn } = this.#peerLogTimes.get(peer)!;
     const { leader } = this.#group.leadership;
     const logTimeMs = aheadMs + this.#clock.monotonicMs();
     this.#group.time.heard({ logTimeMs, guessedIn }, peer === leader, leader !== 0);

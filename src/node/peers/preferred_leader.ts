@@ -24,9 +24,9 @@ export class PreferredLeader {
   readonly #logger: Logger;
   #waitMs = WAIT_MS;
   /** Since when this node has been healthy and not the leader; Infinity: it is not. */
-  #sinceMs = Infinity;
+  #healthySinceMs = Infinity;
   /** When this node last became the leader. */
-  #ledAtMs = -Infinity;
+  #becameLeaderMs = -Infinity;
   #isLeader = false;
   #isAsking = false;
 
@@ -39,16 +39,16 @@ export class PreferredLeader {
     const { isLeader } = group.leadership;
     if (isLeader !== this.#isLeader) {
       this.#isLeader = isLeader;
-      if (isLeader) this.#ledAtMs = nowMs;
-      else if (nowMs - this.#ledAtMs >= STABLE_TERM_MS) this.#waitMs = WAIT_MS;
+      if (isLeader) this.#becameLeaderMs = nowMs;
+      else if (nowMs - this.#becameLeaderMs >= STABLE_TERM_MS) this.#waitMs = WAIT_MS;
       else this.#waitMs = Math.min(this.#waitMs * 2, WAIT_MS_MAX);
     }
     if (isLeader || this.#isAsking || !isHealthy(group)) {
-      this.#sinceMs = Infinity;
+      this.#healthySinceMs = Infinity;
       return Infinity;
     }
-    this.#sinceMs = Math.min(this.#sinceMs, nowMs);
-    if (nowMs - this.#sinceMs < this.#waitMs) return this.#sinceMs + this.#waitMs;
+    this.#healthySinceMs = Math.min(this.#healthySinceMs, nowMs);
+    if (nowMs - this.#healthySinceMs < this.#waitMs) return this.#healthySinceMs + this.#waitMs;
     this.#isAsking = true;
     const id = group.identity.nodeId;
     cluster.request({ kind: "prefer", id }).then((answer) => {

@@ -54,7 +54,7 @@ export class PeerRequests {
   /** The answer to `request` from the node at `address`; undefined if there is none. */
   async ask(address: string, request: unknown, options: AskOptions = {}): Promise<unknown> {
     try {
-      return await this.#ask(address, request, options);
+      return await this.#exchange(address, request, options);
     } catch (error) {
       const reason = messageOf(error);
       this.#logger.debug("no answer", { address, reason });
@@ -63,7 +63,7 @@ export class PeerRequests {
     }
   }
 
-  #ask(address: string, request: unknown, { met, isAnonymous }: AskOptions): Promise<unknown> {
+  #exchange(address: string, request: unknown, { met, isAnonymous }: AskOptions): Promise<unknown> {
     return new Promise((resolve, reject) => {
       let connection: PeerConnection | undefined;
       const timer = this.#clock.after(ANSWER_TIMEOUT_MS, () => {

@@ -21,7 +21,7 @@ export type FrameRoute = (from: NodeId, payload: Buffer, isOwn?: boolean) => voi
 /** Dispatches all frames and connection events of other members to their receivers. */
 export class PeerRouter implements PeerMessages {
   readonly #peers: () => Pick<Peers, "send" | "connected">;
-  readonly #repeated: Pick<RepeatedLines, "log">;
+  readonly #repeatedLines: Pick<RepeatedLines, "log">;
   /** By frame type. */
   readonly #routes: FrameRoute[][] = [];
   readonly #handlers = new Map<string, MessageHandler>();
@@ -29,10 +29,10 @@ export class PeerRouter implements PeerMessages {
 
   constructor(
     peers: () => Pick<Peers, "send" | "connected">,
-    repeated: Pick<RepeatedLines, "log">,
+    repeatedLines: Pick<RepeatedLines, "log">,
   ) {
     this.#peers = peers;
-    this.#repeated = repeated;
+    this.#repeatedLines = repeatedLines;
     this.onFrame(FRAME.named, (from, payload) => {
       const args = decodeArguments(payload);
       this.#handlers.get(args[0])?.(from, args);
@@ -72,7 +72,7 @@ export class PeerRouter implements PeerMessages {
       const isInvalid = error instanceof DecodeError || error instanceof BatchFormatError ||
         error instanceof RangeError;
       if (!isInvalid) throw error;
-      this.#repeated.log("warn", "invalid message from a peer", { node: from, type });
+      this.#repeatedLines.log("warn", "invalid message from a peer", { node: from, type });
     }
   }
 

@@ -32,9 +32,9 @@ export interface MemberSearchOptions {
 export class MemberSearch {
   readonly #options: MemberSearchOptions;
   /** The addresses with a request in progress. */
-  readonly #asked = new Set<string>();
+  readonly #pendingAddresses = new Set<string>();
   /** When the next search starts; Infinity while no member is missing. */
-  #atMs = Infinity;
+  #nextSearchMs = Infinity;
   #pauseMs = PAUSE_MS_MIN;
 
   constructor(options: MemberSearchOptions) {
@@ -44,26 +44,26 @@ export class MemberSearch {
   /** Does what is due. Returns the next deadline, on the monotonic clock. */
   tick(nowMs: number): number {
     if (this.#options.peers().missing().length === 0) {
-      this.#atMs = Infinity;
+      this.#nextSearchMs = Infinity;
       this.#pauseMs = PAUSE_MS_MIN;
-    } else if (this.#atMs === Infinity) {
-      this.#atMs = nowMs + this.#pauseMs;
-    } else if (nowMs >= this.#atMs) {
+    } else if (this.#nextSearchMs === Infinity) {
+      this.#nextSearchMs = nowMs + this.#pauseMs;
+    } else if (nowMs >= this.#nextSearchMs) {
       this.#pauseMs = Math.min(this.#pauseMs * 2, PAUSE_MS_MAX);
-      this.#atMs = nowMs + this.#pauseMs;
+      this.#nextSearchMs = nowMs + this.#pauseMs;
       for (const location of this.#options.locations()) void this.#ask(location);
     }
-    return this.#atMs;
+    return this.#nextSearchMs;
   }
 
   async #ask(location: string): Promise<void> {
-    if (this.#asked.has(location)) return;
-    this.#asked.add(location);
+    if (this.#pendingAddresses.has(location)) return;
+    this.#pendingAddresses.add(location);
     const { peers, requests } = this.#options;
     // The handshake reveals the identity of the node at that location.
     const met = (id: number) => peers().found(id, location);
     const answer = await requests.ask(location, { kind: "whereabouts" }, { met });
-    this.#asked.delete(location);
+    this.#pendingAddresses.delete(location);
     const parsed = v.safeParse(WhereaboutsSchema, answer);
     if (!parsed.success) return;
     for (const member of parsed.output.members) peers().found(member.id, member.address);

@@ -13,7 +13,7 @@ import { hashPassword, type User } from "../../storage/metadata/users.ts";
 import { RecordFile } from "../../storage/record_file.ts";
 import type { PeerIdentity, Purpose } from "../../transport/handshake.ts";
 
-const KEYS: RecordFile<readonly string[]> = new RecordFile("keys.json");
+const KEYS_FILE: RecordFile<readonly string[]> = new RecordFile("keys.json");
 /** A cluster has several keys only if several members have made one at the same time. */
 const KEYS_MAX = 8;
 const KEY_BYTES = 32;
@@ -45,10 +45,11 @@ export class PeerSecrets {
 
   constructor(options: PeerSecretsOptions) {
     this.#options = options;
-    this.#keys = (this.#isInUse && KEYS.read(options.disk, options.directory)) || [];
+    this.#keys = (this.#usesImpliedSecrets && KEYS_FILE.read(options.disk, options.directory)) ||
+      [];
   }
 
-  get #isInUse(): boolean {
+  get #usesImpliedSecrets(): boolean {
     return this.#options.config.clusterSecrets.includes(NO_SECRET);
   }
 
@@ -73,15 +74,15 @@ export class PeerSecrets {
       readonly guard: (write: () => void) => void;
     },
   ): void {
-    if (!this.#isInUse) return;
+    if (!this.#usesImpliedSecrets) return;
     const { disk, directory } = this.#options;
     const add = (keys: readonly string[]): void => {
       const all = [...new Set([...this.#keys, ...keys])].sort().slice(0, KEYS_MAX);
-      const isNews = all.join() !== this.#keys.join();
+      const hasChanged = all.join() !== this.#keys.join();
       this.#keys = all;
       // Write unchanged keys too, because the disk may have been full the last time.
-      guard(() => KEYS.write(disk, directory, all));
-      if (isNews) peers.broadcast(["keys", ...all]);
+      guard(() => KEYS_FILE.write(disk, directory, all));
+      if (hasChanged) peers.broadcast(["keys", ...all]);
     };
     peers.on("keys", (_from, [, ...keys]) => add(keys));
     peers.watch({
@@ -95,7 +96,7 @@ export class PeerSecrets {
 
   #secrets(mayBeOld: boolean, moreHashes: readonly string[]): readonly string[] {
     const { config } = this.#options;
-    if (!this.#isInUse) return config.clusterSecrets;
+    if (!this.#usesImpliedSecrets) return config.clusterSecrets;
     const { token, password, port, tls } = config;
     const administrators = (this.#options.users?.() ?? startupUsers(config)).filter(mayAddNodes);
     const hasToken = token !== "" && token !== password;
@@ -115,13 +116,14 @@ export class PeerSecrets {
       ...this.#keys,
       ...hashes.map((hash) => `password ${hash}`),
     ];
+    // The implied secrets take the place of NO_SECRET, which is empty.
     return [...new Set(config.clusterSecrets.flatMap((each) => each || implied))];
   }
 }
 
 /** Whether the node of a data directory has received the key of its cluster. */
 export function hasKeys(disk: Disk, directory: string): boolean {
-  return KEYS.read(disk, directory) !== undefined;
+  return KEYS_FILE.read(disk, directory) !== undefined;
 }
 
 function hashOf(password: string): string {

@@ -20,7 +20,7 @@ const CONNECT_MS = 1000;
 /** The limit on the total size of the unanswered requests to one node. */
 const WAITING_BYTES_MAX = 16 * 1024 * 1024;
 /** The overhead that is added to the size of each request's arguments. */
-const REQUEST_BYTES = 512;
+const REQUEST_OVERHEAD_BYTES = 512;
 
 /** A connection that this node has dialed. */
 interface Link {
@@ -50,7 +50,7 @@ export interface PeerShardLinksOptions {
 export class PeerShardLinks implements ShardLinks {
   readonly #options: PeerShardLinksOptions;
   readonly #links = new Map<string, Link>();
-  #answer: ((args: readonly Bytes[]) => Promise<Bytes>) | undefined;
+  #handleRequest: ((args: readonly Bytes[]) => Promise<Bytes>) | undefined;
   #lastId = 0;
   #isStopped = false;
 
@@ -59,11 +59,11 @@ export class PeerShardLinks implements ShardLinks {
   }
 
   get isServing(): boolean {
-    return this.#answer !== undefined;
+    return this.#handleRequest !== undefined;
   }
 
   serve(answer: (args: readonly Bytes[]) => Promise<Bytes>): void {
-    this.#answer = answer;
+    this.#handleRequest = answer;
   }
 
   stop(): void {
@@ -78,13 +78,15 @@ export class PeerShardLinks implements ShardLinks {
       this.#options.onPayload(payload.length);
       const [id, ...args] = argumentsOf(payload);
       if (args.length === 0) return connection.close("it sent an invalid request");
-      this.#answer!(args).then((reply) => {
-        const fits = reply.length + REQUEST_BYTES <= payloadBytesMax;
-        const sent = fits
+      this.#handleRequest!(args).then((reply) => {
+        const fits = reply.length + REQUEST_OVERHEAD_BYTES <= payloadBytesMax;
+        const response = fits
           ? reply
           : packReply(unknownOutcome("The reply is too long for another shard"));
-        connection.send(FRAME.response, toBuffer(encodeArguments([id, sent])));
-      }).catch((error) => this.#isStopped || fatal(error));
+        connection.send(FRAME.response, toBuffer(encodeArguments([id, response])));
+      }).catch((error) => {
+        if (!this.#isStopped) fatal(error);
+      });
     };
     return { frame, closed: () => {} };
   }
@@ -102,7 +104,7 @@ export class PeerShardLinks implements ShardLinks {
     args: readonly Bytes[],
     timeoutMs: number,
   ): Promise<Bytes> {
-    const bytes = REQUEST_BYTES + argumentsBytes(args);
+    const bytes = REQUEST_OVERHEAD_BYTES + argumentsBytes(args);
     if (bytes > this.#options.payloadBytesMax) {
       return packReply(err("a request or a single element is too large for another shard"));
     }
@@ -132,14 +134,14 @@ export class PeerShardLinks implements ShardLinks {
     if (!connection.send(FRAME.request, toBuffer(encodeArguments([id].concat(args))))) {
       throw new LinkError("the connection was closed", /* isSent */ false);
     }
-    const { answers } = link;
+    const answersBefore = link.answers;
     return new Promise((resolve, reject) => {
       const timer = this.#options.clock.after(timeoutMs, () => {
         link.waiting.get(id)?.(new LinkError("no answer in time", /* isSent */ true));
-        if (link.answers !== answers) return;
+        if (link.answers !== answersBefore) return;
         // The node has sent no response at all. Use a new connection from now on, because TCP may
         // need minutes to recover. The other pending requests keep their timeout.
-        this.#forget(link);
+        this.#removeLink(link);
         const close = () => connection.close("it does not respond");
         this.#options.clock.after(REQUEST_TIMEOUT_MS, close);
       });
@@ -162,7 +164,7 @@ export class PeerShardLinks implements ShardLinks {
         link.waiting.get(id)?.(reply);
       },
       closed: (reason) => {
-        this.#forget(link);
+        this.#removeLink(link);
         const error = new LinkError(reason || "the connection was closed", /* isSent */ true);
         for (const settle of link.waiting.values()) settle(error);
       },
@@ -180,7 +182,7 @@ export class PeerShardLinks implements ShardLinks {
         resolve(connection);
         link.opened = Promise.resolve(connection);
       }, (error: Error) => {
-        this.#forget(link);
+        this.#removeLink(link);
         reject(new LinkError(error.message, /* isSent */ false));
       }).finally(() => timer.cancel());
     });
@@ -189,7 +191,7 @@ export class PeerShardLinks implements ShardLinks {
     return link;
   }
 
-  #forget(link: Link): void {
+  #removeLink(link: Link): void {
     for (const [address, each] of this.#links) if (each === link) this.#links.delete(address);
   }
 }

@@ -7,9 +7,9 @@ import type { Disk } from "../../storage/disk_interface.ts";
 import type { LostEntries } from "../../storage/errors.ts";
 
 /** The folder in the data directory that keeps the damaged files of the last repair. */
-const ASIDE = "damaged";
+const DAMAGED_FOLDER = "damaged";
 /** The files are kept only if this multiple of their size is free, for new data and a snapshot. */
-const FREE_SHARE = 2;
+const FREE_SPACE_FACTOR = 2;
 
 export const STATE_FILES = /^state\.db/;
 /**
@@ -20,27 +20,27 @@ export const MEMBER_FILES = /^((state|log(-\d+)?)\.db|founding\.json$|applying$|
 
 /** Deletes the files of the last repair. */
 export function clearAside(disk: Disk, directory: string): void {
-  const aside = join(directory, ASIDE);
-  disk.makeDirectory(aside);
-  for (const name of disk.list(aside)) disk.remove(join(aside, name));
+  const folder = join(directory, DAMAGED_FOLDER);
+  disk.makeDirectory(folder);
+  for (const name of disk.list(folder)) disk.remove(join(folder, name));
 }
 
 /** Moves files aside, or deletes them if free space is low. Returns their folder if they are kept. */
 export function setAside(disk: Disk, directory: string, pattern: RegExp): string | undefined {
-  const aside = join(directory, ASIDE);
+  const folder = join(directory, DAMAGED_FOLDER);
   const names = disk.list(directory).filter((name) => pattern.test(name));
   if (names.length === 0) return undefined;
   clearAside(disk, directory);
-  const isKept = missingBytes(disk, directory, pattern, FREE_SHARE) === 0;
+  const isKept = missingBytes(disk, directory, pattern, FREE_SPACE_FACTOR) === 0;
   // Sort the names to move a database before its -wal file. A database that a crash left behind
   // without its -wal file would look intact, but miss commits.
   for (const name of names.sort()) {
-    if (isKept) disk.rename(join(directory, name), join(aside, name));
+    if (isKept) disk.rename(join(directory, name), join(folder, name));
     else disk.remove(join(directory, name));
   }
-  disk.syncDirectory(aside);
+  disk.syncDirectory(folder);
   disk.syncDirectory(directory);
-  return isKept ? aside : undefined;
+  return isKept ? folder : undefined;
 }
 
 /** The folder that keeps the files with entries that the cluster has lost. No repair deletes it. */
@@ -59,14 +59,14 @@ export function keepFiles(disk: Disk, directory: string, folder: string): void {
   disk.syncDirectory(directory);
 }
 
-/** The free space that is missing for `count` more copies of some files, in bytes. */
+/** The free space that is missing for `copies` more copies of some files, in bytes. */
 export function missingBytes(
   disk: Disk,
   directory: string,
   pattern: RegExp,
-  count: number,
+  copies: number,
 ): number {
   const bytes = disk.list(directory).filter((name) => pattern.test(name))
     .reduce((sum, name) => sum + (disk.size(join(directory, name)) ?? 0), 0);
-  return Math.max(0, count * bytes + diskMarginBytes(disk, directory) - disk.freeBytes(directory));
+  return Math.max(0, copies * bytes + diskMarginBytes(disk, directory) - disk.freeBytes(directory));
 }

@@ -86,7 +86,7 @@ export async function repair(damage: Damage, options: RepairOptions): Promise<vo
   const { config: { dataDirectory, join }, driver, outside } = options;
   const directory = outside.openDirectory(driver, dataDirectory);
   try {
-    if (damage.kind === "rollback") return noteRollback(damage, directory.path, options);
+    if (damage.kind === "rollback") return recordRollback(damage, directory.path, options);
     const membership = MEMBERSHIP.read(outside.disk, dataDirectory) ??
       Inspection.run(driver, outside.disk, directory, (files) => findMembership(files, join));
     if (membership === undefined || membership.others.length === 0) {
@@ -107,7 +107,11 @@ export async function repair(damage: Damage, options: RepairOptions): Promise<vo
  * synced. No file needs repair, because the restart drops what was only in memory. The loss is
  * recorded, so that the node reports it once it runs.
  */
-function noteRollback({ message, lost }: Damage, directory: string, options: RepairOptions): void {
+function recordRollback(
+  { message, lost }: Damage,
+  directory: string,
+  options: RepairOptions,
+): void {
   const { outside: { disk }, logger } = options;
   logger.warn(`${message}. This node closes its connections, and restarts from its disk`);
   const history = DAMAGE_HISTORY.read(disk, directory) ?? { repairs: [] };
@@ -122,7 +126,7 @@ export function configToRejoin(config: ServeConfig, storage: NodeStorage): Serve
   return { ...config, join, bootstrapExpect: 0, replica: membership.isReplica };
 }
 
-type Context = RepairOptions & {
+type RepairContext = RepairOptions & {
   readonly membership: Membership;
   readonly directory: DataDirectory;
 };
@@ -137,7 +141,7 @@ type Context = RepairOptions & {
  */
 class Repair {
   readonly #damage: Damage;
-  readonly #context: Context;
+  readonly #context: RepairContext;
   readonly #requests: PeerRequests;
   readonly #targets: JoinTargets;
   /** For each address: why that member has not helped. */
@@ -148,7 +152,7 @@ class Repair {
   #failure: unknown;
   #noticeAtMs: number;
 
-  constructor(damage: Damage, context: Context) {
+  constructor(damage: Damage, context: RepairContext) {
     const { config, outside, logger } = this.#context = context;
     this.#damage = damage;
     this.#peers = this.#makePeers(config.peerPort);
@@ -162,21 +166,21 @@ class Repair {
     const damage = this.#damage;
     logger.error(`${damage.message}. This node stops serving, and recovers from the others`);
     try {
-      const leaves = damage.kind === "log" || damage.kind === "fork";
-      const keptIn = await (leaves ? this.#leave() : this.#replaceState());
-      const verified = VERIFY_RECORD.read(disk, path);
-      if (verified) VERIFY_RECORD.write(disk, path, { ...verified, finding: undefined });
-      const { repairs: before, unreported } = this.#history;
+      const mustLeave = damage.kind === "log" || damage.kind === "fork";
+      const keptIn = await (mustLeave ? this.#leave() : this.#replaceState());
+      const verifyRecord = VERIFY_RECORD.read(disk, path);
+      if (verifyRecord) VERIFY_RECORD.write(disk, path, { ...verifyRecord, finding: undefined });
+      const { repairs: earlierRepairs, unreported } = this.#history;
       // After a fork, nothing is wrong with this node's disk.
       const repairs = damage.kind === "fork"
-        ? before
-        : [...before, { ...damage, atMs: clock.wallMs() }];
+        ? earlierRepairs
+        : [...earlierRepairs, { ...damage, atMs: clock.wallMs() }];
       const history = { unreported, repairs: repairs.slice(-REPAIRS_KEPT) };
       if (!DAMAGE_HISTORY.write(disk, path, history)) {
         DAMAGE_HISTORY.remove(disk, path);
         disk.syncDirectory(path);
       }
-      const what = leaves ? "joining as a new member" : "state.db is replaced";
+      const what = mustLeave ? "joining as a new member" : "state.db is replaced";
       const field = damage.kind === "fork" ? "keptFiles" : "damagedFiles";
       logger.warn(`repair: ${what}`, { [field]: keptIn ?? "deleted for lack of space" });
     } finally {
@@ -210,14 +214,16 @@ class Repair {
     if (this.#history.pending?.kind !== kind) {
       const isMember = membership.nodeId !== 0;
       if (lost !== undefined) await this.#reportAndAwaitSpace(lost);
-      while ((isMember && !await this.#hasMajority()) || !this.#markPending()) await this.#wait();
+      while ((isMember && !await this.#hasMajority()) || !this.#markPending()) {
+        await this.#pauseAndWarn();
+      }
     }
     crashPoint("repair_decided");
     const folder = lost && lostWritesFolder(path, lost);
     if (folder !== undefined) keepFiles(disk, path, folder);
     const keptIn = folder ?? setAside(disk, path, MEMBER_FILES);
     crashPoint("repair_set_aside");
-    while (!MEMBERSHIP.write(disk, path, { ...membership, nodeId: 0 })) await this.#wait();
+    while (!MEMBERSHIP.write(disk, path, { ...membership, nodeId: 0 })) await this.#pauseAndWarn();
     return keptIn;
   }
 
@@ -233,12 +239,14 @@ class Repair {
       for (const address of await this.#addresses()) {
         isReported ||= await this.#ask(address, request);
       }
-      if (!isReported) await this.#wait();
+      if (!isReported) await this.#pauseAndWarn();
     }
     for (;;) {
-      const bytes = missingBytes(disk, path, MEMBER_FILES, 1);
+      const bytes = missingBytes(disk, path, MEMBER_FILES, /* copies */ 1);
       if (bytes === 0) return;
-      await this.#wait(`The node keeps its files, and rejoins when ${bytes} more bytes are free`);
+      await this.#pauseAndWarn(
+        `The node keeps its files, and rejoins when ${bytes} more bytes are free`,
+      );
     }
   }
 
@@ -252,8 +260,8 @@ class Repair {
     Inspection.run(driver, disk, directory, checkLog);
     const reserve = new DiskReserve(disk, directory.path);
     const witness = logWitnessFile(disk, directory.path);
-    const opening = { disk, reserve, witness, salt: logSalt, isChecked: true };
-    const log = this.#log = openRaftLog(driver, directory.logPath, opening);
+    const logOptions = { disk, reserve, witness, salt: logSalt, isChecked: true };
+    const log = this.#log = openRaftLog(driver, directory.logPath, logOptions);
     const store = new SnapshotStore(directory.snapshotsPath, disk);
     store.forget();
     const fatal = (error: unknown): void => void (this.#failure ??= error);
@@ -263,7 +271,7 @@ class Repair {
     const isReceived = (): boolean => (store.current?.index ?? -1) >= after;
     do {
       intake.resume();
-      await this.#fetch(after, isReceived);
+      await this.#fetchSnapshot(after, isReceived);
       await intake.pause();
     } while (!isReceived());
     // A snapshot has only committed entries, so any member's may take the place of the log.
@@ -278,7 +286,7 @@ class Repair {
   }
 
   /** Asks each member in turn for a snapshot, until one has sent it. */
-  async #fetch(after: number, isReceived: () => boolean): Promise<void> {
+  async #fetchSnapshot(after: number, isReceived: () => boolean): Promise<void> {
     const { outside: { disk }, directory } = this.#context;
     const { nodeId: id, address } = this.#identity();
     for (const donor of await this.#addresses()) {
@@ -293,7 +301,7 @@ class Repair {
         clearAside(disk, directory.path);
       }
     }
-    await this.#wait();
+    await this.#pauseAndWarn();
   }
 
   /** Whether a majority of the voters works without this node. */
@@ -321,7 +329,7 @@ class Repair {
    * Pauses before a retry, and logs `reason` from time to time. The default reason is that no
    * member has helped.
    */
-  #wait(reason?: string): Promise<void> {
+  #pauseAndWarn(reason?: string): Promise<void> {
     const { outside: { clock }, config, logger } = this.#context;
     if (clock.monotonicMs() >= this.#noticeAtMs) {
       this.#noticeAtMs = clock.monotonicMs() + NOTICE_MS;
@@ -437,8 +445,8 @@ function ifReadable<T>(read: () => T): T | undefined {
   try {
     return read();
   } catch (error) {
-    const isOfFile = error instanceof SqliteError || error instanceof StorageFormatError;
-    if (!isOfFile && damageOf(error) === undefined) throw error;
+    const isFileError = error instanceof SqliteError || error instanceof StorageFormatError;
+    if (!isFileError && damageOf(error) === undefined) throw error;
     return undefined;
   }
 }

@@ -52,16 +52,17 @@ export class EarlierValuesReader implements EarlierValues {
     const { services } = this.#options;
     if (services.isStopped(SERVICE)) return STOPPED;
     const nowMs = SYSTEM_CLOCK.monotonicMs();
-    const old = this.#search;
+    const current = this.#search;
     if (
-      old?.request.search === request.search && old.request.key === request.key && old.db === db
+      current?.request.search === request.search && current.request.key === request.key &&
+      current.db === db
     ) {
-      old.askedMs = nowMs;
-      if (old.state.phase !== "reading") this.#search = undefined;
-      return old.state;
+      current.askedMs = nowMs;
+      if (current.state.phase !== "reading") this.#search = undefined;
+      return current.state;
     }
-    const isForeign = old !== undefined && old.request.client !== request.client;
-    if (isForeign && nowMs - old.askedMs < RESERVED_MS) return BUSY;
+    const isFromOtherPage = current !== undefined && current.request.client !== request.client;
+    if (isFromOtherPage && nowMs - current.askedMs < RESERVED_MS) return BUSY;
     void this.stop();
     const search: Search = { request, db, state: { phase: "reading", share: 0 }, askedMs: nowMs };
     this.#search = search;

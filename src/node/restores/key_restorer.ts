@@ -26,9 +26,9 @@ const SERVICE = "key restores";
 /** The prefix of the directories for the restored data. */
 export const DIRECTORY = "restored-keys-";
 /** This file exists while keys are written. */
-const WRITING = "writing.json";
+const MARKER_FILE = "writing.json";
 /** The restored data are deleted if the user does not confirm the restore within this time. */
-const UNDECIDED_MS = 15 * 60_000;
+const CONFIRM_TIMEOUT_MS = 15 * 60_000;
 
 export interface KeyRestorerOptions extends KeyWriterOptions {
   /** How to start this program. */
@@ -121,8 +121,8 @@ export class KeyRestorer implements KeyRestores {
     return ["reading", "found", "writing"].includes(this.#state.phase);
   }
 
-  #update(more: Partial<RestoreState>): void {
-    this.#state = { ...this.#state, ...more };
+  #update(changes: Partial<RestoreState>): void {
+    this.#state = { ...this.#state, ...changes };
   }
 
   #end(phase: "done" | "cancelled" | "failed", error?: string): void {
@@ -136,7 +136,7 @@ export class KeyRestorer implements KeyRestores {
 
   async #run(task: RestoreTask): Promise<void> {
     const { id } = this.#state;
-    const isMine = () => this.#state.id === id && this.#isActive;
+    const isCurrent = () => this.#state.id === id && this.#isActive;
     let reader: ReaderProcess | undefined;
     try {
       mkdirSync(task.path, { mode: 0o700 });
@@ -145,11 +145,11 @@ export class KeyRestorer implements KeyRestores {
         path: join(task.path, "data"),
       });
       for await (const message of reader.messages()) {
-        if (isMine()) await this.#take(message, isMine);
-        if (!isMine()) break;
+        if (isCurrent()) await this.#handleMessage(message, isCurrent);
+        if (!isCurrent()) break;
       }
     } catch (error) {
-      if (isMine()) this.#end("failed", messageOf(error));
+      if (isCurrent()) this.#end("failed", messageOf(error));
     }
     await this.#writer.dropIncomplete();
     await reader?.end();
@@ -158,48 +158,51 @@ export class KeyRestorer implements KeyRestores {
   }
 
   /**
-   * Handles a message of the child process: see task.ts. `isMine` is false once this restore has
+   * Handles a message of the child process: see task.ts. `isCurrent` is false once this restore has
    * ended.
    */
-  async #take([kind, ...values]: readonly Bytes[], isMine: () => boolean): Promise<void> {
+  async #handleMessage(
+    [kind, ...values]: readonly Bytes[],
+    isCurrent: () => boolean,
+  ): Promise<void> {
     const state = this.#state;
     switch (kind) {
       case "reading":
         return this.#update({ share: Number(values[0]) });
       case "names": {
-        const before = state.found ?? NOTHING;
-        const { found, versions } = await this.#writer.look(before, values, this.#access());
-        if (isMine()) this.#update({ share: 1, found });
+        const foundSoFar = state.found ?? NOTHING_FOUND;
+        const { found, versions } = await this.#writer.look(foundSoFar, values, this.#access());
+        if (isCurrent()) this.#update({ share: 1, found });
         return this.#reader?.order("next", versions);
       }
       case "found": {
         const [index, timeMs, expired] = values.map(Number);
         const moment = { index, time: new Date(timeMs).toISOString() };
-        const found = { ...state.found ?? NOTHING, expired };
+        const found = { ...state.found ?? NOTHING_FOUND, expired };
         this.#update({ phase: found.keys === 0 ? "done" : "found", moment, found });
-        return void this.#giveUpLater(state.id);
+        return void this.#cancelIfUnconfirmed(state.id);
       }
       case "values":
       case "part": {
         const { existing = "keep", written } = state;
-        const more = await this.#writer[kind === "part" ? "writePart" : "write"](
+        const result = await this.#writer[kind === "part" ? "writePart" : "write"](
           values,
           existing,
           this.#access(),
-          isMine,
+          isCurrent,
         );
         // The written keys are reported after a cancellation too.
         if (this.#state.id !== state.id) return;
         this.#update({
           written: {
-            keys: written!.keys + more.keys,
-            kept: written!.kept + more.kept,
-            refused: written!.refused + more.refused,
+            keys: written!.keys + result.keys,
+            kept: written!.kept + result.kept,
+            refused: written!.refused + result.refused,
           },
-          problems: [...state.problems ?? [], ...more.problems].slice(0, PROBLEMS_MAX),
+          problems: [...state.problems ?? [], ...result.problems].slice(0, PROBLEMS_MAX),
         });
-        if (more.failure !== undefined) return this.#end("failed", more.failure);
-        return this.#reader?.order("next", more.answer);
+        if (result.failure !== undefined) return this.#end("failed", result.failure);
+        return this.#reader?.order("next", result.answer);
       }
       case "end":
         return this.#end("done");
@@ -208,8 +211,8 @@ export class KeyRestorer implements KeyRestores {
     }
   }
 
-  async #giveUpLater(id: string): Promise<void> {
-    await sleep(SYSTEM_CLOCK, UNDECIDED_MS);
+  async #cancelIfUnconfirmed(id: string): Promise<void> {
+    await sleep(SYSTEM_CLOCK, CONFIRM_TIMEOUT_MS);
     if (this.#state.id !== id || this.#state.phase !== "found") return;
     this.#end("cancelled", "the restore was not confirmed in time");
   }
@@ -217,7 +220,7 @@ export class KeyRestorer implements KeyRestores {
   /** Records that keys are being written, in case this node crashes meanwhile. */
   #markWriting(): void {
     const { data, logger } = this.#options;
-    const path = join(data, DIRECTORY + this.#state.id, WRITING);
+    const path = join(data, DIRECTORY + this.#state.id, MARKER_FILE);
     try {
       writeFileSync(path, JSON.stringify(this.#state), { mode: 0o600 });
     } catch (error) {
@@ -234,10 +237,12 @@ export class KeyRestorer implements KeyRestores {
     let state: RestoreState = { id: "", phase: "none" };
     for (const name of readdirSync(data).filter((each) => each.startsWith(DIRECTORY))) {
       try {
-        const noted: RestoreState = JSON.parse(readFileSync(join(data, name, WRITING), "utf8"));
+        const savedState: RestoreState = JSON.parse(
+          readFileSync(join(data, name, MARKER_FILE), "utf8"),
+        );
         const error =
           "the node stopped meanwhile: only some keys were restored. Restore them again";
-        state = { ...noted, phase: "failed", written: undefined, error };
+        state = { ...savedState, phase: "failed", written: undefined, error };
       } catch {
         // The restore was not writing yet.
       }
@@ -256,7 +261,7 @@ export function taskOf(
 }
 
 const PROBLEMS_MAX = 10;
-const NOTHING = { keys: 0, existing: 0, forbidden: 0, expired: 0, first: [] };
+const NOTHING_FOUND = { keys: 0, existing: 0, forbidden: 0, expired: 0, first: [] };
 const NOT_FOUND = new HttpProblem(409, "ERR there are no keys of this restore to write");
 const STOPPED = new HttpProblem(
   503,

@@ -33,7 +33,7 @@ export class KeyVersions implements ReplayObserver {
   /** The entry that is being applied. */
   #entry = { index: 0, timeMs: 0 };
   /** The latest change, while its value is not read yet. */
-  #unread: Pick<KeyVersion, "index" | "timeMs" | "changes"> | undefined;
+  #pendingChange: Pick<KeyVersion, "index" | "timeMs" | "changes"> | undefined;
 
   /** Of the values up to `sinceMs`, only the last is recorded. */
   constructor(db: number, key: Bytes, sinceMs: number) {
@@ -43,19 +43,21 @@ export class KeyVersions implements ReplayObserver {
   }
 
   begins(entry: Entry, storage: NodeStorage): void {
-    this.#start(storage);
+    this.#startIfOwned(storage);
     const timeMs = entryTimeMs(entry) ?? this.#entry.timeMs;
-    const unread = this.#unread;
-    if (unread !== undefined && !this.#isSameInterval(unread.timeMs, timeMs)) this.#read(storage);
+    const pendingChange = this.#pendingChange;
+    if (pendingChange !== undefined && !this.#isSameInterval(pendingChange.timeMs, timeMs)) {
+      this.#recordVersion(storage);
+    }
     this.#entry = { index: entry.index, timeMs };
   }
 
   touched(kind: TouchKind, db: number, key: Bytes): void {
-    const isOurs = kind === "swap"
+    const affectsKey = kind === "swap"
       ? db === this.#db || Number(key) === this.#db
       : db === this.#db && (kind === "flush" || (key === this.#key && !isSignalOnly(kind)));
-    if (!isOurs || this.#unread?.index === this.#entry.index) return;
-    this.#unread = { ...this.#entry, changes: (this.#unread?.changes ?? 0) + 1 };
+    if (!affectsKey || this.#pendingChange?.index === this.#entry.index) return;
+    this.#pendingChange = { ...this.#entry, changes: (this.#pendingChange?.changes ?? 0) + 1 };
   }
 
   /** Returns the versions, oldest first, once the replay has ended. */
@@ -63,24 +65,24 @@ export class KeyVersions implements ReplayObserver {
     if (!storage.ops.shards.owns(keySlot(this.#key))) {
       throw new BackupError("the key has just moved to another shard: try again");
     }
-    this.#start(storage);
-    if (this.#unread !== undefined) this.#read(storage);
+    this.#startIfOwned(storage);
+    if (this.#pendingChange !== undefined) this.#recordVersion(storage);
     return this.#versions;
   }
 
   /**
    * Records the first version: the value in the snapshot, or the value when the key's slot arrived.
    */
-  #start({ ops: { applied, shards } }: NodeStorage): void {
+  #startIfOwned({ ops: { applied, shards } }: NodeStorage): void {
     if (shards.isSharded && !shards.owns(keySlot(this.#key))) {
       this.#versions = [];
-      this.#unread = undefined;
+      this.#pendingChange = undefined;
       return;
     }
-    if (this.#versions.length > 0 || this.#unread !== undefined) return;
+    if (this.#versions.length > 0 || this.#pendingChange !== undefined) return;
     const timeMs = Math.floor(applied.logTimeMs + applied.wall.offsetMs);
     this.#entry = { index: applied.index, timeMs };
-    this.#unread = { ...this.#entry, changes: 0 };
+    this.#pendingChange = { ...this.#entry, changes: 0 };
   }
 
   #isSameInterval(earlierMs: number, laterMs: number): boolean {
@@ -89,20 +91,23 @@ export class KeyVersions implements ReplayObserver {
     return Math.floor(earlierMs / this.#intervalMs) === Math.floor(laterMs / this.#intervalMs);
   }
 
-  #read(storage: NodeStorage): void {
-    const version = { ...this.#unread!, ...describe(new SavedKeys(storage), this.#db, this.#key) };
-    this.#unread = undefined;
+  #recordVersion(storage: NodeStorage): void {
+    const version = {
+      ...this.#pendingChange!,
+      ...describe(new SavedKeys(storage), this.#db, this.#key),
+    };
+    this.#pendingChange = undefined;
     // FLUSHDB touches keys that do not exist, too.
     if (version.type === "none" && this.#versions.at(-1)?.type === "none") return;
     this.#versions.push(version);
-    while (this.#versions.length > VERSIONS_MAX) this.#thin();
+    while (this.#versions.length > VERSIONS_MAX) this.#mergeVersions();
   }
 
   /**
    * Doubles the interval, and merges the versions of each interval. The first version is always
    * kept.
    */
-  #thin(): void {
+  #mergeVersions(): void {
     this.#intervalMs = Math.max(INTERVAL_MS_MIN, 2 * this.#intervalMs);
     const [first, ...others] = this.#versions;
     const kept = [first];
@@ -118,19 +123,19 @@ export class KeyVersions implements ReplayObserver {
 const PREVIEW_BYTES = 8 * 1024;
 const PREVIEW_ELEMENTS = 50;
 const CELL_BYTES = 256;
-const LAST = `${PREVIEW_ELEMENTS - 1}`;
-const COUNT = ["COUNT", `${PREVIEW_ELEMENTS}`];
+const LAST_PREVIEW_INDEX = `${PREVIEW_ELEMENTS - 1}`;
+const COUNT_OPTION = ["COUNT", `${PREVIEW_ELEMENTS}`];
 
 /**
  * For each collection type: the command for its length, the command for its first elements, and the
  * number of reply items per element.
  */
 const COLLECTIONS: Readonly<Record<string, readonly [Bytes, readonly Bytes[], number]>> = {
-  list: ["LLEN", ["LRANGE", "0", LAST], 1],
-  hash: ["HLEN", ["HSCAN", "0", ...COUNT], 2],
-  set: ["SCARD", ["SSCAN", "0", ...COUNT], 1],
-  zset: ["ZCARD", ["ZSCAN", "0", ...COUNT], 2],
-  stream: ["XLEN", ["XREVRANGE", "+", "-", ...COUNT], 1],
+  list: ["LLEN", ["LRANGE", "0", LAST_PREVIEW_INDEX], 1],
+  hash: ["HLEN", ["HSCAN", "0", ...COUNT_OPTION], 2],
+  set: ["SCARD", ["SSCAN", "0", ...COUNT_OPTION], 1],
+  zset: ["ZCARD", ["ZSCAN", "0", ...COUNT_OPTION], 2],
+  stream: ["XLEN", ["XREVRANGE", "+", "-", ...COUNT_OPTION], 1],
 };
 
 function describe(
@@ -154,16 +159,16 @@ function describe(
     return { ...common, length: text.length, preview: [[text.slice(0, PREVIEW_BYTES)]] };
   }
   if (!Object.hasOwn(COLLECTIONS, type)) return { ...common, length: 0, preview: [] };
-  const [length, first, width] = COLLECTIONS[type];
-  const reply = run(first);
-  const found = first[0].endsWith("SCAN") ? (reply as readonly Reply[])[1] : reply;
+  const [lengthCommand, previewCommand, itemsPerElement] = COLLECTIONS[type];
+  const reply = run(previewCommand);
+  const found = previewCommand[0].endsWith("SCAN") ? (reply as readonly Reply[])[1] : reply;
   const items = (found instanceof BulkArray ? decodeBulkArray(found) : found) as readonly unknown[];
   const preview: Bytes[][] = [];
-  for (let at = 0; at < items.length && preview.length < PREVIEW_ELEMENTS; at += width) {
-    const cells = items.slice(at, at + width).flat(2).slice(0, PREVIEW_ELEMENTS);
+  for (let at = 0; at < items.length && preview.length < PREVIEW_ELEMENTS; at += itemsPerElement) {
+    const cells = items.slice(at, at + itemsPerElement).flat(2).slice(0, PREVIEW_ELEMENTS);
     preview.push(cells.map((cell) => shortened(String(cell))));
   }
-  return { ...common, length: Number(run([length])), preview };
+  return { ...common, length: Number(run([lengthCommand])), preview };
 }
 
 /** A map becomes a line for each entry. */

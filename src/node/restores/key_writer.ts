@@ -12,11 +12,11 @@ import { temporaryOf } from "./task.ts";
 /** This many keys are shown before they are written. */
 const SHOWN_KEYS = 20;
 /** Errors of a cluster that elects a leader, or is busy. They are temporary. */
-const IS_TRANSIENT = /^(CLUSTERDOWN|TRYAGAIN|LOADING|BUSY|STALE|UNKNOWN) /;
+const TRANSIENT_ERROR = /^(CLUSTERDOWN|TRYAGAIN|LOADING|BUSY|STALE|UNKNOWN) /;
 /**
  * Errors that end the restore once retries are over, because all further keys would get them too.
  */
-const IS_FINAL = /^(CLUSTERDOWN|TRYAGAIN|LOADING|BUSY|STALE|UNKNOWN|SHUTDOWN|MISCONF|OOM) /;
+const FINAL_ERROR = /^(CLUSTERDOWN|TRYAGAIN|LOADING|BUSY|STALE|UNKNOWN|SHUTDOWN|MISCONF|OOM) /;
 /**
  * Stands for a version conflict. The key is then kept, like an existing key that RESTORE does not
  * replace.
@@ -35,7 +35,7 @@ export interface KeyWriterOptions {
 type Found = NonNullable<RestoreState["found"]>;
 
 /** A key to restore. */
-interface Value {
+interface KeyToRestore {
   readonly key: Bytes;
   /** Its position in the message. */
   readonly position: number;
@@ -58,7 +58,7 @@ export interface Written {
   readonly answer: readonly number[];
 }
 
-const NOTHING: Written = {
+const NOTHING_WRITTEN: Written = {
   keys: 0,
   kept: 0,
   refused: 0,
@@ -71,7 +71,7 @@ const NOTHING: Written = {
 export class KeyWriter {
   readonly #options: KeyWriterOptions;
   /** The temporary key in which a large value is being assembled. */
-  #incomplete: { readonly db: number; readonly key: Bytes } | undefined;
+  #incompleteKey: { readonly db: number; readonly key: Bytes } | undefined;
 
   constructor(options: KeyWriterOptions) {
     this.#options = options;
@@ -93,7 +93,7 @@ export class KeyWriter {
       const reads = names.map((key) => [VERSION_NAME, key]);
       return (await this.#options.execute(reads, { db, readsVersions: true })).replies;
     };
-    const replies = await retrying(keys, read, () => true);
+    const replies = await retrying(keys, read, /* isActive */ () => true);
     const failure = replies.find((reply) => reply instanceof ErrorReply);
     if (failure !== undefined) throw new Error(utf8Decode(failure.text));
     const first = keys.slice(0, SHOWN_KEYS - found.first.length).map((key, at) => ({
@@ -125,26 +125,28 @@ export class KeyWriter {
   ): Promise<Written> {
     const db = Number(database);
     const problems: string[] = [];
-    const allowed: Value[] = [];
+    const allowed: KeyToRestore[] = [];
     let refused = 0;
     const refuse = (key: Bytes, why: string) => {
       refused++;
       problems.push(`${utf8Decode(key)}: ${why}`);
     };
     for (let at = 0; at < values.length; at += 4) {
-      const [key, expiry, payload, seen] = values.slice(at, at + 4);
-      const version = existing === "unchanged" && seen !== "0" ? Number(seen) : undefined;
+      const [key, expiry, payload, previewVersion] = values.slice(at, at + 4);
+      const version = existing === "unchanged" && previewVersion !== "0"
+        ? Number(previewVersion)
+        : undefined;
       const command = ["RESTORE", key, expiry, payload, "ABSTTL"];
       if (existing === "replace" || version !== undefined) command.push("REPLACE");
       if (this.#mayWrite(access, db, key)) {
-        const wasTaken = existing === "keep" && seen !== "0";
+        const wasTaken = existing === "keep" && previewVersion !== "0";
         allowed.push({ key, position: at / 4, wasTaken, command, version });
       } else refuse(key, "this user may not write it");
     }
     const user = typeof access === "string" ? undefined : access.user;
     const replies = await retrying(
       allowed,
-      (left) => this.#restore(left, db, user),
+      (remaining) => this.#restore(remaining, db, user),
       isActive,
       ({ wasTaken }) => !wasTaken,
     );
@@ -158,36 +160,38 @@ export class KeyWriter {
       kept++;
       if (existing === "unchanged") problems.push(`${utf8Decode(key)}: changed since the preview`);
     });
-    const last = replies.find((reply) => reply instanceof ErrorReply && isFinal(reply));
-    const failure = last instanceof ErrorReply ? utf8Decode(last.text) : undefined;
+    const finalError = replies.find((reply) => reply instanceof ErrorReply && isFinal(reply));
+    const failure = finalError instanceof ErrorReply ? utf8Decode(finalError.text) : undefined;
     const keys = values.length / 4 - kept - refused - tooLarge.length;
     return { keys, kept, refused, problems, failure, answer: tooLarge };
   }
 
   /** Carries out a step of a value that is restored in parts: see task.ts. */
   async writePart(
-    [database, key, seen, step, ...args]: readonly Bytes[],
+    [database, key, previewVersion, step, ...args]: readonly Bytes[],
     existing: Existing,
     access: Access,
     isActive: () => boolean,
   ): Promise<Written> {
     const db = Number(database);
     const temporary = temporaryOf(key);
-    const version = existing === "unchanged" && seen !== "0" ? Number(seen) : undefined;
+    const version = existing === "unchanged" && previewVersion !== "0"
+      ? Number(previewVersion)
+      : undefined;
     const replaces = existing === "replace" || version !== undefined;
     const run = async (command: readonly Bytes[], version?: number) => {
-      const once = async (left: readonly Value[]) =>
-        (await this.#restore(left, db, undefined)).map((reply) =>
+      const attempt = async (remaining: readonly KeyToRestore[]) =>
+        (await this.#restore(remaining, db, undefined)).map((reply) =>
           // A part must not be added twice.
           reply instanceof ErrorReply && reply.text.startsWith("UNKNOWN ") ? INTERRUPTED : reply
         );
-      return (await retrying([{ key, position: 0, command, version }], once, isActive))[0];
+      return (await retrying([{ key, position: 0, command, version }], attempt, isActive))[0];
     };
     let reply: Reply = null;
     if (!this.#mayWrite(access, db, key)) reply = new ErrorReply("this user may not write it");
     else if (step === "add") reply = await run(args);
     else if (step === "begin") {
-      this.#incomplete = { db, key: temporary };
+      this.#incompleteKey = { db, key: temporary };
       reply = !replaces && await run(["EXISTS", key]) === 1
         ? CHANGED
         : await run(["DEL", temporary]);
@@ -197,9 +201,10 @@ export class KeyWriter {
         reply = await run([replaces ? "RENAME" : "RENAMENX", temporary, key], version) || CHANGED;
       }
     }
-    if (!(reply instanceof ErrorReply) && step !== "end") return NOTHING;
+    if (!(reply instanceof ErrorReply) && step !== "end") return NOTHING_WRITTEN;
     await this.dropIncomplete();
-    const done = { ...NOTHING, answer: [1] };
+    // The answer tells the child process to send no further steps of this value.
+    const done = { ...NOTHING_WRITTEN, answer: [1] };
     if (!(reply instanceof ErrorReply)) return { ...done, keys: 1 };
     const name = utf8Decode(key);
     const text = utf8Decode(reply.text);
@@ -213,18 +218,22 @@ export class KeyWriter {
 
   /** Deletes the parts of a value that is not complete. */
   async dropIncomplete(): Promise<void> {
-    if (this.#incomplete === undefined) return;
-    const { db, key } = this.#incomplete;
-    this.#incomplete = undefined;
+    if (this.#incompleteKey === undefined) return;
+    const { db, key } = this.#incompleteKey;
+    this.#incompleteKey = undefined;
     await this.#options.execute([["DEL", key]], { db });
   }
 
   /** Each key with a version has a transaction of its own. The other keys share a pipeline. */
-  async #restore(values: readonly Value[], db: number, user: Bytes | undefined): Promise<Reply[]> {
+  async #restore(
+    values: readonly KeyToRestore[],
+    db: number,
+    user: Bytes | undefined,
+  ): Promise<Reply[]> {
     const execute: HttpExecutor["execute"] = (commands, how) =>
       this.#options.execute(commands, { ...how, durability: "disk" });
-    const plain = values.filter(({ version }) => version === undefined);
-    const pipeline = execute(plain.map(({ command }) => command), { db, user });
+    const unconditional = values.filter(({ version }) => version === undefined);
+    const pipeline = execute(unconditional.map(({ command }) => command), { db, user });
     let next = 0;
     return await Promise.all(values.map(async ({ key, command, version }) => {
       if (version === undefined) {
@@ -246,7 +255,7 @@ export class KeyWriter {
 }
 
 function isFinal(error: ErrorReply): boolean {
-  return IS_FINAL.test(error.text) && !isTooMuchMemory(error);
+  return FINAL_ERROR.test(error.text) && !isTooMuchMemory(error);
 }
 
 /**
@@ -261,21 +270,21 @@ async function retrying<Item>(
   mayHaveWritten: (item: Item) => boolean = () => true,
 ): Promise<Reply[]> {
   const replies: Reply[] = [];
-  const unsure = new Set<number>();
+  const maybeWritten = new Set<number>();
   const endMs = SYSTEM_CLOCK.monotonicMs() + RETRY_TIMEOUT_MS;
-  let left = items.map((_, at) => at);
-  while (left.length > 0) {
-    const attempt = await run(left.map((at) => items[at]));
-    const isLast = !isActive() || SYSTEM_CLOCK.monotonicMs() >= endMs;
-    left = left.filter((at, i) => {
+  let remaining = items.map((_, at) => at);
+  while (remaining.length > 0) {
+    const attempt = await run(remaining.map((at) => items[at]));
+    const isLastAttempt = !isActive() || SYSTEM_CLOCK.monotonicMs() >= endMs;
+    remaining = remaining.filter((at, i) => {
       const reply = attempt[i];
       const text = reply instanceof ErrorReply ? reply.text : "";
       // The key may be there because an earlier attempt was carried out after all.
-      replies[at] = unsure.has(at) && text.startsWith("BUSYKEY ") ? null : reply;
-      if (text.startsWith("UNKNOWN ") && mayHaveWritten(items[at])) unsure.add(at);
-      return !isLast && IS_TRANSIENT.test(text);
+      replies[at] = maybeWritten.has(at) && text.startsWith("BUSYKEY ") ? null : reply;
+      if (text.startsWith("UNKNOWN ") && mayHaveWritten(items[at])) maybeWritten.add(at);
+      return !isLastAttempt && TRANSIENT_ERROR.test(text);
     });
-    if (left.length > 0) await sleep(SYSTEM_CLOCK, RETRY_MS);
+    if (remaining.length > 0) await sleep(SYSTEM_CLOCK, RETRY_MS);
   }
   return replies;
 }

@@ -60,19 +60,19 @@ export class NewDirectory {
     cacheBytes = CACHE_BYTES,
   ): Promise<string> {
     const open = () => NewDirectory.#open({ path, driver: driverName, cacheBytes });
-    return await makeDirectory(path, open, async (made) => {
-      await fill(made);
-      return await made.#found();
+    return await makeDirectory(path, open, async (directory) => {
+      await fill(directory);
+      return await directory.#foundCluster();
     });
   }
 
   /** Opens a directory that `make` has created and no node has used, and closes it after `use`. */
   static async reopen(options: OpenOptions, use: Fill): Promise<void> {
-    const made = await NewDirectory.#open(options);
+    const directory = await NewDirectory.#open(options);
     try {
-      await use(made);
+      await use(directory);
     } finally {
-      await made.close();
+      await directory.close();
     }
   }
 
@@ -115,15 +115,15 @@ export class NewDirectory {
   }
 
   /** Installs the complete state.db at this path, which is in the snapshot directory. */
-  async take(path: string, described: Omit<SnapshotInfo, "bytes">): Promise<void> {
+  async take(path: string, metadata: Omit<SnapshotInfo, "bytes">): Promise<void> {
     const { disk, snapshots } = this.storage;
     syncFile(disk, path);
-    const info = { ...described, bytes: disk.size(path) ?? 0 };
-    await put(this.storage, publish(snapshots.directory, path, info, disk));
+    const info = { ...metadata, bytes: disk.size(path) ?? 0 };
+    await replaceData(this.storage, publish(snapshots.directory, path, info, disk));
   }
 
   /** Gives the directory its identity, and the cluster its only member. */
-  async #found(): Promise<string> {
+  async #foundCluster(): Promise<string> {
     const { log, ops } = this.storage;
     this.#leaveFormerCluster();
     await this.#skipIndexes();
@@ -189,7 +189,7 @@ export async function installCopy(
   } finally {
     receiver.close();
   }
-  await put(storage, info);
+  await replaceData(storage, info);
   const { version } = storage.ops.applied;
   if (version <= STATE_VERSION_NEWEST) return;
   throw new BackupError(
@@ -199,7 +199,7 @@ export async function installCopy(
 }
 
 /** Replaces the data with a snapshot. */
-async function put(storage: NodeStorage, info: SnapshotInfo): Promise<void> {
+async function replaceData(storage: NodeStorage, info: SnapshotInfo): Promise<void> {
   storage.snapshots.adopt(info);
   storage.log.reset(metaOf(info));
   await storage.installSnapshot();

@@ -35,14 +35,14 @@ const OOM_SCORE = "900";
 /**
  * The multiple of the node's disk reserve to keep free, so that the node does not refuse writes.
  */
-const SPACE_SHARE = 5;
+const RESERVES_KEPT = 5;
 
 /**
  * Reads keys of a backup for the node that has started this process. Returns the exit code. Exits
  * immediately if the node goes away.
  */
 export async function readForNode(): Promise<number> {
-  letNodeGoFirst();
+  lowerOwnPriority();
   let path: string | undefined;
   const orders = new Orders(() => {
     if (path !== undefined) rmSync(path, { recursive: true, force: true });
@@ -64,7 +64,8 @@ export async function readForNode(): Promise<number> {
 async function restore(task: RestoreTask, orders: Orders): Promise<void> {
   const { secrets, path, selection, driver } = task;
   const keys = secrets.map((secret) => Buffer.from(secret, "hex"));
-  let copied = 0;
+  // Copying the snapshot is the first half of the progress, and replaying the log the second.
+  let copiedShare = 0;
   const options: RestoreOptions = {
     ...selection,
     objects: await openBackups({ ...task.place, keys }),
@@ -74,25 +75,28 @@ async function restore(task: RestoreTask, orders: Orders): Promise<void> {
     logger: LOGGER,
     needs: (bytes) => checkSpace(path, bytes),
     copied: (bytes, total) => {
-      copied = bytes / Math.max(1, total) / 2;
-      send("reading", String(copied));
+      copiedShare = bytes / Math.max(1, total) / 2;
+      send("reading", String(copiedShare));
     },
     progress: (index, last) => {
-      checkSpace(path, 0);
-      send("reading", String(Math.max(copied, 0.5 + index / last / 2)));
+      checkSpace(path, /* neededBytes */ 0);
+      send("reading", String(Math.max(copiedShare, 0.5 + index / last / 2)));
     },
   };
   if (selection.sinceMs !== undefined) return await sendVersions(options, task, orders);
   const source = await shardsInLocation(options);
   if (source === undefined) {
-    await restoreMoment({ ...options, look: (made) => sendKeys((use) => use(made), task, orders) });
+    await restoreMoment({
+      ...options,
+      look: (directory) => sendKeys((use) => use(directory), task, orders),
+    });
     return;
   }
   const shards = await restoreShards(source, options);
-  const withEach = async (use: Fill) => {
+  const forEachShard = async (use: Fill) => {
     for (const { path } of shards) await NewDirectory.reopen({ ...options, path }, use);
   };
-  await sendKeys(withEach, task, orders);
+  await sendKeys(forEachShard, task, orders);
 }
 
 async function sendVersions(
@@ -114,31 +118,31 @@ interface Found {
   /**
    * For each page, the versions of its keys in the cluster. They are kept here, not in the node.
    */
-  readonly seen: (readonly number[])[];
+  readonly versions: (readonly number[])[];
 }
 
 /** Sends the names of each shard, and then the values once the node asks for them. */
 async function sendKeys(
-  withEach: (use: Fill) => Promise<void>,
+  forEachShard: (use: Fill) => Promise<void>,
   task: RestoreTask,
   orders: Orders,
 ): Promise<void> {
-  const found: Found = { expired: 0, seen: [] };
+  const found: Found = { expired: 0, versions: [] };
   let latest = { index: 0, timeMs: -Infinity };
-  await withEach(async ({ storage }) => {
+  await forEachShard(async ({ storage }) => {
     await sendNames(storage, { ...task, orders }, found);
     const { index, logTimeMs, wall } = storage.ops.applied;
     const timeMs = logTimeMs + wall.offsetMs;
     if (timeMs > latest.timeMs) latest = { index, timeMs };
   });
   await orders.after("found", ...[latest.index, latest.timeMs, found.expired].map(String));
-  const versions = found.seen.values();
-  await withEach(({ storage }) => sendValues(storage, { ...task, orders }, versions));
+  const versions = found.versions.values();
+  await forEachShard(({ storage }) => sendValues(storage, { ...task, orders }, versions));
 }
 
 type Search = Pick<RestoreTask, "pattern" | "db" | "limitBytes"> & { readonly orders: Orders };
 
-function isGone({ expireAtMs = Infinity }: SavedName): boolean {
+function isExpired({ expireAtMs = Infinity }: SavedName): boolean {
   return expireAtMs <= Date.now();
 }
 
@@ -148,35 +152,35 @@ async function sendNames(
   found: Found,
 ): Promise<void> {
   const saved = new SavedKeys(storage);
-  const { seen } = found;
   for (const page of saved.pages(pattern, db)) {
-    const there = page.filter((name) => !isGone(name));
-    found.expired += page.length - there.length;
-    const names = there.flatMap(({ key, type }) => [key, type]);
+    const unexpired = page.filter((name) => !isExpired(name));
+    found.expired += page.length - unexpired.length;
+    const names = unexpired.flatMap(({ key, type }) => [key, type]);
     if (names.length === 0) {
-      seen.push([]);
+      found.versions.push([]);
       await new Promise((resolve) => setImmediate(resolve));
       continue;
     }
-    const versions = await orders.after("names", String(there[0].db), ...names);
+    const versions = await orders.after("names", String(unexpired[0].db), ...names);
     let next = 0;
-    seen.push(page.map((name) => name === there[next] ? versions[next++] : 0));
+    found.versions.push(page.map((name) => name === unexpired[next] ? versions[next++] : 0));
   }
 }
 
 async function sendValues(
   storage: NodeStorage,
   search: Search,
-  seen: Iterator<readonly number[]>,
+  versionsByPage: Iterator<readonly number[]>,
 ): Promise<void> {
   const { pattern, db, orders, limitBytes = Infinity } = search;
   const partBytes = limitBytes * WHOLE_VALUE_SHARE;
   const saved = new SavedKeys(storage);
   for (const page of saved.pages(pattern, db)) {
-    const versions: readonly number[] = seen.next().value;
+    const versions: readonly number[] = versionsByPage.next().value;
     const sendLarge = async (at: number) => {
       const { key, value, expireAtMs = 0 } = saved.readLarge(page[at]);
       const head = ["part", String(page[at].db), key, String(versions[at] ?? 0)];
+      // An answer with a number means that the node wants no further steps of this key.
       if ((await orders.after(...head, "begin")).length > 0) return;
       for (const command of rebuild(temporaryOf(key), value, partBytes)) {
         if ((await orders.after(...head, "add", ...command)).length > 0) return;
@@ -198,7 +202,7 @@ async function sendValues(
       bytes = 0;
     };
     for (const [at, name] of page.entries()) {
-      if (isGone(name)) continue;
+      if (isExpired(name)) continue;
       const whole = saved.isLarge(name, partBytes) ? undefined : saved.read(name);
       if (whole === undefined || whole.content.length > limitBytes) {
         await sendLarge(at);
@@ -219,14 +223,14 @@ class Orders {
   #text = "";
   #wake: (() => void) | undefined;
 
-  /** `ended` is called when the node closes the pipe, or is gone. */
-  constructor(ended: () => void) {
+  /** `onEnd` is called when the node closes the pipe, or is gone. */
+  constructor(onEnd: () => void) {
     process.stdin.setEncoding("utf8");
     process.stdin.on("data", (text) => {
       this.#text += text;
       this.#wake?.();
     });
-    process.stdin.on("end", ended).on("error", ended);
+    process.stdin.on("end", onEnd).on("error", onEnd);
   }
 
   async next(): Promise<string> {
@@ -255,22 +259,22 @@ class Orders {
 }
 
 function send(...message: readonly Bytes[]): void {
-  process.stdout.write(Buffer.from(encodeReply(message, 2), "latin1"));
+  process.stdout.write(Buffer.from(encodeReply(message, /* protocol */ 2), "latin1"));
 }
 
 /** Throws if a node on this disk would soon run out of space. */
 function checkSpace(path: string, neededBytes: number): void {
   const free = SYSTEM_DISK.freeBytes(path);
-  const kept = SPACE_SHARE * diskMarginBytes(SYSTEM_DISK, path);
-  if (free - neededBytes >= kept) return;
+  const marginBytes = RESERVES_KEPT * diskMarginBytes(SYSTEM_DISK, path);
+  if (free - neededBytes >= marginBytes) return;
   throw new BackupError(
     "the disk of this node has too little free space: " +
-      `${sizeText(neededBytes + kept)} must be free, and ${sizeText(free)} are`,
+      `${sizeText(neededBytes + marginBytes)} must be free, and ${sizeText(free)} are`,
   );
 }
 
 /** Lowers this process's CPU priority, and makes it the OOM killer's choice before the node. */
-function letNodeGoFirst(): void {
+function lowerOwnPriority(): void {
   try {
     lowerPriority(/* isWholeProcess */ true);
     writeFileSync("/proc/self/oom_score_adj", OOM_SCORE);

@@ -15,8 +15,8 @@ const QUOTED_CHARS = 500;
 /** The process that reads a backup: a second instance of this program, with memory of its own. */
 export class ReaderProcess {
   readonly #child: ChildProcess;
-  readonly #ended: Promise<string>;
-  #errors = "";
+  readonly #exitReason: Promise<string>;
+  #stderrTail = "";
 
   constructor({ program, args }: SelfCommand, task: RestoreTask) {
     leaveDeletedDirectory();
@@ -24,18 +24,18 @@ export class ReaderProcess {
     this.#child = child;
     child.stdin.on("error", () => {}); // The process may have ended already.
     child.stderr.setEncoding("utf8").on("data", (text: string) => {
-      this.#errors = (this.#errors + text).slice(-QUOTED_CHARS);
+      this.#stderrTail = (this.#stderrTail + text).slice(-QUOTED_CHARS);
     });
-    this.#ended = new Promise((resolve) => {
+    this.#exitReason = new Promise((resolve) => {
       child.on("error", (error) => resolve(error.message));
       child.on("close", (code, signal) =>
         resolve(
           signal === "SIGKILL"
             ? "it was killed, perhaps because this machine has too little memory"
-            : this.#errors.trim() || `it ended with ${signal ?? `code ${code}`}`,
+            : this.#stderrTail.trim() || `it ended with ${signal ?? `code ${code}`}`,
         ));
     });
-    this.#line(JSON.stringify(task));
+    this.#writeLine(JSON.stringify(task));
   }
 
   /** The messages of the process, until it is stopped. Throws if it exits by itself. */
@@ -47,20 +47,20 @@ export class ReaderProcess {
         yield message;
       }
     }
-    throw new Error(`the process that reads the backup has failed: ${await this.#ended}`);
+    throw new Error(`the process that reads the backup has failed: ${await this.#exitReason}`);
   }
 
   order(order: RestoreOrder, numbers: readonly number[] = []): void {
-    this.#line([order, ...numbers].join(" "));
+    this.#writeLine([order, ...numbers].join(" "));
   }
 
   /** Stops the process. Its directory remains. */
   async end(): Promise<void> {
     this.#child.kill("SIGKILL");
-    await this.#ended;
+    await this.#exitReason;
   }
 
-  #line(text: string): void {
+  #writeLine(text: string): void {
     this.#child.stdin?.write(`${text}\n`);
   }
 }

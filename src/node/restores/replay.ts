@@ -32,8 +32,8 @@ export class Replay {
   readonly #touches: Touches;
   #observer: ReplayObserver | undefined;
   /** The entries that may not be flushed to state.db yet. */
-  #recent: Entry[] = [];
-  #recentBytes = 0;
+  #unflushedEntries: Entry[] = [];
+  #unflushedBytes = 0;
   readonly #flushBytes: number;
 
   private constructor(storage: NodeStorage, logger: Logger, flushBytes: number) {
@@ -43,9 +43,12 @@ export class Replay {
     const touches = this.#touches = new Touches(metadata.changes.recorder);
     const waiters = new Waiters(() => touches.update(), metadata.waiters);
     touches.add(waiters);
-    const local = { ...NOBODY, notifications: noNotifications() };
+    const local = { ...DISCARD_REPLIES, notifications: noNotifications() };
     this.#machine = new StateMachine(ops, metadata, waiters, local, {
-      log: { entries: (from, to) => this.#recent.filter((e) => e.index >= from && e.index < to) },
+      log: {
+        entries: (from, to) =>
+          this.#unflushedEntries.filter((e) => e.index >= from && e.index < to),
+      },
       // Warnings are demoted, because the cluster refused the same commands and reported that then.
       logger: { ...logger, warn: (message, fields) => logger.debug(message, fields) },
     });
@@ -94,18 +97,18 @@ export class Replay {
   /** Applies the next entry. */
   applyEntry(entry: Entry): void {
     this.#observer?.begins(entry, this.#storage);
-    this.#recent.push(entry);
-    this.#recentBytes += entry.data.length;
+    this.#unflushedEntries.push(entry);
+    this.#unflushedBytes += entry.data.length;
     this.#machine.apply(entry);
-    if (this.#recentBytes >= this.#flushBytes) this.flush();
+    if (this.#unflushedBytes >= this.#flushBytes) this.flush();
   }
 
   /** Flushes all changes to state.db. */
   flush(): void {
     this.#storage.ops.flushAll();
     this.#storage.ops.reload();
-    this.#recent = [];
-    this.#recentBytes = 0;
+    this.#unflushedEntries = [];
+    this.#unflushedBytes = 0;
   }
 }
 
@@ -115,7 +118,7 @@ function isAfter(entry: Entry, until: Moment): boolean {
 }
 
 /** The receiver of replies during a replay. It drops them all, because no client waits. */
-const NOBODY: Omit<LocalReplies, "notifications"> = {
+const DISCARD_REPLIES: Omit<LocalReplies, "notifications"> = {
   node: 0,
   incarnation: 0,
   blocking: {

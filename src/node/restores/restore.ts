@@ -32,7 +32,7 @@ export interface RestoreOptions extends Selection {
   readonly progress?: (index: number, last: number) => void;
   readonly observer?: ReplayObserver;
   /** Inspects the data before the directory is closed. */
-  readonly look?: (made: NewDirectory) => Promise<void>;
+  readonly look?: (directory: NewDirectory) => Promise<void>;
 }
 
 /** What was restored. */
@@ -83,21 +83,21 @@ async function restorePlan(plan: Plan, options: RestoreOptions): Promise<Restore
   const { path, driver, look, cacheBytes } = options;
   const { archive, snapshot } = plan;
   let reached: Pick<RestoredMoment, "index" | "timeMs" | "shard"> | undefined;
-  const clusterId = await NewDirectory.make(path, driver, async (made) => {
-    const { storage } = made;
+  const clusterId = await NewDirectory.make(path, driver, async (directory) => {
+    const { storage } = directory;
     const { copy } = snapshot.stored;
-    made.origin = archive.chain.cluster;
+    directory.origin = archive.chain.cluster;
     options.needs?.(copy.bytes);
-    await installCopy(storage, copy, counted(archive.parts(snapshot), snapshot, options))
+    await installCopy(storage, copy, withProgress(archive.parts(snapshot), snapshot, options))
       .catch((error) => {
         throw error instanceof BackupError ? new SnapshotError(error.message) : error;
       });
-    await replayLog(made, plan, options);
+    await replayLog(directory, plan, options);
     await endLog(storage);
     const { index, logTimeMs, wall } = storage.ops.applied;
-    reached = { index, timeMs: wholeMs(logTimeMs + wall.offsetMs), shard: made.shard };
-    made.putBackHeld();
-    await look?.(made);
+    reached = { index, timeMs: wholeMs(logTimeMs + wall.offsetMs), shard: directory.shard };
+    directory.putBackHeld();
+    await look?.(directory);
   }, cacheBytes);
   return { ...reached!, from: archive.chain.cluster, chain: archive.chain.number, clusterId };
 }
@@ -129,7 +129,7 @@ async function replayLog(
 }
 
 /** Passes the parts of a snapshot through, and reports the progress. */
-async function* counted(
+async function* withProgress(
   parts: AsyncIterable<Uint8Array>,
   { stored }: Snapshot,
   { copied }: RestoreOptions,

@@ -12,7 +12,7 @@ export interface RestoreFileOptions extends BackupFile {
   /** The beginning of the id of the cluster that the file must be from, or of one of its shards. */
   readonly cluster?: string;
   /** Inspects the data before the directory is closed. */
-  readonly look?: (made: NewDirectory) => Promise<void>;
+  readonly look?: (directory: NewDirectory) => Promise<void>;
   /** Called with the number of bytes that are read. */
   readonly progress?: (bytes: number, total: number) => void;
 }
@@ -31,7 +31,7 @@ export interface Restored {
  */
 export async function restoreFile(options: RestoreFileOptions): Promise<Restored> {
   const { path, driver, progress, look } = options;
-  const source = readBackupFile(options, await partOf(options));
+  const source = readBackupFile(options, await shardByteRange(options));
   let start = new Uint8Array();
   let header: ReturnType<typeof decodeCopyHeader>;
   while (header === undefined) {
@@ -55,12 +55,12 @@ export async function restoreFile(options: RestoreFileOptions): Promise<Restored
       throw new BackupError(`it is a backup of cluster ${info.cluster}, not of ${options.cluster}`);
     }
     let shard: string | undefined;
-    const clusterId = await NewDirectory.make(path, driver, async (made) => {
-      await installCopy(made.storage, info, chunks());
-      made.origin = info.cluster;
-      shard = made.shard;
-      made.putBackHeld();
-      await look?.(made);
+    const clusterId = await NewDirectory.make(path, driver, async (directory) => {
+      await installCopy(directory.storage, info, chunks());
+      directory.origin = info.cluster;
+      shard = directory.shard;
+      directory.putBackHeld();
+      await look?.(directory);
     });
     return { info, clusterId, shard };
   } finally {
@@ -69,12 +69,12 @@ export async function restoreFile(options: RestoreFileOptions): Promise<Restored
 }
 
 /** In a file of several shards: the bytes of the selected one. */
-async function partOf(
+async function shardByteRange(
   { cluster = "", ...source }: RestoreFileOptions,
 ): Promise<{ readonly start: number; readonly end: number } | undefined> {
   const parts = await listParts(source);
   if (parts === undefined) return undefined;
-  const named = parts.filter(({ id }) => id.startsWith(cluster));
-  if (named.length === 1) return { start: named[0].start, end: named[0].end };
+  const matching = parts.filter(({ id }) => id.startsWith(cluster));
+  if (matching.length === 1) return { start: matching[0].start, end: matching[0].end };
   throw new BackupError(`name one of its shards: ${parts.map(({ id }) => id).join(", ")}`);
 }

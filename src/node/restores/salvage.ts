@@ -29,7 +29,7 @@ import { Replay, type ReplayObserver } from "./replay.ts";
 import { countKeys } from "./saved_keys.ts";
 
 /** The files of the damaged directory that are copied. The salvage works on the copies. */
-const COPIED = /^((state|log(-\d+)?)\.db|members\.json$|witness$)/;
+const COPIED_FILES = /^((state|log(-\d+)?)\.db|members\.json$|witness$)/;
 const BLOCK_BYTES = 4096;
 /** A header that states a larger size is damaged itself. */
 const STATED_BYTES_MAX = 2 ** 40;
@@ -69,16 +69,19 @@ export async function salvage(options: SalvageOptions): Promise<SalvageReport> {
   const source = openStoppedNode(driver, from);
   let report: SalvageReport | undefined;
   try {
-    await NewDirectory.make(to, driver.name, async (made) => {
-      const { storage } = made;
-      const copies = join(to, "salvage");
-      mkdirSync(copies, { mode: 0o700 });
-      for (const name of readdirSync(from).filter((name) => COPIED.test(name))) {
-        copyReadable(storage.disk, join(from, name), join(copies, name));
+    await NewDirectory.make(to, driver.name, async (directory) => {
+      const { storage } = directory;
+      const copiesPath = join(to, "salvage");
+      mkdirSync(copiesPath, { mode: 0o700 });
+      for (const name of readdirSync(from).filter((name) => COPIED_FILES.test(name))) {
+        copyReadable(storage.disk, join(from, name), join(copiesPath, name));
       }
-      made.origin = MEMBERSHIP.read(storage.disk, copies)?.clusterId;
-      report = { ...await fill(storage, copies, driver, logger), shard: made.shard };
-      rmSync(copies, { recursive: true });
+      directory.origin = MEMBERSHIP.read(storage.disk, copiesPath)?.clusterId;
+      report = {
+        ...await salvageInto(storage, copiesPath, driver, logger),
+        shard: directory.shard,
+      };
+      rmSync(copiesPath, { recursive: true });
     });
   } finally {
     source.close();
@@ -86,31 +89,31 @@ export async function salvage(options: SalvageOptions): Promise<SalvageReport> {
   return report as SalvageReport;
 }
 
-async function fill(
+async function salvageInto(
   storage: NodeStorage,
-  copies: string,
+  copiesPath: string,
   driver: SqliteDriver,
   logger: Logger,
 ): Promise<SalvageReport> {
   const { ops } = storage;
-  const statePath = join(copies, "state.db");
-  const logPath = join(copies, "log.db");
+  const statePath = join(copiesPath, "state.db");
+  const logPath = join(copiesPath, "log.db");
   const model = driver.open(storage.directory.statePath, { synchronous: "normal", readOnly: true });
   let defects: CopyDefects;
   try {
-    defects = mendStateCopy(driver, { path: copies, logPath, statePath }, model);
+    defects = mendStateCopy(driver, { path: copiesPath, logPath, statePath }, model);
   } finally {
     model.close();
   }
-  const { incarnation = 0 } = MEMBERSHIP.read(storage.disk, copies) ?? {};
+  const { incarnation = 0 } = MEMBERSHIP.read(storage.disk, copiesPath) ?? {};
   const log = new SalvagedLog(driver, logPath, incarnation);
   const state = unlessDamaged(() => driver.open(statePath, { synchronous: "normal" }));
   try {
-    const stored = state && unlessDamaged(() => readAppliedState(state));
-    let replayable = 0;
-    for (const { index } of log.after({ index: 0, term: 0 })) replayable = index;
+    const storedState = state && unlessDamaged(() => readAppliedState(state));
+    let lastReplayableIndex = 0;
+    for (const { index } of log.after({ index: 0, term: 0 })) lastReplayableIndex = index;
     // A log that was never compacted has all the data.
-    const isLogEnough = replayable > 0 && replayable >= (stored?.index ?? 0);
+    const isLogEnough = lastReplayableIndex > 0 && lastReplayableIndex >= (storedState?.index ?? 0);
     const losses = isLogEnough ? { keys: [], others: [] } : copyState(state, storage, driver);
     if (!isLogEnough) { for (const loss of defects.losses) losses.others.push(loss); }
     if (!isLogEnough && ops.applied.index === 0) {
@@ -125,7 +128,7 @@ async function fill(
     }
     const replay = await Replay.start(storage, logger);
     const doubted = new Map<string, { db: number; key: Bytes }>();
-    if (defects.isAhead && !isLogEnough) replay.observe(changedKeys(doubted));
+    if (defects.isAhead && !isLogEnough) replay.observe(changedKeysObserver(doubted));
     for (const entry of log.after(ops.applied)) replay.applyEntry(entry);
     replay.flush();
     await endLog(storage);
@@ -152,7 +155,7 @@ async function fill(
 }
 
 /** Collects the keys that a replay changes. */
-function changedKeys(keys: Map<string, { db: number; key: Bytes }>): ReplayObserver {
+function changedKeysObserver(keys: Map<string, { db: number; key: Bytes }>): ReplayObserver {
   return {
     isIdle: false,
     begins() {},
@@ -256,6 +259,7 @@ function copyReadable(disk: Disk, from: string, to: string): void {
 /** The size in the header of a database: https://www.sqlite.org/fileformat.html */
 function statedBytes(header: Uint8Array): number {
   const view = new DataView(header.buffer);
+  // The page size times the number of pages.
   const bytes = view.getUint16(16) * view.getUint32(28);
   return bytes <= STATED_BYTES_MAX ? bytes : 0;
 }

@@ -96,19 +96,19 @@ export class SavedKeys {
 
   /** The key with its value, as RESTORE takes it. */
   read(name: SavedName): RdbKey {
-    const described = this.#described(name);
+    const described = this.#selectAndDescribe(name);
     const value = valueOf(this.#context, name.key, this.#context.find(name.key)!);
     return { kind: "key", ...described, content: writeValue(value), version: versionOf(value) };
   }
 
   readLarge(name: SavedName): LargeKey {
-    const described = this.#described(name);
+    const described = this.#selectAndDescribe(name);
     const value = lazyValueOf(this.#context, name.key, this.#context.find(name.key)!);
     return { kind: "large key", ...described, value };
   }
 
   /** Describes a key, and selects the key's database as a side effect. */
-  #described({ db, key, type }: SavedName): Omit<LargeKey, "kind" | "value"> {
+  #selectAndDescribe({ db, key, type }: SavedName): Omit<LargeKey, "kind" | "value"> {
     const timeMs = Number(this.reply(db, ["PEXPIRETIME", key]));
     return { db: databaseNumber(db), key, type, expireAtMs: timeMs > 0 ? timeMs : undefined };
   }

@@ -63,11 +63,11 @@ export function severalClusters(ids: readonly string[]): BackupError {
 export async function* plans(objects: BackupObjects, selection: Selection): AsyncGenerator<Plan> {
   const { until, sinceMs } = selection;
   const chains = await selectChains(objects.store, selection);
-  let locked: KeyError | undefined;
+  let keyError: KeyError | undefined;
   for (const chain of until === "latest" ? chains.slice(-1) : chains.toReversed()) {
     const archive = await Archive.open(objects, chain).catch((error) => {
       if (!(error instanceof KeyError)) throw error;
-      locked ??= error;
+      keyError ??= error;
     });
     let isFound = false;
     let firstLog: StoredLog | undefined;
@@ -90,7 +90,7 @@ export async function* plans(objects: BackupObjects, selection: Selection): Asyn
     }
     if (isFound) return;
   }
-  throw locked ?? await notInBackup(objects, chains, until);
+  throw keyError ?? await notInBackupError(objects, chains, until);
 }
 
 /** The snapshots up to a time, newest first, and then the later ones, oldest first. */
@@ -121,8 +121,8 @@ export async function selectChains(
     }
     return chains.slice(-1);
   }
-  const named = chains.filter(({ number }) => number === chain);
-  if (named.length > 0) return named;
+  const matching = chains.filter(({ number }) => number === chain);
+  if (matching.length > 0) return matching;
   const numbers = chains.map(({ number }) => number).join(", ");
   throw new BackupError(`there is no chain ${chain}: the cluster has ${numbers}`);
 }
@@ -132,9 +132,9 @@ export async function selectChains(
  */
 async function isAbandoned(store: BackupStore, chain: Chain, next: Chain): Promise<boolean> {
   const indexes = async (of: Chain) => (await listSnapshots(store, of)).map(({ index }) => index);
-  const later = await indexes(next);
-  if (later.length === 0) return false;
-  const first = minOf(later);
+  const laterIndexes = await indexes(next);
+  if (laterIndexes.length === 0) return false;
+  const first = minOf(laterIndexes);
   if ((await indexes(chain)).some((index) => index > first)) return true;
   return (await StoredLog.read(store, chain, first)).last > first;
 }
@@ -161,8 +161,10 @@ async function planFrom(
 ): Promise<Plan | undefined> {
   let last = log.reach(snapshot.index);
   if (until === "latest") {
-    const later = [...archive.snapshots, ...archive.broken].some(({ index }) => index > last);
-    if (later || log.last > last) return undefined;
+    const hasLaterSnapshot = [...archive.snapshots, ...archive.broken].some(({ index }) =>
+      index > last
+    );
+    if (hasLaterSnapshot || log.last > last) return undefined;
   } else if ("index" in until) {
     if (until.index > last) return undefined;
     last = until.index;
@@ -204,7 +206,7 @@ function isAfter({ index, timeMs }: Point, until: Moment): boolean {
 }
 
 /** An error that names the nearest available restore points. */
-async function notInBackup(
+async function notInBackupError(
   objects: BackupObjects,
   chains: readonly Chain[],
   until: Moment,

@@ -33,7 +33,7 @@ export interface RestoreTask {
  *   found INDEX TIME EXPIRED                 the end of the names; waits for "write"
  *   values DB (KEY EXPIRY PAYLOAD VERSION)…  RESTORE payloads, and those versions; waits for "next"
  *                                            with the positions of the values that are too large
- *   part DB KEY VERSION STEP WORD…           a step of a large value: begin, add COMMAND or end
+ *   part DB KEY VERSION STEP ARG…            a step of a large value: begin, add COMMAND or end
  *                                            EXPIRY; waits for "next", with 1 if the key is done
  *   versions JSON                            the versions of a key, in place of the three above
  *   end                                      the end of all messages

@@ -5,7 +5,7 @@ import * as v from "valibot";
 import { isRelated } from "../../base/cluster_id.ts";
 import { OriginSchema, type Reason, ReasonSchema, SharedSchema } from "./record.ts";
 
-const texts = v.array(v.string());
+const strings = v.array(v.string());
 
 /** What a node tells a node of another cluster, which has proven the secret. */
 export const ProfileSchema = v.object({
@@ -14,11 +14,11 @@ export const ProfileSchema = v.object({
   origin: OriginSchema,
   address: v.string(),
   /** The addresses of all members, and of those to which this node has no connection. */
-  members: texts,
-  missing: texts,
-  join: texts,
+  members: strings,
+  missing: strings,
+  join: strings,
   /** The IDs of the other clusters that this node has recently found through its --join. */
-  found: texts,
+  found: strings,
   /** The other clusters that have stopped for this one, or are about to. */
   stopped: v.array(v.object({ clusterId: v.string(), reason: ReasonSchema })),
   hasLeader: v.boolean(),
@@ -96,10 +96,12 @@ export function judge(one: Profile, other: Profile): Verdict | undefined {
  * they were meant for another cluster.
  */
 export function isAwaited(nodes: Pick<Profile, "members" | "join">, cluster: Profile): boolean {
-  const others = nodes.join.filter((target) => !nodes.members.includes(target));
+  const otherTargets = nodes.join.filter((target) => !nodes.members.includes(target));
   return cluster.isSettled && nodes.members.every((address) => cluster.missing.includes(address)) &&
-    (others.length === 0 ||
-      others.some((target) => cluster.join.includes(target) || cluster.members.includes(target)));
+    (otherTargets.length === 0 ||
+      otherTargets.some((target) =>
+        cluster.join.includes(target) || cluster.members.includes(target)
+      ));
 }
 
 function areShards(a: Profile, b: Profile): boolean {

@@ -22,7 +22,7 @@ import { judge, type Profile, ProfileSchema } from "./rules.ts";
 const PAUSE_MS_MIN = 250;
 const PAUSE_MS_MAX = 5000;
 /** What another cluster has answered counts for this long. */
-const ANSWER_MS = 3 * PAUSE_MS_MAX;
+const ANSWER_TTL_MS = 3 * PAUSE_MS_MAX;
 /** How long a start waits for addresses that do not answer. */
 const START_WAIT_MS = 2000;
 /** A share that is mounted later than this after the founding does not stop the cluster. */
@@ -64,13 +64,16 @@ export class SecondClusterWatch {
   #record: ClusterRecord;
   #isRecordStored = true;
   /** By cluster ID: when --join has last led to that cluster. */
-  readonly #found = new Map<string, number>();
+  readonly #foundAtMs = new Map<string, number>();
   /** By cluster ID: the clusters that have stopped for this one. */
-  readonly #stopped = new Map<string, { address: string; reason: Reason; seenMs: number }>();
+  readonly #stoppedClusters = new Map<
+    string,
+    { address: string; reason: Reason; seenMs: number }
+  >();
   /** The addresses of --join at which this cluster has answered since a member was last missing. */
-  readonly #own = new Set<string>();
+  readonly #ownClusterAddresses = new Set<string>();
   /** The addresses with a request in progress. */
-  readonly #asked = new Set<string>();
+  readonly #pendingAddresses = new Set<string>();
   #isReadingBackups = false;
   #pauseMs = PAUSE_MS_MIN;
   #timer: Timer | undefined;
@@ -84,11 +87,11 @@ export class SecondClusterWatch {
     this.#store();
     peers.on(MESSAGE, (_from, [, json]) => {
       const shared = parseJson(SharedSchema, utf8Decode(json ?? ""));
-      if (shared !== undefined) this.#learn(shared);
+      if (shared !== undefined) this.#mergeShared(shared);
     });
     peers.watch({
       connected: ({ nodeId }) => void peers.send(nodeId, this.#message),
-      disconnected: () => this.#own.clear(),
+      disconnected: () => this.#ownClusterAddresses.clear(),
     });
   }
 
@@ -106,8 +109,8 @@ export class SecondClusterWatch {
   async start(): Promise<void> {
     if (this.stop !== undefined) this.#logStop(this.stop);
     if (this.#record.former !== undefined) await this.#lookForPredecessor(this.#record.former);
-    const round = this.#round();
-    if (this.#options.observe().isUnjoined) await this.#briefly(round);
+    const round = this.#runRound();
+    if (this.#options.observe().isUnjoined) await this.#waitBriefly(round);
   }
 
   close(): void {
@@ -118,7 +121,7 @@ export class SecondClusterWatch {
   /** Overrules the stop for good. Returns it, or undefined if this cluster serves. */
   resume(): Stop | undefined {
     const { stop } = this;
-    if (stop !== undefined) this.#learn({ unrelated: [stop.clusterId] });
+    if (stop !== undefined) this.#mergeShared({ unrelated: [stop.clusterId] });
     return stop;
   }
 
@@ -138,7 +141,7 @@ export class SecondClusterWatch {
     if (unrelated.length > 0 || observe().roster !== "") return;
     this.#record = { ...this.#record, isBackupReplaced: true };
     this.#store();
-    void this.#round();
+    void this.#runRound();
   }
 
   /** Handles the profile that another node has sent, and returns this node's. */
@@ -151,36 +154,36 @@ export class SecondClusterWatch {
   #profile(): Profile {
     const { origin, shared } = this.#record;
     const nowMs = this.#options.clock.monotonicMs();
-    for (const [id, foundMs] of this.#found) {
-      if (nowMs - foundMs > ANSWER_MS) this.#found.delete(id);
+    for (const [id, foundMs] of this.#foundAtMs) {
+      if (nowMs - foundMs > ANSWER_TTL_MS) this.#foundAtMs.delete(id);
     }
     const stopped = this.#recentlyStopped().map(([clusterId, { reason }]) => ({
       clusterId,
       reason,
     }));
-    const found = [...this.#found.keys()];
+    const found = [...this.#foundAtMs.keys()];
     return { ...this.#options.observe(), ...shared, origin, found, stopped };
   }
 
   #recentlyStopped() {
     const nowMs = this.#options.clock.monotonicMs();
-    for (const [id, { address, seenMs }] of this.#stopped) {
+    for (const [id, { address, seenMs }] of this.#stoppedClusters) {
       const { members, missing } = this.#options.observe();
       const hasJoined = members.includes(address) && !missing.includes(address);
-      if (hasJoined || nowMs - seenMs > ANSWER_MS) this.#stopped.delete(id);
+      if (hasJoined || nowMs - seenMs > ANSWER_TTL_MS) this.#stoppedClusters.delete(id);
     }
-    return [...this.#stopped];
+    return [...this.#stoppedClusters];
   }
 
   /** At the first start after a recovery or a restore: decides whether this is a replacement. */
   async #lookForPredecessor(former: readonly string[]): Promise<void> {
     const { address, clusterId, join } = this.#options.observe();
     const hasTakenAddress = former.includes(address);
-    let isServing = false;
+    let isPredecessorServing = false;
     const ask = async (location: string) => {
       const answer = await this.#ask(location);
       // An answer that is no profile comes from a cluster of 0.9.0, or from a node without one.
-      isServing ||= v.is(ProfileSchema, answer)
+      isPredecessorServing ||= v.is(ProfileSchema, answer)
         ? answer.clusterId !== clusterId && isRelated(answer.clusterId, clusterId) &&
           answer.hasLeader && answer.stop === undefined
         : v.is(v.object({ ok: v.literal(false) }), answer);
@@ -189,54 +192,60 @@ export class SecondClusterWatch {
       const locations = [...hasTakenAddress ? former : [], ...await this.#options.locate()];
       await Promise.all([...new Set(locations)].filter((each) => each !== address).map(ask));
     };
-    await this.#briefly(askAll());
+    await this.#waitBriefly(askAll());
     this.#record = { ...this.#record, former: undefined };
-    const replaces = hasTakenAddress ? "address" : join.length > 0 ? "join" : undefined;
-    if (!isServing) this.#learn({ replaces, unrelated: [] });
+    let replaces: Shared["replaces"];
+    if (hasTakenAddress) replaces = "address";
+    else if (join.length > 0) replaces = "join";
+    if (!isPredecessorServing) this.#mergeShared({ replaces, unrelated: [] });
     this.#store();
   }
 
-  #briefly(work: Promise<void>): Promise<void> {
+  #waitBriefly(work: Promise<void>): Promise<void> {
     return Promise.race([work, sleep(this.#options.clock, START_WAIT_MS)]);
   }
 
   /** Asks the addresses at which another cluster may appear. Repeats while there can be any. */
-  async #round(): Promise<void> {
+  async #runRound(): Promise<void> {
     const { clock, observe, locate } = this.#options;
     this.#timer?.cancel();
     if (this.#isClosed) return;
     const { join, isUnjoined, address, missing } = observe();
     const followsJoin = isUnjoined || join.some((target) => target.startsWith("dns:"));
     // A stopped cluster keeps asking, so that the other one keeps reporting it.
-    const other = this.stop?.reason === "backup" ? undefined : this.stop?.address;
+    const stopAddress = this.stop?.reason === "backup" ? undefined : this.stop?.address;
     const readsBackups = this.#record.isBackupUnchecked || this.#record.isBackupReplaced;
-    if (!followsJoin && !other && !readsBackups && this.#isRecordStored) return;
-    this.#timer = clock.after(this.#pauseMs, () => void this.#round());
+    if (!followsJoin && !stopAddress && !readsBackups && this.#isRecordStored) return;
+    this.#timer = clock.after(this.#pauseMs, () => void this.#runRound());
     this.#pauseMs = Math.min(2 * this.#pauseMs, PAUSE_MS_MAX);
     if (!this.#isRecordStored) this.#store();
     if (readsBackups) void this.#checkBackups();
-    if (other) void this.#ask(other);
+    if (stopAddress) void this.#ask(stopAddress);
     if (!followsJoin) return;
-    if (missing.length > 0) this.#own.clear();
-    const locations = (await locate()).filter((each) => each !== address && !this.#own.has(each));
+    if (missing.length > 0) this.#ownClusterAddresses.clear();
+    const locations = (await locate()).filter((each) =>
+      each !== address && !this.#ownClusterAddresses.has(each)
+    );
     await Promise.all(locations.map((location) => this.#askListed(location)));
   }
 
   async #askListed(location: string): Promise<void> {
     const answer = await this.#ask(location);
     if (!v.is(ProfileSchema, answer)) return;
-    if (answer.clusterId === this.#record.clusterId) return void this.#own.add(location);
-    const isNews = !this.#found.has(answer.clusterId);
-    this.#found.set(answer.clusterId, this.#options.clock.monotonicMs());
-    if (isNews) await this.#ask(location);
+    if (answer.clusterId === this.#record.clusterId) {
+      return void this.#ownClusterAddresses.add(location);
+    }
+    const isNewCluster = !this.#foundAtMs.has(answer.clusterId);
+    this.#foundAtMs.set(answer.clusterId, this.#options.clock.monotonicMs());
+    if (isNewCluster) await this.#ask(location);
   }
 
   async #ask(address: string): Promise<unknown> {
-    if (this.#isClosed || this.#asked.has(address)) return undefined;
-    this.#asked.add(address);
+    if (this.#isClosed || this.#pendingAddresses.has(address)) return undefined;
+    this.#pendingAddresses.add(address);
     const own = this.#profile();
     const answer = await this.#options.ask(address, own);
-    this.#asked.delete(address);
+    this.#pendingAddresses.delete(address);
     if (v.is(ProfileSchema, answer)) this.#compare(own, answer);
     return answer;
   }
@@ -247,17 +256,17 @@ export class SecondClusterWatch {
     const { clock, logger, observe, join } = this.#options;
     const verdict = judge(own, other);
     if (verdict?.clusterId === clusterId) {
-      if (!this.#stopped.has(clusterId)) {
+      if (!this.#stoppedClusters.has(clusterId)) {
         logger.warn("a second cluster has stopped serving", { cluster: clusterId, address });
       }
       const seenMs = clock.monotonicMs();
-      this.#stopped.set(clusterId, { address, reason: verdict.reason, seenMs });
+      this.#stoppedClusters.set(clusterId, { address, reason: verdict.reason, seenMs });
       return;
     }
-    this.#stopped.delete(clusterId);
+    this.#stoppedClusters.delete(clusterId);
     if (verdict === undefined) return;
     const { reason } = verdict;
-    this.#learn({ stop: { clusterId, address, reason }, unrelated: [] });
+    this.#mergeShared({ stop: { clusterId, address, reason }, unrelated: [] });
     const mayJoin = this.stop?.clusterId === clusterId && own.origin === "empty";
     if (mayJoin && observe().isUnused) {
       join([...new Set([address, ...other.members])].filter((each) => each !== own.address));
@@ -275,7 +284,7 @@ export class SecondClusterWatch {
       // The next round reads again, because `missedBackup` may have been called meanwhile.
       if (this.#isClosed || this.#record !== before) return;
       this.#record = { ...before, isBackupUnchecked: undefined, isBackupReplaced: undefined };
-      this.#learn({ stop, unrelated: [] });
+      this.#mergeShared({ stop, unrelated: [] });
       this.#store();
     } catch {
       // The backup reports why its location cannot be read.
@@ -284,9 +293,10 @@ export class SecondClusterWatch {
     }
   }
 
-  #learn(news: Shared): void {
+  #mergeShared(update: Shared): void {
     const before = this.#record.shared;
-    const shared = merge(before, news);
+    const shared = merge(before, update);
+    // `merge(before, before)` normalizes the order of the fields for the comparison.
     if (this.#isClosed || JSON.stringify(shared) === JSON.stringify(merge(before, before))) return;
     this.#record = { ...this.#record, shared };
     this.#store();
@@ -295,7 +305,7 @@ export class SecondClusterWatch {
     if (shared.stop !== undefined) this.#logStop(shared.stop);
     else this.#options.logger.warn("this cluster serves again: its stop was overruled");
     this.#options.onChange();
-    void this.#round();
+    void this.#runRound();
   }
 
   #logStop(stop: Stop): void {

@@ -100,8 +100,10 @@ export class SnapshotIntake {
     const copy = Buffer.from(payload);
     this.#queuedBytes += copy.length;
     this.#queue = this.#queue
-      .then(() => this.#isCurrent(connection) ? this.#take(connection, type, copy) : undefined)
-      .catch((error) => this.#failed(connection, error))
+      .then(() =>
+        this.#isCurrent(connection) ? this.#handleFrame(connection, type, copy) : undefined
+      )
+      .catch((error) => this.#handleError(connection, error))
       .then(() => {
         this.#queuedBytes -= copy.length;
       });
@@ -111,19 +113,19 @@ export class SnapshotIntake {
     return this.#connection === connection && connection.isEstablished;
   }
 
-  async #take(connection: PeerConnection, type: number, payload: Buffer): Promise<void> {
+  async #handleFrame(connection: PeerConnection, type: number, payload: Buffer): Promise<void> {
     if (type === FRAME.snapshotOffer) {
       const info = parseOffer(payload);
-      if (info !== undefined) return await this.#offered(connection, info);
+      if (info !== undefined) return await this.#handleOffer(connection, info);
     } else if (type === FRAME.snapshotChunk && this.#receiver !== undefined) {
       const chunk = parseChunk(payload);
       if (chunk === undefined) return connection.close("a damaged chunk");
-      return await this.#received(connection, this.#receiver, chunk.offset, chunk.data);
+      return await this.#handleChunk(connection, this.#receiver, chunk.offset, chunk.data);
     }
     connection.close("it violated the protocol");
   }
 
-  async #offered(connection: PeerConnection, info: SnapshotInfo): Promise<void> {
+  async #handleOffer(connection: PeerConnection, info: SnapshotInfo): Promise<void> {
     const { store, clock, logger } = this.#options;
     if (store.current?.sha256 === info.sha256 && store.holds(info)) {
       this.refused = undefined;
@@ -152,7 +154,7 @@ export class SnapshotIntake {
     else sendState(connection, { offset });
   }
 
-  async #received(
+  async #handleChunk(
     connection: PeerConnection,
     receiver: SnapshotReceiver,
     offset: number,
@@ -184,7 +186,7 @@ export class SnapshotIntake {
     sendState(connection, { offset: info.bytes, isDone: true });
   }
 
-  #failed(connection: PeerConnection, error: unknown): void {
+  #handleError(connection: PeerConnection, error: unknown): void {
     if (!isDiskFull(error)) return this.#options.fatal(error);
     this.#options.logger.error("disk full: a snapshot cannot be received");
     // The received part would take the space that the log needs.

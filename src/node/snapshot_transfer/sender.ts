@@ -28,13 +28,13 @@ export class SnapshotSender {
   readonly #clock: Clock;
   #connection: PeerConnection | undefined;
   /** The offset that the receiver has acknowledged on the current connection. */
-  #acknowledged = 0;
+  #acknowledgedOffset = 0;
   /** The offset of the next chunk to send. */
-  #sent = 0;
+  #nextOffset = 0;
   /** The highest offset that was acknowledged on any connection. */
-  #best = 0;
+  #highestAcknowledged = 0;
   #isStopped = false;
-  #silence: Timer | undefined;
+  #silenceTimer: Timer | undefined;
 
   constructor(open: OpenConnection, reader: SnapshotReader, clock: Clock) {
     this.#open = open;
@@ -50,12 +50,12 @@ export class SnapshotSender {
     let failures = 0;
     let retryMs = RETRY_MS_MIN;
     for (;;) {
-      const before = this.#best;
+      const acknowledgedBefore = this.#highestAcknowledged;
       try {
         return await this.#attempt();
       } catch (error) {
         if (this.#isStopped || isFinal(error)) throw error;
-        if (this.#best > before) {
+        if (this.#highestAcknowledged > acknowledgedBefore) {
           failures = 0;
           retryMs = RETRY_MS_MIN;
         } else if (++failures === FAILURES_MAX) throw error;
@@ -68,7 +68,7 @@ export class SnapshotSender {
 
   /** Whether the peer has acknowledged a part of the snapshot. */
   get hasProgress(): boolean {
-    return this.#best > 0;
+    return this.#highestAcknowledged > 0;
   }
 
   /** Stops the transfer; `run` rejects. */
@@ -80,7 +80,7 @@ export class SnapshotSender {
   #attempt(): Promise<void> {
     return new Promise((resolve, reject) => {
       const end = (finish: () => void) => {
-        this.#silence?.cancel();
+        this.#silenceTimer?.cancel();
         finish();
         this.#connection?.close("");
         this.#connection = undefined;
@@ -91,9 +91,9 @@ export class SnapshotSender {
         closed: (reason) => fail(new Error(reason === "" ? "the connection was closed" : reason)),
       }).then((connection) => {
         this.#connection = connection;
-        this.#acknowledged = this.#sent = 0;
+        this.#acknowledgedOffset = this.#nextOffset = 0;
         if (this.#isStopped) return connection.close("");
-        this.#watch();
+        this.#restartSilenceTimer();
         connection.send(FRAME.snapshotOffer, encodeJson(this.#reader.info));
       }, fail);
     });
@@ -104,9 +104,9 @@ export class SnapshotSender {
     if (state === undefined) return fail(new Error("the peer violated the protocol"));
     if (state.error !== "") return fail(new PeerRefusal(state.error));
     if (state.isDone) return done();
-    if (this.#sent > 0 && state.offset <= this.#acknowledged) {
+    if (this.#nextOffset > 0 && state.offset <= this.#acknowledgedOffset) {
       // The peer has discarded what it received, because the hash differs from the offered one.
-      this.#silence?.cancel();
+      this.#silenceTimer?.cancel();
       const connection = this.#connection;
       const ifCurrent = (act: () => void) => this.#connection === connection ? act() : undefined;
       this.#reader.verify(this.#clock)
@@ -123,33 +123,35 @@ export class SnapshotSender {
 
   /** Continues the transfer after the receiver has reported this offset. */
   #proceed(offset: number): void {
-    this.#watch();
+    this.#restartSilenceTimer();
     // This is the first state of a connection, or the transfer starts over.
-    if (offset <= this.#acknowledged || this.#sent < offset) this.#sent = offset;
-    this.#acknowledged = offset;
+    if (offset <= this.#acknowledgedOffset || this.#nextOffset < offset) this.#nextOffset = offset;
+    this.#acknowledgedOffset = offset;
     if (offset > this.#reader.info.bytes / 2) crashPoint("send_half");
-    this.#best = Math.max(this.#best, offset);
+    this.#highestAcknowledged = Math.max(this.#highestAcknowledged, offset);
     this.#pump();
   }
 
   /** Sends chunks until the window of unacknowledged bytes is full. */
   #pump(): void {
     const { info } = this.#reader;
-    while (this.#sent < info.bytes) {
-      if (this.#sent + SNAPSHOT_CHUNK_BYTES - this.#acknowledged > SNAPSHOT_WINDOW_BYTES) return;
-      const offset = this.#sent;
+    while (this.#nextOffset < info.bytes) {
+      if (
+        this.#nextOffset + SNAPSHOT_CHUNK_BYTES - this.#acknowledgedOffset > SNAPSHOT_WINDOW_BYTES
+      ) return;
+      const offset = this.#nextOffset;
       const length = Math.min(SNAPSHOT_CHUNK_BYTES, info.bytes - offset);
       const fill = (data: Uint8Array) => this.#reader.fill(data, offset);
       this.#connection?.send(FRAME.snapshotChunk, encodeChunk(offset, length, fill));
-      this.#sent += length;
+      this.#nextOffset += length;
     }
   }
 
   /** Restarts the timer that closes the connection to a silent receiver. */
-  #watch(): void {
-    this.#silence?.cancel();
+  #restartSilenceTimer(): void {
+    this.#silenceTimer?.cancel();
     const connection = this.#connection;
-    this.#silence = this.#clock.after(SILENCE_MAX_MS, () => connection?.close("it is silent"));
+    this.#silenceTimer = this.#clock.after(SILENCE_MAX_MS, () => connection?.close("it is silent"));
   }
 }
 

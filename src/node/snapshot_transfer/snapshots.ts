@@ -98,7 +98,7 @@ export class Snapshots implements SnapshotService {
   /** Set while this node needs a snapshot, and has too little free space to receive it. */
   missingSpace: MissingSpace | undefined;
   readonly #options: SnapshotsOptions;
-  readonly #repeated: RepeatedLines;
+  readonly #repeatedLines: RepeatedLines;
   readonly #intake: SnapshotIntake;
   readonly #source: SnapshotSource;
   /** The snapshots of interrupted transfers. */
@@ -107,14 +107,14 @@ export class Snapshots implements SnapshotService {
   readonly #retryMs = new Map<NodeId, number>();
   #group: RaftGroup | undefined;
   /** When a received snapshot was last in use. It is deleted after `snapshotIdleMs` without use. */
-  #usedMs = 0;
+  #lastUsedMs = 0;
   #isInstalling = false;
   #isStopped = false;
 
   constructor(options: SnapshotsOptions) {
     const { storage, logger, fatal, clock } = options;
     this.#options = options;
-    this.#repeated = new RepeatedLines(logger, clock);
+    this.#repeatedLines = new RepeatedLines(logger, clock);
     this.catchUps = new CatchUps(storage.log);
     this.#intake = new SnapshotIntake({ clock, store: storage.snapshots, logger, fatal });
     this.#source = new SnapshotSource({
@@ -128,7 +128,7 @@ export class Snapshots implements SnapshotService {
 
   attach(group: RaftGroup): void {
     this.#group = group;
-    this.#usedMs = group.monotonicMs();
+    this.#lastUsedMs = group.monotonicMs();
   }
 
   accept(connection: PeerConnection): FrameHandler {
@@ -158,16 +158,18 @@ export class Snapshots implements SnapshotService {
       if (!isWanted) transfer.sender?.stop();
       if (transfer.isOver && !isWanted) this.#transfers.delete(id);
     }
-    for (const [id, { untilMs }] of this.#interrupted) if (nowMs >= untilMs) this.#release(id);
+    for (const [id, { untilMs }] of this.#interrupted) {
+      if (nowMs >= untilMs) this.#closeInterrupted(id);
+    }
     this.#source.tick(nowMs);
     this.missingSpace = this.#findMissingSpace();
     // Refused offers do not count as use, because an earlier snapshot may be what occupies the
     // space.
     const isBusy = this.#intake.isActive && this.missingSpace === undefined;
-    if (isBusy || this.#isInstalling) this.#usedMs = nowMs;
+    if (isBusy || this.#isInstalling) this.#lastUsedMs = nowMs;
     const { snapshotIdleMs = SNAPSHOT_IDLE_MS } = this.#options;
-    if (nowMs - this.#usedMs < snapshotIdleMs) return;
-    this.#usedMs = nowMs;
+    if (nowMs - this.#lastUsedMs < snapshotIdleMs) return;
+    this.#lastUsedMs = nowMs;
     this.#options.storage.snapshots.forget();
     this.#intake.discard();
   }
@@ -191,7 +193,7 @@ export class Snapshots implements SnapshotService {
       const meta = purger.durable;
       await storage.syncState();
       crashPoint("snapshot_synced");
-      this.#checkAvailable();
+      this.#throwIfUnavailable();
       this.counts.made++;
       logger.info("snapshot made", { index: meta.index });
       await this.#purgeUnneeded(meta);
@@ -222,7 +224,7 @@ export class Snapshots implements SnapshotService {
     while (group.durableIndex < index && clock.monotonicMs() < deadlineMs) {
       await sleep(clock, POLL_MS);
     }
-    this.#checkAvailable();
+    this.#throwIfUnavailable();
     const last = Math.min(index, group.durableIndex);
     if (last < index) {
       logger.warn("a backup leaves out entries that no majority has synced", {
@@ -241,7 +243,7 @@ export class Snapshots implements SnapshotService {
     const isPurging = () => ops.flusher.hasGarbage && !ops.retry.isStuck && !ops.retry.isLocked;
     while (use === "backup" && isPurging()) {
       await sleep(clock, POLL_MS);
-      this.#checkAvailable();
+      this.#throwIfUnavailable();
     }
     return await this.#source.open((info) => info.index >= index, use);
   }
@@ -249,7 +251,7 @@ export class Snapshots implements SnapshotService {
   /** Waits while the leader deletes the keys and fields that have expired by now. */
   async #awaitExpiry(): Promise<void> {
     const { storage: { ops, metadata }, clock } = this.#options;
-    this.#checkAvailable();
+    this.#throwIfUnavailable();
     // While the cluster follows a Redis server, that server decides when keys are deleted.
     if (metadata.source.isFollowing) return;
     const timeMs = this.#group!.time.nowMs();
@@ -261,18 +263,18 @@ export class Snapshots implements SnapshotService {
         deadlineMs = clock.monotonicMs() + EXPIRY_WAIT_MS;
       }
       await sleep(clock, POLL_MS);
-      this.#checkAvailable();
+      this.#throwIfUnavailable();
     }
   }
 
   /** Waits until state.db has an entry, by default the last applied one. Returns its index. */
   async #flush(index: number = this.#options.storage.ops.applied.index): Promise<number> {
     const { storage: { ops }, clock } = this.#options;
-    await awaitFlush(ops, index, { clock, check: () => this.#checkAvailable() });
+    await awaitFlush(ops, index, { clock, check: () => this.#throwIfUnavailable() });
     return index;
   }
 
-  #checkAvailable(): void {
+  #throwIfUnavailable(): void {
     if (this.#isStopped || this.#isInstalling) throw new Error("the node is busy: try again");
   }
 
@@ -297,7 +299,7 @@ export class Snapshots implements SnapshotService {
     // Wait only for `meta.index - 1`, because the backup always keeps its last entry in the log.
     while (this.#neededAfter() < meta.index - 1 && clock.monotonicMs() < deadlineMs) {
       await sleep(clock, POLL_MS);
-      this.#checkAvailable();
+      this.#throwIfUnavailable();
     }
     const target = purger.positionUpTo(this.#neededAfter(), meta);
     if (target !== undefined) await this.#purgeTo(target);
@@ -344,7 +346,7 @@ export class Snapshots implements SnapshotService {
       this.#transfers.delete(peer);
       if (isFed && received === undefined) return "failed";
     }
-    this.#begin(peer, /* isFed */ true);
+    this.#beginTransfer(peer, /* isFed */ true);
     return "sending";
   }
 
@@ -359,7 +361,7 @@ export class Snapshots implements SnapshotService {
       .some(({ id, state }) => id === peer && state === "snapshot");
   }
 
-  #begin(peer: NodeId, isFed: boolean): void {
+  #beginTransfer(peer: NodeId, isFed: boolean): void {
     const transfer: Transfer = {
       sender: undefined,
       index: Infinity,
@@ -369,7 +371,7 @@ export class Snapshots implements SnapshotService {
       askedMs: this.#group!.monotonicMs(),
     };
     this.#transfers.set(peer, transfer);
-    this.#serve(peer, transfer).catch(this.#options.fatal);
+    this.#runTransfer(peer, transfer).catch(this.#options.fatal);
   }
 
   // --- for the core ----------------------------------------------------------------------------
@@ -379,7 +381,7 @@ export class Snapshots implements SnapshotService {
       const running = this.#transfers.get(peer);
       if (running !== undefined && !running.isOver && !running.isFed) continue;
       running?.sender?.stop();
-      this.#begin(peer, /* isFed */ false);
+      this.#beginTransfer(peer, /* isFed */ false);
     }
   }
 
@@ -432,7 +434,7 @@ export class Snapshots implements SnapshotService {
 
   // --- sending ---------------------------------------------------------------------------------
 
-  async #serve(peer: NodeId, transfer: Transfer): Promise<void> {
+  async #runTransfer(peer: NodeId, transfer: Transfer): Promise<void> {
     const { logger, clock } = this.#options;
     const beganMs = clock.monotonicMs();
     try {
@@ -449,7 +451,7 @@ export class Snapshots implements SnapshotService {
       const retryMs = this.#retryMs.get(peer) ?? RETRY_MS_MIN;
       this.#retryMs.set(peer, Math.min(retryMs * 2, RETRY_MS_MAX));
       if (!this.#isStopped) {
-        this.#repeated.log("warn", "snapshot not sent", { node: peer, reason });
+        this.#repeatedLines.log("warn", "snapshot not sent", { node: peer, reason });
       }
       transfer.index = Infinity;
       if (transfer.isFed) return;
@@ -465,9 +467,9 @@ export class Snapshots implements SnapshotService {
     const { clock } = this.#options;
     const { disk } = this.#group!;
     const endMs = clock.monotonicMs() + pauseMs;
-    const wasShort = disk.isShort(peer);
+    const wasShortOfSpace = disk.isShort(peer);
     while (!this.#isStopped && clock.monotonicMs() < endMs) {
-      if (wasShort && !disk.isShort(peer)) return;
+      if (wasShortOfSpace && !disk.isShort(peer)) return;
       await sleep(clock, Math.min(PAUSE_STEP_MS, endMs - clock.monotonicMs()));
     }
   }
@@ -485,25 +487,25 @@ export class Snapshots implements SnapshotService {
       if (this.#isInstalling || !isWanted) throw new Error("this node is no longer its sender");
       const { index, bytes } = info;
       transfer.index = index;
-      this.#repeated.log("info", "sending a snapshot", { node: peer, index, bytes });
+      this.#repeatedLines.log("info", "sending a snapshot", { node: peer, index, bytes });
       const open = (handler: FrameHandler) => this.#options.open(peer, handler);
       transfer.sender = new SnapshotSender(open, reader, clock);
       await transfer.sender.run();
-      this.#release(peer);
+      this.#closeInterrupted(peer);
       return info;
     } catch (error) {
       isResumable = transfer.sender?.hasProgress === true && !(error instanceof PeerRefusal);
       throw error;
     } finally {
       if (isResumable) {
-        this.#release(peer);
+        this.#closeInterrupted(peer);
         this.#interrupted.set(peer, { reader, untilMs: clock.monotonicMs() + RESUME_MS });
       } else reader.close();
     }
   }
 
   /** Closes the snapshot of an interrupted transfer to this peer. */
-  #release(peer: NodeId): void {
+  #closeInterrupted(peer: NodeId): void {
     this.#interrupted.get(peer)?.reader.close();
     this.#interrupted.delete(peer);
   }

@@ -42,11 +42,11 @@ export class SnapshotSource {
   /** How long it took to make the last snapshot, in milliseconds. */
   makingMs = 0;
   readonly #options: SnapshotSourceOptions;
-  #making: Promise<unknown> | undefined;
+  #pendingSnapshot: Promise<unknown> | undefined;
   /** The value of `#stateBytes` before the first of the open snapshots. */
   #bytesBefore = 0;
   /** No new snapshot is made before this time, after snapshots were aborted for lack of space. */
-  #recoveredMs = -Infinity;
+  #pausedUntilMs = -Infinity;
 
   constructor(options: SnapshotSourceOptions) {
     this.#options = options;
@@ -62,16 +62,16 @@ export class SnapshotSource {
       if (isUnavailable()) throw new Error("the node is busy: try again");
       const shared = storage.maker.share(isSuitable, use);
       if (shared !== undefined) return shared;
-      const waitMs = this.#recoveredMs - clock.monotonicMs();
-      if (this.#making !== undefined) await this.#making;
+      const waitMs = this.#pausedUntilMs - clock.monotonicMs();
+      if (this.#pendingSnapshot !== undefined) await this.#pendingSnapshot;
       else if (waitMs > 0) await sleep(clock, waitMs);
       else break;
     }
     const made = this.#make(use).finally(() => {
-      this.#making = undefined;
+      this.#pendingSnapshot = undefined;
       this.hold = Infinity;
     });
-    this.#making = made.catch(() => {});
+    this.#pendingSnapshot = made.catch(() => {});
     return await made;
   }
 
@@ -79,7 +79,7 @@ export class SnapshotSource {
   async giveUp(reason: string): Promise<void> {
     const { maker } = this.#options.storage;
     maker.giveUp(reason);
-    await this.#making;
+    await this.#pendingSnapshot;
     // The snapshot that was being made may have been opened only in the meantime.
     maker.giveUp(reason);
   }
@@ -105,7 +105,7 @@ export class SnapshotSource {
       "the writes since its start need the free disk space; enlarge the volume, or try again " +
         "when there are fewer writes",
     );
-    this.#recoveredMs = nowMs + RECOVERY_MS;
+    this.#pausedUntilMs = nowMs + RECOVERY_MS;
   }
 
   /** The space that state.db and its -wal file take after the next checkpoint. */

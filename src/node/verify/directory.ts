@@ -61,11 +61,11 @@ export async function verifyDirectory(
     if (!hasValidMarker(path)) {
       report.damage.push(`${path}: the file "format" is damaged, and a start writes it anew`);
     }
-    const hasLog = attempt(verifyLog);
+    const isLogIntact = attempt(verifyLog);
     attempt((files) => {
       report.lacksChecksums = !verifyState(
         files,
-        hasLog ? checkLog(files) : undefined,
+        isLogIntact ? checkLog(files) : undefined,
         progress,
       );
     });
@@ -99,10 +99,10 @@ function verifyState(
   sql.exec("BEGIN");
   checkStructure(sql, "integrity_check");
   if (formatOf(sql) !== STATE_FORMAT) return false;
-  let read = 0;
-  const onRead = (more: number): void => {
-    read += more;
-    progress(Math.min(1, read / bytes));
+  let readBytes = 0;
+  const onRead = (chunkBytes: number): void => {
+    readBytes += chunkBytes;
+    progress(Math.min(1, readBytes / bytes));
   };
   scanState(sql, { withDigest: false, onRead });
   return !new Backfill(sql).isPending;

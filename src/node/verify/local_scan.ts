@@ -55,7 +55,7 @@ export class LocalScan {
 
   report(): Report {
     const { index } = this.#options;
-    const detail = this.#outcome.result === "running" ? this.#obstacle() : undefined;
+    const detail = this.#outcome.result === "running" ? this.#abortReason() : undefined;
     if (detail !== undefined) {
       this.stop();
       this.#outcome = { result: "unverified", detail };
@@ -76,7 +76,9 @@ export class LocalScan {
       const isDamage = damageOf(error) !== undefined;
       if (isDamage) this.damage = error;
       this.#outcome = { result: isDamage ? "damaged" : "unverified", detail: error.message };
-    }).then(() => this.#control.isStopped || onEnd());
+    }).then(() => {
+      if (!this.#control.isStopped) onEnd();
+    });
   }
 
   stop(): void {
@@ -84,10 +86,10 @@ export class LocalScan {
   }
 
   /** Why the scan must be aborted; undefined if it may continue. */
-  #obstacle(): string | undefined {
+  #abortReason(): string | undefined {
     const { storage: { ops, disk, directory, stateBytes }, clock, index } = this.#options;
-    const hasPassed = this.#deadlineMs !== Infinity && ops.applied.index > index;
-    if (hasPassed || clock.monotonicMs() > this.#deadlineMs) return "it is catching up";
+    const hasMissedIndex = this.#deadlineMs !== Infinity && ops.applied.index > index;
+    if (hasMissedIndex || clock.monotonicMs() > this.#deadlineMs) return "it is catching up";
     // The -wal file cannot be reused while the scan reads.
     const heldBytes = stateBytes() - this.#bytesBefore;
     return heldBytes > disk.freeBytes(directory.path) * HELD_SHARE_MAX

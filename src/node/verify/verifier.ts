@@ -65,9 +65,9 @@ export class Verifier {
   readonly #self: NodeId;
   #record: VerifyRecord;
   /** The verification that this node coordinates. `isPaced` is true if its scan rate is limited. */
-  #coordinated: { readonly tally: Tally; readonly isPaced: boolean } | undefined;
+  #coordination: { readonly tally: Tally; readonly isPaced: boolean } | undefined;
   /** The verification in which this node scans its own files. */
-  #joined:
+  #participation:
     | {
       readonly coordinator: NodeId;
       readonly index: number;
@@ -80,7 +80,7 @@ export class Verifier {
   /**
    * The time until the next request; Infinity once the data found at startup have been verified.
    */
-  #requestMs: number;
+  #requestDelayMs: number;
   #isStopped = false;
 
   constructor(options: VerifierOptions) {
@@ -88,7 +88,9 @@ export class Verifier {
     this.#self = group.identity.nodeId;
     // This node's files may have changed while it was stopped.
     const hasOthers = memberIds(group.raft.status().configuration).length > 1;
-    this.#requestMs = hasOthers && options.storage.ops.applied.index > 0 ? REQUEST_MS : Infinity;
+    this.#requestDelayMs = hasOthers && options.storage.ops.applied.index > 0
+      ? REQUEST_MS
+      : Infinity;
     this.#record = VERIFY_RECORD.read(disk, directory.path) ?? { sinceMs: clock.wallMs() };
     VERIFY_RECORD.write(disk, directory.path, this.#record);
     peers.on(VERIFY, (from, args) => this.#receive(from, decodeMessage(args)));
@@ -97,9 +99,9 @@ export class Verifier {
         const { last } = this.#record;
         if (last !== undefined) this.#send(nodeId, { kind: "status", verification: last });
       },
-      disconnected: (node) => this.#coordinated?.tally.skip(node, "it is not connected"),
+      disconnected: (node) => this.#coordination?.tally.skip(node, "it is not connected"),
     });
-    config.follow("verify-interval", () => this.#plan());
+    config.follow("verify-interval", () => this.#scheduleTimer());
   }
 
   get status(): Pick<ClusterStatus, "verification" | "verifying"> {
@@ -114,13 +116,13 @@ export class Verifier {
   /** On the leader: begins a verification, unless one runs at full speed. Returns its index. */
   start(bytesPerSecond?: number): number {
     const { group, clock } = this.#options;
-    if (this.#coordinated?.isPaced === false) return this.#coordinated.tally.index;
+    if (this.#coordination?.isPaced === false) return this.#coordination.tally.index;
     const { lastIndex, configuration } = group.raft.status();
     // No node has this entry yet, so each node receives the "begin" message before the entry.
     const index = lastIndex + 1;
     const timeMs = Math.floor(clock.wallMs());
     const tally = new Tally({ index, timeMs }, configuration, clock.monotonicMs());
-    this.#coordinated = { tally, isPaced: bytesPerSecond !== undefined };
+    this.#coordination = { tally, isPaced: bytesPerSecond !== undefined };
     for (const id of memberIds(configuration)) {
       if (!this.#send(id, { kind: "begin", index, bytesPerSecond })) {
         tally.skip(id, "it is not connected");
@@ -155,13 +157,13 @@ export class Verifier {
       case "begin":
         return this.#join(from, message.index, message.bytesPerSecond);
       case "status":
-        return this.#learn(from, message.verification);
+        return this.#handleStatus(from, message.verification);
       case "request":
-        if (!group.leadership.isLeader || this.#coordinated !== undefined) return;
+        if (!group.leadership.isLeader || this.#coordination !== undefined) return;
         return void this.start(config.number("verify-rate"));
       case "report":
-        if (message.index !== this.#coordinated?.tally.index) return;
-        this.#coordinated.tally.add(from, message, clock.monotonicMs());
+        if (message.index !== this.#coordination?.tally.index) return;
+        this.#coordination.tally.add(from, message, clock.monotonicMs());
         if (message.result !== "running") this.#publish();
     }
   }
@@ -169,42 +171,42 @@ export class Verifier {
   /** Takes part in the verification that the node `from` coordinates. */
   #join(from: NodeId, index: number, bytesPerSecond: number | undefined): void {
     const { group, storage, clock } = this.#options;
-    if (from !== this.#self) this.#coordinated = undefined;
+    if (from !== this.#self) this.#coordination = undefined;
     this.#leave();
     const onEnd = (): void => void this.#send(from, scan.report());
     const scan: LocalScan = new LocalScan({ storage, clock, index, bytesPerSecond, onEnd });
-    this.#joined = { coordinator: from, index, scan, heardMs: clock.monotonicMs() };
+    this.#participation = { coordinator: from, index, scan, heardMs: clock.monotonicMs() };
     group.afterEntry(index, () => scan.begin());
-    this.#plan();
+    this.#scheduleTimer();
   }
 
   /** On the coordinator: sends the progress or the verdict to all. */
   #publish(): void {
     const { group, peers, clock } = this.#options;
-    const verification = this.#coordinated?.tally.verification(clock.monotonicMs());
+    const verification = this.#coordination?.tally.verification(clock.monotonicMs());
     if (verification === undefined) return;
-    if (verification.result !== "running") this.#coordinated = undefined;
+    if (verification.result !== "running") this.#coordination = undefined;
     peers.broadcast(encodeMessage({ kind: "status", verification }));
-    this.#learn(this.#self, verification);
+    this.#handleStatus(this.#self, verification);
     // On an idle cluster, propose an entry, because the scans start only when `index` is applied.
     const needsEntry = group.raft.status().lastIndex < verification.index;
     if (needsEntry && group.leadership.isLeader) group.proposeEntry();
   }
 
   /** Handles the progress or the verdict of a verification, whether or not this node took part. */
-  #learn(from: NodeId, verification: Verification): void {
+  #handleStatus(from: NodeId, verification: Verification): void {
     const { clock } = this.#options;
-    const joined = this.#joined;
+    const participation = this.#participation;
     const { index, result } = verification;
-    if (joined?.index !== index || joined.coordinator !== from) {
+    if (participation?.index !== index || participation.coordinator !== from) {
       if (result === "running" || index <= (this.#record.last?.index ?? 0)) return;
       this.#save({ ...this.#record, sinceMs: verification.timeMs, last: verification });
     } else if (result === "running") {
-      joined.heardMs = clock.monotonicMs();
+      participation.heardMs = clock.monotonicMs();
       this.#progress = verification;
     } else {
       this.#leave();
-      this.#conclude(verification, joined.scan.damage);
+      this.#conclude(verification, participation.scan.damage);
     }
   }
 
@@ -216,26 +218,33 @@ export class Verifier {
     const { group, clock, logger, fatal } = this.#options;
     const { index, result, members } = verification;
     const own = members.find(({ id }) => id === this.#self);
-    const isKnown = own !== undefined && own.result !== "unverified";
-    const finding = isKnown ? own.detail || undefined : this.#record.finding;
+    const hasOwnResult = own !== undefined && own.result !== "unverified";
+    const finding = hasOwnResult ? own.detail || undefined : this.#record.finding;
     logger[result === "ok" ? "info" : "warn"]("verification ended", { index, result, finding });
     this.#save({ sinceMs: clock.wallMs(), last: verification, finding });
-    const sound = new Map(members.flatMap(({ id, result }) => result === "ok" ? [[id, 0]] : []));
+    // The members with good data. They agree, so all get the same placeholder as their digest.
+    const intactMembers = new Map(
+      members.flatMap(({ id, result }) => result === "ok" ? [[id, 0]] : []),
+    );
     // Stop asking for a verification once this node has a result. An "ok" counts only if another
     // member agrees.
-    if (isKnown && (own.result !== "ok" || sound.size > 1)) this.#requestMs = Infinity;
+    if (hasOwnResult && (own.result !== "ok" || intactMembers.size > 1)) {
+      this.#requestDelayMs = Infinity;
+    }
     // A node with a damaged log must rejoin as a new member, which only a majority can admit.
     const canRepair = damageOf(damage)?.kind === "log"
-      ? majorityDigest(sound, group.raft.status().configuration) !== undefined
-      : sound.size > 0;
+      ? majorityDigest(intactMembers, group.raft.status().configuration) !== undefined
+      : intactMembers.size > 0;
     const error = own?.result === "differs" ? new DivergenceError(index) : damage;
     if (error === undefined || !canRepair) return;
-    clock.after(VERDICT_MS, () => this.#isStopped || fatal(error));
+    clock.after(VERDICT_MS, () => {
+      if (!this.#isStopped) fatal(error);
+    });
   }
 
   #leave(): void {
-    this.#joined?.scan.stop();
-    this.#joined = this.#progress = undefined;
+    this.#participation?.scan.stop();
+    this.#participation = this.#progress = undefined;
   }
 
   #save(record: VerifyRecord): void {
@@ -249,25 +258,25 @@ export class Verifier {
   }
 
   /** Sets the one timer: for the next report, or else for a request or the schedule. */
-  #plan(): void {
+  #scheduleTimer(): void {
     const { clock, config } = this.#options;
     const intervalMs = 1000 * config.number("verify-interval");
-    const isBusy = this.#joined !== undefined || this.#coordinated !== undefined;
+    const isBusy = this.#participation !== undefined || this.#coordination !== undefined;
     this.#timer?.cancel();
     if (this.#isStopped || (!isBusy && intervalMs === 0)) return;
-    const idleMs = Math.min(intervalMs, SCHEDULE_CHECK_MS, this.#requestMs);
+    const idleMs = Math.min(intervalMs, SCHEDULE_CHECK_MS, this.#requestDelayMs);
     this.#timer = clock.after(isBusy ? REPORT_MS : idleMs, () => {
       if (isBusy) this.#report();
-      else if (this.#requestMs !== Infinity) this.#request();
+      else if (this.#requestDelayMs !== Infinity) this.#requestVerification();
       else this.#startIfDue(intervalMs);
-      this.#plan();
+      this.#scheduleTimer();
     });
   }
 
   #report(): void {
     this.#publish();
-    if (this.#joined === undefined) return;
-    const { coordinator, scan, heardMs } = this.#joined;
+    if (this.#participation === undefined) return;
+    const { coordinator, scan, heardMs } = this.#participation;
     if (this.#options.clock.monotonicMs() - heardMs > SILENCE_MS) this.#leave();
     else this.#send(coordinator, scan.report());
   }
@@ -275,11 +284,11 @@ export class Verifier {
   /**
    * Asks the leader for a verification, unless this node lags so far that it would miss the index.
    */
-  #request(): void {
+  #requestVerification(): void {
     const { leader, commit, applied, configuration } = this.#options.group.raft.status();
-    if (memberIds(configuration).length === 1) this.#requestMs = Infinity;
+    if (memberIds(configuration).length === 1) this.#requestDelayMs = Infinity;
     else if (leader !== 0 && commit - applied < CATCHING_UP_ENTRIES) {
-      this.#requestMs = Math.min(2 * this.#requestMs, SCHEDULE_CHECK_MS);
+      this.#requestDelayMs = Math.min(2 * this.#requestDelayMs, SCHEDULE_CHECK_MS);
       this.#send(leader, { kind: "request" });
     }
   }
@@ -325,7 +334,7 @@ class Tally {
 
   /** Stops waiting for a member. */
   skip(id: NodeId, detail: string): void {
-    this.add(id, { result: "unverified", percent: 0, detail }, 0);
+    this.add(id, { result: "unverified", percent: 0, detail }, /* nowMs */ 0);
   }
 
   /** The progress, or the verdict once all members have a result. */
@@ -346,10 +355,12 @@ class Tally {
         ? { id, percent, result: "undecided", detail: "the data differ, and no majority agrees" }
         : { id, percent, result: "differs", detail: "its data differ from those of a majority" };
     });
-    const others = members.filter(({ result }) => result !== "ok");
-    const hasFailed = others.some(({ result }) => result !== "unverified");
-    const verdict = hasFailed ? "failed" : others.length > 0 ? "incomplete" : "ok";
-    const result = isRunning ? "running" : verdict;
+    const notOk = members.filter(({ result }) => result !== "ok");
+    const hasFailed = notOk.some(({ result }) => result !== "unverified");
+    let result: Verification["result"] = "ok";
+    if (isRunning) result = "running";
+    else if (hasFailed) result = "failed";
+    else if (notOk.length > 0) result = "incomplete";
     return { index: this.index, timeMs: this.#timeMs, result, members };
   }
 }

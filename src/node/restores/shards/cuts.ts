@@ -70,21 +70,25 @@ export class Cuts {
    */
   async cover(): Promise<Cover> {
     const { id: founder, shards, stored } = this.#source;
-    await this.#add(shards);
+    await this.#restoreUntried(shards);
     for (;;) {
       const states = [...this.#cuts.values()].map(({ state }) => state);
-      if (await this.#add(states.flatMap(({ roster }) => roster.shards.map(({ id }) => id)))) {
+      if (
+        await this.#restoreUntried(
+          states.flatMap(({ roster }) => roster.shards.map(({ id }) => id)),
+        )
+      ) {
         continue;
       }
       for (const [, , owner] of highestClaims(states.flatMap(({ runs }) => runs))) {
         if (founder !== undefined && this.#missing.has(owner)) throw this.#missingError(owner);
       }
       const runs = highestClaims(states.flatMap((state) => holdings(state, states)));
-      const unowned = slotsOf(runs, "");
+      const unowned = slotsOf(runs, /* no owner */ "");
       if (unowned.length === 0) return this.#finish(runs);
-      const move = this.#unreceived(states, unowned[0][0]);
-      if (move !== undefined) await this.#undo(move);
-      else if (!await this.#add(stored.concat(founder ?? []))) {
+      const move = this.#unreceivedMove(states, unowned[0][0]);
+      if (move !== undefined) await this.#rewindSource(move);
+      else if (!await this.#restoreUntried(stored.concat(founder ?? []))) {
         const [missing] = this.#missing.keys();
         throw missing !== undefined ? this.#missingError(missing) : new BackupError(
           `no backup has the slots ${formatRanges(unowned)} at that moment: choose an earlier one`,
@@ -94,7 +98,7 @@ export class Cuts {
   }
 
   /** Restores the given shards that have not been tried yet. Returns whether there were any. */
-  async #add(ids: readonly ShardId[]): Promise<boolean> {
+  async #restoreUntried(ids: readonly ShardId[]): Promise<boolean> {
     const added = new Set(ids.filter((id) => !this.#cuts.has(id) && !this.#missing.has(id)));
     for (const id of added) await this.#restore(id);
     return added.size > 0;
@@ -125,22 +129,24 @@ export class Cuts {
     const { id: founder = state.roster.id } = this.#source;
     if (state.self === id) return state.roster.id === founder ? state : NO_SHARDS;
     if (id !== founder || isSharded) return NO_SHARDS;
-    return { ...NO_SHARDS, self: id, runs: [[0, SLOTS - 1, id, 1]] };
+    return { ...NO_SHARDS, self: id, runs: [[0, SLOTS - 1, id, /* epoch */ 1]] };
   }
 
   /** The last released move of a slot, if its target has not received the slot yet. */
-  #unreceived(states: readonly ShardState[], slot: number): Move | undefined {
+  #unreceivedMove(states: readonly ShardState[], slot: number): Move | undefined {
     const [move] = states.flatMap(releasedMoves).filter(({ slots }) => hasSlot(slots, slot))
       .sort((a, b) => b.epoch - a.epoch);
     const runs = move && this.#cuts.get(move.target)?.state.runs;
-    return runs && (runs[runIndexOf(runs, slot)]?.[3] ?? 0) < move.epoch ? move : undefined;
+    if (runs === undefined) return undefined;
+    const [, , , targetEpoch = 0] = runs[runIndexOf(runs, slot)] ?? [];
+    return targetEpoch < move.epoch ? move : undefined;
   }
 
   /** Restores the source of a move again, up to a point at which it still owned the slots. */
-  async #undo({ source, target, changedAt }: Move): Promise<void> {
+  async #rewindSource({ source, target, changedAt }: Move): Promise<void> {
     await this.#restore(source, changedAt);
     const reason = `later it gave slots to shard ${shortShardId(target)}, whose data lack them`;
-    this.#warn(source, reason);
+    this.#warnOfEarlierCut(source, reason);
   }
 
   /** Keeps the cuts that are in the newest roster or own slots, and deletes the others. */
@@ -163,7 +169,7 @@ export class Cuts {
         const error = new BackupError(`${cut.shortfall.message}. --allow-stale accepts that`);
         throw ofShard(cut.from, error);
       } else if (cut.shortfall) {
-        this.#warn(cut.from, "it was idle then, or its backup lacks writes");
+        this.#warnOfEarlierCut(cut.from, "it was idle then, or its backup lacks writes");
       }
     }
     for (const [id, { message }] of this.#missing) {
@@ -173,7 +179,7 @@ export class Cuts {
     return { cuts, runs, copy: newest.copy };
   }
 
-  #warn(id: ShardId, reason: string): void {
+  #warnOfEarlierCut(id: ShardId, reason: string): void {
     const time = new Date(this.#cuts.get(id)!.timeMs).toISOString();
     const { logger } = this.#options;
     logger.warn(`shard ${shortShardId(id)} is restored only up to ${time}: ${reason}`, {});

@@ -38,16 +38,16 @@ export function restoreShards(
   return makeDirectory(path, create, async () => {
     const cover = await new Cuts(source, options).cover();
     const { cuts, runs } = cover;
-    const cluster = renamed(cover);
+    const cluster = withNewIds(cover);
     for (const cut of cuts) {
-      await NewDirectory.reopen({ ...options, path: cut.path }, (made) => {
-        return settle(made, cut, { ...cluster, self: cut.clusterId });
+      await NewDirectory.reopen({ ...options, path: cut.path }, (directory) => {
+        return convertToShard(directory, cut, { ...cluster, self: cut.clusterId });
       });
     }
-    return cuts.map(({ path: made, from, clusterId, index, timeMs }, at) => {
+    return cuts.map(({ path: cutPath, from, clusterId, index, timeMs }, at) => {
       const to = cuts.length === 1 ? path : join(path, `shard-${at + 1}`);
-      if (to === path) moveContents(made, to);
-      else renameSync(made, to);
+      if (to === path) moveContents(cutPath, to);
+      else renameSync(cutPath, to);
       return { path: to, from, clusterId, index, timeMs, slots: slotsOf(runs, from) };
     });
   });
@@ -57,7 +57,7 @@ export function restoreShards(
  * The roster and slot owners of the new cluster. Each shard gets its new id and no addresses, so
  * that the new cluster has neither in common with the original.
  */
-function renamed({ cuts, runs, copy }: Cover): Omit<Place, "self"> {
+function withNewIds({ cuts, runs, copy }: Cover): Omit<Place, "self"> {
   const ids = new Map(cuts.map(({ from, clusterId }) => [from, clusterId]));
   const shards = [...ids.values()].map((id) => ({ id, addresses: [] }));
   return {
@@ -72,20 +72,26 @@ function renamed({ cuts, runs, copy }: Cover): Omit<Place, "self"> {
  * Turns a restored directory into the shard `place.self` of the new cluster: restricts it to its
  * slots, deletes the keys of all other slots, and stores the new roster.
  */
-async function settle(made: NewDirectory, { state }: Cut, place: Place): Promise<void> {
-  const { ops } = made.storage;
+async function convertToShard(
+  directory: NewDirectory,
+  { state }: Cut,
+  place: Place,
+): Promise<void> {
+  const { ops } = directory.storage;
   const { self, runs, roster } = place;
   const slots = slotsOf(runs, self);
-  made.edit((context) => {
+  directory.edit((context) => {
     // Store the cut's slots first, because a cluster with only one shard has none stored.
     ops.shards.update(state);
     COPY_STEPS.narrow(context, { self, slots });
   });
   // No key is foreign if the shard keeps exactly its slots, and stores no keys of other slots.
-  const isExact = state.hidden.length === 0 && `${slotsOf(state.runs, state.self)}` === `${slots}`;
+  const hasOnlyOwnKeys = state.hidden.length === 0 &&
+    `${slotsOf(state.runs, state.self)}` === `${slots}`;
+  const batchesToDelete = hasOnlyOwnKeys ? [] : foreignKeys(ops);
   let unflushed = 0;
-  for (const [db, keys] of isExact ? [] : foreignKeys(ops)) {
-    made.edit((context) => COPY_STEPS.drop(context, { self, db }, keys));
+  for (const [db, keys] of batchesToDelete) {
+    directory.edit((context) => COPY_STEPS.drop(context, { self, db }, keys));
     unflushed += keys.length;
     if (unflushed < FLUSH_KEYS) continue;
     unflushed = 0;
@@ -94,7 +100,7 @@ async function settle(made: NewDirectory, { state }: Cut, place: Place): Promise
     // Yield to the event loop, so that a signal can end the restore.
     await new Promise((resolve) => setImmediate(resolve));
   }
-  made.edit((context) => {
+  directory.edit((context) => {
     COPY_STEPS.attach(context, place);
     if (roster.shards.length === 1) ops.shards.update(NO_SHARDS);
   });

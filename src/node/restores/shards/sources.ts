@@ -34,13 +34,13 @@ export async function shardsInLocation(
   const set = await selectSet(options);
   if (set === undefined) return undefined;
   const { until, chain } = options;
-  const isOfOne = chain !== undefined || (until !== "latest" && "index" in until);
-  if (isOfOne && set.shards.length > 1) {
+  const isForOneShard = chain !== undefined || (until !== "latest" && "index" in until);
+  if (isForOneShard && set.shards.length > 1) {
     throw new BackupError(
       "each shard has its own chains and log indexes: give --at a time, or add --shard ID",
     );
   }
-  const upTo = (
+  const restoreUpTo = (
     cluster: ShardId,
     { index, chain }: { index: number; chain?: number },
     to: Destination,
@@ -48,18 +48,18 @@ export async function shardsInLocation(
   return {
     ...set,
     async restore(cluster, to) {
-      if (isOfOne && cluster !== set.shards[0]) return new BackupError("give --at a time");
+      if (isForOneShard && cluster !== set.shards[0]) return new BackupError("give --at a time");
       try {
         return await restoreMoment({ ...options, ...to, cluster });
       } catch (error) {
         if (error instanceof NoSuchCluster) return error;
-        if (!(error instanceof NotInBackup) || isOfOne) throw error;
+        if (!(error instanceof NotInBackup) || isForOneShard) throw error;
         if (error.before === undefined) return error;
         // The backup of an idle shard ends up to a minute ago.
-        return { ...await upTo(cluster, error.before, to), shortfall: error };
+        return { ...await restoreUpTo(cluster, error.before, to), shortfall: error };
       }
     },
-    rewind: ({ from, chain }, index, to) => upTo(from, { index, chain }, to),
+    rewind: ({ from, chain }, index, to) => restoreUpTo(from, { index, chain }, to),
   };
 }
 
@@ -67,16 +67,16 @@ async function selectSet(
   { objects, cluster = "", target }: Pick<RestoreOptions, "objects" | "cluster" | "target">,
 ): Promise<ShardSet | undefined> {
   const { sets, singles, locked } = await groupClusters(objects);
-  const named = (prefix: string) => {
+  const matching = (prefix: string) => {
     // A cluster may have left one set and joined another.
-    const having = sets.filter(({ stored }) => stored.some((id) => id.startsWith(prefix)));
+    const setsWithBackup = sets.filter(({ stored }) => stored.some((id) => id.startsWith(prefix)));
     return [
-      ...having.length > 0 ? having : sets.filter((set) => isNamed(set, prefix)),
+      ...setsWithBackup.length > 0 ? setsWithBackup : sets.filter((set) => isNamed(set, prefix)),
       ...singles.filter((id) => id.startsWith(prefix)),
     ];
   };
-  const own = cluster === "" && target !== undefined ? named(target) : [];
-  const found = own.length > 0 ? own : named(cluster);
+  const targetMatches = cluster === "" && target !== undefined ? matching(target) : [];
+  const found = targetMatches.length > 0 ? targetMatches : matching(cluster);
   if (found.length > 1) {
     throw locked ??
       severalClusters(found.map((each) => typeof each === "string" ? each : each.shards[0]));
