@@ -43,7 +43,7 @@ export class Buffers<T extends Holder> {
   readonly limitBytes: number;
   readonly #options: BuffersOptions<T>;
   /** Whether memory is short: set above half of the limit, and cleared at a quarter. */
-  #isShort = false;
+  #isMemoryShort = false;
   /** The clients that wait for the turn because they need more than their share, oldest first. */
   readonly #waiting = new Set<T>();
   /** The one client that may exceed its share. */
@@ -72,7 +72,7 @@ export class Buffers<T extends Holder> {
 
   /** Whether a buffer of this size may grow. If not, `throttle` is called when it may. */
   mayGrow(holder: T, bytes: number): boolean {
-    if (!this.#isShort || bytes < this.windowBytes) return true;
+    if (!this.#isMemoryShort || bytes < this.windowBytes) return true;
     this.#turn ??= holder;
     if (this.#turn === holder) return true;
     this.#waiting.add(holder);
@@ -89,21 +89,21 @@ export class Buffers<T extends Holder> {
       if (bytes < 0) this.#passTurn();
     }
     if (bytes < 0 || this.heldBytes <= limitBytes / 2) return;
-    if (!this.#isShort) this.#setShort(/* isShort */ true);
+    if (!this.#isMemoryShort) this.#setMemoryShort(/* isShort */ true);
     if (this.heldBytes <= limitBytes + Math.max(IN_TRANSIT_BYTES, limitBytes / 2)) return;
     drop([...holders].reduce((a, b) => b.heldBytes > a.heldBytes ? b : a));
   }
 
   tick(intervalMs: number): void {
-    if (!this.#isShort) return;
-    if (this.heldBytes <= this.limitBytes / 4) this.#setShort(/* isShort */ false);
+    if (!this.#isMemoryShort) return;
+    if (this.heldBytes <= this.limitBytes / 4) this.#setMemoryShort(/* isShort */ false);
     else if ((this.#turnIdleMs += intervalMs) >= TURN_IDLE_MS) this.#passTurn();
   }
 
-  #setShort(isShort: boolean): void {
+  #setMemoryShort(isShort: boolean): void {
     const { holders, limitBytes, onWindow } = this.#options;
     const shareBytes = Math.max(WINDOW_BYTES.min, Math.floor(limitBytes / 8 / holders.size));
-    this.#isShort = isShort;
+    this.#isMemoryShort = isShort;
     this.windowBytes = Math.min(this.fullWindowBytes, isShort ? shareBytes : Infinity);
     onWindow(this.windowBytes);
     if (!isShort) this.#passTurn();

@@ -47,11 +47,11 @@ export class BulkPool {
   readonly connections: BulkConnections;
   readonly #options: BulkPoolOptions;
   /** The streams that have had long frames in the current `DEMAND_MS` interval. */
-  readonly #streams = new Set<number>();
+  readonly #activeStreams = new Set<number>();
   readonly #heardMs = new WeakMap<BulkConnection, number>();
   /** The sum of the tick intervals. */
   #nowMs = 0;
-  #usedMs = -Infinity;
+  #lastUsedMs = -Infinity;
   #peakDemand = 0;
   /**
    * No connection is opened before this time. Undefined: connections may be opened now. Infinity:
@@ -70,8 +70,9 @@ export class BulkPool {
         this.#grow();
       },
       used: (stream) => {
-        this.#usedMs = this.#nowMs;
-        this.#peakDemand = Math.max(this.#peakDemand, this.#streams.add(stream).size);
+        this.#lastUsedMs = this.#nowMs;
+        this.#activeStreams.add(stream);
+        this.#peakDemand = Math.max(this.#peakDemand, this.#activeStreams.size);
         this.#grow();
       },
     });
@@ -83,7 +84,7 @@ export class BulkPool {
    * silent, so the result stays true during a silence that follows long frames.
    */
   get isBusy(): boolean {
-    return this.#redialMs !== Infinity && this.#nowMs - this.#usedMs < DEMAND_MS;
+    return this.#redialMs !== Infinity && this.#nowMs - this.#lastUsedMs < DEMAND_MS;
   }
 
   /**
@@ -91,12 +92,13 @@ export class BulkPool {
    * because it was busy.
    */
   setWanted(isWanted: boolean): void {
-    if (isWanted === (this.#redialMs === Infinity)) this.#offer(isWanted ? undefined : Infinity);
+    const wasWanted = this.#redialMs !== Infinity;
+    if (isWanted !== wasWanted) this.#offer(isWanted ? undefined : Infinity);
   }
 
   /** A stream has ended. */
   forget(stream: number): void {
-    this.#streams.delete(stream);
+    this.#activeStreams.delete(stream);
   }
 
   /**
@@ -108,9 +110,10 @@ export class BulkPool {
     if (nowMs >= (this.#redialMs ?? Infinity)) this.#offer(undefined);
     for (const each of this.connections.all.values()) {
       const limitMs = each.phase === "new" ? DIAL_MS : SILENT_MS;
-      if (nowMs - this.#heardMs.get(each)! >= limitMs) this.#lost(each);
+      if (nowMs - this.#heardMs.get(each)! >= limitMs) this.#onConnectionLost(each);
     }
-    if (nowMs % DEMAND_MS < intervalMs) this.#streams.clear();
+    // Each of the two remainders is below `intervalMs` at one tick in its period.
+    if (nowMs % DEMAND_MS < intervalMs) this.#activeStreams.clear();
     if (nowMs % IDLE_MS >= intervalMs) return;
     const idle = this.#inPhase("open").slice(this.#redialMs === Infinity ? 0 : this.#peakDemand);
     this.#peakDemand = 0;
@@ -157,8 +160,8 @@ export class BulkPool {
     all.set(connection.id, connection);
     this.#heardMs.set(connection, this.#nowMs);
     socket.on("data", (chunk: Buffer) => this.#receive(connection, frames, chunk));
-    socket.on("error", () => this.#lost(connection));
-    socket.on("close", () => this.#lost(connection));
+    socket.on("error", () => this.#onConnectionLost(connection));
+    socket.on("close", () => this.#onConnectionLost(connection));
     socket.write(MAGIC, "latin1");
     output.control({ type: BULK.join, flags: connection.id, payload: Buffer.from(token) });
   }
@@ -166,7 +169,7 @@ export class BulkPool {
   #receive(connection: BulkConnection, frames: FrameInput, chunk: Buffer): void {
     if (!this.connections.all.has(connection.id)) return;
     if (connection.phase === "new") {
-      if (chunk[0] !== BULK.alive) return this.#lost(connection);
+      if (chunk[0] !== BULK.alive) return this.#onConnectionLost(connection);
       this.connections.opened(connection);
       this.#grow();
     }
@@ -180,7 +183,7 @@ export class BulkPool {
     if (connection.awaited.length > 0) this.#options.heard();
   }
 
-  #lost(connection: BulkConnection): void {
+  #onConnectionLost(connection: BulkConnection): void {
     if (!this.connections.all.delete(connection.id)) return;
     connection.socket.destroy();
     if (connection.phase !== "new" || connection.awaited.length > 0) return this.#options.failed();

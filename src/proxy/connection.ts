@@ -75,9 +75,9 @@ export class NodeConnection {
   #bulk: BulkPool | undefined;
   #lastStream = 0;
   /** When the unanswered probe was sent. */
-  #askedMs: number | undefined;
+  #probeSentMs: number | undefined;
   /** How long the node may be quiet before that counts as silence: `BUSY_MS` or 0. */
-  #busyMs = 0;
+  #allowedQuietMs = 0;
   #phase: "new" | "open" | "closed" = "new";
 
   constructor(socket: StreamSocket, name: string, outside: ProxyOutside, events: ConnectionEvents) {
@@ -86,14 +86,14 @@ export class NodeConnection {
     this.#events = events;
     const { defer } = outside;
     this.#output = new FrameOutput(socket, { dataType: TO_NODE.data, defer });
-    const ended = (failure: Failure): void => {
+    const onEnd = (failure: Failure): void => {
       if (failure !== UNANSWERED) this.close(failure);
       else if (this.report !== undefined) this.close({ reason: "it has closed the connection" });
       else this.close(socket.authorized ? NOT_ACCEPTED : UNANSWERED);
     };
     socket.on("data", (chunk: Buffer) => this.#receive(chunk));
-    socket.on("error", (error) => ended(failureOfError(error)));
-    socket.on("close", () => ended(UNANSWERED));
+    socket.on("error", (error) => onEnd(failureOfError(error)));
+    socket.on("close", () => onEnd(UNANSWERED));
     socket.write(MAGIC, "latin1");
     this.probe(/* withMembers */ true, Buffer.from(name));
   }
@@ -120,7 +120,7 @@ export class NodeConnection {
       token: this.#outside.randomName(),
       connect: () => this.#outside.connect(address),
       handle: (frame) => this.#handle(frame),
-      heard: () => this.#heard(),
+      heard: () => this.#endSilence(),
       failed: () => this.close({ reason: "a bulk connection has failed" }),
       refused: () =>
         this.#outside.logger.warn(
@@ -149,8 +149,8 @@ export class NodeConnection {
 
   /** Asks for a report, unless a probe is already pending. */
   probe(withMembers: boolean = false, payload?: Buffer): void {
-    if (this.#askedMs !== undefined) return;
-    this.#askedMs = this.#outside.clock.monotonicMs();
+    if (this.#probeSentMs !== undefined) return;
+    this.#probeSentMs = this.#outside.clock.monotonicMs();
     this.#output.control({ type: TO_NODE.probe, flags: Number(withMembers), payload });
   }
 
@@ -161,8 +161,10 @@ export class NodeConnection {
 
   tick(intervalMs: number): void {
     this.quietMs += intervalMs;
-    if (this.#askedMs !== undefined && this.quietMs > this.#busyMs) this.silentMs += intervalMs;
-    const waitedMs = this.#outside.clock.monotonicMs() - (this.#askedMs ?? Infinity);
+    if (this.#probeSentMs !== undefined && this.quietMs > this.#allowedQuietMs) {
+      this.silentMs += intervalMs;
+    }
+    const waitedMs = this.#outside.clock.monotonicMs() - (this.#probeSentMs ?? Infinity);
     if (waitedMs < ANSWERS_MS) this.#bulk?.tick(intervalMs);
   }
 
@@ -185,12 +187,12 @@ export class NodeConnection {
     }
     this.#phase = "open";
     const frames = this.#input;
-    this.#heard();
+    this.#endSilence();
     frames.push(chunk);
     while (frames.next()) if (!this.#bulk?.connections.intercepts(frames)) this.#handle(frames);
   }
 
-  #heard(): void {
+  #endSilence(): void {
     const { silentMs } = this;
     this.quietMs = this.silentMs = 0;
     if (silentMs > 0) this.#events.heard(this, silentMs);
@@ -198,25 +200,27 @@ export class NodeConnection {
 
   #handle(frame: FrameInput): void {
     const { type, stream } = frame;
-    this.#busyMs = type === TO_PROXY.busy && frame.flags === 1 ? BUSY_MS : 0;
+    // A `busy` frame is a keepalive. Flags of 1 mean that the node cannot repeat it.
+    this.#allowedQuietMs = type === TO_PROXY.busy && frame.flags === 1 ? BUSY_MS : 0;
     this.reader = type === TO_PROXY.busy ? frame.number(0) : 0;
     this.stalledMs = type === TO_PROXY.busy ? frame.number(1) : 0;
-    if (type === TO_PROXY.report) this.#reported(frame);
+    if (type === TO_PROXY.report) this.#handleReport(frame);
     const reader = this.#streams.get(stream);
     const isLast = type === TO_PROXY.reset || type === TO_PROXY.refused || type === TO_PROXY.left;
     if (isLast) this.#streams.delete(stream);
     reader?.receive(frame);
   }
 
-  #reported(frame: FrameInput): void {
+  #handleReport(frame: FrameInput): void {
     const { payload, flags } = frame;
     if (payload.length > 0) this.report = reportOf(payload);
     if (this.report === undefined) return this.close(NO_NODE);
     // Each node from 0.9.0 on reports this field.
     if (this.report.idleTimeoutMs === undefined) return this.close(TOO_OLD);
     this.logTimeMs = frame.number(0);
-    const askedMs = flags === 1 ? this.#askedMs : undefined;
-    if (flags === 1) this.#askedMs = undefined;
+    const answersProbe = flags === 1;
+    const askedMs = answersProbe ? this.#probeSentMs : undefined;
+    if (answersProbe) this.#probeSentMs = undefined;
     this.#events.reported(this, askedMs);
   }
 }

@@ -8,11 +8,11 @@ import type { Node } from "./node.ts";
  * After this long without a serving node, the proxy may switch to a recovered or restored successor
  * of its cluster. A shorter outage may be just an election.
  */
-const ENDED_MS = 3000;
+const SUCCESSOR_WAIT_MS = 3000;
 /**
  * At startup, the proxy waits this long for other nodes before it follows a single-node cluster.
  */
-const START_MS = 1000;
+const STARTUP_WAIT_MS = 1000;
 
 /** The cluster that a proxy serves. A node's address may later belong to another cluster. */
 export class FollowedCluster {
@@ -20,7 +20,7 @@ export class FollowedCluster {
   id = "";
   readonly #logger: Logger;
   /** The IDs of clusters that the proxy has left, and never follows again. */
-  readonly #former = new Set<string>();
+  readonly #formerIds = new Set<string>();
   /** The latest timeline that the cluster has reported. A recovery or a restore raises it. */
   #timeline = 0;
   #unservedMs = 0;
@@ -40,10 +40,10 @@ export class FollowedCluster {
         continue;
       }
       if (report.clusterId !== this.id) {
-        if (!this.#follows(report, nodes)) continue;
+        if (!this.#shouldFollow(report, nodes)) continue;
         if (this.id !== "") {
           this.#logger.warn("following a new cluster", { from: this.id, to: report.clusterId });
-          this.#former.add(this.id);
+          this.#formerIds.add(this.id);
         }
         this.id = report.clusterId;
         this.#timeline = this.#unservedMs = 0;
@@ -53,18 +53,18 @@ export class FollowedCluster {
   }
 
   /** Whether to switch to the cluster of `report`, which is not the current one. */
-  #follows(report: Report, nodes: readonly Pick<Node, "report" | "failure">[]): boolean {
+  #shouldFollow(report: Report, nodes: readonly Pick<Node, "report" | "failure">[]): boolean {
     const { clusterId, voters, standing, timeline } = report;
     if (this.id === "") {
       if (voters > 1) return true;
       return !nodes.some(({ report, failure }) =>
-        (report?.voters ?? 0) > 1 || (failure === NOT_YET && this.#unservedMs < START_MS)
+        (report?.voters ?? 0) > 1 || (failure === NOT_YET && this.#unservedMs < STARTUP_WAIT_MS)
       );
     }
-    if (this.#former.has(clusterId)) return false;
+    if (this.#formerIds.has(clusterId)) return false;
     // Every address now belongs to the new cluster, so no old member can come back.
     if (nodes.every(({ report }) => report?.clusterId === clusterId)) return true;
     return isRelated(clusterId, this.id) && timeline > this.#timeline && standing === "serves" &&
-      this.#unservedMs >= ENDED_MS;
+      this.#unservedMs >= SUCCESSOR_WAIT_MS;
   }
 }

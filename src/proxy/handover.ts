@@ -7,12 +7,12 @@ import type { Link, LinkEvents } from "./link.ts";
  * The initial and the maximum number of concurrent handovers in which the next node has not
  * completed the subscriptions yet. With more, a small node would complete them too late.
  */
-const UNCONFIRMED = { first: 8, max: 256 } as const;
+const UNCONFIRMED_LIMITS = { first: 8, max: 256 } as const;
 
 /** Paces concurrent handovers like TCP slow start: each success admits two more. */
 export class Handovers {
   readonly #unconfirmed = new Set<Handover>();
-  #limit: number = UNCONFIRMED.first;
+  #limit: number = UNCONFIRMED_LIMITS.first;
 
   get isFull(): boolean {
     return this.#unconfirmed.size >= this.#limit;
@@ -23,9 +23,9 @@ export class Handovers {
   }
 
   tick(): void {
-    if (this.#unconfirmed.size === 0) this.#limit = UNCONFIRMED.first;
+    if (this.#unconfirmed.size === 0) this.#limit = UNCONFIRMED_LIMITS.first;
     for (const each of this.#unconfirmed) {
-      if (each.next.isSubscribed) this.#limit = Math.min(this.#limit + 1, UNCONFIRMED.max);
+      if (each.next.isSubscribed) this.#limit = Math.min(this.#limit + 1, UNCONFIRMED_LIMITS.max);
       if (each.next.isSubscribed || each.hasFailed) this.#unconfirmed.delete(each);
     }
   }
@@ -42,7 +42,7 @@ export class Handover implements LinkEvents {
   readonly #former: Link;
   readonly #input: StreamBuffer;
   readonly #answered: number;
-  readonly #held: Parameters<LinkEvents["marked"]>[] = [];
+  readonly #bufferedMarks: Parameters<LinkEvents["marked"]>[] = [];
 
   /** The client's requests after `answered` wait until the handover ends. */
   constructor(former: Link, next: Link, input: StreamBuffer, answered: number) {
@@ -61,11 +61,11 @@ export class Handover implements LinkEvents {
   /** Call it when the former attempt has ended. Passes the next attempt's output to `events`. */
   complete(events: LinkEvents): void {
     this.next.events = events;
-    for (const [mark, output, change] of this.#held) events.marked(mark, output, change);
+    for (const [mark, output, change] of this.#bufferedMarks) events.marked(mark, output, change);
   }
 
   marked(mark: Mark, output: readonly Buffer[], change: StateChange | undefined): void {
-    this.#held.push([mark, output.map(detached), change]);
+    this.#bufferedMarks.push([mark, output.map(detached), change]);
   }
 
   received(): void {

@@ -25,8 +25,8 @@ export class KeptState {
   get requests(): Bytes {
     let text = this.#before;
     for (const [command, names] of this.#subscriptions ?? []) {
-      for (const left = [...names]; left.length > 0;) {
-        text += encodeRequest([command].concat(left.splice(0, NAMES_MAX)));
+      for (const remaining = [...names]; remaining.length > 0;) {
+        text += encodeRequest([command].concat(remaining.splice(0, NAMES_MAX)));
       }
     }
     return text + this.#after;

@@ -38,7 +38,7 @@ export type Ending = "reset" | "refused" | "full" | "failed";
 export interface LinkEvents {
   /** The output is complete up to a mark. Its buffers may share memory with other clients' data. */
   marked(mark: Mark, output: readonly Buffer[], change: StateChange | undefined): void;
-  /** A frame has been handled. */
+  /** Called after each frame, to do the work that has become possible. */
   received(): void;
   /** The node closes the client's connection. */
   closed(): void;
@@ -89,7 +89,7 @@ export class Link implements StreamReader {
   /** Whether further input waits for a move to a better node. */
   holdsInput = false;
   /** The unsent part of the requests that restore the connection's state. */
-  #state: Buffer;
+  #unsentState: Buffer;
   readonly #stream: StreamOutput;
   /** The output after the last complete mark. */
   readonly #output = new StreamBuffer();
@@ -98,15 +98,15 @@ export class Link implements StreamReader {
   /** The output offset of the last complete mark. */
   #markedOutput = 0;
   /** The bytes received on this stream, counted for flow control. */
-  #received = 0;
-  /** The bytes that the relay has credited to the node (`take`). */
-  #taken = 0;
-  /** The value of `#taken` that the node was last told. */
-  #sentTaken = 0;
+  #receivedBytes = 0;
+  /** The bytes that the relay has credited to the node for flow control. */
+  #creditedBytes = 0;
+  /** The value of `#creditedBytes` that the node was last told. */
+  #reportedCreditBytes = 0;
   /** The input offset up to which the latest mark answers the requests. */
   #answered: number;
   /** The value of `sent` when a mark was last requested. */
-  #asked: number | undefined;
+  #markRequestedAt: number | undefined;
   /** This link's part of the connection's `unansweredBytes`. */
   #countedBytes = 0;
 
@@ -118,9 +118,9 @@ export class Link implements StreamReader {
     this.sent = this.#answered = hello.start;
     this.window = hello.start + WINDOW_BYTES;
     this.confirmed = hello.confirmed;
-    this.#state = state.length > 0 ? state : NOTHING;
+    this.#unsentState = state.length > 0 ? state : NOTHING;
     this.#stream = this.connection.open(this);
-    this.#stream.send(TO_NODE.hello, 0, [], payload);
+    this.#stream.send(TO_NODE.hello, /* flags */ 0, [], payload);
     if (hello.attempt > 0) node.countMove();
   }
 
@@ -147,23 +147,25 @@ export class Link implements StreamReader {
 
   /** Sends the state, and then the input up to an offset, as far as the window allows. */
   feed(input: StreamBuffer, end: number, confirmed: number): void {
-    if (this.#state.length > 0 && this.window > this.sent) {
-      const part = this.#state.subarray(0, this.window - this.sent);
-      this.#state = part.length < this.#state.length ? this.#state.subarray(part.length) : NOTHING;
+    if (this.#unsentState.length > 0 && this.window > this.sent) {
+      const part = this.#unsentState.subarray(0, this.window - this.sent);
+      this.#unsentState = part.length < this.#unsentState.length
+        ? this.#unsentState.subarray(part.length)
+        : NOTHING;
       this.send(TO_NODE.data, confirmed, part);
     }
     end = Math.min(end, this.window);
-    const mustAsk = this.connection.unansweredBytes > UNANSWERED_BYTES_MAX &&
+    const isLimitedToHead = this.connection.unansweredBytes > UNANSWERED_BYTES_MAX &&
       this.window - WINDOW_BYTES <= this.#answered;
-    const to = mustAsk ? Math.min(end, this.#answered + HEAD_BYTES) : end;
+    const to = isLimitedToHead ? Math.min(end, this.#answered + HEAD_BYTES) : end;
     if (to > this.sent) this.send(TO_NODE.data, confirmed, input.slice(this.sent, to));
     if (this.sent < end) this.askForMark(confirmed);
   }
 
   /** Asks the node for a mark, at most once per value of `sent`. */
   askForMark(confirmed: number): void {
-    if (this.#asked === this.sent) return;
-    this.#asked = this.sent;
+    if (this.#markRequestedAt === this.sent) return;
+    this.#markRequestedAt = this.sent;
     this.send(TO_NODE.ping, confirmed);
   }
 
@@ -173,11 +175,16 @@ export class Link implements StreamReader {
     if (this.events === undefined) return;
     this.confirmed = confirmed;
     this.sent += input.length;
-    this.#count();
+    this.#updateUnansweredBytes();
     this.logTimeMs = this.connection.logTimeMs;
-    this.#sentTaken = this.#taken;
-    const numbers = [confirmed, this.logTimeMs, this.#taken];
-    this.#stream.send(type, 0, more === undefined ? numbers : numbers.concat(more), input);
+    this.#reportedCreditBytes = this.#creditedBytes;
+    const numbers = [confirmed, this.logTimeMs, this.#creditedBytes];
+    this.#stream.send(
+      type,
+      /* flags */ 0,
+      more === undefined ? numbers : numbers.concat(more),
+      input,
+    );
   }
 
   /** Asks the node to end a subscriber's attempt after the messages so far. */
@@ -193,8 +200,10 @@ export class Link implements StreamReader {
 
   /** Acknowledges the received output, and lets the node send `moreBytes` beyond its window. */
   take(windowBytes: number, moreBytes: number): void {
-    this.#taken = Math.max(this.#taken, this.#received + moreBytes);
-    if (this.#taken - this.#sentTaken >= windowBytes / 4) this.send(TO_NODE.data, this.confirmed);
+    this.#creditedBytes = Math.max(this.#creditedBytes, this.#receivedBytes + moreBytes);
+    if (this.#creditedBytes - this.#reportedCreditBytes >= windowBytes / 4) {
+      this.send(TO_NODE.data, this.confirmed);
+    }
   }
 
   /** Removes the output that waits for its mark. */
@@ -204,7 +213,7 @@ export class Link implements StreamReader {
 
   close(): void {
     this.events = undefined;
-    this.#count();
+    this.#updateUnansweredBytes();
     this.connection.reset(this.#stream);
   }
 
@@ -214,10 +223,10 @@ export class Link implements StreamReader {
 
   receive(frame: FrameInput): void {
     const { type, payload } = frame;
-    this.#received += FRAME_BYTES + payload.length;
-    if (type === TO_PROXY.data) this.#add(frame.mark, payload, undefined);
+    this.#receivedBytes += FRAME_BYTES + payload.length;
+    if (type === TO_PROXY.data) this.#addOutput(frame.mark, payload, undefined);
     else if (type === TO_PROXY.state) {
-      this.#add(frame.mark, NOTHING, JSON.parse(payload.toString()));
+      this.#addOutput(frame.mark, NOTHING, JSON.parse(payload.toString()));
     } else if (type === TO_PROXY.close) this.events?.closed();
     else if (type === TO_PROXY.left) this.events?.left();
     else if (type === TO_PROXY.reset) this.events?.lost("reset");
@@ -227,33 +236,33 @@ export class Link implements StreamReader {
   }
 
   /** Updates this link's part of the connection's `unansweredBytes`. */
-  #count(): void {
-    const open = this.events === undefined ? 0 : this.sent - this.#answered;
-    const bytes = Math.max(0, Math.min(WINDOW_BYTES, open - HEAD_BYTES));
+  #updateUnansweredBytes(): void {
+    const unansweredBytes = this.events === undefined ? 0 : this.sent - this.#answered;
+    const bytes = Math.max(0, Math.min(WINDOW_BYTES, unansweredBytes - HEAD_BYTES));
     this.connection.unansweredBytes += bytes - this.#countedBytes;
     this.#countedBytes = bytes;
   }
 
   /** Buffers output and its mark, and reports each mark whose output is now complete. */
-  #add(mark: Mark, bytes: Buffer, change: StateChange | undefined): void {
+  #addOutput(mark: Mark, bytes: Buffer, change: StateChange | undefined): void {
     const output = this.#output;
     const isWhole = mark.output === output.end + bytes.length;
     this.window = mark.window;
     this.isPaused = (mark.flags & FLAG.paused) !== 0;
     this.#answered = mark.answered;
-    this.#count();
+    this.#updateUnansweredBytes();
     output.push(isWhole ? bytes : detached(bytes));
-    if (isWhole && this.#marks === undefined) return this.#reached(mark, change);
+    if (isWhole && this.#marks === undefined) return this.#completeMark(mark, change);
     const marks = this.#marks ??= [];
     marks.push({ mark, change });
     while (marks.length > 0 && marks[0].mark.output <= output.end) {
       const { mark, change } = marks.shift()!;
-      this.#reached(mark, change);
+      this.#completeMark(mark, change);
     }
     if (marks.length === 0) this.#marks = undefined;
   }
 
-  #reached(mark: Mark, change: StateChange | undefined): void {
+  #completeMark(mark: Mark, change: StateChange | undefined): void {
     assert(mark.output >= this.#markedOutput, "marks come in the order of the output");
     this.#markedOutput = mark.output;
     this.events?.marked(mark, this.#output.take(mark.output), change);

@@ -29,7 +29,7 @@ const CONGESTED_MS = 3000;
 /** The silence timeout is at least this multiple of the node's longest recent delay. */
 const DELAY_FACTOR = 3;
 /** The time constant with which the longest recent delay decays. */
-const FADE_MS = 120_000;
+const DELAY_DECAY_MS = 120_000;
 /**
  * The silence that is allowed for each client that moves to a node, whose CPU share may be small.
  */
@@ -47,7 +47,7 @@ const DISTANT_MS = 5;
  * Input is sent with the last log time that the node has reported. That time may be at most this
  * old, because the cluster accepts only recent log times.
  */
-const CURRENT_MS = PROXY_SESSION_CERTAIN_MS / 6;
+const LOG_TIME_AGE_MS_MAX = PROXY_SESSION_CERTAIN_MS / 6;
 
 /**
  * How well a node serves. A higher rank is preferred.
@@ -90,18 +90,18 @@ export class Node implements ConnectionEvents {
   /** Identifies this proxy, so that the node can close the connections that a new one replaces. */
   readonly #secret: string;
   /** A new connection. It replaces the current one only if the current one is silent. */
-  #dialed: NodeConnection | undefined;
+  #trialConnection: NodeConnection | undefined;
   #sinceDialMs = Infinity;
   #sinceProbeMs = 0;
   #tlsCheckMs = -Infinity;
   #speaksTls = false;
   /** When the last answered probe was sent. */
-  #askedMs = -Infinity;
+  #answeredProbeMs = -Infinity;
   readonly #roundTripsMs: number[] = [];
   /** The longest recent silence of the node. */
-  #delayMs = 0;
+  #longestDelayMs = 0;
   /** The silence that is allowed because clients have just moved here: see `countMove`. */
-  #movesMs = 0;
+  #moveAllowanceMs = 0;
 
   constructor(address: HostPort, options: NodeOptions) {
     this.address = address;
@@ -126,7 +126,12 @@ export class Node implements ConnectionEvents {
   get patienceMs(): number {
     const electionMs = 1.5 * (this.report?.electionTimeoutMs ?? 0);
     return Math.min(
-      Math.max(PROXY_MOVE_MS, DELAY_FACTOR * this.#delayMs, electionMs, this.#movesMs),
+      Math.max(
+        PROXY_MOVE_MS,
+        DELAY_FACTOR * this.#longestDelayMs,
+        electionMs,
+        this.#moveAllowanceMs,
+      ),
       PATIENCE_MS_MAX,
     );
   }
@@ -140,7 +145,7 @@ export class Node implements ConnectionEvents {
 
   /** Whether the last log time from this node is recent. False after the proxy was suspended. */
   isCurrent(nowMs: number): boolean {
-    return nowMs - this.#askedMs < CURRENT_MS;
+    return nowMs - this.#answeredProbeMs < LOG_TIME_AGE_MS_MAX;
   }
 
   /**
@@ -148,7 +153,7 @@ export class Node implements ConnectionEvents {
    * because it restores many clients would double the work.
    */
   countMove(): void {
-    this.#movesMs = Math.min(this.#movesMs + MOVE_MS, PATIENCE_MS_MAX);
+    this.#moveAllowanceMs = Math.min(this.#moveAllowanceMs + MOVE_MS, PATIENCE_MS_MAX);
   }
 
   /** `isNeeded`: clients wait for any node. */
@@ -156,9 +161,9 @@ export class Node implements ConnectionEvents {
     const { connection, isAwaited } = this;
     this.isAwaited = false;
     this.#sinceDialMs += intervalMs;
-    this.#movesMs = Math.max(0, this.#movesMs - intervalMs);
-    this.#delayMs *= 1 - intervalMs / FADE_MS;
-    if (this.#sinceDialMs >= DIAL_MS) this.#dialed?.close(SILENT);
+    this.#moveAllowanceMs = Math.max(0, this.#moveAllowanceMs - intervalMs);
+    this.#longestDelayMs *= 1 - intervalMs / DELAY_DECAY_MS;
+    if (this.#sinceDialMs >= DIAL_MS) this.#trialConnection?.close(SILENT);
     if (connection === undefined) {
       return this.verify(isNeeded && !this.failure?.isLasting ? 0 : REDIAL_MS);
     }
@@ -173,27 +178,35 @@ export class Node implements ConnectionEvents {
     }
     connection.tick(intervalMs);
     // A firewall may have dropped this connection alone, and TCP may retry only much later.
-    this.verify(this.isSilent ? REDIAL_MS : this.failure ? DIAL_MS : VERIFY_MS);
+    if (this.isSilent) this.verify(REDIAL_MS);
+    else this.verify(this.failure ? DIAL_MS : VERIFY_MS);
   }
 
   /** Tries a new connection, unless one was tried within `ageMs`. */
   verify(ageMs: number): void {
-    if (this.#dialed !== undefined || this.#sinceDialMs < ageMs) return;
+    if (this.#trialConnection !== undefined || this.#sinceDialMs < ageMs) return;
     const { outside } = this.#options;
     this.#sinceDialMs = 0;
-    this.#dialed = new NodeConnection(outside.connect(this.address), this.#secret, outside, this);
+    this.#trialConnection = new NodeConnection(
+      outside.connect(this.address),
+      this.#secret,
+      outside,
+      this,
+    );
   }
 
   close(): void {
-    for (const each of [this.#dialed, this.connection]) each?.close({ reason: "it is not used" });
+    for (const each of [this.#trialConnection, this.connection]) {
+      each?.close({ reason: "it is not used" });
+    }
   }
 
   reported(connection: NodeConnection, askedMs: number | undefined): void {
     const { outside: { clock }, windowBytes, onChange } = this.#options;
     const nowMs = clock.monotonicMs();
     const former = this.connection;
-    if (connection === this.#dialed) {
-      this.#dialed = this.failure = undefined;
+    if (connection === this.#trialConnection) {
+      this.#trialConnection = this.failure = undefined;
       this.#speaksTls = false;
       if (former !== undefined && !this.isSilent) return connection.close(SILENT);
       this.connection = connection;
@@ -202,7 +215,7 @@ export class Node implements ConnectionEvents {
     const resumes = !this.isCurrent(nowMs);
     this.reportMs = nowMs;
     if (askedMs !== undefined) {
-      this.#askedMs = askedMs;
+      this.#answeredProbeMs = askedMs;
       if (this.#roundTripsMs.push(nowMs - askedMs) > ROUND_TRIPS.kept) this.#roundTripsMs.shift();
       const isDistant = this.#roundTripsMs.length >= ROUND_TRIPS.first &&
         this.roundTripMs >= DISTANT_MS;
@@ -214,20 +227,20 @@ export class Node implements ConnectionEvents {
 
   heard(_connection: NodeConnection, silentMs: number): void {
     const { patienceMs } = this;
-    this.#delayMs = Math.max(this.#delayMs, Math.min(silentMs, patienceMs));
+    this.#longestDelayMs = Math.max(this.#longestDelayMs, Math.min(silentMs, patienceMs));
     if (this.rank === RANK.unused) this.#options.onChange(this, /* resumes */ false);
   }
 
   closed(connection: NodeConnection, failure: Failure): void {
     if (connection === this.connection) this.connection = undefined;
-    else if (connection === this.#dialed) this.#dialed = undefined;
+    else if (connection === this.#trialConnection) this.#trialConnection = undefined;
     else return;
-    const found = failure === UNANSWERED && this.#speaksTls ? NEEDS_TLS : failure;
+    const diagnosis = failure === UNANSWERED && this.#speaksTls ? NEEDS_TLS : failure;
     // A node that stops during a handshake causes the same failure, but only once. So the failure
     // counts as lasting only when it repeats.
-    this.failure = found === NOT_ACCEPTED && this.failure?.reason !== found.reason
-      ? { reason: found.reason }
-      : found;
+    this.failure = diagnosis === NOT_ACCEPTED && this.failure?.reason !== diagnosis.reason
+      ? { reason: diagnosis.reason }
+      : diagnosis;
     if (failure === UNANSWERED && connection.report === undefined) void this.#checkForTls();
     this.#options.onChange(this, /* resumes */ false);
   }

@@ -17,7 +17,7 @@ const DEPOSED_MS = 200;
  * The routing cost that is added for a node that does not lead. The base cost is the node's
  * round-trip time with `--route nearest`, and otherwise 0.
  */
-const LEADER_MS = 1;
+const NON_LEADER_COST_MS = 1;
 /**
  * With `--route nearest`, discounts the cost of the node in use, so that jitter moves no clients.
  */
@@ -57,9 +57,9 @@ export class Nodes {
   readonly #options: NodesOptions;
   readonly #cluster: FollowedCluster;
   /** The addresses that the operator has named. */
-  #given: readonly HostPort[] = [];
+  #givenAddresses: readonly HostPort[] = [];
   /** The addresses that the nodes have reported for their other members. */
-  #learned: readonly HostPort[] = [];
+  #learnedAddresses: readonly HostPort[] = [];
   #hasServed = false;
   /** Whether the last best node did not serve normally, as when the whole cluster is stopping. */
   #wasStopping = false;
@@ -143,8 +143,8 @@ export class Nodes {
 
   /** Sets the addresses that the operator has named. */
   setGiven(addresses: readonly HostPort[]): void {
-    this.#given = addresses;
-    this.#update();
+    this.#givenAddresses = addresses;
+    this.#updateNodeList();
   }
 
   tick(intervalMs: number): void {
@@ -156,30 +156,30 @@ export class Nodes {
   }
 
   stop(): void {
-    this.#learned = [];
+    this.#learnedAddresses = [];
     this.setGiven([]);
   }
 
   /** Handles a node's report or failure, and learns the addresses of the members from a report. */
-  #changed(node: Node, resumes: boolean): void {
+  #onNodeChanged(node: Node, resumes: boolean): void {
     this.#review(resumes);
     const members = node.report?.members;
     if (members === undefined || (node !== this.best && this.best !== undefined)) return;
     if (this.clusterId !== "" && node.report!.clusterId !== this.clusterId) return;
-    const given = this.#given.map(nameOf);
-    const reached = this.all
+    const given = this.#givenAddresses.map(nameOf);
+    const reachedIds = this.all
       .filter(({ name, report }) =>
         given.includes(name) && report?.clusterId === node.report!.clusterId
       )
       .map(({ report }) => report!.nodeId);
-    this.#learned = members.filter(({ id }) => !reached.includes(id));
-    this.#update();
+    this.#learnedAddresses = members.filter(({ id }) => !reachedIds.includes(id));
+    this.#updateNodeList();
   }
 
   /** Ranks the nodes, and chooses the best one. */
   #review(resumes: boolean): void {
     const { outside: { clock, logger }, onChange } = this.#options;
-    const { all, best: before } = this;
+    const { all, best: previousBest } = this;
     const hold = this.#hold;
     const nowMs = clock.monotonicMs();
     this.#cluster.review(all);
@@ -199,34 +199,35 @@ export class Nodes {
     }
     // Probe all nodes, because their last reports may predate the cause of the change.
     if (hasChanged) { for (const { connection } of all) connection?.probe(); }
-    const best = this.best = this.#choose();
+    const best = this.best = this.#chooseBest();
     this.isHopeless = best === undefined && this.#needsOperator;
     if (best !== undefined) this.idleTimeoutMs = best.report!.idleTimeoutMs ?? 0;
-    this.#reviewHold(before, nowMs);
-    if (best !== before && best !== undefined) {
+    this.#reviewHold(previousBest, nowMs);
+    if (best !== previousBest && best !== undefined) {
       this.#hasServed = true;
       const { isLeader, isReplica } = best.report!;
-      const role = isLeader ? "leader" : isReplica ? "replica" : "follower";
-      const reason = before && this.problemOf(before);
+      const otherRole = isReplica ? "replica" : "follower";
+      const role = isLeader ? "leader" : otherRole;
+      const reason = previousBest && this.problemOf(previousBest);
       logger.info("new connections go to a node", {
         node: best.name,
         role,
         ...reason && { reason },
       });
     }
-    if (resumes || hasChanged || best !== before || this.#hold !== hold) onChange();
+    if (resumes || hasChanged || best !== previousBest || this.#hold !== hold) onChange();
   }
 
   /**
    * Starts or ends `#hold`, which delays clients after the cluster has restarted or lost its
-   * leader. `before`: the best node until now.
+   * leader. `previousBest`: the best node until now.
    */
-  #reviewHold(before: Node | undefined, nowMs: number): void {
+  #reviewHold(previousBest: Node | undefined, nowMs: number): void {
     const { best } = this;
-    const hasLostLeader = this.#usesLeader && before!.connection === undefined;
+    const hasLostLeader = this.#usesLeader && previousBest!.connection === undefined;
     this.#usesLeader = best?.report?.isLeader === true;
     if (best === undefined) return;
-    if (before === undefined && this.#wasStopping) {
+    if (previousBest === undefined && this.#wasStopping) {
       this.#hold = { untilMs: nowMs + SUBSCRIBERS_FIRST_MS, isElection: false, moves: 0 };
     } else if (hasLostLeader && !this.#options.usesIsolated) {
       this.#hold = { untilMs: nowMs + 2 * best.patienceMs, isElection: true, moves: EARLY_MOVES };
@@ -275,41 +276,47 @@ export class Nodes {
   }
 
   /** The node with the highest rank, preferring one that is not full, and then the cheapest. */
-  #choose(): Node | undefined {
+  #chooseBest(): Node | undefined {
     const current = this.best?.rank ? this.best : undefined;
-    const classOf = ({ rank, serves, report }: Node) => rank + (serves && !report!.isFull ? 2 : 0);
+    // The bonus of 2 puts each serving node that is not full above all full ones.
+    const scoreOf = ({ rank, serves, report }: Node) => rank + (serves && !report!.isFull ? 2 : 0);
     let best = current;
     for (const node of this.all) {
       if (node.rank === RANK.unused) continue;
       // The failure that cut off the current node may have cut off the proxy too. So switch only to
       // a node that has reported since.
       if (current?.rank === RANK.waits && node.reportMs <= current.rankMs) continue;
-      const lead = best &&
-        (classOf(node) - classOf(best) || this.#costOf(best) - this.#costOf(node));
-      if (lead === undefined || lead > 0) best = node;
+      const advantage = best &&
+        (scoreOf(node) - scoreOf(best) || this.#costOf(best) - this.#costOf(node));
+      if (advantage === undefined || advantage > 0) best = node;
     }
     return best;
   }
 
   #costOf(node: Node): number {
-    const ofRole = node.serves && node.report!.isLeader ? 0 : LEADER_MS;
-    if (this.#options.route === "leader") return ofRole;
-    return (node.roundTripMs + ofRole) * (node === this.best ? IN_USE_FACTOR : 1);
+    const roleCost = node.serves && node.report!.isLeader ? 0 : NON_LEADER_COST_MS;
+    if (this.#options.route === "leader") return roleCost;
+    return (node.roundTripMs + roleCost) * (node === this.best ? IN_USE_FACTOR : 1);
   }
 
   /** Makes `all` match the given and learned addresses. A node that is still in use is kept. */
-  #update(): void {
-    const wanted = new Map([...this.#given, ...this.#learned].map((each) => [nameOf(each), each]));
+  #updateNodeList(): void {
+    const wanted = new Map(
+      [...this.#givenAddresses, ...this.#learnedAddresses].map((each) => [nameOf(each), each]),
+    );
     const isStopped = wanted.size === 0;
     const isInUse = (node: Node) =>
       node === this.best || (node.serves && node.connection!.hasStreams);
-    const before = this.all;
-    const kept = before.filter((node) => wanted.delete(node.name) || (!isStopped && isInUse(node)));
-    const onChange = (node: Node, resumes: boolean) => this.#changed(node, resumes);
+    const previousNodes = this.all;
+    // After this, `wanted` has only the addresses that need a new node.
+    const kept = previousNodes.filter((node) =>
+      wanted.delete(node.name) || (!isStopped && isInUse(node))
+    );
+    const onChange = (node: Node, resumes: boolean) => this.#onNodeChanged(node, resumes);
     this.all = kept.concat(
       [...wanted.values()].map((each) => new Node(each, { ...this.#options, onChange })),
     );
-    const removed = before.filter((node) => !kept.includes(node));
+    const removed = previousNodes.filter((node) => !kept.includes(node));
     for (const node of removed) node.rank = RANK.unused;
     for (const node of removed) node.close();
   }

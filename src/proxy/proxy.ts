@@ -31,7 +31,7 @@ export class ProxyCore implements PageSources {
   readonly #relays = new Set<Relay>();
   readonly #options: RelayOptions & ProxySettings;
   #timer: Timer | undefined;
-  #logged = new ProxyCounts();
+  #loggedCounts = new ProxyCounts();
   #hasServedHttp = false;
   #wasServing = false;
   #troubledMs = 0;
@@ -95,9 +95,9 @@ export class ProxyCore implements PageSources {
     return this.#options.buffers.heldBytes;
   }
 
-  accept(client: StreamSocket, about: AboutClient): void {
+  accept(client: StreamSocket, clientInfo: AboutClient): void {
     this.counts.connections++;
-    this.#relays.add(new Relay(client, about, this.#options));
+    this.#relays.add(new Relay(client, clientInfo, this.#options));
   }
 
   /** Closes each client once the requests that it has sent so far are answered. */
@@ -118,7 +118,7 @@ export class ProxyCore implements PageSources {
     this.#options.buffers.tick(TICK_MS);
     handovers.tick();
     for (const relay of this.#relays) relay.tick(TICK_MS, nowMs);
-    this.#log();
+    this.#logChanges();
     this.#timer = clock.after(TICK_MS, () => this.#tick());
   }
 
@@ -130,11 +130,11 @@ export class ProxyCore implements PageSources {
     relay.drop("UNKNOWN The request or its reply exceeds the proxy's memory: raise --buffer-mb");
   }
 
-  #log(): void {
+  #logChanges(): void {
     const { outside: { logger }, closesSubscribers } = this.#options;
-    const connections = this.counts.moves - this.#logged.moves;
-    const subscribers = this.counts.movedSubscribers - this.#logged.movedSubscribers;
-    this.#logged = { ...this.counts };
+    const connections = this.counts.moves - this.#loggedCounts.moves;
+    const subscribers = this.counts.movedSubscribers - this.#loggedCounts.movedSubscribers;
+    this.#loggedCounts = { ...this.counts };
     if (connections > 0) {
       const reasons = this.nodes.all.flatMap((node) => this.nodes.problemOf(node) ?? []).join("; ");
       logger.info("node unreachable: moving connections to another node", { connections, reasons });
@@ -146,9 +146,9 @@ export class ProxyCore implements PageSources {
     }
     const { isServing } = this.nodes;
     const problems = problemsOf(this);
-    const isSame = isServing === this.#wasServing && (!isServing || problems.length > 0);
+    const isStillTroubled = isServing === this.#wasServing && (!isServing || problems.length > 0);
     this.#wasServing = isServing;
-    this.#troubledMs = isSame ? this.#troubledMs + TICK_MS : 0;
+    this.#troubledMs = isStillTroubled ? this.#troubledMs + TICK_MS : 0;
     if (this.#troubledMs % REPEAT_MS !== REPORT_MS || this.#options.areNodesWatched) return;
     if (isServing) {
       logger.warn("the proxy is serving, but has problems", { problems: problems.join("; ") });

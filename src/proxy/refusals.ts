@@ -9,7 +9,8 @@ import { ProtocolError, RequestDecoder } from "../resp/decoder.ts";
 const SETS_STATE = /^(multi|watch|select|auth|hello|reset|client|tenant|quit)$/i;
 
 /** Queue workers tolerate a long wait for these commands, but not an error reply. */
-const WAITS = /^(b[lr]pop|brpoplpush|blmove|b[lz]mpop|bzpopm(in|ax)|[ps]?(un)?subscribe)$/i;
+const WAITING_COMMANDS =
+  /^(b[lr]pop|brpoplpush|blmove|b[lz]mpop|bzpopm(in|ax)|[ps]?(un)?subscribe)$/i;
 
 /** What the relay knows about the requests that it refuses. */
 export interface Circumstances {
@@ -55,7 +56,7 @@ export function refuseResp(
   try {
     for (let argv; (argv = decoder.next()) !== undefined; count++) {
       if (isFirstOnly && count > 0) break;
-      if (mayWait && next !== "close" && isWait(argv, flags)) {
+      if (mayWait && next !== "close" && keepsWaiting(argv, flags)) {
         return { text, count, bytes, next: "wait" };
       }
       bytes = input.length - decoder.heldBytes;
@@ -70,9 +71,9 @@ export function refuseResp(
 }
 
 /** Whether a request should keep waiting for a node instead of getting an error. */
-function isWait(argv: readonly Bytes[], flags: number): boolean {
+function keepsWaiting(argv: readonly Bytes[], flags: number): boolean {
   const [name] = argv;
-  return (flags & FLAG.blocked) !== 0 || WAITS.test(name) || isScriptDebug(argv) ||
+  return (flags & FLAG.blocked) !== 0 || WAITING_COMMANDS.test(name) || isScriptDebug(argv) ||
     (/^xread(group)?$/i.test(name) && argv.some((argument) => /^block$/i.test(argument))) ||
     ((flags & FLAG.subscribed) !== 0 && /^ping$/i.test(name));
 }
@@ -91,10 +92,13 @@ export function timeoutMsOf(input: Buffer): number {
   decoder.push(input);
   try {
     const argv = decoder.next();
-    if (argv === undefined || !isWait(argv, 0) || /subscribe$/i.test(argv[0])) return 0;
+    if (argv === undefined || !keepsWaiting(argv, /* flags */ 0) || /subscribe$/i.test(argv[0])) {
+      return 0;
+    }
     if (/^x/i.test(argv[0])) {
       return Number(argv[argv.findIndex((argument) => /^block$/i.test(argument)) + 1]) || 0;
     }
+    // The timeout is in seconds. It is the first argument of BLMPOP and BZMPOP, otherwise the last.
     return 1000 * Number(argv.at(/mpop$/i.test(argv[0]) ? 1 : -1)) || 0;
   } catch (error) {
     if (error instanceof ProtocolError) return 0;

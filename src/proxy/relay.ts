@@ -120,7 +120,7 @@ export class Relay implements LinkEvents, Holder {
   heldBytes = 0;
   readonly #options: RelayOptions;
   readonly #client: Client;
-  readonly #about: AboutClient;
+  readonly #clientInfo: AboutClient;
   readonly #name: string;
   readonly #input = new StreamBuffer();
   readonly #state = new KeptState();
@@ -148,7 +148,7 @@ export class Relay implements LinkEvents, Holder {
   /** The input offset up to which any node may have received data. */
   #sent = 0;
   /** No unanswered request can have run before this log time. */
-  #sinceMs = 0;
+  #earliestRunMs = 0;
   /**
    * The cluster's timeline when the unanswered input was first sent. It changes if writes are lost.
    */
@@ -160,7 +160,7 @@ export class Relay implements LinkEvents, Holder {
   /** The place in the log up to which a subscriber has received messages. */
   #delivered = LOG_START;
   /** When the oldest unanswered request began to wait, on the monotonic clock. */
-  #waitingMs = 0;
+  #waitingSinceMs = 0;
   /**
    * For how long the client has sent nothing. Like the next durations, it sums tick intervals, so
    * that a pause of the proxy does not count as a failure.
@@ -169,7 +169,7 @@ export class Relay implements LinkEvents, Holder {
   /** For how long the client's requests have waited without a working node. */
   #stalledMs = 0;
   /** For how long no tick has found an unanswered request. */
-  #answeredMs = 0;
+  #allAnsweredMs = 0;
   /** For how long no node could have invalidated the client's cache. */
   #untrackedMs = 0;
   /** Whether an attempt has failed, and no later attempt has made progress. */
@@ -182,12 +182,12 @@ export class Relay implements LinkEvents, Holder {
   /** Whether another attempt may begin before the next tick. Limits the rate of retries. */
   #mayReconnect = true;
   /** The input up to `end` has timed out, and only its stale reads may still be served. */
-  #timedOut: { readonly end: number; leftMs: number } | undefined;
+  #timedOutInput: { readonly end: number; leftMs: number } | undefined;
 
-  constructor(socket: StreamSocket, about: AboutClient, options: RelayOptions) {
+  constructor(socket: StreamSocket, clientInfo: AboutClient, options: RelayOptions) {
     this.#options = options;
     this.#client = new Client(socket);
-    this.#about = about;
+    this.#clientInfo = clientInfo;
     this.#name = options.outside.randomName();
     socket.on("data", (chunk: Buffer) => this.#receive(chunk));
     socket.on("drain", () => {
@@ -226,7 +226,7 @@ export class Relay implements LinkEvents, Holder {
     const isServed = this.#link?.node.serves === true;
     const isWaiting = !this.isIdle || this.#phase === "leaving";
     this.#quietMs += intervalMs;
-    this.#answeredMs = isWaiting ? 0 : this.#answeredMs + intervalMs;
+    this.#allAnsweredMs = isWaiting ? 0 : this.#allAnsweredMs + intervalMs;
     this.#mayReconnect = true;
     // A node closes the idle clients that have an attempt there. The proxy closes the others.
     if (this.#link === undefined && this.#idleShare > 1) return this.closed();
@@ -239,11 +239,11 @@ export class Relay implements LinkEvents, Holder {
     this.#stalledMs = isWaiting && (this.#hasFailed || !isServed)
       ? this.#stalledMs + intervalMs
       : 0;
-    if (isServed) this.#timedOut = undefined;
+    if (isServed) this.#timedOutInput = undefined;
     if (this.#stalledMs > 0 && !isServed) {
       nodes.isNeeded = true;
       const isDue = this.#stalledMs >= requestTimeoutMs || nodes.isHopeless ||
-        (this.#hasTimedOut && (this.#timedOut!.leftMs -= intervalMs) <= 0);
+        (this.#hasTimedOut && (this.#timedOutInput!.leftMs -= intervalMs) <= 0);
       if ((isDue || this.#stalledMs % OUTAGE_MS === 0) && this.#isOverdue(nowMs)) this.drop();
       else if (isDue) this.#refuse();
     }
@@ -265,11 +265,11 @@ export class Relay implements LinkEvents, Holder {
 
   /** For how long the client has been idle, as a share of its timeout; 0 if it has no timeout. */
   get #idleShare(): number {
-    const timeoutMs = this.#about.protocol === "http"
+    const timeoutMs = this.#clientInfo.protocol === "http"
       ? HTTP_IDLE_TIMEOUT_MS
       : this.#options.nodes.idleTimeoutMs;
     if (timeoutMs === 0 || this.#isSubscribed) return 0;
-    return Math.min(this.#quietMs, this.#answeredMs) / timeoutMs;
+    return Math.min(this.#quietMs, this.#allAnsweredMs) / timeoutMs;
   }
 
   /** Whether the client must leave its node now, without waiting for open requests to finish. */
@@ -277,7 +277,7 @@ export class Relay implements LinkEvents, Holder {
     const { nodes } = this.#options;
     // Stay if this client's read stalls the node, because it would stall the next node too.
     if (link.stallsNode && !link.node.isSilent) return false;
-    if (nodes.mustLeave(link.node, nowMs)) return !this.#outwaitsLag(link);
+    if (nodes.mustLeave(link.node, nowMs)) return !this.#staysAtLaggingNode(link);
     // A slow node loses no message and no state, so only waiting requests gain from a move.
     return !this.isIdle && !(this.#flags & (FLAG.subscribed | FLAG.pinned)) &&
       nodes.isSlow(link.node);
@@ -298,11 +298,11 @@ export class Relay implements LinkEvents, Holder {
 
   /** Closes the client and drops its buffers. A client that is still reading gets `error` first. */
   drop(error?: Bytes): void {
-    const reads = error !== undefined && !this.#client.isBehind && !this.#link?.isAmidReply;
-    if (reads) this.#client.write(toBuffer(errorResponse(this.#about.protocol, error)));
-    this.#unlink();
+    const isReading = error !== undefined && !this.#client.isBehind && !this.#link?.isAmidReply;
+    if (isReading) this.#client.write(toBuffer(errorResponse(this.#clientInfo.protocol, error)));
+    this.#closeAttempts();
     this.closed();
-    if (!reads) this.#client.socket.destroy();
+    if (!isReading) this.#client.socket.destroy();
   }
 
   marked(mark: Mark, output: readonly Buffer[], change: StateChange | undefined): void {
@@ -321,12 +321,12 @@ export class Relay implements LinkEvents, Holder {
       this.#answered = mark.answered;
       this.#stalledMs = 0;
       this.#input.take(mark.kept);
-      if (!this.isIdle) this.#waitingMs = this.#options.outside.clock.monotonicMs();
+      if (!this.isIdle) this.#waitingSinceMs = this.#options.outside.clock.monotonicMs();
     }
     if (!(mark.flags & FLAG.unfenced)) this.#confirmed = this.#answered;
     this.#flags = mark.flags;
     if (output.length > 0) this.#untrackedMs = 0;
-    this.#sinceMs = Math.max(this.#sinceMs, mark.sinceMs);
+    this.#earliestRunMs = Math.max(this.#earliestRunMs, mark.sinceMs);
     if (output.length > 0) this.#position = Math.max(this.#position, mark.position);
     if (mark.delivered !== undefined) this.#delivered = laterOf(mark.delivered, this.#delivered);
     for (const bytes of output) this.#client.write(bytes);
@@ -357,14 +357,14 @@ export class Relay implements LinkEvents, Holder {
     else this.#client.end(this.#options.outside.clock);
     this.throttle();
     if (this.#link !== undefined) this.#link.send(TO_NODE.leave, this.#confirmed);
-    else if (this.#owesLog) this.#pump();
+    else if (this.#mustRecordLeave) this.#pump();
     else this.left();
   }
 
   left(): void {
     assert(this.#phase === "leaving", "only a closed client leaves");
     this.#phase = "over";
-    this.#unlink();
+    this.#closeAttempts();
     this.#options.ended(this);
   }
 
@@ -376,21 +376,21 @@ export class Relay implements LinkEvents, Holder {
     // A planned stop must not lose messages silently, so such a subscriber is closed.
     const hasGap = this.#isSubscribed && (closesSubscribers || link.owesHandover);
     const isRefused = ending === "refused" || ending === "full";
-    this.#unlink();
+    this.#closeAttempts();
     if (isRefused) this.#sent = link.sentBefore;
     else if (!this.#hasFailed) {
       counts.moves++;
       if (this.#isSubscribed) counts.movedSubscribers++;
     }
     this.#hasFailed = true;
-    if (this.#phase === "leaving" && !this.#owesLog) return this.left();
+    if (this.#phase === "leaving" && !this.#mustRecordLeave) return this.left();
     if (ending === "full" && !nodes.isReady && this.#sent === 0) {
       return this.drop(MAXCLIENTS_REACHED);
     }
     if (link.isAmidReply) this.closed();
     else if (this.#stalledMs >= requestTimeoutMs) this.#refuse();
-    const isOver = this.#hasGivenUp || this.#endType === TO_NODE.finish;
-    if (this.#flags & FLAG.pinned || hasGap || isOver) this.closed();
+    const mustClose = this.#hasGivenUp || this.#endType === TO_NODE.finish;
+    if (this.#flags & FLAG.pinned || hasGap || mustClose) this.closed();
     this.received();
   }
 
@@ -401,19 +401,19 @@ export class Relay implements LinkEvents, Holder {
     const link = this.#link;
     const isOpen = !this.#isClosed;
     const inputBytes = this.#input.length;
-    const isAhead = this.#input.end - (link?.sent ?? this.#answered) > UNSENT_BYTES_MAX;
+    const hasTooMuchUnsent = this.#input.end - (link?.sent ?? this.#answered) > UNSENT_BYTES_MAX;
     // The turn is the right of one client at a time to exceed its share of memory (buffers.ts).
     // Give it up while the node pauses this client, because the node may first be waiting for
     // another client, which needs the turn.
     const awaitsNode = link?.isPaused && link.heldBytes === 0 && inputBytes >= buffers.windowBytes;
     if (awaitsNode) buffers.endTurn(this);
-    client.pause(isOpen && (isAhead || awaitsNode || !buffers.mayGrow(this, inputBytes)));
-    if (isOpen && link !== undefined) this.#takeOutput(link);
-    const before = this.heldBytes;
+    client.pause(isOpen && (hasTooMuchUnsent || awaitsNode || !buffers.mayGrow(this, inputBytes)));
+    if (isOpen && link !== undefined) this.#allowOutput(link);
+    const previousBytes = this.heldBytes;
     this.heldBytes = isOpen && this.#link === link
       ? inputBytes + (link?.heldBytes ?? 0) + client.unreadBytes
       : 0;
-    if (this.heldBytes !== before) buffers.grew(this, this.heldBytes - before);
+    if (this.heldBytes !== previousBytes) buffers.grew(this, this.heldBytes - previousBytes);
     if (this.#input.length > buffers.limitBytes) tooLarge(this);
   }
 
@@ -433,7 +433,7 @@ export class Relay implements LinkEvents, Holder {
   }
 
   /** Lets the node send more output, if the client keeps reading and memory allows. */
-  #takeOutput(link: Link): void {
+  #allowOutput(link: Link): void {
     const { buffers } = this.#options;
     const client = this.#client;
     if (client.isBehind) {
@@ -458,14 +458,14 @@ export class Relay implements LinkEvents, Holder {
    * Whether the end of this proxy session must be recorded in the log, because the log may hold
    * unconfirmed commands or popped elements of the session.
    */
-  get #owesLog(): boolean {
+  get #mustRecordLeave(): boolean {
     return this.#state.id !== "" &&
       (this.#sent > this.#confirmed || (this.#flags & FLAG.unsettled) !== 0);
   }
 
   /** Whether the oldest unanswered request belongs to input that has already timed out. */
   get #hasTimedOut(): boolean {
-    return !this.#isClosed && this.#answered < (this.#timedOut?.end ?? 0);
+    return !this.#isClosed && this.#answered < (this.#timedOutInput?.end ?? 0);
   }
 
   #receive(chunk: Buffer): void {
@@ -474,13 +474,13 @@ export class Relay implements LinkEvents, Holder {
       if (this.#discardedBytes > DISCARDED_BYTES_MAX) this.#client.socket.destroy();
     }
     if (this.#phase !== "open") return;
-    const own = this.#ownAnswer(chunk);
-    if (own !== undefined) {
-      this.#client.write(toBuffer(own));
+    const response = this.#localResponse(chunk);
+    if (response !== undefined) {
+      this.#client.write(toBuffer(response));
       return this.closed();
     }
     const nowMs = this.#options.outside.clock.monotonicMs();
-    if (this.isIdle) this.#waitingMs = nowMs;
+    if (this.isIdle) this.#waitingSinceMs = nowMs;
     this.#quietMs = 0;
     this.#input.push(chunk);
     this.#pump(nowMs);
@@ -488,12 +488,12 @@ export class Relay implements LinkEvents, Holder {
   }
 
   /** The answer to a chunk that is not relayed, after which the connection closes. */
-  #ownAnswer(chunk: Buffer): Bytes | undefined {
+  #localResponse(chunk: Buffer): Bytes | undefined {
     // Refuse connections from proxies: --nodes may point at a proxy, even at this one.
     if (this.#input.end === 0 && beginsWith(chunk, MAGIC)) {
       return "-it is a proxy, and not a node\r\n";
     }
-    const beginsRequest = this.#about.protocol === "http" && this.isIdle;
+    const beginsRequest = this.#clientInfo.protocol === "http" && this.isIdle;
     return beginsRequest ? this.#options.ownResponse(chunk) : undefined;
   }
 
@@ -518,13 +518,13 @@ export class Relay implements LinkEvents, Holder {
         return connection.probe();
       }
       if (this.#sent <= this.#answered) {
-        this.#sinceMs = connection.logTimeMs;
+        this.#earliestRunMs = connection.logTimeMs;
         this.#timeline = connection.report!.timeline;
       }
       const isHeld = link.holdsInput && this.#phase === "open";
       const end = isHeld ? Math.max(this.#sent, this.#answered) : this.#input.end;
-      const reached = Math.min(end, link.window);
-      if (reached > this.#answered) this.#sent = Math.max(this.#sent, reached);
+      const sendableEnd = Math.min(end, link.window);
+      if (sendableEnd > this.#answered) this.#sent = Math.max(this.#sent, sendableEnd);
       link.feed(this.#input, end, this.#confirmed);
     }
     if (this.#phase === "ended" && link.sent === this.#input.end) {
@@ -549,7 +549,7 @@ export class Relay implements LinkEvents, Holder {
     if (this.#clusterId !== clusterId) return undefined;
     // At most two attempts begin between two ticks.
     this.#mayReconnect = !this.#hasFailed;
-    const link = this.#link = this.#attempt(best);
+    const link = this.#link = this.#openAttempt(best);
     if (link === undefined) return void this.closed();
     link.events = this;
     if (isLeaving) link.send(TO_NODE.leave, this.#confirmed);
@@ -557,7 +557,7 @@ export class Relay implements LinkEvents, Holder {
   }
 
   /** Opens a stream. Undefined if the arguments of a blocked command are too long for the hello. */
-  #attempt(node: Node): Link | undefined {
+  #openAttempt(node: Node): Link | undefined {
     const { outside: { clock }, consistency } = this.#options;
     const isLeaving = this.#phase === "leaving";
     const state = toBuffer(isLeaving ? "" : this.#state.requests);
@@ -566,7 +566,7 @@ export class Relay implements LinkEvents, Holder {
     assert(kept <= this.#answered && this.#answered <= this.#input.end, "unanswered input is kept");
     assert(this.#confirmed <= this.#answered, "only replies that were passed on are confirmed");
     const hello: Hello = {
-      ...this.#about,
+      ...this.#clientInfo,
       name: this.#name,
       clusterId: this.#clusterId,
       id,
@@ -577,10 +577,10 @@ export class Relay implements LinkEvents, Holder {
       confirmed: this.#confirmed,
       answered: this.#answered,
       sent: this.#sent,
-      sinceMs: this.#sinceMs,
+      sinceMs: this.#earliestRunMs,
       timeline: this.#timeline,
       flags: this.#flags,
-      waitedMs: this.isIdle ? undefined : Math.floor(clock.monotonicMs() - this.#waitingMs),
+      waitedMs: this.isIdle ? undefined : Math.floor(clock.monotonicMs() - this.#waitingSinceMs),
       position: this.#position,
       hasGap: (this.#isSubscribed && !this.#link?.owesHandover) || undefined,
       delivered: this.#isSubscribed ? this.#delivered : undefined,
@@ -599,22 +599,23 @@ export class Relay implements LinkEvents, Holder {
     if (hasRecovered && this.#handover?.hasFailed === false) this.#handover.next.close();
     link.holdsInput = this.#handover?.hasFailed === false;
     if (link.node === nodes.best || this.#phase !== "open") return;
-    if (this.#handsOver(link)) return this.#handOver(link);
+    if (this.#needsHandover(link)) return this.#handOver(link);
     const isEmpty = this.#input.length === 0;
     // Close a pinned tracking connection, because new connections on another node could not name it
     // in REDIRECT. This applies even if the route soon returns to this node.
     if (flags & FLAG.caches && flags & FLAG.pinned && isEmpty && nodes.best) return this.closed();
     if (!nodes.shouldLeave(link.node)) return;
     if (flags & (FLAG.stays | FLAG.pinned | FLAG.watches | FLAG.blocked)) return;
-    if (isEmpty && !(flags & FLAG.unsettled)) return this.#unlink();
+    if (isEmpty && !(flags & FLAG.unsettled)) return this.#closeAttempts();
     // Do not pause an HTTP client, because it is idle after each response anyway. Do not pause a
     // client whose requests get no replies, because such requests produce no marks.
-    if (this.#about.protocol === "http" || flags & FLAG.silent) return;
+    if (this.#clientInfo.protocol === "http" || flags & FLAG.silent) return;
     link.holdsInput = true;
     // The node may have the first part of a request, whose remainder is paused here.
     const isIncomplete = flags & FLAG.waits && link.isMarkCurrent;
-    if ((this.#sent <= this.#answered || isIncomplete) && !(flags & FLAG.unsettled)) this.#unlink();
-    else link.askForMark(this.#confirmed);
+    if ((this.#sent <= this.#answered || isIncomplete) && !(flags & FLAG.unsettled)) {
+      this.#closeAttempts();
+    } else link.askForMark(this.#confirmed);
   }
 
   /** Starts to move a subscriber to the best node (handover.ts), once no request is in progress. */
@@ -630,13 +631,13 @@ export class Relay implements LinkEvents, Holder {
     // Subscribers must not queue at a node that may be cut off, because they would miss messages.
     if (link.owesHandover && handovers.isFull) return;
     this.#mayReconnect = false;
-    const next = this.#attempt(nodes.best!);
+    const next = this.#openAttempt(nodes.best!);
     this.#handover = next && new Handover(link, next, this.#input, this.#answered);
     if (this.#handover !== undefined) handovers.add(this.#handover);
   }
 
   /** Whether the client is a subscriber that must leave a node which still answers. */
-  #handsOver({ node, failingMs }: Link): boolean {
+  #needsHandover({ node, failingMs }: Link): boolean {
     if ((this.#flags & (FLAG.subscribed | FLAG.pinned)) !== FLAG.subscribed) return false;
     if (this.#options.nodes.best?.rank !== RANK.serves) return false;
     const standing = node.report?.standing;
@@ -649,8 +650,8 @@ export class Relay implements LinkEvents, Holder {
 
   /** For how long the client may stay at a node that it must leave. */
   #patienceWith(link: Link, nowMs: number): number {
-    const isStuck = link.sent > this.#answered && nowMs - this.#waitingMs >= PATIENCE_MS;
-    const mayStay = this.#flags & FLAG.pinned || (this.#handsOver(link) && !isStuck);
+    const isStuck = link.sent > this.#answered && nowMs - this.#waitingSinceMs >= PATIENCE_MS;
+    const mayStay = this.#flags & FLAG.pinned || (this.#needsHandover(link) && !isStuck);
     return mayStay ? PATIENCE_MS_MAX : this.#patienceMs;
   }
 
@@ -658,7 +659,7 @@ export class Relay implements LinkEvents, Holder {
    * Whether the client is an idle subscriber at a lagging node. It stays, because a move would drop
    * the messages in flight.
    */
-  #outwaitsLag({ node }: Link): boolean {
+  #staysAtLaggingNode({ node }: Link): boolean {
     return (this.#flags & (FLAG.subscribed | FLAG.caches)) === FLAG.subscribed && this.isIdle &&
       node.rank === RANK.waits && node.report?.lags === true;
   }
@@ -670,8 +671,8 @@ export class Relay implements LinkEvents, Holder {
   #completeHandover(former: Link, ending: Ending): boolean {
     const handover = this.#handover;
     if (handover?.hasFailed !== false || !handover.next.isSubscribed) return false;
-    const hasAll = ending === "reset" && former.heldBytes === 0;
-    if (former.isAmidReply || (former.owesHandover && !hasAll)) return false;
+    const hasAllOutput = ending === "reset" && former.heldBytes === 0;
+    if (former.isAmidReply || (former.owesHandover && !hasAllOutput)) return false;
     if (!former.owesHandover) {
       // The former node may have been cut off from the publishers.
       this.#options.counts.moves++;
@@ -694,7 +695,7 @@ export class Relay implements LinkEvents, Holder {
     const hasState = this.#state.requests !== "" ||
       this.#input.start < Math.max(this.#sent, this.#answered) ||
       this.#flags & (FLAG.stays | FLAG.pinned | FLAG.watches);
-    this.#unlink();
+    this.#closeAttempts();
     this.#clusterId = this.#state.id = "";
     this.#position = this.#flags = 0;
     this.#delivered = LOG_START;
@@ -704,9 +705,9 @@ export class Relay implements LinkEvents, Holder {
 
   /** Whether the client waits in a blocking command whose long timeout has passed. */
   #isOverdue(nowMs: number): boolean {
-    if (this.#about.protocol === "http" || this.#phase === "leaving") return false;
+    if (this.#clientInfo.protocol === "http" || this.#phase === "leaving") return false;
     const timeoutMs = timeoutMsOf(this.#input.slice(this.#answered, this.#input.end));
-    return timeoutMs > SHORT_WAIT_MS && nowMs - this.#waitingMs >= timeoutMs;
+    return timeoutMs > SHORT_WAIT_MS && nowMs - this.#waitingSinceMs >= timeoutMs;
   }
 
   /** Answers the waiting requests with errors, up to the first blocking command or subscription. */
@@ -716,10 +717,10 @@ export class Relay implements LinkEvents, Holder {
     const isInTransaction = this.#input.start < this.#answered;
     const isStale = this.#flags & FLAG.stale || consistency?.startsWith("stale");
     const timedOut = this.#hasTimedOut
-      ? this.#timedOut!
+      ? this.#timedOutInput!
       : { end: this.#input.end, leftMs: STALE_READS_MS };
     const isFirstOnly = Boolean(isStale) && nodes.best?.serves === false && timedOut.leftMs > 0;
-    const refuse = this.#about.protocol === "http" ? refuseHttp : refuseResp;
+    const refuse = this.#clientInfo.protocol === "http" ? refuseHttp : refuseResp;
     const { text, count, bytes, next } = refuse(
       this.#input.slice(this.#answered, this.#input.end),
       {
@@ -732,28 +733,30 @@ export class Relay implements LinkEvents, Holder {
     );
     // Close without error replies if requests and replies cannot be matched one to one, or if the
     // connection cannot move.
-    const isUncounted = this.#flags & (FLAG.silent | FLAG.pinned) || this.#link?.isAmidReply;
-    const isOver = next === "close" || this.#phase === "ended" || isInTransaction || isUncounted ||
+    const isUnmatchable = this.#flags & (FLAG.silent | FLAG.pinned) || this.#link?.isAmidReply;
+    const mustClose = next === "close" || this.#phase === "ended" || isInTransaction ||
+      isUnmatchable ||
       (closesSubscribers && this.#isSubscribed);
     this.#stalledMs = 0;
-    this.#timedOut = isFirstOnly && count > 0 ? timedOut : undefined;
-    if (count === 0 && next === "wait" && !isOver) return;
+    this.#timedOutInput = isFirstOnly && count > 0 ? timedOut : undefined;
+    if (count === 0 && next === "wait" && !mustClose) return;
     this.#flags &= ~FLAG.needsMajority;
     this.#mayReconnect ||= isFirstOnly;
-    this.#unlink();
+    this.#closeAttempts();
     counts.refusals += count;
     this.#answered += bytes;
     this.#input.take(this.#answered);
-    this.#waitingMs = this.#options.outside.clock.monotonicMs();
+    this.#waitingSinceMs = this.#options.outside.clock.monotonicMs();
     // Client libraries retry a login or a transaction after a close, but not if an error precedes
     // the close.
-    const isRetried = this.#about.protocol === "resp" && (next === "close" || isInTransaction) &&
+    const isRetried = this.#clientInfo.protocol === "resp" &&
+      (next === "close" || isInTransaction) &&
       nodes.clusterId !== "" && !nodes.isHopeless;
-    if (!isUncounted && !isRetried) this.#client.write(toBuffer(text));
-    if (isOver || count === 0) this.closed();
+    if (!isUnmatchable && !isRetried) this.#client.write(toBuffer(text));
+    if (mustClose || count === 0) this.closed();
   }
 
-  #unlink(): void {
+  #closeAttempts(): void {
     this.#link?.close();
     this.#handover?.next.close();
     this.#link = this.#handover = undefined;

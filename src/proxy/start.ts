@@ -89,9 +89,12 @@ export async function startProxy(config: ProxyConfig, logger: Logger): Promise<R
       ),
   }, config);
   core.certificates = tls;
-  const stopWatching = tls?.watch(logger, () => core.nodes.all.forEach((node) => node.verify(0)));
+  const stopWatching = tls?.watch(
+    logger,
+    () => core.nodes.all.forEach((node) => node.verify(/* ageMs */ 0)),
+  );
   const { names, stop: stopResolving } = resolveNodes(config.nodes, core.nodes, logger);
-  const clientsMax = fitClients(config.clientsMax, logger);
+  const clientsMax = clientLimit(config.clientsMax, logger);
   const limits = {
     served: new ConnectionLimit(() => clientsMax),
     refused: new ConnectionLimit(() => REFUSED_MAX),
@@ -152,7 +155,7 @@ export async function startProxy(config: ProxyConfig, logger: Logger): Promise<R
 }
 
 /** The most clients that the process has file descriptors for. */
-function fitClients(wanted: number | undefined, logger: Logger): number {
+function clientLimit(wanted: number | undefined, logger: Logger): number {
   raiseDescriptorLimit();
   const free = descriptorLimit() - (openDescriptors() ?? 0) - SPARE_DESCRIPTORS;
   const maxclients = Math.max(1, free);
@@ -169,21 +172,21 @@ function resolveNodes(
   nodes: Nodes,
   logger: Logger,
 ): { names: ReadonlyMap<string, string>; stop(): void } {
-  const inDns = given.filter((each) => each.startsWith("dns:")).map((each) =>
+  const dnsNames = given.filter((each) => each.startsWith("dns:")).map((each) =>
     splitAddress(each.slice(4))
   );
   const fixed = given.filter((each) => !each.startsWith("dns:")).map(splitAddress);
-  const found = new Map<HostPort, readonly HostPort[]>();
+  const addressesByName = new Map<HostPort, readonly HostPort[]>();
   const names = new Map<string, string>();
   const repeated = new RepeatedLines(logger, SYSTEM_CLOCK);
   let isStopped = false;
-  const ask = async (name: HostPort): Promise<void> => {
+  const keepResolving = async (name: HostPort): Promise<void> => {
     for (; !isStopped; await sleep(SYSTEM_CLOCK, DNS_INTERVAL_MS)) {
       try {
         const hosts = await SYSTEM_NAMES.addresses(name.host);
         for (const host of hosts) names.set(host, name.host);
-        found.set(name, hosts.map((host) => ({ host, port: name.port })));
-        if (!isStopped) nodes.setGiven(fixed.concat([...found.values()].flat()));
+        addressesByName.set(name, hosts.map((host) => ({ host, port: name.port })));
+        if (!isStopped) nodes.setGiven(fixed.concat([...addressesByName.values()].flat()));
       } catch (error) {
         repeated.log("warn", "cannot resolve a name of --nodes", {
           name: name.host,
@@ -193,6 +196,6 @@ function resolveNodes(
     }
   };
   nodes.setGiven(fixed);
-  inDns.forEach(ask);
+  dnsNames.forEach(keepResolving);
   return { names, stop: () => isStopped = true };
 }

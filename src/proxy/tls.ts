@@ -30,7 +30,7 @@ export class ProxyCertificates {
   /** Throws if the files do not load. */
   constructor(read: () => TlsClientOptions) {
     this.#read = read;
-    this.#use(read());
+    this.#load(read());
   }
 
   get expiresMs(): number {
@@ -54,7 +54,7 @@ export class ProxyCertificates {
       try {
         const options = this.#read();
         if (contentOf(options) === contentOf(this.options)) return;
-        this.#use(options);
+        this.#load(options);
       } catch (error) {
         this.#rejection = `the changed TLS files do not load, and the previous ones stay in use: ${
           messageOf(error)
@@ -67,12 +67,12 @@ export class ProxyCertificates {
     return () => clearInterval(timer);
   }
 
-  #use(options: TlsClientOptions): void {
+  #load(options: TlsClientOptions): void {
     const [own, authorities] = [options.cert, options.ca].map(expiriesOf);
     checkContext(options);
     // Only the latest expiry counts, because the file also has the old CA during a rotation.
-    const last = authorities.sort((a, b) => a.atMs - b.atMs).slice(-1);
-    this.#expiries = { "--cert": own, "--cacert": last };
+    const latestAuthority = authorities.sort((a, b) => a.atMs - b.atMs).slice(-1);
+    this.#expiries = { "--cert": own, "--cacert": latestAuthority };
     this.options = options;
   }
 }
