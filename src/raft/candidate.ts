@@ -35,7 +35,7 @@ export function decidesAlone(state: RaftState): boolean {
   return true;
 }
 
-function eachOtherVoter(state: RaftState, visit: (id: NodeId) => void): void {
+function forEachOtherVoter(state: RaftState, visit: (id: NodeId) => void): void {
   const { voters, votersOutgoing } = state.configuration;
   for (const id of voters) if (id !== state.id) visit(id);
   for (const id of votersOutgoing) {
@@ -52,7 +52,7 @@ export function startElection(state: RaftState): void {
   countVote(state, state.id, /* isGranted */ true, state.recovery !== undefined);
   state.resetTimer();
   state.isTransfer = false;
-  if (!electionDecided(state)) requestVotes(state);
+  if (!decideElection(state)) requestVotes(state);
 }
 
 /** Starts the election itself. This node's own vote counts once it is durable, like any other. */
@@ -82,7 +82,7 @@ function requestVotes(state: RaftState): void {
   const { lastIndex, lastTerm } = state.log;
   const { id: from, isTransfer: transfer } = state;
   state.votesAskedMs = state.nowMs;
-  eachOtherVoter(state, (to) => {
+  forEachOtherVoter(state, (to) => {
     if (state.votes.has(to)) return;
     const vote = { type: "vote", from, to, term, preVote, lastIndex, lastTerm, transfer } as const;
     state.sendAfterPersist(vote);
@@ -97,17 +97,17 @@ function countVote(state: RaftState, id: NodeId, isGranted: boolean, isForgetful
 }
 
 /** Acts on the votes received so far. Returns whether they ended the vote or pre-vote. */
-function electionDecided(state: RaftState): boolean {
+function decideElection(state: RaftState): boolean {
   const result = voteResult(state.configuration, state.votes);
   if (result === "pending") return false;
   if (result === "lost") {
     becomeFollower(state, state.term, 0);
     return true;
   }
-  const log = judgeMajority(state);
-  if (log === "pending") return false;
+  const verdict = judgeMajority(state);
+  if (verdict === "pending") return false;
   if (state.role === "pre_candidate") startVote(state, false);
-  else becomeLeader(state, log === "best");
+  else becomeLeader(state, /* mayLackEntries */ verdict === "best");
   return true;
 }
 
@@ -116,7 +116,7 @@ export function stepVoteResponse(state: RaftState, message: VoteResponse): void 
   if (state.votes.has(message.from)) return;
   if (message.preVote && !message.granted) preVoteRefused(state, message.from);
   countVote(state, message.from, message.granted, message.mayHaveForgotten === true);
-  electionDecided(state);
+  decideElection(state);
 }
 
 /** Called after each completed persist, which may have made this node's vote for itself durable. */
@@ -125,5 +125,5 @@ export function ownVotePersisted(state: RaftState): void {
   if (state.role !== "candidate" || state.votes.has(state.id)) return;
   if (log.durableTerm !== state.term || log.durableVote !== state.id) return;
   countVote(state, state.id, /* isGranted */ true, state.recovery !== undefined);
-  electionDecided(state);
+  decideElection(state);
 }

@@ -36,6 +36,7 @@ export function becomeFollower(state: RaftState, term: number, leader: NodeId): 
   state.resetTimer();
 }
 
+/** `hintIndex` and `hintTerm` matter only without `success`, and are otherwise 0. */
 function respondAppend(
   state: RaftState,
   request: AppendRequest,
@@ -68,7 +69,7 @@ function isWellFormed(message: AppendRequest): boolean {
   return term <= message.term;
 }
 
-function decodeOrNothing(entry: Entry): Configuration | undefined {
+function tryDecodeConfiguration(entry: Entry): Configuration | undefined {
   try {
     return decodeConfiguration(entry.data);
   } catch (error) {
@@ -128,7 +129,7 @@ export function stepAppend(state: RaftState, message: AppendRequest): void {
   }
   const lastNew = message.prevIndex + message.entries.length;
   const { memory } = message;
-  if (!takeEntries(state, message.entries, skip, memory?.mayDelay)) return;
+  if (!appendEntries(state, message.entries, skip, memory?.mayDelay)) return;
   const isNotice = isCommitNotice(state, message);
   commitOnFollower(state, Math.min(message.commit, lastNew));
   if (isNotice) return;
@@ -151,7 +152,7 @@ export function stepAppend(state: RaftState, message: AppendRequest): void {
  * the fsync to wait for later entries. Returns false if a configuration entry is invalid, or if the
  * new entries conflict with an entry that was committed in memory.
  */
-function takeEntries(
+function appendEntries(
   state: RaftState,
   entries: readonly Entry[],
   skip: number,
@@ -161,12 +162,12 @@ function takeEntries(
   let from = skip;
   while (from < entries.length && log.matches(entries[from].index, entries[from].term)) from++;
   if (from === entries.length) return true;
-  const decoded: (Configuration | undefined)[] = [];
+  const configurations: (Configuration | undefined)[] = [];
   for (let at = from; at < entries.length; at++) {
     if (entries[at].kind !== "configuration") continue;
-    const configuration = decodeOrNothing(entries[at]);
+    const configuration = tryDecodeConfiguration(entries[at]);
     if (configuration === undefined) return false;
-    decoded.push(configuration);
+    configurations.push(configuration);
   }
   const first = entries[from].index;
   if (first <= log.memoryCommit) {
@@ -188,7 +189,7 @@ function takeEntries(
     const entry = entries[at];
     log.append(entry);
     if (entry.kind !== "configuration") continue;
-    state.configurationAppended(entry.index, decoded[next++] as Configuration);
+    state.configurationAppended(entry.index, configurations[next++] as Configuration);
   }
   return true;
 }
@@ -211,7 +212,7 @@ export function learnCommitted(state: RaftState, message: AppendRequest): void {
   if (!log.matches(prevIndex + skip, prevTerm)) return;
   const last = entries[entries.length - 1];
   if (last.term > state.term) becomeFollower(state, last.term, 0);
-  if (takeEntries(state, entries, skip)) commitOnFollower(state, last.index);
+  if (appendEntries(state, entries, skip)) commitOnFollower(state, last.index);
 }
 
 /**
@@ -236,7 +237,7 @@ export function stepInstallSnapshot(state: RaftState, message: InstallSnapshot):
   const { log } = state;
   const { snapshot } = message;
   if (state.install !== undefined || snapshot.term > message.term) return;
-  if (snapshot.index > log.commit && !isCommittedBy(state, message)) return;
+  if (snapshot.index > log.commit && !commitOrInstallSnapshot(state, message)) return;
   respondInstall(state, message.from, log.commit);
 }
 
@@ -244,7 +245,7 @@ export function stepInstallSnapshot(state: RaftState, message: InstallSnapshot):
  * If the log contains the snapshot's last entry, commits up to that entry and returns true.
  * Otherwise returns false, after starting to install the snapshot or setting `state.forgotten`.
  */
-function isCommittedBy(state: RaftState, { from, snapshot }: InstallSnapshot): boolean {
+function commitOrInstallSnapshot(state: RaftState, { from, snapshot }: InstallSnapshot): boolean {
   const { log } = state;
   const { index, term, configuration } = snapshot;
   if (log.matches(index, term)) {
@@ -269,7 +270,7 @@ export function learnSnapshot(state: RaftState, message: InstallSnapshot): void 
   if (state.leading !== undefined || state.install !== undefined) return;
   if (snapshot.index <= state.log.commit) return;
   if (snapshot.term > state.term) becomeFollower(state, snapshot.term, 0);
-  isCommittedBy(state, message);
+  commitOrInstallSnapshot(state, message);
 }
 
 export function respondInstall(state: RaftState, to: NodeId, index: number): void {

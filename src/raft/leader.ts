@@ -50,10 +50,14 @@ export function becomeLeader(state: RaftState, mayLackEntries: boolean): void {
   leading.self.match = log.persisted;
   leading.beginRound(state.nowMs);
   state.leading = leading;
-  const run = state.options.noopData ?? NO_DATA;
-  const { data } = state.appendOwn("noop", mayLackEntries ? withLossMark(run) : run, undefined);
+  const noopData = state.options.noopData ?? NO_DATA;
+  const { data } = state.appendOwn(
+    "noop",
+    mayLackEntries ? withLossMark(noopData) : noopData,
+    undefined,
+  );
   leading.uncommittedBytes = data.length;
-  roundsAnswered(state, leading);
+  releaseConfirmedReads(state, leading);
 }
 
 /**
@@ -97,7 +101,7 @@ export function tickLeader(state: RaftState, leading: Leadership, isStall: boole
     peer.mayNudge = true;
     sendHeartbeat(state, leading, peer);
   }
-  roundsAnswered(state, leading);
+  releaseConfirmedReads(state, leading);
 }
 
 /** When `tickLeader` next has work. It checks the quorum with each heartbeat. */
@@ -130,7 +134,7 @@ export function flushLeader(state: RaftState, leading: Leadership): void {
       if (peer.isPrompt) sendHeartbeat(state, leading, peer);
       else leading.askAllAtMs = Math.min(leading.askAllAtMs, state.nowMs + PROMPT_WAIT_MS);
     }
-    roundsAnswered(state, leading);
+    releaseConfirmedReads(state, leading);
   }
   replicate(state, leading);
 }
@@ -140,26 +144,31 @@ export function flushLeader(state: RaftState, leading: Leadership): void {
  * until one is confirmed.
  */
 export function askAllVoters(state: RaftState, leading: Leadership): void {
-  const isOpen = leading.askAllAtMs !== Infinity;
+  const isRoundPending = leading.askAllAtMs !== Infinity;
   leading.askAllAtMs = Infinity;
   for (const peer of leading.peers) {
     peer.isPrompt = true;
     const isLeftOut = leading.isVoter(peer) && peer.roundAsked < leading.rounds.last;
-    if (isOpen && isLeftOut) sendHeartbeat(state, leading, peer);
+    if (isRoundPending && isLeftOut) sendHeartbeat(state, leading, peer);
   }
 }
 
 /** Releases the reads of all rounds that a quorum has answered by now. */
-function roundsAnswered(state: RaftState, leading: Leadership): void {
+function releaseConfirmedReads(state: RaftState, leading: Leadership): void {
   if (leading.confirmRounds()) leading.rounds.confirm(leading.roundConfirmed, state.readStates);
 }
 
 /** Records that `peer` is alive, and that it has answered `round`. */
-function heardFrom(state: RaftState, leading: Leadership, peer: Progress, round: number): void {
+function recordResponse(
+  state: RaftState,
+  leading: Leadership,
+  peer: Progress,
+  round: number,
+): void {
   peer.heardMs = state.nowMs;
   if (round <= peer.roundAcked || round > leading.rounds.last) return;
   peer.roundAcked = round;
-  roundsAnswered(state, leading);
+  releaseConfirmedReads(state, leading);
 }
 
 /** Advances the commit index. Only entries of the current term count (section 5.4.2, figure 8). */
@@ -263,7 +272,7 @@ export function stepAppendResponse(
 ): void {
   const peer = leading.peer(message.from);
   if (peer === undefined) return;
-  heardFrom(state, leading, peer, message.round);
+  recordResponse(state, leading, peer, message.round);
   const { log } = state;
   if (message.index > log.lastIndex) return;
   if (!message.success) {
@@ -271,17 +280,17 @@ export function stepAppendResponse(
     peer.refused(message.index, hint);
     return;
   }
-  const isNews = peer.advance(message.index);
+  const hasAdvanced = peer.advance(message.index);
   if (peer.state === "replicate") peer.free(message.index);
-  else if (peer.match === message.index) followsAgain(state, peer);
-  if (isNews) matchAdvanced(state, leading, peer);
+  else if (peer.match === message.index) resumeReplication(state, peer);
+  if (hasAdvanced) onMatchAdvanced(state, leading, peer);
 }
 
 /** Handles a voter's report that it has entries in memory, which may not be synced yet. */
 export function stepReceipt(state: RaftState, leading: Leadership, message: Receipt): void {
   const peer = leading.peer(message.from);
   if (peer === undefined) return;
-  heardFrom(state, leading, peer, message.round);
+  recordResponse(state, leading, peer, message.round);
   if (peer.state !== "replicate" || message.index >= peer.next) return;
   peer.received = Math.max(peer.received, message.index);
   peer.free(message.index);
@@ -291,11 +300,11 @@ export function stepReceipt(state: RaftState, leading: Leadership, message: Rece
  * Resumes pipelined appends after a response has shown up to which entry the two logs match. A peer
  * that waits for a snapshot resumes only if its next entry is not compacted.
  */
-function followsAgain(state: RaftState, peer: Progress): void {
+function resumeReplication(state: RaftState, peer: Progress): void {
   if (peer.state === "probe" || peer.match + 1 >= state.log.firstIndex) peer.becomeReplicate();
 }
 
-function matchAdvanced(state: RaftState, leading: Leadership, peer: Progress): void {
+function onMatchAdvanced(state: RaftState, leading: Leadership, peer: Progress): void {
   advanceCommit(state, leading);
   if (state.leading !== leading || leading.transferTarget !== peer.id) return;
   finishTransfer(state, leading, peer);
@@ -308,7 +317,7 @@ export function stepHeartbeatResponse(
 ): void {
   const peer = leading.peer(message.from);
   if (peer === undefined) return;
-  heardFrom(state, leading, peer, message.round);
+  recordResponse(state, leading, peer, message.round);
   peer.paused = false;
   if (peer.state === "snapshot") {
     // The peer answered a message sent after the snapshot transfer ended, so it is not installing a
@@ -333,10 +342,10 @@ export function stepInstallSnapshotResponse(
   if (peer === undefined) return;
   peer.heardMs = state.nowMs;
   if (message.index > state.log.lastIndex) return;
-  const isNews = peer.advance(message.index);
+  const hasAdvanced = peer.advance(message.index);
   if (peer.state === "snapshot") peer.becomeProbe(peer.match + 1);
   else peer.free(message.index);
-  if (isNews) matchAdvanced(state, leading, peer);
+  if (hasAdvanced) onMatchAdvanced(state, leading, peer);
 }
 
 /** Handles the end of a snapshot transfer, as reported by the caller. */

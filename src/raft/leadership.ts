@@ -96,10 +96,10 @@ export class Leadership {
     return this.voters.includes(progress) || this.votersOutgoing.includes(progress);
   }
 
-  #majority(half: readonly Progress[], value: "match" | "roundAcked" | "heardMs"): number {
+  #majority(voters: readonly Progress[], value: "match" | "roundAcked" | "heardMs"): number {
     const scratch = this.#scratch;
-    for (let at = 0; at < half.length; at++) scratch[at] = half[at][value];
-    return majorityValue(scratch, half.length);
+    for (let at = 0; at < voters.length; at++) scratch[at] = voters[at][value];
+    return majorityValue(scratch, voters.length);
   }
 
   /** The largest `value` that a majority has reached, in both halves of a joint configuration. */

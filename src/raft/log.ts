@@ -24,7 +24,7 @@ const ENTRY_BYTES = 256;
  *
  * Invariants:
  *
- *     firstIndex - 1 <= applied <= handed <= max(min(commit, persisted), memoryCommit)
+ *     firstIndex - 1 <= applied <= handedOut <= max(min(commit, persisted), memoryCommit)
  *     visible <= lastIndex, persisted <= written <= lastIndex, tailFirst <= persisted + 1
  */
 export class RaftLog {
@@ -34,7 +34,7 @@ export class RaftLog {
   #head = 0;
   #tailFirst: number;
   /** Set while a snapshot waits to be installed. The reader's entries are invalid until then. */
-  #base: { readonly index: number; readonly term: number } | undefined;
+  #pendingSnapshot: { readonly index: number; readonly term: number } | undefined;
   readonly #persists: PersistQueue;
   readonly #unappliedBytesMax: number;
   /** The estimated memory of the tail's entries up to the index `durable`. */
@@ -107,7 +107,9 @@ export class RaftLog {
 
   /** The first index that is not compacted. */
   get firstIndex(): number {
-    return this.#base === undefined ? this.#reader.firstIndex : this.#base.index + 1;
+    return this.#pendingSnapshot === undefined
+      ? this.#reader.firstIndex
+      : this.#pendingSnapshot.index + 1;
   }
 
   /** The term of an entry, also of the one at firstIndex - 1. Undefined when unknown. */
@@ -116,9 +118,9 @@ export class RaftLog {
     if (index > this.lastIndex || index < 0) return undefined;
     if (index >= this.#tailFirst) return this.#tail[this.#head + index - this.#tailFirst].term;
     if (index === 0) return 0;
-    if (this.#base !== undefined) {
-      if (index === this.#base.index) return this.#base.term;
-      if (index < this.#base.index) return undefined;
+    if (this.#pendingSnapshot !== undefined) {
+      if (index === this.#pendingSnapshot.index) return this.#pendingSnapshot.term;
+      if (index < this.#pendingSnapshot.index) return undefined;
     }
     return this.#reader.term(index);
   }
@@ -161,7 +163,7 @@ export class RaftLog {
   }
 
   append(entry: Entry): void {
-    this.#tail.push(this.#orphans.length === 0 ? entry : this.#adopted(entry));
+    this.#tail.push(this.#orphans.length === 0 ? entry : this.#withOrphanLocal(entry));
     this.lastIndex = entry.index;
     this.lastTerm = entry.term;
   }
@@ -191,7 +193,7 @@ export class RaftLog {
   }
 
   /** Returns the entry, with its original `local` if the same entry was truncated earlier. */
-  #adopted(entry: Entry): Entry {
+  #withOrphanLocal(entry: Entry): Entry {
     const { index, term, kind, data } = entry;
     const at = this.#orphans.findIndex((orphan) => orphan.index === index && orphan.term === term);
     if (at === -1) return entry;
@@ -201,11 +203,11 @@ export class RaftLog {
 
   /** Truncated entries at or below the commit index can never return, so they are dropped. */
   #settleOrphans(): void {
-    const open: Entry[] = [];
+    const undecided: Entry[] = [];
     for (const orphan of this.#orphans) {
-      (orphan.index <= this.commit ? this.dropped : open).push(orphan);
+      (orphan.index <= this.commit ? this.dropped : undecided).push(orphan);
     }
-    this.#orphans = open;
+    this.#orphans = undecided;
   }
 
   /**
@@ -218,7 +220,7 @@ export class RaftLog {
     this.#head = 0;
     this.#durableBytes = this.#durableCount = 0;
     this.#tailFirst = meta.index + 1;
-    this.#base = { index: meta.index, term: meta.term };
+    this.#pendingSnapshot = { index: meta.index, term: meta.term };
     this.lastIndex = meta.index;
     this.lastTerm = meta.term;
     this.commit = meta.index;
@@ -232,9 +234,9 @@ export class RaftLog {
 
   /** Called when the store and the state machine have installed the snapshot. */
   installed(index: number): void {
-    assert(this.#base?.index === index, `no snapshot at ${index} was to be installed`);
+    assert(this.#pendingSnapshot?.index === index, `no snapshot at ${index} was to be installed`);
     assert(this.#reader.firstIndex === index + 1, `the log does not begin after ${index}`);
-    this.#base = undefined;
+    this.#pendingSnapshot = undefined;
     this.applied = index;
   }
 
@@ -322,8 +324,8 @@ export class RaftLog {
     const to = Math.max(this.durable, this.memoryCommit);
     if (this.handed >= to || this.isPaused) return NO_ENTRIES;
     const read = this.#readToApply;
-    const isRead = read.length > 0 && read[0].index === this.handed + 1;
-    const entries = isRead ? read : this.slice(this.handed + 1, to + 1, bytesMax);
+    const isCached = read.length > 0 && read[0].index === this.handed + 1;
+    const entries = isCached ? read : this.slice(this.handed + 1, to + 1, bytesMax);
     assert(entries !== undefined && entries.length > 0, `entry ${this.handed + 1} is not stored`);
     assert(entries[0].index === this.handed + 1, `the log returned entry ${entries[0].index}`);
     if (entries[0].index < this.#tailFirst) this.#readToApply = entries;
@@ -338,7 +340,7 @@ export class RaftLog {
     while (this.#tailFirst + this.#durableCount <= this.durable) {
       this.#durableBytes += ENTRY_BYTES + this.#tail[this.#head + this.#durableCount++].data.length;
     }
-    const bytesMax = this.#base === undefined ? this.#unappliedBytesMax : Infinity;
+    const bytesMax = this.#pendingSnapshot === undefined ? this.#unappliedBytesMax : Infinity;
     while (
       this.#durableCount > 0 && (this.#tailFirst <= this.applied || this.#durableBytes > bytesMax)
     ) {

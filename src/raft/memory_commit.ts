@@ -14,14 +14,14 @@ import type { AppendRequest } from "./types.ts";
 // - C5: nothing is committed in memory while the configuration is joint or uncommitted, or while
 //   this node's disk lags. The limit on the lag bounds what a crash can lose.
 
-function isChanging({ configuration, configurationIndex, log }: RaftState): boolean {
+function isMembershipChanging({ configuration, configurationIndex, log }: RaftState): boolean {
   return configurationIndex > log.commit || isJoint(configuration);
 }
 
 /** The last entry that all voters have received; 0 while commits in memory are disabled. */
 function receivedByAll(state: RaftState, leading: Leadership): number {
   const { log } = state;
-  if (isChanging(state) || state.isDiskBehind) return 0;
+  if (isMembershipChanging(state) || state.isDiskBehind) return 0;
   let index = log.lastIndex;
   const { voters, self } = leading;
   for (let at = 0; at < voters.length; at++) {
@@ -67,7 +67,7 @@ export function memoryPart(
 ): AppendRequest["memory"] {
   const { log } = state;
   if (leading.lastMemoryIndex <= Math.min(peer.match, log.commit)) return undefined;
-  if (!leading.isVoter(peer) || isChanging(state)) return undefined;
+  if (!leading.isVoter(peer) || isMembershipChanging(state)) return undefined;
   const mayDelay = leading.lastDiskIndex <= peer.match && state.countsUnsynced &&
     isMemoryPath(state, leading);
   return { commit: log.memoryCommit, mayDelay };

@@ -1,7 +1,7 @@
 import type { NodeId, PersistToken } from "./types.ts";
 
 /** A write to the durable log that has begun and not completed. */
-interface Pending {
+interface PendingWrite {
   readonly term: number;
   readonly sequence: number;
   readonly votedFor: NodeId;
@@ -17,7 +17,7 @@ interface Pending {
  * counts as durable only when its second write completes.
  */
 export class PersistQueue {
-  readonly #pending: Pending[] = [];
+  readonly #pending: PendingWrite[] = [];
   #sequence = 0;
   /** The size of the entries of all writes in progress. */
   bytes = 0;
@@ -39,7 +39,7 @@ export class PersistQueue {
     return this.#pending.length === 0 ? Infinity : this.#pending[0].beganMs;
   }
 
-  begin(write: Omit<Pending, "sequence">): PersistToken {
+  begin(write: Omit<PendingWrite, "sequence">): PersistToken {
     const { term, votedFor, lastIndex, bytes, beganMs } = write;
     const sequence = ++this.#sequence;
     this.bytes += bytes;

@@ -72,7 +72,7 @@ export class Progress {
   /** The current limit on in-flight appends. */
   #limit: number;
   /** The configured limit on in-flight appends, to which `#limit` returns as the window drains. */
-  readonly #limitNear: number;
+  readonly #configuredLimit: number;
   readonly #bytesMax: number;
 
   constructor(
@@ -84,7 +84,7 @@ export class Progress {
     this.id = id;
     this.next = next;
     this.heardMs = nowMs;
-    this.#limit = this.#limitNear = inflightMax;
+    this.#limit = this.#configuredLimit = inflightMax;
     this.#bytesMax = inflightMax * appendBytesMax;
     this.#window = new Array<number>(Math.max(inflightMax, INFLIGHT_FAR_MAX)).fill(0);
     this.#sizes = this.#window.slice();
@@ -132,7 +132,7 @@ export class Progress {
     this.#windowHead = 0;
     this.#windowCount = 0;
     this.#windowBytes = 0;
-    this.#limit = this.#limitNear;
+    this.#limit = this.#configuredLimit;
   }
 
   becomeProbe(next: number): void {
@@ -176,7 +176,7 @@ export class Progress {
       this.#windowHead = (this.#windowHead + 1) % this.#window.length;
       this.#windowCount--;
     }
-    this.#limit = Math.max(this.#limitNear, this.#windowCount);
+    this.#limit = Math.max(this.#configuredLimit, this.#windowCount);
   }
 
   /** Notes that all entries up to `index` match. Returns false when that was known already. */

@@ -12,14 +12,14 @@ const NONE: readonly never[] = Object.freeze([]);
 export class ReadyMaker {
   readonly #state: RaftState;
   /** The term and vote that the caller was last given, to detect a change. */
-  #hardState: HardState;
+  #lastHardState: HardState;
   /** The role, term and leader that the caller was last given, to detect a change. */
-  #roleChange: RoleChange;
+  #lastRole: RoleChange;
 
   constructor(state: RaftState) {
     this.#state = state;
-    this.#hardState = state.options.hardState;
-    this.#roleChange = { role: state.role, term: state.term, leader: state.leader };
+    this.#lastHardState = state.options.hardState;
+    this.#lastRole = { role: state.role, term: state.term, leader: state.leader };
   }
 
   /** Undefined when there is no work, and while a snapshot is being installed. */
@@ -32,7 +32,7 @@ export class ReadyMaker {
       hardState === undefined && !log.hasUnwritten && !log.hasCommitted &&
       state.messages.length === 0 && state.messagesAfterPersist.length === 0 &&
       state.readStates.length === 0 && state.readsFailed.length === 0 &&
-      state.snapshotsNeeded.length === 0 && log.dropped.length === 0 && !this.#roleChanged &&
+      state.snapshotsNeeded.length === 0 && log.dropped.length === 0 && !this.#hasRoleChanged &&
       state.forgotten === undefined
     ) return undefined;
     return this.#make(hardState);
@@ -46,7 +46,7 @@ export class ReadyMaker {
     let messagesAfterPersist: readonly Message[] = NONE;
     let persistToken: PersistToken | undefined;
     if (mustPersist || (state.messagesAfterPersist.length > 0 && log.persistsInProgress)) {
-      messagesAfterPersist = take(state.messagesAfterPersist, MESSAGES_PER_READY);
+      messagesAfterPersist = takeFirst(state.messagesAfterPersist, MESSAGES_PER_READY);
       persistToken = log.beginPersist(state, entries);
     } else {
       // No write is in progress, so the state that these messages reveal is already durable.
@@ -65,13 +65,13 @@ export class ReadyMaker {
       entries,
       persistToken,
       mayDelay: hardState === undefined && !mustSync,
-      messages: take(state.messages, MESSAGES_PER_READY),
+      messages: takeFirst(state.messages, MESSAGES_PER_READY),
       messagesAfterPersist,
       committed,
-      readStates: take(state.readStates),
-      readsFailed: take(state.readsFailed),
-      snapshotsNeeded: take(state.snapshotsNeeded),
-      dropped: take(state.log.dropped),
+      readStates: takeFirst(state.readStates),
+      readsFailed: takeFirst(state.readsFailed),
+      snapshotsNeeded: takeFirst(state.snapshotsNeeded),
+      dropped: takeFirst(state.log.dropped),
       installSnapshot: undefined,
       roleChange: this.#takeRoleChange(),
       forgotten,
@@ -96,9 +96,9 @@ export class ReadyMaker {
       messagesAfterPersist: NONE,
       committed: NONE,
       readStates: NONE,
-      readsFailed: take(state.readsFailed),
+      readsFailed: takeFirst(state.readsFailed),
       snapshotsNeeded: NONE,
-      dropped: take(state.log.dropped),
+      dropped: takeFirst(state.log.dropped),
       installSnapshot: install.meta,
       roleChange: this.#takeRoleChange(),
       forgotten: undefined,
@@ -111,26 +111,28 @@ export class ReadyMaker {
    */
   #takeHardState(): HardState | undefined {
     const { term, votedFor, log } = this.#state;
-    if (term === this.#hardState.term && votedFor === this.#hardState.votedFor) return undefined;
-    this.#hardState = { term, votedFor, commit: log.commit };
-    return this.#hardState;
+    if (term === this.#lastHardState.term && votedFor === this.#lastHardState.votedFor) {
+      return undefined;
+    }
+    this.#lastHardState = { term, votedFor, commit: log.commit };
+    return this.#lastHardState;
   }
 
-  get #roleChanged(): boolean {
+  get #hasRoleChanged(): boolean {
     const { role, term, leader } = this.#state;
-    const last = this.#roleChange;
+    const last = this.#lastRole;
     return role !== last.role || term !== last.term || leader !== last.leader;
   }
 
   #takeRoleChange(): RoleChange | undefined {
-    if (!this.#roleChanged) return undefined;
+    if (!this.#hasRoleChanged) return undefined;
     const { role, term, leader } = this.#state;
-    this.#roleChange = { role, term, leader };
-    return this.#roleChange;
+    this.#lastRole = { role, term, leader };
+    return this.#lastRole;
   }
 }
 
 /** Removes and returns the first items of a list. */
-function take<T>(list: T[], countMax: number = list.length): readonly T[] {
+function takeFirst<T>(list: T[], countMax: number = list.length): readonly T[] {
   return list.length === 0 ? NONE : list.splice(0, countMax);
 }

@@ -15,7 +15,7 @@ const NO_ENTRIES: readonly Entry[] = Object.freeze([]);
  * Requests a snapshot for a peer that needs compacted entries. A silent peer gets none until it
  * answers a heartbeat.
  */
-function needsCompacted(state: RaftState, leading: Leadership, peer: Progress): void {
+function requestSnapshot(state: RaftState, leading: Leadership, peer: Progress): void {
   if (leading.isActive(peer, state.nowMs)) {
     peer.becomeSnapshot();
     state.snapshotsNeeded.push(peer.id);
@@ -37,7 +37,7 @@ function sendAppend(state: RaftState, leading: Leadership, peer: Progress): bool
     ? NO_ENTRIES
     : log.slice(peer.next, log.lastIndex + 1, options.appendBytesMax);
   if (prevTerm === undefined || entries === undefined) {
-    needsCompacted(state, leading, peer);
+    requestSnapshot(state, leading, peer);
     return false;
   }
   assert(entries.length > 0 || isEmpty, `entry ${peer.next} is not stored`);
@@ -79,9 +79,9 @@ function replicateTo(state: RaftState, leading: Leadership, peer: Progress): voi
   }
   while (!peer.isPaused) {
     const hasEntries = peer.next <= log.lastIndex;
-    const isNews = peer.commitSent < log.commit ||
+    const hasNewCommit = peer.commitSent < log.commit ||
       (peer.memoryCommitSent < log.memoryCommit && leading.isVoter(peer));
-    const isNoticeDue = isNews && !state.holdsCommitNotice;
+    const isNoticeDue = hasNewCommit && !state.holdsCommitNotice;
     if (!hasEntries && !peer.nudged && !isNoticeDue) return;
     if (!sendAppend(state, leading, peer) || !hasEntries) return;
   }

@@ -64,7 +64,7 @@ export class RaftState {
   /** The election timeout after the connection to the leader has closed; otherwise Infinity. */
   #lostTimeoutMs = Infinity;
   /** For how long after `contactMs` the leader's lease may last, and votes are refused. */
-  #holdMs: number;
+  #voteRefusalMs: number;
   /** The latest promise of a leader to keep its lease short, which allows an earlier election. */
   shortLease: ShortLease = { term: 0, timeoutMs: 0 };
   /** When a leader was last heard from. */
@@ -142,7 +142,7 @@ export class RaftState {
     assert(options.inflightMax >= 1 && options.appendBytesMax >= 1, "the window is not empty");
     this.id = options.id;
     this.options = options;
-    this.#holdMs = options.electionTimeoutMs;
+    this.#voteRefusalMs = options.electionTimeoutMs;
     this.log = new RaftLog(options);
     this.term = Math.max(options.hardState.term, this.log.lastTerm);
     this.votedFor = this.term === options.hardState.term ? options.hardState.votedFor : 0;
@@ -270,7 +270,7 @@ export class RaftState {
     this.waitingSinceMs = undefined;
     if (this.refusedSinceMs.size > 0) this.refusedSinceMs.clear();
     this.timerStartMs = this.nowMs;
-    this.#holdMs = this.options.electionTimeoutMs;
+    this.#voteRefusalMs = this.options.electionTimeoutMs;
     this.#lostTimeoutMs = Infinity;
   }
 
@@ -283,10 +283,12 @@ export class RaftState {
   leaderLost(spreadMs: number): void {
     const { term, timeoutMs } = this.shortLease;
     if (term !== this.term) return;
-    const before = this.configuration.voters.filter((id) => id < this.id && id !== this.leader);
+    const earlierVoters = this.configuration.voters.filter((id) =>
+      id < this.id && id !== this.leader
+    );
     const staggerMs = STAGGER_HEARTBEATS * this.options.heartbeatMs + this.delayMs + spreadMs;
-    this.#holdMs = timeoutMs;
-    this.#lostTimeoutMs = timeoutMs + before.length * staggerMs;
+    this.#voteRefusalMs = timeoutMs;
+    this.#lostTimeoutMs = timeoutMs + earlierVoters.length * staggerMs;
   }
 
   /**
@@ -297,7 +299,7 @@ export class RaftState {
   isSticky(): boolean {
     if (!this.options.checkQuorum) return false;
     if (this.role === "leader") return true;
-    const recent = this.heard || this.nowMs - this.contactMs < this.#holdMs;
-    return this.restartHold || recent;
+    const hasRecentContact = this.heard || this.nowMs - this.contactMs < this.#voteRefusalMs;
+    return this.restartHold || hasRecentContact;
   }
 }

@@ -104,11 +104,11 @@ export class ByteReader {
    * reused. With `isKept`, bytes that make up more than half of the input are returned as a view.
    */
   bytes(): Uint8Array {
-    const length = this.count(1);
+    const length = this.count(/* bytesEachMin */ 1);
     const start = this.#at;
     this.#at += length;
-    const isMost = length * 2 > this.#bytes.length;
-    if (this.#isKept && isMost) return this.#bytes.subarray(start, this.#at);
+    const isMostOfInput = length * 2 > this.#bytes.length;
+    if (this.#isKept && isMostOfInput) return this.#bytes.subarray(start, this.#at);
     // The `slice` of a Buffer would be a view.
     return new Uint8Array(this.#bytes.subarray(start, this.#at));
   }
@@ -123,7 +123,7 @@ export class ByteReader {
   }
 
   uints(): number[] {
-    const count = this.count(1);
+    const count = this.count(/* bytesEachMin */ 1);
     const values: number[] = [];
     for (let at = 0; at < count; at++) values.push(this.uint());
     return values;
