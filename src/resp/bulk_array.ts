@@ -23,7 +23,7 @@ const ZERO = 48;
 export const CHUNK_BYTES: number = 64 * 1024;
 
 /** The memory for a chunk with scores in RESP3, which is less than twice as large as in RESP2. */
-const CONVERTED = Buffer.allocUnsafeSlow(2 * CHUNK_BYTES);
+const CONVERSION_BUFFER = Buffer.allocUnsafeSlow(2 * CHUNK_BYTES);
 
 /** The type byte and the number in the header of the reply. */
 export function bulkHead(
@@ -31,7 +31,9 @@ export function bulkHead(
   protocol: Protocol,
 ): { readonly sigil: Bytes; readonly count: number } {
   const isFlattened = protocol === 2 && (shape === "map" || shape === "scored");
-  const sigil = protocol === 2 ? "*" : shape === "map" ? "%" : shape === "set" ? "~" : "*";
+  let sigil = "*";
+  if (protocol !== 2 && shape === "map") sigil = "%";
+  else if (protocol !== 2 && shape === "set") sigil = "~";
   return { sigil, count: isFlattened ? 2 * length : length };
 }
 
@@ -55,7 +57,7 @@ export function encodedPart({ shape }: BulkArray, chunk: BulkChunk, protocol: Pr
 
 /** Puts each member and its score into an array of two, and encodes the score as a double. */
 function scoredInResp3(encoded: Bytes): Bytes {
-  const out = CONVERTED;
+  const out = CONVERSION_BUFFER;
   // The conversion works in place. The input is at the end, so the output never overtakes it.
   let from = out.length - encoded.length;
   writeBytes(out, encoded, from);
@@ -111,10 +113,11 @@ export function* bulkStrings(reply: BulkArray): Iterable<Bytes> {
   for (let left = reply.length; left > 0; left--) yield reader.string();
 }
 
+/** Decodes the items of a BulkArray in order, across its chunks. */
 class BulkReader {
   readonly #chunks: readonly BulkChunk[];
   /** The current chunk, its encoded part, and the position in that part. */
-  #index = 0;
+  #chunkIndex = 0;
   #text: Bytes;
   #at = 0;
 
@@ -128,26 +131,27 @@ class BulkReader {
     while (items.length < count) {
       if (this.#at === this.#text.length) this.#nextChunk(0);
       const isArray = this.#text.charCodeAt(this.#at) === STAR;
-      items.push(isArray ? this.items(this.#header()) : this.string());
+      items.push(isArray ? this.items(this.#readHeader()) : this.string());
     }
     return items;
   }
 
   string(): Bytes {
     if (this.#at === this.#text.length) this.#nextChunk(0);
-    const length = this.#header();
+    const length = this.#readHeader();
     const start = this.#at;
     if (start < this.#text.length) {
       this.#at = start + length + 2;
       return this.#text.slice(start, start + length);
     }
-    const { long } = this.#chunks[this.#index];
+    // The chunk ends with the header of a long string. The next chunk begins with its CR LF.
+    const { long } = this.#chunks[this.#chunkIndex];
     this.#nextChunk(2);
     return long;
   }
 
   /** Reads a header line, and returns its number. */
-  #header(): number {
+  #readHeader(): number {
     const text = this.#text;
     let number = 0;
     let at = this.#at + 1;
@@ -157,7 +161,7 @@ class BulkReader {
   }
 
   #nextChunk(at: number): void {
-    this.#text = this.#chunks[++this.#index].encoded;
+    this.#text = this.#chunks[++this.#chunkIndex].encoded;
     this.#at = at;
   }
 }

@@ -24,7 +24,7 @@ const OUT = Buffer.allocUnsafeSlow(CHUNK_BYTES + 2 * LONG_BYTES);
  * A large integer is written as its last eight digits and the rest, so that digits are computed
  * with 32-bit divisions.
  */
-const HALF = 1e8;
+const EIGHT_DIGITS = 1e8;
 
 /**
  * Builds a BulkArray: a reply that is encoded as RESP2 item by item, without an object for each
@@ -39,7 +39,7 @@ export class BulkWriter {
   /** By how much the items are larger in RESP3. */
   #resp3Growth = 0;
   #memoryBytes = REFERENCE_BYTES;
-  #items = 0;
+  #itemCount = 0;
 
   /** The size of all items so far in RESP2. */
   get bytes(): number {
@@ -72,7 +72,7 @@ export class BulkWriter {
         bytes += length;
       }
       this.#at = at;
-      this.#items += next - first;
+      this.#itemCount += next - first;
       this.#memoryBytes += bytes + (next - first) * REPLY_STRING_BYTES;
       // The loop stopped at a long string or a full chunk. `add` handles both.
       if (next < count) this.add(source, starts[next], ends[next++]);
@@ -104,7 +104,7 @@ export class BulkWriter {
     // of a bulk string with a length.
     this.#resp3Growth += "*2\r\n,".length - "$\r\n".length - digitsOf(length);
     this.#memoryBytes += REFERENCE_BYTES;
-    this.#items++;
+    this.#itemCount++;
   }
 
   /** Adds two safe integers that are joined by a hyphen, as one bulk string. */
@@ -132,7 +132,7 @@ export class BulkWriter {
       resp2Bytes: this.#finishedBytes,
       resp3Bytes: this.#finishedBytes + this.#resp3Growth,
       memoryBytes: this.#memoryBytes,
-      items: this.#items,
+      items: this.#itemCount,
     });
   }
 
@@ -140,7 +140,7 @@ export class BulkWriter {
   #beginItem(memoryBytes: number): number {
     if (this.#at >= CHUNK_BYTES) this.#endChunk(this.#at, "");
     this.#memoryBytes += memoryBytes;
-    this.#items++;
+    this.#itemCount++;
     return this.#at;
   }
 
@@ -167,9 +167,13 @@ function isPlainInteger(value: number): boolean {
 }
 
 function lengthOfInteger(value: number): number {
-  const size = Math.abs(value);
-  let length = (value < 0 ? 2 : 1) + (size < HALF ? 0 : 8);
-  for (let limit = size < HALF ? 10 : 10 * HALF; size >= limit; limit *= 10) length++;
+  const magnitude = Math.abs(value);
+  let length = (value < 0 ? 2 : 1) + (magnitude < EIGHT_DIGITS ? 0 : 8);
+  for (
+    let limit = magnitude < EIGHT_DIGITS ? 10 : 10 * EIGHT_DIGITS;
+    magnitude >= limit;
+    limit *= 10
+  ) length++;
   return length;
 }
 
@@ -177,12 +181,12 @@ function lengthOfInteger(value: number): number {
 function writeInteger(at: number, length: number, value: number): number {
   const end = at + length;
   if (value < 0) OUT[at++] = MINUS;
-  const size = Math.abs(value);
-  if (size < HALF) return writeDigits(at, end, size | 0);
-  // The quotient of a safe integer and HALF is never rounded up to the next integer.
-  const high = Math.floor(size / HALF);
+  const magnitude = Math.abs(value);
+  if (magnitude < EIGHT_DIGITS) return writeDigits(at, end, magnitude | 0);
+  // The quotient of a safe integer and EIGHT_DIGITS is never rounded up to the next integer.
+  const high = Math.floor(magnitude / EIGHT_DIGITS);
   writeDigits(at, end - 8, high | 0);
-  return writeDigits(end - 8, end, (size - high * HALF) | 0);
+  return writeDigits(end - 8, end, (magnitude - high * EIGHT_DIGITS) | 0);
 }
 
 /** Fills the bytes [start, end) with the digits of a number, with leading zeros. */

@@ -31,25 +31,25 @@ export interface Contents {
 export function contentsOf(reply: Reply, protocol: Protocol): Contents | undefined {
   if (typeof reply !== "object" || reply === null) return undefined;
   if (Array.isArray(reply)) return { sigil: "*", items: reply as readonly Reply[] };
-  const isOld = protocol === 2;
-  if (reply instanceof MapReply) return { sigil: isOld ? "*" : "%", pairs: reply.entries };
-  if (reply instanceof SetReply) return { sigil: isOld ? "*" : "~", items: reply.items };
+  const isResp2 = protocol === 2;
+  if (reply instanceof MapReply) return { sigil: isResp2 ? "*" : "%", pairs: reply.entries };
+  if (reply instanceof SetReply) return { sigil: isResp2 ? "*" : "~", items: reply.items };
   if (reply instanceof PairsReply) {
-    return isOld ? { sigil: "*", pairs: reply.pairs } : { sigil: "*", items: reply.pairs };
+    return isResp2 ? { sigil: "*", pairs: reply.pairs } : { sigil: "*", items: reply.pairs };
   }
   if (reply instanceof KeyedReply) {
-    return isOld ? { sigil: "*", items: reply.entries } : { sigil: "%", pairs: reply.entries };
+    return isResp2 ? { sigil: "*", items: reply.entries } : { sigil: "%", pairs: reply.entries };
   }
   if (reply instanceof SequenceReply) return { sigil: "", items: reply.replies };
   if (reply instanceof TransactionReply) {
     return { sigil: "*", items: reply.replies, protocols: reply.protocols };
   }
-  if (reply instanceof PushReply) return { sigil: isOld ? "*" : ">", items: reply.items };
+  if (reply instanceof PushReply) return { sigil: isResp2 ? "*" : ">", items: reply.items };
   if (reply instanceof ByProtocolReply) {
-    return { sigil: "", items: [isOld ? reply.resp2 : reply.resp3] };
+    return { sigil: "", items: [isResp2 ? reply.resp2 : reply.resp3] };
   }
   if (!(reply instanceof AnnouncedReply)) return undefined;
-  return { sigil: "", items: [reply.reply], before: isOld ? undefined : reply.before };
+  return { sigil: "", items: [reply.reply], before: isResp2 ? undefined : reply.before };
 }
 
 /** Returns the header: the type and the number of items. */

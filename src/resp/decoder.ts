@@ -52,20 +52,20 @@ export class RequestDecoder {
 
   #buffer: Buffer | undefined;
   #at = 0;
-  readonly #ahead = new InputChunks();
+  readonly #queuedChunks = new InputChunks();
   /** The arguments of the incomplete multibulk request, and the number of missing ones. */
   #argv: Bytes[] | undefined;
-  #missing = 0;
+  #missingArguments = 0;
   /** The length of the current bulk string; -1 before its header. */
   #bulkLength = -1;
   /** The current bulk string, if it spans several chunks. */
-  #long: LongBulk | undefined;
+  #longBulk: LongBulk | undefined;
   #requestBytes = 0;
 
   /** The bytes of the incomplete request that are held in memory. */
   get heldBytes(): number {
     const rest = this.#buffer === undefined ? 0 : this.#buffer.length - this.#at;
-    return this.#requestBytes + (this.#long?.bytes ?? 0) + rest + this.#ahead.bytes;
+    return this.#requestBytes + (this.#longBulk?.bytes ?? 0) + rest + this.#queuedChunks.bytes;
   }
 
   /**
@@ -79,12 +79,13 @@ export class RequestDecoder {
   /** `heldBytes` plus the unused space of the buffers. */
   get memoryBytes(): number {
     const decodedBytes = this.#buffer === undefined ? 0 : this.#at;
-    return this.heldBytes + decodedBytes + (this.#long?.spareBytes ?? 0);
+    return this.heldBytes + decodedBytes + (this.#longBulk?.spareBytes ?? 0);
   }
 
   /** `heldBytes` plus the missing part of the current bulk string. */
   get expectedBytes(): number {
-    return this.heldBytes + (this.#long === undefined ? 0 : this.#bulkLength - this.#long.bytes);
+    return this.heldBytes +
+      (this.#longBulk === undefined ? 0 : this.#bulkLength - this.#longBulk.bytes);
   }
 
   /** Whether all input so far has been decoded into complete requests. */
@@ -94,14 +95,16 @@ export class RequestDecoder {
 
   /** Drops all input. Nothing more can be decoded. */
   clear(): void {
-    this.#buffer = this.#argv = this.#long = undefined;
-    this.#ahead.clear();
+    this.#buffer = this.#argv = this.#longBulk = undefined;
+    this.#queuedChunks.clear();
     this.#requestBytes = 0;
   }
 
   /** Adds received bytes. The chunk must not change until `next` has returned undefined. */
   push(chunk: Buffer): void {
-    if (!this.#ahead.keeps(chunk, (this.#buffer?.length ?? 0) - this.#at)) this.#append(chunk);
+    if (!this.#queuedChunks.keeps(chunk, (this.#buffer?.length ?? 0) - this.#at)) {
+      this.#append(chunk);
+    }
   }
 
   #append(chunk: Buffer): void {
@@ -118,8 +121,8 @@ export class RequestDecoder {
   next(): Bytes[] | undefined {
     for (;;) {
       const argv = this.#nextInBuffer();
-      if (argv !== undefined || this.#ahead.bytes === 0) return argv;
-      this.#append(this.#ahead.shift());
+      if (argv !== undefined || this.#queuedChunks.bytes === 0) return argv;
+      this.#append(this.#queuedChunks.shift());
     }
   }
 
@@ -130,7 +133,7 @@ export class RequestDecoder {
   peek(bytes: number): Bytes[][] {
     const copy = new RequestDecoder();
     if (this.#buffer !== undefined) copy.push(this.#buffer.subarray(this.#at));
-    for (const chunk of this.#ahead.chunks) if (copy.heldBytes < bytes) copy.push(chunk);
+    for (const chunk of this.#queuedChunks.chunks) if (copy.heldBytes < bytes) copy.push(chunk);
     const requests: Bytes[][] = [];
     try {
       for (let argv; (argv = copy.next()) !== undefined;) requests.push(argv);
@@ -146,11 +149,10 @@ export class RequestDecoder {
         this.#buffer = undefined;
         return undefined;
       }
-      const argv = this.#argv !== undefined
-        ? this.#readArguments(this.#buffer)
-        : this.#buffer[this.#at] === STAR
-        ? this.#readWhole(this.#buffer) ?? this.#readMultibulk(this.#buffer)
-        : this.#readInline(this.#buffer);
+      let argv: Bytes[] | undefined;
+      if (this.#argv !== undefined) argv = this.#readArguments(this.#buffer);
+      else if (this.#buffer[this.#at] !== STAR) argv = this.#readInline(this.#buffer);
+      else argv = this.#readWhole(this.#buffer) ?? this.#readMultibulk(this.#buffer);
       if (argv === undefined) {
         this.#keepRest();
         return undefined;
@@ -241,17 +243,17 @@ export class RequestDecoder {
     this.#at = end + 2;
     if (count <= 0) return [];
     this.#argv = [];
-    this.#missing = count;
+    this.#missingArguments = count;
     this.#requestBytes = 0;
     return this.#readArguments(buffer);
   }
 
   #readArguments(buffer: Buffer): Bytes[] | undefined {
     const argv = this.#argv!;
-    while (this.#missing > 0) {
+    while (this.#missingArguments > 0) {
       if (this.#bulkLength < 0 && !this.#readBulkHeader(buffer)) return undefined;
       const length = this.#bulkLength;
-      if (this.#long !== undefined || buffer.length - this.#at < length + 2) {
+      if (this.#longBulk !== undefined || buffer.length - this.#at < length + 2) {
         if (!this.#readLongBulk(buffer, argv)) return undefined;
       } else {
         argv.push(sliceBytes(buffer, this.#at, this.#at + length));
@@ -259,7 +261,7 @@ export class RequestDecoder {
       }
       this.#requestBytes += length + ARGUMENT_OVERHEAD_BYTES;
       this.#bulkLength = -1;
-      this.#missing--;
+      this.#missingArguments--;
     }
     this.#argv = undefined;
     this.#requestBytes = 0;
@@ -288,25 +290,27 @@ export class RequestDecoder {
 
   /** Reads a bulk string that the buffer does not fully contain, with its CR LF. */
   #readLongBulk(buffer: Buffer, argv: Bytes[]): boolean {
-    const long = this.#long ??= new LongBulk(this.#bulkLength);
+    const long = this.#longBulk ??= new LongBulk(this.#bulkLength);
     this.#at += long.add(buffer, this.#at);
     // Check the received bytes, not the length in the header.
     if (this.#requestBytes + long.bytes > this.requestBytesMax) throw new ProtocolError(TOO_BIG);
     if (!long.isComplete || buffer.length - this.#at < 2) return false;
     this.#at += 2;
     long.pushTo(argv);
-    this.#long = undefined;
+    this.#longBulk = undefined;
     return true;
   }
 
   /** Returns the index of the CR that ends the current line; -1 before its LF has arrived. */
-  #lineEnd(buffer: Buffer, tooBig: string): number {
+  #lineEnd(buffer: Buffer, tooBigError: string): number {
     // Most lines are so short that a loop is faster than a call into the runtime.
     const nearEnd = Math.min(buffer.length, this.#at + SHORT_LINE_BYTES);
     let end = this.#at;
     while (end < nearEnd && buffer[end] !== CR) end++;
     if (end === nearEnd) end = buffer.indexOf(CR, end);
-    if (end < 0 && buffer.length - this.#at > INLINE_BYTES_MAX) throw new ProtocolError(tooBig);
+    if (end < 0 && buffer.length - this.#at > INLINE_BYTES_MAX) {
+      throw new ProtocolError(tooBigError);
+    }
     return end < 0 || end + 1 >= buffer.length ? -1 : end;
   }
 }
@@ -352,7 +356,7 @@ class LongBulk {
   readonly #length: number;
   readonly #parts: Bytes[] = [];
   #buffer: Buffer | undefined;
-  #used = 0;
+  #usedBytes = 0;
 
   constructor(length: number) {
     this.#length = length;
@@ -364,7 +368,7 @@ class LongBulk {
 
   /** The unused space of the buffer. */
   get spareBytes(): number {
-    return (this.#buffer?.length ?? 0) - this.#used;
+    return (this.#buffer?.length ?? 0) - this.#usedBytes;
   }
 
   /**
@@ -374,31 +378,31 @@ class LongBulk {
     const end = Math.min(chunk.length, at + this.#length - this.bytes);
     const bufferBytes = this.#length > WHOLE_BYTES_MAX ? PART_BYTES : this.#length;
     for (let from = at; from < end;) {
-      const count = Math.min(end - from, bufferBytes - this.#used);
+      const count = Math.min(end - from, bufferBytes - this.#usedBytes);
       // Allocate no spare space for the first chunk, because a large request may then have to wait.
       const bytesMax = this.bytes === 0 && this.#length > INPUT_HIGH_WATER_BYTES
         ? count
         : bufferBytes;
-      this.#buffer = growBuffer(this.#buffer, this.#used, this.#used + count, bytesMax);
-      chunk.copy(this.#buffer, this.#used, from, from + count);
-      this.#used += count;
+      this.#buffer = growBuffer(this.#buffer, this.#usedBytes, this.#usedBytes + count, bytesMax);
+      chunk.copy(this.#buffer, this.#usedBytes, from, from + count);
+      this.#usedBytes += count;
       this.bytes += count;
       from += count;
-      if (this.#used === bufferBytes) this.#cut();
+      if (this.#usedBytes === bufferBytes) this.#finishPart();
     }
     return end - at;
   }
 
   /** Adds the complete string to a list of arguments. */
   pushTo(argv: Bytes[]): void {
-    if (this.#used > 0) this.#cut();
+    if (this.#usedBytes > 0) this.#finishPart();
     if (this.#buffer !== undefined) freeMemory(this.#buffer);
     if (this.#parts.length > 1) pushJoined(argv, this.#parts);
     else argv.push(this.#parts[0] ?? "");
   }
 
-  #cut(): void {
-    this.#parts.push(sliceBytes(this.#buffer!, 0, this.#used));
-    this.#used = 0;
+  #finishPart(): void {
+    this.#parts.push(sliceBytes(this.#buffer!, 0, this.#usedBytes));
+    this.#usedBytes = 0;
   }
 }

@@ -140,7 +140,7 @@ function writeItems(
   items: readonly Reply[],
   protocol: Protocol,
 ): number {
-  if (items.length >= MEASURED_ITEMS_MIN && isLonger(items, end - at)) return NO_SPACE;
+  if (items.length >= MEASURED_ITEMS_MIN && surelyExceeds(items, end - at)) return NO_SPACE;
   for (let i = 0; i < items.length && at !== NO_SPACE; i++) {
     const item = items[i];
     at = typeof item === "string"
@@ -151,7 +151,7 @@ function writeItems(
 }
 
 /** Whether the items are sure to take more than this many bytes. */
-function isLonger(items: readonly Reply[], bytes: number): boolean {
+function surelyExceeds(items: readonly Reply[], bytes: number): boolean {
   let left = bytes - items.length * REPLY_BYTES_MIN;
   for (let i = 0; i < items.length && left >= 0; i++) {
     const item = items[i];
@@ -252,31 +252,31 @@ export function encodeAnnouncement(before: MapReply | PushReply): Bytes {
 
 /** Encodes a reply that contains no others. */
 function encodeScalar(reply: Reply, protocol: Protocol): Bytes {
-  const isOld = protocol === 2;
+  const isResp2 = protocol === 2;
   if (typeof reply === "string") return "$" + reply.length + "\r\n" + reply + "\r\n";
-  if (reply === null) return isOld ? "$-1\r\n" : "_\r\n";
+  if (reply === null) return isResp2 ? "$-1\r\n" : "_\r\n";
   if (typeof reply !== "object") return ":" + reply + "\r\n";
   if (reply instanceof Status) return "+" + reply.text + "\r\n";
   if (reply instanceof ErrorReply) return "-" + reply.text + "\r\n";
-  if (reply instanceof NilArray) return isOld ? "*-1\r\n" : "_\r\n";
+  if (reply instanceof NilArray) return isResp2 ? "*-1\r\n" : "_\r\n";
   if (reply instanceof DoubleReply) {
-    return isOld ? encodeScalar(reply.text, 2) : "," + reply.text + "\r\n";
+    return isResp2 ? encodeScalar(reply.text, 2) : "," + reply.text + "\r\n";
   }
   if (reply instanceof BooleanReply) {
-    if (isOld) return reply.value ? ":1\r\n" : ":0\r\n";
+    if (isResp2) return reply.value ? ":1\r\n" : ":0\r\n";
     return reply.value ? "#t\r\n" : "#f\r\n";
   }
   if (reply instanceof BigNumberReply) {
-    return isOld ? encodeScalar(reply.digits, 2) : "(" + reply.digits + "\r\n";
+    return isResp2 ? encodeScalar(reply.digits, 2) : "(" + reply.digits + "\r\n";
   }
   if (!(reply instanceof VerbatimReply)) throw new TypeError("Cannot encode an unknown reply");
-  if (isOld) return encodeScalar(reply.text, 2);
+  if (isResp2) return encodeScalar(reply.text, 2);
   return "=" + (reply.text.length + 4) + "\r\n" + reply.format + ":" + reply.text + "\r\n";
 }
 
 /** Encodes a request as an array of bulk strings. */
 export function encodeRequest(argv: readonly Bytes[]): Bytes {
   let text = `*${argv.length}\r\n`;
-  for (const word of argv) text += `$${word.length}\r\n${word}\r\n`;
+  for (const argument of argv) text += `$${argument.length}\r\n${argument}\r\n`;
   return text;
 }

@@ -44,7 +44,7 @@ export class ReplyDecoder {
   #bulkBytes = -1;
   #stack: Frame[] = [];
   /** Whether an attribute was read, whose reply follows. */
-  #attributed = false;
+  #isAfterAttribute = false;
 
   /** Returns the replies that `chunk` completes, in order. Throws ReplyProtocolError. */
   decode(chunk: Bytes): Reply[] {
@@ -55,36 +55,36 @@ export class ReplyDecoder {
       const reply = this.#bulkBytes >= 0 ? this.#readBulk() : this.#readLine();
       if (reply === undefined) return replies;
       if (reply === OPENED) continue;
-      const done = this.#place(reply);
-      if (done !== undefined) replies.push(done);
+      const complete = this.#addValue(reply);
+      if (complete !== undefined) replies.push(complete);
     }
   }
 
   /** Whether there is an incomplete reply. */
   get pending(): boolean {
     return this.#at < this.#buffer.length || this.#bulkBytes >= 0 || this.#stack.length > 0 ||
-      this.#attributed;
+      this.#isAfterAttribute;
   }
 
   /**
    * Adds a value to the innermost aggregate. Returns the value, or the aggregate that it completes,
    * at the top level.
    */
-  #place(value: Reply): Reply | undefined {
+  #addValue(value: Reply): Reply | undefined {
     for (;;) {
       const frame = this.#stack.at(-1);
       if (frame === undefined) {
-        this.#attributed = false;
+        this.#isAfterAttribute = false;
         return value;
       }
       frame.items.push(value);
       if (--frame.missing > 0) return undefined;
       this.#stack.pop();
       if (frame.type === "|") {
-        this.#attributed = true;
+        this.#isAfterAttribute = true;
         return undefined;
       }
-      value = aggregate(frame);
+      value = aggregateOf(frame);
     }
   }
 
@@ -109,12 +109,12 @@ export class ReplyDecoder {
       case "|":
         return this.#openAggregate(type, text);
     }
-    return scalar(type, text);
+    return parseScalar(type, text);
   }
 
   #openBulk(type: string, text: string): Reply | typeof OPENED {
     if (type === "$" && text === "-1") return null;
-    this.#bulkBytes = count(text, BULK_BYTES_MAX);
+    this.#bulkBytes = parseCount(text, BULK_BYTES_MAX);
     this.#bulkType = type;
     return OPENED;
   }
@@ -141,11 +141,11 @@ export class ReplyDecoder {
 
   #openAggregate(type: string, text: string): Reply | typeof OPENED {
     if (type === "*" && text === "-1") return NIL_ARRAY;
-    const pairs = type === "%" || type === "|";
-    const missing = count(text, 2 ** 31) * (pairs ? 2 : 1);
+    const hasPairs = type === "%" || type === "|";
+    const missing = parseCount(text, 2 ** 31) * (hasPairs ? 2 : 1);
     const frame = { type, missing, items: [] };
-    if (missing === 0 && type === "|") this.#attributed = true;
-    if (missing === 0) return type === "|" ? OPENED : aggregate(frame);
+    if (missing === 0 && type === "|") this.#isAfterAttribute = true;
+    if (missing === 0) return type === "|" ? OPENED : aggregateOf(frame);
     if (this.#stack.length === DEPTH_MAX) throw new ReplyProtocolError("A reply nests too deep");
     this.#stack.push(frame);
     return OPENED;
@@ -155,14 +155,14 @@ export class ReplyDecoder {
 /** Marks that a header was read and its content follows. */
 const OPENED = Symbol("opened");
 
-function scalar(type: string, text: string): Reply {
+function parseScalar(type: string, text: string): Reply {
   switch (type) {
     case "+":
       return new Status(text);
     case "-":
       return new ErrorReply(text);
     case ":":
-      return integer(text);
+      return parseInteger(text);
     case "_":
       if (text === "") return null;
       break;
@@ -178,7 +178,7 @@ function scalar(type: string, text: string): Reply {
   throw new ReplyProtocolError(`Not a reply: ${JSON.stringify((type + text).slice(0, 40))}`);
 }
 
-function integer(text: string): number | bigint {
+function parseInteger(text: string): number | bigint {
   if (!/^[+-]?\d{1,20}$/.test(text)) {
     throw new ReplyProtocolError(`Not an integer: ${JSON.stringify(text.slice(0, 40))}`);
   }
@@ -186,13 +186,13 @@ function integer(text: string): number | bigint {
   return Number.isSafeInteger(number) ? number : BigInt(text);
 }
 
-function count(text: string, max: number): number {
+function parseCount(text: string, max: number): number {
   const number = /^\d{1,10}$/.test(text) ? Number(text) : NaN;
   if (number <= max) return number;
   throw new ReplyProtocolError(`Not a length: ${JSON.stringify(text.slice(0, 40))}`);
 }
 
-function aggregate(frame: Frame): Reply {
+function aggregateOf(frame: Frame): Reply {
   switch (frame.type) {
     case "%": {
       const entries: (readonly [Reply, Reply])[] = [];

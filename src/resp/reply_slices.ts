@@ -12,7 +12,7 @@ const WHOLE_BYTES_MAX = 16 * 1024;
 const ITEM_BYTES_MAX = 48 * 1024;
 
 /** A sequence of replies that is being written. */
-interface Row {
+interface ItemCursor {
   readonly items: readonly Reply[];
   readonly protocol: Protocol;
   readonly protocols: readonly Protocol[] | undefined;
@@ -25,15 +25,15 @@ interface Row {
  * copied as a whole, so only one slice needs additional memory.
  */
 export class ReplySlices {
-  readonly #rows: Row[] = [];
+  readonly #cursors: ItemCursor[] = [];
   /** A long text, and the number of bytes written from it. */
   #text: Bytes = "";
   #textAt = 0;
   /** The texts that follow it, which need no encoding. */
-  #texts: Iterator<Bytes> | undefined;
+  #followingTexts: Iterator<Bytes> | undefined;
 
   constructor(reply: Reply, protocol: Protocol) {
-    this.#rows.push({ items: [reply], protocol, protocols: undefined, at: 0 });
+    this.#cursors.push({ items: [reply], protocol, protocols: undefined, at: 0 });
   }
 
   /** Returns the next bytes, up to about `bytes` of them; "" at the end. */
@@ -57,32 +57,32 @@ export class ReplySlices {
         add(this.#nextOfText(left));
         continue;
       }
-      if (this.#texts !== undefined) {
-        const { done, value } = this.#texts.next();
-        if (done) this.#texts = undefined;
+      if (this.#followingTexts !== undefined) {
+        const { done, value } = this.#followingTexts.next();
+        if (done) this.#followingTexts = undefined;
         else [this.#text, this.#textAt] = [value, 0];
         continue;
       }
-      const row = this.#rows[this.#rows.length - 1];
-      if (row === undefined) break;
-      if (row.at === row.items.length) {
-        this.#rows.pop();
+      const cursor = this.#cursors[this.#cursors.length - 1];
+      if (cursor === undefined) break;
+      if (cursor.at === cursor.items.length) {
+        this.#cursors.pop();
         continue;
       }
-      if (row.protocols === undefined) {
+      if (cursor.protocols === undefined) {
         // Keep this limit small. The work on an item that does not fit is wasted, once for each
         // level of nesting above it.
         const bytesMax = Math.min(left, 2 * WHOLE_BYTES_MAX);
-        const { text, next } = encodeFitting(row.items, row.at, row.protocol, bytesMax);
+        const { text, next } = encodeFitting(cursor.items, cursor.at, cursor.protocol, bytesMax);
         add(text);
         itemBytes += text.length;
-        if (next > row.at) {
-          row.at = next;
+        if (next > cursor.at) {
+          cursor.at = next;
           continue;
         }
       }
-      const at = row.at++;
-      add(this.#begin(row.items[at], row.protocols?.[at] ?? row.protocol));
+      const at = cursor.at++;
+      add(this.#begin(cursor.items[at], cursor.protocols?.[at] ?? cursor.protocol));
     }
     return parts;
   }
@@ -101,21 +101,21 @@ export class ReplySlices {
     const whole = encodeReply(reply, protocol, WHOLE_BYTES_MAX);
     if (whole !== "") return whole;
     if (typeof reply === "string") {
-      this.#texts = [reply, "\r\n"].values();
+      this.#followingTexts = [reply, "\r\n"].values();
       return `$${reply.length}\r\n`;
     }
     if (reply instanceof BulkArray) {
-      this.#texts = bulkParts(reply, protocol);
+      this.#followingTexts = bulkParts(reply, protocol);
       const { sigil, count } = bulkHead(reply, protocol);
       return `${sigil}${count}\r\n`;
     }
     const contents = contentsOf(reply, protocol) as Contents;
-    this.#rows.push(rowOf(contents, protocol));
+    this.#cursors.push(cursorOf(contents, protocol));
     return startOf(contents);
   }
 }
 
-function rowOf({ items, pairs = [], protocols }: Contents, protocol: Protocol): Row {
+function cursorOf({ items, pairs = [], protocols }: Contents, protocol: Protocol): ItemCursor {
   return { items: items ?? flattened(pairs), protocol, protocols, at: 0 };
 }
 
@@ -137,6 +137,7 @@ function isScalar(reply: Reply): boolean {
 
 /** Returns the size of the encoded reply in bytes. It may stop counting beyond `bytesMax`. */
 export function encodedBytes(reply: Reply, protocol: Protocol, bytesMax = Infinity): number {
+  // A header adds a type byte and CR LF to its digits, and a string ends with another CR LF.
   if (typeof reply === "string") return reply.length + digitsOf(reply.length) + 5;
   if (Array.isArray(reply)) {
     let bytes = digitsOf(reply.length) + 3;
@@ -165,26 +166,26 @@ export function encodedBytes(reply: Reply, protocol: Protocol, bytesMax = Infini
   return bytes;
 }
 
-/** Measures a reply, and yields whenever `isOver` returns true. */
+/** Measures a reply, and yields whenever `shouldYield` returns true. */
 export function* measured(
   reply: Reply,
   protocol: Protocol,
-  isOver: () => boolean,
+  shouldYield: () => boolean,
 ): Generator<undefined, MeasuredReply> {
   const sizes = { protocol, encodedBytes: 0, memoryBytes: 0 };
-  const rows: Row[] = [{ items: [reply], protocol, protocols: undefined, at: 0 }];
-  for (let row = rows.pop(); row !== undefined; row = rows.pop()) {
-    while (row.at < row.items.length) {
-      const itemProtocol: Protocol = row.protocols?.[row.at] ?? row.protocol;
-      const item: Reply = row.items[row.at++];
+  const cursors: ItemCursor[] = [{ items: [reply], protocol, protocols: undefined, at: 0 }];
+  for (let cursor = cursors.pop(); cursor !== undefined; cursor = cursors.pop()) {
+    while (cursor.at < cursor.items.length) {
+      const itemProtocol: Protocol = cursor.protocols?.[cursor.at] ?? cursor.protocol;
+      const item: Reply = cursor.items[cursor.at++];
       const contents = contentsOf(item, itemProtocol);
       sizes.encodedBytes += contents ? startOf(contents).length : encodedBytes(item, itemProtocol);
       sizes.memoryBytes += contents ? REFERENCE_BYTES : memoryBytes(item);
       if (contents !== undefined) {
-        rows.push(row);
-        row = rowOf(contents, itemProtocol);
+        cursors.push(cursor);
+        cursor = cursorOf(contents, itemProtocol);
       }
-      if (isOver()) yield;
+      if (shouldYield()) yield;
     }
   }
   return new MeasuredReply(reply, sizes);

@@ -18,12 +18,12 @@ export function rewriteCommandLine(rewrite: (args: readonly string[]) => string[
     return true;
   }
   try {
-    const shown = () => readFileSync("/proc/self/cmdline", "latin1");
-    const before = shown();
+    const readCommandLine = () => readFileSync("/proc/self/cmdline", "latin1");
+    const before = readCommandLine();
     const line = Buffer.from(rewrite(before.split("\0")).join("\0"), "latin1");
     if (RUNTIME_NAME === "node") setTitle(line.toString().replaceAll("\0", " "));
     else if (line.length === before.length) overwriteArguments(line);
-    return shown() !== before;
+    return readCommandLine() !== before;
   } catch {
     // There is no /proc, or Deno is missing a permission.
     return false;
@@ -48,10 +48,10 @@ function overwriteArguments(line: Buffer): void {
   );
   // An emulator may report no addresses.
   if (end - start !== line.length) return;
-  source = new Uint8Array(new ArrayBuffer(line.length));
-  source.set(line);
-  callC("memcpy", ["u64", "u64", "u64"], [[start, addressOf(source), line.length]]);
+  pinnedSource = new Uint8Array(new ArrayBuffer(line.length));
+  pinnedSource.set(line);
+  callC("memcpy", ["u64", "u64", "u64"], [[start, addressOf(pinnedSource), line.length]]);
 }
 
 /** Keeps the buffer alive. C holds only its address, which does not prevent garbage collection. */
-let source: Uint8Array | undefined;
+let pinnedSource: Uint8Array | undefined;

@@ -80,7 +80,7 @@ export function limitGarbage(): void {
   setFlagsFromString("--no-detect-ineffective-gcs-near-heap-limit");
 }
 
-let collections = 0;
+let gcCount = 0;
 let registry: FinalizationRegistry<undefined> | undefined;
 
 /**
@@ -90,10 +90,10 @@ let registry: FinalizationRegistry<undefined> | undefined;
 export function collectionCount(): number {
   if (registry === undefined) {
     registry = new FinalizationRegistry(() => {
-      collections++;
+      gcCount++;
       registry!.register({}, undefined);
     });
     registry.register({}, undefined);
   }
-  return collections;
+  return gcCount;
 }

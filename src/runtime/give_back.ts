@@ -42,7 +42,9 @@ export function giveBackMemory(): void {
  * is down, hold native memory until a full GC. V8 starts one only when its own heap grows.
  */
 export function collectIdleGarbage(): void {
-  if (RUNTIME_NAME !== "bun" && runtimeBytes() <= COLLECTED_BYTES_MAX) collectAll(Infinity);
+  if (RUNTIME_NAME !== "bun" && runtimeBytes() <= COLLECTED_BYTES_MAX) {
+    collectAll(/* bytesMax */ Infinity);
+  }
 }
 
 /**
@@ -59,7 +61,7 @@ const SHRINK_PAUSE_MS = RUNTIME_NAME === "bun" ? 15_000 : 0;
 
 type Collector = (options: Record<string, string>) => void;
 
-let shrunkMs = -Infinity;
+let lastShrinkMs = -Infinity;
 let collector: Collector | undefined;
 
 /**
@@ -77,8 +79,8 @@ export function collectAll(bytesMax: number): void {
     v8Collector()?.({ type: "major", execution: "sync", flavor: "regular" });
     trimCHeap();
   }
-  if (privateBytes() <= bytesMax || performance.now() - shrunkMs < SHRINK_PAUSE_MS) return;
-  shrunkMs = performance.now();
+  if (privateBytes() <= bytesMax || performance.now() - lastShrinkMs < SHRINK_PAUSE_MS) return;
+  lastShrinkMs = performance.now();
   shrinkHeap();
   trimCHeap();
 }
@@ -137,15 +139,15 @@ export function unmapCode(): number {
 
 /** Mapped parts of files that this process can only read, and has never changed. */
 function mappedCode(): { start: number; length: number; residentKb: number }[] {
-  const file = /^([0-9a-f]+)-([0-9a-f]+) r-[-x]p .* \/.*\n((?:[A-Z]\w+: .*\n)*)/gm;
-  return [...readFileSync("/proc/self/smaps", "latin1").matchAll(file)].flatMap(
+  const fileMapping = /^([0-9a-f]+)-([0-9a-f]+) r-[-x]p .* \/.*\n((?:[A-Z]\w+: .*\n)*)/gm;
+  return [...readFileSync("/proc/self/smaps", "latin1").matchAll(fileMapping)].flatMap(
     ([, from, to, fields]) => {
       const kbOf = (name: string) =>
         Number(new RegExp(`^${name}: +(\\d+) kB`, "m").exec(fields)?.[1]);
       const start = parseInt(from, 16);
       const residentKb = kbOf("Rss");
-      const isOfFile = kbOf("Anonymous") === 0 && kbOf("Private_Dirty") === 0;
-      if (!isOfFile || !(residentKb >= MAPPED_KB_MIN)) return [];
+      const isUnchanged = kbOf("Anonymous") === 0 && kbOf("Private_Dirty") === 0;
+      if (!isUnchanged || !(residentKb >= MAPPED_KB_MIN)) return [];
       return [{ start, length: parseInt(to, 16) - start, residentKb }];
     },
   );

@@ -10,8 +10,8 @@ export class ListenError extends Error {
   /** `host` may be the path of a Unix socket. */
   constructor(host: string, port: number, cause: unknown) {
     const code = codeOf(cause);
-    const at = host.includes("/") ? host : hostPort(host, port);
-    super(`Cannot listen on ${at}: ${reason(code, cause)}`, { cause });
+    const address = host.includes("/") ? host : hostPort(host, port);
+    super(`Cannot listen on ${address}: ${reason(code, cause)}`, { cause });
     this.code = code;
   }
 }

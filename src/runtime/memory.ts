@@ -65,7 +65,7 @@ export function heapBytes(): number {
 
 /** The descriptor of /proc/self/status; -1 where that file cannot be read. */
 let statusFile: number | undefined;
-const status = Buffer.allocUnsafeSlow(4096);
+const statusBuffer = Buffer.allocUnsafeSlow(4096);
 
 /**
  * The resident bytes of this process. On Linux this excludes file-backed pages, which the kernel
@@ -77,8 +77,10 @@ export function privateBytes(): number {
   } catch {
     statusFile = -1;
   }
-  const length = statusFile < 0 ? 0 : readSync(statusFile, status, 0, status.length, 0);
-  const kb = /RssAnon:\s*(\d+)(?:.*?VmPTE:\s*(\d+))?/s.exec(status.toString("latin1", 0, length));
+  const length = statusFile < 0 ? 0 : readSync(statusFile, statusBuffer, 0, statusBuffer.length, 0);
+  const kb = /RssAnon:\s*(\d+)(?:.*?VmPTE:\s*(\d+))?/s.exec(
+    statusBuffer.toString("latin1", 0, length),
+  );
   return kb === null ? process.memoryUsage.rss() : (Number(kb[1]) + Number(kb[2] ?? 0)) * 1024;
 }
 
@@ -113,19 +115,21 @@ interface LimitedGroup {
 export function limitedGroups(read: (path: string) => string = readOrEmpty): LimitedGroup[] {
   const groups = read("/proc/self/cgroup");
   // A line for the memory controller of cgroup v1 takes precedence over the line of cgroup v2.
-  const first = /^\d+:(?:[^:]*,)?memory(?:,[^:]*)?:(.*)$/m.exec(groups)?.[1];
-  const own = first ?? /^0::(.*)$/m.exec(groups)?.[1];
-  if (own === undefined) return [];
-  const type = first === undefined ? / - cgroup2 / : / - cgroup \S+ \S*\bmemory\b/;
-  const used = UNRECLAIMABLE[first === undefined ? 2 : 1];
+  const v1Path = /^\d+:(?:[^:]*,)?memory(?:,[^:]*)?:(.*)$/m.exec(groups)?.[1];
+  const ownPath = v1Path ?? /^0::(.*)$/m.exec(groups)?.[1];
+  if (ownPath === undefined) return [];
+  const mountType = v1Path === undefined ? / - cgroup2 / : / - cgroup \S+ \S*\bmemory\b/;
+  const unreclaimable = UNRECLAIMABLE[v1Path === undefined ? 2 : 1];
   const found: LimitedGroup[] = [];
-  for (const mount of read("/proc/self/mountinfo").split("\n").filter((line) => type.test(line))) {
+  for (
+    const mount of read("/proc/self/mountinfo").split("\n").filter((line) => mountType.test(line))
+  ) {
     // In a container, the root of the mount may be a cgroup below the system's root.
-    const [root, point] = mount.split(" ").slice(3, 5).map(unescaped);
-    const names = posix.relative(root, own).split("/").filter(Boolean);
+    const [root, mountPoint] = mount.split(" ").slice(3, 5).map(unescaped);
+    const names = posix.relative(root, ownPath).split("/").filter(Boolean);
     if (names[0] === "..") continue;
     for (let depth = 0; depth <= names.length; depth++) {
-      const directory = posix.join(point, ...names.slice(0, depth));
+      const directory = posix.join(mountPoint, ...names.slice(0, depth));
       const stat = () => read(`${directory}/memory.stat`);
       // Version 1 also reports the limit of parents that the mount hides.
       const limitBytes = LIMIT_FILES.reduce(
@@ -133,7 +137,10 @@ export function limitedGroups(read: (path: string) => string = readOrEmpty): Lim
         Number(/^hierarchical_memory_limit (\d+)/m.exec(stat())?.[1] ?? Infinity),
       );
       const availableBytes = () =>
-        [...stat().matchAll(used)].reduce((left, [, bytes]) => left - Number(bytes), limitBytes);
+        [...stat().matchAll(unreclaimable)].reduce(
+          (left, [, bytes]) => left - Number(bytes),
+          limitBytes,
+        );
       if (limitBytes <= Number.MAX_SAFE_INTEGER) found.push({ limitBytes, availableBytes });
     }
   }

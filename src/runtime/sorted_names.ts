@@ -25,17 +25,17 @@ interface DenoFiles {
  */
 export async function sortedNames(path: string, first = ""): Promise<Iterable<string>> {
   const startMs = Date.now();
-  const { groups, count, last } = await read(path, (name) => name >= first);
+  const { groups, count, last } = await readGroups(path, (name) => name >= first);
   if (count <= ATOMIC_NAMES || (await stat(path)).mtimeMs < startMs - RECENT_MS) {
     return inOrder(groups);
   }
   // Directory order is arbitrary, so one pass may see a new name but miss a name that was added
   // just before it. A second pass sees all names up to `last`.
   groups.clear();
-  return inOrder((await read(path, (name) => name >= first && name <= last)).groups);
+  return inOrder((await readGroups(path, (name) => name >= first && name <= last)).groups);
 }
 
-async function read(
+async function readGroups(
   path: string,
   isWanted: (name: string) => boolean,
 ): Promise<{ groups: Map<string, string[]>; count: number; last: string }> {

@@ -34,7 +34,7 @@ const PROCESS_NAME = "_BALSA_PROCESS_NAME";
 const F_SETFD = 2;
 
 /** Keeps buffers alive. C holds only their addresses, which does not prevent garbage collection. */
-const held: ArrayBufferView[] = [];
+const pinnedBuffers: ArrayBufferView[] = [];
 
 /**
  * Re-executes this process with the environment variables that the runtime reads only at its start.
@@ -83,23 +83,23 @@ function variablesFor(isServer: boolean): Variables {
 
 function replaceProcess(env: Readonly<Record<string, string | undefined>>): void {
   const variables = Object.entries(env).map(([name, value]) => `${name}=${value}\0`).join("");
-  const call = [
-    hold(Buffer.from(`${process.execPath}\0`)),
+  const execveArguments = [
+    pin(Buffer.from(`${process.execPath}\0`)),
     stringList(readFileSync("/proc/self/cmdline")),
     stringList(Buffer.from(variables)),
   ];
   // Clear close-on-exec, or Bun would lose inherited files such as the pipe of `--config <(…)`.
   const files = RUNTIME_NAME === "bun"
-    ? readdirSync("/proc/self/fd").map(Number).filter(isFile)
+    ? readdirSync("/proc/self/fd").map(Number).filter(mayBeInherited)
     : [];
   if (files.length > 0) callC("fcntl", ["i32", "i32", "i32"], files.map((fd) => [fd, F_SETFD, 0]));
-  callC("execve", ["u64", "u64", "u64"], [call]);
+  callC("execve", ["u64", "u64", "u64"], [execveArguments]);
 }
 
 /**
  * Whether a descriptor may be an inherited file, and not a standard stream or the runtime's own.
  */
-function isFile(fd: number): boolean {
+function mayBeInherited(fd: number): boolean {
   try {
     return fd > 2 &&
       !/^(anon_inode:|\/dev\/urandom|\/proc\/)/.test(readlinkSync(`/proc/self/fd/${fd}`));
@@ -111,19 +111,19 @@ function isFile(fd: number): boolean {
 
 /** The address of a C array of strings. Each of `strings` ends with a NUL. */
 function stringList(strings: Uint8Array): number {
-  const start = hold(strings);
+  const start = pin(strings);
   const starts = [...strings.keys()].filter((at) => at === 0 || strings[at - 1] === 0);
-  return hold(new BigUint64Array([...starts.map((at) => BigInt(start + at)), 0n]));
+  return pin(new BigUint64Array([...starts.map((at) => BigInt(start + at)), 0n]));
 }
 
 /** Returns the address of a buffer, and keeps the buffer alive at that address. */
-function hold(view: ArrayBufferView): number {
+function pin(view: ArrayBufferView): number {
   // A small array may move until its buffer is used.
-  held.push(new Uint8Array(view.buffer, view.byteOffset, view.byteLength));
-  return addressOf(held.at(-1)!);
+  pinnedBuffers.push(new Uint8Array(view.buffer, view.byteOffset, view.byteLength));
+  return addressOf(pinnedBuffers.at(-1)!);
 }
 
-const PREFIX = "BUN_JSC_";
+const JSC_PREFIX = "BUN_JSC_";
 /**
  * The Bun version that is known to accept the options, so that no child process needs to try them.
  */
@@ -137,7 +137,7 @@ const TIMEOUT_MS = 10_000;
 export function withoutRefusedOptions(
   variables: Readonly<Record<string, string>>,
 ): Readonly<Record<string, string>> {
-  const options = Object.keys(variables).filter((name) => name.startsWith(PREFIX));
+  const options = Object.keys(variables).filter((name) => name.startsWith(JSC_PREFIX));
   if (options.length === 0 || process.versions.bun === KNOWN_VERSION) return variables;
   // With BUN_BE_BUN, an executable behaves as Bun itself, unless it was compiled ahead of time. It
   // runs in the root directory, so that it finds no bunfig.toml.

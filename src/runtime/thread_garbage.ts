@@ -27,7 +27,7 @@ export function threadCollector(): (bytes: number) => boolean {
     if (readBytes < STEP_BYTES) return true;
     readBytes = 0;
     if (process.memoryUsage.rss() + bytes <= totalBytes - FREE_BYTES_MIN) return true;
-    collectAll(Infinity);
+    collectAll(/* bytesMax */ Infinity);
     const fits = privateBytesOnce() + bytes <= totalBytes * (1 - LOOP_SHARE);
     return fits || bytes < STEP_BYTES;
   };

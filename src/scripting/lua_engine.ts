@@ -58,13 +58,13 @@ export class LuaEngine {
   readonly #unitsMax: number;
   #instance: LuaInstance | undefined;
   /** The initial memory of Lua without a script. */
-  readonly #fresh = new Map<string, ScriptImage>();
+  readonly #freshImages = new Map<string, ScriptImage>();
   /** The memory after compiling, by script, least recently used first. */
   readonly #images = new Map<string, ScriptImage>();
   #oldest = new OldestKeys(this.#images);
   #imagesBytes = 0;
   /** The most recently used image, which is the last entry of `#images`. */
-  #latest: ScriptImage | undefined;
+  #latestImage: ScriptImage | undefined;
   /** The heap size of the largest cached image, accurate to SMALL_IMAGE_BYTES. */
   #largestBytes = 0;
 
@@ -83,7 +83,7 @@ export class LuaEngine {
     this.#images.clear();
     this.#oldest = new OldestKeys(this.#images);
     this.#imagesBytes = 0;
-    this.#latest = undefined;
+    this.#latestImage = undefined;
     this.#largestBytes = 0;
     if (this.memoryBytes > SCRIPT_INSTANCE_BYTES_KEPT) this.#instance = undefined;
   }
@@ -93,11 +93,11 @@ export class LuaEngine {
    * called before the heap grows, with the same sizes on every node, and may throw.
    */
   compile(source: LuaSource, onHeap?: (heapBytes: number) => void): ScriptOutcome {
-    return this.#guard((instance) => {
+    return this.#withInstance((instance) => {
       instance.onCompilerHeap = onHeap;
       const empty = this.#freshImage(source);
       instance.restore(empty);
-      instance.lua.set_budget(this.#unitsMax, 0);
+      instance.lua.set_budget(this.#unitsMax, /* counting */ 0);
       if (!instance.write(source.text)) return NO_SPACE;
       const { length } = source.text;
       const { lua } = instance;
@@ -105,7 +105,7 @@ export class LuaEngine {
       const outcome = outcomeOf(instance, status, this.#unitsMax);
       if (status === 0) {
         this.#makeSpace(instance.state.length - empty.fresh.length);
-        this.#keep(imageName(source.id, source), imageOf(empty.fresh, instance.state));
+        this.#cacheImage(imageName(source.id, source), imageOf(empty.fresh, instance.state));
       }
       return outcome;
     });
@@ -125,8 +125,8 @@ export class LuaEngine {
       const outcome = this.compile(source);
       if (outcome.kind !== "done") return outcome;
     }
-    return this.#guard((instance) => {
-      instance.restore(this.#image(imageName(source.id, source)));
+    return this.#withInstance((instance) => {
+      instance.restore(this.#useImage(imageName(source.id, source)));
       instance.lua.set_budget(host.unitsMax, countingOf(host));
       if (host.limitsNesting) instance.lua.limit_nesting(NESTING_MAX);
       instance.host = host;
@@ -145,7 +145,7 @@ export class LuaEngine {
    * Runs a function with the Lua instance, which is created if needed. An instance that failed or
    * has grown too large is dropped.
    */
-  #guard(run: (instance: LuaInstance) => ScriptOutcome): ScriptOutcome {
+  #withInstance(run: (instance: LuaInstance) => ScriptOutcome): ScriptOutcome {
     const instance = this.#instance ??= new LuaInstance(this.#makeSpace.bind(this));
     this.#instance = undefined;
     let outcome: ScriptOutcome;
@@ -171,10 +171,10 @@ export class LuaEngine {
 
   #freshImage(source: LuaSource): ScriptImage {
     const name = imageName(source.kind, source);
-    const known = this.#fresh.get(name);
+    const known = this.#freshImages.get(name);
     if (known !== undefined) return known;
     const instance = new LuaInstance();
-    instance.lua.set_budget(this.#unitsMax, 0);
+    instance.lua.set_budget(this.#unitsMax, /* counting */ 0);
     const hasOldApi = source.legacy === "Redis 7.0";
     const version = hasOldApi ? REDIS_VERSION_BEFORE : REDIS_VERSION;
     const [major, minor, patch] = version.split(".").map(Number);
@@ -187,32 +187,32 @@ export class LuaEngine {
     );
     assert(status === 0, "Lua starts");
     const image = imageOf(instance.state.slice(), instance.state);
-    this.#fresh.set(name, image);
+    this.#freshImages.set(name, image);
     return image;
   }
 
-  #image(id: string): ScriptImage {
+  #useImage(id: string): ScriptImage {
     const image = this.#images.get(id)!;
-    if (image === this.#latest) return image;
+    if (image === this.#latestImage) return image;
     // Move the script to the end, as the most recently used one. `#oldest` needs a new value.
-    this.#latest = { ...image };
+    this.#latestImage = { ...image };
     this.#images.delete(id);
-    this.#images.set(id, this.#latest);
+    this.#images.set(id, this.#latestImage);
     return image;
   }
 
-  #keep(id: string, image: ScriptImage): void {
-    if (this.#images.has(id)) this.#drop(id);
+  #cacheImage(id: string, image: ScriptImage): void {
+    if (this.#images.has(id)) this.#evictImage(id);
     this.#images.set(id, image);
-    this.#latest = image;
+    this.#latestImage = image;
     this.#imagesBytes += imageBytes(image);
     this.#largestBytes = Math.max(this.#largestBytes, image.tail.length);
     while (this.#imagesBytes > SCRIPT_IMAGES_BYTES_MAX && this.#images.size > 1) {
-      this.#drop(this.#oldest.first()!);
+      this.#evictImage(this.#oldest.first()!);
     }
   }
 
-  #drop(id: string): void {
+  #evictImage(id: string): void {
     const image = this.#images.get(id)!;
     this.#images.delete(id);
     this.#imagesBytes -= imageBytes(image);
@@ -228,6 +228,7 @@ function imageName(name: string, { legacy }: LuaSource): string {
   return legacy === undefined ? name : `${name} ${legacy}`;
 }
 
+/** `status` is 0 if Lua succeeded, 1 if the script failed, and 2 if a library does not compile. */
 function outcomeOf(instance: LuaInstance, status: number, unitsMax: number): ScriptOutcome {
   const bytes = instance.read();
   const isExhausted = instance.lua.is_exhausted() !== 0;
@@ -245,10 +246,10 @@ export function sized(bytes: Bytes): Bytes {
 
 /** Encodes a number in 32 bits, little-endian. */
 export function uint32(value: number): Bytes {
-  return value < WORDS.length ? WORDS[value] : uint32Bytes(value);
+  return value < SMALL_UINT32S.length ? SMALL_UINT32S[value] : uint32Bytes(value);
 }
 
-const WORDS = Array.from({ length: 1024 }, (_, value) => uint32Bytes(value));
+const SMALL_UINT32S = Array.from({ length: 1024 }, (_, value) => uint32Bytes(value));
 
 function errorOutcome(text: Bytes): ScriptOutcome {
   return { kind: "error", bytes: "-" + sized(text) };

@@ -103,7 +103,7 @@ export class LuaInstance {
   #words: Int32Array = new Int32Array(0);
   readonly #onAllocate: ((bytes: number) => void) | undefined;
   /** The largest heap so far. */
-  #heapBytes = 0;
+  #peakHeapBytes = 0;
 
   /** `onAllocate` is called before the heap takes more of the process's memory. */
   constructor(onAllocate?: (bytes: number) => void) {
@@ -132,7 +132,7 @@ export class LuaInstance {
   /** Restores the state of an image, from this or another instance. */
   restore({ fresh, changes, tail }: ScriptImage): void {
     const start = this.#stackTop;
-    this.#announce(tail.length);
+    this.#reportHeapGrowth(tail.length);
     this.#growTo(start + fresh.length + tail.length);
     const memory = this.#memory();
     memory.set(fresh, start);
@@ -173,10 +173,10 @@ export class LuaInstance {
     return sliceWord(this.#memory(), start, start + this.lua.exchange_used());
   }
 
-  #announce(heapBytes: number): void {
-    if (heapBytes <= this.#heapBytes) return;
-    this.#onAllocate?.(heapBytes - this.#heapBytes);
-    this.#heapBytes = heapBytes;
+  #reportHeapGrowth(heapBytes: number): void {
+    if (heapBytes <= this.#peakHeapBytes) return;
+    this.#onAllocate?.(heapBytes - this.#peakHeapBytes);
+    this.#peakHeapBytes = heapBytes;
   }
 
   /** Grows the memory to this size, as an image may come from a larger instance. */
@@ -197,11 +197,11 @@ export class LuaInstance {
     return this.#view as LatinBuffer;
   }
 
-  #text(at: number, length: number): Bytes {
+  #readText(at: number, length: number): Bytes {
     return this.#memory().latin1Slice(at, at + length);
   }
 
-  #arguments(at: number, count: number): Bytes[] {
+  #readArguments(at: number, count: number): Bytes[] {
     const memory = this.#memory();
     const argv: Bytes[] = [];
     for (let i = 0, bytes = 0; i < count; i++) {
@@ -232,23 +232,24 @@ export class LuaInstance {
       call: (at, count, protocol) => {
         const host = this.host!;
         const { credit } = host;
-        const reply = this.#call(this.#arguments(at, count), protocol as 2 | 3);
+        const reply = this.#call(this.#readArguments(at, count), protocol as 2 | 3);
         if (host.credit !== credit) this.#addBudget(host.credit! - credit!);
         // If there is no space for the reply, return an error instead.
         if (!this.write(reply)) this.write("-\x15\0\0\0ERR not enough memory");
       },
       may_call: (at, count) => {
-        const may = this.host!.mayCall(this.#arguments(at, count));
-        return may === undefined ? -1 : may === "wrong arity" ? -2 : Number(may);
+        const may = this.host!.mayCall(this.#readArguments(at, count));
+        if (may === undefined) return -1;
+        return may === "wrong arity" ? -2 : Number(may);
       },
       // A library does not log while it is loaded, because it is loaded again when needed.
       log: (level, at, length) => {
         this.#spend(HOST_UNITS.log);
-        this.host?.log(level, this.#text(at, length));
+        this.host?.log(level, this.#readText(at, length));
       },
       sha1: (at, length, out) => {
         this.#spend(HOST_UNITS.sha1);
-        writeBytes(this.#memory(), sha1Hex(this.#text(at, length)), out);
+        writeBytes(this.#memory(), sha1Hex(this.#readText(at, length)), out);
       },
       seed: () => this.host!.seed() | 0,
     };
@@ -274,9 +275,10 @@ export class LuaInstance {
   #mayGrow(heapBytes: number): boolean {
     try {
       this.onCompilerHeap?.(heapBytes);
-      const may = this.host?.mayGrow?.(heapBytes) ?? heapBytes <= SCRIPT_HEAP_BYTES_MAX_BEFORE;
-      if (may) this.#announce(heapBytes);
-      return may;
+      const isAllowed = this.host?.mayGrow?.(heapBytes) ??
+        heapBytes <= SCRIPT_HEAP_BYTES_MAX_BEFORE;
+      if (isAllowed) this.#reportHeapGrowth(heapBytes);
+      return isAllowed;
     } catch (error) {
       throw new CallError("A script may not take more memory", { cause: error });
     }
@@ -290,15 +292,16 @@ export class LuaInstance {
     }
   }
 
+  /** Lua's protected call: runs the C function at table index `f`, and catches a Lua error. */
   #attempt(f: number, state: number, argument: number): void {
     const { __stack_pointer: stackPointer, __indirect_function_table: table } = this.lua;
     const run = this.#functions[f] ??= table.get(f) as LuaFunction;
-    const at = stackPointer.value;
+    const savedPointer = stackPointer.value;
     try {
       run(state, argument);
     } catch (error) {
       if (error !== RAISED) throw error;
-      stackPointer.value = at;
+      stackPointer.value = savedPointer;
     }
   }
 }

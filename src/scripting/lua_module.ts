@@ -15,18 +15,18 @@ export function luaModule(): WebAssembly.Module {
 /**
  * Caches the SHA-1 of recent scripts, because clients of EVAL send the same few texts repeatedly.
  */
-const names = new Map<string, string>();
+const namesByText = new Map<string, string>();
 const NAMES_MAX = 32;
-const NAMED_BYTES_MAX = 16 * 1024;
+const CACHED_TEXT_BYTES_MAX = 16 * 1024;
 
 /** Returns the name of a script: its SHA-1. */
 export function nameOfScript(text: string): string {
-  if (text.length > NAMED_BYTES_MAX) return sha1Hex(text);
-  let name = names.get(text);
+  if (text.length > CACHED_TEXT_BYTES_MAX) return sha1Hex(text);
+  let name = namesByText.get(text);
   if (name !== undefined) return name;
-  if (names.size === NAMES_MAX) names.clear();
+  if (namesByText.size === NAMES_MAX) namesByText.clear();
   name = sha1Hex(text);
-  names.set(text, name);
+  namesByText.set(text, name);
   return name;
 }
 
