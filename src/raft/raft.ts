@@ -114,10 +114,10 @@ export class Raft implements RaftCore {
       state.restartHold = false;
     }
     if (state.leading !== undefined) tickLeader(state, state.leading, isStall);
-    else this.#tickOther(isStall);
+    else this.#tickNonLeader(isStall);
   }
 
-  #tickOther(isStall: boolean): void {
+  #tickNonLeader(isStall: boolean): void {
     const state = this.#state;
     if (decidesAlone(state)) {
       if (state.role !== "candidate") startElection(state);
