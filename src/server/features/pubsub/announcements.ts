@@ -29,7 +29,7 @@ interface Announcement extends Announced {
 }
 
 /** The requests that one node has not answered. */
-interface Unanswered {
+interface UnansweredRequests {
   /** By the id of the request, in ascending order. */
   readonly open: Map<number, Announcement>;
   /** The newest request. The answer to a request covers all earlier requests. */
@@ -45,17 +45,17 @@ interface Unanswered {
  */
 export class Announcements {
   readonly #clock: Clock;
-  readonly #nodes = new Map<NodeId, Unanswered>();
+  readonly #unansweredByNode = new Map<NodeId, UnansweredRequests>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
   /** Records that request `id` was sent to `nodes`. Resolves when the clients may be confirmed. */
-  add(id: number, announced: Announced, nodes: readonly NodeId[]): Promise<void> {
+  add(id: number, subscriptions: Announced, nodes: readonly NodeId[]): Promise<void> {
     return new Promise((settle) => {
       const announcement: Announcement = {
-        ...announced,
+        ...subscriptions,
         id,
         waitsFor: new Set(nodes),
         settle,
@@ -63,7 +63,7 @@ export class Announcements {
         confirmedMs: Infinity,
       };
       for (const node of nodes) {
-        const unanswered = this.#at(node);
+        const unanswered = this.#unansweredBy(node);
         unanswered.open.set(id, announcement);
         unanswered.newest = announcement;
       }
@@ -77,11 +77,11 @@ export class Announcements {
   answered(node: NodeId, id: number, skippedAgoMs: number): Set<Subscriber> {
     const skippedMs = this.#clock.monotonicMs() - skippedAgoMs;
     const affected = new Set<Subscriber>();
-    const { open } = this.#at(node);
-    for (const [own, announcement] of open) {
-      if (own > id) break;
+    const { open } = this.#unansweredBy(node);
+    for (const [requestId, announcement] of open) {
+      if (requestId > id) break;
       const { hub, space, names, confirmedMs } = announcement;
-      open.delete(own);
+      open.delete(requestId);
       this.#stopWaiting(announcement, node);
       if (skippedMs < confirmedMs) continue;
       for (const each of hub.subscribersAt(skippedMs, space, names)) affected.add(each);
@@ -90,19 +90,23 @@ export class Announcements {
   }
 
   disconnected(node: NodeId): void {
-    for (const announcement of this.#at(node).open.values()) this.#stopWaiting(announcement, node);
+    for (const announcement of this.#unansweredBy(node).open.values()) {
+      this.#stopWaiting(announcement, node);
+    }
   }
 
-  #at(node: NodeId): Unanswered {
-    if (!this.#nodes.has(node)) this.#nodes.set(node, { open: new Map(), overtakenId: 0 });
-    return this.#nodes.get(node)!;
+  #unansweredBy(node: NodeId): UnansweredRequests {
+    if (!this.#unansweredByNode.has(node)) {
+      this.#unansweredByNode.set(node, { open: new Map(), overtakenId: 0 });
+    }
+    return this.#unansweredByNode.get(node)!;
   }
 
   #askAgain(announcement: Announcement): void {
     const confirm = () => this.#confirm(announcement);
     announcement.timer = this.#clock.after(WAIT_MS_MAX - OVERTAKE_MS, confirm);
     for (const node of announcement.waitsFor) {
-      const unanswered = this.#at(node);
+      const unanswered = this.#unansweredBy(node);
       if (unanswered.overtakenId >= announcement.id) continue;
       unanswered.overtakenId = unanswered.newest!.id;
       unanswered.newest!.overtake(node);

@@ -38,7 +38,7 @@ export interface ChannelsOptions {
  * The messages between nodes:
  * - `reset`: starts a new connection. The receiver forgets the sender's subscriptions.
  * - `counts ID space name count …`: updates subscriber counts. Without names, it only asks the
- *   receiver to confirm the messages before it.
+ *   receiver to confirm the messages before it. An empty ID asks for no answer.
  * - `known ID [ms since a message was not forwarded]`: answers `counts`.
  * - `publish space channel payload`: forwards a message.
  * - `missed argument …`: reports lost messages (see MissedMessages).
@@ -53,25 +53,25 @@ export class Channels {
   readonly recent: RecentMessages;
   readonly #onMissed: (subscribers: number) => void;
   /** The messages sent to each member that has ever been connected. */
-  readonly #sent = new Map<NodeId, SentMessages>();
+  readonly #sentByNode = new Map<NodeId, SentMessages>();
   readonly #peers: PeerMessages;
   readonly #clock: Clock;
   readonly #deliveries: Deliveries;
   /** The connected members. */
-  readonly #nodes = new Set<NodeId>();
-  /** The subscriptions on the other members, by `spaceWord`. */
-  readonly #remote = new Map<string, RemoteNames>();
+  readonly #connectedNodes = new Set<NodeId>();
+  /** The subscriptions on the other members, by `scopedSpaceOf`. */
+  readonly #remoteNames = new Map<string, RemoteNames>();
   /**
    * The newly connected nodes whose subscriptions may not have arrived yet, each with the request
    * whose answer will follow those subscriptions.
    */
-  readonly #unknown = new Map<NodeId, { readonly id: string; readonly sinceMs: number }>();
+  readonly #unsyncedNodes = new Map<NodeId, { readonly id: string; readonly sinceMs: number }>();
   /** By node: the ID of its last `counts`. */
   readonly #countedIds = new Map<NodeId, number>();
   /** By node: the ID of a later `counts` that the node has announced with `expect`. */
   readonly #expectedIds = new Map<NodeId, number>();
   /** When a working connection to each node last ended, or was replaced. */
-  readonly #lostMs = new Map<NodeId, number>();
+  readonly #connectionLostMs = new Map<NodeId, number>();
   readonly #announcements: Announcements;
   readonly #exchanges: Exchanges;
   #lastId = 0;
@@ -89,14 +89,14 @@ export class Channels {
       clock,
       (node) => peers.send(node, ["expect", "0"], "immediate"),
     );
-    peers.on("publish", (_from, [, word, channel, payload]) => {
-      const [space, tenant = DEFAULT_TENANT] = word.split(" ");
+    peers.on("publish", (_from, [, scopedSpace, channel, payload]) => {
+      const [space, tenant = DEFAULT_TENANT] = scopedSpace.split(" ");
       if (space !== "channel" && space !== "shard") return;
       this.deliver(Number(tenant), space, channel, payload);
     });
     peers.on("reset", (from) => {
-      this.#forget(from);
-      this.#nodes.add(from);
+      this.#forgetSubscriptions(from);
+      this.#connectedNodes.add(from);
     });
     peers.on("counts", (from, args) => this.#onCounts(from, args));
     peers.on("known", (from, args) => this.#onKnown(from, args));
@@ -107,14 +107,19 @@ export class Channels {
     });
     peers.on("expects", (from, [, id, skippedAgoMs = Infinity]) => {
       this.#exchanges.heard(from);
-      this.#close(this.#announcements.answered(from, Number(id), Number(skippedAgoMs)));
+      this.#disconnectSubscribers(
+        this.#announcements.answered(from, Number(id), Number(skippedAgoMs)),
+      );
     });
-    peers.on("missed", (from, args) => this.#closeMissing(args.slice(1), this.#lostMs.get(from)));
+    peers.on(
+      "missed",
+      (from, args) => this.#disconnectAffected(args.slice(1), this.#connectionLostMs.get(from)),
+    );
     peers.watch(this);
   }
 
   #onCounts(from: NodeId, args: readonly Bytes[]): void {
-    for (let at = 2; at + 2 < args.length && this.#nodes.has(from); at += 3) {
+    for (let at = 2; at + 2 < args.length && this.#connectedNodes.has(from); at += 3) {
       this.#setCount(from, args[at], args[at + 1], Number(args[at + 2]));
     }
     const id = args[1];
@@ -125,20 +130,22 @@ export class Channels {
   }
 
   #onKnown(from: NodeId, [, id, skippedAgoMs = "Infinity"]: readonly Bytes[]): void {
-    const unknown = this.#unknown.get(from);
-    if (unknown?.id === id) {
-      this.#unknown.delete(from);
+    const unsynced = this.#unsyncedNodes.get(from);
+    if (unsynced?.id === id) {
+      this.#unsyncedNodes.delete(from);
       // Forget the losses only now, because the `missed` report might not have arrived before.
-      this.#sent.get(from)?.missed.reported(unknown.sinceMs);
+      this.#sentByNode.get(from)?.missed.reported(unsynced.sinceMs);
     }
-    this.#close(this.#announcements.answered(from, Number(id), Number(skippedAgoMs)));
+    this.#disconnectSubscribers(
+      this.#announcements.answered(from, Number(id), Number(skippedAgoMs)),
+    );
     this.#exchanges.answered(from, Number(id));
-    this.#sent.get(from)?.confirmed(id);
+    this.#sentByNode.get(from)?.confirmed(id);
   }
 
   /** The number of connected members. */
   get peerCount(): number {
-    return this.#nodes.size;
+    return this.#connectedNodes.size;
   }
 
   /** Whether this node has a subscriber of a channel or pattern. */
@@ -154,7 +161,7 @@ export class Channels {
 
   /** Handles another shard's report of messages that this shard has missed (see MissedMessages). */
   missedByAll(args: readonly Bytes[]): void {
-    this.#closeMissing(args);
+    this.#disconnectAffected(args);
     this.#peers.broadcast(["missed"].concat(args));
   }
 
@@ -165,7 +172,7 @@ export class Channels {
 
   /** Disconnects this node's subscribers of some tenants, because they may have missed messages. */
   missedHere(tenants: readonly TenantId[]): void {
-    this.#closeMissing(tenants.flatMap((id) => [String(id), ALL_SPACES, "", "0"]));
+    this.#disconnectAffected(tenants.flatMap((id) => [String(id), ALL_SPACES, "", "0"]));
   }
 
   /**
@@ -173,7 +180,7 @@ export class Channels {
    * are disconnected whatever age the report gives, because the clock of a frozen sender may have
    * stopped.
    */
-  #closeMissing(args: readonly Bytes[], lostMs: number = -Infinity): void {
+  #disconnectAffected(args: readonly Bytes[], lostMs: number = -Infinity): void {
     const nowMs = this.#clock.monotonicMs();
     const subscribers = new Set<Subscriber>();
     for (let at = 0; at + 3 < args.length; at += 4) {
@@ -183,16 +190,16 @@ export class Channels {
       const atMs = Math.max(nowMs - Number(ageMs), lostMs);
       for (const each of hub?.listenersAt(atMs, space, channel) ?? []) subscribers.add(each);
     }
-    this.#close(subscribers);
+    this.#disconnectSubscribers(subscribers);
   }
 
   /** The milliseconds since a message was last not forwarded to a node; empty if all were. */
   #skippedAgo(node: NodeId): Bytes[] {
-    const skippedMs = this.#sent.get(node)?.skippedMs;
+    const skippedMs = this.#sentByNode.get(node)?.skippedMs;
     return skippedMs === undefined ? [] : [`${Math.floor(this.#clock.monotonicMs() - skippedMs)}`];
   }
 
-  #close(subscribers: ReadonlySet<Subscriber>): void {
+  #disconnectSubscribers(subscribers: ReadonlySet<Subscriber>): void {
     for (const subscriber of subscribers) subscriber.missed?.();
     if (subscribers.size > 0) this.#onMissed(subscribers.size);
   }
@@ -204,13 +211,13 @@ export class Channels {
   async exchanged(limits: ExchangeLimits = {}): Promise<void> {
     const exchange = (node: NodeId) =>
       this.#exchanges.wait(node, Number(this.#askToConfirm(node)), limits);
-    await Promise.all([...this.#nodes].map(exchange));
+    await Promise.all([...this.#connectedNodes].map(exchange));
   }
 
   /** Resolves when a tenant's messages queued so far were delivered to this node's subscribers. */
   delivered(tenant: TenantId): Promise<void> {
     return new Promise((resolve) =>
-      this.#deliveries.run(tenant, 0, () => {
+      this.#deliveries.run(tenant, /* bytes */ 0, () => {
         resolve();
         return 0;
       })
@@ -247,10 +254,10 @@ export class Channels {
   }
 
   #relayOf(tenant: TenantId): PubSubRelay {
-    const remote = (space: ChannelSpace) => this.#remote.get(spaceWord(tenant, space));
+    const remote = (space: ChannelSpace) => this.#remoteNames.get(scopedSpaceOf(tenant, space));
     return {
-      announce: (space, names) => this.#announce(tenant, space, names, true),
-      withdraw: (space, names) => void this.#announce(tenant, space, names, false),
+      announce: (space, names) => this.#announce(tenant, space, names, /* isNew */ true),
+      withdraw: (space, names) => void this.#announce(tenant, space, names, /* isNew */ false),
       publish: (space, channel, payload) => this.#publish(tenant, space, channel, payload),
       count: (space, name) => remote(space)?.count(name) ?? 0,
       names: (space) => remote(space)?.names() ?? [],
@@ -258,10 +265,10 @@ export class Channels {
     };
   }
 
-  #setCount(node: NodeId, word: string, name: Bytes, count: number): void {
-    let names = this.#remote.get(word);
+  #setCount(node: NodeId, scopedSpace: string, name: Bytes, count: number): void {
+    let names = this.#remoteNames.get(scopedSpace);
     if (names === undefined) {
-      const [kind, tenant = DEFAULT_TENANT] = word.split(" ");
+      const [kind, tenant = DEFAULT_TENANT] = scopedSpace.split(" ");
       const space = CHANNEL_SPACES.find((each) => each === kind);
       if (space === undefined) return;
       this.recent.tenants.add(Number(tenant));
@@ -270,36 +277,39 @@ export class Channels {
         this.#remoteBytes += change * (2 * ITEM_BYTES + name.length + indexBytes);
         this.hubs.get(Number(tenant))?.changedElsewhere(space, name, change);
       });
-      this.#remote.set(word, names);
+      this.#remoteNames.set(scopedSpace, names);
     }
     names.set(node, name, count);
-    if (names.size === 0) this.#remote.delete(word);
+    if (names.size === 0) this.#remoteNames.delete(scopedSpace);
   }
 
-  #forget(node: NodeId): void {
+  #forgetSubscriptions(node: NodeId): void {
     this.#countedIds.delete(node);
-    for (const [word, names] of this.#remote) {
+    for (const [scopedSpace, names] of this.#remoteNames) {
       names.forget(node);
-      if (names.size === 0) this.#remote.delete(word);
+      if (names.size === 0) this.#remoteNames.delete(scopedSpace);
     }
   }
 
   /** Called when a connection to a node is up. Sends all subscriptions, since it may know none. */
   connected({ nodeId: node }: PeerRun): void {
-    this.#noteLoss(node);
+    this.#recordConnectionLoss(node);
     this.#expectedIds.delete(node);
-    this.#nodes.add(node);
+    this.#connectedNodes.add(node);
     this.#peers.send(node, ["reset"]);
     this.#reportMissed(node);
     for (const [tenant, hub] of this.hubs) {
       for (const space of CHANNEL_SPACES) {
         const names = [...hub.namesHere(space)];
         for (let at = 0; at < names.length; at += NAMES_PER_FRAME) {
-          this.#sendCounts(node, "", tenant, space, names.slice(at, at + NAMES_PER_FRAME));
+          this.#sendCounts(node, /* id */ "", tenant, space, names.slice(at, at + NAMES_PER_FRAME));
         }
       }
     }
-    this.#unknown.set(node, { id: this.#askToConfirm(node), sinceMs: this.#clock.monotonicMs() });
+    this.#unsyncedNodes.set(node, {
+      id: this.#askToConfirm(node),
+      sinceMs: this.#clock.monotonicMs(),
+    });
   }
 
   /** Asks a node to confirm all messages sent to it so far. Returns the ID of the request. */
@@ -310,25 +320,25 @@ export class Channels {
 
   #reportMissed(node: NodeId): void {
     const ask = () => this.#askToConfirm(node);
-    const sent = this.#sent.get(node) ??
+    const sent = this.#sentByNode.get(node) ??
       new SentMessages({ clock: this.#clock, flow: this.flow, ask });
-    this.#sent.set(node, sent);
+    this.#sentByNode.set(node, sent);
     sent.disconnected();
     if (sent.missed.isEmpty) return;
     this.#peers.send(node, ["missed"].concat(sent.missed.words(this.#clock.monotonicMs())));
   }
 
-  #noteLoss(node: NodeId): void {
-    if (!this.#nodes.has(node) || this.#unknown.has(node)) return;
-    this.#lostMs.set(node, this.#clock.monotonicMs());
+  #recordConnectionLoss(node: NodeId): void {
+    if (!this.#connectedNodes.has(node) || this.#unsyncedNodes.has(node)) return;
+    this.#connectionLostMs.set(node, this.#clock.monotonicMs());
   }
 
   disconnected(node: NodeId): void {
-    this.#noteLoss(node);
-    this.#sent.get(node)?.disconnected();
-    this.#nodes.delete(node);
-    this.#forget(node);
-    this.#unknown.delete(node);
+    this.#recordConnectionLoss(node);
+    this.#sentByNode.get(node)?.disconnected();
+    this.#connectedNodes.delete(node);
+    this.#forgetSubscriptions(node);
+    this.#unsyncedNodes.delete(node);
     this.#announcements.disconnected(node);
     this.#exchanges.disconnected(node);
   }
@@ -339,18 +349,18 @@ export class Channels {
     names: readonly Bytes[],
     isNew: boolean,
   ): Promise<void> | undefined {
-    if (this.#nodes.size === 0) return undefined;
+    if (this.#connectedNodes.size === 0) return undefined;
     const id = ++this.#lastId;
-    const nodes = [...this.#nodes].filter((node) =>
+    const nodes = [...this.#connectedNodes].filter((node) =>
       this.#sendCounts(node, String(id), tenant, space, names)
     );
     if (nodes.length === 0 || !isNew) return undefined;
     const hub = this.of(tenant);
     // Names with several subscribers are already forwarded, or are in an earlier announcement.
-    const first = names.filter((name) => hub.countHere(space, name) === 1);
+    const newNames = names.filter((name) => hub.countHere(space, name) === 1);
     const overtake = (node: NodeId) =>
       void this.#peers.send(node, ["expect", String(id)], "immediate");
-    return this.#announcements.add(id, { hub, space, names: first, overtake }, nodes);
+    return this.#announcements.add(id, { hub, space, names: newNames, overtake }, nodes);
   }
 
   /**
@@ -361,21 +371,26 @@ export class Channels {
   #publish(tenant: TenantId, space: "channel" | "shard", channel: Bytes, payload: Bytes): number {
     // Only a script can send such a large message, because PUBLISH rejects it.
     if (channel.length + payload.length > PUBLISH_BYTES_MAX) return 0;
-    const channels = this.#remote.get(spaceWord(tenant, space));
-    const patterns = space === "shard" ? undefined : this.#remote.get(spaceWord(tenant, "pattern"));
+    const channels = this.#remoteNames.get(scopedSpaceOf(tenant, space));
+    const patterns = space === "shard"
+      ? undefined
+      : this.#remoteNames.get(scopedSpaceOf(tenant, "pattern"));
     const matching = patterns?.patterns?.matching(channel) ?? [];
     let receivers = 0;
-    for (const [node, sent] of this.#sent) {
-      const isConnected = this.#nodes.has(node);
-      let there = channels?.countAt(node, channel) ?? 0;
-      for (const pattern of matching) there += patterns!.countAt(node, pattern);
-      if (isConnected && there === 0 && !this.#unknown.has(node) && !this.#expectedIds.has(node)) {
+    for (const [node, sent] of this.#sentByNode) {
+      const isConnected = this.#connectedNodes.has(node);
+      let receiversThere = channels?.countAt(node, channel) ?? 0;
+      for (const pattern of matching) receiversThere += patterns!.countAt(node, pattern);
+      if (
+        isConnected && receiversThere === 0 && !this.#unsyncedNodes.has(node) &&
+        !this.#expectedIds.has(node)
+      ) {
         sent.skippedMs = this.#clock.monotonicMs();
         continue;
       }
-      const args = ["publish", spaceWord(tenant, space), channel, payload];
+      const args = ["publish", scopedSpaceOf(tenant, space), channel, payload];
       if (isConnected && this.#peers.send(node, args)) {
-        receivers += there;
+        receivers += receiversThere;
         sent.sent(tenant, space, channel, payload);
       } else sent.missed.add(tenant, space, channel, this.#clock.monotonicMs());
     }
@@ -392,13 +407,13 @@ export class Channels {
     const args: Bytes[] = ["counts", id];
     const hub = this.hubs.get(tenant);
     for (const name of names) {
-      args.push(spaceWord(tenant, space), name, String(hub?.countHere(space, name) ?? 0));
+      args.push(scopedSpaceOf(tenant, space), name, String(hub?.countHere(space, name) ?? 0));
     }
     return this.#peers.send(node, args);
   }
 }
 
 /** Names a tenant's kind of subscriptions between nodes: "pattern", or "pattern 7" for tenant 7. */
-function spaceWord(tenant: TenantId, space: ChannelSpace): string {
+function scopedSpaceOf(tenant: TenantId, space: ChannelSpace): string {
   return tenant === DEFAULT_TENANT ? space : `${space} ${tenant}`;
 }

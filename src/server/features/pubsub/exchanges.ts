@@ -36,7 +36,7 @@ interface AwaitedNode {
 export class Exchanges {
   readonly #clock: Clock;
   readonly #ping: (node: NodeId) => void;
-  readonly #awaited = new Map<NodeId, AwaitedNode>();
+  readonly #awaitedNodes = new Map<NodeId, AwaitedNode>();
   #timer: Timer | undefined;
 
   constructor(clock: Clock, ping: (node: NodeId) => void) {
@@ -47,8 +47,8 @@ export class Exchanges {
   /** Resolves when the node answers the request `id`, or one of the limits is reached. */
   wait(node: NodeId, id: number, limits: ExchangeLimits): Promise<void> {
     const { waitMsMax = Infinity, outwaitsSilence = false } = limits;
-    const awaited = this.#awaited.get(node) ?? { exchanges: [], pingsUnanswered: 0 };
-    this.#awaited.set(node, awaited);
+    const awaited = this.#awaitedNodes.get(node) ?? { exchanges: [], pingsUnanswered: 0 };
+    this.#awaitedNodes.set(node, awaited);
     this.#timer ??= this.#clock.after(PING_MS, () => this.#tick());
     const deadlineMs = this.#clock.monotonicMs() + waitMsMax;
     return new Promise((settle) =>
@@ -58,7 +58,7 @@ export class Exchanges {
 
   /** The node has answered a ping. */
   heard(node: NodeId): void {
-    const awaited = this.#awaited.get(node);
+    const awaited = this.#awaitedNodes.get(node);
     if (awaited !== undefined) awaited.pingsUnanswered = 0;
   }
 
@@ -74,21 +74,21 @@ export class Exchanges {
 
   #tick(): void {
     const nowMs = this.#clock.monotonicMs();
-    for (const [node, awaited] of this.#awaited) {
+    for (const [node, awaited] of this.#awaitedNodes) {
       const isSilent = awaited.pingsUnanswered++ >= PINGS_UNANSWERED_MAX;
       this.#settle(node, (each) => (isSilent && !each.outwaitsSilence) || each.deadlineMs <= nowMs);
     }
-    for (const node of this.#awaited.keys()) this.#ping(node);
-    this.#timer = this.#awaited.size === 0
+    for (const node of this.#awaitedNodes.keys()) this.#ping(node);
+    this.#timer = this.#awaitedNodes.size === 0
       ? undefined
       : this.#clock.after(PING_MS, () => this.#tick());
   }
 
   #settle(node: NodeId, isOver: (exchange: Exchange) => boolean): void {
-    const awaited = this.#awaited.get(node);
+    const awaited = this.#awaitedNodes.get(node);
     if (awaited === undefined) return;
     for (const { settle } of awaited.exchanges.filter(isOver)) settle();
     awaited.exchanges = awaited.exchanges.filter((exchange) => !isOver(exchange));
-    if (awaited.exchanges.length === 0) this.#awaited.delete(node);
+    if (awaited.exchanges.length === 0) this.#awaitedNodes.delete(node);
   }
 }

@@ -34,9 +34,9 @@ const LETTERS: Readonly<Record<EventClass, string>> = {
   "type changed": "c",
 };
 /** The classes that "A" stands for. */
-const ALL = "g$lshzxetda";
+const ALL_CLASSES = "g$lshzxetda";
 /** The letters that choose channels: two for keys, and four for the fields of hashes. */
-const CHANNELS = /[KESTIV]/;
+const CHANNEL_LETTERS = /[KESTIV]/;
 /**
  * The copies of a key miss that are queued for each other node: two messages, each stored as a
  * frame and as a record.
@@ -60,7 +60,7 @@ export interface KeyspaceEventsOptions {
  */
 export class KeyspaceEvents implements TouchListener {
   readonly #options: KeyspaceEventsOptions;
-  #ofDefault: Bytes = "";
+  #defaultTenantClasses: Bytes = "";
   /** The notify-keyspace-events letters of each tenant that has enabled a channel. */
   readonly #letters = new Map<TenantId, string>();
   /** Whether `touched` need not be called, because no tenant has enabled the event "new". */
@@ -70,39 +70,39 @@ export class KeyspaceEvents implements TouchListener {
     this.#options = options;
     options.touches.add(this);
     options.tenants.listeners.add((id) => {
-      if (id === undefined) this.configure(this.#ofDefault);
-      else if (this.#takeTenant(id)) this.#lettersChanged();
+      if (id === undefined) this.configure(this.#defaultTenantClasses);
+      else if (this.#reloadTenant(id)) this.#onLettersChanged();
     });
   }
 
   /** Applies the default tenant's notify-keyspace-events, and reloads the other tenants' values. */
-  configure(ofDefault: Bytes): void {
+  configure(defaultTenantClasses: Bytes): void {
     this.#letters.clear();
-    this.#ofDefault = ofDefault;
-    this.#set(DEFAULT_TENANT, this.#ofDefault);
-    for (const { id } of this.#options.tenants.all) this.#takeTenant(id);
-    this.#lettersChanged();
+    this.#defaultTenantClasses = defaultTenantClasses;
+    this.#setLetters(DEFAULT_TENANT, this.#defaultTenantClasses);
+    for (const { id } of this.#options.tenants.all) this.#reloadTenant(id);
+    this.#onLettersChanged();
   }
 
   /** Returns whether the tenant's letters have changed. */
-  #takeTenant(id: TenantId): boolean {
+  #reloadTenant(id: TenantId): boolean {
     const tenant = this.#options.tenants.withId(id);
     const before = this.#letters.get(id);
-    this.#set(id, tenant === undefined ? "" : settingOf(tenant, "notify-keyspace-events"));
+    this.#setLetters(id, tenant === undefined ? "" : settingOf(tenant, "notify-keyspace-events"));
     return this.#letters.get(id) !== before;
   }
 
-  #set(tenant: TenantId, classes: Bytes): void {
-    if (CHANNELS.test(classes)) this.#letters.set(tenant, classes.replace("A", ALL));
+  #setLetters(tenant: TenantId, classes: Bytes): void {
+    if (CHANNEL_LETTERS.test(classes)) this.#letters.set(tenant, classes.replace("A", ALL_CLASSES));
     else this.#letters.delete(tenant);
   }
 
-  #lettersChanged(): void {
+  #onLettersChanged(): void {
     const { setNotifier, touches } = this.#options;
-    const used = [...this.#letters.values()].join("");
-    const notifier = Object.assign(this.#notify, { wantsOverwritten: /[oc]/.test(used) });
-    setNotifier(used === "" ? undefined : notifier);
-    this.isIdle = !used.includes("n");
+    const usedLetters = [...this.#letters.values()].join("");
+    const notifier = Object.assign(this.#notify, { wantsOverwritten: /[oc]/.test(usedLetters) });
+    setNotifier(usedLetters === "" ? undefined : notifier);
+    this.isIdle = !usedLetters.includes("n");
     touches.update();
   }
 
@@ -131,14 +131,14 @@ export class KeyspaceEvents implements TouchListener {
     if (has("K")) send(`__keyspace@${db}__:${key}`, event);
     if (has("E")) send(`__keyevent@${db}__:${event}`, key);
     if (fields === undefined) return;
-    const list = has("S") || has("T") || has("V") ? fields.map(withLength).join(",") : "";
-    if (has("S")) send(`__subkeyspace@${db}__:${key}`, `${event}|${list}`);
-    if (has("T")) send(`__subkeyevent@${db}__:${event}`, `${withLength(key)}|${list}`);
+    const fieldList = has("S") || has("T") || has("V") ? fields.map(withLength).join(",") : "";
+    if (has("S")) send(`__subkeyspace@${db}__:${key}`, `${event}|${fieldList}`);
+    if (has("T")) send(`__subkeyevent@${db}__:${event}`, `${withLength(key)}|${fieldList}`);
     // A line break separates the key from the field.
     if (has("I") && !key.includes("\n")) {
       for (const field of fields) send(`__subkeyspaceitem@${db}__:${key}\n${field}`, event);
     }
-    if (has("V")) send(`__subkeyspaceevent@${db}__:${event}|${key}`, list);
+    if (has("V")) send(`__subkeyspaceevent@${db}__:${event}|${key}`, fieldList);
   };
 }
 

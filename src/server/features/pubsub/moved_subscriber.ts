@@ -13,23 +13,23 @@ import { HELD_BYTES_MAX, type Subscriber } from "./pubsub.ts";
  */
 export class MovedSubscriber {
   /** The former nodes have delivered the messages of the log up to here. */
-  #delivered: LogPlace;
+  #deliveredUpTo: LogPlace;
   readonly #subscriber: Required<Pick<Subscriber, "receive" | "missed">>;
   /** Undefined after `takeOver`. */
-  #held: PushReply[] | undefined = [];
+  #heldMessages: PushReply[] | undefined = [];
   #heldBytes = 0;
 
   constructor(delivered: LogPlace, subscriber: Required<Pick<Subscriber, "receive" | "missed">>) {
-    this.#delivered = delivered;
+    this.#deliveredUpTo = delivered;
     this.#subscriber = subscriber;
   }
 
   /** Forwards a message, buffers it, or drops it as a duplicate. */
   receive(message: PushReply): void {
-    if (message instanceof LoggedPush && !isAfter(message.place, this.#delivered)) return;
-    if (this.#held === undefined) return this.#subscriber.receive(message);
+    if (message instanceof LoggedPush && !isAfter(message.place, this.#deliveredUpTo)) return;
+    if (this.#heldMessages === undefined) return this.#subscriber.receive(message);
     if (this.#heldBytes > HELD_BYTES_MAX) return this.#subscriber.missed();
-    this.#held.push(message);
+    this.#heldMessages.push(message);
     this.#heldBytes += memoryBytes(message);
   }
 
@@ -38,14 +38,16 @@ export class MovedSubscriber {
    * messages after that place.
    */
   takeOver(delivered: LogPlace): void {
-    const held = this.#held ?? [];
-    this.#held = undefined;
-    this.#delivered = laterOf(delivered, this.#delivered);
+    const held = this.#heldMessages ?? [];
+    this.#heldMessages = undefined;
+    this.#deliveredUpTo = laterOf(delivered, this.#deliveredUpTo);
     for (const message of held) this.receive(message);
   }
 
   /** The place up to which the subscriber has its messages, given that this node is at `here`. */
   deliveredWith(here: LogPlace): LogPlace {
-    return this.#held === undefined ? laterOf(here, this.#delivered) : this.#delivered;
+    return this.#heldMessages === undefined
+      ? laterOf(here, this.#deliveredUpTo)
+      : this.#deliveredUpTo;
   }
 }

@@ -54,6 +54,7 @@ interface Message {
   readonly space: "channel" | "shard";
   readonly channel: Bytes;
   readonly message: Bytes;
+  /** Whether the message also goes to the other shards. */
   readonly isForAll: boolean;
 }
 
@@ -80,10 +81,10 @@ export class ClientNotifications implements Notifications {
   readonly replay: ReplayState;
   isHolding = false;
   readonly #options: ClientNotificationsOptions;
-  #held: Message[] = [];
+  #heldMessages: Message[] = [];
   #heldBytes = 0;
   /** The tenants whose messages did not fit in memory. Their subscribers are disconnected. */
-  #missed: TenantId[] = [];
+  #overflowedTenants: TenantId[] = [];
   /** The entry of the last message with a place, and how many messages each tenant has in it. */
   #position = 0;
   readonly #ordinals = new Map<TenantId, number>();
@@ -117,24 +118,28 @@ export class ClientNotifications implements Notifications {
     const held = { tenant, space, channel, message, isForAll };
     if (!this.isHolding) return this.#send(held);
     // Messages for other shards count toward the memory of their command.
-    if (isForAll || this.#admits(held)) this.#held.push(held);
+    if (isForAll || this.#tryReserve(held)) this.#heldMessages.push(held);
   }
 
   /**
-   * Whether a message may be buffered. Keyspace events cannot count toward a command's replicated
-   * memory limit, because only some nodes have subscribers.
+   * Reserves memory to buffer a message, or else drops its tenant's messages and returns false.
+   * Keyspace events cannot count toward a command's replicated memory limit, because only some
+   * nodes have subscribers.
    */
-  #admits(message: Message): boolean {
+  #tryReserve(message: Message): boolean {
     const { tenant } = message;
-    if (this.#missed.includes(tenant)) return false;
+    if (this.#overflowedTenants.includes(tenant)) return false;
     const { budget } = this.#options;
     const bytes = bytesOf(message);
     // Buffered messages must not fill the process. V8 keeps freed pages, so the process would stay
     // short of memory afterwards.
-    if (this.#heldBytes > (budget.allocates(bytes) ? budget.plan.sharedBytes : HELD_BYTES_MIN)) {
-      this.#missed.push(tenant);
-      this.#held = this.#held.filter((each) => each.isForAll || each.tenant !== tenant);
-      this.#heldBytes = this.#held.reduce((sum, each) => sum + bytesOf(each), 0);
+    const bytesMax = budget.allocates(bytes) ? budget.plan.sharedBytes : HELD_BYTES_MIN;
+    if (this.#heldBytes > bytesMax) {
+      this.#overflowedTenants.push(tenant);
+      this.#heldMessages = this.#heldMessages.filter((each) =>
+        each.isForAll || each.tenant !== tenant
+      );
+      this.#heldBytes = this.#heldMessages.reduce((sum, each) => sum + bytesOf(each), 0);
       return false;
     }
     this.#heldBytes += bytes;
@@ -161,22 +166,22 @@ export class ClientNotifications implements Notifications {
   }
 
   get hasMessages(): boolean {
-    return this.#held.length > 0 || this.#missed.length > 0;
+    return this.#heldMessages.length > 0 || this.#overflowedTenants.length > 0;
   }
 
   release(): void {
-    const held = this.#held.reverse();
-    const missed = this.#missed;
-    [this.#held, this.#missed] = [[], []];
-    if (missed.length > 0) this.#options.channels.missedHere(missed);
+    const held = this.#heldMessages.reverse();
+    const overflowedTenants = this.#overflowedTenants;
+    [this.#heldMessages, this.#overflowedTenants] = [[], []];
+    if (overflowedTenants.length > 0) this.#options.channels.missedHere(overflowedTenants);
     // Remove each message from the array as it is sent, so that it can be garbage-collected.
     while (held.length > 0) this.#send(held.pop()!);
     this.#heldBytes = 0;
   }
 
   retract(): void {
-    this.#held = [];
-    this.#missed = [];
+    this.#heldMessages = [];
+    this.#overflowedTenants = [];
     this.#heldBytes = 0;
     this.#options.tracking.retract();
     this.#options.watchers.retract();

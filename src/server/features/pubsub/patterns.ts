@@ -3,7 +3,7 @@ import { PrefixIndex } from "../../../base/prefix_index.ts";
 import { globMatches } from "../../../commands/glob.ts";
 
 /** The literal prefix of a pattern. The length limit bounds the index lookups for a channel. */
-const LITERAL_START = /^[^*?[\\]{0,128}/;
+const LITERAL_PREFIX = /^[^*?[\\]{0,128}/;
 
 /** The patterns of PSUBSCRIBE. A channel is matched only against patterns with a fitting prefix. */
 export class Patterns {
@@ -12,21 +12,23 @@ export class Patterns {
   readonly #index = new PrefixIndex<Bytes>();
 
   add(pattern: Bytes): void {
-    this.#index.add(startOf(pattern), pattern);
+    this.#index.add(literalPrefixOf(pattern), pattern);
   }
 
   delete(pattern: Bytes): void {
-    this.#index.delete(startOf(pattern), pattern);
+    this.#index.delete(literalPrefixOf(pattern), pattern);
   }
 
   /** The patterns that match a channel, oldest first. */
   matching(channel: Bytes): readonly Bytes[] {
-    const found = this.#index.find(channel);
-    this.tries += found.length;
-    return found.length === 0 ? found : found.filter((pattern) => globMatches(pattern, channel));
+    const candidates = this.#index.find(channel);
+    this.tries += candidates.length;
+    return candidates.length === 0
+      ? candidates
+      : candidates.filter((pattern) => globMatches(pattern, channel));
   }
 }
 
-function startOf(pattern: Bytes): Bytes {
-  return LITERAL_START.exec(pattern)![0];
+function literalPrefixOf(pattern: Bytes): Bytes {
+  return LITERAL_PREFIX.exec(pattern)![0];
 }

@@ -19,9 +19,9 @@ export interface PublishFlowOptions {
 export class PublishFlow implements Rule {
   readonly wait: Wait = new Wait("a node or shard lags behind the published messages");
   /** The receivers that are behind. */
-  readonly #behind = new Set<object>();
+  readonly #laggingReceivers = new Set<object>();
   /** The callers of `drained` that wait. */
-  readonly #draining = new Set<() => void>();
+  readonly #drainWaiters = new Set<() => void>();
   readonly #options: PublishFlowOptions;
 
   constructor(options: PublishFlowOptions) {
@@ -29,18 +29,18 @@ export class PublishFlow implements Rule {
   }
 
   get isActive(): boolean {
-    return this.#behind.size > 0;
+    return this.#laggingReceivers.size > 0;
   }
 
   /** Records how many bytes of messages a receiver has yet to confirm. */
   report(receiver: object, bytes: number): void {
     const wasActive = this.isActive;
-    if (bytes > UNCONFIRMED_BYTES_MAX) this.#behind.add(receiver);
-    else this.#behind.delete(receiver);
+    if (bytes > UNCONFIRMED_BYTES_MAX) this.#laggingReceivers.add(receiver);
+    else this.#laggingReceivers.delete(receiver);
     if (this.isActive === wasActive) return;
     this.#options.rulesChanged();
-    for (const proceed of this.#draining) proceed();
-    this.#draining.clear();
+    for (const proceed of this.#drainWaiters) proceed();
+    this.#drainWaiters.clear();
   }
 
   /** Makes a command wait if it may publish. */
@@ -57,7 +57,7 @@ export class PublishFlow implements Rule {
 
   /** Resolves when no receiver is behind; undefined if none is now. */
   drained(): Promise<void> | undefined {
-    return this.isActive ? new Promise((done) => this.#draining.add(done)) : undefined;
+    return this.isActive ? new Promise((done) => this.#drainWaiters.add(done)) : undefined;
   }
 }
 

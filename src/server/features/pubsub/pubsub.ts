@@ -1,4 +1,8 @@
-import { PIPELINE_DEPTH_MAX } from "../../../constants.ts";
+import {
+  INDEXED_PATTERN_BYTES,
+  LISTED_NAME_BYTES,
+  PIPELINE_DEPTH_MAX,
+} from "../../../constants.ts";
 import type { Bytes } from "../../../base/bytes.ts";
 import type {
   ChannelSpace,
@@ -6,10 +10,8 @@ import type {
   SubscriptionView,
 } from "../../../commands/pubsub/view.ts";
 import { PushReply } from "../../../resp/reply.ts";
-import { LISTED_NAME_BYTES } from "../../../constants.ts";
 import { LOG_START, type LogPlace } from "../../../base/log_place.ts";
 import { LoggedPush } from "./logged_push.ts";
-import { INDEXED_PATTERN_BYTES } from "../../../constants.ts";
 import { Patterns } from "./patterns.ts";
 import { memoryBytes } from "../../../resp/reply_slices.ts";
 
@@ -56,7 +58,7 @@ export interface PubSubRelay {
 export const CHANNEL_SPACES: readonly ChannelSpace[] = ["channel", "pattern", "shard"];
 
 /** The channels of Sentinel's events and of CLIENT TRACKING, to which only the node publishes. */
-const OF_THE_NODE = /^([+-][a-z-]+|__redis__:invalidate)$/;
+const NODE_OWN_CHANNEL = /^([+-][a-z-]+|__redis__:invalidate)$/;
 
 const NO_RELAY: PubSubRelay = {
   announce: () => undefined,
@@ -85,7 +87,7 @@ export class PubSub {
   };
   readonly #patterns = new Patterns();
   /** The number of names with subscribers both on this node and on others. */
-  readonly #shared: Record<ChannelSpace, number> = { channel: 0, pattern: 0, shard: 0 };
+  readonly #sharedNameCounts: Record<ChannelSpace, number> = { channel: 0, pattern: 0, shard: 0 };
 
   /** The subscribers of this node. */
   readonly here: SubscriberCounts = {
@@ -107,25 +109,29 @@ export class PubSub {
    */
   listenersAt(atMs: number, space: ChannelSpace | "all", channel: Bytes): Subscriber[] {
     if (space === "all") {
-      return CHANNEL_SPACES.flatMap((of) => this.subscribersAt(atMs, of, [...this.namesHere(of)]));
+      return CHANNEL_SPACES.flatMap((eachSpace) =>
+        this.subscribersAt(atMs, eachSpace, [...this.namesHere(eachSpace)])
+      );
     }
     const sets = [this.#spaces[space].get(channel)];
-    for (const pattern of space === "channel" ? this.#patterns.matching(channel) : []) {
-      sets.push(this.#spaces.pattern.get(pattern));
+    if (space === "channel") {
+      for (const pattern of this.#patterns.matching(channel)) {
+        sets.push(this.#spaces.pattern.get(pattern));
+      }
     }
     return sets.flatMap((set) => [...set ?? []]).filter(({ sinceMs }) => sinceMs <= atMs);
   }
 
   /** The subscribers of these names since `atMs` or earlier, except for the node's own channels. */
   subscribersAt(atMs: number, space: ChannelSpace, names: readonly Bytes[]): Subscriber[] {
-    return names.filter((name) => !OF_THE_NODE.test(name))
+    return names.filter((name) => !NODE_OWN_CHANNEL.test(name))
       .flatMap((name) => [...this.#spaces[space].get(name) ?? []])
       .filter(({ sinceMs }) => sinceMs <= atMs);
   }
 
-  /** Returns an empty subscription. `changed` is called with the number of its channels. */
-  open(subscriber: Subscriber, changed: (total: number) => void = () => {}): Subscription {
-    return new Subscription(this, subscriber, changed);
+  /** Returns an empty subscription. `onCountChanged` is called with the number of its channels. */
+  open(subscriber: Subscriber, onCountChanged: (total: number) => void = () => {}): Subscription {
+    return new Subscription(this, subscriber, onCountChanged);
   }
 
   /** Sends a message to all subscribers in the cluster. Returns their number. */
@@ -145,8 +151,8 @@ export class PubSub {
     let receivers = 0;
     const listeners = this.#spaces[space].get(channel);
     if (listeners !== undefined) {
-      const word = space === "channel" ? "message" : "smessage";
-      receivers += send(listeners, pushOf([word, channel, payload], place), isFor);
+      const kind = space === "channel" ? "message" : "smessage";
+      receivers += send(listeners, pushOf([kind, channel, payload], place), isFor);
     }
     if (space === "shard") return receivers;
     for (const pattern of this.#patterns.matching(channel)) {
@@ -196,12 +202,12 @@ export class PubSub {
 
   /** The size of `names`. */
   nameCount(space: ChannelSpace): number {
-    return this.#spaces[space].size + this.relay.nameCount(space) - this.#shared[space];
+    return this.#spaces[space].size + this.relay.nameCount(space) - this.#sharedNameCounts[space];
   }
 
   /** A name has got its first subscriber on other nodes (1), or lost its last (-1). */
   changedElsewhere(space: ChannelSpace, name: Bytes, change: 1 | -1): void {
-    if (this.#spaces[space].has(name)) this.#shared[space] += change;
+    if (this.#spaces[space].has(name)) this.#sharedNameCounts[space] += change;
   }
 
   namesHere(space: ChannelSpace): Iterable<Bytes> {
@@ -214,7 +220,7 @@ export class PubSub {
     if (subscribers !== undefined) return void subscribers.add(subscriber);
     this.#spaces[space].set(name, new Set([subscriber]));
     if (space === "pattern") this.#patterns.add(name);
-    if (this.relay.count(space, name) > 0) this.#shared[space]++;
+    if (this.relay.count(space, name) > 0) this.#sharedNameCounts[space]++;
   }
 
   /** Only for Subscription. */
@@ -225,7 +231,7 @@ export class PubSub {
       if (subscribers?.size !== 0) continue;
       this.#spaces[space].delete(name);
       if (space === "pattern") this.#patterns.delete(name);
-      if (this.relay.count(space, name) > 0) this.#shared[space]--;
+      if (this.relay.count(space, name) > 0) this.#sharedNameCounts[space]--;
     }
     if (names.length > 0) this.relay.withdraw(space, names);
   }
@@ -264,29 +270,30 @@ export class Subscription implements SubscriptionView {
   bytes = 0;
   readonly #hub: PubSub;
   readonly #subscriber: Listener;
-  readonly #changed: (total: number) => void;
+  readonly #onCountChanged: (total: number) => void;
   readonly #names: Readonly<Record<ChannelSpace, Set<Bytes>>> = {
     channel: new Set(),
     pattern: new Set(),
     shard: new Set(),
   };
   /** Names that were added, but not announced to other nodes yet. */
-  #fresh: (readonly [ChannelSpace, Bytes])[] = [];
+  #unannounced: (readonly [ChannelSpace, Bytes])[] = [];
+  /** Whether messages are buffered, from `announced` until `confirmed`. */
   #isWaiting = false;
   /**
    * The waits that `join` has added to the announcement in progress. Undefined once that
    * announcement's own wait is over.
    */
-  #joined: Promise<void>[] | undefined;
+  #joinedWaits: Promise<void>[] | undefined;
   #isJoining = false;
   #held: (PushReply | (() => void))[] = [];
   #heldBytes = 0;
   /** The hub's `delivered` when the wait began. */
   #deliveredBeforeWait = LOG_START;
 
-  constructor(hub: PubSub, subscriber: Subscriber, changed: (total: number) => void) {
+  constructor(hub: PubSub, subscriber: Subscriber, onCountChanged: (total: number) => void) {
     this.#hub = hub;
-    this.#changed = changed;
+    this.#onCountChanged = onCountChanged;
     this.#subscriber = {
       isSecure: subscriber.isSecure,
       localAddress: subscriber.localAddress,
@@ -326,15 +333,15 @@ export class Subscription implements SubscriptionView {
     this.#names[space].add(name);
     this.bytes += bytesOf(space, name);
     this.#hub.enter(space, name, this.#subscriber);
-    this.#fresh.push([space, name]);
-    this.#changed(this.#total);
+    this.#unannounced.push([space, name]);
+    this.#onCountChanged(this.#total);
   }
 
   remove(space: ChannelSpace, name: Bytes): void {
     if (!this.#names[space].delete(name)) return;
     this.bytes -= bytesOf(space, name);
     this.#hub.leave(space, [name], this.#subscriber);
-    this.#changed(this.#total);
+    this.#onCountChanged(this.#total);
   }
 
   /**
@@ -345,24 +352,26 @@ export class Subscription implements SubscriptionView {
   announced(): Promise<void> | undefined {
     const waits: Promise<void>[] = [];
     for (const space of CHANNEL_SPACES) {
-      const names = this.#fresh.filter(([of]) => of === space).map(([, name]) => name);
+      const names = this.#unannounced.filter(([eachSpace]) => eachSpace === space).map(([, name]) =>
+        name
+      );
       const wait = names.length === 0 ? undefined : this.#hub.relay.announce(space, names);
       if (wait !== undefined) waits.push(wait);
     }
-    this.#fresh = [];
+    this.#unannounced = [];
     if (waits.length === 0) return undefined;
-    if (this.#isJoining) return void this.#joined!.push(Promise.all(waits).then(() => {}));
-    const joined: Promise<void>[] = this.#joined = [];
+    if (this.#isJoining) return void this.#joinedWaits!.push(Promise.all(waits).then(() => {}));
+    const joinedWaits: Promise<void>[] = this.#joinedWaits = [];
     this.#deliveredBeforeWait = this.delivered;
     this.#isWaiting = true;
     return Promise.all(waits).then(async () => {
-      this.#joined = undefined;
-      if (joined.length > 0) await Promise.all(joined);
+      this.#joinedWaits = undefined;
+      if (joinedWaits.length > 0) await Promise.all(joinedWaits);
     });
   }
 
   get isJoinable(): boolean {
-    return this.#joined !== undefined && this.#held.length < PIPELINE_DEPTH_MAX;
+    return this.#joinedWaits !== undefined && this.#held.length < PIPELINE_DEPTH_MAX;
   }
 
   /** Runs `change`, and makes the announcement in progress wait for the added names too. */
@@ -397,8 +406,8 @@ export class Subscription implements SubscriptionView {
   }
 
   /** Unsubscribes the client from channels that have left the shard. */
-  endShardChannels(isMeant: (name: Bytes) => boolean): void {
-    for (const name of this.names("shard").filter(isMeant)) {
+  endShardChannels(hasLeft: (name: Bytes) => boolean): void {
+    for (const name of this.names("shard").filter(hasLeft)) {
       this.remove("shard", name);
       this.#subscriber.receive(new PushReply(["sunsubscribe", name, this.count("shard")]));
     }
@@ -413,6 +422,6 @@ export class Subscription implements SubscriptionView {
     }
     this.#held = [];
     this.bytes = 0;
-    this.#changed(0);
+    this.#onCountChanged(0);
   }
 }

@@ -38,21 +38,22 @@ export class RemoteNames {
 
   /** Sets the number of subscribers of a name on a node. */
   set(node: NodeId, name: Bytes, count: number): void {
-    const wasKnown = this.count(name) > 0;
+    const hadSubscribers = this.count(name) > 0;
     const counts = this.#counts.get(node) ?? new Map<Bytes, number>();
     if (count > 0) this.#counts.set(node, counts.set(name, count));
     else if (counts.delete(name) && counts.size === 0) this.#counts.delete(node);
-    if (wasKnown !== this.count(name) > 0) this.#changed(name, wasKnown ? -1 : 1);
+    const hasSubscribers = this.count(name) > 0;
+    if (hadSubscribers !== hasSubscribers) this.#recordChange(name, hadSubscribers ? -1 : 1);
   }
 
   /** Removes all subscriptions of a node. */
   forget(node: NodeId): void {
     const names = this.#counts.get(node)?.keys() ?? [];
     this.#counts.delete(node);
-    for (const name of names) if (this.count(name) === 0) this.#changed(name, -1);
+    for (const name of names) if (this.count(name) === 0) this.#recordChange(name, -1);
   }
 
-  #changed(name: Bytes, change: 1 | -1): void {
+  #recordChange(name: Bytes, change: 1 | -1): void {
     this.size += change;
     if (change > 0) this.patterns?.add(name);
     else this.patterns?.delete(name);

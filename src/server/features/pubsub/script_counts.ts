@@ -37,7 +37,7 @@ export class ScriptCounts {
   /** By the SHA-1 of a script, or the id of its library. */
   readonly #calls = new Map<Bytes, Calls>();
   /** The channels that scripts have queried, most recent last. */
-  readonly #asked = new Map<TenantId, { readonly names: Set<Bytes>; bytes: number }>();
+  readonly #queriedChannels = new Map<TenantId, { readonly names: Set<Bytes>; bytes: number }>();
 
   constructor(channels: Channels, scripting: ScriptSurroundings, ops: RedisOperations) {
     this.#ops = ops;
@@ -51,14 +51,14 @@ export class ScriptCounts {
     command: DataCommand,
     request: readonly Bytes[],
   ): readonly [DataCommand, readonly Bytes[]] | undefined {
-    const words = withoutUser(request);
-    const argv = command.name === "idempotent" ? words.slice(3) : words;
+    const unwrapped = withoutUser(request);
+    const argv = command.name === "idempotent" ? unwrapped.slice(3) : unwrapped;
     if (argv.length < 3) return undefined;
     const keysEnd = 3 + Number(argv[2]);
     const { pubsub, idleTime } = this.#callsOf(tenant, argv);
     // A script may take the name of the command to call from ARGV[1], so check that too.
-    const isGeneric = argv[keysEnd]?.length === 6 && argv[keysEnd].toLowerCase() === "pubsub";
-    if (!pubsub && !idleTime && !isGeneric) return undefined;
+    const isPubSubInArgv = argv[keysEnd]?.length === 6 && argv[keysEnd].toLowerCase() === "pubsub";
+    if (!pubsub && !idleTime && !isPubSubInArgv) return undefined;
     const idleTimes = idleTime ? idleTimesOf(this.#ops, db, argv.slice(3, keysEnd)) : undefined;
     const counts: LoggedCounts = { ...this.#count(tenant, argv.slice(3)), idleTimes };
     return withCounts(JSON.stringify(counts), command, request);
@@ -66,14 +66,14 @@ export class ScriptCounts {
 
   /** Notes that a script has queried a channel, so that later scripts get that channel's count. */
   asked(tenant: TenantId, name: Bytes): void {
-    const asked = this.#asked.get(tenant) ?? { names: new Set(), bytes: 0 };
-    this.#asked.set(tenant, asked);
-    if (!asked.names.delete(name)) asked.bytes += NAME_BYTES + name.length;
-    asked.names.add(name);
-    for (const oldest of asked.names) {
-      if (asked.bytes <= NAMES_BYTES_MAX) break;
-      asked.names.delete(oldest);
-      asked.bytes -= NAME_BYTES + oldest.length;
+    const queried = this.#queriedChannels.get(tenant) ?? { names: new Set(), bytes: 0 };
+    this.#queriedChannels.set(tenant, queried);
+    if (!queried.names.delete(name)) queried.bytes += NAME_BYTES + name.length;
+    queried.names.add(name);
+    for (const oldest of queried.names) {
+      if (queried.bytes <= NAMES_BYTES_MAX) break;
+      queried.names.delete(oldest);
+      queried.bytes -= NAME_BYTES + oldest.length;
     }
   }
 
@@ -96,22 +96,25 @@ export class ScriptCounts {
 
   #count(tenant: TenantId, args: readonly Bytes[]): LoggedCounts {
     const hub = this.#channels.of(tenant);
-    const all = [firstNames(hub.eachName("channel")), firstNames(hub.eachName("shard"))];
-    const isComplete = all.every(({ isAll }) => isAll);
-    const some = isComplete
+    const listed = [firstNames(hub.eachName("channel")), firstNames(hub.eachName("shard"))];
+    const isComplete = listed.every(({ isAll }) => isAll);
+    const selectedNames = isComplete
       ? []
-      : [...firstNames(args).names, ...this.#asked.get(tenant)?.names ?? []];
+      : [...firstNames(args).names, ...this.#queriedChannels.get(tenant)?.names ?? []];
     const counts = (space: CountedSpace, names: Iterable<Bytes>) =>
-      [...isComplete ? names : some].map((name) => [name, hub.count(space, name)] as const);
+      [...isComplete ? names : selectedNames].map((name) =>
+        [name, hub.count(space, name)] as const
+      );
     return {
       isComplete,
-      channel: counts("channel", all[0].names),
-      shard: counts("shard", all[1].names),
+      channel: counts("channel", listed[0].names),
+      shard: counts("shard", listed[1].names),
       patterns: hub.nameCount("pattern"),
     };
   }
 }
 
+/** The distinct names of `source` that fit in NAMES_BYTES_MAX, and whether these are all. */
 function firstNames(source: Iterable<Bytes>): { names: Set<Bytes>; isAll: boolean } {
   const names = new Set<Bytes>();
   let bytes = 0;

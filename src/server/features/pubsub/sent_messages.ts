@@ -27,11 +27,11 @@ export class SentMessages {
   skippedMs: number | undefined;
   readonly #options: SentMessagesOptions;
   /** The unconfirmed batches, by the ID of their confirmation request. */
-  readonly #asked = new Map<string, Batch>();
+  readonly #unconfirmedBatches = new Map<string, Batch>();
   /** The messages since the last confirmation request. */
-  #latest: Batch = { messages: [], bytes: 0 };
+  #openBatch: Batch = { messages: [], bytes: 0 };
   /** The size of all unconfirmed messages. */
-  #bytes = 0;
+  #unconfirmedBytes = 0;
   #timer: Timer | undefined;
 
   constructor(options: SentMessagesOptions) {
@@ -40,38 +40,40 @@ export class SentMessages {
 
   sent(tenant: TenantId, space: "channel" | "shard", channel: Bytes, payload: Bytes): void {
     const bytes = MESSAGE_BYTES + channel.length + payload.length;
-    this.#latest.messages.push([tenant, space, channel]);
-    this.#latest.bytes += bytes;
-    this.#bytes += bytes;
-    this.#options.flow.report(this, this.#bytes);
-    if (this.#latest.bytes >= CONFIRM_BYTES) this.#ask();
-    else this.#timer ??= this.#options.clock.after(CONFIRM_MS, () => this.#ask());
+    this.#openBatch.messages.push([tenant, space, channel]);
+    this.#openBatch.bytes += bytes;
+    this.#unconfirmedBytes += bytes;
+    this.#options.flow.report(this, this.#unconfirmedBytes);
+    if (this.#openBatch.bytes >= CONFIRM_BYTES) this.#askToConfirm();
+    else this.#timer ??= this.#options.clock.after(CONFIRM_MS, () => this.#askToConfirm());
   }
 
   confirmed(id: string): void {
-    this.#bytes -= this.#asked.get(id)?.bytes ?? 0;
-    if (this.#asked.delete(id)) this.#options.flow.report(this, this.#bytes);
+    this.#unconfirmedBytes -= this.#unconfirmedBatches.get(id)?.bytes ?? 0;
+    if (this.#unconfirmedBatches.delete(id)) {
+      this.#options.flow.report(this, this.#unconfirmedBytes);
+    }
   }
 
   /** Called when the connection has ended. All unconfirmed messages count as missed. */
   disconnected(): void {
     const nowMs = this.#options.clock.monotonicMs();
-    for (const { messages } of [...this.#asked.values(), this.#takeLatest()]) {
+    for (const { messages } of [...this.#unconfirmedBatches.values(), this.#takeOpenBatch()]) {
       for (const message of messages) this.missed.add(...message, nowMs);
     }
-    this.#asked.clear();
-    this.#bytes = 0;
-    this.#options.flow.report(this, this.#bytes);
+    this.#unconfirmedBatches.clear();
+    this.#unconfirmedBytes = 0;
+    this.#options.flow.report(this, this.#unconfirmedBytes);
   }
 
-  #ask(): void {
-    const batch = this.#takeLatest();
-    this.#asked.set(this.#options.ask(), batch);
+  #askToConfirm(): void {
+    const batch = this.#takeOpenBatch();
+    this.#unconfirmedBatches.set(this.#options.ask(), batch);
   }
 
-  #takeLatest(): Batch {
-    const batch = this.#latest;
-    this.#latest = { messages: [], bytes: 0 };
+  #takeOpenBatch(): Batch {
+    const batch = this.#openBatch;
+    this.#openBatch = { messages: [], bytes: 0 };
     this.#timer?.cancel();
     this.#timer = undefined;
     return batch;

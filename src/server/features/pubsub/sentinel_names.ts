@@ -14,7 +14,7 @@ const NAME_DEFAULT = "mymaster";
 const NAMES_MAX = 16;
 /** A longer name is answered, but not remembered. */
 const NAME_BYTES_MAX = 1024;
-const SWITCHED = "+switch-master";
+const SWITCH_CHANNEL = "+switch-master";
 /**
  * Subscribers learn of a new leader this much later than the clients that were waiting for its
  * address, because ioredis never reconnects if it gets the message while it asks for the address.
@@ -27,24 +27,24 @@ export const SWITCH_DELAY_MS = 250;
  */
 export class SentinelNames implements SentinelView {
   /** The only accepted master name; "": any name is accepted. */
-  readonly #only: Bytes;
+  readonly #requiredName: Bytes;
   /** The names that clients have asked for, by their tenant's `PubSub`. */
-  readonly #asked = new WeakMap<PubSub, Set<Bytes>>();
+  readonly #requestedNames = new WeakMap<PubSub, Set<Bytes>>();
   readonly #channels: Channels;
   readonly #cluster: ClusterView;
   /** The cluster's status when the latest leader was first seen. */
   #status: ClusterStatus | undefined;
   /** A newer leader that is not announced yet, and when to announce it. */
-  #next: { readonly leader: number; readonly dueMs: number } | undefined;
+  #pendingSwitch: { readonly leader: number; readonly dueMs: number } | undefined;
 
-  constructor(only: Bytes, channels: Channels, cluster: ClusterView) {
-    this.#only = only;
+  constructor(requiredName: Bytes, channels: Channels, cluster: ClusterView) {
+    this.#requiredName = requiredName;
     this.#channels = channels;
     this.#cluster = cluster;
   }
 
   isMaster({ db }: ClientView, name: Bytes): boolean {
-    if (this.#only !== "") return name === this.#only;
+    if (this.#requiredName !== "") return name === this.#requiredName;
     const names = this.#namesIn(this.#channels.of(tenantOf(db)));
     if (names.size <= NAMES_MAX && name.length <= NAME_BYTES_MAX) names.add(name);
     return true;
@@ -55,8 +55,10 @@ export class SentinelNames implements SentinelView {
   }
 
   #namesIn(pubsub: PubSub): Set<Bytes> {
-    if (!this.#asked.has(pubsub)) this.#asked.set(pubsub, new Set([this.#only || NAME_DEFAULT]));
-    return this.#asked.get(pubsub)!;
+    if (!this.#requestedNames.has(pubsub)) {
+      this.#requestedNames.set(pubsub, new Set([this.#requiredName || NAME_DEFAULT]));
+    }
+    return this.#requestedNames.get(pubsub)!;
   }
 
   infoSection(client: ClientView): Bytes {
@@ -73,41 +75,45 @@ export class SentinelNames implements SentinelView {
   /** Notifies subscribers of a new leader (0: none). Returns false if it must be called again. */
   follow(leader: number, nowMs: number): boolean {
     if (leader === 0 || leader === this.lastLeader) {
-      this.#next = undefined;
+      this.#pendingSwitch = undefined;
       return true;
     }
-    if (this.#next?.leader !== leader) this.#next = { leader, dueMs: nowMs + SWITCH_DELAY_MS };
-    if (this.#status !== undefined && nowMs < this.#next.dueMs) return false;
+    if (this.#pendingSwitch?.leader !== leader) {
+      this.#pendingSwitch = { leader, dueMs: nowMs + SWITCH_DELAY_MS };
+    }
+    if (this.#status !== undefined && nowMs < this.#pendingSwitch.dueMs) return false;
     const status = this.#cluster.status();
     // A node reports its client port shortly after it connects, so the port may not be known yet.
-    if (masterOf(status, {}) === undefined) return false;
-    const before = this.#status;
+    if (masterAddressOf(status, {}) === undefined) return false;
+    const formerStatus = this.#status;
     this.#status = status;
-    if (before === undefined) return true;
-    const switchFor = (viewpoint: Viewpoint) =>
-      [before, status].map((each) => masterOf(each, viewpoint) ?? masterOf(each, {})).join(" ");
-    for (const pubsub of this.#channels.hubs.values()) this.#announce(pubsub, switchFor);
+    if (formerStatus === undefined) return true;
+    const addressesFor = (viewpoint: Viewpoint) =>
+      [formerStatus, status].map((each) =>
+        masterAddressOf(each, viewpoint) ?? masterAddressOf(each, {})
+      ).join(" ");
+    for (const pubsub of this.#channels.hubs.values()) this.#announce(pubsub, addressesFor);
     return true;
   }
 
-  #announce(pubsub: PubSub, switchFor: (viewpoint: Viewpoint) => string): void {
+  #announce(pubsub: PubSub, addressesFor: (viewpoint: Viewpoint) => string): void {
     // Subscribers may need different addresses. The first pass only collects the addresses.
     const switches = new Set<string>();
-    pubsub.publishHere("channel", SWITCHED, "", (subscriber) => {
-      switches.add(switchFor(subscriber));
+    pubsub.publishHere("channel", SWITCH_CHANNEL, "", (subscriber) => {
+      switches.add(addressesFor(subscriber));
       return false;
     });
     for (const addresses of switches) {
-      const isFor = (subscriber: Viewpoint) => switchFor(subscriber) === addresses;
+      const isFor = (subscriber: Viewpoint) => addressesFor(subscriber) === addresses;
       for (const name of this.#namesIn(pubsub)) {
-        pubsub.publishHere("channel", SWITCHED, `${name} ${addresses}`, isFor);
+        pubsub.publishHere("channel", SWITCH_CHANNEL, `${name} ${addresses}`, isFor);
       }
     }
   }
 }
 
 /** The leader's address as "host port"; undefined if it is not known. */
-function masterOf(status: ClusterStatus, viewpoint: Viewpoint): string | undefined {
+function masterAddressOf(status: ClusterStatus, viewpoint: Viewpoint): string | undefined {
   const leader = endpointsOf(status, "sentinel", viewpoint).find(({ member }) => member.isLeader);
   return leader && `${leader.host} ${leader.port}`;
 }

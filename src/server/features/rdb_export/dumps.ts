@@ -53,8 +53,8 @@ export class Dumps implements DumpsView {
   /** Whether no dump is known to have the data, so that a save point does not wait for its time. */
   #isOverdue: boolean;
   /** Whether the directory has files of a redis-server, which the first change outdates. */
-  #hasOthers: boolean;
-  #points: readonly SavePoint[] = [];
+  #hasRedisFiles: boolean;
+  #savePoints: readonly SavePoint[] = [];
   /** Undefined until there is something to watch. */
   #task: Task | undefined;
   #isFinished = false;
@@ -70,54 +70,54 @@ export class Dumps implements DumpsView {
     this.#isOverdue = metadata.changes.lastIndex > savedIndex;
     this.#savedIndex = ops.applied.index;
     this.#savedChanges = this.#changeCount;
-    this.#hasOthers = (place?.others(this.#path).length ?? 0) > 0;
+    this.#hasRedisFiles = (place?.others(this.#path).length ?? 0) > 0;
   }
 
   /** Follows the parameter `save`. Call it once, when the node has its data. */
   watch(parameters: ConfigStore, deadlines: Deadlines): void {
     parameters.follow("save", (value) => {
       const args = value.split(" ").map(Number);
-      this.#points = Array.from({ length: args.length >> 1 }, (_, at) => {
+      this.#savePoints = Array.from({ length: args.length >> 1 }, (_, at) => {
         return { afterMs: 1000 * args[2 * at], changes: args[2 * at + 1] };
       });
-      if (this.#points.length === 0 && !this.#hasOthers) return;
+      if (this.#savePoints.length === 0 && !this.#hasRedisFiles) return;
       this.#task ??= deadlines.add((nowMs) => this.#tick(nowMs), BACKGROUND_CHECK_MS);
     });
   }
 
   /**
-   * Writes the last dump of a stopping node if `saves`, which by default is whether there are save
-   * points. Resolves to the reason if that failed.
+   * Writes the last dump of a stopping node if `shouldSave`, which by default is whether there
+   * are save points. Resolves to the reason if that failed.
    */
-  async finish(saves: boolean = this.#points.length > 0): Promise<string | undefined> {
+  async finish(shouldSave: boolean = this.#savePoints.length > 0): Promise<string | undefined> {
     this.#isFinished = true;
-    while (saves && this.isSaving) await sleep(this.#options.clock, PROMPT_CHECK_MS);
-    const failure = saves ? await this.#saveUnasked() : undefined;
-    this.#setOthersAside();
+    while (shouldSave && this.isSaving) await sleep(this.#options.clock, PROMPT_CHECK_MS);
+    const failure = shouldSave ? await this.#saveWithoutClient() : undefined;
+    this.#renameRedisFiles();
     return failure;
   }
 
   #tick(nowMs: number): number {
     if (this.isSaving || this.#isFinished) return Infinity;
-    if (this.#points.length === 0) {
-      this.#setOthersAside();
+    if (this.#savePoints.length === 0) {
+      this.#renameRedisFiles();
       return Infinity;
     }
     const { changes } = this;
-    const isUrgent = this.#isOverdue || (this.#hasOthers && changes > 0);
+    const isUrgent = this.#isOverdue || (this.#hasRedisFiles && changes > 0);
     let waitMs = isUrgent ? 0 : Infinity;
-    for (const point of this.#points) {
+    for (const point of this.#savePoints) {
       if (changes >= point.changes) waitMs = Math.min(waitMs, point.afterMs);
     }
     if (waitMs === Infinity) return Infinity;
     const dueMs = this.#endedMs + (this.failures > 0 ? RETRY_MS : waitMs);
     if (nowMs < dueMs) return dueMs;
-    void this.#saveUnasked().then(() => this.#setOthersAside());
+    void this.#saveWithoutClient().then(() => this.#renameRedisFiles());
     return Infinity;
   }
 
   /** Saves for no client. No reply can report a failure, so the outdated dump is renamed. */
-  async #saveUnasked(): Promise<string | undefined> {
+  async #saveWithoutClient(): Promise<string | undefined> {
     const failure = await this.save();
     if (failure !== undefined && (this.changes > 0 || this.#isOverdue)) {
       this.#options.place?.withdraw(this.#path, this.#options.logger);
@@ -126,10 +126,12 @@ export class Dumps implements DumpsView {
   }
 
   /** Renames the files of a redis-server once they are outdated. */
-  #setOthersAside(): void {
+  #renameRedisFiles(): void {
     const { place, logger } = this.#options;
-    if (!this.#hasOthers || !(this.changes > 0 || this.#isOverdue || this.saves > 0)) return;
-    this.#hasOthers = false;
+    if (!this.#hasRedisFiles) return;
+    const areOutdated = this.changes > 0 || this.#isOverdue || this.saves > 0;
+    if (!areOutdated) return;
+    this.#hasRedisFiles = false;
     place!.setAside(place!.others(this.#path), logger);
   }
 
@@ -151,8 +153,8 @@ export class Dumps implements DumpsView {
   /** The number of changes since the last file. */
   get changes(): number {
     // FLUSHDB and SWAPDB change no key, so only the change feed shows them.
-    const least = this.#options.storage.metadata.changes.lastIndex > this.#savedIndex ? 1 : 0;
-    return Math.max(least, this.#changeCount - this.#savedChanges);
+    const changesMin = this.#options.storage.metadata.changes.lastIndex > this.#savedIndex ? 1 : 0;
+    return Math.max(changesMin, this.#changeCount - this.#savedChanges);
   }
 
   get #changeCount(): number {
@@ -166,7 +168,7 @@ export class Dumps implements DumpsView {
     const changes = this.#changeCount;
     this.#beganMs = clock.monotonicMs();
     try {
-      const file = await rdb.write(true);
+      const file = await rdb.write(/* isKept */ true);
       try {
         const from = await place?.prepare(file.path, this.#path, logger) ?? file.path;
         replaceInBackground(disk, from, this.#path, directory.snapshotsPath);

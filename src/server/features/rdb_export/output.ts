@@ -15,7 +15,7 @@ export class RdbOutput {
   readonly #write: (chunk: Uint8Array) => void;
   readonly #chunk = Buffer.allocUnsafe(CHUNK_BYTES);
   readonly #checksum = new Crc64();
-  #used = 0;
+  #usedBytes = 0;
 
   /** `write` receives each full chunk. The chunk's buffer is reused afterwards. */
   constructor(write: (chunk: Uint8Array) => void) {
@@ -24,17 +24,17 @@ export class RdbOutput {
 
   byte(value: number): void {
     this.#reserve(1);
-    this.#chunk[this.#used++] = value;
+    this.#chunk[this.#usedBytes++] = value;
   }
 
   raw(bytes: Bytes | Uint8Array): void {
     for (let at = 0; at < bytes.length;) {
-      if (this.#used === CHUNK_BYTES) this.#pass();
-      const length = Math.min(bytes.length - at, CHUNK_BYTES - this.#used);
+      if (this.#usedBytes === CHUNK_BYTES) this.#flush();
+      const length = Math.min(bytes.length - at, CHUNK_BYTES - this.#usedBytes);
       const part = length === bytes.length ? bytes : bytes.slice(at, at + length);
-      if (typeof part === "string") writeBytes(this.#chunk, part, this.#used);
-      else this.#chunk.set(part, this.#used);
-      this.#used += length;
+      if (typeof part === "string") writeBytes(this.#chunk, part, this.#usedBytes);
+      else this.#chunk.set(part, this.#usedBytes);
+      this.#usedBytes += length;
       at += length;
     }
   }
@@ -43,22 +43,24 @@ export class RdbOutput {
   length(length: number): void {
     this.#reserve(9);
     const chunk = this.#chunk;
-    if (length < 0x40) chunk[this.#used++] = length;
+    if (length < 0x40) chunk[this.#usedBytes++] = length;
     else if (length < 0x4000) {
-      chunk[this.#used++] = 0x40 | (length >> 8);
-      chunk[this.#used++] = length & 0xff;
+      chunk[this.#usedBytes++] = 0x40 | (length >> 8);
+      chunk[this.#usedBytes++] = length & 0xff;
     } else if (length < 2 ** 32) {
-      chunk[this.#used++] = 0x80;
-      this.#used = chunk.writeUInt32BE(length, this.#used);
+      chunk[this.#usedBytes++] = 0x80;
+      this.#usedBytes = chunk.writeUInt32BE(length, this.#usedBytes);
     } else {
-      chunk[this.#used++] = 0x81;
-      this.#used = chunk.writeBigUInt64BE(BigInt(length), this.#used);
+      chunk[this.#usedBytes++] = 0x81;
+      this.#usedBytes = chunk.writeBigUInt64BE(BigInt(length), this.#usedBytes);
     }
   }
 
   /** A string; integers of up to 32 bits are written as such. */
   string(text: Bytes | Uint8Array): void {
-    if (typeof text === "string" && text.length <= INTEGER_DIGITS_MAX && this.#integer(text)) {
+    if (
+      typeof text === "string" && text.length <= INTEGER_DIGITS_MAX && this.#tryWriteInteger(text)
+    ) {
       return;
     }
     this.length(text.length);
@@ -67,53 +69,54 @@ export class RdbOutput {
 
   double(value: number): void {
     this.#reserve(8);
-    this.#used = this.#chunk.writeDoubleLE(value, this.#used);
+    this.#usedBytes = this.#chunk.writeDoubleLE(value, this.#usedBytes);
   }
 
   /** A Unix time in milliseconds. */
   time(timeMs: number): void {
     this.#reserve(8);
-    this.#used = this.#chunk.writeBigInt64LE(BigInt(timeMs), this.#used);
+    this.#usedBytes = this.#chunk.writeBigInt64LE(BigInt(timeMs), this.#usedBytes);
   }
 
   /** Ends the file with its checksum. */
   end(): void {
     this.byte(OPCODE.end);
-    this.#pass();
+    this.#flush();
     const { digest } = this.#checksum;
     this.raw(digest);
-    this.#pass();
+    this.#flush();
   }
 
-  #integer(text: Bytes): boolean {
+  #tryWriteInteger(text: Bytes): boolean {
     const first = text.charCodeAt(0);
+    // An integer begins with a character from "-" to "9".
     if (first > 57 || first < 45) return false;
     const value = parseInt64(text);
     if (typeof value !== "number" || value !== (value | 0)) return false;
     this.#reserve(5);
     const chunk = this.#chunk;
     if (value >= -128 && value < 128) {
-      chunk[this.#used++] = 0xc0;
-      this.#used = chunk.writeInt8(value, this.#used);
+      chunk[this.#usedBytes++] = 0xc0;
+      this.#usedBytes = chunk.writeInt8(value, this.#usedBytes);
     } else if (value >= -32768 && value < 32768) {
-      chunk[this.#used++] = 0xc1;
-      this.#used = chunk.writeInt16LE(value, this.#used);
+      chunk[this.#usedBytes++] = 0xc1;
+      this.#usedBytes = chunk.writeInt16LE(value, this.#usedBytes);
     } else {
-      chunk[this.#used++] = 0xc2;
-      this.#used = chunk.writeInt32LE(value, this.#used);
+      chunk[this.#usedBytes++] = 0xc2;
+      this.#usedBytes = chunk.writeInt32LE(value, this.#usedBytes);
     }
     return true;
   }
 
   #reserve(bytes: number): void {
-    if (this.#used + bytes > CHUNK_BYTES) this.#pass();
+    if (this.#usedBytes + bytes > CHUNK_BYTES) this.#flush();
   }
 
-  #pass(): void {
-    const chunk = this.#chunk.subarray(0, this.#used);
+  #flush(): void {
+    const chunk = this.#chunk.subarray(0, this.#usedBytes);
     this.#checksum.addArray(chunk);
     this.#write(chunk);
-    this.bytes += this.#used;
-    this.#used = 0;
+    this.bytes += this.#usedBytes;
+    this.#usedBytes = 0;
   }
 }

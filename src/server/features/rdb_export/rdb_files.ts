@@ -7,8 +7,8 @@ import { awaitFlush, type FlushedState } from "../../../storage/keys/await_flush
 import type { RdbFile, RdbTask } from "./task.ts";
 
 /** How many times, and at what interval, a request tries to get the memory for its thread. */
-const SPACE_ATTEMPTS = 15;
-const SPACE_POLL_MS = 2000;
+const MEMORY_ATTEMPTS = 15;
+const MEMORY_POLL_MS = 2000;
 /** The most queued requests. Each keeps its connection in memory, even after that has closed. */
 const REQUESTS_MAX = 128;
 
@@ -29,13 +29,13 @@ export interface RdbRequest extends Pick<RdbTask, "target" | "tenant"> {
   readonly isWanted?: () => boolean;
 }
 
-interface Running {
+interface RunningExport {
   readonly file: Promise<RdbFile>;
   readonly progress: Float64Array;
 }
 
 /** Ends the files that were requested before it was set. */
-interface Stop {
+interface StopSignal {
   readonly flag: SharedArrayBuffer;
   reason?: string;
 }
@@ -43,11 +43,11 @@ interface Stop {
 /** Writes RDB files of the current state, one at a time, while the state keeps changing. */
 export class RdbFiles {
   readonly #options: RdbFilesOptions;
-  #stop: Stop = { flag: new SharedArrayBuffer(4) };
-  #running: Running | undefined;
-  #requests = 0;
+  #stop: StopSignal = { flag: new SharedArrayBuffer(4) };
+  #running: RunningExport | undefined;
+  #requestCount = 0;
   /** Resolves when all requested files have ended. */
-  #last: Promise<void> = Promise.resolve();
+  #allEnded: Promise<void> = Promise.resolve();
 
   constructor(options: RdbFilesOptions) {
     this.#options = options;
@@ -60,29 +60,29 @@ export class RdbFiles {
    * installs a snapshot meanwhile.
    */
   write(isKept = false, request: RdbRequest = {}): Promise<RdbFile> {
-    if (this.#requests === REQUESTS_MAX) {
+    if (this.#requestCount === REQUESTS_MAX) {
       return Promise.reject(new Error(`${REQUESTS_MAX} RDB files are waiting: try again later`));
     }
-    this.#requests++;
+    this.#requestCount++;
     const stop = this.#stop;
-    const earlier = this.#last;
-    const file = this.#flushed(stop).then(() => earlier).then(() =>
+    const earlier = this.#allEnded;
+    const file = this.#awaitFlush(stop).then(() => earlier).then(() =>
       this.#write(isKept, request, stop)
-    ).finally(() => this.#requests--);
-    this.#last = Promise.allSettled([earlier, file]).then(() => {});
+    ).finally(() => this.#requestCount--);
+    this.#allEnded = Promise.allSettled([earlier, file]).then(() => {});
     return file;
   }
 
   async #write(
     isKept: boolean,
     { target, tenant, isWanted }: RdbRequest,
-    stop: Stop,
+    stop: StopSignal,
   ): Promise<RdbFile> {
     const { disk, directory, task, run, clock, admitsThread } = this.#options;
     if (isWanted?.() === false) throw new Error("it has closed the connection");
     for (let attempt = 1; stop.reason === undefined && !admitsThread(); attempt++) {
-      if (attempt === SPACE_ATTEMPTS) throw new Error(NO_MEMORY_FOR_THREAD);
-      await sleep(clock, SPACE_POLL_MS);
+      if (attempt === MEMORY_ATTEMPTS) throw new Error(NO_MEMORY_FOR_THREAD);
+      await sleep(clock, MEMORY_POLL_MS);
     }
     throwIfStopped(stop);
     disk.makeDirectory(directory);
@@ -119,13 +119,13 @@ export class RdbFiles {
   }
 
   /** Waits until state.db has all that is applied now. */
-  #flushed(stop: Stop): Promise<void> {
+  #awaitFlush(stop: StopSignal): Promise<void> {
     const { ops, clock } = this.#options;
     return awaitFlush(ops, ops.applied.index, { clock, check: () => throwIfStopped(stop) });
   }
 }
 
-function throwIfStopped(stop: Stop): void {
+function throwIfStopped(stop: StopSignal): void {
   if (stop.reason !== undefined) throw new Error(stop.reason);
 }
 

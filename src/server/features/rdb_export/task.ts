@@ -63,10 +63,10 @@ export function writeRdbInWorker(task: RdbTask): Promise<RdbFile> {
       // This comes last, as Deno 2.9.6 reports the exit within the call.
       worker.terminate();
     });
-    const died = (cause: unknown) =>
+    const onDeath = (cause: unknown) =>
       reject(new Error("Cannot write an RDB file: the worker died", { cause }));
-    worker.on("error", died);
-    worker.once("exit", (code) => code !== 0 && died(code));
+    worker.on("error", onDeath);
+    worker.once("exit", (code) => code !== 0 && onDeath(code));
   });
 }
 
@@ -76,7 +76,7 @@ export function writeRdbNow(
   { statePath, path, isKept, target, tenant, progress, stop }: Omit<RdbTask, "driver">,
   { disk = SYSTEM_DISK, collect }: { disk?: Disk; collect?: (bytes: number) => boolean } = {},
 ): RdbFile {
-  const flag = new Int32Array(stop);
+  const stopFlag = new Int32Array(stop);
   const isSynced = isKept || (disk.size(statePath) ?? 0) > UNSYNCED_BYTES_MAX;
   const view = new StateView(driver, statePath, tenant);
   // Check large allocations here, because the main thread can stop this thread only between two
@@ -92,7 +92,7 @@ export function writeRdbNow(
     try {
       let position = 0;
       const output = new RdbOutput((chunk) => {
-        if (Atomics.load(flag, 0) !== 0) throw new Error("the thread was stopped");
+        if (Atomics.load(stopFlag, 0) !== 0) throw new Error("the thread was stopped");
         for (let done = 0; done < chunk.length;) {
           const length = Math.min(SYNC_BYTES, chunk.length - done);
           done += disk.write(fd, chunk, done, length, position + done);
@@ -101,12 +101,12 @@ export function writeRdbNow(
         position += chunk.length;
         collect?.(chunk.length);
       });
-      const shared = new Float64Array(progress ?? new ArrayBuffer(16));
+      const sharedProgress = new Float64Array(progress ?? new ArrayBuffer(16));
       const counts = writeState(view, output, {
         target,
         progress: (done, total) => {
-          shared[0] = done;
-          shared[1] = total;
+          sharedProgress[0] = done;
+          sharedProgress[1] = total;
         },
       });
       const { index, term } = view.applied;

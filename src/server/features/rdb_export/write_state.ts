@@ -118,7 +118,7 @@ class StateWriter {
         this.#progress?.(done++, total);
         const record = view.ops.findWithoutUse(database.db, key);
         assertStored(record !== undefined, "the index has each key");
-        this.#key({ db: database.db, key, record });
+        this.#writeKey({ db: database.db, key, record });
       }
     }
     assertStored(done === total, "the databases have as many keys as they count");
@@ -126,25 +126,26 @@ class StateWriter {
     return this.#counts;
   }
 
-  #key(viewed: ViewedKey): void {
+  #writeKey(viewed: ViewedKey): void {
     const { type, expireAtMs, size, dataBytes = 0 } = viewed.record;
     if (expireAtMs !== NO_EXPIRY && this.#hasExpired(expireAtMs)) return;
-    const expires = type === "hash" && this.#read(viewed, "hash").nextExpiryMs !== NO_EXPIRY;
-    if (type === "string") this.#string(viewed);
-    else if (type === "stream") this.#stream(viewed);
-    else if (isModuleType(type)) this.#moduleValue(viewed, type);
-    else if (expires && this.#isForValkey) this.#valkeyHash(viewed);
-    else if (size <= WHOLE_ELEMENTS_MAX && dataBytes <= GROUP_BYTES) this.#whole(viewed);
-    else if (expires) this.#expiringHash(viewed);
-    else this.#elements(viewed);
+    const hasExpiringFields = type === "hash" &&
+      this.#collectionOf(viewed, "hash").nextExpiryMs !== NO_EXPIRY;
+    if (type === "string") this.#writeString(viewed);
+    else if (type === "stream") this.#writeStream(viewed);
+    else if (isModuleType(type)) this.#writeModuleValue(viewed, type);
+    else if (hasExpiringFields && this.#isForValkey) this.#writeValkeyHash(viewed);
+    else if (size <= WHOLE_ELEMENTS_MAX && dataBytes <= GROUP_BYTES) this.#writeWhole(viewed);
+    else if (hasExpiringFields) this.#writeExpiringHash(viewed);
+    else this.#writeElements(viewed);
   }
 
-  #read<T extends CollectionType>({ db, key }: ViewedKey, type: T): Collections[T] {
+  #collectionOf<T extends CollectionType>({ db, key }: ViewedKey, type: T): Collections[T] {
     return this.#view.ops.collection(db, key, type) as Collections[T];
   }
 
   /** Writes the header of a value. */
-  #begin({ key, record }: ViewedKey, type: number): void {
+  #writeHeader({ key, record }: ViewedKey, type: number): void {
     const { expireAtMs } = record;
     const output = this.#output;
     if (expireAtMs !== NO_EXPIRY) {
@@ -156,9 +157,9 @@ class StateWriter {
     countKey(this.#counts, type, record.type);
   }
 
-  #string(viewed: ViewedKey): void {
+  #writeString(viewed: ViewedKey): void {
     const { long } = viewed.record;
-    this.#begin(viewed, RDB_TYPE.string);
+    this.#writeHeader(viewed, RDB_TYPE.string);
     if (long === undefined) return this.#output.string(viewed.record.value);
     this.#output.length(long.length);
     for (let at = 0; at < long.length; at += SLICE_BYTES) {
@@ -166,17 +167,17 @@ class StateWriter {
     }
   }
 
-  #whole(viewed: ViewedKey): void {
+  #writeWhole(viewed: ViewedKey): void {
     const value = this.#valueOf(viewed);
     if (value.type === "hash" && value.fields.length === 0) return;
     const written = writeValue(value);
-    this.#begin(viewed, written.charCodeAt(0));
+    this.#writeHeader(viewed, written.charCodeAt(0));
     this.#output.raw(written.slice(1));
   }
 
-  #moduleValue(viewed: ViewedKey, type: ModuleTypeName): void {
-    this.#begin(viewed, rdbTypeOf(type));
-    const contents = moduleType(type).dump(this.#read(viewed, type));
+  #writeModuleValue(viewed: ViewedKey, type: ModuleTypeName): void {
+    this.#writeHeader(viewed, rdbTypeOf(type));
+    const contents = moduleType(type).dump(this.#collectionOf(viewed, type));
     for (const part of moduleValueParts(type, contents)) this.#output.raw(part);
   }
 
@@ -185,12 +186,12 @@ class StateWriter {
     const { type } = viewed.record;
     assert(type !== "string", "a string is written from its record");
     // Unlike DUMP, a file leaves out the fields that have expired.
-    if (type === "hash") return { type, fields: [...this.#fields(viewed)] };
-    return dataType(type).dump(this.#read(viewed, type), this.#view.applied.wall);
+    if (type === "hash") return { type, fields: [...this.#liveFields(viewed)] };
+    return dataType(type).dump(this.#collectionOf(viewed, type), this.#view.applied.wall);
   }
 
-  *#fields(viewed: ViewedKey): Generator<DumpedField> {
-    for (const [name, { value, expireAtMs }] of this.#read(viewed, "hash").entries()) {
+  *#liveFields(viewed: ViewedKey): Generator<DumpedField> {
+    for (const [name, { value, expireAtMs }] of this.#collectionOf(viewed, "hash").entries()) {
       if (expireAtMs === NO_EXPIRY) yield { name, value, expireAtMs };
       else if (!this.#hasExpired(expireAtMs)) {
         yield { name, value, expireAtMs: this.#wallTimeOf(expireAtMs) };
@@ -199,59 +200,65 @@ class StateWriter {
   }
 
   /** Streams a large collection, in an encoding that needs only the element count up front. */
-  #elements(viewed: ViewedKey): void {
+  #writeElements(viewed: ViewedKey): void {
     const { type, size } = viewed.record;
     const output = this.#output;
-    const begin = (form: number) => {
-      this.#begin(viewed, form);
+    const begin = (rdbType: number) => {
+      this.#writeHeader(viewed, rdbType);
       output.length(size);
     };
-    let left = size;
+    let remaining = size;
     if (type === "list") {
       begin(RDB_TYPE.list);
-      for (const item of this.#read(viewed, type).values(0)) {
-        left--;
+      for (const item of this.#collectionOf(viewed, type).values(0)) {
+        remaining--;
         output.string(item);
       }
     } else if (type === "set") {
       begin(RDB_TYPE.set);
-      for (const member of this.#read(viewed, type).members()) {
-        left--;
+      for (const member of this.#collectionOf(viewed, type).members()) {
+        remaining--;
         output.string(member);
       }
     } else if (type === "zset") {
       begin(RDB_TYPE.zset2);
-      for (const { name, score } of this.#read(viewed, type).range(0, Infinity, true)) {
-        left--;
+      for (
+        const { name, score } of this.#collectionOf(viewed, type).range(
+          0,
+          Infinity,
+          /* reverse */ true,
+        )
+      ) {
+        remaining--;
         output.string(name);
         output.double(score);
       }
     } else {
       begin(RDB_TYPE.hash);
-      for (const { name, value } of this.#fields(viewed)) {
-        left--;
+      for (const { name, value } of this.#liveFields(viewed)) {
+        remaining--;
         output.string(name);
         output.string(value);
       }
     }
-    checkCount(viewed, left);
+    checkCount(viewed, remaining);
   }
 
   /** A large hash whose fields expire, in the form of Redis 7.4. */
-  #expiringHash(viewed: ViewedKey): void {
+  #writeExpiringHash(viewed: ViewedKey): void {
     const output = this.#output;
     let count = 0;
     let earliestMs = NO_EXPIRY;
-    for (const { expireAtMs } of this.#fields(viewed)) {
+    for (const { expireAtMs } of this.#liveFields(viewed)) {
       count++;
       earliestMs = Math.min(earliestMs, expireAtMs);
     }
     if (count === 0) return;
     if (earliestMs === NO_EXPIRY) earliestMs = 0;
-    this.#begin(viewed, RDB_TYPE.hashWithExpiries);
+    this.#writeHeader(viewed, RDB_TYPE.hashWithExpiries);
     output.time(earliestMs);
     output.length(count);
-    for (const { name, value, expireAtMs } of this.#fields(viewed)) {
+    for (const { name, value, expireAtMs } of this.#liveFields(viewed)) {
       output.length(expireAtMs === NO_EXPIRY ? 0 : expireAtMs - earliestMs + 1);
       output.string(name);
       output.string(value);
@@ -259,34 +266,34 @@ class StateWriter {
   }
 
   /** A hash whose fields expire, in the form of Valkey 9. */
-  #valkeyHash(viewed: ViewedKey): void {
+  #writeValkeyHash(viewed: ViewedKey): void {
     const output = this.#output;
     let count = 0;
-    for (const _ of this.#fields(viewed)) count++;
+    for (const _ of this.#liveFields(viewed)) count++;
     if (count === 0) return;
-    this.#begin(viewed, VALKEY_HASH);
+    this.#writeHeader(viewed, VALKEY_HASH);
     output.length(count);
-    for (const { name, value, expireAtMs } of this.#fields(viewed)) {
+    for (const { name, value, expireAtMs } of this.#liveFields(viewed)) {
       output.string(name);
       output.string(value);
       output.time(expireAtMs === NO_EXPIRY ? -1 : expireAtMs);
     }
   }
 
-  #stream(viewed: ViewedKey): void {
-    const stored = this.#read(viewed, "stream");
+  #writeStream(viewed: ViewedKey): void {
+    const stored = this.#collectionOf(viewed, "stream");
     const shiftMs = this.#view.applied.wall.offsetMs;
     const storedGroups = { each: () => stored.eachGroup(), shiftMs };
-    const outline = { ...stored.outline(false), storedGroups };
-    const whole = () => ({ ...outline, entries: stored.range(ID_ZERO, ID_MAX) });
-    let stream: StreamSource = whole();
+    const outline = { ...stored.outline(/* withGroups */ false), storedGroups };
+    const withEntries = () => ({ ...outline, entries: stored.range(ID_ZERO, ID_MAX) });
+    let stream: StreamSource = withEntries();
     if (stream.nodes.some(({ bytes }) => bytes >= AMBIGUOUS_LENGTH_MIN)) {
       const target = isAmbiguous(stream) ? this.#target : undefined;
       if (target !== undefined) this.#counts.ambiguous++;
       // The entries can be read only once.
-      stream = { ...whole(), target };
+      stream = { ...withEntries(), target };
     }
-    this.#begin(viewed, streamType(stream));
+    this.#writeHeader(viewed, streamType(stream));
     for (const part of streamParts(stream)) this.#output.raw(part);
   }
 
@@ -300,8 +307,8 @@ class StateWriter {
   }
 }
 
-function checkCount({ key, record: { type } }: ViewedKey, left: number): void {
-  if (left === 0) return;
+function checkCount({ key, record: { type } }: ViewedKey, remaining: number): void {
+  if (remaining === 0) return;
   throw new DamagedStateError(
     "state.db",
     `a ${type} has a different number of elements than its key records: ${key}`,

@@ -23,11 +23,11 @@ export class Backlog {
   onAdded: (addition: Addition) => void = () => {};
   #additions: Addition[] = [];
   /** The additions before this array index are dropped. */
-  #first = 0;
+  #firstKept = 0;
   #bytes = 0;
   /** The log index of the last addition that was dropped. */
   #droppedIndex = 0;
-  #holds = 0;
+  #holdCount = 0;
   #bytesMax: number;
 
   constructor(bytesMax = BYTES_MAX_LEAST) {
@@ -66,9 +66,9 @@ export class Backlog {
 
   /** Raises the size limit to `heldBytesMax`, until the returned function is called. */
   hold(): () => void {
-    this.#holds++;
+    this.#holdCount++;
     return () => {
-      this.#holds--;
+      this.#holdCount--;
       this.#trim();
     };
   }
@@ -77,16 +77,16 @@ export class Backlog {
    * The stream offset after an entry that was applied since `hold`. Undefined if the backlog has
    * overflowed since that entry.
    */
-  offsetAfter(index: number, present: number): number | undefined {
+  offsetAfter(index: number, endOffset: number): number | undefined {
     if (this.#droppedIndex > index) return undefined;
-    const next = this.#kept.find((each) => each.index > index);
-    return next?.offset ?? present;
+    const next = this.#keptAdditions.find((each) => each.index > index);
+    return next?.offset ?? endOffset;
   }
 
   /** The stream from an offset to its end; undefined if the backlog no longer has that offset. */
-  since(run: number, offset: number, present: number): readonly Bytes[] | undefined {
-    if (offset === present) return [];
-    const kept = this.#kept;
+  since(run: number, offset: number, endOffset: number): readonly Bytes[] | undefined {
+    if (offset === endOffset) return [];
+    const kept = this.#keptAdditions;
     const at = kept.findIndex((each) =>
       each.run === run && each.offset <= offset && offset < each.offset + each.text.length
     );
@@ -96,27 +96,29 @@ export class Backlog {
     );
   }
 
-  get #kept(): readonly Addition[] {
-    return this.#additions.slice(this.#first);
+  get #keptAdditions(): readonly Addition[] {
+    return this.#additions.slice(this.#firstKept);
   }
 
   #clear(): void {
     this.#droppedIndex = this.#additions.at(-1)?.index ?? this.#droppedIndex;
     this.#additions = [];
-    this.#first = this.#bytes = 0;
+    this.#firstKept = this.#bytes = 0;
   }
 
   #trim(): void {
-    const bytesMax = this.#holds > 0 ? Math.max(this.heldBytesMax, this.#bytesMax) : this.#bytesMax;
-    while (this.#bytes > bytesMax && this.#first < this.#additions.length - 1) {
-      const { index, text } = this.#additions[this.#first];
+    const bytesMax = this.#holdCount > 0
+      ? Math.max(this.heldBytesMax, this.#bytesMax)
+      : this.#bytesMax;
+    while (this.#bytes > bytesMax && this.#firstKept < this.#additions.length - 1) {
+      const { index, text } = this.#additions[this.#firstKept];
       this.#droppedIndex = index;
       this.#bytes -= text.length;
-      this.#additions[this.#first++] = DROPPED;
+      this.#additions[this.#firstKept++] = DROPPED;
     }
     // Compact the array only when half of it is dropped, because that copies all the rest.
-    if (this.#first * 2 < this.#additions.length) return;
-    this.#additions = this.#additions.slice(this.#first);
-    this.#first = 0;
+    if (this.#firstKept * 2 < this.#additions.length) return;
+    this.#additions = this.#additions.slice(this.#firstKept);
+    this.#firstKept = 0;
   }
 }

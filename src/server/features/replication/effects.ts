@@ -28,9 +28,9 @@ const SMALL_NODE = { factor: 1.25, bytesMin: 20 * 2 ** 20 } as const;
 /** Commands are concatenated in groups, because a separate string takes ten times its size. */
 const GROUP_COMMANDS = 1024;
 /** The first commands stay separate, because `#endCommand` must count and inspect them. */
-const APART_COMMANDS = 3;
+const UNGROUPED_COMMANDS = 3;
 /** The approximate RESP overhead of an argument. */
-const WORD_BYTES = 8;
+const ARGUMENT_BYTES = 8;
 
 export interface EffectsListener {
   /** The stream has begun or ended. */
@@ -42,7 +42,7 @@ export interface EffectsListener {
 }
 
 /** A changed key, or a flushed or swapped database. */
-interface Touched {
+interface Touch {
   readonly kind: TouchKind;
   readonly db: number;
   readonly key: Bytes;
@@ -63,17 +63,17 @@ export class Effects implements EffectsView, TouchListener {
   /** The version of the state machine. The bytes of the stream depend on it. */
   #version = 0;
   /** The bytes that the entry has added. */
-  #bytes = 0;
-  #bytesMax = ENTRY_BYTES_MAX;
+  #entryBytes = 0;
+  #entryBytesMax = ENTRY_BYTES_MAX;
   /** Why a write of the current entry could not be added to the stream. */
   #failure: Error | undefined;
-  #trimmed: StreamId[] = [];
-  #touched = new Map<string, Touched>();
+  #trimmedIds: StreamId[] = [];
+  #touches = new Map<string, Touch>();
   /** What the running logged command has added to the stream. */
   #commands: Bytes[] = [];
   /** The index in `#commands` at which the next group begins. */
-  #groupAt = APART_COMMANDS;
-  #text: Bytes = "";
+  #groupAt = UNGROUPED_COMMANDS;
+  #entryText: Bytes = "";
   /** The database that is selected in the stream; -1 if some replica may not know which one is. */
   #db = -1;
 
@@ -92,26 +92,26 @@ export class Effects implements EffectsView, TouchListener {
     const isOfDatabase = kind === "flush" || kind === "swap";
     const id = `${isOfDatabase ? kind : ""}:${db}:${key}`;
     // Do not let a change of a stream's consumer groups overwrite a change of the value.
-    if (isSignalOnly(kind) && this.#touched.has(id)) return;
-    this.#touched.set(id, { kind, db, key });
+    if (isSignalOnly(kind) && this.#touches.has(id)) return;
+    this.#touches.set(id, { kind, db, key });
   }
 
   /** An entry begins. Returns the receiver of its commands; undefined while the stream is off. */
   beginEntry(version: number, commandBytes: number): Effects | undefined {
     const fittingBytes = Math.max(SMALL_NODE.bytesMin, SMALL_NODE.factor * commandBytes);
-    this.#bytesMax = Math.min(
+    this.#entryBytesMax = Math.min(
       ENTRY_BYTES_MAX,
       version < SINCE.streamWithinMemory ? Infinity : fittingBytes,
     );
     this.#version = version;
-    this.#bytes = 0;
+    this.#entryBytes = 0;
     this.#failure = undefined;
-    this.#trimmed = [];
+    this.#trimmedIds = [];
     const { isOn, syncs, db } = this.#table.state;
-    this.#text = "";
+    this.#entryText = "";
     this.#db = syncs > 0 ? -1 : db;
     this.#takeCommands();
-    this.#touched.clear();
+    this.#touches.clear();
     if (isOn !== this.#isOn) {
       this.#isOn = isOn;
       this.#listener.idleChanged();
@@ -126,15 +126,15 @@ export class Effects implements EffectsView, TouchListener {
     argv: readonly Bytes[],
     reply: Reply | Waiting,
   ): void {
-    if (!traitsIn(db).reachesReplicas) return void this.#trimmed.splice(0);
+    if (!traitsIn(db).reachesReplicas) return void this.#trimmedIds.splice(0);
     // Evicted keys are sent one by one and outside a transaction, like expired keys.
-    if (argv[0] === EVICT_NAME || (this.#touched.size === 0 && !command.changesFunctions)) return;
-    const isSimple = !(reply instanceof ErrorReply) && !context.hasSeenExpired;
+    if (argv[0] === EVICT_NAME || (this.#touches.size === 0 && !command.changesFunctions)) return;
+    const mayRewrite = !(reply instanceof ErrorReply) && !context.hasSeenExpired;
     this.#guarded(context, () => {
       context.db = db;
-      const isOfGroups = [...this.#touched.values()].every(({ kind }) => isSignalOnly(kind));
-      const changes = { isOfGroups, trimmed: this.#trimmed };
-      const commands = isSimple
+      const isOfGroups = [...this.#touches.values()].every(({ kind }) => isSignalOnly(kind));
+      const changes = { isOfGroups, trimmed: this.#trimmedIds };
+      const commands = mayRewrite
         ? rewritten(command, argv, reply as Reply, context, changes)
         : undefined;
       if (commands === undefined) this.#addContents(context, command.changesExpiryOnly === true);
@@ -144,12 +144,12 @@ export class Effects implements EffectsView, TouchListener {
 
   replace(db: number, key: Bytes, commands: Commands): void {
     if (this.#version < SINCE.exactReplication || !traitsIn(db).reachesReplicas) return;
-    this.#touched.delete(`:${db}:${key}`);
+    this.#touches.delete(`:${db}:${key}`);
     for (const command of commands) this.#addTo(db, command);
   }
 
   trimmed({ ms, seq }: StreamId): void {
-    this.#trimmed.push({ ms, seq });
+    this.#trimmedIds.push({ ms, seq });
   }
 
   /** Called when a logged command has completed, including all commands that it has run. */
@@ -168,25 +168,28 @@ export class Effects implements EffectsView, TouchListener {
       this.#failure = error as Error;
     }
     context.db = db;
-    this.#touched.clear();
-    if (this.#trimmed.length > 0) this.#trimmed = [];
+    this.#touches.clear();
+    if (this.#trimmedIds.length > 0) this.#trimmedIds = [];
   }
 
   #endCommand(context: DataContext): void {
-    const isOfCommand = this.#commands.length > 0;
-    if (this.#touched.size > 0) this.#addContents(context, false, !isOfCommand);
+    // Changes that no command has added, such as expiries and evictions, share no MULTI.
+    const hasCommandEffects = this.#commands.length > 0;
+    if (this.#touches.size > 0) {
+      this.#addContents(context, /* isExpiryOnly */ false, /* isAlone */ !hasCommandEffects);
+    }
     if (this.#commands.length === 0) return;
     const commands = this.#takeCommands();
     this.#listener.onAllocate(lengthOf(commands));
-    if (!isOfCommand) {
-      this.#text += commands.join("");
+    if (!hasCommandEffects) {
+      this.#entryText += commands.join("");
       return;
     }
     // Before version 6, as in Redis 7.0, the first SELECT preceded MULTI.
     const selectsBefore = commands.length <= 2 || this.#version < SINCE.redis88Replication;
-    if (selectsBefore && commands[0].startsWith(SELECT)) this.#text += commands.shift();
+    if (selectsBefore && commands[0].startsWith(SELECT_PREFIX)) this.#entryText += commands.shift();
     const isOne = commands.length === 1;
-    this.#text += isOne
+    this.#entryText += isOne
       ? commands[0]
       : [encodeRequest(["MULTI"]), ...commands, encodeRequest(["EXEC"])].join("");
   }
@@ -194,7 +197,7 @@ export class Effects implements EffectsView, TouchListener {
   #takeCommands(): Bytes[] {
     const commands = this.#commands;
     this.#commands = [];
-    this.#groupAt = APART_COMMANDS;
+    this.#groupAt = UNGROUPED_COMMANDS;
     return commands;
   }
 
@@ -207,9 +210,9 @@ export class Effects implements EffectsView, TouchListener {
   }
 
   #fits(moreBytes: number): boolean {
-    if (this.#bytes + moreBytes <= this.#bytesMax) return true;
+    if (this.#entryBytes + moreBytes <= this.#entryBytesMax) return true;
     this.#failure ??= new Error(
-      `a write has more than ${Math.floor(this.#bytesMax / 2 ** 20)} MiB`,
+      `a write has more than ${Math.floor(this.#entryBytesMax / 2 ** 20)} MiB`,
     );
     return false;
   }
@@ -221,7 +224,8 @@ export class Effects implements EffectsView, TouchListener {
   add(command: readonly Bytes[]): void {
     const text = encodeRequest(command);
     this.#listener.onAllocate(text.length);
-    if (this.#commands.push(text) < this.#groupAt + GROUP_COMMANDS) return;
+    this.#commands.push(text);
+    if (this.#commands.length < this.#groupAt + GROUP_COMMANDS) return;
     const group = this.#commands.splice(this.#groupAt++);
     this.#listener.onAllocate(lengthOf(group));
     this.#commands.push(group.join(""));
@@ -229,9 +233,9 @@ export class Effects implements EffectsView, TouchListener {
 
   /** The entry is applied. */
   endEntry(index: number): void {
-    const text = this.#text;
+    const text = this.#entryText;
     // `beginEntry` is not called for entries without commands.
-    this.#text = "";
+    this.#entryText = "";
     if (!this.#isOn) return;
     if (this.#failure !== undefined) {
       this.#takeCommands();
@@ -245,11 +249,11 @@ export class Effects implements EffectsView, TouchListener {
   }
 
   #addTo(db: number, command: readonly Bytes[]): void {
-    for (const { length } of command) this.#bytes += length + WORD_BYTES;
+    for (const { length } of command) this.#entryBytes += length + ARGUMENT_BYTES;
     if (this.#version >= SINCE.exactReplication && !this.#fits(0)) return;
     const select = db === this.#db ? "" : encodeRequest(["SELECT", String(db)]);
     this.#db = db;
-    if (this.#version >= SINCE.streamWithinMemory) this.#bytes += select.length;
+    if (this.#version >= SINCE.streamWithinMemory) this.#entryBytes += select.length;
     if (select !== "") this.#commands.push(select);
     this.add(command);
   }
@@ -259,8 +263,8 @@ export class Effects implements EffectsView, TouchListener {
    * a key that needs several commands gets its own transaction.
    */
   #addContents(context: DataContext, isExpiryOnly: boolean, isAlone = false): void {
-    const { db: selected } = context;
-    for (const { kind, db, key } of this.#touched.values()) {
+    const { db: selectedDb } = context;
+    for (const { kind, db, key } of this.#touches.values()) {
       context.db = db;
       if (kind === "flush") this.#addTo(db, ["FLUSHDB"]);
       else if (kind === "swap") this.#addTo(db, ["SWAPDB", String(db), key]);
@@ -272,7 +276,7 @@ export class Effects implements EffectsView, TouchListener {
         if (isTransaction) this.#addTo(db, ["EXEC"]);
       }
     }
-    context.db = selected;
+    context.db = selectedDb;
   }
 }
 
@@ -310,4 +314,4 @@ function contentOf(context: DataContext, key: Bytes, isExpiryOnly: boolean): Com
   return [["RESTORE", key, atMs, dumpPayload(context, key, record), "REPLACE", "ABSTTL"]];
 }
 
-const SELECT = "*2\r\n$6\r\nSELECT\r\n";
+const SELECT_PREFIX = "*2\r\n$6\r\nSELECT\r\n";

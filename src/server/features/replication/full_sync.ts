@@ -19,6 +19,8 @@ export class CannotFollow extends Error {
 /** The most bytes, and keys, of a full sync in one log entry. */
 const KEYS_BYTES = 400 * 1024;
 const KEYS_MAX = 4096;
+/** Database, key, expiry, version and content. */
+const ARGS_PER_KEY = 5;
 /** The length of the marker after `$EOF:`, which ends a file of initially unknown length. */
 const MARK_BYTES = 40;
 
@@ -36,26 +38,26 @@ export async function* readFile(socket: SourceSocket): AsyncGenerator<Bytes> {
 async function* readBytes(socket: SourceSocket, length: number): AsyncGenerator<Bytes> {
   for (let left = length; left > 0;) {
     const bytes = await socket.read();
-    const own = bytes.subarray(0, left);
-    socket.unread(bytes.subarray(own.length));
-    left -= own.length;
-    yield fromUint8Array(own);
+    const fileBytes = bytes.subarray(0, left);
+    socket.unread(bytes.subarray(fileBytes.length));
+    left -= fileBytes.length;
+    yield fromUint8Array(fileBytes);
   }
 }
 
 async function* readUntil(socket: SourceSocket, mark: Buffer): AsyncGenerator<Bytes> {
-  let held = await socket.read();
+  let pending = await socket.read();
   while (true) {
-    const end = held.indexOf(mark);
+    const end = pending.indexOf(mark);
     if (end >= 0) {
-      socket.unread(held.subarray(end + MARK_BYTES));
-      if (end > 0) yield fromUint8Array(held.subarray(0, end));
+      socket.unread(pending.subarray(end + MARK_BYTES));
+      if (end > 0) yield fromUint8Array(pending.subarray(0, end));
       return;
     }
     // Keep the last bytes back, because they may be the start of the marker.
-    const safe = Math.max(0, held.length - MARK_BYTES);
-    if (safe > 0) yield fromUint8Array(held.subarray(0, safe));
-    held = joinBuffers([held.subarray(safe), await socket.read()]);
+    const safeLength = Math.max(0, pending.length - MARK_BYTES);
+    if (safeLength > 0) yield fromUint8Array(pending.subarray(0, safeLength));
+    pending = joinBuffers([pending.subarray(safeLength), await socket.read()]);
   }
 }
 
@@ -78,7 +80,7 @@ export class SyncedData {
   readonly #databaseCount: number;
   /** The most memory that several keys of one step take together. */
   readonly #memoryBytesMax: number;
-  #words: Bytes[] = [];
+  #args: Bytes[] = [];
   #bytes = 0;
   #memoryBytes = 0;
   #largest = { key: "", memoryBytes: 0 };
@@ -93,14 +95,14 @@ export class SyncedData {
   }
 
   /** Parses a chunk of the file. Yields each step as it fills up. Throws ValueTooLarge. */
-  *push(piece: Bytes): Generator<SyncStep> {
-    yield* this.#add(this.#reader.push(piece));
+  *push(chunk: Bytes): Generator<SyncStep> {
+    yield* this.#add(this.#reader.push(chunk));
   }
 
   /** The file is complete. Throws RdbFileError if it is not. */
   *end(): Generator<SyncStep> {
     yield* this.#add(this.#reader.end());
-    if (this.#words.length > 0) yield this.#take();
+    if (this.#args.length > 0) yield this.#takeStep();
   }
 
   *#add(items: Iterable<RdbItem>): Generator<SyncStep> {
@@ -119,20 +121,28 @@ export class SyncedData {
       );
     }
     const hasExpiry = expireAtMs !== undefined && (part === undefined || part === "last");
-    const words = [String(db), key, hasExpiry ? String(expireAtMs) : "", String(version), content];
-    if (part !== undefined) return yield { name: "part", words, largest: key };
+    const keyArgs = [
+      String(db),
+      key,
+      hasExpiry ? String(expireAtMs) : "",
+      String(version),
+      content,
+    ];
+    if (part !== undefined) return yield { name: "part", words: keyArgs, largest: key };
     const fits = this.#memoryBytes + memoryBytes <= this.#memoryBytesMax;
-    if (!fits && this.#words.length > 0) yield this.#take();
-    pushAll(this.#words, words);
+    if (!fits && this.#args.length > 0) yield this.#takeStep();
+    pushAll(this.#args, keyArgs);
     this.#bytes += key.length + content.length;
     this.#memoryBytes += memoryBytes;
     if (memoryBytes >= this.#largest.memoryBytes) this.#largest = { key, memoryBytes };
-    if (this.#bytes >= KEYS_BYTES || this.#words.length >= 5 * KEYS_MAX) yield this.#take();
+    if (this.#bytes >= KEYS_BYTES || this.#args.length >= ARGS_PER_KEY * KEYS_MAX) {
+      yield this.#takeStep();
+    }
   }
 
-  #take(): SyncStep {
-    const step = { name: "keys", words: this.#words, largest: this.#largest.key } as const;
-    this.#words = [];
+  #takeStep(): SyncStep {
+    const step = { name: "keys", words: this.#args, largest: this.#largest.key } as const;
+    this.#args = [];
     this.#bytes = this.#memoryBytes = 0;
     this.#largest = { key: "", memoryBytes: 0 };
     return step;

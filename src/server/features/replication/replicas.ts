@@ -16,11 +16,11 @@ import { Backlog } from "./backlog.ts";
 import { STREAM, STREAM_NAME } from "./stream_command.ts";
 import type { RdbRequest } from "../rdb_export/rdb_files.ts";
 
-const NEWLINE_MS = 1000;
+const KEEPALIVE_MS = 1000;
 /** If a ping is this late, the leader assumes that no running node has a replica. */
 const PING_DELAY_MS = 5000;
-const CHECK_MS = 2;
-const PIECE_BYTES = 256 * 1024;
+const OUTPUT_POLL_MS = 2;
+const CHUNK_BYTES = 256 * 1024;
 
 /** A connected replica. */
 export interface Replica {
@@ -63,13 +63,13 @@ export class Replicas {
   /** The syncs since the start. `refused`: a partial resync was requested, but not possible. */
   readonly syncs = { full: 0, partial: 0, refused: 0 };
   readonly #options: ReplicasOptions;
-  readonly #all = new Map<Session, Replica>();
+  readonly #replicas = new Map<Session, Replica>();
   /** The ports announced by clients that are not replicas yet. */
   readonly #ports = new WeakMap<Session, number>();
   /** The kinds of servers, as far as REPLCONF has shown them. */
   readonly #targets = new WeakMap<Session, RdbTarget>();
   /** Clients that want the file of a full sync, and no stream. */
-  readonly #downloads = new WeakSet<Session>();
+  readonly #rdbOnlySessions = new WeakSet<Session>();
   #isLeader = false;
   #reportedAtMs = 0;
   #isReporting = false;
@@ -78,11 +78,11 @@ export class Replicas {
     this.#options = options;
     options.config.follow("repl-backlog-size", (bytes) => this.backlog.bytesMax = Number(bytes));
     this.backlog.onAdded = ({ run, offset, text }) => {
-      for (const replica of this.#all.values()) {
+      for (const replica of this.#replicas.values()) {
         if (replica.run === 0) continue;
         // A snapshot or a full sync has left a gap in the stream, so the replica must resync.
-        const isCut = run !== replica.run || offset !== replica.sent;
-        if (isCut || !options.metadata.stream.isFollowed) replica.session.close(true);
+        const hasGap = run !== replica.run || offset !== replica.sent;
+        if (hasGap || !options.metadata.stream.isFollowed) replica.session.close(/* now */ true);
         else replica.session.sendBytes(text);
         replica.sent = offset + text.length;
       }
@@ -91,12 +91,12 @@ export class Replicas {
 
   /** Whether a replica is connected. */
   get isInUse(): boolean {
-    return this.#all.size > 0;
+    return this.#replicas.size > 0;
   }
 
   /** The replicas that have all data. */
   get online(): readonly Replica[] {
-    return [...this.#all.values()].filter(({ run }) => run > 0);
+    return [...this.#replicas.values()].filter(({ run }) => run > 0);
   }
 
   /** The id of the present stream; undefined while there is none. */
@@ -119,13 +119,13 @@ export class Replicas {
     for (let at = 0; at + 1 < args.length; at += 2) {
       const name = args[at].toLowerCase();
       const value = Number(args[at + 1]);
-      const replica = this.#all.get(session);
+      const replica = this.#replicas.get(session);
       if (name === "listening-port") this.#ports.set(session, value);
       const target = targetOf(name, args[at + 1], this.#targets.get(session));
       // redis-cli --rdb names no port, and its file may go to any server.
       const isServer = name === "version" || this.#ports.has(session);
       if (target !== undefined && isServer) this.#targets.set(session, target);
-      if (name === "rdb-only" && value === 1) this.#downloads.add(session);
+      if (name === "rdb-only" && value === 1) this.#rdbOnlySessions.add(session);
       if (name === "ack" && replica !== undefined) replica.offset = value;
     }
   }
@@ -169,13 +169,13 @@ export class Replicas {
     session.replyMode = "off";
     const port = this.#ports.get(session) ?? 0;
     const replica: Replica = { session, port, offset: -1, run: 0, sent: 0 };
-    this.#all.set(session, replica);
+    this.#replicas.set(session, replica);
     const { logger } = this.#options;
     this.#begin(replica, position).catch((error) => {
       const problem = messageOf(error);
       logger.warn("a full sync to a Redis replica failed", { problem });
       if (!session.closed) this.problem = utf8Encode(`a full sync failed: ${problem}`);
-      session.close(true);
+      session.close(/* now */ true);
     });
   }
 
@@ -186,31 +186,32 @@ export class Replicas {
     const problem = messageOf(error);
     this.problem = utf8Encode(`replicas were disconnected: ${problem}`);
     this.#options.logger.error("replication stream failed: disconnecting replicas", { problem });
-    for (const session of this.#all.keys()) session.close(true);
+    for (const session of this.#replicas.keys()) session.close(/* now */ true);
   }
 
   /** Sends pings, and ends a stream without replicas. `nowMs` is monotonic time. */
   tick(nowMs: number): void {
     const { config, metadata: { stream, settings }, logTimeMs } = this.#options;
-    for (const [session, { offset }] of this.#all) {
+    for (const [session, { offset }] of this.#replicas) {
       const timeoutMs = 1000 * (config.number("repl-timeout") || 60);
       // Replicas that used SYNC never acknowledge, so they cannot time out.
       const isSilent = offset >= 0 && nowMs - session.lastActiveMs > timeoutMs;
-      if (isSilent || settings.shards.isSharded) session.close(true);
-      if (session.closed) this.#all.delete(session);
+      if (isSilent || settings.shards.isSharded) session.close(/* now */ true);
+      if (session.closed) this.#replicas.delete(session);
     }
     if (!stream.state.isOn) this.problem = "";
     if (!stream.state.isOn || this.#isReporting) return;
     const pingMs = 1000 * (config.number("repl-ping-replica-period") || 10);
     if (nowMs - this.#reportedAtMs < pingMs) return;
-    const unusedMs = 1000 * config.number("repl-backlog-ttl") || Infinity;
-    const sinceMs = this.#isLeader ? logTimeMs() - stream.state.usedAtMs : 0;
-    const isIdle = sinceMs > pingMs + PING_DELAY_MS && stream.isFollowed;
-    if (this.#all.size === 0 && sinceMs <= unusedMs && !isIdle) return;
+    const backlogTtlMs = 1000 * config.number("repl-backlog-ttl") || Infinity;
+    const unusedForMs = this.#isLeader ? logTimeMs() - stream.state.usedAtMs : 0;
+    const isIdle = unusedForMs > pingMs + PING_DELAY_MS && stream.isFollowed;
+    if (this.#replicas.size === 0 && unusedForMs <= backlogTtlMs && !isIdle) return;
     this.#reportedAtMs = nowMs;
     this.#isReporting = true;
-    const step = this.#all.size > 0 ? "ping" : sinceMs > unusedMs ? "off" : "idle";
-    void this.#step(step).catch((error) => this.failed(error))
+    const stepWithoutReplicas = unusedForMs > backlogTtlMs ? "off" : "idle";
+    const step = this.#replicas.size > 0 ? "ping" : stepWithoutReplicas;
+    void this.#runStep(step).catch((error) => this.failed(error))
       .finally(() => this.#isReporting = false);
   }
 
@@ -223,9 +224,11 @@ export class Replicas {
     }
     const { backlog } = this;
     const { stream } = this.#options.metadata;
-    if (position === undefined && this.#downloads.has(session)) return this.#sendOnlyFile(session);
+    if (position === undefined && this.#rdbOnlySessions.has(session)) {
+      return this.#sendOnlyFile(session);
+    }
     if (position !== undefined && position[0] === this.id && !stream.isFollowed) {
-      const reply = await this.#step("resume");
+      const reply = await this.#runStep("resume");
       if (reply instanceof ErrorReply) return session.sendBytes(`-${reply.text}\r\n`);
     }
     const { run, offset } = stream.state;
@@ -241,9 +244,9 @@ export class Replicas {
     this.syncs.full++;
     const release = backlog.hold();
     try {
-      const reply = await this.#step("begin");
+      const reply = await this.#runStep("begin");
       if (reply instanceof ErrorReply) return session.sendBytes(`-${reply.text}\r\n`);
-      await this.#sendAll(replica, stream.state.run, position !== undefined);
+      await this.#sendFullSync(replica, stream.state.run, /* isPsync */ position !== undefined);
     } finally {
       release();
     }
@@ -265,15 +268,15 @@ export class Replicas {
   }
 
   /** Sends the data of one log index, and the stream from there. */
-  async #sendAll(replica: Replica, run: number, isPsync: boolean): Promise<void> {
+  async #sendFullSync(replica: Replica, run: number, isPsync: boolean): Promise<void> {
     const { session } = replica;
     const { backlog } = this;
     const { rdb, metadata: { stream } } = this.#options;
     const target = this.#targets.get(session) ?? DEFAULT_TARGET;
-    const made = rdb.write({ target, isWanted: () => !session.closed }).finally(() =>
-      this.#step("made")
+    const writing = rdb.write({ target, isWanted: () => !session.closed }).finally(() =>
+      this.#runStep("made")
     );
-    const file = await this.#keepAlive(session, made);
+    const file = await this.#keepAlive(session, writing);
     try {
       const { id } = this;
       if (stream.state.run !== run || id === undefined) throw new Error("the data were replaced");
@@ -303,25 +306,25 @@ export class Replicas {
   /** Sends empty lines while the replica waits for an answer. */
   async #keepAlive<T>(session: Session, work: Promise<T>): Promise<T> {
     let isDone = false;
-    const beat = () => {
+    const sendNewline = () => {
       if (isDone || session.closed) return;
       session.sendBytes("\n");
-      this.#options.clock.after(NEWLINE_MS, beat);
+      this.#options.clock.after(KEEPALIVE_MS, sendNewline);
     };
-    this.#options.clock.after(NEWLINE_MS, beat);
+    this.#options.clock.after(KEEPALIVE_MS, sendNewline);
     return await work.finally(() => isDone = true);
   }
 
   async #sendFile(session: Session, disk: Disk, file: RdbFile): Promise<void> {
     const fd = disk.open(file.path, "r");
     try {
-      const piece = new Uint8Array(PIECE_BYTES);
+      const chunk = new Uint8Array(CHUNK_BYTES);
       for (let at = 0; at < file.bytes;) {
-        const length = disk.read(fd, piece, 0, PIECE_BYTES, at);
+        const length = disk.read(fd, chunk, 0, CHUNK_BYTES, at);
         if (length === 0) throw new Error("its file is cut off");
         at += length;
-        session.sendBytes(fromUint8Array(piece.subarray(0, length)));
-        do await sleep(this.#options.clock, CHECK_MS); while (session.outputBlocked);
+        session.sendBytes(fromUint8Array(chunk.subarray(0, length)));
+        do await sleep(this.#options.clock, OUTPUT_POLL_MS); while (session.outputBlocked);
         if (session.closed) throw new Error("it has closed the connection");
       }
     } finally {
@@ -329,7 +332,7 @@ export class Replicas {
     }
   }
 
-  #step(name: "begin" | "made" | "ping" | "idle" | "resume" | "off"): Promise<Reply> {
+  #runStep(name: "begin" | "made" | "ping" | "idle" | "resume" | "off"): Promise<Reply> {
     return this.#options.runStep(STREAM, [STREAM_NAME, name]);
   }
 }

@@ -40,13 +40,13 @@ type Step = (context: DataContext, source: SourceTable, args: readonly Bytes[]) 
 const STEPS: ReadonlyMap<Bytes, Step> = new Map<Bytes, Step>([
   ["follow", follow],
   ["leave", leave],
-  ["link", ofRun(link)],
-  ["load", ofRun(load)],
-  ["keys", ofRun(keys)],
-  ["part", ofRun(part)],
-  ["loaded", ofRun(loaded)],
-  ["renamed", ofRun(renamed)],
-  ["commands", ofRun(commands)],
+  ["link", ifCurrentRun(link)],
+  ["load", ifCurrentRun(load)],
+  ["keys", ifCurrentRun(keys)],
+  ["part", ifCurrentRun(part)],
+  ["loaded", ifCurrentRun(loaded)],
+  ["renamed", ifCurrentRun(renamed)],
+  ["commands", ifCurrentRun(commands)],
 ]);
 
 /** `SOURCE_NAME, step, argument …` */
@@ -67,7 +67,7 @@ export const SOURCE: DataCommand = since(SINCE.redisReplication, {
 });
 
 /** Makes a step do nothing unless its first argument is the number of the current REPLICAOF. */
-function ofRun(step: Step): Step {
+function ifCurrentRun(step: Step): Step {
   return (context, source, [run, ...args]) => {
     const { state } = source;
     const isCurrent = source.isFollowing && state.run === Number(run) && state.link !== "stopped";
@@ -146,8 +146,8 @@ function keys(context: DataContext, source: SourceTable, args: readonly Bytes[])
  * full sync. Only the last part has the expiry. Since version 5.
  */
 function part(context: DataContext, source: SourceTable, args: readonly Bytes[]): Reply {
-  const [number, db, key, expireAtMs, , content] = args;
-  if (source.state.loads !== Number(number) || source.state.link !== "sync") return STALE;
+  const [loadNumber, db, key, expireAtMs, , content] = args;
+  if (source.state.loads !== Number(loadNumber) || source.state.link !== "sync") return STALE;
   const argv = commandToAdd(key, readValue(content, "redis", undefined, context.version));
   if (argv === undefined) return err(`the value of key '${quoted(key, 128)}' cannot be read`);
   const command = resolve(argv);
@@ -165,8 +165,8 @@ function part(context: DataContext, source: SourceTable, args: readonly Bytes[])
  * `loaded run load id offset database library …`: the full sync is complete, and replaces the data
  */
 function loaded(context: DataContext, source: SourceTable, args: readonly Bytes[]): Reply {
-  const [number, id, offset, db, ...libraries] = args;
-  if (source.state.loads !== Number(number)) return STALE;
+  const [loadNumber, id, offset, db, ...libraries] = args;
+  if (source.state.loads !== Number(loadNumber)) return STALE;
   const refusal = context.scripting?.librariesOf(DEFAULT_TENANT)
     .restore(libraries, "flush", context.version);
   if (refusal !== undefined) return refusal;
@@ -210,7 +210,7 @@ function commands(context: DataContext, source: SourceTable, args: readonly Byte
   for (let at = 4; at < args.length && problem === "";) {
     const end = at + 2 + Number(args[at + 1]);
     context.db = Number(args[at]);
-    problem = problemOf(context, args.slice(at + 2, end));
+    problem = runSourceCommand(context, args.slice(at + 2, end));
     at = end;
   }
   context.isFromSource = false;
@@ -227,7 +227,7 @@ function isAt({ state }: SourceTable, id: Bytes, offset: Bytes): boolean {
 }
 
 /** Runs a command of the source. Returns why the data may now differ from the source's, or "". */
-function problemOf(context: DataContext, argv: readonly Bytes[]): Bytes {
+function runSourceCommand(context: DataContext, argv: readonly Bytes[]): Bytes {
   const command = resolve(argv);
   if (command instanceof ErrorReply) return command.text;
   if (command.name === "publish" || command.name === "spublish") {

@@ -113,14 +113,14 @@ export class SourceLink implements Rule {
 
   /** REPLICAOF host port. */
   async follow(host: Bytes, port: number): Promise<Reply> {
-    return await this.#step(["follow", host, String(port)]);
+    return await this.#runStep(["follow", host, String(port)]);
   }
 
   /** REPLICAOF NO ONE. */
   async leave(): Promise<Reply> {
     const { config, logger } = this.#options;
     const wasFollowing = this.table.isFollowing;
-    const reply = await this.#step(["leave"]);
+    const reply = await this.#runStep(["leave"]);
     if (wasFollowing && !(reply instanceof ErrorReply) && config.flag("cluster-enabled")) {
       logger.info("replication has ended", { hint: STANDALONE_HINT });
     }
@@ -141,9 +141,10 @@ export class SourceLink implements Rule {
   /** Opens or closes the connection to match the replicated state. `nowMs` is monotonic time. */
   tick(nowMs: number): void {
     const { state, isFollowing, isSet } = this.table;
-    const isActive = this.#isLeader && !this.#isStopped && isFollowing && state.link !== "stopped";
+    const shouldConnect = this.#isLeader && !this.#isStopped && isFollowing &&
+      state.link !== "stopped";
     if (this.#session !== undefined) {
-      if (!isActive || this.#session.run !== state.run) this.#session.close();
+      if (!shouldConnect || this.#session.run !== state.run) this.#session.close();
       else if (nowMs - this.#acknowledgedMs >= ACKNOWLEDGE_MS) {
         this.#acknowledgedMs = nowMs;
         this.#session.acknowledge();
@@ -157,23 +158,24 @@ export class SourceLink implements Rule {
     }
     if (nowMs < this.#retryAtMs) return;
     const initial = this.#options.sourceSetup?.initial;
-    const isFirst = this.#isLeader && !this.#isStopped && !isSet && initial !== undefined;
-    if (!isActive && !isFirst) return;
+    const needsInitialFollow = this.#isLeader && !this.#isStopped && !isSet &&
+      initial !== undefined;
+    if (!shouldConnect && !needsInitialFollow) return;
     this.#isBusy = true;
-    const work = isFirst ? this.follow(...initial) : this.#connect();
-    work.catch((error) => this.#stopFor(error)).finally(() => {
+    const work = needsInitialFollow ? this.follow(...initial) : this.#connect();
+    work.catch((error) => this.#stopWithError(error)).finally(() => {
       this.#isBusy = false;
-      this.#retryAtMs = this.#options.clock.monotonicMs() + this.#delayMs;
+      this.#retryAtMs = this.#options.clock.monotonicMs() + this.#retryDelayMs;
     });
   }
 
-  get #delayMs(): number {
+  get #retryDelayMs(): number {
     if (this.#stopReason !== undefined || this.#failedSyncs <= 1) return RETRY_MS;
     return Math.min(RETRY_MS * 2 ** (this.#failedSyncs - 1), RETRY_MS_MAX);
   }
 
   /** Replication ends with a permanent error. */
-  #stopFor(error: unknown): void {
+  #stopWithError(error: unknown): void {
     const isExpected = error instanceof CannotFollow;
     const problem = isExpected ? error.message : utf8Encode(`unexpected error: ${String(error)}`);
     this.#stopReason = problem;
@@ -192,11 +194,11 @@ export class SourceLink implements Rule {
     const { run, host, port } = this.table.state;
     const fields = { host: utf8Decode(host), port };
     if (this.#stopReason !== undefined) {
-      return void await this.#logState(run, "stopped", this.#stopReason);
+      return void await this.#proposeLinkState(run, "stopped", this.#stopReason);
     }
     // This step goes through the log, so all that an earlier leader has logged is applied here.
     if (!this.#isCaughtUp || this.table.state.link !== "connect") {
-      const reply = await this.#logState(run, "connect", this.table.state.problem);
+      const reply = await this.#proposeLinkState(run, "connect", this.table.state.problem);
       if (reply instanceof ErrorReply) return;
       this.#isCaughtUp = true;
     }
@@ -205,17 +207,18 @@ export class SourceLink implements Rule {
     const user = config.text("masteruser");
     const password = config.text("masterauth");
     const tls = config.flag("tls-replication") ? sourceSetup?.tls() ?? {} : undefined;
-    if (typeof tls === "string") return this.#stopFor(new CannotFollow(tls));
+    if (typeof tls === "string") return this.#stopWithError(new CannotFollow(tls));
+    const authArgs = user === "" ? [password] : [user, password];
     const session = new SourceSession({
       state,
-      credentials: password === "" ? [] : user === "" ? [password] : [user, password],
+      credentials: password === "" ? [] : authArgs,
       tls,
       port: config.number("replica-announce-port") || (sourceSetup?.port() ?? 0),
       ip: config.text("replica-announce-ip"),
       timeoutMs: () => 1000 * (config.number("repl-timeout") || 60),
       logger,
       clock,
-      run: (args) => this.#step(args),
+      run: (args) => this.#runStep(args),
       limitBytes: this.#options.limitBytes,
       databaseCount: this.#options.databaseCount,
       mustWait: this.#options.mustWait,
@@ -227,19 +230,19 @@ export class SourceLink implements Rule {
       await session.follow();
     } catch (error) {
       if (error instanceof Superseded) return;
-      if (error instanceof SourceError) return await this.#lost(session, error.message);
-      this.#stopFor(error);
+      if (error instanceof SourceError) return await this.#onConnectionLost(session, error.message);
+      this.#stopWithError(error);
     } finally {
       session.close();
       this.#session = undefined;
     }
-    if (this.#stopReason !== undefined && this.#mayLog) {
-      await this.#logState(run, "stopped", this.#stopReason);
+    if (this.#stopReason !== undefined && this.#mayPropose) {
+      await this.#proposeLinkState(run, "stopped", this.#stopReason);
     }
   }
 
   /** The connection has ended for a transient reason. */
-  async #lost(session: SourceSession, reason: Bytes): Promise<void> {
+  async #onConnectionLost(session: SourceSession, reason: Bytes): Promise<void> {
     session.close();
     const { clock, logger } = this.#options;
     if (clock.monotonicMs() - session.receivingSinceMs >= STABLE_MS) this.#failedSyncs = 0;
@@ -247,27 +250,33 @@ export class SourceLink implements Rule {
     let problem = reason;
     if (session.isFullSync && this.#failedSyncs > 1) {
       problem += ` (${this.#failedSyncs} full syncs in a row, the next in ${
-        this.#delayMs / 1000
+        this.#retryDelayMs / 1000
       } s)`;
     }
-    const { host, port, link, problem: known } = this.table.state;
-    if (problem !== known) {
+    const { host, port, link, problem: knownProblem } = this.table.state;
+    if (problem !== knownProblem) {
       const fields = { host: utf8Decode(host), port, problem };
       logger.warn("no connection to the replication source", fields);
     }
-    const isLogged = link === "connect" && problem === known;
-    if (this.#mayLog && !isLogged) await this.#logState(session.run, "connect", problem);
+    const isLogged = link === "connect" && problem === knownProblem;
+    if (this.#mayPropose && !isLogged) {
+      await this.#proposeLinkState(session.run, "connect", problem);
+    }
   }
 
-  get #mayLog(): boolean {
+  get #mayPropose(): boolean {
     return this.#isLeader && !this.#isStopped;
   }
 
-  async #logState(run: number, link: "connect" | "stopped", problem: string): Promise<Reply> {
-    return await this.#step(["link", String(run), link, problem]);
+  async #proposeLinkState(
+    run: number,
+    link: "connect" | "stopped",
+    problem: string,
+  ): Promise<Reply> {
+    return await this.#runStep(["link", String(run), link, problem]);
   }
 
-  #step(args: readonly Bytes[]): Promise<Reply> {
+  #runStep(args: readonly Bytes[]): Promise<Reply> {
     return this.#options.runStep(SOURCE, [SOURCE_NAME, ...args]);
   }
 }

@@ -48,7 +48,7 @@ const WITHOUT_EFFECT = /^(BUSY|TRYAGAIN)\b/;
 const RETRY_MS = 100;
 const RETRIES_MAX = 600;
 /** How often a waiting step checks whether state.db has caught up. */
-const WAIT_MS = 5;
+const FLUSH_POLL_MS = 5;
 
 /** One connection to the followed server, from PING to its end. */
 export class SourceSession {
@@ -99,14 +99,14 @@ export class SourceSession {
         "the source has no PSYNC: enable the command there, or use balsa import with a dump",
       );
     }
-    const [word, newId, start] = answer.split(" ");
+    const [status, newId, startOffset] = answer.split(" ");
     // A source that cannot fork or save answers with an error.
-    this.isFullSync = word === "+FULLRESYNC" || word === "-ERR";
+    this.isFullSync = status === "+FULLRESYNC" || status === "-ERR";
     let stream: SourceStream;
-    if (word === "+FULLRESYNC" && Number.isSafeInteger(Number(start))) {
-      const selected = await this.#load(newId, start);
-      stream = new SourceStream(Number(start), selected, this.#options.databaseCount());
-    } else if (word === "+CONTINUE") {
+    if (status === "+FULLRESYNC" && Number.isSafeInteger(Number(startOffset))) {
+      const selectedDb = await this.#load(newId, startOffset);
+      stream = new SourceStream(Number(startOffset), selectedDb, this.#options.databaseCount());
+    } else if (status === "+CONTINUE") {
       await this.#submit("renamed", [id, String(offset), newId ?? id]);
       stream = new SourceStream(offset, db, this.#options.databaseCount());
     } else throw new SourceError(answer.replace(/^-/, ""));
@@ -120,8 +120,8 @@ export class SourceSession {
     const { credentials, port, ip } = this.#options;
     await this.#socket.connected();
     const pong = await this.#ask(["PING"]);
-    const isThere = pong.startsWith("+") || /^-(NOAUTH|NOPERM|ERR operation not)/.test(pong);
-    if (!isThere) throw new SourceError(pong.slice(1));
+    const isAlive = pong.startsWith("+") || /^-(NOAUTH|NOPERM|ERR operation not)/.test(pong);
+    if (!isAlive) throw new SourceError(pong.slice(1));
     if (credentials.length > 0) {
       const answer = await this.#ask(["AUTH", ...credentials]);
       if (answer.startsWith("-")) throw new SourceError(`AUTH failed: ${answer.slice(1)}`);
@@ -136,16 +136,16 @@ export class SourceSession {
   /** Receives a full sync. Returns the database that is selected after it. */
   async #load(id: Bytes, offset: Bytes): Promise<number> {
     this.#phase = "loading";
-    const load = String(await this.#submit("load", []));
+    const loadNumber = String(await this.#submit("load", []));
     const limitBytes = this.#options.limitBytes();
     const data = new SyncedData(limitBytes, this.#options.databaseCount());
     const submit = async (steps: Iterable<SyncStep>) => {
       for (const { name, words, largest } of steps) {
-        await this.#submit(name, [load, ...words], describeKey(largest));
+        await this.#submit(name, [loadNumber, ...words], describeKey(largest));
       }
     };
     try {
-      for await (const piece of readFile(this.#socket)) await submit(data.push(piece));
+      for await (const chunk of readFile(this.#socket)) await submit(data.push(chunk));
       await submit(data.end());
     } catch (error) {
       if (error instanceof ValueTooLarge) {
@@ -154,7 +154,7 @@ export class SourceSession {
       if (!(error instanceof RdbFileError)) throw error;
       throw new CannotFollow(`the full sync cannot be read: ${error.message}`);
     }
-    await this.#submit("loaded", [load, id, offset, String(data.db), ...data.libraries]);
+    await this.#submit("loaded", [loadNumber, id, offset, String(data.db), ...data.libraries]);
     if (data.skippedModules.size > 0) {
       this.#options.logger.warn("module data other than keys, such as indexes, are not copied", {
         modules: [...data.skippedModules].join(" "),
@@ -171,9 +171,9 @@ export class SourceSession {
       if (portion === undefined) return;
       const { words, offset, db } = portion;
       const position = [id, String(this.#offset), String(offset), String(db)];
-      const count = Number(words[1] ?? 0);
-      const what = describeWrite(words.slice(2, 2 + count)) +
-        (words.length > 2 + count ? ", with the writes after it," : "");
+      const firstArgCount = Number(words[1] ?? 0);
+      const what = describeWrite(words.slice(2, 2 + firstArgCount)) +
+        (words.length > 2 + firstArgCount ? ", with the writes after it," : "");
       await this.#submit("commands", [...position, ...words], what);
       this.#offset = offset;
     };
@@ -182,23 +182,23 @@ export class SourceSession {
       this.heardMs = this.#options.clock.monotonicMs();
       const limitBytes = this.#options.limitBytes();
       while (true) {
-        let isAsked: boolean;
+        let isAckRequested: boolean;
         try {
           const argv = decoder.next();
           if (argv === undefined) {
-            const { argv: begun, bytes } = decoder.incomplete;
-            stream.checkSize(begun, bytes, limitBytes);
+            const { argv: partialArgv, bytes } = decoder.incomplete;
+            stream.checkSize(partialArgv, bytes, limitBytes);
             break;
           }
-          stream.checkSize(argv, 0, limitBytes);
-          isAsked = stream.add(argv);
+          stream.checkSize(argv, /* bytes */ 0, limitBytes);
+          isAckRequested = stream.add(argv);
         } catch (error) {
           await apply();
           if (!(error instanceof ProtocolError)) throw error;
           throw new CannotFollow(`the source's stream cannot be read: ${error.message}`);
         }
-        if (isAsked || stream.isFull) await apply();
-        if (isAsked) this.acknowledge();
+        if (isAckRequested || stream.isFull) await apply();
+        if (isAckRequested) this.acknowledge();
       }
       await apply();
     }
@@ -222,7 +222,7 @@ export class SourceSession {
   async #runWhenReady(args: readonly Bytes[]): Promise<Reply> {
     const { mustWait, clock, run } = this.#options;
     for (let retries = 0;; retries++) {
-      while (mustWait() && !this.#isClosed) await sleep(clock, WAIT_MS);
+      while (mustWait() && !this.#isClosed) await sleep(clock, FLUSH_POLL_MS);
       const reply = await run(args);
       const mayRepeat = reply instanceof ErrorReply && WITHOUT_EFFECT.test(reply.text);
       if (!mayRepeat || this.#isClosed || retries === RETRIES_MAX) return reply;

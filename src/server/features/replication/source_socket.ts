@@ -23,7 +23,7 @@ export interface SourceSocketOptions {
 export class SourceSocket {
   readonly #connection: RespConnection;
   readonly #timeoutMs: () => number;
-  #unread: Buffer[] = [];
+  #unreadChunks: Buffer[] = [];
   #unreadBytes = 0;
   #failure: Error | undefined;
 
@@ -32,7 +32,7 @@ export class SourceSocket {
     this.#connection = new RespConnection(address, {
       received: (chunk) => {
         received(chunk.length);
-        this.#unread.push(Buffer.from(chunk.buffer, chunk.byteOffset, chunk.byteLength));
+        this.#unreadChunks.push(Buffer.from(chunk.buffer, chunk.byteOffset, chunk.byteLength));
         this.#unreadBytes += chunk.length;
         if (this.#unreadBytes >= UNREAD_BYTES_MAX) this.#connection.socket.pause();
       },
@@ -42,7 +42,7 @@ export class SourceSocket {
 
   /** Resolves once it is connected. Throws SourceError. */
   async connected(): Promise<void> {
-    await this.#until(() => this.#connection.state === "open");
+    await this.#waitUntil(() => this.#connection.state === "open");
   }
 
   write(bytes: Bytes): void {
@@ -53,9 +53,11 @@ export class SourceSocket {
    * Returns the received data, at least one byte. Throws SourceError when there will be no more.
    */
   async read(): Promise<Buffer> {
-    await this.#until(() => this.#unread.length > 0);
-    const bytes = this.#unread.length === 1 ? this.#unread[0] : joinBuffers(this.#unread);
-    this.#unread = [];
+    await this.#waitUntil(() => this.#unreadChunks.length > 0);
+    const bytes = this.#unreadChunks.length === 1
+      ? this.#unreadChunks[0]
+      : joinBuffers(this.#unreadChunks);
+    this.#unreadChunks = [];
     if (this.#unreadBytes >= UNREAD_BYTES_MAX) this.#connection.socket.resume();
     this.#unreadBytes = 0;
     return bytes;
@@ -64,7 +66,7 @@ export class SourceSocket {
   /** Puts back the bytes from `read` that were not used. */
   unread(bytes: Buffer): void {
     if (bytes.length === 0) return;
-    this.#unread.unshift(bytes);
+    this.#unreadChunks.unshift(bytes);
     this.#unreadBytes += bytes.length;
   }
 
@@ -88,7 +90,7 @@ export class SourceSocket {
     this.#connection.close();
   }
 
-  async #until(condition: () => boolean): Promise<void> {
+  async #waitUntil(condition: () => boolean): Promise<void> {
     if (!await this.#connection.until(condition, this.#timeoutMs())) {
       this.#connection.close(new Error("the source is silent for longer than repl-timeout"));
     }

@@ -35,21 +35,21 @@ export class SourceStream {
   #db: number;
   /** The offset of the last portion. */
   #takenOffset: number;
-  #words: Bytes[] = [];
-  /** The last point outside a transaction, with the number of items of `#words` before it. */
-  #complete: { readonly offset: number; readonly db: number; readonly count: number };
+  #args: Bytes[] = [];
+  /** The last point outside a transaction, with the number of items of `#args` before it. */
+  #boundary: { readonly offset: number; readonly db: number; readonly count: number };
   #isInTransaction = false;
 
   constructor(offset: number, db: number, databaseCount: number = DATABASE_COUNT) {
     this.#databaseCount = databaseCount;
     this.#offset = this.#takenOffset = offset;
     this.#db = db;
-    this.#complete = { offset, db, count: 0 };
+    this.#boundary = { offset, db, count: 0 };
   }
 
   /** Whether a portion is large enough to be applied. */
   get isFull(): boolean {
-    return this.#complete.offset - this.#takenOffset >= COMMANDS_BYTES;
+    return this.#boundary.offset - this.#takenOffset >= COMMANDS_BYTES;
   }
 
   /**
@@ -57,9 +57,10 @@ export class SourceStream {
    * its transaction. As for a client's request, the limit is twice `command-memory-limit`.
    */
   checkSize(argv: readonly Bytes[], bytes: number, limitBytes: number): void {
-    const { offset, count } = this.#complete;
-    const before = this.#offset - offset + (this.#words.length - count) * ARGUMENT_OVERHEAD_BYTES;
-    if (before + bytes <= 2 * limitBytes) return;
+    const { offset, count } = this.#boundary;
+    const transactionBytes = this.#offset - offset +
+      (this.#args.length - count) * ARGUMENT_OVERHEAD_BYTES;
+    if (transactionBytes + bytes <= 2 * limitBytes) return;
     const what = `${this.#isInTransaction ? "a transaction with " : ""}${describeWrite(argv)}`;
     throw new CannotFollow(tooLargeToCopy(what, limitBytes));
   }
@@ -70,7 +71,7 @@ export class SourceStream {
    */
   add(argv: readonly Bytes[]): boolean {
     this.#offset += requestBytes(argv);
-    if (this.#offset - this.#complete.offset > COMMAND_BYTES_MAX) {
+    if (this.#offset - this.#boundary.offset > COMMAND_BYTES_MAX) {
       throw new CannotFollow(
         `a write or transaction of the source has more than ${COMMAND_BYTES_MAX / 2 ** 20} MiB`,
       );
@@ -82,11 +83,11 @@ export class SourceStream {
     else if (!changesNoKeys(name, argv)) {
       const command = resolve(argv);
       if (command instanceof ErrorReply) throw new CannotFollow(command.text.replace(/^ERR /, ""));
-      this.#words.push(String(this.#db), String(argv.length));
-      pushAll(this.#words, argv);
+      this.#args.push(String(this.#db), String(argv.length));
+      pushAll(this.#args, argv);
     }
     if (!this.#isInTransaction) {
-      this.#complete = { offset: this.#offset, db: this.#db, count: this.#words.length };
+      this.#boundary = { offset: this.#offset, db: this.#db, count: this.#args.length };
     }
     return name === "replconf" && argv[1]?.toLowerCase() === "getack";
   }
@@ -95,11 +96,11 @@ export class SourceStream {
    * Removes and returns the commands that can be applied. Undefined if the offset has not moved.
    */
   take(): Portion | undefined {
-    const { offset, db, count } = this.#complete;
+    const { offset, db, count } = this.#boundary;
     if (offset === this.#takenOffset) return undefined;
     this.#takenOffset = offset;
-    this.#complete = { offset, db, count: 0 };
-    return { words: this.#words.splice(0, count), offset, db };
+    this.#boundary = { offset, db, count: 0 };
+    return { words: this.#args.splice(0, count), offset, db };
   }
 
   #select(text: Bytes = ""): void {

@@ -12,7 +12,7 @@ export const STREAM_NAME = "\0stream";
  *
  * Every node derives that stream from the log, and must have the same bytes at the same offsets, so
  * that a replica can resume at any node. So whatever else changes the stream goes through the log
- * too, as `STREAM_NAME step [word …]`. `StreamPosition` describes the state that the steps change.
+ * too, as `STREAM_NAME step [arg …]`. `StreamPosition` describes the state that the steps change.
  *
  * - `begin`: a full sync begins. If the stream is off, a new one starts at offset 0.
  * - `made`: the RDB file of that full sync is complete.

@@ -58,7 +58,7 @@ export interface LongReadsOptions {
 }
 
 /** A read that has begun. */
-interface Running {
+interface RunningRead {
   readonly session: Session;
   readonly read: LongRead;
   readonly timeoutMs: number;
@@ -81,13 +81,13 @@ export class LongReads implements SearchView {
   readonly catalog: SearchCatalog;
   readonly cursors: SearchView["cursors"] = new Cursors();
   readonly #options: LongReadsOptions;
-  #queue: Running[] = [];
+  #queue: RunningRead[] = [];
   #isScheduled = false;
   #heldBytes = 0;
   #sliceEndMs = 0;
-  #steps = 0;
+  #stepsSinceCheck = 0;
   /** Set while a command runs as a step of a transaction. */
-  #step: { readonly context: DataContext; readonly budget: Budget } | undefined;
+  #transactionStep: { readonly context: DataContext; readonly budget: Budget } | undefined;
 
   constructor(options: LongReadsOptions) {
     this.#options = options;
@@ -96,8 +96,8 @@ export class LongReads implements SearchView {
 
   /** Returns the reply of a read. */
   run(session: Session, read: LongRead): Reply | Promise<Reply> {
-    if (this.#step === undefined) return this.#runInSlices(session, read);
-    const { context, budget } = this.#step;
+    if (this.#transactionStep === undefined) return this.#runInSlices(session, read);
+    const { context, budget } = this.#transactionStep;
     readPoint(read).run(context, []);
     const running = { session, heldBytes: 0 };
     const shouldYield = (steps = 1) => {
@@ -124,11 +124,11 @@ export class LongReads implements SearchView {
     // the end of an entry, this work counts toward no limit.
     const memory = context.ops.work.memory;
     memory.uncounted(() => this.catalog.endEntry());
-    this.#step = { context, budget };
+    this.#transactionStep = { context, budget };
     try {
       return command();
     } finally {
-      this.#step = undefined;
+      this.#transactionStep = undefined;
     }
   }
 
@@ -138,12 +138,12 @@ export class LongReads implements SearchView {
     const wasSharded = this.#options.ops.shards.isSharded;
     const inner = new InnerSession(submit, session.db, startMs);
     inner.consistency = session.consistency;
-    const [reached] = await inner.run([[readPoint(read), ["dbsize"]]]);
-    if (reached instanceof ErrorReply) return reached;
+    const [readPointReply] = await inner.run([[readPoint(read), ["dbsize"]]]);
+    if (readPointReply instanceof ErrorReply) return readPointReply;
     const timeoutMs = read.timeoutMs ?? requestTimeoutMs;
     const deadlineMs = clock.monotonicMs() + timeoutMs;
     return await new Promise((resolve) => {
-      this.#add({
+      this.#enqueue({
         session,
         read,
         timeoutMs,
@@ -157,7 +157,7 @@ export class LongReads implements SearchView {
   }
 
   /** A new read goes first, as most end in their first slice. */
-  #add(running: Running): void {
+  #enqueue(running: RunningRead): void {
     if (running.task === undefined) this.#queue.unshift(running);
     else this.#queue.push(running);
     this.#schedule(running.task === undefined ? 0 : SLICE_MS);
@@ -178,15 +178,15 @@ export class LongReads implements SearchView {
 
   #runSlice(): void {
     const { clock } = this.#options;
-    const turn = this.#queue.splice(0);
+    const reads = this.#queue.splice(0);
     const endMs = clock.monotonicMs() + SLICE_MS;
-    for (const [at, running] of turn.entries()) {
+    for (const [at, running] of reads.entries()) {
       const nowMs = clock.monotonicMs();
       if (nowMs >= endMs) {
-        this.#queue = turn.slice(at).concat(this.#queue);
+        this.#queue = reads.slice(at).concat(this.#queue);
         return this.#schedule(SLICE_MS);
       }
-      this.#sliceEndMs = nowMs + (endMs - nowMs) / (turn.length - at);
+      this.#sliceEndMs = nowMs + (endMs - nowMs) / (reads.length - at);
       const reply = this.#advance(running, nowMs);
       if (reply === undefined) continue;
       this.#end(running);
@@ -195,10 +195,10 @@ export class LongReads implements SearchView {
   }
 
   /** Returns the reply, or undefined if the read continues later. */
-  #advance(running: Running, nowMs: number): Reply | undefined {
+  #advance(running: RunningRead, nowMs: number): Reply | undefined {
     if (running.session.closed) return null;
     if (running.task !== undefined && nowMs > running.deadlineMs) {
-      return timedOut(running.timeoutMs, running.read.remedy);
+      return timeoutError(running.timeoutMs, running.read.remedy);
     }
     const { ops } = this.#options;
     const { key } = running.read;
@@ -212,17 +212,17 @@ export class LongReads implements SearchView {
       const isOutdated = running.task !== undefined && running.database !== database;
       running.database = database;
       running.task ??= this.#start(running);
-      const step = isOutdated ? running.task.throw(new Outdated()) : this.#next(running);
+      const step = isOutdated ? running.task.throw(new Outdated()) : this.#runNextStep(running);
       if (step === undefined) return undefined;
       if (step.done) return step.value;
-      if (step.value === "idle") this.#options.clock.after(IDLE_MS, () => this.#add(running));
-      else this.#add(running);
+      if (step.value === "idle") this.#options.clock.after(IDLE_MS, () => this.#enqueue(running));
+      else this.#enqueue(running);
     } catch (error) {
       if (error instanceof CommandError) return error.reply;
       if (!(error instanceof Outdated)) return this.#options.threw(error);
       this.#end(running);
       running.task = this.#start(running);
-      this.#add(running);
+      this.#enqueue(running);
     }
     return undefined;
   }
@@ -231,13 +231,13 @@ export class LongReads implements SearchView {
    * Runs the task's next step. Returns undefined if it stopped for a slow disk, in which case it
    * restarts when its pages are loaded.
    */
-  #next(running: Running): ReturnType<Task<Reply>["next"]> | undefined {
+  #runNextStep(running: RunningRead): ReturnType<Task<Reply>["next"]> | undefined {
     const { ops: { misses }, clock } = this.#options;
     const task = running.task!;
     // Only single-key reads restart. An index search would repeat too much work.
     if (running.read.key === undefined || !misses.isSlow) return task.next();
     running.cold ??= new ColdTask(misses, clock, running.deadlineMs, (isLoaded) => {
-      if (isLoaded) this.#add(running);
+      if (isLoaded) this.#enqueue(running);
       else running.resolve(DISK_READ_TIMEOUT);
     });
     const step = running.cold.run(() => task.next());
@@ -247,35 +247,35 @@ export class LongReads implements SearchView {
     return undefined;
   }
 
-  *#start(running: Running): Task<Reply> {
+  *#start(running: RunningRead): Task<Reply> {
     const context = this.#contextOf(running);
     const reply = yield* running.read.run(context);
     if (running.heldBytes < MEASURED_BYTES_MIN || reply instanceof ErrorReply) return reply;
     return yield* measured(reply, running.session.protocol, context.shouldYield);
   }
 
-  #end(running: Running): void {
+  #end(running: RunningRead): void {
     running.task?.return(null);
     this.#heldBytes -= running.heldBytes;
     running.heldBytes = 0;
   }
 
   /** `nowMs`: the log time of a transaction. */
-  #contextOf(running: Pick<Running, "session" | "heldBytes">, nowMs?: number): TaskContext {
+  #contextOf(running: Pick<RunningRead, "session" | "heldBytes">, nowMs?: number): TaskContext {
     const { ops, clock, resultsMax, memoryBytes } = this.#options;
     const bytesMax = memoryBytes();
     const { db, restriction: user } = running.session;
     // Expired keys may still exist, because each entry deletes only a limited number of them.
-    const hasExpired =
+    const hasExpiredKeys =
       ops.nextExpiryMs() <= expiredThroughMs(ops.applied.version, nowMs ?? ops.applied.logTimeMs);
     return {
       ops,
       db,
       resultsMax: resultsMax(),
-      seesAll: !hasExpired && (user === undefined || mayReadAllKeys(user, db)),
+      seesAll: !hasExpiredKeys && (user === undefined || mayReadAllKeys(user, db)),
       isVisible(key: Bytes): boolean {
         if (user !== undefined && !mayReadKey(user, db, key)) return false;
-        if (!hasExpired) return true;
+        if (!hasExpiredKeys) return true;
         const { applied } = ops;
         const record = ops.findWithoutUse(db, key);
         const timeMs = nowMs ?? applied.logTimeMs;
@@ -284,9 +284,9 @@ export class LongReads implements SearchView {
           !haveAllFieldsExpired(applied, ops.collection(db, key, "hash")!, timeMs);
       },
       shouldYield: (steps = 1) => {
-        this.#steps += steps;
-        if (this.#steps < STEPS_PER_CHECK) return false;
-        this.#steps = 0;
+        this.#stepsSinceCheck += steps;
+        if (this.#stepsSinceCheck < STEPS_PER_CHECK) return false;
+        this.#stepsSinceCheck = 0;
         return clock.monotonicMs() >= this.#sliceEndMs;
       },
       hold: (bytes) => {
@@ -317,7 +317,7 @@ const INCOMPLETE = new ErrorReply(
 const SEARCH_REMEDY =
   "narrow the query, raise TIMEOUT, or wait until FT.INFO shows that the index is complete";
 
-function timedOut(timeoutMs: number, remedy = SEARCH_REMEDY): ErrorReply {
+function timeoutError(timeoutMs: number, remedy = SEARCH_REMEDY): ErrorReply {
   return new ErrorReply(`ERR Timeout limit was reached (${timeoutMs} ms): ${remedy}`);
 }
 

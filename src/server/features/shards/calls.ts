@@ -36,7 +36,10 @@ export class ShardCalls {
   readonly #clusterId: ShardId;
   readonly #handlers = new Map<string, CallHandler>();
   /** The node to ask first, for as long as the shard reports this Raft term. */
-  readonly #preferred = new Map<ShardId, { readonly address: string; readonly term?: number }>();
+  readonly #preferredNodes = new Map<
+    ShardId,
+    { readonly address: string; readonly term?: number }
+  >();
 
   constructor(links: ShardLinks, table: ShardTable, clusterId: ShardId) {
     this.#links = links;
@@ -58,7 +61,7 @@ export class ShardCalls {
 
   /** Later calls try this address first. */
   prefer(shard: ShardId, address: string): void {
-    this.#preferred.set(shard, { address, term: this.#table.state.nodes[shard]?.term });
+    this.#preferredNodes.set(shard, { address, term: this.#table.state.nodes[shard]?.term });
   }
 
   /**
@@ -77,7 +80,8 @@ export class ShardCalls {
 
   /** Whether it is connected to a node of another cluster there. */
   isForeign(shard: ShardId, address: string): boolean {
-    return (this.#links.clusterAt(address) ?? shard) !== shard;
+    const cluster = this.#links.clusterAt(address);
+    return cluster !== undefined && cluster !== shard;
   }
 
   /** Whether a node of the shard has neither accepted nor refused a connection yet. */
@@ -107,9 +111,9 @@ export class ShardCalls {
     const { nodes, roster } = this.#table.state;
     const members = nodes[shard]?.members ?? [];
     const leaderFirst = [...members.filter(({ isLeader }) => isLeader), ...members];
-    const whenAdded = roster.shards.find(({ id }) => id === shard)?.addresses ?? [];
-    const all = [...new Set([...leaderFirst.map(({ address }) => address), ...whenAdded])];
-    const preferred = this.#preferred.get(shard);
+    const rosterAddresses = roster.shards.find(({ id }) => id === shard)?.addresses ?? [];
+    const all = [...new Set([...leaderFirst.map(({ address }) => address), ...rosterAddresses])];
+    const preferred = this.#preferredNodes.get(shard);
     if (preferred === undefined || preferred.term !== nodes[shard]?.term) return all;
     const at = all.indexOf(preferred.address);
     return at < 0 ? [preferred.address, ...all] : [...all.slice(at), ...all.slice(0, at)];

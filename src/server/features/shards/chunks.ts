@@ -13,7 +13,7 @@ import type { StoredReply } from "../../../storage/metadata/idempotency.ts";
 import { storeReply } from "../../../commands/transactions/idempotent.ts";
 
 /*
- * A chunk is a list of words that changes the target's copy of some keys. Logs contain it. Its
+ * A chunk is a list of arguments that changes the target's copy of some keys. Logs contain it. Its
  * times are in the target's log time.
  *
  *   d db                                the database of the following keys
@@ -30,9 +30,16 @@ import { storeReply } from "../../../commands/transactions/idempotent.ts";
  * nothing of it expires.
  */
 
-const WORD_BYTES = 4;
-const POSITION = Buffer.alloc(17);
-const OPEN: TreeCounters = { size: 0, elementBytes: 0, lastInsertion: 0, nextExpiryMs: NO_EXPIRY };
+/** The overhead of an argument besides its bytes. */
+const ARGUMENT_BYTES = 4;
+/** Scratch space for the fixed part of a position. */
+const POSITION_BUFFER = Buffer.alloc(17);
+const OPEN_TREE_COUNTERS: TreeCounters = {
+  size: 0,
+  elementBytes: 0,
+  lastInsertion: 0,
+  nextExpiryMs: NO_EXPIRY,
+};
 
 /** Builds a chunk on the source. */
 export class ChunkWriter {
@@ -75,7 +82,7 @@ export class ChunkWriter {
   remove(type: KeyType, from: Position, to: Position): void {
     this.#add([
       "r",
-      ...[from, to].map((end) => encodePosition(this.#shift.position(type, end), 0)),
+      ...[from, to].map((end) => encodePosition(this.#shift.position(type, end), /* tag */ 0)),
     ]);
   }
 
@@ -97,25 +104,29 @@ export class ChunkWriter {
   #add(args: readonly Bytes[]): void {
     for (const arg of args) {
       this.words.push(arg);
-      this.bytes += WORD_BYTES + arg.length;
+      this.bytes += ARGUMENT_BYTES + arg.length;
     }
   }
 }
 
 function encodePosition([section, key, name]: Position, tag: number): Bytes {
-  POSITION[0] = section;
-  POSITION.writeDoubleBE(key, 1);
-  POSITION.writeDoubleBE(tag, 9);
-  return sliceBytes(POSITION, 0, POSITION.length) + name;
+  POSITION_BUFFER[0] = section;
+  POSITION_BUFFER.writeDoubleBE(key, 1);
+  POSITION_BUFFER.writeDoubleBE(tag, 9);
+  return sliceBytes(POSITION_BUFFER, 0, POSITION_BUFFER.length) + name;
 }
 
-function decodeEntry(word: Bytes, value: Bytes = ""): TreeEntry {
-  writeBytes(POSITION, word.slice(0, POSITION.length), 0);
-  const position = [POSITION[0], POSITION.readDoubleBE(1), word.slice(POSITION.length)] as const;
-  return { position, tag: POSITION.readDoubleBE(9), value };
+function decodeEntry(encoded: Bytes, value: Bytes = ""): TreeEntry {
+  writeBytes(POSITION_BUFFER, encoded.slice(0, POSITION_BUFFER.length), 0);
+  const position = [
+    POSITION_BUFFER[0],
+    POSITION_BUFFER.readDoubleBE(1),
+    encoded.slice(POSITION_BUFFER.length),
+  ] as const;
+  return { position, tag: POSITION_BUFFER.readDoubleBE(9), value };
 }
 
-/** The number of words after each kind of item. */
+/** The number of arguments after each kind of item. */
 const ARITIES: Readonly<Record<Bytes, number>> = {
   d: 1,
   x: 1,
@@ -152,33 +163,33 @@ export class ChunkLoader {
       at += ARITIES[kind];
       if (kind === "d") this.#db = Number(item[0]);
       else if (kind === "i") this.#storeReply(item);
-      else if (!this.#exists(tenantOf(this.#db))) continue;
+      else if (!this.#tenantExists(tenantOf(this.#db))) continue;
       else if (KEY_ITEMS.includes(kind)) this.#loadKey(kind, item);
       else if (this.#openTree !== undefined) this.#editTree(this.#openTree, kind, item);
     }
   }
 
   /** This shard may know of a tenant's removal before the source does. */
-  #exists(tenant: TenantId): boolean {
+  #tenantExists(tenant: TenantId): boolean {
     return this.#context.tenants.of(tenant).exists;
   }
 
   #loadKey(kind: Bytes, [key, value, expiry, encoding]: readonly Bytes[]): void {
     const { raw } = this.#context.ops;
     const db = this.#db;
-    const before = raw.find(db, key);
+    const existing = raw.find(db, key);
     this.#openTree = undefined;
-    if (before !== undefined) addCount(this.counts, db, -1, before.expireAtMs !== NO_EXPIRY);
+    if (existing !== undefined) addCount(this.counts, db, -1, existing.expireAtMs !== NO_EXPIRY);
     else if (kind === "o") return void this.missing.push(String(db), key);
     if (kind === "x") return raw.remove(db, key);
-    addCount(this.counts, db, 1, Boolean(expiry));
+    addCount(this.counts, db, 1, /* hasExpiry */ Boolean(expiry));
     if (kind === "s") {
       const expireAtMs = expiry ? Number(expiry) : NO_EXPIRY;
       return raw.putString(db, key, value, expireAtMs, encoding || undefined);
     }
     if (kind === "t") raw.putTree(db, key, value as KeyType);
     this.#openTree = key;
-    raw.describeTree(db, key, OPEN, NO_EXPIRY, "raw");
+    raw.describeTree(db, key, OPEN_TREE_COUNTERS, NO_EXPIRY, "raw");
   }
 
   #editTree(key: Bytes, kind: Bytes, [first, second]: readonly Bytes[]): void {
@@ -192,12 +203,12 @@ export class ChunkLoader {
     const [size, elementBytes, lastInsertion, nextExpiryMs, expireAtMs] = numbers;
     const counters = { size, elementBytes, lastInsertion, nextExpiryMs };
     raw.describeTree(db, key, counters, expireAtMs, second || undefined);
-    addCount(this.counts, db, -1, false);
+    addCount(this.counts, db, -1, /* hasExpiry */ false);
     addCount(this.counts, db, 1, expireAtMs !== NO_EXPIRY);
   }
 
   #storeReply([tenant, key, fingerprint, dueAtMs, reply]: readonly Bytes[]): void {
-    if (!this.#exists(Number(tenant))) return;
+    if (!this.#tenantExists(Number(tenant))) return;
     storeReply(this.#context, {
       tenant: Number(tenant),
       key,

@@ -67,8 +67,12 @@ function applyClaims(context: DataContext, claims: readonly SlotRun[]): void {
 function skipAttempts(context: DataContext, attempt: number): void {
   const { shards } = context.ops;
   const { self, lastAttempts } = shards.state;
-  for (const open of openAttempts(shards.state).open) {
-    SOURCE_STEPS.abort(context, { attempt: open, message: "its number was used", isFinal: false });
+  for (const openAttempt of openAttempts(shards.state).open) {
+    SOURCE_STEPS.abort(context, {
+      attempt: openAttempt,
+      message: "its number was used",
+      isFinal: false,
+    });
   }
   shards.update({ lastAttempts: { ...lastAttempts, [self]: attempt } });
 }
@@ -104,10 +108,10 @@ export const CLAIM_STEPS = {
     const { shards } = context.ops;
     const { state } = shards;
     if (findings.attempt > openAttempts(state).last) skipAttempts(context, findings.attempt);
-    const later = supersedingClaims(state, findings.claims);
-    const ceded = rangesOfRuns(later.filter(([, , owner]) => owner !== state.self));
+    const superseding = supersedingClaims(state, findings.claims);
+    const ceded = rangesOfRuns(superseding.filter(([, , owner]) => owner !== state.self));
     const unconfirmed = unconfirmedShards(state);
-    if (later.length > 0) applyClaims(context, later);
+    if (superseding.length > 0) applyClaims(context, superseding);
     if (ceded.length > 0) discardKeys(context, ceded);
     if (ceded.length > 0 && (findings.hasServed || unconfirmed.length > 0)) {
       const slots = rangesOf(slotMask([...state.lostWrites?.slots ?? [], ...ceded]));
@@ -115,9 +119,11 @@ export const CLAIM_STEPS = {
         lostWrites: { slots, untilMs: state.lostWrites?.untilMs ?? context.wallMs },
       });
     }
-    const next = [...new Set([...unconfirmed, ...findings.silent])]
+    const stillUnconfirmed = [...new Set([...unconfirmed, ...findings.silent])]
       .filter((id) => !findings.answered.includes(id));
-    if (`${next}` !== `${state.unconfirmed ?? []}`) shards.update({ unconfirmed: next });
+    if (`${stillUnconfirmed}` !== `${state.unconfirmed ?? []}`) {
+      shards.update({ unconfirmed: stillUnconfirmed });
+    }
     return JSON.stringify(ceded);
   },
 
@@ -131,7 +137,7 @@ export const CLAIM_STEPS = {
     if (slots.length > 0) {
       if (!isInRoster(shards.state, self) || roster.version <= leavingAt) return ROSTER_CHANGED;
       const isChanging = hidden.some((each) => overlap(each.slots, slots)) ||
-        maxOf(runs.map(([, , , known]) => known)) >= epoch;
+        maxOf(runs.map(([, , , knownEpoch]) => knownEpoch)) >= epoch;
       if (isChanging) return new ErrorReply("TRYAGAIN Slots are moving: nothing was changed");
       applyClaims(context, slots.map((range) => [...range, self, epoch]));
     }
@@ -147,8 +153,8 @@ export const CLAIM_STEPS = {
     const { shards } = context.ops;
     const { roster, excluded } = shards.state;
     if (roster.version !== version) return ROSTER_CHANGED;
-    const before = excluded?.version === version ? excluded.shards : [];
-    shards.update({ excluded: { version, shards: [...new Set([...before, id])] } });
+    const alreadyExcluded = excluded?.version === version ? excluded.shards : [];
+    shards.update({ excluded: { version, shards: [...new Set([...alreadyExcluded, id])] } });
     return SOURCE_STEPS.withhold(context, [id]);
   },
 

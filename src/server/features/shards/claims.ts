@@ -45,14 +45,14 @@ export class SlotClaims {
   /** The claims whose epochs were higher than the state's when they arrived. */
   #claims: readonly SlotRun[] = [];
   #doubts: Doubts | undefined;
-  #attempt = 0;
+  #highestAttempt = 0;
   /** The highest version of the roster that a shard has reported. */
-  #rosterVersion = 0;
+  #highestRosterVersion = 0;
   #hasServed = false;
   /** The shards whose leaders have answered this process. */
-  readonly #answered = new Set<ShardId>();
+  readonly #answeredShards = new Set<ShardId>();
   /** The shards that have not answered, until the log records them as unconfirmed. */
-  readonly #silent = new Set<ShardId>();
+  readonly #silentShards = new Set<ShardId>();
   #isBusy = false;
 
   /** `wake` requests a review. */
@@ -103,8 +103,8 @@ export class SlotClaims {
     const { id, claims, runs, lastAttempts, roster } = report;
     const hints = runs.filter(([, , owner]) => owner !== "");
     const later = laterClaims(state.runs, [...claims, ...hints]);
-    this.#rosterVersion = Math.max(this.#rosterVersion, roster.version);
-    this.#attempt = Math.max(this.#attempt, lastAttempts[state.self] ?? 0);
+    this.#highestRosterVersion = Math.max(this.#highestRosterVersion, roster.version);
+    this.#highestAttempt = Math.max(this.#highestAttempt, lastAttempts[state.self] ?? 0);
     if (later.length > 0) {
       const wasUndisputed = this.doubts.superseded.length === 0;
       this.#claims = highestClaims([...this.#claims, ...later]);
@@ -113,20 +113,20 @@ export class SlotClaims {
       if (wasUndisputed && isDisputed && (!this.isAsking || !isSharded)) this.#hasServed = true;
     }
     if (isCurrent(report)) {
-      this.#answered.add(id);
-      this.#silent.delete(id);
+      this.#answeredShards.add(id);
+      this.#silentShards.delete(id);
     }
-    if (this.#hasFindings) this.#wake();
+    if (this.#needsReconcile) this.#wake();
   }
 
   /** Starts the work that is due. */
   review(): void {
     if (this.#isBusy) return;
-    if (this.#phase === "new") this.#start(this.#askFirst());
-    else if (this.#hasFindings) this.#start(this.#reconcile());
+    if (this.#phase === "new") this.#start(this.#askBeforeServing());
+    else if (this.#needsReconcile) this.#start(this.#reconcile());
     else if (this.doubts.forgotten.length > 0 && this.#options.leadingTerm() === 0) {
       // Only a leader gets reports, and would learn that the slots have an owner again.
-      this.#start(this.#askAll(0).then(() => sleep(this.#options.clock, REFRESH_MS)));
+      this.#start(this.#askAll(/* untilMs */ 0).then(() => sleep(this.#options.clock, REFRESH_MS)));
     }
   }
 
@@ -138,31 +138,33 @@ export class SlotClaims {
     }).catch(this.#options.fatal);
   }
 
-  get #others(): ShardId[] {
+  get #otherShards(): ShardId[] {
     const { self, roster } = this.#options.ops.shards.state;
     return roster.shards.map(({ id }) => id).filter((id) => id !== self);
   }
 
   get #silentInRoster(): ShardId[] {
-    return this.#silent.size === 0 ? [] : this.#others.filter((id) => this.#silent.has(id));
+    return this.#silentShards.size === 0
+      ? []
+      : this.#otherShards.filter((id) => this.#silentShards.has(id));
   }
 
   get #isBehind(): boolean {
     const { state, superseding } = this.doubts;
-    return superseding.length > 0 || this.#attempt > openAttempts(state).last;
+    return superseding.length > 0 || this.#highestAttempt > openAttempts(state).last;
   }
 
   /** Whether `reconcile` has work, and can run. */
-  get #hasFindings(): boolean {
+  get #needsReconcile(): boolean {
     const { ops: { shards: { state } }, leadingTerm } = this.#options;
     // Wait for the latest roster. It takes a replaced shard's slots away without deleting the keys,
     // whereas `reconcile` would delete them.
-    if (this.#isBehind) return state.roster.version >= this.#rosterVersion;
+    if (this.#isBehind) return state.roster.version >= this.#highestRosterVersion;
     return this.#silentInRoster.length > 0 ||
-      (leadingTerm() !== 0 && unconfirmedShards(state).some((id) => this.#answered.has(id)));
+      (leadingTerm() !== 0 && unconfirmedShards(state).some((id) => this.#answeredShards.has(id)));
   }
 
-  async #askFirst(): Promise<void> {
+  async #askBeforeServing(): Promise<void> {
     const { clock } = this.#options;
     this.#phase = "asking";
     await new Promise<void>((resolve, reject) => {
@@ -170,18 +172,21 @@ export class SlotClaims {
       this.#askAll(clock.monotonicMs() + ASK_MS).then(resolve, reject)
         .finally(() => timer.cancel());
     });
-    for (const id of this.#others) if (!this.#answered.has(id)) this.#silent.add(id);
+    for (const id of this.#otherShards) {
+      if (!this.#answeredShards.has(id)) this.#silentShards.add(id);
+    }
     this.#phase = "serving";
     // Submit the step before waking clients, so that it precedes their writes in the log.
-    const logged = this.#hasFindings ? this.#reconcile() : undefined;
+    const logged = this.#needsReconcile ? this.#reconcile() : undefined;
     this.#wake();
     await logged;
   }
 
   /** Queries all shards, including those that the answers add to the roster. */
   async #askAll(untilMs: number): Promise<void> {
-    for (const asked: ShardId[] = [];;) {
-      const ids = this.#others.filter((id) => !asked.includes(id));
+    const asked: ShardId[] = [];
+    for (;;) {
+      const ids = this.#otherShards.filter((id) => !asked.includes(id));
       if (ids.length === 0) return;
       pushAll(asked, ids);
       await Promise.all(ids.map((id) => this.#ask(id, untilMs)));
@@ -209,16 +214,18 @@ export class SlotClaims {
   async #reconcile(): Promise<void> {
     const { ops: { shards }, run, logger, clock } = this.#options;
     const silent = this.#silentInRoster;
-    const hasLatestRoster = shards.state.roster.version >= this.#rosterVersion;
+    const hasLatestRoster = shards.state.roster.version >= this.#highestRosterVersion;
     const reply = await run(step("reconcile", {
       claims: hasLatestRoster ? this.#claims : [],
-      attempt: this.#attempt,
+      attempt: this.#highestAttempt,
       hasServed: this.#hasServed,
       silent,
-      answered: hasLatestRoster ? this.#others.filter((id) => this.#answered.has(id)) : [],
+      answered: hasLatestRoster
+        ? this.#otherShards.filter((id) => this.#answeredShards.has(id))
+        : [],
     }));
     if (reply instanceof ErrorReply) return sleep(clock, RETRY_MS);
-    for (const id of silent) this.#silent.delete(id);
+    for (const id of silent) this.#silentShards.delete(id);
     const ceded = fromJson<SlotRange[]>(reply);
     if (ceded.length === 0) return;
     logger.warn("other shards have later claims to slots: deleting the outdated local keys", {

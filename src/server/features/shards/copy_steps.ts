@@ -76,10 +76,10 @@ export const COPY_STEPS = {
   ): Reply {
     const { self: original, runs, hidden } = shards.state;
     if (original === self) return OK;
-    const received = hidden.flatMap(({ phase, slots }) => phase === "complete" ? slots : []);
-    const complete = slotMask([...slotsOf(runs, original), ...received]);
-    const kept = rangesOf(slotMask(slots).map((bit, slot) => bit & complete[slot]));
-    const claims = kept.map((range): SlotRun => [...range, original, 1]);
+    const receivedSlots = hidden.flatMap(({ phase, slots }) => phase === "complete" ? slots : []);
+    const completeMask = slotMask([...slotsOf(runs, original), ...receivedSlots]);
+    const keptSlots = rangesOf(slotMask(slots).map((bit, slot) => bit & completeMask[slot]));
+    const claims = keptSlots.map((range): SlotRun => [...range, original, 1]);
     shards.update({ runs: highestClaims(claims), hidden: [], moves: [] });
     return OK;
   },

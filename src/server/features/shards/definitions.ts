@@ -27,10 +27,10 @@ export function definitionDigests(
   { metadata: { users, libraries }, connections }: Sources,
 ): DefinitionDigests {
   const sum = (digests: readonly number[]) => digests.reduce((a, b) => (a + b) >>> 0, 0);
-  const ofUser = (name: Bytes) => userDigest(name, connections.access.user(name));
+  const digestOfUser = (name: Bytes) => userDigest(name, connections.access.user(name));
   return {
-    password: ofUser("default"),
-    users: sum([...users.names].filter((name) => name !== "default").map(ofUser)),
+    password: digestOfUser("default"),
+    users: sum([...users.names].filter((name) => name !== "default").map(digestOfUser)),
     functions: sum(libraries.rows.map((row) => {
       if (!libraryDigests.has(row)) libraryDigests.set(row, crc32(row[1], row[2]));
       return libraryDigests.get(row)!;
@@ -46,11 +46,11 @@ function userDigest(name: Bytes, user: User | undefined): number {
 export function sharedDefinitions(sources: Sources, other: DefinitionDigests): SharedDefinitions {
   const { metadata: { users, libraries }, connections: { access } } = sources;
   const shared = new Map([...users.names].map((name) => [name, users.find(name)!]));
-  const own = access.user("default")!;
+  const ownDefaultUser = access.user("default")!;
   // If both shards have the same --password, do not store it, so that the flag stays in effect.
-  const isSame = [own, defaultUser(access.nodePassword)]
+  const hasSamePassword = [ownDefaultUser, defaultUser(access.nodePassword)]
     .some((user) => userDigest("default", user) === other.password);
-  if (!isSame) shared.set("default", own);
+  if (!hasSamePassword) shared.set("default", ownDefaultUser);
   return {
     users: [...shared],
     libraries: libraries.rows.map(([, code, tenant]) => [tenant, code]),

@@ -124,7 +124,7 @@ export class ReportExchange {
       // Regular reports set no deadline. They go out at the periodic wake-up of all tasks.
       if (contact.delivered === summary && nowMs - contact.heardMs < REFRESH_MS) continue;
       if (nowMs < contact.askAgainMs) dueMs = Math.min(dueMs, contact.askAgainMs);
-      else this.#ask(id, contact, { own, summary }).catch(fatal);
+      else this.#exchangeWith(id, contact, { own, summary }).catch(fatal);
     }
     this.#compare(own, nowMs);
     return dueMs;
@@ -139,12 +139,12 @@ export class ReportExchange {
     const holders = [own, ...reports].map(({ id, claims, released }) => {
       return { id, slots: slotsOf(claims, id), released };
     });
-    const ofSlots = ownershipProblems(holders, reports.length === this.#contacts.size);
+    const slotProblems = ownershipProblems(holders, reports.length === this.#contacts.size);
     for (const contact of this.#contacts.values()) {
       if (!reports.includes(contact.report!)) contact.hasAgreed = false;
-      else if (ofSlots.length === 0) contact.hasAgreed = true;
+      else if (slotProblems.length === 0) contact.hasAgreed = true;
     }
-    const problems = [...ofSlots, ...reports.flatMap((report) => shardsDiffer(own, report))];
+    const problems = [...slotProblems, ...reports.flatMap((report) => shardsDiffer(own, report))];
     this.#findings = new Map(problems.map((problem) => {
       const { sinceMs = nowMs } = this.#findings.get(problem.message) ?? {};
       return [problem.message, { problem, sinceMs }];
@@ -152,7 +152,7 @@ export class ReportExchange {
   }
 
   /** Sends this shard's report to another shard, and processes the report in the reply. */
-  async #ask(
+  async #exchangeWith(
     id: ShardId,
     contact: Contact,
     { own, summary }: { own: ShardReport; summary: string },
@@ -163,31 +163,33 @@ export class ReportExchange {
     const json = toJson(reportFor(own, contact.report));
     const reply = await calls.call(id, ["report", json], { timeoutMs: ANSWER_MS });
     const report = reply instanceof ErrorReply ? undefined : fromJson<ShardReport>(reply);
-    const isHeard = report !== undefined && await this.#receive(report);
+    const hasLeaderAnswered = report !== undefined && await this.#receive(report);
     if (report?.roster.id === "") {
       contact.report = undefined;
       calls.preferLeader(id, report.nodes);
       if (isCurrent(report)) await this.#listener.onUnaware(report);
     }
-    if (!isHeard) await this.#markForeign(id);
+    if (!hasLeaderAnswered) await this.#markForeign(id);
     const nowMs = clock.monotonicMs();
     const isDown = nowMs - contact.heardMs > PATIENCE_MS;
     if (isDown && state.nodes[id]?.isDown !== true && this.#options.leadingTerm() !== 0) {
       await run(step("down", id));
     }
-    if (isHeard) contact.delivered = summary;
-    contact.askAgainMs = isHeard ? 0 : nowMs + (isDown ? REFRESH_MS : RETRY_MS);
-    if (!isHeard || ops.shards.state !== state) this.#listener.wake();
+    if (hasLeaderAnswered) contact.delivered = summary;
+    contact.askAgainMs = hasLeaderAnswered ? 0 : nowMs + (isDown ? REFRESH_MS : RETRY_MS);
+    if (!hasLeaderAnswered || ops.shards.state !== state) this.#listener.wake();
   }
 
   /** Marks the addresses at which another cluster listens, so that clients are not sent there. */
   async #markForeign(id: ShardId): Promise<void> {
     const { calls, ops, run, leadingTerm } = this.#options;
     const known = ops.shards.state.nodes[id];
-    const isNew = ({ address, isForeign }: ShardNodes["members"][number]) =>
+    const isNewlyForeign = ({ address, isForeign }: ShardNodes["members"][number]) =>
       !isForeign && calls.isForeign(id, address);
-    if (!known?.members.some(isNew) || leadingTerm() === 0) return;
-    const members = known.members.map((each) => isNew(each) ? { ...each, isForeign: true } : each);
+    if (!known?.members.some(isNewlyForeign) || leadingTerm() === 0) return;
+    const members = known.members.map((each) =>
+      isNewlyForeign(each) ? { ...each, isForeign: true } : each
+    );
     const attempts = { last: 0, open: [] };
     await run(step("learn", { id, nodes: { ...known, members }, claims: [], attempts }));
   }
@@ -207,9 +209,9 @@ export class ReportExchange {
     if (contact !== undefined) Object.assign(contact, { report, heardMs: clock.monotonicMs() });
     if (contact !== undefined && isChanged) this.#listener.wake();
     const nodes = this.#nodesOf(report, contact);
-    const news = Object.keys(hintsFrom(state, { id, nodes, claims })).length +
+    const newsCount = Object.keys(hintsFrom(state, { id, nodes, claims })).length +
       abandonedMoves(state, id, attempts).length;
-    if (news > 0) await run(step("learn", { id, nodes, claims, attempts }));
+    if (newsCount > 0) await run(step("learn", { id, nodes, claims, attempts }));
     return true;
   }
 
@@ -239,18 +241,18 @@ export class ReportExchange {
   problems(): Problem[] {
     const { ops: { shards: { state } }, clock, leadingTerm } = this.#options;
     const nowMs = clock.monotonicMs();
-    const lasting = [...this.#findings.values()].filter(({ problem, sinceMs }) =>
+    const lastingProblems = [...this.#findings.values()].filter(({ problem, sinceMs }) =>
       problem.code === "shard_backup_missing" || nowMs - sinceMs >= PATIENCE_MS
     ).map(({ problem }) => problem);
-    const isDisputed = lasting.some(({ code }) => code.startsWith("slots_"));
-    const unknown = state.roster.shards.flatMap(({ id }) => {
+    const isDisputed = lastingProblems.some(({ code }) => code.startsWith("slots_"));
+    const contactProblems = state.roster.shards.flatMap(({ id }) => {
       if (state.nodes[id]?.isDown) return [shardDown(state, id)];
       if (id === state.self || leadingTerm() === 0) return [];
       const contact = leadingTerm() === this.#term ? this.#contacts.get(id) : undefined;
       const isChecked = contact?.report !== undefined && (contact.hasAgreed || isDisputed);
       return isChecked ? [] : [shardUnchecked(id)];
     });
-    return [...unknown, ...lasting];
+    return [...contactProblems, ...lastingProblems];
   }
 }
 

@@ -37,7 +37,7 @@ export class ShardGate implements Rule {
   readonly wait: Wait = new Wait("the slot is moving, or its owner is not certain");
   readonly targets: RedirectTargets;
   /** Whether requests need a check although the cluster is not sharded. */
-  #mayBeAwaited: boolean;
+  #mayBeFutureShard: boolean;
   readonly #options: ShardOptions;
   readonly #mover: Pick<Mover, "attempt">;
   readonly #claims: Pick<SlotClaims, "isAsking" | "doubts">;
@@ -52,18 +52,18 @@ export class ShardGate implements Rule {
     this.#options = options;
     this.#mover = mover;
     this.#claims = claims;
-    this.#mayBeAwaited = options.flags.futureShard === true;
+    this.#mayBeFutureShard = options.flags.futureShard === true;
     this.targets = new RedirectTargets(options, () => this.resume());
   }
 
   get isActive(): boolean {
-    return this.#options.ops.shards.isSharded || this.#mayBeAwaited;
+    return this.#options.ops.shards.isSharded || this.#mayBeFutureShard;
   }
 
   /** Whether other shards list this cluster, although its data are from before it was added. */
   get isListed(): boolean {
     const { ops: { shards }, clock } = this.#options;
-    return this.#mayBeAwaited && shards.state.self === "" &&
+    return this.#mayBeFutureShard && shards.state.self === "" &&
       clock.monotonicMs() - this.#listedMs < PATIENCE_MS;
   }
 
@@ -75,7 +75,7 @@ export class ShardGate implements Rule {
   }
 
   listed(): void {
-    this.#mayBeAwaited = true;
+    this.#mayBeFutureShard = true;
     this.#listedMs = this.#options.clock.monotonicMs();
     this.#options.rulesChanged();
   }
@@ -90,8 +90,8 @@ export class ShardGate implements Rule {
     const isWrite = isExec || command.path === "write";
     if (this.isAwaited && (isWrite || route !== undefined)) return NOT_A_SHARD_YET;
     if (!shards.isSharded) return "run";
-    const isEarly = this.#claims.isAsking && (command.path !== "local" || isExec);
-    if (isEarly || this.#mustWait(route, isWrite)) return this.#hold(session);
+    const awaitsClaims = this.#claims.isAsking && (command.path !== "local" || isExec);
+    if (awaitsClaims || this.#mustWait(route, isWrite)) return this.#hold(session);
     waiting.remove(this.wait, session);
     if (isExec && typeof route === "number") transaction.slot = route;
     const refusal = routeRefusal(shards, route);
@@ -146,17 +146,18 @@ export class ShardGate implements Rule {
    */
   slotsChanged(before: ShardState): void {
     const { ops: { shards: { state } }, connections } = this.#options;
-    const lost = new Uint8Array(SLOTS);
+    const lostMask = new Uint8Array(SLOTS);
     for (let slot = 0; slot < SLOTS;) {
-      const [, end, owner, epoch] = before.runs[runIndexOf(before.runs, slot)] ?? [0, SLOTS, "", 1];
-      const [, last, ownerNow, epochNow] = state.runs[runIndexOf(state.runs, slot)];
+      const [, lastBefore, owner, epoch] = before.runs[runIndexOf(before.runs, slot)] ??
+        [0, SLOTS, "", 1];
+      const [, lastNow, ownerNow, epochNow] = state.runs[runIndexOf(state.runs, slot)];
       const isLost = owner === before.self && (ownerNow !== state.self || epochNow !== epoch);
-      const nextSlot = Math.min(end, last) + 1;
-      lost.fill(Number(isLost), slot, nextSlot);
+      const nextSlot = Math.min(lastBefore, lastNow) + 1;
+      lostMask.fill(Number(isLost), slot, nextSlot);
       slot = nextSlot;
     }
-    if (!lost.includes(1)) return;
-    const isLost = (name: Bytes) => lost[keySlot(name)] === 1;
+    if (!lostMask.includes(1)) return;
+    const isLost = (name: Bytes) => lostMask[keySlot(name)] === 1;
     connections.blocking.endReads((keys) => {
       const key = keys.find(isLost);
       return key === undefined ? undefined : new Moved(keySlot(key));

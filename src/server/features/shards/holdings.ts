@@ -25,17 +25,20 @@ export function highestClaims(claims: readonly SlotRun[]): readonly SlotRun[] {
   return withClaims([[0, SLOTS - 1, "", 0]], claims.filter(([, , owner]) => owner !== ""));
 }
 
-/** The parts of `claims` with a higher epoch than in `runs`. With `of`: only that shard's slots. */
+/**
+ * The parts of `claims` with a higher epoch than in `runs`. With `onlyOwner`: only that shard's
+ * slots.
+ */
 export function laterClaims(
   runs: readonly SlotRun[],
   claims: readonly SlotRun[],
-  of?: ShardId,
+  onlyOwner?: ShardId,
 ): SlotRun[] {
   const later: SlotRun[] = [];
   for (const [first, last, owner, epoch] of claims) {
     for (let at = runIndexOf(runs, first); at < runs.length && runs[at][0] <= last; at++) {
-      const [from, to, holder, known] = runs[at];
-      if (known >= epoch || holder !== (of ?? holder)) continue;
+      const [from, to, holder, knownEpoch] = runs[at];
+      if (knownEpoch >= epoch || (onlyOwner !== undefined && holder !== onlyOwner)) continue;
       later.push([Math.max(first, from), Math.min(last, to), owner, epoch]);
     }
   }
@@ -69,16 +72,22 @@ export function reassign(
   const copies = successors.flatMap(({ copy }) => copy ?? []);
   const all = [...live, ...copies];
   const known = highestClaims(all.flatMap(({ runs }) => runs));
-  const ofLive = highestClaims(live.flatMap(({ runs }) => runs));
-  const held = highestClaims(copies.flatMap((copy) => holdings(copy, all)));
+  const knownToLive = highestClaims(live.flatMap(({ runs }) => runs));
+  const heldByCopies = highestClaims(copies.flatMap((copy) => holdings(copy, all)));
   // Skip one epoch, because a lost shard may have released slots with the next one.
   const epoch = maxOf(known.map(([, , , epoch]) => epoch)) + 2;
-  const open = slotMask(live.flatMap(({ self }) => slotsOf(ofLive, self))).map((bit) => 1 - bit);
+  const unassignedMask = slotMask(live.flatMap(({ self }) => slotsOf(knownToLive, self))).map((
+    bit,
+  ) => 1 - bit);
   const claims: SlotRun[] = [];
-  const give = (slots: readonly SlotRange[], owner: ShardId) => {
-    for (const [first, last] of rangesOf(slotMask(slots).map((bit, slot) => bit & open[slot]))) {
+  const assign = (slots: readonly SlotRange[], owner: ShardId) => {
+    for (
+      const [first, last] of rangesOf(
+        slotMask(slots).map((bit, slot) => bit & unassignedMask[slot]),
+      )
+    ) {
       claims.push([first, last, owner, epoch]);
-      open.fill(0, first, last + 1);
+      unassignedMask.fill(0, first, last + 1);
     }
   };
   // A move whose live target has all keys is completed, unless the source's copy has them too.
@@ -87,12 +96,14 @@ export function reassign(
       phase === "complete" && successors.some(({ lost }) => lost === source)
     );
   for (const { self, source, slots } of arrived.sort((a, b) => b.attempt - a.attempt)) {
-    if (hasAll(open, slots) && !hasAll(slotMask(slotsOf(held, source)), slots)) give(slots, self);
+    if (hasAll(unassignedMask, slots) && !hasAll(slotMask(slotsOf(heldByCopies, source)), slots)) {
+      assign(slots, self);
+    }
   }
-  for (const { id, lost } of successors) give(slotsOf(held, lost), id);
-  const emptied = rangesOf(open);
-  for (const { id, lost } of successors) give(slotsOf(known, lost), id);
-  give(emptied, successors[0].id);
+  for (const { id, lost } of successors) assign(slotsOf(heldByCopies, lost), id);
+  const emptied = rangesOf(unassignedMask);
+  for (const { id, lost } of successors) assign(slotsOf(known, lost), id);
+  assign(emptied, successors[0].id);
   return { claims, emptied };
 }
 

@@ -47,31 +47,31 @@ export class ShardMembership {
   async add(address: string): Promise<Reply> {
     const { calls, run } = this.#options;
     if (calls.isDetached) return DETACHED;
-    const added = await this.probe(address);
-    if (added instanceof ErrorReply) return added;
+    const newShard = await this.probe(address);
+    if (newShard instanceof ErrorReply) return newShard;
     const own = this.#exchange.report();
-    if (added.id === own.id) {
+    if (newShard.id === own.id) {
       return err("That node belongs to this shard: name a node of a new, empty cluster");
     }
-    const isKnown = () => this.#state.self === own.id && isInRoster(this.#state, added.id);
-    const refusal = errorOf(await run(step("found", memberOf(own)))) ?? await this.#refresh();
+    const isKnown = () => this.#state.self === own.id && isInRoster(this.#state, newShard.id);
+    const refusal = errorOf(await run(step("found", memberOf(own)))) ?? await this.#refreshRoster();
     // Reconnect even if the refresh failed, because the shard whose address has changed may be the
     // first shard, from which the roster is fetched.
-    if (refusal !== REMOVED && isKnown()) return this.#reconnect(added, address);
+    if (refusal !== REMOVED && isKnown()) return this.#reconnect(newShard, address);
     if (refusal !== undefined) return refusal;
     const { roster } = this.#state;
     if (roster.shards.length >= SHARDS_MAX) {
       return err(`A cluster has at most ${SHARDS_MAX} shards`);
     }
-    const joined = await this.invite(added, address, roster);
-    if (joined instanceof ErrorReply) return joined;
+    const joinReply = await this.invite(newShard, address, roster);
+    if (joinReply instanceof ErrorReply) return joinReply;
     const next = {
       ...roster,
       version: roster.version + 1,
-      shards: [...roster.shards, memberOf(added)],
+      shards: [...roster.shards, memberOf(newShard)],
     };
-    const nodes = { [added.id]: added.nodes };
-    return errorOf(await this.change(step("changeRoster", { roster: next, nodes }))) ?? added.id;
+    const nodes = { [newShard.id]: newShard.nodes };
+    return errorOf(await this.change(step("changeRoster", { roster: next, nodes }))) ?? newShard.id;
   }
 
   /** The report of the cluster with a node at this peer address. */
@@ -138,7 +138,7 @@ export class ShardMembership {
 
   async remove(id: ShardId): Promise<Reply> {
     const { calls, ops } = this.#options;
-    const refusal = ops.shards.isSharded ? await this.#refresh() : undefined;
+    const refusal = ops.shards.isSharded ? await this.#refreshRoster() : undefined;
     if (refusal !== undefined) return refusal;
     if (!ops.shards.isSharded) return err("The cluster has only one shard");
     const copy = this.#exchange.rosterCopy();
@@ -157,19 +157,19 @@ export class ShardMembership {
   async sync(): Promise<Reply> {
     const { calls, ops } = this.#options;
     if (!ops.shards.isSharded) return OK;
-    const refusal = await this.#refresh();
+    const refusal = await this.#refreshRoster();
     if (refusal === DETACHED || refusal === REMOVED) return refusal;
     const others = this.#state.roster.shards.filter(({ id }) => id !== this.#state.self);
     const errors = await Promise.all(others.map(async ({ id }) => {
       const reply = errorOf(await calls.call(id, step("adopt", this.#exchange.rosterCopy()))) ??
         await calls.call(id, ["report"]);
-      return errorOf(reply) ?? this.#align(fromJson(reply));
+      return errorOf(reply) ?? this.#syncShard(fromJson(reply));
     }));
     const error = errors.find((each) => each !== undefined);
     return error === undefined ? OK : unknownOutcome(`Not all shards were changed: ${error.text}`);
   }
 
-  async #align(other: ShardReport): Promise<ErrorReply | undefined> {
+  async #syncShard(other: ShardReport): Promise<ErrorReply | undefined> {
     const { calls } = this.#options;
     const own = this.#exchange.report();
     if (isForked(own, other)) {
@@ -209,18 +209,18 @@ export class ShardMembership {
       return roster.shards.filter(({ id }) => id !== self && !nodes[id]?.isDown)
         .map(({ id }) => [id, calls.addressesOf(id)] as const);
     };
-    const before = reachable();
+    const reachableBefore = reachable();
     const reply = await run(args);
     if (reply instanceof ErrorReply) return reply;
     const adopt = step("adopt", this.#exchange.rosterCopy());
     // A shard that misses this call fetches the roster after its next exchange of reports.
-    const receivers = [...new Map([...before, ...reachable()])];
+    const receivers = [...new Map([...reachableBefore, ...reachable()])];
     await Promise.all(receivers.map(([id, addresses]) => calls.call(id, adopt, { addresses })));
     return reply;
   }
 
   /** Gets the latest roster. */
-  async #refresh(): Promise<ErrorReply | undefined> {
+  async #refreshRoster(): Promise<ErrorReply | undefined> {
     if (this.#options.calls.isDetached) return DETACHED;
     const reply = await this.#exchange.fetchRoster(this.#state.roster.shards[0].id);
     return errorOf(reply) ?? (isInRoster(this.#state, this.#state.self) ? undefined : REMOVED);

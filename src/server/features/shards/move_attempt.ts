@@ -55,8 +55,8 @@ export class MoveAttempt {
   readonly #options: ShardOptions;
   readonly #source: MoveSource;
   readonly #term: number;
-  #chunks = 0;
-  #chunkMs = 0;
+  #chunkCount = 0;
+  #lastChunkMs = 0;
   /** The version of the roster that the target has. */
   #rosterVersion = 0;
   #pausedUntilMs = Infinity;
@@ -70,7 +70,7 @@ export class MoveAttempt {
 
   /** Whether writers of a slot must be throttled, so that the copy can catch up. */
   throttles(slot: number, nowMs: number): boolean {
-    return nowMs - this.#chunkMs < PROGRESS_MS && this.copy?.isBehindOn(slot) === true;
+    return nowMs - this.#lastChunkMs < PROGRESS_MS && this.copy?.isBehindOn(slot) === true;
   }
 
   async run(): Promise<void> {
@@ -78,7 +78,9 @@ export class MoveAttempt {
     const { name, attempt, attempts, target, slots } = this.move;
     try {
       const copy = this.copy = await this.#begin();
-      while (!copy.isDrained && copy.catchUpChunks < CATCH_UP_CHUNKS_MAX) await this.#send(copy);
+      while (!copy.isDrained && copy.catchUpChunks < CATCH_UP_CHUNKS_MAX) {
+        await this.#sendChunk(copy);
+      }
       await this.#handOver(copy);
       logger.info("slots released", { name, target, slots: countSlots(slots) });
     } catch (error) {
@@ -99,11 +101,11 @@ export class MoveAttempt {
   async #begin(): Promise<SlotCopy> {
     const { ops, metadata: { settings }, group, clock } = this.#options;
     const { move } = this;
-    await this.#awaitCertainty();
+    await this.#awaitConfirmedOwnership();
     await this.#sendRoster();
     for (;; await sleep(clock, MOVE_RETRY_MS)) {
       let sentMs = 0;
-      const reply = await this.#ask(() => {
+      const reply = await this.#runOnTarget(() => {
         sentMs = Math.floor(group.time.nowMs());
         const attempts = openAttempts(ops.shards.state);
         return step("begin", { move, attempts, databases: settings.databaseCount });
@@ -112,7 +114,7 @@ export class MoveAttempt {
       const { logTimeMs, wall } = fromJson<Pick<AppliedState, "logTimeMs" | "wall">>(reply);
       // The target read its time after `sentMs`, and rounds it down, so no TTL can end early.
       const shift = new TimeShift(logTimeMs + 1 - sentMs, () => ops.applied.wall, wall);
-      this.#check();
+      this.#throwIfEnded();
       const copy = new SlotCopy(this.#options, move.slots, shift);
       ops.raw.observe(copy);
       return copy;
@@ -123,27 +125,29 @@ export class MoveAttempt {
    * Waits until this shard's ownership is confirmed. Releasing outdated slots would give them a
    * higher epoch than their real owner has.
    */
-  async #awaitCertainty(): Promise<void> {
+  async #awaitConfirmedOwnership(): Promise<void> {
     const { clock } = this.#options;
     const untilMs = clock.monotonicMs() + UNREACHABLE_MS;
     for (;; await sleep(clock, MOVE_RETRY_MS)) {
-      this.#check();
+      this.#throwIfEnded();
       const reason = this.#source.whyUnsure();
       if (reason === undefined) return;
-      if (clock.monotonicMs() > untilMs) throw new AttemptFailed(reason, true);
+      if (clock.monotonicMs() > untilMs) throw new AttemptFailed(reason, /* isFinal */ true);
     }
   }
 
   async #handOver(copy: SlotCopy): Promise<void> {
     const { attempt } = this.move;
-    await this.#log(step("pause", attempt));
+    await this.#runOnSource(step("pause", attempt));
     this.#pausedUntilMs = this.#options.clock.monotonicMs() + PAUSE_MS_MAX;
     for (;;) {
       await this.#awaitDeliveries();
       const readAt = this.#options.ops.applied.index;
-      await this.#send(copy);
+      await this.#sendChunk(copy);
       if (!copy.isDrained) continue;
-      const reply = await this.#log(step("release", { attempt, readAt, counts: copy.counts }));
+      const reply = await this.#runOnSource(
+        step("release", { attempt, readAt, counts: copy.counts }),
+      );
       if (reply !== CHANGED_SINCE) return;
     }
   }
@@ -155,7 +159,7 @@ export class MoveAttempt {
     for (;; await sleep(clock, DELIVERY_CHECK_MS)) {
       const holds = held.where(({ words }) => hasSlot(this.move.slots, keySlot(words[1])));
       if (holds.length === 0) return;
-      this.#check();
+      this.#throwIfEnded();
       if (clock.monotonicMs() < untilMs) continue;
       for (const { node } of holds) drops.drop(node);
       untilMs = Infinity;
@@ -163,44 +167,47 @@ export class MoveAttempt {
   }
 
   /** Sends the next chunk, and waits until the target has committed it. */
-  async #send(copy: SlotCopy): Promise<void> {
+  async #sendChunk(copy: SlotCopy): Promise<void> {
     const { clock } = this.#options;
     const { source, attempt } = this.move;
-    this.#check();
+    this.#throwIfEnded();
     const chunk = copy.take();
-    this.#chunkMs = clock.monotonicMs();
+    this.#lastChunkMs = clock.monotonicMs();
     const isLast = copy.isDrained && this.#pausedUntilMs !== Infinity;
     if (chunk.length === 0 && !isLast) return sleep(clock, 0);
     // The chunk may have keys of a new tenant.
     await this.#sendRoster();
-    const args = step("load", { source, attempt, number: ++this.#chunks, isLast }, chunk);
-    const missing = await this.#ask(() => args);
-    this.#check();
+    const args = step("load", { source, attempt, number: ++this.#chunkCount, isLast }, chunk);
+    const missing = await this.#runOnTarget(() => args);
+    this.#throwIfEnded();
     copy.resend(missing as Bytes[]);
   }
 
   async #sendRoster(): Promise<void> {
     const { version } = this.#options.ops.shards.state.roster;
     if (version !== this.#rosterVersion) {
-      await this.#ask(() => step("adopt", this.#source.rosterCopy()));
+      await this.#runOnTarget(() => step("adopt", this.#source.rosterCopy()));
     }
     this.#rosterVersion = version;
   }
 
   /** Runs a step in the target's log, and repeats it after a transient error. */
-  async #ask(args: () => readonly Bytes[]): Promise<Reply> {
+  async #runOnTarget(args: () => readonly Bytes[]): Promise<Reply> {
     const { calls, clock } = this.#options;
     const untilMs = clock.monotonicMs() + UNREACHABLE_MS;
     for (;; await sleep(clock, MOVE_RETRY_MS)) {
-      this.#check();
+      this.#throwIfEnded();
       const reply = await this.#withinPause(calls.call(this.move.target, args()));
       if (!(reply instanceof ErrorReply)) return reply;
       const { text } = reply;
-      if (!isTransient(reply)) throw new AttemptFailed(text, text !== TARGET_FLUSHED.text);
-      if (clock.monotonicMs() > untilMs) throw new AttemptFailed(text, true);
+      if (!isTransient(reply)) {
+        throw new AttemptFailed(text, /* isFinal */ text !== TARGET_FLUSHED.text);
+      }
+      if (clock.monotonicMs() > untilMs) throw new AttemptFailed(text, /* isFinal */ true);
     }
   }
 
+  /** Rejects if the slots have been paused for too long before `reply` arrives. */
   #withinPause(reply: Promise<Reply>): Promise<Reply> {
     if (this.#pausedUntilMs === Infinity) return reply;
     const { clock } = this.#options;
@@ -213,8 +220,8 @@ export class MoveAttempt {
     });
   }
 
-  async #log(args: readonly Bytes[]): Promise<Reply> {
-    this.#check();
+  async #runOnSource(args: readonly Bytes[]): Promise<Reply> {
+    this.#throwIfEnded();
     const reply = await this.#options.run(args);
     if (reply instanceof ErrorReply) throw new AttemptFailed(reply.text);
     return reply;
@@ -224,7 +231,7 @@ export class MoveAttempt {
    * Throws if the attempt must end. It ends with the leadership, because a follower may install a
    * snapshot, whose changes the copy would not see.
    */
-  #check(): void {
+  #throwIfEnded(): void {
     const { ops, clock, leadingTerm } = this.#options;
     if (this.#term === 0 || leadingTerm() !== this.#term) {
       throw new AttemptFailed("the leader has changed");

@@ -14,7 +14,7 @@ export class Mover {
   attempt: MoveAttempt | undefined;
   readonly #options: ShardOptions;
   readonly #source: MoveSource;
-  readonly #running = new Set<string>();
+  readonly #runningJobs = new Set<string>();
 
   constructor(options: ShardOptions, source: MoveSource) {
     this.#options = options;
@@ -28,22 +28,22 @@ export class Mover {
     const { self, moves, hidden } = ops.shards.state;
     for (const move of calls.isDetached ? [] : moves) {
       if (move.source !== self || hasEnded(move)) continue;
-      if (move.phase === "released") this.#start(move.name, () => this.#confirm(move));
-      else this.#start("copy", () => this.#copy(move));
+      if (move.phase === "released") this.#startJob(move.name, () => this.#confirm(move));
+      else this.#startJob("copy", () => this.#copy(move));
     }
     if (calls.isDetached && knowsAddresses(ops.shards.state)) {
-      this.#start("detach", () => run(step("detach", group.identity.clusterId)));
+      this.#startJob("detach", () => run(step("detach", group.identity.clusterId)));
     }
     const discarded = hidden.find(({ phase }) => phase === "discarded");
-    if (discarded !== undefined) this.#start("purge", () => this.#purge(discarded));
+    if (discarded !== undefined) this.#startJob("purge", () => this.#purge(discarded));
   }
 
-  #start(name: string, work: () => Promise<unknown>): void {
-    if (this.#running.has(name)) return;
+  #startJob(name: string, work: () => Promise<unknown>): void {
+    if (this.#runningJobs.has(name)) return;
     const { clock, fatal } = this.#options;
-    this.#running.add(name);
+    this.#runningJobs.add(name);
     work().then(() => sleep(clock, MOVE_RETRY_MS)).then(() => {
-      this.#running.delete(name);
+      this.#runningJobs.delete(name);
       this.review();
     }).catch(fatal);
   }

@@ -21,8 +21,8 @@ export interface Holder {
 /** The differences between two shards. Their texts do not depend on which one compares. */
 export function shardsDiffer(one: Compared, other: Compared): Problem[] {
   const [a, b] = one.id < other.id ? [one, other] : [other, one];
-  const both = `shards ${shortShardId(a.id)} and ${shortShardId(b.id)} have different`;
-  const values = (kind: "parameters" | "flags") => {
+  const prefix = `shards ${shortShardId(a.id)} and ${shortShardId(b.id)} have different`;
+  const differingValues = (kind: "parameters" | "flags") => {
     const ofA = a.settings[kind];
     const ofB = b.settings[kind];
     return differingNames(ofA, ofB).map((name) =>
@@ -31,30 +31,30 @@ export function shardsDiffer(one: Compared, other: Compared): Problem[] {
   };
   const hasSameUsers = a.digests.users === b.digests.users &&
     a.digests.password === b.digests.password;
-  const copied = [
+  const syncableDifferences = [
     ...hasSameUsers ? [] : ["users"],
     ...a.digests.functions === b.digests.functions ? [] : ["functions"],
     ...a.roster.version === b.roster.version && !isForked(a, b) ? [] : ["tenants or shards"],
-    ...values("parameters"),
+    ...differingValues("parameters"),
   ].join(" and ");
   // The defaults of flags may differ between releases.
   const isSameRelease =
     (a.settings.stateVersion === undefined) === (b.settings.stateVersion === undefined);
-  const flags = isSameRelease ? values("flags").join(" and ") : "";
+  const flagDifferences = isSameRelease ? differingValues("flags").join(" and ") : "";
   const problems = [...backupsDiffer(a, b), ...versionsDiffer(a, b)];
-  if (copied !== "") {
+  if (syncableDifferences !== "") {
     problems.push({
       code: "shards_differ",
       severity: "warning",
-      message: `${both} ${copied}`,
+      message: `${prefix} ${syncableDifferences}`,
       remedy: "run balsa shard sync -h HOST -p PORT on a shard that has the right ones",
     });
   }
-  if (flags !== "") {
+  if (flagDifferences !== "") {
     problems.push({
       code: "shard_flags_differ",
       severity: "warning",
-      message: `${both} flags for TLS, backups or disabled commands: ${flags}`,
+      message: `${prefix} flags for TLS, backups or disabled commands: ${flagDifferences}`,
       remedy: "restart the nodes of one of them, one at a time, with the flags of the other",
     });
   }
@@ -115,13 +115,13 @@ export function ownershipProblems(holders: readonly Holder[], isComplete: boolea
     severity: "critical",
     message: `no shard owns ${slotsText(gaps)}: a shard runs on data from before it got them`,
     remedy: "stop that shard, and start it from its latest data. Or stop it, and " +
-      `${replacement("ID", " --chain abandoned")}. To continue without their keys, run ` +
+      `${replacementRemedy("ID", " --chain abandoned")}. To continue without their keys, run ` +
       "balsa shard fix",
   }];
 }
 
 /** The steps that replace a shard with its backup. */
-function replacement(id: ShardId, restoreFlags = ""): string {
+function replacementRemedy(id: ShardId, restoreFlags = ""): string {
   return `run balsa restore FROM --shard ${id}${restoreFlags} --data DIR, start a node on DIR ` +
     `with --future-shard, and run balsa shard add HOST:PEERPORT --replace ${id} on a live shard`;
 }
@@ -131,16 +131,16 @@ function contestedSlots(holders: readonly Holder[]): Map<string, SlotRange[]> {
   const ranges = holders.flatMap(({ id, slots }) => slots.map((range) => ({ id, range })))
     .sort((a, b) => a.range[0] - b.range[0]);
   const contested = new Map<string, SlotRange[]>();
-  let open: typeof ranges = [];
+  let overlapping: typeof ranges = [];
   for (const next of ranges) {
     const [first, last] = next.range;
-    open = open.filter(({ range }) => range[1] >= first);
-    for (const { id, range } of open) {
+    overlapping = overlapping.filter(({ range }) => range[1] >= first);
+    for (const { id, range } of overlapping) {
       const pair = [id, next.id].map(shortShardId).sort().join(" and ");
       if (!contested.has(pair)) contested.set(pair, []);
       contested.get(pair)!.push([first, Math.min(last, range[1])]);
     }
-    open.push(next);
+    overlapping.push(next);
   }
   return contested;
 }
@@ -162,8 +162,8 @@ export function shardDown({ runs, nodes }: ShardState, id: ShardId): Problem {
   const foreign = members?.find(({ isForeign }) => isForeign);
   const ifLost = count === 0
     ? `run balsa shard remove ${shortShardId(id)}`
-    : `${replacement(id)}. Without a backup, leave DIR empty`;
-  const start = members?.length === 0
+    : `${replacementRemedy(id)}. Without a backup, leave DIR empty`;
+  const startRemedy = members?.length === 0
     ? "start it, and connect it with balsa shard add HOST:PEERPORT"
     : "start its nodes, and check that all shards reach each other's peer ports";
   return {
@@ -171,7 +171,7 @@ export function shardDown({ runs, nodes }: ShardState, id: ShardId): Problem {
     severity: "critical",
     message: `shard ${shortShardId(id)} with ${count} slots has no reachable leader` +
       (foreign ? `, and another cluster listens at ${foreign.address}` : ""),
-    remedy: `${start}. If it is lost for good, ${ifLost}`,
+    remedy: `${startRemedy}. If it is lost for good, ${ifLost}`,
   };
 }
 

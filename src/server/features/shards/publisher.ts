@@ -51,8 +51,8 @@ export class ShardPublisher {
     const { ops: { shards: { state } }, connections: { channels }, clock, fatal } = this.#options;
     for (const { id } of state.roster.shards) {
       if (id === state.self) continue;
-      const known = this.#outboxes.get(id);
-      const outbox = known ?? { messages: [], bytes: 0, missed: new MissedMessages() };
+      const existingOutbox = this.#outboxes.get(id);
+      const outbox = existingOutbox ?? { messages: [], bytes: 0, missed: new MissedMessages() };
       // Only a script sends a message that is too long.
       if (state.nodes[id]?.isDown || channel.length + payload.length > PUBLISH_BYTES_MAX) {
         outbox.missed.add(tenant, "channel", channel, clock.monotonicMs());
@@ -61,7 +61,7 @@ export class ShardPublisher {
         outbox.bytes += bytesOf([tenant, channel, payload]);
         channels.flow.report(outbox, outbox.bytes);
       }
-      if (known !== undefined) continue;
+      if (existingOutbox !== undefined) continue;
       this.#outboxes.set(id, outbox);
       this.#send(id, outbox).catch(fatal);
     }
@@ -70,7 +70,7 @@ export class ShardPublisher {
   async #send(id: ShardId, outbox: Outbox): Promise<void> {
     const { ops: { shards }, connections: { channels }, calls, clock, isStopped } = this.#options;
     const { messages, missed } = outbox;
-    const lose = (lost: readonly Message[]) => {
+    const recordAsMissed = (lost: readonly Message[]) => {
       const nowMs = clock.monotonicMs();
       for (const [tenant, channel] of lost) missed.add(tenant, "channel", channel, nowMs);
     };
@@ -83,7 +83,7 @@ export class ShardPublisher {
       if (!isDown) missed.reported(nowMs);
       // Publishers must not wait for a shard that does not answer.
       const batch = messages.splice(0, isDown ? messages.length : batchLength(messages));
-      if (isDown || (batch.length > 0 && !await this.#deliver(id, batch))) lose(batch);
+      if (isDown || (batch.length > 0 && !await this.#deliver(id, batch))) recordAsMissed(batch);
       for (const message of batch) outbox.bytes -= bytesOf(message);
       channels.flow.report(outbox, outbox.bytes);
       if (isDown || (batch.length === 0 && !missed.isEmpty)) await sleep(clock, RETRY_MS);

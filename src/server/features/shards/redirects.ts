@@ -13,12 +13,12 @@ export class RedirectTargets {
   readonly #onDialed: () => void;
   /** When the last attempt to connect to an address has ended; Infinity during an attempt. */
   readonly #dialedMs = new Map<string, number>();
-  readonly #failed = new Set<string>();
+  readonly #failedAddresses = new Set<string>();
   /**
    * The hints (this shard's records of other shards' nodes) for which the connection to the shard's
    * leader has been tested.
    */
-  readonly #tested = new WeakSet<ShardNodes>();
+  readonly #testedHints = new WeakSet<ShardNodes>();
 
   constructor(options: ShardOptions, onDialed: () => void) {
     this.#options = options;
@@ -42,12 +42,12 @@ export class RedirectTargets {
     const leader = members.find(({ isLeader }) => isLeader);
     // Test again after new hints. A node may be back, or may have lost power, which does not close
     // its connections.
-    if (leader !== undefined && !this.#tested.has(nodes) && !isPending(leader)) {
-      this.#tested.add(nodes);
+    if (leader !== undefined && !this.#testedHints.has(nodes) && !isPending(leader)) {
+      this.#testedHints.add(nodes);
       this.#dial(id, leader.address);
     }
     if (leader !== undefined && isReached(leader)) return isPending(leader);
-    const hasFailed = leader === undefined || this.#failed.has(leader.address);
+    const hasFailed = leader === undefined || this.#failedAddresses.has(leader.address);
     for (const { address, isConnected } of hasFailed ? members : [leader]) {
       const idleMs = clock.monotonicMs() - (this.#dialedMs.get(address) ?? -Infinity);
       const isDue = idleMs >= (hasFailed ? RETRY_MS : 0);
@@ -61,8 +61,8 @@ export class RedirectTargets {
     this.#dialedMs.set(address, Infinity);
     calls.connect(id, address).then(() => {
       this.#dialedMs.set(address, clock.monotonicMs());
-      if (calls.reaches(id, address)) this.#failed.delete(address);
-      else this.#failed.add(address);
+      if (calls.reaches(id, address)) this.#failedAddresses.delete(address);
+      else this.#failedAddresses.add(address);
       this.#onDialed();
     }).catch(fatal);
   }

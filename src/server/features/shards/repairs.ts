@@ -30,7 +30,7 @@ export class ShardRepairs {
     this.#exchange = exchange;
   }
 
-  get #ids(): ShardId[] {
+  get #shardIds(): ShardId[] {
     return this.#options.ops.shards.state.roster.shards.map(({ id }) => id);
   }
 
@@ -49,7 +49,7 @@ export class ShardRepairs {
 
   async #removeLost(lost: ShardId): Promise<Reply> {
     const { calls, requestTimeoutMs: timeoutMs } = this.#options;
-    const live = await this.#refresh(lost);
+    const live = await this.#refreshRoster(lost);
     const copy = this.#exchange.rosterCopy();
     const { roster } = copy;
     if (!isInRoster(copy, lost)) return OK;
@@ -57,16 +57,16 @@ export class ShardRepairs {
     const [first] = shards;
     if (!live.includes(first.id) && roster.shards[0].id !== lost) return noAnswer(first.id);
     // Check locally first, so that the shards make no needless `exclude` promise.
-    checkCovered([this.#options.ops.shards.state], live, lost);
+    throwUnlessCovered([this.#options.ops.shards.state], live, lost);
     const states = await Promise.all(live.map(async (id) => {
       accepted(await calls.call(id, step("adopt", copy), { timeoutMs }));
-      for (const silent of this.#ids.filter((each) => !live.includes(each))) {
-        const promise = step("exclude", { id: silent, version: roster.version });
-        accepted(await calls.call(id, promise, { timeoutMs }));
+      for (const silent of this.#shardIds.filter((each) => !live.includes(each))) {
+        const exclusion = step("exclude", { id: silent, version: roster.version });
+        accepted(await calls.call(id, exclusion, { timeoutMs }));
       }
       return this.#stateOf(id, [lost]);
     }));
-    checkCovered(states, live, lost);
+    throwUnlessCovered(states, live, lost);
     const version = roster.version + (roster.shards[0].id === lost ? VERSION_GAP : 1);
     const next = { ...copy, roster: { ...roster, version, shards } };
     const decision = step("supersede", { version: roster.version, next });
@@ -79,26 +79,27 @@ export class ShardRepairs {
   async #fix(): Promise<Reply> {
     const { ops: { shards }, calls, run, logger } = this.#options;
     if (!shards.isSharded) return toJson({ emptied: [], kept: [] });
-    await this.#refresh();
-    const survey = () => Promise.all(this.#ids.map((id) => this.#stateOf(id)));
-    const owned = ({ self, runs }: ShardState) => runs.filter(([, , owner]) => owner === self);
+    await this.#refreshRoster();
+    const survey = () => Promise.all(this.#shardIds.map((id) => this.#stateOf(id)));
+    const ownedRuns = ({ self, runs }: ShardState) => runs.filter(([, , owner]) => owner === self);
     // Two identical surveys without an open move are a consistent snapshot of all shards.
-    const before = await survey();
+    const firstSurvey = await survey();
     const states = await survey();
     const isMoving = states.some(({ moves }) => !moves.every(hasEnded));
-    if (isMoving || `${before.map(owned)}` !== `${states.map(owned)}`) return MOVING;
+    if (isMoving || `${firstSurvey.map(ownedRuns)}` !== `${states.map(ownedRuns)}`) return MOVING;
     const known = highestClaims(states.flatMap(({ runs }) => runs));
     const holders = states.map(({ self, runs }) => ({ id: self, slots: slotsOf(runs, self) }));
     const own = states.find(({ self }) => self === shards.state.self)!;
-    const others = holders.filter(({ id }) => id !== own.self).flatMap(({ slots }) => slots);
-    const outranked = slotMask(rangesOfRuns(laterClaims(own.runs, known)));
-    const ofOthers = slotMask(others);
+    const slotsOfOthers = holders.filter(({ id }) => id !== own.self).flatMap(({ slots }) => slots);
+    const outrankedMask = slotMask(rangesOfRuns(laterClaims(own.runs, known)));
+    const othersMask = slotMask(slotsOfOthers);
     const kept = rangesOf(
       slotMask(slotsOf(own.runs, own.self)).map((bit, slot) =>
-        bit & ofOthers[slot] & ~outranked[slot]
+        bit & othersMask[slot] & ~outrankedMask[slot]
       ),
     );
     const emptied = unownedSlots(holders);
+    // Skip one epoch, as `reassign` does.
     const epoch = maxOf(known.map(([, , , epoch]) => epoch)) + 2;
     if (emptied.length + kept.length > 0) {
       accepted(await run(step("claim", { slots: [...emptied, ...kept], epoch })));
@@ -114,10 +115,10 @@ export class ShardRepairs {
   }
 
   /** Gets the latest roster. Resolves to the shards that have answered. */
-  async #refresh(except?: ShardId): Promise<ShardId[]> {
+  async #refreshRoster(except?: ShardId): Promise<ShardId[]> {
     const { ops: { shards }, calls } = this.#options;
     if (calls.isDetached) throw new Refused(DETACHED);
-    const ids = this.#ids.filter((id) => id !== except);
+    const ids = this.#shardIds.filter((id) => id !== except);
     const replies = await Promise.all(ids.map((id) => this.#exchange.fetchRoster(id)));
     if (!isInRoster(shards.state, shards.state.self)) throw new Refused(REMOVED);
     return ids.filter((id, at) =>
@@ -140,7 +141,7 @@ export class ShardRepairs {
 }
 
 /** Throws unless the live shards own all slots. */
-function checkCovered(
+function throwUnlessCovered(
   states: readonly ShardState[],
   live: readonly ShardId[],
   lost: ShardId,

@@ -62,19 +62,19 @@ export class ShardReplacement {
   }
 
   /** Resolves to the id of the first new shard. */
-  replace(wanted: readonly Replacement[]): Promise<Reply> {
-    return this.#replace(wanted).catch(replyOf);
+  replace(replacements: readonly Replacement[]): Promise<Reply> {
+    return this.#replace(replacements).catch(replyOf);
   }
 
-  async #replace(wanted: readonly Replacement[]): Promise<Reply> {
+  async #replace(replacements: readonly Replacement[]): Promise<Reply> {
     if (!this.#options.ops.shards.isSharded) return err("The cluster has only one shard");
-    const candidates = await Promise.all(wanted.map((each) => this.#examine(each)));
-    const named = new Set(candidates.flatMap(({ id, lost }) => [id, lost]));
-    if (named.size < 2 * candidates.length) {
+    const candidates = await Promise.all(replacements.map((each) => this.#examine(each)));
+    const namedIds = new Set(candidates.flatMap(({ id, lost }) => [id, lost]));
+    if (namedIds.size < 2 * candidates.length) {
       return err("Each lost shard needs a new cluster of its own");
     }
     const others = () =>
-      this.#state.roster.shards.map(({ id }) => id).filter((id) => !named.has(id));
+      this.#state.roster.shards.map(({ id }) => id).filter((id) => !namedIds.has(id));
     await Promise.all(others().map((id) => this.#exchange.fetchRoster(id)));
     if (!isInRoster(this.#state, this.#state.self)) return REMOVED;
     const isRepeated = candidates.every(({ id, lost }) =>
@@ -140,8 +140,8 @@ export class ShardReplacement {
       reassigned: highestClaims([...base.reassigned ?? [], ...claims]),
     };
     const newest = calls.isDetached ? await this.#newestRoster(candidates) : before;
-    const added = Object.fromEntries(candidates.map(({ id, report }) => [id, report.nodes]));
-    const next = { ...newest, roster, nodes: { ...before.nodes, ...added } };
+    const addedNodes = Object.fromEntries(candidates.map(({ id, report }) => [id, report.nodes]));
+    const next = { ...newest, roster, nodes: { ...before.nodes, ...addedNodes } };
     if (live.length > 0) {
       accepted(await calls.call(live[0], step("supersede", { version: base.version, next })));
     }
@@ -181,11 +181,15 @@ export class ShardReplacement {
 
   async #install({ id, address, report }: Candidate, copy: RosterCopy): Promise<Reply> {
     const { calls } = this.#options;
-    const there = { addresses: [address], timeoutMs: ATTACH_MS };
+    const callOptions = { addresses: [address], timeoutMs: ATTACH_MS };
     const runs = withClaims(this.#state.runs, copy.roster.reassigned ?? []);
     const place: Place = { ...copy, self: id, runs };
-    accepted(await calls.call(id, ["attach", toJson(place)], there));
-    return calls.call(id, step("define", sharedDefinitions(this.#options, report.digests)), there);
+    accepted(await calls.call(id, ["attach", toJson(place)], callOptions));
+    return calls.call(
+      id,
+      step("define", sharedDefinitions(this.#options, report.digests)),
+      callOptions,
+    );
   }
 
   /** Returns this shard's state, once no more slots can pass between it and the lost shards. */

@@ -17,59 +17,59 @@ export class ReplyCopy {
   hasCaughtUp = false;
   readonly #replies: StoredReplies;
   /** Replies that an earlier release stored, and that are not yet in `#replies`. */
-  readonly #table: IdempotencyTable;
+  readonly #legacyTable: IdempotencyTable;
   /** 1 for each slot that is moving. */
   readonly #mask: Uint8Array;
   readonly #sentRows = new WeakSet<StoredReply>();
-  /** For each tenant, the scan cursor. Keys up to it are sent, or queued in `#due`. */
-  readonly #positions = new Map<TenantId, number>();
-  readonly #due: { readonly tenant: TenantId; readonly key: Bytes }[] = [];
+  /** For each tenant, the scan cursor. Keys up to it are sent, or queued in `#queuedKeys`. */
+  readonly #cursors = new Map<TenantId, number>();
+  readonly #queuedKeys: { readonly tenant: TenantId; readonly key: Bytes }[] = [];
 
   constructor(replies: StoredReplies, table: IdempotencyTable, mask: Uint8Array) {
     this.#replies = replies;
-    this.#table = table;
+    this.#legacyTable = table;
     this.#mask = mask;
   }
 
   /** The number of keys that wait to be sent. */
   get backlog(): number {
-    return this.#due.length;
+    return this.#queuedKeys.length;
   }
 
   /** Call before a key is replaced or deleted. Queues it again if the scan has passed it. */
   willChange(tenant: TenantId, key: Bytes, position: number): void {
-    if (position <= (this.#positions.get(tenant) ?? 0)) this.#due.push({ tenant, key });
+    if (position <= (this.#cursors.get(tenant) ?? 0)) this.#queuedKeys.push({ tenant, key });
   }
 
   /** Adds replies to a chunk. Returns whether none is left. */
   write(chunk: ChunkWriter): boolean {
-    for (const row of this.#table.rows) {
+    for (const row of this.#legacyTable.rows) {
       if (chunk.isFull) return false;
       if (!this.#sentRows.has(row)) this.#add(chunk, row);
       this.#sentRows.add(row);
     }
-    const isScanned = this.#due.length < STEP_KEYS && this.#scan();
-    while (this.#due.length > 0) {
+    const isScanComplete = this.#queuedKeys.length < STEP_KEYS && this.#scan();
+    while (this.#queuedKeys.length > 0) {
       if (chunk.isFull) return false;
-      const { tenant, key } = this.#due.pop()!;
+      const { tenant, key } = this.#queuedKeys.pop()!;
       const stored = this.#replies.find(tenant, key);
       if (stored !== undefined) this.#add(chunk, stored);
     }
-    this.hasCaughtUp ||= isScanned;
-    return isScanned;
+    this.hasCaughtUp ||= isScanComplete;
+    return isScanComplete;
   }
 
   /** Finds the next keys. Returns whether these are the last. */
   #scan(): boolean {
-    let left = STEP_KEYS;
+    let keysLeft = STEP_KEYS;
     for (const tenant of this.#replies.tenants) {
       for (;;) {
-        const page = this.#replies.keysAfter(tenant, this.#positions.get(tenant) ?? 0, STEP_KEYS);
+        const page = this.#replies.keysAfter(tenant, this.#cursors.get(tenant) ?? 0, STEP_KEYS);
         if (page === undefined) break;
-        if (left <= 0) return false;
-        for (const key of page.keys) this.#due.push({ tenant, key });
-        this.#positions.set(tenant, page.cursor);
-        left -= Math.max(page.keys.length, STEP_KEYS / 16);
+        if (keysLeft <= 0) return false;
+        for (const key of page.keys) this.#queuedKeys.push({ tenant, key });
+        this.#cursors.set(tenant, page.cursor);
+        keysLeft -= Math.max(page.keys.length, STEP_KEYS / 16);
       }
     }
     return true;

@@ -111,7 +111,7 @@ export function isOlderThan(nodes: ShardNodes, known: ShardNodes): boolean {
 }
 
 /** Why a cluster cannot be one of several shards. */
-function obstacle({ search, isReplica }: DataContext): ErrorReply | undefined {
+function shardingRefusal({ search, isReplica }: DataContext): ErrorReply | undefined {
   if (isReplica) {
     return err(
       "A cluster that follows another server cannot be sharded: run REPLICAOF NO ONE first",
@@ -123,15 +123,15 @@ function obstacle({ search, isReplica }: DataContext): ErrorReply | undefined {
   );
 }
 
-function setRoster(context: DataContext, roster: Roster, more: ShardState["nodes"]): void {
+function setRoster(context: DataContext, roster: Roster, addedNodes: ShardState["nodes"]): void {
   const { ops: { shards }, stream } = context;
-  const { self, nodes: known, roster: before } = shards.state;
-  const nodes = Object.entries({ ...more, ...known })
+  const { self, nodes: known, roster: formerRoster } = shards.state;
+  const nodes = Object.entries({ ...addedNodes, ...known })
     .filter(([id]) => id !== self && isInRoster({ roster }, id));
   shards.update({ roster, nodes: Object.fromEntries(nodes) });
   if (!shards.isSharded) shards.update({ aloneSince: context.ops.applied.index + 1 });
-  takeReassigned(context, roster.reassigned ?? []);
-  for (const { id } of before.shards) {
+  applyReassigned(context, roster.reassigned ?? []);
+  for (const { id } of formerRoster.shards) {
     if (id !== self && !isInRoster({ roster }, id)) {
       discardAbandoned(context, id, { last: Infinity, open: [] });
     }
@@ -141,7 +141,7 @@ function setRoster(context: DataContext, roster: Roster, more: ShardState["nodes
 }
 
 /** Gives replaced shards' slots to their new owners, and ends the moves of removed shards. */
-function takeReassigned(context: DataContext, claims: readonly SlotRun[]): void {
+function applyReassigned(context: DataContext, claims: readonly SlotRun[]): void {
   const { shards } = context.ops;
   shards.update({ runs: withClaims(shards.state.runs, claims) });
   const { state } = shards;
@@ -168,23 +168,25 @@ function setTenants(context: DataContext, { tenants, lastTenant }: RosterCopy): 
   const table = context.tenants;
   const ids = new Set(tenants.map(({ id }) => id));
   const names = new Set(tenants.map(({ name }) => name));
-  const before = new Map(
+  const formerByName = new Map(
     [...table.all].sort((a, b) => a.id - b.id).map((each) => [each.name, each]),
   );
   const nameOf = new Map(tenants.map(({ id, name }) => [id, name]));
-  for (const { id, name } of before.values()) {
+  for (const { id, name } of formerByName.values()) {
     if (!ids.has(id)) deleteData(context, id);
     // Also delete a name whose id belongs to another name after TENANT REPLACE.
     if (!names.has(name) || (nameOf.get(id) ?? name) !== name) table.delete(name);
   }
   for (const tenant of tenants) {
-    const known = before.get(tenant.name);
+    const known = formerByName.get(tenant.name);
     const isReplaced = known !== undefined && known.id !== tenant.id;
-    const own = {
+    const definition = {
       ...tenant,
       replacedAt: isReplaced ? context.ops.applied.index + 1 : known?.replacedAt,
     };
-    if (JSON.stringify(own) !== JSON.stringify(known)) table.set(own.name, own);
+    if (JSON.stringify(definition) !== JSON.stringify(known)) {
+      table.set(definition.name, definition);
+    }
   }
   context.settings!.set(LAST_ID, lastTenant);
 }
@@ -204,7 +206,7 @@ function setDefinitions(context: DataContext, { users, libraries }: SharedDefini
   return OK;
 }
 
-function isFirst({ self, roster }: ShardState): boolean {
+function isFirstShard({ self, roster }: ShardState): boolean {
   return roster.shards[0]?.id === self;
 }
 
@@ -214,7 +216,7 @@ export const ROSTER_STEPS = {
   found(context: DataContext, shard: Roster["shards"][number]): Reply {
     const { shards } = context.ops;
     const { id } = shard;
-    const refusal = obstacle(context);
+    const refusal = shardingRefusal(context);
     if (refusal !== undefined || shards.isSharded || shards.state.self === id) return refusal ?? OK;
     const roster = { id, version: 1, shards: [shard] };
     shards.update({ ...NO_SHARDS, self: id, roster, runs: firstRuns(id) });
@@ -233,12 +235,12 @@ export const ROSTER_STEPS = {
     if (state.roster.id === roster.id && state.roster.version > roster.version) {
       return ROSTER_CHANGED;
     }
-    const hasOwn = !isSharded &&
+    const hasOwnDefinitions = !isSharded &&
       context.tenants.size + scripting!.librariesOf(DEFAULT_TENANT).all.length > 0;
-    if (hasOwn || ops.usage.totalKeys > 0) {
+    if (hasOwnDefinitions || ops.usage.totalKeys > 0) {
       return err("It is not empty: a new shard must have no keys, tenants or functions");
     }
-    const refusal = obstacle(context);
+    const refusal = shardingRefusal(context);
     if (refusal !== undefined) return refusal;
     // An outdated hint must not give slots back to a shard that was removed.
     ops.shards.update({ self, runs: withoutOwner(runs, self), leavingAt: 0, nodes: {} });
@@ -273,9 +275,9 @@ export const ROSTER_STEPS = {
     { roster, nodes }: Pick<RosterCopy, "roster" | "nodes">,
   ): Reply {
     const { state } = context.ops.shards;
-    if (!isFirst(state) || roster.id !== state.roster.id) return ROSTER_CHANGED;
+    if (!isFirstShard(state) || roster.id !== state.roster.id) return ROSTER_CHANGED;
     if (roster.version !== state.roster.version + 1) return ROSTER_CHANGED;
-    const refusal = obstacle(context);
+    const refusal = shardingRefusal(context);
     if (refusal === undefined) setRoster(context, roster, nodes);
     return refusal ?? OK;
   },
@@ -283,7 +285,7 @@ export const ROSTER_STEPS = {
   /** On the first shard: a step of CHANGE_TENANT. */
   changeTenant(context: DataContext, args: readonly Bytes[]): Reply {
     const { shards } = context.ops;
-    if (!isFirst(shards.state)) return ROSTER_CHANGED;
+    if (!isFirstShard(shards.state)) return ROSTER_CHANGED;
     const reply = CHANGE_TENANT.run(context, [TENANT_NAME, ...args]);
     const { roster } = shards.state;
     if (!(reply instanceof ErrorReply)) {

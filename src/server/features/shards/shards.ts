@@ -50,7 +50,7 @@ import { ShardPublisher } from "./publisher.ts";
 
 /** How long a chunk waits for state.db before its source is asked to send it again. */
 const LOAD_WAIT_MS = 2000;
-const NOT_FROM_HERE = err("This cluster waits to be added: send the command to a live shard");
+const WAITS_TO_BE_ADDED = err("This cluster waits to be added: send the command to a live shard");
 
 export type ShardsOptions = Omit<ShardOptions, "calls" | "run" | "leadingTerm" | "isStopped">;
 
@@ -68,13 +68,13 @@ export class Shards implements ShardsView {
   readonly #publisher: ShardPublisher;
   readonly #task: Task;
   /** The last state that `applied` has processed. */
-  #seen: ShardState;
+  #lastState: ShardState;
   #isStopped = false;
 
   constructor(given: ShardsOptions) {
     const { group, deadlines } = given;
     this.table = given.ops.shards;
-    this.#seen = this.table.state;
+    this.#lastState = this.table.state;
     const calls = new ShardCalls(given.shardLinks, this.table, group.identity.clusterId);
     this.calls = calls;
     const options = this.#options = {
@@ -125,10 +125,10 @@ export class Shards implements ShardsView {
 
   /** Entries or a snapshot were applied. */
   applied(): void {
-    const before = this.#seen;
+    const before = this.#lastState;
     const { state } = this.table;
     if (state === before) return;
-    this.#seen = state;
+    this.#lastState = state;
     if (state.runs !== before.runs && state.self !== "") this.gate.slotsChanged(before);
     this.gate.resume();
     // Wake the readers of the change feed, which must end when a shard is added.
@@ -180,17 +180,19 @@ export class Shards implements ShardsView {
       return { self: clusterId, shards: [this.#ownStatus()], problems: [] };
     }
     const first = await this.#survey();
-    if (first.ofSlots.length === 0) return first.status;
+    if (first.slotProblems.length === 0) return first.status;
     // Survey again, because shards answer at different times, so moving slots may seem to have no
     // owner, or two.
     await sleep(this.#options.clock, RETRY_MS);
-    const { status, ofSlots } = await this.#survey();
-    const lasting = ofSlots.filter(({ code }) => first.ofSlots.some((each) => each.code === code));
+    const { status, slotProblems } = await this.#survey();
+    const lasting = slotProblems.filter(({ code }) =>
+      first.slotProblems.some((each) => each.code === code)
+    );
     return { ...status, problems: [...lasting, ...status.problems] };
   }
 
-  /** Asks all shards. `ofSlots` has the problems of ownership, and `status` all others. */
-  async #survey(): Promise<{ status: ShardsStatus; ofSlots: Problem[] }> {
+  /** Asks all shards. `slotProblems` has the problems of ownership, and `status` all others. */
+  async #survey(): Promise<{ status: ShardsStatus; slotProblems: Problem[] }> {
     const { state } = this.table;
     const problems: Problem[] = [];
     const holders: Holder[] = [];
@@ -214,8 +216,8 @@ export class Shards implements ShardsView {
     );
     const isComplete = holders.length === shards.length && isInRoster(state, state.self) &&
       shards.every(({ status }) => status?.leader);
-    const ofSlots = ownershipProblems(holders, isComplete);
-    return { status: { self: state.self, shards, problems }, ofSlots };
+    const slotProblems = ownershipProblems(holders, isComplete);
+    return { status: { self: state.self, shards, problems }, slotProblems };
   }
 
   /** Catches up with the shard's log, but only briefly, because a status must not need a leader. */
@@ -250,11 +252,11 @@ export class Shards implements ShardsView {
   }
 
   add(address: string): Promise<Reply> {
-    return this.isAwaited ? Promise.resolve(NOT_FROM_HERE) : this.#membership.add(address);
+    return this.isAwaited ? Promise.resolve(WAITS_TO_BE_ADDED) : this.#membership.add(address);
   }
 
-  replace(wanted: readonly Replacement[]): Promise<Reply> {
-    return this.#replacement.replace(wanted);
+  replace(replacements: readonly Replacement[]): Promise<Reply> {
+    return this.#replacement.replace(replacements);
   }
 
   async remove(id: ShardId): Promise<Reply> {

@@ -82,17 +82,17 @@ export class SlotCopy implements RawObserver {
   readonly #mask: Uint8Array;
   readonly #shift: TimeShift;
   /** By database: keys with a lower id are still to be scanned. */
-  readonly #unscanned = new Map<number, number>();
+  readonly #scanCursors = new Map<number, number>();
   /** In the order of sending. */
-  readonly #stale = new Map<string, StaleKey>();
+  readonly #staleKeys = new Map<string, StaleKey>();
   /** The scanned keys whose first copy is not complete. */
-  readonly #scanned = new Set<StaleKey>();
+  readonly #firstCopyKeys = new Set<StaleKey>();
   readonly #sentDatabases = new Set<number>();
   /** The weight of all stale keys and their ranges. */
-  #weight = 0;
+  #staleWeight = 0;
   #lastRangeId = 0;
   /** The applied index at the last chunk. Changes before it, which an undo replays, are ignored. */
-  #index: number;
+  #lastChunkIndex: number;
 
   constructor(
     { ops, metadata, pieceBytes = PIECE_BYTES }: Pick<
@@ -110,9 +110,9 @@ export class SlotCopy implements RawObserver {
     this.#mask = slotMask(slots);
     this.#replies = new ReplyCopy(ops.replies, metadata.idempotency, this.#mask);
     this.#shift = shift;
-    this.#index = ops.applied.index;
+    this.#lastChunkIndex = ops.applied.index;
     for (const db of ops.databases()) {
-      if (!isInternal(db) && ops.size(db) > 0) this.#unscanned.set(db, Infinity);
+      if (!isInternal(db) && ops.size(db) > 0) this.#scanCursors.set(db, Infinity);
     }
   }
 
@@ -123,16 +123,16 @@ export class SlotCopy implements RawObserver {
   }
 
   get #backlog(): number {
-    return this.#weight + this.#replies.backlog;
+    return this.#staleWeight + this.#replies.backlog;
   }
 
   get #isObserving(): boolean {
     if (this.#backlog > BACKLOG_MAX) this.failure ??= "the keys change faster than they are sent";
-    return this.failure === undefined && this.#ops.applied.index >= this.#index;
+    return this.failure === undefined && this.#ops.applied.index >= this.#lastChunkIndex;
   }
 
   #isUnscanned(db: number, { id }: Pick<RawKey, "id">): boolean {
-    return id < (this.#unscanned.get(db) ?? 0);
+    return id < (this.#scanCursors.get(db) ?? 0);
   }
 
   willChange(...[db, key, before, isWhole]: Parameters<RawObserver["willChange"]>): void {
@@ -140,23 +140,23 @@ export class SlotCopy implements RawObserver {
       this.#replies.willChange(tenantOf(db), key, before.id);
     }
     if (this.#mask[keySlot(key)] === 0 || isInternal(db) || !this.#isObserving) return;
-    let stale = this.#stale.get(idOf(db, key));
+    let stale = this.#staleKeys.get(idOf(db, key));
     if (stale === undefined) {
       if (before !== undefined && this.#isUnscanned(db, before)) return;
       if (before !== undefined) addCount(this.counts, db, -1, before.expireAtMs !== NO_EXPIRY);
       stale = { db, key, ranges: isWhole ? undefined : new Map() };
-      this.#stale.set(idOf(db, key), stale);
-      this.#weight += weightOf(key);
+      this.#staleKeys.set(idOf(db, key), stale);
+      this.#staleWeight += weightOf(key);
     }
     if (isWhole) this.#forgetRanges(stale);
   }
 
   willEdit(db: number, key: Bytes, from: Position, to: Position): void {
-    const ranges = this.#stale.get(idOf(db, key))?.ranges;
+    const ranges = this.#staleKeys.get(idOf(db, key))?.ranges;
     if (ranges === undefined || !this.#isObserving) return;
     const id = from.every((part, at) => part === to[at]) ? from.join() : `${++this.#lastRangeId}`;
     const weight = weightOf(from[2], to[2]);
-    if (!ranges.has(id)) this.#weight += weight;
+    if (!ranges.has(id)) this.#staleWeight += weight;
     ranges.set(id, { from, to, isEmptied: false, weight });
   }
 
@@ -164,7 +164,9 @@ export class SlotCopy implements RawObserver {
     if (isInternal(db) || !this.#isObserving) return;
     if (this.#sentDatabases.has(db)) this.failure = "a database was flushed on the source";
     // Restart the scan, because key ids start again after a flush.
-    else if (this.#unscanned.has(db) || this.#ops.size(db) > 0) this.#unscanned.set(db, Infinity);
+    else if (this.#scanCursors.has(db) || this.#ops.size(db) > 0) {
+      this.#scanCursors.set(db, Infinity);
+    }
   }
 
   /** Queues keys that the target reports as missing: `db, key, …`. */
@@ -172,7 +174,7 @@ export class SlotCopy implements RawObserver {
     for (let at = 0; at < missing.length; at += 2) {
       const db = Number(missing[at]);
       const key = missing[at + 1];
-      this.willChange(db, key, this.#ops.raw.find(db, key), true);
+      this.willChange(db, key, this.#ops.raw.find(db, key), /* isWhole */ true);
       this.isDrained = false;
     }
   }
@@ -180,19 +182,19 @@ export class SlotCopy implements RawObserver {
   /** Returns the next chunk, which may be empty. Call it between log entries. */
   take(): readonly Bytes[] {
     const chunk = new ChunkWriter(this.#shift, this.#chunkBytes);
-    this.#index = this.#ops.applied.index;
+    this.#lastChunkIndex = this.#ops.applied.index;
     this.#ops.readTogether(() => {
-      if (this.#scanned.size === 0) this.#scan();
-      const isCatchingUp = this.#unscanned.size + this.#scanned.size === 0;
+      if (this.#firstCopyKeys.size === 0) this.#scan();
+      const isCatchingUp = this.#scanCursors.size + this.#firstCopyKeys.size === 0;
       const hasAllReplies = isCatchingUp && this.#replies.write(chunk);
       if (isCatchingUp && this.#replies.hasCaughtUp) this.catchUpChunks++;
-      for (const [id, stale] of this.#stale) {
+      for (const [id, stale] of this.#staleKeys) {
         if (chunk.isFull) break;
-        this.#stale.delete(id);
+        this.#staleKeys.delete(id);
         if (this.#write(chunk, stale)) {
           this.#forgetRanges(stale);
-          this.#weight -= weightOf(stale.key);
-        } else this.#stale.set(id, stale);
+          this.#staleWeight -= weightOf(stale.key);
+        } else this.#staleKeys.set(id, stale);
       }
       this.isDrained = hasAllReplies && !chunk.isFull;
     });
@@ -201,24 +203,24 @@ export class SlotCopy implements RawObserver {
   }
 
   #forgetRanges(stale: StaleKey): void {
-    for (const { weight } of stale.ranges?.values() ?? []) this.#weight -= weight;
+    for (const { weight } of stale.ranges?.values() ?? []) this.#staleWeight -= weight;
     stale.ranges = undefined;
-    this.#scanned.delete(stale);
+    this.#firstCopyKeys.delete(stale);
   }
 
   #scan(): void {
     let count = Math.ceil(this.#chunkBytes / KEY_BYTES);
-    for (const [db, before] of this.#unscanned) {
+    for (const [db, before] of this.#scanCursors) {
       const { next, found } = this.#ops.raw.page(db, { before, count, gapsMax: count });
       for (const { key } of found) {
-        if (this.#mask[keySlot(key)] === 0 || this.#stale.has(idOf(db, key))) continue;
+        if (this.#mask[keySlot(key)] === 0 || this.#staleKeys.has(idOf(db, key))) continue;
         const stale = { db, key, ranges: undefined };
-        this.#stale.set(idOf(db, key), stale);
-        this.#scanned.add(stale);
-        this.#weight += weightOf(key);
+        this.#staleKeys.set(idOf(db, key), stale);
+        this.#firstCopyKeys.add(stale);
+        this.#staleWeight += weightOf(key);
       }
-      if (next !== 0) return void this.#unscanned.set(db, next);
-      this.#unscanned.delete(db);
+      if (next !== 0) return void this.#scanCursors.set(db, next);
+      this.#scanCursors.delete(db);
       count -= found.reduce((sum, { key }) => sum + weightOf(key), 1);
       if (count <= 0) return;
     }
@@ -244,21 +246,21 @@ export class SlotCopy implements RawObserver {
   #writeEntries(chunk: ChunkWriter, stale: StaleKey, { type }: RawKey): boolean {
     const { db, key } = stale;
     chunk.open(key, type, stale.ranges === undefined);
-    if (stale.ranges === undefined) this.#weight += WHOLE_TREE.weight;
+    if (stale.ranges === undefined) this.#staleWeight += WHOLE_TREE.weight;
     const ranges = stale.ranges ??= new Map([[WHOLE_ID, WHOLE_TREE]]);
     for (const [id, { from, to, isEmptied, weight }] of ranges) {
       ranges.delete(id);
       if (!isEmptied) chunk.remove(type, from, to);
-      const { bytes } = chunk;
+      const { bytes: bytesBefore } = chunk;
       for (const entry of this.#ops.raw.entries(db, key, from, to)) {
-        if (chunk.isFull && chunk.bytes > bytes) {
+        if (chunk.isFull && chunk.bytes > bytesBefore) {
           ranges.set(id, { from: entry.position, to, isEmptied: true, weight });
           return false;
         }
         chunk.entry(type, entry);
       }
-      this.#weight -= weight;
-      if (id === WHOLE_ID) this.#scanned.delete(stale);
+      this.#staleWeight -= weight;
+      if (id === WHOLE_ID) this.#firstCopyKeys.delete(stale);
       if (chunk.isFull) break;
     }
     return ranges.size === 0;

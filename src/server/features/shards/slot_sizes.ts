@@ -8,12 +8,12 @@ import { SCAN_PAGE } from "./copy_steps.ts";
 /** RAFT.SHARD SIZES. A cursor is "0", or a database id and a position in it. */
 export function slotSizes(ops: RedisOperations, cursor: Bytes): Reply {
   if (!/^\d+(:\d+)?$/.test(cursor)) return err("invalid cursor");
-  const [from, position = Infinity] = cursor.split(":").map(Number);
+  const [fromDb, position = Infinity] = cursor.split(":").map(Number);
   const [db, nextDb = 0] = ops.databases().filter((db) =>
-    db >= from && !isInternal(db) && ops.size(db) > 0
+    db >= fromDb && !isInternal(db) && ops.size(db) > 0
   );
   if (db === undefined) return ["0", []];
-  const before = db === from ? position : Infinity;
+  const before = db === fromDb ? position : Infinity;
   const { next, found } = ops.page(db, { ...SCAN_PAGE, before });
   const sizes = new Map<number, readonly number[]>();
   ops.readTogether(() => {

@@ -48,7 +48,7 @@ export function changeMove(context: DataContext, move: Move, changes: Partial<Mo
   return OK;
 }
 
-function outgoing({ ops: { shards: { state } } }: DataContext): Move[] {
+function outgoingMoves({ ops: { shards: { state } } }: DataContext): Move[] {
   return state.moves.filter((move) => move.source === state.self && !hasEnded(move));
 }
 
@@ -57,14 +57,16 @@ function findAttempt(
   attempt: number,
   ...phases: Move["phase"][]
 ): Move | undefined {
-  return outgoing(context).find((move) => move.attempt === attempt && phases.includes(move.phase));
+  return outgoingMoves(context).find((move) =>
+    move.attempt === attempt && phases.includes(move.phase)
+  );
 }
 
 /** The steps of a move in the log of its source. README.md has their order. */
 export const SOURCE_STEPS = {
   queue(context: DataContext, requests: readonly MoveRequest[]): Reply {
     const { state } = context.ops.shards;
-    const open = outgoing(context);
+    const open = outgoingMoves(context);
     if (open.length + requests.length > OPEN_MOVES_MAX) {
       return err(`A shard has at most ${OPEN_MOVES_MAX} migrations: wait for some to end`);
     }
@@ -83,9 +85,9 @@ export const SOURCE_STEPS = {
       if (unreleased.some((move) => overlap(move.slots, slots))) {
         return err("Some of the slots are already migrating: see CLUSTER GETSLOTMIGRATIONS");
       }
-      const digits = () => context.prng.nextUint32().toString(16).padStart(8, "0");
+      const randomHex = () => context.prng.nextUint32().toString(16).padStart(8, "0");
       added.push({
-        name: Array.from({ length: 5 }, digits).join(""),
+        name: Array.from({ length: 5 }, randomHex).join(""),
         source: state.self,
         target,
         slots,
@@ -106,10 +108,13 @@ export const SOURCE_STEPS = {
   /** Ends the last attempt of the next move, and begins another. Returns its number. */
   start(context: DataContext, last: Pick<Move, "name" | "attempt">): Reply {
     const { shards } = context.ops;
-    const move = outgoing(context).find(({ phase }) => phase !== "released");
+    const move = outgoingMoves(context).find(({ phase }) => phase !== "released");
     if (move?.name !== last.name || move.attempt !== last.attempt) return ATTEMPT_ENDED;
     const isRunning = ({ phase }: Move): boolean => phase === "copying" || phase === "paused";
-    assert(outgoing(context).filter(isRunning).every((each) => each === move), "moves run in turn");
+    assert(
+      outgoingMoves(context).filter(isRunning).every((each) => each === move),
+      "moves run in turn",
+    );
     const attempt = openAttempts(shards.state).last + 1;
     shards.update({ lastAttempts: { ...shards.state.lastAttempts, [move.source]: attempt } });
     changeMove(context, move, { phase: "copying", attempt, attempts: move.attempts + 1 });
@@ -137,7 +142,7 @@ export const SOURCE_STEPS = {
     if (move.changedAt > readAt || isHeld) return CHANGED_SINCE;
     const { shards } = context.ops;
     const { source, slots } = move;
-    const left = {
+    const discarded = {
       source,
       attempt,
       slots,
@@ -148,7 +153,7 @@ export const SOURCE_STEPS = {
     } as const;
     shards.update({
       runs: withClaims(shards.state.runs, claimsOf(move)),
-      hidden: [...shards.state.hidden, left],
+      hidden: [...shards.state.hidden, discarded],
     });
     const changedAt = context.ops.applied.index;
     return changeMove(context, move, { phase: "released", message: "", changedAt });
@@ -165,14 +170,14 @@ export const SOURCE_STEPS = {
   },
 
   cancel(context: DataContext, _: null): Reply {
-    const moves = outgoing(context).filter(({ phase }) => phase !== "released");
+    const moves = outgoingMoves(context).filter(({ phase }) => phase !== "released");
     for (const move of moves) changeMove(context, move, { phase: "cancelled" });
     return moves.length > 0 ? OK : err("No migrations ongoing");
   },
 
   /** Ends the moves to lost shards, unless they are released. */
   withhold(context: DataContext, lost: readonly ShardId[]): Reply {
-    for (const move of outgoing(context)) {
+    for (const move of outgoingMoves(context)) {
       if (move.phase === "released" || !lost.includes(move.target)) continue;
       changeMove(context, move, { phase: "failed", message: "the target is lost" });
     }

@@ -109,7 +109,7 @@ export const TARGET_STEPS = {
     if (databases > context.databaseCount) {
       context.settings!.set(DATABASES_IN_EFFECT, `${databases}`);
     }
-    const added = {
+    const loading = {
       source,
       attempt,
       slots,
@@ -119,7 +119,7 @@ export const TARGET_STEPS = {
       missing: [],
     } as const;
     shards.update({
-      hidden: [...state.hidden, added],
+      hidden: [...state.hidden, loading],
       lastAttempts: { ...state.lastAttempts, [source]: attempt },
     });
     addMoves(context, [{ ...move, phase: "copying", message: "" }]);
@@ -156,6 +156,7 @@ export const TARGET_STEPS = {
       return OK;
     }
     assert(hidden.phase === "complete", "a source releases only what its target has");
+    // Without changes, this removes the entry, so the keys become visible.
     shards.updateHidden(hidden);
     shards.update({ runs: withClaims(shards.state.runs, claimsOf(move)) });
     addMoves(context, [{ ...move, phase: "success", updatedMs: context.wallMs }]);

@@ -16,7 +16,7 @@ export interface TenantInfoSources {
 type Section = (activity: TenantActivity, sources: TenantInfoSources) => InfoLines;
 
 /** The node's own fields that a tenant sees, by section. */
-const SHARED: Readonly<Record<string, RegExp>> = {
+const SHARED_FIELDS: Readonly<Record<string, RegExp>> = {
   server:
     /^(redis_|balsa_version|os$|arch_bits|process_id|run_id|tcp_port|server_time|uptime|hz|availab)/,
   memory: /^(command_memory_limit|total_system_memory(_human)?)$/,
@@ -27,7 +27,7 @@ const SHARED: Readonly<Record<string, RegExp>> = {
   cluster: /./,
 };
 
-const OWN: Readonly<Record<string, Section>> = {
+const TENANT_SECTIONS: Readonly<Record<string, Section>> = {
   server: ({ tenant }) => [["tenant", tenant.name]],
   clients,
   memory,
@@ -47,11 +47,14 @@ export function formatTenantInfo(
   activity: TenantActivity,
 ): Bytes {
   return formatSections(sections, (name) => {
-    const own = OWN[name]?.(activity, sources);
-    if (SHARED[name] === undefined) return own && formatLines(own);
+    const tenantLines = TENANT_SECTIONS[name]?.(activity, sources);
+    if (SHARED_FIELDS[name] === undefined) return tenantLines && formatLines(tenantLines);
     const lines = [...nodeSection(name).matchAll(/^([^#:\r\n]+):(.*)$/gm)]
       .map(([, field, value]) => [field, value] as const);
-    return formatLines([...lines.filter(([field]) => SHARED[name].test(field)), ...own ?? []]);
+    return formatLines([
+      ...lines.filter(([field]) => SHARED_FIELDS[name].test(field)),
+      ...tenantLines ?? [],
+    ]);
   });
 }
 
@@ -75,19 +78,19 @@ function memory(activity: TenantActivity, { group }: TenantInfoSources): InfoLin
   activity.peakBytes = Math.max(activity.peakBytes, used);
   const scripts = scripting.table.usage(tenant.id);
   const libraries = scripting.librariesOf(tenant.id);
-  const size = (name: string, bytes: number) =>
+  const sizeLines = (name: string, bytes: number) =>
     [[name, bytes], [`${name}_human`, human(bytes)]] as const;
   return [
-    ...size("used_memory", used),
-    ...size("used_memory_peak", activity.peakBytes),
+    ...sizeLines("used_memory", used),
+    ...sizeLines("used_memory_peak", activity.peakBytes),
     ["used_memory_overhead", used - data],
     ["used_memory_dataset", data],
-    ...size("used_memory_scripts", scripts.bytes),
+    ...sizeLines("used_memory_scripts", scripts.bytes),
     ["used_memory_functions", libraries.bytes],
     ["number_of_cached_scripts", scripts.count],
     ["number_of_functions", libraries.functionCount],
     ["number_of_libraries", libraries.all.length],
-    ...size("maxmemory", tenant.limits.maxmemory),
+    ...sizeLines("maxmemory", tenant.limits.maxmemory),
     ["maxmemory_policy", settingOf(tenant, "maxmemory-policy")],
     ["max_work", tenant.limits["max-work"]],
     ["lazyfree_pending_objects", 0],

@@ -20,7 +20,7 @@ import type { TenantActivity } from "./activity.ts";
 import type { TenantShare } from "./share.ts";
 import { tenantView, type TenantViewOptions } from "./view.ts";
 
-const RATE = new Wait("a proxy's repeated request exceeds the tenant's max-rate");
+const RATE_WAIT = new Wait("a proxy's repeated request exceeds the tenant's max-rate");
 
 /** How a client has entered a named tenant. Shards send this to each other. */
 export interface TenantLogin {
@@ -96,24 +96,24 @@ export class NamedTenant implements ClientTenant {
 
   /** Checks a request against the tenant's permissions, its rate and its share of the node. */
   check(request: ClientRequest): Verdict {
-    const refusal = this.#refusal(request);
+    const refusal = this.#requestRefusal(request);
     if (refusal === undefined) return this.#delay(request) ?? "run";
     // Delay instead of rejecting a proxy's repeated request, which another node may have admitted.
     const { attempt } = request.session;
     const isRepeated = attempt?.isRestoring || attempt?.isRepeated;
     if (!isRepeated || !refusal.text.startsWith(RATE_EXCEEDED)) return refusal;
     this.#options.clock.after(BACKGROUND_CHECK_MS, () => request.session.resume());
-    return RATE;
+    return RATE_WAIT;
   }
 
-  #refusal({ session, command, argv }: ClientRequest): ErrorReply | undefined {
+  #requestRefusal({ session, command, argv }: ClientRequest): ErrorReply | undefined {
     const { deadlines } = this.#options;
     const tenant = this.#definition;
     if (tenant === undefined) return TENANT_REMOVED;
     const refusal = this.refusal(command, argv);
     // Commands such as MULTI and SELECT are exempt from `max-rate`, because rejecting one would
     // change the meaning of the client's next commands.
-    if (refusal !== undefined || !isRated(this, session, command, argv)) return refusal;
+    if (refusal !== undefined || !isRateLimited(this, session, command, argv)) return refusal;
     // Reject a transaction only at its first command. Its other commands still use up tokens, which
     // later requests then lack.
     if (session.transaction?.commands.length) return undefined;
@@ -139,7 +139,7 @@ export class NamedTenant implements ClientTenant {
     const isIndexed = command.path === "write" && argv.length > 2 &&
       this.#options.metadata.search.covering(session.db, argv[1]).length > 0;
     activity.share.admitted(session, bytes, isIndexed);
-    if (isRated(this, session, command, argv)) activity.rate.count();
+    if (isRateLimited(this, session, command, argv)) activity.rate.count();
   }
 
   ran(
@@ -177,12 +177,12 @@ export class NamedTenant implements ClientTenant {
   }
 }
 
-const UNRATED = /^(auth|hello|select|multi|discard|watch|unwatch|reset|quit)$/;
+const EXEMPT_FROM_RATE = /^(auth|hello|select|multi|discard|watch|unwatch|reset|quit)$/;
 /** The commands with which a proxy restores the state of a connection. */
-const OF_CONNECTION = /^(client\|(?!list|kill).*|[ps]?subscribe|monitor|readonly)$/;
+const RESTORES_CONNECTION = /^(client\|(?!list|kill).*|[ps]?subscribe|monitor|readonly)$/;
 
 /** Whether `max-rate` applies. It never does to an administrator. */
-function isRated(
+function isRateLimited(
   { credential }: ClientTenant,
   { attempt }: Session,
   command: RunnableCommand,
@@ -193,8 +193,8 @@ function isRated(
   if (attempt?.isRepeated && command.path !== "local" && command.waiting?.mayWait(argv)) {
     return false;
   }
-  if (attempt?.isRestoring && OF_CONNECTION.test(name)) return false;
-  return credential !== undefined && (path !== "local" || !UNRATED.test(name));
+  if (attempt?.isRestoring && RESTORES_CONNECTION.test(name)) return false;
+  return credential !== undefined && (path !== "local" || !EXEMPT_FROM_RATE.test(name));
 }
 
 /** The error if a tenant's client may not run a command. */

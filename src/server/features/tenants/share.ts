@@ -11,7 +11,7 @@ const INDEXED_BYTE_MS = 1 / 4000;
 const LONG_MS = 50;
 const PAUSE_MS_MAX = 2000;
 /** The weight of a command in the average duration. */
-const WEIGHT = 1 / 16;
+const AVERAGE_WEIGHT = 1 / 16;
 
 /**
  * A tenant's share of the event loop, whatever the number of its connections. Commands cannot be
@@ -23,11 +23,11 @@ export class TenantShare {
   #pausedUntilMs = 0;
   #averageMs = 0.05;
   /** The expected duration of the commands in progress at the end of the last loop iteration. */
-  #earlierMs = 0;
+  #inProgressMs = 0;
   /** The expected duration of the commands admitted since then. */
   #admittedMs = 0;
   /** The sessions that may have commands in progress. */
-  readonly #active = new Set<Session>();
+  readonly #activeSessions = new Set<Session>();
   readonly #waiting: WaitQueue;
   readonly #wait = new Wait("the tenant has its share of the event loop");
 
@@ -37,7 +37,7 @@ export class TenantShare {
 
   /** Whether `endTurn` has nothing to do. */
   get isIdle(): boolean {
-    return this.#active.size + this.#waiting.count(this.#wait) === 0;
+    return this.#activeSessions.size + this.#waiting.count(this.#wait) === 0;
   }
 
   /**
@@ -45,7 +45,7 @@ export class TenantShare {
    * for the commands of earlier iterations, because PING and SENTINEL must answer without a leader.
    */
   delay(session: Session, isLocal: boolean, nowMs: number): Wait | undefined {
-    const takenMs = this.#admittedMs + (isLocal ? 0 : this.#earlierMs);
+    const takenMs = this.#admittedMs + (isLocal ? 0 : this.#inProgressMs);
     const isPaused = nowMs < this.#pausedUntilMs;
     if (takenMs < SHARE_MS && !isPaused) return undefined;
     return this.#waiting.add(this.#wait, session, isPaused ? this.#pausedUntilMs : Infinity);
@@ -55,12 +55,12 @@ export class TenantShare {
   admitted(session: Session, bytes: number, isIndexed = false): void {
     const byteMs = isIndexed ? INDEXED_BYTE_MS : BYTE_MS;
     this.#admittedMs += this.#averageMs + REQUEST_MS + bytes * byteMs;
-    this.#active.add(session);
+    this.#activeSessions.add(session);
   }
 
   /** A command has taken this long. */
   ran(durationMs: number): void {
-    this.#averageMs += (Math.min(durationMs, LONG_MS * 2) - this.#averageMs) * WEIGHT;
+    this.#averageMs += (Math.min(durationMs, LONG_MS * 2) - this.#averageMs) * AVERAGE_WEIGHT;
   }
 
   /** Pauses the tenant if its work has blocked the other tenants for long. */
@@ -74,12 +74,12 @@ export class TenantShare {
    * Returns whether another iteration of the event loop is needed.
    */
   endTurn(nowMs: number): boolean {
-    this.#earlierMs = this.#admittedMs = 0;
-    for (const session of this.#active) {
+    this.#inProgressMs = this.#admittedMs = 0;
+    for (const session of this.#activeSessions) {
       // Do not count deferred reads, so a client that does not read its replies delays only itself.
       const count = session.pendingLog + session.pendingReads - session.deferredReads.length;
-      if (count === 0) this.#active.delete(session);
-      this.#earlierMs += count * (this.#averageMs + REQUEST_MS) +
+      if (count === 0) this.#activeSessions.delete(session);
+      this.#inProgressMs += count * (this.#averageMs + REQUEST_MS) +
         Math.min(session.unansweredBytes * BYTE_MS, SHARE_MS / 2);
     }
     if (nowMs < this.#pausedUntilMs) {
@@ -87,7 +87,7 @@ export class TenantShare {
       return false;
     }
     for (const session of this.#waiting.sessions(this.#wait)) {
-      if (this.#earlierMs + this.#admittedMs >= SHARE_MS && this.#admittedMs > 0) break;
+      if (this.#inProgressMs + this.#admittedMs >= SHARE_MS && this.#admittedMs > 0) break;
       this.#waiting.resumeNow(this.#wait, session);
     }
     return this.#admittedMs > 0;

@@ -49,7 +49,7 @@ export class Tenants implements TenantsView, Rule {
       busy: new Set<TenantShare>(),
     };
     this.table = metadata.tenants;
-    connections.access.listeners.add(() => this.#changed());
+    connections.access.listeners.add(() => this.#onTenantsChanged());
     const slowLogs = () => Array.from(this.#activities.values(), ({ slowLog }) => slowLog);
     connections.budget.open("slowlog", accountOf(slowLogs));
   }
@@ -86,7 +86,7 @@ export class Tenants implements TenantsView, Rule {
     }
   }
 
-  #changed(): void {
+  #onTenantsChanged(): void {
     const { hubs } = this.#options.connections.channels;
     for (const [id, activity] of this.#activities) {
       const tenant = this.table.withId(id);
@@ -136,7 +136,7 @@ export class Tenants implements TenantsView, Rule {
       return refusal;
     }
     session.enter(tenant);
-    logins.add(session, true, () => tenant.isValid);
+    logins.add(session, /* hasPassword */ true, () => tenant.isValid);
     session.authenticated = true;
     session.user = "default";
     connections.add(session);
@@ -157,7 +157,7 @@ export class Tenants implements TenantsView, Rule {
 
   /** Resolves once this node has applied what a read at this level would see, or to the error. */
   async catchUp(consistency: Consistency = "linearizable"): Promise<ErrorReply | undefined> {
-    const inner = new InnerSession(this.#options.submit, 0, this.#now());
+    const inner = new InnerSession(this.#options.submit, /* db */ 0, this.#now());
     inner.consistency = consistency;
     const [reply] = await inner.run([[CATCH_UP, ["dbsize"]]]);
     return reply instanceof ErrorReply ? reply : undefined;

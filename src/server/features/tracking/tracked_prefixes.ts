@@ -42,9 +42,9 @@ export class TrackedPrefixes {
     const byPrefix = new Map<Bytes, Key[]>();
     for (const key of keys) {
       for (const prefix of this.#index.find(key.scoped)) {
-        const found = byPrefix.get(prefix);
-        if (found === undefined) byPrefix.set(prefix, [key]);
-        else found.push(key);
+        const prefixKeys = byPrefix.get(prefix);
+        if (prefixKeys === undefined) byPrefix.set(prefix, [key]);
+        else prefixKeys.push(key);
       }
     }
     const matches: PrefixMatch<Key>[] = [];

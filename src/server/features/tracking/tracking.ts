@@ -23,7 +23,7 @@ import { TrackedPrefixes } from "./tracked_prefixes.ts";
 /** The channel that notifies subscribed RESP2 connections of changed keys. */
 const CHANNEL = "__redis__:invalidate";
 /** The memory of a queued message, besides its key. */
-const DUE_BYTES = 128;
+const QUEUED_MESSAGE_BYTES = 128;
 /** The sessions that a client has named in CLIENT TRACKING … REDIRECT. */
 const REDIRECT_TARGETS = new WeakSet<Session>();
 
@@ -51,7 +51,7 @@ export class Tracking implements TouchListener {
   /** The setting `tracking-table-max-keys`; 0 for no limit. */
   #keysMax = 0;
   /** The session whose command is being applied. */
-  #current: Session | undefined;
+  #currentSession: Session | undefined;
   readonly #options: TrackingOfNodeOptions;
   /** The tracking clients, by id. */
   readonly #clients = new Map<number, Session>();
@@ -62,14 +62,14 @@ export class Tracking implements TouchListener {
   readonly #readers = new TrackedKeys();
   readonly #prefixes = new TrackedPrefixes();
   /** The changed keys to send to each client; null: everything has changed. */
-  #due: (readonly [Session, readonly Bytes[] | null])[] = [];
-  #dueBytes = 0;
+  #queued: (readonly [Session, readonly Bytes[] | null])[] = [];
+  #queuedBytes = 0;
   /** Changed keys for clients that track by prefix, and the session that changed each last. */
-  readonly #changed = new Map<Bytes, Session | undefined>();
-  /** For `retract`: the length of `#due` before the current command. */
-  #dueBefore = 0;
+  readonly #changedKeys = new Map<Bytes, Session | undefined>();
+  /** For `retract`: the length of `#queued` before the current command. */
+  #queuedBeforeCommand = 0;
   /** For `retract`: the earlier state of each key that the current command has changed. */
-  #before: TouchedBefore[] = [];
+  #earlierKeyStates: EarlierKeyState[] = [];
 
   constructor(options: TrackingOfNodeOptions) {
     this.#options = options;
@@ -157,18 +157,18 @@ export class Tracking implements TouchListener {
     if (command.name === "exec") return command;
     const { isCaching } = tracking;
     if (!isOneOfMany) tracking.isCaching = false;
-    if (tracking.optin && !isCaching || tracking.optout && isCaching) return command;
-    if (isScript) return { ...command, run: this.#notingScript(session, command) };
+    if ((tracking.optin && !isCaching) || (tracking.optout && isCaching)) return command;
+    if (isScript) return { ...command, run: this.#withScriptReadTracking(session, command) };
     const note = (argv: readonly Bytes[]) => this.note(session, keysOf(command, argv));
     const { waiting } = command;
     return {
       ...command,
-      run: thenNote(command.run, note),
-      waiting: waiting && { ...waiting, tryServe: thenNote(waiting.tryServe, note) },
+      run: runThenRecord(command.run, note),
+      waiting: waiting && { ...waiting, tryServe: runThenRecord(waiting.tryServe, note) },
     };
   }
 
-  #notingScript(session: Session, { run }: DataCommand): DataCommand["run"] {
+  #withScriptReadTracking(session: Session, { run }: DataCommand): DataCommand["run"] {
     return (context, argv) => {
       context.onScriptRead = (read, args) => this.note(session, keysOf(read, args));
       try {
@@ -206,32 +206,32 @@ export class Tracking implements TouchListener {
 
   /** Call before a command with its local session, if any, and again after the command. */
   begins(session: Session | undefined): void {
-    this.#current = session;
-    this.#dueBefore = this.#due.length;
-    if (this.#before.length > 0) this.#before = [];
+    this.#currentSession = session;
+    this.#queuedBeforeCommand = this.#queued.length;
+    if (this.#earlierKeyStates.length > 0) this.#earlierKeyStates = [];
   }
 
   /** The command was undone: no client is notified of the keys that it had changed. */
   retract(): void {
-    this.#due.length = this.#dueBefore;
-    for (const { key, isNew, by, readers } of this.#before.reverse()) {
-      if (isNew) this.#changed.delete(key);
-      else this.#changed.set(key, by);
+    this.#queued.length = this.#queuedBeforeCommand;
+    for (const { key, isNew, by, readers } of this.#earlierKeyStates.reverse()) {
+      if (isNew) this.#changedKeys.delete(key);
+      else this.#changedKeys.set(key, by);
       for (const id of readers ?? []) this.#readers.add(key, id);
     }
-    this.#before = [];
+    this.#earlierKeyStates = [];
   }
 
   touched(kind: TouchKind, db: number, name: Bytes): void {
     if (kind === "swap" || kind === "flush" || isSignalOnly(kind)) return;
     const key = scopedName(tenantOf(db), name);
-    const isNew = !this.#changed.has(key);
-    const by = this.#changed.get(key);
-    const readers = this.#invalidate(key, this.#current);
+    const isNew = !this.#changedKeys.has(key);
+    const by = this.#changedKeys.get(key);
+    const readers = this.#invalidate(key, this.#currentSession);
     // A script may change one key a million times.
-    if (!isNew && by === this.#current && readers === undefined) return;
-    this.#before.push({ key, isNew, by, readers });
-    this.#changed.set(key, this.#current);
+    if (!isNew && by === this.#currentSession && readers === undefined) return;
+    this.#earlierKeyStates.push({ key, isNew, by, readers });
+    this.#changedKeys.set(key, this.#currentSession);
     this.#options.schedule();
   }
 
@@ -248,9 +248,9 @@ export class Tracking implements TouchListener {
         if (isAffected(splitScopedName(key)[0])) this.#readers.take(key);
       }
     }
-    for (const client of clients) this.#sendInvalidation(client, null);
+    for (const client of clients) this.#queueInvalidation(client, null);
     // Protect these messages from `retract`, because the readers are already forgotten.
-    this.#dueBefore = this.#due.length;
+    this.#queuedBeforeCommand = this.#queued.length;
   }
 
   /** Invalidates keys that have left the shard. Clients that track by prefix drop their caches. */
@@ -259,15 +259,15 @@ export class Tracking implements TouchListener {
       if (isAffected(splitScopedName(key)[1])) this.#invalidate(key);
     }
     for (const client of this.#clients.values()) {
-      if (client.tracking?.bcast) this.#sendInvalidation(client, null);
+      if (client.tracking?.bcast) this.#queueInvalidation(client, null);
     }
-    this.#dueBefore = this.#due.length;
+    this.#queuedBeforeCommand = this.#queued.length;
   }
 
   /** Asks a client to drop its whole cache. */
   invalidateAll(session: Session): void {
-    this.#sendInvalidation(session, null);
-    this.#dueBefore = this.#due.length;
+    this.#queueInvalidation(session, null);
+    this.#queuedBeforeCommand = this.#queued.length;
   }
 
   /**
@@ -282,55 +282,56 @@ export class Tracking implements TouchListener {
       const session = this.#clients.get(id);
       const tracking = session?.tracking;
       if (session?.tenantId !== tenant || tracking === undefined || tracking.bcast) continue;
-      if (!(tracking.noloop && session === writer)) this.#sendInvalidation(session, [name]);
+      if (!(tracking.noloop && session === writer)) this.#queueInvalidation(session, [name]);
     }
     return readers;
   }
 
-  #sendInvalidation(session: Session, keys: readonly [Bytes] | null): void {
-    this.#due.push([session, keys]);
+  #queueInvalidation(session: Session, keys: readonly [Bytes] | null): void {
+    this.#queued.push([session, keys]);
     this.#options.schedule();
-    this.#dueBytes += DUE_BYTES + (keys?.[0].length ?? 0);
-    if (this.#dueBytes <= this.#options.bytesMax) return;
+    this.#queuedBytes += QUEUED_MESSAGE_BYTES + (keys?.[0].length ?? 0);
+    if (this.#queuedBytes <= this.#options.bytesMax) return;
     // Too many messages: make these clients drop their whole caches, even if the command is undone.
-    this.#due = [...new Set(this.#due.map(([each]) => each))].map((each) => [each, null]);
-    this.#dueBefore = this.#due.length;
-    this.#dueBytes = 0;
+    this.#queued = [...new Set(this.#queued.map(([each]) => each))].map((each) => [each, null]);
+    this.#queuedBeforeCommand = this.#queued.length;
+    this.#queuedBytes = 0;
   }
 
   /** The loop turn ends: notifies clients of changed keys. */
   flush(): void {
-    const due = this.#due;
-    this.#dueBytes = 0;
-    if (due.length === 0 && this.#changed.size === 0) return;
-    this.#due = [];
-    this.#dueBefore = 0;
-    for (const [session, keys] of due) this.#send(session, keys);
+    const queued = this.#queued;
+    this.#queuedBytes = 0;
+    if (queued.length === 0 && this.#changedKeys.size === 0) return;
+    this.#queued = [];
+    this.#queuedBeforeCommand = 0;
+    for (const [session, keys] of queued) this.#send(session, keys);
     if (this.#prefixes.size > 0) this.#sendByPrefix();
-    else this.#changed.clear();
+    else this.#changedKeys.clear();
   }
 
   #sendByPrefix(): void {
-    const changed = [...this.#changed].map(([key, by]) => {
+    const changed = [...this.#changedKeys].map(([key, by]) => {
       const [tenant, name] = splitScopedName(key);
       return { scoped: key, tenant, name, by };
     });
-    this.#changed.clear();
+    this.#changedKeys.clear();
     // Clients of one prefix get the same list, and so share one message.
-    let shared:
+    let sharedList:
       | { readonly keys: unknown; readonly tenant: TenantId; readonly names: Bytes[] }
       | undefined;
     for (const { session, keys } of this.#prefixes.match(changed)) {
       const tenant = session.tenantId;
       const noloop = session.tracking?.noloop === true && keys.some(({ by }) => by === session);
-      this.#options.deliveries.run(tenant, 0, () => {
-        const names = !noloop && shared?.keys === keys && shared.tenant === tenant
-          ? shared.names
+      this.#options.deliveries.run(tenant, /* bytes */ 0, () => {
+        const names = !noloop && sharedList?.keys === keys && sharedList.tenant === tenant
+          ? sharedList.names
           : keys
             .filter((key) => key.tenant === tenant && !(noloop && key.by === session))
             .map(({ name }) => name).sort();
-        if (!noloop) shared = { keys, tenant, names };
+        if (!noloop) sharedList = { keys, tenant, names };
         if (names.length > 0) this.#send(session, names);
+        // The cost for `Deliveries`.
         return keys.length / 16 + names.length;
       });
     }
@@ -343,7 +344,7 @@ export class Tracking implements TouchListener {
       keys = keys.filter((key) => seesKey(restriction, key));
       if (keys.length === 0) return;
     }
-    let to = session;
+    let receiver = session;
     if (tracking.redirect !== 0) {
       const target = this.#options.sessions.get(tracking.redirect);
       if (target?.tenantId !== session.tenantId) {
@@ -353,10 +354,10 @@ export class Tracking implements TouchListener {
         }
         return;
       }
-      to = target;
+      receiver = target;
     }
-    if (to.protocol === 3 || (tracking.redirect !== 0 && to.type === "pubsub")) {
-      this.#deliver(to, invalidationOf(keys, to.protocol));
+    if (receiver.protocol === 3 || (tracking.redirect !== 0 && receiver.type === "pubsub")) {
+      this.#deliver(receiver, invalidationOf(keys, receiver.protocol));
     }
   }
 
@@ -384,9 +385,9 @@ function invalidationOf(keys: readonly Bytes[] | null, protocol: 2 | 3): PushRep
 }
 
 /** What was known of a key before a command changed it. */
-interface TouchedBefore {
+interface EarlierKeyState {
   readonly key: Bytes;
-  /** Whether the key was absent from `#changed`. */
+  /** Whether the key was absent from `#changedKeys`. */
   readonly isNew: boolean;
   /** The session that had changed the key last. */
   readonly by: Session | undefined;
@@ -394,7 +395,7 @@ interface TouchedBefore {
 }
 
 /** Runs a command, then calls `note` with its arguments. */
-function thenNote<T>(
+function runThenRecord<T>(
   run: (context: DataContext, argv: readonly Bytes[]) => T,
   note: (argv: readonly Bytes[]) => void,
 ): (context: DataContext, argv: readonly Bytes[]) => T {
