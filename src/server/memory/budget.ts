@@ -29,10 +29,14 @@ const SHRINK_ORDER: readonly { name: AccountName; level: number; keeps: number }
  * The accounts whose memory stays allocated for clients between commands. Together they are limited
  * to `MemoryPlan.heldBytes`.
  */
-const HELD: readonly AccountName[] = ["tracking", "replies", "messages", "clients", "connections"];
-/**
- * The `HELD` accounts are summed only at every Nth measurement, because that visits every client.
- */
+const HELD_ACCOUNTS: readonly AccountName[] = [
+  "tracking",
+  "replies",
+  "messages",
+  "clients",
+  "connections",
+];
+/** `HELD_ACCOUNTS` are summed only at every Nth measurement, because that visits every client. */
 const MEASUREMENTS_PER_SUM = 12;
 /** A command uses up to this multiple of its memory limit, for example for the heap of a script. */
 const COMMAND_FACTOR = 4;
@@ -98,9 +102,9 @@ export class MemoryBudget {
   readonly #accounts = new Map<AccountName, Account[]>();
   /** How many more bytes may be announced before the process is measured again. */
   #untilMeasuredBytes = 0;
-  /** The measurements since the `HELD` accounts were last summed. */
+  /** The measurements since `HELD_ACCOUNTS` were last summed. */
   #measurements = 0;
-  /** The last sum of the `HELD` accounts; 0 while the process is too small to need the sum. */
+  /** The last sum of `HELD_ACCOUNTS`; 0 while the process is too small to need the sum. */
   #heldBytes = 0;
   /**
    * The state since the last GC.
@@ -108,7 +112,7 @@ export class MemoryBudget {
    * - `outputBytes`: the size of the buffered output at that GC.
    * - `untilMs`: until this time, another GC runs only if there is enough garbage.
    */
-  #collected = { freeBytes: Infinity, outputBytes: 0, untilMs: 0 };
+  #sinceGc = { freeBytes: Infinity, outputBytes: 0, untilMs: 0 };
   /**
    * The size of the allocation that triggered the last GC; undefined once `relieve` has handled
    * that GC.
@@ -124,6 +128,7 @@ export class MemoryBudget {
     this.#clock = clock;
     this.#process = process;
     const { limits } = plan;
+    // Under pressure, a queue admits only an eighth of its limit.
     const running = new ByteQueue(clock, () => limits.writes / (this.isShort ? 8 : 1));
     const isBusy = () => this.isShort || running.bytes > limits.writes;
     const arriving = new ByteQueue(clock, () => limits.requests / (isBusy() ? 8 : 1));
@@ -133,17 +138,20 @@ export class MemoryBudget {
     const stalledBytes = (bytesMax = Infinity) =>
       dropLargest(arriving.stalled, bytesMax, {
         sizeOf: (holder) => arriving.bytesOf(holder),
-        drop: (holder) => holder.proceed?.(false),
+        drop: (holder) => holder.proceed?.(/* hasSpace */ false),
       });
     this.open("clients", { bytes: stalledBytes, shrink: stalledBytes });
     this.open("requests", {
       bytes: () => arriving.bytes - stalledBytes(),
-      shrink: (to) => arriving.shrink(to + stalledBytes()),
+      shrink: (bytesMax) => arriving.shrink(bytesMax + stalledBytes()),
     });
     const { messages } = this;
     messages.onAllocate = (bytes) => this.allocates(bytes);
     messages.bytesMax = () => this.isShort ? limits.messages : plan.sharedBytes;
-    this.open("messages", { bytes: () => messages.bytes, shrink: (to) => messages.shrink(to) });
+    this.open("messages", {
+      bytes: () => messages.bytes,
+      shrink: (bytesMax) => messages.shrink(bytesMax),
+    });
   }
 
   /** Adds an owner to an account. */
@@ -168,7 +176,7 @@ export class MemoryBudget {
 
   /** Whether the pressure has stayed at or above this level since the last GC. */
   hasReached(level: number): boolean {
-    return this.isShort && this.#collected.freeBytes < this.gauge.at(level);
+    return this.isShort && this.#sinceGc.freeBytes < this.gauge.at(level);
   }
 
   /**
@@ -190,19 +198,19 @@ export class MemoryBudget {
 
   /** Detects growth that no owner has announced. Call it between commands. */
   check(): void {
-    this.#measure(0);
+    this.#measure(/* comingBytes */ 0);
     this.relieve();
   }
 
   /** Shrinks accounts, if a measurement has found that necessary. Call it between commands. */
   relieve(): void {
-    if (this.#measurements >= MEASUREMENTS_PER_SUM) this.#limitHeld();
+    if (this.#measurements >= MEASUREMENTS_PER_SUM) this.#limitHeldAccounts();
     const { gauge } = this;
     const wantedBytes = this.#wantedBytes;
     if (wantedBytes === undefined) return;
     this.#wantedBytes = undefined;
     // Use the peak since the GC, because later allocations may already be garbage.
-    const freeBytes = Math.max(gauge.read(), this.#collected.freeBytes);
+    const freeBytes = Math.max(gauge.read(), this.#sinceGc.freeBytes);
     // Free more than the shortfall. Otherwise the next GC would start immediately.
     const spareBytes = GARBAGE_SHARE.margin * gauge.marginBytes;
     let freedBytes = this.#releasedBytes;
@@ -212,28 +220,33 @@ export class MemoryBudget {
       // refused.
       const aheadBytes = level === LEVEL.high ? wantedBytes + spareBytes : 0;
       const missingBytes = gauge.at(level) + aheadBytes - freeBytes - freedBytes;
-      if (missingBytes > 0) freedBytes += this.#take(name, missingBytes + spareBytes, keeps);
+      if (missingBytes > 0) {
+        freedBytes += this.#shrinkAccount(name, missingBytes + spareBytes, keeps);
+      }
     }
     this.isShort = freeBytes + freedBytes < gauge.at(LEVEL.high);
     const isUrgent = freeBytes - wantedBytes < gauge.at(LEVEL.critical);
-    if (isUrgent && freedBytes > spareBytes / 2) this.#collect(wantedBytes);
+    if (isUrgent && freedBytes > spareBytes / 2) this.#forceGc(wantedBytes);
   }
 
   /** Measures the process, and forces a GC if one is due. Returns the free bytes. */
   #measure(comingBytes: number): number {
     const { gauge } = this;
-    const last = this.#collected;
+    const sinceGc = this.#sinceGc;
     let freeBytes = gauge.read();
     const highBytes = gauge.at(LEVEL.high);
     const garbageBytesMin = GARBAGE_SHARE.margin * gauge.marginBytes;
     if (comingBytes > 0 || !this.mayBuffer) this.#measurements++;
-    last.freeBytes = Math.max(last.freeBytes, freeBytes);
+    sinceGc.freeBytes = Math.max(sinceGc.freeBytes, freeBytes);
     if (freeBytes - comingBytes < highBytes) {
-      const isWorthwhile = last.freeBytes - freeBytes + this.#releasedBytes + comingBytes >=
-        Math.max(garbageBytesMin, GARBAGE_SHARE.free * (last.freeBytes - gauge.at(LEVEL.ceiling)));
-      if (isWorthwhile || this.#clock.monotonicMs() >= last.untilMs) {
+      const isWorthwhile = sinceGc.freeBytes - freeBytes + this.#releasedBytes + comingBytes >=
+        Math.max(
+          garbageBytesMin,
+          GARBAGE_SHARE.free * (sinceGc.freeBytes - gauge.at(LEVEL.ceiling)),
+        );
+      if (isWorthwhile || this.#clock.monotonicMs() >= sinceGc.untilMs) {
         this.#wantedBytes = comingBytes;
-        freeBytes = this.#collect(this.#wantedBytes);
+        freeBytes = this.#forceGc(this.#wantedBytes);
       }
     }
     this.isShort = freeBytes < highBytes;
@@ -252,7 +265,7 @@ export class MemoryBudget {
    * process grow.
    */
   get #releasedBytes(): number {
-    return Math.max(0, this.#collected.outputBytes - this.#outputBytes);
+    return Math.max(0, this.#sinceGc.outputBytes - this.#outputBytes);
   }
 
   /** Measures again after WATCH_MS, unless a timer is pending or the free memory is unchanged. */
@@ -266,7 +279,7 @@ export class MemoryBudget {
   }
 
   /** Forces a GC. Returns the free bytes afterwards. */
-  #collect(comingBytes: number): number {
+  #forceGc(comingBytes: number): number {
     const { gauge } = this;
     const startMs = this.#clock.monotonicMs();
     this.#process?.collect(gauge.capacityBytes - gauge.at(LEVEL.critical) - comingBytes);
@@ -274,26 +287,26 @@ export class MemoryBudget {
     const freeBytes = gauge.read();
     const endMs = this.#clock.monotonicMs();
     const untilMs = endMs + PAUSE_FACTOR * (endMs - startMs);
-    this.#collected = { freeBytes, outputBytes: this.#outputBytes, untilMs };
+    this.#sinceGc = { freeBytes, outputBytes: this.#outputBytes, untilMs };
     return freeBytes;
   }
 
   /**
-   * Reserves headroom for the next command by limiting the `HELD` accounts. Even a short command
+   * Reserves headroom for the next command by limiting `HELD_ACCOUNTS`. Even a short command
    * may allocate much, and no account can be shrunk while it runs.
    */
-  #limitHeld(): void {
+  #limitHeldAccounts(): void {
     const { gauge, plan: { heldBytes, commandBytes } } = this;
     this.#measurements = this.#heldBytes = 0;
     if (this.#process !== undefined && this.processBytes < heldBytes * 7 / 8) return;
-    this.#heldBytes = HELD.reduce((sum, name) => sum + this.#bytesOf(name), 0);
+    this.#heldBytes = HELD_ACCOUNTS.reduce((sum, name) => sum + this.#bytesOf(name), 0);
     // Half of a large command's reserve is for its arguments, which stay in memory while it runs.
     let excessBytes = this.#heldBytes + gauge.reservedBytes() / 2 - heldBytes;
     if (gauge.read() > gauge.at(LEVEL.ceiling) + COMMAND_FACTOR * commandBytes) return;
     for (const { name, level, keeps } of SHRINK_ORDER) {
       // A larger `level` is a lower pressure, so this skips the last resorts.
-      if (level > LEVEL.last && HELD.includes(name)) {
-        excessBytes -= this.#take(name, excessBytes, keeps);
+      if (level > LEVEL.last && HELD_ACCOUNTS.includes(name)) {
+        excessBytes -= this.#shrinkAccount(name, excessBytes, keeps);
       }
     }
   }
@@ -303,17 +316,17 @@ export class MemoryBudget {
   }
 
   /** Frees up to `bytes` of an account, from its largest owners first. Returns the bytes freed. */
-  #take(name: AccountName, bytes: number, keeps: number): number {
-    const before = this.#bytesOf(name);
+  #shrinkAccount(name: AccountName, bytes: number, keeps: number): number {
+    const bytesBefore = this.#bytesOf(name);
     const limitBytes = this.plan.limits[name] * this.gauge.capacityBytes / this.plan.totalBytes;
-    const bytesMax = Math.max(before - bytes, keeps * limitBytes);
-    if (before <= bytesMax) return 0;
+    const bytesMax = Math.max(bytesBefore - bytes, keeps * limitBytes);
+    if (bytesBefore <= bytesMax) return 0;
     for (const owner of this.#accounts.get(name)!.toSorted((a, b) => b.bytes() - a.bytes())) {
       const overBytes = this.#bytesOf(name) - bytesMax;
       // Each owner keeps at least a quarter of the target, so that its small clients survive.
       if (overBytes > 0) owner.shrink?.(Math.max(bytesMax / 4, owner.bytes() - overBytes));
     }
-    return before - this.#bytesOf(name);
+    return bytesBefore - this.#bytesOf(name);
   }
 }
 

@@ -20,7 +20,7 @@ export interface Holder {
 }
 
 /** A holder's state in the queue. */
-interface Place {
+interface HolderEntry {
   readonly holder: Holder;
   /** A stalled holder keeps its position in the queue, but neither has nor awaits a reservation. */
   state: "admitted" | "waiting" | "stalled";
@@ -56,11 +56,11 @@ export class ByteQueue {
   readonly #clock: Clock;
   readonly #bytesMax: () => number;
   /** The state of each holder, oldest first. */
-  readonly #places = new Map<Holder, Place>();
+  readonly #entries = new Map<Holder, HolderEntry>();
   /** The one holder that is exempt from the limit. */
-  #exempt: Place | undefined;
+  #exempt: HolderEntry | undefined;
   #reservedBytes = 0;
-  #waiters = 0;
+  #waiterCount = 0;
   /** The clock for the timeouts of waiting holders. It advances by `CHECK_MS` at each check. */
   #nowMs = 0;
   /** The value of `#nowMs` when the queue last made progress. */
@@ -77,23 +77,23 @@ export class ByteQueue {
   }
 
   get hasWaiters(): boolean {
-    return this.#waiters > 0;
+    return this.#waiterCount > 0;
   }
 
   get stalled(): Holder[] {
-    return this.#inState("stalled").map(({ holder }) => holder);
+    return this.#entriesInState("stalled").map(({ holder }) => holder);
   }
 
   isWaiting(holder: Holder): boolean {
-    return this.#places.get(holder)?.state === "waiting";
+    return this.#entries.get(holder)?.state === "waiting";
   }
 
   isStalled(holder: Holder): boolean {
-    return this.#places.get(holder)?.state === "stalled";
+    return this.#entries.get(holder)?.state === "stalled";
   }
 
   bytesOf(holder: Holder): number {
-    return this.#places.get(holder)?.bytes ?? 0;
+    return this.#entries.get(holder)?.bytes ?? 0;
   }
 
   /**
@@ -102,21 +102,21 @@ export class ByteQueue {
    */
   hold(holder: Holder, bytes: number, neededBytes: number = bytes): boolean {
     assert(bytes >= 0 && neededBytes >= 0, "a holder has a size");
-    const place = this.#places.get(holder) ?? this.#add(holder);
-    this.bytes += bytes - place.bytes;
-    place.bytes = bytes;
-    place.neededBytes = neededBytes;
-    if (place.state === "stalled" && holder.movedBytes?.() === place.stalledAt) return true;
-    if (!this.hasWaiters) this.#exempt ??= place;
-    const fits = this.#fits(place);
-    if (fits) this.#enter(place, "admitted", neededBytes);
-    else if (place.state !== "waiting") {
-      place.sinceMs = this.#nowMs;
+    const entry = this.#entries.get(holder) ?? this.#addEntry(holder);
+    this.bytes += bytes - entry.bytes;
+    entry.bytes = bytes;
+    entry.neededBytes = neededBytes;
+    if (entry.state === "stalled" && holder.movedBytes?.() === entry.stalledAt) return true;
+    if (!this.hasWaiters) this.#exempt ??= entry;
+    const fits = this.#fits(entry);
+    if (fits) this.#setState(entry, "admitted", neededBytes);
+    else if (entry.state !== "waiting") {
+      entry.sinceMs = this.#nowMs;
       // Do not reserve bytes that arrived before the holder's first admission. Otherwise waiting
       // holders would block each other.
-      this.#enter(place, "waiting", place.reservedBytes > 0 ? Math.min(bytes, neededBytes) : 0);
+      this.#setState(entry, "waiting", entry.reservedBytes > 0 ? Math.min(bytes, neededBytes) : 0);
     }
-    if (!fits || holder.movedBytes !== undefined) this.#schedule();
+    if (!fits || holder.movedBytes !== undefined) this.#scheduleCheck();
     return fits;
   }
 
@@ -135,18 +135,18 @@ export class ByteQueue {
       holder.proceed = (hasSpace) => {
         if (!hasSpace || this.add(holder, moreBytes)) resolve(hasSpace);
       };
-      holder.proceed(true);
+      holder.proceed(/* hasSpace */ true);
     });
   }
 
   release(holder: Holder): void {
-    const place = this.#places.get(holder);
-    if (place === undefined) return;
-    this.#enter(place, "stalled", 0);
-    this.bytes -= place.bytes;
-    this.#places.delete(holder);
-    if (this.#places.size > 0) return;
-    const isEmpty = Math.abs(this.bytes) + Math.abs(this.#reservedBytes) + this.#waiters < 1;
+    const entry = this.#entries.get(holder);
+    if (entry === undefined) return;
+    this.#setState(entry, "stalled", 0);
+    this.bytes -= entry.bytes;
+    this.#entries.delete(holder);
+    if (this.#entries.size > 0) return;
+    const isEmpty = Math.abs(this.bytes) + Math.abs(this.#reservedBytes) + this.#waiterCount < 1;
     assert(isEmpty, "a queue without holders holds nothing");
     this.bytes = this.#reservedBytes = 0;
   }
@@ -159,19 +159,19 @@ export class ByteQueue {
   /** Wakes the waiting holders that now fit, or that have timed out. */
   serve(): void {
     if (!this.hasWaiters) return;
-    const waiters = this.#inState("waiting");
-    assert(waiters.length === this.#waiters, "each waiter is counted");
+    const waiters = this.#entriesInState("waiting");
+    assert(waiters.length === this.#waiterCount, "each waiter is counted");
     // After a stall, exempt the newest waiter instead of the oldest. Clients often fail together,
     // for example behind a proxy, and the newest one is the most likely to be alive.
-    const isAfterStall = this.#clientMs - this.#exemptStalledMs < STALL.turnMs;
+    const isAfterStall = this.#clientMs - this.#exemptStalledMs < STALL.reservationMs;
     this.#exempt ??= waiters.at(isAfterStall ? -1 : 0);
-    for (const place of waiters) {
-      if (place.state !== "waiting") continue;
-      const { holder, sinceMs, neededBytes, reservedBytes } = place;
-      const fits = this.#fits(place);
+    for (const entry of waiters) {
+      if (entry.state !== "waiting") continue;
+      const { holder, sinceMs, neededBytes, reservedBytes } = entry;
+      const fits = this.#fits(entry);
       const endMs = Math.max(sinceMs, this.#progressMs) + (holder.timeoutMs ?? Infinity);
       if (!fits && this.#nowMs < endMs) continue;
-      this.#enter(place, "admitted", fits ? neededBytes : reservedBytes);
+      this.#setState(entry, "admitted", fits ? neededBytes : reservedBytes);
       holder.proceed?.(fits);
     }
     assert((this.#exempt?.state ?? "admitted") === "admitted", "the exempt holder never waits");
@@ -179,14 +179,14 @@ export class ByteQueue {
 
   /** Aborts the newest holders until at most `bytesMax` remain. Spares the exempt holder. */
   shrink(bytesMax: number): void {
-    for (const place of [...this.#places.values()].reverse()) {
-      const mustEnd = this.bytes > bytesMax && place.bytes > 0 && place !== this.#exempt;
-      if (mustEnd) place.holder.proceed?.(false);
+    for (const entry of [...this.#entries.values()].reverse()) {
+      const mustEnd = this.bytes > bytesMax && entry.bytes > 0 && entry !== this.#exempt;
+      if (mustEnd) entry.holder.proceed?.(/* hasSpace */ false);
     }
   }
 
-  #add(holder: Holder): Place {
-    const place: Place = {
+  #addEntry(holder: Holder): HolderEntry {
+    const entry: HolderEntry = {
       holder,
       state: "admitted",
       bytes: 0,
@@ -196,32 +196,32 @@ export class ByteQueue {
       stalledAt: undefined,
       timer: new StallTimer(),
     };
-    this.#places.set(holder, place);
-    return place;
+    this.#entries.set(holder, entry);
+    return entry;
   }
 
   /** Sets a holder's state and reservation, and updates the queue's totals. */
-  #enter(place: Place, state: Place["state"], reservedBytes: number): void {
-    if (state !== place.state) place.timer.read(undefined, this.#clientMs);
-    if (state === "stalled" && this.#exempt === place) this.#exempt = undefined;
-    this.#waiters += Number(state === "waiting") - Number(place.state === "waiting");
-    this.#reservedBytes += reservedBytes - place.reservedBytes;
-    place.state = state;
-    place.reservedBytes = reservedBytes;
+  #setState(entry: HolderEntry, state: HolderEntry["state"], reservedBytes: number): void {
+    if (state !== entry.state) entry.timer.read(undefined, this.#clientMs);
+    if (state === "stalled" && this.#exempt === entry) this.#exempt = undefined;
+    this.#waiterCount += Number(state === "waiting") - Number(entry.state === "waiting");
+    this.#reservedBytes += reservedBytes - entry.reservedBytes;
+    entry.state = state;
+    entry.reservedBytes = reservedBytes;
   }
 
-  #inState(state: Place["state"]): Place[] {
-    return [...this.#places.values()].filter((place) => place.state === state);
+  #entriesInState(state: HolderEntry["state"]): HolderEntry[] {
+    return [...this.#entries.values()].filter((entry) => entry.state === state);
   }
 
-  #fits(place: Place): boolean {
-    const { neededBytes, reservedBytes } = place;
-    if (place === this.#exempt || neededBytes <= reservedBytes) return true;
+  #fits(entry: HolderEntry): boolean {
+    const { neededBytes, reservedBytes } = entry;
+    if (entry === this.#exempt || neededBytes <= reservedBytes) return true;
     const othersBytes = this.#reservedBytes - reservedBytes - (this.#exempt?.reservedBytes ?? 0);
     return othersBytes + 2 * neededBytes <= this.#bytesMax();
   }
 
-  #schedule(): void {
+  #scheduleCheck(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
     const startMs = this.#clock.monotonicMs();
@@ -229,22 +229,22 @@ export class ByteQueue {
       this.#isScheduled = false;
       this.#nowMs += CHECK_MS;
       this.#clientMs += Math.min(CLIENT_MS_MAX, this.#clock.monotonicMs() - startMs);
-      const timed = this.#inState("admitted").filter(({ holder }) => holder.movedBytes);
-      if (timed.length > 0 || this.hasWaiters) this.#schedule();
-      for (const place of timed) this.#checkStall(place);
+      const timed = this.#entriesInState("admitted").filter(({ holder }) => holder.movedBytes);
+      if (timed.length > 0 || this.hasWaiters) this.#scheduleCheck();
+      for (const entry of timed) this.#checkStall(entry);
       this.serve();
     });
   }
 
-  /** Takes away the reservation of a holder whose client has been stalled for `STALL.turnMs`. */
-  #checkStall(place: Place): void {
-    const movedBytes = place.holder.movedBytes?.();
-    const stalledMs = place.timer.read(movedBytes, this.#clientMs);
+  /** Takes away the reservation of a holder whose client is stalled for `STALL.reservationMs`. */
+  #checkStall(entry: HolderEntry): void {
+    const movedBytes = entry.holder.movedBytes?.();
+    const stalledMs = entry.timer.read(movedBytes, this.#clientMs);
     if (stalledMs === 0 && movedBytes !== undefined) this.progressed();
-    if (stalledMs < STALL.turnMs) return;
-    if (place === this.#exempt) this.#exemptStalledMs = this.#clientMs;
-    place.stalledAt = movedBytes;
-    this.#enter(place, "stalled", 0);
+    if (stalledMs < STALL.reservationMs) return;
+    if (entry === this.#exempt) this.#exemptStalledMs = this.#clientMs;
+    entry.stalledAt = movedBytes;
+    this.#setState(entry, "stalled", 0);
     if (this.hasWaiters) this.onStall();
   }
 }
@@ -257,7 +257,7 @@ export class ByteQueue {
 export const STALL = {
   bytes: 64 * 1024,
   /** After a stall of this length, the client only loses its reservation in a queue. */
-  turnMs: 1000,
+  reservationMs: 1000,
   /** After a stall of this length, the client is disconnected if the node needs its memory. */
   closeMs: 10_000,
 } as const;
@@ -272,9 +272,9 @@ export class StallTimer {
    * transfers, and is undefined while the node is not waiting for the client.
    */
   read(movedBytes: number | undefined, nowMs: number): number {
-    const before = this.#movedBytes;
-    const isStalled = movedBytes !== undefined && before !== undefined &&
-      Math.abs(movedBytes - before) < STALL.bytes;
+    const movedBefore = this.#movedBytes;
+    const isStalled = movedBytes !== undefined && movedBefore !== undefined &&
+      Math.abs(movedBytes - movedBefore) < STALL.bytes;
     if (isStalled) return nowMs - this.#sinceMs;
     this.#movedBytes = movedBytes;
     this.#sinceMs = nowMs;

@@ -108,9 +108,9 @@ export function clusterLimits(commandBytes: number): Record<ClusterAccount, numb
   };
 }
 
-/** Rounds `bytes` down to whole MiB, between `least` and `most` MiB. Returns bytes. */
-function wholeMib(bytes: number, least: number, most = Infinity): number {
-  return Math.min(most, Math.max(least, Math.floor(bytes / MIB))) * MIB;
+/** Rounds `bytes` down to whole MiB, between `minMib` and `maxMib` MiB. Returns bytes. */
+function wholeMib(bytes: number, minMib: number, maxMib = Infinity): number {
+  return Math.min(maxMib, Math.max(minMib, Math.floor(bytes / MIB))) * MIB;
 }
 
 /** The plan of a node that does not have a process to itself. */

@@ -114,7 +114,7 @@ function samplesBy(label: string, values: Iterable<readonly [string | number, nu
 
 const ROLES = ["leader", "follower", "candidate", "pre_candidate", "learner", "replica"];
 
-const OF_CLIENTS: readonly MetricFamily[] = [
+const CLIENT_FAMILIES: readonly MetricFamily[] = [
   histogram(
     "command_duration_seconds",
     "From the arrival of a command to its reply, its commit included.",
@@ -191,7 +191,7 @@ const OF_CLIENTS: readonly MetricFamily[] = [
   ),
 ];
 
-const OF_RAFT: readonly MetricFamily[] = [
+const RAFT_FAMILIES: readonly MetricFamily[] = [
   gauge("raft_term", "Current term.", ({ raft }) => raft.term),
   gauge(
     "raft_role",
@@ -287,7 +287,7 @@ const OF_RAFT: readonly MetricFamily[] = [
   ),
 ];
 
-const OF_STORAGE: readonly MetricFamily[] = [
+const STORAGE_FAMILIES: readonly MetricFamily[] = [
   histogram(
     "log_fsync_seconds",
     "Commits of the log, each an fsync.",
@@ -406,7 +406,7 @@ function healthGauge(
   return { ...gauge(name, help, ({ cluster }) => read(cluster.problems ?? [])), withoutCluster };
 }
 
-const OF_HEALTH: readonly MetricFamily[] = [
+const HEALTH_FAMILIES: readonly MetricFamily[] = [
   healthGauge(
     "health_problems",
     "Number of problems of the cluster, by severity.",
@@ -427,7 +427,7 @@ const OF_HEALTH: readonly MetricFamily[] = [
   ),
 ];
 
-const OF_TENANTS: readonly MetricFamily[] = [
+const TENANT_FAMILIES: readonly MetricFamily[] = [
   gauge("tenants", "Number of tenants.", ({ storage }) => storage.metadata.tenants.size || []),
   gauge("tenant_keys", "Keys, by tenant.", byTenant("keys")),
   gauge("tenant_used_bytes", "Size as the tenant's maxmemory counts it.", byTenant("usedBytes")),
@@ -441,7 +441,7 @@ const OF_TENANTS: readonly MetricFamily[] = [
   ),
 ];
 
-const OF_PROCESS: readonly MetricFamily[] = [
+const PROCESS_FAMILIES: readonly MetricFamily[] = [
   gauge("info", "1; what runs, in labels.", ({ sqliteVersion, cluster }) => [{
     labels: {
       version: BALSA_VERSION,
@@ -501,7 +501,7 @@ const OF_PROCESS: readonly MetricFamily[] = [
   }),
 ];
 
-const OF_SHARDS: readonly MetricFamily[] = [
+const SHARD_FAMILIES: readonly MetricFamily[] = [
   gauge(
     "shard_own",
     "1 for the shard of this node.",
@@ -533,11 +533,11 @@ const OF_SHARDS: readonly MetricFamily[] = [
 
 /** All metrics of GET /metrics. */
 export const FAMILIES: readonly MetricFamily[] = [
-  ...OF_HEALTH,
-  ...OF_CLIENTS,
-  ...OF_RAFT,
-  ...OF_SHARDS,
-  ...OF_STORAGE,
-  ...OF_TENANTS,
-  ...OF_PROCESS,
+  ...HEALTH_FAMILIES,
+  ...CLIENT_FAMILIES,
+  ...RAFT_FAMILIES,
+  ...SHARD_FAMILIES,
+  ...STORAGE_FAMILIES,
+  ...TENANT_FAMILIES,
+  ...PROCESS_FAMILIES,
 ];

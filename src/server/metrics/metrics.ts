@@ -21,7 +21,7 @@ export interface CommandMetrics {
   readonly kind: "read" | "write" | "other";
 }
 
-const SCRIPT = /^(eval|evalsha|fcall)(_ro)?$/;
+const SCRIPT_COMMAND = /^(eval|evalsha|fcall)(_ro)?$/;
 /** An error whose first word is longer than this counts as ERR, as in Redis. */
 const CODE_BYTES_MAX = 30;
 /** Scripts can invent error codes. Beyond this many, new codes share one count, as in Redis 7.4. */
@@ -170,9 +170,9 @@ export class Metrics {
       counts.failed++;
       if (!(reply instanceof CalledErrorReply)) this.#countError(reply);
     } else if (counts.isScript && Array.isArray(reply)) {
-      const errors = this.errorReplies;
+      const errorsBefore = this.errorReplies;
       this.#countNested(counts, reply);
-      if (this.errorReplies > errors) counts.failed++;
+      if (this.errorReplies > errorsBefore) counts.failed++;
     }
   }
 
@@ -226,11 +226,14 @@ export class Metrics {
     this.errorReplies++;
     const space = reply.text.indexOf(" ");
     const code = space < 0 || space > CODE_BYTES_MAX ? "ERR" : reply.text.slice(0, space);
-    const isCounted = this.#errors.size < CODES_MAX || this.#errors.has(code);
-    const counted = isCounted ? code : OTHER_CODES;
-    const count = this.#errors.get(counted);
+    const hasOwnCount = this.#errors.size < CODES_MAX || this.#errors.has(code);
+    const countedCode = hasOwnCount ? code : OTHER_CODES;
+    const count = this.#errors.get(countedCode);
     // Copy a new code, because a slice would keep the whole error text in memory.
-    this.#errors.set(count === undefined ? headOf(counted, Infinity) : counted, (count ?? 0) + 1);
+    this.#errors.set(
+      count === undefined ? headOf(countedCode, Infinity) : countedCode,
+      (count ?? 0) + 1,
+    );
   }
 
   #countsOf(command: Command): CommandMetrics {
@@ -238,7 +241,7 @@ export class Metrics {
     let counts = this.#commands.get(name);
     if (counts === undefined) {
       const latencyMs = new Histogram(TIME_BOUNDS_MS);
-      const isScript = SCRIPT.test(name);
+      const isScript = SCRIPT_COMMAND.test(name);
       const kind = command.path === "read" || command.path === "write" ? command.path : "other";
       counts = { calls: 0, totalMs: 0, rejected: 0, failed: 0, latencyMs, isScript, kind };
       this.#commands.set(name, counts);

@@ -56,11 +56,15 @@ function valuesOf(name: string): (sample: Sample) => Value[] {
 function histogramValues(name: string, labels: Value["labels"], histogram: Histogram): Value[] {
   const { bounds, counts, sum, count } = histogram;
   const values: Value[] = [];
-  let below = 0;
+  let cumulativeCount = 0;
   for (const [i, bound] of bounds.entries()) {
-    below += counts[i];
+    cumulativeCount += counts[i];
     const le = bound / 1000;
-    values.push({ metricName: `${name}_bucket`, labels: { ...labels, le }, value: below });
+    values.push({
+      metricName: `${name}_bucket`,
+      labels: { ...labels, le },
+      value: cumulativeCount,
+    });
   }
   values.push({ metricName: `${name}_bucket`, labels: { ...labels, le: "+Inf" }, value: count });
   values.push({ metricName: `${name}_sum`, labels, value: sum / 1000 });

@@ -23,12 +23,12 @@ export class AppliedWaiters {
 
   /** Resolves the waits for all positions up to `index`, which this node has now applied. */
   applied(index: number): void {
-    this.#settle((waiter) => waiter.index <= index, true);
+    this.#settle((waiter) => waiter.index <= index, /* isReached */ true);
   }
 
   /** Ends the waits whose deadline has come. */
   tick(nowMs: number): void {
-    this.#settle((waiter) => waiter.deadlineMs <= nowMs, false);
+    this.#settle((waiter) => waiter.deadlineMs <= nowMs, /* isReached */ false);
   }
 
   #settle(isDone: (waiter: Waiter) => boolean, isReached: boolean): void {

@@ -13,7 +13,7 @@ import { DISK_READ_TIMEOUT } from "../errors.ts";
 const REPEATED_MS_MAX = 1500;
 
 /** The reads of one session, of which the first waits for the disk. */
-interface Waiting {
+interface SessionReads {
   reads: Pending[];
   /** Tracks the loads from the disk that the first read waits for. */
   attempt: Attempt;
@@ -44,11 +44,11 @@ export interface ColdReadsOptions {
  */
 export class ColdReads {
   readonly #options: ColdReadsOptions;
-  readonly #waiting = new Map<Session, Waiting>();
+  readonly #waiting = new Map<Session, SessionReads>();
   /** The sessions whose loads have ended. */
-  readonly #loaded = new Set<Session>();
+  readonly #loadedSessions = new Set<Session>();
   /** The reads that `runLoaded` is running again. */
-  #retrying: Waiting | undefined;
+  #retrying: SessionReads | undefined;
 
   constructor(options: ColdReadsOptions) {
     this.#options = options;
@@ -89,14 +89,16 @@ export class ColdReads {
     const { session, command } = pending;
     const retrying = this.#retrying?.first.session === session ? this.#retrying : undefined;
     const isRetry = retrying?.first === pending;
-    const isShared = retrying !== undefined && (isRetry || retrying.attempt.isReusable);
-    const attempt = isShared ? retrying.attempt : this.#attemptOf(session);
+    const reusesAttempt = retrying !== undefined && (isRetry || retrying.attempt.isReusable);
+    const attempt = reusesAttempt ? retrying.attempt : this.#newAttempt(session);
     let stops = isRetry ? retrying.stops : 0;
     const earlierMs = isRetry ? retrying.spentMs : 0;
     const startMs = isRetry ? this.#options.clock.monotonicMs() : undefined;
     this.#options.loadData(attempt, pending);
     if (!attempt.isWaiting) {
-      if (stops++ >= STOPS_MAX || earlierMs >= REPEATED_MS_MAX || !mayStop(command)) {
+      const mustBlock = stops++ >= STOPS_MAX || earlierMs >= REPEATED_MS_MAX ||
+        !isInterruptible(command);
+      if (mustBlock) {
         answer();
         return true;
       }
@@ -111,9 +113,9 @@ export class ColdReads {
 
   /** Passes the reads of each session whose loads have ended to `run`. */
   runLoaded(run: (reads: readonly Pending[]) => void): void {
-    if (this.#loaded.size === 0) return;
-    for (const session of this.#loaded) {
-      this.#loaded.delete(session);
+    if (this.#loadedSessions.size === 0) return;
+    for (const session of this.#loadedSessions) {
+      this.#loadedSessions.delete(session);
       const waiting = this.#waiting.get(session);
       if (waiting === undefined || waiting.attempt.isWaiting) continue;
       this.#end(session, waiting);
@@ -138,14 +140,14 @@ export class ColdReads {
     }
   }
 
-  #end(session: Session, { sinceMs }: Waiting): void {
+  #end(session: Session, { sinceMs }: SessionReads): void {
     this.#waiting.delete(session);
     this.#options.ops.misses.waitMs.observe(this.#options.clock.monotonicMs() - sinceMs);
   }
 
-  #attemptOf(session: Session): Attempt {
-    return new Attempt(this.#options.ops.misses, true, () => {
-      this.#loaded.add(session);
+  #newAttempt(session: Session): Attempt {
+    return new Attempt(this.#options.ops.misses, /* isUrgent */ true, () => {
+      this.#loadedSessions.add(session);
       this.#options.schedule();
     });
   }
@@ -155,7 +157,7 @@ export class ColdReads {
  * Whether a cache miss may interrupt a read. Scripts and transactions must not restart, because
  * they report their commands as they run. A read of all keys would repeat too much work.
  */
-function mayStop({ name, keys, findKeys, runsScript, waiting }: DataCommand): boolean {
+function isInterruptible({ name, keys, findKeys, runsScript, waiting }: DataCommand): boolean {
   if (runsScript || waiting !== undefined) return false;
   return keys !== undefined || findKeys !== undefined || name === "scan";
 }

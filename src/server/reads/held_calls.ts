@@ -11,7 +11,7 @@ import { ITEM_BYTES } from "../../storage/meters/memory_meter.ts";
 import { CallTimer } from "../metrics/metrics.ts";
 
 /** Beyond this many calls or bytes, buffered calls are reported even if the read may run again. */
-const HELD_MAX = 10_000;
+const HELD_CALLS_MAX = 10_000;
 const HELD_BYTES_MAX = 4 * 1024 * 1024;
 
 /**
@@ -22,7 +22,7 @@ export class HeldCalls implements CallObserver {
   caller: ClientView | undefined;
   readonly #scripting: ScriptSurroundings;
   readonly #timer: CallTimer;
-  #held: ((outlet: CallOutlet) => void)[] = [];
+  #heldReports: ((outlet: CallOutlet) => void)[] = [];
   #heldBytes = 0;
 
   /** `nowMs`: milliseconds of a monotonic clock. */
@@ -38,9 +38,9 @@ export class HeldCalls implements CallObserver {
   ran(command: RunnableCommand, argv: readonly Bytes[], db: number, reply: Reply): void {
     const durationMs = this.#timer.lap();
     // The reply may be large, and only errors matter.
-    const kept = reply instanceof ErrorReply ? reply : null;
+    const errorReply = reply instanceof ErrorReply ? reply : null;
     for (const { length } of argv) this.#heldBytes += ITEM_BYTES + length;
-    this.#hold((outlet) => outlet.report(command, argv, db, durationMs, kept));
+    this.#hold((outlet) => outlet.report(command, argv, db, durationMs, errorReply));
   }
 
   refused(command: Command | undefined, reply: ErrorReply): void {
@@ -48,23 +48,25 @@ export class HeldCalls implements CallObserver {
   }
 
   #hold(report: (outlet: CallOutlet) => void): void {
-    this.#held.push(report);
-    if (this.#held.length >= HELD_MAX || this.#heldBytes > HELD_BYTES_MAX) this.release();
+    this.#heldReports.push(report);
+    if (this.#heldReports.length >= HELD_CALLS_MAX || this.#heldBytes > HELD_BYTES_MAX) {
+      this.release();
+    }
   }
 
   release(): void {
-    if (this.#held.length === 0) return;
+    if (this.#heldReports.length === 0) return;
     const { calls } = this.#scripting.outlets;
     if (calls !== undefined) {
       calls.caller = this.caller;
-      this.#held.forEach((report) => report(calls));
+      this.#heldReports.forEach((report) => report(calls));
     }
     this.drop();
   }
 
   /** Discards the buffered calls, because the read will run again. */
   drop(): void {
-    if (this.#held.length > 0) this.#held = [];
+    if (this.#heldReports.length > 0) this.#heldReports = [];
     this.#heldBytes = 0;
   }
 }

@@ -45,7 +45,7 @@ export interface TriedWrite {
  * A tried write is checked twice with its command's `noopReply`:
  * - On arrival, against this node's current data, so that a write that changes something goes to
  *   the log without delay.
- * - At a read index, like any linearizable read. This check gives the reply, or CHANGES if the
+ * - At a read index, like any linearizable read. This check gives the reply, or `CHANGES` if the
  *   write must go to the log after all.
  */
 export class Noops {
@@ -53,7 +53,7 @@ export class Noops {
   readonly #source: Pick<SourceTable, "isFollowing">;
   readonly #context: DataContext;
   /** Caches the result of `#asRead` for each write command. */
-  readonly #tries = new Map<DataCommand, DataCommand>();
+  readonly #readsByWrite = new Map<DataCommand, DataCommand>();
 
   constructor(ops: RedisOperations, source: Pick<SourceTable, "isFollowing">) {
     this.#ops = ops;
@@ -69,10 +69,10 @@ export class Noops {
     if (command.noopReply === undefined || session.pendingLog > 0) return undefined;
     const reply = isStale(session.consistency) ? CHANGES : this.#firstCheck(request);
     if (reply === CHANGES) return undefined;
-    let read = this.#tries.get(command);
+    let read = this.#readsByWrite.get(command);
     if (read === undefined) {
       read = inOneShape(this.#asRead(command));
-      this.#tries.set(command, read);
+      this.#readsByWrite.set(command, read);
     }
     const look = CHECKED_ONCE.has(command.name)
       ? { reply, index: this.#ops.applied.index, expireAtMs: this.#context.seenExpireAtMs }
@@ -86,7 +86,7 @@ export class Noops {
       !this.#source.isFollowing;
   }
 
-  /** The reply of a write that would leave this node's current data unchanged, or else CHANGES. */
+  /** The reply of a write that would leave the current local data unchanged, or else `CHANGES`. */
   #firstCheck({ session: { db }, command, argv, bytes }: ClientRequest<DataCommand>): Reply {
     const { applied, misses } = this.#ops;
     if (argv.length > TRIED_ARGUMENTS_MAX) return CHANGES;
@@ -96,8 +96,10 @@ export class Noops {
     try {
       let reply: Reply = CHANGES;
       // On a slow disk, a cache miss sends the write to the log.
-      if (!misses.isSlow) reply = this.#answer(command, context, argv);
-      else new Attempt(misses, true).run(() => reply = this.#answer(command, context, argv));
+      if (!misses.isSlow) reply = this.#noopReplyOf(command, context, argv);
+      else {new Attempt(misses, /* isUrgent */ true).run(() =>
+          reply = this.#noopReplyOf(command, context, argv)
+        );}
       return bytes > TRIED_BYTES_MAX ? CHANGES : reply;
     } catch {
       // The state machine will get the same error, and handles it: see undo.ts.
@@ -120,7 +122,7 @@ export class Noops {
         // nor misses.
         context.isLocal = false;
         try {
-          return this.#answer(command, context, argv);
+          return this.#noopReplyOf(command, context, argv);
         } finally {
           context.isLocal = true;
         }
@@ -128,7 +130,7 @@ export class Noops {
     };
   }
 
-  #answer(command: DataCommand, context: DataContext, argv: readonly Bytes[]): Reply {
+  #noopReplyOf(command: DataCommand, context: DataContext, argv: readonly Bytes[]): Reply {
     context.hasSeenExpired = false;
     const reply = command.noopReply!(context, argv);
     // An expired key must be deleted through the log, so the write is not a no-op.

@@ -82,8 +82,8 @@ const SLICE_MS = 50;
 /** How long a read with bounded staleness waits for the leader if the local data may be too old. */
 const STALE_WAIT_MS = 1000;
 
-/** Returned by `#attempt` instead of a reply. Never sent to a client. */
-const WAITS = err("this read waits for the disk");
+/** Returned by `#answerOnSlowDisk` instead of a reply. Never sent to a client. */
+const WAITS_FOR_DISK = err("this read waits for the disk");
 
 /** Reads that share one read index. */
 interface Round {
@@ -121,7 +121,7 @@ interface ConfirmedRound {
  * A read passes three queues:
  * 1. `#gathered`, until `start` requests one read index for all gathered reads: a _round_.
  * 2. `#rounds`, until the leader or this node's own Raft core answers.
- * 3. `#confirmed`, until the node has applied the read index.
+ * 3. `#confirmedRounds`, until the node has applied the read index.
  *
  * After that, a read may still wait for the disk (`ColdReads`), for memory (`WaitingReads`), or for
  * its client to take earlier replies. Reads that need no read index use `runNow`.
@@ -144,7 +144,7 @@ export class Reads {
   readonly #timer: CallTimer;
   readonly #calls: HeldCalls;
   readonly #waitingReads: WaitingReads;
-  readonly #cold: ColdReads;
+  readonly #coldReads: ColdReads;
   readonly short: ShortReads;
   readonly noops: Noops;
   #gathered: Pending[] = [];
@@ -152,16 +152,16 @@ export class Reads {
   /** Other nodes' requests to this leader, by the id of the round on this node. */
   readonly #peerRounds = new Map<number, PeerRound>();
   /** Rounds whose read index is known, oldest first. */
-  #confirmed: ConfirmedRound[] = [];
+  #confirmedRounds: ConfirmedRound[] = [];
   /** Bounds how stale the local data are, for reads with bounded staleness. */
   readonly #age = new DataAge();
-  #nextId: number;
+  #nextRoundId: number;
   /** `memoryBytes` for the running round. */
   #memoryBytes = 0;
 
   constructor(options: ReadsOptions) {
     this.#options = options;
-    this.#nextId = (options.incarnation % INCARNATIONS) * ROUNDS_PER_INCARNATION + 1;
+    this.#nextRoundId = (options.incarnation % INCARNATIONS) * ROUNDS_PER_INCARNATION + 1;
     this.#timer = new CallTimer(stopwatchOf(options.clock));
     const { scripting, metadata: { settings, tenants } } = options;
     this.#context = new DataContext(options.ops, options.prng, {
@@ -174,7 +174,7 @@ export class Reads {
     this.#calls = new HeldCalls(scripting, stopwatchOf(options.clock));
     this.noops = new Noops(options.ops, options.metadata.source);
     this.short = new ShortReads(options.ops, tenants);
-    this.#cold = new ColdReads(options);
+    this.#coldReads = new ColdReads(options);
     this.#waitingReads = new WaitingReads({
       unread: options.unread,
       giveUp: options.giveUp,
@@ -187,8 +187,8 @@ export class Reads {
 
   /** Whether no read is in progress. */
   get isIdle(): boolean {
-    return this.#gathered.length + this.#rounds.size + this.#confirmed.length === 0 &&
-      this.#waitingReads.isEmpty && this.#cold.isEmpty;
+    return this.#gathered.length + this.#rounds.size + this.#confirmedRounds.length === 0 &&
+      this.#waitingReads.isEmpty && this.#coldReads.isEmpty;
   }
 
   /**
@@ -219,16 +219,16 @@ export class Reads {
   logWaiting(session: Session): boolean {
     if (isStale(session.consistency)) return false;
     const lists = [...this.#rounds.values()].map(({ reads }) => reads).concat([this.#gathered]);
-    const own = lastReadsOf(session, lists);
-    if (own.length < session.pendingReads) return false;
-    if (own.some(({ command }) => command.tries === undefined)) {
+    const sessionReads = lastReadsOf(session, lists);
+    if (sessionReads.length < session.pendingReads) return false;
+    if (sessionReads.some(({ command }) => command.tries === undefined)) {
       const { raft, leadership } = this.#options;
       // A single voter confirms a read index at no cost, so the write can wait for it.
       if (leadership().isLeader && !raft.hasOtherVoters && !session.isProxied) return false;
-      if (!this.short.areShort(own)) return false;
+      if (!this.short.areShort(sessionReads)) return false;
     }
-    removeReads(own, lists);
-    for (const pending of own) {
+    removeReads(sessionReads, lists);
+    for (const pending of sessionReads) {
       session.readEnds();
       this.#options.toLog(pending);
     }
@@ -244,7 +244,7 @@ export class Reads {
     const reads = session.takeDeferred();
     session.readsKeptUntilMs = deadlineMs;
     const [first] = this.#rounds.values();
-    const next = this.#confirmed[0] ?? first;
+    const next = this.#confirmedRounds[0] ?? first;
     if (next === undefined) this.#gathered = reads.concat(this.#gathered);
     else next.reads = reads.concat(next.reads);
   }
@@ -257,7 +257,7 @@ export class Reads {
     const waits = pending.command.path === "read" && pending.session.idle && isNoSpaceError(reply);
     if (!waits) return false;
     pending.session.attempt?.runsAgain(pending);
-    this.#waitingReads.add(pending, 0);
+    this.#waitingReads.add(pending, /* bytes */ 0);
     return true;
   }
 
@@ -277,7 +277,7 @@ export class Reads {
     if (!isLeader && leader === 0) return;
     if (!isLeader && !this.#askByLease(leader, nowMs)) return;
     if (this.#gathered.length === 0 && !this.#age.isToRenew) return;
-    const id = this.#nextId++;
+    const id = this.#nextRoundId++;
     const reads = this.#gathered;
     // `readIndex` returns undefined if it accepts the request. The answer arrives in `confirmed`
     // or, from another node, in `indexReceived`.
@@ -293,8 +293,8 @@ export class Reads {
   #askByLease(leader: NodeId, askedMs: number): boolean {
     const reads = this.#gathered.filter(isByLease);
     if (reads.length === 0) return true;
-    const id = this.#nextId++;
-    if (!this.#options.link.requestReadIndex(leader, id, true)) return false;
+    const id = this.#nextRoundId++;
+    if (!this.#options.link.requestReadIndex(leader, id, /* byLease */ true)) return false;
     this.#gathered = this.#gathered.filter((pending) => !isByLease(pending));
     this.#rounds.set(id, { reads, askedOf: leader, askedMs, byLease: true });
     return true;
@@ -322,17 +322,17 @@ export class Reads {
    * that the round must be retried.
    */
   indexReceived(id: number, index: number, term = 0): void {
-    const asked = this.#rounds.get(id);
-    if (asked === undefined) return;
+    const askedRound = this.#rounds.get(id);
+    if (askedRound === undefined) return;
     if (index < 0) return this.#retryRound(id);
-    if (asked.byLease) return this.#leaseReceived(id, index, term);
+    if (askedRound.byLease) return this.#onLeaseIndex(id, index, term);
     let reads: Pending[] = [];
-    for (const [earlier, round] of this.#rounds) {
+    for (const [roundId, round] of this.#rounds) {
       reads = reads.length === 0 ? round.reads : reads.concat(round.reads);
-      this.#rounds.delete(earlier);
-      if (earlier === id) break;
+      this.#rounds.delete(roundId);
+      if (roundId === id) break;
     }
-    this.#confirmed.push({ reads, index, term, askedMs: asked.askedMs });
+    this.#confirmedRounds.push({ reads, index, term, askedMs: askedRound.askedMs });
     if (this.#gathered.length > 0) this.#options.schedule();
     this.runConfirmed();
   }
@@ -341,29 +341,29 @@ export class Reads {
    * Confirms the `lease` reads of this round and all earlier rounds. Other reads keep waiting,
    * because the index may be based on a lease.
    */
-  #leaseReceived(id: number, index: number, term: number): void {
+  #onLeaseIndex(id: number, index: number, term: number): void {
     let reads: Pending[] = [];
-    for (const [earlier, round] of this.#rounds) {
+    for (const [roundId, round] of this.#rounds) {
       reads = reads.concat(round.reads.filter(isByLease));
       round.reads = round.reads.filter((pending) => !isByLease(pending));
       // A `lease` round may have inherited other reads from a failed round. Pass them on.
-      if (round.byLease) this.#retryRound(earlier);
-      if (earlier === id) break;
+      if (round.byLease) this.#retryRound(roundId);
+      if (roundId === id) break;
     }
-    this.#confirmed.push({ reads, index, term, askedMs: undefined });
+    this.#confirmedRounds.push({ reads, index, term, askedMs: undefined });
     this.runConfirmed();
   }
 
-  /** Handles a follower's request for a read index. */
+  /** Handles a follower's request for a read index. The answer -1 makes the follower retry. */
   requested(from: NodeId, id: number, byLease = false): void {
     const { raft, link, leadership, schedule } = this.#options;
     if (!leadership().isLeader) return link.answerReadIndex(from, id, -1);
     if (byLease && this.hasLease()) {
       link.answerReadIndex(from, id, this.#options.ops.applied.index, leadership().term);
     } else {
-      const own = this.#nextId++;
-      if (raft.readIndex(own) !== undefined) return link.answerReadIndex(from, id, -1);
-      this.#peerRounds.set(own, { from, id, term: leadership().term });
+      const ownId = this.#nextRoundId++;
+      if (raft.readIndex(ownId) !== undefined) return link.answerReadIndex(from, id, -1);
+      this.#peerRounds.set(ownId, { from, id, term: leadership().term });
     }
     // Send the commit index now. The follower needs it to serve its reads, and the round of
     // heartbeats may skip that follower.
@@ -390,8 +390,8 @@ export class Reads {
   runConfirmed(): void {
     if (isOutdated(this.#options.ops.applied)) return;
     const { index, term } = this.#options.ops.applied;
-    while (this.#confirmed.length > 0 && isReached(this.#confirmed[0], index, term)) {
-      const { reads, askedMs } = this.#confirmed.shift()!;
+    while (this.#confirmedRounds.length > 0 && isReached(this.#confirmedRounds[0], index, term)) {
+      const { reads, askedMs } = this.#confirmedRounds.shift()!;
       if (askedMs !== undefined) this.#age.reached(askedMs);
       this.#run(reads);
     }
@@ -399,12 +399,14 @@ export class Reads {
 
   /** Runs the reads whose data have been loaded from the disk. */
   runLoaded(): void {
-    this.#cold.runLoaded(this.#run);
+    this.#coldReads.runLoaded(this.#run);
   }
 
   /** Whether a session's consistency level allows it to read the local state without a round. */
   isReadableNow(session: Session): boolean {
-    if (session.pendingReads > this.#cold.countOf(session) || session.outputBlocked) return false;
+    if (session.pendingReads > this.#coldReads.countOf(session) || session.outputBlocked) {
+      return false;
+    }
     const { ops, clock, schedule } = this.#options;
     if (isOutdated(ops.applied)) return false;
     const { consistency } = session;
@@ -435,17 +437,17 @@ export class Reads {
 
   /** Fails the reads that wait for entries, while this node has no disk space for those entries. */
   refuseUnapplied(nowMs: number): void {
-    for (const round of this.#confirmed) {
-      round.reads = this.#dropOverdue(round.reads, nowMs, BEHIND_FOR_SPACE, Infinity);
+    for (const round of this.#confirmedRounds) {
+      round.reads = this.#dropOverdue(round.reads, nowMs, BEHIND_FOR_SPACE, /* untilMs */ Infinity);
     }
-    this.#confirmed = this.#confirmed.filter(({ reads }) => reads.length > 0);
+    this.#confirmedRounds = this.#confirmedRounds.filter(({ reads }) => reads.length > 0);
   }
 
   /** Answers overdue reads with an error. */
   abandonOverdue(nowMs: number): void {
     this.#waitingReads.tick(nowMs);
-    this.#cold.abandonOverdue(nowMs);
-    for (const round of this.#confirmed) {
+    this.#coldReads.abandonOverdue(nowMs);
+    for (const round of this.#confirmedRounds) {
       round.reads = this.#dropOverdue(round.reads, nowMs, BEHIND);
     }
     for (const [id, round] of this.#rounds) {
@@ -466,8 +468,8 @@ export class Reads {
       // An earlier read that went to the log, or waits for the disk, is answered first.
       const { session, deadlineMs } = pending;
       if (Math.max(deadlineMs, session.readsKeptUntilMs) > untilMs) return true;
-      if (session.pendingLog > 0 || this.#cold.countOf(session) > 0) return true;
-      if (!this.#defer(pending)) {
+      if (session.pendingLog > 0 || this.#coldReads.countOf(session) > 0) return true;
+      if (!this.#deferIfBlocked(pending)) {
         pending.session.readEnds();
         const maxMs = ageMaxMs(session.consistency);
         const refusal = maxMs === undefined ? reply : this.#age.refusal(maxMs, nowMs);
@@ -478,7 +480,7 @@ export class Reads {
   }
 
   /** Defers a read if its client's output is blocked, or an earlier read is already deferred. */
-  #defer(pending: Pending): boolean {
+  #deferIfBlocked(pending: Pending): boolean {
     const { session } = pending;
     if (!session.outputBlocked && session.deferredReads.length === 0) return false;
     session.defer(pending);
@@ -507,15 +509,15 @@ export class Reads {
 
   /**
    * Runs one read on the local data, within the memory limits, and turns an exception into an error
-   * reply. Returns undefined if the read blocks, and CHANGES if a tried write must go to the log.
+   * reply. Returns undefined if the read blocks, and `CHANGES` if a tried write must be logged.
    * Throws only NOT_LOADED (a cache miss on a slow disk) and errors that stop the node.
    */
   #answer(pending: Pending, command: DataCommand): Reply | undefined {
     const context = this.#context;
-    const elsewhere = this.#options.shardRefusal(pending);
-    if (elsewhere !== undefined) {
+    const shardError = this.#options.shardRefusal(pending);
+    if (shardError !== undefined) {
       pending.session.onGiveUp?.();
-      return elsewhere;
+      return shardError;
     }
     // A no-op write of `disk` durability goes to the log while applied entries are not yet durable,
     // because its reply must not depend on entries that may be lost.
@@ -529,7 +531,7 @@ export class Reads {
     this.#calls.caller = pending.session;
     const memory = context.ops.work.memory;
     const memoryBytes = this.#memoryBytes;
-    memory.begin(memoryBytes, false);
+    memory.begin(memoryBytes, /* isWriting */ false);
     try {
       return command.waiting === undefined
         ? context.runRead(command, pending.argv)
@@ -545,15 +547,17 @@ export class Reads {
     }
   }
 
-  /** Like `#answer`, for a slow disk. Returns WAITS if the read must wait for its data. */
-  #attempt(pending: Pending): Reply | undefined {
+  /** Like `#answer`, for a slow disk. Returns WAITS_FOR_DISK if the read must wait for its data. */
+  #answerOnSlowDisk(pending: Pending): Reply | undefined {
     const { lookups } = this.#context;
     const { hits, misses } = lookups;
     let reply: Reply | undefined;
-    if (this.#cold.run(pending, () => reply = this.#answer(pending, pending.command))) return reply;
+    if (this.#coldReads.run(pending, () => reply = this.#answer(pending, pending.command))) {
+      return reply;
+    }
     Object.assign(lookups, { hits, misses });
     this.#calls.drop();
-    return WAITS;
+    return WAITS_FOR_DISK;
   }
 
   /** Requeues the rest of a pipeline of slow reads, with a fresh timeout. */
@@ -593,7 +597,7 @@ export class Reads {
     const timer = this.#timer;
     timer.start();
     let spentMs = 0;
-    let paused: Set<Session> | undefined;
+    let pausedSessions: Set<Session> | undefined;
     for (let at = 0; at < reads.length; at++) {
       prefetchKeys(ops, reads, at);
       const pending = reads[at];
@@ -604,19 +608,21 @@ export class Reads {
         session.readEnds();
         continue;
       }
-      if (this.#cold.follows(pending)) continue;
-      if (paused?.has(session) && session.deferredReads.length === 0) {
+      if (this.#coldReads.follows(pending)) continue;
+      if (pausedSessions?.has(session) && session.deferredReads.length === 0) {
         session.defer(pending);
         continue;
       }
-      if (this.#defer(pending)) continue;
+      if (this.#deferIfBlocked(pending)) continue;
       this.running = session;
-      context.beginCommand(pending.db, true, session, this.#calls);
+      context.beginCommand(pending.db, /* isLocal */ true, session, this.#calls);
       const command = pending.command;
       let reply: Reply | undefined = null;
       if (session.pendingLog === 0) {
-        reply = ops.misses.isSlow ? this.#attempt(pending) : this.#answer(pending, command);
-        if (reply === WAITS) continue;
+        reply = ops.misses.isSlow
+          ? this.#answerOnSlowDisk(pending)
+          : this.#answer(pending, command);
+        if (reply === WAITS_FOR_DISK) continue;
       }
       session.readEnds();
       if (
@@ -641,11 +647,11 @@ export class Reads {
       this.#waitingReads.answered(pending);
       spentMs += durationMs;
       if (spentMs >= SLICE_MS && session.pendingReads > 0) {
-        (paused ??= new Set()).add(session);
+        (pausedSessions ??= new Set()).add(session);
       }
     }
     this.running = undefined;
-    for (const session of paused ?? []) this.#resumeLater(session);
+    for (const session of pausedSessions ?? []) this.#resumeLater(session);
     this.#options.undo().renew();
   }
 }
@@ -656,21 +662,21 @@ function isByLease({ session }: Pending): boolean {
 
 /** A session's reads in these lists, in order. They are mostly at the end of the last list. */
 function lastReadsOf(session: Session, lists: readonly Pending[][]): Pending[] {
-  const own: Pending[] = [];
+  const sessionReads: Pending[] = [];
   for (const list of lists.toReversed()) {
-    for (let at = list.length - 1; at >= 0 && own.length < session.pendingReads; at--) {
-      if (list[at].session === session) own.push(list[at]);
+    for (let at = list.length - 1; at >= 0 && sessionReads.length < session.pendingReads; at--) {
+      if (list[at].session === session) sessionReads.push(list[at]);
     }
   }
-  return own.reverse();
+  return sessionReads.reverse();
 }
 
 /** Removes the result of `lastReadsOf` from the lists. */
-function removeReads(own: readonly Pending[], lists: readonly Pending[][]): void {
-  let left = own.length;
+function removeReads(sessionReads: readonly Pending[], lists: readonly Pending[][]): void {
+  let left = sessionReads.length;
   for (const list of lists.toReversed()) {
     for (let at = list.length - 1; at >= 0 && left > 0; at--) {
-      if (list[at] !== own[left - 1]) continue;
+      if (list[at] !== sessionReads[left - 1]) continue;
       list.splice(at, 1);
       left--;
     }

@@ -36,7 +36,7 @@ export function asReadOfScript(
     if (!flags?.includes("no-writes")) return undefined;
     return [{ ...command, path: "read" }, request];
   }
-  const argv = readOf(scripting, session, name, request);
+  const argv = asReadOnlyArgv(scripting, session, name, request);
   if (argv === undefined) return undefined;
   const read = resolve(argv);
   assert(!(read instanceof ErrorReply) && read.path === "read", "it takes the same words");
@@ -44,7 +44,7 @@ export function asReadOfScript(
 }
 
 /** Rewrites EVAL and EVALSHA to their _RO variants. Returns undefined if the script may write. */
-function readOf(
+function asReadOnlyArgv(
   scripting: ScriptSurroundings,
   session: Call["session"],
   name: Bytes,
@@ -79,12 +79,12 @@ export function asLogged(pending: Pending, unread: UnreadReplies): Pending {
   const { command } = pending;
   if (command.tries !== undefined) return { ...pending, command: command.tries };
   const isWriter = command.name === "fcall" || command.onlyReads !== undefined;
-  if (!isWriter) return { ...pending, command: bounded(pending, unread) };
+  if (!isWriter) return { ...pending, command: withReplyLimit(pending, unread) };
   return { ...pending, command: { ...command, path: "write" } };
 }
 
 /** Wraps a logged read, which only this node runs, so that the size of its reply is limited. */
-function bounded({ command, session }: Pending, unread: UnreadReplies): Pending["command"] {
+function withReplyLimit({ command, session }: Pending, unread: UnreadReplies): Pending["command"] {
   if (command.waiting !== undefined) return command;
   const run: DataCommand["run"] = (context, argv) => {
     const { canWait } = unread;

@@ -53,8 +53,10 @@ export class ShortReads {
     if (this.#tooLong.has(last)) return false;
     let bytesLeft = BYTES_MAX;
     let fits = false;
-    this.#try(() => {
-      fits = reads.every((read) => (bytesLeft -= read.bytes + this.#bytesOf(read, bytesLeft)) >= 0);
+    this.#tryMeasure(() => {
+      fits = reads.every((read) =>
+        (bytesLeft -= read.bytes + this.#replyBytesOf(read, bytesLeft)) >= 0
+      );
     });
     if (!fits) this.#tooLong.add(last);
     return fits;
@@ -64,7 +66,7 @@ export class ShortReads {
   longBytes(read: QueuedCommand): number {
     if (!WHOLE_KEY_READS.has(read.command.name)) return 0;
     let bytes = 0;
-    this.#try(() => {
+    this.#tryMeasure(() => {
       const keys = read.argv.slice(1, read.command.name === "mget" ? undefined : 2);
       for (const key of keys) {
         const record = this.#context.ops.findWithoutUse(read.db, key);
@@ -72,7 +74,9 @@ export class ShortReads {
         bytes += dataBytes + (type === "string" ? 0 : size * ELEMENT_BYTES);
       }
       const mayBePart = read.argv.length > 1 + keys.length;
-      if (bytes < BYTES_MAX || (mayBePart && this.#bytesOf(read, BYTES_MAX) < BYTES_MAX)) bytes = 0;
+      if (bytes < BYTES_MAX || (mayBePart && this.#replyBytesOf(read, BYTES_MAX) < BYTES_MAX)) {
+        bytes = 0;
+      }
     });
     return Math.min(bytes, ESTIMATE_BYTES_MAX);
   }
@@ -80,11 +84,11 @@ export class ShortReads {
   /**
    * Calls `measure` on the current data. An error, or a cache miss on a slow disk, ends it early.
    */
-  #try(measure: () => void): void {
+  #tryMeasure(measure: () => void): void {
     const { applied, misses } = this.#context.ops;
     this.#context.beginEntry(applied);
     try {
-      if (misses.isSlow) new Attempt(misses, true).run(measure);
+      if (misses.isSlow) new Attempt(misses, /* isUrgent */ true).run(measure);
       else measure();
     } catch {
       // A limit was reached. Other errors are ignored too, because the real read will handle them.
@@ -92,14 +96,14 @@ export class ShortReads {
   }
 
   /** The size of a reply. Scripts and transactions are not measured. */
-  #bytesOf({ db, argv }: QueuedCommand, bytesMax: number): number {
-    const known = resolve(argv);
-    if (known instanceof ErrorReply) return 0;
-    const command = asReader(known, argv);
+  #replyBytesOf({ db, argv }: QueuedCommand, bytesMax: number): number {
+    const resolved = resolve(argv);
+    if (resolved instanceof ErrorReply) return 0;
+    const command = asReader(resolved, argv);
     if (command.path !== "read" || command.runsScript || command.noScript) return 0;
     if (command.name === "keys") return Infinity;
     const context = this.#context;
-    context.beginCommand(db, true, { noTouch: true, deepestFirst: false });
+    context.beginCommand(db, /* isLocal */ true, { noTouch: true, deepestFirst: false });
     return memoryBytes(context.readAside(command, argv, bytesMax));
   }
 }

@@ -27,9 +27,9 @@ export class WaitingReads {
   /** Oldest first. A read keeps its place and its deadline while it is retried. */
   readonly #waiting = new Map<Pending, Waiter>();
   /** The number of waiting reads that were answered since the last tick. */
-  #answered = 0;
+  #answeredCount = 0;
   /** `unread.slices` at the last tick. A change shows that clients are reading their replies. */
-  #slices = 0;
+  #lastSentSlices = 0;
   /** The ticks since the last answer. */
   #idleTicks = 0;
 
@@ -55,7 +55,7 @@ export class WaitingReads {
 
   /** A read has got its reply. */
   answered(pending: Pending): void {
-    if (this.#waiting.size > 0 && this.#waiting.delete(pending)) this.#answered++;
+    if (this.#waiting.size > 0 && this.#waiting.delete(pending)) this.#answeredCount++;
   }
 
   /**
@@ -65,15 +65,15 @@ export class WaitingReads {
    */
   tick(nowMs: number): void {
     const { unread, proceed, giveUp } = this.#options;
-    const hasAnswered = this.#answered > 0;
-    const isSending = this.#slices !== unread.slices;
-    this.#slices = unread.slices;
+    const hasAnswered = this.#answeredCount > 0;
+    const isSending = this.#lastSentSlices !== unread.slices;
+    this.#lastSentSlices = unread.slices;
     this.#idleTicks = hasAnswered ? 0 : this.#idleTicks + 1;
     // Other memory may have become free, so reads are also tried after 1, 4, 16, … ticks.
     const isDue = hasAnswered || Math.log2(this.#idleTicks) % 2 === 0;
     let { freeBytes } = unread;
-    let retries = this.#answered + 1;
-    this.#answered = 0;
+    let retries = this.#answeredCount + 1;
+    this.#answeredCount = 0;
     for (const [pending, waiter] of this.#waiting) {
       const { session } = pending;
       const renewedMs = nowMs + pending.deadlineMs - pending.startMs;

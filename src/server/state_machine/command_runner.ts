@@ -91,15 +91,18 @@ export class CommandRunner {
 
     // A command from a proxy has a ticket, by which its proxy session rejects duplicates.
     const { ticket } = logged;
-    const record = ticket && proxySessions.admit(ticket, logged.db);
-    if (record instanceof ErrorReply) return pending && this.#giveUp(pending, record);
+    const proxySession = ticket && proxySessions.admit(ticket, logged.db);
+    if (proxySession instanceof ErrorReply) {
+      if (pending !== undefined) this.#giveUp(pending, proxySession);
+      return;
+    }
     const failure = refusals.before(logged, earlierFailure);
     const isForClient = failure === undefined && !steps.mustRunWithoutClient(progress);
     const client = isForClient ? pending : undefined;
     let command = client?.command ?? resolveLogged(logged.argv);
     // Every node keeps the replies of a proxy session, because the session may move to any node.
-    if (record !== undefined && client === undefined && !(command instanceof ErrorReply)) {
-      if (command.path === "read") proxySessions.read(record, logged);
+    if (proxySession !== undefined && client === undefined && !(command instanceof ErrorReply)) {
+      if (command.path === "read") proxySessions.read(proxySession, logged);
       else command = proxySessions.withoutClient(command, ticket!);
     }
 
@@ -111,16 +114,16 @@ export class CommandRunner {
           ? this.#run(command, logged.argv)
           : this.#runBlocking(progress, command, logged, originOf(segment, sequence), client));
       steps.end(progress);
-      if (record !== undefined) {
+      if (proxySession !== undefined) {
         const origin = originOf(segment, sequence);
-        const isHeld = proxySessions.ran(record, command, logged, origin, reply);
+        const isHeld = proxySessions.ran(proxySession, command, logged, origin, reply);
         if (isHeld) client?.session.attempt?.holds(client);
       } else if (reply !== undefined && command.putBack !== undefined) {
         // Hold the elements that a pop has removed, so that they can be put back (pops/README.md).
         const pop = { db: logged.db, argv: withoutUser(logged.argv) };
         pops.popped(command, pop, originOf(segment, sequence), reply, client);
       }
-      if (reply !== undefined && command.path === "write") this.#digest(progress, reply);
+      if (reply !== undefined && command.path === "write") this.#addToDigest(progress, reply);
       this.#reportChanges(progress, command, logged.argv, client?.session);
       if (client !== undefined) {
         // A command that blocks has no reply yet.
@@ -148,7 +151,7 @@ export class CommandRunner {
       if (calls !== undefined) calls.caller = session;
       if (this.#hasListener) local.notifications.beginChangesOf(session);
     }
-    context.beginCommand(logged.db, !isWrite, session, calls);
+    context.beginCommand(logged.db, /* isLocal */ !isWrite, session, calls);
     steps.begin(progress, client);
     if (isWrite) limit.begin(logged.argv, context.tenant);
   }
@@ -201,7 +204,7 @@ export class CommandRunner {
   }
 
   /** Adds a write's reply to the checksum by which nodes detect that they have diverged. */
-  #digest({ state }: EntryProgress, reply: Reply): void {
+  #addToDigest({ state }: EntryProgress, reply: Reply): void {
     state.digest = digestReply(state.digest, reply, this.#parts.context.version);
   }
 
@@ -220,8 +223,8 @@ export class CommandRunner {
       this.#shardState = ops.shards.state;
       for (const { id } of metadata.tenants.all) local.tenantWrites?.(id);
     }
-    const inner = name === "idempotent" ? withoutUser(argv)[3].toLowerCase() : name;
-    metadata.changes.recorder.endCommand(inner);
+    const innerName = name === "idempotent" ? withoutUser(argv)[3].toLowerCase() : name;
+    metadata.changes.recorder.endCommand(innerName);
   }
 
   /** Serves the blocked commands that waited for the changes of the last command. */
@@ -240,7 +243,7 @@ export class CommandRunner {
   #giveUp(pending: Pending, reply: Reply): void {
     if (pending.isAbandoned) return;
     pending.session.onGiveUp?.();
-    this.#parts.local.reply(pending, reply, 0);
+    this.#parts.local.reply(pending, reply, /* durationMs */ 0);
   }
 }
 

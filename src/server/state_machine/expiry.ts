@@ -29,34 +29,34 @@ export function deleteExpired(
   if (context.isReplica || limit === 0) return { keys: 0, fields: 0 };
   let keys = 0;
   let fields = 0;
-  let left = limit;
+  let deletionsLeft = limit;
   let fieldBytesLeft = limitAt(context.version, GROUP_BYTES);
   for (const { db, key } of ops.expired(throughMs, limit)) {
     const record = ops.find(db, key);
     if (holdsReplies(db)) {
       ops.replies.delete(tenantOf(db), key);
-      left--;
+      deletionsLeft--;
     } else if (record === undefined) {
       // The key is stored but hidden, so it belongs to a slot that this shard does not own.
       expireHidden(context, db, key);
-      left--;
+      deletionsLeft--;
     } else if (record.expireAtMs > throughMs) {
       // The key itself is not due, so it is a hash with fields that are due.
-      const { seen, deleted, bytes } = deleteExpiredFields(context, db, key, left);
+      const { seen, deleted, bytes } = deleteExpiredFields(context, db, key, deletionsLeft);
       fields += deleted;
-      left -= seen;
+      deletionsLeft -= seen;
       fieldBytesLeft -= bytes;
     } else if (!context.hasExpired(record.expireAtMs)) {
       // The wall clock was set back, so the key's absolute expiry time has not come yet.
       ops.setExpiry(db, key, context.asOfNow(record.expireAtMs));
       context.effects?.replace(db, key, []);
-      left--;
+      deletionsLeft--;
     } else {
       deleteExpiredKey(context, recorder, db, key);
       keys++;
-      left--;
+      deletionsLeft--;
     }
-    if (left <= 0 || fieldBytesLeft <= 0) break;
+    if (deletionsLeft <= 0 || fieldBytesLeft <= 0) break;
   }
   recorder.endCommand("");
   return { keys, fields };

@@ -60,12 +60,12 @@ export class Refusals {
     const { metadata, context, limit } = this.#parts;
     const refusal = limit.refusalFor(error);
     if (refusal === undefined) throw error;
-    const isEarly = limit.hasKeptNothing &&
+    const isUnchanged = limit.hasKeptNothing &&
       metadata.changes.recorder.touchCount === touchesBefore &&
       context.version >= SINCE.refusalBeforeChanges;
     // Resolve the command again. The client's node may use a different command object, but all
     // nodes must decide identically.
-    const logged = isEarly ? resolveLogged(argv) : undefined;
+    const logged = isUnchanged ? resolveLogged(argv) : undefined;
     if (logged instanceof ErrorReply || logged?.changesOnlyKeys !== true) throw error;
     return refusal;
   }

@@ -106,7 +106,7 @@ export class StateMachine implements Applying {
       if (!replay.isActive) return;
       // Discard the messages and the context of the command that threw.
       notifications.retract();
-      context.beginCommand(0);
+      context.beginCommand(/* db */ 0);
     });
     context.countEvicted = (keys) => {
       if (!replay.isActive) this.evictedKeys += keys;
@@ -285,16 +285,16 @@ export class StateMachine implements Applying {
   #applySegment(progress: EntryProgress, segment: Segment): void {
     const { origins } = progress.state;
     const { node, incarnation, firstSequence, commands } = segment;
-    const known = origins.find((origin) => origin.node === node);
-    if (known !== undefined && known.incarnation > incarnation) return;
-    const isSameRun = known !== undefined && known.incarnation === incarnation;
+    const lastOrigin = origins.find((origin) => origin.node === node);
+    if (lastOrigin !== undefined && lastOrigin.incarnation > incarnation) return;
+    const isSameRun = lastOrigin !== undefined && lastOrigin.incarnation === incarnation;
     if (!isSameRun) this.#pieces.restarted(node);
-    const seen = isSameRun ? known.sequence : 0;
+    const appliedSequence = isSameRun ? lastOrigin.sequence : 0;
     const lastSequence = firstSequence + commands.length - 1;
     // Skip duplicates, and segments after a gap. Their node resends the missing commands and the
     // later ones, in order.
-    if (lastSequence <= seen || firstSequence > seen + 1) return;
-    let at = Math.max(0, seen + 1 - firstSequence);
+    if (lastSequence <= appliedSequence || firstSequence > appliedSequence + 1) return;
+    let at = Math.max(0, appliedSequence + 1 - firstSequence);
     const isOwn = node === this.#local.node && incarnation === this.#local.incarnation;
     if (isOwn) this.#timer.start();
     for (; at < commands.length && !this.#limit.isFull; at++) {
@@ -302,7 +302,7 @@ export class StateMachine implements Applying {
       this.#commands.apply(progress, segment, at, isOwn);
     }
     if (at < commands.length && !this.replay.isActive) this.#local.deferred?.(isOwn);
-    const updated = origins.filter((origin) => origin !== known);
+    const updated = origins.filter((origin) => origin !== lastOrigin);
     updated.push({ node, incarnation, sequence: firstSequence + at - 1 });
     progress.state.origins = updated;
   }

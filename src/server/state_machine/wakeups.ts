@@ -44,11 +44,11 @@ export class Wakeups {
 
   #serveWrites(progress: EntryProgress, cause: Run | undefined): void {
     const { context, metadata, waiting } = this.#parts;
-    context.beginCommand(0);
+    context.beginCommand(/* db */ 0);
     waiting.serve(
       cause,
       (tryServe) => this.#attempt(progress, tryServe),
-      (reply) => this.#digest(progress, reply),
+      (reply) => this.#addToDigest(progress, reply),
     );
     context.effects?.endCommand(context);
     metadata.changes.recorder.endCommand("waiting");
@@ -78,7 +78,7 @@ export class Wakeups {
     try {
       return ops.work.memory.aside(Infinity, run);
     } catch (error) {
-      context.beginCommand(0, true);
+      context.beginCommand(/* db */ 0, /* isLocal */ true);
       return error instanceof ShortOfMemory ? NO_SPACE_NOW : undo.readThrew(error);
     }
   };
@@ -94,17 +94,20 @@ export class Wakeups {
   }
 
   #endAll(progress: EntryProgress): void {
-    this.#parts.waiting.end(() => NO_MASTER_ANY_MORE, (reply) => this.#digest(progress, reply));
+    this.#parts.waiting.end(
+      () => NO_MASTER_ANY_MORE,
+      (reply) => this.#addToDigest(progress, reply),
+    );
   }
 
   #endMoved(progress: EntryProgress): void {
     this.#parts.waiting.end(
       (waiter) => shardRefusal(this.#parts.ops.shards, waiter.argv),
-      (reply) => this.#digest(progress, reply),
+      (reply) => this.#addToDigest(progress, reply),
     );
   }
 
-  #digest({ state }: EntryProgress, reply: Reply): void {
+  #addToDigest({ state }: EntryProgress, reply: Reply): void {
     state.digest = digestReply(state.digest, reply, this.#parts.context.version);
   }
 }

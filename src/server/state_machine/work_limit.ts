@@ -31,9 +31,9 @@ export class WorkLimit {
   /** Whether the running write is subject to its tenant's `max-work`. */
   #hasMaxWork = false;
   /** The work units that the rest of the entry may spend. */
-  #entryLeft = Infinity;
+  #entryUnitsLeft = Infinity;
   /** The work units that the running write may spend; Infinity while none runs. */
-  #allowed = Infinity;
+  #allowedUnits = Infinity;
   /** The memory limit for one command. */
   #memoryBytes = Infinity;
   /** How much memory the entry's writes have retained so far. */
@@ -43,7 +43,7 @@ export class WorkLimit {
   /** Whether the state machine version counts a tenant's `max-work` in calibrated units. */
   #isCalibrated = false;
   /** Whether the state machine version skips the rest of a full entry, for its nodes to resend. */
-  #defers = false;
+  #defersWhenFull = false;
 
   constructor(work: WorkMeter) {
     this.#work = work;
@@ -55,28 +55,31 @@ export class WorkLimit {
     this.#keptBytes = 0;
     this.#hasMaxWork = false;
     this.#isCalibrated = version >= SINCE.calibratedWork;
-    this.#defers = version >= SINCE.deferredCommands;
+    this.#defersWhenFull = version >= SINCE.deferredCommands;
     this.tenants.beginBatch();
     this.#work.memory.end();
     this.#work.memory.beginEntry(version, version >= SINCE.nameLimits ? memoryBytes : Infinity);
     const hasLimit = version >= SINCE.workLimits;
-    this.#entryLeft = hasLimit ? this.#work.unitsMax * ENTRY_COMMANDS_MAX : Infinity;
-    this.#setAllowed(Infinity);
+    this.#entryUnitsLeft = hasLimit ? this.#work.unitsMax * ENTRY_COMMANDS_MAX : Infinity;
+    this.#setAllowedUnits(Infinity);
   }
 
   /** Whether the entry has spent all its work units, so that its remaining steps must fail. */
   get isUsedUp(): boolean {
-    return this.#entryLeft <= 0;
+    return this.#entryUnitsLeft <= 0;
   }
 
   /** Whether the next command would not get the whole memory limit, and so must be deferred. */
   get isFull(): boolean {
-    return this.#defers && this.#takenBytes > 0;
+    return this.#defersWhenFull && this.#takenBytes > 0;
   }
 
   /** How much the entry's earlier writes reduce the memory limit of the next write. */
   get #takenBytes(): number {
-    return Math.max(0, this.#keptBytes - (this.#defers ? this.#memoryBytes * FULL_SHARE : 0));
+    return Math.max(
+      0,
+      this.#keptBytes - (this.#defersWhenFull ? this.#memoryBytes * FULL_SHARE : 0),
+    );
   }
 
   /** Sets the work and memory limits for a write that is about to run. */
@@ -85,12 +88,14 @@ export class WorkLimit {
     this.#tenant = tenant;
     this.#hasMaxWork = units !== Infinity;
     this.#work.beginWrite();
-    if (this.#entryLeft !== Infinity) this.#setAllowed(Math.min(this.#next, units));
+    if (this.#entryUnitsLeft !== Infinity) {
+      this.#setAllowedUnits(Math.min(this.#nextWriteUnits, units));
+    }
     let ownBytes = 2 * SMALL_BYTES;
     for (let at = 0; at < argv.length; at++) ownBytes += ITEM_BYTES + argv[at].length;
     this.#ownBytes = ownBytes;
     this.#work.pressure.relieve();
-    this.#work.memory.begin(ownBytes + this.#memoryBytes - this.#takenBytes, true);
+    this.#work.memory.begin(ownBytes + this.#memoryBytes - this.#takenBytes, /* isWriting */ true);
   }
 
   /** The reply to the running write if `error` says that it exceeds its memory or `max-work`. */
@@ -112,13 +117,13 @@ export class WorkLimit {
     const memory = this.#work.memory;
     if (memory.isWriting) this.#keptBytes += Math.max(0, memory.kept - this.#ownBytes);
     memory.end();
-    if (this.#allowed === Infinity) return;
-    const units = this.#allowed - this.#work.left;
+    if (this.#allowedUnits === Infinity) return;
+    const units = this.#allowedUnits - this.#work.left;
     // Cap the charge, because a command may be stopped for requesting far more than it has spent.
-    this.#entryLeft -= Math.min(units, this.#allowed);
+    this.#entryUnitsLeft -= Math.min(units, this.#allowedUnits);
     if (this.#hasMaxWork) this.tenants.charge(this.#tenant, units);
     this.#hasMaxWork = false;
-    this.#setAllowed(Infinity);
+    this.#setAllowedUnits(Infinity);
   }
 
   /**
@@ -126,16 +131,16 @@ export class WorkLimit {
    * earlier attempt.
    */
   skip(): void {
-    this.#entryLeft -= this.#next;
+    this.#entryUnitsLeft -= this.#nextWriteUnits;
   }
 
   /** The work units that the next write may spend, before its tenant's limit is considered. */
-  get #next(): number {
-    return Math.min(this.#work.unitsMax, this.#entryLeft);
+  get #nextWriteUnits(): number {
+    return Math.min(this.#work.unitsMax, this.#entryUnitsLeft);
   }
 
-  #setAllowed(units: number): void {
-    this.#allowed = units;
+  #setAllowedUnits(units: number): void {
+    this.#allowedUnits = units;
     this.#work.left = units;
     if (this.#isCalibrated && this.#hasMaxWork) this.#work.calibrate(units);
     else this.#work.isCalibrated = false;

@@ -28,14 +28,14 @@ export class CommandLimit {
   review: () => void = () => {};
   readonly #options: CommandLimitOptions;
   /** The last report of each node. A node that is down keeps its value. */
-  readonly #reported = new Map<NodeId, number>();
+  readonly #reportedBytes = new Map<NodeId, number>();
   /** The setting `command-memory-limit`; 0 if the limit is derived from the members' reports. */
   #configuredBytes = 0;
 
   constructor(options: CommandLimitOptions) {
     this.#options = options;
     this.ownBytes = options.ownBytes;
-    this.#reported.set(options.self, this.ownBytes ?? Infinity);
+    this.#reportedBytes.set(options.self, this.ownBytes ?? Infinity);
     options.config.follow("command-memory-limit", (bytes) => {
       this.#configuredBytes = bytes === "0" ? 0 : Math.max(BYTES_MIN, Number(bytes));
       this.review();
@@ -50,7 +50,7 @@ export class CommandLimit {
 
   /** Records how much memory another node can afford for one command. */
   reported(node: NodeId, bytes: number): void {
-    this.#reported.set(node, bytes);
+    this.#reportedBytes.set(node, bytes);
     this.review();
   }
 
@@ -59,7 +59,7 @@ export class CommandLimit {
     // Assume the current limit for a member that has not reported, because that member may be the
     // one that caused it.
     const smallest = memberIds(this.#options.raft.status().configuration)
-      .reduce((bytes, id) => Math.min(bytes, this.#reported.get(id) ?? current), Infinity);
+      .reduce((bytes, id) => Math.min(bytes, this.#reportedBytes.get(id) ?? current), Infinity);
     return this.#configuredBytes || smallest;
   }
 }

@@ -50,11 +50,10 @@ export class ForwardNotices {
     if (!commands.some((_, at) => isWithdrawn(at))) return undefined;
     return {
       ...segment,
-      commands: commands.map(({ db, argv, ticket }, at) => ({
-        db,
-        argv: !isWithdrawn(at) ? argv : argv[0] === PIECE_NAME ? [PIECE_NAME] : [],
-        ticket,
-      })),
+      commands: commands.map(({ db, argv, ticket }, at) => {
+        if (!isWithdrawn(at)) return { db, argv, ticket };
+        return { db, argv: argv[0] === PIECE_NAME ? [PIECE_NAME] : [], ticket };
+      }),
     };
   }
 }

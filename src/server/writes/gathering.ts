@@ -31,7 +31,7 @@ export class Gathering {
   /** The deadline of the wait, on the monotonic clock. */
   #untilMs = -Infinity;
   /** The number of unsent commands that ends the wait early. */
-  #expected = 0;
+  #expectedCommands = 0;
   /** When the entry that is being applied answered its first command. */
   #answeredMs: number | undefined;
   /** How many of the clients that this entry has answered are expected to write again. */
@@ -55,18 +55,20 @@ export class Gathering {
     if (habit.score >= EXPECTED_SCORE) this.#loopingClients++;
   }
 
-  /** Call after an entry with commands of this node is applied. `unsent`: the queued commands. */
-  applied(nowMs: number, unsent: number): void {
+  /** Call after applying an entry with commands of this node. `unsentCount`: those queued. */
+  applied(nowMs: number, unsentCount: number): void {
     this.#untilMs = nowMs + GATHER_MS;
-    this.#expected = this.#loopingClients + unsent;
+    this.#expectedCommands = this.#loopingClients + unsentCount;
     this.isExpecting = this.#loopingClients > 0;
     this.#answeredMs = undefined;
     this.#loopingClients = 0;
   }
 
-  /** Whether `unsent` commands should wait for more. If so, `schedule` is called after the wait. */
-  waits(unsent: number): boolean {
-    if (unsent >= this.#expected || this.#clock.monotonicMs() >= this.#untilMs) return false;
+  /** Whether unsent commands should wait for more. If so, `schedule` is called after the wait. */
+  waits(unsentCount: number): boolean {
+    if (unsentCount >= this.#expectedCommands || this.#clock.monotonicMs() >= this.#untilMs) {
+      return false;
+    }
     this.#timer ??= this.#clock.after(GATHER_MS, () => {
       this.#timer = undefined;
       this.#untilMs = -Infinity;

@@ -18,7 +18,7 @@ import { LargeCommand } from "./pieces.ts";
 export class LargeCommands {
   /** Encoded size of the waiting commands. */
   readonly byTenant: TenantBytes = new TenantBytes();
-  #waiting: LargeCommand[] = [];
+  #queue: LargeCommand[] = [];
   /**
    * The number of chunks applied since the last other command. From PIECES_ALONE_MIN on, other
    * clients count as idle, and more chunks may be in flight.
@@ -36,11 +36,11 @@ export class LargeCommands {
   }
 
   get isEmpty(): boolean {
-    return this.#waiting.length === 0;
+    return this.#queue.length === 0;
   }
 
   get commands(): Pending[] {
-    return this.#waiting.map(({ pending }) => pending);
+    return this.#queue.map(({ pending }) => pending);
   }
 
   /** Whether a command of this size is split into chunks. */
@@ -54,17 +54,17 @@ export class LargeCommands {
 
   /** The size of the command at the head of the queue; 0 if the queue is empty. */
   get nextBytes(): number {
-    return this.#waiting.at(0)?.bytes ?? 0;
+    return this.#queue.at(0)?.bytes ?? 0;
   }
 
   push(pending: Pending): void {
-    this.#waiting.push(new LargeCommand(pending, this.#pieceBytes));
+    this.#queue.push(new LargeCommand(pending, this.#pieceBytes));
     this.byTenant.add(pending.db, pending.bytes);
   }
 
   /** Extends the deadlines of all queued commands, because the queue is making progress. */
   pieceApplied(nowMs: number): void {
-    for (const large of this.#waiting) large.extendDeadline(nowMs);
+    for (const large of this.#queue) large.extendDeadline(nowMs);
     this.#consecutivePieces++;
   }
 
@@ -78,7 +78,7 @@ export class LargeCommands {
    * other nodes are complete (`PieceTurns`).
    */
   get #awaitsTurn(): boolean {
-    const first = this.#waiting.at(0);
+    const first = this.#queue.at(0);
     return first?.hasBegun === true && this.#mustWait(first.bytes);
   }
 
@@ -89,30 +89,30 @@ export class LargeCommands {
   feed(isOnlyVoter = false): void {
     const isAlone = isOnlyVoter || this.#consecutivePieces >= PIECES_ALONE_MIN;
     const piecesMax = isAlone ? PIECES_IN_PROGRESS_MAX : PIECES_WHILE_SHARED_MAX;
-    while (this.#waiting.length > 0 && this.#outbox.pieces < piecesMax && !this.#awaitsTurn) {
-      const piece = this.#waiting[0].next();
+    while (this.#queue.length > 0 && this.#outbox.pieces < piecesMax && !this.#awaitsTurn) {
+      const piece = this.#queue[0].next();
       this.#outbox.push(piece);
       if (piece.piece!.isLast) {
-        this.byTenant.add(piece.piece!.whole.db, -this.#waiting.shift()!.bytes);
+        this.byTenant.add(piece.piece!.whole.db, -this.#queue.shift()!.bytes);
       }
     }
   }
 
   /**
    * Fails overdue commands with NOT_DONE, which is safe because a command cannot run without its
-   * last chunk. `waiting`: the sessions with an earlier command that is not yet overdue.
+   * last chunk. `waitingSessions`: the sessions with an earlier command that is not yet overdue.
    */
   abandonOverdue(
     nowMs: number,
-    waiting: Set<Session>,
+    waitingSessions: Set<Session>,
     giveUp: (pending: Pending, reply: ErrorReply) => void,
   ): void {
     // Do not time out while the earlier commands of other nodes are making progress.
-    if (this.#awaitsTurn) this.#waiting.forEach((large) => large.extendDeadline(nowMs));
-    this.#waiting = this.#waiting.filter((large) => {
+    if (this.#awaitsTurn) this.#queue.forEach((large) => large.extendDeadline(nowMs));
+    this.#queue = this.#queue.filter((large) => {
       const { pending, bytes } = large;
-      if (pending.deadlineMs > nowMs) waiting.add(pending.session);
-      if (waiting.has(pending.session)) return true;
+      if (pending.deadlineMs > nowMs) waitingSessions.add(pending.session);
+      if (waitingSessions.has(pending.session)) return true;
       this.byTenant.add(pending.db, -bytes);
       if (large.hasBegun) this.#outbox.push(large.giveUp());
       giveUp(pending, NOT_DONE);
@@ -140,7 +140,7 @@ interface PieceTurnsOptions {
 export class PieceTurns {
   readonly #options: PieceTurnsOptions;
   /** For each earlier command: its received bytes, and when that count was last seen to change. */
-  readonly #seen = new WeakMap<CommandProgress, { bytes: number; atMs: number }>();
+  readonly #lastProgress = new WeakMap<CommandProgress, { bytes: number; atMs: number }>();
 
   constructor(options: PieceTurnsOptions) {
     this.#options = options;
@@ -153,9 +153,9 @@ export class PieceTurns {
       return false;
     }
     for (const each of earlier) {
-      if (this.#seen.get(each)?.bytes === each.bytes) continue;
-      this.#seen.set(each, { bytes: each.bytes, atMs: nowMs });
+      if (this.#lastProgress.get(each)?.bytes === each.bytes) continue;
+      this.#lastProgress.set(each, { bytes: each.bytes, atMs: nowMs });
     }
-    return earlier.some((each) => nowMs - this.#seen.get(each)!.atMs < STALLED_MS);
+    return earlier.some((each) => nowMs - this.#lastProgress.get(each)!.atMs < STALLED_MS);
   }
 }

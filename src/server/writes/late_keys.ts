@@ -79,9 +79,9 @@ export class LateKeys {
   readonly #options: LateKeysOptions;
   #isLeader = false;
   /** The log time of the last forward jump for which the scan has finished. */
-  #doneForMs = 0;
+  #scannedJumpMs = 0;
   /** The log time of the forward jump for which the current scan was started. */
-  #doingForMs = 0;
+  #scanningJumpMs = 0;
   /** The databases that are left to check, the current one last. */
   #databases: number[] = [];
   #cursor = 0;
@@ -100,14 +100,14 @@ export class LateKeys {
   propose(): void {
     const { ops, clock, schedule } = this.#options;
     const { wall: { forwardAtMs }, logTimeMs } = ops.applied;
-    if (forwardAtMs === this.#doneForMs || !this.#isLeader || this.#timer !== undefined) return;
-    if (forwardAtMs !== this.#doingForMs) {
+    if (forwardAtMs === this.#scannedJumpMs || !this.#isLeader || this.#timer !== undefined) return;
+    if (forwardAtMs !== this.#scanningJumpMs) {
       this.#databases = ops.databases().filter((db) => !isInternal(db)).reverse();
       this.#cursor = 0;
     }
-    this.#doingForMs = forwardAtMs;
+    this.#scanningJumpMs = forwardAtMs;
     if (this.#databases.length === 0 || logTimeMs - forwardAtMs > SCAN_WINDOW_MS) {
-      this.#doneForMs = forwardAtMs;
+      this.#scannedJumpMs = forwardAtMs;
       return;
     }
     const endMs = clock.monotonicMs() + STEP_MS;
@@ -150,15 +150,15 @@ function isLate(ops: RedisOperations, db: number, key: Bytes): boolean {
   const record = ops.findWithoutUse(db, key);
   if (record === undefined) return false;
   const { wall } = ops.applied;
-  if (isBefore(wall, record.expireAtMs)) return true;
+  if (isDueEarlier(wall, record.expireAtMs)) return true;
   if (record.type !== "hash") return false;
   const hash = ops.collection(db, key, "hash");
   if (hash === undefined || hash.expired(Infinity, 1).length === 0) return false;
-  for (const [, { expireAtMs }] of hash.entries()) if (isBefore(wall, expireAtMs)) return true;
+  for (const [, { expireAtMs }] of hash.entries()) if (isDueEarlier(wall, expireAtMs)) return true;
   return false;
 }
 
 /** Whether a key is due before its position in the order of expiry. */
-function isBefore(wall: WallOffsets, expireAtMs: number): boolean {
+function isDueEarlier(wall: WallOffsets, expireAtMs: number): boolean {
   return expireAtMs !== NO_EXPIRY && dueMs(wall, expireAtMs) < Math.floor(expireAtMs);
 }

@@ -19,7 +19,7 @@ export interface OutboxBatch {
  * Invariants:
  * - Sequence numbers start at 1 and have no gaps, for the life of the process. A cancelled command
  *   is therefore replaced with an empty one, never removed.
- * - The items from `#head` to `#unsent` were sent to the current leader, and the rest were not.
+ * - The items from `#head` to `#firstUnsent` were sent to the current leader; the rest were not.
  * - Any held command can be resent, also to another leader, because the state machine applies each
  *   sequence number only once. A reply always comes from this node's first application of the
  *   command.
@@ -31,7 +31,7 @@ export class Outbox {
   /** The sequence number of the oldest held command. */
   #headSequence = 1;
   /** Index of the first item that was not sent to the present leader. */
-  #unsent = 0;
+  #firstUnsent = 0;
   /** The encoded size of the held commands, in total and for each tenant. */
   readonly byTenant: TenantBytes = new TenantBytes();
   /** The number of held chunks of large commands. */
@@ -46,17 +46,19 @@ export class Outbox {
   }
 
   get unsentLength(): number {
-    return this.#items.length - this.#unsent;
+    return this.#items.length - this.#firstUnsent;
   }
 
   get hasUnsent(): boolean {
-    return this.#unsent < this.#items.length;
+    return this.#firstUnsent < this.#items.length;
   }
 
   /** Whether at least `bytes` of commands are sent but not yet applied. */
   hasSent(bytes: number): boolean {
     if (this.bytes < bytes) return false;
-    for (let at = this.#head; at < this.#unsent && bytes > 0; at++) bytes -= this.#at(at).bytes;
+    for (let at = this.#head; at < this.#firstUnsent && bytes > 0; at++) {
+      bytes -= this.#at(at).bytes;
+    }
     return bytes <= 0;
   }
 
@@ -70,7 +72,7 @@ export class Outbox {
    * Marks the next unsent commands as sent and returns them: up to `bytesMax`, but at least one.
    */
   takeUnsent(bytesMax: number = BATCH_BYTES_MAX): OutboxBatch {
-    const start = this.#unsent;
+    const start = this.#firstUnsent;
     let bytes = 0;
     let end = start;
     for (; end < this.#items.length; end++) {
@@ -80,7 +82,7 @@ export class Outbox {
       bytes += size;
     }
     assert(end > start, "there is something unsent");
-    this.#unsent = end;
+    this.#firstUnsent = end;
     const firstSequence = this.#headSequence + start - this.#head;
     const commands = this.#items.slice(start, end) as Pending[];
     for (let at = 0; at < commands.length; at++) {
@@ -92,13 +94,13 @@ export class Outbox {
 
   /** Undoes the last `takeUnsent`, whose commands were refused. */
   untake(batch: OutboxBatch): void {
-    this.#unsent -= batch.commands.length;
+    this.#firstUnsent -= batch.commands.length;
   }
 
   /** Marks all held commands as unsent, so that they are sent again, as after a leader change. */
   resend(): void {
-    for (let i = this.#head; i < this.#unsent; i++) this.#at(i).wasSent = true;
-    this.#unsent = this.#head;
+    for (let i = this.#head; i < this.#firstUnsent; i++) this.#at(i).wasSent = true;
+    this.#firstUnsent = this.#head;
   }
 
   /**
@@ -127,8 +129,8 @@ export class Outbox {
       this.#items[this.#head++] = undefined;
       this.#headSequence++;
     }
-    this.#unsent = Math.max(this.#unsent, this.#head);
-    this.#shrink();
+    this.#firstUnsent = Math.max(this.#firstUnsent, this.#head);
+    this.#compact();
     return pending;
   }
 
@@ -139,9 +141,9 @@ export class Outbox {
   takeUpTo(sequence: number): (readonly [sequence: number, pending: Pending])[] {
     const taken: (readonly [number, Pending])[] = [];
     while (this.length > 0 && this.#headSequence <= sequence) {
-      const at = this.#headSequence;
-      const pending = this.settle(at);
-      if (pending !== undefined) taken.push([at, pending]);
+      const takenSequence = this.#headSequence;
+      const pending = this.settle(takenSequence);
+      if (pending !== undefined) taken.push([takenSequence, pending]);
     }
     return taken;
   }
@@ -159,7 +161,7 @@ export class Outbox {
   /** The held commands, oldest first, with whether they were sent, and `at` for `blank`. */
   *held(): Iterable<{ readonly pending: Pending; readonly sent: boolean; readonly at: number }> {
     for (let i = this.#head; i < this.#items.length; i++) {
-      yield { pending: this.#at(i), sent: i < this.#unsent, at: i };
+      yield { pending: this.#at(i), sent: i < this.#firstUnsent, at: i };
     }
   }
 
@@ -170,11 +172,11 @@ export class Outbox {
   }
 
   /** Drops the free slots before `#head`, rarely enough that the cost of the copy is amortized. */
-  #shrink(): void {
+  #compact(): void {
     const isMostlyFree = this.#head >= 1024 && this.#head * 2 >= this.#items.length;
     if (!isMostlyFree && this.#head < this.#items.length) return;
     this.#items = this.#items.slice(this.#head);
-    this.#unsent -= this.#head;
+    this.#firstUnsent -= this.#head;
     this.#head = 0;
   }
 }

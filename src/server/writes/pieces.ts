@@ -27,9 +27,9 @@ export class LargeCommand {
   /** The unsent rest of the current part. */
   #part: Bytes;
   /** The length of the encoded argument list. */
-  readonly #total: number;
+  readonly #totalBytes: number;
   /** How many bytes of the encoded argument list are already in chunks. */
-  #sent = 0;
+  #sentBytes = 0;
 
   constructor(pending: Pending, pieceBytes: number) {
     this.pending = pending;
@@ -38,11 +38,11 @@ export class LargeCommand {
     this.#timeoutMs = pending.deadlineMs - pending.startMs;
     this.#parts = encodeInParts(pending.argv);
     this.#part = this.#parts.next().value;
-    this.#total = argumentsBytes(pending.argv);
+    this.#totalBytes = argumentsBytes(pending.argv);
   }
 
   get hasBegun(): boolean {
-    return this.#sent > 0;
+    return this.#sentBytes > 0;
   }
 
   extendDeadline(nowMs: number): void {
@@ -63,14 +63,14 @@ export class LargeCommand {
       if (next.done) break;
       this.#part = next.value;
     }
-    const argv = [PIECE_NAME, String(this.#sent), String(this.#total), bytes];
-    this.#sent += bytes.length;
-    return this.#item(argv, this.#sent === this.#total);
+    const argv = [PIECE_NAME, String(this.#sentBytes), String(this.#totalBytes), bytes];
+    this.#sentBytes += bytes.length;
+    return this.#item(argv, this.#sentBytes === this.#totalBytes);
   }
 
   /** Returns an outbox item that makes every node drop the earlier chunks of this command. */
   giveUp(): Pending {
-    return this.#item([PIECE_NAME], false);
+    return this.#item([PIECE_NAME], /* isLast */ false);
   }
 
   #item(argv: readonly Bytes[], isLast: boolean): Pending {
@@ -95,13 +95,13 @@ export class Pieces {
 
   /**
    * Returns the command to run for an applied one: an ordinary command itself, the reassembled
-   * command for a last chunk, and undefined for any other chunk. `known`: the arguments of the
+   * command for a last chunk, and undefined for any other chunk. `knownArgv`: the arguments of the
    * whole command, if it came from a client of this node.
    */
   complete(
     node: number,
     applied: BatchCommand,
-    known?: readonly Bytes[],
+    knownArgv?: readonly Bytes[],
   ): BatchCommand | undefined {
     const { db, argv } = applied;
     if (argv[0] !== PIECE_NAME) return applied;
@@ -112,7 +112,7 @@ export class Pieces {
     const pieces = this.#table.add(node, Number(argv[1]), Number(argv[2]), argv[3]);
     if (pieces === undefined) return undefined;
     try {
-      return { db, argv: known ?? decodeParts(pieces), ticket: applied.ticket };
+      return { db, argv: knownArgv ?? decodeParts(pieces), ticket: applied.ticket };
     } catch (error) {
       if (error instanceof BatchFormatError) return undefined;
       throw error;

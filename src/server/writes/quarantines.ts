@@ -38,15 +38,15 @@ export class Quarantines {
   readonly #peers: Pick<PeerMessages, "send">;
   readonly #followers = new Map<NodeId, Follower>();
   /** The quarantines against this node that it has not confirmed, by their senders. */
-  readonly #received = new Map<NodeId, Bytes>();
+  readonly #unconfirmed = new Map<NodeId, Bytes>();
   /** The number of the last quarantine that this node has imposed. */
-  #count = 0;
+  #lastNumber = 0;
 
   /** `onQuarantined` is called when a leader has quarantined this node. */
   constructor(peers: Pick<PeerMessages, "on" | "send">, onQuarantined: () => void) {
     this.#peers = peers;
     peers.on(QUARANTINE, (from, [, number = ""]) => {
-      this.#received.set(from, number);
+      this.#unconfirmed.set(from, number);
       onQuarantined();
     });
     peers.on(CONFIRM, (from, [, number]) => {
@@ -59,12 +59,12 @@ export class Quarantines {
    * Call when a peer connects. Repeats an unconfirmed quarantine, whose message may have been lost.
    */
   connected(nodeId: NodeId, heardMs: number): void {
-    const known = this.#followers.get(nodeId);
-    if (known === undefined) {
+    const follower = this.#followers.get(nodeId);
+    if (follower === undefined) {
       const counts = { quarantine: 0, refusedBy: 0, refusals: 0 };
       this.#followers.set(nodeId, { heardMs, isSilent: false, ...counts });
-    } else if (known.quarantine !== 0) {
-      this.#peers.send(nodeId, [QUARANTINE, String(known.quarantine)]);
+    } else if (follower.quarantine !== 0) {
+      this.#peers.send(nodeId, [QUARANTINE, String(follower.quarantine)]);
     }
   }
 
@@ -82,7 +82,7 @@ export class Quarantines {
       const limitMs = Math.max(AWAY_MS, baseTimeoutMs) * 2 ** follower.refusals;
       if (follower.isSilent || loopTime.listenedMs(follower.heardMs, nowMs) < limitMs) continue;
       follower.isSilent = true;
-      follower.quarantine = ++this.#count;
+      follower.quarantine = ++this.#lastNumber;
       this.#peers.send(id, [QUARANTINE, String(follower.quarantine)]);
     }
   }
@@ -102,9 +102,9 @@ export class Quarantines {
    * whether there was one, in which case a leader may have refused batches.
    */
   confirm(): boolean {
-    const wasQuarantined = this.#received.size > 0;
-    for (const [leader, number] of this.#received) this.#peers.send(leader, [CONFIRM, number]);
-    this.#received.clear();
+    const wasQuarantined = this.#unconfirmed.size > 0;
+    for (const [leader, number] of this.#unconfirmed) this.#peers.send(leader, [CONFIRM, number]);
+    this.#unconfirmed.clear();
     return wasQuarantined;
   }
 }

@@ -55,23 +55,23 @@ export function decodeTransaction(args: readonly Bytes[]): TransactionEntry {
 
 /**
  * Runs an EXEC of another node's client: only its writes, and only if no watched key has changed.
- * `between` is called before the first write and after each write, with the replies so far.
+ * `betweenWrites` is called before the first write and after each write, with the replies so far.
  */
 export function runWrites(
   context: DataContext,
   args: readonly Bytes[],
-  between?: (replies: readonly Reply[]) => void,
+  betweenWrites?: (replies: readonly Reply[]) => void,
 ): Reply {
   const { watched, writes } = decodeTransaction(args);
   if (!areUnchanged(context, watched)) return NIL_ARRAY;
   const replies = new WrittenReplies();
-  between?.(replies.all);
+  betweenWrites?.(replies.all);
   for (const { db, argv } of writes) {
     const command = argv[0] === SETTINGS_NAME ? CHANGE_SETTINGS : resolveScript(argv);
     assert(!(command instanceof ErrorReply) && command.path === "write", "a command that writes");
     context.db = db;
     replies.run(context, command, argv);
-    between?.(replies.all);
+    betweenWrites?.(replies.all);
   }
   return new TransactionReply(replies.all, replies.all);
 }
@@ -93,7 +93,7 @@ export function resolveTransaction(args: readonly Bytes[]): DataCommand {
   return args[1] === "read" ? EXEC_READS : EXEC_WRITES;
 }
 
-const TOO_LONG = err(
+const REPLIES_TOO_LONG = err(
   `not carried out: the replies before it exceed ${TRANSACTION_REPLIES_BYTES_MAX} bytes`,
 );
 
@@ -108,8 +108,8 @@ export class WrittenReplies {
   run(context: DataContext, command: DataCommand, argv: readonly Bytes[]): Reply {
     const isFull = context.version >= SINCE.workLimits &&
       this.#bytes > TRANSACTION_REPLIES_BYTES_MAX;
-    const reply = isFull ? TOO_LONG : runClientCommand(context, command, argv);
-    this.#bytes += encodedBytes(reply, 2);
+    const reply = isFull ? REPLIES_TOO_LONG : runClientCommand(context, command, argv);
+    this.#bytes += encodedBytes(reply, /* protocol */ 2);
     this.all.push(reply);
     return reply;
   }

@@ -87,8 +87,8 @@ interface FailedSteps {
   rest: ErrorReply;
 }
 
-interface Attempts extends Step {
-  /** How often the step threw: from 1 to `attemptsOf(pending)`. */
+interface ThrownStep extends Step {
+  /** How often the step threw: from 1 to `attemptsMaxOf(pending)`. */
   count: number;
 }
 
@@ -111,33 +111,33 @@ interface Attempts extends Step {
 export class Undo {
   /**
    * Whether each step must be checked by `failureOf`.
-   * Invariant: true while `#last` is set or `#failed` has an entry.
+   * Invariant: true while `#lastThrown` is set or `#failedByEntry` has an entry.
    */
   hasFailedSteps = false;
   /** The number of commands that failed because of a bug since the process started. */
   failures = 0;
   readonly #ops: StateStorage;
   readonly #options: UndoOptions;
-  readonly #applying: Applying;
+  readonly #applier: Applying;
   readonly #replay: ReplayState;
   /**
    * The failed steps, by the index of their entry. Invariant: an entry stays here until state.db
    * has its effect, so that each replay fails the same steps.
    */
-  readonly #failed = new Map<number, FailedSteps>();
+  readonly #failedByEntry = new Map<number, FailedSteps>();
   /**
    * The step that threw last. Everything before it was applied and reported.
    * Invariant: set only until its entry is applied, and its step never decreases.
    */
-  #last: Attempts | undefined;
+  #lastThrown: ThrownStep | undefined;
   /** Whether a read has thrown since the cache was last reloaded. */
   #needsReload = false;
 
-  constructor(ops: StateStorage, options: UndoOptions, applying: Applying) {
+  constructor(ops: StateStorage, options: UndoOptions, applier: Applying) {
     this.#ops = ops;
     this.#options = options;
-    this.#applying = applying;
-    this.#replay = applying.replay;
+    this.#applier = applier;
+    this.#replay = applier.replay;
   }
 
   /**
@@ -148,19 +148,22 @@ export class Undo {
     // An exception during a replay is fatal: the step succeeded before, and its clients have their
     // replies.
     if (this.#replay.isActive) throw error;
-    const { index, step: earlier } = this.#last ?? step;
-    assert(index === step.index && earlier <= step.step, "steps throw in the order of their entry");
-    const before = this.#isLast(step.index, step.step) ? this.#last : undefined;
+    const { index, step: lastStepNumber } = this.#lastThrown ?? step;
+    assert(
+      index === step.index && lastStepNumber <= step.step,
+      "steps throw in the order of their entry",
+    );
+    const earlierThrow = this.#isLastThrown(step.index, step.step) ? this.#lastThrown : undefined;
     // Apparent damage on disk may be caused by a corrupt cache, so it gets one retry.
-    const mayBeTransient = before === undefined && error instanceof DamagedStateError;
+    const mayBeTransient = earlierThrow === undefined && error instanceof DamagedStateError;
     const isCertain = refusal !== undefined;
     if (!mayBeTransient && !isCertain && !isDefect(error)) throw error;
-    const pending = step.pending ?? before?.pending;
-    this.#last = { ...step, pending, count: (before?.count ?? 0) + 1 };
+    const pending = step.pending ?? earlierThrow?.pending;
+    this.#lastThrown = { ...step, pending, count: (earlierThrow?.count ?? 0) + 1 };
     this.hasFailedSteps = true;
     // A refusal needs no retry, because it is the same in each attempt and on every node.
-    if (isCertain || this.#last.count === attemptsOf(pending)) {
-      this.#recordFailure(this.#last, error, refusal);
+    if (isCertain || this.#lastThrown.count === attemptsMaxOf(pending)) {
+      this.#recordFailure(this.#lastThrown, error, refusal);
     }
     this.#rollBackTo(step.index - 1);
     this.#replay.continueWithSteps();
@@ -168,30 +171,32 @@ export class Undo {
 
   /** Call before each step. Returns an error reply if the step must fail instead of running. */
   failureOf(index: number, step: number): ErrorReply | undefined {
-    if (this.#isLast(index, step)) this.#replay.end();
-    const failed = this.#failed.get(index);
+    if (this.#isLastThrown(index, step)) this.#replay.end();
+    const failed = this.#failedByEntry.get(index);
     if (failed === undefined) return undefined;
     return failed.steps.get(step) ?? (step > failed.lastStep ? failed.rest : undefined);
   }
 
   /** The command of this node's client that runs again in this step. */
   pendingOf(index: number, step: number): Pending | undefined {
-    return this.#isLast(index, step) ? this.#last!.pending : undefined;
+    return this.#isLastThrown(index, step) ? this.#lastThrown!.pending : undefined;
   }
 
   /** Whether the command must now run as on other nodes, after two failures with its client. */
   mustRunWithoutClient(index: number, step: number): boolean {
-    return this.#isLast(index, step) && this.#last!.count === 2;
+    return this.#isLastThrown(index, step) && this.#lastThrown!.count === 2;
   }
 
   /** Call after an entry is applied. Ends the undo, and forgets failures that state.db covers. */
   applied(): void {
     if (this.#replay.phase === "entries") return;
-    this.#last = undefined;
+    this.#lastThrown = undefined;
     this.#replay.end();
     const { index } = this.#ops.durable;
-    for (const failed of this.#failed.keys()) if (failed <= index) this.#failed.delete(failed);
-    this.hasFailedSteps = this.#failed.size > 0;
+    for (const failedIndex of this.#failedByEntry.keys()) {
+      if (failedIndex <= index) this.#failedByEntry.delete(failedIndex);
+    }
+    this.hasFailedSteps = this.#failedByEntry.size > 0;
   }
 
   /** Returns the reply to a local read that threw. Rethrows errors that are not bugs. */
@@ -215,8 +220,8 @@ export class Undo {
     this.#replay.end();
   }
 
-  #isLast(index: number, step: number): boolean {
-    const last = this.#last;
+  #isLastThrown(index: number, step: number): boolean {
+    const last = this.#lastThrown;
     return last !== undefined && last.index === index && last.step === step &&
       this.#replay.phase !== "entries";
   }
@@ -226,9 +231,9 @@ export class Undo {
     error: unknown,
     refusal: ErrorReply | undefined,
   ): void {
-    const failed = this.#failed.get(index) ??
+    const failed = this.#failedByEntry.get(index) ??
       { steps: new Map(), writes: 0, lastStep: Infinity, rest: FAILED };
-    this.#failed.set(index, failed);
+    this.#failedByEntry.set(index, failed);
     assert(!failed.steps.has(step), "a step that has failed does not run again");
     failed.steps.set(step, refusal ?? FAILED);
     // Reads do not count towards the limit, because only one node runs them.
@@ -259,16 +264,16 @@ export class Undo {
     this.#replay.begin();
     // The chunks of a large command are reloaded while the last attempt's copies may still await
     // garbage collection.
-    this.#applying.announce(ENTRIES_BYTES);
+    this.#applier.announce(ENTRIES_BYTES);
     ops.goBack();
     assert(ops.applied.index <= index, "state.db has nothing of what is undone");
     while (ops.applied.index < index) {
       const from = ops.applied.index + 1;
-      this.#applying.announce(ENTRIES_BYTES);
+      this.#applier.announce(ENTRIES_BYTES);
       const entries = this.#options.log.entries(from, index + 1, ENTRIES_BYTES) ?? [];
       if (entries.length === 0) throw new Error(`Cannot undo a command: entry ${from} is gone`);
       for (const entry of entries) {
-        this.#applying.applyOnce(entry);
+        this.#applier.applyOnce(entry);
         // Flush the durable entries now. The flush below must wait until the later entries are
         // durable, and another undo may come first.
         if (entry.index === this.#options.log.durableIndex && entry.index < index) ops.reload();
@@ -276,7 +281,7 @@ export class Undo {
     }
     // Flush, so that the next undo has little to replay.
     ops.reload();
-    this.#applying.announce(ENTRIES_BYTES);
+    this.#applier.announce(ENTRIES_BYTES);
   }
 }
 
@@ -289,7 +294,7 @@ function refusalOf(error: unknown): ErrorReply | undefined {
  * The attempts for a command that always throws: two, plus one as on other nodes for a non-blocking
  * write of this node's client.
  */
-function attemptsOf(pending: Pending | undefined): number {
+function attemptsMaxOf(pending: Pending | undefined): number {
   const isPlainWrite = pending?.command.path === "write" && pending.command.waiting === undefined;
   return isPlainWrite ? 3 : 2;
 }

@@ -150,7 +150,10 @@ export class Writes {
   #forwarded: ForwardedSegment[] = [];
   #forwardedBytes = 0;
   /** The next sequence number expected from each node's current incarnation, in this term. */
-  readonly #expected = new Map<NodeId, { readonly incarnation: number; readonly next: number }>();
+  readonly #expectedSequences = new Map<
+    NodeId,
+    { readonly incarnation: number; readonly next: number }
+  >();
   /**
    * The sequence number of `proposeOwn` commands. They use node ID 0, with the term as the
    * incarnation.
@@ -163,13 +166,13 @@ export class Writes {
    * When a command was last applied, or arrived in an empty outbox. Unlike `#progressMs`, a resend
    * does not reset it.
    */
-  #movedMs = 0;
+  #lastAppliedMs = 0;
   /** When this node's commands were last seen waiting in the backlog of a link. */
   #backlogMs = -Infinity;
   /** Like `#backlogMs`, but only for outbound backlogs. */
   #forwardingMs = -Infinity;
   /** The applied index that `transferring` last saw, and when it first saw that index. */
-  #applied = { index: 0, atMs: -Infinity };
+  #lastSeenApplied = { index: 0, atMs: -Infinity };
   /** When a command of this node was last applied. */
   #settledMs = -Infinity;
   /** When a full entry last skipped commands of this node. */
@@ -177,7 +180,7 @@ export class Writes {
   /** Whether commands that a full entry has skipped still await their resend. */
   #mustResend = false;
   /** When `transferring` last looked for commands to withdraw. */
-  #withdrawnMs = -Infinity;
+  #withdrawCheckedMs = -Infinity;
   /** The term in which the outbox's commands were sent. A new term requires a resend. */
   #term = 0;
   /** Whether the next entry is reserved for forwarded commands, so that they do not starve. */
@@ -300,8 +303,8 @@ export class Writes {
       this.#backlogMs = nowMs;
       if (!isInbound) this.#forwardingMs = nowMs;
     }
-    if (leadership().isLeader || nowMs - this.#withdrawnMs < BACKGROUND_CHECK_MS) return;
-    this.#withdrawnMs = nowMs;
+    if (leadership().isLeader || nowMs - this.#withdrawCheckedMs < BACKGROUND_CHECK_MS) return;
+    this.#withdrawCheckedMs = nowMs;
     if (this.withdraw() === 0) return;
     notices.withdraw(leadership().leader, identity.incarnation, this.outbox.withdrawn);
   }
@@ -309,7 +312,7 @@ export class Writes {
   /** Whether the oldest command waits in a link's backlog, or behind the writes that fill the link. */
   #isInBacklog(nowMs: number, isInbound: boolean, backlogMs: number): boolean {
     const { index } = this.#options.ops.applied;
-    if (index !== this.#applied.index) this.#applied = { index, atMs: nowMs };
+    if (index !== this.#lastSeenApplied.index) this.#lastSeenApplied = { index, atMs: nowMs };
     if (this.outbox.length === 0) return false;
     if (backlogMs === 0) {
       return this.outbox.bytes > FORWARDED_BYTES_MAX && nowMs - this.#settledMs < RESEND_AFTER_MS;
@@ -319,7 +322,7 @@ export class Writes {
     // the command has left the outbound backlog.
     const sentMs = Math.max(
       this.#progressMs,
-      this.#applied.atMs,
+      this.#lastSeenApplied.atMs,
       isInbound ? this.#forwardingMs : 0,
     );
     return nowMs - backlogMs < sentMs + RESEND_AFTER_MS;
@@ -329,7 +332,7 @@ export class Writes {
   awaitsLink(nowMs: number, requestTimeoutMs: number): boolean {
     const { notices, leadership, isThrottled } = this.#options;
     if (nowMs - this.#backlogMs >= RESEND_AFTER_MS || this.outbox.length === 0) return false;
-    if (nowMs - this.#movedMs >= BUSY_TIMEOUTS_MAX * requestTimeoutMs) return false;
+    if (nowMs - this.#lastAppliedMs >= BUSY_TIMEOUTS_MAX * requestTimeoutMs) return false;
     return leadership().isLeader ? !isThrottled() : !notices.wasDropped;
   }
 
@@ -343,9 +346,9 @@ export class Writes {
     if (this.#mustResend) this.resend();
     if (!this.hasUnsent && this.#forwarded.length === 0) return;
     if (this.outbox.length === 0 && !this.large.isEmpty) {
-      this.#progressMs = this.#movedMs = this.#options.clock.monotonicMs();
+      this.#progressMs = this.#lastAppliedMs = this.#options.clock.monotonicMs();
     }
-    this.large.feed(!this.#options.raft.hasOtherVoters);
+    this.large.feed(/* isOnlyVoter */ !this.#options.raft.hasOtherVoters);
     const { isLeader, leader, term } = this.#options.leadership();
     if (isLeader) return this.#propose();
     const { identity, link, ops } = this.#options;
@@ -396,7 +399,7 @@ export class Writes {
   #push(pending: Pending): void {
     // Restart the progress timers, so that idle time does not count as a lack of progress.
     if (this.outbox.length === 0) {
-      this.#progressMs = this.#movedMs = this.#options.clock.monotonicMs();
+      this.#progressMs = this.#lastAppliedMs = this.#options.clock.monotonicMs();
     }
     this.outbox.push(pending);
   }
@@ -427,7 +430,7 @@ export class Writes {
       if (segment.node === id) this.#forwardedBytes -= bytes.length;
     }
     this.#forwarded = this.#forwarded.filter(({ segment }) => segment.node !== id);
-    this.#expected.delete(id);
+    this.#expectedSequences.delete(id);
   }
 
   /** Call after applying a `normal` entry. Ends the waits for it, and records the progress. */
@@ -438,7 +441,7 @@ export class Writes {
     this.#awaitsEntry = false;
     if (!this.#hasSettled) return;
     this.#hasSettled = false;
-    this.#progressMs = this.#movedMs = this.#settledMs = this.#options.clock.monotonicMs();
+    this.#progressMs = this.#lastAppliedMs = this.#settledMs = this.#options.clock.monotonicMs();
     this.#gathering.applied(this.#progressMs, this.outbox.unsentLength);
   }
 
@@ -476,20 +479,20 @@ export class Writes {
     }
     if (segment.node !== from) return;
     const { incarnation, firstSequence, commands } = segment;
-    const next = this.#nextOf(segment);
+    const next = this.#expectedSequenceOf(segment);
     // There is a gap: earlier commands were dropped. Later ones must not overtake them.
     if (next !== undefined && firstSequence > next) return notices.dropped(from);
-    const isOver = this.#forwardedBytes + bytes.length >
+    const hasNoSpace = this.#forwardedBytes + bytes.length >
         Math.min(UNCOMMITTED_BYTES_MAX, WINDOWS_MAX * this.#windowBytes) ||
       (bytes.length > SMALL_ENTRY_BYTES && !hasSpaceFor(this.waitingBytes + bytes.length));
-    if (isOver) {
-      this.#expected.set(from, { incarnation, next: firstSequence });
+    if (hasNoSpace) {
+      this.#expectedSequences.set(from, { incarnation, next: firstSequence });
       return notices.dropped(from);
     }
     const end = firstSequence + commands.length;
-    this.#expected.set(from, { incarnation, next: Math.max(next ?? 0, end) });
-    const cleared = notices.withoutWithdrawn(segment);
-    if (cleared !== undefined) [segment, bytes] = [cleared, toBuffer(encodeSegment(cleared))];
+    this.#expectedSequences.set(from, { incarnation, next: Math.max(next ?? 0, end) });
+    const blanked = notices.withoutWithdrawn(segment);
+    if (blanked !== undefined) [segment, bytes] = [blanked, toBuffer(encodeSegment(blanked))];
     this.#forwarded.push({ segment, bytes, inMemory });
     this.#forwardedBytes += bytes.length;
   }
@@ -498,8 +501,8 @@ export class Writes {
    * The next sequence number expected from a segment's node; undefined before its first segment in
    * this term.
    */
-  #nextOf({ node, incarnation }: Segment): number | undefined {
-    const expected = this.#expected.get(node);
+  #expectedSequenceOf({ node, incarnation }: Segment): number | undefined {
+    const expected = this.#expectedSequences.get(node);
     if (expected?.incarnation !== incarnation) return undefined;
     // The node does not resend commands that were meanwhile applied from an earlier leader's entry.
     const origin = this.#options.ops.applied.origins.find((each) => each.node === node);
@@ -530,7 +533,7 @@ export class Writes {
     this.#term = term;
     this.#forwarded = [];
     this.#forwardedBytes = 0;
-    this.#expected.clear();
+    this.#expectedSequences.clear();
     this.#tickProposed = false;
     this.#progressMs = this.#options.clock.monotonicMs();
   }
@@ -540,33 +543,33 @@ export class Writes {
     // Do not time out commands that a full entry skipped: they only wait for earlier commands.
     if (nowMs - this.#deferredMs < requestTimeoutMs) return this.#resendOverdue(nowMs);
     // A command is answered after all earlier ones of its connection.
-    const waiting = new Set<Session>();
-    this.#abandonHeld(nowMs, waiting);
+    const waitingSessions = new Set<Session>();
+    this.#abandonHeld(nowMs, waitingSessions);
     this.#resendOverdue(nowMs);
-    this.large.abandonOverdue(nowMs, waiting, this.#options.giveUp);
+    this.large.abandonOverdue(nowMs, waitingSessions, this.#options.giveUp);
     // Poll while no chunk is in flight, because no entry will end the wait for another node's
     // stalled command.
     if (!this.large.isEmpty && this.outbox.pieces === 0) this.#options.schedule();
   }
 
   /**
-   * Fails the overdue commands in the outbox. Adds to `waiting` the sessions whose large command is
-   * not overdue, because their later commands must not be answered first.
+   * Fails the overdue commands in the outbox. Adds to `waitingSessions` the sessions whose large
+   * command is not overdue, because their later commands must not be answered first.
    */
-  #abandonHeld(nowMs: number, waiting: Set<Session>): void {
+  #abandonHeld(nowMs: number, waitingSessions: Set<Session>): void {
     for (const { pending: item, sent, at } of this.outbox.held()) {
       if (item.piece?.isLast === false) continue;
       const pending = item.piece?.whole ?? item;
       if (pending.deadlineMs > nowMs) {
         // Ordinary commands are in deadline order, but chunks are not: they enter the outbox later,
         // and progress extends their deadline.
-        if (item.piece !== undefined) waiting.add(pending.session);
+        if (item.piece !== undefined) waitingSessions.add(pending.session);
         else if (this.outbox.pieces === 0) break;
         continue;
       }
-      if (pending.isAbandoned || waiting.has(pending.session)) continue;
+      if (pending.isAbandoned || waitingSessions.has(pending.session)) continue;
       const maySucceed = sent || (item.wasSent && !this.#hasAppliedAll);
-      this.#options.giveUp(pending, maySucceed ? OUTCOME_UNKNOWN : this.#notDone());
+      this.#options.giveUp(pending, maySucceed ? OUTCOME_UNKNOWN : this.#notDoneError());
       pending.isAbandoned = true;
       // Never resend the command. Otherwise a command that crashes the cluster would do so forever.
       this.outbox.blank(at);
@@ -591,7 +594,7 @@ export class Writes {
   /**
    * The error for a command that cannot run any more: there was no leader, or it was overloaded.
    */
-  #notDone(): ErrorReply {
+  #notDoneError(): ErrorReply {
     const { leadership, isThrottled } = this.#options;
     return leadership().isLeader && isThrottled() ? OVERLOADED : NOT_DONE;
   }
@@ -608,8 +611,8 @@ export class Writes {
     while (this.outbox.hasUnsent || this.#forwarded.length > 0) {
       if (raft.uncommitted >= ENTRIES_IN_FLIGHT_MAX) return;
       const segments: Segment[] = [];
-      const yields = this.#prefersForwarded && this.#forwarded.length > 0;
-      const own = this.outbox.hasUnsent && !yields ? this.outbox.takeUnsent() : undefined;
+      const isForForwarded = this.#prefersForwarded && this.#forwarded.length > 0;
+      const own = this.outbox.hasUnsent && !isForForwarded ? this.outbox.takeUnsent() : undefined;
       if (own !== undefined) {
         const { nodeId, incarnation } = identity;
         const { firstSequence, commands } = own;
@@ -645,10 +648,10 @@ export class Writes {
       }
       // Wait for the previous entry. Otherwise looping clients split into two groups, and each
       // group also waits for the other's fsync.
-      const isEarly = this.#gathering.isExpecting
+      const isPreviousPending = this.#gathering.isExpecting
         ? this.#options.ops.applied.index < this.#proposedIndex
         : raft.uncommitted > 0;
-      if (isEarly) {
+      if (isPreviousPending) {
         this.#awaitsEntry = true;
         return true;
       }
@@ -663,6 +666,7 @@ export class Writes {
     let count = 0;
     while (count < this.#forwarded.length && count < SEGMENTS_PER_ENTRY_MAX) {
       total += this.#forwarded[count].bytes.length;
+      // The entry's first segment is taken whatever its size.
       if (total > BATCH_BYTES_MAX && total !== this.#forwarded[count].bytes.length) break;
       count++;
     }
