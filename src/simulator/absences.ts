@@ -64,7 +64,7 @@ export async function leaveNode(
     if (!await within(LIMIT_MS, haveProgressed)) stuck("clients go on at another node", kind);
   };
   await expectProgress();
-  const end = beginAbsence(options, kind, node);
+  const endAbsence = beginAbsence(options, kind, node);
   await pass(timeoutMs);
   await expectProgress();
   if (kind === "hung disk" && hasLogThread(node)) {
@@ -76,7 +76,7 @@ export async function leaveNode(
       stuck("a node with a hung disk gives way", node.name);
     } else if (hasSteppedDown()) world.count("stalled disks noticed");
   }
-  end();
+  endAbsence();
   await pass(RETURN_MS);
   await expectProgress();
   for (const client of clients) client.isStopped = true;

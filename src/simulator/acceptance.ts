@@ -28,7 +28,7 @@ export interface AcceptanceOptions {
   readonly stuck: (invariant: string, detail: string) => false;
 }
 
-const ELECTIONS = [
+const ELECTION_STEPS = [
   "failOverFast",
   "electOnSlowDisks",
   "keepLeaderWhileStarved",
@@ -39,11 +39,11 @@ const LIMIT_MS = 60_000;
 const TRANSFER_LAG_MAX = 20;
 /** A change is retried, because it may conflict with another change or a recent election. */
 const ATTEMPTS_MAX = 4;
-const READS = 8;
-const READS_MS = 40;
+const READS_PER_NODE = 8;
+const READS_SPREAD_MS = 40;
 /** The maximum message loss while a node joins. Lost messages must be resent until they arrive. */
 const LOSE_SHARE_MAX = 0.1;
-const FULL_MS_MAX = 1000;
+const DISK_FULL_MS_MAX = 1000;
 /**
  * Blocked commands begin within WAITS_MS, and end within WAITS_OVER_MS. Messages about them are
  * delayed by up to SLOW_MS_MAX.
@@ -84,18 +84,18 @@ export class Acceptance {
     if (this.#selects("waiting clients", 0.5) && !await this.#stayBlocked()) return;
     if (this.#selects("lost leader", 0.5) && !await this.#loseLeader()) return;
     for (const kind of ABSENCES) {
-      if (this.#selects(kind, 0.15) && !await this.#leaveVoter(kind)) return;
+      if (this.#selects(kind, 0.15) && !await this.#failOverFromVoter(kind)) return;
     }
     if (this.#selects("proxy", 0.3) && !await this.#failBehindProxy()) return;
-    if (this.#selects("replaced node", 0.25) && !await this.#replace()) return;
+    if (this.#selects("replaced node", 0.25) && !await this.#replaceNode()) return;
     if (this.#selects("full disks", 0.25) && !await this.#fillDisks()) return;
-    if (this.#selects("new member", 0.5) && !await this.#join()) return;
+    if (this.#selects("new member", 0.5) && !await this.#addVoter()) return;
     if (this.#selects("removal without a majority", 0.5) && !await this.#removeWithoutMajority()) {
       return;
     }
-    if (this.#selects("removed member", 0.5) && !await this.#remove()) return;
-    const election = ELECTIONS.find((step) => this.#selects(step, 0.1));
-    if (election !== undefined && !await this.#elect(election)) return;
+    if (this.#selects("removed member", 0.5) && !await this.#removeVoter()) return;
+    const election = ELECTION_STEPS.find((step) => this.#selects(step, 0.1));
+    if (election !== undefined && !await this.#testElection(election)) return;
     if (!await within(LIMIT_MS, isConverged)) stuck("all nodes converge", "they do not again");
   }
 
@@ -115,7 +115,7 @@ export class Acceptance {
     return await outvoteLostWrite(this.#options, node) && await this.#awaitStableVoters();
   }
 
-  async #leaveVoter(kind: AbsenceKind): Promise<boolean> {
+  async #failOverFromVoter(kind: AbsenceKind): Promise<boolean> {
     await this.#converge();
     const voters = this.#runningVoters;
     if (voters.length < 3) return true;
@@ -133,7 +133,7 @@ export class Acceptance {
   }
 
   /** Runs last, because the nodes remember slow disks and processors for a while. */
-  async #elect(step: typeof ELECTIONS[number]): Promise<boolean> {
+  async #testElection(step: typeof ELECTION_STEPS[number]): Promise<boolean> {
     if (!await this.#awaitStableVoters()) return false;
     await this.#converge();
     const voters = this.#runningVoters;
@@ -157,10 +157,10 @@ export class Acceptance {
     const down = voters.filter((id) => id !== leader.id).slice(0, (voters.length - 1) / 2);
     const live = voters.filter((id) => !down.includes(id));
     const id = random.pick(live);
-    const asked = this.#nodeOf(random.pick(live));
+    const askedNode = this.#nodeOf(random.pick(live));
     // The lost nodes' connections stay open, so the leader has not noticed anything.
     world.network.partition(world.nodes.filter(({ lastId }) => down.includes(lastId)), world.nodes);
-    const { answer } = await this.#ask({ kind: "remove", id }, asked);
+    const { answer } = await this.#request({ kind: "remove", id }, askedNode);
     const { configuration } = leader.group?.raft.status() ?? {};
     if (answer.ok || configuration?.voters.includes(id) === false) {
       return stuck(
@@ -243,7 +243,7 @@ export class Acceptance {
     const { random, within, stuck } = this.#options;
     const id = random.pick(this.#voters);
     const reads = this.#readFrom(this.#voters);
-    const { answer, attempts } = await this.#ask({ kind: "transfer", id });
+    const { answer, attempts } = await this.#request({ kind: "transfer", id });
     if (!answer.ok) return stuck("leadership is handed over", `to node ${id}: ${answer.error}`);
     const isAnswered = await within(LIMIT_MS, () => reads.open === 0);
     if (isAnswered && (attempts > 1 || reads.refused === "")) return true;
@@ -274,7 +274,7 @@ export class Acceptance {
       SimClient.once(world, workload, leader, workload.targeted("write", "linearizable"));
     }
     const id = random.pick(others);
-    const { answer } = await this.#ask({ kind: "transfer", id }, leader);
+    const { answer } = await this.#request({ kind: "transfer", id }, leader);
     if (answer.ok) return true;
     return stuck(`leadership is handed over ${when}`, `to node ${id}: ${answer.error}`);
   }
@@ -314,7 +314,10 @@ export class Acceptance {
     const outlastsElection = requestTimeoutMs > electionMs * ELECTION_TIMEOUTS;
     if (leader === undefined || others.length < 2 || !outlastsElection) return true;
     const reads = this.#readFrom(others);
-    world.scheduler.after(random.next() * READS_MS, () => leader.crash(false, "to be replaced"));
+    world.scheduler.after(
+      random.next() * READS_SPREAD_MS,
+      () => leader.crash(/* isPowerLost */ false, "to be replaced"),
+    );
     const isAnswered = await within(LIMIT_MS, () => reads.open === 0);
     if (isAnswered && reads.refused === "") return true;
     return stuck(
@@ -328,9 +331,9 @@ export class Acceptance {
     const { world, random } = this.#options;
     const reads = { open: 0, refused: "" };
     for (const id of ids) {
-      for (let left = READS; left > 0; left--) {
+      for (let left = READS_PER_NODE; left > 0; left--) {
         reads.open++;
-        world.scheduler.after(random.next() * READS_MS, () => {
+        world.scheduler.after(random.next() * READS_SPREAD_MS, () => {
           const node = this.#nodeOf(id)!;
           this.#read(node, (text) => {
             reads.open--;
@@ -384,7 +387,7 @@ export class Acceptance {
   }
 
   /** A machine that lost its data joins again and leads. Its former id is no longer a member. */
-  async #replace(): Promise<boolean> {
+  async #replaceNode(): Promise<boolean> {
     const { world, random, within, stuck } = this.#options;
     const voters = this.#voters;
     const node = this.#anyVoter();
@@ -403,7 +406,7 @@ export class Acceptance {
       });
     }
     node.isRetired = true;
-    node.crash(true, "to be wiped");
+    node.crash(/* isPowerLost */ true, "to be wiped");
     // The node must also have caught up, as a transfer does not wait for long.
     const doesVote = () => {
       const status = this.#leader?.group?.raft.status();
@@ -419,7 +422,7 @@ export class Acceptance {
       );
     }
     if (random.next() < 0.7) {
-      const { answer } = await this.#ask({ kind: "transfer", id: node.id }, this.#leader);
+      const { answer } = await this.#request({ kind: "transfer", id: node.id }, this.#leader);
       if (!answer.ok) {
         return stuck(
           "leadership can be transferred to a new node",
@@ -436,7 +439,7 @@ export class Acceptance {
   }
 
   /** A new node becomes a voter, even if the log is compacted and it needs a snapshot. */
-  async #join(): Promise<boolean> {
+  async #addVoter(): Promise<boolean> {
     const { world, random, addNode, within, stuck } = this.#options;
     if (random.next() < 0.7) {
       for (const { group, core, process } of world.nodes) {
@@ -452,23 +455,26 @@ export class Acceptance {
     if (random.next() < 0.4) {
       // Fill the new node's disk, so that it first refuses what it is sent.
       node.machine.rules.fullShare = 1;
-      world.scheduler.after(random.next() * FULL_MS_MAX, () => node.machine.rules.fullShare = 0);
+      world.scheduler.after(
+        random.next() * DISK_FULL_MS_MAX,
+        () => node.machine.rules.fullShare = 0,
+      );
     }
     if (random.next() < 0.5 && !await this.#handOverAmidChange()) return false;
-    const isIn = await within(LIMIT_MS, () => this.#voters.includes(node.id));
+    const isVoter = await within(LIMIT_MS, () => this.#voters.includes(node.id));
     rules.loseShare = 0;
-    if (isIn) return true;
+    if (isVoter) return true;
     return stuck("a joining node becomes a voter", `${node.name} as node ${node.id}`);
   }
 
   /** A removed node is no longer a member, whichever it is, and the others continue. */
-  async #remove(): Promise<boolean> {
+  async #removeVoter(): Promise<boolean> {
     const { world, random, within, stuck } = this.#options;
     const voters = this.#voters;
     if (voters.length < 2) return true;
     const id = random.pick(voters);
     if (random.next() < 0.5) await this.#blockClientsAt(id);
-    const { answer } = await this.#ask({ kind: "remove", id });
+    const { answer } = await this.#request({ kind: "remove", id });
     // If the answer to an attempt was lost, the next attempt finds the node removed.
     if (!answer.ok && world.oracle.configuration!.addresses[id] !== undefined) {
       return stuck("a removed node leaves the cluster", `node ${id}: ${answer.error}`);
@@ -503,7 +509,7 @@ export class Acceptance {
   }
 
   /** Sends a request. Retries it if it fails, unless it is for a specific node. */
-  async #ask(
+  async #request(
     request: ClusterRequest,
     node?: SimNode,
   ): Promise<{ answer: ClusterAnswer; attempts: number }> {
@@ -511,10 +517,10 @@ export class Acceptance {
     let answer: ClusterAnswer = { ok: false, error: "no answer" };
     for (let attempts = 1;; attempts++) {
       let isAnswered = false;
-      const asked = node ?? await this.#awaitAnyVoter();
-      if (asked === undefined) return { answer, attempts };
-      world.request(asked, request, (given) => {
-        answer = given ?? answer;
+      const askedNode = node ?? await this.#awaitAnyVoter();
+      if (askedNode === undefined) return { answer, attempts };
+      world.request(askedNode, request, (received) => {
+        answer = received ?? answer;
         isAnswered = true;
       });
       await within(LIMIT_MS, () => isAnswered);

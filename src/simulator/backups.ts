@@ -28,7 +28,7 @@ const CHECK_MS = 700;
 const AUDIT_INTERVALS = 25;
 const AUDIT_REQUESTS_MS = 10 * ANSWER_MS_MAX;
 /** The encryption keys that nodes may start with. */
-const KEYS = [1, 2, 3];
+const ENCRYPTION_KEYS = [1, 2, 3];
 /** A fault that is listed more often happens more often. */
 const FAULTS = [
   "outage",
@@ -52,7 +52,7 @@ export class SimBackups {
   #failShare: number;
   #faultShare: number;
   #outageEndMs = 0;
-  #key = KEYS[0];
+  #encryptionKey = ENCRYPTION_KEYS[0];
   /** Leaders up to this term may not know of the latest change to the location. */
   #disturbedTerm = 0;
   readonly #store = new MemoryStore();
@@ -87,7 +87,7 @@ export class SimBackups {
     const store = this.#store.through((run) =>
       this.#request(process, () => this.#watchNewChains(process, run))
     );
-    return keyedObjects(store, [this.#key]);
+    return keyedObjects(store, [this.#encryptionKey]);
   }
 
   /** Checks the invariants of the location as it is now, and then may cause a fault. */
@@ -100,7 +100,7 @@ export class SimBackups {
     const { objects } = this.#store;
     const fault = random.pick(FAULTS);
     if (fault === "outage") this.#outageEndMs = scheduler.nowMs + random.below(OUTAGE_MS_MAX);
-    else if (fault === "new key") this.#key = random.pick(KEYS);
+    else if (fault === "new key") this.#encryptionKey = random.pick(ENCRYPTION_KEYS);
     else {
       if (fault === "all lost") objects.clear();
       else objects.delete([...objects.keys()][random.below(objects.size + 1)]);
@@ -117,9 +117,9 @@ export class SimBackups {
    * listing.
    */
   async #watchNewChains<T>(process: Process, run: () => Promise<T>): Promise<T> {
-    const before = this.#store.topLevel("");
+    const namesBefore = this.#store.topLevel("");
     const result = run();
-    const isNewChain = this.#store.topLevel("").some((name) => !before.includes(name));
+    const isNewChain = this.#store.topLevel("").some((name) => !namesBefore.includes(name));
     if (isNewChain && this.#leader()?.process !== process) this.#excuseCurrentLeaders();
     return await result;
   }
@@ -140,7 +140,7 @@ export class SimBackups {
     const isInformed = (leader?.group?.leadership.term ?? 0) > this.#disturbedTerm;
     const status = isInformed ? leader?.core?.backup?.status : undefined;
     oracle.outlives("the backup", leader?.core?.backup?.status.index ?? 0);
-    const objects = keyedObjects(this.#store.copy(), KEYS);
+    const objects = keyedObjects(this.#store.copy(), ENCRYPTION_KEYS);
     const problem = await unrestorable(objects);
     if (problem !== undefined) oracle.violate("a listed backup can be restored", problem);
     if (status?.failures !== 0) return;
@@ -183,23 +183,24 @@ export class SimBackups {
     const { oracle } = this.#world;
     const auditMs = AUDIT_INTERVALS * this.config.logEveryMs + AUDIT_REQUESTS_MS;
     if (this.#disturbedTerm > 0) await pass(LATE_MS_MAX + auditMs);
-    let applied = 0;
+    let appliedIndex = 0;
     const isBackedUp = () => {
       const { group, core } = this.#leader() ?? {};
-      applied = group?.ops.applied.index ?? 0;
+      appliedIndex = group?.ops.applied.index ?? 0;
       const { failures, index = 0 } = core?.backup?.status ?? {};
-      return failures === 0 && index >= applied;
+      return failures === 0 && index >= appliedIndex;
     };
     if (!await within(VERIFY_MS, isBackedUp)) {
       return oracle.violate("liveness: the backup has all writes", "it lacks some");
     }
-    let wrong: string | null | undefined = null;
-    this.#checkRestore(driver, applied).then(
-      (found) => wrong = found,
-      (error) => wrong = String(error),
+    // Null while the restore runs, and undefined if its data are right.
+    let mismatch: string | null | undefined = null;
+    this.#checkRestore(driver, appliedIndex).then(
+      (found) => mismatch = found,
+      (error) => mismatch = String(error),
     );
-    await within(VERIFY_MS, () => wrong !== null);
-    if (wrong !== undefined) oracle.violate("a backup gives the data", wrong ?? "no end");
+    await within(VERIFY_MS, () => mismatch !== null);
+    if (mismatch !== undefined) oracle.violate("a backup gives the data", mismatch ?? "no end");
     else this.#world.count("backup restored");
   }
 
@@ -207,7 +208,7 @@ export class SimBackups {
    * Restores the backup to a random index, on a machine of its own, and compares the data with the
    * reference. Returns a description of any mismatch.
    */
-  async #checkRestore(driver: SqliteDriver, applied: number): Promise<string | undefined> {
+  async #checkRestore(driver: SqliteDriver, appliedIndex: number): Promise<string | undefined> {
     const { scheduler, oracle, nodes } = this.#world;
     const random = this.#random;
     const entropy = { bytes: (count: number) => new Uint8Array(count).fill(random.below(256)) };
@@ -230,10 +231,10 @@ export class SimBackups {
     });
     // The same release restores the backup, so the same commands throw.
     plantDefect(storage);
-    const objects = keyedObjects(this.#store.copy(), KEYS);
+    const objects = keyedObjects(this.#store.copy(), ENCRYPTION_KEYS);
     const { value: latest } = await plans(objects, { until: "latest" }).next();
     const { archive, snapshot, log, span } = latest as Plan;
-    if (span.last < applied) return `it ends at ${span.last}, not at ${applied}`;
+    if (span.last < appliedIndex) return `it ends at ${span.last}, not at ${appliedIndex}`;
     const until = { index: snapshot.index + random.below(span.last - snapshot.index + 1) };
     await installCopy(storage, snapshot.stored.copy, archive.parts(snapshot));
 

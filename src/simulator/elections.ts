@@ -4,7 +4,7 @@ import { ThinLinks } from "./nodes/thin_links.ts";
 import type { SimNode } from "./nodes/node.ts";
 
 /** After this time, voters have measured their delays, and a leader has shortened its lease. */
-const MEASURED_MS = 3000;
+const MEASURING_MS = 3000;
 /** Two ticks and the delivery of a closed connection. */
 const NOTICED_MS = 30;
 /** An election on slow disks may take this long, and this many terms: a split vote or two. */
@@ -36,11 +36,11 @@ export class Elections {
     if (!world.areClocksFair || world.time.distanceMs > 0) return true;
     const leader = this.#leader;
     const term = this.#term;
-    await this.#options.pass(MEASURED_MS);
+    await this.#options.pass(MEASURING_MS);
     if (leader === undefined || leader !== this.#leader || term !== this.#term) return true;
     const others = this.#voters.filter((node) => node !== leader);
     if (others.some(({ process }) => process?.isBehind)) return true;
-    leader.crash(false, "to be replaced soon");
+    leader.crash(/* isPowerLost */ false, "to be replaced soon");
     world.count("fast failover");
     const hasCandidate = () => others.some(({ group }) => group?.role !== "follower");
     // A short lease ends after 0.55 election timeouts (node_rules.ts).
@@ -59,14 +59,14 @@ export class Elections {
     const slowMsMax = world.electionTimeoutMs * (2 + 3 * random.next());
     world.note(`all disks take up to ${slowMsMax.toFixed(0)} ms`);
     world.count("election on slow disks");
-    const before = this.#term;
+    const termBefore = this.#term;
     for (const { machine } of this.#voters) machine.rules.slowMsMax = slowMsMax;
-    leader.crash(true, "to be replaced on slow disks");
+    leader.crash(/* isPowerLost */ true, "to be replaced on slow disks");
     const hasLeader = () => this.#leader?.group?.ops.applied.term === this.#term;
     const isElected = await within(ELECTION_MS, hasLeader);
     for (const { machine } of this.#voters) machine.rules.slowMsMax = 0;
-    if (!isElected || this.#term - before > TERMS_MAX) {
-      return stuck("a leader is elected on slow disks", `${this.#term - before} terms`);
+    if (!isElected || this.#term - termBefore > TERMS_MAX) {
+      return stuck("a leader is elected on slow disks", `${this.#term - termBefore} terms`);
     }
     const isBack = () => leader.server !== undefined && leader.process?.isBehind === false;
     if (await within(RESTART_OPERATIONS_MAX * slowMsMax, isBack)) return true;
@@ -87,20 +87,20 @@ export class Elections {
     };
     for (const node of this.#voters) starve(node);
     await this.#options.pass(ADAPTED_MS);
-    const before = this.#term;
-    const hadLeader = this.#leader?.group?.leadership.term === before;
+    const termBefore = this.#term;
+    const hadLeader = this.#leader?.group?.leadership.term === termBefore;
     await this.#options.pass(STARVED_MS);
-    if (this.#term - before <= (hadLeader ? 0 : TERMS_MAX)) return true;
-    return stuck("a starved cluster keeps its leader", `${this.#term - before} terms`);
+    if (this.#term - termBefore <= (hadLeader ? 0 : TERMS_MAX)) return true;
+    return stuck("a starved cluster keeps its leader", `${this.#term - termBefore} terms`);
   }
 
   /** Links are full and commands are long, for many election timeouts: no election follows. */
   async keepLeaderWhileBusy(): Promise<boolean> {
     const { world: { network, electionTimeoutMs }, world, random, stuck } = this.#options;
-    await this.#options.pass(MEASURED_MS);
+    await this.#options.pass(MEASURING_MS);
     if (this.#leader === undefined) return true;
     world.count("busy links and processors");
-    const before = this.#term;
+    const termBefore = this.#term;
     network.thinLinks = new ThinLinks(THIN_BYTES_PER_MS, random.next() * electionTimeoutMs / 8);
     for (const { process, core, storage, rules } of this.#voters) {
       const forMs = BUSY_TIMEOUTS * electionTimeoutMs * (0.5 + random.next() / 2);
@@ -121,8 +121,8 @@ export class Elections {
       await this.#options.pass(forMs + electionTimeoutMs);
     }
     network.thinLinks = undefined;
-    if (this.#term === before) return true;
-    return stuck("a busy cluster keeps its leader", `${this.#term - before} terms`);
+    if (this.#term === termBefore) return true;
+    return stuck("a busy cluster keeps its leader", `${this.#term - termBefore} terms`);
   }
 
   get #leader(): SimNode | undefined {

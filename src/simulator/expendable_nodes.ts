@@ -26,23 +26,23 @@ export class ExpendableNodes {
   }
 
   /** The other voters; undefined if one of them is lost, or may be. */
-  #othersOf(node: SimNode): readonly number[] | undefined {
+  #otherVoters(node: SimNode): readonly number[] | undefined {
     const others = this.voters()?.filter((id) => id !== node.lastId);
-    const areThere = others?.every((id) =>
+    const areAllIntact = others?.every((id) =>
       this.#world.nodes.some((each) => each.lastId === id && !each.isRetired && !each.isDamaged)
     );
-    return areThere ? others : undefined;
+    return areAllIntact ? others : undefined;
   }
 
   /** Whether the cluster can lose this node forever while it is still a member. */
   isExpendable(node: SimNode): boolean {
-    const others = this.#othersOf(node);
+    const others = this.#otherVoters(node);
     return others !== undefined && others.length >= 2 &&
       others.length > this.voters()!.length / 2;
   }
 
   /** Whether this node may be removed, if it lives until that is done. */
   mayLeave(node: SimNode): boolean {
-    return (this.#othersOf(node)?.length ?? 0) >= this.#votersMin;
+    return (this.#otherVoters(node)?.length ?? 0) >= this.#votersMin;
   }
 }

@@ -23,16 +23,21 @@ export async function fillDisks(
   const { scheduler } = world;
   const leader = () => voters.find(({ group }) => group?.leadership.isLeader);
   const term = () => Math.max(...voters.map(({ group }) => group?.leadership.term ?? 0));
-  const full = leader();
-  if (full === undefined || voters.length < 3 || voters.some(({ machine }) => machine.isReal)) {
+  const firstLeader = leader();
+  if (
+    firstLeader === undefined || voters.length < 3 || voters.some(({ machine }) => machine.isReal)
+  ) {
     return true;
   }
   const keepsLeader = async (when: string): Promise<boolean> => {
-    const before = term();
+    const termBefore = term();
     const endMs = scheduler.nowMs + SETTLE_MS;
     await within(SETTLE_MS, () => scheduler.nowMs >= endMs);
-    if (term() - before <= TERMS_MAX) return true;
-    return stuck("the leader stays while all disks are full", `${when}: ${term() - before} terms`);
+    if (term() - termBefore <= TERMS_MAX) return true;
+    return stuck(
+      "the leader stays while all disks are full",
+      `${when}: ${term() - termBefore} terms`,
+    );
   };
   const answersRead = async (node: SimNode): Promise<boolean> => {
     let isWritten = false;
@@ -46,15 +51,15 @@ export async function fillDisks(
     return stuck("a node with a full disk answers or refuses reads at once", node.name);
   };
 
-  world.note(`${full.name} leads, and its disk fills`);
+  world.note(`${firstLeader.name} leads, and its disk fills`);
   world.count("disks full one by one");
-  full.machine.rules.fullShare = 1;
-  const hasMoved = () => leader() !== undefined && !full.group?.leadership.isLeader;
-  if (!await within(LIMIT_MS, hasMoved)) {
-    return stuck("a leader with a full disk hands over", full.name);
+  firstLeader.machine.rules.fullShare = 1;
+  const hasHandedOver = () => leader() !== undefined && !firstLeader.group?.leadership.isLeader;
+  if (!await within(LIMIT_MS, hasHandedOver)) {
+    return stuck("a leader with a full disk hands over", firstLeader.name);
   }
   if (!await keepsLeader("one is full")) return false;
-  if (!await answersRead(full)) return false;
+  if (!await answersRead(firstLeader)) return false;
   world.note("all disks fill");
   for (const { machine } of voters) machine.rules.fullShare = 1;
   if (!await keepsLeader("all are full")) return false;

@@ -7,7 +7,8 @@ import { isFree } from "./oracle/free_databases.ts";
 
 /** For a slow follower, the log may grow to this multiple of its compaction threshold. */
 const LOG_SHARE_MAX = 4;
-const GARBAGE = "SELECT (SELECT count(*) FROM purge) + (SELECT count(*) FROM purge_owner) AS rows";
+const GARBAGE_QUERY =
+  "SELECT (SELECT count(*) FROM purge) + (SELECT count(*) FROM purge_owner) AS rows";
 
 /** Expired keys must be deleted within this time. */
 const LATE_MS = 1000;
@@ -25,7 +26,7 @@ function lateKey(ops: RedisOperations): string | undefined {
 }
 
 /** How far the log's time of day may be from its leader's clock, which drifts a little. */
-const CLOCK_MS = 750;
+const CLOCK_ERROR_MS_MAX = 750;
 
 /** Reports if times of day in the log are far from the leader's wall clock. */
 function clockError({ group, process }: SimNode): string | undefined {
@@ -33,14 +34,17 @@ function clockError({ group, process }: SimNode): string | undefined {
     return undefined;
   }
   const aheadMs = process!.clock.wallMs() - group!.time.wallUs() / 1000;
-  return Math.abs(aheadMs) > CLOCK_MS ? `its clock is ${aheadMs} ms ahead of the log's` : undefined;
+  return Math.abs(aheadMs) > CLOCK_ERROR_MS_MAX
+    ? `its clock is ${aheadMs} ms ahead of the log's`
+    : undefined;
 }
 
 /** Counts the purged entries that are still there. */
-const PURGED = "SELECT count(*) AS rows FROM log WHERE last < ?1";
+const PURGED_ROWS_QUERY = "SELECT count(*) AS rows FROM log WHERE last < ?1";
 
 /** Leaves out purged entries, which stay until their database is used again. */
-const ROWS = "SELECT coalesce(sum(length(data)), 0) AS bytes FROM log WHERE last BETWEEN ? AND ?";
+const LOG_BYTES_QUERY =
+  "SELECT coalesce(sum(length(data)), 0) AS bytes FROM log WHERE last BETWEEN ? AND ?";
 
 /** Describes work that a node has left undone after an idle period; undefined if there is none. */
 export function unfinished(node: SimNode): string | undefined {
@@ -57,12 +61,13 @@ export function unfinished(node: SimNode): string | undefined {
   const error = clockError(node);
   if (error !== undefined) return error;
   const state = machine instanceof MemoryMachine ? machine.state : undefined;
-  const garbage = Number(state?.prepare(GARBAGE).get()?.rows ?? 0);
+  const garbage = Number(state?.prepare(GARBAGE_QUERY).get()?.rows ?? 0);
   if (garbage > 0) return `${garbage} databases and collections wait to be deleted`;
   if (log.bytes > rules.logBytesMax * LOG_SHARE_MAX) return `its log has ${log.bytes} bytes`;
   if (machine instanceof MemoryMachine) {
     const bytes = machine.logsInUse.reduce(
-      (sum, { raw, last }) => sum + Number(raw.prepare(ROWS).get(log.firstIndex, last)?.bytes),
+      (sum, { raw, last }) =>
+        sum + Number(raw.prepare(LOG_BYTES_QUERY).get(log.firstIndex, last)?.bytes),
       0,
     );
     if (bytes !== log.bytes) return `its log has ${bytes} bytes, and counts ${log.bytes}`;
@@ -72,9 +77,9 @@ export function unfinished(node: SimNode): string | undefined {
   // The next start removes what an error has left behind.
   if (machine instanceof MemoryMachine && machine.hasFailed) return undefined;
   const current = snapshots.current?.sha256.slice(0, 16) ?? "none";
-  const left = disk.list(snapshots.directory)
+  const leftoverFile = disk.list(snapshots.directory)
     .find((name) => !name.startsWith("receive-") && !name.includes(current));
-  return left && `${left} is there`;
+  return leftoverFile && `${leftoverFile} is there`;
 }
 
 /** Makes a node reclaim the space of its log. Returns the number of purged rows that are left. */
@@ -82,6 +87,8 @@ export function purgedRows({ storage, machine }: SimNode): number {
   if (storage === undefined || !(machine instanceof MemoryMachine)) return 0;
   const { log } = storage;
   while (log.reclaim());
-  const counts = machine.logs.map((raw) => Number(raw.prepare(PURGED).get(log.firstIndex)?.rows));
+  const counts = machine.logs.map((raw) =>
+    Number(raw.prepare(PURGED_ROWS_QUERY).get(log.firstIndex)?.rows)
+  );
   return counts.reduce((sum, count) => sum + count, 0);
 }

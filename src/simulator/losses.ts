@@ -34,7 +34,7 @@ export async function recoverFromLoss(options: LossOptions): Promise<void> {
   const { oracle } = world;
   const missing = () => oracle.timelines.missingFrom(world.latestLeader!.timeline);
   const isReported = () => world.latestLeader!.group!.lostWrites.all.length > 0;
-  if (!await write(options) || !await within(LIMIT_MS, () => isConverged(options))) {
+  if (!await writeUntilDone(options) || !await within(LIMIT_MS, () => isConverged(options))) {
     return oracle.violateAfterLoss(
       "liveness: a cluster returns after a loss",
       describeNodes(options),
@@ -65,13 +65,13 @@ export async function recoverFromLoss(options: LossOptions): Promise<void> {
  */
 export async function rollBackMajority(options: LossOptions): Promise<boolean> {
   const { world, within } = options;
-  const voters = votersOf(options);
+  const voters = runningVoters(options);
   if (voters.length === 0) return false;
   const majority = voters.slice(0, Math.floor(voters.length / 2) + 1);
   const others = world.nodes.filter((node) => !majority.includes(node));
   // A node restarts by itself after a crash.
   const copies = majority.map((node) => {
-    node.crash(false, "to be copied");
+    node.crash(/* isPowerLost */ false, "to be copied");
     return copyFiles(node.machine as MemoryMachine);
   });
 
@@ -86,7 +86,7 @@ export async function rollBackMajority(options: LossOptions): Promise<boolean> {
   world.oracle.timelines.areDisksIntact = false;
   world.count("a majority went back");
   for (const [at, node] of majority.entries()) {
-    node.crash(false, "its directory goes back");
+    node.crash(/* isPowerLost */ false, "its directory goes back");
     restoreFiles(node.machine as MemoryMachine, copies[at]);
   }
 
@@ -108,7 +108,7 @@ export async function rollBackMajority(options: LossOptions): Promise<boolean> {
 export async function crashMajority(options: LossOptions): Promise<boolean> {
   const { world, random } = options;
   const survivor = random.next() < LEADER_SURVIVES_SHARE ? world.latestLeader : undefined;
-  const victims = votersOf(options).filter((node) => node !== survivor);
+  const victims = runningVoters(options).filter((node) => node !== survivor);
   if (victims.length === 0) return false;
 
   // All new clients use `memory` durability.
@@ -121,14 +121,14 @@ export async function crashMajority(options: LossOptions): Promise<boolean> {
   await writeAheadOfDisks(options, victims);
   world.memoryShare = 0.5;
   for (const node of victims) {
-    node.crash(true, "with a majority");
+    node.crash(/* isPowerLost */ true, "with a majority");
     node.machine.rules.stallMs = 0;
   }
   world.count("a majority crashed");
 
   // The victims continue alone, and then meet the nodes that still have those writes.
   world.network.partition(victims, world.nodes.filter((node) => !victims.includes(node)));
-  await write(options, victims);
+  await writeUntilDone(options, victims);
   await options.pass(CLIENTS_MS);
   for (const node of world.nodes) world.positions.visitAfterLosses(node);
   world.network.heal();
@@ -153,7 +153,7 @@ async function writeAheadOfDisks(options: LossOptions, nodes: readonly SimNode[]
   // Pause other clients, because a write that needs disks would delay these writes.
   world.quietUntilMs = Infinity;
   for (let left = 4 * WRITES_MAX; left > 0 && !isAhead(); left--) {
-    await write(options, [world.latestLeader ?? world.nodes[0]]);
+    await writeUntilDone(options, [world.latestLeader ?? world.nodes[0]]);
   }
   world.quietUntilMs = 0;
 }
@@ -163,7 +163,7 @@ async function endReplicaStream(options: LossOptions): Promise<void> {
   const { group, process, storage } = options.world.latestLeader ?? {};
   if (!storage?.metadata.stream.state.isOn) return;
   process!.enter(() => void group!.runStep(STREAM, [STREAM_NAME, "off"]));
-  await write(options);
+  await writeUntilDone(options);
 }
 
 /**
@@ -173,7 +173,7 @@ async function endReplicaStream(options: LossOptions): Promise<void> {
 async function requestDiskDurability(options: LossOptions): Promise<void> {
   const { world, workload, within } = options;
   for (const operations of workload.askingForDisks(FREE_DBS[0], "linearizable").reverse()) {
-    await write(options);
+    await writeUntilDone(options);
     await within(SETTLE_MS, () => isConverged(options));
     const leader = world.latestLeader;
     if (leader === undefined) return;
@@ -185,16 +185,16 @@ async function requestDiskDurability(options: LossOptions): Promise<void> {
 /** One voter's log is replaced by an older copy. The node must notice that, and be repaired. */
 export async function rollBackLog(options: LossOptions): Promise<void> {
   const { world, within } = options;
-  const [node] = votersOf(options);
+  const [node] = runningVoters(options);
   if (node === undefined) return;
   const machine = node.machine as MemoryMachine;
   const settle = async (): Promise<boolean> =>
-    await write(options) &&
+    await writeUntilDone(options) &&
     await within(LIMIT_MS, () => node.group !== undefined && isConverged(options));
-  node.crash(false, "to be copied");
+  node.crash(/* isPowerLost */ false, "to be copied");
   const copies = copyFiles(machine);
   if (!await settle()) return;
-  node.crash(false, "its log goes back");
+  node.crash(/* isPowerLost */ false, "its log goes back");
   restoreFiles(machine, copies, /\/log[^/]*\.db$/);
   node.isDamaged = true;
   world.count("older log");
@@ -203,7 +203,7 @@ export async function rollBackLog(options: LossOptions): Promise<void> {
 }
 
 /** The voters, if there are three or more, and all run on simulated disks; otherwise none. */
-function votersOf({ world }: LossOptions): SimNode[] {
+function runningVoters({ world }: LossOptions): SimNode[] {
   const { voters } = world.oracle.configuration!;
   const nodes = world.nodes.filter(({ id, isUp }) => isUp && voters.includes(id));
   return nodes.length < Math.max(3, voters.length) || nodes[0].machine.isReal ? [] : nodes;
@@ -215,11 +215,13 @@ async function writeSome(
   countMax: number,
   nodes?: readonly SimNode[],
 ): Promise<void> {
-  for (let left = 1 + options.random.below(countMax); left > 0; left--) await write(options, nodes);
+  for (let left = 1 + options.random.below(countMax); left > 0; left--) {
+    await writeUntilDone(options, nodes);
+  }
 }
 
 /** Writes through one of the nodes until that succeeds. */
-async function write(
+async function writeUntilDone(
   { world, workload, random, within }: LossOptions,
   nodes: readonly SimNode[] = world.nodes,
 ): Promise<boolean> {

@@ -46,8 +46,8 @@ export async function runSeeds(options: ManyOptions): Promise<ManyResult> {
     addResult(totals, result);
     if (result.violation !== undefined) {
       // Runs the seed again, with each message in the trace.
-      const again = await simulate({ seed, ticks, nodes, shards, real, isTraced: true });
-      return { totals, failure: failure(again, options) };
+      const tracedResult = await simulate({ seed, ticks, nodes, shards, real, isTraced: true });
+      return { totals, failure: failure(tracedResult, options) };
     }
     progress(totals);
   }
@@ -83,14 +83,14 @@ export async function runMany(options: ManyOptions): Promise<ManyResult> {
   const jobs = Math.min(options.jobs, options.seeds);
   if (jobs <= 1) return await runSeeds(options);
   const totals = noTotals();
-  const share = Math.ceil(options.seeds / jobs);
-  let failed: string | undefined;
+  const seedsPerJob = Math.ceil(options.seeds / jobs);
+  let firstFailure: string | undefined;
   const children = Array.from({ length: jobs }, (_, i) => {
-    const firstSeed = options.firstSeed + i * share;
-    const seeds = Math.min(share, options.firstSeed + options.seeds - firstSeed);
+    const firstSeed = options.firstSeed + i * seedsPerJob;
+    const seeds = Math.min(seedsPerJob, options.firstSeed + options.seeds - firstSeed);
     return seeds <= 0 ? undefined : startChild({ ...options, firstSeed, seeds }, (report) => {
       if ("failure" in report) {
-        failed ??= report.failure;
+        firstFailure ??= report.failure;
         for (const child of children) child?.stop();
       } else {
         addTotals(totals, report.totals);
@@ -99,7 +99,7 @@ export async function runMany(options: ManyOptions): Promise<ManyResult> {
     });
   });
   await Promise.all(children.map((child) => child?.ended));
-  return { totals, failure: failed };
+  return { totals, failure: firstFailure };
 }
 
 function startChild(
@@ -107,16 +107,16 @@ function startChild(
   report: (report: Report) => void,
 ): { readonly ended: Promise<void>; stop(): void } {
   const { program, args } = selfCommand();
-  const own = ["sim", "--child", "--seed", String(firstSeed), "--seeds", String(seeds)];
-  own.push("--ticks", String(ticks));
-  if (nodes !== undefined) own.push("--nodes", String(nodes));
-  if (shards !== undefined) own.push("--shards", String(shards));
-  const child = spawn(program, [...args, ...own], { stdio: ["pipe", "pipe", "inherit"] });
+  const simArgs = ["sim", "--child", "--seed", String(firstSeed), "--seeds", String(seeds)];
+  simArgs.push("--ticks", String(ticks));
+  if (nodes !== undefined) simArgs.push("--nodes", String(nodes));
+  if (shards !== undefined) simArgs.push("--shards", String(shards));
+  const child = spawn(program, [...args, ...simArgs], { stdio: ["pipe", "pipe", "inherit"] });
   let isDone = false;
   createInterface({ input: child.stdout }).on("line", (line) => {
-    const read = JSON.parse(line) as Report;
-    if ("failure" in read) isDone = true;
-    report(read);
+    const parsed = JSON.parse(line) as Report;
+    if ("failure" in parsed) isDone = true;
+    report(parsed);
   });
   const ended = new Promise<void>((resolve) => {
     child.on("close", (code) => {

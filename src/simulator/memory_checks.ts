@@ -29,7 +29,7 @@ export class MemoryInvariants {
   #leaderSeenMs: number | undefined;
   #ledTerm = 0;
   /** The last entry that the node has received while its disk kept up. */
-  #receivedInTime = 0;
+  #lastTimelyIndex = 0;
 
   /** Observes what goes into the core and comes out of it. */
   constructor(options: MemoryInvariantsOptions) {
@@ -65,13 +65,13 @@ export class MemoryInvariants {
     if (message.type !== "append") return;
     const { id, group: { raft }, oracle, unsyncedMsMax } = this.#options;
     for (const entry of message.entries) {
-      const own = raft.entries(entry.index, entry.index + 1, 0)?.[0];
-      if (own?.term === entry.term) oracle.memory.received(id, entry);
+      const ownEntry = raft.entries(entry.index, entry.index + 1, 0)?.[0];
+      if (ownEntry?.term === entry.term) oracle.memory.received(id, entry);
     }
     const isDiskBehind = (this.#writes[0]?.sinceMs ?? Infinity) < this.#nowMs - unsyncedMsMax;
     if (isDiskBehind) return;
-    this.#receivedInTime = Math.max(
-      this.#receivedInTime,
+    this.#lastTimelyIndex = Math.max(
+      this.#lastTimelyIndex,
       message.prevIndex + message.entries.length,
     );
   }
@@ -94,7 +94,7 @@ export class MemoryInvariants {
   }
 
   #checkReceipt(message: Message): void {
-    if (message.type !== "receipt" || message.index <= this.#receivedInTime) return;
+    if (message.type !== "receipt" || message.index <= this.#lastTimelyIndex) return;
     const { id, oracle } = this.#options;
     oracle.violate("a node whose disk is behind sends no receipts", `node ${id}: ${message.index}`);
   }

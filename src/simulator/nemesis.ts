@@ -48,7 +48,8 @@ const CRASH_EVENTS: ReadonlySet<string> = new Set([
 ]);
 
 /** The faults that continue after a majority has lost an entry. */
-const AFTER_LOSS = /^(kill|stop|power loss|crash|forgotten|partition|isolation|slow|snapshot)/;
+const FAULTS_AFTER_LOSS =
+  /^(kill|stop|power loss|crash|forgotten|partition|isolation|slow|snapshot)/;
 /** Share of the seeds with `memory` durability in which whole majorities crash on purpose. */
 const MAJORITY_SHARE = 0.4;
 
@@ -75,7 +76,7 @@ export class Nemesis {
   /** How often an event of `CRASH_EVENTS` is followed by a crash. */
   readonly #aimedShare: number;
   readonly #expendable: ExpendableNodes;
-  readonly #aimed = new Set<SimNode>();
+  readonly #aimedNodes = new Set<SimNode>();
   /** By node id: its files at an earlier time. */
   readonly #copies = new Map<number, FileCopies>();
 
@@ -93,14 +94,14 @@ export class Nemesis {
     });
     this.#world = options.world;
     this.#random = options.random;
-    this.#world.onCrash = (node) => this.#crashed(node);
+    this.#world.onCrash = (node) => this.#scheduleRestart(node);
     this.#world.mayRemove = (id) => {
       const node = this.#world.nodes.find(({ lastId }) => lastId === id);
       return node === undefined || node.isRetired || node.isDamaged ||
         this.#expendable.mayLeave(node);
     };
     simulateReplicas(this.#world);
-    this.#world.onEvent = (node, event) => this.#aim(node, event);
+    this.#world.onEvent = (node, event) => this.#aimFaultsAt(node, event);
     this.#aimedShare = this.#random.next() < 0.6 ? this.#random.next() * 0.5 : 0;
     this.#expendable = new ExpendableNodes(
       this.#world,
@@ -187,12 +188,14 @@ export class Nemesis {
   /** Injects a kind of fault repeatedly, on average once in `intervalMs`. */
   #scheduleFault(kind: string, intervalMs: number): void {
     this.#world.scheduler.after(intervalMs * (0.2 + this.#random.next() * 1.6), () => {
-      if (this.#world.isHealed || (this.#world.oracle.hasLost && !AFTER_LOSS.test(kind))) return;
+      if (this.#world.isHealed || (this.#world.oracle.hasLost && !FAULTS_AFTER_LOSS.test(kind))) {
+        return;
+      }
       const isEarly = this.#world.selection !== undefined && this.#world.oracle.commit === 0;
-      const isMade = !isEarly && this.#faults[kind]();
-      if (isMade) this.#world.count(kind);
+      const isInjected = !isEarly && this.#faults[kind]();
+      if (isInjected) this.#world.count(kind);
       if (this.#world.selection === undefined) return this.#scheduleFault(kind, intervalMs);
-      this.#scheduleFault(kind, isMade ? 5 * SELECTED_INTERVAL_MS : RETRY_MS);
+      this.#scheduleFault(kind, isInjected ? 5 * SELECTED_INTERVAL_MS : RETRY_MS);
     });
   }
 
@@ -214,10 +217,10 @@ export class Nemesis {
 
   /** The faults. Each returns whether it has done something. */
   readonly #faults: Readonly<Record<string, () => boolean>> = {
-    "kill": () => this.#crash(this.#victim(), false),
+    "kill": () => this.#crash(this.#victim(), /* isPowerLost */ false),
     "stop": () => this.#stop(this.#victim()),
     "reload": () => this.#reload(this.#anyNode()),
-    "power loss": () => this.#crash(this.#victim(), true),
+    "power loss": () => this.#crash(this.#victim(), /* isPowerLost */ true),
     "power loss of all": () => {
       const isPowerLost = this.#random.next() < 0.7;
       for (const node of [...this.#world.nodes]) this.#crash(node, isPowerLost);
@@ -234,7 +237,7 @@ export class Nemesis {
     "suspension": () =>
       this.#suspend(this.#random.next() < 0.3 ? this.#world.nodes : [this.#victim()]),
     "partition": () => this.#partition(),
-    "one-way partition": () => this.#oneWay(this.#victim()),
+    "one-way partition": () => this.#cutOneWay(this.#victim()),
     "isolation": () => this.#isolate(this.#victim()),
     "reset connections": () => this.#resetConnections(this.#victim()),
     "slow link": () => this.#slowLink(this.#victim()),
@@ -263,7 +266,7 @@ export class Nemesis {
     "verify": () => this.#request({ kind: "verify" }),
     "move": () => {
       const movers = this.#random.next() < 0.5 ? this.#world.nodes : [this.#anyNode()];
-      return move(this.#world, movers, (node) => this.#crash(node, false));
+      return move(this.#world, movers, (node) => this.#crash(node, /* isPowerLost */ false));
     },
   };
 
@@ -287,7 +290,7 @@ export class Nemesis {
   }
 
   /** Schedules the restart of a node: usually soon, sometimes after seconds. */
-  #crashed(node: SimNode): void {
+  #scheduleRestart(node: SimNode): void {
     if (this.#world.isHealed) {
       this.#world.scheduler.after(100, () => this.#revive(node));
       return;
@@ -307,14 +310,14 @@ export class Nemesis {
       node.start();
     }
     // Data that the last process did not sync may still be lost.
-    const share = this.#aimed.delete(node) ? SECOND_CRASH_AIMED_SHARE : SECOND_CRASH_SHARE;
+    const share = this.#aimedNodes.delete(node) ? SECOND_CRASH_AIMED_SHARE : SECOND_CRASH_SHARE;
     if (this.#random.next() < share) {
-      this.#after(SECOND_CRASH_MS_MAX, () => this.#crash(node, true));
+      this.#after(SECOND_CRASH_MS_MAX, () => this.#crash(node, /* isPowerLost */ true));
     }
   }
 
   /** Sometimes kills a machine right after a short-lived event. */
-  #aim(node: SimNode, event: string): void {
+  #aimFaultsAt(node: SimNode, event: string): void {
     const isPromotion = event === "learner has caught up and becomes a voter";
     if (isPromotion && !this.#world.isHealed && this.#random.next() < AMID_CHANGE_SHARE) {
       this.#scenarios.amidChange(node);
@@ -334,7 +337,7 @@ export class Nemesis {
     const isRare = event === "snapshot received" || event === SETTLES;
     const share = isRare ? 0.15 + this.#aimedShare : this.#aimedShare;
     if (this.#random.next() >= share) return;
-    this.#aimed.add(node);
+    this.#aimedNodes.add(node);
     node.machine.rules.crashLosesPower = this.#random.next() < 0.5;
     node.machine.rules.crashIn = 1 + this.#random.below(8);
     this.#world.count("crash aimed at an event");
@@ -392,7 +395,7 @@ export class Nemesis {
     return sides.includes(true) && sides.includes(false);
   }
 
-  #oneWay(node: SimNode): boolean {
+  #cutOneWay(node: SimNode): boolean {
     const isDeaf = this.#random.next() < 0.5;
     for (const other of this.#world.nodes) {
       if (other === node || this.#random.next() < 0.3) continue;
@@ -506,7 +509,7 @@ export class Nemesis {
 
   #wipe(node: SimNode): boolean {
     if (!this.#expendable.isExpendable(node) || !isAddressKnown(this.#world, node)) return false;
-    node.crash(true, "to be wiped");
+    node.crash(/* isPowerLost */ true, "to be wiped");
     node.isRetired = true;
     return true;
   }
@@ -540,7 +543,7 @@ export class Nemesis {
 
   /** Stops the machine of a removed node. It is wiped before its next start. */
   #retire(node: SimNode): void {
-    node.crash(false, "removed");
+    node.crash(/* isPowerLost */ false, "removed");
     node.isRetired = true;
   }
 
@@ -568,7 +571,7 @@ export class Nemesis {
     else if (chance < 0.15) machine.rules.readFailsIn = 1 + random.below(20);
     else if (chance < 0.3) what = damageState(machine, random);
     else {
-      node.crash(true, "its disk is damaged");
+      node.crash(/* isPowerLost */ true, "its disk is damaged");
       if (chance < 0.5) what = damageState(machine, random);
       else if (chance < 0.7) what = damageLog(machine, random);
       else what = damageRecord(machine, random);
@@ -585,18 +588,18 @@ export class Nemesis {
    */
   #damageFiles(node: SimNode, machine: MemoryMachine): string | undefined {
     const { id } = node;
-    node.crash(false, "a file is damaged");
-    const now = copyFiles(machine);
-    const before = this.#copies.get(id);
+    node.crash(/* isPowerLost */ false, "a file is damaged");
+    const currentFiles = copyFiles(machine);
+    const olderFiles = this.#copies.get(id);
     const [name, paths] = this.#random.next() < 0.6
       ? ["log", /\/log[^/]*\.db$/]
       : ["state.db", /\/state\.db$/];
-    const isOlder = before !== undefined;
+    const isOlder = olderFiles !== undefined;
     this.#copies.delete(id);
-    if (!isOlder && this.#random.next() < 0.6) return void this.#copies.set(id, now);
+    if (!isOlder && this.#random.next() < 0.6) return void this.#copies.set(id, currentFiles);
     const size = this.#random.next() < 0.5 ? 0 : 4096;
-    const zeroed = new Map([...now.keys()].map((path) => [path, new Uint8Array(size)]));
-    restoreFiles(machine, isOlder ? before : zeroed, paths);
+    const zeroed = new Map([...currentFiles.keys()].map((path) => [path, new Uint8Array(size)]));
+    restoreFiles(machine, isOlder ? olderFiles : zeroed, paths);
     return `${isOlder ? "older" : "zeroed"} ${name}`;
   }
 }

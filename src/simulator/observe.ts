@@ -56,10 +56,10 @@ export function watch(
   before(raft, "step", ({ from }) => node.heardMs.set(from, world.scheduler.nowMs));
   const waiting = { group, cluster: cluster.view(group), clock };
   // Of the parameters that clients set, only the default levels take effect.
-  const shown = new ConfigStore();
-  const settings = new Settings({ config: shown, storage, logger: NO_LOG });
+  const clientConfig = new ConfigStore();
+  const settings = new Settings({ config: clientConfig, storage, logger: NO_LOG });
   for (const name of ["durability", "consistency"]) {
-    shown.follow(name, (value) => config.adopt(name, value));
+    clientConfig.follow(name, (value) => config.adopt(name, value));
   }
   const { unsyncedMsMax = Infinity, recoveryWaitMs = 0 } = node.rules.raft;
   new MemoryInvariants({ id, group, storage, oracle, unsyncedMsMax, recoveryWaitMs });
@@ -140,9 +140,9 @@ function watchRaft({ raft }: RaftGroup, link: PeerLink, world: World): void {
   // the next call may change, and the committing node, which may crash in its next write.
   around(raft, "ready", (ready) => {
     check();
-    const made = ready();
-    if (made !== undefined) check();
-    return made;
+    const result = ready();
+    if (result !== undefined) check();
+    return result;
   });
   // Called when the node has become the leader and applies what it had.
   before(raft, "signsOfLife", check);
@@ -158,14 +158,14 @@ function watchRaft({ raft }: RaftGroup, link: PeerLink, world: World): void {
 /** After a loss of writes, extends the oracle's timelines by the entries that this node applies. */
 function watchTimeline(node: SimNode, { raft, ops }: RaftGroup, oracle: Oracle): void {
   around(raft, "ready", (ready) => {
-    const made = ready();
-    if (!oracle.hasLost) return made;
-    const entries = made?.committed ?? [];
+    const result = ready();
+    if (!oracle.hasLost) return result;
+    const entries = result?.committed ?? [];
     const timeline = oracle.timelines.follow(ops.applied, entries);
     if (entries.length > 0) node.applying = timeline;
     const durable = Math.min(raft.status().durableCommit, ops.applied.index + entries.length);
     if (timeline.has(ops.applied)) timeline.durable = Math.max(timeline.durable, durable);
-    return made;
+    return result;
   });
 }
 
@@ -202,25 +202,27 @@ function watchMembers(group: RaftGroup, world: World): void {
 /** Keeps the oracle's copy of the node's log up to date. */
 function watchLog(id: number, { log, ops }: NodeStorage, oracle: Oracle): void {
   // The entries that the log's thread is appending, until the oracle knows that the write ended.
-  let inProgress: { readonly appended: () => void; readonly lastIndex: number } | undefined;
+  let inProgress: { readonly recordAppended: () => void; readonly lastIndex: number } | undefined;
   around(log, "append", (append, entries, hardState, written, inBackground) => {
     oracle.appending(id, entries, hardState);
-    const appended = () => oracle.appended(id, entries, hardState);
-    const ended = (outcome: AppendOutcome) => {
-      if (outcome === "durable") inProgress?.appended();
+    const recordAppended = () => oracle.appended(id, entries, hardState);
+    const onEnded = (outcome: AppendOutcome) => {
+      if (outcome === "durable") inProgress?.recordAppended();
       inProgress = undefined;
       written?.(outcome);
     };
-    if (append(entries, hardState, written && ended, inBackground)) {
-      appended();
+    if (append(entries, hardState, written && onEnded, inBackground)) {
+      recordAppended();
       return true;
     }
-    inProgress = { appended, lastIndex: entries[entries.length - 1].index };
+    inProgress = { recordAppended, lastIndex: entries[entries.length - 1].index };
     return false;
   });
   const settle = (): void => {
     log.settle();
-    if (inProgress !== undefined && log.lastIndex >= inProgress.lastIndex) inProgress.appended();
+    if (inProgress !== undefined && log.lastIndex >= inProgress.lastIndex) {
+      inProgress.recordAppended();
+    }
     inProgress = undefined;
   };
   around(log, "compact", (compact, meta) => {
@@ -271,13 +273,13 @@ function watchState(
       throw error;
     }
   });
-  let newest = 0;
+  let newestIndex = 0;
   let { changeCount } = ops;
   before(ops.work.memory, "beginEntry", () => changeCount = ops.changeCount);
-  let changedAccess = "";
+  let accessChange = "";
   for (const name of ["users", "tenants"] as const) {
     const table: Pick<NamedTable<never>, "set" | "delete"> = storage.metadata[name];
-    const note = () => void (changedAccess = `a change of ${name} on node ${id}`);
+    const note = () => void (accessChange = `a change of ${name} on node ${id}`);
     before(table, "set", note);
     before(table, "delete", note);
   }
@@ -286,8 +288,8 @@ function watchState(
     setApplied(state);
     const timeline = node.applying?.has(last) ? node.applying : oracle.timelines.of(state);
     world.positions.applied(node, timeline, ops.changeCount > changeCount);
-    if (changedAccess) oracle.on(timeline, () => oracle.outlives(changedAccess, state.index));
-    changedAccess = "";
+    if (accessChange) oracle.on(timeline, () => oracle.outlives(accessChange, state.index));
+    accessChange = "";
     if (oracle.hasLost) {
       return oracle.on(timeline, () => {
         oracle.applied(id, state.index, state.digest);
@@ -323,8 +325,8 @@ function watchState(
     const sessions = [...world.unanswered].filter((each) => each.node === node);
     // Skip replayed entries. After an undo, older entries are applied again, but clients have moved
     // on.
-    const isNew = index > newest;
-    newest = Math.max(newest, index);
+    const isNew = index > newestIndex;
+    newestIndex = Math.max(newestIndex, index);
     const waiting = unserved(storage) ?? (isNew ? unread(storage, sessions) : undefined);
     if (waiting === undefined) return;
     const detail = `node ${id} at ${index}: ${waiting}`;

@@ -18,6 +18,7 @@ export interface SimulationOptions {
   readonly selection?: { readonly part: number; readonly of: number } | string;
   /** Keeps the whole trace, with single messages. */
   readonly isTraced?: boolean;
+  /** The real SQLite, on which the simulated one is built. */
   readonly real: SqliteDriver;
 }
 

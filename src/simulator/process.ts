@@ -69,18 +69,18 @@ export class Process {
   /** The length of all suspensions of the machine, and the end of the last one. */
   #suspendedMs = 0;
   #wakesMs = 0;
-  readonly #waiting: (() => void)[] = [];
+  readonly #queuedEvents: (() => void)[] = [];
   /**
    * The timers that fired while the process was blocked. In half of the processes they run after
-   * all other queued events; in the others this is the same array as `#waiting`.
+   * all other queued events; in the others this is the same array as `#queuedEvents`.
    */
-  readonly #waitingTimers: (() => void)[];
+  readonly #queuedTimers: (() => void)[];
 
   constructor(options: ProcessOptions) {
     this.#options = options;
     this.host = options.host;
     this.#startMs = options.scheduler.nowMs;
-    this.#waitingTimers = options.random() < 0.5 ? [] : this.#waiting;
+    this.#queuedTimers = options.random() < 0.5 ? [] : this.#queuedEvents;
     this.clock = suspendAware({
       monotonicMs: () => this.#monotonicMs(),
       wallMs: () => Math.floor(this.#wallMs()),
@@ -105,7 +105,7 @@ export class Process {
 
   /** Whether the process is blocked, or has queued events. */
   get isBehind(): boolean {
-    return this.isBlocked || this.#waiting.length > 0 || this.#waitingTimers.length > 0;
+    return this.isBlocked || this.#queuedEvents.length > 0 || this.#queuedTimers.length > 0;
   }
 
   /** Stops the process until the true time `untilMs`, like SIGSTOP and SIGCONT. */
@@ -113,7 +113,7 @@ export class Process {
     const fromMs = Math.max(this.#blockedUntilMs, this.#options.scheduler.nowMs);
     this.#stopsMs += Math.max(0, untilMs - fromMs);
     this.#blockedUntilMs = Math.max(this.#blockedUntilMs, untilMs);
-    this.#options.scheduler.at(this.#blockedUntilMs, () => this.#proceed());
+    this.#options.scheduler.at(this.#blockedUntilMs, () => this.#runNextQueued());
   }
 
   /** Blocks the process until `unblock`, for FROZEN_MS_MAX at most. */
@@ -135,14 +135,14 @@ export class Process {
     this.#wakesMs = 0;
     this.#stopsMs = this.stoppedMs;
     this.#blockedUntilMs = 0;
-    this.#proceed();
+    this.#runNextQueued();
   }
 
   /** Runs something in the process: now, or when it runs again. */
   enter(run: () => void, isTimer = false): void {
     if (!this.isAlive) return;
     if (this.isBehind) {
-      (isTimer ? this.#waitingTimers : this.#waiting).push(run);
+      (isTimer ? this.#queuedTimers : this.#queuedEvents).push(run);
       return;
     }
     this.#run(run);
@@ -155,7 +155,7 @@ export class Process {
   /** `isSilent`: the machine dies too, so that its peers are not notified. */
   die(isSilent: boolean): void {
     this.isAlive = false;
-    this.#waiting.length = this.#waitingTimers.length = 0;
+    this.#queuedEvents.length = this.#queuedTimers.length = 0;
     for (const socket of [...this.sockets]) socket.died(isSilent);
     this.sockets.clear();
   }
@@ -177,12 +177,12 @@ export class Process {
   }
 
   /** Runs one waiting event at a time: the world checks the node after each. */
-  #proceed(): void {
+  #runNextQueued(): void {
     if (!this.isAlive || this.isBlocked) return;
-    const next = this.#waiting.shift() ?? this.#waitingTimers.shift();
+    const next = this.#queuedEvents.shift() ?? this.#queuedTimers.shift();
     if (next === undefined) return;
     this.#run(next);
-    this.#options.scheduler.after(0, () => this.#proceed());
+    this.#options.scheduler.after(0, () => this.#runNextQueued());
   }
 
   /** How long the machine has been suspended so far. */
@@ -210,7 +210,7 @@ export class Process {
     const { scheduler, clockRules, random } = this.#options;
     if (!this.isAlive) return { cancel: () => {} };
     let isCancelled = false;
-    const realMs = Math.max(0, delayMs) / clockRules.rate + random() * TIMER_JITTER_MS;
+    const trueDelayMs = Math.max(0, delayMs) / clockRules.rate + random() * TIMER_JITTER_MS;
     let suspendedMs = this.#sleptMs;
     const fire = () => {
       // The system's timers do not count the time of a suspension.
@@ -222,9 +222,9 @@ export class Process {
       }
       this.enter(() => {
         if (!isCancelled) run();
-      }, true);
+      }, /* isTimer */ true);
     };
-    let event = scheduler.at(this.sendMs + realMs, fire);
+    let event = scheduler.at(this.sendMs + trueDelayMs, fire);
     return {
       cancel: () => {
         isCancelled = true;

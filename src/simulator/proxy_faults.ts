@@ -31,11 +31,13 @@ export async function failBehindProxy(
   const limitMs = LIMIT_MS + Math.floor(COPIED_BYTES / voters[0].rules.pieceBytes) * PIECE_MS;
   // Waits until each client has completed two more exchanges, or else reports a violation.
   const expectProgress = async (when: string): Promise<void> => {
-    const before = [...progress];
-    if (await within(limitMs, () => progress.every((count, at) => count > before[at] + 1))) return;
+    const progressBefore = [...progress];
+    if (
+      await within(limitMs, () => progress.every((count, at) => count > progressBefore[at] + 1))
+    ) return;
     stuck(
       "clients of a proxy go on",
-      `${when}: from ${before} to ${progress}; ${core.nodes.reasons}`,
+      `${when}: from ${progressBefore} to ${progress}; ${core.nodes.reasons}`,
     );
   };
   await expectProgress("at the start");
@@ -47,14 +49,14 @@ export async function failBehindProxy(
     // and leave their outcome unknown.
     const restart = world.memoryShare > 0 ? "planned stop" : "crash";
     const kind = voters.length < 3 ? restart : random.pick(FAULTS);
-    if (kind === "crash") node.crash(false, "behind a proxy");
-    const end = kind === "crash" ? undefined : beginAbsence(options, kind, node);
+    if (kind === "crash") node.crash(/* isPowerLost */ false, "behind a proxy");
+    const endAbsence = kind === "crash" ? undefined : beginAbsence(options, kind, node);
     for (let breaks = 0; breaks < BREAKS; breaks++) {
       proxy.breakLink();
       await pass(random.next() * 300);
     }
     await expectProgress(kind);
-    end?.();
+    endAbsence?.();
     await within(LIMIT_MS, () => core.nodes.all.every(({ serves }) => serves));
     await expectProgress(`after ${kind}`);
   }

@@ -15,14 +15,14 @@ export function simulateReplicas(world: World): void {
   // Use a separate generator, so that stored seeds keep their behaviour.
   const random = new Prng(world.electionTimeoutMs);
   if (random.next() >= STREAM_SHARE) return;
-  const later = () => world.scheduler.after(random.below(PAUSE_MS_MAX), next);
-  const next = () => {
+  const scheduleStep = () => world.scheduler.after(random.below(PAUSE_MS_MAX), runStep);
+  const runStep = () => {
     if (world.isHealed) return;
     const node = random.pick(world.nodes);
     const argv = [STREAM_NAME, random.pick(STEPS)];
     const { group } = node;
     if (group !== undefined) node.process?.enter(() => void group.runStep(STREAM, argv));
-    later();
+    scheduleStep();
   };
-  later();
+  scheduleStep();
 }

@@ -16,40 +16,40 @@ export function noTotals(): Totals {
 export function addResult(totals: Totals, result: SimulationResult): void {
   totals.seeds++;
   totals.ticks += result.ticks;
-  add(totals.counts, Object.entries(result.counts));
-  add(totals.coverage, result.coverage);
+  addCounts(totals.counts, Object.entries(result.counts));
+  addCounts(totals.coverage, result.coverage);
 }
 
 export function addTotals(totals: Totals, more: Totals): void {
   totals.seeds += more.seeds;
   totals.ticks += more.ticks;
-  add(totals.counts, Object.entries(more.counts));
-  add(totals.coverage, Object.entries(more.coverage));
+  addCounts(totals.counts, Object.entries(more.counts));
+  addCounts(totals.coverage, Object.entries(more.coverage));
 }
 
 /** The summary in lines: seeds, ticks, what happened, and how often each fault came. */
 export function summary({ seeds, ticks, counts, coverage }: Totals): string {
-  const of = (name: string) => (counts[name] ?? 0).toLocaleString("en");
-  const times = (...names: string[]) =>
+  const countOf = (name: string) => (counts[name] ?? 0).toLocaleString("en");
+  const timesOf = (...names: string[]) =>
     names.reduce((sum, name) => sum + (coverage[name] ?? 0), 0).toLocaleString("en");
   const kinds = Object.entries(coverage).sort((a, b) => b[1] - a[1])
     .map(([name, count]) => `${name} ${count.toLocaleString("en")}`);
-  const ofGroup = [
-    `elections ${of("elections")}, crashes ${
-      times("kill", "power loss", "power loss of all", "crash amid a write", "I/O error")
-    }, partitions ${times("partition", "one-way partition", "isolation")}, ` +
-    `membership entries ${of("changes")}`,
-    `operations ${of("operations")}: writes acknowledged ${of("acknowledged")}, ` +
-    `of them without anything to do ${of("noops")}, ` +
-    `reads checked ${of("reads")}, stale reads ${of("stale")}, ` +
-    `unknown ${of("unknown")}, refused ${of("refused")}`,
-    `entries committed ${of("commits")}, purges ${of("purges")}, ` +
-    `snapshots installed ${of("snapshots")}, frames ${of("frames")}`,
+  const groupLines = [
+    `elections ${countOf("elections")}, crashes ${
+      timesOf("kill", "power loss", "power loss of all", "crash amid a write", "I/O error")
+    }, partitions ${timesOf("partition", "one-way partition", "isolation")}, ` +
+    `membership entries ${countOf("changes")}`,
+    `operations ${countOf("operations")}: writes acknowledged ${countOf("acknowledged")}, ` +
+    `of them without anything to do ${countOf("noops")}, ` +
+    `reads checked ${countOf("reads")}, stale reads ${countOf("stale")}, ` +
+    `unknown ${countOf("unknown")}, refused ${countOf("refused")}`,
+    `entries committed ${countOf("commits")}, purges ${countOf("purges")}, ` +
+    `snapshots installed ${countOf("snapshots")}, frames ${countOf("frames")}`,
   ];
   return [
     `seeds ${seeds.toLocaleString("en")}, ticks ${ticks.toLocaleString("en")}`,
     // A run with shards has only coverage.
-    ..."operations" in counts ? ofGroup : [],
+    ..."operations" in counts ? groupLines : [],
     "coverage:",
     ...wrapped(kinds, 98),
   ].join("\n");
@@ -61,18 +61,18 @@ export function failure(
   { ticks, nodes, shards }: Pick<SimulationOptions, "ticks" | "nodes" | "shards">,
 ): string {
   const { seed, violation, trace } = result;
-  const only = (nodes === undefined ? "" : ` --nodes ${nodes}`) +
+  const extraFlags = (nodes === undefined ? "" : ` --nodes ${nodes}`) +
     (shards === undefined ? "" : ` --shards ${shards}`);
   return [
     ...trace.tail(80).map((line) => line.slice(0, 300)),
     "",
     `seed ${seed}: ${violation?.invariant}`,
     `  ${violation?.detail}`,
-    `again: balsa sim --seed ${seed} --ticks ${ticks}${only}`,
+    `again: balsa sim --seed ${seed} --ticks ${ticks}${extraFlags}`,
   ].join("\n");
 }
 
-function add(sums: Record<string, number>, more: Iterable<readonly [string, number]>): void {
+function addCounts(sums: Record<string, number>, more: Iterable<readonly [string, number]>): void {
   for (const [name, count] of more) sums[name] = (sums[name] ?? 0) + count;
 }
 

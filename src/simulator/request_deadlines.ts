@@ -17,7 +17,7 @@ const INNER_SESSION_ID = 0;
 type Phase = "waiting for admission" | "running" | "blocked";
 
 /** The start of a phase of a connection's oldest request. */
-interface Start {
+interface PhaseStart {
   readonly operation: Operation;
   readonly phase: Phase;
   readonly atMs: number;
@@ -40,7 +40,7 @@ interface Start {
 export class RequestDeadlines {
   readonly #world: World;
   readonly #requestTimeoutMs: number;
-  readonly #starts = new WeakMap<OpenSession, Start>();
+  readonly #starts = new WeakMap<OpenSession, PhaseStart>();
   readonly #keys = new WeakMap<Operation, KeySet>();
   #dueMs = 0;
 
@@ -55,14 +55,14 @@ export class RequestDeadlines {
     if (nowMs < this.#dueMs || oracle.hasLost) return;
     this.#dueMs = nowMs + CHECK_INTERVAL_MS;
     for (const session of unanswered) if (!session.process.isAlive) unanswered.delete(session);
-    const large = [...unanswered].filter(({ largeInProgress }) => largeInProgress);
+    const largeSessions = [...unanswered].filter(({ largeInProgress }) => largeInProgress);
     for (const session of unanswered) {
       // A large write delays others even after its client has left, so it must end as well.
-      if (session.isLive || session.largeInProgress) this.#checkOldest(session, large);
+      if (session.isLive || session.largeInProgress) this.#checkOldest(session, largeSessions);
     }
   }
 
-  #checkOldest(session: OpenSession, large: readonly OpenSession[]): void {
+  #checkOldest(session: OpenSession, largeSessions: readonly OpenSession[]): void {
     const { scheduler: { nowMs }, oracle } = this.#world;
     const { node, process: { stoppedMs }, operations: [operation] } = session;
     const start = this.#starts.get(session);
@@ -71,7 +71,7 @@ export class RequestDeadlines {
     const isRestarted = start?.operation !== operation || start.phase !== phase ||
       this.#hasAdvancedInQueue(session, start.appliedIndex, appliedIndex) ||
       (appliedIndex > start.appliedIndex && this.#awaitsMemory(session)) ||
-      this.#awaitsEarlierWrite(session, large);
+      this.#awaitsEarlierWrite(session, largeSessions);
     if (isRestarted) {
       const limitMs = this.#limitMs(session, phase) + MARGIN_MS;
       this.#starts.set(session, {
@@ -146,18 +146,18 @@ export class RequestDeadlines {
    * Whether the oldest request has not begun, and an earlier large write has reserved one of its
    * keys (protocol.md, K1). That write has a deadline of its own.
    */
-  #awaitsEarlierWrite(session: OpenSession, large: readonly OpenSession[]): boolean {
-    const { node, operations: [own] } = session;
-    if (own.isTaken || own.arrival === undefined) return false;
+  #awaitsEarlierWrite(session: OpenSession, largeSessions: readonly OpenSession[]): boolean {
+    const { node, operations: [ownOperation] } = session;
+    if (ownOperation.isTaken || ownOperation.arrival === undefined) return false;
     const { nowMs } = this.#world.scheduler;
-    const ownMs = own.arrival.atMs;
-    return large.some((other) =>
+    const ownMs = ownOperation.arrival.atMs;
+    return largeSessions.some((other) =>
       other.operations.some((write) => {
         if (!write.isTaken) return false;
         // Nodes exchange the age of a reservation, which a faster clock overstates.
         const skew = Math.max(1, other.node.clockRules.rate / node.clockRules.rate);
         const isEarlier = nowMs - (nowMs - write.arrival!.atMs) * skew <= ownMs;
-        return isEarlier && this.#keysOf(own).overlaps(this.#keysOf(write));
+        return isEarlier && this.#keysOf(ownOperation).overlaps(this.#keysOf(write));
       })
     );
   }

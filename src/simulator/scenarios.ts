@@ -17,7 +17,7 @@ export interface ScenariosOptions {
 }
 
 /** Ways in which a leader loses its followers. */
-const WAYS = [
+const WAYS_TO_LOSE_FOLLOWERS = [
   "alone",
   "deaf",
   "mute",
@@ -58,7 +58,7 @@ export class Scenarios {
     const { electionTimeoutMs, areClocksFair } = world;
     const leader = this.#anyLeader();
     if (leader === undefined || world.nodes.length < 3) return false;
-    const way = random.pick(WAYS);
+    const way = random.pick(WAYS_TO_LOSE_FOLLOWERS);
     world.note(`scenario: ${leader.name} leads, then ${way}`);
     const hasRival = way === "usurped" || way === "forgotten";
     const isLong = hasRival ||
@@ -70,7 +70,8 @@ export class Scenarios {
     this.#loseFollowers(leader, way, forMs);
     const isLease = areClocksFair && random.next() < 0.7;
     const everyMs = 2 + random.next() * 10;
-    const level = isLease ? "lease" : everyMs < 7 ? "stale 20ms" : "linearizable";
+    const levelWithoutLease = everyMs < 7 ? "stale 20ms" : "linearizable";
+    const level = isLease ? "lease" : levelWithoutLease;
     for (let atMs = 0; atMs < forMs; atMs += everyMs) {
       this.#options.later(atMs, () => this.#send(leader, "read", level));
       if (atMs < quietMs) continue;
@@ -88,12 +89,12 @@ export class Scenarios {
     if (this.#isChangingLeaders || world.nodes.length < 3) return false;
     this.#isChangingLeaders = true;
     let left = 3 + random.below(8);
-    let last = 0;
+    let lastTerm = 0;
     const poll = () => {
       const leader = this.#anyLeader();
       const term = leader?.group?.raft.status().term ?? 0;
-      if (leader !== undefined && term !== last) {
-        last = term;
+      if (leader !== undefined && term !== lastTerm) {
+        lastTerm = term;
         left--;
         this.#options.later(random.next() ** 2 * 40, () => this.#deposeLeader(leader));
       }
@@ -129,7 +130,7 @@ export class Scenarios {
     const victims = [leader, ...others.slice(0, others.length >> 1)];
     const strike = () => {
       const victim = victims.shift()!;
-      crash(victim, true);
+      crash(victim, /* isPowerLost */ true);
       victim.machine.rules.stallMs = 0;
       victim.start();
       if (victims.length > 0) later(random.next() * electionTimeoutMs, strike);
@@ -166,9 +167,8 @@ export class Scenarios {
     const strike = () => {
       world.note(`scenario: ${victims.map(({ name }) => name)} forget`);
       for (const node of victims) crash(node, random.next() < 0.5);
-      for (const away of byMajority ? nodes.filter((node) => !victims.includes(node)) : [leader]) {
-        world.isolate(away);
-      }
+      const isolated = byMajority ? nodes.filter((node) => !victims.includes(node)) : [leader];
+      for (const node of isolated) world.isolate(node);
       // Some survivors return while the majority still waits for them.
       const timeouts = byMajority ? RECOVERY_TIMEOUTS * (0.5 + 4 * random.next()) : 6;
       later(timeouts * electionTimeoutMs, () => world.network.heal());
@@ -212,48 +212,48 @@ export class Scenarios {
     const { world, workload, random } = this.#options;
     const leader = this.#anyLeader();
     if (leader === undefined) return false;
-    const away = random.next() < 0.4 ? leader : random.pick(world.nodes);
-    world.note(`scenario: ${away.name} is left behind`);
-    const cut = () => world.isolate(away);
-    if (away !== leader && random.next() < 0.9) {
+    const awayNode = random.next() < 0.4 ? leader : random.pick(world.nodes);
+    world.note(`scenario: ${awayNode.name} is left behind`);
+    const cut = () => world.isolate(awayNode);
+    if (awayNode !== leader && random.next() < 0.9) {
       // Block clients there on data that other clients take, or that arrive during the partition.
-      for (let left = 4; left > 0; left--) this.#popOrPush(away, "wait");
+      for (let left = 4; left > 0; left--) this.#popOrPush(awayNode, "wait");
       this.#options.later(60, cut);
       for (let left = 4; left > 0; left--) {
         this.#options.later(100 + random.next() * 200, () => this.#popOrPush(leader, "push"));
       }
     } else cut();
-    if (away === leader) {
+    if (awayNode === leader) {
       // Some writes may still be in progress when the snapshot comes.
-      if (random.next() < 0.5) away.machine.rules.stallMs = 3000;
+      if (random.next() < 0.5) awayNode.machine.rules.stallMs = 3000;
       // The entries are in one row of its log, or in several.
       for (let left = 5 + random.below(20), atMs = 0; left > 0; left--) {
         if (random.next() < 0.4) atMs += random.next() * 10;
-        this.#options.later(atMs, () => this.#send(away, "write", "linearizable"));
+        this.#options.later(atMs, () => this.#send(awayNode, "write", "linearizable"));
       }
     }
     const other = random.pick(world.nodes);
-    if (other !== away) {
+    if (other !== awayNode) {
       const send = SimClient.stream(world, workload, other, "linearizable");
       this.#options.later(100, () => {
         send(workload.targeted("write", "linearizable"));
         send(workload.targeted("replicas", "linearizable"));
       });
     }
-    const electionMs = away === leader ? world.electionTimeoutMs * 3 : 0;
+    const electionMs = awayNode === leader ? world.electionTimeoutMs * 3 : 0;
     const forMs = electionMs + 300 + random.next() * 1200;
     // Other nodes write only a few entries, so that their snapshot ends amid the leader's entries.
-    if (away === leader) world.quietUntilMs = world.scheduler.nowMs + forMs + 100;
-    const writes = away === leader ? random.below(3) : 4;
+    if (awayNode === leader) world.quietUntilMs = world.scheduler.nowMs + forMs + 100;
+    const writes = awayNode === leader ? random.below(3) : 4;
     for (let i = 0; i < writes; i++) {
-      this.#options.later(forMs * (i + 1) / 5, () => this.#writeElsewhere(away));
+      this.#options.later(forMs * (i + 1) / 5, () => this.#writeElsewhere(awayNode));
     }
     this.#options.later(forMs, () => {
-      for (const node of world.nodes) if (node !== away) this.#options.snapshot(node);
+      for (const node of world.nodes) if (node !== awayNode) this.#options.snapshot(node);
     });
     const healMs = forMs + 200 + random.next() * 200;
     this.#options.later(healMs, () => world.network.heal());
-    this.#options.later(healMs + 300, () => away.machine.rules.stallMs = 0);
+    this.#options.later(healMs + 300, () => awayNode.machine.rules.stallMs = 0);
     return true;
   }
 
@@ -273,9 +273,9 @@ export class Scenarios {
   comeAndGone(): boolean {
     const { world, workload, random, later } = this.#options;
     const { watch, changes, transaction } = workload.comeAndGone();
-    const any = () => random.pick(world.nodes);
-    const send = SimClient.stream(world, workload, any(), "linearizable");
-    const change = SimClient.stream(world, workload, any(), "linearizable");
+    const anyNode = () => random.pick(world.nodes);
+    const send = SimClient.stream(world, workload, anyNode(), "linearizable");
+    const change = SimClient.stream(world, workload, anyNode(), "linearizable");
     send(watch);
     later(20 + random.next() * 50, () => changes.forEach(change));
     later(100 + random.next() * 100, () => transaction.forEach(send));
@@ -302,11 +302,14 @@ export class Scenarios {
   waiters(): boolean {
     const { world, random, later, crash } = this.#options;
     const { nodes } = world;
-    const any = () => random.pick(nodes);
-    const lost = any();
-    if (random.next() < 0.3) this.#clog(lost);
+    const anyNode = () => random.pick(nodes);
+    const lost = anyNode();
+    if (random.next() < 0.3) this.#fillLeaderPipeline(lost);
     for (let left = 3 + random.below(4); left > 0; left--) {
-      later(random.next() * 60, () => this.#popOrPush(random.next() < 0.5 ? any() : lost, "wait"));
+      later(
+        random.next() * 60,
+        () => this.#popOrPush(random.next() < 0.5 ? anyNode() : lost, "wait"),
+      );
     }
     later(80 + random.next() * 100, () => {
       if (random.next() < 0.4) return crash(lost, random.next() < 0.5);
@@ -322,7 +325,7 @@ export class Scenarios {
       later(random.next() ** 2 * 3000, () => world.network.heal());
     });
     for (let left = 1 + random.below(3); left > 0; left--) {
-      later(100 + random.next() * 400, () => this.#popOrPush(any(), "push"));
+      later(100 + random.next() * 400, () => this.#popOrPush(anyNode(), "push"));
     }
     return true;
   }
@@ -380,7 +383,7 @@ export class Scenarios {
     const node = random.pick(world.nodes);
     const level = areClocksFair ? "lease" : "linearizable";
     for (let left = 2 + random.below(2); left > 0; left--) {
-      const send = SimClient.stream(world, workload, node, level, true);
+      const send = SimClient.stream(world, workload, node, level, /* isTracking */ true);
       for (let atMs = 0; atMs < 500; atMs += 5 + random.next() * 50) {
         later(atMs, () => send(workload.targeted("read", level)));
         if (random.next() < 0.5) later(atMs, () => this.#writeElsewhere(node));
@@ -417,7 +420,7 @@ export class Scenarios {
   }
 
   /** Fills the leader's limit of entries in flight, so that other commands must wait. */
-  #clog(lost: SimNode): void {
+  #fillLeaderPipeline(lost: SimNode): void {
     const { world, random, later } = this.#options;
     const leader = this.#anyLeader();
     if (leader === undefined || leader === lost) return;
@@ -459,7 +462,11 @@ export class Scenarios {
     return this.#options.random.pick(leaders);
   }
 
-  #loseFollowers(leader: SimNode, way: (typeof WAYS)[number], forMs: number): void {
+  #loseFollowers(
+    leader: SimNode,
+    way: (typeof WAYS_TO_LOSE_FOLLOWERS)[number],
+    forMs: number,
+  ): void {
     const { world, random, later } = this.#options;
     const { network } = world;
     const others = world.nodesExcept(leader);
@@ -499,7 +506,7 @@ export class Scenarios {
         for (const other of others) network.cut(leader.name, other.name);
       });
     } else if (way === "usurped" || way === "forgotten") {
-      this.#campaignAgainst(leader, others, way === "forgotten");
+      this.#campaignAgainst(leader, others, /* areForgetful */ way === "forgotten");
     } else {
       for (const other of others) {
         if (way !== "deaf") network.cut(leader.name, other.name);
@@ -525,7 +532,7 @@ export class Scenarios {
     later(electionTimeoutMs * (1.2 + random.next()), () => {
       for (const other of others) {
         network.partition([leader], [other]);
-        if (other !== usurper) crash(other, false);
+        if (other !== usurper) crash(other, /* isPowerLost */ false);
       }
     });
   }
@@ -563,6 +570,6 @@ export class Scenarios {
 
   #send(node: SimNode, kind: TargetedKind, level: Session["consistency"]): void {
     const { world, workload } = this.#options;
-    SimClient.once(world, workload, node, workload.targeted(kind, level, true));
+    SimClient.once(world, workload, node, workload.targeted(kind, level, /* mayPoll */ true));
   }
 }

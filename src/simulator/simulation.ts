@@ -76,7 +76,7 @@ const FREE_DEPTH = 24;
 const LEADER_TIMEOUTS = 20;
 const CONVERGE_MS = 60_000;
 /** The TTL of a key that must expire, and the time for a node's background work. */
-const LIFE_MS = 50;
+const TTL_MS = 50;
 const SETTLE_MS = 20_000;
 /** The check for idle nodes queries their databases, which is too slow to do after each event. */
 const IDLE_CHECK_INTERVAL_MS = 25;
@@ -135,7 +135,7 @@ class Simulation {
     this.#world = new World(this.#scheduler, network, this.#oracle, trace);
     this.#deadlines = new RequestDeadlines(this.#world, this.#rules.requestTimeoutMs);
     // The expensive checks of the data run only on a sample.
-    const checks = new Prng(random.nextUint32());
+    const sampling = new Prng(random.nextUint32());
     this.#world.memoryShare = MEMORY_SHARES[seed % MEMORY_SHARES.length];
     this.#world.popDelivery = seed % AT_LEAST_ONCE_EVERY < 4 ? "at-least-once" : "at-most-once";
     this.#oracle.reference.pops.lastActiveMs = (run) =>
@@ -148,10 +148,10 @@ class Simulation {
     this.#world.time.distanceMs = this.#rules.regionMs;
     this.#world.time.drift = areClocksFair ? FAIR_DRIFT_MAX : DRIFT_MAX;
     this.#world.electionTimeoutMs = electionTimeoutMs;
-    this.#world.isInspected = (isFlushing) => checks.next() < (isFlushing ? 0.02 : 0.0005);
-    this.#world.isStateChecked = () => checks.next() < 0.6;
+    this.#world.isInspected = (isFlushing) => sampling.next() < (isFlushing ? 0.02 : 0.0005);
+    this.#world.isStateChecked = () => sampling.next() < 0.6;
     this.#world.backups = SimBackups.draw(this.#world, seed, this.#isOnFiles);
-    this.#oracle.free.isSampled = () => checks.next() < 0.25;
+    this.#oracle.free.isSampled = () => sampling.next() < 0.25;
     this.#workload = new Workload(
       this.#oracle,
       new Prng(random.nextUint32()),
@@ -165,9 +165,9 @@ class Simulation {
     this.#startCluster();
     await this.#runUntil(() => this.#scheduler.nowMs >= ticks, ticks);
     if (this.#options.selection !== undefined) await this.#completeSelection();
-    if (this.#isStrict) await this.#recover();
+    if (this.#invariantsHold) await this.#recover();
     if (this.#oracle.violation === undefined && this.#oracle.hasLost) await this.#recoverFromLoss();
-    else if (this.#isStrict) await this.#endWithLoss();
+    else if (this.#invariantsHold) await this.#endWithLoss();
     return this.#result();
   }
 
@@ -180,7 +180,7 @@ class Simulation {
   }
 
   /** Whether all invariants hold, and still apply. */
-  get #isStrict(): boolean {
+  get #invariantsHold(): boolean {
     return this.#oracle.violation === undefined && !this.#oracle.hasLost;
   }
 
@@ -214,7 +214,7 @@ class Simulation {
 
   close(): void {
     for (const node of this.#world.nodes) {
-      node.process?.die(true);
+      node.process?.die(/* isSilent */ true);
       node.machine.wipe();
     }
   }
@@ -241,7 +241,7 @@ class Simulation {
         world: this.#world,
         random: new Prng(random.nextUint32()),
         workload: this.#workload,
-        addNode: (replica) => this.#addJoiner(replica),
+        addNode: (isReplica) => this.#addJoiner(isReplica),
       });
     // Amid dense faults, few clusters would get as far as their first tenant.
     if (this.#hasTenants) this.#scheduler.after(this.#options.ticks * CALM_SHARE, beginFaults);
@@ -257,7 +257,9 @@ class Simulation {
     for (let i = 0; i < clients; i++) this.#addClient([i % 4 === 3 ? 1 : 0]);
     if (this.#hasTenants) {
       this.#administerTenants(new Prng(random.nextUint32()));
-      for (let left = 4; left > 0; left--) this.#addClient(FREE_DBS, FREE_DEPTH / 4, true);
+      for (let left = 4; left > 0; left--) {
+        this.#addClient(FREE_DBS, FREE_DEPTH / 4, /* isOfTenants */ true);
+      }
     }
     if (random.next() >= FREE_SHARE && !this.#world.evicts) return;
     // While one client is blocked, the others continue.
@@ -287,7 +289,11 @@ class Simulation {
   }
 
   #addJoiner(replica = false): SimNode {
-    return this.#addNode(this.#world.nodes.map(({ address }) => address), 0, replica);
+    return this.#addNode(
+      this.#world.nodes.map(({ address }) => address),
+      /* bootstrapExpect */ 0,
+      replica,
+    );
   }
 
   #addNode(join: readonly string[], bootstrapExpect: number, replica = false): SimNode {
@@ -318,10 +324,10 @@ class Simulation {
     const upgrade = (isFirst: boolean) => {
       if (node.newestVersion === STATE_VERSION_NEWEST) return;
       if (isFirst && node.group !== undefined) node.process!.enter(() => node.stop());
-      else node.crash(false, "to be upgraded");
-      scheduler.after(UPGRADE_MS, () => upgrade(false));
+      else node.crash(/* isPowerLost */ false, "to be upgraded");
+      scheduler.after(UPGRADE_MS, () => upgrade(/* isFirst */ false));
     };
-    scheduler.after(node.upgradedAtMs - scheduler.nowMs, () => upgrade(true));
+    scheduler.after(node.upgradedAtMs - scheduler.nowMs, () => upgrade(/* isFirst */ true));
   }
 
   /** `dbs`: each of the client's connections uses one of these. */
@@ -345,7 +351,7 @@ class Simulation {
   async #runUntil(isReached: () => boolean, limitMs: number): Promise<boolean> {
     const scheduler = this.#scheduler;
     const drainNow = this.#drain;
-    while (this.#expectsLoss ? this.#oracle.violation === undefined : this.#isStrict) {
+    while (this.#expectsLoss ? this.#oracle.violation === undefined : this.#invariantsHold) {
       if (scheduler.nextMs > limitMs) {
         scheduler.nowMs = Math.max(scheduler.nowMs, limitMs);
         return isReached();
@@ -373,9 +379,11 @@ class Simulation {
     const foundedMs = nowMs + (this.#oracle.commit === 0 ? CONVERGE_MS : 0);
     const leaderByMs = foundedMs + LEADER_TIMEOUTS * 2 * this.#world.baseTimeoutMs;
     const hasLeader = await this.#runUntil(() => this.#world.leader !== undefined, leaderByMs);
-    if (!hasLeader) return this.#stuck("a leader within 20 election timeouts", "there is none");
+    if (!hasLeader) {
+      return this.#reportStuck("a leader within 20 election timeouts", "there is none");
+    }
     if (!await this.#within(CONVERGE_MS, () => this.#isConverged())) {
-      return this.#stuck("all nodes converge", this.#describeNodes());
+      return this.#reportStuck("all nodes converge", this.#describeNodes());
     }
     const options = this.#acceptanceOptions();
     const missing = () => this.#world.subscribers.missing((node) => this.#isMember(node));
@@ -384,10 +392,10 @@ class Simulation {
     }
     if (!await verifyUntilSound(options)) return;
     await this.#serveAll();
-    if (this.#isStrict) await new Acceptance(options).run();
-    if (this.#isStrict && await this.#checkExpiry()) await this.#checkIdle(options);
+    if (this.#invariantsHold) await new Acceptance(options).run();
+    if (this.#invariantsHold && await this.#checkExpiry()) await this.#checkIdle(options);
     const leader = this.#world.leader;
-    if (!this.#isStrict || leader === undefined) return;
+    if (!this.#invariantsHold || leader === undefined) return;
     if (this.#options.seed % SEQUENCES_EVERY === 0) await new Sequences(options, leader).run();
   }
 
@@ -397,16 +405,18 @@ class Simulation {
       const scheduler = this.#scheduler;
       const limitMs = scheduler.nowMs + CONVERGE_MS;
       let dueMs = Infinity;
-      const set = () => dueMs = scheduler.nowMs + 2 * LIFE_MS;
+      const onKeySet = () => dueMs = scheduler.nowMs + 2 * TTL_MS;
       const leader = this.#world.leader;
-      if (leader !== undefined) SimClient.probe(this.#world, this.#workload, leader, set, LIFE_MS);
+      if (leader !== undefined) {
+        SimClient.probe(this.#world, this.#workload, leader, onKeySet, TTL_MS);
+      }
       if (!await this.#runUntil(() => dueMs < Infinity, limitMs)) break;
       if (await this.#runUntil(() => scheduler.nowMs > dueMs && this.#isExpiryDone, limitMs)) {
         continue;
       }
-      this.#stuck("what has expired is deleted", this.#describeNodes());
+      this.#reportStuck("what has expired is deleted", this.#describeNodes());
     }
-    return this.#isStrict;
+    return this.#invariantsHold;
   }
 
   /** All nodes must finish their background work, and their data must match the reference. */
@@ -416,7 +426,7 @@ class Simulation {
     // The log is not purged while the backup lacks its entries.
     const settleMs = SETTLE_MS + (this.#world.backups?.heal() ?? 0);
     const limitMs = this.#scheduler.nowMs + settleMs;
-    while (this.#isStrict && !isIdle() && this.#scheduler.nowMs < limitMs) {
+    while (this.#invariantsHold && !isIdle() && this.#scheduler.nowMs < limitMs) {
       await this.#within(IDLE_CHECK_INTERVAL_MS, () => false);
     }
     const isReached = isIdle();
@@ -425,7 +435,7 @@ class Simulation {
     for (const node of members()) {
       const problem = unfinished(node);
       if (!isReached && problem !== undefined) {
-        this.#stuck("nodes become idle", `${node.name}: ${problem}`);
+        this.#reportStuck("nodes become idle", `${node.name}: ${problem}`);
       }
       this.#world.checkState(node, "at the end");
       node.process?.enter(() => this.#checkReload(node));
@@ -438,7 +448,7 @@ class Simulation {
     for (const node of members) {
       const rows = purgedRows(node);
       if (rows === 0) continue;
-      return this.#stuck("what is purged is deleted", `${node.name} has ${rows} rows of it`);
+      return this.#reportStuck("what is purged is deleted", `${node.name} has ${rows} rows of it`);
     }
   }
 
@@ -469,7 +479,7 @@ class Simulation {
       pass: (ms) => this.#within(ms, () => false),
       isConverged: () => this.#isConverged(),
       stuck: (invariant, detail) => {
-        this.#stuck(invariant, detail);
+        this.#reportStuck(invariant, detail);
         return false;
       },
     };
@@ -479,22 +489,22 @@ class Simulation {
   async #serveAll(): Promise<void> {
     if (!await this.#serveWaiters() || !await this.#answerAll()) return;
     const limitMs = this.#scheduler.nowMs + CONVERGE_MS;
-    const open = new Set(this.#world.nodes.filter((node) => this.#isMember(node)));
-    for (const node of open) {
+    const pendingNodes = new Set(this.#world.nodes.filter((node) => this.#isMember(node)));
+    for (const node of pendingNodes) {
       const probe = () => {
         // The node may be removed at the last moment.
-        if (!this.#isMember(node)) open.delete(node);
-        if (!open.has(node)) return;
-        SimClient.probe(this.#world, this.#workload, node, () => open.delete(node));
+        if (!this.#isMember(node)) pendingNodes.delete(node);
+        if (!pendingNodes.has(node)) return;
+        SimClient.probe(this.#world, this.#workload, node, () => pendingNodes.delete(node));
         this.#scheduler.after(200 + 6 * this.#rules.regionMs, probe);
       };
       probe();
     }
-    if (!await this.#runUntil(() => open.size === 0, limitMs)) {
-      this.#stuck("writes are served", [...open].map(({ name }) => name).join());
+    if (!await this.#runUntil(() => pendingNodes.size === 0, limitMs)) {
+      this.#reportStuck("writes are served", [...pendingNodes].map(({ name }) => name).join());
     }
     if (await this.#runUntil(() => this.#isConverged(), limitMs)) return;
-    this.#stuck("all nodes converge", this.#describeNodes());
+    this.#reportStuck("all nodes converge", this.#describeNodes());
   }
 
   /**
@@ -505,28 +515,28 @@ class Simulation {
     await this.#within(1, () => false);
     const blocked = () =>
       this.#openSessions.filter((each) => each.blocked).map((each) => each.operations[0]);
-    while (this.#isStrict && this.#openSessions.length > 0) {
-      const before = blocked();
+    while (this.#invariantsHold && this.#openSessions.length > 0) {
+      const blockedBefore = blocked();
       await this.#within(CONVERGE_MS, () => this.#openSessions.length === 0);
-      const stuck = blocked().find((operation) => before.includes(operation));
-      if (stuck !== undefined && this.#isStrict) {
-        this.#stuck("blocked clients are served", stuck.argv.join(" "));
+      const stuck = blocked().find((operation) => blockedBefore.includes(operation));
+      if (stuck !== undefined && this.#invariantsHold) {
+        this.#reportStuck("blocked clients are served", stuck.argv.join(" "));
       }
     }
-    return this.#isStrict;
+    return this.#invariantsHold;
   }
 
   /** No client that is gone may stay blocked, and all others must be served; else false. */
   async #serveWaiters(): Promise<boolean> {
     const { reference } = this.#oracle;
     const limitMs = this.#scheduler.nowMs + CONVERGE_MS;
-    const isThere = ({ node, incarnation, name }: Waiter) =>
+    const isConnected = ({ node, incarnation, name }: Waiter) =>
       this.#world.nodes.some((each) =>
         each.id === node && this.#isMember(each) &&
         each.storage?.log.identity?.incarnation === incarnation
       ) && [...this.#world.unanswered].some((each) => each.isLive && each.waitsAs === name);
-    if (!await this.#runUntil(() => reference.waiting.every(isThere), limitMs)) {
-      this.#stuck("no disconnected client stays blocked", JSON.stringify(reference.waiting));
+    if (!await this.#runUntil(() => reference.waiting.every(isConnected), limitMs)) {
+      this.#reportStuck("no disconnected client stays blocked", JSON.stringify(reference.waiting));
       return false;
     }
     const mayBeServed = (client: SimClient) =>
@@ -544,7 +554,7 @@ class Simulation {
     };
     push();
     if (await this.#runUntil(isServed, limitMs)) return true;
-    this.#stuck("blocked clients are served", JSON.stringify(reference.waiting));
+    this.#reportStuck("blocked clients are served", JSON.stringify(reference.waiting));
     return false;
   }
 
@@ -560,7 +570,7 @@ class Simulation {
     return blockedAt !== undefined && !this.#isMember(blockedAt);
   }
 
-  #stuck(invariant: string, detail: string): void {
+  #reportStuck(invariant: string, detail: string): void {
     this.#oracle.violate(`liveness: ${invariant}`, detail);
   }
 

@@ -11,7 +11,7 @@ import { type SqlDatabase, SqliteError, type SqlStatement } from "../storage/sql
 import { messageOf } from "../base/errors.ts";
 
 /** Possible inconsistencies in a state.db, each with a query that finds the affected rows. */
-const WRONG: readonly (readonly [what: string, query: string])[] = [
+const INCONSISTENCIES: readonly (readonly [what: string, query: string])[] = [
   [
     "no database has the keys of slot",
     "SELECT slot AS found FROM keys WHERE slot NOT IN " +
@@ -34,7 +34,7 @@ const WRONG: readonly (readonly [what: string, query: string])[] = [
   ],
 ];
 /** The trees of indexes have the type of streams too. */
-const STREAMS = "SELECT owner FROM keys JOIN database USING (slot) " +
+const STREAMS_QUERY = "SELECT owner FROM keys JOIN database USING (slot) " +
   `WHERE type = 'stream' AND db <> ${INDEX_DATABASE}`;
 const prepared = new WeakMap<SqlDatabase, Map<string, SqlStatement>>();
 
@@ -47,13 +47,13 @@ function statementOf(state: SqlDatabase, text: string): SqlStatement {
 
 /** The first error in a state.db, a misplaced row or a wrong count; undefined: none. */
 export function disorder(state: SqlDatabase): string | undefined {
-  for (const [what, query] of WRONG) {
+  for (const [what, query] of INCONSISTENCIES) {
     const row = statementOf(state, `${query} LIMIT 1`).get();
     if (row !== undefined) return `${what} ${row.found}`;
   }
   try {
     const trees = storedTrees((text) => statementOf(state, text).all());
-    const owner = statementOf(state, STREAMS).all().map(({ owner }) => Number(owner))
+    const owner = statementOf(state, STREAMS_QUERY).all().map(({ owner }) => Number(owner))
       .find((owner) => hasOrphans(trees.get(owner) ?? []));
     return owner === undefined
       ? undefined
@@ -67,7 +67,9 @@ export function disorder(state: SqlDatabase): string | undefined {
 /** Whether a stream has entries of a group or consumer that it does not have. */
 function hasOrphans(entries: readonly StoredEntry[]): boolean {
   const owners = entries.filter(({ section }) => section === GROUPS || section === CONSUMERS);
-  const numbers = owners.map(({ tag }) => tag);
-  const owned = [CONSUMERS, PENDING, CONSUMER_PENDING, DELIVERIES];
-  return entries.some(({ section, key }) => owned.includes(section) && !numbers.includes(key));
+  const ownerTags = owners.map(({ tag }) => tag);
+  const ownedSections = [CONSUMERS, PENDING, CONSUMER_PENDING, DELIVERIES];
+  return entries.some(({ section, key }) =>
+    ownedSections.includes(section) && !ownerTags.includes(key)
+  );
 }

@@ -15,7 +15,8 @@ export interface StoredEntry {
 export function compareEntries(a: StoredEntry, b: StoredEntry): number {
   if (a.section !== b.section) return a.section - b.section;
   if (a.key !== b.key) return a.key < b.key ? -1 : 1;
-  return a.name === b.name ? 0 : a.name < b.name ? -1 : 1;
+  if (a.name !== b.name) return a.name < b.name ? -1 : 1;
+  return 0;
 }
 
 function check(condition: boolean, what: string): void {
@@ -51,10 +52,10 @@ export function entriesOfTree(
     }
     const child = pageOf(entry.tag);
     check(child !== undefined, "a page is missing");
-    const below = entriesOfTree(child!, pageOf, level - 1);
-    check(below.length > 0 && below.length === page.number(at), "a count is wrong");
-    check(at === 0 || compareEntries(entry, below[0]) <= 0, "a lower bound is too high");
-    for (const each of below) entries.push(each);
+    const childEntries = entriesOfTree(child!, pageOf, level - 1);
+    check(childEntries.length > 0 && childEntries.length === page.number(at), "a count is wrong");
+    check(at === 0 || compareEntries(entry, childEntries[0]) <= 0, "a lower bound is too high");
+    for (const each of childEntries) entries.push(each);
   }
   return entries;
 }
@@ -67,7 +68,8 @@ type Query = (text: string) => readonly Record<string, unknown>[];
  * another size than its key says, or leaves pages behind.
  */
 export function storedTrees(query: Query): Map<number, StoredEntry[]> {
-  const live = "SELECT * FROM keys WHERE owner IS NOT NULL AND slot IN (SELECT slot FROM database)";
+  const liveKeysQuery =
+    "SELECT * FROM keys WHERE owner IS NOT NULL AND slot IN (SELECT slot FROM database)";
   const pages = new Map(
     query(
       "SELECT * FROM page WHERE owner NOT IN (SELECT owner FROM purge_owner UNION " +
@@ -76,7 +78,7 @@ export function storedTrees(query: Query): Map<number, StoredEntry[]> {
     ).map((row) => [row.id, row]),
   );
   const trees = new Map<number, StoredEntry[]>();
-  for (const { owner, type, value, details } of query(`${live} ORDER BY owner`)) {
+  for (const { owner, type, value, details } of query(`${liveKeysQuery} ORDER BY owner`)) {
     const entries = entriesOfTree(value as Uint8Array, (id) => {
       const page = pages.get(id);
       pages.delete(id);

@@ -2,15 +2,16 @@ const KEPT_LINES = 400;
 
 /** The events of a run: a hash of all of them, and the last lines. */
 export class Trace {
+  /** An FNV-1a hash. */
   hash = 0x811c9dc5;
   /** All lines, if they are kept. */
   readonly lines: string[] = [];
   readonly isFull: boolean;
-  #recent: string[] = [];
+  #recentLines: string[] = [];
 
-  /** `isFull`: keeps every line, also those of single messages. */
-  constructor(isFull: boolean) {
-    this.isFull = isFull;
+  /** `keepsAllLines`: keeps every line, also those of single messages. */
+  constructor(keepsAllLines: boolean) {
+    this.isFull = keepsAllLines;
   }
 
   note(timeMs: number, text: string): void {
@@ -19,8 +20,10 @@ export class Trace {
       this.hash = Math.imul(this.hash ^ line.charCodeAt(i), 0x01000193) >>> 0;
     }
     if (this.isFull) this.lines.push(line);
-    this.#recent.push(line);
-    if (this.#recent.length > KEPT_LINES * 2) this.#recent = this.#recent.slice(-KEPT_LINES);
+    this.#recentLines.push(line);
+    if (this.#recentLines.length > KEPT_LINES * 2) {
+      this.#recentLines = this.#recentLines.slice(-KEPT_LINES);
+    }
   }
 
   /** Hashes an event that is too frequent for a line. */
@@ -29,6 +32,6 @@ export class Trace {
   }
 
   tail(count: number): string[] {
-    return this.#recent.slice(-count);
+    return this.#recentLines.slice(-count);
   }
 }

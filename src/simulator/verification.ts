@@ -13,24 +13,24 @@ const ATTEMPTS_MAX = 6;
 /** Verifies a healed cluster until all running members are intact and equal. */
 export async function verifyUntilSound(options: AcceptanceOptions): Promise<boolean> {
   const { world, within, pass, isConverged, stuck } = options;
-  let last: Verification | undefined;
+  let lastVerification: Verification | undefined;
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
     // A repair whose request is lost waits for its timeout, which is longer than all attempts.
     if (attempt === ATTEMPTS_MAX - 1) {
       await within(LIMIT_MS, () => world.nodes.every(({ isDamaged, core }) => !isDamaged || core));
     }
     await within(LIMIT_MS, () => isConverged() && world.leader !== undefined);
-    const damaged = world.nodes.filter(({ isDamaged }) => isDamaged).map(({ id }) => id);
-    last = await verify(options);
-    const suspects = last?.members.filter(({ result }) => result !== "ok");
-    if (suspects?.some(({ id, result }) => result !== "unverified" && !damaged.includes(id))) {
-      return stuck("a verification blames only damaged nodes", JSON.stringify(last));
+    const damagedIds = world.nodes.filter(({ isDamaged }) => isDamaged).map(({ id }) => id);
+    lastVerification = await verify(options);
+    const suspects = lastVerification?.members.filter(({ result }) => result !== "ok");
+    if (suspects?.some(({ id, result }) => result !== "unverified" && !damagedIds.includes(id))) {
+      return stuck("a verification blames only damaged nodes", JSON.stringify(lastVerification));
     }
     const isGone = (id: number): boolean => world.nodes.every(({ lastId }) => lastId !== id);
     if (suspects?.every(({ id }) => isGone(id))) return true;
     await pass(STOP_MS);
   }
-  return stuck("a damaged node is repaired", JSON.stringify(last));
+  return stuck("a damaged node is repaired", JSON.stringify(lastVerification));
 }
 
 /** One of at least three voters has lost a write. It must be outvoted, also if it leads. */

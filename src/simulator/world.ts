@@ -95,9 +95,9 @@ export class World {
   isStateChecked: () => boolean = () => true;
   /** Where the cluster is backed up to; undefined: it is not. */
   backups: SimBackups | undefined;
-  readonly #touched = new Set<SimNode>();
-  #answers: (() => void)[] = [];
-  #sessions = 0;
+  readonly #touchedNodes = new Set<SimNode>();
+  #queuedChecks: (() => void)[] = [];
+  #lastSessionId = 0;
 
   constructor(scheduler: Scheduler, network: SimNetwork, oracle: Oracle, trace: Trace) {
     this.scheduler = scheduler;
@@ -130,8 +130,8 @@ export class World {
 
   /** The longest of the nodes' base election timeouts, which adapt to their recent delays. */
   get baseTimeoutMs(): number {
-    const each = this.nodes.map(({ group }) => group?.raft.status().baseTimeoutMs ?? 0);
-    return Math.max(this.electionTimeoutMs, ...each);
+    const timeoutsMs = this.nodes.map(({ group }) => group?.raft.status().baseTimeoutMs ?? 0);
+    return Math.max(this.electionTimeoutMs, ...timeoutsMs);
   }
 
   note(text: string): void {
@@ -184,7 +184,7 @@ export class World {
 
   /** A line of a node's log. Some lines count as coverage. */
   logged(node: SimNode, message: string): void {
-    if (!EVENTS.has(message)) return;
+    if (!COUNTED_LOG_LINES.has(message)) return;
     this.count(message);
     if (message === "snapshot installed") node.snapshotsInstalled++;
     if (message === TIME_UNKNOWN) this.time.unknown(node.group!.leadership.term);
@@ -192,12 +192,12 @@ export class World {
   }
 
   nextSession(): number {
-    return ++this.#sessions;
+    return ++this.#lastSessionId;
   }
 
   /** Something happens on a node: the node is checked when that is over. */
   touch(node: SimNode): void {
-    this.#touched.add(node);
+    this.#touchedNodes.add(node);
   }
 
   /** A node has applied an entry that has changed something. */
@@ -211,12 +211,12 @@ export class World {
   /** Queues the check of a reply until the oracle has seen everything else from the same event. */
   checkLater(check: () => void): void {
     const { timeline } = this.oracle;
-    this.#answers.push(() => this.oracle.on(timeline, check));
+    this.#queuedChecks.push(() => this.oracle.on(timeline, check));
   }
 
   /** Checks all nodes on which something has happened. */
   check(): void {
-    for (const node of this.#touched) {
+    for (const node of this.#touchedNodes) {
       const { group, process } = node;
       if (group !== undefined) {
         const status = group.raft.status();
@@ -232,11 +232,11 @@ export class World {
       }
       process?.settle();
     }
-    this.#touched.clear();
-    const answers = this.#answers;
-    if (answers.length === 0) return;
-    this.#answers = [];
-    for (const check of answers) check();
+    this.#touchedNodes.clear();
+    const checks = this.#queuedChecks;
+    if (checks.length === 0) return;
+    this.#queuedChecks = [];
+    for (const check of checks) check();
   }
 
   /** Gives a founder its identity, as Founding would. */
@@ -270,9 +270,9 @@ export class World {
     const { ops } = storage;
     const state = node.machine instanceof MemoryMachine ? node.machine.state : undefined;
     const isSound = state !== undefined && !ops.flusher.isActive && !node.isDamaged;
-    const wrong = isSound ? disorder(state) : undefined;
-    if (wrong !== undefined) {
-      this.oracle.violate("state.db is in order", `${node.name}, ${when}: ${wrong}`);
+    const inconsistency = isSound ? disorder(state) : undefined;
+    if (inconsistency !== undefined) {
+      this.oracle.violate("state.db is in order", `${node.name}, ${when}: ${inconsistency}`);
     }
     const { index, digest } = ops.applied;
     this.oracle.applied(node.id, index, digest);
@@ -286,7 +286,7 @@ export class World {
 const TIME_UNKNOWN = "all machines were restarted: log time advances by the wall clock";
 
 /** Lines of a node's log that are counted. */
-const EVENTS: ReadonlySet<string> = new Set([
+const COUNTED_LOG_LINES: ReadonlySet<string> = new Set([
   "snapshot sent",
   "snapshot installed",
   "snapshot received",
