@@ -36,7 +36,7 @@ export class SimClient {
   readonly #rules: ClientRules;
   #session: SimSession | undefined;
   /** The remaining requests of a transaction that was sent in two parts. */
-  #rest: Operation[] = [];
+  #transactionRest: Operation[] = [];
   #isStopped = false;
 
   constructor(world: World, workload: Workload, random: Prng, rules: ClientRules) {
@@ -47,18 +47,18 @@ export class SimClient {
     this.#scheduleStep();
   }
 
-  /** Sends one write to a node. Calls `done` if it succeeds. */
+  /** Sends one write to a node. Calls `onSuccess` if it succeeds. */
   static probe(
     world: World,
     workload: Workload,
     node: SimNode,
-    done: () => void,
+    onSuccess: () => void,
     lifeMs?: number,
   ): void {
     if (node.server === undefined) return;
     const session = new SimSession(world, workload, node);
     session.onReply = (text) => {
-      if (text === "+OK") done();
+      if (text === "+OK") onSuccess();
     };
     session.process.enter(() => session.send([workload.probe(lifeMs)]));
   }
@@ -69,11 +69,11 @@ export class SimClient {
     workload: Workload,
     node: SimNode,
     operation: Operation,
-    answered: (text: string) => void = () => {},
+    onReply: (text: string) => void = () => {},
   ): void {
     if (node.server === undefined) return;
     const session = new SimSession(world, workload, node);
-    session.onReply = answered;
+    session.onReply = onReply;
     session.consistency = operation.consistency;
     session.db = operation.db;
     session.process.enter(() => session.send([operation]));
@@ -139,7 +139,9 @@ export class SimClient {
   #step(): void {
     const session = this.#currentSession();
     if (session === undefined || session.operations.length >= this.#rules.depthMax) return;
-    const operations = this.#rest.length > 0 ? this.#rest.splice(0) : this.#drawOperations(session);
+    const operations = this.#transactionRest.length > 0
+      ? this.#transactionRest.splice(0)
+      : this.#drawOperations(session);
     session.process.enter(() => session.send(operations));
     const isPop = /^B?[LR]POP$/.test(operations[0].argv[0]);
     if (isPop && this.#random.next() < LEAVING_SHARE) {
@@ -157,7 +159,7 @@ export class SimClient {
       const lateMs = session.id % 2 === 0 ? 0 : session.id % 20 * NOTICE_MS_MAX / 20;
       session.abandon(lateMs);
     }
-    this.#rest = [];
+    this.#transactionRest = [];
     this.#session = this.#connect();
     return this.#session;
   }
@@ -168,7 +170,7 @@ export class SimClient {
     const operations = Array.from({ length }, () => this.#workload.next(db, consistency)).flat();
     // Send MULTI later, so that watched keys may change before the transaction begins.
     const at = operations.findIndex(({ argv }) => argv[0] === "MULTI");
-    if (at > 0 && this.#random.next() < SPLIT_SHARE) this.#rest = operations.splice(at);
+    if (at > 0 && this.#random.next() < SPLIT_SHARE) this.#transactionRest = operations.splice(at);
     return operations;
   }
 

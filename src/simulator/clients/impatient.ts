@@ -9,7 +9,7 @@ import type { Server } from "../../server/server.ts";
 import type { Process } from "../process.ts";
 
 /** A close reaches a running node at most this long after the connection's data. */
-const END_MS_MAX = 40;
+const CLOSE_DELAY_MS_MAX = 40;
 const THINK_MS_MAX = 60;
 
 export interface ImpatientOptions {
@@ -31,7 +31,7 @@ export class ImpatientClient {
   isStopped = false;
   readonly #options: ImpatientOptions;
   readonly #key: Bytes;
-  #attempts = 0;
+  #failedAttempts = 0;
   #connection: Connection | undefined;
 
   constructor(options: ImpatientOptions) {
@@ -43,14 +43,14 @@ export class ImpatientClient {
   #send(): void {
     if (this.isStopped) return this.#connection?.leave(0);
     const { world, random, nodes, timeoutMs } = this.#options;
-    const node = nodes[this.#attempts % nodes.length];
+    const node = nodes[this.#failedAttempts % nodes.length];
     let isOver = false;
     const end = (reply?: Reply): void => {
       if (isOver) return;
       isOver = true;
       if (reply instanceof ErrorReply) this.errors.push(reply.text);
       if (reply === undefined || reply instanceof ErrorReply) this.#giveUp();
-      else this.#check(Number(reply));
+      else this.#recordAcknowledgement(Number(reply));
       world.scheduler.after(1 + random.next() * THINK_MS_MAX, () => this.#send());
     };
     if (this.#connection === undefined && (!node.server || node.group?.isDraining)) return end();
@@ -62,15 +62,15 @@ export class ImpatientClient {
   #giveUp(): void {
     const { world, random } = this.#options;
     if (this.#connection !== undefined) world.count("clients that gave up");
-    this.#connection?.leave(random.next() * END_MS_MAX);
+    this.#connection?.leave(random.next() * CLOSE_DELAY_MS_MAX);
     this.#connection = undefined;
-    this.#attempts++;
+    this.#failedAttempts++;
   }
 
-  /** `before`: the value that an acknowledged write has replaced. Eviction may have deleted it. */
-  #check(before: number): void {
-    if (before > 0 && before < this.acknowledged) {
-      const what = `${this.#key} was ${before} after ${this.acknowledged} was acknowledged`;
+  /** `replaced`: the key's value before the acknowledged write. Eviction may have deleted it. */
+  #recordAcknowledgement(replaced: number): void {
+    if (replaced > 0 && replaced < this.acknowledged) {
+      const what = `${this.#key} was ${replaced} after ${this.acknowledged} was acknowledged`;
       this.#options.world.oracle.violate("nothing runs for a client that has left", what);
     }
     this.acknowledged++;

@@ -7,24 +7,24 @@ import type { Timeline } from "../oracle/timelines.ts";
 import type { World } from "../world.ts";
 
 /** What a response would have had in `Balsa-Index`, and the entry that it stands for. */
-interface Issued {
+interface IssuedPosition {
   readonly position: number;
   readonly index: number;
   readonly term: number;
   readonly timeline: Timeline;
 }
 
-/** A reader takes one of the latest positions. */
-const RECENT = 30;
+/** A client returns with one of this many latest positions. */
+const RECENT_POSITIONS = 30;
 const ALL_KEYS = { prefix: "", sees: (db: number) => db < 2 };
 
 /** Clients that keep positions, and come back with them to any node: to the feed, or to wait. */
 export class PositionClients {
   readonly #world: World;
-  readonly #issued: Issued[] = [];
-  readonly #byPosition = new Map<number, Issued>();
+  readonly #issued: IssuedPosition[] = [];
+  readonly #byPosition = new Map<number, IssuedPosition>();
   /** By key version: the entry that assigned it. */
-  readonly #byVersion = new Map<number, Issued>();
+  readonly #byVersion = new Map<number, IssuedPosition>();
 
   constructor(world: World) {
     this.#world = world;
@@ -40,29 +40,32 @@ export class PositionClients {
     this.#issued.push(issued);
     this.#byPosition.set(position, issued);
     if (!this.#world.oracle.timelines.areNumbersUnique) return;
-    const twice = (other: Issued) => `entries ${other.index}/${other.term} and ${index}/${term}`;
-    if (known !== undefined) this.#violate("a position is never used twice", twice(known));
+    const describeReuse = (other: IssuedPosition) =>
+      `entries ${other.index}/${other.term} and ${index}/${term}`;
+    if (known !== undefined) this.#violate("a position is never used twice", describeReuse(known));
     if (!hasChangedKeys) return;
     const version = storage!.ops.changeCount;
     const earlier = this.#byVersion.get(version);
     this.#byVersion.set(version, issued);
-    if (earlier !== undefined) this.#violate("a version is never used twice", twice(earlier));
+    if (earlier !== undefined) {
+      this.#violate("a version is never used twice", describeReuse(earlier));
+    }
   }
 
   /** A client returns with a recent position. */
   visit(node: SimNode, random: Prng): void {
-    const issued = this.#issued.at(-1 - random.below(RECENT));
+    const issued = this.#issued.at(-1 - random.below(RECENT_POSITIONS));
     if (issued !== undefined) this.#returnWith(issued, node);
   }
 
   /** Clients return with the positions around each loss. */
   visitAfterLosses(node: SimNode): void {
-    const isNearLoss = ({ index, timeline }: Issued) =>
-      Math.abs(index - timeline.sharedWith(node.timeline)) < RECENT;
+    const isNearLoss = ({ index, timeline }: IssuedPosition) =>
+      Math.abs(index - timeline.sharedWith(node.timeline)) < RECENT_POSITIONS;
     for (const issued of this.#issued.filter(isNearLoss)) this.#returnWith(issued, node);
   }
 
-  #returnWith(issued: Issued, node: SimNode): void {
+  #returnWith(issued: IssuedPosition, node: SimNode): void {
     if (node.group === undefined || node.process!.isBlocked || node.hasLostWrite) return;
     node.process!.enter(() => {
       this.#readFeed(issued, node);
@@ -73,19 +76,21 @@ export class PositionClients {
   /**
    * Whether the node's timeline has kept or lost the entry; "unknown" if the node need not know.
    */
-  #fateOf({ index, timeline }: Issued, node: SimNode): "kept" | "lost" | "unknown" {
+  #fateOf({ index, timeline }: IssuedPosition, node: SimNode): "kept" | "lost" | "unknown" {
     const { timelines } = this.#world.oracle;
-    const shared = node.timeline.sharedWith(timeline);
+    const lastSharedIndex = node.timeline.sharedWith(timeline);
     const isOnlyCopy = node.timeline !== timelines.latest;
     const isReported = (from: number) =>
       node.group!.lostWrites.all.some((lost) => lost.folder !== undefined && lost.from <= from);
-    if (index <= shared) return timelines.areNumbersUnique && !isOnlyCopy ? "kept" : "unknown";
-    const hasLeft = !isOnlyCopy && node.storage!.ops.applied.index > shared;
+    if (index <= lastSharedIndex) {
+      return timelines.areNumbersUnique && !isOnlyCopy ? "kept" : "unknown";
+    }
+    const hasLeft = !isOnlyCopy && node.storage!.ops.applied.index > lastSharedIndex;
     return hasLeft && (timelines.areNumbersUnique || isReported(index)) ? "lost" : "unknown";
   }
 
   /** The feed must refuse a lost position, and continue from any other that it has not trimmed. */
-  #readFeed(issued: Issued, node: SimNode): void {
+  #readFeed(issued: IssuedPosition, node: SimNode): void {
     const { changes, settings } = node.storage!.metadata;
     const { durableIndex } = node.group!;
     const feed = new ChangeFeed(changes, settings, () => durableIndex);
@@ -112,7 +117,7 @@ export class PositionClients {
   #checkEvents(node: SimNode, from: number, to: number, text: string): void {
     const { reference, durable } = node.timeline;
     const byIndex = Map.groupBy(
-      [...text.matchAll(/^data: (.*)$/gm)].map(([, json]) => JSON.parse(json) as Event),
+      [...text.matchAll(/^data: (.*)$/gm)].map(([, json]) => JSON.parse(json) as FeedEvent),
       ({ index }) => this.#byPosition.get(index)?.index ?? NaN,
     );
     for (const index of byIndex.keys()) {
@@ -130,7 +135,7 @@ export class PositionClients {
   }
 
   /** Waits for a position, like a request with `Balsa-Min-Index`. */
-  #waitFor(issued: Issued, node: SimNode): void {
+  #waitFor(issued: IssuedPosition, node: SimNode): void {
     const { group, storage } = node;
     void group!.whenReached(issued.position).then((isReached) => {
       if (!isReached || node.group !== group) return;
@@ -151,4 +156,4 @@ export class PositionClients {
   }
 }
 
-type Event = Change & { readonly index: number };
+type FeedEvent = Change & { readonly index: number };

@@ -38,7 +38,7 @@ export class SimProxy {
   /** The proxy's ends of the connections that carry a client. */
   #links: SimStream[] = [];
   readonly #proxies = new WeakMap<NodeCore, Proxies>();
-  #isLeaving = false;
+  #isClosingClients = false;
 
   constructor(
     world: World,
@@ -74,7 +74,7 @@ export class SimProxy {
   addClient(conversation: Conversation): void {
     const { scheduler, oracle } = this.#world;
     const socket = SimStream.open(scheduler, this.#random);
-    const at = this.progress.push(0) - 1;
+    const clientIndex = this.progress.push(0) - 1;
     const violate = (what: string) =>
       oracle.violate("behind a proxy, each command runs once", what);
     let awaited = "";
@@ -89,10 +89,12 @@ export class SimProxy {
       if (!awaited.startsWith(text)) return violate(JSON.stringify({ sent, text, awaited }));
       awaited = awaited.slice(text.length);
       if (awaited !== "") return;
-      this.progress[at]++;
+      this.progress[clientIndex]++;
       scheduler.after(this.#random.next() * THINK_MS_MAX, () => send(conversation.next().value));
     });
-    socket.on("close", () => this.#isLeaving || violate(`closed after ${sent}`));
+    socket.on("close", () => {
+      if (!this.#isClosingClients) violate(`closed after ${sent}`);
+    });
     this.#clients.push(socket);
     this.core.accept(socket.peer, { protocol: "resp" });
     const setup = [
@@ -109,28 +111,28 @@ export class SimProxy {
     this.#links = this.#links.filter(({ isClosed }) => !isClosed);
     if (this.#links.length === 0) return;
     const link = this.#links[this.#random.below(this.#links.length)];
-    const slow = this.#random.next() < 0.5 ? link : link.peer;
+    const delayedEnd = this.#random.next() < 0.5 ? link : link.peer;
     const lateMs = this.#random.next() * LATE_MS_MAX;
-    slow.arrivesMs = Math.max(slow.arrivesMs, scheduler.nowMs + lateMs);
+    delayedEnd.arrivesMs = Math.max(delayedEnd.arrivesMs, scheduler.nowMs + lateMs);
     scheduler.after(this.#random.next() * lateMs, () => link.destroy());
   }
 
   closeClients(): void {
-    this.#isLeaving = true;
+    this.#isClosingClients = true;
     for (const socket of this.#clients) socket.destroy();
   }
 
   #connect({ process, server, core, storage, name }: SimNode): SimStream {
-    const near = SimStream.open(this.#world.scheduler, this.#random, server && process);
-    near.distanceMs = near.peer.distanceMs = this.#world.proxyDistancesMs.get(name) ?? 0;
+    const proxyEnd = SimStream.open(this.#world.scheduler, this.#random, server && process);
+    proxyEnd.distanceMs = proxyEnd.peer.distanceMs = this.#world.proxyDistancesMs.get(name) ?? 0;
     if (server === undefined) {
-      near.peer.destroy();
-      return near;
+      proxyEnd.peer.destroy();
+      return proxyEnd;
     }
     const proxies = this.#proxies.get(core!) ??
       serveProxies(core!, storage!.metadata, (each) => each.destroy());
     this.#proxies.set(core!, proxies);
-    const connection = new ProxyConnection(near.peer, {
+    const connection = new ProxyConnection(proxyEnd.peer, {
       proxies,
       server,
       clock: process!.clock,
@@ -152,16 +154,16 @@ export class SimProxy {
         const session = new ProxiedSession(server, tunnel, options, this.#listener);
         register(server, new Set(), session, tunnel);
         tunnel.on("data", (chunk: Buffer) => session.receive(chunk));
-        this.#links.push(near);
+        this.#links.push(proxyEnd);
       },
     });
-    let bytes = 0;
-    near.peer.on("data", (chunk: Buffer) => {
-      if (core!.server === undefined) return near.peer.destroy();
+    let receivedBytes = 0;
+    proxyEnd.peer.on("data", (chunk: Buffer) => {
+      if (core!.server === undefined) return proxyEnd.peer.destroy();
       // A real listener consumes the magic bytes before it hands the connection over.
-      bytes += chunk.length;
-      if (bytes > MAGIC.length) connection.receive(chunk);
+      receivedBytes += chunk.length;
+      if (receivedBytes > MAGIC.length) connection.receive(chunk);
     });
-    return near;
+    return proxyEnd;
   }
 }

@@ -5,11 +5,11 @@ import { type Request, SEQUENCES, type Step } from "../workload/sequences.ts";
 import { SimClient } from "./client.ts";
 import type { Operation } from "./workload.ts";
 
-const LIMIT_MS = 60_000;
+const REPLY_TIMEOUT_MS = 60_000;
 /** After these replies, the state that the rest of a sequence expects is not certain. */
 const TIMED_OUT = /^-(UNKNOWN|CLUSTERDOWN|BUSY)/;
 const NO_ERROR = /^[^-]/;
-const EMPTY_BOTH: readonly Step[] = [["SELECT 3"], ["FLUSHDB"], ["SELECT 2"], ["FLUSHDB"]];
+const FLUSH_FREE_DBS: readonly Step[] = [["SELECT 3"], ["FLUSHDB"], ["SELECT 2"], ["FLUSHDB"]];
 
 /** Sends fixed sequences of requests to the leader of a healthy cluster without other clients. */
 export class Sequences {
@@ -26,16 +26,18 @@ export class Sequences {
   /** Runs all sequences, until one fails, a request times out or the leader changes. */
   async run(): Promise<void> {
     for (const [invariant, steps] of Object.entries(SEQUENCES)) {
-      if (!await this.#play(invariant, [...EMPTY_BOTH, ...steps])) return;
+      if (!await this.#play(invariant, [...FLUSH_FREE_DBS, ...steps])) return;
     }
-    if (!await this.#watch("undone") || !await this.#watch("concurrent")) return;
+    if (!await this.#changeWatchedKey("undone") || !await this.#changeWatchedKey("concurrent")) {
+      return;
+    }
     this.#options.world.count("fixed sequences");
   }
 
   async #play(invariant: string, steps: readonly Step[]): Promise<boolean> {
     const { world } = this.#options;
     const node = this.#leader;
-    const main = this.#connect(FREE_DBS[0]);
+    const send = this.#connect(FREE_DBS[0]);
     const blocked: [Request, string[]][] = [];
     for (const step of steps) {
       if (step === "reload") {
@@ -44,30 +46,33 @@ export class Sequences {
           world.checkState(node, "in a sequence");
         });
       } else if (step[2] === "blocks") {
-        const waiters = () => node.storage!.metadata.waiters.rows.length;
-        const before = waiters();
+        const waiterCount = () => node.storage!.metadata.waiters.rows.length;
+        const countBefore = waiterCount();
         const replies = this.#connect(FREE_DBS[0])([operationOf(step)]);
         blocked.push([step, replies]);
-        if (!await this.#until(invariant, () => waiters() > before || replies.length > 0)) {
+        if (
+          !await this.#waitUntil(invariant, () => waiterCount() > countBefore || replies.length > 0)
+        ) {
           return false;
         }
-      } else if (!await this.#check(invariant, step, main([operationOf(step)]))) return false;
+      } else if (!await this.#expectReply(invariant, step, send([operationOf(step)]))) return false;
     }
     for (const [request, replies] of blocked) {
-      if (!await this.#check(invariant, request, replies)) return false;
+      if (!await this.#expectReply(invariant, request, replies)) return false;
     }
     return true;
   }
 
   /** A watched key is set and deleted before EXEC, or set while EXEC is sent. The oracle checks. */
-  async #watch(change: "undone" | "concurrent"): Promise<boolean> {
+  async #changeWatchedKey(change: "undone" | "concurrent"): Promise<boolean> {
     const { watch, changes, transaction } = this.#options.workload.comeAndGone();
     const watcher = this.#connect(0);
     const writer = this.#connect(0);
     const ask = async (send: typeof watcher, operations: readonly Operation[]) => {
       const replies = send(operations);
       const isOver = () => replies.length === operations.length || replies.includes("closed");
-      return await this.#until("every request is answered", isOver) && !replies.includes("closed");
+      return await this.#waitUntil("every request is answered", isOver) &&
+        !replies.includes("closed");
     };
     if (!await ask(watcher, [watch])) return false;
     if (change === "concurrent") writer([changes[0]]);
@@ -75,9 +80,13 @@ export class Sequences {
     return await ask(watcher, transaction);
   }
 
-  async #check(invariant: string, request: Request, replies: readonly string[]): Promise<boolean> {
+  async #expectReply(
+    invariant: string,
+    request: Request,
+    replies: readonly string[],
+  ): Promise<boolean> {
     const [line, expected = NO_ERROR] = request;
-    if (!await this.#until(invariant, () => replies.length > 0)) return false;
+    if (!await this.#waitUntil(invariant, () => replies.length > 0)) return false;
     const [reply] = replies;
     if (TIMED_OUT.test(reply)) return false;
     if (expected.test(reply)) return true;
@@ -85,13 +94,15 @@ export class Sequences {
     return false;
   }
 
-  async #until(invariant: string, isReached: () => boolean): Promise<boolean> {
+  async #waitUntil(invariant: string, isReached: () => boolean): Promise<boolean> {
     const { within, stuck } = this.#options;
-    const leads = () => {
+    const isStillLeader = () => {
       const { isLeader = false, term } = this.#leader.group?.leadership ?? {};
       return isLeader && term === this.#term;
     };
-    if (await within(LIMIT_MS, () => !leads() || isReached())) return leads();
+    if (await within(REPLY_TIMEOUT_MS, () => !isStillLeader() || isReached())) {
+      return isStillLeader();
+    }
     return stuck(invariant, "a request is not answered");
   }
 

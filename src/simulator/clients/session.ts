@@ -31,7 +31,7 @@ import { isRepeatedElement } from "../workload/keys.ts";
 import { runOf } from "../oracle/reference_pops.ts";
 
 /** The text of a key that a client caches, and the entry in or after which it was read. */
-interface Cached {
+interface CachedValue {
   readonly text: string;
   readonly at: number;
 }
@@ -55,15 +55,15 @@ export class SimSession extends Session implements ClientConnection {
   readonly #workload: Workload;
   readonly node: SimNode;
   /** Sent requests that the server has not taken yet. */
-  readonly #untaken: Operation[] = [];
+  readonly #pendingOperations: Operation[] = [];
   /** The keys watched so far: "db/key version". */
-  readonly #watched = new Set<string>();
+  readonly #checkedWatches = new Set<string>();
   /** For the check of the next EXEC: the position since which each key is watched. */
   #watchedSince = new Map<Bytes, Position>();
   /** The node's `snapshotsInstalled` at the first WATCH of the transaction. */
   #snapshotsAtWatch = 0;
   /** By key, the text that the client read last; and the number of invalidations. */
-  readonly #cache = new Map<Bytes, Cached>();
+  readonly #cache = new Map<Bytes, CachedValue>();
   #invalidations = 0;
   /** A stale read may not be older than this position in the log. */
   #staleFloor = 0;
@@ -71,12 +71,12 @@ export class SimSession extends Session implements ClientConnection {
   #isGone = false;
   #pops: UnconfirmedPops | undefined;
   /** The number of replies that the node has given, and of those that it has written. */
-  #replies = 0;
-  #written = 0;
+  #repliesQueued = 0;
+  #repliesWritten = 0;
   /** Callbacks for the popped elements in the replies that are not written yet. */
   #unwrittenPops: (() => void)[] = [];
   /** The run of its node, as `runOf` names it. */
-  readonly #run: string;
+  readonly #nodeRun: string;
   readonly #nodeId: number;
   /** Undefined if the connection follows the defaults. */
   readonly #chosenDurability: Session["durability"] | undefined;
@@ -103,8 +103,8 @@ export class SimSession extends Session implements ClientConnection {
     this.#nodeId = node.id;
     this.process = process;
     const { nodeId, incarnation } = node.group!.identity;
-    this.#run = runOf({ node: nodeId, incarnation });
-    world.runs.set(this.#run, process);
+    this.#nodeRun = runOf({ node: nodeId, incarnation });
+    world.runs.set(this.#nodeRun, process);
     // The multiples of the golden ratio are spread evenly, and need no random number.
     const isInMemory = this.id * GOLDEN_RATIO % 1 < world.memoryShare;
     if (!hasDefaults) {
@@ -142,9 +142,9 @@ export class SimSession extends Session implements ClientConnection {
       this.#workload.recordSent(operation, this.#world.scheduler.nowMs);
       this.#world.note(`client ${this.id} at ${this.node.name}: ${operation.argv.join(" ")}`);
       this.operations.push(operation);
-      this.#untaken.push(operation);
+      this.#pendingOperations.push(operation);
     }
-    this.#pump();
+    this.#executePending();
   }
 
   /**
@@ -157,7 +157,7 @@ export class SimSession extends Session implements ClientConnection {
     const notice = () =>
       this.process.enter(() => {
         this.closed = true;
-        this.#pops?.closed(this.#written);
+        this.#pops?.closed(this.#repliesWritten);
         this.release();
       });
     if (lateMs === 0) notice();
@@ -169,7 +169,7 @@ export class SimSession extends Session implements ClientConnection {
   }
 
   popReceiver(): PopReceiver {
-    this.#pops ??= new UnconfirmedPops(this.process.clock, () => this.#written);
+    this.#pops ??= new UnconfirmedPops(this.process.clock, () => this.#repliesWritten);
     return this.#pops;
   }
 
@@ -196,7 +196,7 @@ export class SimSession extends Session implements ClientConnection {
     }
   }
 
-  #expectInvalidation(key: Bytes, cached: Cached, checksLeft: number): void {
+  #expectInvalidation(key: Bytes, cached: CachedValue, checksLeft: number): void {
     this.#world.scheduler.after(INVALIDATION_MS, () => {
       if (!this.#isServed || this.#cache.get(key) !== cached) return;
       if (checksLeft > 1) return this.#expectInvalidation(key, cached, checksLeft - 1);
@@ -213,10 +213,10 @@ export class SimSession extends Session implements ClientConnection {
     const at = Math.max(group?.position.index ?? 0, group?.ops.applied.index ?? 0);
     this.#cache.set(key, { text, at });
     if (cached === undefined || cached === text) return;
-    const before = this.#invalidations;
+    const invalidationsBefore = this.#invalidations;
     // The invalidation may come after the reply.
     this.#world.scheduler.after(INVALIDATION_MS, () => {
-      if (!this.#isServed || this.#invalidations > before) return;
+      if (!this.#isServed || this.#invalidations > invalidationsBefore) return;
       const what = `client ${this.id} has ${cached} of ${key}, and reads ${text}`;
       this.#world.oracle.violate("a tracking client is notified of changes", what);
     });
@@ -229,7 +229,7 @@ export class SimSession extends Session implements ClientConnection {
   }
 
   deliver(reply: Reply): void {
-    if (!this.closed) this.#pops?.queued(++this.#replies);
+    if (!this.closed) this.#pops?.queued(++this.#repliesQueued);
     this.#world.oracle.on(this.node.timeline, () => this.#receive(reply));
   }
 
@@ -261,8 +261,8 @@ export class SimSession extends Session implements ClientConnection {
     if (this.tracking !== undefined) this.#cacheReads(operation, reply);
 
     // The entry that the node is applying; 0 if the reply comes between two entries.
-    const applying = this.node.group?.position.index ?? 0;
-    const entryIndex = applying > appliedIndex ? applying : 0;
+    const applyingIndex = this.node.group?.position.index ?? 0;
+    const entryIndex = applyingIndex > appliedIndex ? applyingIndex : 0;
     const isLogged = entryIndex > 0 && hasRun &&
       (resolve(operation.argv) as DataCommand).path === "write";
     const watchedSince = this.#watchedSince;
@@ -274,7 +274,7 @@ export class SimSession extends Session implements ClientConnection {
       if (text.startsWith("-MISCONF")) this.#checkFullDisk(text);
       if (name === "EXEC") this.#checkWatches(operation, text, watchedSince);
       if (element !== undefined && !isRepeatedElement(element)) {
-        pops.checkReceived(element, this.#run);
+        pops.checkReceived(element, this.#nodeRun);
       }
       if (name === "WAIT") this.#workload.checkWait(this.node.id, operation.takenAt, text);
       if (name === "WAITAOF") {
@@ -301,10 +301,10 @@ export class SimSession extends Session implements ClientConnection {
     if (element === undefined) return undefined;
     const { pops } = this.#world.oracle.reference;
     const index = this.node.group?.position.index ?? 0;
-    const received = () => pops.received(element, this.#run, index);
+    const recordReceipt = () => pops.received(element, this.#nodeRun, index);
     // A client that closes just as its reply is written loses the element.
-    if (this.#isGone) this.#unwrittenPops.push(received);
-    else received();
+    if (this.#isGone) this.#unwrittenPops.push(recordReceipt);
+    else recordReceipt();
     return element;
   }
 
@@ -347,34 +347,34 @@ export class SimSession extends Session implements ClientConnection {
     for (const watched of this.watches?.keys ?? []) {
       // A watch that a refused EXEC has left stays as it was.
       const name = `${watched.db}/${watched.key} ${watched.version}`;
-      if (this.#watched.has(name)) continue;
-      this.#watched.add(name);
+      if (this.#checkedWatches.has(name)) continue;
+      this.#checkedWatches.add(name);
       this.#workload.checkWatch(operation, watched, at);
     }
   }
 
   resume(): void {
-    this.#pump();
+    this.#executePending();
   }
 
   flush(): void {
     if (this.closed) return;
-    this.#written = this.#replies;
-    for (const received of this.#unwrittenPops.splice(0)) received();
+    this.#repliesWritten = this.#repliesQueued;
+    for (const recordReceipt of this.#unwrittenPops.splice(0)) recordReceipt();
   }
 
   close(): void {
     this.closed = true;
-    this.#pops?.closed(this.#written);
+    this.#pops?.closed(this.#repliesWritten);
     this.onClose();
   }
 
   /** Gives the server the requests that it has not taken, until it makes one wait. */
-  #pump(): void {
+  #executePending(): void {
     const { server, group } = this.node;
     if (server === undefined || group === undefined || !this.isLive) return;
-    while (this.#untaken.length > 0) {
-      const [next] = this.#untaken;
+    while (this.#pendingOperations.length > 0) {
+      const [next] = this.#pendingOperations;
       next.takenAt = group.ops.applied.index;
       next.needsDisks = this.#needsDisks;
       const queued = next.argv[0] === "EXEC" ? this.transaction?.commands : undefined;
@@ -384,7 +384,7 @@ export class SimSession extends Session implements ClientConnection {
       };
       if (!server.execute(this, next.argv as Bytes[])) return;
       next.isTaken = true;
-      this.#untaken.shift();
+      this.#pendingOperations.shift();
     }
   }
 }

@@ -107,19 +107,21 @@ export class Subscribers {
 
   #subscribe(node: SimNode): void {
     const world = this.#world;
-    const before = this.#subscribers.get(node);
-    if (before?.closed) world.count("subscribers disconnected");
+    const previous = this.#subscribers.get(node);
+    if (previous?.closed) world.count("subscribers disconnected");
     /** What each publisher had sent when the subscription was confirmed. */
-    let earlier: Map<Connection, number> | undefined;
+    let publishedAtSubscription: Map<Connection, number> | undefined;
     const subscriber: Connection = new Connection(world, node, (reply) => {
       const isMessage = reply instanceof PushReply && reply.items[0] === "message";
       if (!isMessage) {
-        earlier = new Map([...this.#byId.values()].map((each) => [each, each.published]));
+        publishedAtSubscription = new Map(
+          [...this.#byId.values()].map((each) => [each, each.published]),
+        );
       }
-      if (!isMessage || earlier === undefined || subscriber.closed) return;
+      if (!isMessage || publishedAtSubscription === undefined || subscriber.closed) return;
       const [id, number] = String(reply.items[2]).split(" ").map(Number);
       const publisher = this.#byId.get(id)!;
-      if (number <= (earlier.get(publisher) ?? 0)) return;
+      if (number <= (publishedAtSubscription.get(publisher) ?? 0)) return;
       const last = subscriber.received.get(publisher) ?? number - 1;
       subscriber.received.set(publisher, number);
       world.count("messages received");

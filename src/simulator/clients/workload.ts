@@ -58,7 +58,7 @@ export interface Operation {
   /** The index that the data must have at least, by the consistency level of the read. */
   indexMin?: number;
   /** What was known when it was sent or, for bounded staleness, at the allowed age before that. */
-  known?: Known;
+  known?: KnownState;
   /** Whether its connection had `disk` durability when its node took it. */
   needsDisks?: boolean;
   /** Whether it is a write that requires disks at any durability level. */
@@ -70,7 +70,7 @@ export interface Operation {
 }
 
 /** The latest position that clients had seen, and the commit index, each with its timeline. */
-interface Known {
+interface KnownState {
   readonly atMs: number;
   readonly position: Position;
   readonly positionOn: Timeline;
@@ -82,14 +82,14 @@ interface Known {
 export type TargetedKind = "read" | "write" | "replicas" | "fill" | "empty";
 
 /** A node's clock may run slow, so a true age may exceed the measured one by this factor. */
-const SLOWEST = 1 / (1 - DRIFT_MAX);
+const SLOW_CLOCK_FACTOR = 1 / (1 - DRIFT_MAX);
 const NOT_DONE =
   /^-(MISCONF|BUSY|TRYAGAIN (This node|The disk)|CLUSTERDOWN|STALE|SHUTDOWN|LOADING|EXECABORT|ERR The command failed )/;
 const READS = /^(GET|MGET|LRANGE|HGETALL|SMEMBERS|ZRANGE|SRANDMEMBER)$/;
 /** The number of idempotent requests that are kept to be repeated. */
 const REPEATED_MAX = 8;
 /** Stands for the error of a read that has found no memory. */
-const STOPPED = "-stopped";
+const NO_MEMORY_REPLY = "-stopped";
 const UNKNOWN = /^-UNKNOWN/;
 
 /** Makes the clients' requests, and checks whether the replies can be true. */
@@ -108,20 +108,20 @@ export class Workload {
   readonly #random: Prng;
   readonly #valueBytesMax: number;
   readonly #focus: string;
-  #next = 1;
+  #nextId = 1;
   /** Requests with idempotency keys, to be repeated. */
   readonly #sentIdempotent: (Operation | undefined)[] = [];
   /** The last position whose effect a client has seen. */
-  #known: Position = 0;
-  #knownOn: Timeline;
+  #knownPosition: Position = 0;
+  #knownTimeline: Timeline;
   /** What was known when requests were sent, oldest first. */
-  readonly #knownEarlier: Known[] = [];
+  readonly #knownHistory: KnownState[] = [];
 
   constructor(oracle: Oracle, random: Prng, valueBytesMax: number) {
     this.#oracle = oracle;
     this.#random = random;
     this.#valueBytesMax = valueBytesMax;
-    this.#knownOn = oracle.timeline;
+    this.#knownTimeline = oracle.timeline;
     this.#focus = drawFocus(random);
   }
 
@@ -129,40 +129,41 @@ export class Workload {
   next(db: number, consistency: Session["consistency"]): Operation[] {
     if (isFree(db)) return this.#nextInFreeDatabase(db, consistency);
     const random = this.#random;
-    const of = (argv: readonly Bytes[], token = "") => operationOf(argv, db, token, consistency);
+    const operation = (argv: readonly Bytes[], token = "") =>
+      operationOf(argv, db, token, consistency);
     // The thresholds are cumulative: most requests are reads or plain writes.
     const chance = random.next();
-    if (chance < 0.42) return [of(readCommand(random))];
+    if (chance < 0.42) return [operation(readCommand(random))];
     if (chance < 0.45) {
-      return [of(random.next() < 0.4 ? settingCommand(random) : replicaCommand(random))];
+      return [operation(random.next() < 0.4 ? settingCommand(random) : replicaCommand(random))];
     }
     const token = this.#newToken();
     if (db === 0) {
-      if (chance < 0.465) return chanceSequence(token).map((argv) => of(argv, token));
+      if (chance < 0.465) return chanceSequence(token).map((argv) => operation(argv, token));
       if (chance < 0.5) return this.#transaction(token, consistency);
       if (chance < 0.57) return [this.#idempotent(token, consistency)];
-    } else if (chance < 0.53) return [of(briefCommand(random, token), token)];
-    return [of(writeCommand(random, token, db, this.#valueBytesMax), token)];
+    } else if (chance < 0.53) return [operation(briefCommand(random, token), token)];
+    return [operation(writeCommand(random, token, db, this.#valueBytesMax), token)];
   }
 
   #nextInFreeDatabase(db: number, consistency: Session["consistency"]): Operation[] {
     const random = this.#random;
     const number = databaseNumber(db);
-    const isOfTenant = db !== number;
-    const of = (argv: readonly Bytes[]) => operationOf(argv, db, "", consistency);
-    if (isOfTenant && random.next() < 0.04) return [of(sweepingCommand(random))];
-    if (!isOfTenant && random.next() < 0.03) {
+    const isTenantDb = db !== number;
+    const operation = (argv: readonly Bytes[]) => operationOf(argv, db, "", consistency);
+    if (isTenantDb && random.next() < 0.04) return [operation(sweepingCommand(random))];
+    if (!isTenantDb && random.next() < 0.03) {
       return random.pick(this.askingForDisks(db, consistency));
     }
     if (random.next() < 0.06) {
       return freeTransaction(random, number, this.#focus)
-        .map((argv) => ({ ...of(argv), isPart: argv[0] !== "EXEC" }));
+        .map((argv): Operation => ({ ...operation(argv), isPart: argv[0] !== "EXEC" }));
     }
-    return [of(freeCommand(random, number, this.#focus))];
+    return [operation(freeCommand(random, number, this.#focus))];
   }
 
   #newToken(): string {
-    return `t${this.#next++}`;
+    return `t${this.#nextId++}`;
   }
 
   #transaction(token: string, consistency: Session["consistency"]): Operation[] {
@@ -173,7 +174,7 @@ export class Workload {
     const reads = transactionReads(this.#random);
     const writes = reads.length > 1 ? [] : transactionWrites(this.#random, token);
     const commands = [...watch, ["MULTI"], ...reads.map((key) => ["GET", key]), ...writes];
-    const parts = commands.map((argv) => ({
+    const parts = commands.map((argv): Operation => ({
       ...operationOf(argv, 0, token, consistency),
       isPart: true,
     }));
@@ -186,8 +187,8 @@ export class Workload {
   /** A request with an idempotency key, new or repeated. */
   #idempotent(token: string, consistency: Session["consistency"]): Operation {
     const random = this.#random;
-    const again = this.#sentIdempotent[random.below(REPEATED_MAX)];
-    if (again !== undefined && random.next() < 0.6) return { ...again, consistency };
+    const earlier = this.#sentIdempotent[random.below(REPEATED_MAX)];
+    if (earlier !== undefined && random.next() < 0.6) return { ...earlier, consistency };
     const operation = operationOf(idempotentCommand(random, token), 0, token, consistency);
     if (!operation.argv[1].startsWith("brief")) {
       this.#sentIdempotent[random.below(REPEATED_MAX)] = operation;
@@ -200,14 +201,14 @@ export class Workload {
    * does not model).
    */
   askingForDisks(db: number, consistency: Session["consistency"]): Operation[][] {
-    const of = (argv: readonly Bytes[]) => operationOf(argv, db, "", consistency);
-    const ways = diskRequests(`d${this.#next++}`).map((requests) =>
-      requests.map((argv, at) => {
+    const operation = (argv: readonly Bytes[]) => operationOf(argv, db, "", consistency);
+    const ways = diskRequests(`d${this.#nextId++}`).map((requests) =>
+      requests.map((argv, at): Operation => {
         const isPart = at < requests.length - 1;
-        return { ...of(argv), isPart, asksForDisks: !isPart };
+        return { ...operation(argv), isPart, asksForDisks: !isPart };
       })
     );
-    return [...ways, [of(["SET", "n0", "0"]), of(["WAITAOF", "1", "0", "0"])]];
+    return [...ways, [operation(["SET", "n0", "0"]), operation(["WAITAOF", "1", "0", "0"])]];
   }
 
   /** A request that adds, changes or removes a tenant. Its reply is not checked. */
@@ -246,19 +247,22 @@ export class Workload {
     const first = this.#newToken();
     const second = this.#newToken();
     const key = `w${first.slice(1)}`;
-    const of = (argv: readonly Bytes[], token: string) =>
+    const operation = (argv: readonly Bytes[], token: string) =>
       operationOf(argv, 0, token, "linearizable");
-    const part = (argv: readonly Bytes[]) => ({ ...of(argv, second), isPart: true });
+    const part = (argv: readonly Bytes[]): Operation => ({
+      ...operation(argv, second),
+      isPart: true,
+    });
     return {
       watch: part(["WATCH", key]),
-      changes: [of(["SET", key, first], first), of(["DEL", key], "")],
-      transaction: [part(["MULTI"]), part(["SET", "r0", second]), of(["EXEC"], second)],
+      changes: [operation(["SET", key, first], first), operation(["DEL", key], "")],
+      transaction: [part(["MULTI"]), part(["SET", "r0", second]), operation(["EXEC"], second)],
     };
   }
 
   /** An idempotent request that runs again if it is repeated after `lifeMs`. */
   repeated(lifeMs: number): Operation {
-    const name = `brief-n${this.#next++}`;
+    const name = `brief-n${this.#nextId++}`;
     const argv = ["IDEMPOTENT", name, String(lifeMs), "APPEND", "l1", "b,"];
     return operationOf(argv, 0, "", "linearizable");
   }
@@ -276,15 +280,15 @@ export class Workload {
   recordSent(operation: Operation, nowMs: number): void {
     this.#oracle.reference.pops.sent(operation.token, nowMs);
     const commitOn = this.#oracle.timelines.latest;
-    const position = this.#known;
-    const positionOn = this.#knownOn;
+    const position = this.#knownPosition;
+    const positionOn = this.#knownTimeline;
     const commit = commitOn.entries.length;
     const known = { atMs: nowMs, position, positionOn, commit, commitOn };
     const ageMs = ageMaxMs(operation.consistency);
     operation.known = ageMs === undefined
       ? known
-      : this.#knownEarlier.findLast(({ atMs }) => atMs <= nowMs - ageMs * SLOWEST);
-    this.#knownEarlier.push(known);
+      : this.#knownHistory.findLast(({ atMs }) => atMs <= nowMs - ageMs * SLOW_CLOCK_FACTOR);
+    this.#knownHistory.push(known);
     this.counts.operations++;
   }
 
@@ -300,20 +304,20 @@ export class Workload {
    * Translates a position of another timeline. It counts only up to where the timelines diverge.
    * Beyond that, a position of a later timeline is unreachable: Infinity.
    */
-  #translate(at: Position, on: Timeline): Position {
+  #translate(at: Position, source: Timeline): Position {
     const { timeline, timelines } = this.#oracle;
-    const shared = endOf(timeline.sharedWith(on));
-    return at > shared && timelines.isLater(on, timeline) ? Infinity : Math.min(at, shared);
+    const shared = endOf(timeline.sharedWith(source));
+    return at > shared && timelines.isLater(source, timeline) ? Infinity : Math.min(at, shared);
   }
 
   /** A client has seen the effect of a position. */
-  #saw(at: Position): void {
+  #recordSeen(at: Position): void {
     const { timeline, timelines } = this.#oracle;
-    const shared = endOf(timeline.sharedWith(this.#knownOn));
-    if (timelines.isLater(timeline, this.#knownOn)) {
-      this.#known = Math.max(Math.min(this.#known, shared), at);
-      this.#knownOn = timeline;
-    } else this.#known = Math.max(this.#known, Math.min(at, shared));
+    const shared = endOf(timeline.sharedWith(this.#knownTimeline));
+    if (timelines.isLater(timeline, this.#knownTimeline)) {
+      this.#knownPosition = Math.max(Math.min(this.#knownPosition, shared), at);
+      this.#knownTimeline = timeline;
+    } else this.#knownPosition = Math.max(this.#knownPosition, Math.min(at, shared));
   }
 
   /** Checks that a node that answers a read at `index` has the entries that its level requires. */
@@ -361,11 +365,13 @@ export class Workload {
     for (const [key, since] of watchedSince) {
       const changes = this.#oracle.reference.versions(db, key);
       // A key that had expired when it was watched did not exist, and its deletion is not a change.
-      const mayBeDue = (i: number) =>
+      const mayBeExpiry = (i: number) =>
         changes[i].value === undefined && Number.isFinite(changes[i - 1]?.expireAtMs);
-      const seen = changes.find(({ at }, i) => at > since && at <= endOf(takenAt) && !mayBeDue(i));
-      if (seen === undefined) continue;
-      const what = `that of ${token} is carried out, and ${key} had changed at ${seen.at}`;
+      const seenChange = changes.find(({ at }, i) =>
+        at > since && at <= endOf(takenAt) && !mayBeExpiry(i)
+      );
+      if (seenChange === undefined) continue;
+      const what = `that of ${token} is carried out, and ${key} had changed at ${seenChange.at}`;
       this.#oracle.violate("EXEC fails after a watched key changed", what);
     }
   }
@@ -433,10 +439,10 @@ export class Workload {
     }
     const { reads = [] } = operation;
     // A read within a transaction of the log cannot wait for memory.
-    reply = reply.replaceAll(`-${NO_SPACE_NOW.text}`, STOPPED);
+    reply = reply.replaceAll(`-${NO_SPACE_NOW.text}`, NO_MEMORY_REPLY);
     if (reads.length > 1) {
       // A transaction with several reads has no writes.
-      if (reply.includes(STOPPED)) return 0;
+      if (reply.includes(NO_MEMORY_REPLY)) return 0;
       return this.#checkRead({ ...operation, argv: ["MGET", ...reads] }, reply, staleFloor);
     }
     counts.acknowledged++;
@@ -450,7 +456,7 @@ export class Workload {
     const [read, ...written] = reply.slice(1, -1).split(",");
     const at = this.#checkWrite(operation, `[${written.join()}]`);
     const before = valueText(this.#oracle.reference.versions(operation.db, key), justBefore(at));
-    if (at > 0 && read !== before && read !== STOPPED) {
+    if (at > 0 && read !== before && read !== NO_MEMORY_REPLY) {
       const what = `${operation.token} reads ${read} of ${key} at ${at}, where ${before} was`;
       this.#oracle.violate("EXEC is one step", what);
     }
@@ -469,7 +475,7 @@ export class Workload {
       this.#oracle.violate("the reply is that of the log", what);
       return 0;
     }
-    this.#saw(found.at);
+    this.#recordSeen(found.at);
     return found.at;
   }
 
@@ -478,16 +484,16 @@ export class Workload {
     const { argv, floor, token } = operation;
     const name = argv[0] === "BLPOP" ? waitName(argv) : tokenOf(argv, reply);
     // A command that counts or takes an element is identified by its reply, any other by its token.
-    const named = argv[0] === "EXEC" || name === token ? token : name;
-    const outcome = named === undefined
+    const outcomeName = argv[0] === "EXEC" || name === token ? token : name;
+    const outcome = outcomeName === undefined
       ? undefined
-      : this.#oracle.reference.outcomeOf(named, reply, floor);
+      : this.#oracle.reference.outcomeOf(outcomeName, reply, floor);
     if (outcome === undefined && NOTHING_DONE.test(reply)) {
       const keys = noopKeys(argv);
       if (keys !== undefined) return this.#checkNoop(operation, keys, reply);
     }
     // RENAME, FLUSHDB and others cannot be identified. Their resulting state is compared instead.
-    if (named === undefined) return 0;
+    if (outcomeName === undefined) return 0;
     const what = `${argv.join(" ").slice(0, 80)} was answered ${reply.slice(0, 60)}`;
     if (outcome === undefined || outcome.at > endOf(this.#oracle.commit)) {
       this.#oracle.violate("no acknowledged write is lost", `${what}, and is not in the log`);
@@ -502,7 +508,7 @@ export class Workload {
     if (outcome.at <= floor) {
       this.#oracle.violate("linearizable", `${what} at ${outcome.at}, sent after ${floor}`);
     }
-    this.#saw(outcome.at);
+    this.#recordSeen(outcome.at);
     return outcome.at;
   }
 
@@ -514,7 +520,7 @@ export class Workload {
       histories,
       reply,
       floor,
-      false,
+      /* isStale */ false,
       (at) => noopReply(argv, histories.map((versions) => versionAt(versions, at))) ?? "",
     );
     if (found === undefined) {
@@ -523,7 +529,7 @@ export class Workload {
       this.#oracle.violate("a write does nothing where there is nothing to do", what);
       return 0;
     }
-    this.#saw(found);
+    this.#recordSeen(found);
     return found;
   }
 
@@ -547,7 +553,7 @@ export class Workload {
       this.#oracle.violate(readInvariant(consistency), detail);
       return 0;
     }
-    if (!isStale) this.#saw(found);
+    if (!isStale) this.#recordSeen(found);
     return found;
   }
 

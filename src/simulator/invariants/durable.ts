@@ -34,9 +34,10 @@ export class DurableInvariants {
     const { id, raft, termAt, violate } = this.#options;
     const { persistedIndex } = raft.status();
     const term = this.#terms.get(persistedIndex);
-    const written = termAt(persistedIndex);
-    if (term === undefined || term === written) return;
-    const what = `node ${id} counts ${persistedIndex} of ${term}, on its disk is one of ${written}`;
+    const termOnDisk = termAt(persistedIndex);
+    if (term === undefined || term === termOnDisk) return;
+    const what =
+      `node ${id} counts ${persistedIndex} of ${term}, on its disk is one of ${termOnDisk}`;
     violate("what counts as durable is on the disk", what);
   }
 }

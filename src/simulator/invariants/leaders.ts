@@ -17,7 +17,11 @@ const TRANSFER_ROUND_TRIPS = 5;
 const LEASE_SHARE = 0.9;
 const ROUNDING_MS = 0.001;
 
-const ANSWERS: ReadonlySet<string> = new Set(["append_response", "heartbeat_response", "receipt"]);
+const ANSWER_TYPES: ReadonlySet<string> = new Set([
+  "append_response",
+  "heartbeat_response",
+  "receipt",
+]);
 
 /**
  * Checks a leader's liveness. It must commit what a quorum has, and keep leading while it hears a
@@ -33,15 +37,15 @@ export class LeaderInvariants {
   #term = 0;
   #nowMs = 0;
   /** Missing answers before this time do not count against the leader. */
-  #sinceMs = 0;
+  #quorumCheckFromMs = 0;
   /** Since when the leader has been handing over. */
-  #transferMs = Infinity;
+  #transferStartMs = Infinity;
   /** Identifies the term and the voters while the node leads. */
   #leadership = "";
   /** The last short lease that this node has promised to its voters. */
   #shortLease: ShortLease | undefined;
   /** The status when heartbeats were last handed out. */
-  #atHeartbeat: RaftStatus | undefined;
+  #statusAtHeartbeat: RaftStatus | undefined;
 
   /** Observes what goes into the core. */
   constructor(options: LeaderInvariantsOptions) {
@@ -53,13 +57,13 @@ export class LeaderInvariants {
       const { term } = raft.status();
       if (term !== this.#term) this.#answeredMs.clear();
       this.#term = term;
-      if (message.term === term && ANSWERS.has(message.type)) {
+      if (message.term === term && ANSWER_TYPES.has(message.type)) {
         this.#answeredMs.set(message.from, this.#nowMs);
       }
     });
     before(raft, "transferLeader", () => {
       // The former transfer has ended since the last tick.
-      if (raft.status().transferTarget === 0) this.#transferMs = Infinity;
+      if (raft.status().transferTarget === 0) this.#transferStartMs = Infinity;
     });
     around(raft, "shortenLease", (shorten, roundTripMs) => {
       this.#shortLease = shorten(roundTripMs);
@@ -72,7 +76,7 @@ export class LeaderInvariants {
       const status = raft.status();
       this.#checkStepDown(previous, status, nowMs);
       // A node that was paused could not hear any answers.
-      if (nowMs - this.#nowMs > electionTimeoutMs / 2) this.#sinceMs = nowMs;
+      if (nowMs - this.#nowMs > electionTimeoutMs / 2) this.#quorumCheckFromMs = nowMs;
       this.#nowMs = nowMs;
       this.#checkTransfer(status);
       this.#checkCommit(status);
@@ -84,11 +88,13 @@ export class LeaderInvariants {
   /** A transfer of leadership must succeed or be aborted in time. */
   #checkTransfer({ term, transferTarget, baseTimeoutMs }: RaftStatus): void {
     const { id, raft, violate } = this.#options;
-    this.#transferMs = transferTarget === 0 ? Infinity : Math.min(this.#transferMs, this.#nowMs);
+    this.#transferStartMs = transferTarget === 0
+      ? Infinity
+      : Math.min(this.#transferStartMs, this.#nowMs);
     // Allow for the distance to the target. The leader's own timeout covers only its nearest
     // majority.
     const limitMs = Math.max(baseTimeoutMs, TRANSFER_ROUND_TRIPS * raft.farthestMs);
-    if (this.#nowMs - this.#transferMs > 2 * limitMs) {
+    if (this.#nowMs - this.#transferStartMs > 2 * limitMs) {
       violate("a transfer ends", `node ${id} hands term ${term} over to ${transferTarget}`);
     }
   }
@@ -98,10 +104,10 @@ export class LeaderInvariants {
     const { id, violate } = this.#options;
     const halves = [configuration.voters, configuration.votersOutgoing];
     const leadership = role === "leader" ? `${term} ${halves.join("/")}` : "";
-    if (leadership !== this.#leadership) this.#sinceMs = this.#nowMs;
+    if (leadership !== this.#leadership) this.#quorumCheckFromMs = this.#nowMs;
     this.#leadership = leadership;
     const fromMs = this.#nowMs - QUORUM_TIMEOUTS * baseTimeoutMs;
-    if (role !== "leader" || this.#sinceMs > fromMs) return;
+    if (role !== "leader" || this.#quorumCheckFromMs > fromMs) return;
     const isHeard = (voter: NodeId) => voter === id || (this.#heardMs.get(voter) ?? 0) > fromMs;
     for (const voters of halves) {
       const heard = voters.filter(isHeard);
@@ -129,13 +135,13 @@ export class LeaderInvariants {
     const heartbeats = messages.filter((message) => message.type === "heartbeat");
     if (heartbeats.length === 0) return;
     const { id, raft, violate } = this.#options;
-    const previous = this.#atHeartbeat;
-    const now = raft.status();
-    this.#atHeartbeat = now;
+    const previous = this.#statusAtHeartbeat;
+    const current = raft.status();
+    this.#statusAtHeartbeat = current;
     for (const { to, term, commit } of heartbeats) {
       if (previous?.term !== term) continue;
       const matchIn = ({ peers }: RaftStatus) => peers.find((peer) => peer.id === to)?.match ?? 0;
-      if (commit >= Math.min(previous.durableCommit, matchIn(previous), matchIn(now))) continue;
+      if (commit >= Math.min(previous.durableCommit, matchIn(previous), matchIn(current))) continue;
       violate("a heartbeat carries the commit index", `node ${id} sends ${commit} to ${to}`);
     }
   }
@@ -151,8 +157,8 @@ export class LeaderInvariants {
     const halves = [configuration.voters, configuration.votersOutgoing];
     const index = Math.min(
       ...halves.filter(({ length }) => length > 0).map((voters) => {
-        const had = voters.map((voter) => matches.get(voter) ?? 0).sort((a, b) => b - a);
-        return had[voters.length >> 1];
+        const matchIndexes = voters.map((voter) => matches.get(voter) ?? 0).sort((a, b) => b - a);
+        return matchIndexes[voters.length >> 1];
       }),
     );
     if (index <= commit || termAt(index) !== term) return;

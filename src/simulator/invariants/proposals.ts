@@ -23,8 +23,8 @@ export interface ProposalInvariantsOptions extends InvariantOptions {
   readonly newestVersionOf: (id: NodeId) => number;
 }
 
-/** Above any term of a run, so that `index * TERMS + term` is a unique key. */
-const TERMS = 2 ** 22;
+/** Above any term of a run, so that `index * TERM_LIMIT + term` is a unique key. */
+const TERM_LIMIT = 2 ** 22;
 
 /**
  * Checks a leader's proposals. An entry carries the leader's time, and only commands that were
@@ -35,12 +35,12 @@ const TERMS = 2 ** 22;
 export class ProposalInvariants {
   readonly #options: ProposalInvariantsOptions;
   /** Segments received for the leader of `#term`. */
-  #received = new Set<string>();
+  #receivedSegments = new Set<string>();
   /** By node: the segment that must be in the next entry with other nodes' commands. */
-  #due = new Map<NodeId, Segment>();
+  #dueSegments = new Map<NodeId, Segment>();
   #term = 0;
   /** Entries proposed on this node, by index and term, whose outcome is not known yet. */
-  readonly #open = new Set<number>();
+  readonly #pendingProposals = new Set<number>();
 
   /** Observes what comes from other nodes, and what goes into the log. */
   constructor(options: ProposalInvariantsOptions) {
@@ -51,12 +51,12 @@ export class ProposalInvariants {
       this.#enterTerm(raft.status().term);
       if (term === this.#term) this.#receive(from, decodeSegment(segment));
     });
-    before(peers, "disconnected", (id) => this.#due.delete(id));
+    before(peers, "disconnected", (id) => this.#dueSegments.delete(id));
     around(raft, "propose", (propose, data, local, inMemory) => {
       this.#enterTerm(raft.status().term);
       const proposed = propose(data, local, inMemory);
       if (proposed.ok) this.#checkEntry(data);
-      if (proposed.ok && local !== undefined) this.#open.add(keyOf(proposed));
+      if (proposed.ok && local !== undefined) this.#pendingProposals.add(keyOf(proposed));
       return proposed;
     });
     onReady(raft, (ready) => this.#checkOutcomes(ready));
@@ -65,15 +65,17 @@ export class ProposalInvariants {
   /** Each proposal up to the commit index must have been reported as committed or dropped. */
   #checkOutcomes({ committed, dropped, installSnapshot }: Ready): void {
     const end = installSnapshot?.index ?? committed.at(-1)?.index;
-    for (const entry of dropped) this.#open.delete(keyOf(entry));
-    if (this.#open.size === 0 || end === undefined) return;
-    for (const entry of committed) if (entry.local !== undefined) this.#open.delete(keyOf(entry));
+    for (const entry of dropped) this.#pendingProposals.delete(keyOf(entry));
+    if (this.#pendingProposals.size === 0 || end === undefined) return;
+    for (const entry of committed) {
+      if (entry.local !== undefined) this.#pendingProposals.delete(keyOf(entry));
+    }
     // A commit in memory can be lost, so it does not rule out another entry at its index.
-    const settled = Math.min(end, this.#options.group.raft.status().durableCommit);
-    for (const key of this.#open) {
-      if (key >= (settled + 1) * TERMS) continue;
-      this.#open.delete(key);
-      const index = Math.floor(key / TERMS);
+    const settledIndex = Math.min(end, this.#options.group.raft.status().durableCommit);
+    for (const key of this.#pendingProposals) {
+      if (key >= (settledIndex + 1) * TERM_LIMIT) continue;
+      this.#pendingProposals.delete(key);
+      const index = Math.floor(key / TERM_LIMIT);
       const what = `node ${this.#options.id} does not learn the outcome of its entry ${index}`;
       this.#options.violate("a proposer learns the outcome", what);
     }
@@ -82,22 +84,22 @@ export class ProposalInvariants {
   #enterTerm(term: number): void {
     if (term === this.#term) return;
     this.#term = term;
-    this.#received = new Set();
-    this.#due = new Map();
+    this.#receivedSegments = new Set();
+    this.#dueSegments = new Map();
   }
 
   /** Records a forwarded segment. It is due if it continues the applied commands of its node. */
   #receive(from: NodeId, segment: Segment): void {
-    this.#received.add(nameOf(segment));
+    this.#receivedSegments.add(nameOf(segment));
     const { node, incarnation, firstSequence } = segment;
     // A wiped machine may resend what it sent under its former node ID.
     if (node !== from) return;
-    if (!this.#options.group.leadership.isLeader || this.#due.has(node)) return;
+    if (!this.#options.group.leadership.isLeader || this.#dueSegments.has(node)) return;
     const { origins } = this.#options.group.ops.applied;
     const known = origins.find((origin) => origin.node === node);
     if (known !== undefined && known.incarnation > incarnation) return;
-    const applied = known?.incarnation === incarnation ? known.sequence : 0;
-    if (firstSequence <= applied + 1) this.#due.set(node, segment);
+    const appliedSequence = known?.incarnation === incarnation ? known.sequence : 0;
+    if (firstSequence <= appliedSequence + 1) this.#dueSegments.set(node, segment);
   }
 
   /** All members must support the version that the log is raised to. */
@@ -138,7 +140,9 @@ export class ProposalInvariants {
   #checkSegments(segments: readonly Segment[]): void {
     const { id, violate } = this.#options;
     for (const segment of segments) {
-      if (segment.node === id || segment.node === 0 || this.#received.has(nameOf(segment))) {
+      if (
+        segment.node === id || segment.node === 0 || this.#receivedSegments.has(nameOf(segment))
+      ) {
         continue;
       }
       const what = `node ${id} takes ${nameOf(segment)}, which it did not receive in ${this.#term}`;
@@ -146,20 +150,20 @@ export class ProposalInvariants {
     }
     // Entries without commands, or with the leader's own, are proposed separately.
     if (segments.every(({ node }) => node === 0)) return;
-    for (const [node, due] of this.#due) {
-      if (segments.some((each) => nameOf(each) === nameOf(due))) this.#due.delete(node);
+    for (const [node, due] of this.#dueSegments) {
+      if (segments.some((each) => nameOf(each) === nameOf(due))) this.#dueSegments.delete(node);
     }
     // Segments that do not fit into a full entry come with the next one.
     if (segments.length >= SEGMENTS_PER_ENTRY_MAX) return;
-    for (const due of this.#due.values()) {
+    for (const due of this.#dueSegments.values()) {
       violate("a leader appends a node's next commands", `node ${id} leaves out ${nameOf(due)}`);
     }
-    this.#due = new Map();
+    this.#dueSegments = new Map();
   }
 }
 
 function keyOf({ index, term }: Pick<Entry, "index" | "term">): number {
-  return index * TERMS + term;
+  return index * TERM_LIMIT + term;
 }
 
 function nameOf({ node, incarnation, firstSequence, commands }: Segment): string {

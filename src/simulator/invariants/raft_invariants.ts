@@ -22,10 +22,10 @@ const LEADER_MESSAGES: ReadonlySet<Message["type"]> = new Set([
   "timeout_now",
 ]);
 
-const ACKNOWLEDGED = "no more is acknowledged than was sent";
+const ACK_INVARIANT = "no more is acknowledged than was sent";
 
 /** The last index that a leader has sent to a follower in a term. */
-interface Sent {
+interface LastSent {
   term: number;
   index: number;
 }
@@ -35,13 +35,13 @@ interface Sent {
  * rare combination of events, so these checks find a bug much sooner.
  */
 export class Invariants {
-  readonly #known: Known;
+  readonly #cluster: Known;
   /** "leader/follower": how far that leader has sent its log, in its latest term. */
-  readonly #sent = new Map<string, Sent>();
-  readonly #leading = new Map<NodeId, { term: number; commit: number }>();
+  readonly #lastSent = new Map<string, LastSent>();
+  readonly #leaderCommits = new Map<NodeId, { term: number; commit: number }>();
 
-  constructor(known: Known) {
-    this.#known = known;
+  constructor(cluster: Known) {
+    this.#cluster = cluster;
   }
 
   /** Checks a message that a node is about to send. */
@@ -51,42 +51,42 @@ export class Invariants {
     const violation = (invariant: string, problem: string | undefined) =>
       problem === undefined ? undefined : { invariant, detail: `${detail}: ${problem}` };
 
-    if (type === "append") this.#noteSent(from, to, message);
-    if (LEADER_MESSAGES.has(type) && this.#known.leaderOf(term) !== from) {
+    if (type === "append") this.#recordSent(from, to, message);
+    if (LEADER_MESSAGES.has(type) && this.#cluster.leaderOf(term) !== from) {
       return { invariant: "only a leader sends a leader's messages", detail };
     }
-    if ((type === "vote" || type === "vote_response") && this.#known.isReplica(from)) {
+    if ((type === "vote" || type === "vote_response") && this.#cluster.isReplica(from)) {
       return { invariant: "a replica never votes", detail };
     }
     if (type === "vote_response" && message.granted && !message.preVote) {
-      return violation("votes go to complete logs", this.#wrongVote(from, to, term));
+      return violation("votes go to complete logs", this.#voteProblem(from, to, term));
     }
     if (type === "append_response" && message.success) {
-      return violation(ACKNOWLEDGED, this.#wrongAck(from, to, message));
+      return violation(ACK_INVARIANT, this.#ackProblem(from, to, message));
     }
-    if (type === "install_snapshot_response" && message.index > this.#known.commit()) {
-      return violation(ACKNOWLEDGED, `index ${message.index} is not committed`);
+    if (type === "install_snapshot_response" && message.index > this.#cluster.commit()) {
+      return violation(ACK_INVARIANT, `index ${message.index} is not committed`);
     }
     return undefined;
   }
 
-  #noteSent(
+  #recordSent(
     from: NodeId,
     to: NodeId,
     { term, prevIndex, entries }: Extract<Message, { type: "append" }>,
   ): void {
     const index = prevIndex + entries.length;
-    const sent = this.#sent.get(`${from}/${to}`);
+    const sent = this.#lastSent.get(`${from}/${to}`);
     if (sent?.term === term) sent.index = Math.max(sent.index, index);
-    else this.#sent.set(`${from}/${to}`, { term, index });
+    else this.#lastSent.set(`${from}/${to}`, { term, index });
   }
 
   /** Section 5.4.1: a voter's log is not later than the log of its candidate. */
-  #wrongVote(voter: NodeId, candidate: NodeId, term: number): string | undefined {
-    const own = this.#known.shadow(voter);
-    const theirs = this.#known.shadow(candidate);
+  #voteProblem(voter: NodeId, candidate: NodeId, term: number): string | undefined {
+    const own = this.#cluster.shadow(voter);
+    const theirs = this.#cluster.shadow(candidate);
     // After the election the logs move on, and nodes that have left the term may truncate theirs.
-    if (this.#known.leaderOf(term) !== undefined) return undefined;
+    if (this.#cluster.leaderOf(term) !== undefined) return undefined;
     if (own.term !== term || theirs.term !== term) return undefined;
     const ownTerm = own.termAt(own.lastIndex) ?? 0;
     const theirTerm = theirs.termAt(theirs.lastIndex);
@@ -95,45 +95,45 @@ export class Invariants {
     return isComplete ? undefined : `${own} votes for ${theirs}`;
   }
 
-  #wrongAck(
+  #ackProblem(
     from: NodeId,
     to: NodeId,
     { term, index }: Extract<Message, { type: "append_response" }>,
   ): string | undefined {
-    const sent = this.#sent.get(`${to}/${from}`);
-    if (sent?.term !== term || index <= Math.max(sent.index, this.#known.commit())) {
+    const sent = this.#lastSent.get(`${to}/${from}`);
+    if (sent?.term !== term || index <= Math.max(sent.index, this.#cluster.commit())) {
       return undefined;
     }
     return `it acknowledges ${index}, and was sent up to ${sent.index}`;
   }
 
   /** A completed write counts only for its own entries, not for others at their indexes. */
-  #undurable(status: RaftStatus, shadow: ShadowLog): string | undefined {
+  #durabilityProblem(status: RaftStatus, shadow: ShadowLog): string | undefined {
     const { id, persistedIndex, lastIndex, lastTerm, commit } = status;
     // All of it is committed, perhaps by a snapshot that is not installed yet.
     if (persistedIndex <= commit) return undefined;
     const term = shadow.termAt(persistedIndex);
-    const isThere = term !== undefined && (persistedIndex < lastIndex || term === lastTerm);
-    return isThere ? undefined : `node ${id} counts ${persistedIndex} of ${lastTerm}: ${shadow}`;
+    const isOnDisk = term !== undefined && (persistedIndex < lastIndex || term === lastTerm);
+    return isOnDisk ? undefined : `node ${id} counts ${persistedIndex} of ${lastTerm}: ${shadow}`;
   }
 
   /** Checks a node's commit index, persisted index and members against its disk. */
   checkStatus(status: RaftStatus): Violation | undefined {
     const { id, role, term, commit, lastIndex, lastTerm, configuration } = status;
-    const before = this.#leading.get(id);
-    if (role !== "leader") this.#leading.delete(id);
-    else this.#leading.set(id, { term, commit });
-    if (role === "leader" && before?.term === term && commit > before.commit) {
-      const committed = this.#known.termAt(commit);
-      if (committed !== undefined && committed !== term) {
-        const what = `node ${id} leads ${term}, and counts copies of ${commit} of ${committed}`;
+    const previous = this.#leaderCommits.get(id);
+    if (role !== "leader") this.#leaderCommits.delete(id);
+    else this.#leaderCommits.set(id, { term, commit });
+    if (role === "leader" && previous?.term === term && commit > previous.commit) {
+      const committedTerm = this.#cluster.termAt(commit);
+      if (committedTerm !== undefined && committedTerm !== term) {
+        const what = `node ${id} leads ${term}, and counts copies of ${commit} of ${committedTerm}`;
         return { invariant: "a leader counts copies of its own term only", detail: what };
       }
     }
-    const shadow = this.#known.shadow(id);
-    const undurable = this.#undurable(status, shadow);
-    if (undurable !== undefined) {
-      return { invariant: "what counts as durable is on the disk", detail: undurable };
+    const shadow = this.#cluster.shadow(id);
+    const problem = this.#durabilityProblem(status, shadow);
+    if (problem !== undefined) {
+      return { invariant: "what counts as durable is on the disk", detail: problem };
     }
     if (shadow.lastIndex !== lastIndex || shadow.termAt(lastIndex) !== lastTerm) return undefined;
     const expected = shadow.configuration;
@@ -145,14 +145,14 @@ export class Invariants {
   }
 }
 
-const texts = new WeakMap<Configuration, string>();
+const configurationTexts = new WeakMap<Configuration, string>();
 
 /** Returns equal texts for equal configurations. */
 export function configurationText(configuration: Configuration): string {
-  let text = texts.get(configuration);
+  let text = configurationTexts.get(configuration);
   if (text === undefined) {
     text = String.fromCharCode(...encodeConfiguration(configuration));
-    texts.set(configuration, text);
+    configurationTexts.set(configuration, text);
   }
   return text;
 }

@@ -18,7 +18,7 @@ export interface ReadInvariantsOptions extends InvariantOptions {
 }
 
 /** A requested read index. */
-interface Asked {
+interface PendingRead {
   /** The last round that was sent before the request. */
   readonly round: number;
   readonly commit: number;
@@ -34,17 +34,17 @@ interface Asked {
  */
 export class ReadInvariants {
   readonly #options: ReadInvariantsOptions;
-  readonly #asked = new Map<number, Asked>();
+  readonly #pendingReads = new Map<number, PendingRead>();
   /** The commit index when another node requested a read index. */
-  readonly #requested = new Map<string, number>();
+  readonly #commitAtPeerRequest = new Map<string, number>();
   /** The read indexes that the core confirmed last. */
-  #indexes = new Set<number>();
+  #confirmedIndexes = new Set<number>();
   /** The largest round answered by each node in the present term. */
-  #answered = new Map<NodeId, number>();
+  #answeredRounds = new Map<NodeId, number>();
   #sentRound = 0;
   #term = 0;
   /** The last term in which this node asked another one to start an election. */
-  #handedOverIn = 0;
+  #transferTerm = 0;
 
   /** Observes what goes into the core and comes out of it. */
   constructor(options: ReadInvariantsOptions) {
@@ -53,14 +53,14 @@ export class ReadInvariants {
     around(raft, "readIndex", (readIndex, id) => {
       this.#recordRequest(id);
       const refusal = readIndex(id);
-      if (refusal !== undefined) this.#asked.delete(id);
+      if (refusal !== undefined) this.#pendingReads.delete(id);
       return refusal;
     });
     before(group.peers, "receiveReadRequest", (from, id, byLease) => {
       // The request may come a second time before the first is answered.
       const name = `${from} ${id}`;
       const commit = byLease && !options.areClocksFair ? 0 : options.commit();
-      if (!this.#requested.has(name)) this.#requested.set(name, commit);
+      if (!this.#commitAtPeerRequest.has(name)) this.#commitAtPeerRequest.set(name, commit);
     });
     before(link, "answerReadIndex", (to, id, index) => this.#checkAnswer(`${to} ${id}`, index));
     before(raft, "step", (message) => this.#recordAnswer(message));
@@ -71,7 +71,7 @@ export class ReadInvariants {
   #enterTerm(term: number): void {
     if (term === this.#term) return;
     this.#term = term;
-    this.#answered = new Map();
+    this.#answeredRounds = new Map();
     this.#sentRound = 0;
   }
 
@@ -80,8 +80,8 @@ export class ReadInvariants {
     const { term } = raft.status();
     this.#enterTerm(term);
     const round = this.#sentRound;
-    const answered = this.#answered;
-    this.#asked.set(id, { round, commit: commit(), answered, isConfirmed: false });
+    const answered = this.#answeredRounds;
+    this.#pendingReads.set(id, { round, commit: commit(), answered, isConfirmed: false });
   }
 
   #recordAnswer(message: Message): void {
@@ -90,28 +90,30 @@ export class ReadInvariants {
     const { term, configuration } = this.#options.raft.status();
     this.#enterTerm(term);
     if (message.term !== this.#term) return;
-    const before = this.#answered.get(message.from) ?? 0;
-    this.#answered.set(message.from, Math.max(before, message.round));
-    for (const asked of this.#asked.values()) {
-      asked.isConfirmed ||= this.#isAnswered(asked, configuration);
+    const previousRound = this.#answeredRounds.get(message.from) ?? 0;
+    this.#answeredRounds.set(message.from, Math.max(previousRound, message.round));
+    for (const read of this.#pendingReads.values()) {
+      read.isConfirmed ||= this.#isAnswered(read, configuration);
     }
   }
 
   /** Checks the confirmed and the failed reads, and records the rounds that are sent. */
   #checkReady({ messages, readStates, readsFailed, roleChange }: Ready): void {
-    this.#indexes = new Set(readStates.map(({ index }) => index));
+    this.#confirmedIndexes = new Set(readStates.map(({ index }) => index));
     for (const { id, index } of readStates) {
-      const asked = this.#asked.get(id);
-      this.#asked.delete(id);
-      if (asked !== undefined) this.#checkIndex(asked, index);
+      const read = this.#pendingReads.get(id);
+      this.#pendingReads.delete(id);
+      if (read !== undefined) this.#checkIndex(read, index);
     }
-    for (const id of readsFailed) this.#asked.delete(id);
-    if (roleChange !== undefined && roleChange.role !== "leader" && this.#asked.size > 0) {
-      const what = `node ${this.#options.id} no longer leads, and keeps ${[...this.#asked.keys()]}`;
+    for (const id of readsFailed) this.#pendingReads.delete(id);
+    if (roleChange !== undefined && roleChange.role !== "leader" && this.#pendingReads.size > 0) {
+      const what = `node ${this.#options.id} no longer leads, and keeps ${[
+        ...this.#pendingReads.keys(),
+      ]}`;
       this.#options.violate("a deposed leader fails its pending reads", what);
     }
     for (const message of messages) {
-      if (message.type === "timeout_now") this.#handedOverIn = message.term;
+      if (message.type === "timeout_now") this.#transferTerm = message.term;
       if (message.type !== "append" && message.type !== "heartbeat") continue;
       this.#enterTerm(message.term);
       this.#sentRound = Math.max(this.#sentRound, message.round);
@@ -121,18 +123,21 @@ export class ReadInvariants {
   /** Checks the answer to another node; -1: that node must ask again. */
   #checkAnswer(request: string, index: number): void {
     const { id, raft, violate } = this.#options;
-    const commit = this.#requested.get(request) ?? 0;
-    this.#requested.delete(request);
+    const commit = this.#commitAtPeerRequest.get(request) ?? 0;
+    this.#commitAtPeerRequest.delete(request);
     if (index < 0) return;
     const { role } = raft.status();
     // A node that has just stepped down may return an index that it confirmed before.
-    if ((role === "leader" || this.#indexes.has(index)) && index >= commit) return;
+    if ((role === "leader" || this.#confirmedIndexes.has(index)) && index >= commit) return;
     const what = `node ${id}, ${role}, answers ${index}, when ${commit} was committed before`;
     violate("only a leader returns a read index, at or after the commit index", what);
   }
 
   /** Whether a quorum has answered a round that was sent after the request. */
-  #isAnswered({ round, answered }: Asked, { voters, votersOutgoing }: Configuration): boolean {
+  #isAnswered(
+    { round, answered }: PendingRead,
+    { voters, votersOutgoing }: Configuration,
+  ): boolean {
     const { id } = this.#options;
     const confirms = (voter: NodeId) => voter === id || (answered.get(voter) ?? 0) > round;
     return [voters, votersOutgoing].every((half) =>
@@ -141,15 +146,15 @@ export class ReadInvariants {
   }
 
   /** A read index must cover all earlier commits, and a quorum must have confirmed it. */
-  #checkIndex(asked: Asked, index: number): void {
+  #checkIndex(read: PendingRead, index: number): void {
     const { id, violate, raft } = this.#options;
-    const { round, commit, answered } = asked;
+    const { round, commit, answered } = read;
     if (index < commit) {
       const what = `node ${id} gives ${index}, when ${commit} was committed before it was asked`;
       violate("a read index is not before the commit index", what);
     }
     // The members may have changed since the answer that confirmed the index.
-    if (asked.isConfirmed || this.#isAnswered(asked, raft.status().configuration)) return;
+    if (read.isConfirmed || this.#isAnswered(read, raft.status().configuration)) return;
     const what = `node ${id}, asked behind round ${round}, has answers of ${
       [...answered].map((each) => each.join(": "))
     }`;
@@ -164,7 +169,7 @@ export class ReadInvariants {
     const { id, raft, commit, violate, statusOf } = this.#options;
     const status = raft.status();
     if (!status.leaseValid) return;
-    if (status.term === this.#handedOverIn) {
+    if (status.term === this.#transferTerm) {
       // A timeout-now may arrive at any time, and lets its receiver ignore the lease.
       const what = `node ${id} has it in term ${status.term}, and started a leadership transfer`;
       violate("a lease ends with a transfer", what);
@@ -185,8 +190,12 @@ export class ReadInvariants {
     };
     // In joint consensus a candidate needs both halves, so one that refuses is enough.
     const { voters, votersOutgoing } = status.configuration;
-    const holds = (half: readonly NodeId[]) => half.filter(refuses).length > half.length / 2;
-    if (holds(voters) || votersOutgoing.length > 0 && holds(votersOutgoing)) return;
+    const hasRefusingMajority = (half: readonly NodeId[]) =>
+      half.filter(refuses).length > half.length / 2;
+    if (
+      hasRefusingMajority(voters) ||
+      (votersOutgoing.length > 0 && hasRefusingMajority(votersOutgoing))
+    ) return;
     const what = `node ${id} has it in term ${status.term}, and of ${voters} only ` +
       `${voters.filter(refuses)} would refuse another candidate their votes`;
     violate("a lease has a quorum that refuses votes", what);

@@ -10,7 +10,7 @@ export class ShadowLog {
   votedFor = 0;
   /** The terms of the entries from snapshotIndex + 1 on. */
   #terms: number[] = [];
-  #sums: number[] = [];
+  #checksums: number[] = [];
   /** The encoded members as of an index, the latest last. */
   #configurations: { readonly index: number; readonly text: string }[] = [];
 
@@ -25,7 +25,7 @@ export class ShadowLog {
   }
 
   sumAt(index: number): number | undefined {
-    return this.#sums[index - this.snapshotIndex - 1];
+    return this.#checksums[index - this.snapshotIndex - 1];
   }
 
   /** The latest members in the log, encoded; undefined if they are not known. */
@@ -41,14 +41,14 @@ export class ShadowLog {
   append(entries: readonly Entry[], hardState: HardState | undefined): void {
     if (hardState !== undefined) this.#setHardState(hardState);
     if (entries.length === 0) return;
-    const keep = entries[0].index - this.snapshotIndex - 1;
-    this.#terms.length = keep;
-    this.#sums.length = keep;
+    const keptCount = entries[0].index - this.snapshotIndex - 1;
+    this.#terms.length = keptCount;
+    this.#checksums.length = keptCount;
     const first = entries[0].index;
     while (this.lastChange >= first) this.#configurations.pop();
     for (const entry of entries) {
       this.#terms.push(entry.term);
-      this.#sums.push(sumOf(entry));
+      this.#checksums.push(sumOf(entry));
       if (entry.kind !== "configuration") continue;
       const text = String.fromCharCode(...entry.data);
       this.#configurations.push({ index: entry.index, text });
@@ -58,14 +58,14 @@ export class ShadowLog {
   compact(meta: SnapshotMeta): void {
     if (meta.index <= this.snapshotIndex) return;
     this.#terms = this.#terms.slice(meta.index - this.snapshotIndex);
-    this.#sums = this.#sums.slice(meta.index - this.snapshotIndex);
+    this.#checksums = this.#checksums.slice(meta.index - this.snapshotIndex);
     this.snapshotIndex = meta.index;
     this.snapshotTerm = meta.term;
   }
 
   reset(meta: SnapshotMeta): void {
     this.#terms = [];
-    this.#sums = [];
+    this.#checksums = [];
     this.snapshotIndex = meta.index;
     this.snapshotTerm = meta.term;
     const text = configurationText(meta.configuration);
@@ -82,7 +82,7 @@ export class ShadowLog {
       votedFor: this.votedFor,
     });
     other.#terms = this.#terms.slice();
-    other.#sums = this.#sums.slice();
+    other.#checksums = this.#checksums.slice();
     other.#configurations = this.#configurations.slice();
     return other;
   }

@@ -1,16 +1,16 @@
 import type { Violate } from "../violation.ts";
 
 /** How much log time may fall behind at a change of leader: the longest delay of an entry. */
-const LOST_MS = 400;
+const LEADER_CHANGE_LAG_MS = 400;
 /** The error that log time may have at any moment. */
-const EXACT_MS = 25;
+const TOLERANCE_MS = 25;
 /** A restart may move log time by this much: smaller changes are not persisted. */
-const RESTART_MS = 50;
+const RESTART_ERROR_MS = 50;
 /** Nodes that know log time may stay this far from a leader that had to guess it. */
-const GUESSED_MS = 500;
+const GUESS_ERROR_MS = 500;
 
 /** How far an entry's timestamp was from the true time. */
-interface Point {
+interface LagSample {
   readonly atMs: number;
   /** How far log time has fallen behind true time since the start. */
   readonly behindMs: number;
@@ -29,11 +29,12 @@ export class TimeInvariants {
   #start: { readonly logTimeMs: number; readonly atMs: number } | undefined;
   /** Leaders of earlier terms have another log time. */
   #termMin = 0;
+  /** The term in which the present log time was guessed. */
   #guessedIn = 0;
   /** How far log time may be ahead of true time. */
-  #gainedMs = EXACT_MS + RESTART_MS;
+  #aheadMsMax = TOLERANCE_MS + RESTART_ERROR_MS;
   /** The first entry of each term: a leader that nobody hears continues alongside its successor. */
-  readonly #terms = new Map<number, Point>();
+  readonly #firstSampleByTerm = new Map<number, LagSample>();
 
   constructor(violate: Violate) {
     this.#violate = violate;
@@ -46,8 +47,8 @@ export class TimeInvariants {
     if (term < this.#termMin) return;
     this.#termMin = this.#guessedIn = term;
     this.#start = undefined;
-    this.#terms.clear();
-    this.#gainedMs = EXACT_MS + RESTART_MS + GUESSED_MS;
+    this.#firstSampleByTerm.clear();
+    this.#aheadMsMax = TOLERANCE_MS + RESTART_ERROR_MS + GUESS_ERROR_MS;
   }
 
   /**
@@ -67,14 +68,16 @@ export class TimeInvariants {
     this.#start ??= { logTimeMs, atMs };
     const start = this.#start;
     const behindMs = atMs - start.atMs - (logTimeMs - start.logTimeMs);
-    const known = this.#terms.get(term);
-    if (known === undefined) this.#terms.set(term, { atMs, behindMs });
-    const sinceMs = known?.atMs ?? start.atMs;
+    const firstSample = this.#firstSampleByTerm.get(term);
+    if (firstSample === undefined) this.#firstSampleByTerm.set(term, { atMs, behindMs });
+    const sinceMs = firstSample?.atMs ?? start.atMs;
     // The first entries of a term may continue the time of others, whose clocks were ahead.
-    const lostMs = this.#mostBehindMs() + (known === undefined ? LOST_MS : 0);
-    const heardMs = 2 * this.distanceMs;
-    const isLate = behindMs > lostMs + EXACT_MS + heardMs + this.drift * (atMs - sinceMs);
-    const isEarly = -behindMs > this.#gainedMs + heardMs + this.drift * (atMs - start.atMs);
+    const allowedLagMs = this.#mostBehindMs() +
+      (firstSample === undefined ? LEADER_CHANGE_LAG_MS : 0);
+    const roundTripMs = 2 * this.distanceMs;
+    const isLate =
+      behindMs > allowedLagMs + TOLERANCE_MS + roundTripMs + this.drift * (atMs - sinceMs);
+    const isEarly = -behindMs > this.#aheadMsMax + roundTripMs + this.drift * (atMs - start.atMs);
     if (!isLate && !isEarly) return;
     const what = `log time is ${behindMs.toFixed(0)} ms behind in term ${term}, after ` +
       `${(atMs - start.atMs).toFixed(0)} ms`;
@@ -83,7 +86,9 @@ export class TimeInvariants {
 
   #mostBehindMs(): number {
     let mostMs = 0;
-    for (const { behindMs } of this.#terms.values()) mostMs = Math.max(mostMs, behindMs);
+    for (const { behindMs } of this.#firstSampleByTerm.values()) {
+      mostMs = Math.max(mostMs, behindMs);
+    }
     return mostMs;
   }
 }

@@ -6,11 +6,16 @@ import { type SqlDatabase, SqliteError } from "../../storage/sqlite/types.ts";
 import { WorkerOutcome } from "../../storage/workers/outcome.ts";
 import type { Process } from "../process.ts";
 
+/** The upper bound of a writer's random `rowsMin`. */
 const ROWS_MIN_MAX = 12;
 const BATCH_MS_MAX = 20;
 const CLOSE_MS_MAX = 40;
 /** Errors of a disk, not of the program. */
-const OF_THE_DISK: ReadonlySet<string> = new Set(["SQLITE_FULL", "SQLITE_BUSY", "SQLITE_IOERR"]);
+const DISK_ERROR_CODES: ReadonlySet<string> = new Set([
+  "SQLITE_FULL",
+  "SQLITE_BUSY",
+  "SQLITE_IOERR",
+]);
 
 /**
  * The simulated counterpart of WorkerCheckpointer. It has no -wal file to move, and a timer instead
@@ -53,13 +58,13 @@ class SimFlushWriter implements FlushWriter {
   readonly rowsMin: number;
   readonly #process: Process;
   readonly #random: () => number;
-  readonly #outcome = new Outcome();
+  readonly #outcome = new BugRecordingOutcome();
   readonly #runner: FlushRunner;
   #batches: Batch[] = [];
   #texts: readonly string[] = [];
   #textsKnown = 0;
-  #sent = 0;
-  #done = 0;
+  #batchesSent = 0;
+  #batchesDone = 0;
 
   constructor(sql: SqlDatabase, process: Process, random: () => number) {
     this.#process = process;
@@ -69,7 +74,7 @@ class SimFlushWriter implements FlushWriter {
   }
 
   get pending(): number {
-    return this.#sent - this.#done;
+    return this.#batchesSent - this.#batchesDone;
   }
 
   write(
@@ -80,11 +85,11 @@ class SimFlushWriter implements FlushWriter {
     if (first) this.#outcome.begin();
     this.#texts = texts;
     this.#batches.push({ values, last });
-    const number = ++this.#sent;
+    const number = ++this.#batchesSent;
     this.#process.clock.after(this.#random() * BATCH_MS_MAX, () => {
-      if (number <= this.#done) return;
-      this.#done = number;
-      this.#run();
+      if (number <= this.#batchesDone) return;
+      this.#batchesDone = number;
+      this.#runIfComplete();
     });
   }
 
@@ -94,12 +99,12 @@ class SimFlushWriter implements FlushWriter {
 
   abandon(): void {
     this.#batches = [];
-    this.#done = this.#sent;
+    this.#batchesDone = this.#batchesSent;
   }
 
   wait(): void {
-    this.#done = this.#sent;
-    this.#run();
+    this.#batchesDone = this.#batchesSent;
+    this.#runIfComplete();
   }
 
   close(): void {
@@ -108,7 +113,7 @@ class SimFlushWriter implements FlushWriter {
   }
 
   /** Runs a flush once all its batches have been sent and their time has passed. */
-  #run(): void {
+  #runIfComplete(): void {
     const batches = this.#batches;
     if (batches.length === 0 || !batches[batches.length - 1].last || this.pending > 0) return;
     this.#batches = [];
@@ -122,11 +127,11 @@ class SimFlushWriter implements FlushWriter {
 }
 
 /** Records errors that are not caused by the disk, and so are bugs. */
-class Outcome extends WorkerOutcome {
+class BugRecordingOutcome extends WorkerOutcome {
   bug: unknown;
 
   override fail(error: unknown): void {
-    if (!(error instanceof SqliteError && OF_THE_DISK.has(error.code))) this.bug ??= error;
+    if (!(error instanceof SqliteError && DISK_ERROR_CODES.has(error.code))) this.bug ??= error;
     super.fail(error);
   }
 }

@@ -10,7 +10,7 @@ type Fault = typeof FAULTS[number];
 /**
  * The columns that locate a row. An UPDATE of these would also move index entries, unlike damage.
  */
-const PLACES: ReadonlySet<string> = new Set([
+const LOCATING_COLUMNS: ReadonlySet<string> = new Set([
   "id",
   "db",
   "slot",
@@ -87,7 +87,7 @@ function damageRow(
   if (fault === "lost write") return sql.prepare(`DELETE FROM ${table} ${where}`).run(id) > 0;
   const read = sql.prepare(`SELECT * FROM ${table} ${where}`);
   const [row, other] = [read.get(id), read.get(random.pick(ids))] as SqlRow[];
-  const columns = Object.keys(row).filter((name) => !PLACES.has(name));
+  const columns = Object.keys(row).filter((name) => !LOCATING_COLUMNS.has(name));
   const update = (name: string, value: SqlValue) =>
     sql.prepare(`UPDATE ${table} SET ${name} = ? ${where}`).run(value, id);
   if (fault === "changed bit") {

@@ -23,7 +23,7 @@ export interface DiskFaults {
 const SPACE_BYTES = 1024 * 1024;
 /** The reported free space. It is far more than any workload needs, so only a fault fills a disk. */
 const FREE_BYTES = 2 ** 30;
-const NOTHING = new Uint8Array(0);
+const NO_BYTES = new Uint8Array(0);
 
 /**
  * The simulated counterpart of storage/disk.ts: files in memory, which lose unsynced data at a
@@ -33,7 +33,7 @@ export class SimDisk implements Disk {
   spaceBytes: number = SPACE_BYTES;
   readonly names = new Map<string, Inode>();
   #durableNames = new Map<string, Inode>();
-  readonly #open = new Map<number, { inode: Inode; path: string; flags: string }>();
+  readonly #openFiles = new Map<number, { inode: Inode; path: string; flags: string }>();
   /** The number of SQLite's connections, by path. */
   readonly #connections = new Map<string, number>();
   readonly #faults: DiskFaults;
@@ -54,12 +54,12 @@ export class SimDisk implements Disk {
       }
       const { bytes, durable } = inode;
       const isGrown = bytes.length > durable.length;
-      const kept = isGrown ? Math.floor(this.#faults.random() * (bytes.length + 1)) : 0;
-      inode.bytes = kept > durable.length ? bytes.slice(0, kept) : durable.slice();
-      if (kept > durable.length && this.#faults.random() < 0.5) {
+      const keptBytes = isGrown ? Math.floor(this.#faults.random() * (bytes.length + 1)) : 0;
+      inode.bytes = keptBytes > durable.length ? bytes.slice(0, keptBytes) : durable.slice();
+      if (keptBytes > durable.length && this.#faults.random() < 0.5) {
         inode.bytes.fill(
           0,
-          durable.length + Math.floor(this.#faults.random() * (kept - durable.length)),
+          durable.length + Math.floor(this.#faults.random() * (keptBytes - durable.length)),
         );
       }
       inode.durable = inode.bytes.slice();
@@ -101,7 +101,7 @@ export class SimDisk implements Disk {
   databaseFile(path: string): Inode {
     let inode = this.names.get(path);
     if (inode === undefined) {
-      inode = { bytes: NOTHING, durable: NOTHING, database: undefined };
+      inode = { bytes: NO_BYTES, durable: NO_BYTES, database: undefined };
       this.names.set(path, inode);
       this.#durableNames.set(path, inode);
     }
@@ -113,18 +113,18 @@ export class SimDisk implements Disk {
     if (inode === undefined) {
       if (flags === "r" || flags === "r+") throw systemError("ENOENT", path);
       this.#faults.before("create");
-      inode = { bytes: NOTHING, durable: NOTHING, database: undefined };
+      inode = { bytes: NO_BYTES, durable: NO_BYTES, database: undefined };
       this.names.set(path, inode);
     } else if (flags === "w") {
-      inode.bytes = NOTHING;
+      inode.bytes = NO_BYTES;
     }
     const fd = this.#nextFd++;
-    this.#open.set(fd, { inode, path, flags });
+    this.#openFiles.set(fd, { inode, path, flags });
     return fd;
   }
 
   close(fd: number): void {
-    this.#open.delete(fd);
+    this.#openFiles.delete(fd);
   }
 
   read(fd: number, into: Uint8Array, offset: number, length: number, position: number): number {
@@ -159,7 +159,7 @@ export class SimDisk implements Disk {
   sync(fd: number): void {
     const inode = this.#inode(fd);
     // As on Windows.
-    if (this.#open.get(fd)?.flags === "r") throw systemError("EPERM", "fsync");
+    if (this.#openFiles.get(fd)?.flags === "r") throw systemError("EPERM", "fsync");
     this.#faults.before("fsync");
     if (inode.database === undefined) inode.durable = inode.bytes.slice();
     else inode.database.sync();
@@ -232,7 +232,7 @@ export class SimDisk implements Disk {
     const inode = this.names.get(path);
     // An open database has no bytes here, and must not look empty. Its -wal file has no frames.
     if (inode?.database !== undefined) return Math.max(1, inode.bytes.length);
-    return inode?.bytes.length ?? (this.#walOf(path) && 0);
+    return inode?.bytes.length ?? (this.#walOf(path) === undefined ? undefined : 0);
   }
 
   modifiedMs(path: string): number | undefined {
@@ -253,18 +253,18 @@ export class SimDisk implements Disk {
   }
 
   /** A connection to a database is opened (1) or closed (-1). */
-  connected(path: string, more: 1 | -1): void {
-    this.#connections.set(path, (this.#connections.get(path) ?? 0) + more);
+  connected(path: string, delta: 1 | -1): void {
+    this.#connections.set(path, (this.#connections.get(path) ?? 0) + delta);
   }
 
   /** Windows neither renames nor removes an open file. */
   #checkUnused(path: string): void {
-    const isOpen = [...this.#open.values()].some((file) => file.path === path);
+    const isOpen = [...this.#openFiles.values()].some((file) => file.path === path);
     if (isOpen || (this.#connections.get(path) ?? 0) > 0) throw systemError("EBUSY", path);
   }
 
   #closeAll(): void {
-    this.#open.clear();
+    this.#openFiles.clear();
     this.#connections.clear();
   }
 
@@ -275,7 +275,7 @@ export class SimDisk implements Disk {
   }
 
   #inode(fd: number): Inode {
-    const file = this.#open.get(fd);
+    const file = this.#openFiles.get(fd);
     if (file === undefined) throw systemError("EBADF", String(fd));
     return file.inode;
   }

@@ -8,7 +8,7 @@ export type FileCopies = ReadonlyMap<string, Uint8Array>;
 /** Copies the files of a machine whose process has ended. */
 export function copyFiles({ disk }: MemoryMachine): FileCopies {
   const bytesOf = ({ bytes, database }: Inode) =>
-    database === undefined ? bytes.slice() : dump(database.raw, 0);
+    database === undefined ? bytes.slice() : dump(database.raw, /* paddingBytes */ 0);
   return new Map([...disk.names].map(([path, inode]) => [path, bytesOf(inode)]));
 }
 

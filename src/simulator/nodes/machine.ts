@@ -245,19 +245,19 @@ export class RealMachine implements Machine {
   readonly rules = noFaults();
   readonly driver: SqliteDriver;
   readonly #options: MachineOptions;
-  readonly #open = new Set<SqlDatabase>();
+  readonly #openDatabases = new Set<SqlDatabase>();
   #closers: (() => void)[] = [];
   #path: string;
   #isFresh = true;
 
   constructor(options: MachineOptions) {
     this.#options = options;
-    this.#path = this.#makePath();
+    this.#path = this.#makeDirectory();
     this.driver = {
       ...options.real,
-      open: (path, opening) => {
-        const database = options.real.open(path, opening);
-        this.#open.add(database);
+      open: (path, openOptions) => {
+        const database = options.real.open(path, openOptions);
+        this.#openDatabases.add(database);
         return database;
       },
     };
@@ -271,7 +271,7 @@ export class RealMachine implements Machine {
       clock: busyClock(process, random),
       entropy: this.#options.entropy,
       logSalt: crc32(this.#options.host),
-      disk: SYSTEM_DISK_NOW,
+      disk: SYNCHRONOUS_DISK,
       openDirectory: (driver, at) => {
         const directory = openDataDirectory(driver, at);
         this.#closers.push(() => directory.close());
@@ -299,33 +299,33 @@ export class RealMachine implements Machine {
   /** Copies the files to another directory as they are, which is the state that a kill leaves. */
   crashed(): void {
     if (this.#isFresh) return;
-    const next = this.#makePath();
+    const next = this.#makeDirectory();
     cpSync(this.#path, next, { recursive: true });
-    this.#leave();
+    this.#removeDirectory();
     this.#path = next;
   }
 
   wipe(): void {
-    this.#leave();
-    this.#path = this.#makePath();
+    this.#removeDirectory();
+    this.#path = this.#makeDirectory();
     this.#isFresh = true;
   }
 
-  #leave(): void {
-    for (const database of this.#open) {
+  #removeDirectory(): void {
+    for (const database of this.#openDatabases) {
       try {
         database.close();
       } catch (error) {
         if (!(error instanceof SqliteError)) throw error;
       }
     }
-    this.#open.clear();
+    this.#openDatabases.clear();
     for (const close of this.#closers) close();
     this.#closers = [];
     rmSync(this.#path, { recursive: true, force: true });
   }
 
-  #makePath(): string {
+  #makeDirectory(): string {
     return mkdtempSync(join(tmpdir(), `balsa-sim-${this.#options.host}-`));
   }
 }
@@ -348,7 +348,7 @@ function busyClock(process: Process, random: () => number): Clock {
 }
 
 /** The real disk without threads: every operation is done when it returns. */
-const SYSTEM_DISK_NOW: Disk = {
+const SYNCHRONOUS_DISK: Disk = {
   ...SYSTEM_DISK,
   // The size of the reserve is a share of this.
   totalBytes: () => 1024 * 1024,

@@ -40,13 +40,13 @@ function faultyNames(
   untilMs: number,
 ): Names {
   const nodes = addresses.map(splitAddress);
-  const share = 0.3 + random.next() * 0.7;
+  const listedShare = 0.3 + random.next() * 0.7;
   return {
     ...NO_NAMES,
     services() {
       if (scheduler.nowMs >= untilMs) return Promise.resolve(nodes);
       if (random.next() < 0.1) return Promise.reject(new Error("no answer"));
-      return Promise.resolve(nodes.filter(() => random.next() < share));
+      return Promise.resolve(nodes.filter(() => random.next() < listedShare));
     },
   };
 }

@@ -49,11 +49,11 @@ const FRAME_TYPE_AT = 4;
  * Share of the reads that end within a frame or after its header. The rest of the frame follows
  * within UNREAD_MS_MAX.
  */
-const CUT_SHARE = 0.05;
-const CUT_EARLY = 8;
+const SPLIT_SHARE = 0.05;
+const EARLY_SPLIT_BYTES = 8;
 const UNREAD_MS_MAX = 2;
 const REGIONS = 3;
-const NOTHING = Buffer.alloc(0);
+const NO_BYTES = Buffer.alloc(0);
 
 /** Draws the rules of the network for one seed. */
 export function drawNetRules(random: Prng, regionMs: number): NetRules {
@@ -77,11 +77,11 @@ export class SimNetwork {
   readonly random: Prng;
   readonly #listeners = new Map<string, Listener>();
   readonly #cuts = new Set<string>();
-  readonly #slow = new Map<string, number>();
+  readonly #addedLatencyMs = new Map<string, number>();
   /** By direction: the first commands that the latest process has sent. */
   readonly #firstForwards = new Map<string, { readonly by: Process; readonly bytes: Uint8Array }>();
   /** Callbacks that deliver data or a close once a partition has healed. */
-  #waiting: (() => void)[] = [];
+  #healCallbacks: (() => void)[] = [];
   frames = 0;
   /** While it is set, frames have no faults. Set it only when no late frame is in transit. */
   thinLinks: ThinLinks | undefined;
@@ -117,7 +117,7 @@ export class SimNetwork {
 
   /** Adds to the latency of one direction. */
   slow(from: string, to: string, addedMs: number): void {
-    this.#slow.set(`${from}>${to}`, addedMs);
+    this.#addedLatencyMs.set(`${from}>${to}`, addedMs);
   }
 
   isCut(from: string, to: string): boolean {
@@ -130,10 +130,10 @@ export class SimNetwork {
 
   heal(): void {
     this.#cuts.clear();
-    this.#slow.clear();
-    const waiting = this.#waiting;
-    this.#waiting = [];
-    for (const go of waiting) go();
+    this.#addedLatencyMs.clear();
+    const waiting = this.#healCallbacks;
+    this.#healCallbacks = [];
+    for (const callback of waiting) callback();
   }
 
   /** Whether a process listens on a machine. */
@@ -144,27 +144,29 @@ export class SimNetwork {
     return false;
   }
 
-  whenHealed(go: () => void): void {
-    this.#waiting.push(go);
+  whenHealed(callback: () => void): void {
+    this.#healCallbacks.push(callback);
   }
 
   /** Sometimes returns the previous process's first commands, to replay with those of a new one. */
   echoOf(by: Process, to: string, bytes: Uint8Array): Uint8Array | undefined {
     const direction = `${by.host}>${to}`;
-    const before = this.#firstForwards.get(direction);
-    if (before?.by === by) return undefined;
+    const previous = this.#firstForwards.get(direction);
+    if (previous?.by === by) return undefined;
     this.#firstForwards.set(direction, { by, bytes: bytes.slice() });
-    if (before === undefined || this.random.next() >= ECHO_SHARE) return undefined;
+    if (previous === undefined || this.random.next() >= ECHO_SHARE) return undefined;
     // Do not replay a blocking command: it would wait forever for a client that is gone. With real
     // TCP this cannot happen.
-    const sent = Buffer.from(before.bytes);
-    return BLOCKING_NAMES.some((word) => sent.includes(word)) ? undefined : before.bytes;
+    const sent = Buffer.from(previous.bytes);
+    return BLOCKING_NAMES.some((word) => sent.includes(word)) ? undefined : previous.bytes;
   }
 
   latencyMs(from: string, to: string): number {
     const { latencyMsMax, regionMs, spikeShare, spikeMsMax } = this.rules;
     const spike = this.random.next() < spikeShare ? this.random.next() * spikeMsMax : 0;
-    const slow = this.#slow.size === 0 ? 0 : this.#slow.get(`${from}>${to}`) ?? 0;
+    const slow = this.#addedLatencyMs.size === 0
+      ? 0
+      : this.#addedLatencyMs.get(`${from}>${to}`) ?? 0;
     const distance = regionMs > 0 && regionOf(from) !== regionOf(to) ? regionMs : 0;
     return 0.1 + this.random.next() * latencyMsMax + distance + spike + slow;
   }
@@ -243,21 +245,21 @@ export class SimSocket implements PeerSocket {
   /** When the last sent frame arrives. Only unordered frames may overtake it. */
   arrivalMs = 0;
   /** The same for frames that must not be overtaken. */
-  #strictMs = 0;
+  #orderedArrivalMs = 0;
   readonly #net: SimNetwork;
   readonly #process: Process;
   /** The first part of a frame. */
-  #partialFrame: Uint8Array = NOTHING;
+  #partialFrame: Uint8Array = NO_BYTES;
   /** Frames that were written before the connection was established. */
   #beforeConnect: Uint8Array[] = [];
   /** Frames that wait for a partition to heal. */
   #held: Uint8Array[] | undefined;
   /** Bytes that have arrived, but were not read yet. */
-  #unread: Buffer = NOTHING;
-  #isOver = false;
-  #data: ((chunk: Buffer) => void) | undefined;
-  #error: ((error: Error) => void) | undefined;
-  #close: (() => void) | undefined;
+  #unread: Buffer = NO_BYTES;
+  #isClosed = false;
+  #onData: ((chunk: Buffer) => void) | undefined;
+  #onError: ((error: Error) => void) | undefined;
+  #onClose: (() => void) | undefined;
 
   constructor(net: SimNetwork, process: Process, remote: string) {
     this.#net = net;
@@ -270,9 +272,9 @@ export class SimSocket implements PeerSocket {
   on(event: "error", listener: (error: Error) => void): unknown;
   on(event: "close", listener: () => void): unknown;
   on(event: string, listener: unknown): void {
-    if (event === "data") this.#data = listener as (chunk: Buffer) => void;
-    else if (event === "error") this.#error = listener as (error: Error) => void;
-    else if (event === "close") this.#close = listener as () => void;
+    if (event === "data") this.#onData = listener as (chunk: Buffer) => void;
+    else if (event === "error") this.#onError = listener as (error: Error) => void;
+    else if (event === "close") this.#onClose = listener as () => void;
   }
 
   /** The other end is connected: sends what was written before. */
@@ -286,14 +288,14 @@ export class SimSocket implements PeerSocket {
    * Joins the two parts in which a large frame is written, because faults apply to whole frames.
    */
   write(bytes: Uint8Array): void {
-    if (this.#isOver || !this.#process.isAlive) return;
+    if (this.#isClosed || !this.#process.isAlive) return;
     this.writableLength += bytes.length;
     const frame = this.#partialFrame.length === 0
       ? bytes
       : Buffer.concat([this.#partialFrame, bytes]);
     const length = new DataView(frame.buffer, frame.byteOffset).getUint32(0);
     const isWhole = frame.length >= FRAME_TYPE_AT + length;
-    this.#partialFrame = isWhole ? NOTHING : frame;
+    this.#partialFrame = isWhole ? NO_BYTES : frame;
     if (!isWhole) return;
     if (this.other === undefined) this.#beforeConnect.push(frame);
     else this.#send(frame);
@@ -304,19 +306,19 @@ export class SimSocket implements PeerSocket {
   }
 
   destroy(): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
+    if (this.#isClosed) return;
+    this.#isClosed = true;
     this.#process.sockets.delete(this);
     this.#reportEnd();
   }
 
   fail(reason: string): void {
-    this.#readRest();
-    if (this.#isOver) return;
-    this.#isOver = true;
+    this.#emitUnread();
+    if (this.#isClosed) return;
+    this.#isClosed = true;
     this.#process.sockets.delete(this);
-    this.#error?.(new Error(reason));
-    this.#close?.();
+    this.#onError?.(new Error(reason));
+    this.#onClose?.();
   }
 
   /** Informs both ends that the connection has ended, though both processes live. */
@@ -326,8 +328,8 @@ export class SimSocket implements PeerSocket {
 
   /** The process is dead. With `isSilent`, its machine is too, and closes no connection. */
   died(isSilent: boolean): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
+    if (this.#isClosed) return;
+    this.#isClosed = true;
     if (!isSilent) this.#reportEnd();
   }
 
@@ -364,36 +366,37 @@ export class SimSocket implements PeerSocket {
         this.writableLength -= bytes.length;
         return;
       }
-      const freeMs = Math.max(this.#strictMs, arrivalMs);
+      const earliestMs = Math.max(this.#orderedArrivalMs, arrivalMs);
       if (bytes[FRAME_TYPE_AT] === FRAME.forward) {
         const echo = net.echoOf(this.#process, this.remoteAddress, bytes);
-        if (echo !== undefined) this.#deliver(echo, freeMs + random.next() * ECHO_MS_MAX, false);
+        if (echo !== undefined) {
+          this.#deliver(echo, earliestMs + random.next() * ECHO_MS_MAX, /* isCounted */ false);
+        }
       }
       if (random.next() < rules.duplicateShare * faultFactor) {
         const isLate = random.next() < LATE_SHARE * faultFactor;
         const lateMs = random.next() * (isLate ? LATE_MS_MAX : 50);
-        this.#deliver(bytes.slice(), freeMs + lateMs, false);
+        this.#deliver(bytes.slice(), earliestMs + lateMs, /* isCounted */ false);
       }
       if (random.next() < rules.reorderShare) {
-        return this.#deliver(bytes, freeMs + random.next() * 20, true);
+        return this.#deliver(bytes, earliestMs + random.next() * 20, /* isCounted */ true);
       }
     } else {
-      this.#strictMs = Math.max(this.arrivalMs, arrivalMs);
+      this.#orderedArrivalMs = Math.max(this.arrivalMs, arrivalMs);
       const isChunk = bytes[FRAME_TYPE_AT] === FRAME.snapshotChunk;
       if (isChunk && random.next() < DAMAGE_SHARE) bytes = damaged(bytes, random);
     }
     this.arrivalMs = Math.max(this.arrivalMs, arrivalMs);
-    this.#deliver(bytes, this.arrivalMs, true);
+    this.#deliver(bytes, this.arrivalMs, /* isCounted */ true);
   }
 
   #sendInPackets(frame: Uint8Array, links: ThinLinks): void {
     const { host, sendMs } = this.#process;
     const latencyMs = this.#latencyMs();
-    for (
-      const { bytes, sentMs } of links.packets(`${host}>${this.remoteAddress}`, this, frame, sendMs)
-    ) {
-      this.#strictMs = this.arrivalMs = Math.max(this.arrivalMs, sentMs + latencyMs);
-      this.#deliver(bytes, this.arrivalMs, true);
+    const direction = `${host}>${this.remoteAddress}`;
+    for (const { bytes, sentMs } of links.packets(direction, this, frame, sendMs)) {
+      this.#orderedArrivalMs = this.arrivalMs = Math.max(this.arrivalMs, sentMs + latencyMs);
+      this.#deliver(bytes, this.arrivalMs, /* isCounted */ true);
     }
   }
 
@@ -415,7 +418,7 @@ export class SimSocket implements PeerSocket {
     this.#net.whenHealed(() => {
       const held = this.#held ?? [];
       this.#held = undefined;
-      for (const each of held) if (!this.#isOver) this.#send(each);
+      for (const each of held) if (!this.#isClosed) this.#send(each);
     });
   }
 
@@ -425,7 +428,7 @@ export class SimSocket implements PeerSocket {
       if (isCounted) this.writableLength -= bytes.length;
       const { other } = this;
       if (other === undefined) return;
-      if (other.#isOver) return this.#resetIfRestarted(other);
+      if (other.#isClosed) return this.#resetIfRestarted(other);
       // A new cut swallows what is in transit.
       if (this.#net.isCut(this.#process.host, this.remoteAddress)) {
         return UNORDERED_FRAMES.has(bytes[FRAME_TYPE_AT]) ? undefined : this.#breakLater();
@@ -436,37 +439,39 @@ export class SimSocket implements PeerSocket {
 
   /** A restarted machine does not know its former connections. */
   #resetIfRestarted(other: SimSocket): void {
-    if (this.#isOver || other.#process.isAlive || !this.#net.isUp(this.remoteAddress)) return;
+    if (this.#isClosed || other.#process.isAlive || !this.#net.isUp(this.remoteAddress)) return;
     this.#breakLater();
   }
 
   /** A read may end anywhere, and return several frames together. */
   #receive(bytes: Uint8Array): void {
-    if (this.#isOver || this.#data === undefined) return;
+    if (this.#isClosed || this.#onData === undefined) return;
     this.#process.mix(bytes.length);
     const chunk = Buffer.concat([this.#unread, bytes]);
-    this.#unread = NOTHING;
+    this.#unread = NO_BYTES;
     const { random, scheduler } = this.#net;
-    if (random.next() >= CUT_SHARE) return this.#read(chunk);
-    const cut = random.below(Math.min(chunk.length, random.next() < 0.5 ? CUT_EARLY : Infinity));
-    this.#read(chunk.subarray(0, cut));
-    if (random.next() < 0.5) return this.#read(chunk.subarray(cut));
-    this.#unread = chunk.subarray(cut);
+    if (random.next() >= SPLIT_SHARE) return this.#emitData(chunk);
+    const splitAt = random.below(
+      Math.min(chunk.length, random.next() < 0.5 ? EARLY_SPLIT_BYTES : Infinity),
+    );
+    this.#emitData(chunk.subarray(0, splitAt));
+    if (random.next() < 0.5) return this.#emitData(chunk.subarray(splitAt));
+    this.#unread = chunk.subarray(splitAt);
     scheduler.after(random.next() * UNREAD_MS_MAX, () => {
-      this.#process.enter(() => this.#readRest());
+      this.#process.enter(() => this.#emitUnread());
     });
   }
 
-  #readRest(): void {
+  #emitUnread(): void {
     const rest = this.#unread;
-    this.#unread = NOTHING;
-    this.#read(rest);
+    this.#unread = NO_BYTES;
+    this.#emitData(rest);
   }
 
   /** Overwrites the chunk afterwards, because a real socket reuses its read buffer. */
-  #read(chunk: Buffer): void {
-    if (this.#isOver || chunk.length === 0) return;
-    this.#data?.(chunk);
+  #emitData(chunk: Buffer): void {
+    if (this.#isClosed || chunk.length === 0) return;
+    this.#onData?.(chunk);
     chunk.fill(0xff);
   }
 }

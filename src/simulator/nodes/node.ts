@@ -16,7 +16,7 @@ import type { SqliteDriver } from "../../storage/sqlite/types.ts";
 import { type Damage, damageOf } from "../../storage/errors.ts";
 import { isDiskFull } from "../../storage/files.ts";
 import { simConfig } from "./config.ts";
-import { MemoryMachine, RealMachine } from "./machine.ts";
+import { type MachineOptions, MemoryMachine, RealMachine } from "./machine.ts";
 import type { NodeRules } from "../invariants/node_rules.ts";
 import { type ClockRules, Process, ProcessDied } from "../process.ts";
 import { ShadowLog } from "../invariants/shadow_log.ts";
@@ -51,7 +51,7 @@ const STOP_MS_MAX = 50;
 const HANDOVER_MS = 2000;
 const EVICTION_LIMITS =
   "2:maxmemory=3000,policy=allkeys-lru 3:maxmemory=2000,policy=allkeys-random";
-const STOPPED = "stopped";
+const CLEAN_STOP = "stopped";
 const LOG_FILE = /^log.*\.db$/;
 
 /** One machine with the production code of a node on it. */
@@ -100,15 +100,15 @@ export class SimNode {
   #hasReplayed = false;
 
   constructor(options: SimNodeOptions) {
-    const { number, seed, world, real, isOnFiles } = options;
+    const { number, seed, world, real: realDriver, isOnFiles } = options;
     this.#options = options;
     this.name = `n${number}`;
     this.join = options.join;
     this.#random = new Prng(seed ^ 0x5bd1e995);
     this.#entropy = new Prng(seed);
-    const machineOptions = {
+    const machineOptions: MachineOptions = {
       host: this.name,
-      real,
+      real: realDriver,
       random: this.#random,
       entropy: { bytes: (count: number) => this.#randomBytes(count) },
       die: (isPowerLost: boolean) => this.crash(isPowerLost, "amid a write"),
@@ -173,7 +173,7 @@ export class SimNode {
       clockRules: this.clockRules,
       random: () => this.#random.next(),
       entered: () => world.touch(this),
-      threw: (from, error) => this.#threw(from, error),
+      threw: (from, error) => this.#onError(from, error),
       mix: (value) => world.trace.mix(value),
     });
     this.process = process;
@@ -195,12 +195,12 @@ export class SimNode {
     if (process === undefined || !process.isAlive) return;
     const { world } = this.#options;
     world.note(`${this.name} ${isPowerLost ? "loses power" : "is killed"}: ${why}`);
-    const forgotten = this.core?.group === undefined ? 0 : world.oracle.crashed(this.id);
-    if (forgotten > 0) world.count("entries forgotten");
-    if (forgotten > 0 && why === STOPPED && !this.machine.wasFull) {
+    const unsyncedEntries = this.core?.group === undefined ? 0 : world.oracle.crashed(this.id);
+    if (unsyncedEntries > 0) world.count("entries forgotten");
+    if (unsyncedEntries > 0 && why === CLEAN_STOP && !this.machine.wasFull) {
       world.oracle.violateAfterLoss("a clean stop loses nothing", this.name);
     }
-    process.die(isPowerLost && this.#random.next() < 0.5);
+    process.die(/* isSilent */ isPowerLost && this.#random.next() < 0.5);
     this.machine.crashed(isPowerLost);
     if (isPowerLost) {
       this.#boots++;
@@ -243,8 +243,10 @@ export class SimNode {
       this.#options.world.oracle.check(group.raft.status());
       core.stop();
       storage.close()
-        .then(() => this.process === process && this.crash(false, STOPPED))
-        .catch((error) => this.#threw(process, error));
+        .then(() => {
+          if (this.process === process) this.crash(/* isPowerLost */ false, CLEAN_STOP);
+        })
+        .catch((error) => this.#onError(process, error));
     });
   }
 
@@ -285,7 +287,7 @@ export class SimNode {
       if (damage.kind === "log" && this.hasIdentity) this.ids.push(0);
       if (damage.kind !== "rollback") this.isDamaged = this.hasLostWrite = false;
       process.enter(() => this.#boot(process));
-    }).catch((error) => this.#threw(process, error));
+    }).catch((error) => this.#onError(process, error));
   }
 
   /** Opens the storage, builds the node, and lets it find its identity if it has none. */
@@ -332,7 +334,7 @@ export class SimNode {
         uptime: () => this.#uptime(process),
         memory,
       },
-      fatal: (error) => this.#threw(process, error),
+      fatal: (error) => this.#onError(process, error),
       onWork: () => process.lagMs += process.workMs,
       raft: rules.raft,
       logBytesMax: rules.logBytesMax,
@@ -344,11 +346,11 @@ export class SimNode {
     this.core = core;
     world.giveIdentity(this, storage);
     if (storage.log.identity === undefined) this.#watchFirstIdentity(storage);
-    const run = () => this.#run(process, core, storage);
+    const run = () => this.#startServer(process, core, storage);
     core.cluster.listen()
       .then(() => storage.log.identity === undefined ? core.cluster.findIdentity() : undefined)
       .then(run)
-      .catch((error) => this.#threw(process, error));
+      .catch((error) => this.#onError(process, error));
   }
 
   /** Reports the first write of a node's identity, so that a crash can be aimed at it. */
@@ -363,7 +365,7 @@ export class SimNode {
   }
 
   /** Checks what the node has found on its disk, and starts its server. */
-  #run(process: Process, core: NodeCore, storage: NodeStorage): void {
+  #startServer(process: Process, core: NodeCore, storage: NodeStorage): void {
     if (!process.isAlive || storage.log.identity === undefined) return;
     const { world } = this.#options;
     const { nodeId } = storage.log.identity;
@@ -393,12 +395,12 @@ export class SimNode {
   }
 
   /** An error ends the process. It is a violation unless an injected fault explains it. */
-  #threw(process: Process, error: unknown): void {
+  #onError(process: Process, error: unknown): void {
     if (!process.isAlive || error instanceof ProcessDied) return;
     const { world } = this.#options;
     const { kind, lost } = damageOf(error) ?? {};
-    const isOfLoss = kind === "rollback" || kind === "fork";
-    if (isOfLoss) world.count(`restart after a ${kind}`);
+    const isCausedByLoss = kind === "rollback" || kind === "fork";
+    if (isCausedByLoss) world.count(`restart after a ${kind}`);
     // A later leader's snapshot does not show whether it has the entries. No loss is reported then.
     const isPrecaution = kind === "rollback" && lost === undefined;
     if (isPrecaution && !this.mayRollBack) {
@@ -406,7 +408,7 @@ export class SimNode {
       world.oracle.violateAfterLoss(invariant, this.name);
     }
     const isExpected = isDiskFull(error) || isIoError(error) || isPrecaution ||
-      (isOfLoss ? world.oracle.hasLost : this.isDamaged && kind !== undefined);
+      (isCausedByLoss ? world.oracle.hasLost : this.isDamaged && kind !== undefined);
     if (!isExpected) {
       const detail = stackOf(error);
       const invariant = damageOf(error) ? "an intact disk shows no damage" : "no unexpected error";
@@ -414,7 +416,7 @@ export class SimNode {
     }
     const message = messageOf(error);
     this.#damage = damageOf(error);
-    this.crash(false, message);
+    this.crash(/* isPowerLost */ false, message);
   }
 
   /** Some systems report no uptime. Like all clocks, it advances while the process works. */
@@ -456,11 +458,11 @@ export class SimNode {
   }
 
   /** Checks that an ID that the leader removes as lost is not in use by a running machine. */
-  #checkReplaced(lost: unknown): void {
+  #checkReplaced(lostId: unknown): void {
     const { world } = this.#options;
-    const node = world.nodes.find(({ id }) => id !== 0 && id === lost);
+    const node = world.nodes.find(({ id }) => id !== 0 && id === lostId);
     if (node === undefined) return;
-    const what = `${this.name} removes node ${lost}, as which ${node.name} runs`;
+    const what = `${this.name} removes node ${lostId}, as which ${node.name} runs`;
     world.oracle.violate("only a lost node is replaced", what);
   }
 

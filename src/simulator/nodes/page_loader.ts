@@ -5,7 +5,7 @@ import type { Process } from "../process.ts";
 /** The share of loads that the file cache serves. */
 const CACHED_SHARE = 0.25;
 /** Seeds alternate in blocks of this length: every second block has slow reads. */
-const SEEDS_IN_TURN = 256;
+const SEEDS_PER_BLOCK = 256;
 /** With slow reads, the cache is so small that many lookups miss. */
 export const SLOW_CACHE_BYTES = 2000;
 const LOAD_MS_MAX = 6;
@@ -17,7 +17,7 @@ const SLOWS_SHARE = 0.3;
 const RECOVERS_SHARE = 0.005;
 
 export function hasSlowReads(seed: number): boolean {
-  return Math.floor(seed / SEEDS_IN_TURN) % 2 === 1;
+  return Math.floor(seed / SEEDS_PER_BLOCK) % 2 === 1;
 }
 
 /** What a loader needs of its simulation. */
@@ -33,7 +33,7 @@ export class SimPageLoader implements PageLoader {
   readonly #random: Prng;
   readonly #world: LoaderWorld;
   #isSlow: boolean;
-  #loads = 0;
+  #loadsInProgress = 0;
   #stopped: PromiseWithResolvers<void> | undefined;
 
   constructor(process: Process, seed: number, world: LoaderWorld) {
@@ -61,11 +61,11 @@ export class SimPageLoader implements PageLoader {
     if (random.next() < CACHED_SHARE) return true;
     const hangs = random.next() < HANG_SHARE && !this.#world.isHealed;
     const msMax = hangs ? HANG_MS_MAX : LOAD_MS_MAX;
-    this.#loads++;
+    this.#loadsInProgress++;
     this.#world.count("slow reads");
     this.#process.clock.after(random.next() * msMax, () => {
       if (random.next() < RECOVERS_SHARE) this.#isSlow = false;
-      if (--this.#loads === 0) this.#stopped?.resolve();
+      if (--this.#loadsInProgress === 0) this.#stopped?.resolve();
       done();
     });
     return false;
@@ -75,7 +75,7 @@ export class SimPageLoader implements PageLoader {
 
   stop(): Promise<void> {
     this.#stopped ??= Promise.withResolvers();
-    if (this.#loads === 0) this.#stopped.resolve();
+    if (this.#loadsInProgress === 0) this.#stopped.resolve();
     return this.#stopped.promise;
   }
 

@@ -21,7 +21,7 @@ export interface SqliteMachine {
   beforeRead?(path: string): void;
 }
 
-const CHANGES = /^\s*(INSERT|UPDATE|DELETE|REPLACE|CREATE)\b/i;
+const WRITE_STATEMENT = /^\s*(INSERT|UPDATE|DELETE|REPLACE|CREATE)\b/i;
 const NO_FRAMES: SqlRow = { busy: 0, log: 0, checkpointed: 0 };
 /** How likely the kernel writes back a commit of a `normal` database by itself. */
 const WRITEBACK_SHARE = 0.2;
@@ -53,8 +53,8 @@ export class MemoryDatabase {
   #hasOuterTransaction = false;
   /** Whether a transaction is in progress. */
   isInside = false;
-  /** Whether everything committed before the present transaction is synced. */
-  #isSyncedBefore = false;
+  /** Whether a sync came during the present transaction. The commits before it count as synced. */
+  #isSyncPending = false;
   #commits = 0;
 
   constructor(real: SqliteDriver, inode: Inode, faults: DiskFaults) {
@@ -113,18 +113,18 @@ export class MemoryDatabase {
   sync(): void {
     if (!this.#hasOuterTransaction) return;
     if (this.isInside) {
-      this.#isSyncedBefore = true;
+      this.#isSyncPending = true;
       return;
     }
     this.#run("COMMIT");
-    this.#hasOuterTransaction = this.#isSyncedBefore = false;
+    this.#hasOuterTransaction = this.#isSyncPending = false;
   }
 
   losePower(): void {
     if (this.isInside) this.#rollback();
-    if (this.#isSyncedBefore) this.sync();
+    if (this.#isSyncPending) this.sync();
     if (this.#hasOuterTransaction) this.#run("ROLLBACK");
-    this.#hasOuterTransaction = this.#isSyncedBefore = false;
+    this.#hasOuterTransaction = this.#isSyncPending = false;
   }
 
   killed(): void {
@@ -146,7 +146,7 @@ export class MemoryDatabase {
     this.#run(this.isNormal ? "RELEASE inside" : "COMMIT");
     this.isInside = false;
     const isFirst = this.#commits++ === 0;
-    if (isFirst || this.#isSyncedBefore || this.faults.random() < WRITEBACK_SHARE) this.sync();
+    if (isFirst || this.#isSyncPending || this.faults.random() < WRITEBACK_SHARE) this.sync();
   }
 
   #rollback(): void {
@@ -191,8 +191,8 @@ class Connection implements SqlDatabase {
 
   exec(sql: string): void {
     this.#machine.checkAlive(this.#generation);
-    const set = /^PRAGMA (\w+) = (\S+)$/.exec(sql);
-    if (set !== null) return this.#setPragma(set[1], set[2], sql);
+    const assignment = /^PRAGMA (\w+) = (\S+)$/.exec(sql);
+    if (assignment !== null) return this.#setPragma(assignment[1], assignment[2], sql);
     if (sql === "VACUUM") return;
     if (/^(BEGIN|COMMIT|ROLLBACK|PRAGMA)/.test(sql)) {
       this.prepare(sql).run();
@@ -203,13 +203,13 @@ class Connection implements SqlDatabase {
 
   prepare(sql: string): SqlStatement {
     const database = this.#database;
-    const checked = <T>(run: (params: SqlValue[]) => T) => (...params: SqlValue[]): T => {
+    const whileAlive = <T>(run: (params: SqlValue[]) => T) => (...params: SqlValue[]): T => {
       this.#machine.checkAlive(this.#generation);
       return run(params);
     };
-    const special = this.#simulated(sql);
-    if (special !== undefined) {
-      const run = checked(special);
+    const simulated = this.#simulated(sql);
+    if (simulated !== undefined) {
+      const run = whileAlive(simulated);
       return {
         run: (...params) => run(...params) === undefined ? 0 : 1,
         get: run,
@@ -221,18 +221,18 @@ class Connection implements SqlDatabase {
       };
     }
     const raw = database.prepare(sql);
-    const isChange = CHANGES.test(sql);
-    const isOfData = / FROM (keys|page|log) /.test(sql);
+    const isWrite = WRITE_STATEMENT.test(sql);
+    const readsData = / FROM (keys|page|log) /.test(sql);
     return {
-      run: checked((params) =>
-        isChange ? database.autocommit(() => raw.run(...params)) : raw.run(...params)
+      run: whileAlive((params) =>
+        isWrite ? database.autocommit(() => raw.run(...params)) : raw.run(...params)
       ),
-      get: checked((params) => {
-        if (isOfData) this.#machine.beforeRead?.(this.path);
+      get: whileAlive((params) => {
+        if (readsData) this.#machine.beforeRead?.(this.path);
         return raw.get(...params);
       }),
-      all: checked((params) => raw.all(...params)),
-      iterate: checked((params) => raw.iterate(...params)),
+      all: whileAlive((params) => raw.all(...params)),
+      iterate: whileAlive((params) => raw.iterate(...params)),
     };
   }
 
@@ -246,17 +246,17 @@ class Connection implements SqlDatabase {
   /** Statements that are simulated instead of run by SQLite. */
   #simulated(sql: string): ((params: SqlValue[]) => SqlRow | undefined) | undefined {
     const database = this.#database;
-    const done = (run: () => void) => () => {
+    const withoutRow = (run: () => void) => () => {
       run();
       return undefined;
     };
-    if (sql.startsWith("BEGIN")) return done(() => database.begin());
-    if (sql === "COMMIT") return done(() => database.commit());
-    if (sql === "ROLLBACK") return done(() => database.rollback());
+    if (sql.startsWith("BEGIN")) return withoutRow(() => database.begin());
+    if (sql === "COMMIT") return withoutRow(() => database.commit());
+    if (sql === "ROLLBACK") return withoutRow(() => database.rollback());
     if (sql.startsWith("PRAGMA wal_checkpoint")) return () => NO_FRAMES;
-    const get = /^PRAGMA (\w+)$/.exec(sql);
-    if (get !== null && this.#pragmas.has(get[1])) {
-      return () => ({ value: this.#pragmas.get(get[1])! });
+    const query = /^PRAGMA (\w+)$/.exec(sql);
+    if (query !== null && this.#pragmas.has(query[1])) {
+      return () => ({ value: this.#pragmas.get(query[1])! });
     }
     return undefined;
   }
@@ -285,7 +285,9 @@ export function dump(raw: SqlDatabase, paddingBytes: number): Uint8Array {
     .all();
   const tables = schema.filter(({ type }) => type === "table").map(({ name }) => ({
     name: String(name),
-    rows: raw.prepare(`SELECT * FROM "${name}"`).all().map((row) => Object.values(row).map(save)),
+    rows: raw.prepare(`SELECT * FROM "${name}"`).all().map((row) =>
+      Object.values(row).map(encodeValue)
+    ),
   }));
   const content: Dump = {
     applicationId: Number(raw.prepare("PRAGMA application_id").get()?.application_id),
@@ -309,19 +311,19 @@ function load(raw: SqlDatabase, bytes: Uint8Array): void {
   for (const { name, rows } of content.tables) {
     if (rows.length === 0) continue;
     const insert = raw.prepare(`INSERT INTO "${name}" VALUES (${rows[0].map(() => "?").join()})`);
-    for (const row of rows) insert.run(...row.map(restore));
+    for (const row of rows) insert.run(...row.map(decodeValue));
   }
   raw.exec("COMMIT");
   raw.exec(`PRAGMA application_id = ${content.applicationId}`);
   raw.exec(`PRAGMA user_version = ${content.userVersion}`);
 }
 
-function save(value: SqlValue): SavedValue {
+function encodeValue(value: SqlValue): SavedValue {
   if (value instanceof Uint8Array) return { blob: Buffer.from(value).toString("latin1") };
   return typeof value === "bigint" ? Number(value) : value;
 }
 
-function restore(value: SavedValue): SqlValue {
+function decodeValue(value: SavedValue): SqlValue {
   return value !== null && typeof value === "object"
     ? new Uint8Array(Buffer.from(value.blob, "latin1"))
     : value;

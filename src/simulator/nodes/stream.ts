@@ -40,8 +40,8 @@ export class SimStream implements StreamSocket {
     const bytes = typeof data === "string" ? toBuffer(data) : Buffer.from(data);
     // A tenth of the writes arrives in two parts.
     const cut = this.#random.next() < 0.1 ? this.#random.below(bytes.length) : 0;
-    if (cut > 0) this.peer.#arrive("data", Buffer.from(bytes.subarray(0, cut)));
-    this.peer.#arrive("data", bytes.subarray(cut));
+    if (cut > 0) this.peer.#scheduleArrival("data", Buffer.from(bytes.subarray(0, cut)));
+    this.peer.#scheduleArrival("data", bytes.subarray(cut));
   }
 
   end(): void {
@@ -52,8 +52,8 @@ export class SimStream implements StreamSocket {
   destroy(): void {
     if (this.isClosed) return;
     this.isClosed = true;
-    this.#arrive("close");
-    this.peer.#arrive("close");
+    this.#scheduleArrival("close");
+    this.peer.#scheduleArrival("close");
   }
 
   on(event: string, listener: (value: never) => void): void {
@@ -64,7 +64,7 @@ export class SimStream implements StreamSocket {
   pause(): void {}
   resume(): void {}
 
-  #arrive(event: "data" | "close", chunk?: Buffer): void {
+  #scheduleArrival(event: "data" | "close", chunk?: Buffer): void {
     const emit = (): void => {
       if (event === "data" && this.isClosed) return;
       this.isClosed ||= event === "close";

@@ -8,8 +8,8 @@ export class ThinLinks {
   readonly #bytesPerMs: number;
   readonly #queueMs: number;
   /** When each direction, and each connection, will have sent everything that is queued. */
-  readonly #linksMs = new Map<string, number>();
-  readonly #socketsMs = new WeakMap<object, number>();
+  readonly #linkIdleAtMs = new Map<string, number>();
+  readonly #socketIdleAtMs = new WeakMap<object, number>();
 
   constructor(bytesPerMs: number, queueMs: number) {
     this.#bytesPerMs = bytesPerMs;
@@ -26,13 +26,13 @@ export class ThinLinks {
     this.sentBytes.set(direction, (this.sentBytes.get(direction) ?? 0) + frame.length);
     for (let at = 0; at < frame.length; at += PACKET_BYTES) {
       const bytes = frame.subarray(at, at + PACKET_BYTES);
-      const ownMs = Math.max(nowMs, this.#socketsMs.get(socket) ?? 0);
-      const linkMs = Math.max(ownMs, this.#linksMs.get(direction) ?? 0);
+      const socketMs = Math.max(nowMs, this.#socketIdleAtMs.get(socket) ?? 0);
+      const linkMs = Math.max(socketMs, this.#linkIdleAtMs.get(direction) ?? 0);
       // What does not fit into the queue waits in its own socket, and delays no other.
       const queuedMs = Math.min(linkMs, nowMs + this.#queueMs);
-      const sentMs = Math.max(ownMs, queuedMs) + bytes.length / this.#bytesPerMs;
-      this.#linksMs.set(direction, linkMs + bytes.length / this.#bytesPerMs);
-      this.#socketsMs.set(socket, sentMs);
+      const sentMs = Math.max(socketMs, queuedMs) + bytes.length / this.#bytesPerMs;
+      this.#linkIdleAtMs.set(direction, linkMs + bytes.length / this.#bytesPerMs);
+      this.#socketIdleAtMs.set(socket, sentMs);
       yield { bytes, sentMs };
     }
   }

@@ -12,7 +12,7 @@ import { valueOf } from "./maps.ts";
 export const FREE_DBS: readonly number[] = [2, 3];
 
 /** The text of a key from an entry on; undefined: it was not checked. */
-interface Seen {
+interface KeyVersion {
   readonly at: number;
   text: string | undefined;
 }
@@ -23,14 +23,14 @@ export function isFree(db: number): boolean {
 }
 
 /** This name stands for the order of all keys of a database. */
-const ORDER = "order";
+const KEY_ORDER = "order";
 
 /**
  * Checks the keys of the free databases. At a given entry, all nodes must have the same content for
  * a key, whether they got it from the log, a restart or a snapshot.
  */
 export class FreeOracle {
-  readonly #versions = new Map<string, Seen[]>();
+  readonly #versions = new Map<string, KeyVersion[]>();
   readonly #violate: Violate;
   /** Whether to check a node that has just applied an entry. */
   isSampled: () => boolean = () => true;
@@ -46,16 +46,20 @@ export class FreeOracle {
     const names = new Set<string>();
     for (const { kind, db, key } of entry.changes) {
       if (!isFree(db)) continue;
-      const isWhole = kind === "flush" || kind === "swap";
-      const dbs = isWhole ? FREE_DBS.map((number) => databaseId(tenantOf(db), number)) : [db];
+      const affectsAllKeys = kind === "flush" || kind === "swap";
+      const dbs = affectsAllKeys
+        ? FREE_DBS.map((number) => databaseId(tenantOf(db), number))
+        : [db];
       for (const each of dbs.filter((id) => FREE_DBS.includes(databaseNumber(id)))) {
-        for (const name of [ORDER, ...isWhole ? FREE_KEYS : [key]]) names.add(`${each}/${name}`);
+        for (const name of [KEY_ORDER, ...(affectsAllKeys ? FREE_KEYS : [key])]) {
+          names.add(`${each}/${name}`);
+        }
       }
     }
     const isChecked = names.size > 0 && this.isSampled();
     for (const name of names) {
-      const seen = this.#seenAt(name, index);
-      if (isChecked) this.#compare(id, index, storage, name, seen);
+      const version = this.#versionAt(name, index);
+      if (isChecked) this.#compare(id, index, storage, name, version);
     }
   }
 
@@ -63,33 +67,39 @@ export class FreeOracle {
   found(id: number, storage: NodeStorage): void {
     const { index } = storage.ops.applied;
     for (const [name, versions] of this.#versions) {
-      const seen = versions.findLast(({ at }) => at <= index);
-      if (seen !== undefined) this.#compare(id, index, storage, name, seen);
+      const version = versions.findLast(({ at }) => at <= index);
+      if (version !== undefined) this.#compare(id, index, storage, name, version);
     }
   }
 
-  #seenAt(name: string, index: number): Seen {
+  #versionAt(name: string, index: number): KeyVersion {
     const versions = valueOf(this.#versions, name, () => []);
     const last = versions.findLast(({ at }) => at <= index);
     if (last?.at === index) return last;
-    const seen = { at: index, text: undefined };
-    versions.push(seen);
-    return seen;
+    const version = { at: index, text: undefined };
+    versions.push(version);
+    return version;
   }
 
-  #compare(id: number, index: number, storage: NodeStorage, name: string, seen: Seen): void {
+  #compare(
+    id: number,
+    index: number,
+    storage: NodeStorage,
+    name: string,
+    version: KeyVersion,
+  ): void {
     const { ops, metadata } = storage;
     const db = parseInt(name);
     const key = name.slice(name.indexOf("/") + 1);
     const tenant = tenantOf(db);
     // The change feed does not list the keys of a removed tenant.
     if (tenant !== DEFAULT_TENANT && metadata.tenants.withId(tenant) === undefined) return;
-    if (key !== ORDER && !FREE_KEYS.includes(key)) return;
-    const text = key === ORDER ? [...ops.keys(db)].join() : keyText(ops, db, key);
-    seen.text ??= text;
-    if (seen.text === text) return;
-    const detail = `node ${id} at ${index} has another ${name} than there was at ${seen.at}: ` +
-      `${text.slice(0, 300)}, not ${seen.text.slice(0, 300)}`;
+    if (key !== KEY_ORDER && !FREE_KEYS.includes(key)) return;
+    const text = key === KEY_ORDER ? [...ops.keys(db)].join() : keyText(ops, db, key);
+    version.text ??= text;
+    if (version.text === text) return;
+    const detail = `node ${id} at ${index} has another ${name} than there was at ${version.at}: ` +
+      `${text.slice(0, 300)}, not ${version.text.slice(0, 300)}`;
     this.#violate("nodes have the same free databases", detail);
   }
 }

@@ -30,7 +30,7 @@ function elementsText(ops: RedisOperations, db: number, key: Bytes, { type }: Ke
       const stream = ops.collection(db, key, "stream")!;
       const { first, last } = stream;
       // Include the cached first and last entries, which must match the stream.
-      return JSON.stringify([stream.contents(), first, last], plain);
+      return JSON.stringify([stream.contents(), first, last], canonicalJson);
     }
     case "string":
       return "";
@@ -39,8 +39,8 @@ function elementsText(ops: RedisOperations, db: number, key: Bytes, { type }: Ke
   return [...module.write(module.dump(ops.collection(db, key, type)!))].join("");
 }
 
-/** Writes 64-bit numbers as text, and properties in their order. */
-function plain(_key: string, value: unknown): unknown {
+/** Writes 64-bit numbers as text, and properties sorted by name. */
+function canonicalJson(_key: string, value: unknown): unknown {
   if (typeof value === "bigint") return String(value);
   if (typeof value !== "object" || value === null || Array.isArray(value)) return value;
   return Object.fromEntries(Object.entries(value).sort());

@@ -3,7 +3,7 @@ import type { ShadowLog } from "../invariants/shadow_log.ts";
 import { valueOf } from "./maps.ts";
 
 /** An entry that its leader has allowed to be committed in memory. */
-interface Proposed {
+interface MemoryEntry {
   readonly entry: Entry;
   readonly voters: readonly NodeId[];
   readonly received: Set<NodeId>;
@@ -11,19 +11,19 @@ interface Proposed {
 
 /** Tracks which nodes have received, and which have lost, the entries of `memory` durability. */
 export class MemoryOracle {
-  readonly #proposed = new Map<string, Proposed>();
+  readonly #entries = new Map<string, MemoryEntry>();
   /** By node and index: the `memory` entries that the node has received since its start. */
-  readonly #held = new Map<NodeId, Map<number, Proposed>>();
+  readonly #entriesByNode = new Map<NodeId, Map<number, MemoryEntry>>();
 
   proposed(id: NodeId, entry: Entry, voters: readonly NodeId[]): void {
-    this.#proposed.set(keyOf(entry), { entry, voters, received: new Set() });
+    this.#entries.set(keyOf(entry), { entry, voters, received: new Set() });
     this.received(id, entry);
   }
 
   /** Records that a node's log now has this entry, of any durability. */
   received(id: NodeId, entry: Entry): void {
-    const held = valueOf(this.#held, id, () => new Map());
-    const proposed = this.#proposed.get(keyOf(entry));
+    const held = valueOf(this.#entriesByNode, id, () => new Map());
+    const proposed = this.#entries.get(keyOf(entry));
     proposed?.received.add(id);
     if (proposed === undefined) held.delete(entry.index);
     else held.set(entry.index, proposed);
@@ -31,7 +31,7 @@ export class MemoryOracle {
 
   /** The entry of this durability that a node has at an index. */
   held(id: NodeId, index: number): Entry | undefined {
-    return this.#held.get(id)?.get(index)?.entry;
+    return this.#entriesByNode.get(id)?.get(index)?.entry;
   }
 
   /** Whether a node has an entry of this durability at an index, but of another term. */
@@ -44,7 +44,7 @@ export class MemoryOracle {
     { id, configuration, configurationIndex, durableCommit }: RaftStatus,
     index: number,
   ): string | undefined {
-    const proposed = this.#held.get(id)?.get(index);
+    const proposed = this.#entriesByNode.get(id)?.get(index);
     if (proposed === undefined) return "it needs disks";
     if (configurationIndex > durableCommit || configuration.votersOutgoing.length > 0) {
       return "the members are changing";
@@ -57,18 +57,20 @@ export class MemoryOracle {
    * The entries after `durable` that all voters received, but that are not in a new leader's log.
    */
   missingFrom(log: ShadowLog, durable: number): Entry[] {
-    return [...this.#proposed.values()].filter(({ entry: { index, term }, voters, received }) =>
+    return [...this.#entries.values()].filter(({ entry: { index, term }, voters, received }) =>
       index > durable && log.termAt(index) !== term && voters.every((id) => received.has(id))
     ).map(({ entry }) => entry);
   }
 
   /** Call when a process has ended. Returns how many entries after `durable` it has lost. */
   crashed(id: NodeId, disk: ShadowLog, durable: number): number {
-    const forgotten = [...this.#held.get(id)?.values() ?? []].filter(({ entry: { index, term } }) =>
+    const lost = [...this.#entriesByNode.get(id)?.values() ?? []].filter((
+      { entry: { index, term } },
+    ) =>
       index > Math.max(durable, disk.lastIndex) || (index > durable && disk.termAt(index) !== term)
     );
-    this.#held.delete(id);
-    return forgotten.length;
+    this.#entriesByNode.delete(id);
+    return lost.length;
   }
 }
 

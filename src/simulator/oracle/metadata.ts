@@ -10,9 +10,9 @@ import type { Violate } from "../violation.ts";
  * given entry they must be the same on all nodes, even after a restart or a snapshot.
  */
 export class MetadataOracle {
-  /** By index. */
-  readonly #texts: string[] = [];
-  readonly #changes = new Map<number, string>();
+  /** By index: what the first node to apply the entry had. */
+  readonly #metadataTexts: string[] = [];
+  readonly #changeTexts = new Map<number, string>();
   readonly #violate: Violate;
 
   readonly #reference: Reference;
@@ -24,7 +24,7 @@ export class MetadataOracle {
 
   /** A node has just applied an entry. */
   applied(id: number, index: number, storage: NodeStorage): void {
-    this.#compare(id, index, storage);
+    this.#compareMetadata(id, index, storage);
     const { metadata } = storage;
     const [entry] = metadata.changes.read(index - 1);
     if (entry?.index !== index) return this.compareChanges(id, { index, changes: [] });
@@ -40,8 +40,8 @@ export class MetadataOracle {
       this.#violate("a command changes only its own tenant", detail);
     }
     const text = JSON.stringify(entry.changes);
-    const known = this.#changes.get(index);
-    if (known === undefined) this.#changes.set(index, text);
+    const known = this.#changeTexts.get(index);
+    if (known === undefined) this.#changeTexts.set(index, text);
     else if (known !== text) this.#violate("the same changes", `node ${id} has others at ${index}`);
   }
 
@@ -49,8 +49,8 @@ export class MetadataOracle {
   found(id: number, storage: NodeStorage): void {
     const { metadata, ops } = storage;
     const { index } = ops.applied;
-    this.#compare(id, index, storage);
-    const expected = [...this.#changes.keys()]
+    this.#compareMetadata(id, index, storage);
+    const expected = [...this.#changeTexts.keys()]
       .filter((at) => at > metadata.changes.trimmedIndex && at <= index).sort((a, b) => a - b);
     const found: number[] = [];
     for (let after = metadata.changes.trimmedIndex;;) {
@@ -58,7 +58,7 @@ export class MetadataOracle {
       if (entries.length === 0) break;
       for (const { index, changes } of entries) {
         found.push(index);
-        if (this.#changes.get(index) === JSON.stringify(changes)) continue;
+        if (this.#changeTexts.get(index) === JSON.stringify(changes)) continue;
         this.#violate("the same changes", `node ${id} has others at ${index}`);
       }
       after = entries[entries.length - 1].index;
@@ -83,8 +83,8 @@ export class MetadataOracle {
       );
     }
     for (const { kind, db, key } of changes) {
-      const isFollowed = db < 2 && key !== CHANCE_KEY && kind !== "flush";
-      if (!isFollowed || mayHaveChanged.has(`${db}/${key}`)) continue;
+      const isModelled = db < 2 && key !== CHANCE_KEY && kind !== "flush";
+      if (!isModelled || mayHaveChanged.has(`${db}/${key}`)) continue;
       if (this.#reference.mayDeleteExpired(`${db}/${key}`, index)) continue;
       this.#violate(
         "the change feed lists exactly the changed keys",
@@ -93,14 +93,14 @@ export class MetadataOracle {
     }
   }
 
-  #compare(id: number, index: number, storage: NodeStorage): void {
+  #compareMetadata(id: number, index: number, storage: NodeStorage): void {
     const removed = removedOwner(storage);
     if (removed !== undefined) {
       this.#violate("a removed tenant has no data", `node ${id} at ${index}: tenant ${removed}`);
     }
-    const text = textOf(storage);
-    const known = this.#texts[index];
-    if (known === undefined) this.#texts[index] = text;
+    const text = metadataText(storage);
+    const known = this.#metadataTexts[index];
+    if (known === undefined) this.#metadataTexts[index] = text;
     else if (known !== text) {
       this.#violate(
         "nodes have the same metadata",
@@ -111,7 +111,7 @@ export class MetadataOracle {
 }
 
 /** The smaller parts as text. Rows are sorted, because their row numbers may differ by node. */
-function textOf({ metadata, ops }: NodeStorage): string {
+function metadataText({ metadata, ops }: NodeStorage): string {
   const { users, settings, scripts, libraries, waiters, idempotency, pieces } = metadata;
   return JSON.stringify({
     keys: ops.databases().filter((db) => ops.size(db) > 0)

@@ -20,7 +20,7 @@ import { MemoryOracle } from "./memory.ts";
 import type { Violation } from "../violation.ts";
 import { valueOf } from "./maps.ts";
 
-interface Committed {
+interface CommittedEntry {
   readonly term: number;
   readonly sum: number;
   /** The term in which it was committed: the leaders of later terms have it. */
@@ -28,14 +28,14 @@ interface Committed {
 }
 
 /** The highest values that one node has reached. None may decrease. */
-interface Reached {
+interface HighWaterMarks {
   term: number;
   commit: number;
   applied: number;
 }
 
-/** Above any term of a run, so that `index * TERMS + term` is a unique key. */
-const TERMS = 2 ** 22;
+/** Above any term of a run, so that `index * TERM_LIMIT + term` is a unique key. */
+const TERM_LIMIT = 2 ** 22;
 /** How many entries a learner may be behind when it becomes a voter. */
 const LAG_MAX = 70;
 
@@ -58,7 +58,7 @@ export class Oracle {
   );
   readonly free = new FreeOracle((invariant, detail) => this.violate(invariant, detail));
   readonly memory = new MemoryOracle();
-  readonly committed: Committed[] = [];
+  readonly committed: CommittedEntry[] = [];
   /**
    * Whether a leader is missing entries that may be committed, or a majority was rolled back.
    * Raft's proof then no longer applies. Replies and data are still checked against the timeline of
@@ -69,17 +69,17 @@ export class Oracle {
   readonly countedBytes: number[] = [];
   /** The members in effect at the last committed entry. */
   configuration: Configuration | undefined;
-  #changedAt = 0;
+  #configurationIndex = 0;
   /** The last entry that was committed in memory. Nodes apply all up to it without their disks. */
   #lastInMemory = 0;
   readonly counts = { elections: 0, changes: 0, snapshots: 0, purges: 0, commitsInMemory: 0 };
   readonly shadows = new Map<NodeId, ShadowLog>();
   /** The effect of each write in progress, which may or may not survive a crash. */
-  readonly #pending = new Map<NodeId, (shadow: ShadowLog) => void>();
+  readonly #pendingWrites = new Map<NodeId, (shadow: ShadowLog) => void>();
   readonly #leaders = new Map<number, NodeId>();
   /** (index, term) -> checksum, and the term of the entry before. */
   readonly #entries = new Map<number, { sum: number; termBefore: number; entry: Entry }>();
-  readonly #reached = new Map<NodeId, Reached>();
+  readonly #highWaterMarks = new Map<NodeId, HighWaterMarks>();
   /** The address of each node that was ever a member. */
   readonly #addressOf = new Map<NodeId, string>();
   readonly #configurationIndexes = new Map<NodeId, number[]>();
@@ -100,12 +100,12 @@ export class Oracle {
 
   /** Runs checks against one timeline. Their violations count after a loss, too. */
   on<T>(timeline: Timeline, check: () => T): T {
-    const before = this.#checkedTimeline;
+    const outer = this.#checkedTimeline;
     this.#checkedTimeline = timeline;
     try {
       return check();
     } finally {
-      this.#checkedTimeline = before;
+      this.#checkedTimeline = outer;
     }
   }
 
@@ -160,7 +160,8 @@ export class Oracle {
    */
   electedWithLossMark({ id, configuration }: RaftStatus, hasWaited: boolean): void {
     const missing = this.memory.missingFrom(this.shadow(id), this.durable);
-    for (const { index, term } of hasWaited ? [] : missing) {
+    for (const { index, term } of missing) {
+      if (hasWaited) break;
       const holder = configuration.voters.find((voter) =>
         this.shadow(voter).termAt(index) === term || this.memory.held(voter, index)?.term === term
       );
@@ -188,15 +189,15 @@ export class Oracle {
 
   /** A write of the log begins. */
   appending(id: NodeId, entries: readonly Entry[], hardState: HardState | undefined): void {
-    this.#pending.set(id, (shadow) => shadow.append(entries, hardState));
+    this.#pendingWrites.set(id, (shadow) => shadow.append(entries, hardState));
     // Checked before the write: a crash during it may leave the entries on the disk.
     const shadow = this.shadow(id);
     this.outlives(`the commit index that node ${id} stores`, hardState?.commit ?? 0);
-    const vote = wrongVote(shadow, hardState);
-    if (vote !== undefined) this.violate("one vote a term", `node ${id}: ${vote}`);
+    const voteProblem = wrongVote(shadow, hardState);
+    if (voteProblem !== undefined) this.violate("one vote a term", `node ${id}: ${voteProblem}`);
     for (const [i, entry] of entries.entries()) {
-      const before = i === 0 ? shadow.termAt(entry.index - 1) : entries[i - 1].term;
-      this.#checkEntry(id, before ?? 0, entry);
+      const termBefore = i === 0 ? shadow.termAt(entry.index - 1) : entries[i - 1].term;
+      this.#checkEntry(id, termBefore ?? 0, entry);
     }
   }
 
@@ -206,23 +207,25 @@ export class Oracle {
     for (const entry of entries) {
       const { index, term } = entry;
       if (index <= this.committed.length && this.committed[index - 1].term !== term) {
-        const had = shadow.termAt(index) === this.committed[index - 1].term;
-        if (had) this.violate("committed never changes", `node ${id} replaces entry ${index}`);
+        const hadCommittedEntry = shadow.termAt(index) === this.committed[index - 1].term;
+        if (hadCommittedEntry) {
+          this.violate("committed never changes", `node ${id} replaces entry ${index}`);
+        }
       }
     }
     shadow.append(entries, hardState);
-    this.#pending.delete(id);
-    if (entries.length > 0) this.#noteConfigurations(id, entries);
+    this.#pendingWrites.delete(id);
+    if (entries.length > 0) this.#recordConfigurations(id, entries);
   }
 
   /** Begins a change of the log's start: `compact` or `reset`. */
   moving(id: NodeId, change: (shadow: ShadowLog) => void): void {
-    this.#pending.set(id, change);
+    this.#pendingWrites.set(id, change);
   }
 
   moved(id: NodeId, change: (shadow: ShadowLog) => void): void {
     change(this.shadow(id));
-    this.#pending.delete(id);
+    this.#pendingWrites.delete(id);
   }
 
   /** The number of disks that hold a committed entry, not counting the disk of `except`. */
@@ -236,8 +239,8 @@ export class Oracle {
   /** Checks a node's log as it was found at a start. */
   opened(id: NodeId, log: ShadowLog, repairedBy?: SnapshotMeta): void {
     const shadow = this.shadow(id);
-    const pending = this.#pending.get(id);
-    this.#pending.delete(id);
+    const pending = this.#pendingWrites.get(id);
+    this.#pendingWrites.delete(id);
     shadow.learnMembers(log);
     if (isSame(shadow, log)) return;
     for (const change of [undefined, pending]) {
@@ -260,7 +263,7 @@ export class Oracle {
     if (this.hasLost && !this.timelines.areDisksIntact) return;
     const { index, term } = entry;
     const sum = sumOf(entry);
-    const key = index * TERMS + term;
+    const key = index * TERM_LIMIT + term;
     const known = this.#entries.get(key);
     if (known === undefined) {
       this.#entries.set(key, { sum, termBefore, entry });
@@ -269,7 +272,7 @@ export class Oracle {
     }
   }
 
-  #noteConfigurations(id: NodeId, entries: readonly Entry[]): void {
+  #recordConfigurations(id: NodeId, entries: readonly Entry[]): void {
     const kept = (this.#configurationIndexes.get(id) ?? []).filter((at) => at < entries[0].index);
     for (const { index, kind } of entries) if (kind === "configuration") kept.push(index);
     this.#configurationIndexes.set(id, kept.slice(-8));
@@ -282,12 +285,12 @@ export class Oracle {
   #checkUncommitted(id: NodeId): void {
     const { commit } = this;
     const added = this.shadow(id);
-    const members = decodeText(added.configuration!);
+    const members = decodeConfigurationText(added.configuration!);
     for (const [other, shadow] of this.shadows) {
       if (shadow.lastChange <= commit || shadow.configuration === added.configuration) continue;
       // A node that is missing committed entries cannot be elected.
       if (commit > 0 && shadow.termAt(commit) !== this.committed[commit - 1].term) continue;
-      if (quorumsMeet(members, decodeText(shadow.configuration!))) continue;
+      if (quorumsMeet(members, decodeConfigurationText(shadow.configuration!))) continue;
       const what = `entry ${added.lastChange} of node ${id}, ${shadow.lastChange} of ${other}`;
       this.violate("uncommitted quorums meet", what);
     }
@@ -318,8 +321,9 @@ export class Oracle {
       return isGranted && votedFor !== message.to ? `durable is a vote for ${votedFor}` : undefined;
     }
     if (message.type === "vote" && !message.preVote) {
-      const isMine = term > message.term || (term === message.term && votedFor === message.from);
-      return isMine ? undefined : `durable is term ${term}, vote ${votedFor}`;
+      const hasOwnVote = term > message.term ||
+        (term === message.term && votedFor === message.from);
+      return hasOwnVote ? undefined : `durable is term ${term}, vote ${votedFor}`;
     }
     if (["append_response", "heartbeat_response", "receipt"].includes(message.type)) {
       if (term < message.term) return `durable is term ${term}`;
@@ -354,10 +358,10 @@ export class Oracle {
   check(status: RaftStatus): void {
     const { id, term, commit, applied, lastIndex } = status;
     if (this.hasLost) return this.#followMembers(status);
-    const reached = valueOf(this.#reached, id, () => ({ term: 0, commit: 0, applied: 0 }));
+    const reached = valueOf(this.#highWaterMarks, id, () => ({ term: 0, commit: 0, applied: 0 }));
     if (term < reached.term || commit < reached.commit || applied < reached.applied) {
-      const were = `${reached.term}/${reached.commit}/${reached.applied}`;
-      this.violate("nothing goes back", `node ${id}: ${were} -> ${term}/${commit}/${applied}`);
+      const previous = `${reached.term}/${reached.commit}/${reached.applied}`;
+      this.violate("nothing goes back", `node ${id}: ${previous} -> ${term}/${commit}/${applied}`);
     }
     if (applied > commit || commit > lastIndex) {
       this.violate("applied <= commit <= last", `node ${id}: ${applied}, ${commit}, ${lastIndex}`);
@@ -375,14 +379,16 @@ export class Oracle {
 
   /** After a loss, the members are taken from the nodes, without any check. */
   #followMembers({ configuration, configurationIndex, durableCommit }: RaftStatus): void {
-    if (configurationIndex > durableCommit || configurationIndex <= this.#changedAt) return;
+    if (configurationIndex > durableCommit || configurationIndex <= this.#configurationIndex) {
+      return;
+    }
     this.configuration = configuration;
-    this.#changedAt = configurationIndex;
+    this.#configurationIndex = configurationIndex;
   }
 
   /** A node's process ended: what it had only in memory may be lost. */
   restarted(id: NodeId, applied: number, commit: number): void {
-    const reached = this.#reached.get(id);
+    const reached = this.#highWaterMarks.get(id);
     if (reached === undefined) return;
     reached.applied = applied;
     reached.commit = commit;
@@ -392,16 +398,21 @@ export class Oracle {
   /** A leader must be a voter, change the members one step at a time, and be alone in its term. */
   #checkLeader(status: RaftStatus): void {
     const { id, term, commit, configuration } = status;
-    if (
-      !isVoter(configuration, id) && commit >= this.#changedAt && this.configuration &&
-      configurationText(configuration) === configurationText(this.configuration)
-    ) {
+    const isRemoved = !isVoter(configuration, id) && commit >= this.#configurationIndex &&
+      this.configuration !== undefined &&
+      configurationText(configuration) === configurationText(this.configuration);
+    if (isRemoved) {
       this.violate("a removed node does not lead", `node ${id}, term ${term}, commit ${commit}`);
     }
-    const open = this.#configurationIndexes.get(id)?.filter((index) => index > commit) ?? [];
+    const uncommitted = this.#configurationIndexes.get(id)?.filter((index) => index > commit) ?? [];
     // The leader may have inherited two changes, but must not have added the second.
-    if (open.length > 1 && this.shadow(id).termAt(open[open.length - 1]) === term) {
-      this.violate("one change at a time", `node ${id} has both ${open[0]} and ${open[1]}`);
+    if (
+      uncommitted.length > 1 && this.shadow(id).termAt(uncommitted[uncommitted.length - 1]) === term
+    ) {
+      this.violate(
+        "one change at a time",
+        `node ${id} has both ${uncommitted[0]} and ${uncommitted[1]}`,
+      );
     }
     const leader = this.#leaders.get(term);
     if (leader === undefined) this.#checkNewLeader(status);
@@ -434,8 +445,12 @@ export class Oracle {
     const shadow = this.shadow(id);
     for (let index = Math.max(from, shadow.snapshotIndex) + 1; index <= applied; index++) {
       const known = this.committed[index - 1];
-      const isSame = known?.term === shadow.termAt(index) && known?.sum === shadow.sumAt(index);
-      if (isSame || (index <= this.#lastInMemory && !this.memory.differs(id, index, known.term))) {
+      const isCommittedEntry = known?.term === shadow.termAt(index) &&
+        known?.sum === shadow.sumAt(index);
+      if (
+        isCommittedEntry ||
+        (index <= this.#lastInMemory && !this.memory.differs(id, index, known.term))
+      ) {
         continue;
       }
       this.violate("state machine safety", `node ${id} applies another entry ${index}`);
@@ -450,10 +465,10 @@ export class Oracle {
       return this.#checkQuorum(status, index, this.committed[index - 1].term);
     }
     const term = this.#termOf(status, index);
-    const known = term === undefined ? undefined : this.#entries.get(index * TERMS + term);
+    const known = term === undefined ? undefined : this.#entries.get(index * TERM_LIMIT + term);
     if (term === undefined || known === undefined) {
       // The entry is on no disk, so nobody can have committed it.
-      const what = `entry ${index} is on no disk: ${this.#logs()}`;
+      const what = `entry ${index} is on no disk: ${this.#describeLogs()}`;
       this.violate("committed means durable on a quorum", what);
       this.committed.push({ term: 0, sum: 0, by: status.term });
       return;
@@ -498,12 +513,12 @@ export class Oracle {
       const count = voters.filter(has).length;
       if (voters.length === 0 || count > voters.length / 2) continue;
       const what = `node ${id} commits entry ${index}, durable on ${count} of ${voters.length}` +
-        ` with term ${term}: ${this.#logs()}`;
+        ` with term ${term}: ${this.#describeLogs()}`;
       this.violate("committed means durable on a quorum", what);
     }
   }
 
-  #logs(): string {
+  #describeLogs(): string {
     return [...this.shadows].map(([id, shadow]) => `${id}: ${shadow}`).join(", ");
   }
 
@@ -512,25 +527,28 @@ export class Oracle {
     const next = decodeConfiguration(data);
     const before = this.configuration!;
     for (const id of memberIds(before)) this.#addressOf.set(id, before.addresses[id]);
-    const again = memberIds(next).find((id) =>
-      this.#addressOf.has(id) && !isOneMachine(before.addresses[id], next.addresses[id])
+    const reusedId = memberIds(next).find((id) =>
+      this.#addressOf.has(id) && !isSameMachine(before.addresses[id], next.addresses[id])
     );
-    if (again !== undefined) {
-      const what = `entry ${index} gives ${again} to ${next.addresses[again]}, once it was ` +
-        `that of ${this.#addressOf.get(again)}`;
+    if (reusedId !== undefined) {
+      const what = `entry ${index} gives ${reusedId} to ${next.addresses[reusedId]}, once it was ` +
+        `that of ${this.#addressOf.get(reusedId)}`;
       this.violate("an id is given once", what);
     }
     const promoted = next.voters.find((id) => isReplica(before, id));
     if (promoted !== undefined) {
       this.violate("a replica never votes", `node ${promoted} does from entry ${index} on`);
     }
-    const isLeft = before.votersOutgoing.length > 0;
-    if (isLeft && (next.votersOutgoing.length > 0 || next.voters.join() !== before.voters.join())) {
+    const leavesJointConsensus = before.votersOutgoing.length > 0;
+    if (
+      leavesJointConsensus &&
+      (next.votersOutgoing.length > 0 || next.voters.join() !== before.voters.join())
+    ) {
       const what = `entry ${index} has voters ${next.voters}, not ${before.voters}`;
       this.violate("joint consensus leads to the new voters", what);
     }
     this.configuration = next;
-    this.#changedAt = index;
+    this.#configurationIndex = index;
     this.counts.changes++;
     if (quorumsMeet(before, next)) return;
     this.violate("adjacent quorums meet", `entry ${index}`);
@@ -568,7 +586,7 @@ export class Oracle {
   }
 }
 
-function decodeText(text: string): Configuration {
+function decodeConfigurationText(text: string): Configuration {
   return decodeConfiguration(Uint8Array.from(text, (char) => char.charCodeAt(0)));
 }
 
@@ -600,7 +618,7 @@ function isSame(a: ShadowLog, b: ShadowLog): boolean {
 }
 
 /** Whether an id may move from one address to another: only with its machine, to another port. */
-function isOneMachine(before: string | undefined, after: string): boolean {
+function isSameMachine(before: string | undefined, after: string): boolean {
   // An address is cleared when another node claims it.
   if (before === "" || after === "") return true;
   return before?.split(":")[0] === after.split(":")[0];

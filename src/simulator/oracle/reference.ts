@@ -49,7 +49,7 @@ interface Sender {
 }
 
 /** The reply to a command with an idempotency key. */
-interface Remembered {
+interface IdempotentReply {
   readonly command: string;
   readonly reply: string;
   readonly dueAtMs: number;
@@ -76,33 +76,33 @@ export class Reference {
   readonly putBacks = new Set<number>();
   readonly pops: ReferencePops;
   /** The outcomes of pops that were undone although their client may get the reply. */
-  readonly #undone = new Map<string, Outcome[]>();
+  readonly #undonePops = new Map<string, Outcome[]>();
   readonly #versions = new Map<string, Version[]>();
   readonly #expiring = new Map<string, number>();
   /** The entries for which `takeChanged` was called. */
-  readonly #taken = new Set<number>();
+  readonly #takenIndexes = new Set<number>();
   readonly #senderByNode = new Map<number, Sender>();
   readonly #waiters = new ReferenceWaiters();
   /** Index -> the keys that its entry may have changed. All other keys are as they were. */
-  readonly #changed = new Map<number, Set<string>>();
+  readonly #changedKeys = new Map<number, Set<string>>();
   /** "db/key version" -> what a client that watches the key found there. */
-  readonly #watched = new Map<string, Version>();
+  readonly #watchedVersions = new Map<string, Version>();
   /** By index: the calls of `watches` at that entry, to be repeated in another timeline. */
-  readonly #watchings = new Map<number, Parameters<Reference["watches"]>[]>();
+  readonly #watchCalls = new Map<number, Parameters<Reference["watches"]>[]>();
   /** Idempotency key -> the reply, and until when it is remembered. */
-  readonly #remembered = new Map<Bytes, Remembered>();
+  readonly #idempotentReplies = new Map<Bytes, IdempotentReply>();
   /** By node: the indexes of the entries with a chunk of one of its large commands, in order. */
   readonly chunkIndexes: Map<number, number[]> = new Map();
   /** The keys that have expired since the last entry that did not defer expiry. */
-  readonly #undeleted = new Set<string>();
-  /** By index: `#undeleted` at the start of that entry's commands, unless it was empty. */
-  readonly #deferred = new Map<number, ReadonlySet<string>>();
+  readonly #expiredUndeleted = new Set<string>();
+  /** By index: `#expiredUndeleted` at the start of that entry's commands, unless it was empty. */
+  readonly #deferredByIndex = new Map<number, ReadonlySet<string>>();
   /** The elements that blocking commands have popped. */
   readonly #blockedPops = new Set<Bytes>();
   /** Tokens of commands that were answered as not done. */
-  readonly #refused = new Set<string>();
+  readonly #refusedTokens = new Set<string>();
   readonly #violate: Violate;
-  #at: Position = 0;
+  #position: Position = 0;
   /** The command that is being applied. */
   #cause = { node: 0, incarnation: 0, sequence: 0, isRewait: false };
   #logTimeMs = 0;
@@ -127,7 +127,7 @@ export class Reference {
   /** Applies the next committed entry. */
   apply(entry: Entry): void {
     this.#applyEntry(entry);
-    for (const watching of this.#watchings.get(entry.index) ?? []) this.#watch(...watching);
+    for (const call of this.#watchCalls.get(entry.index) ?? []) this.#watch(...call);
   }
 
   /**
@@ -135,14 +135,14 @@ export class Reference {
    */
   continues(parent: Reference, index: number): void {
     this.pops.continues(parent.pops, index);
-    for (const token of parent.#refused) this.#refused.add(token);
-    for (const [at, watchings] of parent.#watchings) {
-      if (at <= index) this.#watchings.set(at, [...watchings]);
+    for (const token of parent.#refusedTokens) this.#refusedTokens.add(token);
+    for (const [at, calls] of parent.#watchCalls) {
+      if (at <= index) this.#watchCalls.set(at, [...calls]);
     }
   }
 
   #applyEntry(entry: Entry): void {
-    this.#at = entry.index;
+    this.#position = entry.index;
     if (entry.kind === "configuration") {
       this.#dropChunksExcept(memberIds(decodeConfiguration(entry.data)));
     }
@@ -159,48 +159,52 @@ export class Reference {
 
   /** Runs the commands that continue their node's sequence. Skips repeated and premature ones. */
   #applySegment(index: number, { node, incarnation, firstSequence, commands }: Segment): void {
-    let seen = this.#senderByNode.get(node);
-    if (seen !== undefined && incarnation < seen.incarnation) return;
-    if (seen === undefined || incarnation > seen.incarnation) {
-      if (seen !== undefined) seen.chunks = "";
-      seen = { incarnation, sequence: 0, chunks: "" };
+    let sender = this.#senderByNode.get(node);
+    if (sender !== undefined && incarnation < sender.incarnation) return;
+    if (sender === undefined || incarnation > sender.incarnation) {
+      if (sender !== undefined) sender.chunks = "";
+      sender = { incarnation, sequence: 0, chunks: "" };
     }
-    if (node === 0 && firstSequence !== seen.sequence + 1) {
-      const what = `entry ${index} has ${firstSequence} after ${seen.sequence}`;
+    if (node === 0 && firstSequence !== sender.sequence + 1) {
+      const what = `entry ${index} has ${firstSequence} after ${sender.sequence}`;
       this.#violate("what a leader drops is dropped", what);
     }
-    if (firstSequence > seen.sequence + 1) return;
+    if (firstSequence > sender.sequence + 1) return;
     for (const [i, { db, argv }] of commands.entries()) {
       const sequence = firstSequence + i;
-      if (sequence <= seen.sequence) continue;
-      seen.sequence = sequence;
-      this.#at += 1 / COMMANDS_MAX;
+      if (sequence <= sender.sequence) continue;
+      sender.sequence = sequence;
+      this.#position += 1 / COMMANDS_MAX;
       const isChunk = argv[0] === PIECE_NAME;
       if (isChunk) valueOf(this.chunkIndexes, node, () => []).push(index);
-      const whole = isChunk ? this.#assembled(seen, argv) : argv;
+      const whole = isChunk ? this.#addChunk(sender, argv) : argv;
       if (whole.length > 0) this.#run({ node, incarnation, sequence }, db, whole);
     }
-    this.#senderByNode.set(node, seen);
+    this.#senderByNode.set(node, sender);
   }
 
   /** Drops the chunks from nodes that are no longer members, which will never be completed. */
   #dropChunksExcept(members: readonly number[]): void {
-    for (const [node, seen] of this.#senderByNode) if (!members.includes(node)) seen.chunks = "";
+    for (const [node, sender] of this.#senderByNode) {
+      if (!members.includes(node)) sender.chunks = "";
+    }
   }
 
   /** Returns the command that this chunk completes, or an empty one. */
-  #assembled(seen: Sender, [, start, total, chunk]: readonly Bytes[]): readonly Bytes[] {
-    const expected = start === "0" ? 0 : seen.chunks.length;
-    seen.chunks = Number(start) === expected ? seen.chunks.slice(0, expected) + (chunk ?? "") : "";
-    if (start === undefined || seen.chunks.length < Number(total)) return [];
-    const argv = decodeArguments(Buffer.from(seen.chunks, "latin1"));
-    seen.chunks = "";
+  #addChunk(sender: Sender, [, start, total, chunk]: readonly Bytes[]): readonly Bytes[] {
+    const expected = start === "0" ? 0 : sender.chunks.length;
+    sender.chunks = Number(start) === expected
+      ? sender.chunks.slice(0, expected) + (chunk ?? "")
+      : "";
+    if (start === undefined || sender.chunks.length < Number(total)) return [];
+    const argv = decodeArguments(Buffer.from(sender.chunks, "latin1"));
+    sender.chunks = "";
     return argv;
   }
 
   /** A client got the reply that this command was not done, and never will be. */
   neverDone(token: string): void {
-    this.#refused.add(token);
+    this.#refusedTokens.add(token);
     if (this.outcomes.has(token)) {
       this.#violate("a refused command has no effect", `${token} was done`);
     }
@@ -208,7 +212,7 @@ export class Reference {
 
   /** The outcome of a command that was sent after `floor`. An element may be popped several times. */
   outcomeOf(token: string, reply: string, floor: Position): Outcome | undefined {
-    return this.#undone.get(token)?.find((each) => each.at > floor && each.reply === reply) ??
+    return this.#undonePops.get(token)?.find((each) => each.at > floor && each.reply === reply) ??
       this.outcomes.get(token);
   }
 
@@ -224,14 +228,14 @@ export class Reference {
 
   /** The result of `changedBy` at the first call for an entry, and nothing at later calls. */
   takeChanged(index: number): ReadonlySet<string> {
-    if (this.#taken.has(index)) return NO_KEYS;
-    this.#taken.add(index);
+    if (this.#takenIndexes.has(index)) return NO_KEYS;
+    this.#takenIndexes.add(index);
     return this.changedBy(index);
   }
 
   /** The keys, "db/key", that an entry may have changed. */
   changedBy(index: number): ReadonlySet<string> {
-    return this.#changed.get(index) ?? NO_KEYS;
+    return this.#changedKeys.get(index) ?? NO_KEYS;
   }
 
   /**
@@ -239,7 +243,7 @@ export class Reference {
    * command writes to the key, or else in the next entry that does not defer expiry.
    */
   mayDeleteExpired(key: string, index: number): boolean {
-    return this.#deferred.get(index)?.has(key) === true &&
+    return this.#deferredByIndex.get(index)?.has(key) === true &&
       versionAt(this.#versions.get(key)!, endOf(index))?.value === undefined;
   }
 
@@ -249,25 +253,25 @@ export class Reference {
     const before = versionAt(versions, endOf(index - 1));
     const after = versionAt(versions, endOf(index));
     return before?.value !== after?.value ||
-      after?.value !== undefined && before?.expireAtMs !== after.expireAtMs;
+      (after?.value !== undefined && before?.expireAtMs !== after.expireAtMs);
   }
 
   /** A client watches a key, which had this version (0: it did not exist) at a position. */
   watches(db: number, key: Bytes, version: number, at: Position): void {
     const index = Math.floor(at);
-    valueOf(this.#watchings, index, () => []).push([db, key, version, at]);
+    valueOf(this.#watchCalls, index, () => []).push([db, key, version, at]);
     this.#watch(db, key, version, at);
   }
 
   #watch(db: number, key: Bytes, version: number, at: Position): void {
     const found = versionAt(this.versions(db, key), at);
     const name = `${db}/${key} ${version}`;
-    const isThere = found?.value !== undefined;
-    const known = this.#watched.get(name);
+    const exists = found?.value !== undefined;
+    const known = this.#watchedVersions.get(name);
     const isSame = known === undefined || known === found;
-    if (isThere !== (version !== 0) || !isSame) {
+    if (exists !== (version !== 0) || !isSame) {
       this.#violate("a version names one value", `${name} is watched at ${at}`);
-    } else if (found !== undefined && isThere) this.#watched.set(name, found);
+    } else if (found !== undefined && exists) this.#watchedVersions.set(name, found);
   }
 
   /** All keys that exist after an entry: "db/key" -> version. */
@@ -282,7 +286,7 @@ export class Reference {
 
   /** Runs one whole command of the log. The names of internal commands begin with "\0". */
   #run(origin: Origin, db: number, logged: readonly Bytes[]): void {
-    const index = Math.floor(this.#at);
+    const index = Math.floor(this.#position);
     valueOf(this.senders, index, () => new Set<TenantId>()).add(tenantOf(db));
     if (logged[0] === "\0drop" || logged[0] === "\0putback") this.putBacks.add(index);
     if (isFree(db)) return;
@@ -300,20 +304,20 @@ export class Reference {
         this.#putBack(this.pops.drop((held) => isDroppedBy(argv.slice(1), held)));
       }
       if (argv[0] !== "\0rewait") return;
-      for (const key of argv.slice(4, 4 + Number(argv[3]))) this.#serve(db, key);
+      for (const key of argv.slice(4, 4 + Number(argv[3]))) this.#serveWaiters(db, key);
       return;
     }
     if (argv[0].toLowerCase() === "blpop") return this.#popOrWait(origin, db, argv);
     if (argv[0] === "\0exec") return this.#runTransaction(db, argv);
     if (argv[0].toLowerCase() === "idempotent") return this.#runIdempotent(db, argv);
     const isPop = argv[0] === "LPOP" || argv[0] === "RPOP";
-    const reply = isPop ? this.#take(origin, db, argv) : this.#execute(db, argv);
-    if (reply !== undefined && !this.#isPutBack(argv)) this.#note(argv, reply);
-    this.#serve(db, argv[1]);
+    const reply = isPop ? this.#popForClient(origin, db, argv) : this.#execute(db, argv);
+    if (reply !== undefined && !this.#consumePutBack(argv)) this.#recordOutcome(argv, reply);
+    this.#serveWaiters(db, argv[1]);
   }
 
   /** Runs `LPOP|RPOP key` for a client. `name`: that of the command, if it may block. */
-  #take(origin: Origin, db: number, argv: readonly Bytes[], name?: string): string {
+  #popForClient(origin: Origin, db: number, argv: readonly Bytes[], name?: string): string {
     const expireAtMs = this.#expiring.get(`${db}/${argv[1]}`);
     const reply = this.#execute(db, argv)!;
     if (reply[0] !== "$") return reply;
@@ -340,13 +344,13 @@ export class Reference {
       const { db, key, element, push, expireAtMs = NO_EXPIRY } = held;
       this.#forgetPop(held);
       const list = `${db}/${key}`;
-      const before = this.#get(`${db}/${key}`);
+      const before = this.#get(list);
       if (before === undefined ? expireAtMs <= this.#logTimeMs : before[0] !== "l") return false;
       this.#execute(db, [push, key, element]);
       if (before === undefined) this.#put(list, this.#get(list), expireAtMs);
       return true;
     });
-    for (const { db, key } of returned) this.#serve(db, key);
+    for (const { db, key } of returned) this.#serveWaiters(db, key);
   }
 
   /** Forgets a pop, so its element may be popped again. With `at-most-once`, it never happened. */
@@ -356,35 +360,35 @@ export class Reference {
     this.outcomes.delete(token);
     this.#blockedPops.delete(element);
     if (!isAtLeastOnce) this.outcomes.delete(name!);
-    else if (outcome !== undefined) valueOf(this.#undone, token, () => []).push(outcome);
+    else if (outcome !== undefined) valueOf(this.#undonePops, token, () => []).push(outcome);
   }
 
   /**
    * Whether a node puts back an element that it had popped for a blocked client, because the client
    * has gone. Another client may pop it then.
    */
-  #isPutBack([name, , element]: readonly Bytes[]): boolean {
+  #consumePutBack([name, , element]: readonly Bytes[]): boolean {
     if (name !== "LPUSH" || !this.#blockedPops.delete(element)) return false;
     this.outcomes.delete(`pop ${element}`);
     return true;
   }
 
   /** Notes the outcome of a command under its name. */
-  #note(argv: readonly Bytes[], reply: string): void {
+  #recordOutcome(argv: readonly Bytes[], reply: string): void {
     const token = tokenOf(argv, reply);
-    if (token !== undefined) this.#noteAs(token, reply);
+    if (token !== undefined) this.#recordOutcomeAs(token, reply);
   }
 
-  #noteAs(token: string, reply: string): void {
+  #recordOutcomeAs(token: string, reply: string): void {
     const before = this.outcomes.get(token);
     if (before !== undefined) {
-      const where = `at ${before.at} and at ${this.#at}`;
+      const where = `at ${before.at} and at ${this.#position}`;
       this.#violate("no duplicate apply", `${token} is applied ${where}`);
     }
-    if (this.#refused.has(token)) {
+    if (this.#refusedTokens.has(token)) {
       this.#violate("a refused command has no effect", `${token} is done`);
     }
-    this.outcomes.set(token, { at: this.#at, reply });
+    this.outcomes.set(token, { at: this.#position, reply });
   }
 
   /**
@@ -395,70 +399,70 @@ export class Reference {
   #runTransaction(db: number, logged: readonly Bytes[]): void {
     const replies: string[] = [];
     const keys = new Set<Bytes>();
-    const first = 3 + 3 * Number(logged[2]);
-    for (let at = 3; at < first; at += 3) {
+    const firstCommandAt = 3 + 3 * Number(logged[2]);
+    for (let at = 3; at < firstCommandAt; at += 3) {
       const versions = this.#versions.get(`${logged[at]}/${logged[at + 1]}`);
       const latest = versions?.[versions.length - 1];
       const isUnchanged = logged[at + 2] === "0"
         ? latest?.value === undefined
-        : latest === this.#watched.get(`${logged[at]}/${logged[at + 1]} ${logged[at + 2]}`);
+        : latest === this.#watchedVersions.get(`${logged[at]}/${logged[at + 1]} ${logged[at + 2]}`);
       if (!isUnchanged) return;
     }
-    for (let at = first; at < logged.length;) {
+    for (let at = firstCommandAt; at < logged.length;) {
       const end = at + 2 + Number(logged[at + 1]);
       const argv = logged.slice(at + 2, end);
       replies.push(this.#execute(db, argv) ?? "?");
       keys.add(argv[1]);
       at = end;
     }
-    this.#note(logged, `[${replies.join()}]`);
-    for (const key of keys) this.#serve(db, key);
+    this.#recordOutcome(logged, `[${replies.join()}]`);
+    for (const key of keys) this.#serveWaiters(db, key);
   }
 
   /** Runs a command with an idempotency key. */
   #runIdempotent(db: number, [, name, ttl, ...argv]: readonly Bytes[]): void {
     const command = `${db} ${argv.join(" ")}`;
-    const before = this.#remembered.get(name);
+    const before = this.#idempotentReplies.get(name);
     const known = before !== undefined && before.dueAtMs > this.#logTimeMs ? before : undefined;
     const outcomes = valueOf(this.once, name, () => []);
     if (known !== undefined) {
       outcomes.push({
-        at: this.#at,
+        at: this.#position,
         reply: known.command === command ? known.reply : OTHER_COMMAND,
       });
       return;
     }
     const reply = this.#execute(db, argv) ?? "?";
-    outcomes.push({ at: this.#at, reply });
-    this.#remembered.set(name, { command, reply, dueAtMs: this.#logTimeMs + Number(ttl) });
-    this.#note(argv, reply);
-    this.#serve(db, argv[1]);
+    outcomes.push({ at: this.#position, reply });
+    this.#idempotentReplies.set(name, { command, reply, dueAtMs: this.#logTimeMs + Number(ttl) });
+    this.#recordOutcome(argv, reply);
+    this.#serveWaiters(db, argv[1]);
   }
 
   #popOrWait(origin: Origin, db: number, argv: readonly Bytes[]): void {
     const keys = argv.slice(1, -1);
     const key = keys.find((each) => elementsOf(this.#get(`${db}/${each}`)).length > 0);
-    if (key !== undefined) this.#pop(origin, db, key, waitName(argv));
+    if (key !== undefined) this.#popForBlocking(origin, db, key, waitName(argv));
     else this.#waiters.add(origin, db, argv);
   }
 
   /** Gives the elements of a list to the commands that are blocked on it. */
-  #serve(db: number, key: Bytes): void {
+  #serveWaiters(db: number, key: Bytes): void {
     const list = `${db}/${key}`;
     while (this.#get(list)?.startsWith("l")) {
       const waiter = this.#waiters.take(list);
       if (waiter === undefined) return;
-      const first = waiter.keys.find((each) => this.#get(each)?.startsWith("l"))!;
-      this.#pop(waiter, db, first.slice(first.indexOf("/") + 1), waiter.name);
+      const firstList = waiter.keys.find((each) => this.#get(each)?.startsWith("l"))!;
+      this.#popForBlocking(waiter, db, firstList.slice(firstList.indexOf("/") + 1), waiter.name);
     }
   }
 
-  #pop(origin: Origin, db: number, key: Bytes, name: string): void {
-    const reply = `[$${key},${this.#take(origin, db, ["LPOP", key], name)}]`;
-    this.#note(["BLPOP", key], reply);
-    const popped = POPPED.exec(reply);
+  #popForBlocking(origin: Origin, db: number, key: Bytes, name: string): void {
+    const reply = `[$${key},${this.#popForClient(origin, db, ["LPOP", key], name)}]`;
+    this.#recordOutcome(["BLPOP", key], reply);
+    const popped = POPPED_TOKEN.exec(reply);
     if (popped !== null) this.#blockedPops.add(popped[1]);
-    this.#noteAs(name, reply);
+    this.#recordOutcomeAs(name, reply);
   }
 
   /** Runs a write, and returns its reply. Returns undefined for a command that changes nothing. */
@@ -496,7 +500,7 @@ export class Reference {
     }
     if (name === "flushdb") {
       for (const held of this.pops.drop((held) => held.db === db)) this.#forgetPop(held);
-      for (const each of this.stateAfter(Math.floor(this.#at)).keys()) {
+      for (const each of this.stateAfter(Math.floor(this.#position)).keys()) {
         if (each.startsWith(`${db}/`)) this.#put(each, undefined);
       }
       return "+OK";
@@ -517,14 +521,14 @@ export class Reference {
 
   /** Keys expire on time, also if the entry defers their deletion. */
   #expire(isDeferred: boolean): void {
-    const undeleted = this.#undeleted;
+    const undeleted = this.#expiredUndeleted;
     for (const [key, atMs] of this.#expiring) {
       // A key lives through the millisecond of its expiry.
       if (atMs >= this.#logTimeMs) continue;
       this.#put(key, undefined);
       if (isDeferred) undeleted.add(key);
     }
-    if (undeleted.size > 0) this.#deferred.set(this.#at, new Set(undeleted));
+    if (undeleted.size > 0) this.#deferredByIndex.set(this.#position, new Set(undeleted));
     if (!isDeferred) undeleted.clear();
   }
 
@@ -535,8 +539,8 @@ export class Reference {
 
   #put(key: string, value: Bytes | undefined, expireAtMs = NO_EXPIRY): void {
     const versions = valueOf(this.#versions, key, () => []);
-    const at = this.#at;
-    valueOf(this.#changed, Math.floor(at), () => new Set<string>()).add(key);
+    const at = this.#position;
+    valueOf(this.#changedKeys, Math.floor(at), () => new Set<string>()).add(key);
     if (versions.at(-1)?.at === at) versions.pop();
     versions.push({ at, value, expireAtMs });
     if (value !== undefined && expireAtMs !== NO_EXPIRY) this.#expiring.set(key, expireAtMs);
@@ -574,11 +578,11 @@ export function poppedBy(argv: readonly Bytes[], reply: string): Bytes | undefin
 }
 
 /** Commands that increment a counter, so each value can be the reply to only one command. */
-const COUNTING: ReadonlySet<string> = new Set(["incr", "hincrby", "zincrby"]);
+const INCREMENTS: ReadonlySet<string> = new Set(["incr", "hincrby", "zincrby"]);
 const POPS: ReadonlySet<string> = new Set(["lpop", "rpop", "blpop"]);
 /** These commands name elements that others have added. */
 const REMOVALS: ReadonlySet<string> = new Set(["srem", "zrem"]);
-const POPPED = /\$(t\d+)\]?$/;
+const POPPED_TOKEN = /\$(t\d+)\]?$/;
 
 /**
  * Returns what identifies a command: for an increment, the number that only it can have answered;
@@ -587,9 +591,9 @@ const POPPED = /\$(t\d+)\]?$/;
 export function tokenOf(argv: readonly Bytes[], reply: string): string | undefined {
   const name = argv[0].toLowerCase();
   if (REMOVALS.has(name)) return undefined;
-  if (COUNTING.has(name)) return `${argv[1]}=${reply}`;
+  if (INCREMENTS.has(name)) return `${argv[1]}=${reply}`;
   if (POPS.has(name)) {
-    const popped = POPPED.exec(reply);
+    const popped = POPPED_TOKEN.exec(reply);
     return popped === null ? undefined : `pop ${popped[1]}`;
   }
   for (let i = argv.length - 1; i >= 1; i--) {

@@ -12,11 +12,11 @@ export interface Changed {
   readonly reply: string;
 }
 
-type Change = (elements: Elements, argv: readonly Bytes[]) => string;
+type CollectionCommand = (elements: Elements, argv: readonly Bytes[]) => string;
 
 const SEPARATOR = "\n";
 
-const CHANGES: Readonly<Record<string, readonly [letter: string, change: Change]>> = {
+const COMMANDS: Readonly<Record<string, readonly [letter: string, change: CollectionCommand]>> = {
   rpush: ["l", (list, argv) => `:${list.push(...argv.slice(2))}`],
   lpush: ["l", (list, argv) => {
     for (const element of argv.slice(2)) list.unshift(element);
@@ -58,7 +58,7 @@ const CHANGES: Readonly<Record<string, readonly [letter: string, change: Change]
   }],
   hdel: ["h", (fields, [, , field]) => `:${removePair(fields, field)}`],
   hincrby: ["h", (fields, [, , field, by]) => {
-    const next = Number(pairOf(fields, field) ?? "0") + Number(by);
+    const next = Number(pairValue(fields, field) ?? "0") + Number(by);
     setPair(fields, field, String(next));
     return `:${next}`;
   }],
@@ -79,7 +79,7 @@ const CHANGES: Readonly<Record<string, readonly [letter: string, change: Change]
     return `:${added}`;
   }],
   zincrby: ["z", (members, [, , by, member]) => {
-    const next = String(Number(pairOf(members, member) ?? "0") + Number(by));
+    const next = String(Number(pairValue(members, member) ?? "0") + Number(by));
     setPair(members, member, next);
     sortByScore(members);
     return `$${next}`;
@@ -89,9 +89,9 @@ const CHANGES: Readonly<Record<string, readonly [letter: string, change: Change]
 
 /** Runs a command on a collection; undefined if it is not a collection command. */
 export function change(value: Bytes | undefined, argv: readonly Bytes[]): Changed | undefined {
-  const known = CHANGES[argv[0].toLowerCase()];
-  if (known === undefined) return undefined;
-  const [letter, run] = known;
+  const command = COMMANDS[argv[0].toLowerCase()];
+  if (command === undefined) return undefined;
+  const [letter, run] = command;
   const elements = elementsOf(value);
   const reply = run(elements, argv);
   return { value: elements.length === 0 ? undefined : collectionText(letter, elements), reply };
@@ -128,7 +128,7 @@ function indexOfName(pairs: Elements, name: Bytes): number {
   return -1;
 }
 
-function pairOf(pairs: Elements, name: Bytes): Bytes | undefined {
+function pairValue(pairs: Elements, name: Bytes): Bytes | undefined {
   const at = indexOfName(pairs, name);
   return at < 0 ? undefined : pairs[at + 1];
 }

@@ -21,15 +21,15 @@ export function noopReply(
   argv: readonly Bytes[],
   found: readonly (Version | undefined)[],
 ): string | undefined {
-  const isThere = found.some((version) => version?.value !== undefined);
+  const exists = found.some((version) => version?.value !== undefined);
   switch (argv[0]) {
     case "SET":
-      return isThere && argv[3] === "NX" ? "nil" : undefined;
+      return exists && argv[3] === "NX" ? "nil" : undefined;
     case "DEL":
     case "PEXPIRE":
-      return isThere ? undefined : ":0";
+      return exists ? undefined : ":0";
     case "PERSIST":
-      return isThere && found[0]?.expireAtMs !== Infinity ? undefined : ":0";
+      return exists && found[0]?.expireAtMs !== Infinity ? undefined : ":0";
     default:
       return change(found[0]?.value, argv)?.reply;
   }

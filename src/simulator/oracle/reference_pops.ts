@@ -56,7 +56,7 @@ export class ReferencePops {
   popped(pop: Pop, cause: Origin): void {
     const mode = this.#settings.get("pop-delivery") ?? this.#settings.get("\0pop-delivery");
     const isAtLeastOnce = mode === "at-least-once";
-    if (!isAtLeastOnce && runOf(pop) === runOf(cause)) return this.#taken(pop);
+    if (!isAtLeastOnce && runOf(pop) === runOf(cause)) return this.#checkFinalPop(pop);
     this.#held.push({ ...pop, isAtLeastOnce });
     this.counts.held++;
   }
@@ -66,9 +66,9 @@ export class ReferencePops {
     const ended = this.#remove((held) =>
       runOf(held) === runOf(origin) && args.includes(String(held.sequence))
     );
-    if (name === "\0putback") return this.#undone(ended);
+    if (name === "\0putback") return this.#recordUndone(ended);
     for (const held of ended) {
-      this.#taken(held);
+      this.#checkFinalPop(held);
       if (!held.isAtLeastOnce || this.#receivers.get(held.element)?.includes(runOf(held))) continue;
       const what = `${held.element} is released by ${runOf(held)}, and no client there has it`;
       this.#violate("at-least-once loses no element", what);
@@ -78,7 +78,7 @@ export class ReferencePops {
 
   /** Ends the holds of dropped nodes or a flushed database. Returns them, latest first. */
   drop(isDropped: (held: Held) => boolean): Held[] {
-    return this.#undone(this.#remove(isDropped));
+    return this.#recordUndone(this.#remove(isDropped));
   }
 
   /** A client sends a request that may push this element. */
@@ -112,14 +112,14 @@ export class ReferencePops {
   }
 
   /** Call when a pop can no longer be undone. */
-  #taken(pop: Pop): void {
+  #checkFinalPop(pop: Pop): void {
     const sentMs = this.#sentMs.get(pop.element) ?? -Infinity;
     if (!pop.wasBlocked || this.lastActiveMs(runOf(pop)) >= sentMs) return;
     const what = `${pop.element} goes to ${runOf(pop)}, which is silent since before ${sentMs}`;
     this.#violate("no element is lost to a silent node", what);
   }
 
-  #undone(ended: Held[]): Held[] {
+  #recordUndone(ended: Held[]): Held[] {
     for (const { element, isAtLeastOnce } of ended) {
       this.counts.putBack++;
       if (isAtLeastOnce) this.#repeats.set(element, (this.#repeats.get(element) ?? 0) + 1);
@@ -127,9 +127,9 @@ export class ReferencePops {
     return ended.reverse();
   }
 
-  #remove(isMeant: (held: Held) => boolean): Held[] {
-    const removed = this.#held.filter(isMeant);
-    this.#held = this.#held.filter((held) => !isMeant(held));
+  #remove(matches: (held: Held) => boolean): Held[] {
+    const removed = this.#held.filter(matches);
+    this.#held = this.#held.filter((held) => !matches(held));
     return removed;
   }
 }

@@ -17,7 +17,7 @@ export interface Waiter extends Origin {
 /** The commands that are blocked on lists, in their order. */
 export class ReferenceWaiters {
   #waiters: Waiter[] = [];
-  #last = 0;
+  #lastPosition = 0;
   /** By a command's name in the log: the queue position that it keeps when it is blocked again. */
   readonly #positions = new Map<string, number>();
 
@@ -27,8 +27,8 @@ export class ReferenceWaiters {
 
   add(origin: Origin, db: number, argv: readonly Bytes[]): void {
     const keys = argv.slice(1, -1).map((key) => `${db}/${key}`);
-    this.#waiters.push({ ...origin, keys, name: waitName(argv), position: ++this.#last });
-    this.#positions.set(nameInLog(origin), this.#last);
+    this.#waiters.push({ ...origin, keys, name: waitName(argv), position: ++this.#lastPosition });
+    this.#positions.set(nameInLog(origin), this.#lastPosition);
   }
 
   /** Removes the first command that waits for a key; undefined if there is none. */
@@ -47,8 +47,10 @@ export class ReferenceWaiters {
     } else if (command === "\0drop") {
       this.#keep((each) => !isDroppedBy(args, each));
     } else if (command === "\0rewait") {
-      const before = nameInLog({ node, incarnation, sequence: Number(args[1]) });
-      const position = this.#positions.get(before) ?? Infinity;
+      // The second argument is the sequence number of the earlier wait, and the third is the number
+      // of keys. The keys and the command follow.
+      const earlierName = nameInLog({ node, incarnation, sequence: Number(args[1]) });
+      const position = this.#positions.get(earlierName) ?? Infinity;
       this.#positions.set(nameInLog({ node, incarnation, sequence }), position);
       const end = 3 + Number(args[2]);
       const keys = args.slice(3, end).map((key) => `${db}/${key}`);

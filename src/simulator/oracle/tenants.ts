@@ -3,9 +3,9 @@ import { DEFAULT_TENANT, type TenantId, tenantOf } from "../../storage/databases
 import type { Change } from "../../storage/metadata/changes.ts";
 
 /** The causes of changes that no client of the tenant sends: expiry, eviction and TENANT. */
-const FROM_OUTSIDE: readonly string[] = ["", "evict", "tenant"];
+const EXTERNAL_CAUSES: readonly string[] = ["", "evict", "tenant"];
 /** The changes of a put-back, and of the blocked commands that it serves. */
-const OF_PUT_BACK: readonly string[] = ["lpush", "rpush", "zadd", "waiting"];
+const PUT_BACK_CAUSES: readonly string[] = ["lpush", "rpush", "zadd", "waiting"];
 
 /** A change in a tenant that has no command in the entry. */
 export function foreignChange(
@@ -14,8 +14,8 @@ export function foreignChange(
   mayPutBack: boolean,
 ): Change | undefined {
   return changes.find(({ command, db }) =>
-    !FROM_OUTSIDE.includes(command) && !senders.has(tenantOf(db)) &&
-    !(mayPutBack && OF_PUT_BACK.includes(command))
+    !EXTERNAL_CAUSES.includes(command) && !senders.has(tenantOf(db)) &&
+    !(mayPutBack && PUT_BACK_CAUSES.includes(command))
   );
 }
 

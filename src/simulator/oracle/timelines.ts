@@ -91,10 +91,10 @@ export class Timelines {
   follow(state: Readonly<AppliedState>, entries: readonly Entry[]): Timeline {
     let timeline = this.of(state);
     for (const entry of entries) {
-      const isIn = (each: Timeline) =>
+      const hasEntry = (each: Timeline) =>
         each.sharedWith(timeline) >= entry.index - 1 &&
-        isSame(each.entries[entry.index - 1], entry);
-      const known = this.#latestOf(this.all.filter(isIn));
+        isSameEntry(each.entries[entry.index - 1], entry);
+      const known = this.#latestOf(this.all.filter(hasEntry));
       if (known !== undefined) timeline = known;
       else {
         if (timeline.entries.length >= entry.index) {
@@ -113,10 +113,12 @@ export class Timelines {
    */
   missingFrom(timeline: Timeline): { readonly applied: number[]; readonly durable: number[] } {
     const others = this.all.filter((other) => other !== timeline);
-    const firstOf = (other: Timeline) => other.sharedWith(timeline) + 1;
+    const firstMissing = (other: Timeline) => other.sharedWith(timeline) + 1;
     return {
-      applied: others.filter((other) => other.digests.length > firstOf(other)).map(firstOf),
-      durable: others.filter((other) => other.durable >= firstOf(other)).map(firstOf),
+      applied: others.filter((other) => other.digests.length > firstMissing(other)).map(
+        firstMissing,
+      ),
+      durable: others.filter((other) => other.durable >= firstMissing(other)).map(firstMissing),
     };
   }
 
@@ -135,6 +137,6 @@ export class Timelines {
   }
 }
 
-function isSame(a: Entry | undefined, b: Entry): boolean {
+function isSameEntry(a: Entry | undefined, b: Entry): boolean {
   return a?.term === b.term && sumOf(a) === sumOf(b);
 }

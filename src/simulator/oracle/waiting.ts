@@ -9,7 +9,7 @@ import { compareIds, type StreamId } from "../../storage/streams/id.ts";
 import type { OpenSession } from "../world.ts";
 
 /** The type of data that a command waits for, by the command's name. */
-const TYPES: Readonly<Record<string, string>> = {
+const AWAITED_TYPES: Readonly<Record<string, string>> = {
   BLPOP: "list",
   BRPOP: "list",
   BLMPOP: "list",
@@ -20,7 +20,7 @@ const TYPES: Readonly<Record<string, string>> = {
   BZMPOP: "zset",
 };
 /** Commands that wake the readers of a group. XGROUP SETID does not, even if it gives them data. */
-const WAKING: ReadonlySet<string> = new Set([
+const WAKING_COMMANDS: ReadonlySet<string> = new Set([
   "xadd",
   "copy",
   "rename",
@@ -29,7 +29,7 @@ const WAKING: ReadonlySet<string> = new Set([
   "xnack",
 ]);
 
-interface Waiting {
+interface BlockedCommand {
   readonly db: number;
   readonly keys: readonly Bytes[];
   readonly argv: readonly Bytes[];
@@ -44,23 +44,23 @@ export function unserved({ ops, metadata }: NodeStorage): string | undefined {
   const changes = entry?.index === index ? entry.changes : [];
   for (const [position, data] of rows) {
     if (position === 0) continue;
-    const { db, keys, argv } = waitingOf(data);
-    const type = TYPES[argv[0].toUpperCase()];
+    const { db, keys, argv } = decodeBlockedCommand(data);
+    const type = AWAITED_TYPES[argv[0].toUpperCase()];
     for (const key of keys) {
       const record = ops.findWithoutUse(db, key);
       // An expired key does not count, even if it is not deleted yet.
-      const isThere = record !== undefined &&
+      const exists = record !== undefined &&
         !isExpiredAt(ops.applied, record.expireAtMs, logTimeMs);
-      const isServed = type === undefined
-        ? isWoken(changes, db, key) && hasNews(ops, db, key, argv, isThere)
-        : isThere && record.type === type;
-      if (isServed) return `${argv.join(" ")} in ${db} waits for ${key}, which is there`;
+      const canBeServed = type === undefined
+        ? isWoken(changes, db, key) && hasUndeliveredEntries(ops, db, key, argv, exists)
+        : exists && record.type === type;
+      if (canBeServed) return `${argv.join(" ")} in ${db} waits for ${key}, which is there`;
     }
   }
   return undefined;
 }
 
-function waitingOf(data: Bytes): Waiting {
+function decodeBlockedCommand(data: Bytes): BlockedCommand {
   const fields = decodeArguments(toBuffer(data));
   // From the fourth field on: the database, the number of keys, the keys, and the command.
   const [db, count] = fields.slice(3, 5).map(Number);
@@ -74,18 +74,18 @@ function isWoken(changes: readonly Change[], db: number, key: Bytes): boolean {
       ? each.db === db || Number(each.key) === db
       : each.db === db && (each.kind === "flush" || each.key === key)
   );
-  return last !== undefined && (last.kind !== "set" || WAKING.has(last.command));
+  return last !== undefined && (last.kind !== "set" || WAKING_COMMANDS.has(last.command));
 }
 
 /** For XREADGROUP: whether there are entries that its group has not got, or the group is gone. */
-function hasNews(
+function hasUndeliveredEntries(
   ops: NodeStorage["ops"],
   db: number,
   key: Bytes,
   argv: readonly Bytes[],
-  isThere: boolean,
+  exists: boolean,
 ): boolean {
-  const stream = isThere ? ops.collection(db, key, "stream") : undefined;
+  const stream = exists ? ops.collection(db, key, "stream") : undefined;
   const group = stream?.group(argv[2]);
   if (stream === undefined || group === undefined) return true;
   return stream.last !== undefined && compareIds(stream.last, group.lastId) > 0;
@@ -99,8 +99,8 @@ const NO_ENTRY: StreamId = { ms: 0, seq: 0 };
 export function noteBlocked({ ops }: NodeStorage, { session, db, argv }: Pending): void {
   if (session.blocked === undefined || argv[0] !== "XREAD") return;
   const key = argv[argv.length - 2];
-  const isThere = ops.findWithoutUse(db, key) !== undefined;
-  const stream = isThere ? ops.collection(db, key, "stream") : undefined;
+  const exists = ops.findWithoutUse(db, key) !== undefined;
+  const stream = exists ? ops.collection(db, key, "stream") : undefined;
   lastIdAtBlock.set(session.blocked, stream?.lastId ?? NO_ENTRY);
 }
 
@@ -115,11 +115,11 @@ export function unread(
     if (!isLive || blocked === undefined || argv[0] !== "XREAD") continue;
     const key = argv[argv.length - 2] as Bytes;
     const record = ops.findWithoutUse(db, key);
-    const isThere = record !== undefined && !isExpiredAt(ops.applied, record.expireAtMs, logTimeMs);
-    const last = isThere ? ops.collection(db, key, "stream")?.last : undefined;
-    const before = lastIdAtBlock.get(blocked);
-    if (before !== undefined && last !== undefined && compareIds(last, before) > 0) {
-      return `${argv.join(" ")} in ${db}, since ${before.ms}-${before.seq}`;
+    const exists = record !== undefined && !isExpiredAt(ops.applied, record.expireAtMs, logTimeMs);
+    const last = exists ? ops.collection(db, key, "stream")?.last : undefined;
+    const idAtBlock = lastIdAtBlock.get(blocked);
+    if (idAtBlock !== undefined && last !== undefined && compareIds(last, idAtBlock) > 0) {
+      return `${argv.join(" ")} in ${db}, since ${idAtBlock.ms}-${idAtBlock.seq}`;
     }
   }
   return undefined;

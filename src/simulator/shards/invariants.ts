@@ -18,7 +18,7 @@ import type { ShardWorld } from "./shard_world.ts";
 const INSPECTED_SHARE = 0.2;
 
 /** The state of a shard after the entry at an index. */
-interface Applied {
+interface AppliedShardState {
   readonly index: number;
   readonly state: ShardState;
 }
@@ -26,11 +26,11 @@ interface Applied {
 /** What must hold for the states of all shards after each step. */
 export class ShardInvariants {
   /** The state of each shard at the highest index that a node has applied, which is committed. */
-  readonly latest: Map<ShardId, Applied> = new Map();
+  readonly latest: Map<ShardId, AppliedShardState> = new Map();
   readonly #world: ShardWorld;
   readonly #digests = new Map<string, number>();
   /** Whether a shard was rolled back. A slot may then have two owners, which health must report. */
-  #hasGoneBack = false;
+  #hasRolledBack = false;
 
   constructor(world: ShardWorld) {
     this.#world = world;
@@ -38,7 +38,7 @@ export class ShardInvariants {
 
   /** All nodes of a shard are about to start from older directories. */
   wentBack(id: ShardId): void {
-    this.#hasGoneBack = true;
+    this.#hasRolledBack = true;
     this.latest.set(id, { ...this.latest.get(id)!, index: 0 });
     for (const position of this.#digests.keys()) {
       if (position.startsWith(id)) this.#digests.delete(position);
@@ -84,7 +84,11 @@ export class ShardInvariants {
   }
 
   /** Checks a new state of a shard by itself, and against its previous one. */
-  #checkState(machine: ShardMachine, { index, state }: Applied, before: Applied | undefined): void {
+  #checkState(
+    machine: ShardMachine,
+    { index, state }: AppliedShardState,
+    before: AppliedShardState | undefined,
+  ): void {
     const world = this.#world;
     const stored = [
       ...slotsOf(state.runs, state.self),
@@ -93,12 +97,14 @@ export class ShardInvariants {
     if (countSlots(stored) !== countSlots(rangesOf(slotMask(stored)))) {
       world.violate("a shard has one copy of a slot", `${machine.name} at ${index}`);
     }
-    for (const { name, attempt, attempts } of before?.index === 0 ? [] : state.moves) {
+    const followsRollback = before?.index === 0;
+    for (const { name, attempt, attempts } of state.moves) {
+      if (followsRollback) break;
       const known = before?.state.moves.find((move) => move.name === name);
       if (known?.attempt !== attempt || known.attempts === attempts) continue;
       world.violate("each attempt has a number of its own", `${machine.name}: attempt ${attempt}`);
     }
-    if (state.lostWrites && !this.#hasGoneBack) {
+    if (state.lostWrites && !this.#hasRolledBack) {
       world.violate("only a shard with older data gives up slots", machine.name);
     }
   }
@@ -108,7 +114,8 @@ export class ShardInvariants {
     if (own.length > 0 && !isInRoster(state, state.self)) {
       this.#world.violate("a removed shard has no slots", state.self);
     }
-    for (const [id, { state: other }] of this.#hasGoneBack ? [] : this.latest) {
+    if (this.#hasRolledBack) return;
+    for (const [id, { state: other }] of this.latest) {
       if (id === state.self || !overlap(own, slotsOf(other.runs, id))) continue;
       this.#world.violate("a slot has at most one owner", `${state.self} and ${id}`);
     }
@@ -123,11 +130,11 @@ export class ShardInvariants {
       const own = stored.filter(({ key }) => ops.shards.owns(keySlot(key)));
       const expiring = own.filter(({ expireAtMs }) => expireAtMs !== NO_EXPIRY);
       const found = [ops.size(db), [...ops.keys(db)].length, ops.sizeWithExpiry(db)].join();
-      const wanted = [own.length, own.length, expiring.length].join();
-      if (found === wanted) continue;
+      const expected = [own.length, own.length, expiring.length].join();
+      if (found === expected) continue;
       this.#world.violate(
         "keys of other slots are invisible",
-        `${name}, database ${db}: ${found}, not ${wanted}`,
+        `${name}, database ${db}: ${found}, not ${expected}`,
       );
     }
   }

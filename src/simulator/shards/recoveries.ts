@@ -11,12 +11,12 @@ import type { ShardWorld } from "./shard_world.ts";
 type Group = readonly ShardMachine[];
 
 /** The keys whose slots a shard gives away, gets, and gets back, after its directories are copied. */
-const GIVEN = "given";
-const RECEIVED = "received";
-const RETURNED = "returned";
+const GIVEN_KEY = "given";
+const RECEIVED_KEY = "received";
+const RETURNED_KEY = "returned";
 /** A leader must report a problem by itself once it has lasted this long. */
 const NOTICE_MS = 5000;
-const OF_SHARDS = /^(shards?|slots)_|^no_leader$/;
+const SHARD_PROBLEM_CODE = /^(shards?|slots)_|^no_leader$/;
 
 /**
  * Tests an operator's recoveries, on an idle cluster. They lose writes, so they cannot run together
@@ -39,27 +39,29 @@ export class Recoveries {
   /** A new cluster starts at the address of a shard's leader. */
   async foreignCluster(): Promise<void> {
     const world = this.#world;
-    const owner = this.#ownerOf(GIVEN);
+    const owner = this.#ownerOf(GIVEN_KEY);
     const lost = world.leaderOf(owner);
     const down = world.random.next() < 0.5 ? owner : [lost];
     const others = this.#groups.filter((group) => group !== owner).flat();
-    for (const machine of down) machine.crash(false);
+    for (const machine of down) machine.crash(/* isPowerLost */ false);
     await world.sleep(50 + world.random.below(500));
     const foreign = lost.successor();
     foreign.start();
     world.count("foreign cluster");
     for (const untilMs = world.scheduler.nowMs + NOTICE_MS; world.scheduler.nowMs < untilMs;) {
-      const reply = await world.random.pick(others).send(0, ["GET", GIVEN]);
+      const reply = await world.random.pick(others).send(0, ["GET", GIVEN_KEY]);
       if (reply instanceof ErrorReply && reply.text.includes(` ${lost.name}:`)) {
         world.violate("clients are sent only to the owner of a slot", reply.text);
       }
       await world.sleep(world.random.below(200));
     }
-    for (const { name, core } of down === owner ? others : []) {
-      const [{ host }] = endpointsOfShard(core!.shards!.table.state, lost.shardId, {});
-      if (host === lost.name) world.violate("no other cluster is listed as a shard", name);
+    if (down === owner) {
+      for (const { name, core } of others) {
+        const [{ host }] = endpointsOfShard(core!.shards!.table.state, lost.shardId, {});
+        if (host === lost.name) world.violate("no other cluster is listed as a shard", name);
+      }
     }
-    foreign.crash(false);
+    foreign.crash(/* isPowerLost */ false);
     foreign.close();
     for (const machine of down) machine.start();
     await this.#settle();
@@ -68,14 +70,14 @@ export class Recoveries {
   /** A shard that restarts while another is down cannot know whether its slots are still its own. */
   async restartAlone(): Promise<void> {
     const world = this.#world;
-    const source = this.#ownerOf(GIVEN);
+    const source = this.#ownerOf(GIVEN_KEY);
     const [silent, target] = this.#groups.filter((group) => group !== source);
     if (target === undefined) return;
-    for (const machine of [...silent, ...source]) machine.crash(false);
+    for (const machine of [...silent, ...source]) machine.crash(/* isPowerLost */ false);
     for (const machine of source) machine.start();
-    const moving = this.#move(GIVEN, target);
+    const moving = this.#move(GIVEN_KEY, target);
     await world.sleep(NOTICE_MS);
-    if (this.#ownerOf(GIVEN) !== source) {
+    if (this.#ownerOf(GIVEN_KEY) !== source) {
       world.violate("a shard moves no slots before all others have answered", source[0].shardId);
     }
     for (const machine of silent) machine.start();
@@ -85,17 +87,17 @@ export class Recoveries {
   /** A shard starts from copies of its directories that were made before some moves. */
   async olderDirectories(): Promise<void> {
     const world = this.#world;
-    const shard = this.#ownerOf(GIVEN);
+    const shard = this.#ownerOf(GIVEN_KEY);
     const other = world.random.pick(this.#groups.filter((group) => group !== shard));
-    await this.#move(RECEIVED, other);
-    await this.#write(GIVEN, "old");
+    await this.#move(RECEIVED_KEY, other);
+    await this.#write(GIVEN_KEY, "old");
     const copies = shard.map((machine) => machine.stopAndCopy());
     for (const machine of shard) machine.start();
-    await this.#move(GIVEN, other);
-    await this.#write(GIVEN, "new");
-    if (world.random.next() < 0.6) await this.#move(RECEIVED, shard);
+    await this.#move(GIVEN_KEY, other);
+    await this.#write(GIVEN_KEY, "new");
+    if (world.random.next() < 0.6) await this.#move(RECEIVED_KEY, shard);
     for (let trips = world.random.below(4); trips > 0; trips--) {
-      for (const target of [other, shard]) await this.#move(RETURNED, target);
+      for (const target of [other, shard]) await this.#move(RETURNED_KEY, target);
     }
     for (const [at, machine] of shard.entries()) machine.stopAndRestore(copies[at]);
     this.#invariants.wentBack(shard[0].shardId);
@@ -109,15 +111,15 @@ export class Recoveries {
     // Two operators may fix the same slots at once, which gives them equal claims.
     await Promise.all([shard, other].map((group) => this.#fix(group)));
     await this.#watchHealth();
-    while ((await this.#problems()).length > 0) {
+    while ((await this.#problemCodes()).length > 0) {
       await this.#fix(other);
       await world.sleep(500);
     }
     await this.#settle();
-    for (const key of [RECEIVED, RETURNED]) {
+    for (const key of [RECEIVED_KEY, RETURNED_KEY]) {
       for (const target of [shard, other]) await this.#move(key, target);
     }
-    const value = await this.#send(GIVEN, ["GET", GIVEN]);
+    const value = await this.#send(GIVEN_KEY, ["GET", GIVEN_KEY]);
     if (value !== "new") world.violate("the later claim keeps its keys", `${value}`);
   }
 
@@ -137,10 +139,10 @@ export class Recoveries {
   async #readOutdated(shard: Group, isCutOff: boolean): Promise<void> {
     const world = this.#world;
     const target = world.random.pick(this.#groups.filter((group) => group !== shard))[0].shardId;
-    const slots = [[keySlot(GIVEN), keySlot(GIVEN)]] as const;
+    const slots = [[keySlot(GIVEN_KEY), keySlot(GIVEN_KEY)]] as const;
     let hasServed = false;
     for (;; await world.sleep(world.random.below(50))) {
-      const reply = await world.random.pick(shard).send(0, ["GET", GIVEN]);
+      const reply = await world.random.pick(shard).send(0, ["GET", GIVEN_KEY]);
       if (reply instanceof ErrorReply && reply.text.startsWith("MOVED ")) break;
       if (reply instanceof ErrorReply || hasServed) continue;
       hasServed = true;
@@ -155,18 +157,18 @@ export class Recoveries {
   /** While a slot has two owners or none, health must not be ok. */
   async #watchHealth(): Promise<void> {
     const world = this.#world;
-    let last = this.#invariants.ownershipFault;
+    let lastFault = this.#invariants.ownershipFault;
     let sinceMs = world.scheduler.nowMs;
     for (const untilMs = sinceMs + NOTICE_MS + 1000; world.scheduler.nowMs < untilMs;) {
       const fault = this.#invariants.ownershipFault;
       if (fault === undefined) return;
-      if (fault !== last) sinceMs = world.scheduler.nowMs;
-      last = fault;
+      if (fault !== lastFault) sinceMs = world.scheduler.nowMs;
+      lastFault = fault;
       world.count(fault);
       const { core } = world.leaderOf(world.random.pick(this.#groups));
       const isSilent = world.scheduler.nowMs - sinceMs > NOTICE_MS &&
         core?.shards?.problems().length === 0;
-      const isOk = isSilent || (await this.#problems()).length === 0;
+      const isOk = isSilent || (await this.#problemCodes()).length === 0;
       if (isOk && this.#invariants.ownershipFault === fault) {
         world.violate("health is ok only if each slot has one owner", fault);
       }
@@ -175,13 +177,13 @@ export class Recoveries {
   }
 
   /** The codes that `balsa status` would show about shards, at any node. */
-  async #problems(): Promise<string[]> {
+  async #problemCodes(): Promise<string[]> {
     const machine = this.#world.random.pick(this.#world.random.pick(this.#groups));
     const reply = await machine.ask(async ({ shards }) => JSON.stringify(await shards!.status()));
     if (reply instanceof ErrorReply) return ["no answer"];
     const { problems, shards }: ShardsStatus = JSON.parse(reply as string);
     return [...problems, ...shards.flatMap(({ status }) => status?.problems ?? [])]
-      .map(({ code }) => code).filter((code) => OF_SHARDS.test(code));
+      .map(({ code }) => code).filter((code) => SHARD_PROBLEM_CODE.test(code));
   }
 
   async #fix(group: Group): Promise<void> {

@@ -23,7 +23,7 @@ const LIFE_MS = 3_600_000;
 const LATE_MS = 60_000;
 const EARLY_MS = 100;
 /** Returns a 1 for each tag whose keys it has deleted. */
-const FLUSH = `redis.call('flushdb') local own = {}
+const FLUSH_SCRIPT = `redis.call('flushdb') local own = {}
 for i, tag in ipairs(ARGV) do own[i] = redis.pcall('exists', tag) == 0 and 1 or 0 end return own`;
 /** Reads of whole values, by the last letter of the key. */
 const READS: Readonly<Record<string, readonly string[]>> = {
@@ -62,10 +62,11 @@ export class ShardClient {
   readonly #options: ShardClientOptions;
   readonly #store: SqlRedisOperations;
   readonly #reference: DataContext;
+  /** By hash tag: the shard that is believed to own it. The tag "" addresses a flush. */
   readonly #owners = new Map<Bytes, readonly ShardMachine[]>();
   /** The commands that read a TTL, with the time at which each TTL was set. */
   readonly #ttlSetMs = new Map<string, number>();
-  #requests = 0;
+  #lastId = 0;
 
   constructor(world: ShardWorld, options: ShardClientOptions) {
     this.#world = world;
@@ -77,7 +78,7 @@ export class ShardClient {
   }
 
   close(): void {
-    void this.#store.close(false);
+    void this.#store.close(/* flushes */ false);
   }
 
   /** Sends one random request, and checks its reply. */
@@ -88,7 +89,7 @@ export class ShardClient {
     const moving = this.#options.flushes && draw < 0.5 ? this.#movingShards() : [];
     if (moving.length > 0) return this.#flush(world.random.pick(moving));
     if (draw < 0.2) return this.#useCounter(tag, draw < 0.1 ? "read" : "increment");
-    if (draw < 0.3) return this.#unchecked(tag);
+    if (draw < 0.3) return this.#sendUnchecked(tag);
     if (draw < 0.33 && !this.#options.flushes) return this.#setOrCheckTtl(tag);
     const type = world.random.pick([..."sshhlzxxj"]);
     const key = `{${tag}}${type === "s" ? world.random.below(12) : 0}${type}`;
@@ -102,21 +103,24 @@ export class ShardClient {
   /** A write to a key whose type has this letter. "$" stands for the key. */
   #drawWrite(type: string, key: Bytes): string {
     const { random } = this.#world;
-    const value = () => `${++this.#requests}`.padEnd(random.below(700), "v");
+    const value = () => `${++this.#lastId}`.padEnd(random.below(700), "v");
     const name = () => random.below(60);
-    const some = (make: () => string) =>
+    const several = (make: () => string) =>
       Array.from({ length: 1 + random.below(12) }, make).join(" ");
-    const rarely = random.next() < 0.1 ? ["DEL $", `RENAME $ ${key.replace("}", "}r")}`] : [];
-    const id = ++this.#requests;
+    const rareWrites = random.next() < 0.1 ? ["DEL $", `RENAME $ ${key.replace("}", "}r")}`] : [];
+    const id = ++this.#lastId;
     const writes: Record<string, () => string[]> = {
       s: () => [`SET $ ${id}`, `APPEND $ ${id}`, "GETDEL $", `PEXPIRE $ ${LIFE_MS}`, "PERSIST $"],
       h: () => [
-        `HSET $ ${some(() => `${name()} ${value()}`)}`,
+        `HSET $ ${several(() => `${name()} ${value()}`)}`,
         `HDEL $ ${name()} ${name()}`,
         `HPEXPIRE $ ${LIFE_MS} FIELDS 2 ${name()} ${name()}`,
       ],
-      l: () => [`RPUSH $ ${some(value)}`, "LPOP $ 2", "LTRIM $ -40 -1", `LSET $ 3 ${id}`],
-      z: () => [`ZADD $ ${some(() => `${name()} ${`${name()}`.padEnd(200, "m")}`)}`, "ZPOPMIN $ 2"],
+      l: () => [`RPUSH $ ${several(value)}`, "LPOP $ 2", "LTRIM $ -40 -1", `LSET $ 3 ${id}`],
+      z: () => [
+        `ZADD $ ${several(() => `${name()} ${`${name()}`.padEnd(200, "m")}`)}`,
+        "ZPOPMIN $ 2",
+      ],
       x: () => [
         `XADD $ MAXLEN 20 ${id} f ${value()} g ${value()} h ${value()}`,
         "XGROUP CREATE $ g 0 MKSTREAM",
@@ -125,15 +129,17 @@ export class ShardClient {
       ],
       j: () => ["JSON.SET $ . {} NX", `JSON.SET $ .f${id % 9} "${value()}${value()}${value()}"`],
     };
-    return this.#world.random.pick([...writes[type](), ...rarely]);
+    return this.#world.random.pick([...writes[type](), ...rareWrites]);
   }
 
   /** Sends a command, and compares its reply with that of the store without shards. */
   async #compare(tag: Bytes, key: Bytes, line: string): Promise<void> {
     const argv = line.replace("$", key).split(" ");
     const reply = await this.#request(tag, this.#options.db, argv);
-    const wanted = (resolve(argv) as DataCommand).run(this.#reference, argv);
-    const [got, expected] = [reply, wanted].map((each) => encodeReply(each, 3));
+    const referenceReply = (resolve(argv) as DataCommand).run(this.#reference, argv);
+    const [got, expected] = [reply, referenceReply].map((each) =>
+      encodeReply(each, /* protocol */ 3)
+    );
     if (got === expected) return;
     const detail = JSON.stringify([this.#options.name, argv.slice(0, 3), got, expected]);
     this.#world.violate("replies are those of a single store", detail.replace(/(v|m){4,}/g, "…"));
@@ -157,7 +163,7 @@ export class ShardClient {
   }
 
   /** Requests that only exercise the invariants: short TTLs, a blocked client, and an undo. */
-  async #unchecked(tag: Bytes): Promise<void> {
+  async #sendUnchecked(tag: Bytes): Promise<void> {
     const world = this.#world;
     const key = `{${tag}}e${world.random.below(9)}`;
     const lifeMs = 1 + world.random.below(600);
@@ -165,7 +171,7 @@ export class ShardClient {
       `SET ${key} v PX ${lifeMs}`,
       `HSETEX ${key}h PX ${lifeMs} FIELDS 1 f v`,
       `BLPOP ${key}l 0.5`,
-      ...tag === DEFECT_KEY ? [`MSET {${tag}}0s undone ${DEFECT_KEY} v`] : [],
+      ...(tag === DEFECT_KEY ? [`MSET {${tag}}0s undone ${DEFECT_KEY} v`] : []),
     ]);
     const reply = this.#machineFor(tag).send(this.#options.db, line.split(" "));
     if (!line.startsWith("BLPOP")) await reply;
@@ -202,15 +208,15 @@ export class ShardClient {
     const { db, groups } = this.#options;
     const keys = [...this.#store.keys(0)];
     this.#owners.set("", groups.find(([{ shardId }]) => shardId === shard)!);
-    const own = await this.#request("", db, ["EVAL", FLUSH, "0", ...TAGS]);
-    if (!Array.isArray(own)) return;
+    const deletedByTag = await this.#request("", db, ["EVAL", FLUSH_SCRIPT, "0", ...TAGS]);
+    if (!Array.isArray(deletedByTag)) return;
     this.#world.count("flushes");
-    for (const key of keys) if (own[TAGS.indexOf(tagOf(key))]) this.#store.del(0, key);
+    for (const key of keys) if (deletedByTag[TAGS.indexOf(tagOf(key))]) this.#store.del(0, key);
     await this.#world.sleep(this.#world.random.below(1000));
-    await this.#read(keys);
+    await this.#readKeys(keys);
   }
 
-  async #read(keys: readonly Bytes[]): Promise<void> {
+  async #readKeys(keys: readonly Bytes[]): Promise<void> {
     for (const key of keys) {
       for (const read of READS[key.at(-1)!]) await this.#compare(tagOf(key), key, read);
     }
@@ -218,7 +224,7 @@ export class ShardClient {
 
   /** Reads all that the client has written. */
   async readAll(): Promise<void> {
-    await this.#read([...this.#store.keys(0)]);
+    await this.#readKeys([...this.#store.keys(0)]);
     for (const read of this.#ttlSetMs.keys()) await this.#checkTtl(read);
     for (const tag of TAGS) await this.#useCounter(tag, "read");
   }
@@ -234,10 +240,10 @@ export class ShardClient {
   async #request(tag: Bytes, db: number, argv: readonly Bytes[]): Promise<Reply> {
     const world = this.#world;
     const isWrite = (resolve(argv) as DataCommand).path === "write";
-    const once = isWrite
-      ? ["IDEMPOTENT", `${this.#options.name}-${++this.#requests}`, "600000"]
+    const idempotentPrefix = isWrite
+      ? ["IDEMPOTENT", `${this.#options.name}-${++this.#lastId}`, "600000"]
       : [];
-    const command = [...once, ...argv];
+    const command = [...idempotentPrefix, ...argv];
     const commands = world.random.next() < 0.2 ? [["MULTI"], command, ["EXEC"]] : [command];
     for (;; await world.sleep(1 + world.random.below(30))) {
       const reply = await this.#machineFor(tag).send(db, ...commands);

@@ -44,7 +44,7 @@ export class ShardMachine {
   core: NodeCore | undefined;
   readonly #world: ShardWorld;
   readonly #options: ShardMachineOptions;
-  readonly #disk: MemoryMachine;
+  readonly #machine: MemoryMachine;
   readonly #entropy: Entropy;
   readonly #unanswered = new Set<(reply: Reply) => void>();
 
@@ -59,7 +59,7 @@ export class ShardMachine {
     };
     this.#entropy = entropy;
     const die = (isPowerLost: boolean) => this.crash(isPowerLost);
-    this.#disk = new MemoryMachine({ host: this.name, real: world.real, random, entropy, die });
+    this.#machine = new MemoryMachine({ host: this.name, real: world.real, random, entropy, die });
   }
 
   start(): void {
@@ -71,39 +71,39 @@ export class ShardMachine {
       clockRules: { rate: 1, wallOffsetMs: this.#options.wallOffsetMs },
       random: () => world.random.next(),
       entered: () => world.touched.add(this),
-      threw: (from, error) => this.#threw(from, error),
+      threw: (from, error) => this.#onError(from, error),
       mix: (value) => world.trace.mix(value),
     });
     this.process = process;
-    process.enter(() => void this.#boot(process).catch((error) => this.#threw(process, error)));
+    process.enter(() => void this.#boot(process).catch((error) => this.#onError(process, error)));
   }
 
   crash(isPowerLost: boolean): void {
     if (!this.process?.isAlive) return;
     this.#world.note(`${this.name} ${isPowerLost ? "loses power" : "is killed"}`);
     this.process.die(isPowerLost);
-    this.#disk.crashed(isPowerLost);
+    this.#machine.crashed(isPowerLost);
     this.core = undefined;
     for (const resolve of this.#unanswered) resolve(NO_ANSWER);
     this.#unanswered.clear();
   }
 
   close(): void {
-    this.process?.die(true);
-    this.#disk.wipe();
+    this.process?.die(/* isSilent */ true);
+    this.#machine.wipe();
   }
 
   stopAndCopy(): FileCopies {
-    this.crash(false);
-    return copyFiles(this.#disk);
+    this.crash(/* isPowerLost */ false);
+    return copyFiles(this.#machine);
   }
 
   stopAndRestore(copy: FileCopies): void {
-    this.crash(false);
-    this.#disk.wipe();
+    this.crash(/* isPowerLost */ false);
+    this.#machine.wipe();
     for (const [path, bytes] of copy) {
       const durable = new Uint8Array(bytes);
-      Object.assign(this.#disk.disk.databaseFile(path), { bytes: durable.slice(), durable });
+      Object.assign(this.#machine.disk.databaseFile(path), { bytes: durable.slice(), durable });
     }
   }
 
@@ -119,7 +119,7 @@ export class ShardMachine {
     return new Promise((resolve) => {
       this.#unanswered.add(resolve);
       process!.enter(() => {
-        request(core).then(resolve, (error) => this.#threw(process!, error))
+        request(core).then(resolve, (error) => this.#onError(process!, error))
           .finally(() => this.#unanswered.delete(resolve));
       });
     });
@@ -142,12 +142,12 @@ export class ShardMachine {
   async #boot(process: Process): Promise<void> {
     const world = this.#world;
     const { rules } = world;
-    const disk = this.#disk;
-    const { path, outside } = disk.storageOptions(process);
+    const machine = this.#machine;
+    const { path, outside } = machine.storageOptions(process);
     const loader = world.hasSlowReads
       ? new SimPageLoader(process, world.random.nextUint32(), world)
       : undefined;
-    const storage = openNodeStorage(disk.driver, {
+    const storage = openNodeStorage(machine.driver, {
       ...rules,
       path,
       outside: { ...outside!, pageLoader: () => loader },
@@ -169,7 +169,7 @@ export class ShardMachine {
         schedule: (turn) => void clock.after(0, turn),
         uptime: () => ({ boot: "1", ms: process.sendMs }),
       },
-      fatal: (error) => this.#threw(process, error),
+      fatal: (error) => this.#onError(process, error),
     });
     await core.cluster.listen();
     core.cluster.clientPorts.listensAt({ port: PEER_PORT + 1, tlsPort: 0 });
@@ -211,7 +211,7 @@ export class ShardMachine {
     log.setIdentity({ clusterId: this.shardId, nodeId, incarnation: 1, runs: [nodeId] });
   }
 
-  #threw(process: Process, error: unknown): void {
+  #onError(process: Process, error: unknown): void {
     if (!process.isAlive || error instanceof ProcessDied) return;
     this.#world.violate("no unexpected error", `${this.name}: ${(error as Error).stack ?? error}`);
   }

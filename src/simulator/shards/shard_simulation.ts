@@ -60,7 +60,7 @@ class ShardSimulation {
   readonly invariants: ShardInvariants;
   readonly #world: ShardWorld;
   /** The groups that are shards, or were. */
-  readonly #joined: ShardMachine[][] = [];
+  readonly #joinedGroups: ShardMachine[][] = [];
   readonly #clients: ShardClient[];
 
   constructor(world: ShardWorld, shards: number, nodes: number | undefined) {
@@ -81,7 +81,7 @@ class ShardSimulation {
         db,
         flushes: db === 2,
         counters,
-        groups: this.#joined,
+        groups: this.#joinedGroups,
       })
     );
   }
@@ -94,39 +94,47 @@ class ShardSimulation {
   async run(ticks: number): Promise<void> {
     const world = this.#world;
     for (const machine of world.groups.flat()) machine.start();
-    this.#joined.push(world.groups[0]);
-    await this.#within("shards are added", () => this.#grow());
-    const faultMs = world.random.pick([400, 1500, 6000]);
-    world.onStep = (machine) => world.random.next() < 100 / faultMs && this.#fault(machine);
+    this.#joinedGroups.push(world.groups[0]);
+    await this.#finishInTime("shards are added", () => this.#grow());
+    const faultIntervalMs = world.random.pick([400, 1500, 6000]);
+    world.onStep = (machine) => {
+      if (world.random.next() < 100 / faultIntervalMs) this.#injectFault(machine);
+    };
     const loops = [
-      ...this.#clients.map((client) => this.#repeat(30, () => client.step())),
-      this.#repeat(400, () => this.#operate()),
-      this.#repeat(2 * faultMs, () => this.#fault(world.random.pick(world.groups.flat()))),
+      ...this.#clients.map((client) => this.#repeatUntilHealed(30, () => client.step())),
+      this.#repeatUntilHealed(400, () => this.#operate()),
+      this.#repeatUntilHealed(
+        2 * faultIntervalMs,
+        () => this.#injectFault(world.random.pick(world.groups.flat())),
+      ),
     ];
     await world.sleep(ticks);
     world.isHealed = true;
     world.network.heal();
     Object.assign(world.network.rules, { spikeShare: 0, loseShare: 0, breakShare: 0 });
-    await this.#within("every request is answered", () => Promise.all(loops));
-    await this.#within("moves end, and all shards learn of it", () => this.#settle());
-    await this.#within("a move succeeds without faults", () => this.#moveAll());
-    await this.#within(
+    await this.#finishInTime("every request is answered", () => Promise.all(loops));
+    await this.#finishInTime("moves end, and all shards learn of it", () => this.#settle());
+    await this.#finishInTime("a move succeeds without faults", () => this.#moveAll());
+    await this.#finishInTime(
       "all keys are served",
       () => Promise.all(this.#clients.map((client) => client.readAll())),
     );
     for (const group of world.groups) this.invariants.checkKeys(world.leaderOf(group));
     // The recoveries crash whole shards right after a write.
     world.hasMemory = false;
-    await this.#measure();
+    await this.#measureIdleAndPublish();
     const recoveries = new Recoveries(world, this.invariants, () => this.#settle());
-    await this.#within("a shard returns to its address", () => recoveries.foreignCluster());
-    await this.#within("a move waits for all shards", () => recoveries.restartAlone());
-    await this.#within("a shard recovers from older data", () => recoveries.olderDirectories());
+    await this.#finishInTime("a shard returns to its address", () => recoveries.foreignCluster());
+    await this.#finishInTime("a move waits for all shards", () => recoveries.restartAlone());
+    await this.#finishInTime(
+      "a shard recovers from older data",
+      () => recoveries.olderDirectories(),
+    );
     for (const group of world.groups) this.invariants.checkKeys(world.leaderOf(group));
   }
 
   /** Runs some work, and reports `invariant` as broken if that takes longer than SETTLE_MS. */
-  async #within(invariant: string, work: () => Promise<unknown>): Promise<void> {
+  async #finishInTime(invariant: string, work: () => Promise<unknown>): Promise<void> {
     const world = this.#world;
     const timeout = world.scheduler.after(
       SETTLE_MS,
@@ -137,7 +145,7 @@ class ShardSimulation {
   }
 
   /** Repeats some work, with random pauses, for as long as there are faults. */
-  async #repeat(pauseMsMax: number, work: () => unknown): Promise<void> {
+  async #repeatUntilHealed(pauseMsMax: number, work: () => unknown): Promise<void> {
     const world = this.#world;
     while (!world.isHealed) {
       await work();
@@ -157,7 +165,7 @@ class ShardSimulation {
   }
 
   get #members(): ShardMachine[][] {
-    return this.#joined.filter((group) => isInRoster(this.#stateOf(group), group[0].shardId));
+    return this.#joinedGroups.filter((group) => isInRoster(this.#stateOf(group), group[0].shardId));
   }
 
   /** Runs an operator's request on any node of a group. */
@@ -172,10 +180,10 @@ class ShardSimulation {
     return reply;
   }
 
-  #add(group: readonly ShardMachine[]): Promise<Reply> {
+  #addShard(group: readonly ShardMachine[]): Promise<Reply> {
     const address = `${this.#world.random.pick(group).name}:${PEER_PORT}`;
     return this.#ask(
-      this.#world.random.pick(this.#joined),
+      this.#world.random.pick(this.#joinedGroups),
       "shard added",
       ({ shards }) => shards!.add(address),
     );
@@ -196,33 +204,33 @@ class ShardSimulation {
     for (let left = 40; left > 0; left--) {
       await Promise.all(this.#clients.map((client) => client.step()));
     }
-    await this.#addAll();
+    await this.#addAllShards();
   }
 
-  async #addAll(): Promise<void> {
+  async #addAllShards(): Promise<void> {
     // At first, the first group is the cluster to which the others are added.
-    const first = this.#joined.length === 1 ? 1 : 0;
+    const first = this.#joinedGroups.length === 1 ? 1 : 0;
     for (const group of this.#world.groups.slice(first)) {
       while (!isInRoster(this.#stateOf(group), group[0].shardId)) {
-        if (await this.#add(group) instanceof ErrorReply) await this.#world.sleep(100);
+        if (await this.#addShard(group) instanceof ErrorReply) await this.#world.sleep(100);
       }
-      if (!this.#joined.includes(group)) this.#joined.push(group);
+      if (!this.#joinedGroups.includes(group)) this.#joinedGroups.push(group);
     }
   }
 
   /** Moves some or all slots of a shard, or changes the shards or the tenants. */
   async #operate(): Promise<void> {
     const world = this.#world;
-    const source = world.random.pick(this.#joined);
-    const target = world.random.pick(this.#joined);
+    const source = world.random.pick(this.#joinedGroups);
+    const target = world.random.pick(this.#joinedGroups);
     const draw = world.random.next();
-    if (!this.#members.includes(target)) await this.#add(target);
+    if (!this.#members.includes(target)) await this.#addShard(target);
     else if (draw < 0.08) {
       await this.#ask(source, "cancelled", ({ shards }) => shards!.cancelMigrations());
     } else if (draw < 0.16) await this.#changeTenant();
     else {
       const slot = keySlot(world.random.pick(TAGS));
-      const owner = this.#joined.find((group) => hasSlot(this.#slotsOf(group), slot));
+      const owner = this.#joinedGroups.find((group) => hasSlot(this.#slotsOf(group), slot));
       const moving = owner &&
         this.#move(owner, target, draw < 0.4 ? this.#slotsOf(owner) : [[slot, slot]]);
       // A removal must not overtake a move to its shard.
@@ -236,7 +244,7 @@ class ShardSimulation {
   #changeTenant(): Promise<Reply> {
     const args = ["set", "app", "maxclients", `${this.#world.random.below(100)}`];
     return this.#ask(
-      this.#world.random.pick(this.#joined),
+      this.#world.random.pick(this.#joinedGroups),
       "tenant changed",
       ({ tenants }) => tenants!.change(args),
     );
@@ -266,7 +274,7 @@ class ShardSimulation {
   async #moveAll(): Promise<void> {
     const world = this.#world;
     await world.sleep(IDLE_MS);
-    await this.#addAll();
+    await this.#addAllShards();
     // The next version of the roster ends a removal that was interrupted.
     await this.#changeTenant();
     await this.#settle();
@@ -279,7 +287,7 @@ class ShardSimulation {
   }
 
   /** Injects a random fault at a machine or its shard, and schedules the end of that fault. */
-  #fault(machine: ShardMachine): void {
+  #injectFault(machine: ShardMachine): void {
     if (this.#world.isHealed) return;
     const world = this.#world;
     const { scheduler, network, random } = world;
@@ -291,26 +299,26 @@ class ShardSimulation {
       "isolation",
       "shard cut off",
     ]);
-    const forMs = random.below(world.random.pick([300, 300, 2500]));
+    const durationMs = random.below(world.random.pick([300, 300, 2500]));
     const group = world.groups.find((each) => each.includes(machine))!;
     const victims = kind.includes("shard") ? group : [machine];
     if (/kill|power/.test(kind) && wouldLoseWrites(group, victims)) return;
     world.count(kind);
-    world.note(`${kind}: ${machine.name} for ${forMs} ms`);
+    world.note(`${kind}: ${machine.name} for ${durationMs} ms`);
     for (const each of victims) {
-      if (kind === "pause") each.process?.block(scheduler.nowMs + forMs);
+      if (kind === "pause") each.process?.block(scheduler.nowMs + durationMs);
       else if (/kill|power/.test(kind)) {
-        each.crash(kind !== "kill");
-        scheduler.after(forMs, () => each.start());
+        each.crash(/* isPowerLost */ kind !== "kill");
+        scheduler.after(durationMs, () => each.start());
       } else {
         network.partition([each], world.groups.flat().filter((other) => !victims.includes(other)));
-        scheduler.after(forMs, () => network.heal());
+        scheduler.after(durationMs, () => network.heal());
       }
     }
   }
 
   /** Counts the traffic between idle shards, and checks that a message reaches each node once. */
-  async #measure(): Promise<void> {
+  async #measureIdleAndPublish(): Promise<void> {
     const world = this.#world;
     const machines = world.groups.flat();
     const traffic = () =>

@@ -3,28 +3,36 @@ import type { Prng } from "../../base/prng.ts";
 import { KEY_READS, keyCommand, metadataCommand } from "./keys.ts";
 
 /** A script that calls the given command. */
-const CALL = "return redis.call(ARGV[1], KEYS[1], unpack(ARGV, 2))";
+const CALL_SCRIPT = "return redis.call(ARGV[1], KEYS[1], unpack(ARGV, 2))";
 /** A script that adds elements that depend on time and randomness. */
-const DRAW = "return redis.call('SADD', KEYS[1], math.random(1000), redis.call('TIME')[2])";
-const SCRIPTED: ReadonlySet<Bytes> = new Set(["SET", "APPEND", "RPUSH", "LPUSH", "HSET", "ZADD"]);
+const RANDOM_SCRIPT =
+  "return redis.call('SADD', KEYS[1], math.random(1000), redis.call('TIME')[2])";
+const SCRIPTABLE_COMMANDS: ReadonlySet<Bytes> = new Set([
+  "SET",
+  "APPEND",
+  "RPUSH",
+  "LPUSH",
+  "HSET",
+  "ZADD",
+]);
 
 /** Longer than any run, even with jumps of clocks. */
-const REMEMBERED_MS = 86_400_000;
+const IDEMPOTENCY_TTL_MS = 86_400_000;
 /** Lists that are mostly empty, with many clients blocked on them. */
 export const WAITED_KEY = "q2";
-const WAITED_TOO = "q3";
-const WATCHED = [WAITED_KEY, WAITED_TOO, "v0", "v1"];
+const SECOND_WAITED_KEY = "q3";
+const WATCHED_KEYS = [WAITED_KEY, SECOND_WAITED_KEY, "v0", "v1"];
 /** Random elements are removed from this set, so the reference does not model it. */
 export const CHANCE_KEY = "u0";
 /** Every command that writes this key throws, on every node, like a bug in the program. */
 export const DEFECT_KEY = "defect";
 /** Keys for reads. Their first letter gives their kind. */
-const STRINGS = ["r0", "r1", "r2", "r3", "v0", "v1", "c0", "c1", "l0", "l1"];
+const STRING_KEYS = ["r0", "r1", "r2", "r3", "v0", "v1", "c0", "c1", "l0", "l1"];
 /** Reads of whole collections. */
-const READS: readonly (readonly Bytes[])[] = [
+const COLLECTION_READS: readonly (readonly Bytes[])[] = [
   ["LRANGE", "q0", "0", "-1"],
   ["LRANGE", "q1", "0", "-1"],
-  ["LRANGE", WAITED_TOO, "0", "-1"],
+  ["LRANGE", SECOND_WAITED_KEY, "0", "-1"],
   ["HGETALL", "h0"],
   ["SMEMBERS", "s0"],
   ["ZRANGE", "z0", "0", "-1", "WITHSCORES"],
@@ -36,9 +44,9 @@ const READS: readonly (readonly Bytes[])[] = [
 
 /** A request that reads and changes nothing. */
 export function readCommand(random: Prng): readonly Bytes[] {
-  if (random.next() < 0.35) return random.pick(READS);
-  const key = random.pick(STRINGS);
-  const other = random.pick(STRINGS);
+  if (random.next() < 0.35) return random.pick(COLLECTION_READS);
+  const key = random.pick(STRING_KEYS);
+  const other = random.pick(STRING_KEYS);
   if (random.next() < 0.8) return ["GET", key];
   // Some reads are large, and go into the log in chunks if a key has expired.
   return random.next() < 0.5 ? ["MGET", key, other] : ["MGET", key, other, "v0", "v1", "r0"];
@@ -81,23 +89,25 @@ export function writeCommand(random: Prng, token: string, db: number, bytesMax: 
   const argv = random.next() < 0.55
     ? stringCommand(random, token, db, bytesMax)
     : collectionCommand(random, token, db);
-  return SCRIPTED.has(argv[0]) && random.next() < 0.06 ? scriptCommand(argv) : argv;
+  return SCRIPTABLE_COMMANDS.has(argv[0]) && random.next() < 0.06 ? scriptCommand(argv) : argv;
 }
 
 /** The same command, called by a script. */
 function scriptCommand([name, key, ...args]: readonly Bytes[]): Bytes[] {
-  return ["EVAL", CALL, "1", key, name, ...args];
+  return ["EVAL", CALL_SCRIPT, "1", key, name, ...args];
 }
 
 /** The command that a script of `scriptCommand` calls; any other command as it is. */
 export function calledBy(argv: readonly Bytes[]): readonly Bytes[] {
-  return argv[0] === "EVAL" && argv[1] === CALL ? [argv[4], argv[3], ...argv.slice(5)] : argv;
+  return argv[0] === "EVAL" && argv[1] === CALL_SCRIPT
+    ? [argv[4], argv[3], ...argv.slice(5)]
+    : argv;
 }
 
 /** Watches keys that other clients write. */
 export function watchCommand(random: Prng): Bytes[] {
   // Some of them are deleted and created again.
-  const key = () => random.next() < 0.7 ? `r${random.below(4)}` : WATCHED[random.below(4)];
+  const key = () => random.next() < 0.7 ? `r${random.below(4)}` : WATCHED_KEYS[random.below(4)];
   return random.next() < 0.3 ? ["WATCH", key(), key()] : ["WATCH", key()];
 }
 
@@ -128,13 +138,13 @@ export function briefCommand(random: Prng, token: string): Bytes[] {
 export function idempotentCommand(random: Prng, token: string): Bytes[] {
   if (random.next() < 0.5) return briefCommand(random, token);
   const argv = random.next() < 0.5 ? ["RPUSH", "q1", token] : ["APPEND", "l0", `${token},`];
-  return ["IDEMPOTENT", `once-${token}`, String(REMEMBERED_MS), ...argv];
+  return ["IDEMPOTENT", `once-${token}`, String(IDEMPOTENCY_TTL_MS), ...argv];
 }
 
 function stringCommand(random: Prng, token: string, db: number, bytesMax: number): Bytes[] {
   const register = `r${random.below(4)}`;
-  const long = random.next() < 0.1 ? "x".repeat(random.below(bytesMax)) : "";
-  const value = long === "" ? token : `${token}-${long}`;
+  const padding = random.next() < 0.1 ? "x".repeat(random.below(bytesMax)) : "";
+  const value = padding === "" ? token : `${token}-${padding}`;
   switch (random.below(14)) {
     case 0:
       return ["SET", register, value, "NX"];
@@ -179,7 +189,7 @@ function collectionCommand(random: Prng, token: string, db: number): Bytes[] {
     case 5:
     case 6:
       // Only in one database: elements that are flushed while a client is blocked do not matter.
-      return db === 0 ? waitCommand(random, token, list, 0.06) : ["RPOP", list];
+      return db === 0 ? waitCommand(random, token, list, /* longShare */ 0.06) : ["RPOP", list];
     case 7:
       return ["HSET", "h0", `f${random.below(12)}`, token];
     case 8:
@@ -206,13 +216,13 @@ export function chanceSequence(token: string): Bytes[][] {
 
 /** Commands with random results, which must be equal on every node. The digests check that. */
 function chanceCommand(random: Prng, token: string): Bytes[] {
-  if (random.next() < 0.2) return ["EVAL", DRAW, "1", CHANCE_KEY];
+  if (random.next() < 0.2) return ["EVAL", RANDOM_SCRIPT, "1", CHANCE_KEY];
   return random.next() < 0.6 ? ["SADD", CHANCE_KEY, token] : ["SPOP", CHANCE_KEY];
 }
 
 /** One of the lists on which many clients are blocked. */
 export function waitedKey(random: Prng): Bytes {
-  return random.next() < 0.7 ? WAITED_KEY : WAITED_TOO;
+  return random.next() < 0.7 ? WAITED_KEY : SECOND_WAITED_KEY;
 }
 
 /** A blocking pop. Each has a different timeout, which identifies it. */
@@ -222,14 +232,14 @@ export function waitCommand(
   list: string,
   longShare: number,
 ): Bytes[] {
-  const other = random.next() < 0.5 ? list : WAITED_TOO;
+  const other = random.next() < 0.5 ? list : SECOND_WAITED_KEY;
   const both = random.next() < 0.7 ? [other, WAITED_KEY] : [WAITED_KEY, other];
-  const isOfBoth = random.next() < 0.3;
+  const waitsForBoth = random.next() < 0.3;
   // Some are blocked until they are served.
   if (random.next() < longShare) {
-    return ["BLPOP", ...isOfBoth ? both : [WAITED_KEY], `9${token.slice(1)}`];
+    return ["BLPOP", ...(waitsForBoth ? both : [WAITED_KEY]), `9${token.slice(1)}`];
   }
-  const keys = isOfBoth ? both : [random.next() < 0.3 ? other : WAITED_KEY];
+  const keys = waitsForBoth ? both : [random.next() < 0.3 ? other : WAITED_KEY];
   const seconds = random.next() < 0.3 ? 1 + random.below(3) : 0;
   return ["BLPOP", ...keys, `${seconds}.${random.below(6)}${token.slice(1)}`];
 }

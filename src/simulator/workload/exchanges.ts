@@ -52,7 +52,7 @@ export function* producing(key: Bytes): Conversation {
   for (let job = 1;; job++) yield [[["EVAL", script, "1", key, `${job}`]], ":1\r\n"];
 }
 
-/** Waits for each of them. */
+/** Waits for each job of `producing`, in order. */
 export function* consuming(key: Bytes): Conversation {
   for (let job = 1;; job++) yield [[["BRPOP", key, "0"]], `*2\r\n${bulk(key)}${bulk(job)}`];
 }

@@ -18,11 +18,11 @@ import { sizedScript } from "./sized_scripts.ts";
  * The letters of keys: list, hash, set, sorted set, stream, bits, HyperLogLog, number, JSON, time
  * series, array, sketch.
  */
-const LETTERS = ["l", "h", "s", "z", "x", "x", "b", "p", "n", "j", "t", "r", "e"];
+const TYPE_LETTERS = ["l", "h", "s", "z", "x", "x", "b", "p", "n", "j", "t", "r", "e"];
 /**
  * All keys of the _free_ databases, which the reference does not model (oracle/free_databases.ts).
  */
-export const FREE_KEYS: readonly Bytes[] = [...new Set(LETTERS)]
+export const FREE_KEYS: readonly Bytes[] = [...new Set(TYPE_LETTERS)]
   .flatMap((letter) => [`${letter}0`, `${letter}1`]);
 const EXPIRE_ALL = "for _,k in ipairs(KEYS) do redis.call('PEXPIRE',k,ARGV[1]) end";
 const EXPIRE_ALL_AT = "local t=redis.call('TIME') local at=t[1]*1000+t[2]/1000+ARGV[1] " +
@@ -46,7 +46,7 @@ export const BLOCKING_NAMES: readonly string[] = [
   "XREAD",
 ];
 const GROUPS = ["g0", "g1"];
-/** Reads that a script calls, so that the log's digest has their replies. */
+/** Reads that a script calls, so that the digest has their replies. "|" separates arguments. */
 const READS: Readonly<Record<string, readonly string[]>> = {
   l: ["LRANGE|1|4", "LINDEX|-2", "LPOS|e3", "LLEN"],
   h: ["HGETALL", "HGET|e3", "HSCAN|0|COUNT|3", "HPTTL|FIELDS|1|e2", "HLEN", "HRANDFIELD"],
@@ -81,7 +81,7 @@ const READS: Readonly<Record<string, readonly string[]>> = {
 
 /** The letter of the keys that most commands of a run use. */
 export function drawFocus(random: Prng): string {
-  return random.pick(LETTERS);
+  return random.pick(TYPE_LETTERS);
 }
 
 /** A write to a free database, where no reference needs to know its effect. */
@@ -97,8 +97,10 @@ export function freeCommand(random: Prng, db: number, focus: string): Bytes[] {
   if (chance < 0.34) return fillingScript(random, letter, key);
   if (chance < 0.35) return sizedScript(random, key);
   if (chance < 0.37) return repeatingScript(random, letter, key, other);
-  if (chance < 0.38) return blockCommand(random, key, other);
-  if (chance < 0.42) return calledCommand(random, key, elementCommand(random, letter, key, other));
+  if (chance < 0.38) return blockingCommand(random, key, other);
+  if (chance < 0.42) {
+    return storedScriptCommand(random, key, elementCommand(random, letter, key, other));
+  }
   if (chance < 0.52) return batchScript(random, letter, key, other);
   if (chance < 0.72 && LARGE_LETTERS.includes(letter)) return largeCommand(random, letter, key);
   return elementCommand(random, letter, key, other);
@@ -108,7 +110,8 @@ export function freeCommand(random: Prng, db: number, focus: string): Bytes[] {
 export function freeTransaction(random: Prng, db: number, focus: string): Bytes[][] {
   const queue: Bytes[][] = [];
   for (let left = 1 + random.below(5); left > 0; left--) {
-    const letter = random.next() < 0.5 ? focus : random.next() < 0.5 ? "s" : drawFocus(random);
+    let letter = focus;
+    if (random.next() >= 0.5) letter = random.next() < 0.5 ? "s" : drawFocus(random);
     const at = random.below(2);
     const key = `${letter}${at}`;
     const other = `${letter}${1 - at}`;
@@ -117,7 +120,7 @@ export function freeTransaction(random: Prng, db: number, focus: string): Bytes[
     else if (chance < 0.4) queue.push(["SRANDMEMBER", "s0"], ["SPOP", "s0"]);
     else if (chance < 0.5) {
       queue.push(["SELECT", String(random.next() < 0.5 ? db : otherFreeDb(db))]);
-    } else if (chance < 0.6) queue.push(blockCommand(random, key, other));
+    } else if (chance < 0.6) queue.push(blockingCommand(random, key, other));
     else queue.push(elementCommand(random, letter, key, other));
   }
   return [["MULTI"], ...queue, ["EXEC"]];
@@ -179,8 +182,8 @@ function readingScript(random: Prng, letter: string, key: Bytes): Bytes[] {
 function directRead(random: Prng, letter: string, key: Bytes): Bytes[] {
   const reads = READS[letter];
   const [name, ...args] = random.pick(reads).split("|");
-  const at = name === "XINFO" || name === "JSON.DEBUG" ? 1 : 0;
-  return [name, ...args.slice(0, at), key, ...args.slice(at)];
+  const keyAt = name === "XINFO" || name === "JSON.DEBUG" ? 1 : 0;
+  return [name, ...args.slice(0, keyAt), key, ...args.slice(keyAt)];
 }
 
 /**
@@ -232,14 +235,14 @@ function fillingScript(random: Prng, letter: string, key: Bytes): Bytes[] {
 function elementCommand(random: Prng, letter: string, key: Bytes, other: Bytes): Bytes[] {
   const element = () => `e${random.below(30)}`;
   const number = () => String(random.below(9));
-  const some = [element(), element(), element()].slice(random.below(3));
+  const elements = [element(), element(), element()].slice(random.below(3));
   const side = () => random.next() < 0.5 ? "LEFT" : "RIGHT";
-  const one = (...commands: Bytes[][]) => random.pick(commands);
+  const oneOf = (...commands: Bytes[][]) => random.pick(commands);
   switch (letter) {
     case "l":
-      return one(
-        ["RPUSH", key, ...some],
-        ["LPUSH", key, ...some],
+      return oneOf(
+        ["RPUSH", key, ...elements],
+        ["LPUSH", key, ...elements],
         ["LMOVE", key, other, side(), side()],
         ["LPOP", key, number()],
         ["LINSERT", key, "BEFORE", element(), element()],
@@ -249,10 +252,10 @@ function elementCommand(random: Prng, letter: string, key: Bytes, other: Bytes):
         ["SORT", key, "ALPHA", "STORE", other],
       );
     case "h":
-      return one(
-        ["HSET", key, ...some.flatMap((each) => [each, number()])],
+      return oneOf(
+        ["HSET", key, ...elements.flatMap((each) => [each, number()])],
         ["HSETNX", key, element(), number()],
-        ["HDEL", key, ...some],
+        ["HDEL", key, ...elements],
         ["HPEXPIRE", key, String(1 + random.below(500)), "FIELDS", "1", element()],
         ["HPEXPIRE", key, String(1 + random.below(500)), "FIELDS", "2", element(), element()],
         ["HPERSIST", key, "FIELDS", "1", element()],
@@ -260,10 +263,10 @@ function elementCommand(random: Prng, letter: string, key: Bytes, other: Bytes):
         ["HGETDEL", key, "FIELDS", "1", element()],
       );
     case "s":
-      return one(
-        ["SADD", key, ...some],
-        ["SADD", key, ...some, element(), element()],
-        ["SREM", key, ...some],
+      return oneOf(
+        ["SADD", key, ...elements],
+        ["SADD", key, ...elements, element(), element()],
+        ["SREM", key, ...elements],
         ["SMOVE", key, other, element()],
         ["SPOP", key],
         ["SPOP", key, number()],
@@ -271,11 +274,11 @@ function elementCommand(random: Prng, letter: string, key: Bytes, other: Bytes):
         ["SDIFFSTORE", other, key, other],
       );
     case "z":
-      return one(
-        ["ZADD", key, ...some.flatMap((each) => [number(), each])],
+      return oneOf(
+        ["ZADD", key, ...elements.flatMap((each) => [number(), each])],
         ["ZADD", key, "GT", number(), element()],
         ["ZINCRBY", key, "-1.5", element()],
-        ["ZREM", key, ...some],
+        ["ZREM", key, ...elements],
         ["ZPOPMIN", key],
         ["ZPOPMAX", key, "2"],
         ["ZREMRANGEBYRANK", key, "1", "2"],
@@ -294,7 +297,7 @@ function elementCommand(random: Prng, letter: string, key: Bytes, other: Bytes):
     case "e":
       return sketchCommand(random, key, other);
     case "b":
-      return one(
+      return oneOf(
         ["SETBIT", key, String(random.below(200)), "1"],
         ["SETRANGE", key, number(), element()],
         ["BITFIELD", key, "INCRBY", "u5", number(), "3"],
@@ -303,9 +306,13 @@ function elementCommand(random: Prng, letter: string, key: Bytes, other: Bytes):
         ["GETDEL", key],
       );
     case "p":
-      return one(["PFADD", key, ...some], ["PFADD", key, ...some], ["PFMERGE", key, other]);
+      return oneOf(["PFADD", key, ...elements], ["PFADD", key, ...elements], [
+        "PFMERGE",
+        key,
+        other,
+      ]);
   }
-  return one(
+  return oneOf(
     ["INCRBY", key, number()],
     ["INCRBYFLOAT", key, "0.25"],
     ["GETEX", key, "PX", String(1 + random.below(500))],
@@ -318,7 +325,7 @@ function elementCommand(random: Prng, letter: string, key: Bytes, other: Bytes):
 }
 
 /** Ids start again, after those of the remaining entries. */
-const BEGIN_ANEW = "redis.pcall('XTRIM',KEYS[1],'MAXLEN',ARGV[1]) " +
+const RESTART_IDS = "redis.pcall('XTRIM',KEYS[1],'MAXLEN',ARGV[1]) " +
   "redis.pcall('XSETID',KEYS[1],'0-1') " +
   "for i=2,ARGV[2] do redis.pcall('XADD',KEYS[1],'0-'..i,'f','v') end";
 
@@ -350,9 +357,9 @@ function streamCommand(random: Prng, key: Bytes): Bytes[] {
     case 8:
       return ["XAUTOCLAIM", key, group, consumer, below(300), "0", "COUNT", "2"];
     case 9:
-      return onFirst(key, `'XACK',KEYS[1],'${group}'`);
+      return onFirstEntries(key, `'XACK',KEYS[1],'${group}'`);
     case 10:
-      return onFirst(key, `'XDEL',KEYS[1]`);
+      return onFirstEntries(key, `'XDEL',KEYS[1]`);
     case 11:
       return ["XREADGROUP", "GROUP", group, consumer, "STREAMS", key, "0"];
     case 13:
@@ -360,28 +367,28 @@ function streamCommand(random: Prng, key: Bytes): Bytes[] {
     case 14:
       return ["XREADGROUP", "GROUP", group, consumer, "CLAIM", below(300), "STREAMS", key, ">"];
     case 15:
-      return onFirst(key, `'XNACK',KEYS[1],'${group}','FAIL','IDS',1`);
+      return onFirstEntries(key, `'XNACK',KEYS[1],'${group}','FAIL','IDS',1`);
     case 16:
-      return onFirst(key, `'XDEL',KEYS[1]`, 1);
+      return onFirstEntries(key, `'XDEL',KEYS[1]`, /* count */ 1);
     case 17:
       return random.next() < 0.4
         ? ["XGROUP", "DELCONSUMER", key, group, consumer]
-        : ["EVAL", BEGIN_ANEW, "1", key, below(2), below(6)];
+        : ["EVAL", RESTART_IDS, "1", key, below(2), below(6)];
     default:
       return ["XADD", key, "*", "f", "v".repeat(random.below(40))];
   }
 }
 
 /** A command that is blocked for a moment, or for longer. */
-function blockCommand(random: Prng, key: Bytes, other: Bytes): Bytes[] {
+function blockingCommand(random: Prng, key: Bytes, other: Bytes): Bytes[] {
   const isLong = random.next() < 0.2;
   const seconds = `${isLong ? 1 : 0}.${1 + random.below(4)}`;
   const side = () => random.next() < 0.5 ? "LEFT" : "RIGHT";
   const group = ["GROUP", random.pick(GROUPS), `c${random.below(3)}`];
-  const one = (...commands: Bytes[][]) => random.pick(commands);
+  const oneOf = (...commands: Bytes[][]) => random.pick(commands);
   switch (key[0]) {
     case "l":
-      return one(
+      return oneOf(
         ["BLPOP", key, other, seconds],
         ["BRPOP", other, key, seconds],
         ["BLMOVE", key, other, side(), side(), seconds],
@@ -390,7 +397,7 @@ function blockCommand(random: Prng, key: Bytes, other: Bytes): Bytes[] {
         ["BLMPOP", seconds, "2", key, other, side(), "COUNT", "3"],
       );
     case "z":
-      return one(
+      return oneOf(
         ["BZPOPMIN", key, other, seconds],
         ["BZPOPMAX", key, seconds],
         ["BZMPOP", seconds, "2", key, other, "MIN", "COUNT", "2"],
@@ -405,7 +412,7 @@ function blockCommand(random: Prng, key: Bytes, other: Bytes): Bytes[] {
 }
 
 /** Calls a command through a stored script or function, which may not be loaded yet. */
-function calledCommand(random: Prng, key: Bytes, argv: readonly Bytes[]): Bytes[] {
+function storedScriptCommand(random: Prng, key: Bytes, argv: readonly Bytes[]): Bytes[] {
   const chance = random.next();
   if (chance < 0.1) return ["SCRIPT", "LOAD", CALL];
   if (chance < 0.2) return ["FUNCTION", "LOAD", "REPLACE", CALL_LIBRARY];
@@ -424,7 +431,7 @@ function batchScript(random: Prng, letter: string, key: Bytes, other: Bytes): By
 }
 
 /** Calls a command with the first ids of a stream, which only the stream knows. */
-function onFirst(key: Bytes, call: string, count = 3): Bytes[] {
+function onFirstEntries(key: Bytes, call: string, count = 3): Bytes[] {
   const first = `redis.pcall('XRANGE',KEYS[1],'-','+','COUNT',${count})`;
   const script = `local r=${first} for _,e in ipairs(r) do redis.pcall(${call},e[1]) end`;
   return ["EVAL", script, "1", key];

@@ -14,7 +14,7 @@ export const JSON_READS: readonly string[] = [
 
 const PATHS = ["$", "$.a", "$.b", "$.a[0]", "$.a[-1]", "$.o.b", "$..b", "$..a", "$.*", "$.o.a[1:]"];
 const VALUES = ["1", "2.5", '"x"', "[]", "null", '{"b":1,"a":[3]}', '{"a":null,"o":{"a":[1,2]}}'];
-const WHOLE = '{"a":[1,"x",{"b":2}],"b":5,"o":{"a":[1,2,3],"b":true}}';
+const DOCUMENT = '{"a":[1,"x",{"b":2}],"b":5,"o":{"a":[1,2,3],"b":true}}';
 
 /** A change of a JSON document. The arguments contain no spaces. */
 export function jsonCommand(random: Prng, key: Bytes, other: Bytes): Bytes[] {
@@ -45,7 +45,7 @@ export function jsonCommand(random: Prng, key: Bytes, other: Bytes): Bytes[] {
     case 10:
       return random.next() < 0.3 ? ["JSON.CLEAR", key, path] : ["JSON.SET", key, path, value, "NX"];
     case 11:
-      return ["JSON.SET", key, "$", WHOLE];
+      return ["JSON.SET", key, "$", DOCUMENT];
     default:
       return ["JSON.SET", key, path, value];
   }

@@ -1,7 +1,10 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { Prng } from "../../base/prng.ts";
 
-/** Collections that are renamed, copied, moved and expire. Their first letter gives their type. */
+/**
+ * Collections that are renamed, copied, moved and expire. Their first letter gives their type: a is
+ * a list, k a hash, m a set, and y a sorted set.
+ */
 const KEYS = ["a0", "a1", "k0", "k1", "m0", "m1", "y0", "y1"];
 const LIFE_MS_MAX = 1500;
 
@@ -39,19 +42,21 @@ function elementCommand(random: Prng, token: string, key: string): Bytes[] {
   if (key.startsWith("a")) return listCommand(random, token, key);
   if (key.startsWith("k")) {
     if (random.next() < 0.25) return ["HDEL", key, field];
-    const more = fields(random).flatMap((each) => [each, "v"]);
+    const more = randomFields(random).flatMap((each) => [each, "v"]);
     return ["HSET", key, ...more, field, token];
   }
   if (key.startsWith("m")) {
-    return random.next() < 0.75 ? ["SADD", key, ...fields(random), field] : ["SREM", key, field];
+    return random.next() < 0.75
+      ? ["SADD", key, ...randomFields(random), field]
+      : ["SREM", key, field];
   }
   return random.next() < 0.75
-    ? ["ZADD", key, ...[...fields(random), field].flatMap((each) => [score(random), each])]
+    ? ["ZADD", key, ...[...randomFields(random), field].flatMap((each) => [score(random), each])]
     : ["ZREM", key, field];
 }
 
 /** Adds few fields, but more than are overwritten, so that collections grow. */
-function fields(random: Prng): Bytes[] {
+function randomFields(random: Prng): Bytes[] {
   return Array.from({ length: random.below(6) }, () => `f${random.below(20)}`);
 }
 
@@ -82,7 +87,7 @@ function listCommand(random: Prng, token: string, key: string): Bytes[] {
     case 6:
       return ["LPUSH", key, element, token];
     default:
-      return ["RPUSH", key, token, ...fields(random), element];
+      return ["RPUSH", key, token, ...randomFields(random), element];
   }
 }
 

@@ -24,7 +24,7 @@ export function administrationCommand(random: Prng): Bytes[] {
 }
 
 /** Commands that would change the default tenant's checked data if they left their own tenant. */
-const SWEEPING: readonly (readonly Bytes[])[] = [
+const ISOLATION_PROBES: readonly (readonly Bytes[])[] = [
   ["FLUSHALL"],
   ["SWAPDB", "0", "2"],
   ["SWAPDB", "1", "3"],
@@ -35,5 +35,5 @@ const SWEEPING: readonly (readonly Bytes[])[] = [
 ];
 
 export function sweepingCommand(random: Prng): readonly Bytes[] {
-  return random.pick(SWEEPING);
+  return random.pick(ISOLATION_PROBES);
 }
