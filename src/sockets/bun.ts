@@ -52,14 +52,14 @@ class BunConnection implements StreamSocket {
   /** Undefined until it is connected. */
   #socket: BunSocket | undefined;
   /** The data that the socket has not accepted yet. */
-  #waiting: Uint8Array[] = [];
+  #unsentChunks: Uint8Array[] = [];
   writableLength = 0;
   #listeners: Record<string, Listener[] | undefined> = {};
   onData: (chunk: Buffer) => void = () => {};
   /** Whether `end` was called. This side closes once all waiting data is sent. */
   #isEnding = false;
   /** Whether the other end has closed its side. */
-  #hasEnded = false;
+  #hasPeerEnded = false;
   #isClosed = false;
 
   /** Attaches the connected socket, and sends what was written before. */
@@ -112,13 +112,13 @@ class BunConnection implements StreamSocket {
   writeCopy(buffer: Buffer, start: number, end: number): void {
     if (this.#isEnding || this.#isClosed) return;
     const from = start + (this.writableLength > 0 ? 0 : this.#send(buffer, start, end - start));
-    if (from < end) this.#keep(Buffer.from(buffer.subarray(from, end)));
+    if (from < end) this.#enqueue(Buffer.from(buffer.subarray(from, end)));
   }
 
   #write(bytes: Uint8Array, length: number): void {
-    if (this.writableLength > 0) return this.#keep(bytes);
+    if (this.writableLength > 0) return this.#enqueue(bytes);
     const taken = this.#send(bytes, 0, length);
-    if (taken < length) this.#keep(bytes.subarray(taken));
+    if (taken < length) this.#enqueue(bytes.subarray(taken));
   }
 
   /** Returns how many bytes the socket has taken. */
@@ -126,23 +126,23 @@ class BunConnection implements StreamSocket {
     return Math.max(0, this.#socket?.write(bytes, start, length) ?? 0);
   }
 
-  #keep(bytes: Uint8Array): void {
-    this.#waiting.push(bytes);
+  #enqueue(bytes: Uint8Array): void {
+    this.#unsentChunks.push(bytes);
     this.writableLength += bytes.length;
   }
 
   /** The socket accepts more data. */
   drained(): void {
     if (this.writableLength === 0) return;
-    while (this.#waiting.length > 0) {
-      const [bytes] = this.#waiting;
+    while (this.#unsentChunks.length > 0) {
+      const [bytes] = this.#unsentChunks;
       const taken = this.#send(bytes, 0, bytes.length);
       this.writableLength -= taken;
       if (taken < bytes.length) {
-        this.#waiting[0] = bytes.subarray(taken);
+        this.#unsentChunks[0] = bytes.subarray(taken);
         return;
       }
-      this.#waiting.shift();
+      this.#unsentChunks.shift();
     }
     if (this.#isEnding) this.#endSide();
     else this.#emit("drain");
@@ -156,14 +156,14 @@ class BunConnection implements StreamSocket {
 
   #endSide(): void {
     if (this.#socket === undefined) return;
-    if (this.#hasEnded) this.#socket.close();
+    if (this.#hasPeerEnded) this.#socket.close();
     else this.#socket.shutdown();
     this.#emit("finish");
   }
 
   /** The other end has closed its side. */
   ended(): void {
-    this.#hasEnded = true;
+    this.#hasPeerEnded = true;
     this.#emit("end");
     // Both sides are closed.
     if (this.#isEnding && this.writableLength === 0) this.destroy();
@@ -176,7 +176,7 @@ class BunConnection implements StreamSocket {
   closed(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.#waiting = [];
+    this.#unsentChunks = [];
     this.writableLength = 0;
     this.#emit("close");
   }
@@ -249,12 +249,12 @@ export function listenWithBun(
 class BunServer implements SocketListener {
   readonly port: number;
   #listener: BunListener | undefined;
-  #connections = 0;
+  #connectionCount = 0;
   #onClosed: (() => void) | undefined;
 
   constructor(options: ListenOptions, accept: (socket: StreamSocket) => void) {
     const { host, port, path, keepAliveMs, allowHalfOpen, catchesExceptions } = options;
-    const caught = ({ data }: BunSocket, error: unknown): void => data?.failed(error);
+    const reportError = ({ data }: BunSocket, error: unknown): void => data?.failed(error);
     this.#listener = bun().listen({
       ...(path === undefined
         ? { hostname: host, port, ipv6Only: options.ipv6Only === true }
@@ -264,19 +264,19 @@ class BunServer implements SocketListener {
         ...HANDLERS,
         open: (socket: BunSocket) => {
           if (path === undefined) setTcpOptions(socket, keepAliveMs);
-          this.#connections++;
+          this.#connectionCount++;
           accept(new BunConnection().opened(socket));
         },
-        error: catchesExceptions ? caught : undefined,
-        close: ({ data }: BunSocket) => this.#closed(data),
+        error: catchesExceptions ? reportError : undefined,
+        close: ({ data }: BunSocket) => this.#onConnectionClosed(data),
       },
     });
     this.port = this.#listener.port ?? port;
   }
 
-  #closed(connection: BunConnection): void {
+  #onConnectionClosed(connection: BunConnection): void {
     connection.closed();
-    this.#connections--;
+    this.#connectionCount--;
     this.#reportIfClosed();
   }
 
@@ -288,7 +288,7 @@ class BunServer implements SocketListener {
   }
 
   #reportIfClosed(): void {
-    if (this.#connections > 0 || this.#listener !== undefined) return;
+    if (this.#connectionCount > 0 || this.#listener !== undefined) return;
     const onClosed = this.#onClosed;
     this.#onClosed = undefined;
     onClosed?.();

@@ -89,11 +89,11 @@ export function isSelfIssued({ subject, issuer }: X509Certificate): boolean {
 /** Whether a certificate names this issuer, and has its signature. */
 export function hasIssued(issuer: X509Certificate, certificate: X509Certificate): boolean {
   if (issuer.subject !== certificate.issuer) return false;
-  if (isValid(() => certificate.verify(issuer.publicKey))) return true;
+  if (succeeds(() => certificate.verify(issuer.publicKey))) return true;
   // On Deno 2.9.6, `certificate.verify` supports neither RSA-PSS nor P-521.
   const [signed, , bits] = partsOf(certificate.raw);
   return [256, 384, 512].some((size) =>
-    isValid(() => {
+    succeeds(() => {
       const key = issuer.publicKey;
       const pss = { key, padding: constants.RSA_PKCS1_PSS_PADDING, saltLength: size / 8 };
       const signature = contentOf(bits).subarray(1);
@@ -102,7 +102,7 @@ export function hasIssued(issuer: X509Certificate, certificate: X509Certificate)
   );
 }
 
-function isValid(check: () => boolean): boolean {
+function succeeds(check: () => boolean): boolean {
   try {
     return check();
   } catch {

@@ -14,14 +14,14 @@ interface Handles {
  */
 export function addBackpressure(socket: Socket): void {
   let isStopped = false;
-  const follow = (): void => {
+  const syncReading = (): void => {
     if (socket.destroyed || socket.isPaused() === isStopped) return;
     isStopped = !isStopped;
     const tcp = (socket as Handles)._handle?._parent;
     if (isStopped) tcp?.readStop?.();
     else tcp?.readStart?.();
   };
-  socket.on("pause", follow).on("resume", follow);
+  socket.on("pause", syncReading).on("resume", syncReading);
 }
 
 const EVENTS = ["secureConnect", "data", "drain", "end", "finish", "close", "error", "timeout"];
@@ -34,8 +34,8 @@ export class DeferredTlsSocket extends EventEmitter implements DialedSocket {
   /** The TCP socket, and later the TLS socket around it. */
   #socket: Socket;
   /** The calls that wait for the TLS socket; undefined once it exists. */
-  #waiting: (() => void)[] | undefined = [];
-  #waitingBytes = 0;
+  #deferredCalls: (() => void)[] | undefined = [];
+  #deferredBytes = 0;
 
   constructor(tcp: Socket, secure: (tcp: Socket) => Socket) {
     super();
@@ -50,9 +50,9 @@ export class DeferredTlsSocket extends EventEmitter implements DialedSocket {
       }
       addBackpressure(this.#socket);
       this.#forward(this.#socket, EVENTS);
-      const waiting = this.#waiting!;
-      this.#waiting = undefined;
-      for (const call of waiting) call();
+      const calls = this.#deferredCalls!;
+      this.#deferredCalls = undefined;
+      for (const call of calls) call();
       this.emit("connect");
     });
   }
@@ -70,7 +70,7 @@ export class DeferredTlsSocket extends EventEmitter implements DialedSocket {
     return (this.#socket as DialedSocket).authorized;
   }
   get writableLength(): number {
-    return this.#waiting === undefined ? this.#socket.writableLength : this.#waitingBytes;
+    return this.#deferredCalls === undefined ? this.#socket.writableLength : this.#deferredBytes;
   }
   get writableNeedDrain(): boolean {
     return this.#socket.writableNeedDrain;
@@ -78,9 +78,9 @@ export class DeferredTlsSocket extends EventEmitter implements DialedSocket {
 
   write(data: string | Uint8Array): boolean {
     const bytes = typeof data === "string" ? Buffer.from(data, "latin1") : data;
-    if (this.#waiting === undefined) return this.#socket.write(bytes);
-    this.#waitingBytes += bytes.length;
-    this.#waiting.push(() => this.#socket.write(bytes));
+    if (this.#deferredCalls === undefined) return this.#socket.write(bytes);
+    this.#deferredBytes += bytes.length;
+    this.#deferredCalls.push(() => this.#socket.write(bytes));
     return true;
   }
 
@@ -110,13 +110,15 @@ export class DeferredTlsSocket extends EventEmitter implements DialedSocket {
   }
 
   #withTls(call: () => void): void {
-    if (this.#waiting === undefined) call();
-    else this.#waiting.push(call);
+    if (this.#deferredCalls === undefined) call();
+    else this.#deferredCalls.push(call);
   }
 
   #forward(socket: Socket, events: readonly string[]): void {
     for (const event of events) {
-      socket.on(event, (value: unknown) => socket === this.#socket && this.emit(event, value));
+      socket.on(event, (value: unknown) => {
+        if (socket === this.#socket) this.emit(event, value);
+      });
     }
   }
 }

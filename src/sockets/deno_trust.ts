@@ -39,7 +39,7 @@ export function distrustOf(
   const sent = (socket as Handle)._handle?.getPeerCertificateChain?.()?.certificates ?? [];
   try {
     const chain = sent.slice(0, 1 + ISSUERS_MAX).map((each) => new X509Certificate(each));
-    const reason = isCanonical(sent[0]) ? defectOf(chain, authorities, purpose) : "is malformed";
+    const reason = isCanonical(sent[0]) ? chainDefect(chain, authorities, purpose) : "is malformed";
     return reason && `the certificate of ${oneLine(chain[0].subject)} ${reason}`;
   } catch {
     return "the certificate cannot be read";
@@ -47,7 +47,7 @@ export function distrustOf(
 }
 
 /** Why a certificate chain is not trusted, as the end of a sentence; undefined if it is trusted. */
-function defectOf(
+function chainDefect(
   [own, ...attached]: readonly X509Certificate[],
   authorities: readonly X509Certificate[],
   purpose: Purpose,

@@ -30,24 +30,24 @@ function contentAt(
 ): { readonly start: number; readonly end: number } {
   const first = bytes[at + 1];
   if (first < LONG_LENGTH) return { start: at + 2, end: at + 2 + first };
-  const size = first - LONG_LENGTH;
+  const lengthBytes = first - LONG_LENGTH;
   let length = 0;
-  for (let i = 0; i < size; i++) length = length * 256 + bytes[at + 2 + i];
-  return { start: at + 2 + size, end: at + 2 + size + length };
+  for (let i = 0; i < lengthBytes; i++) length = length * 256 + bytes[at + 2 + i];
+  return { start: at + 2 + lengthBytes, end: at + 2 + lengthBytes + length };
 }
 
 /** A SEQUENCE of values. */
 export function sequence(parts: readonly Uint8Array[]): Uint8Array {
-  return encoded(TAG.sequence, Buffer.concat(parts));
+  return encodeValue(TAG.sequence, Buffer.concat(parts));
 }
 
 /** A BIT STRING of whole bytes. Its first byte counts the unused bits. */
 export function bits(bytes: Uint8Array): Uint8Array {
-  return encoded(TAG.bits, Buffer.concat([Uint8Array.of(0), bytes]));
+  return encodeValue(TAG.bits, Buffer.concat([Uint8Array.of(0), bytes]));
 }
 
 /** A value with less than 64 KiB of content. */
-function encoded(tag: number, content: Uint8Array): Uint8Array {
+function encodeValue(tag: number, content: Uint8Array): Uint8Array {
   const { length } = content;
   const digits = length > 0xff ? [length >>> 8, length & 0xff] : [length];
   const header = length < LONG_LENGTH

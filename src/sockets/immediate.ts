@@ -8,7 +8,7 @@ import { DeferredTlsSocket } from "./deno_tls.ts";
 
 /** The bytes to encrypt in one step. Deno 2.9.6 encrypts at most 48 KiB of a write at a time. */
 const SLICE_BYTES = 32 * 1024;
-const BUFFER = "buffer" as BufferEncoding;
+const BUFFER_ENCODING = "buffer" as BufferEncoding;
 
 interface SecureStream extends Socket {
   encrypted?: boolean;
@@ -57,11 +57,11 @@ function writeThroughTcp(socket: SecureStream): boolean {
     const records: Uint8Array[] = [];
     tls.attachJsStream();
     for (let at = 0; at < bytes.length; at += SLICE_BYTES) {
-      encrypt(bytes.subarray(at, at + SLICE_BYTES), BUFFER, () => {});
+      encrypt(bytes.subarray(at, at + SLICE_BYTES), BUFFER_ENCODING, () => {});
       records.push(tls.drainEncOut());
     }
     tls.attach(tls._nativeTcpHandle!);
-    tcp._write(Buffer.concat(records), BUFFER, done);
+    tcp._write(Buffer.concat(records), BUFFER_ENCODING, done);
   };
   socket._write = (chunk, encoding, done) => send(bytesOf({ chunk, encoding }), done);
   socket._writev = (chunks, done) => send(Buffer.concat(chunks.map(bytesOf)), done);

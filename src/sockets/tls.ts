@@ -39,12 +39,12 @@ function handshake(dial: TlsDial, tcp?: Socket): TLSSocket {
   const ca = verifies === "nothing" ? undefined : dial.ca ?? defaultAuthorities();
   const options: ConnectionOptions = {
     ...contextOptions({ ...dial, ca }),
-    ...tcp === undefined ? { port, lookup } : { socket: tcp },
+    ...(tcp === undefined ? { port, lookup } : { socket: tcp }),
     host,
     servername,
     rejectUnauthorized: verifies !== "nothing",
     checkServerIdentity(name, certificate) {
-      const reason = IS_DENO && ca && distrustOf(socket, parsed(ca), "serverAuth");
+      const reason = IS_DENO && ca && distrustOf(socket, cachedCertificates(ca), "serverAuth");
       if (reason) return new Error(reason);
       dial.onCertificate?.(certificate.fingerprint256);
       return verifies === "name" ? tls.checkServerIdentity(name, certificate) : undefined;
@@ -97,7 +97,7 @@ export class TlsServer {
     }, (socket) => this.#finish(socket));
     this.#server.on("connection", (socket: Socket) => this.#begin(socket));
     this.#server.on("tlsClientError", (error, socket) => {
-      this.#fail(socket, socket.authorizationError ? unverified(socket) : error.message);
+      this.#fail(socket, socket.authorizationError ? verificationFailure(socket) : error.message);
     });
   }
 
@@ -111,37 +111,39 @@ export class TlsServer {
     this.#material = material;
   }
 
-  /** Takes over a connection from another listener. Call it in the `data` event of `first`. */
-  adopt(socket: Socket, first: Buffer): void {
-    socket.pause().unshift(first);
+  /** Takes over a connection from another listener. Call it in the `data` event of `firstChunk`. */
+  adopt(socket: Socket, firstChunk: Buffer): void {
+    socket.pause().unshift(firstChunk);
     const wrap = (): boolean => !socket.destroyed && this.#server.emit("connection", socket);
     // Deno 2.9.6 keeps reading in this event loop iteration, and would pass the new bytes to TLS
-    // before `first`.
+    // before `firstChunk`.
     if (IS_DENO) setImmediate(wrap);
     else wrap();
   }
 
   #begin(socket: Socket): void {
     socket.on("error", () => {});
-    const secured = this.#options.begin(socket);
-    if (secured === undefined) return void socket.destroy();
+    const onSecured = this.#options.begin(socket);
+    if (onSecured === undefined) return void socket.destroy();
     const handshakes = this.#handshakes;
-    const ends = endsOf(socket);
-    handshakes.set(ends, secured);
-    socket.on("close", () => handshakes.get(ends) === secured && handshakes.delete(ends));
+    const key = connectionKey(socket);
+    handshakes.set(key, onSecured);
+    socket.on("close", () => {
+      if (handshakes.get(key) === onSecured) handshakes.delete(key);
+    });
   }
 
   #finish(socket: TLSSocket): void {
-    const ends = endsOf(socket);
-    const secured = this.#handshakes.get(ends);
-    this.#handshakes.delete(ends);
-    if (secured === undefined) return this.#fail(socket, "the connection is closed");
+    const key = connectionKey(socket);
+    const onSecured = this.#handshakes.get(key);
+    this.#handshakes.delete(key);
+    if (onSecured === undefined) return this.#fail(socket, "the connection is closed");
     const refusal = this.#refusalOf(socket);
     if (refusal !== undefined) return this.#fail(socket, refusal);
     // Set this only now. Otherwise a connection that ends during its handshake would stay open.
     socket.allowHalfOpen = this.#options.allowHalfOpen;
     if (IS_DENO) addBackpressure(socket);
-    secured(socket.setNoDelay(true));
+    onSecured(socket.setNoDelay(true));
   }
 
   /** Why the client's certificate, or its absence, is refused; undefined if it is accepted. */
@@ -151,8 +153,8 @@ export class TlsServer {
     if (!socket.authorized && Object.keys(socket.getPeerCertificate() ?? {}).length === 0) {
       return authClients === "yes" ? "the client has sent no certificate" : undefined;
     }
-    const reason = IS_DENO ? distrustOf(socket, parsed(ca!), "clientAuth") : undefined;
-    return reason ?? (socket.authorized ? undefined : unverified(socket));
+    const reason = IS_DENO ? distrustOf(socket, cachedCertificates(ca!), "clientAuth") : undefined;
+    return reason ?? (socket.authorized ? undefined : verificationFailure(socket));
   }
 
   #fail(socket: TLSSocket, reason: string): void {
@@ -178,11 +180,18 @@ export function defaultCiphers(): string {
 export function runtimeDefectOf(material: TlsMaterial, isForPeers: boolean): string | undefined {
   if (!IS_DENO) return undefined;
   const { cert, ca, authClients } = material;
-  if (isForPeers && !hasVersion3(parsed(cert)[0])) return `the certificate ${OLD_VERSION}`;
+  if (isForPeers && !hasVersion3(cachedCertificates(cert)[0])) {
+    return `the certificate ${OLD_VERSION}`;
+  }
   if (ca === undefined || (authClients === "no" && !isForPeers)) return undefined;
-  const bytes = [cert, ca].flatMap(parsed).reduce((sum, { raw }) => sum + raw.length, 0);
+  const bytes = [cert, ca].flatMap(cachedCertificates).reduce(
+    (sum, { raw }) => sum + raw.length,
+    0,
+  );
   if (bytes <= HANDSHAKE_BYTES_MAX) return undefined;
-  return `Deno sends all ${parsed(ca).length} certificates of --tls-ca-cert-file in each ` +
+  return `Deno sends all ${
+    cachedCertificates(ca).length
+  } certificates of --tls-ca-cert-file in each ` +
     "handshake, which clients refuse as too long: keep only the CAs of your clients and nodes";
 }
 
@@ -194,36 +203,37 @@ function serverContext(material: TlsMaterial): SecureContextOptions {
   const { cert, ca, authClients } = material;
   if (!IS_DENO || ca === undefined || authClients !== "no") return contextOptions(material);
   // Deno 2.9.6 appends all CAs to the chain. Other runtimes append the missing issuers.
-  const issuers = pathOf(parsed(cert).at(-1)!, parsed(ca), Date.now()).slice(1);
+  const issuers = pathOf(cachedCertificates(cert).at(-1)!, cachedCertificates(ca), Date.now())
+    .slice(1);
   return { ...contextOptions(material), ca: issuers.map(String) };
 }
 
 const parsedFiles = new WeakMap<Buffer, readonly X509Certificate[]>();
 
-function parsed(pem: Buffer): readonly X509Certificate[] {
+function cachedCertificates(pem: Buffer): readonly X509Certificate[] {
   if (!parsedFiles.has(pem)) parsedFiles.set(pem, certificatesIn(pem));
   return parsedFiles.get(pem)!;
 }
 
-let defaults: Buffer | undefined;
+let defaultAuthoritiesPem: Buffer | undefined;
 
 /** The system's CAs, and those that the runtime trusts by itself: Mozilla's, and added ones. */
 function defaultAuthorities(): Buffer {
-  if (defaults !== undefined) return defaults;
+  if (defaultAuthoritiesPem !== undefined) return defaultAuthoritiesPem;
   // Node.js has getCACertificates from 22.15 on.
   const all = tls.getCACertificates === undefined
     ? [...tls.rootCertificates]
     : [...tls.getCACertificates("default"), ...tls.getCACertificates("system")];
   if (IS_DENO && process.env.DENO_CERT) all.push(readFileSync(process.env.DENO_CERT, "latin1"));
   const distinct = new Map(all.map((pem) => [pem.replace(/\s/g, ""), pem]));
-  defaults = Buffer.from([...distinct.values()].join("\n"), "latin1");
-  return defaults;
+  defaultAuthoritiesPem = Buffer.from([...distinct.values()].join("\n"), "latin1");
+  return defaultAuthoritiesPem;
 }
 
-function unverified({ authorizationError }: TLSSocket): string {
+function verificationFailure({ authorizationError }: TLSSocket): string {
   return `the certificate cannot be verified: ${authorizationError}`;
 }
 
-function endsOf({ remoteAddress, remotePort, localAddress }: Socket): string {
+function connectionKey({ remoteAddress, remotePort, localAddress }: Socket): string {
   return `${remoteAddress} ${remotePort} ${localAddress}`;
 }
