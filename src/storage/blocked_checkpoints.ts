@@ -52,21 +52,21 @@ export class BlockedCheckpoints {
   /** Call it once a second. Returns the blocked databases. Throws the errors of checkpoints. */
   check(): BlockedCheckpoint[] {
     const { ops, log, isReadingState, freeBytes, logger } = this.#options;
-    const isLong = ({ walBytes }: BlockedCheckpoint): boolean =>
+    const hasLongWal = ({ walBytes }: BlockedCheckpoint): boolean =>
       walBytes >= Math.min(WAL_BYTES_MIN, freeBytes() * FREE_SHARE_MIN);
-    const found = log.blockedCheckpoints().filter(isLong);
-    const state = ops.blockedCheckpoint;
-    if (state !== undefined && isLong(state)) {
-      const isOwn = isReadingState();
+    const found = log.blockedCheckpoints().filter(hasLongWal);
+    const stateCheckpoint = ops.blockedCheckpoint;
+    if (stateCheckpoint !== undefined && hasLongWal(stateCheckpoint)) {
+      const isOwnReader = isReadingState();
       // The node's own reader neither causes a report nor ends one.
-      if (!isOwn || this.#isReported(state.path)) found.push(state);
+      if (!isOwnReader || this.#isReported(stateCheckpoint.path)) found.push(stateCheckpoint);
       // Retry, because without writes no other checkpoint would show that the reader has gone.
-      if (!isOwn) ops.retryCheckpoint();
+      if (!isOwnReader) ops.retryCheckpoint();
     }
     const suspects = new Map<string, Suspect>();
     for (const last of found) {
-      const before = this.#suspects.get(last.path);
-      const checks = (before?.checks ?? 0) + Number(last !== before?.last);
+      const previous = this.#suspects.get(last.path);
+      const checks = (previous?.checks ?? 0) + Number(last !== previous?.last);
       suspects.set(last.path, { last, checks });
       if (checks < CHECKS_MIN || this.#isReported(last.path)) continue;
       logger.warn(

@@ -96,7 +96,7 @@ export function holdsNothing(path: string): boolean {
  * it touches lock.db, because closing a second connection to that file would release the POSIX lock
  * of the first.
  */
-const held = new Set<string>();
+const lockedPaths = new Set<string>();
 
 /**
  * Opens the data directory at `path` and locks it. Creates it, readable only by its owner, if it
@@ -113,57 +113,57 @@ export function openDataDirectory(
 ): DataDirectory {
   const absolute = resolve(path);
   try {
-    create(absolute);
-    const real = realpathSync(absolute);
-    if (held.has(real)) throw inUse(path);
+    createDirectory(absolute);
+    const realPath = realpathSync(absolute);
+    if (lockedPaths.has(realPath)) throw inUseError(path);
     // Skip the check for root, because Deno denies root access to another user's directory.
     if (process.getuid?.() !== 0) {
-      accessSync(real, constants.R_OK | constants.W_OK | constants.X_OK);
+      accessSync(realPath, constants.R_OK | constants.W_OK | constants.X_OK);
     }
-    prepare(real, path, isOnlyRead);
-    const lock = takeLock(driver, real, path);
+    checkOrInitialize(realPath, path, isOnlyRead);
+    const lock = takeLock(driver, realPath, path);
     try {
       // Keep a valid mark, so that an older release can still use the directory.
-      if (!isOnlyRead && !hasValidMarker(real)) mark(real, STATE_VERSION_PREVIOUS);
+      if (!isOnlyRead && !hasValidMarker(realPath)) writeMarker(realPath, STATE_VERSION_PREVIOUS);
     } catch (error) {
       lock.close();
       throw error;
     }
-    held.add(real);
-    removeLeftovers(real);
-    restrictToOwner(real);
-    return directoryOf(absolute, real, lock);
+    lockedPaths.add(realPath);
+    removeLeftovers(realPath);
+    restrictToOwner(realPath);
+    return directoryOf(absolute, realPath, lock);
   } catch (error) {
-    throw explained(error, path);
+    throw explainError(error, path);
   }
 }
 
-function directoryOf(path: string, real: string, lock: SqlDatabase): DataDirectory {
+function directoryOf(path: string, realPath: string, lock: SqlDatabase): DataDirectory {
   return {
     path,
     logPath: join(path, LOG),
     statePath: join(path, STATE),
     snapshotsPath: join(path, "snapshots"),
     mark: (version) => {
-      if (!isOutdated({ version })) mark(real, version);
+      if (!isOutdated({ version })) writeMarker(realPath, version);
     },
     sync: () => SYSTEM_DISK.syncDirectory(path),
     close: () => {
-      if (held.delete(real)) lock.close();
+      if (lockedPaths.delete(realPath)) lock.close();
     },
   };
 }
 
-function create(path: string): void {
-  const first = mkdirSync(path, { recursive: true, mode: 0o700 });
-  if (first === undefined) {
+function createDirectory(path: string): void {
+  const firstCreated = mkdirSync(path, { recursive: true, mode: 0o700 });
+  if (firstCreated === undefined) {
     if (!statSync(path).isDirectory()) throw new StorageFormatError("it is a file");
     return;
   }
   // Each created directory needs its name synced in its parent directory.
   for (let made = path;; made = dirname(made)) {
     SYSTEM_DISK.syncDirectory(dirname(made));
-    if (made === first || made === dirname(made)) return;
+    if (made === firstCreated || made === dirname(made)) return;
   }
 }
 
@@ -179,56 +179,56 @@ export function isDataDirectory(path: string): boolean {
 }
 
 /** Checks the format file, or creates it in an empty directory. */
-function prepare(real: string, path: string, isOnlyRead: boolean): void {
-  const names = readdirSync(real);
-  if (isDataDirectory(real)) {
-    checkMarker(real, path);
+function checkOrInitialize(realPath: string, path: string, isOnlyRead: boolean): void {
+  const names = readdirSync(realPath);
+  if (isDataDirectory(realPath)) {
+    checkMarker(realPath, path);
     if (names.includes(RESTORING)) {
-      throw foreign(
+      throw refusalError(
         "a restore or an import into it was cut off: delete the directory and begin again",
       );
     }
     // log.db is created first and deleted last. Without it the node would have lost its identity,
     // its votes and the latest writes. A member of a cluster recovers from the others.
     const isLogMissing = !isOnlyRead && names.includes(STATE) && !names.includes(LOG);
-    if (isLogMissing && isAlone(real)) {
-      throw foreign(
+    if (isLogMissing && hasNoPeers(realPath)) {
+      throw refusalError(
         `it holds "${STATE}" and not the "${LOG}" that belongs to it: ` +
           "put that back, restore a backup, or use balsa salvage",
       );
     }
     return;
   }
-  const ofRedis = names.find((name) => REDIS_FILES.test(name));
-  if (ofRedis !== undefined) {
-    throw foreign(
-      `it holds "${ofRedis}" of a redis-server, whose data \`balsa import ${path} --data NEW\` ` +
+  const redisFile = names.find((name) => REDIS_FILES.test(name));
+  if (redisFile !== undefined) {
+    throw refusalError(
+      `it holds "${redisFile}" of a redis-server, whose data \`balsa import ${path} --data NEW\` ` +
         "brings into a new directory, for --data NEW",
     );
   }
   const other = names.find((name) => !IGNORED.test(name));
   if (other !== undefined) {
-    throw foreign(`it holds "${other}" and no file "${MARKER}" of Balsa`);
+    throw refusalError(`it holds "${other}" and no file "${MARKER}" of Balsa`);
   }
-  mark(real, STATE_VERSION_PREVIOUS);
+  writeMarker(realPath, STATE_VERSION_PREVIOUS);
 }
 
 /**
  * Whether the node has no peers. False if the node has run but its members.json is damaged, because
  * a repair then looks for the members.
  */
-function isAlone(real: string): boolean {
-  const membership = MEMBERSHIP.read(SYSTEM_DISK, real);
+function hasNoPeers(realPath: string): boolean {
+  const membership = MEMBERSHIP.read(SYSTEM_DISK, realPath);
   return membership === undefined
-    ? readLogWitness(SYSTEM_DISK, real) === undefined
+    ? readLogWitness(SYSTEM_DISK, realPath) === undefined
     : membership.others.length === 0;
 }
 
 /** Throws for an invalid format file, unless the checksums of other files prove it damaged. */
-function checkMarker(real: string, path: string): void {
-  if (hasValidMarker(real) || isOfKnownRelease(SYSTEM_DISK, real)) return;
-  const version = markedVersion(real);
-  if (version === undefined) throw foreign(`its file "${MARKER}" is not Balsa's`);
+function checkMarker(realPath: string, path: string): void {
+  if (hasValidMarker(realPath) || isOfKnownRelease(SYSTEM_DISK, realPath)) return;
+  const version = markedVersion(realPath);
+  if (version === undefined) throw refusalError(`its file "${MARKER}" is not Balsa's`);
   checkFormatVersion(path, version, FORMAT);
 }
 
@@ -240,14 +240,14 @@ export function markedVersion(directory: string): number | undefined {
 }
 
 /** Raises the format of a directory, or replaces a damaged format file. */
-function mark(real: string, version: number): void {
+function writeMarker(realPath: string, version: number): void {
   // A newer version is that of a backup, which the restore then refuses.
   const format = Math.min(version, FORMAT);
-  if (hasValidMarker(real) && markedVersion(real)! >= format) return;
-  const temporary = join(real, `${MARKER}.${process.pid}.tmp`);
+  if (hasValidMarker(realPath) && markedVersion(realPath)! >= format) return;
+  const temporary = join(realPath, `${MARKER}.${process.pid}.tmp`);
   writeWhole(SYSTEM_DISK, temporary, toBuffer(`balsa data directory, format ${format}\n`));
-  SYSTEM_DISK.rename(temporary, join(real, MARKER));
-  SYSTEM_DISK.syncDirectory(real);
+  SYSTEM_DISK.rename(temporary, join(realPath, MARKER));
+  SYSTEM_DISK.syncDirectory(realPath);
 }
 
 function readMarker(path: string): string {
@@ -259,46 +259,46 @@ function readMarker(path: string): string {
   }
 }
 
-function takeLock(driver: SqliteDriver, real: string, path: string): SqlDatabase {
+function takeLock(driver: SqliteDriver, realPath: string, path: string): SqlDatabase {
   let lock: SqlDatabase;
   try {
-    lock = driver.open(join(real, LOCK), { synchronous: "normal", exclusive: true });
+    lock = driver.open(join(realPath, LOCK), { synchronous: "normal", exclusive: true });
   } catch (error) {
-    if (error instanceof SqliteError && error.code === "SQLITE_BUSY") throw inUse(path);
-    if (damageOf(error) === undefined || !SYSTEM_DISK.size(join(real, LOCK))) throw error;
+    if (error instanceof SqliteError && error.code === "SQLITE_BUSY") throw inUseError(path);
+    if (damageOf(error) === undefined || !SYSTEM_DISK.size(join(realPath, LOCK))) throw error;
     // The file holds no data. No process has locked it, because a locked file cannot be read.
-    truncateSync(join(real, LOCK));
-    return takeLock(driver, real, path);
+    truncateSync(join(realPath, LOCK));
+    return takeLock(driver, realPath, path);
   }
   try {
     // With locking_mode EXCLUSIVE the connection keeps the lock of its first access.
     lock.exec("BEGIN EXCLUSIVE; COMMIT");
-    SYSTEM_DISK.syncDirectory(real);
+    SYSTEM_DISK.syncDirectory(realPath);
     return lock;
   } catch (error) {
     lock.close();
-    if (error instanceof SqliteError && error.code === "SQLITE_BUSY") throw inUse(path);
+    if (error instanceof SqliteError && error.code === "SQLITE_BUSY") throw inUseError(path);
     throw error;
   }
 }
 
 /** Removes incomplete format files that a crash left behind. */
-function removeLeftovers(real: string): void {
-  for (const name of readdirSync(real)) {
-    if (name.startsWith(`${MARKER}.`) && IGNORED.test(name)) rmSync(join(real, name));
+function removeLeftovers(realPath: string): void {
+  for (const name of readdirSync(realPath)) {
+    if (name.startsWith(`${MARKER}.`) && IGNORED.test(name)) rmSync(join(realPath, name));
   }
 }
 
 /** Restricts files to their owner. Older releases or another umask may have opened them to all. */
-function restrictToOwner(real: string): void {
-  const names = readdirSync(real).filter((name) =>
+function restrictToOwner(realPath: string): void {
+  const names = readdirSync(realPath).filter((name) =>
     BALSA_FILES.some((pattern) => pattern.test(name))
   );
-  const snapshots = join(real, "snapshots");
-  const inside = names.includes("snapshots") ? readdirSync(snapshots) : [];
+  const snapshots = join(realPath, "snapshots");
+  const snapshotNames = names.includes("snapshots") ? readdirSync(snapshots) : [];
   const paths = [
-    ...names.map((name) => join(real, name)),
-    ...inside.map((name) => join(snapshots, name)),
+    ...names.map((name) => join(realPath, name)),
+    ...snapshotNames.map((name) => join(snapshots, name)),
   ];
   for (const path of paths) {
     try {
@@ -310,15 +310,15 @@ function restrictToOwner(real: string): void {
   }
 }
 
-function inUse(path: string): StorageFormatError {
+function inUseError(path: string): StorageFormatError {
   return new StorageFormatError(`${path} is in use by another Balsa process`);
 }
 
-function foreign(why: string): StorageFormatError {
+function refusalError(why: string): StorageFormatError {
   return new StorageFormatError(`${why}; it was left as it is`);
 }
 
-function explained(error: unknown, path: string): unknown {
+function explainError(error: unknown, path: string): unknown {
   if (error instanceof StorageFormatError) {
     if (error.message.startsWith(path)) return error;
     return new StorageFormatError(`Cannot use ${path} as the data directory: ${error.message}`);

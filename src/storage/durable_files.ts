@@ -25,10 +25,10 @@ export interface FileCalls {
 }
 
 /** How long to wait for a file that a thread, a backup or a virus scanner has open (Windows). */
-const IN_USE_MS = 5000;
+const IN_USE_WAIT_MS = 5000;
 const PAUSE_MS = 20;
 /** The error codes of Windows for such a file. */
-const IN_USE: ReadonlySet<string | undefined> = new Set(["EPERM", "EACCES", "EBUSY"]);
+const IN_USE_CODES: ReadonlySet<string | undefined> = new Set(["EPERM", "EACCES", "EBUSY"]);
 
 /** An fcntl command of macOS. Network file systems may not support it, and only get the fsync. */
 const F_FULLFSYNC = 51;
@@ -62,12 +62,14 @@ export function durableFiles(calls: FileCalls): DurableFiles {
     calls.fsync(fd);
     calls.flushDrive?.(fd);
   };
-  const whenUnused = (change: () => void): void => {
+  const retryWhileInUse = (change: () => void): void => {
     for (let waitedMs = 0;; waitedMs += PAUSE_MS) {
       try {
         return change();
       } catch (error) {
-        if (!isWindows || !IN_USE.has(errnoOf(error)) || waitedMs >= IN_USE_MS) throw error;
+        if (!isWindows || !IN_USE_CODES.has(errnoOf(error)) || waitedMs >= IN_USE_WAIT_MS) {
+          throw error;
+        }
         calls.pause(PAUSE_MS);
       }
     }
@@ -88,8 +90,8 @@ export function durableFiles(calls: FileCalls): DurableFiles {
         closeSync(fd);
       }
     },
-    rename: (from, to) => whenUnused(() => calls.rename(from, to)),
-    remove: (path) => whenUnused(() => calls.remove(path)),
+    rename: (from, to) => retryWhileInUse(() => calls.rename(from, to)),
+    remove: (path) => retryWhileInUse(() => calls.remove(path)),
   };
 }
 

@@ -21,7 +21,7 @@ export class StorageFaults {
   /** The paths of open files, for messages. */
   readonly #paths = new Map<number, string>();
   /** The fsync in progress for each path. */
-  readonly #running = new Map<string | undefined, Promise<void>>();
+  readonly #syncsInProgress = new Map<string | undefined, Promise<void>>();
   #failure: Error | undefined;
 
   constructor(disk: Disk) {
@@ -51,8 +51,8 @@ export class StorageFaults {
       readText: (...args) => disk.readText(...args),
       freeBytes: (...args) => disk.freeBytes(...args),
       totalBytes: (...args) => disk.totalBytes(...args),
-      sync: (fd) => this.#guard(this.#paths.get(fd), () => disk.sync(fd)),
-      syncDirectory: (path) => this.#guard(path, () => disk.syncDirectory(path)),
+      sync: (fd) => this.#runSync(this.#paths.get(fd), () => disk.sync(fd)),
+      syncDirectory: (path) => this.#runSync(path, () => disk.syncDirectory(path)),
       syncInBackground: (fd) => this.#syncInBackground(disk, fd),
     };
   }
@@ -68,7 +68,7 @@ export class StorageFaults {
     return work;
   }
 
-  #guard(path: string | undefined, sync: () => void): void {
+  #runSync(path: string | undefined, sync: () => void): void {
     try {
       if (this.#failure === undefined) sync();
     } catch (error) {
@@ -82,12 +82,12 @@ export class StorageFaults {
   async #syncInBackground(disk: Disk, fd: number): Promise<void> {
     const path = this.#paths.get(fd);
     // Serialize the fsyncs of a file, because only one of two concurrent calls may see an error.
-    while (this.#running.has(path)) await this.#running.get(path);
-    this.#guard(path, () => {
+    while (this.#syncsInProgress.has(path)) await this.#syncsInProgress.get(path);
+    this.#runSync(path, () => {
       const synced = disk.syncInBackground(fd).catch((error) => this.#fail(path, error));
-      this.#running.set(path, synced.finally(() => this.#running.delete(path)));
+      this.#syncsInProgress.set(path, synced.finally(() => this.#syncsInProgress.delete(path)));
     });
-    await this.#running.get(path);
+    await this.#syncsInProgress.get(path);
     if (this.#failure !== undefined) throw this.#failure;
   }
 

@@ -9,10 +9,14 @@ import { expiredThroughMs, isExpiredAt } from "./expiry_rule.ts";
 import type { WallOffsets } from "./wall_offsets.ts";
 
 /** What decides whether a stored expiry has taken effect, besides the time. */
-type Rules = { readonly version: number; readonly wall: WallOffsets };
+type ExpiryRules = { readonly version: number; readonly wall: WallOffsets };
 
 /** The number of fields that have expired at `logTimeMs`. */
-export function countExpiredFields(rules: Rules, hash: HashOperations, logTimeMs: number): number {
+export function countExpiredFields(
+  rules: ExpiryRules,
+  hash: HashOperations,
+  logTimeMs: number,
+): number {
   const { fromMs, toMs } = uncertainExpiries(rules, logTimeMs);
   let count = hash.countExpiringBefore(fromMs);
   // Visit each distinct expiry in the uncertain range, latest first.
@@ -28,7 +32,7 @@ export function countExpiredFields(rules: Rules, hash: HashOperations, logTimeMs
 
 /** Whether all fields have expired at `logTimeMs`, so that the hash no longer exists. */
 export function haveAllFieldsExpired(
-  rules: Rules,
+  rules: ExpiryRules,
   hash: HashOperations,
   logTimeMs: number,
 ): boolean {
@@ -45,16 +49,16 @@ export function haveAllFieldsExpired(
  * none from `toMs` on. The range is empty unless the wall clock has been adjusted.
  */
 function uncertainExpiries(
-  { version, wall }: Rules,
+  { version, wall }: ExpiryRules,
   logTimeMs: number,
 ): { readonly fromMs: number; readonly toMs: number } {
-  let leastMs = wall.offsetMs;
-  let mostMs = wall.offsetMs;
+  let minOffsetMs = wall.offsetMs;
+  let maxOffsetMs = wall.offsetMs;
   for (const { offsetMs } of wall.past) {
-    leastMs = Math.min(leastMs, offsetMs);
-    mostMs = Math.max(mostMs, offsetMs);
+    minOffsetMs = Math.min(minOffsetMs, offsetMs);
+    maxOffsetMs = Math.max(maxOffsetMs, offsetMs);
   }
-  const spreadMs = mostMs - leastMs;
+  const spreadMs = maxOffsetMs - minOffsetMs;
   const endMs = Math.floor(expiredThroughMs(version, logTimeMs)) + 1;
   return { fromMs: Math.floor(endMs - spreadMs), toMs: Math.ceil(endMs + spreadMs) };
 }

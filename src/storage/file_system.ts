@@ -23,7 +23,7 @@ export interface BlockCounts {
 }
 
 /** The results of `askUnitBytes`, by block size and path. */
-const unitBytes = new Map<string, number>();
+const unitBytesCache = new Map<string, number>();
 
 /**
  * The free and total bytes of the file system that contains `path`. Blocks are counted in units of
@@ -41,10 +41,10 @@ function unitOf(path: string, { type, bsize, frsize }: BlockCounts): number {
   if (frsize && frsize !== bsize) return frsize;
   if (bsize <= USUAL_BLOCK_BYTES || process.platform !== "linux") return bsize;
   const key = `${bsize} ${path}`;
-  let bytes = unitBytes.get(key);
+  let bytes = unitBytesCache.get(key);
   if (bytes === undefined) {
     bytes = askUnitBytes(path) || (type === FUSE_TYPE ? USUAL_BLOCK_BYTES : bsize);
-    unitBytes.set(key, bytes);
+    unitBytesCache.set(key, bytes);
   }
   return bytes;
 }

@@ -20,7 +20,7 @@ export const SHORT_NAME_BYTES = 1024;
 /** Longer strings are charged as memory even in commands that otherwise only count strings. */
 export const UNCOUNTED_BYTES = 256;
 
-interface Named {
+interface HasKey {
   readonly key: Bytes;
 }
 
@@ -29,14 +29,14 @@ export function limitAt(version: number, bytes: number): number {
   return version < SINCE.groupsByBytes ? Infinity : bytes;
 }
 
-export function nameBytes(group: readonly Named[]): number {
+export function nameBytes(group: readonly HasKey[]): number {
   let bytes = 0;
   for (let at = 0; at < group.length; at++) bytes += group[at].key.length;
   return bytes;
 }
 
 /** Whether a group has reached `count` or GROUP_BYTES, so that more may follow. */
-export function isFull(group: readonly Named[], count: number): boolean {
+export function isFull(group: readonly HasKey[], count: number): boolean {
   return group.length >= count || nameBytes(group) >= GROUP_BYTES;
 }
 

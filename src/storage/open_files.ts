@@ -3,7 +3,7 @@ import { basename, dirname, resolve } from "node:path";
 import type { SqlDatabase, SqliteDriver } from "./sqlite/types.ts";
 
 /** The databases that a restart needs. */
-const WATCHED = /^(state|log(-\d+)?)\.db$/;
+const WATCHED_FILES = /^(state|log(-\d+)?)\.db$/;
 
 /**
  * Detects that an open database of the data directory was deleted or replaced. Writes to such a
@@ -19,7 +19,7 @@ export class OpenFiles {
     const { name, version } = driver;
     const open: SqliteDriver["open"] = (path, options) => {
       const database = driver.open(path, options);
-      const isOwn = dirname(path) === resolve(directory) && WATCHED.test(basename(path));
+      const isOwn = dirname(path) === resolve(directory) && WATCHED_FILES.test(basename(path));
       if (isOwn && !options.readOnly) this.#watch(database);
       return database;
     };
@@ -29,10 +29,10 @@ export class OpenFiles {
   /** Returns a path that no longer refers to the open file, or undefined if there is none. */
   findLost(): string | undefined {
     for (const inodes of this.#inodes.values()) {
-      for (const [path, known] of inodes) {
+      for (const [path, knownInode] of inodes) {
         const inode = inodeOf(path);
-        if (known === undefined) inodes.set(path, inode);
-        else if (inode !== known) return path;
+        if (knownInode === undefined) inodes.set(path, inode);
+        else if (inode !== knownInode) return path;
       }
     }
     return undefined;

@@ -19,7 +19,7 @@ export function removeInBackground(disk: Disk, path: string): void {
   if (bytes <= STEP_BYTES) return disk.remove(path);
   const trash = trashPath(dirname(path));
   disk.rename(path, trash);
-  void shorten(trash, bytes).catch(() => {}).then(() => disk.remove(trash)).catch(() => {});
+  void truncateInSteps(trash, bytes).catch(() => {}).then(() => disk.remove(trash)).catch(() => {});
 }
 
 /**
@@ -43,7 +43,7 @@ function trashPath(directory: string): string {
   return join(directory, `make-${randomBytes(8).toString("hex")}.old`);
 }
 
-async function shorten(path: string, bytes: number): Promise<void> {
+async function truncateInSteps(path: string, bytes: number): Promise<void> {
   // Do not truncate a file with another link, which may belong to a backup of the directory.
   if ((await stat(path)).nlink > 1) return;
   for (let left = bytes - STEP_BYTES; left > 0; left -= STEP_BYTES) {

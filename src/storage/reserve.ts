@@ -22,9 +22,9 @@ const PARTS = 64;
  * No use takes the parts of a more important one. Otherwise an oversized flush would leave no space
  * for the deletions that would make the flush smaller.
  */
-const SHARES = { node: PARTS / 4, append: PARTS / 4, flush: PARTS / 2 } as const;
+const PARTS_BY_USE = { node: PARTS / 4, append: PARTS / 4, flush: PARTS / 2 } as const;
 
-export type ReserveUse = keyof typeof SHARES;
+export type ReserveUse = keyof typeof PARTS_BY_USE;
 
 const USES: readonly ReserveUse[] = ["node", "append", "flush"];
 
@@ -39,11 +39,11 @@ export class DiskReserve {
   readonly #directory: string;
   readonly #path: string;
   /** Caches `#partBytes`. 0 until the size is first needed. */
-  #partSize = 0;
+  #cachedPartBytes = 0;
   /** The number of parts left for each use. */
-  #left: Record<ReserveUse, number> = { node: 0, append: 0, flush: 0 };
+  #partsLeft: Record<ReserveUse, number> = { node: 0, append: 0, flush: 0 };
   /** The content of a part, kept while parts are missing. */
-  #filling: Uint8Array | undefined;
+  #partContent: Uint8Array | undefined;
 
   /** `directory` is the data directory. It may not exist yet. */
   constructor(disk: Disk, directory: string) {
@@ -51,7 +51,7 @@ export class DiskReserve {
     this.#directory = directory;
     this.#path = join(directory, "reserve");
     const bytes = disk.size(this.#path) ?? 0;
-    if (bytes > 0) this.#share(Math.min(PARTS, Math.floor(bytes / this.#partBytes)));
+    if (bytes > 0) this.#distributeParts(Math.min(PARTS, Math.floor(bytes / this.#partBytes)));
   }
 
   /** The size of the missing parts, in bytes. */
@@ -61,7 +61,7 @@ export class DiskReserve {
 
   /** The size of what is left for a use, in bytes. */
   bytesFor(use: ReserveUse): number {
-    return this.#left[use] * this.#partBytes;
+    return this.#partsLeft[use] * this.#partBytes;
   }
 
   /** How much a file must grow to reach `bytes`. Returns 0 for an in-memory database. */
@@ -80,22 +80,22 @@ export class DiskReserve {
   }
 
   get #parts(): number {
-    const { node, append, flush } = this.#left;
+    const { node, append, flush } = this.#partsLeft;
     return node + append + flush;
   }
 
   /** Divides this number of parts among the uses, filling the most important use first. */
-  #share(parts: number): void {
+  #distributeParts(parts: number): void {
     for (const use of USES) {
-      this.#left[use] = Math.min(parts, SHARES[use]);
-      parts -= this.#left[use];
+      this.#partsLeft[use] = Math.min(parts, PARTS_BY_USE[use]);
+      parts -= this.#partsLeft[use];
     }
   }
 
   get #partBytes(): number {
-    if (this.#partSize > 0) return this.#partSize;
+    if (this.#cachedPartBytes > 0) return this.#cachedPartBytes;
     const bytes = Math.min(BYTES_MAX, this.#disk.totalBytes(this.#directory) * SHARE_MAX);
-    return this.#partSize = Math.ceil(bytes / PARTS);
+    return this.#cachedPartBytes = Math.ceil(bytes / PARTS);
   }
 
   /**
@@ -104,12 +104,12 @@ export class DiskReserve {
    */
   give(use: ReserveUse, bytes = 0): boolean {
     // The use "node" may take the parts of any use, starting with the least important.
-    const from = use === "node" ? USES.findLast((each) => this.#left[each] > 0) : use;
+    const from = use === "node" ? USES.findLast((each) => this.#partsLeft[each] > 0) : use;
     const parts = Math.floor(bytes / this.#partBytes) + 1;
-    if (from === undefined || this.#left[from] < parts) return false;
+    if (from === undefined || this.#partsLeft[from] < parts) return false;
     this.isSpent = true;
-    this.#left[from] -= parts;
-    this.#cut();
+    this.#partsLeft[from] -= parts;
+    this.#truncate();
     return true;
   }
 
@@ -119,38 +119,38 @@ export class DiskReserve {
    */
   giveForStop(): void {
     this.isSpent = true;
-    this.#left.append = this.#left.flush = 0;
-    this.#cut();
+    this.#partsLeft.append = this.#partsLeft.flush = 0;
+    this.#truncate();
   }
 
   /** Fills another part. Returns false when none is missing or the disk has no space for it. */
   restore(): boolean {
     if (this.#parts === PARTS) return false;
     try {
-      this.#grow();
+      this.#appendPart();
     } catch (error) {
       if (!isDiskFull(error)) throw error;
-      this.#cut();
+      this.#truncate();
       return false;
     }
-    const refilled = USES.find((use) => this.#left[use] < SHARES[use])!;
-    this.#left[refilled]++;
+    const refilled = USES.find((use) => this.#partsLeft[use] < PARTS_BY_USE[use])!;
+    this.#partsLeft[refilled]++;
     if (this.#parts === PARTS) {
       this.isSpent = false;
-      this.#filling = undefined;
+      this.#partContent = undefined;
     }
     return true;
   }
 
-  #grow(): void {
+  #appendPart(): void {
     withFile(this.#disk, this.#path, this.#parts === 0 ? "w" : "r+", (fd) => {
-      this.#filling ??= noise(this.#partBytes);
-      writeAll(this.#disk, fd, this.#filling, this.#parts * this.#partBytes);
+      this.#partContent ??= randomBytes(this.#partBytes);
+      writeAll(this.#disk, fd, this.#partContent, this.#parts * this.#partBytes);
     });
   }
 
   /** Truncates the file to the parts that are left. */
-  #cut(): void {
+  #truncate(): void {
     if (this.#parts === 0) return this.#disk.remove(this.#path);
     const bytes = this.#parts * this.#partBytes;
     withFile(this.#disk, this.#path, "r+", (fd) => this.#disk.truncate(fd, bytes));
@@ -158,7 +158,7 @@ export class DiskReserve {
 }
 
 /** Random bytes, because some file systems compress or deduplicate repeated content. */
-function noise(bytes: number): Uint8Array {
+function randomBytes(bytes: number): Uint8Array {
   const random = new Prng(bytes);
   const words = Uint32Array.from({ length: Math.ceil(bytes / 4) }, () => random.nextUint32());
   return new Uint8Array(words.buffer, 0, bytes);

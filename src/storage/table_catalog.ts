@@ -19,7 +19,7 @@ export interface TableDeclaration {
  * A table that stores keys or describes their storage. Its rows may differ between nodes, so verify
  * and salvage have their own code for it.
  */
-const OF_KEYS = {
+const KEY_STORAGE_TABLE = {
   isSideTable: false,
   isLarge: false,
   compared: [],
@@ -34,15 +34,15 @@ const NUMBERED_ROWS = { ...SMALL_SIDE_TABLE, columns: "position data tenant" } a
 /** The tables of state.db, small ones first. */
 const DECLARATIONS = {
   applied: {
-    ...OF_KEYS,
+    ...KEY_STORAGE_TABLE,
     columns:
       "id log_index log_term log_time_ms digest version origins configuration state_version wall",
   },
   database: {
-    ...OF_KEYS,
+    ...KEY_STORAGE_TABLE,
     columns: "db slot keys expiring due last_id turns data_bytes expiring_hashes",
   },
-  purge: { ...OF_KEYS, columns: "slot" },
+  purge: { ...KEY_STORAGE_TABLE, columns: "slot" },
   // Written with `changes`, and treated like it.
   changes_trimmed: {
     columns: "id log_index",
@@ -85,7 +85,7 @@ const DECLARATIONS = {
     compared: [],
     salvagedAs: "parts of an unfinished large command",
   },
-  purge_owner: { ...OF_KEYS, columns: "owner" },
+  purge_owner: { ...KEY_STORAGE_TABLE, columns: "owner" },
   idempotency: {
     ...SMALL_SIDE_TABLE,
     columns: "id key fingerprint expire_at_ms reply tenant",
@@ -93,11 +93,11 @@ const DECLARATIONS = {
     salvagedAs: "idempotency keys",
   },
   keys: {
-    ...OF_KEYS,
+    ...KEY_STORAGE_TABLE,
     columns: "id slot key type version expire_at_ms value due_at_ms owner details",
     isLarge: true,
   },
-  page: { ...OF_KEYS, columns: "id owner data", isLarge: true },
+  page: { ...KEY_STORAGE_TABLE, columns: "id owner data", isLarge: true },
   // Each node trims the change feed by its own limit, and a salvaged node starts it anew.
   changes: {
     columns: "log_index log_time_ms end_bytes data",

@@ -21,7 +21,7 @@ export interface TenantTraits {
 }
 
 /** The traits of the default tenant. */
-const OF_DEFAULT: TenantTraits = {
+const DEFAULT_TENANT_TRAITS: TenantTraits = {
   databaseCount: (configured) => configured,
   spaceShare: Infinity,
   isMetered: false,
@@ -31,7 +31,7 @@ const OF_DEFAULT: TenantTraits = {
 };
 
 /** The traits of every other tenant. */
-const OF_NAMED: TenantTraits = {
+const NAMED_TENANT_TRAITS: TenantTraits = {
   databaseCount: () => DATABASE_COUNT,
   spaceShare: TENANT_SHARE,
   isMetered: true,
@@ -42,7 +42,7 @@ const OF_NAMED: TenantTraits = {
 
 /** The traits of a tenant, also of a removed one. */
 export function traitsOf(tenant: TenantId): TenantTraits {
-  return tenant === DEFAULT_TENANT ? OF_DEFAULT : OF_NAMED;
+  return tenant === DEFAULT_TENANT ? DEFAULT_TENANT_TRAITS : NAMED_TENANT_TRAITS;
 }
 
 /** The traits of the tenant that a database belongs to. */

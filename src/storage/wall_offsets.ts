@@ -44,7 +44,7 @@ export const NO_OFFSETS: WallOffsets = Object.freeze({
 /** A forward jump of the wall clock sets `forwardAtMs` only if the jump is longer than this. */
 const FORWARD_MS_MIN = 1000;
 /** After the wall clock goes back, TIME stands still for up to this long instead of going back. */
-const HELD_US_MAX = 1_000_000;
+const STANDSTILL_US_MAX = 1_000_000;
 /**
  * The number of offsets kept. An expiry whose offset was overwritten is computed with the newer
  * offset, and is wrong by the difference.
@@ -76,14 +76,14 @@ export function takeOffset(
 
 /**
  * The reply of TIME at a point in log time, in Unix microseconds. It stands still for up to
- * HELD_US_MAX after the wall clock has gone back.
+ * STANDSTILL_US_MAX after the wall clock has gone back.
  */
 export function timeOfDayUs({ offsetMs, taken, past }: WallOffsets, logTimeMs: number): number {
   const us = Math.round((logTimeMs + offsetMs) * 1000);
   if (taken < 1) return us;
   // Stand still at the end of the last millisecond that was reached.
   const reachedUs = (past[(taken - 1) % OFFSETS_KEPT].reachedMs + 1) * 1000;
-  return reachedUs - us <= HELD_US_MAX ? Math.max(us, reachedUs) : us;
+  return reachedUs - us <= STANDSTILL_US_MAX ? Math.max(us, reachedUs) : us;
 }
 
 /** The stored expiry for a time of day in Unix milliseconds. */
@@ -99,9 +99,9 @@ export function expiryAt({ offsetMs, taken, past }: WallOffsets, wallMs: number)
  */
 export function dueMs({ offsetMs, past }: WallOffsets, expireAtMs: number): number {
   if (!isTagged(expireAtMs)) return expireAtMs;
-  const by = offsetOf(past, expireAtMs);
-  const wallMs = Math.floor(expireAtMs) + by.offsetMs;
-  return wallMs <= by.reachedMs ? -Infinity : wallMs - offsetMs;
+  const usedOffset = offsetOf(past, expireAtMs);
+  const wallMs = Math.floor(expireAtMs) + usedOffset.offsetMs;
+  return wallMs <= usedOffset.reachedMs ? -Infinity : wallMs - offsetMs;
 }
 
 /** The inverse of `expiryAt`, for a tagged expiry. */
@@ -109,8 +109,8 @@ export function timeOfDayOf({ past }: WallOffsets, expireAtMs: number): number {
   return Math.floor(expireAtMs) + offsetOf(past, expireAtMs).offsetMs;
 }
 
-function tagged(logTimeMs: number, place: number): number {
-  return logTimeMs + (place + 1) / TAGS;
+function tagged(logTimeMs: number, offsetIndex: number): number {
+  return logTimeMs + (offsetIndex + 1) / TAGS;
 }
 
 function isTagged(expireAtMs: number): boolean {

@@ -16,10 +16,10 @@ export class WitnessFile<T> {
   readonly #disk: Disk;
   readonly #path: string;
   /** The bytes of the last write. `isReplaced` compares them with the file. */
-  readonly #bytes = Buffer.alloc(FILE_BYTES);
+  readonly #writtenBytes = Buffer.alloc(FILE_BYTES);
   #fd: number | undefined;
   /** The buffer into which `isReplaced` reads the file. */
-  readonly #found = Buffer.alloc(FILE_BYTES);
+  readonly #readBuffer = Buffer.alloc(FILE_BYTES);
   /** Whether the file is open, and the last write has succeeded. */
   #isWritten = false;
 
@@ -41,17 +41,17 @@ export class WitnessFile<T> {
   /** Whether the file holds a valid value that differs from the one this process last wrote. */
   get isReplaced(): boolean {
     if (!this.#isWritten) return false;
-    this.#disk.read(this.#fd as number, this.#found, 0, FILE_BYTES, 0);
-    return !this.#found.equals(this.#bytes) && this.read() !== undefined;
+    this.#disk.read(this.#fd as number, this.#readBuffer, 0, FILE_BYTES, 0);
+    return !this.#readBuffer.equals(this.#writtenBytes) && this.read() !== undefined;
   }
 
   /** Writes a value without an fsync. Returns false if there is no space or no file descriptor. */
   write(value: T): boolean {
     this.#isWritten = false;
     try {
-      this.#bytes.fill(" ", this.#bytes.write(recordText(value), "latin1"));
+      this.#writtenBytes.fill(" ", this.#writtenBytes.write(recordText(value), "latin1"));
       const fd = this.#fd ?? this.#open();
-      this.#isWritten = this.#disk.write(fd, this.#bytes, 0, FILE_BYTES, 0) === FILE_BYTES;
+      this.#isWritten = this.#disk.write(fd, this.#writtenBytes, 0, FILE_BYTES, 0) === FILE_BYTES;
       return this.#isWritten;
     } catch (error) {
       if (isDiskFull(error) || isOutOfDescriptors(error)) return false;
@@ -79,8 +79,8 @@ export class WitnessFile<T> {
   }
 
   #open(): number {
-    const isThere = this.#disk.size(this.#path) === FILE_BYTES;
-    if (!isThere) {
+    const hasFullSize = this.#disk.size(this.#path) === FILE_BYTES;
+    if (!hasFullSize) {
       this.#disk.close(this.#disk.open(this.#path, "w"));
       this.#disk.syncDirectory(dirname(this.#path));
     }

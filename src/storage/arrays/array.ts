@@ -57,9 +57,9 @@ export class PagedArray extends PagedValue {
     this.work.memory.keep(ITEM_BYTES + value.length);
     const { cursor } = this;
     const isNew = !this.seekToEdit(ARRAY_ELEMENTS, keyOf(index), nameOf(index));
-    const before = isNew ? -ELEMENT_BYTES : cursor.leaf.valueLength(cursor.index);
+    const oldBytes = isNew ? -ELEMENT_BYTES : cursor.leaf.valueLength(cursor.index);
     cursor.put(0, value);
-    this.changed(isNew ? 1 : 0, value.length - before);
+    this.changed(isNew ? 1 : 0, value.length - oldBytes);
     return isNew;
   }
 

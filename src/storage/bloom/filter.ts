@@ -93,17 +93,18 @@ export class PagedBloom extends PagedValue implements BloomOperations {
   }
 
   bits(): (position: number) => boolean {
-    let number = -1;
+    let loadedNumber = -1;
     let part = "";
     return (position) => {
       this.work.spend(ENTRY_UNITS);
-      const wanted = Math.floor(position / PART_BITS);
-      if (wanted !== number) {
-        number = wanted;
-        part = this.#part(number);
+      const partNumber = Math.floor(position / PART_BITS);
+      if (partNumber !== loadedNumber) {
+        loadedNumber = partNumber;
+        part = this.#part(loadedNumber);
       }
-      const bit = position - number * PART_BITS;
-      return bit >> 3 < part.length && (part.charCodeAt(bit >> 3) & 1 << (bit & 7)) !== 0;
+      const bit = position - loadedNumber * PART_BITS;
+      const at = bit >> 3;
+      return at < part.length && (part.charCodeAt(at) & (1 << (bit & 7))) !== 0;
     };
   }
 
@@ -113,7 +114,7 @@ export class PagedBloom extends PagedValue implements BloomOperations {
       const bit = position % PART_BITS;
       const at = bit >> 3;
       const part = this.#part(number).padEnd(at + 1, "\0");
-      const byte = String.fromCharCode(part.charCodeAt(at) | 1 << (bit & 7));
+      const byte = String.fromCharCode(part.charCodeAt(at) | (1 << (bit & 7)));
       if (byte !== part[at]) this.#putPart(number, part.slice(0, at) + byte + part.slice(at + 1));
     }
     this.changed(0, this.#putFilter(index, filter));
@@ -133,9 +134,9 @@ export class PagedBloom extends PagedValue implements BloomOperations {
       const number = Math.floor((offset + done) / PART_BYTES);
       const from = (offset + done) % PART_BYTES;
       const chunk = bytes.slice(done, done + PART_BYTES - from);
-      const before = this.#part(number);
-      const part = storedPart(patchedPart(before, from, chunk));
-      if (part !== before) this.#putPart(number, part);
+      const oldPart = this.#part(number);
+      const part = storedPart(patchedPart(oldPart, from, chunk));
+      if (part !== oldPart) this.#putPart(number, part);
       done += chunk.length;
     }
     this.changed(0, 0);

@@ -34,9 +34,9 @@ export class AddressTable {
     insert(this.#shards[shard], hash, address);
   }
 
-  replace(hash: number, address: number, by: number): void {
+  replace(hash: number, address: number, newAddress: number): void {
     const pairs = this.shardOf(hash);
-    pairs[indexOf(pairs, hash, address) + 1] = by;
+    pairs[indexOf(pairs, hash, address) + 1] = newAddress;
   }
 
   remove(hash: number, address: number): void {

@@ -16,8 +16,8 @@ export class RecordBatches {
   readonly #spill: SpillFile | undefined;
   readonly #batchBytes: number;
   readonly #onAllocate: ((bytes: number) => void) | undefined;
-  readonly #full: ArrayBuffer[] = [];
-  #open: Segment | undefined;
+  readonly #fullBatches: ArrayBuffer[] = [];
+  #openBatch: Segment | undefined;
 
   /** `onAllocate` is told the size of each new batch before it is allocated. */
   constructor(
@@ -32,25 +32,28 @@ export class RecordBatches {
 
   /** The size of the full batches. */
   get bytes(): number {
-    return this.#full.reduce((sum, { byteLength }) => sum + byteLength, 0);
+    return this.#fullBatches.reduce((sum, { byteLength }) => sum + byteLength, 0);
   }
 
   get hasFull(): boolean {
-    return this.#full.length > 0;
+    return this.#fullBatches.length > 0;
   }
 
   get isEmpty(): boolean {
-    return this.#full.length === 0 && this.#open === undefined;
+    return this.#fullBatches.length === 0 && this.#openBatch === undefined;
   }
 
   add(record: CacheRecord): void {
     const text = record.hasAttachedText ? record.text : undefined;
     const valueLength = text?.length ?? record.valueLength;
     const capacity = aligned(record.valueAt - record.at + valueLength);
-    if (this.#open !== undefined && this.#open.used + capacity > this.#open.bytes.length) {
+    if (
+      this.#openBatch !== undefined &&
+      this.#openBatch.used + capacity > this.#openBatch.bytes.length
+    ) {
       this.close();
     }
-    const segment = this.#open ??= this.#newBatch(capacity);
+    const segment = this.#openBatch ??= this.#newBatch(capacity);
     const copy = new CacheRecord(segment, segment.used);
     record.segment.bytes.copy(segment.bytes, copy.at, record.at, record.at + record.length);
     copy.capacity = capacity;
@@ -70,13 +73,15 @@ export class RecordBatches {
 
   /** Ends the open batch, so that `take` returns it. */
   close(): void {
-    if (this.#open !== undefined) this.#full.push(this.#open.bytes.buffer as ArrayBuffer);
-    this.#open = undefined;
+    if (this.#openBatch !== undefined) {
+      this.#fullBatches.push(this.#openBatch.bytes.buffer as ArrayBuffer);
+    }
+    this.#openBatch = undefined;
   }
 
   /** Removes and returns the oldest full batch. */
   take(): ArrayBuffer | undefined {
-    return this.#full.shift();
+    return this.#fullBatches.shift();
   }
 }
 

@@ -27,9 +27,9 @@ const COSTLY_BYTES = 1024 * 1024;
 /** A costly attachment counts as in use for this many seconds after its last use. */
 const COSTLY_IDLE_S = 4;
 /** `shrink` leaves at least this fraction of the limit. */
-const KEPT_SHARE = 1 / 4;
+const SHRINK_SHARE_MIN = 1 / 4;
 /** After `shrink`, the limit grows back by this fraction of the full limit per second. */
-const RETURNING_SHARE = 1 / 32;
+const REGROWTH_SHARE = 1 / 32;
 
 /**
  * The initial value of the access clock, about 48 days. It does not start at 0 because RESTORE can
@@ -106,7 +106,7 @@ export class Cache {
   /** The part of `heldBytes` that is derived from trees, such as parsed documents. */
   derivedBytes = 0;
   /** The size of the costly attachments that the clock hand has found in use in this second. */
-  #keptBytes = 0;
+  #costlyInUseBytes = 0;
   /** The size of the records and values that were added since the last `trim`. */
   #addedBytes = 0;
   /** Records of earlier generations are clean. */
@@ -130,12 +130,12 @@ export class Cache {
 
   /** Advances `nowS`. */
   setClock(nowS: number): void {
-    const returningBytes = Math.max(0, nowS - this.nowS) * RETURNING_SHARE *
+    const regrownBytes = Math.max(0, nowS - this.nowS) * REGROWTH_SHARE *
       this.#options.limitBytes;
     if (this.#withheldBytes > 0) {
-      this.#withheldBytes = Math.max(0, Math.floor(this.#withheldBytes - returningBytes));
+      this.#withheldBytes = Math.max(0, Math.floor(this.#withheldBytes - regrownBytes));
     }
-    if (nowS !== this.nowS) this.#keptBytes = 0;
+    if (nowS !== this.nowS) this.#costlyInUseBytes = 0;
     this.nowS = nowS;
   }
 
@@ -235,16 +235,16 @@ export class Cache {
   change(record: CacheRecord): boolean {
     if (record.generation === this.generation) return false;
     this.#copyIfFrozen(record);
-    this.#count(record, -1);
+    this.#updateCounters(record, -1);
     record.generation = record.segment.generation = this.generation;
     if (record.has(PAGE)) record.spillAt = -1;
-    this.#count(record, 1);
+    this.#updateCounters(record, 1);
     return true;
   }
 
   /** Moves a record to a new allocation of `bytes`, and updates `record`. Truncates if needed. */
   resize(record: CacheRecord, bytes: number): void {
-    this.#count(record, -1);
+    this.#updateCounters(record, -1);
     const to = this.#slabs.allocate(bytes);
     const { capacity } = to;
     const { segment, at, attachment } = record;
@@ -261,7 +261,7 @@ export class Cache {
     this.moves++;
     record.segment = to.segment;
     record.at = to.at;
-    this.#count(record, 1);
+    this.#updateCounters(record, 1);
   }
 
   /** Sets or (undefined) removes the attachment of a record. */
@@ -270,9 +270,10 @@ export class Cache {
     if (attachment !== undefined && record.has(TREE) && !record.has(ATTACHED)) {
       const { derivedBytesMax = Infinity, limitBytes } = this.#options;
       const bytesMax = Math.max(derivedBytesMax, limitBytes) - this.#withheldBytes;
+      // Drop a quarter more than necessary, so that the next attachment finds space too.
       if (this.derivedBytes > bytesMax) this.dropDerived(bytesMax * 0.75);
     }
-    this.#count(record, -1);
+    this.#updateCounters(record, -1);
     if (attachment === undefined) {
       record.segment.attachments?.delete(record.at);
       record.flags &= ~ATTACHED;
@@ -282,7 +283,7 @@ export class Cache {
       record.flags |= ATTACHED;
       if (!record.has(TREE)) this.#addedBytes += attachment.bytes;
     }
-    this.#count(record, 1);
+    this.#updateCounters(record, 1);
   }
 
   /**
@@ -292,14 +293,14 @@ export class Cache {
   delete(record: CacheRecord): void {
     if (!record.has(STORED)) return this.remove(record);
     this.attach(record, undefined);
-    record.flags = record.flags & ~TREE | ABSENT;
+    record.flags = (record.flags & ~TREE) | ABSENT;
     record.valueLength = 0;
     if (record.capacity > 2 * record.length) this.resize(record, record.length);
   }
 
   /** Removes a record from memory. */
   remove(record: CacheRecord): void {
-    this.#count(record, -1);
+    this.#updateCounters(record, -1);
     if (record.has(ATTACHED)) record.segment.attachments?.delete(record.at);
     this.#table.remove(record.hash, addressOf(record));
     this.#slabs.free(record);
@@ -324,7 +325,7 @@ export class Cache {
   }
 
   /** Adds a record to the size counters (`sign` 1), or subtracts it (-1). */
-  #count(record: CacheRecord, sign: number): void {
+  #updateCounters(record: CacheRecord, sign: number): void {
     const { flags, generation } = record;
     let bytes = sign * record.capacity;
     let spillableBytes = (flags & PAGE) === 0 ? 0 : bytes;
@@ -366,7 +367,7 @@ export class Cache {
     const usedBytes = this.#slabs.usedBytes + this.#attachedBytes;
     if (usedBytes > this.#recordBytesMax || this.#slabs.isCrowded) {
       // Skip the pass if nearly all records must stay, because it would free almost nothing.
-      const keptBytes = Math.min(this.#keptBytes, this.derivedBytes);
+      const keptBytes = Math.min(this.#costlyInUseBytes, this.derivedBytes);
       const reclaimableBytes = usedBytes - this.dirtyBytes - this.frozenBytes - keptBytes;
       if (reclaimableBytes * 8 > usedBytes || this.#mustSpill) return true;
     }
@@ -392,15 +393,17 @@ export class Cache {
     let bytes = 2 * this.#addedBytes;
     this.#addedBytes = 0;
     for (let steps = 0; (steps < stepsMax || bytes > 0) && this.#needsTrim; steps++) {
-      bytes -= this.#pass(/* evictsAll */ false);
+      bytes -= this.#advanceHand(/* evictsAll */ false);
     }
   }
 
   /** Lowers the limit to `bytes` for some seconds, and evicts. Invalidates all record pointers. */
   shrink(bytes: number): void {
     const { limitBytes } = this.#options;
-    const keptBytes = Math.ceil(Math.max(bytes, limitBytes * KEPT_SHARE + this.#table.addedBytes));
-    this.#withheldBytes = Math.max(this.#withheldBytes, limitBytes - keptBytes);
+    const newLimitBytes = Math.ceil(
+      Math.max(bytes, limitBytes * SHRINK_SHARE_MIN + this.#table.addedBytes),
+    );
+    this.#withheldBytes = Math.max(this.#withheldBytes, limitBytes - newLimitBytes);
     this.#addedBytes += 2 * Math.max(0, this.heldBytes - this.#recordBytesMax);
     this.trim();
   }
@@ -419,7 +422,7 @@ export class Cache {
   /** Evicts all clean records. */
   evictAll(): void {
     this.#segmentsToPass = this.#slabs.queue.length;
-    while (this.#segmentsToPass > 0) this.#pass(/* evictsAll */ true);
+    while (this.#segmentsToPass > 0) this.#advanceHand(/* evictsAll */ true);
   }
 
   /** Schedules a full round of the clock hand. Call it when many records become evictable. */
@@ -428,7 +431,7 @@ export class Cache {
   }
 
   /** Advances the clock hand over one record, and returns the record's capacity. */
-  #pass(evictsAll: boolean): number {
+  #advanceHand(evictsAll: boolean): number {
     const record = this.#slabs.oldest as CacheRecord;
     const { capacity } = record;
     if (!record.has(FREE)) this.#evictOrMove(record, evictsAll);
@@ -445,16 +448,16 @@ export class Cache {
       return this.remove(record);
     }
     // Start evicting below the limit, so that the hand keeps finding free space to reclaim.
-    const isShort = this.heldBytes > this.#recordBytesMax * 0.875 || this.#slabs.isCrowded;
-    const isKept = !evictsAll && this.#isKept(record);
-    if (isKept) this.#keptBytes += record.attachment!.bytes;
-    const isUnused = evictsAll || (isShort && record.usedAtS < 0 && !isKept);
+    const isNearLimit = this.heldBytes > this.#recordBytesMax * 0.875 || this.#slabs.isCrowded;
+    const isCostlyInUse = !evictsAll && this.#isCostlyInUse(record);
+    if (isCostlyInUse) this.#costlyInUseBytes += record.attachment!.bytes;
+    const isUnused = evictsAll || (isNearLimit && record.usedAtS < 0 && !isCostlyInUse);
     if (isClean && (isUnused || record.has(SPILLED))) {
       if (!record.has(PAGE | ABSENT)) onEvict(record);
       return this.remove(record);
     }
     if (isUnused && record.has(TREE)) this.attach(record, undefined);
-    if (isShort) record.usedAtS = -Math.abs(record.usedAtS);
+    if (isNearLimit) record.usedAtS = -Math.abs(record.usedAtS);
     if (!isClean && this.#mustSpill && this.#spill(record)) {
       record.flags |= SPILLED;
       this.#hasSpilled = true;
@@ -482,7 +485,7 @@ export class Cache {
   }
 
   /** Whether the record has a costly derived attachment that is still in use (see COSTLY_BYTES). */
-  #isKept(record: CacheRecord): boolean {
+  #isCostlyInUse(record: CacheRecord): boolean {
     if (!record.has(TREE) || (record.attachment?.bytes ?? 0) < COSTLY_BYTES) return false;
     return this.nowS - Math.abs(record.usedAtS) < COSTLY_IDLE_S;
   }

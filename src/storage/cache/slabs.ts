@@ -13,7 +13,7 @@ const SHARED_BYTES_MAX = SEGMENT_BYTES / 4;
 const SPARES_MAX = 8;
 
 export function addressOf({ segment, at }: CacheRecord): number {
-  return segment.number << OFFSET_BITS | at >> 3;
+  return (segment.number << OFFSET_BITS) | (at >> 3);
 }
 
 /**
@@ -30,7 +30,7 @@ export class Slabs {
   readonly #freeNumbers: number[] = [];
   readonly #spares: ArrayBuffer[] = [];
   /** The segment in which new records are allocated. */
-  #open: Segment | undefined;
+  #openSegment: Segment | undefined;
   /** The offset of the hand in the oldest segment. */
   #hand = 0;
   readonly #onAllocate: ((bytes: number) => void) | undefined;
@@ -53,11 +53,13 @@ export class Slabs {
   /** Returns a record of at least this size. Only its capacity is set. */
   allocate(bytes: number): CacheRecord {
     const capacity = aligned(bytes);
-    let segment = this.#open;
+    let segment = this.#openSegment;
     if (capacity > SHARED_BYTES_MAX) {
-      segment = this.#add(this.#newBuffer(capacity));
+      segment = this.#addSegment(this.#newBuffer(capacity));
     } else if (segment === undefined || segment.used + capacity > SEGMENT_BYTES) {
-      segment = this.#open = this.#add(this.#spares.pop() ?? this.#newBuffer(SEGMENT_BYTES));
+      segment = this.#openSegment = this.#addSegment(
+        this.#spares.pop() ?? this.#newBuffer(SEGMENT_BYTES),
+      );
     }
     const record = new CacheRecord(segment, segment.used);
     record.capacity = capacity;
@@ -77,7 +79,7 @@ export class Slabs {
   get oldest(): CacheRecord | undefined {
     const segment = this.queue[0];
     if (segment === undefined) return undefined;
-    if (segment === this.#open) this.#open = undefined;
+    if (segment === this.#openSegment) this.#openSegment = undefined;
     return new CacheRecord(segment, this.#hand);
   }
 
@@ -102,7 +104,7 @@ export class Slabs {
     return new ArrayBuffer(bytes);
   }
 
-  #add(buffer: ArrayBuffer): Segment {
+  #addSegment(buffer: ArrayBuffer): Segment {
     const number = this.#freeNumbers.pop() ?? this.#byNumber.length;
     assert(number < SEGMENTS_MAX, "the cache has an address for each record");
     const segment = this.#byNumber[number] = new Segment(buffer, number, this.#onAllocate);

@@ -26,31 +26,35 @@ export function addChecksums(sql: SqlDatabase): void {
 /** Computes the checksums of rows that an earlier release has written. It opens no transaction. */
 export class Backfill {
   readonly #sql: SqlDatabase;
-  readonly #next: SqlStatement;
+  readonly #selectNextTable: SqlStatement;
   #current:
     | { table: CheckedTable; read: SqlStatement; write: SqlStatement; advance: SqlStatement }
     | undefined;
 
   constructor(sql: SqlDatabase) {
     this.#sql = sql;
-    this.#next = sql.prepare("SELECT name, last_row FROM backfill ORDER BY rowid LIMIT 1");
+    this.#selectNextTable = sql.prepare(
+      "SELECT name, last_row FROM backfill ORDER BY rowid LIMIT 1",
+    );
   }
 
   get isPending(): boolean {
-    return this.#next.get() !== undefined;
+    return this.#selectNextTable.get() !== undefined;
   }
 
   /** Gives some rows their checksum. Call it only while `isPending`. */
   step(): void {
     const sql = this.#sql;
-    let { name, last_row: last } = this.#next.get() as SqlRow;
+    let { name, last_row: last } = this.#selectNextTable.get() as SqlRow;
     if (this.#current === undefined || this.#current.table.name !== name) {
       const table = new CheckedTable(sql, name as TableName);
       // Earlier releases wrote no row id beyond the safe integers.
-      const after = `FROM ${name} WHERE rowid > ? AND rowid < ${2 ** 53} ORDER BY rowid LIMIT 1`;
+      const nextRowClauses = `FROM ${name} WHERE rowid > ? AND rowid < ${
+        2 ** 53
+      } ORDER BY rowid LIMIT 1`;
       this.#current = {
         table,
-        read: sql.prepare(`SELECT rowid AS row_id, ${table.columns} ${after}`),
+        read: sql.prepare(`SELECT rowid AS row_id, ${table.columns} ${nextRowClauses}`),
         write: sql.prepare(`UPDATE ${name} SET checksum = ? WHERE rowid = ?`),
         advance: sql.prepare("UPDATE backfill SET last_row = ? WHERE name = ?"),
       };

@@ -23,17 +23,17 @@ export class CheckedTable {
   /** What a SELECT lists to read whole rows. */
   readonly columns: string;
   readonly #sql: SqlDatabase;
-  readonly #names: readonly string[];
+  readonly #columnNames: readonly string[];
   readonly #seed: number;
   readonly #selects = new Map<string, SqlStatement>();
-  #put: SqlStatement | undefined;
+  #putStatement: SqlStatement | undefined;
   /** Whether rows of an earlier release may still have no checksum. Read at the first such row. */
   #isUpgrading: boolean | undefined;
 
   constructor(sql: SqlDatabase, name: TableName) {
     this.name = name;
     this.#sql = sql;
-    this.#names = TABLES[name].columns.split(" ");
+    this.#columnNames = TABLES[name].columns.split(" ");
     this.#seed = mix(0, name);
     this.columns = selectList(name, TABLES[name].columns);
   }
@@ -41,29 +41,30 @@ export class CheckedTable {
   /** Inserts or replaces a row. */
   put(...values: SqlValue[]): void {
     const isKey = this.name === "keys";
-    this.#put ??= this.#sql.prepare(
+    this.#putStatement ??= this.#sql.prepare(
       `INSERT OR REPLACE INTO ${this.name} ` +
-        `VALUES (${isKey ? ROW_ID : "?"}${", ?".repeat(this.#names.length)})`,
+        `VALUES (${isKey ? ROW_ID : "?"}${", ?".repeat(this.#columnNames.length)})`,
     );
-    this.#put.run(...isKey ? [values[1]] : [], ...values, this.checksumOf(values));
+    // ROW_ID takes the slot before the id.
+    this.#putStatement.run(...(isKey ? [values[1]] : []), ...values, this.checksumOf(values));
   }
 
   /** The rows that `clauses` select, such as "WHERE id > ?". Throws DamagedStateError. */
   select(clauses = "", ...params: SqlValue[]): SqlRow[] {
-    const rows = this.#select(clauses).all(...params);
+    const rows = this.#selectStatement(clauses).all(...params);
     for (const row of rows) this.verify(row);
     return rows;
   }
 
   /** Like `select`, one row at a time. Do not write during the iteration. */
   *iterate(clauses: string, ...params: SqlValue[]): Generator<SqlRow> {
-    for (const row of this.#select(clauses).iterate(...params)) {
+    for (const row of this.#selectStatement(clauses).iterate(...params)) {
       this.verify(row);
       yield row;
     }
   }
 
-  #select(clauses: string): SqlStatement {
+  #selectStatement(clauses: string): SqlStatement {
     let statement = this.#selects.get(clauses);
     if (statement === undefined) {
       statement = this.#sql.prepare(`SELECT ${this.columns} FROM ${this.name} ${clauses}`);
@@ -74,7 +75,7 @@ export class CheckedTable {
 
   /** The values of a whole row in the order of the columns, without its checksum. */
   valuesOf(row: SqlRow): SqlValue[] {
-    return this.#names.map((name) => row[name]);
+    return this.#columnNames.map((name) => row[name]);
   }
 
   checksumOf(values: readonly SqlValue[]): number {
@@ -86,7 +87,7 @@ export class CheckedTable {
 
   /** Throws DamagedStateError unless a row has the `expected` checksum. */
   verify(row: SqlRow, expected: number = this.checksumOf(this.valuesOf(row))): void {
-    if (row.checksum !== expected) this.#mismatch(row);
+    if (row.checksum !== expected) this.#onMismatch(row);
   }
 
   /**
@@ -95,17 +96,17 @@ export class CheckedTable {
    */
   verifyHead(row: SqlRow): SqlRow {
     const head = keyHead(row.slot, row.id, row.key, row.type, row.expire_at_ms, row.due_at_ms);
-    if (!hasHead(row.checksum, head)) this.#mismatch(row);
+    if (!hasHead(row.checksum, head)) this.#onMismatch(row);
     return row;
   }
 
-  #mismatch(row: SqlRow): void {
+  #onMismatch(row: SqlRow): void {
     if (row.checksum === null) {
       this.#isUpgrading ??=
         this.#sql.prepare("SELECT 1 FROM backfill WHERE name = ?").get(this.name) !== undefined;
       if (this.#isUpgrading) return;
     }
-    const id = row[this.#names[0]];
+    const id = row[this.#columnNames[0]];
     throw new DamagedStateError(
       this.#sql.path,
       `${typeof id === "number" ? `row ${id}` : "a row"} of "${this.name}" has a wrong checksum`,
@@ -118,9 +119,9 @@ export class CheckedTable {
  * a key is read as its number in its slot.
  */
 function selectList(table: TableName, names: string): string {
-  const read = (name: string) => {
+  const expressionOf = (name: string) => {
     if (table === "keys" && name === "id") return `${ID_IN_SLOT} AS id`;
     return name.endsWith("_ms") ? `CAST(${name} AS REAL) AS ${name}` : name;
   };
-  return `${names.split(" ").map(read).join(", ")}, checksum`;
+  return `${names.split(" ").map(expressionOf).join(", ")}, checksum`;
 }

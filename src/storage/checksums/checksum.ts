@@ -10,7 +10,7 @@ const LOOPED_LENGTH_MAX = 32;
  */
 const HEAD_BITS = 20;
 const WORD = 2 ** 32;
-const number = new DataView(new ArrayBuffer(8));
+const scratch = new DataView(new ArrayBuffer(8));
 
 /** Continues a checksum (signed 32 bits) with the type and content of a value. */
 export function mix(sum: number, value: SqlValue): number {
@@ -25,8 +25,8 @@ export function mix(sum: number, value: SqlValue): number {
     return step(step(sum, 4 * value.length + 3), value.length === 0 ? 0 : crc32(value));
   }
   // SQLite stores -0 as 0.
-  number.setFloat64(0, Number(value) + 0);
-  return step(step(step(sum, 4), number.getInt32(0)), number.getInt32(4));
+  scratch.setFloat64(0, Number(value) + 0);
+  return step(step(step(sum, 4), scratch.getInt32(0)), scratch.getInt32(4));
 }
 
 /** A bijection in each argument, so changing one 32-bit word always changes the checksum. */
@@ -56,10 +56,10 @@ export function keyChecksum(
   details: SqlValue,
 ): number {
   const whole = mix(mix(mix(mix(head, version), value), owner), details);
-  return (head >>> 32 - HEAD_BITS) * WORD + (whole >>> 0);
+  return (head >>> (32 - HEAD_BITS)) * WORD + (whole >>> 0);
 }
 
 /** Whether a key's checksum was made from this head. */
 export function hasHead(checksum: SqlValue, head: number): boolean {
-  return typeof checksum === "number" && Math.floor(checksum / WORD) === head >>> 32 - HEAD_BITS;
+  return typeof checksum === "number" && Math.floor(checksum / WORD) === head >>> (32 - HEAD_BITS);
 }

@@ -145,21 +145,24 @@ class Evaluation {
   unite(): void {
     const members = this.#result ?? new MemberBatch();
     const index = new MemberIndex(members);
-    let offset = 0;
+    let insertionOffset = 0;
     for (let input = 0; input < this.#inputs.length; input++) {
       index.update(this.#work);
       for (const run of this.#inputs[input].runs()) {
-        if (!this.#uniteRun(run, input, offset, members, index)) return;
+        if (!this.#uniteRun(run, input, insertionOffset, members, index)) return;
       }
-      offset += this.#inputs[input].lastInsertion;
+      insertionOffset += this.#inputs[input].lastInsertion;
     }
   }
 
-  /** Adds a run to a union. `offset` is added to its insertion numbers. Returns false at the limit. */
+  /**
+   * Adds a run to a union. `insertionOffset` is added to its insertion numbers. Returns false at the
+   * limit.
+   */
   #uniteRun(
     run: Run,
     input: number,
-    offset: number,
+    insertionOffset: number,
     members: MemberBatch,
     index: MemberIndex,
   ): boolean {
@@ -170,12 +173,14 @@ class Evaluation {
     const isKept = this.#result !== undefined || input < this.#inputs.length - 1;
     for (let at = 0; at < count; at++) {
       work.spend(LOOKUP_UNITS);
-      const known = index.find(keys[at], bytes, nameStarts[at], nameEnds[at]);
-      if (known >= 0) {
-        members.scores[known] = rule.next(members.scores[known], input, scoreAt(run, at));
+      const memberAt = index.find(keys[at], bytes, nameStarts[at], nameEnds[at]);
+      if (memberAt >= 0) {
+        members.scores[memberAt] = rule.next(members.scores[memberAt], input, scoreAt(run, at));
         continue;
       }
-      if (isKept) keep(members, run, at, offset, rule.first(input, scoreAt(run, at)), work);
+      if (isKept) {
+        copyMember(members, run, at, insertionOffset, rule.first(input, scoreAt(run, at)), work);
+      }
       if (++this.count === this.#limit) return false;
     }
     return true;
@@ -200,29 +205,30 @@ class Evaluation {
       let score = rule.first(0, scoreAt(run, at));
       let passed = 0;
       for (; passed < others.length; passed++) {
-        const other = others[passed].score(keys[at], bytes, nameStarts[at], nameEnds[at]);
-        if (Number.isNaN(other) === isInter) break;
-        if (isInter) score = rule.next(score, 1 + passed, other);
+        const otherScore = others[passed].score(keys[at], bytes, nameStarts[at], nameEnds[at]);
+        // A missing member (NaN) fails an intersection, and a present one fails a difference.
+        if (Number.isNaN(otherScore) === isInter) break;
+        if (isInter) score = rule.next(score, 1 + passed, otherScore);
       }
       work.spend((1 + Math.min(passed + 1, others.length)) * LOOKUP_UNITS);
       if (passed < others.length) continue;
-      if (this.#result !== undefined) keep(this.#result, run, at, 0, score, work);
+      if (this.#result !== undefined) copyMember(this.#result, run, at, 0, score, work);
       if (++this.count === this.#limit) return false;
     }
     return true;
   }
 }
 
-/** Copies a member of a run to a batch. `offset` is added to its insertion number. */
-function keep(
+/** Copies a member of a run to a batch. `insertionOffset` is added to its insertion number. */
+function copyMember(
   batch: MemberBatch,
   run: Run,
   at: number,
-  offset: number,
+  insertionOffset: number,
   score: number,
   work: WorkMeter,
 ): void {
   const { bytes, nameStarts, nameEnds, keys, tags } = run;
   work.memory.hold(ITEM_BYTES + run.nameLength(at));
-  batch.add(bytes, nameStarts[at], nameEnds[at], keys[at], offset + tags[at], score);
+  batch.add(bytes, nameStarts[at], nameEnds[at], keys[at], insertionOffset + tags[at], score);
 }

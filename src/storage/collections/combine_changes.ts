@@ -43,9 +43,9 @@ export function changesByLookups(
 ): Changes | undefined {
   const at = inputs.indexOf(target);
   const others = inputs.toSpliced(at, 1);
-  const count = others.reduce((sum, { size }) => sum + size, 0);
-  const bytes = others.reduce((sum, { countedBytes = 0 }) => sum + countedBytes, 0);
-  if (!isLarge(target.size) || 2 * count > target.size) return undefined;
+  const otherCount = others.reduce((sum, { size }) => sum + size, 0);
+  const otherBytes = others.reduce((sum, { countedBytes = 0 }) => sum + countedBytes, 0);
+  if (!isLarge(target.size) || 2 * otherCount > target.size) return undefined;
   // Stands in for `target`: only those of its members that another input has too.
   const shared: CombinedInput = {
     ...EMPTY_INPUT,
@@ -59,7 +59,8 @@ export function changesByLookups(
       removed: [],
     };
   }
-  const isSmallPart = isLarge(target.size - count) && 2 * bytes <= (target.countedBytes ?? 0);
+  const isSmallPart = isLarge(target.size - otherCount) &&
+    2 * otherBytes <= (target.countedBytes ?? 0);
   if (combination === "inter" || at > 0 || !isSmallPart) return undefined;
   return { written: [], removed: combine([shared], "union").elements() };
 }
@@ -73,15 +74,15 @@ export function changesByComparison(
   if (!isLarge(target.size) || !isLarge(result.length)) return undefined;
   // Give up when the changes exceed a quarter of the result's size.
   let bytesLeft = storedBytes(result) / 4;
-  const affords = (nameLength: number) => (bytesLeft -= ITEM_BYTES + nameLength) >= 0;
+  const spendBudget = (nameLength: number) => (bytesLeft -= ITEM_BYTES + nameLength) >= 0;
   const written: CombinedElement[] = [];
   const { hashes, scores } = result;
   const finder = target.finder();
   for (let at = 0; at < result.length; at++) {
     work.spend();
-    const before = finder.score(hashes[at], result.source(at), result.start(at), result.end(at));
-    if (before === scores[at]) continue;
-    if (!affords(result.nameLength(at))) return undefined;
+    const oldScore = finder.score(hashes[at], result.source(at), result.start(at), result.end(at));
+    if (oldScore === scores[at]) continue;
+    if (!spendBudget(result.nameLength(at))) return undefined;
     written.push(result.element(at));
   }
   const removed: CombinedElement[] = [];
@@ -91,7 +92,7 @@ export function changesByComparison(
     for (let at = 0; at < run.count; at++) {
       work.spend();
       if (index.find(run.keys[at], run.bytes, run.nameStarts[at], run.nameEnds[at]) >= 0) continue;
-      if (!affords(run.nameLength(at))) return undefined;
+      if (!spendBudget(run.nameLength(at))) return undefined;
       removed.push(elementAt(run, at));
     }
   }

@@ -42,7 +42,7 @@ export class PagedHash extends NamedCollection implements HashOperations {
     const isNew = !this.seekToEdit(BY_NAME, keyOfName(name), name);
     const { root } = cursor;
     const oldBytes = isNew ? 0 : name.length + cursor.leaf.valueLength(cursor.index);
-    if (isLarge(root.size + Number(isNew), name, value)) root.encoding = "hashtable";
+    if (exceedsListpack(root.size + Number(isNew), name, value)) root.encoding = "hashtable";
     const insertion = isNew ? this.putNew(name, value) : cursor.leaf.tag(cursor.index);
     if (!isNew) cursor.put(insertion, value);
     this.#setExpiry(name, insertion, expireAtMs);
@@ -58,7 +58,7 @@ export class PagedHash extends NamedCollection implements HashOperations {
     const values = fields.map(({ value }) => value);
     this.countBuilt(batch, values.reduce((bytes, { length }) => bytes + length, batch.nameBytes));
     this.buildByName(batch, undefined, values);
-    if (fields.some(({ name, value }) => isLarge(fields.length, name, value))) {
+    if (fields.some(({ name, value }) => exceedsListpack(fields.length, name, value))) {
       this.outgrow("hashtable");
     }
     for (const [at, { name, expireAtMs }] of fields.entries()) {
@@ -80,14 +80,14 @@ export class PagedHash extends NamedCollection implements HashOperations {
   }
 
   #setExpiry(name: Bytes, insertion: number, expireAtMs: number): void {
-    const before = this.expiryOf(name);
-    if (before === expireAtMs) return;
-    const placed = packNumbers([insertion]) + name;
-    if (before !== NO_EXPIRY) this.delete(BY_EXPIRY, before, placed);
+    const oldExpiryMs = this.expiryOf(name);
+    if (oldExpiryMs === expireAtMs) return;
+    const entryName = packNumbers([insertion]) + name;
+    if (oldExpiryMs !== NO_EXPIRY) this.delete(BY_EXPIRY, oldExpiryMs, entryName);
     if (expireAtMs === NO_EXPIRY) this.delete(FIELD_EXPIRIES, keyOfName(name), name);
     else {
       this.put(FIELD_EXPIRIES, keyOfName(name), name, 0, expireAtMs);
-      this.put(BY_EXPIRY, expireAtMs, placed, 0, "");
+      this.put(BY_EXPIRY, expireAtMs, entryName, 0, "");
     }
     const first = this.walkFrom(BY_EXPIRY);
     const nextExpiryMs = first.next() ? first.key : NO_EXPIRY;
@@ -95,14 +95,14 @@ export class PagedHash extends NamedCollection implements HashOperations {
   }
 
   entries(): Iterable<readonly [Bytes, HashField]> {
-    const expires = this.nextExpiryMs !== NO_EXPIRY;
+    const hasExpiries = this.nextExpiryMs !== NO_EXPIRY;
     return this.listed(({ name, value }) => {
-      return [name, { value, expireAtMs: expires ? this.expiryOf(name) : NO_EXPIRY }];
-    }, 1);
+      return [name, { value, expireAtMs: hasExpiries ? this.expiryOf(name) : NO_EXPIRY }];
+    }, /* units */ 1);
   }
 
   pairs(): Iterable<readonly [Bytes, Bytes]> {
-    return this.listed(({ name, value }) => [name, value], 1);
+    return this.listed(({ name, value }) => [name, value], /* units */ 1);
   }
 
   expired(timeMs: number, limit: number): readonly Bytes[] {
@@ -133,7 +133,7 @@ export class PagedHash extends NamedCollection implements HashOperations {
 /**
  * Whether a hash of `size` fields with this field exceeds the limits of Redis's listpack encoding.
  */
-function isLarge(size: number, name: Bytes, value: Bytes): boolean {
+function exceedsListpack(size: number, name: Bytes, value: Bytes): boolean {
   const { hashEntries, hashValueBytes } = encodingLimits;
   return size > hashEntries || name.length > hashValueBytes || value.length > hashValueBytes;
 }

@@ -22,8 +22,8 @@ interface InsertionOrder {
 const SECTION = 0;
 
 function orderOf(value: PagedValue): InsertionOrder {
-  const known = value.record?.attachment;
-  if (known !== undefined) return known.value as InsertionOrder;
+  const attachment = value.record?.attachment;
+  if (attachment !== undefined) return attachment.value as InsertionOrder;
   const insertions: number[] = [];
   const keys: number[] = [];
   for (const walk = value.walk(SECTION, 0); walk.next();) {
@@ -39,11 +39,11 @@ function orderOf(value: PagedValue): InsertionOrder {
     insertions: sorted.map((at) => insertions[at]),
     keys: sorted.map((at) => keys[at]),
   };
-  keep(value, order);
+  attachOrder(value, order);
   return order;
 }
 
-function keep(value: PagedValue, order: InsertionOrder): void {
+function attachOrder(value: PagedValue, order: InsertionOrder): void {
   const { record } = value;
   const bytes = 200 + 16 * order.insertions.length;
   if (record !== undefined) value.context.cache.attach(record, { value: order, bytes });
@@ -73,7 +73,7 @@ export function noteAdded(value: PagedValue, key: number, name: Bytes, insertion
   const at = lowerBound(order.insertions, insertion);
   order.insertions.splice(at, 0, insertion);
   order.keys.splice(at, 0, key);
-  keep(value, order);
+  attachOrder(value, order);
 }
 
 /** Records a removed element. The next new element follows the greatest remaining number. */

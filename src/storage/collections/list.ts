@@ -41,21 +41,21 @@ export class PagedList extends PagedValue implements ListOperations {
   }
 
   at(index: number): Bytes {
-    this.#spendOn(index);
-    return this.#leafWith(index).value(this.cursor.index);
+    this.#chargeIndexAccess(index);
+    return this.#seekElement(index).value(this.cursor.index);
   }
 
   /** Moves the cursor to an element. */
-  #leafWith(index: number): PackedPage {
+  #seekElement(index: number): PackedPage {
     assertStored(this.seekRank(index), "a list has as many elements as it counts");
     return this.cursor.leaf;
   }
 
   #positionAt(index: number): number {
-    return this.#leafWith(index).key(this.cursor.index);
+    return this.#seekElement(index).key(this.cursor.index);
   }
 
-  #spendOn(index: number): void {
+  #chargeIndexAccess(index: number): void {
     if (index >= PASSED_PER_UNIT) this.work.spend(index / PASSED_PER_UNIT);
   }
 
@@ -66,7 +66,7 @@ export class PagedList extends PagedValue implements ListOperations {
   rangeRuns(start: number, stop: number): Iterable<Run> {
     const count = Math.max(0, stop - start + 1);
     this.work.spend(count / 2);
-    this.#spendOn(start);
+    this.#chargeIndexAccess(start);
     return this.#read(start, count, /* reverse */ false, this.willCollect(count));
   }
 
@@ -87,7 +87,7 @@ export class PagedList extends PagedValue implements ListOperations {
   }
 
   runs(start: number, count: number): Iterable<Run> {
-    return this.runsFrom(start, count, /* reverse */ false, 1);
+    return this.runsFrom(start, count, /* reverse */ false, /* units */ 1);
   }
 
   *values(start: number, reverse = false): Iterable<Bytes> {
@@ -121,17 +121,17 @@ export class PagedList extends PagedValue implements ListOperations {
     reverse: boolean,
   ): { compared: number; isFound: boolean } {
     const { cursor } = this;
-    const leaf = this.#leafWith(index);
+    const leaf = this.#seekElement(index);
     const step = reverse ? -1 : 1;
     const count = Math.min(countMax, reverse ? cursor.index + 1 : leaf.count - cursor.index) | 0;
-    const before = leaf.findValue(value, cursor.index, count, step);
-    const compared = Math.min(count, before + 1);
+    const unequalCount = leaf.findValue(value, cursor.index, count, step);
+    const compared = Math.min(count, unequalCount + 1);
     cursor.index += step * (compared - 1);
-    return { compared, isFound: before < count };
+    return { compared, isFound: unequalCount < count };
   }
 
   replace(index: number, value: Bytes): void {
-    this.#spendOn(index);
+    this.#chargeIndexAccess(index);
     const position = this.#positionAt(index);
     const oldBytes = this.cursor.leaf.valueLength(this.cursor.index);
     this.put(LIST_ELEMENTS, position, "", 0, value);
@@ -140,13 +140,13 @@ export class PagedList extends PagedValue implements ListOperations {
 
   push(end: ListEnd, value: Bytes): void {
     if (this.size === 0) return this.#add(0, value);
-    const leaf = this.#leafAtEnd(end);
+    const leaf = this.#seekEnd(end);
     this.#add(leaf.key(this.cursor.index) + (end === "head" ? -GAP : GAP), value);
   }
 
   /** Moves the cursor to the first or last element, without counting the entries of inner pages. */
-  #leafAtEnd(end: ListEnd): PackedPage {
-    if (end === "head") return this.#leafWith(0);
+  #seekEnd(end: ListEnd): PackedPage {
+    if (end === "head") return this.#seekElement(0);
     this.seek(LIST_ELEMENTS, Infinity, "");
     assertStored(this.cursor.index-- > 0, "a list has as many elements as it counts");
     return this.cursor.leaf;
@@ -187,7 +187,7 @@ export class PagedList extends PagedValue implements ListOperations {
   }
 
   pop(end: ListEnd): Bytes {
-    const value = this.#leafAtEnd(end).value(this.cursor.index);
+    const value = this.#seekEnd(end).value(this.cursor.index);
     this.removeFound();
     this.changed(-1, -ELEMENT_BYTES - value.length);
     return value;
@@ -213,15 +213,19 @@ export class PagedList extends PagedValue implements ListOperations {
   insert(index: number, value: Bytes): void {
     if (index === 0) return this.push("head", value);
     if (index === this.size) return this.push("tail", value);
-    this.#spendOn(index);
-    const isFree = this.#positionAt(index) - this.#positionAt(index - 1) >= 2;
-    const moved = isFree ? 0 : this.#spread(index);
-    const before = this.#positionAt(index - 1);
-    this.#add(before + Math.floor((this.#positionAt(index) - before) / 2), value, 1 + 2 * moved);
+    this.#chargeIndexAccess(index);
+    const hasFreePosition = this.#positionAt(index) - this.#positionAt(index - 1) >= 2;
+    const moved = hasFreePosition ? 0 : this.#respace(index);
+    const previousPosition = this.#positionAt(index - 1);
+    this.#add(
+      previousPosition + Math.floor((this.#positionAt(index) - previousPosition) / 2),
+      value,
+      1 + 2 * moved,
+    );
   }
 
   /** Respaces the elements around an index. Returns the number of elements moved. */
-  #spread(index: number): number {
+  #respace(index: number): number {
     const { size } = this;
     for (let width = SPREAD_MIN;; width *= 2) {
       const from = Math.max(0, index - width / 2);

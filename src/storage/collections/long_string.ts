@@ -41,15 +41,15 @@ export class PagedString extends PagedValue {
 
   /** The bytes [start, end), as far as the string has them. */
   read(start: number, end: number): Bytes {
-    const last = Math.min(end, this.length);
-    if (start >= last) return "";
+    const stop = Math.min(end, this.length);
+    if (start >= stop) return "";
     // Reading makes half as many copies as writing does.
-    this.work.memory.need((last - start) / 2);
-    this.work.pressure.copies((last - start) * 1.5);
-    const out = uninitializedBuffer(last - start);
+    this.work.memory.need((stop - start) / 2);
+    this.work.pressure.copies((stop - start) * 1.5);
+    const out = uninitializedBuffer(stop - start);
     let done = start;
     const walk = this.walkFrom(STRING_PARTS, Math.floor(start / PART_BYTES));
-    while (done < last && walk.next() && walk.key * PART_BYTES < last) {
+    while (done < stop && walk.next() && walk.key * PART_BYTES < stop) {
       const at = walk.key * PART_BYTES;
       if (at > done) out.fill(0, done - start, at - start);
       done = Math.max(done, at);
@@ -57,7 +57,7 @@ export class PagedString extends PagedValue {
       done = Math.max(done, at + walk.valueLength);
       this.work.step();
     }
-    if (done < last) out.fill(0, done - start);
+    if (done < stop) out.fill(0, done - start);
     const text = sliceBytes(out, 0, out.length);
     freeMemory(out);
     return text;
@@ -84,10 +84,10 @@ export class PagedString extends PagedValue {
     this.changed(value.length - this.length, bytes);
   }
 
-  /** Writes `patch` from byte `offset` on. A new string begins as `start`. */
-  write(offset: number, patch: Bytes, start: Bytes = ""): void {
-    const bytes = this.#patch(0, start) + this.#patch(offset, patch);
-    const length = Math.max(this.length, start.length, offset + patch.length);
+  /** Writes `patch` from byte `offset` on. A new string begins as `initial`. */
+  write(offset: number, patch: Bytes, initial: Bytes = ""): void {
+    const bytes = this.#patch(0, initial) + this.#patch(offset, patch);
+    const length = Math.max(this.length, initial.length, offset + patch.length);
     this.changed(length - this.length, bytes);
   }
 
@@ -99,9 +99,9 @@ export class PagedString extends PagedValue {
       const number = Math.floor((offset + done) / PART_BYTES);
       const from = offset + done - number * PART_BYTES;
       const chunk = patch.slice(done, done + PART_BYTES - from);
-      const before = this.valueAt(STRING_PARTS, number, "") ?? "";
+      const oldPart = this.valueAt(STRING_PARTS, number, "") ?? "";
       this.work.memory.keepValue(`${owner}:${number}`, PART_BYTES);
-      bytes += this.#setPart(number, patchedPart(before, from, chunk));
+      bytes += this.#setPart(number, patchedPart(oldPart, from, chunk));
       done += chunk.length;
     }
     return bytes;

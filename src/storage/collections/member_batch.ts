@@ -29,7 +29,7 @@ export class MemberBatch implements NameColumn {
   length = 0;
   readonly #buffers: Buffer[] = [];
   /** For each name: the index of its buffer, its start and its end. */
-  #places: Int32Array = new Int32Array(3 * CAPACITY_MIN);
+  #nameRanges: Int32Array = new Int32Array(3 * CAPACITY_MIN);
   /** The keys of the names in the section BY_NAME. */
   hashes: Float64Array = new Float64Array(CAPACITY_MIN);
   insertions: Float64Array = new Float64Array(CAPACITY_MIN);
@@ -39,9 +39,9 @@ export class MemberBatch implements NameColumn {
   /** The length of the longest name. */
   nameBytesMax = 0;
   /** The used bytes of the last buffer. */
-  #used = 0;
+  #usedBytes = 0;
   /** The free bytes of the last buffer. -1 at first, so that even an empty name gets a buffer. */
-  #free = -1;
+  #freeBytes = -1;
 
   /** Adds a member whose name is the bytes [start, end) of `source`. The name is copied. */
   add(
@@ -52,23 +52,23 @@ export class MemberBatch implements NameColumn {
     insertion: number,
     score: number,
   ): void {
-    copyRange(source, start, end, this.#reserve(end - start), this.#used);
+    copyRange(source, start, end, this.#reserve(end - start), this.#usedBytes);
     this.#push(end - start, hash, insertion, score);
   }
 
   addText(name: Bytes, insertion: number, score: number): void {
-    writeBytes(this.#reserve(name.length), name, this.#used);
+    writeBytes(this.#reserve(name.length), name, this.#usedBytes);
     this.#push(name.length, keyOfName(name), insertion, score);
   }
 
-  /** Returns a buffer with space for `bytes` from `#used` on. */
+  /** Returns a buffer with space for `bytes` from `#usedBytes` on. */
   #reserve(bytes: number): Buffer {
     const buffers = this.#buffers;
-    if (bytes > this.#free) {
-      const doubled = Math.max(BUFFER_BYTES_MIN, 2 * (this.#used + this.#free));
-      this.#free = Math.max(bytes, Math.min(doubled, BUFFER_BYTES_MAX));
-      this.#used = 0;
-      buffers.push(uninitializedBuffer(this.#free));
+    if (bytes > this.#freeBytes) {
+      const doubled = Math.max(BUFFER_BYTES_MIN, 2 * (this.#usedBytes + this.#freeBytes));
+      this.#freeBytes = Math.max(bytes, Math.min(doubled, BUFFER_BYTES_MAX));
+      this.#usedBytes = 0;
+      buffers.push(uninitializedBuffer(this.#freeBytes));
     }
     return buffers[buffers.length - 1];
   }
@@ -76,11 +76,11 @@ export class MemberBatch implements NameColumn {
   #push(bytes: number, hash: number, insertion: number, score: number): void {
     const at = this.length++;
     if (at === this.hashes.length) this.#grow();
-    this.#places[3 * at] = this.#buffers.length - 1;
-    this.#places[3 * at + 1] = this.#used;
-    this.#used += bytes;
-    this.#places[3 * at + 2] = this.#used;
-    this.#free -= bytes;
+    this.#nameRanges[3 * at] = this.#buffers.length - 1;
+    this.#nameRanges[3 * at + 1] = this.#usedBytes;
+    this.#usedBytes += bytes;
+    this.#nameRanges[3 * at + 2] = this.#usedBytes;
+    this.#freeBytes -= bytes;
     this.hashes[at] = hash;
     this.insertions[at] = insertion;
     this.scores[at] = score;
@@ -91,7 +91,7 @@ export class MemberBatch implements NameColumn {
   #grow(): void {
     const { length } = this.hashes;
     const capacity = length * (length < QUADRUPLED_MAX ? 4 : 2);
-    this.#places = copiedTo(new Int32Array(3 * capacity), this.#places);
+    this.#nameRanges = copiedTo(new Int32Array(3 * capacity), this.#nameRanges);
     this.hashes = copiedTo(new Float64Array(capacity), this.hashes);
     this.insertions = copiedTo(new Float64Array(capacity), this.insertions);
     this.scores = copiedTo(new Float64Array(capacity), this.scores);
@@ -99,15 +99,15 @@ export class MemberBatch implements NameColumn {
 
   /** The buffer that contains the name of a member, and the range of the name in it. */
   source(at: number): Buffer {
-    return this.#buffers[this.#places[3 * at]];
+    return this.#buffers[this.#nameRanges[3 * at]];
   }
 
   start(at: number): number {
-    return this.#places[3 * at + 1];
+    return this.#nameRanges[3 * at + 1];
   }
 
   end(at: number): number {
-    return this.#places[3 * at + 2];
+    return this.#nameRanges[3 * at + 2];
   }
 
   nameLength(at: number): number {

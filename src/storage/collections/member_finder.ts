@@ -18,8 +18,8 @@ export class LeafFinder implements MemberFinder {
   /** The index at which the last search ended. */
   #next = 0;
   /** The leaf has all members whose hashes are strictly between these bounds. */
-  #low = Infinity;
-  #high = -Infinity;
+  #lowHash = Infinity;
+  #highHash = -Infinity;
   /** `Cache.moves` when the leaf was opened. */
   #moves = 0;
 
@@ -29,12 +29,13 @@ export class LeafFinder implements MemberFinder {
   }
 
   score(hash: number, source: Buffer, start: number, end: number): number {
-    const isCovered = hash > this.#low && hash < this.#high &&
+    const isCovered = hash > this.#lowHash && hash < this.#highHash &&
       this.#tree.context.cache.moves === this.#moves;
     const index = isCovered
       ? this.#search(hash, source, start, end)
       : this.#seek(hash, source, start, end);
-    return index < 0 ? NaN : this.#hasScores ? this.#leaf.number(index) : 1;
+    if (index < 0) return NaN;
+    return this.#hasScores ? this.#leaf.number(index) : 1;
   }
 
   /** Searches the current leaf. Returns the index of the member, or -1. */
@@ -54,11 +55,18 @@ export class LeafFinder implements MemberFinder {
     const { cursor, context: { cache } } = this.#tree;
     const isFound = this.#tree.seek(BY_NAME, hash, sliceBytes(source, start, end));
     const leaf = this.#leaf.open(cursor.leaf.record);
-    const isMixed = leaf.count > 0 && leaf.section(leaf.count - 1) !== BY_NAME;
-    const count = this.#count = isMixed ? ~leaf.search(BY_NAME, Infinity, "", 0) : leaf.count;
-    const isRoot = cursor.leaf.record === cursor.root;
-    this.#low = isRoot ? -Infinity : count === 0 ? Infinity : leaf.key(0);
-    this.#high = isRoot ? Infinity : count === 0 ? -Infinity : leaf.key(count - 1);
+    const hasOtherSection = leaf.count > 0 && leaf.section(leaf.count - 1) !== BY_NAME;
+    const count = this.#count = hasOtherSection
+      ? ~leaf.search(BY_NAME, Infinity, "", 0)
+      : leaf.count;
+    if (cursor.leaf.record === cursor.root) {
+      // The only leaf covers all hashes.
+      this.#lowHash = -Infinity;
+      this.#highHash = Infinity;
+    } else {
+      this.#lowHash = count === 0 ? Infinity : leaf.key(0);
+      this.#highHash = count === 0 ? -Infinity : leaf.key(count - 1);
+    }
     this.#next = cursor.index;
     this.#moves = cache.moves;
     return isFound ? cursor.index : -1;

@@ -3,7 +3,7 @@ import type { WorkMeter } from "../meters/work_meter.ts";
 import type { MemberBatch } from "./member_batch.ts";
 
 /** A search checks this many members linearly before it switches to binary search. */
-const PASSED_MAX = 8;
+const LINEAR_PROBES_MAX = 8;
 
 /** Consecutive members of the batch, sorted by hash and name. */
 interface SortedPart {
@@ -61,8 +61,8 @@ export class MemberIndex {
     const { order } = part;
     let low = part.next > 0 && hashes[order[part.next - 1]] >= hash ? 0 : part.next;
     let high = order.length;
-    for (let passed = 0; low < high; passed++) {
-      const probe = passed < PASSED_MAX ? low : (low + high) >>> 1;
+    for (let probes = 0; low < high; probes++) {
+      const probe = probes < LINEAR_PROBES_MAX ? low : (low + high) >>> 1;
       const at = order[probe];
       const difference = hashes[at] - hash || batch.compareName(at, source, start, end);
       if (difference === 0) {

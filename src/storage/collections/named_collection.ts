@@ -28,7 +28,7 @@ export const INSERTION_ORDER_MAX = 1024;
  * Bulk loading needs at least this many elements. Fewer are inserted one by one, which is faster
  * than sorting them.
  */
-const BUILT_MIN = 8;
+const BULK_LOAD_MIN = 8;
 /** Above this average name length, copying to a batch costs more than bulk loading saves. */
 const COPIED_NAME_BYTES_MAX = 256;
 
@@ -95,9 +95,9 @@ export abstract class NamedCollection extends PagedValue {
   /** Reports that an element was added (1), changed (0) or removed (-1). */
   protected elementChanged(added: number, stringBytes: number): void {
     // A removal from a large collection changes only pages, which the cache can spill.
-    const isFree = added < 0 && this.size > INSERTION_ORDER_MAX &&
+    const isUncharged = added < 0 && this.size > INSERTION_ORDER_MAX &&
       this.context.stateVersion >= SINCE.uncountedValues;
-    this.work.memory.keep(isFree ? 1 : ITEM_BYTES);
+    this.work.memory.keep(isUncharged ? 1 : ITEM_BYTES);
     this.changed(added, stringBytes + added * ELEMENT_BYTES);
   }
 
@@ -114,7 +114,9 @@ export abstract class NamedCollection extends PagedValue {
         : this.runsFrom(0, size, /* reverse */ false, units);
     }
     this.work.spend(size * units);
-    return this.countedBytes > GROUP_BYTES ? this.#singlyByInsertion(0) : [this.#allByInsertion()];
+    return this.countedBytes > GROUP_BYTES
+      ? this.#singlyByInsertion(/* units */ 0)
+      : [this.#allByInsertion()];
   }
 
   /** All elements of a small collection, as one run. */
@@ -160,7 +162,9 @@ export abstract class NamedCollection extends PagedValue {
    * during the iteration.
    */
   protected listed<T>(make: (element: NamedElement) => T, units = 0): Iterable<T> {
-    if (this.size > INSERTION_ORDER_MAX && !this.#isByInsertion) return this.#walked(make, units);
+    if (this.size > INSERTION_ORDER_MAX && !this.#isByInsertion) {
+      return this.#walkElements(make, units);
+    }
     const runs = this.runs(units);
     if (Array.isArray(runs)) return elementsIn(runs[0]).map(make);
     // Each of the other runs has one element.
@@ -170,7 +174,7 @@ export abstract class NamedCollection extends PagedValue {
     });
   }
 
-  *#walked<T>(make: (element: NamedElement) => T, units: number): Iterable<T> {
+  *#walkElements<T>(make: (element: NamedElement) => T, units: number): Iterable<T> {
     for (const walk = this.walk(BY_NAME, 0); walk.next();) {
       const element = { name: walk.name, insertion: walk.tag, value: walk.value };
       this.work.spend(units);
@@ -244,16 +248,16 @@ export abstract class NamedCollection extends PagedValue {
   ): void {
     const { length, insertions } = result;
     this.work.spend(length * STORED_UNITS);
-    const keepsPlaces = this.context.stateVersion >= SINCE.copiesKeepPositions;
-    if (this.#mayBuild(length, result.nameBytesMax)) {
+    const keepsInsertions = this.context.stateVersion >= SINCE.copiesKeepPositions;
+    if (this.#canBulkLoad(length, result.nameBytesMax)) {
       this.countBuilt(result, result.nameBytes, /* keepsNames */ true);
       return build();
     }
-    const order = keepsPlaces ? undefined : orderByKeys(insertions, length);
+    const order = keepsInsertions ? undefined : orderByKeys(insertions, length);
     for (let i = 0; i < length; i++) {
       const at = order?.[i] ?? i;
       this.work.memory.keep(result.nameLength(at));
-      add(at, keepsPlaces ? insertions[at] : undefined);
+      add(at, keepsInsertions ? insertions[at] : undefined);
     }
   }
 
@@ -261,8 +265,8 @@ export abstract class NamedCollection extends PagedValue {
    * Whether this many new elements can be bulk-loaded. Very long names are inserted one by one,
    * because each must be checked against the limits on names.
    */
-  #mayBuild(count: number, nameBytesMax: number): boolean {
-    return count >= BUILT_MIN && nameBytesMax <= FREE_NAME_BYTES && !this.#isByInsertion &&
+  #canBulkLoad(count: number, nameBytesMax: number): boolean {
+    return count >= BULK_LOAD_MIN && nameBytesMax <= FREE_NAME_BYTES && !this.#isByInsertion &&
       this.record === undefined;
   }
 
@@ -280,7 +284,7 @@ export abstract class NamedCollection extends PagedValue {
       nameBytesMax = Math.max(nameBytesMax, length);
     }
     if (nameBytes > elements.length * COPIED_NAME_BYTES_MAX) return undefined;
-    if (!this.#mayBuild(elements.length, nameBytesMax)) return undefined;
+    if (!this.#canBulkLoad(elements.length, nameBytesMax)) return undefined;
     const batch = new MemberBatch();
     for (const element of elements) {
       batch.addText(nameOf(element), batch.length + 1, scoreOf(element));

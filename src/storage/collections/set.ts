@@ -61,7 +61,7 @@ export class PagedSet extends NamedCollection implements SetOperations {
   }
 
   members(): Iterable<Bytes> {
-    return this.listed(({ name }) => name, 1);
+    return this.listed(({ name }) => name, /* units */ 1);
   }
 
   finder(): MemberFinder {

@@ -33,21 +33,21 @@ export class PagedSortedSet extends NamedCollection implements SortedSetOperatio
   set(name: Bytes, score: number, insertion?: number): boolean {
     // -0 becomes 0, as in Redis's listpack encoding.
     if (score === 0) score = 0;
-    const before = this.score(name);
-    if (before === score) return false;
-    if (before === undefined) {
+    const oldScore = this.score(name);
+    if (oldScore === score) return false;
+    if (oldScore === undefined) {
       if (this.record === undefined) this.seekToEdit(BY_NAME, keyOfName(name), name);
       this.putNew(name, score, insertion);
-      if (isLarge(this.size + 1, name.length)) this.outgrow("skiplist");
+      if (exceedsListpack(this.size + 1, name.length)) this.outgrow("skiplist");
     } else {
       this.edit();
       this.cursor.put(this.cursor.leaf.tag(this.cursor.index), score);
-      this.delete(BY_SCORE, before, name);
+      this.delete(BY_SCORE, oldScore, name);
     }
     this.put(BY_SCORE, score, name, 0, "");
-    if (before === undefined) this.elementChanged(1, name.length);
+    if (oldScore === undefined) this.elementChanged(1, name.length);
     else this.elementChanged(0, 0);
-    return before === undefined;
+    return oldScore === undefined;
   }
 
   setAll(members: readonly ScoredMember[]): void {
@@ -78,7 +78,7 @@ export class PagedSortedSet extends NamedCollection implements SortedSetOperatio
       numbers: undefined,
       texts: undefined,
     });
-    if (isLarge(members.length, members.nameBytesMax)) this.outgrow("skiplist");
+    if (exceedsListpack(members.length, members.nameBytesMax)) this.outgrow("skiplist");
   }
 
   remove(name: Bytes): boolean {
@@ -182,7 +182,7 @@ function scoreIn(value: Bytes): number {
 }
 
 /** Whether a sorted set exceeds the limits of Redis's listpack encoding. */
-function isLarge(size: number, nameBytes: number): boolean {
+function exceedsListpack(size: number, nameBytes: number): boolean {
   return size > encodingLimits.zsetEntries || nameBytes > encodingLimits.zsetValueBytes;
 }
 

@@ -106,16 +106,16 @@ class Conversion {
   /** Does the work of one transaction. Returns true when none is left. */
   step(): boolean {
     const rows = this.#rows;
-    const next = rows.query(
+    const selectKeys = rows.query(
       "SELECT id, type, owner, details, value, slot IN (SELECT slot FROM purge) AS is_purged " +
         `FROM keys WHERE id > ? AND owner IS NOT NULL ORDER BY id LIMIT ${KEYS_PER_READ}`,
     );
     for (this.#leftBytes = this.#stepBytes; this.#purge();) {
-      const keys = next.all(this.#lastId);
+      const keys = selectKeys.all(this.#lastId);
       if (keys.length === 0) return true;
       for (const key of keys) {
-        if (key.is_purged) this.#delete(key);
-        else if (this.#leftBytes <= 0 || !this.#convert(key)) break;
+        if (key.is_purged) this.#deleteKey(key);
+        else if (this.#leftBytes <= 0 || !this.#convertKey(key)) break;
         this.#lastId = Number(key.id);
         this.progress.keysLeft--;
       }
@@ -129,11 +129,13 @@ class Conversion {
   /** Deletes the elements of deleted values. Returns whether the transaction has budget left. */
   #purge(): boolean {
     const rows = this.#rows;
-    const isFull = (): boolean => this.#leftBytes <= 0;
-    while (!isFull()) {
+    const isBudgetSpent = (): boolean => this.#leftBytes <= 0;
+    while (!isBudgetSpent()) {
       const row = rows.query("SELECT * FROM old_purge_owner LIMIT 1").get();
       if (row === undefined) return true;
-      if (!rows.take(valueIn(row), (_table, _row, bytes) => this.#spend(bytes), isFull)) break;
+      if (
+        !rows.take(typeAndOwner(row), (_table, _row, bytes) => this.#spend(bytes), isBudgetSpent)
+      ) break;
       rows.query("DELETE FROM old_purge_owner WHERE owner = ?").run(row.owner);
       this.#spend(0);
     }
@@ -146,15 +148,15 @@ class Conversion {
   }
 
   /** Deletes a key of a flushed database. */
-  #delete({ id, owner, type, value }: SqlRow): void {
+  #deleteKey({ id, owner, type, value }: SqlRow): void {
     this.#rows.query("INSERT OR IGNORE INTO old_purge_owner VALUES (?, ?)").run(owner, type);
     this.#rows.query("DELETE FROM keys WHERE id = ?").run(id);
     this.#spend(bytesFromSql(value).length);
   }
 
   /** Converts a key, or a part of it. Returns false if it needs another transaction. */
-  #convert(key: SqlRow): boolean {
-    const { type, owner } = valueIn(key);
+  #convertKey(key: SqlRow): boolean {
+    const { type, owner } = typeAndOwner(key);
     const old = detailsFromSql(key);
     const totals = this.#unfinished ??= noTotals();
     const reader = new ValueReader(this.#rows, owner, totals);
@@ -166,14 +168,14 @@ class Conversion {
       this.progress.rowsRead++;
     };
     const isEnough = (): boolean => Math.max(readBytes, reader.bytes) >= this.#stepBytes;
-    const isRead = packed !== "" || this.#rows.take({ type, owner }, read, isEnough);
+    const isFullyRead = packed !== "" || this.#rows.take({ type, owner }, read, isEnough);
     if (packed !== "") {
       packedRows(type, old.size, packed).forEach((row) => read(type as OldTable, row, 0));
     }
-    if (isRead) reader.finish();
+    if (isFullyRead) reader.finish();
     this.#leftBytes -= ROW_BYTES + Math.max(readBytes, reader.bytes);
     let root: Uint8Array | undefined;
-    if (isRead && !this.#builder.hasRuns) root = this.#builder.build(owner, reader.entries);
+    if (isFullyRead && !this.#builder.hasRuns) root = this.#builder.build(owner, reader.entries);
     else {
       if (readBytes > 0) this.#builder.addRun(reader.entries);
       else root = this.#builder.merge(owner, this.#stepBytes);
@@ -194,7 +196,7 @@ class Conversion {
   }
 }
 
-function valueIn(row: SqlRow): { readonly type: KeyType; readonly owner: number } {
+function typeAndOwner(row: SqlRow): { readonly type: KeyType; readonly owner: number } {
   return { type: row.type as KeyType, owner: Number(row.owner) };
 }
 
@@ -208,15 +210,17 @@ const CHANGED_TABLES = {
 function beginSchema(sql: SqlDatabase): void {
   const names = (query: string): string[] => sql.prepare(query).all().map(({ name }) => `${name}`);
   const columnsOf = (table: string) => names(`SELECT name FROM pragma_table_info('${table}')`);
-  const listed = (where: string) => names(`SELECT name FROM sqlite_schema WHERE ${where}`);
-  for (const view of listed("type = 'view'")) sql.exec(`DROP VIEW "${view}"`);
+  const schemaNames = (where: string) => names(`SELECT name FROM sqlite_schema WHERE ${where}`);
+  for (const view of schemaNames("type = 'view'")) sql.exec(`DROP VIEW "${view}"`);
   // Deleting elements would change these indexes in a random order.
-  const indexes = listed("type = 'index' AND sql NOT NULL AND tbl_name IN ('hash', 'set', 'zset')");
+  const indexes = schemaNames(
+    "type = 'index' AND sql NOT NULL AND tbl_name IN ('hash', 'set', 'zset')",
+  );
   for (const index of indexes) sql.exec(`DROP INDEX "${index}"`);
   for (const table of [...Object.keys(CHANGED_TABLES), "purge_owner"]) {
     sql.exec(`ALTER TABLE ${table} RENAME TO old_${table}`);
   }
-  const present = listed("TRUE");
+  const present = schemaNames("TRUE");
   for (const [statement, name] of TABLES.matchAll(/CREATE (?:TABLE|[A-Z ]*INDEX) (\w+)[^;]*/g)) {
     if (!present.includes(name)) sql.exec(statement);
   }

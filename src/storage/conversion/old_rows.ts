@@ -65,20 +65,25 @@ export class OldRows {
     isEnough: () => boolean,
   ): boolean {
     for (const table of this.#present) {
-      const [ownType, key, long] = OLD_TABLES[table];
-      if (ownType !== type) continue;
-      const owned = `FROM "${table}" WHERE owner = ?`;
-      const first = `${owned} ORDER BY ${key} LIMIT +?`;
-      const size = long.split(", ").map((column) => `ifnull(length(${column}), 0)`).join(" + ");
+      const [tableType, key, longColumns] = OLD_TABLES[table];
+      if (tableType !== type) continue;
+      const fromOwner = `FROM "${table}" WHERE owner = ?`;
+      const firstRows = `${fromOwner} ORDER BY ${key} LIMIT +?`;
+      const size = longColumns.split(", ").map((column) => `ifnull(length(${column}), 0)`).join(
+        " + ",
+      );
       for (;;) {
-        const sizes = this.query(`SELECT ${size} AS bytes ${first}`).all(owner, BATCH_ROWS);
+        const sizes = this.query(`SELECT ${size} AS bytes ${firstRows}`).all(owner, BATCH_ROWS);
         if (sizes.length === 0) break;
         if (isEnough()) return false;
         const count = firstGroup(sizes, ({ bytes }) => Number(bytes), BATCH_BYTES).length;
-        const rows = this.query(`SELECT * ${first}`).all(owner, count);
+        const rows = this.query(`SELECT * ${firstRows}`).all(owner, count);
         rows.forEach((row, at) => use(table, row, Number(sizes[at].bytes)));
         const last = key.split(", ").map((column) => rows[rows.length - 1][column]);
-        this.query(`DELETE ${owned} AND (${key}) <= (${last.map(() => "?")})`).run(owner, ...last);
+        this.query(`DELETE ${fromOwner} AND (${key}) <= (${last.map(() => "?")})`).run(
+          owner,
+          ...last,
+        );
       }
     }
     return true;
@@ -86,7 +91,7 @@ export class OldRows {
 }
 
 /** Splits a text into strings at the given end offsets. */
-function cut(text: Bytes, ends: readonly number[]): Bytes[] {
+function splitAtEnds(text: Bytes, ends: readonly number[]): Bytes[] {
   assertStored(ends[ends.length - 1] === text.length, "a row has all bytes of its elements");
   return ends.map((end, at) => text.slice(at === 0 ? 0 : ends[at - 1], end));
 }
@@ -98,16 +103,16 @@ function cut(text: Bytes, ends: readonly number[]): Bytes[] {
  * evenly spaced). The strings follow the array.
  */
 export function packedRows(type: KeyType, size: number, packed: Bytes): SqlRow[] {
-  const width = type === "hash" || type === "zset" ? 2 : 1;
+  const stringsPerElement = type === "hash" || type === "zset" ? 2 : 1;
   const start = packed.indexOf("]") + 1;
   const numbers = packed.slice(1, start - 1).split(",").map(Number);
-  const strings = cut(packed.slice(start), numbers.slice(0, width * size));
-  const places = numbers.slice(width * size);
-  assertStored(places.length === 1 || places.length === size, "all elements are packed");
+  const strings = splitAtEnds(packed.slice(start), numbers.slice(0, stringsPerElement * size));
+  const positions = numbers.slice(stringsPerElement * size);
+  assertStored(positions.length === 1 || positions.length === size, "all elements are packed");
   return Array.from({ length: size }, (_, at): SqlRow => {
-    const n = places[at] ?? places[0] + at * (type === "list" ? GAP : 1);
-    const name = strings[width * at];
-    const value = strings[width * at + 1];
+    const n = positions[at] ?? positions[0] + at * (type === "list" ? GAP : 1);
+    const name = strings[stringsPerElement * at];
+    const value = strings[stringsPerElement * at + 1];
     if (type === "list") return { position: n, value: name };
     if (type === "hash") return { field: name, n, value, expire_at_ms: null };
     return type === "set" ? { member: name, n } : { member: name, n, score: value };
@@ -121,7 +126,7 @@ export function packedRows(type: KeyType, size: number, packed: Bytes): SqlRow[]
  */
 export function blockRows(block: SqlRow, key: readonly string[], value: string): SqlRow[] {
   const distances: SqlValue[] | null = JSON.parse(String(block.keys));
-  return cut(bytesFromSql(block.data), JSON.parse(String(block.ends))).map((text, at) => {
+  return splitAtEnds(bytesFromSql(block.data), JSON.parse(String(block.ends))).map((text, at) => {
     const row: SqlRow = { [value]: text };
     key.forEach((name, column) => {
       const first = block[`first_${name}`];

@@ -38,21 +38,21 @@ export function memoryOf({ name, tag, value }: Entry): number {
 
 /** Builds one tree at a time from its leaves up, by an external merge sort: see README.md. */
 export class TreeBuilder {
-  readonly #addRun: SqlStatement;
-  readonly #firstRun: SqlStatement;
+  readonly #insertRun: SqlStatement;
+  readonly #selectFirstRun: SqlStatement;
   readonly #deleteRun: SqlStatement;
-  readonly #addPage: SqlStatement;
+  readonly #insertPage: SqlStatement;
   readonly #page = new PackedPage();
   readonly #record = recordFor(PAGE_BYTES);
   #lastId: number;
 
   constructor(sql: SqlDatabase) {
-    this.#addRun = sql.prepare("INSERT INTO conversion_run VALUES (NULL, ?, ?, ?, ?, ?)");
-    this.#firstRun = sql.prepare(
+    this.#insertRun = sql.prepare("INSERT INTO conversion_run VALUES (NULL, ?, ?, ?, ?, ?)");
+    this.#selectFirstRun = sql.prepare(
       "SELECT id, level, data FROM conversion_run ORDER BY level, section, key, name LIMIT 1",
     );
     this.#deleteRun = sql.prepare("DELETE FROM conversion_run WHERE id = ?");
-    this.#addPage = sql.prepare("INSERT INTO page VALUES (?, ?, ?)");
+    this.#insertPage = sql.prepare("INSERT INTO page VALUES (?, ?, ?)");
     this.#lastId = Number(sql.prepare("SELECT max(id) AS id FROM page").get()?.id ?? 0);
   }
 
@@ -62,29 +62,39 @@ export class TreeBuilder {
   }
 
   get hasRuns(): boolean {
-    return this.#firstRun.get() !== undefined;
+    return this.#selectFirstRun.get() !== undefined;
   }
 
   /** Sorts entries and stores them for `merge`. */
   addRun(entries: Entry[], level = 0): void {
-    for (const some of paginate(entries.sort(compare), level)) {
-      const [{ section, key, name }] = some;
+    for (const pageEntries of paginate(entries.sort(compare), level)) {
+      const [{ section, key, name }] = pageEntries;
       // Not all drivers can bind an empty BLOB.
-      this.#addRun.run(level, section, key, toBuffer("n" + name), this.#encode(some, level));
+      this.#insertRun.run(
+        level,
+        section,
+        key,
+        toBuffer("n" + name),
+        this.#encode(pageEntries, level),
+      );
     }
   }
 
-  /** Merges about `bytes` of the runs. Returns the root when the tree is complete. */
-  merge(owner: number, bytes: number): Uint8Array | undefined {
+  /** Merges about `budgetBytes` of the runs. Returns the root when the tree is complete. */
+  merge(owner: number, budgetBytes: number): Uint8Array | undefined {
     const entries: Entry[] = [];
-    let next = this.#firstRun.get();
+    let next = this.#selectFirstRun.get();
     const level = Number(next?.level);
-    for (let pages = 0; next?.level === level && (bytes > 0 || pages < CHILDREN_MIN); pages++) {
-      const some = this.#decode(next.data as Uint8Array);
-      for (const entry of some) bytes -= memoryOf(entry);
-      pushAll(entries, some);
+    for (
+      let pages = 0;
+      next?.level === level && (budgetBytes > 0 || pages < CHILDREN_MIN);
+      pages++
+    ) {
+      const pageEntries = this.#decode(next.data as Uint8Array);
+      for (const entry of pageEntries) budgetBytes -= memoryOf(entry);
+      pushAll(entries, pageEntries);
       this.#deleteRun.run(next.id);
-      next = this.#firstRun.get();
+      next = this.#selectFirstRun.get();
     }
     if (next === undefined) return this.build(owner, entries, level);
     entries.sort(compare);
@@ -94,36 +104,36 @@ export class TreeBuilder {
       const end = entries.findIndex((entry) => compare(entry, bound) > 0);
       if (end >= 0) this.addRun(entries.splice(end), level);
     }
-    this.addRun(this.#write(owner, paginate(entries, level), level), level + 1);
+    this.addRun(this.#writePages(owner, paginate(entries, level), level), level + 1);
     return undefined;
   }
 
   /** Writes a tree with all entries of a level. Returns its root, valid until the next call. */
   build(owner: number, entries: Entry[], level = 0): Uint8Array {
     const pages = paginate(entries.sort(compare), level);
-    const isRoot = level === 0 ? sizeOf(entries) <= PAGE_BYTES : pages.length === 1;
+    const isRoot = level === 0 ? pageBytesOf(entries) <= PAGE_BYTES : pages.length === 1;
     if (isRoot) return this.#encode(entries, level);
-    return this.build(owner, this.#write(owner, pages, level), level + 1);
+    return this.build(owner, this.#writePages(owner, pages, level), level + 1);
   }
 
   /** Stores consecutive pages. Returns their entries for the next level. */
-  #write(owner: number, pages: readonly Entry[][], level: number): Entry[] {
+  #writePages(owner: number, pages: readonly Entry[][], level: number): Entry[] {
     return pages.map((entries, at) => {
-      this.#addPage.run(++this.#lastId, owner, this.#encode(entries, level));
+      this.#insertPage.run(++this.#lastId, owner, this.#encode(entries, level));
       const [first] = entries;
-      const before = level === 0 ? pages[at - 1]?.at(-1) : undefined;
-      const name = before === undefined ? first.name : nameBetween(before, first);
+      const previous = level === 0 ? pages[at - 1]?.at(-1) : undefined;
+      const name = previous === undefined ? first.name : nameBetween(previous, first);
       const count = entries.reduce((sum, { value }) => sum + (level === 0 ? 1 : Number(value)), 0);
       return { section: first.section, key: first.key, name, tag: this.#lastId, value: count };
     });
   }
 
-  #open(bytes: number): CacheRecord {
+  #recordWithCapacity(bytes: number): CacheRecord {
     return bytes <= PAGE_BYTES ? this.#record : recordFor(bytes);
   }
 
   #encode(entries: readonly Entry[], level: number): Uint8Array {
-    const record = this.#open(sizeOf(entries));
+    const record = this.#recordWithCapacity(pageBytesOf(entries));
     const page = this.#page.clear(record, level);
     for (const { section, key, name, tag, value } of entries) {
       page.insert(page.count, section, key, name, tag, value);
@@ -132,7 +142,7 @@ export class TreeBuilder {
   }
 
   #decode(data: Uint8Array): Entry[] {
-    const record = this.#open(data.length);
+    const record = this.#recordWithCapacity(data.length);
     record.segment.bytes.set(data, record.valueAt);
     const page = this.#page.open(record);
     return Array.from({ length: page.count }, (_, at) => ({
@@ -151,13 +161,13 @@ function compare(a: Entry, b: Entry): number {
   return a.name < b.name ? -1 : Number(a.name > b.name);
 }
 
-/** The shortest separator name that is greater than `before` and not greater than `next`. */
-function nameBetween(before: Entry, next: Entry): Bytes {
-  if (before.section !== next.section || before.key !== next.key) return "";
-  return separatorBetween(before.name, next.name);
+/** The shortest separator name that is greater than `previous` and not greater than `next`. */
+function nameBetween(previous: Entry, next: Entry): Bytes {
+  if (previous.section !== next.section || previous.key !== next.key) return "";
+  return separatorBetween(previous.name, next.name);
 }
 
-function sizeOf(entries: readonly Entry[]): number {
+function pageBytesOf(entries: readonly Entry[]): number {
   let bytes = PAGE_HEADER_BYTES;
   for (const { name, tag, value } of entries) bytes += entrySize(name, tag, value);
   return bytes;

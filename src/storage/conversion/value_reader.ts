@@ -56,24 +56,24 @@ export class ValueReader {
   read(table: OldTable, row: SqlRow): void {
     switch (table) {
       case "hash":
-        return this.#field(row);
+        return this.#addField(row);
       case "set":
-        return this.#named(bytesFromSql(row.member), Number(row.n), "");
+        return this.#addNamed(bytesFromSql(row.member), Number(row.n), "");
       case "zset": {
         // An imported score may be -0.
         const name = bytesFromSql(row.member);
         const score = Number(row.score) || 0;
-        this.#named(name, Number(row.n), score);
+        this.#addNamed(name, Number(row.n), score);
         return this.#add(BY_SCORE, score, name);
       }
       case "list":
-        return this.#element(LIST_ELEMENTS, Number(row.position), "", bytesFromSql(row.value));
+        return this.#addElement(LIST_ELEMENTS, Number(row.position), "", bytesFromSql(row.value));
       case "list_block":
         return blockRows(row, ["position"], "value").forEach((each) => this.read("list", each));
       case "string_part":
-        return this.#stringPart(bytesFromSql(row.data));
+        return this.#addStringData(bytesFromSql(row.data));
       case "json":
-        return this.#json(bytesFromSql(row.data), Number(row.is_change) === 1);
+        return this.#addJson(bytesFromSql(row.data), Number(row.is_change) === 1);
       case "stream": {
         const { last_ms, last_seq, deleted_ms, deleted_seq, added } = row;
         const value = packWide([last_ms, last_seq, deleted_ms, deleted_seq, added]);
@@ -81,8 +81,8 @@ export class ValueReader {
       }
       case "stream_entry": {
         const id = idOf(row);
-        const words = bytesFromSql(row.fields);
-        return this.#element(layout.ENTRIES, layout.idKey(id), layout.idRest(id), words);
+        const fields = bytesFromSql(row.fields);
+        return this.#addElement(layout.ENTRIES, layout.idKey(id), layout.idRest(id), fields);
       }
       case "stream_block":
         return blockRows(row, ["ms", "seq"], "fields")
@@ -94,21 +94,21 @@ export class ValueReader {
         return this.#add(layout.NODES, layout.idKey(id), layout.idRest(id), 0, value);
       }
       case "stream_pending":
-        return this.#pending(row);
+        return this.#addPending(row);
       case "stream_consumer": {
         // Redis does the same for data from before 7.2.
         const value = packWide([row.seen_at_ms, row.active_at_ms ?? row.seen_at_ms]);
-        const group = this.#number(row.group_name);
-        const number = this.#number(row.group_name, row.name);
-        return this.#groupItem(layout.CONSUMERS, group, bytesFromSql(row.name), number, value);
+        const group = this.#assignedNumber(row.group_name);
+        const number = this.#assignedNumber(row.group_name, row.name);
+        return this.#addGroupItem(layout.CONSUMERS, group, bytesFromSql(row.name), number, value);
       }
       case "stream_group": {
         const name = bytesFromSql(row.name);
         const value = packWide([row.last_ms, row.last_seq, row.read]);
-        return this.#groupItem(layout.GROUPS, 0, name, this.#number(row.name), value);
+        return this.#addGroupItem(layout.GROUPS, 0, name, this.#assignedNumber(row.name), value);
       }
       case "stream_producer":
-        return this.#produced(row);
+        return this.#addProduced(row);
     }
   }
 
@@ -124,32 +124,32 @@ export class ValueReader {
     this.bytes += memoryOf(entry);
   }
 
-  #count(stringBytes: number): void {
+  #countElement(stringBytes: number): void {
     this.#totals.size++;
     this.#totals.elementBytes += ELEMENT_BYTES + stringBytes;
   }
 
-  #element(section: number, key: number, name: Bytes, value: Bytes): void {
+  #addElement(section: number, key: number, name: Bytes, value: Bytes): void {
     this.#add(section, key, name, 0, value);
-    this.#count(value.length);
+    this.#countElement(value.length);
   }
 
-  #named(name: Bytes, place: number, value: EntryValue): void {
-    this.#add(BY_NAME, keyOfName(name), name, place, value);
-    this.#count(name.length + (typeof value === "string" ? value.length : 0));
-    this.#totals.lastInsertion = Math.max(this.#totals.lastInsertion, place);
+  #addNamed(name: Bytes, insertion: number, value: EntryValue): void {
+    this.#add(BY_NAME, keyOfName(name), name, insertion, value);
+    this.#countElement(name.length + (typeof value === "string" ? value.length : 0));
+    this.#totals.lastInsertion = Math.max(this.#totals.lastInsertion, insertion);
   }
 
-  #field(row: SqlRow): void {
+  #addField(row: SqlRow): void {
     const name = bytesFromSql(row.field);
-    const place = Number(row.n);
-    this.#named(name, place, bytesFromSql(row.value));
+    const insertion = Number(row.n);
+    this.#addNamed(name, insertion, bytesFromSql(row.value));
     if (row.expire_at_ms === null) return;
     this.#add(FIELD_EXPIRIES, keyOfName(name), name, 0, Number(row.expire_at_ms));
-    this.#add(BY_EXPIRY, Number(row.expire_at_ms), packNumbers([place]) + name);
+    this.#add(BY_EXPIRY, Number(row.expire_at_ms), packNumbers([insertion]) + name);
   }
 
-  #stringPart(data: Bytes): void {
+  #addStringData(data: Bytes): void {
     const text = this.#totals.rest + data;
     const end = text.length - text.length % PART_BYTES;
     for (let at = 0; at < end; at += PART_BYTES) this.#addPart(text.slice(at, at + PART_BYTES));
@@ -165,7 +165,7 @@ export class ValueReader {
     this.#totals.elementBytes += stored.length;
   }
 
-  #json(data: Bytes, isChange: boolean): void {
+  #addJson(data: Bytes, isChange: boolean): void {
     if (isChange) return this.#add(JSON_CHANGES, this.#totals.changes++, "", 0, data);
     for (let at = 0; at < data.length; at += JSON_PART_BYTES) {
       this.#add(JSON_TEXT, this.#totals.parts++, "", 0, data.slice(at, at + JSON_PART_BYTES));
@@ -174,7 +174,7 @@ export class ValueReader {
   }
 
   /** The number of a group or of one of its consumers. The first use assigns and stores it. */
-  #number(group: SqlValue, consumer?: SqlValue): number {
+  #assignedNumber(group: SqlValue, consumer?: SqlValue): number {
     const key = consumer === undefined ? [group] : [group, consumer];
     const [table, where] = key.length === 1
       ? ["stream_group", "WHERE owner = ? AND name = ?"]
@@ -187,38 +187,38 @@ export class ValueReader {
     return number;
   }
 
-  #groupItem(section: number, key: number, name: Bytes, number: number, value: Bytes): void {
+  #addGroupItem(section: number, key: number, name: Bytes, number: number, value: Bytes): void {
     this.#add(section, key, name, number, value);
     this.#totals.elementBytes += GROUP_ITEM_BYTES + name.length;
   }
 
-  #pending(row: SqlRow): void {
+  #addPending(row: SqlRow): void {
     const entry = {
       ...idOf(row),
       consumer: row.consumer === null ? undefined : bytesFromSql(row.consumer),
       deliveredAtMs: Number(row.delivered_at_ms),
       deliveries: wideOf(row.deliveries),
     };
-    const group = this.#number(row.group_name);
+    const group = this.#assignedNumber(row.group_name);
     const name = layout.idName(entry);
     this.#add(layout.PENDING, group, name, 0, layout.packPending(entry));
     this.#add(layout.DELIVERIES, group, layout.deliveryName(entry));
     this.#totals.elementBytes += GROUP_ITEM_BYTES;
     if (row.consumer === null) return;
-    this.#add(layout.CONSUMER_PENDING, this.#number(row.group_name, row.consumer), name);
+    this.#add(layout.CONSUMER_PENDING, this.#assignedNumber(row.group_name, row.consumer), name);
   }
 
   /** The rows "limits" and "counts" of the producer "" have these numbers in `ms` and `seq`. */
-  #produced(row: SqlRow): void {
+  #addProduced(row: SqlRow): void {
     const producer = bytesFromSql(row.producer);
     const iid = bytesFromSql(row.iid);
     // At the first row of a producer, none of its rows is deleted yet.
     const isFirst = producer !== this.#totals.producer;
-    const own = "FROM stream_producer WHERE owner = ? AND producer = ?";
+    const fromProducer = "FROM stream_producer WHERE owner = ? AND producer = ?";
     this.#totals.producer = producer;
     if (producer === "") {
       if (!isFirst) return;
-      const find = this.#rows.query(`SELECT ms, seq ${own} AND iid = ?`);
+      const find = this.#rows.query(`SELECT ms, seq ${fromProducer} AND iid = ?`);
       const limits = find.get(this.#owner, "", "limits") ??
         { ms: PRODUCED_LIMITS.durationS, seq: PRODUCED_LIMITS.sizeMax };
       const counts = find.get(this.#owner, "", "counts") ?? { ms: 0, seq: 0 };
@@ -230,7 +230,10 @@ export class ValueReader {
     this.#add(layout.PRODUCED, 0, prefix + iid, place, packWide([row.ms, row.seq]));
     this.#add(layout.PRODUCED_IN_TURN, 0, prefix + packNumbers([place]), 0, iid);
     if (!isFirst) return;
-    const newest = this.#rows.query(`SELECT max(place) AS n ${own}`).get(this.#owner, row.producer);
+    const newest = this.#rows.query(`SELECT max(place) AS n ${fromProducer}`).get(
+      this.#owner,
+      row.producer,
+    );
     this.#add(layout.PRODUCERS, Number(newest?.n), producer);
   }
 }

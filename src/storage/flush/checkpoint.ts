@@ -55,47 +55,47 @@ export function readStateWitness(disk: Disk, statePath: string): StateWitness | 
  */
 export function checkpoint(sql: SqlDatabase, mode: CheckpointMode, disk?: Disk): boolean {
   const isComplete = disk === undefined
-    ? isAllCopied(run(sql, "PASSIVE"))
-    : runRecorded(sql, disk, mode);
+    ? isAllCopied(walCheckpoint(sql, "PASSIVE"))
+    : checkpointWithSyncRecord(sql, disk, mode);
   if (mode !== "truncate" || !isComplete) return isComplete;
   // Do not wait for a reader, such as a connection that is making a snapshot.
-  withoutWaiting(sql, () => run(sql, "TRUNCATE"));
+  withoutWaiting(sql, () => walCheckpoint(sql, "TRUNCATE"));
   return true;
 }
 
 /** Runs a checkpoint and updates the sync record. Returns whether all frames were copied. */
-function runRecorded(sql: SqlDatabase, disk: Disk, mode: CheckpointMode): boolean {
+function checkpointWithSyncRecord(sql: SqlDatabase, disk: Disk, mode: CheckpointMode): boolean {
   const { path } = sql;
   const index = Number(getRow(sql, "SELECT log_index FROM applied").log_index);
   const salt = readWalSalt(disk, path);
   if (salt === undefined) return true;
-  const counts = run(sql, "NOOP");
+  const counts = walCheckpoint(sql, "NOOP");
   // Another connection may have restarted the -wal file, which implies that all frames were copied.
-  if (readWalSalt(disk, path) !== salt) return runRecorded(sql, disk, mode);
+  if (readWalSalt(disk, path) !== salt) return checkpointWithSyncRecord(sql, disk, mode);
   const frames = Number(counts.log);
   const completeIndex = readStateWitness(disk, path)?.completeIndex ?? 0;
-  const begun: StateWitness = { salt, frames, index, isComplete: false, completeIndex };
+  const startRecord: StateWitness = { salt, frames, index, isComplete: false, completeIndex };
   const file = new WitnessFile<StateWitness>(disk, stateWitnessPath(path));
   try {
     if (!isAllCopied(counts)) {
       syncFile(disk, `${path}-wal`);
-      file.writeDurably(begun);
+      file.writeDurably(startRecord);
     }
-    const result = run(sql, "PASSIVE");
+    const result = walCheckpoint(sql, "PASSIVE");
     const isRestarted = readWalSalt(disk, path) !== salt;
     const isComplete = isRestarted || isAllCopied(result);
     const copied = Number(result.checkpointed);
-    const all = Number(result.log);
-    const last = [Math.max(copied, all - SAMPLED_FRAMES), all] as const;
-    const ended: StateWitness = {
-      ...begun,
-      uncopied: isComplete ? undefined : sampleWal(disk, path, last),
+    const totalFrames = Number(result.log);
+    const sampledRange = [Math.max(copied, totalFrames - SAMPLED_FRAMES), totalFrames] as const;
+    const endRecord: StateWitness = {
+      ...startRecord,
+      uncopied: isComplete ? undefined : sampleWal(disk, path, sampledRange),
       frames: isRestarted ? frames : Math.max(frames, copied),
       isComplete,
       completeIndex: isComplete ? index : completeIndex,
     };
-    if (mode === "passive") file.write(ended);
-    else file.writeDurably(ended);
+    if (mode === "passive") file.write(endRecord);
+    else file.writeDurably(endRecord);
     return isComplete;
   } finally {
     file.close();
@@ -106,7 +106,7 @@ function isAllCopied({ busy, log, checkpointed }: SqlRow): boolean {
   return busy === 0 && log === checkpointed;
 }
 
-function run(sql: SqlDatabase, mode: "NOOP" | "PASSIVE" | "TRUNCATE"): SqlRow {
+function walCheckpoint(sql: SqlDatabase, mode: "NOOP" | "PASSIVE" | "TRUNCATE"): SqlRow {
   return getRow(sql, `PRAGMA wal_checkpoint(${mode})`);
 }
 
@@ -122,13 +122,13 @@ function getRow(sql: SqlDatabase, text: string): SqlRow {
 
 /** The number of frames of the -wal file that are not in the database yet. */
 export function uncopiedFrames(sql: SqlDatabase): number {
-  const { log = 0, checkpointed = 0 } = run(sql, "NOOP");
+  const { log = 0, checkpointed = 0 } = walCheckpoint(sql, "NOOP");
   return Number(log) - Number(checkpointed);
 }
 
 /** The size of the pages in the -wal file, including those that are copied already. */
 export function walBytes(sql: SqlDatabase): number {
-  return Math.max(0, Number(run(sql, "NOOP").log)) *
+  return Math.max(0, Number(walCheckpoint(sql, "NOOP").log)) *
     Number(getRow(sql, "PRAGMA page_size").page_size);
 }
 

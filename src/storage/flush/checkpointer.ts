@@ -45,7 +45,7 @@ const FLUSH_ROWS_MIN = 128;
  * An idle worker is stopped after this time. It is longer than the time between two flushes,
  * because a new worker must compile its code again.
  */
-const IDLE_MS = FLUSH_LIMITS.flushAgeMs + 5000;
+const WORKER_IDLE_MS = FLUSH_LIMITS.flushAgeMs + 5000;
 
 /** Paced syncing starts when the worker writes this much between two checkpoints. */
 const PACED_BYTES_MIN = 24 * 1024 * 1024;
@@ -107,9 +107,9 @@ export class WorkerCheckpointer implements Checkpointer {
   isBusy = false;
   blocked: BlockedCheckpoint | undefined;
   readonly flushWriter: WorkerFlushWriter;
-  readonly #sync: PacedSync;
+  readonly #pacedSync: PacedSync;
   /** The value of `flushWriter.sentBytes` at the last checkpoint. */
-  #checkpointed = 0;
+  #sentBytesAtCheckpoint = 0;
   readonly #outcome = new WorkerOutcome();
   readonly #sql: SqlDatabase;
   readonly #disk: Disk;
@@ -117,7 +117,7 @@ export class WorkerCheckpointer implements Checkpointer {
   #worker: Worker | undefined;
   /** Resolves when all workers that were stopped for being idle have closed the file. */
   #idleClosed = Promise.resolve();
-  readonly #idle: IdleTimer;
+  readonly #idleTimer: IdleTimer;
   #error: Error | undefined;
 
   /**
@@ -128,12 +128,16 @@ export class WorkerCheckpointer implements Checkpointer {
     driver: SqliteDriverName,
     { disk = SYSTEM_DISK, flushRowsMin = FLUSH_ROWS_MIN, idleMs }: WorkerCheckpointerOptions = {},
   ) {
-    this.#idle = new IdleTimer(() => this.#stopIdle(), idleMs ?? IDLE_MS);
+    this.#idleTimer = new IdleTimer(() => this.#stopIdle(), idleMs ?? WORKER_IDLE_MS);
     this.#sql = sql;
     this.#disk = disk;
     this.#driver = driver;
-    this.#sync = new PacedSync(sql.path, disk);
-    this.flushWriter = new WorkerFlushWriter(() => this.#started(), this.#outcome, flushRowsMin);
+    this.#pacedSync = new PacedSync(sql.path, disk);
+    this.flushWriter = new WorkerFlushWriter(
+      () => this.#ensureWorker(),
+      this.#outcome,
+      flushRowsMin,
+    );
     sql.exec("PRAGMA wal_autocheckpoint = 0");
   }
 
@@ -148,32 +152,32 @@ export class WorkerCheckpointer implements Checkpointer {
     // Retry a blocked checkpoint even for few frames, because the -wal file cannot restart before.
     if (this.blocked === undefined && uncopiedFrames(this.#sql) < FRAMES_MIN) return;
     this.isBusy = true;
-    this.#started().postMessage("checkpoint");
-    this.#checkpointed = this.flushWriter.sentBytes;
+    this.#ensureWorker().postMessage("checkpoint");
+    this.#sentBytesAtCheckpoint = this.flushWriter.sentBytes;
   }
 
   run(mode: CheckpointMode): void {
     // The worker closes the file last, so it runs the closing checkpoint.
     if (this.isBusy || (mode === "closing" && this.hasWorker)) return;
     const isComplete = checkpoint(this.#sql, mode, this.#disk);
-    if (mode !== "closing") this.#ended(isComplete ? undefined : walBytes(this.#sql));
+    if (mode !== "closing") this.#onCheckpointEnd(isComplete ? undefined : walBytes(this.#sql));
   }
 
   async close(): Promise<void> {
-    this.#idle.stop();
+    this.#idleTimer.stop();
     await this.#idleClosed;
     await this.#closeWorker();
-    await this.#sync.close();
+    await this.#pacedSync.close();
   }
 
-  #ended(blockedWalBytes: number | undefined): void {
+  #onCheckpointEnd(blockedWalBytes: number | undefined): void {
     const { path } = this.#sql;
     this.blocked = blockedWalBytes === undefined ? undefined : { path, walBytes: blockedWalBytes };
   }
 
   /** Ends the worker until it is needed again. */
   #stopIdle(): void {
-    if (this.isBusy || this.flushWriter.isActive) return this.#idle.used();
+    if (this.isBusy || this.flushWriter.isActive) return this.#idleTimer.used();
     const closed = this.#closeWorker();
     this.flushWriter.forget();
     this.#idleClosed = this.#idleClosed.then(() => closed);
@@ -186,7 +190,9 @@ export class WorkerCheckpointer implements Checkpointer {
     // Wait until the worker has closed its connection, because terminating a thread during a
     // checkpoint is unsafe.
     const closed = new Promise<void>((resolve) => {
-      worker.on("message", ({ isClosed }: CheckpointResult) => isClosed && resolve());
+      worker.on("message", ({ isClosed }: CheckpointResult) => {
+        if (isClosed) resolve();
+      });
       worker.on("error", () => resolve());
     });
     worker.ref();
@@ -195,12 +201,13 @@ export class WorkerCheckpointer implements Checkpointer {
     await worker.terminate();
   }
 
-  #started(): Worker {
+  #ensureWorker(): Worker {
     if (this.#error !== undefined) throw this.#error;
     // Whether the worker was sent enough since the last checkpoint to need paced syncing.
-    const isMuch = this.flushWriter.sentBytes - this.#checkpointed >= PACED_BYTES_MIN;
-    if (isMuch) this.#sync.during(() => this.isBusy || this.flushWriter.pending > 0);
-    this.#idle.used();
+    const needsPacedSync =
+      this.flushWriter.sentBytes - this.#sentBytesAtCheckpoint >= PACED_BYTES_MIN;
+    if (needsPacedSync) this.#pacedSync.during(() => this.isBusy || this.flushWriter.pending > 0);
+    this.#idleTimer.used();
     return this.#worker ??= this.#startWorker();
   }
 
@@ -215,7 +222,7 @@ export class WorkerCheckpointer implements Checkpointer {
       // Ignore a worker that is closing: its successor may already have begun a checkpoint.
       if (worker !== this.#worker) return;
       this.isBusy = false;
-      if (code === undefined) return this.#ended(blockedWalBytes);
+      if (code === undefined) return this.#onCheckpointEnd(blockedWalBytes);
       // The disk is full, or the pages are locked: the next checkpoint tries again.
       if (code === "SQLITE_FULL" || code === "SQLITE_BUSY") return;
       this.#error = new SqliteError(`Cannot checkpoint: ${message}`, code);
@@ -276,7 +283,7 @@ class PacedSync {
   async #run(isWriting: () => boolean): Promise<void> {
     await setTimeout(PAUSE_MS);
     while (isWriting() && !this.#isClosed) {
-      this.#files ??= this.#paths.flatMap((path) => opened(this.#disk, path));
+      this.#files ??= this.#paths.flatMap((path) => tryOpen(this.#disk, path));
       for (const file of this.#files) await this.#disk.syncInBackground(file).catch(() => {});
       await setTimeout(PAUSE_MS);
     }
@@ -284,7 +291,7 @@ class PacedSync {
 }
 
 /** Opens a file, or returns an empty array on failure, because SQLite reports the error itself. */
-function opened(disk: Disk, path: string): number[] {
+function tryOpen(disk: Disk, path: string): number[] {
   try {
     return [disk.open(path, "r")];
   } catch {

@@ -149,7 +149,7 @@ export class StateFlusher {
 
   /** Whether the flush must wait for the other thread, or for its entries to be durable. */
   get isWaiting(): boolean {
-    return this.#transaction?.isFull ?? this.#isEarly;
+    return this.#transaction?.isFull ?? this.#isBeyondIndexMax;
   }
 
   /** Whether the next step needs pages that are being loaded. */
@@ -158,7 +158,7 @@ export class StateFlusher {
   }
 
   /** Whether the frozen state is beyond `indexMax`, so that it must not be written yet. */
-  get #isEarly(): boolean {
+  get #isBeyondIndexMax(): boolean {
     return this.#frozen !== undefined && this.#frozen.applied.index > this.#indexMax();
   }
 
@@ -183,7 +183,7 @@ export class StateFlusher {
     assert(!this.isActive, "one flush at a time");
     const cache = this.#cache;
     const purges = frozen.purges.concat(this.#frozen?.purges ?? []);
-    const ownerPurges = new Set([...frozen.ownerPurges, ...this.#frozen?.ownerPurges ?? []]);
+    const ownerPurges = new Set([...frozen.ownerPurges, ...(this.#frozen?.ownerPurges ?? [])]);
     this.#frozen = { ...frozen, purges, ownerPurges };
     let bytes = cache.dirtyBytes + cache.frozenBytes + cache.spilledBytes;
     for (const { frozenBytes } of this.#sideTables) bytes += frozenBytes ?? 0;
@@ -203,7 +203,7 @@ export class StateFlusher {
     // what the worker has committed.
     this.#remote?.recorder.reads.end();
     if (!this.isActive) return true;
-    if (this.#transaction === undefined && this.#isEarly) return false;
+    if (this.#transaction === undefined && this.#isBeyondIndexMax) return false;
     try {
       return this.#step(this.#frozen as FrozenState, deadlineMs);
     } catch (error) {
@@ -228,9 +228,9 @@ export class StateFlusher {
   /** Deletes rows of flushed databases and deleted collections until `deadlineMs`. */
   purge(deadlineMs: number): void {
     const { isSlow } = this.#tables.misses;
-    if (isSlow && !this.#loadPurged()) return;
+    if (isSlow && !this.#prefetchPurge()) return;
     const count = isSlow ? PURGED_PER_LOAD : PURGED_PER_CHECK;
-    const done = new Set<number>();
+    const purgedSlots = new Set<number>();
     this.#inTransaction(() => {
       while (!this.#tables.pages.purge(count)) {
         if (isSlow || this.#now() >= deadlineMs) return;
@@ -239,16 +239,16 @@ export class StateFlusher {
         while (!this.#tables.purge(slot, count)) {
           if (isSlow || this.#now() >= deadlineMs) return;
         }
-        done.add(slot);
+        purgedSlots.add(slot);
       }
     });
-    for (const slot of done) this.purges.delete(slot);
+    for (const slot of purgedSlots) this.purges.delete(slot);
     this.#hasOwnerPurges = this.#tables.pages.hasPurges;
     this.isSparse = this.#tables.isSparse;
   }
 
   /** Prefetches the rows that `purge` deletes next. Returns whether they are loaded. */
-  #loadPurged(): boolean {
+  #prefetchPurge(): boolean {
     const [slot] = this.purges;
     const seek = this.#tables.pages.purged(PURGED_PER_LOAD) ??
       (slot === undefined ? undefined : this.#tables.purged(slot, PURGED_PER_LOAD));
@@ -274,12 +274,12 @@ export class StateFlusher {
   }
 
   /**
-   * Call this regularly. `isShort` says whether disk space is low. Returns true if the files'
+   * Call this regularly. `isDiskLow` says whether disk space is low. Returns true if the files'
    * unused space should be returned to the file system now, because no other work is due.
    */
-  economize(isShort: boolean): boolean {
-    this.#tables.isDiskLow = isShort;
-    if (!isShort || this.#frozen !== undefined || this.hasGarbage) return false;
+  economize(isDiskLow: boolean): boolean {
+    this.#tables.isDiskLow = isDiskLow;
+    if (!isDiskLow || this.#frozen !== undefined || this.hasGarbage) return false;
     this.isSparse = this.#tables.isSparse;
     return !this.isSparse;
   }
@@ -312,7 +312,7 @@ export class StateFlusher {
     const isReady = deadlineMs === Infinity ||
       this.#reads.run((attempt) => attempt && frozen.readNext((read) => attempt.run(read)));
     if (!isReady) return false;
-    this.#committed(frozen);
+    this.#onCommitted(frozen);
     return true;
   }
 
@@ -336,7 +336,7 @@ export class StateFlusher {
     return true;
   }
 
-  #committed(frozen: FrozenState): void {
+  #onCommitted(frozen: FrozenState): void {
     this.#frozen = this.#transaction = undefined;
     this.durable = frozen.applied;
     this.#cache.committed();

@@ -41,8 +41,8 @@ export interface KeySource {
  * times as long.
  */
 export class KeyQuery {
-  readonly #short: SqlStatement;
-  readonly #any: SqlStatement;
+  readonly #selectShortNames: SqlStatement;
+  readonly #selectAnyNames: SqlStatement;
   readonly #onAllocate: KeySource["onAllocate"];
   /** The number of rows in the last group, if that group was cut off by its size in bytes. */
   #rowsMax = Infinity;
@@ -56,8 +56,8 @@ export class KeyQuery {
     this.#onAllocate = onAllocate;
     const select = (head: string) =>
       sql.prepare(`SELECT ${[head, ...moreColumns].join(", ")} FROM keys ${clauses}`);
-    this.#short = select(HEAD_COLUMNS.replace(/\bkey\b/, SHORT_KEY));
-    this.#any = select(HEAD_COLUMNS);
+    this.#selectShortNames = select(HEAD_COLUMNS.replace(/\bkey\b/, SHORT_KEY));
+    this.#selectAnyNames = select(HEAD_COLUMNS);
   }
 
   /** How many of `count` rows are worth prefetching from a slow disk for the next group. */
@@ -67,17 +67,17 @@ export class KeyQuery {
 
   /**
    * Returns the rows without verifying their checksums. Long names may cut the group short of
-   * LIMIT, so use `isFull` in ../groups.ts to tell whether more rows may follow.
+   * LIMIT, so use `isGroupFull` in ../groups.ts to tell whether more rows may follow.
    */
   group(...params: SqlValue[]): SqlRow[] {
     this.#rowsMax = Infinity;
     try {
-      return this.#short.all(...params);
+      return this.#selectShortNames.all(...params);
     } catch (error) {
       if (!(error instanceof SqliteError) || error.code !== "SQLITE_TOOBIG") throw error;
     }
     let totalBytes = 0;
-    const rows = firstGroup(this.#any.iterate(...params), ({ key }) => {
+    const rows = firstGroup(this.#selectAnyNames.iterate(...params), ({ key }) => {
       const bytes = sqlLength(key);
       // Count the blob and the string that is made from it.
       this.#onAllocate(2 * bytes);

@@ -39,7 +39,7 @@ export class PageRows implements StoredPages {
   }
 
   page(id: number, owner: number): Uint8Array | undefined {
-    const row = this.#misses.read(pageAt(id), () => this.#find.get(id));
+    const row = this.#misses.read(pageSeek(id), () => this.#find.get(id));
     if (row === undefined) return undefined;
     this.#pages.verify(row, this.#pages.checksumOf([id, owner, row.data]));
     if (!(row.data instanceof Uint8Array)) return undefined;
@@ -50,15 +50,15 @@ export class PageRows implements StoredPages {
   readAhead(id: number, neighbor: (distance: number) => number | undefined): void {
     // `attempt` is the running read that may be suspended for a slow disk (../misses/README.md).
     const attempt = this.#misses.current;
-    if (attempt === undefined || attempt.load(pageAt(id))) return;
+    if (attempt === undefined || attempt.load(pageSeek(id))) return;
     for (const step of [1, -1]) {
-      const passed = neighbor(-step);
-      if (passed === undefined || !attempt.hasLoaded(pageAt(passed))) continue;
+      const previous = neighbor(-step);
+      if (previous === undefined || !attempt.hasLoaded(pageSeek(previous))) continue;
       const count = AHEAD_FACTOR * attempt.size;
       for (let ahead = 1; ahead <= count; ahead++) {
         const next = neighbor(step * ahead);
         if (next === undefined) break;
-        attempt.load(pageAt(next));
+        attempt.load(pageSeek(next));
       }
     }
   }
@@ -88,6 +88,6 @@ export class PageRows implements StoredPages {
   }
 }
 
-function pageAt(id: number): Seek {
+function pageSeek(id: number): Seek {
   return { tree: "page", from: [id], count: 1 };
 }

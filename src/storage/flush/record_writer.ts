@@ -23,18 +23,18 @@ export class RecordWriter {
   readonly #replace: SqlStatement;
   readonly #update: SqlStatement;
   /** Like `#update`, for a string without expiry: the most frequent case, with few parameters. */
-  readonly #updatePlain: SqlStatement;
+  readonly #updateSimpleString: SqlStatement;
   readonly #delete: SqlStatement;
   readonly #putPage: SqlStatement;
   readonly #deletePage: SqlStatement;
   readonly #pages: CheckedTable;
-  readonly #progress: () => void;
+  readonly #onProgress: () => void;
   #batches: ArrayBuffer[] = [];
   #bytes = 0;
 
-  /** `progress` is called after each row. */
-  constructor(sql: SqlDatabase, progress: () => void = () => {}) {
-    this.#progress = progress;
+  /** `onProgress` is called after each row. */
+  constructor(sql: SqlDatabase, onProgress: () => void = () => {}) {
+    this.#onProgress = onProgress;
     this.#pages = new CheckedTable(sql, "page");
     // Try OR IGNORE first, because OR REPLACE needs a statement journal and takes 50% longer.
     this.#insert = sql.prepare(`INSERT OR IGNORE INTO ${KEY_ROW}`);
@@ -43,7 +43,7 @@ export class RecordWriter {
       "UPDATE keys SET type = ?, version = ?, expire_at_ms = ?, value = ?, due_at_ms = ?, " +
         `owner = ?, details = ?, checksum = ? WHERE id = ${ROW_ID}`,
     );
-    this.#updatePlain = sql.prepare(
+    this.#updateSimpleString = sql.prepare(
       "UPDATE keys SET type = 'string', version = ?, expire_at_ms = NULL, value = ?, " +
         `due_at_ms = NULL, owner = NULL, details = NULL, checksum = ? WHERE id = ${ROW_ID}`,
     );
@@ -70,7 +70,7 @@ export class RecordWriter {
     for (const record of records) {
       if (record.has(PAGE)) this.#writePage(record);
       else this.#writeKey(record);
-      this.#progress();
+      this.#onProgress();
     }
     for (const batch of batches) freeMemory(new Uint8Array(batch));
   }
@@ -104,7 +104,7 @@ export class RecordWriter {
     const checksum = keyChecksum(head, version, value, owner, details);
     if (record.has(STORED)) {
       const updated = details === null && expiry === null
-        ? this.#updatePlain.run(version, value, checksum, slot, id)
+        ? this.#updateSimpleString.run(version, value, checksum, slot, id)
         : this.#update.run(type, version, expiry, value, due, owner, details, checksum, slot, id);
       if (updated === 1) return;
     }

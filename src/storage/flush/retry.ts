@@ -16,14 +16,14 @@ export class FlushRetry {
   /** Frees space on a full disk. */
   reserve: DiskReserve | undefined;
   /** The error code of the last flush, or "" if that flush succeeded. */
-  #code = "";
+  #errorCode = "";
   /** The time of the next try. */
-  #atMs = -Infinity;
+  #nextTryMs = -Infinity;
   /** Whether the reserve has freed space for the next try. */
   #hasReserveSpace = false;
 
   get isDiskFull(): boolean {
-    return this.#code === "SQLITE_FULL";
+    return this.#errorCode === "SQLITE_FULL";
   }
 
   /** Whether flushes must wait until something else frees disk space. */
@@ -33,12 +33,12 @@ export class FlushRetry {
 
   /** Whether another program has locked state.db. */
   get isLocked(): boolean {
-    return this.#code === "SQLITE_BUSY";
+    return this.#errorCode === "SQLITE_BUSY";
   }
 
   /** The time until the next try, in milliseconds. */
   waitMs(nowMs: number): number {
-    return this.#atMs - nowMs;
+    return this.#nextTryMs - nowMs;
   }
 
   /**
@@ -47,9 +47,9 @@ export class FlushRetry {
   failed(error: unknown, bytes: number, nowMs: number): void {
     const retryMs = error instanceof SqliteError ? RETRY_MS.get(error.code) : undefined;
     if (retryMs === undefined) throw error;
-    this.#code = (error as SqliteError).code;
+    this.#errorCode = (error as SqliteError).code;
     this.#hasReserveSpace = this.isDiskFull && this.reserve?.give("flush", bytes) === true;
-    this.#atMs = nowMs + (this.#hasReserveSpace ? 0 : retryMs);
+    this.#nextTryMs = nowMs + (this.#hasReserveSpace ? 0 : retryMs);
   }
 
   /** Whether the disk has space for a checkpoint. */
@@ -70,7 +70,7 @@ export class FlushRetry {
 
   /** Clears the error. Call it when a flush has succeeded. */
   passed(): void {
-    this.#code = "";
-    this.#atMs = -Infinity;
+    this.#errorCode = "";
+    this.#nextTryMs = -Infinity;
   }
 }

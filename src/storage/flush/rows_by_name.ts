@@ -35,12 +35,12 @@ export class RowsByName {
 
   constructor(source: KeySource, keys: CheckedTable) {
     this.#keys = keys;
-    const both = (rest: string) =>
+    const prepareVariants = (rest: string) =>
       [" AND key < ?", ""].map((end) =>
         new KeyQuery(source, `WHERE slot = ? AND key >= ?${end} ${rest}`)
       );
-    this.#names = both("ORDER BY keys.key LIMIT +? OFFSET ?");
-    this.#matching = both("AND instr(key, ?) > 0 ORDER BY keys.key LIMIT +?");
+    this.#names = prepareVariants("ORDER BY keys.key LIMIT +? OFFSET ?");
+    this.#matching = prepareVariants("AND instr(key, ?) > 0 ORDER BY keys.key LIMIT +?");
   }
 
   /** Up to `limit` rows of a range, after the first `skipped` ones. */
@@ -62,8 +62,8 @@ export class RowsByName {
     if (kind === "text" && !isText(part)) return [];
     const bounds = boundsOf(kind, range);
     // instr() compares bytes if both arguments are blobs, but treats an empty blob as NULL.
-    const wanted = kind === "text" || part === "" ? part : toBuffer(part);
-    return this.#matching[bounds.length === 2 ? 0 : 1].group(slot, ...bounds, wanted, limit)
+    const needle = kind === "text" || part === "" ? part : toBuffer(part);
+    return this.#matching[bounds.length === 2 ? 0 : 1].group(slot, ...bounds, needle, limit)
       .map((row) => this.#keys.verifyHead(row))
       .map((row) => ({
         id: Number(row.id),
@@ -75,7 +75,9 @@ export class RowsByName {
 }
 
 function boundsOf(kind: NameKind, { from, to }: NameRange): SqlValue[] {
-  if (kind === "text") return [textAt(from), to === undefined ? toBuffer(FIRST_BLOB) : textAt(to)];
+  if (kind === "text") {
+    return [textBound(from), to === undefined ? toBuffer(FIRST_BLOB) : textBound(to)];
+  }
   const first = toBuffer(from === "" ? FIRST_BLOB : from);
   return to === undefined ? [first] : [first, toBuffer(to)];
 }
@@ -85,7 +87,7 @@ function boundsOf(kind: NameKind, { from, to }: NameRange): SqlValue[] {
  * names are ASCII without NUL, so non-ASCII characters need no conversion. A name with a NUL is cut
  * there: "a\0b" becomes "a\x01", the first possible TEXT name after "a".
  */
-function textAt(name: Bytes): string {
+function textBound(name: Bytes): string {
   const end = name.indexOf("\0");
   return end < 0 ? name : `${name.slice(0, end)}\x01`;
 }

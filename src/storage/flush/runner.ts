@@ -47,7 +47,7 @@ export class FlushRunner {
       for (const text of texts) this.#statements.push(this.#sql.prepare(text));
       if (kind === "abandon") this.rollback();
       if (first) this.#begin();
-      if (this.#isOpen) this.#run(part);
+      if (this.#isOpen) this.#writePart(part);
       if (this.#isOpen && last) {
         this.#commit();
         isCommitted = true;
@@ -80,7 +80,7 @@ export class FlushRunner {
     this.#isOpen = false;
   }
 
-  #run(part: FlushPart): void {
+  #writePart(part: FlushPart): void {
     this.#records ??= new RecordWriter(this.#sql, () => this.#outcome.progress());
     if (part.records !== undefined) this.#records.add(part.records);
     for (const reader = new RecordingReader(part); !reader.isAtEnd; this.#outcome.progress()) {

@@ -27,20 +27,20 @@ const COLUMNS = ["version", "length(value) AS value_bytes", "owner", "details"];
 
 /** Reads the columns that eviction needs, without the values. */
 export class SampledRows {
-  readonly #page;
-  readonly #one;
+  readonly #pageQuery;
+  readonly #selectByName;
   readonly #keys: CheckedTable;
   readonly #misses: CacheMisses;
 
   constructor(source: KeySource, keys: CheckedTable, misses: CacheMisses) {
     this.#misses = misses;
     this.#keys = keys;
-    this.#page = new KeyQuery(
+    this.#pageQuery = new KeyQuery(
       source,
       `WHERE rowid > ${ROW_ID} AND rowid < ${ROW_ID} ORDER BY rowid DESC LIMIT +?`,
       COLUMNS,
     );
-    this.#one = source.sql.prepare(
+    this.#selectByName = source.sql.prepare(
       `SELECT ${HEAD_COLUMNS}, ${COLUMNS.join(", ")} FROM keys WHERE slot = ? AND key = ?`,
     );
   }
@@ -50,15 +50,15 @@ export class SampledRows {
     const id = Math.min(before, SLOT_STRIDE - 1);
     return this.#misses
       .read(
-        rowsFrom(slot, id, -this.#page.likely(limit)),
-        () => this.#page.group(slot, 0, slot, id, limit),
+        rowsFrom(slot, id, -this.#pageQuery.likely(limit)),
+        () => this.#pageQuery.group(slot, 0, slot, id, limit),
       )
       .map((row) => sampleOf(this.#keys.verifyHead(row)));
   }
 
   find(slot: number, key: Bytes): StoredSample | undefined {
     const name = bytesToSql(key);
-    const row = this.#misses.read(nameSeek(slot, name), () => this.#one.get(slot, name));
+    const row = this.#misses.read(nameSeek(slot, name), () => this.#selectByName.get(slot, name));
     return row && sampleOf(this.#keys.verifyHead(row));
   }
 }

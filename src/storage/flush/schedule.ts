@@ -109,8 +109,8 @@ export class FlushSchedule {
     if (this.isUrgent) return 0;
     if (dirtyBytes >= cacheBytes * DIRTY_SHARE || dirtyCount >= flushKeys) return 0;
     const writtenBytes = Math.min(addedBytes, dirtyBytes);
-    const isMuch = writtenBytes >= Math.min(cacheBytes * WRITTEN_SHARE, WRITTEN_BYTES_MAX);
-    if (isMuch && (isDiskLow || writtenBytes >= dirtyBytes * NEW_SHARE_MIN)) return 0;
+    const hasMuchNewData = writtenBytes >= Math.min(cacheBytes * WRITTEN_SHARE, WRITTEN_BYTES_MAX);
+    if (hasMuchNewData && (isDiskLow || writtenBytes >= dirtyBytes * NEW_SHARE_MIN)) return 0;
     if (feedBytes > Math.min(cacheBytes * WRITTEN_SHARE, FEED_BYTES_MAX)) return 0;
     const nowMs = now();
     this.#firstChangeMs ??= nowMs;

@@ -107,7 +107,7 @@ export function formatOf(sql: SqlDatabase): number {
 
 /** Creates the tables of a new state.db. Returns its format, and throws as `formatOf` does. */
 export function prepareSchema(sql: SqlDatabase): number {
-  if (formatOf(sql) === 0) create(sql);
+  if (formatOf(sql) === 0) createTables(sql);
   return formatOf(sql);
 }
 
@@ -141,7 +141,7 @@ export function addDatabases(sql: SqlDatabase): void {
 export function upgradeTables(sql: SqlDatabase): void {
   // The internal databases had the numbers from 16 on.
   const renumber = sql.prepare("UPDATE database SET db = ? WHERE db = ?");
-  for (const [before, db] of PERMANENT_DATABASES.entries()) renumber.run(db, before);
+  for (const [oldDb, db] of PERMANENT_DATABASES.entries()) renumber.run(db, oldDb);
   for (const name of tablesIn(sql).filter(hasTenantColumn)) {
     sql.exec(`ALTER TABLE ${name} ADD COLUMN tenant INTEGER NOT NULL DEFAULT 0`);
   }
@@ -150,7 +150,7 @@ export function upgradeTables(sql: SqlDatabase): void {
   sql.exec(`PRAGMA user_version = ${STATE_FORMAT}`);
 }
 
-function create(sql: SqlDatabase): void {
+function createTables(sql: SqlDatabase): void {
   // Lets the file shrink in steps. The pragma needs a VACUUM to take effect, because enabling WAL
   // mode has already created the file.
   sql.exec("PRAGMA auto_vacuum = INCREMENTAL");

@@ -26,28 +26,28 @@ async function run(port: MessagePort, { path, driver, memory }: StateWorkerData)
   // When several nodes share few cores, flushes would otherwise delay their event loops.
   lowerPriority(/* isWholeProcess */ false, SLIGHTLY_NICE);
   // Keep the messages that arrive while the driver loads.
-  const received: unknown[] = [];
-  const early = (message: unknown) => received.push(message);
-  port.on("message", early);
+  const earlyMessages: unknown[] = [];
+  const bufferMessage = (message: unknown) => earlyMessages.push(message);
+  port.on("message", bufferMessage);
   // With NORMAL, a checkpoint syncs the -wal file before copying, and the database afterwards.
   const sql = (await loadSqlite(driver)).open(path, {
     synchronous: "normal",
     cacheBytes: PAGE_CACHE_BYTES,
   });
   sql.exec("PRAGMA wal_autocheckpoint = 0");
-  const flush = new FlushRunner(sql, new WorkerOutcome(memory));
-  port.off("message", early);
-  const take = (message: unknown) => {
+  const runner = new FlushRunner(sql, new WorkerOutcome(memory));
+  port.off("message", bufferMessage);
+  const onMessage = (message: unknown) => {
     if (message === "checkpoint") return port.postMessage(tryCheckpoint(sql, "passive"));
-    if (Array.isArray(message)) return flush.takeStrings(message);
-    if (message !== "close") return flush.take(message as FlushBatch);
-    flush.rollback();
+    if (Array.isArray(message)) return runner.takeStrings(message);
+    if (message !== "close") return runner.take(message as FlushBatch);
+    runner.rollback();
     tryCheckpoint(sql, "closing");
     sql.close();
     port.postMessage({ isClosed: true } satisfies CheckpointResult);
   };
-  port.on("message", take);
-  for (const message of received) take(message);
+  port.on("message", onMessage);
+  for (const message of earlyMessages) onMessage(message);
 }
 
 function tryCheckpoint(sql: SqlDatabase, mode: CheckpointMode): CheckpointResult {

@@ -97,7 +97,7 @@ const FIRST_OWNERS = `WHERE owner IS NOT NULL AND value >= x'01' AND rowid IN ($
  * The SQL statements for the data in state.db. `slot` is always a storage slot, not a hash slot.
  * This class has no policy and opens no transaction. Each read verifies the rows it returns, and
  * throws DamagedStateError on a mismatch. A read of up to `limit` keys returns fewer if their names
- * are long: `isFull` tells whether more may follow.
+ * are long: `isGroupFull` tells whether more may follow.
  */
 export class StateTables implements KeySource {
   readonly sql: SqlDatabase;
@@ -209,7 +209,7 @@ export class StateTables implements KeySource {
       type: row.type as KeyType,
       version: Number(row.version),
       expireAtMs: timeFromSql(row.expire_at_ms),
-      value: row.value as string | Uint8Array | null ?? "",
+      value: (row.value as string | Uint8Array | null) ?? "",
       details: row.details === null ? undefined : detailsFromSql(row),
     };
   }
@@ -242,7 +242,7 @@ export class StateTables implements KeySource {
       rowsFrom(slot, after, this.#page.likely(count) + 1),
       () => this.#page.group(slot, after, count),
     );
-    return this.#scanned(rows, slot, last);
+    return this.#toScannedRows(rows, slot, last);
   }
 
   /** Up to `limit` keys that expire after a position (time, id), earliest first. */
@@ -250,14 +250,17 @@ export class StateTables implements KeySource {
     const from = [slot, afterMs, rowIdOf(slot, afterId + 1)];
     const count = this.#expiriesAt.likely(this.#expiriesAfter.likely(limit));
     return this.misses.read({ tree: "keys_by_due", from, count }, () => {
-      const same = this.#due(this.#expiriesAt.group(slot, afterMs, slot, afterId, limit), slot);
-      if (isFull(same, limit)) return same;
-      const later = this.#expiriesAfter.group(slot, afterMs, limit - same.length);
-      return same.concat(this.#due(later, slot));
+      const sameTime = this.#toExpiries(
+        this.#expiriesAt.group(slot, afterMs, slot, afterId, limit),
+        slot,
+      );
+      if (isFull(sameTime, limit)) return sameTime;
+      const later = this.#expiriesAfter.group(slot, afterMs, limit - sameTime.length);
+      return sameTime.concat(this.#toExpiries(later, slot));
     });
   }
 
-  #due(rows: SqlRow[], slot: number): StoredExpiry[] {
+  #toExpiries(rows: SqlRow[], slot: number): StoredExpiry[] {
     for (const row of rows) {
       assertStored(this.#keys.verifyHead(row).slot === slot, "an index has the slot of each key");
     }
@@ -275,7 +278,7 @@ export class StateTables implements KeySource {
       rowsFrom(slot, before, -this.#pageDown.likely(count)),
       () => this.#pageDown.group(slot, before, count),
     );
-    return this.#scanned(rows, slot, before);
+    return this.#toScannedRows(rows, slot, before);
   }
 
   /** Up to `count` ids of a range, descending. They are not verified until their rows are read. */
@@ -293,11 +296,11 @@ export class StateTables implements KeySource {
       rowsFrom(slot, before, -Math.min(span, before - from)),
       () => this.#search.group(slot, before, slot, from, toBuffer(part), count),
     );
-    return this.#scanned(rows, slot, before);
+    return this.#toScannedRows(rows, slot, before);
   }
 
   /** Verifies rows with HEAD_COLUMNS, and returns those of a slot with an id up to `last`. */
-  #scanned(rows: SqlRow[], slot: number, last: number): ScannedRow[] {
+  #toScannedRows(rows: SqlRow[], slot: number, last: number): ScannedRow[] {
     const scanned: ScannedRow[] = [];
     for (const row of rows) {
       const id = Number(row.id);
@@ -396,7 +399,7 @@ export class StateTables implements KeySource {
 
   /** Whether enough of the file is free to make it shorter. */
   get isSparse(): boolean {
-    return this.#hasFree(4);
+    return this.#hasFreePages(/* divisor */ 4);
   }
 
   /** Removes some free pages from the file. Returns true when few enough are left. */
@@ -404,7 +407,7 @@ export class StateTables implements KeySource {
     // Use exec, because better-sqlite3 treats this pragma as a statement without rows, and the
     // other drivers as a statement with rows.
     this.sql.exec("PRAGMA incremental_vacuum(32)");
-    return !this.#hasFree(8);
+    return !this.#hasFreePages(/* divisor */ 8);
   }
 
   /** The size that the file has after a checkpoint. */
@@ -413,12 +416,12 @@ export class StateTables implements KeySource {
     return Number(this.#pageCount.get()?.page_count) * this.#pageBytes;
   }
 
-  /** Whether enough pages are free to shrink the file: normally more than 1/`share` of them. */
-  #hasFree(share: number): boolean {
+  /** Whether enough pages are free to shrink the file: normally more than 1/`divisor` of them. */
+  #hasFreePages(divisor: number): boolean {
     const free = Number(this.#freePages.get()?.freelist_count);
     const isEnough = this.isDiskLow
       ? free >= FREE_PAGES_MIN_DISK_LOW
-      : free >= FREE_PAGES_MIN && free > Number(this.#pageCount.get()?.page_count) / share;
+      : free >= FREE_PAGES_MIN && free > Number(this.#pageCount.get()?.page_count) / divisor;
     // A file that another program has rebuilt may be unable to shrink.
     return isEnough && Number(readPragma(this.sql, "auto_vacuum")) !== 0;
   }
@@ -482,9 +485,9 @@ class ReadAhead {
   page(slot: number, before: number, limit: number): readonly ScannedRow[] {
     const rows = this.#rows;
     let at = this.#at;
-    const isNext = slot === this.#slot && before <= this.#before &&
+    const continuesScan = slot === this.#slot && before <= this.#before &&
       before >= (rows.at(-1)?.id ?? 0) && (at === 0 || rows[at - 1].id >= before);
-    if (isNext) {
+    if (continuesScan) {
       while (at < rows.length && rows[at].id >= before) at++;
       if (at + limit <= rows.length || this.#isEnd) {
         this.#at = at;
@@ -492,7 +495,7 @@ class ReadAhead {
       }
     }
     if (limit > AHEAD_MAX) return this.#read(slot, before, limit);
-    const count = limit + (isNext ? Math.min(2 * rows.length, AHEAD_MAX) : 0);
+    const count = limit + (continuesScan ? Math.min(2 * rows.length, AHEAD_MAX) : 0);
     this.#rows = this.#read(slot, before, count);
     this.#slot = slot;
     this.#before = before;

@@ -18,9 +18,10 @@ export interface FlushTransaction {
   /** Writes a batch of records. */
   writeRecords(batch: ArrayBuffer): void;
   /**
-   * Calls `rows`, which runs statements and returns true after the last one. Commits if it does.
+   * Calls `writeRows`, which runs statements and returns true after the last one. Commits if it
+   * does.
    */
-  write(rows: () => boolean): boolean;
+  write(writeRows: () => boolean): boolean;
   /** Whether the commit is complete. Call it after the last rows. Throws the error if it failed. */
   isCommitted(): boolean;
   /** Blocks until the other thread has run all statements written so far. */
@@ -46,8 +47,8 @@ export class LocalTransaction implements FlushTransaction {
     this.#records.finish();
   }
 
-  write(rows: () => boolean): boolean {
-    if (!rows()) return false;
+  write(writeRows: () => boolean): boolean {
+    if (!writeRows()) return false;
     crashPoint("flush_before_commit");
     this.#sql.exec("COMMIT");
     crashPoint("flush_after_commit");
@@ -94,11 +95,11 @@ export class RemoteTransaction implements FlushTransaction {
     this.#send(batch);
   }
 
-  write(rows: () => boolean): boolean {
+  write(writeRows: () => boolean): boolean {
     const recorder = this.#recorder;
     recorder.isOn = true;
     try {
-      this.#isComplete = rows();
+      this.#isComplete = writeRows();
     } finally {
       recorder.isOn = false;
     }

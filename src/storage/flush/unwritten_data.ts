@@ -27,7 +27,7 @@ export class UnwrittenData {
   /** The unflushed bytes at the end of the last command. */
   #dirtyBytes = 0;
   /** The bytes of the largest command since the last flush began. */
-  #largestBytes = 0;
+  #largestCommandBytes = 0;
 
   constructor(cache: UnwrittenSums, cacheBytes: number) {
     this.#cache = cache;
@@ -46,7 +46,7 @@ export class UnwrittenData {
 
   /** Whether changes come faster than they are written, so that heavy writers must wait. */
   get isMuch(): boolean {
-    return this.#bytes > this.#cacheBytes * THROTTLE_SHARE;
+    return this.#unflushedBytes > this.#cacheBytes * THROTTLE_SHARE;
   }
 
   /** Whether so much has changed since the running flush began that the flush should speed up. */
@@ -57,7 +57,8 @@ export class UnwrittenData {
   /** The bytes that clients may still write without waiting. At most a quarter of the cache. */
   get reserveBytes(): number {
     // Exclude the largest command, so that a single oversized write does not block all clients.
-    const used = this.#bytes - this.#largestBytes - this.#cacheBytes * THROTTLE_SHARE;
+    const used = this.#unflushedBytes - this.#largestCommandBytes -
+      this.#cacheBytes * THROTTLE_SHARE;
     return this.#cacheBytes * RESERVE_SHARE - Math.max(0, used);
   }
 
@@ -66,17 +67,17 @@ export class UnwrittenData {
     const dirtyBytes = this.#cache.dirtyBytes + this.#cache.spilledBytes;
     const bytes = dirtyBytes - this.#dirtyBytes;
     this.#dirtyBytes = dirtyBytes;
-    if (bytes > this.#largestBytes) this.#largestBytes = bytes;
+    if (bytes > this.#largestCommandBytes) this.#largestCommandBytes = bytes;
     return bytes;
   }
 
   /** Notes that a flush with all present changes has begun. */
   frozen(): void {
     this.#dirtyBytes = this.#cache.spilledBytes;
-    this.#largestBytes = 0;
+    this.#largestCommandBytes = 0;
   }
 
-  get #bytes(): number {
+  get #unflushedBytes(): number {
     const { dirtyBytes, frozenBytes, spilledBytes } = this.#cache;
     return dirtyBytes + Math.min(frozenBytes + spilledBytes, this.#cacheBytes * FLUSHING_SHARE_MAX);
   }

@@ -38,7 +38,7 @@ function double(bits: string): string {
 }
 
 /** A string as the row of a key would have it: short ASCII is TEXT. */
-function plain(name: string): string {
+function textOrBlob(name: string): string {
   const text = `CAST(${name} AS TEXT)`;
   return `CASE WHEN ifnull(length(${name}), 0) = 0 THEN '' WHEN length(${text}) = length(${name})
     AND length(${name}) <= ${TEXT_LENGTH_MAX}
@@ -87,7 +87,7 @@ function entries(type: KeyType, section: number): string {
 }
 
 /** Decodes a stream ID from a name of two numbers, each prefixed by a letter for its length. */
-function idOf(name: string): string {
+function streamIdOf(name: string): string {
   const text = `CAST(${name} AS TEXT)`;
   const length = `(unicode(${name}) - 64)`;
   return `substr(${text}, 2, ${length}) || '-' || substr(${text}, ${length} + 3)`;
@@ -100,7 +100,7 @@ function utc(ms: string): string {
 }
 
 /** A number in the head of a time series. */
-function ofSeries(field: keyof typeof HEAD_FIELDS): string {
+function seriesHeadField(field: keyof typeof HEAD_FIELDS): string {
   return unsigned("value", String(1 + 8 * HEAD_FIELDS[field]), 8);
 }
 
@@ -111,27 +111,27 @@ const VIEWS: Readonly<Record<string, string>> = {
     FROM database AS d JOIN keys AS k ON k.slot = d.slot AND d.db <> ${INDEX_DATABASE}
       AND d.db < ${REPLIES_BASE}`,
   page_entries: PAGE_ENTRIES,
-  hashes: `SELECT db, key, ${plain("name")} AS field, ${plain("value")} AS value
+  hashes: `SELECT db, key, ${textOrBlob("name")} AS field, ${textOrBlob("value")} AS value
     FROM ${entries("hash", BY_NAME)} ORDER BY owner, tag_size, tag`,
   hash_expiries: `SELECT db, key, field, ${utc(double("time"))} AS expires_utc FROM (
-    SELECT db, key, ${plain("name")} AS field, ${unsigned("value", "1", 8)} AS time
+    SELECT db, key, ${textOrBlob("name")} AS field, ${unsigned("value", "1", 8)} AS time
     FROM ${entries("hash", FIELD_EXPIRIES)})`,
   long_strings: `SELECT db, key, ${double("bits")} * ${PART_BYTES} AS start,
-      ${plain("value")} AS value
+      ${textOrBlob("value")} AS value
     FROM ${entries("string", STRING_PARTS)} ORDER BY owner, bits`,
   json_documents: `SELECT db, key, iif(section = ${JSON_TEXT}, 'text', 'change') AS kind,
-      ${plain("value")} AS value
+      ${textOrBlob("value")} AS value
     FROM page_entries WHERE type = 'ReJSON-RL' ORDER BY owner, section, bits`,
-  sets: `SELECT db, key, ${plain("name")} AS member
+  sets: `SELECT db, key, ${textOrBlob("name")} AS member
     FROM ${entries("set", BY_NAME)} ORDER BY owner, tag_size, tag`,
-  lists: `SELECT db, key, ${plain("value")} AS value
+  lists: `SELECT db, key, ${textOrBlob("value")} AS value
     FROM ${entries("list", LIST_ELEMENTS)} ORDER BY owner, ${double("bits")}`,
-  zsets: `SELECT db, key, ${plain("name")} AS member, ${double("bits")} AS score
+  zsets: `SELECT db, key, ${textOrBlob("name")} AS member, ${double("bits")} AS score
     FROM ${entries("zset", BY_SCORE)} ORDER BY owner, score, name`,
   streams: `SELECT db, key,
-      iif(${double("bits")} = ${WIDE_KEY}, ${idOf("name")},
+      iif(${double("bits")} = ${WIDE_KEY}, ${streamIdOf("name")},
         ${double("bits")} || '-' || substr(CAST(name AS TEXT), 2)) AS id,
-      ${plain("value")} AS fields
+      ${textOrBlob("value")} AS fields
     FROM ${entries("stream", ENTRIES)} ORDER BY owner, bits, name`,
   streams_pending: `WITH groups AS MATERIALIZED (
       SELECT owner, name, iif(tag_size = 1, ${unsigned("tag", "1", 2)}, ${
@@ -145,19 +145,21 @@ const VIEWS: Readonly<Record<string, string>> = {
         substr(value, iif(substr(value, 9, 2) = x'ffff', 25, 17)) AS rest
       FROM ${entries("stream", PENDING)}
     )
-    SELECT db, key, ${plain("g.name")} AS group_name, ${idOf("p.name")} AS id,
-      iif(length(rest) > 0, ${plain("substr(rest, 2)")}, NULL) AS consumer,
+    SELECT db, key, ${textOrBlob("g.name")} AS group_name, ${streamIdOf("p.name")} AS id,
+      iif(length(rest) > 0, ${textOrBlob("substr(rest, 2)")}, NULL) AS consumer,
       iif(count < 0, NULL, ${double("count")}) AS deliveries
     FROM pending AS p JOIN groups AS g USING (owner, number) ORDER BY owner, g.name, p.name`,
   arrays: `SELECT db, key,
       iif(${double("bits")} = ${WIDE_INDEX}, '0x' || CAST(name AS TEXT), ${
     double("bits")
   }) AS position,
-      ${plain("value")} AS value
+      ${textOrBlob("value")} AS value
     FROM ${entries(ARRAY, ARRAY_ELEMENTS)} ORDER BY owner, bits, name`,
   time_series: `WITH heads AS MATERIALIZED (
-      SELECT db, key, owner, ${ofSeries("count")} AS count, ${ofSeries("time")} AS time,
-        ${ofSeries("retentionMs")} AS retention
+      SELECT db, key, owner, ${seriesHeadField("count")} AS count, ${
+    seriesHeadField("time")
+  } AS time,
+        ${seriesHeadField("retentionMs")} AS retention
       FROM ${entries(TIME_SERIES, HEAD)}
     ), labels AS MATERIALIZED (
       SELECT owner, json_group_object(CAST(name AS TEXT), CAST(value AS TEXT)) AS labels

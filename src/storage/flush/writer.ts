@@ -47,11 +47,11 @@ export interface FlushBatch {
 
 /** Sends a flush to a worker. */
 export class WorkerFlushWriter implements FlushWriter {
-  readonly #worker: () => Worker;
+  readonly #getWorker: () => Worker;
   readonly rowsMin: number;
   readonly #outcome: WorkerOutcome;
   /** The number of batches sent so far. It wraps around at 32 bits. */
-  #sent = 0;
+  #batchesSent = 0;
   /** About how many bytes were sent so far. */
   sentBytes = 0;
   /** Whether the worker has begun a transaction whose last batch is still to be sent. */
@@ -62,12 +62,12 @@ export class WorkerFlushWriter implements FlushWriter {
   /** `worker` returns the worker, which was started with the memory of `outcome`. */
   constructor(worker: () => Worker, outcome: WorkerOutcome, rowsMin: number) {
     this.rowsMin = rowsMin;
-    this.#worker = worker;
+    this.#getWorker = worker;
     this.#outcome = outcome;
   }
 
   get pending(): number {
-    return (this.#sent - this.#outcome.done) | 0;
+    return (this.#batchesSent - this.#outcome.done) | 0;
   }
 
   /** Whether the worker has batches to run or an open transaction. */
@@ -92,7 +92,7 @@ export class WorkerFlushWriter implements FlushWriter {
     const { data, strings, records } = part;
     this.sentBytes += strings.reduce((sum, { length }) => sum + length, data.byteLength) +
       (records?.byteLength ?? 0);
-    if (strings.length > 0) this.#worker().postMessage(strings);
+    if (strings.length > 0) this.#getWorker().postMessage(strings);
     this.#send({ kind: "write", texts: added, data, records, first, last });
   }
 
@@ -107,11 +107,16 @@ export class WorkerFlushWriter implements FlushWriter {
   }
 
   wait(): void {
-    if (!this.#outcome.wait(this.#sent)) throw new Error("The writer of state.db does not answer");
+    if (!this.#outcome.wait(this.#batchesSent)) {
+      throw new Error("The writer of state.db does not answer");
+    }
   }
 
   #send(batch: FlushBatch): void {
-    this.#worker().postMessage(batch, batch.records ? [batch.data, batch.records] : [batch.data]);
-    this.#sent = (this.#sent + 1) | 0;
+    this.#getWorker().postMessage(
+      batch,
+      batch.records ? [batch.data, batch.records] : [batch.data],
+    );
+    this.#batchesSent = (this.#batchesSent + 1) | 0;
   }
 }
