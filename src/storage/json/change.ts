@@ -70,29 +70,30 @@ export function applyChange(root: JsonValue, change: JsonChange): number {
   if (change.kind === "splice") {
     const array = valueAt(root, location, location.length) as JsonValue[];
     const removed = spliceAll(array, change.at, change.count, change.values);
-    return sumOf(change.values) - sumOf(removed);
+    return totalHeldBytes(change.values) - totalHeldBytes(removed);
   }
   const parent = valueAt(root, location, location.length - 1);
-  const last = location[location.length - 1];
-  if (change.kind === "remove") return remove(parent, last);
-  const before = childOf(parent, last);
-  const value = change.kind === "set" ? change.value : before as Bytes + change.text;
-  let held = heldBytesOf(value);
-  if (before === undefined) held += nameBytesOf(last as Bytes);
-  else held -= heldBytesOf(before);
-  if (parent instanceof JsonObject) parent.set(last as Bytes, value);
-  else (parent as JsonValue[])[last as number] = value;
-  return held;
+  const lastStep = location[location.length - 1];
+  if (change.kind === "remove") return remove(parent, lastStep);
+  const oldValue = childOf(parent, lastStep);
+  const value = change.kind === "set" ? change.value : oldValue as Bytes + change.text;
+  let addedBytes = heldBytesOf(value);
+  if (oldValue === undefined) addedBytes += nameBytesOf(lastStep as Bytes);
+  else addedBytes -= heldBytesOf(oldValue);
+  if (parent instanceof JsonObject) parent.set(lastStep as Bytes, value);
+  else (parent as JsonValue[])[lastStep as number] = value;
+  return addedBytes;
 }
 
-function remove(parent: JsonValue, last: Bytes | number): number {
-  const removed = childOf(parent, last);
+/** Removes a member or an element. Returns the change in memory in bytes, which is negative. */
+function remove(parent: JsonValue, lastStep: Bytes | number): number {
+  const removed = childOf(parent, lastStep);
   assert(removed !== undefined, "what is removed from a document is there");
   if (parent instanceof JsonObject) {
-    parent.remove(last as Bytes);
-    return -heldBytesOf(removed) - nameBytesOf(last as Bytes);
+    parent.remove(lastStep as Bytes);
+    return -heldBytesOf(removed) - nameBytesOf(lastStep as Bytes);
   }
-  (parent as JsonValue[]).splice(last as number, 1);
+  (parent as JsonValue[]).splice(lastStep as number, 1);
   return -heldBytesOf(removed);
 }
 
@@ -112,7 +113,7 @@ function childOf(value: JsonValue, step: Bytes | number): JsonValue | undefined 
   return (value as JsonValue[])[step as number];
 }
 
-function sumOf(values: readonly JsonValue[]): number {
+function totalHeldBytes(values: readonly JsonValue[]): number {
   let bytes = 0;
   for (const value of values) bytes += heldBytesOf(value);
   return bytes;

@@ -45,7 +45,7 @@ function mayErase(change: JsonChange): boolean {
 }
 
 /** A parsed document. The cache keeps it as the attachment of its key. */
-interface Parsed {
+interface ParsedDocument {
   readonly root: JsonValue;
   heldBytes: number;
   /** The size of the stored text. */
@@ -53,7 +53,7 @@ interface Parsed {
   /** The size of the stored changes. */
   changeBytes: number;
   /** The number of the stored changes. */
-  changes: number;
+  changeCount: number;
 }
 
 /**
@@ -66,9 +66,9 @@ export class PagedJson extends PagedValue implements JsonOperations {
     return "ReJSON-RL";
   }
 
-  /** The document at the key version `#version`, kept even if the cache has evicted it. */
-  #parsed: Parsed | undefined;
-  #version = 0;
+  /** The document at the key version `#parsedVersion`, kept even if the cache has evicted it. */
+  #parsed: ParsedDocument | undefined;
+  #parsedVersion = 0;
 
   get root(): JsonValue | undefined {
     return this.#load()?.root;
@@ -85,18 +85,18 @@ export class PagedJson extends PagedValue implements JsonOperations {
   }
 
   change(change: JsonChange): void {
-    const parsed = this.#load() as Parsed;
+    const parsed = this.#load() as ParsedDocument;
     const text = writeChange(change);
     parsed.heldBytes += applyChange(parsed.root, change);
     this.work.spend(CHANGE_UNITS);
     this.work.pressure.grows(CHANGE_BYTES + text.length);
     parsed.changeBytes += SLOT_BYTES + text.length;
-    const isErased = parsed.textBytes <= JSON_PART_BYTES && mayErase(change) &&
+    const mustErase = parsed.textBytes <= JSON_PART_BYTES && mayErase(change) &&
       this.context.stateVersion >= SINCE.erasedJson;
-    if (isErased || parsed.changeBytes > parsed.textBytes) {
+    if (mustErase || parsed.changeBytes > parsed.textBytes) {
       return this.#store(this.#rewrite(parsed.root, parsed.heldBytes));
     }
-    this.put(JSON_CHANGES, parsed.changes++, "", 0, text);
+    this.put(JSON_CHANGES, parsed.changeCount++, "", 0, text);
     this.#store(parsed);
   }
 
@@ -109,7 +109,8 @@ export class PagedJson extends PagedValue implements JsonOperations {
     super.copyTo(other);
   }
 
-  #rewrite(root: JsonValue, heldBytes: number, text = writeJson(root)): Parsed {
+  /** Replaces the stored text, and deletes the stored changes. */
+  #rewrite(root: JsonValue, heldBytes: number, text = writeJson(root)): ParsedDocument {
     const parts = Math.ceil(text.length / JSON_PART_BYTES);
     const first = this.rankOf(JSON_TEXT, parts);
     this.deleteRanks(first, this.rankOf(JSON_CHANGES + 1) - first);
@@ -118,35 +119,36 @@ export class PagedJson extends PagedValue implements JsonOperations {
       this.put(JSON_TEXT, part, "", 0, text.slice(at, at + JSON_PART_BYTES));
       this.work.step();
     }
-    return { root, heldBytes, textBytes: text.length, changeBytes: 0, changes: 0 };
+    return { root, heldBytes, textBytes: text.length, changeBytes: 0, changeCount: 0 };
   }
 
-  #store(parsed: Parsed): void {
+  /** Updates the key's size, version and attachment after its tree has changed. */
+  #store(parsed: ParsedDocument): void {
     const { size, elementBytes, owner } = this.edit();
     const bytes = parsed.heldBytes + ELEMENT_BYTES;
     this.work.memory.keepValue(owner, bytes * (bytes > elementBytes ? 1 : LOADED_SHARE));
     this.changed(1 - size, bytes - elementBytes);
-    this.#keep(parsed);
+    this.#attachToCache(parsed);
   }
 
-  #keep(parsed: Parsed): Parsed {
+  #attachToCache(parsed: ParsedDocument): ParsedDocument {
     const record = this.record as CacheRecord;
     this.context.cache.attach(record, { value: parsed, bytes: parsed.heldBytes });
-    this.#version = record.version;
+    this.#parsedVersion = record.version;
     return this.#parsed = parsed;
   }
 
-  #load(): Parsed | undefined {
+  #load(): ParsedDocument | undefined {
     const { record } = this;
     if (record === undefined) return undefined;
-    if (record.version === this.#version) return this.#parsed;
+    if (record.version === this.#parsedVersion) return this.#parsed;
     this.work.memory.needValue(record.owner, record.elementBytes * LOADED_SHARE);
-    if (record.attachment === undefined) return this.#keep(this.#parse());
-    this.#version = record.version;
-    return this.#parsed = record.attachment.value as Parsed;
+    if (record.attachment === undefined) return this.#attachToCache(this.#parse());
+    this.#parsedVersion = record.version;
+    return this.#parsed = record.attachment.value as ParsedDocument;
   }
 
-  #parse(): Parsed {
+  #parse(): ParsedDocument {
     const { cache } = this.context;
     // If memory is short, drop other parsed documents. Refuse the read only if there are none.
     if (cache.derivedBytes === 0) this.work.pressure.copies(this.heldBytes);
@@ -160,9 +162,9 @@ export class PagedJson extends PagedValue implements JsonOperations {
       heldBytes: this.heldBytes,
       textBytes: text.length,
       changeBytes: 0,
-      changes: 0,
+      changeCount: 0,
     };
-    for (const walk = this.walkFrom(JSON_CHANGES); walk.next(); parsed.changes++) {
+    for (const walk = this.walkFrom(JSON_CHANGES); walk.next(); parsed.changeCount++) {
       parsed.changeBytes += SLOT_BYTES + walk.valueLength;
       applyChange(root, readChange(walk.value));
     }

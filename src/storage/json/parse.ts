@@ -70,26 +70,26 @@ export class JsonReader {
 
   /** Refuses anything but spaces after a value. */
   end(): void {
-    this.#space();
+    this.#skipSpaces();
     if (this.at < this.#text.length) this.#fail("trailing characters", 1);
   }
 
   value(): JsonValue {
-    const code = this.#space();
+    const code = this.#skipSpaces();
     if (code === QUOTE) return this.#string();
     if (code === MINUS || (code >= ZERO && code <= NINE)) return this.#number();
     if (code === OPEN_ARRAY) return this.#array();
     if (code === OPEN_OBJECT) return this.#object();
-    if (code === LETTER_N) return this.#word("null", null);
-    if (code === LETTER_T) return this.#word("true", true);
-    if (code === LETTER_F) return this.#word("false", false);
+    if (code === LETTER_N) return this.#literal("null", null);
+    if (code === LETTER_T) return this.#literal("true", true);
+    if (code === LETTER_F) return this.#literal("false", false);
     return Number.isNaN(code)
       ? this.#fail("EOF while parsing a value", 0)
       : this.#fail("expected value", 1);
   }
 
   /** Skips spaces. Returns the next character's code; NaN at the end. */
-  #space(): number {
+  #skipSpaces(): number {
     let code = this.#text.charCodeAt(this.at);
     while (code === SPACE || code === LF || code === CR || code === TAB) {
       code = this.#text.charCodeAt(++this.at);
@@ -97,7 +97,7 @@ export class JsonReader {
     return code;
   }
 
-  #word(word: string, value: null | boolean): null | boolean {
+  #literal(word: string, value: null | boolean): null | boolean {
     for (let i = 1; i < word.length; i++) {
       const next = this.#text[this.at + i];
       if (next === word[i]) continue;
@@ -108,22 +108,22 @@ export class JsonReader {
     return value;
   }
 
-  #enter(): void {
+  #enterContainer(): void {
     if (this.#depthLeft-- === 0) this.#fail("recursion limit exceeded", 1);
     this.at++;
   }
 
   #array(): JsonValue[] {
-    this.#enter();
+    this.#enterContainer();
     const items: JsonValue[] = [];
-    let code = this.#space();
+    let code = this.#skipSpaces();
     while (code !== CLOSE_ARRAY) {
       if (Number.isNaN(code)) this.#fail("EOF while parsing a list", 0);
       items.push(this.value());
-      code = this.#space();
+      code = this.#skipSpaces();
       if (code === COMMA) {
         this.at++;
-        code = this.#space();
+        code = this.#skipSpaces();
         if (code === CLOSE_ARRAY) this.#fail("trailing comma", 1);
         if (Number.isNaN(code)) this.#fail("EOF while parsing a value", 0);
       } else if (!Number.isNaN(code) && code !== CLOSE_ARRAY) {
@@ -136,22 +136,22 @@ export class JsonReader {
   }
 
   #object(): JsonObject {
-    this.#enter();
+    this.#enterContainer();
     const object = new JsonObject();
-    let code = this.#space();
+    let code = this.#skipSpaces();
     while (code !== CLOSE_OBJECT) {
       if (Number.isNaN(code)) this.#fail("EOF while parsing an object", 0);
       if (code !== QUOTE) this.#fail("key must be a string", 1);
       const name = this.#string();
-      const colon = this.#space();
+      const colon = this.#skipSpaces();
       if (Number.isNaN(colon)) this.#fail("EOF while parsing an object", 0);
       if (colon !== COLON) this.#fail("expected `:`", 1);
       this.at++;
       object.set(name, this.value());
-      code = this.#space();
+      code = this.#skipSpaces();
       if (code === COMMA) {
         this.at++;
-        code = this.#space();
+        code = this.#skipSpaces();
         if (code === CLOSE_OBJECT) this.#fail("trailing comma", 1);
         if (Number.isNaN(code)) this.#fail("EOF while parsing a value", 0);
       } else if (!Number.isNaN(code) && code !== CLOSE_OBJECT) {
@@ -166,18 +166,18 @@ export class JsonReader {
   #string(): Bytes {
     const text = this.#text;
     let start = ++this.at;
-    let before = "";
+    let joinedParts = "";
     let parts: Bytes[] | undefined;
     for (;;) {
       const code = text.charCodeAt(this.at);
       if (code === QUOTE) {
         const last = text.slice(start, this.at++);
-        return parts === undefined ? last : before + parts.join("") + last;
+        return parts === undefined ? last : joinedParts + parts.join("") + last;
       }
       if (code === BACKSLASH) {
         parts ??= [];
         parts.push(text.slice(start, this.at++), this.#escape());
-        if (parts.length >= PARTS_MAX) before += parts.splice(0).join("");
+        if (parts.length >= PARTS_MAX) joinedParts += parts.splice(0).join("");
         start = this.at;
       } else if (code >= SPACE) {
         this.at++;
@@ -194,8 +194,8 @@ export class JsonReader {
     const char = this.#text[this.at];
     if (char === undefined) this.#fail("EOF while parsing a string", 0);
     this.at++;
-    const known = ESCAPES[char];
-    if (known !== undefined) return known;
+    const unescaped = ESCAPES[char];
+    if (unescaped !== undefined) return unescaped;
     if (char !== "u") this.#fail("invalid escape", 0);
     const first = this.#hex();
     if (first < 0xd800 || first > 0xdfff) return utf8Encode(String.fromCharCode(first));
@@ -220,24 +220,24 @@ export class JsonReader {
   #number(): JsonValue {
     const start = this.at;
     if (this.#text.charCodeAt(this.at) === MINUS) this.at++;
-    const first = this.at;
-    this.#digits();
-    if (this.#text.charCodeAt(first) === ZERO && this.at > first + 1) {
-      this.at = first + 1;
+    const firstDigitAt = this.at;
+    this.#skipDigits();
+    if (this.#text.charCodeAt(firstDigitAt) === ZERO && this.at > firstDigitAt + 1) {
+      this.at = firstDigitAt + 1;
       this.#fail("invalid number", 1);
     }
     let isWhole = true;
     if (this.#text.charCodeAt(this.at) === DOT) {
       isWhole = false;
       this.at++;
-      this.#digits();
+      this.#skipDigits();
     }
     // "e" and "E"
     if ((this.#text.charCodeAt(this.at) | 0x20) === LETTER_E) {
       isWhole = false;
       const sign = this.#text.charCodeAt(++this.at);
       if (sign === MINUS || sign === PLUS) this.at++;
-      this.#digits();
+      this.#skipDigits();
     }
     const text = this.#text.slice(start, this.at);
     if (isWhole) {
@@ -250,7 +250,7 @@ export class JsonReader {
   }
 
   /** Skips one digit or more. */
-  #digits(): void {
+  #skipDigits(): void {
     const start = this.at;
     let code = this.#text.charCodeAt(this.at);
     while (code >= ZERO && code <= NINE) code = this.#text.charCodeAt(++this.at);
@@ -260,11 +260,11 @@ export class JsonReader {
   }
 
   /** Throws. The error's position is `ahead` characters after the current one. */
-  #fail(what: string, ahead: number): never {
+  #fail(message: string, ahead: number): never {
     const before = this.#text.slice(0, this.at + ahead);
     const line = countChars(before, "\n") + 1;
     const column = before.length - before.lastIndexOf("\n") - 1;
-    throw new JsonSyntaxError(`${what} at line ${line} column ${column}`);
+    throw new JsonSyntaxError(`${message} at line ${line} column ${column}`);
   }
 }
 

@@ -32,7 +32,7 @@ const SCANNED_NAMES_MAX = 8;
 export class JsonObject {
   readonly names: Bytes[] = [];
   readonly values: JsonValue[] = [];
-  #locations: Map<Bytes, number> | undefined;
+  #indexByName: Map<Bytes, number> | undefined;
 
   get size(): number {
     return this.names.length;
@@ -41,8 +41,8 @@ export class JsonObject {
   /** The index of a member, or -1. */
   locationOf(name: Bytes): number {
     if (this.names.length <= SCANNED_NAMES_MAX) return this.names.indexOf(name);
-    this.#locations ??= new Map(this.names.map((each, at) => [each, at]));
-    return this.#locations.get(name) ?? -1;
+    this.#indexByName ??= new Map(this.names.map((each, at) => [each, at]));
+    return this.#indexByName.get(name) ?? -1;
   }
 
   get(name: Bytes): JsonValue | undefined {
@@ -57,7 +57,7 @@ export class JsonObject {
       this.values[at] = value;
       return;
     }
-    this.#locations?.set(name, this.names.length);
+    this.#indexByName?.set(name, this.names.length);
     this.names.push(name);
     this.values.push(value);
   }
@@ -67,11 +67,11 @@ export class JsonObject {
     if (at < 0) return;
     const lastName = this.names.pop() as Bytes;
     const lastValue = this.values.pop() as JsonValue;
-    this.#locations?.delete(name);
+    this.#indexByName?.delete(name);
     if (at === this.names.length) return;
     this.names[at] = lastName;
     this.values[at] = lastValue;
-    this.#locations?.set(lastName, at);
+    this.#indexByName?.set(lastName, at);
   }
 }
 
@@ -119,12 +119,12 @@ export function areEqual(a: JsonValue, b: JsonValue): boolean {
 
 /** How deep arrays and objects are nested: 0 for other values, 1 for `[]`. */
 export function depthOf(value: JsonValue): number {
-  const inner = Array.isArray(value) ? value : value instanceof JsonObject ? value.values : [];
+  if (!isContainer(value)) return 0;
   let depth = 0;
-  for (const item of inner) {
+  for (const item of Array.isArray(value) ? value : value.values) {
     if (typeof item === "object" && item !== null) depth = Math.max(depth, depthOf(item));
   }
-  return inner.length === 0 && !isContainer(value) ? 0 : depth + 1;
+  return depth + 1;
 }
 
 export function isContainer(value: JsonValue): value is JsonValue[] | JsonObject {

@@ -11,7 +11,7 @@ export interface JsonLayout {
 /**
  * A concatenated string is flattened at this length, because a rope takes over ten times its size.
  */
-const JOINED_BYTES = 8192;
+const FLATTEN_BYTES = 8192;
 
 /** Formats a value as JSON text without spaces. */
 export function writeJson(value: JsonValue): Bytes {
@@ -19,17 +19,18 @@ export function writeJson(value: JsonValue): Bytes {
   const isArray = Array.isArray(value);
   if (!isArray && !(value instanceof JsonObject)) return writeScalar(value);
   const items = isArray ? value : value.values;
-  let joined = "";
+  let flattened = "";
   let text = isArray ? "[" : "{";
   for (let at = 0; at < items.length; at++) {
-    if (text.length >= JOINED_BYTES) {
-      joined += [text, ","].join("");
+    if (text.length >= FLATTEN_BYTES) {
+      // Unlike `+`, `join` returns a flat string.
+      flattened += [text, ","].join("");
       text = "";
     } else if (at > 0) text += ",";
     if (!isArray) text += quoted(value.names[at]) + ":";
     text += writeJson(items[at]);
   }
-  return joined + text + (isArray ? "]" : "}");
+  return flattened + text + (isArray ? "]" : "}");
 }
 
 /** Formats a value with line breaks, if the layout has any. `depth` is how far it is indented. */
@@ -68,9 +69,9 @@ function writeScalar(value: null | boolean | number | bigint | WholeDouble): Byt
  * `1.5e-7`.
  */
 export function writeDouble(value: number): Bytes {
-  const size = Math.abs(value);
+  const magnitude = Math.abs(value);
   if (Object.is(value, -0)) return "-0.0";
-  if (value === 0 || (size >= 1e-5 && size < 1e16)) {
+  if (value === 0 || (magnitude >= 1e-5 && magnitude < 1e16)) {
     return Number.isInteger(value) ? `${value}.0` : String(value);
   }
   return value.toExponential().replace("+", "");

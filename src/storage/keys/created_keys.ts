@@ -16,11 +16,11 @@ export class CreatedKeys {
   /** The hashes of the keys with ids above `storedLastId`, in order. */
   #hashes: number[] = [];
   /** The ids of the keys that the current log entry has deleted. */
-  readonly #left = new Map<Bytes, number>();
+  readonly #reservedIds = new Map<Bytes, number>();
   /** The ids of the keys deleted since the latest flush began, which may still have rows. */
-  #deleted = new Set<number>();
+  #deletedIds = new Set<number>();
   /** The ids of the keys deleted before that flush began, until the flush commits. */
-  #frozenDeleted = new Set<number>();
+  #frozenDeletedIds = new Set<number>();
   readonly #find: (hash: number, id: number) => CacheRecord | undefined;
 
   /** `find` returns the existing key with a hash and an id. */
@@ -39,9 +39,9 @@ export class CreatedKeys {
    * key. Clients never saw such a key missing, so it keeps its position in SCAN.
    */
   add(name: Bytes, hash: number): number {
-    const id = this.#left.size === 0 ? undefined : this.#left.get(name);
+    const id = this.#reservedIds.size === 0 ? undefined : this.#reservedIds.get(name);
     if (id !== undefined) {
-      this.#deleted.delete(id);
+      this.#deletedIds.delete(id);
       return id;
     }
     this.#hashes.push(hash);
@@ -50,37 +50,37 @@ export class CreatedKeys {
 
   /** Notes a deleted key. */
   remove(id: number): void {
-    if (id <= this.#frozenLastId) this.#deleted.add(id);
+    if (id <= this.#frozenLastId) this.#deletedIds.add(id);
   }
 
   /** Whether the key of the row with this id was deleted. */
   isDeleted(id: number): boolean {
-    return this.#deleted.has(id) || this.#frozenDeleted.has(id);
+    return this.#deletedIds.has(id) || this.#frozenDeletedIds.has(id);
   }
 
   /** Lets a deleted key keep its id if the same entry creates it again. */
   reserve(name: Bytes, id: number): void {
-    this.#left.set(name, id);
+    this.#reservedIds.set(name, id);
   }
 
   /** Called when an entry was applied. */
   endEntry(): void {
-    if (this.#left.size > 0) this.#left.clear();
+    if (this.#reservedIds.size > 0) this.#reservedIds.clear();
   }
 
   /** Called when a flush begins. */
   freeze(): void {
     this.#frozenLastId = this.lastId;
     // Some ids are left after a failed flush.
-    for (const id of this.#frozenDeleted) this.#deleted.add(id);
-    [this.#frozenDeleted, this.#deleted] = [this.#deleted, new Set()];
+    for (const id of this.#frozenDeletedIds) this.#deletedIds.add(id);
+    [this.#frozenDeletedIds, this.#deletedIds] = [this.#deletedIds, new Set()];
   }
 
   /** Called when the flush is committed. */
   committed(): void {
     this.#hashes = this.#hashes.slice(this.#frozenLastId - this.storedLastId);
     this.storedLastId = this.#frozenLastId;
-    this.#frozenDeleted.clear();
+    this.#frozenDeletedIds.clear();
   }
 }
 

@@ -14,7 +14,7 @@ type FindKey = (hash: number, id: number) => CacheRecord | undefined;
  * needs a new entry only if it becomes due earlier.
  */
 export class ExpiryQueue {
-  /** For each entry the time, the id and the hash of its key. */
+  /** Three numbers for each entry: the time, the id and the hash of its key. */
   #entries = new Float64Array(0);
   #size = 0;
   readonly #find: FindKey;
@@ -29,7 +29,7 @@ export class ExpiryQueue {
       grown.set(this.#entries);
       this.#entries = grown;
     }
-    this.#rise(this.#size++, dueAtMs, id, hash);
+    this.#siftUp(this.#size++, dueAtMs, id, hash);
   }
 
   /** Moves all entries of another queue to this one. */
@@ -53,10 +53,12 @@ export class ExpiryQueue {
       const id = this.#entries[1];
       const hash = this.#entries[2];
       const record = this.#find(hash, id);
-      const nowDueAtMs = record?.dueAtMs ?? NO_EXPIRY;
-      if (nowDueAtMs === dueAtMs) return record;
+      const currentDueAtMs = record?.dueAtMs ?? NO_EXPIRY;
+      if (currentDueAtMs === dueAtMs) return record;
       this.#pop();
-      if (nowDueAtMs > dueAtMs && nowDueAtMs !== NO_EXPIRY) this.push(nowDueAtMs, id, hash);
+      if (currentDueAtMs > dueAtMs && currentDueAtMs !== NO_EXPIRY) {
+        this.push(currentDueAtMs, id, hash);
+      }
     }
     return undefined;
   }
@@ -68,8 +70,10 @@ export class ExpiryQueue {
       const { top } = this;
       if (top === undefined || top.dueAtMs > timeMs) break;
       this.#pop();
+      // A key may have several entries.
       if (top.id !== due.at(-1)?.id) due.push(top);
     }
+    // Put the keys back: this method only lists them.
     for (const { dueAtMs, id, hash } of due) this.push(dueAtMs, id, hash);
     return due;
   }
@@ -81,19 +85,21 @@ export class ExpiryQueue {
     const id = entries[3 * size + 1];
     const hash = entries[3 * size + 2];
     let at = 0;
-    for (let first = 1; first < size; first = (at << CHILD_BITS) + 1) {
-      const end = Math.min(size, first + (1 << CHILD_BITS));
-      for (let child = first + 1; child < end; child++) {
-        if (this.#isBefore(child, entries[3 * first], entries[3 * first + 1])) first = child;
+    for (let leastChild = 1; leastChild < size; leastChild = (at << CHILD_BITS) + 1) {
+      const end = Math.min(size, leastChild + (1 << CHILD_BITS));
+      for (let child = leastChild + 1; child < end; child++) {
+        if (this.#isBefore(child, entries[3 * leastChild], entries[3 * leastChild + 1])) {
+          leastChild = child;
+        }
       }
-      if (!this.#isBefore(first, dueAtMs, id)) break;
-      this.#move(first, at);
-      at = first;
+      if (!this.#isBefore(leastChild, dueAtMs, id)) break;
+      this.#move(leastChild, at);
+      at = leastChild;
     }
     this.#put(at, dueAtMs, id, hash);
   }
 
-  #rise(at: number, dueAtMs: number, id: number, hash: number): void {
+  #siftUp(at: number, dueAtMs: number, id: number, hash: number): void {
     while (at > 0) {
       const parent = (at - 1) >> CHILD_BITS;
       if (this.#isBefore(parent, dueAtMs, id)) break;
@@ -104,8 +110,8 @@ export class ExpiryQueue {
   }
 
   #isBefore(at: number, dueAtMs: number, id: number): boolean {
-    const own = this.#entries[3 * at];
-    return own < dueAtMs || (own === dueAtMs && this.#entries[3 * at + 1] < id);
+    const entryDueAtMs = this.#entries[3 * at];
+    return entryDueAtMs < dueAtMs || (entryDueAtMs === dueAtMs && this.#entries[3 * at + 1] < id);
   }
 
   #move(from: number, to: number): void {

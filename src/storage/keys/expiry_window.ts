@@ -25,7 +25,7 @@ export class ExpiryWindow implements NameReader {
   /** The index in `#rows` of the first row that was not skipped. */
   #head = 0;
   /** Where the next read begins. Undefined when all rows are read. */
-  #unread: ExpiryPosition | undefined;
+  #nextReadFrom: ExpiryPosition | undefined;
 
   /** All stored keys before `from` must be overlaid. If `from` is undefined, all keys must be. */
   constructor(
@@ -34,29 +34,32 @@ export class ExpiryWindow implements NameReader {
     isOverlaid: (key: Bytes) => boolean,
     from: ExpiryPosition | undefined,
   ) {
-    this.#unread = from;
+    this.#nextReadFrom = from;
     this.#context = context;
     this.#slot = slot;
     this.#isOverlaid = isOverlaid;
   }
 
   /**
-   * The window for the time after a flush, none of whose keys expires before `flushed`. The new
-   * window does not reread the skipped keys, of which a mass expiry has tens of thousands.
+   * The window for the time after a flush, none of whose keys expires before `earliestFlushed`.
+   * The new window does not reread the skipped keys, of which a mass expiry has tens of thousands.
    */
-  afterFlush(flushed: ExpiryPosition | undefined, isOverlaid = this.#isOverlaid): ExpiryWindow {
-    const from = earlier(this.#position, flushed);
+  afterFlush(
+    earliestFlushed: ExpiryPosition | undefined,
+    isOverlaid = this.#isOverlaid,
+  ): ExpiryWindow {
+    const from = earlier(this.#position, earliestFlushed);
     return new ExpiryWindow(this.#context, this.#slot, isOverlaid, from);
   }
 
   /** The position of the first row that was not skipped, without its name. */
   get #position(): ExpiryPosition | undefined {
     const row = this.#rows.at(this.#head);
-    return row === undefined ? this.#unread : { dueAtMs: row.dueAtMs, id: row.id };
+    return row === undefined ? this.#nextReadFrom : { dueAtMs: row.dueAtMs, id: row.id };
   }
 
   dropNames(): void {
-    this.#unread = this.#position;
+    this.#nextReadFrom = this.#position;
     this.#rows = [];
     this.#head = 0;
   }
@@ -80,9 +83,9 @@ export class ExpiryWindow implements NameReader {
     for (let at = this.#head, bytes = 0; due.length < limit && bytes < bytesMax; at++) {
       // A read removes the rows before the head, so the index is kept relative to the head.
       if (at === this.#rows.length) {
-        const passed = at - this.#head;
+        const offsetFromHead = at - this.#head;
         if (!this.#readMore()) break;
-        at = this.#head + passed;
+        at = this.#head + offsetFromHead;
       }
       const row = this.#rows[at];
       if (row.dueAtMs > timeMs) break;
@@ -94,13 +97,13 @@ export class ExpiryWindow implements NameReader {
   }
 
   #readMore(): boolean {
-    if (this.#unread === undefined) return false;
-    const { dueAtMs, id } = this.#unread;
-    const more = this.#context.tables.expiries(this.#slot, dueAtMs, id - 1, ROWS_PER_READ);
-    const last = isFull(more, ROWS_PER_READ) ? more.at(-1) : undefined;
-    this.#unread = last && { dueAtMs: last.dueAtMs, id: last.id + 1 };
-    if (more.length === 0) return false;
-    this.#rows = this.#rows.slice(this.#head).concat(more);
+    if (this.#nextReadFrom === undefined) return false;
+    const { dueAtMs, id } = this.#nextReadFrom;
+    const newRows = this.#context.tables.expiries(this.#slot, dueAtMs, id - 1, ROWS_PER_READ);
+    const last = isFull(newRows, ROWS_PER_READ) ? newRows.at(-1) : undefined;
+    this.#nextReadFrom = last && { dueAtMs: last.dueAtMs, id: last.id + 1 };
+    if (newRows.length === 0) return false;
+    this.#rows = this.#rows.slice(this.#head).concat(newRows);
     this.#head = 0;
     this.#context.keptNames.note(this, nameBytes(this.#rows));
     return true;

@@ -50,7 +50,7 @@ export class IndexStore {
     const keyspace = this.#keyspace;
     let cursor = 0;
     do {
-      const page = keyspace.pages.up(cursor, 1024);
+      const page = keyspace.pages.up(cursor, /* limit */ 1024);
       for (const name of page.keys) {
         if (!name.startsWith(LABEL_TREE)) trees.push(new IndexTree(keyspace, name));
       }
@@ -62,7 +62,7 @@ export class IndexStore {
   /** Creates an empty tree. Only a logged command may call this, because it uses up a version. */
   create(name: Bytes): IndexTree {
     const tree = new IndexTree(this.#keyspace, name);
-    tree.changed(0, 0);
+    tree.changed(/* elements */ 0, /* bytes */ 0);
     return tree;
   }
 

@@ -7,7 +7,7 @@ import { type CachedKeys, type CreatedKeys, scannedKey } from "./created_keys.ts
 import { GROUP_BYTES, isFull, SCAN_BYTES, SHORT_NAME_BYTES } from "../groups.ts";
 
 /** The number of rows in one read when searching for the next folder. */
-const ROWS = 32;
+const ROWS_PER_READ = 32;
 /** A page of folders skips at most this many rows of deleted keys, which takes milliseconds. */
 const GAPS_MAX = 4096;
 
@@ -35,7 +35,7 @@ function folderOf(key: Bytes, prefix: Bytes, delimiter: Bytes): Bytes {
  * Lowers `count` for long names, because the search for the page's end would otherwise step over
  * far more rows than the page can hold.
  */
-function rowsAfter(from: Bytes, count: number): number {
+function rowLimitFor(from: Bytes, count: number): number {
   return from.length > SHORT_NAME_BYTES
     ? Math.min(count, Math.ceil(GROUP_BYTES / from.length))
     : count;
@@ -45,7 +45,7 @@ function rowsAfter(from: Bytes, count: number): number {
 export class KeyNames {
   readonly #rows: RowsByName;
   readonly #slot: number;
-  readonly #records: CachedKeys;
+  readonly #cachedKeys: CachedKeys;
   readonly #created: CreatedKeys;
   readonly #shards: Pick<ShardTable, "hides">;
 
@@ -53,7 +53,7 @@ export class KeyNames {
     this.#shards = shards;
     this.#rows = rows;
     this.#slot = keys.slot;
-    this.#records = keys;
+    this.#cachedKeys = keys;
     this.#created = keys.created;
   }
 
@@ -62,16 +62,18 @@ export class KeyNames {
     const { from, to, part, count } = request;
     const limit = Math.min(count, FOUND_MAX) + 1;
     // Each page scans all unflushed keys, so examine as many rows to amortize that cost.
-    const unflushed = this.#created.lastId - this.#created.storedLastId;
-    const rows = part !== "" && unflushed > FOUND_MAX ? Math.max(count, unflushed) : count;
-    const { next, found } = this.#storedPage({ ...request, count: rows }, limit);
-    const hasPart = (name: Bytes) => name.includes(part) ? name : undefined;
-    const createdMax = Math.min(limit, rowsAfter(from, count) + 1);
-    const created = this.#firstCreated({ from, to: next ?? to }, createdMax, hasPart);
+    const unflushedCount = this.#created.lastId - this.#created.storedLastId;
+    const rowCount = part !== "" && unflushedCount > FOUND_MAX
+      ? Math.max(count, unflushedCount)
+      : count;
+    const { next, found } = this.#storedPage({ ...request, count: rowCount }, limit);
+    const nameIfMatching = (name: Bytes) => name.includes(part) ? name : undefined;
+    const createdMax = Math.min(limit, rowLimitFor(from, count) + 1);
+    const created = this.#firstCreated({ from, to: next ?? to }, createdMax, nameIfMatching);
     const end = created.length === createdMax ? created[createdMax - 1] : next;
     return {
       next: end,
-      found: found.concat(created.map((name) => scannedKey(this.#records.peek(name)!)))
+      found: found.concat(created.map((name) => scannedKey(this.#cachedKeys.peek(name)!)))
         .filter(({ key }) => end === undefined || key < end)
         .sort((a, b) => a.key < b.key ? -1 : 1),
     };
@@ -102,7 +104,7 @@ export class KeyNames {
 
   /** A page of the keys that have a row, unordered. It reads up to `limit` matches of each kind. */
   #storedPage({ from, to, part, count }: NamesRequest, limit: number): NamePage<ScannedKey> {
-    count = rowsAfter(from, count);
+    count = rowLimitFor(from, count);
     limit = Math.min(limit, count + 1);
     let end = to;
     for (const kind of NAME_KINDS) {
@@ -115,8 +117,8 @@ export class KeyNames {
       if (rows.length === limit) end = rows[limit - 1].key;
       else if (isFull(rows, limit)) end = `${rows[rows.length - 1].key}\0`;
       for (const row of rows) {
-        if (!this.#isAsStored(row)) continue;
-        const record = this.#records.peek(row.key);
+        if (!this.#isCurrentRow(row)) continue;
+        const record = this.#cachedKeys.peek(row.key);
         found.push(record === undefined ? row : scannedKey(record));
       }
     }
@@ -131,8 +133,8 @@ export class KeyNames {
     const entries = new Set(this.#firstCreated(range, count + 1, entryOf));
     let end = to;
     for (const kind of NAME_KINDS) {
-      const stopped = this.#storedFolders(kind, range, count + 1, entryOf, entries);
-      if (stopped !== undefined && (end === undefined || stopped < end)) end = stopped;
+      const stoppedAt = this.#addStoredFolders(kind, range, count + 1, entryOf, entries);
+      if (stoppedAt !== undefined && (end === undefined || stoppedAt < end)) end = stoppedAt;
     }
     const sorted = [...entries].filter((entry) => end === undefined || entry < end).sort();
     if (sorted.length > count) return { next: sorted[count], found: sorted.slice(0, count) };
@@ -147,7 +149,7 @@ export class KeyNames {
    * Adds the first `count` folders and keys of the rows to `entries`. Returns the name at which it
    * stopped early because of too many deleted keys or long names, if it did.
    */
-  #storedFolders(
+  #addStoredFolders(
     kind: NameKind,
     range: NameRange,
     count: number,
@@ -155,17 +157,17 @@ export class KeyNames {
     entries: Set<Bytes>,
   ): Bytes | undefined {
     let { from } = range;
-    let found = 0;
+    let foundCount = 0;
     let gaps = 0;
     let bytes = 0;
-    while (found < count) {
-      const rows = this.#rows.names(this.#slot, kind, { ...range, from }, ROWS);
+    while (foundCount < count) {
+      const rows = this.#rows.names(this.#slot, kind, { ...range, from }, ROWS_PER_READ);
       for (const row of rows) {
         // Skip the rest of a folder that was already found.
         if (row.key < from) continue;
         if (bytes >= SCAN_BYTES) return from;
         from = `${row.key}\0`;
-        if (!this.#isAsStored(row)) {
+        if (!this.#isCurrentRow(row)) {
           if (++gaps === GAPS_MAX) return from;
           continue;
         }
@@ -173,13 +175,13 @@ export class KeyNames {
         entries.add(entry);
         // Count the whole name, because a substring may keep the whole string in memory.
         bytes += row.key.length;
-        if (++found === count) return undefined;
+        if (++foundCount === count) return undefined;
         if (entry === row.key) continue;
         const next = nameAfter(entry);
         if (next === undefined) return undefined;
         from = next;
       }
-      if (!isFull(rows, ROWS)) return undefined;
+      if (!isFull(rows, ROWS_PER_READ)) return undefined;
     }
     return undefined;
   }
@@ -188,9 +190,9 @@ export class KeyNames {
    * Whether a row is current: its key is visible, and was not deleted or created again since the
    * last committed flush.
    */
-  #isAsStored({ id, key }: { readonly id: number; readonly key: Bytes }): boolean {
+  #isCurrentRow({ id, key }: { readonly id: number; readonly key: Bytes }): boolean {
     if (id > this.#created.storedLastId || this.#shards.hides(key)) return false;
-    const record = this.#records.peek(key);
+    const record = this.#cachedKeys.peek(key);
     return record === undefined || record.id === id;
   }
 
@@ -205,7 +207,7 @@ export class KeyNames {
   ): Bytes[] {
     let found = new Set<Bytes>();
     let end = to;
-    const cut = () => {
+    const keepFirstEntries = () => {
       const first = [...found].sort().slice(0, count);
       if (first.length === count) end = first[count - 1];
       found = new Set(first);
@@ -218,8 +220,8 @@ export class KeyNames {
       const entry = entryOf(name);
       if (entry === undefined || this.#shards.hides(name)) continue;
       found.add(entry);
-      if (found.size >= 2 * count) cut();
+      if (found.size >= 2 * count) keepFirstEntries();
     }
-    return cut();
+    return keepFirstEntries();
   }
 }

@@ -8,7 +8,7 @@ import { isFull, limitAt, SCAN_BYTES } from "../groups.ts";
 import type { KeyspaceContext } from "./keyspace.ts";
 
 /** The number of rows per read after many rows turned out to be deleted. */
-const ROWS_MORE = 256;
+const ROWS_PER_LATER_READ = 256;
 /** The maximum number of rows in one read. */
 const ROWS_MAX = 2048;
 
@@ -28,14 +28,14 @@ export class KeyPages {
   readonly #context: KeyspaceContext;
   readonly #tables: StateTables;
   readonly #slot: number;
-  readonly #records: CachedKeys;
+  readonly #cachedKeys: CachedKeys;
   readonly #created: CreatedKeys;
 
   constructor(context: KeyspaceContext, keys: CachedKeys) {
     this.#context = context;
     this.#tables = context.tables;
     this.#slot = keys.slot;
-    this.#records = keys;
+    this.#cachedKeys = keys;
     this.#created = keys.created;
   }
 
@@ -63,7 +63,7 @@ export class KeyPages {
     for (let from = Math.min(before, storedLastId + 1);;) {
       const rows = this.#tables.down.page(this.#slot, from, limit);
       for (const row of rows) {
-        const record = this.#records.peek(row.key);
+        const record = this.#cachedKeys.peek(row.key);
         if (record !== undefined && record.id !== row.id) {
           if (++gaps >= gapsMax) return { next: row.id, found };
           continue;
@@ -76,7 +76,7 @@ export class KeyPages {
       }
       if (!isFull(rows, limit)) return { next: 0, found };
       from = rows[rows.length - 1].id;
-      limit = Math.min(Math.max(count - found.length + 1, ROWS_MORE), ROWS_MAX);
+      limit = Math.min(Math.max(count - found.length + 1, ROWS_PER_LATER_READ), ROWS_MAX);
     }
   }
 
@@ -86,12 +86,18 @@ export class KeyPages {
     const { lastId, storedLastId } = created;
     const found: number[] = [];
     for (let id = Math.min(before - 1, lastId); id > storedLastId && id >= from; id--) {
-      if (created.at(id) !== undefined && found.push(id) === count) return found;
+      if (created.at(id) === undefined) continue;
+      found.push(id);
+      if (found.length === count) return found;
     }
     let limit = count - found.length;
     for (let end = Math.min(before, storedLastId + 1); end > from; limit = ROWS_MAX) {
       const stored = this.#tables.ids(this.#slot, { before: end, from, count: limit });
-      for (const id of stored) if (!created.isDeleted(id) && found.push(id) === count) return found;
+      for (const id of stored) {
+        if (created.isDeleted(id)) continue;
+        found.push(id);
+        if (found.length === count) return found;
+      }
       end = stored.length === limit ? stored[limit - 1] : from;
     }
     return found;
@@ -107,17 +113,18 @@ export class KeyPages {
       const record = this.#created.at(id);
       if (record === undefined || !record.name.includes(part)) continue;
       bytesLeft -= record.nameLength;
-      if (found.push(scannedKey(record)) === count || bytesLeft <= 0) return { next: id, found };
+      found.push(scannedKey(record));
+      if (found.length === count || bytesLeft <= 0) return { next: id, found };
     }
     const limit = Math.min(count, ROWS_MAX);
     for (let end = Math.min(before, storedLastId + 1); end > from;) {
       const rows = this.#tables.search(this.#slot, { ...request, before: end, count: limit });
       for (const row of rows) {
-        const record = this.#records.peek(row.key);
+        const record = this.#cachedKeys.peek(row.key);
         if (record !== undefined && record.id !== row.id) continue;
-        const key = record === undefined ? row : scannedKey(record);
+        found.push(record === undefined ? row : scannedKey(record));
         bytesLeft -= row.key.length;
-        if (found.push(key) === count || bytesLeft <= 0) return { next: row.id, found };
+        if (found.length === count || bytesLeft <= 0) return { next: row.id, found };
       }
       end = isFull(rows, limit) ? rows[rows.length - 1].id : from;
     }
@@ -132,20 +139,24 @@ export class KeyPages {
   /** The types and sizes of up to `limit` keys, the newest first. */
   *sizes(limit: number): Generator<KeySize> {
     const { lastId, storedLastId } = this.#created;
-    let left = limit;
-    for (let id = lastId; id > storedLastId && left > 0; id--) {
+    let keysLeft = limit;
+    for (let id = lastId; id > storedLastId && keysLeft > 0; id--) {
       const record = this.#created.at(id);
       if (record === undefined) continue;
       yield sizeOf(record);
-      left--;
+      keysLeft--;
     }
-    for (let before = storedLastId + 1; left > 0;) {
-      const rows = this.#tables.samples.page(this.#slot, before, Math.min(left, ROWS_MORE));
+    for (let before = storedLastId + 1; keysLeft > 0;) {
+      const rows = this.#tables.samples.page(
+        this.#slot,
+        before,
+        Math.min(keysLeft, ROWS_PER_LATER_READ),
+      );
       for (const row of rows) {
-        const record = this.#records.peek(row.key);
+        const record = this.#cachedKeys.peek(row.key);
         if (record !== undefined && record.id !== row.id) continue;
         yield record === undefined ? row : sizeOf(record);
-        left--;
+        keysLeft--;
       }
       if (rows.length === 0) return;
       before = rows[rows.length - 1].id;
@@ -159,19 +170,19 @@ export class KeyPages {
   up(after: number, limit: number): ScanPage {
     const { lastId, storedLastId } = this.#created;
     const keys: Bytes[] = [];
-    let left = limit;
+    let keysLeft = limit;
     let from = after;
     let bytesLeft = this.#bytesMax;
     while (from < storedLastId) {
-      const rows = this.#tables.page(this.#slot, from, storedLastId, left);
-      from = isFull(rows, left) ? rows[rows.length - 1].id : storedLastId;
+      const rows = this.#tables.page(this.#slot, from, storedLastId, keysLeft);
+      from = isFull(rows, keysLeft) ? rows[rows.length - 1].id : storedLastId;
       for (const { id, key } of rows) {
-        const record = this.#records.peek(key);
+        const record = this.#cachedKeys.peek(key);
         if (record === undefined || record.id === id) keys.push(key);
-        if (--left === 0 || (bytesLeft -= key.length) <= 0) return { cursor: id, keys };
+        if (--keysLeft === 0 || (bytesLeft -= key.length) <= 0) return { cursor: id, keys };
       }
     }
-    const last = Math.min(lastId, from + left);
+    const last = Math.min(lastId, from + keysLeft);
     for (let id = from + 1; id <= last; id++) {
       const key = this.#created.at(id)?.name;
       if (key === undefined) continue;

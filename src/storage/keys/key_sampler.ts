@@ -26,7 +26,7 @@ export interface KeySample {
 }
 
 /** The number of rows read at a time, and the smallest pool that a sample is drawn from. */
-const ROWS = 64;
+const ROWS_PER_READ = 64;
 /** The number of keys or ids that are examined when the random draws have failed. */
 const SEARCHED_MAX = 256;
 /** If less than this fraction of the keys has an expiry, they are sampled in expiry order. */
@@ -45,28 +45,28 @@ export class KeySampler implements NameReader {
   /** Stored keys that were not in memory when they were read. */
   #rows: StoredSample[] = [];
   /** The next read of `#rows` returns ids below this one. */
-  #before = Infinity;
+  #beforeId = Infinity;
   /** Stored keys with an expiry, read in the order of expiry. */
-  #expiring: StoredExpiry[] = [];
+  #expiringRows: StoredExpiry[] = [];
   /** With `#afterId`, the position in that order at which the next read continues. */
   #afterMs = -Infinity;
   #afterId = 0;
   /** The drawn key whose lookup was suspended for a slow disk. */
-  #drawn: Bytes | undefined;
+  #suspendedKey: Bytes | undefined;
 
   constructor(keyspace: Keyspace) {
     this.#keyspace = keyspace;
     this.#tables = keyspace.context.tables;
   }
 
-  /** A random key; with `expires`, one that has an expiry. Undefined if none was found. */
-  draw(random: () => number, expires: boolean): KeySample | undefined {
+  /** A random key; with `mustExpire`, one that has an expiry. Undefined if none was found. */
+  draw(random: () => number, mustExpire: boolean): KeySample | undefined {
     const { keys, expiring } = this.#keyspace;
-    if (keys === 0 || (expires && expiring === 0)) return undefined;
-    if (expires && expiring < keys * EXPIRING_SHARE_MIN) return this.#drawExpiring(random);
-    for (let left = ATTEMPTS; left > 0; left--) {
+    if (keys === 0 || (mustExpire && expiring === 0)) return undefined;
+    if (mustExpire && expiring < keys * EXPIRING_SHARE_MIN) return this.#drawExpiring(random);
+    for (let attemptsLeft = ATTEMPTS; attemptsLeft > 0; attemptsLeft--) {
       const sample = this.#drawAny(random);
-      if (sample !== undefined && (!expires || sample.expireAtMs !== NO_EXPIRY)) return sample;
+      if (sample !== undefined && (!mustExpire || sample.expireAtMs !== NO_EXPIRY)) return sample;
     }
     return undefined;
   }
@@ -90,7 +90,7 @@ export class KeySampler implements NameReader {
   #drawAny(random: () => number): KeySample | undefined {
     const keyspace = this.#keyspace;
     if (random() * keyspace.keys < keyspace.resident) return this.#drawCached(random);
-    if (!isFull(this.#rows, ROWS)) this.#readRows();
+    if (!isFull(this.#rows, ROWS_PER_READ)) this.#readRows();
     const row = takeRandom(this.#rows, random);
     // It may have been read, changed or deleted since.
     return row === undefined || keyspace.peek(row.key) !== undefined
@@ -100,7 +100,7 @@ export class KeySampler implements NameReader {
 
   #drawCached(random: () => number): KeySample | undefined {
     const { context, space, pages } = this.#keyspace;
-    for (let left = ATTEMPTS; left > 0; left--) {
+    for (let attemptsLeft = ATTEMPTS; attemptsLeft > 0; attemptsLeft--) {
       const record = context.cache.draw(random);
       if (record?.space === space && !record.has(PAGE | ABSENT)) {
         return this.#sampleOfRecord(record);
@@ -114,35 +114,43 @@ export class KeySampler implements NameReader {
 
   #readRows(): void {
     const { slot } = this.#keyspace;
-    const rows = this.#tables.samples.page(slot, this.#before, ROWS);
-    this.#before = isFull(rows, ROWS) ? rows[rows.length - 1].id : Infinity;
+    const rows = this.#tables.samples.page(slot, this.#beforeId, ROWS_PER_READ);
+    this.#beforeId = isFull(rows, ROWS_PER_READ) ? rows[rows.length - 1].id : Infinity;
     pushAll(this.#rows, rows.filter(({ key }) => this.#keyspace.peek(key) === undefined));
-    this.#noteNames();
+    this.#recordNameBytes();
   }
 
-  #noteNames(): void {
-    this.#keyspace.context.keptNames.note(this, nameBytes(this.#rows) + nameBytes(this.#expiring));
+  #recordNameBytes(): void {
+    this.#keyspace.context.keptNames.note(
+      this,
+      nameBytes(this.#rows) + nameBytes(this.#expiringRows),
+    );
   }
 
   dropNames(): void {
     this.#rows = [];
-    this.#expiring = [];
+    this.#expiringRows = [];
   }
 
   #drawExpiring(random: () => number): KeySample | undefined {
-    if (!isFull(this.#expiring, ROWS)) {
-      const rows = this.#tables.expiries(this.#keyspace.slot, this.#afterMs, this.#afterId, ROWS);
-      const last = isFull(rows, ROWS) ? rows.at(-1) : undefined;
+    if (!isFull(this.#expiringRows, ROWS_PER_READ)) {
+      const rows = this.#tables.expiries(
+        this.#keyspace.slot,
+        this.#afterMs,
+        this.#afterId,
+        ROWS_PER_READ,
+      );
+      const last = isFull(rows, ROWS_PER_READ) ? rows.at(-1) : undefined;
       this.#afterMs = last?.dueAtMs ?? -Infinity;
       this.#afterId = last?.id ?? 0;
-      pushAll(this.#expiring, rows);
-      this.#noteNames();
+      pushAll(this.#expiringRows, rows);
+      this.#recordNameBytes();
     }
-    for (let left = ATTEMPTS; left > 0; left--) {
-      const key = this.#drawn ??= takeRandom(this.#expiring, random)?.key;
+    for (let attemptsLeft = ATTEMPTS; attemptsLeft > 0; attemptsLeft--) {
+      const key = this.#suspendedKey ??= takeRandom(this.#expiringRows, random)?.key;
       if (key === undefined) break;
       const sample = this.#find(key);
-      this.#drawn = undefined;
+      this.#suspendedKey = undefined;
       if (sample !== undefined && sample.expireAtMs !== NO_EXPIRY) return sample;
     }
     // All such keys may be newer than the last flush.
@@ -164,12 +172,12 @@ export class KeySampler implements NameReader {
 
   #sampleOf(key: SampledKey): KeySample {
     const { ledger: { use }, cache: { nowS } } = this.#keyspace.context;
-    const known = use.recall(key.key, nowS);
-    const usedAtS = Math.max(Math.abs(key.usedAtS ?? 0), known?.usedAtS ?? 0);
+    const lastUse = use.recall(key.key, nowS);
+    const usedAtS = Math.max(Math.abs(key.usedAtS ?? 0), lastUse?.usedAtS ?? 0);
     const idleS = nowS - usedAtS;
     const uses = Math.max(
       key.uses ?? 0,
-      known?.uses ?? (key.uses === undefined ? USES_OF_NEW_KEY : 0),
+      lastUse?.uses ?? (key.uses === undefined ? USES_OF_NEW_KEY : 0),
     );
     return {
       key: key.key,

@@ -43,7 +43,7 @@ export class KeyUsage {
   get totalKeys(): number {
     const { keyspaces, shards } = this.#state();
     const hidden = shards.state.hidden.flatMap(({ counts }) => Object.values(counts));
-    return hidden.reduce((left, [keys]) => left - keys, keyspaces.totals.keys);
+    return hidden.reduce((visibleKeys, [keys]) => visibleKeys - keys, keyspaces.totals.keys);
   }
 
   /** The types and sizes of up to `limit` keys, the newest first. */
@@ -95,8 +95,8 @@ const GAPS_MAX = 256;
 /** If at most this many keys expire, all of them are read instead of a sample. */
 const EARLIEST_MAX = 128;
 /** An estimate is kept for a tenth of its value, within these limits. */
-const KEPT_MS_MIN = 1000;
-const KEPT_MS_MAX = 60_000;
+const CACHED_MS_MIN = 1000;
+const CACHED_MS_MAX = 60_000;
 
 /**
  * Estimates the average TTL of the keys of a keyspace, for `avg_ttl` of INFO. The sample includes
@@ -109,7 +109,7 @@ class AverageTtl {
   #ttlMs = 0;
   #sampledAtMs = 0;
   /** The number of keys with an expiry when the sample was taken. */
-  #expiring = 0;
+  #expiringAtSample = 0;
 
   constructor(keyspace: Keyspace) {
     this.#keyspace = keyspace;
@@ -118,14 +118,14 @@ class AverageTtl {
   /** Returns the estimate in milliseconds, or 0 if no key has an expiry. */
   estimateMs(nowMs: number): number {
     const { expiring } = this.#keyspace;
-    const keptMs = Math.min(Math.max(this.#ttlMs / 10, KEPT_MS_MIN), KEPT_MS_MAX);
-    const isCurrent = nowMs < this.#sampledAtMs + keptMs &&
-      Math.abs(expiring - this.#expiring) <= this.#expiring / 10;
+    const cachedMs = Math.min(Math.max(this.#ttlMs / 10, CACHED_MS_MIN), CACHED_MS_MAX);
+    const isCurrent = nowMs < this.#sampledAtMs + cachedMs &&
+      Math.abs(expiring - this.#expiringAtSample) <= this.#expiringAtSample / 10;
     if (isCurrent) return this.#ttlMs;
     const times = expiring === 0 ? [] : this.#sampleExpiries();
     const sumMs = times.reduce((sum, timeMs) => sum + Math.max(0, timeMs - nowMs), 0);
     this.#sampledAtMs = nowMs;
-    this.#expiring = expiring;
+    this.#expiringAtSample = expiring;
     return this.#ttlMs = Math.round(sumMs / Math.max(1, times.length));
   }
 

@@ -47,7 +47,7 @@ export class KeyUse {
   decayMinutes = 1;
   /** Pairs of a key's hash and its packed statistics. */
   #table = new Uint32Array(0);
-  #entries = 0;
+  #entryCount = 0;
   /** Hashes of the keys that clients of this node have read since `takeReads`. */
   #reads = new Uint32Array(REPORTED_READS_MAX);
   #readCount = 0;
@@ -59,15 +59,17 @@ export class KeyUse {
     this.isCounted = isCounted;
     if (isKept) return;
     this.#table = new Uint32Array(0);
-    this.#entries = this.#readCount = 0;
+    this.#entryCount = this.#readCount = 0;
   }
 
   /** The counter after one more use, `idleS` seconds after the last one. */
   counted(uses: number, idleS: number): number {
-    const now = this.decayed(uses, idleS);
-    if (now >= USES_MAX) return USES_MAX;
-    const above = Math.max(0, now - USES_OF_NEW_KEY);
-    return this.#prng.next() < 1 / (above * this.logFactor + 1) ? now + 1 : now;
+    const decayedUses = this.decayed(uses, idleS);
+    if (decayedUses >= USES_MAX) return USES_MAX;
+    const excessUses = Math.max(0, decayedUses - USES_OF_NEW_KEY);
+    return this.#prng.next() < 1 / (excessUses * this.logFactor + 1)
+      ? decayedUses + 1
+      : decayedUses;
   }
 
   /** The counter after a time without use: one less for each `decayMinutes`. */
@@ -83,9 +85,9 @@ export class KeyUse {
 
   /** The statistics of a key that left the cache or was read on another node, if known. */
   recall(key: Bytes, nowS: number): LastUse | undefined {
-    if (this.#entries === 0) return undefined;
+    if (this.#entryCount === 0) return undefined;
     const hash = hashOf(key, 0) >>> 0;
-    const at = this.#placeOf(hash);
+    const at = this.#indexFor(hash);
     return this.#table[at] === hash ? this.#useAt(at, nowS) : undefined;
   }
 
@@ -107,29 +109,33 @@ export class KeyUse {
   heard(hashes: Iterable<number>, nowS: number): void {
     if (!this.isKept) return;
     for (const hash of hashes) {
-      const at = this.#entries === 0 ? -1 : this.#placeOf(hash);
-      const known = at >= 0 && this.#table[at] === hash ? this.#useAt(at, nowS) : undefined;
-      const uses = this.counted(known?.uses ?? USES_OF_NEW_KEY, nowS - (known?.usedAtS ?? nowS));
+      const at = this.#entryCount === 0 ? -1 : this.#indexFor(hash);
+      const lastUse = at >= 0 && this.#table[at] === hash ? this.#useAt(at, nowS) : undefined;
+      const uses = this.counted(
+        lastUse?.uses ?? USES_OF_NEW_KEY,
+        nowS - (lastUse?.usedAtS ?? nowS),
+      );
       this.#put(hash, nowS, uses);
     }
   }
 
   #useAt(at: number, nowS: number): LastUse {
-    const word = this.#table[at + 1];
-    const idleS = (nowS - (word >>> COUNTER_BITS)) & TIME_MASK;
-    return { usedAtS: nowS - idleS, uses: word & USES_MAX };
+    const packed = this.#table[at + 1];
+    const idleS = (nowS - (packed >>> COUNTER_BITS)) & TIME_MASK;
+    return { usedAtS: nowS - idleS, uses: packed & USES_MAX };
   }
 
   #put(hash: number, usedAtS: number, uses: number): void {
-    if (this.#entries * 8 >= this.#table.length * 3) this.#grow();
-    const at = this.#placeOf(hash);
-    if (this.#table[at] === 0) this.#entries++;
+    // Grow at a load factor of 3/4. An entry takes two numbers.
+    if (this.#entryCount * 8 >= this.#table.length * 3) this.#grow();
+    const at = this.#indexFor(hash);
+    if (this.#table[at] === 0) this.#entryCount++;
     this.#table[at] = hash;
     this.#table[at + 1] = ((usedAtS & TIME_MASK) << COUNTER_BITS) | uses;
   }
 
   /** The index of a hash, or of the entry to replace for it. */
-  #placeOf(hash: number): number {
+  #indexFor(hash: number): number {
     const table = this.#table;
     const first = ((hash >>> 1) * 2 * WAYS) % table.length;
     let oldest = first;
@@ -144,11 +150,11 @@ export class KeyUse {
     const old = this.#table;
     if (old.length >= 2 * ENTRIES_MAX) return;
     this.#table = new Uint32Array(Math.max(2 * ENTRIES_MIN, old.length * 2));
-    this.#entries = 0;
+    this.#entryCount = 0;
     for (let from = 0; from < old.length; from += 2) {
       if (old[from] === 0) continue;
-      const at = this.#placeOf(old[from]);
-      if (this.#table[at] === 0) this.#entries++;
+      const at = this.#indexFor(old[from]);
+      if (this.#table[at] === 0) this.#entryCount++;
       this.#table[at] = old[from];
       this.#table[at + 1] = old[from + 1];
     }

@@ -43,7 +43,7 @@ export interface KeyspaceContext extends ValueContext {
   countChange(keyspace: Keyspace, key: Bytes): void;
 }
 
-const prefetched = new Int32Array(PREFETCH_MAX);
+const prefetchHashes = new Int32Array(PREFETCH_MAX);
 
 /**
  * The keys of one database's storage slot (../row_ids.ts; not a hash slot): records in the cache,
@@ -89,9 +89,9 @@ export class Keyspace implements ValueHost, CachedKeys {
   /** The expiries of frozen keys, which a flush is writing. */
   #frozenExpiries: ExpiryQueue;
   /** The expiries of all other keys, read from SQL. */
-  #window: ExpiryWindow;
+  #storedExpiries: ExpiryWindow;
   /** A filter of the keys that have no record, which lets most lookups of missing keys skip SQL. */
-  readonly #stored: StoredNames;
+  readonly #storedNames: StoredNames;
   /** Caches the last lookup until a record moves, because a command repeats it several times. */
   #lastKey: Bytes | undefined;
   #lastHash = 0;
@@ -115,11 +115,13 @@ export class Keyspace implements ValueHost, CachedKeys {
     this.pages = new KeyPages(context, this);
     this.#expiries = new ExpiryQueue(this.#findById);
     this.#frozenExpiries = new ExpiryQueue(this.#findById);
-    this.#window = new ExpiryWindow(context, row.slot, (key) => {
+    const isOverlaid = (key: Bytes) => {
       const record = this.peek(key);
       return record !== undefined && !cache.isClean(record);
-    }, row.due === 0 ? undefined : FIRST_POSITION);
-    this.#stored = new StoredNames(tables, this, (name) => hashOf(name, this.#seed));
+    };
+    const firstPosition = row.due === 0 ? undefined : FIRST_POSITION;
+    this.#storedExpiries = new ExpiryWindow(context, row.slot, isOverlaid, firstPosition);
+    this.#storedNames = new StoredNames(tables, this, (name) => hashOf(name, this.#seed));
   }
 
   readonly #findById = (hash: number, id: number): CacheRecord | undefined => {
@@ -147,6 +149,7 @@ export class Keyspace implements ValueHost, CachedKeys {
     return this.#lastRecord = cache.findKey(this.#lastHash, this.space, key);
   }
 
+  /** The record of an existing key, from the cache or else from SQL. */
   recordOf(key: Bytes): CacheRecord | undefined {
     const record = this.peek(key) ?? this.#load(key);
     if (record === undefined || !record.has(ABSENT | SPILLED)) return record;
@@ -180,19 +183,19 @@ export class Keyspace implements ValueHost, CachedKeys {
 
   /** See Cache.prefetch. */
   prefetch(keys: readonly Bytes[]): void {
-    for (let i = 0; i < keys.length; i++) prefetched[i] = hashOf(keys[i], this.#seed);
-    this.#cache.prefetch(prefetched, keys.length);
+    for (let i = 0; i < keys.length; i++) prefetchHashes[i] = hashOf(keys[i], this.#seed);
+    this.#cache.prefetch(prefetchHashes, keys.length);
   }
 
   /** Reads the key of the last `peek` from SQL, if it may be there. */
   #load(key: Bytes): CacheRecord | undefined {
-    if (this.resident === this.keys || !this.#stored.mayHave(this.#lastHash)) return undefined;
+    if (this.resident === this.keys || !this.#storedNames.mayHave(this.#lastHash)) return undefined;
     const { tables, ledger } = this.context;
     const row = tables.find(this.slot, key);
     ledger.misses++;
     if (row === undefined) {
-      this.#stored.missed();
-      return this.#add(key, 0);
+      this.#storedNames.missed();
+      return this.#addAbsentRecord(key, /* valueBytes */ 0);
     }
     const { value, details } = row;
     const isTree = details !== undefined && details.owner !== 0;
@@ -201,7 +204,10 @@ export class Keyspace implements ValueHost, CachedKeys {
       this.context.work.pressure.grows(2 * value.length);
       this.context.work.step(value.length >> 10);
     }
-    const record = this.#add(key, (isTree ? DETAILS_BYTES : 0) + (isInline ? value.length : 0));
+    const record = this.#addAbsentRecord(
+      key,
+      (isTree ? DETAILS_BYTES : 0) + (isInline ? value.length : 0),
+    );
     record.flags = isTree ? STORED | TREE : STORED;
     record.id = row.id;
     record.type = row.type;
@@ -218,14 +224,14 @@ export class Keyspace implements ValueHost, CachedKeys {
       this.#cache.remove(record);
       assertStored(false, "a page has all its entries");
     }
-    const known = ledger.use.isKept ? ledger.use.recall(key, this.#cache.nowS) : undefined;
-    if (known !== undefined) Object.assign(record, known);
+    const lastUse = ledger.use.isKept ? ledger.use.recall(key, this.#cache.nowS) : undefined;
+    if (lastUse !== undefined) Object.assign(record, lastUse);
     this.resident++;
     return record;
   }
 
   /** Adds a record that says that the key of the last `peek` does not exist. */
-  #add(key: Bytes, valueBytes: number): CacheRecord {
+  #addAbsentRecord(key: Bytes, valueBytes: number): CacheRecord {
     const record = this.#cache.add(this.#lastHash, this.space, ABSENT, key, valueBytes);
     record.id = 0;
     record.usedAtS = this.#cache.nowS;
@@ -238,7 +244,7 @@ export class Keyspace implements ValueHost, CachedKeys {
     const { use } = this.context.ledger;
     if (use.isKept) use.keep(record.name, Math.abs(record.usedAtS), record.uses);
     this.resident--;
-    this.#stored.add(record.hash);
+    this.#storedNames.add(record.hash);
   }
 
   // --- changes -------------------------------------------------------------------------------
@@ -246,7 +252,7 @@ export class Keyspace implements ValueHost, CachedKeys {
   /** Stores a string that is not a tree. An existing key keeps its id. */
   putString(key: Bytes, text: Bytes, expireAtMs: number, encoding: Bytes | undefined): void {
     const inlineBytes = text.length > INLINE_BYTES_MAX ? 0 : text.length;
-    const record = this.#replace(key, 0, inlineBytes, expireAtMs);
+    const record = this.#replace(key, /* flags */ 0, inlineBytes, expireAtMs);
     record.type = "string";
     record.encoding = encoding;
     record.version = ++this.context.ledger.version;
@@ -283,7 +289,7 @@ export class Keyspace implements ValueHost, CachedKeys {
    */
   #replace(key: Bytes, flags: number, valueBytes: number, expireAtMs: number): CacheRecord {
     const cache = this.#cache;
-    const record = this.peek(key) ?? this.#load(key) ?? this.#add(key, valueBytes);
+    const record = this.peek(key) ?? this.#load(key) ?? this.#addAbsentRecord(key, valueBytes);
     this.context.willChange?.(this.db, record, /* isReplaced */ true);
     // The time for which `#expiries` already has an entry for this key, if it has one.
     let queuedAtMs = NO_EXPIRY;
@@ -315,8 +321,8 @@ export class Keyspace implements ValueHost, CachedKeys {
     return record;
   }
 
-  /** Subtracts a dirty key from the counters. With `purges`, its value's pages are deleted. */
-  #release(record: CacheRecord, purges: boolean): void {
+  /** Subtracts a dirty key from the counters. With `purgesPages`, its value's pages are deleted. */
+  #release(record: CacheRecord, purgesPages: boolean): void {
     this.dataBytes -= record.dataBytes;
     if (record.expireAtMs !== NO_EXPIRY) this.expiring--;
     if (record.dueAtMs !== NO_EXPIRY) {
@@ -327,19 +333,19 @@ export class Keyspace implements ValueHost, CachedKeys {
     this.#cache.attach(record, undefined);
     if (!record.has(TREE)) return;
     if (record.type === TIME_SERIES) this.labelsChanged(record.name);
-    if (!purges) return;
+    if (!purgesPages) return;
     const { ledger } = this.context;
     if (record.size > LAZY_ELEMENTS_MIN && record.type !== "string") ledger.freedObjects++;
     if (hasChildren(record)) ledger.purges.add(record.owner);
   }
 
   /** Deletes a key. Returns false when it does not exist. */
-  remove(key: Bytes, purges = true): boolean {
+  remove(key: Bytes, purgesPages = true): boolean {
     const record = this.recordOf(key);
     if (record === undefined) return false;
     this.context.willChange?.(this.db, record, /* isReplaced */ true);
     this.#cache.change(record);
-    this.#release(record, purges);
+    this.#release(record, purgesPages);
     this.keys--;
     this.resident--;
     this.created.remove(record.id);
@@ -350,14 +356,14 @@ export class Keyspace implements ValueHost, CachedKeys {
     return true;
   }
 
-  /** Gives a tree another name. `between` runs after the old key is deleted. */
-  renameTree(key: Bytes, toKey: Bytes, between: () => void): void {
+  /** Gives a tree another name. `afterDelete` runs after the old key is deleted. */
+  renameTree(key: Bytes, toKey: Bytes, afterDelete: () => void): void {
     const record = this.recordOf(key) as CacheRecord;
     const { type, encoding, expireAtMs, nextExpiryMs, valueLength, detailsAt, attachment } = record;
     const end = record.at + record.length;
     const copy = new Uint8Array(record.segment.bytes.subarray(detailsAt, end));
-    this.remove(key, /* purges */ false);
-    between();
+    this.remove(key, /* purgesPages */ false);
+    afterDelete();
     const renamed = this.#replace(toKey, TREE, copy.length, expireAtMs);
     renamed.segment.bytes.set(copy, renamed.detailsAt);
     Object.assign(renamed, { type, encoding, valueLength, nextExpiryMs: NO_EXPIRY });
@@ -374,31 +380,31 @@ export class Keyspace implements ValueHost, CachedKeys {
 
   /** Sets the expiry of an existing key, and gives it a new version. */
   setExpiry(record: CacheRecord, expireAtMs: number): void {
-    this.#change(record);
-    const before = record.dueAtMs;
+    this.#markDirty(record);
+    const oldDueAtMs = record.dueAtMs;
     this.expiring += Number(expireAtMs !== NO_EXPIRY) - Number(record.expireAtMs !== NO_EXPIRY);
     record.expireAtMs = expireAtMs;
     record.version = ++this.context.ledger.version;
-    this.#dueChanged(record, before);
+    this.#onDueTimeChanged(record, oldDueAtMs);
   }
 
   setNextExpiry(record: CacheRecord, nextExpiryMs: number): void {
-    const before = record.dueAtMs;
+    const oldDueAtMs = record.dueAtMs;
     this.expiringHashes += Number(nextExpiryMs !== NO_EXPIRY) -
       Number(record.nextExpiryMs !== NO_EXPIRY);
     record.nextExpiryMs = nextExpiryMs;
-    this.#dueChanged(record, before);
+    this.#onDueTimeChanged(record, oldDueAtMs);
   }
 
-  #dueChanged(record: CacheRecord, before: number): void {
+  #onDueTimeChanged(record: CacheRecord, oldDueAtMs: number): void {
     const { dueAtMs } = record;
     this.context.keyspaces.noteChange(this);
-    this.due += Number(dueAtMs !== NO_EXPIRY) - Number(before !== NO_EXPIRY);
-    if (dueAtMs < before) this.#expiries.push(dueAtMs, record.id, record.hash);
+    this.due += Number(dueAtMs !== NO_EXPIRY) - Number(oldDueAtMs !== NO_EXPIRY);
+    if (dueAtMs < oldDueAtMs) this.#expiries.push(dueAtMs, record.id, record.hash);
   }
 
   /** Makes an existing key dirty. */
-  #change(record: CacheRecord): void {
+  #markDirty(record: CacheRecord): void {
     this.context.willChange?.(this.db, record, /* isReplaced */ false);
     if (!this.#cache.change(record) || record.dueAtMs === NO_EXPIRY) return;
     this.#expiries.push(record.dueAtMs, record.id, record.hash);
@@ -411,7 +417,7 @@ export class Keyspace implements ValueHost, CachedKeys {
       this.context.changed("set", this, key);
       return this.putTree(key, type, encoding, NO_EXPIRY);
     }
-    this.#change(record);
+    this.#markDirty(record);
     return record;
   }
 
@@ -447,7 +453,7 @@ export class Keyspace implements ValueHost, CachedKeys {
     const next = Math.min(
       this.#expiries.top?.dueAtMs ?? NO_EXPIRY,
       this.#frozenExpiries.top?.dueAtMs ?? NO_EXPIRY,
-      this.#window.top?.dueAtMs ?? NO_EXPIRY,
+      this.#storedExpiries.top?.dueAtMs ?? NO_EXPIRY,
     );
     assertStored(next !== NO_EXPIRY, "a keyspace with keys that are due has an earliest one");
     return next;
@@ -459,7 +465,9 @@ export class Keyspace implements ValueHost, CachedKeys {
    */
   expired(timeMs: number, limit: number, bytesMax: number = GROUP_BYTES): StoredExpiry[] {
     if (this.due === 0) return [];
-    const due = new Map(this.#window.due(timeMs, limit, bytesMax).map((row) => [row.id, row]));
+    const due = new Map(
+      this.#storedExpiries.due(timeMs, limit, bytesMax).map((row) => [row.id, row]),
+    );
     for (const queue of [this.#expiries, this.#frozenExpiries]) {
       const records = firstGroup(queue.due(timeMs, limit), (each) => each.nameLength, bytesMax);
       for (const { name, id, dueAtMs } of records) {
@@ -483,14 +491,14 @@ export class Keyspace implements ValueHost, CachedKeys {
   readNextExpiry(): void {
     if (this.due === 0) return;
     const isDirty = (key: Bytes) => this.peek(key)?.generation === this.#cache.generation;
-    void this.#window.afterFlush(this.#frozenExpiries.bound, isDirty).top;
+    void this.#storedExpiries.afterFlush(this.#frozenExpiries.bound, isDirty).top;
   }
 
   /** Called when the flush is committed. */
   committed(): void {
     this.created.committed();
     this.pages.committed();
-    this.#window = this.#window.afterFlush(this.#frozenExpiries.bound);
+    this.#storedExpiries = this.#storedExpiries.afterFlush(this.#frozenExpiries.bound);
     this.#frozenExpiries = new ExpiryQueue(this.#findById);
   }
 }

@@ -26,15 +26,15 @@ export class Keyspaces {
   readonly #context: KeyspaceContext;
   readonly #garbageSlots: () => readonly number[];
   /** The rows of `database` in state.db. */
-  readonly #stored: Map<number, StoredDatabase>;
+  readonly #storedRows: Map<number, StoredDatabase>;
   /**
    * How many keyspaces each storage slot has had. The cache may still hold records of all of them.
    */
-  readonly #uses = new Map<number, number>();
+  readonly #useCountBySlot = new Map<number, number>();
   /** The storage slots with rows whose databases were emptied since the last flush began. */
-  #purges: number[] = [];
+  #slotsToPurge: number[] = [];
   /** The keyspaces that the current entry has changed. */
-  readonly #changed: Keyspace[] = [];
+  readonly #changedKeyspaces: Keyspace[] = [];
   /** The least `earliestExpiryMs` of all keyspaces; undefined if it must be computed again. */
   #nextExpiryMs: number | undefined;
   /** The ids of each tenant's databases that have a keyspace, ascending. A list never changes. */
@@ -46,8 +46,8 @@ export class Keyspaces {
   constructor(context: KeyspaceContext, garbageSlots: () => readonly number[]) {
     this.#context = context;
     this.#garbageSlots = garbageSlots;
-    this.#stored = context.tables.databases();
-    for (const [db, row] of this.#stored) {
+    this.#storedRows = context.tables.databases();
+    for (const [db, row] of this.#storedRows) {
       const keyspace = this.#add(db, row);
       if (row.due > 0) this.noteChange(keyspace);
     }
@@ -69,7 +69,7 @@ export class Keyspaces {
       const ids = this.ids(tenant);
       this.#byTenant.set(tenant, ids.toSpliced(lowerBound(ids, db), 0, db));
     }
-    return this.#add(db, { ...EMPTY_DATABASE, slot: this.#freeSlot() });
+    return this.#add(db, { ...EMPTY_DATABASE, slot: this.#findFreeSlot() });
   }
 
   /** The ids of the databases that have a keyspace, ascending: of a tenant, or else all. */
@@ -80,7 +80,7 @@ export class Keyspaces {
 
   /** The sums of all databases that clients see. */
   get totals(): Totals {
-    if (this.#totals !== undefined && this.#changed.length === 0) return this.#totals;
+    if (this.#totals !== undefined && this.#changedKeyspaces.length === 0) return this.#totals;
     const totals = { keys: 0, bytes: 0 };
     for (const { db, keys, dataBytes } of this.bySpace.values()) {
       if (isInternal(db)) continue;
@@ -97,7 +97,7 @@ export class Keyspaces {
     this.#remove(db);
     const endsCursors = this.#context.stateVersion >= SINCE.stableCursors && old.keys > 0;
     const cursorEpoch = old.cursorEpoch + (endsCursors ? 1 : 0);
-    this.#add(db, { ...EMPTY_DATABASE, slot: this.#freeSlot(), cursorEpoch });
+    this.#add(db, { ...EMPTY_DATABASE, slot: this.#findFreeSlot(), cursorEpoch });
   }
 
   /** Removes the keyspaces of a tenant. */
@@ -113,24 +113,24 @@ export class Keyspaces {
     this.#byDatabase.delete(db);
     this.bySpace.delete(old.space);
     this.#nextExpiryMs = this.#totals = undefined;
-    if (old.isChanged) this.#changed.splice(this.#changed.indexOf(old), 1);
+    if (old.isChanged) this.#changedKeyspaces.splice(this.#changedKeyspaces.indexOf(old), 1);
     if (old.keys > 0) this.#context.cache.sweep();
-    if (old.hasRows) this.#purges.push(old.slot);
+    if (old.hasRows) this.#slotsToPurge.push(old.slot);
   }
 
   /** Exchanges two databases. From version 2 on, this invalidates the scan cursors of both. */
   swap(dbA: number, dbB: number): void {
     const a = this.get(dbA);
     const b = this.get(dbB);
-    const more = this.#context.stateVersion >= SINCE.stableCursors && a !== b ? 1 : 0;
-    [a.cursorEpoch, b.cursorEpoch] = [b.cursorEpoch + more, a.cursorEpoch + more];
+    const epochStep = this.#context.stateVersion >= SINCE.stableCursors && a !== b ? 1 : 0;
+    [a.cursorEpoch, b.cursorEpoch] = [b.cursorEpoch + epochStep, a.cursorEpoch + epochStep];
     [a.db, b.db] = [dbB, dbA];
     this.#byDatabase.set(dbA, b).set(dbB, a);
   }
 
   #add(db: number, row: StoredDatabase): Keyspace {
-    const uses = this.#uses.get(row.slot) ?? 0;
-    this.#uses.set(row.slot, uses + 1);
+    const uses = this.#useCountBySlot.get(row.slot) ?? 0;
+    this.#useCountBySlot.set(row.slot, uses + 1);
     const keyspace = new Keyspace(this.#context, row, uses * SLOT_COUNT + row.slot);
     keyspace.db = db;
     this.#byDatabase.set(db, keyspace);
@@ -139,10 +139,10 @@ export class Keyspaces {
   }
 
   /** The lowest free slot, as its row ids are the shortest. Throws when there is none. */
-  #freeSlot(): number {
-    const garbage = new Set([...this.#garbageSlots(), ...this.#purges]);
+  #findFreeSlot(): number {
+    const garbage = new Set([...this.#garbageSlots(), ...this.#slotsToPurge]);
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      const uses = this.#uses.get(slot) ?? 0;
+      const uses = this.#useCountBySlot.get(slot) ?? 0;
       const isTaken = this.bySpace.has((uses - 1) * SLOT_COUNT + slot) || garbage.has(slot);
       if (!isTaken && uses < USES_PER_SLOT) return slot;
     }
@@ -153,14 +153,14 @@ export class Keyspaces {
   noteChange(keyspace: Keyspace): void {
     if (keyspace.isChanged) return;
     keyspace.isChanged = true;
-    this.#changed.push(keyspace);
+    this.#changedKeyspaces.push(keyspace);
   }
 
   /** Called when a log entry has been applied. */
   endEntry(): void {
     this.#totals = undefined;
-    while (this.#changed.length > 0) {
-      const keyspace = this.#changed.pop()!;
+    while (this.#changedKeyspaces.length > 0) {
+      const keyspace = this.#changedKeyspaces.pop()!;
       keyspace.isChanged = false;
       keyspace.created.endEntry();
       this.#updateExpiry(keyspace);
@@ -169,7 +169,9 @@ export class Keyspaces {
 
   /** The earliest expiry of any key or element, or NO_EXPIRY. */
   nextExpiryMs(): number {
-    for (let at = 0; at < this.#changed.length; at++) this.#updateExpiry(this.#changed[at]);
+    for (let at = 0; at < this.#changedKeyspaces.length; at++) {
+      this.#updateExpiry(this.#changedKeyspaces[at]);
+    }
     if (this.#nextExpiryMs !== undefined) return this.#nextExpiryMs;
     let next = NO_EXPIRY;
     for (const keyspace of this.bySpace.values()) next = Math.min(next, keyspace.earliestExpiryMs);
@@ -177,11 +179,11 @@ export class Keyspaces {
   }
 
   #updateExpiry(keyspace: Keyspace): void {
-    const before = keyspace.earliestExpiryMs;
+    const oldExpiryMs = keyspace.earliestExpiryMs;
     const next = keyspace.earliestExpiryMs = keyspace.nextExpiryMs();
     if (this.#nextExpiryMs === undefined) return;
     if (next <= this.#nextExpiryMs) this.#nextExpiryMs = next;
-    else if (before === this.#nextExpiryMs) this.#nextExpiryMs = undefined;
+    else if (oldExpiryMs === this.#nextExpiryMs) this.#nextExpiryMs = undefined;
   }
 
   /** A group of keys due by `timeMs`: the earliest first, then by database and creation. */
@@ -189,7 +191,7 @@ export class Keyspaces {
     if (this.nextExpiryMs() > timeMs) return [];
     const bytesMax = limitAt(this.#context.stateVersion, GROUP_BYTES);
     let due: (StoredExpiry & KeyName)[] = [];
-    const earliest = () => {
+    const earliestGroup = () => {
       due.sort((a, b) => a.dueAtMs - b.dueAtMs || a.db - b.db || a.id - b.id);
       return firstGroup(due.slice(0, limit), ({ key }) => key.length, bytesMax);
     };
@@ -201,10 +203,10 @@ export class Keyspaces {
         addedBytes += key.length;
       }
       if (addedBytes < bytesMax) continue;
-      due = earliest();
+      due = earliestGroup();
       addedBytes = 0;
     }
-    return earliest().map(({ db, key }) => ({ db, key }));
+    return earliestGroup().map(({ db, key }) => ({ db, key }));
   }
 
   /** Called when a flush begins. Returns the databases' part of the frozen state. */
@@ -214,23 +216,23 @@ export class Keyspaces {
     for (const [db, keyspace] of this.#byDatabase) {
       keyspace.freeze();
       const { row } = keyspace;
-      const stored = this.#stored.get(db) ?? { ...EMPTY_DATABASE, slot: row.slot };
+      const stored = this.#storedRows.get(db) ?? { ...EMPTY_DATABASE, slot: row.slot };
       const fields = Object.keys(row) as (keyof StoredDatabase)[];
       if (fields.some((field) => row[field] !== stored[field])) databases.set(db, row);
     }
-    for (const db of this.#stored.keys()) if (!this.find(db)) databases.set(db, undefined);
+    for (const db of this.#storedRows.keys()) if (!this.find(db)) databases.set(db, undefined);
     const readNext = (run: (read: () => void) => void) => {
       for (const keyspace of frozen) run(() => keyspace.readNextExpiry());
     };
     const committed = () => {
       for (const keyspace of frozen) keyspace.committed();
       for (const [db, row] of databases) {
-        if (row === undefined) this.#stored.delete(db);
-        else this.#stored.set(db, row);
+        if (row === undefined) this.#storedRows.delete(db);
+        else this.#storedRows.set(db, row);
       }
     };
-    const purges = this.#purges;
-    this.#purges = [];
+    const purges = this.#slotsToPurge;
+    this.#slotsToPurge = [];
     return { databases, spaces: new Set(this.bySpace.keys()), purges, readNext, committed };
   }
 }

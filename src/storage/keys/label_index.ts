@@ -17,7 +17,7 @@ const BY_LABEL = 1;
 export class LabelIndex {
   readonly #keyspaces: () => Keyspaces;
   /** The keys whose labels the running entry may have changed. */
-  readonly #changed = new Map<Keyspace, Set<Bytes>>();
+  readonly #changedKeys = new Map<Keyspace, Set<Bytes>>();
   /** The queue of each running query, with its database. It receives renamed series' new names. */
   readonly renames: Map<Bytes[], number> = new Map();
 
@@ -27,8 +27,8 @@ export class LabelIndex {
 
   /** Records that a series was created, deleted or renamed, or that its labels have changed. */
   changed(keyspace: Keyspace, key: Bytes): void {
-    const keys = this.#changed.get(keyspace);
-    if (keys === undefined) this.#changed.set(keyspace, new Set([key]));
+    const keys = this.#changedKeys.get(keyspace);
+    if (keys === undefined) this.#changedKeys.set(keyspace, new Set([key]));
     else keys.add(key);
   }
 
@@ -38,9 +38,9 @@ export class LabelIndex {
   }
 
   endEntry(): void {
-    if (this.#changed.size === 0) return;
-    for (const [{ db }, keys] of this.#changed) for (const key of keys) this.#update(db, key);
-    this.#changed.clear();
+    if (this.#changedKeys.size === 0) return;
+    for (const [{ db }, keys] of this.#changedKeys) for (const key of keys) this.#update(db, key);
+    this.#changedKeys.clear();
   }
 
   flushed(db: number): void {
@@ -51,6 +51,7 @@ export class LabelIndex {
     const trees = this.#trees;
     const a = LABEL_TREE + dbA;
     const b = LABEL_TREE + dbB;
+    // The bare prefix serves as a temporary name.
     for (const [from, to] of [[a, LABEL_TREE], [b, a], [LABEL_TREE, b]]) {
       if (trees.recordOf(from) !== undefined) trees.renameTree(from, to, () => {});
     }
@@ -88,7 +89,7 @@ export class LabelIndex {
 
   /** The keys that the running entry has changed, which may have any label. */
   unindexed(db: number): Iterable<Bytes> {
-    return this.#changed.get(this.#keyspaces().get(db)) ?? [];
+    return this.#changedKeys.get(this.#keyspaces().get(db)) ?? [];
   }
 
   get #trees(): Keyspace {
@@ -104,14 +105,15 @@ export class LabelIndex {
     const isSeries = keyspace?.recordOf(key)?.type === TIME_SERIES;
     const labels = isSeries ? new PagedSeries(keyspace, key).labels() : [];
     const tree = this.#tree(db);
-    const before = tree.valueAt(BY_KEY, 0, key) ?? "[]";
-    const after = JSON.stringify(labels);
-    if (before === after) return;
-    for (const label of JSON.parse(before)) tree.delete(BY_LABEL, 0, `${prefixOf(label)}0${key}`);
+    const oldJson = tree.valueAt(BY_KEY, 0, key) ?? "[]";
+    const newJson = JSON.stringify(labels);
+    if (oldJson === newJson) return;
+    for (const label of JSON.parse(oldJson)) tree.delete(BY_LABEL, 0, `${prefixOf(label)}0${key}`);
     for (const label of labels) tree.put(BY_LABEL, 0, `${prefixOf(label)}0${key}`, 0, "");
-    if (labels.length > 0) tree.put(BY_KEY, 0, key, 0, after);
+    if (labels.length > 0) tree.put(BY_KEY, 0, key, 0, newJson);
     else tree.delete(BY_KEY, 0, key);
-    if (tree.seekRank(0)) tree.changed(0, 0);
+    const hasEntries = tree.seekRank(0);
+    if (hasEntries) tree.changed(/* elements */ 0, /* bytes */ 0);
     else this.flushed(db);
   }
 }

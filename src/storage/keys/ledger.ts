@@ -22,13 +22,13 @@ export class Ledger {
   /** The seed for the hashes in the cache's address table. */
   readonly hashSeed: number;
 
-  /** `before` is the ledger of a discarded state. Its statistics since the start are kept. */
-  constructor(version: number, hashSeed: number, before?: Ledger) {
+  /** `former` is the ledger of a discarded state. Its statistics since the start are kept. */
+  constructor(version: number, hashSeed: number, former?: Ledger) {
     this.version = version;
     this.hashSeed = hashSeed;
-    this.use = before?.use ?? new KeyUse();
-    this.lookups = before?.lookups ?? 0;
-    this.misses = before?.misses ?? 0;
-    this.freedObjects = before?.freedObjects ?? 0;
+    this.use = former?.use ?? new KeyUse();
+    this.lookups = former?.lookups ?? 0;
+    this.misses = former?.misses ?? 0;
+    this.freedObjects = former?.freedObjects ?? 0;
   }
 }

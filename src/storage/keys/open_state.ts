@@ -117,16 +117,18 @@ export class OpenState implements KeyspaceContext {
       }
     }
     this.#options.changes?.touch(kind, db, key);
-    this.#count(db);
+    this.#chargeChange(db);
     if (kind === "set" || kind === "del") this.#options.indexes.observer?.changed(db, key);
   }
 
   countChange({ db }: Keyspace, key: Bytes): void {
     this.work.step();
-    if (!isInternal(db) && !(this.shards.isSharded && this.shards.hides(key))) this.#count(db);
+    if (!isInternal(db) && !(this.shards.isSharded && this.shards.hides(key))) {
+      this.#chargeChange(db);
+    }
   }
 
-  #count(db: number): void {
+  #chargeChange(db: number): void {
     this.work.changes++;
     this.work.spendOfTenant(db, TENANT_UNITS.change);
   }

@@ -6,7 +6,7 @@ import type { RedisOperations } from "../redis_operations.ts";
 import type { Keyspace } from "./keyspace.ts";
 
 /** The number of keys in the page from which a random key is chosen. */
-const RANDOM_PAGE = 64;
+const KEYS_PER_PAGE = 64;
 /** Examining this many ids is as much work as listing one key. */
 const IDS_PER_KEY = 16;
 /** The maximum number of draws. A draw is repeated if it finds a key that this shard hides. */
@@ -23,11 +23,11 @@ export function randomKeyOf(
   const { lastId } = keyspace.created;
   const size = ops.size(db);
   if (version < SINCE.randomKeyByPosition) return legacyRandomKey(ops, db, random, lastId);
-  if (version >= SINCE.sparseIds && size > RANDOM_PAGE) {
+  if (version >= SINCE.sparseIds && size > KEYS_PER_PAGE) {
     const prng = new Prng(random * 2 ** 32);
     for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
-      const { id, passed } = randomId(keyspace, () => prng.next());
-      ops.work.list(db, Math.ceil(passed / IDS_PER_KEY), size);
+      const { id, examinedKeys } = randomId(keyspace, () => prng.next());
+      ops.work.list(db, Math.ceil(examinedKeys / IDS_PER_KEY), size);
       const [found] = ops.page(db, { before: id + 1, count: 1, gapsMax: Infinity }).found;
       if (found !== undefined) return found.key;
     }
@@ -45,8 +45,9 @@ function keyOfPage(
   random: number,
   lastId: number,
 ): Bytes | undefined {
-  const page = { count: RANDOM_PAGE, gapsMax: Infinity };
-  const isSmall = ops.size(db) <= RANDOM_PAGE;
+  const page = { count: KEYS_PER_PAGE, gapsMax: Infinity };
+  const isSmall = ops.size(db) <= KEYS_PER_PAGE;
+  // The integer part of `scaled` picks the page, and its fraction picks a key of the page.
   let scaled = isSmall ? lastId + random : random * lastId;
   let { found, next } = ops.page(db, { ...page, before: Math.floor(scaled) + 2 });
   // Even a few long names may not fit on one page.
@@ -74,15 +75,15 @@ function legacyRandomKey(
 ): Bytes | undefined {
   if (ops.size(db) === 0) return undefined;
   const scaled = random * lastId;
-  let cursor = ops.size(db) <= RANDOM_PAGE ? 0 : Math.floor(scaled);
-  const within = cursor === 0 ? random : scaled - cursor;
+  let cursor = ops.size(db) <= KEYS_PER_PAGE ? 0 : Math.floor(scaled);
+  const fraction = cursor === 0 ? random : scaled - cursor;
   const found: Bytes[] = [];
   do {
-    const page = ops.scan(db, cursor, RANDOM_PAGE);
+    const page = ops.scan(db, cursor, KEYS_PER_PAGE);
     pushAll(found, page.keys);
     cursor = page.cursor;
-  } while (found.length === 0 || (ops.size(db) <= RANDOM_PAGE && cursor !== 0));
-  return found[Math.floor(within * found.length)];
+  } while (found.length === 0 || (ops.size(db) <= KEYS_PER_PAGE && cursor !== 0));
+  return found[Math.floor(fraction * found.length)];
 }
 
 /** The maximum number of draws. Each miss shrinks a gap by a factor of e on average. */
@@ -93,7 +94,7 @@ const NEIGHBORS = 4096;
 interface DrawnId {
   readonly id: number;
   /** How many keys were examined to find it. */
-  readonly passed: number;
+  readonly examinedKeys: number;
 }
 
 /**
@@ -105,27 +106,27 @@ interface DrawnId {
  * from the oldest key to the newest.
  */
 export function randomId({ pages, keys, created }: Keyspace, random: () => number): DrawnId {
-  const below = (count: number) => Math.floor(random() * count);
+  const randomBelow = (count: number) => Math.floor(random() * count);
   const ranges = [{ from: 1, count: created.lastId }];
-  let total = created.lastId;
-  let missed = 0;
+  let candidateCount = created.lastId;
+  let lastMissedId = 0;
   for (let draw = 1; draw <= DRAWS; draw++) {
     let at = 0;
-    let offset = below(total);
+    let offset = randomBelow(candidateCount);
     while (offset >= ranges[at].count) offset -= ranges[at++].count;
     const { from, count } = ranges[at];
     const id = from + offset;
-    const [next = from - 1] = pages.ids({ before: id + 1, from, count: 1 });
-    if (next === id) return { id, passed: draw };
-    ranges[at].count = next + 1 - from;
+    const [nextUsedId = from - 1] = pages.ids({ before: id + 1, from, count: 1 });
+    if (nextUsedId === id) return { id, examinedKeys: draw };
+    ranges[at].count = nextUsedId + 1 - from;
     ranges.push({ from: id + 1, count: count - offset - 1 });
-    total -= id - next;
-    missed = id;
+    candidateCount -= id - nextUsedId;
+    lastMissedId = id;
   }
-  const passed = 1 + below(Math.min(keys, NEIGHBORS));
-  let ids = pages.ids({ before: missed, from: 1, count: passed });
-  if (ids.length < passed) {
-    ids = pages.ids({ before: Infinity, from: 1, count: passed - ids.length });
+  const examinedKeys = 1 + randomBelow(Math.min(keys, NEIGHBORS));
+  let ids = pages.ids({ before: lastMissedId, from: 1, count: examinedKeys });
+  if (ids.length < examinedKeys) {
+    ids = pages.ids({ before: Infinity, from: 1, count: examinedKeys - ids.length });
   }
-  return { id: ids[ids.length - 1], passed };
+  return { id: ids[ids.length - 1], examinedKeys };
 }

@@ -134,9 +134,9 @@ export class RawKeys {
     keyspace.setExpiry(record, expireAtMs);
     if (record.type === TIME_SERIES) keyspace.labelsChanged(key);
     // After a TimeShift, another field may be the first to expire.
-    const first = this.#tree(keyspace, key).walkFrom(BY_EXPIRY);
-    const expires = counters.nextExpiryMs !== NO_EXPIRY && first.next();
-    this.setNextExpiry(db, key, expires ? first.key : NO_EXPIRY);
+    const byExpiry = this.#tree(keyspace, key).walkFrom(BY_EXPIRY);
+    const hasExpiringField = counters.nextExpiryMs !== NO_EXPIRY && byExpiry.next();
+    this.setNextExpiry(db, key, hasExpiringField ? byExpiry.key : NO_EXPIRY);
   }
 
   /** Sets when a hash is next checked for expired fields. */

@@ -52,15 +52,19 @@ export class SqlRedisOperations extends StateStore implements StateStorage {
 
   find(db: number, key: Bytes): KeyRecord | undefined {
     const keyspace = this.#keyspace(db);
-    return this.#found(keyspace, key, keyspace.use(key));
+    return this.#visibleKey(keyspace, key, keyspace.use(key));
   }
 
   findWithoutUse(db: number, key: Bytes): KeyRecord | undefined {
     const keyspace = this.#keyspace(db);
-    return this.#found(keyspace, key, keyspace.recordOf(key));
+    return this.#visibleKey(keyspace, key, keyspace.recordOf(key));
   }
 
-  #found(keyspace: Keyspace, key: Bytes, record: CacheRecord | undefined): KeyRecord | undefined {
+  #visibleKey(
+    keyspace: Keyspace,
+    key: Bytes,
+    record: CacheRecord | undefined,
+  ): KeyRecord | undefined {
     if (record === undefined || this.shards.hides(key)) return undefined;
     return new FoundKey(keyspace, key, record);
   }
@@ -79,9 +83,9 @@ export class SqlRedisOperations extends StateStore implements StateStorage {
       this.state.changed("set", keyspace, key);
       return keyspace.putString(key, value, expireAtMs, encoding);
     }
-    const before = keyspace.recordOf(key);
-    const wasLong = before?.type === "string" && before.has(TREE);
-    const isExpiryNew = wasLong && before.expireAtMs !== expireAtMs;
+    const oldRecord = keyspace.recordOf(key);
+    const wasLong = oldRecord?.type === "string" && oldRecord.has(TREE);
+    const isExpiryNew = wasLong && oldRecord.expireAtMs !== expireAtMs;
     if (!wasLong) keyspace.putTree(key, "string", "raw", expireAtMs);
     new PagedString(keyspace, key).assign(value);
     if (isExpiryNew) keyspace.setExpiry(keyspace.recordOf(key) as CacheRecord, expireAtMs);
@@ -95,11 +99,11 @@ export class SqlRedisOperations extends StateStore implements StateStorage {
   setRange(db: number, key: Bytes, offset: number, patch: Bytes, replaces = false): number {
     const keyspace = this.#keyspace(db);
     const record = replaces ? undefined : keyspace.recordOf(key);
-    const long = new PagedString(keyspace, key);
+    const longString = new PagedString(keyspace, key);
     if (record?.has(TREE)) {
-      this.work.copyBytes(Math.max(0, offset - long.length) + patch.length);
-      long.write(offset, patch);
-      return long.length;
+      this.work.copyBytes(Math.max(0, offset - longString.length) + patch.length);
+      longString.write(offset, patch);
+      return longString.length;
     }
     const text = record?.text ?? "";
     const expireAtMs = record?.expireAtMs ?? NO_EXPIRY;
@@ -108,7 +112,7 @@ export class SqlRedisOperations extends StateStore implements StateStorage {
     this.work.copyBytes(length);
     if (this.#isLong(length)) {
       keyspace.putTree(key, "string", "raw", expireAtMs);
-      long.write(offset, patch, text);
+      longString.write(offset, patch, text);
     } else {
       this.work.memory.need(end);
       const head = offset === text.length ? text : text.slice(0, offset).padEnd(offset, "\0");
@@ -196,11 +200,11 @@ export class SqlRedisOperations extends StateStore implements StateStorage {
     return true;
   }
 
-  /** For a rename, `before` removes the old key after its record has been read. */
-  #copyString(record: CacheRecord, db: number, key: Bytes, before?: () => void): true {
+  /** For a rename, `removeOldKey` removes the old key after its record has been read. */
+  #copyString(record: CacheRecord, db: number, key: Bytes, removeOldKey?: () => void): true {
     const { text, expireAtMs, encoding } = record;
-    const bytes = before === undefined ? text.length : this.#unchangedBytes(record);
-    before?.();
+    const bytes = removeOldKey === undefined ? text.length : this.#unchangedBytes(record);
+    removeOldKey?.();
     this.del(db, key);
     const keyspace = this.#keyspace(db);
     this.state.changed("set", keyspace, key);
@@ -282,11 +286,13 @@ export class SqlRedisOperations extends StateStore implements StateStorage {
       : undefined;
     // If keys are not counted, a tenant could search a dense range at far less than its cost.
     if (!ids && this.work.isCalibrated && density < 1 / 8) return { next: before, found: [] };
-    const from = ids ? ids[span - 1] ?? 1 : Math.max(1, before - span);
+    const from = ids ? (ids[span - 1] ?? 1) : Math.max(1, before - span);
     const { next, found } = pages.search({ ...request, from });
-    const passed = ids ? ids.findLastIndex((id) => id >= next) + 1 : (before - next) * density;
-    if (this.work.isCalibrated) this.work.list(db, passed, keys);
-    else this.work.spend(Math.ceil(passed));
+    const examinedKeys = ids
+      ? ids.findLastIndex((id) => id >= next) + 1
+      : (before - next) * density;
+    if (this.work.isCalibrated) this.work.list(db, examinedKeys, keys);
+    else this.work.spend(Math.ceil(examinedKeys));
     return { next, found: found.filter(({ key }) => !this.shards.hides(key)) };
   }
 

@@ -253,7 +253,7 @@ export class StateStore {
       // A write on another thread may still fail.
       if (!this.flusher.isRemote) this.retry.passed();
     } catch (error) {
-      this.#flushFailed(error);
+      this.#onFlushError(error);
     }
     return this.flushWaitMs() === 0;
   }
@@ -303,11 +303,11 @@ export class StateStore {
   flushAndHold(): () => void {
     try {
       // The running flush cannot finish if its entries are not durable in the log yet.
-      const isEarly = !this.flusher.step(Infinity);
-      if (isEarly) this.flusher.giveUp();
-      if (isEarly || (this.state.isChanged && !this.flusher.hasFailed)) this.state.freeze();
+      const isAheadOfLog = !this.flusher.step(Infinity);
+      if (isAheadOfLog) this.flusher.giveUp();
+      if (isAheadOfLog || (this.state.isChanged && !this.flusher.hasFailed)) this.state.freeze();
     } catch (error) {
-      this.#flushFailed(error);
+      this.#onFlushError(error);
     }
     const hold = {};
     this.#holds.add(hold);
@@ -319,12 +319,12 @@ export class StateStore {
     try {
       this.flushAll();
     } catch (error) {
-      this.#flushFailed(error);
+      this.#onFlushError(error);
     }
   }
 
   /** Schedules a retry after a transient error, and rethrows any other. */
-  #flushFailed(error: unknown): void {
+  #onFlushError(error: unknown): void {
     this.retry.failed(error, this.memory.dirtyBytes, this.#options.now());
   }
 
@@ -389,18 +389,18 @@ export class StateStore {
   }
 
   /**
-   * Switches to another state.db. `replace` is called when no connection is open any more, and puts
-   * the file in place and opens it. Until then, reads see the old state. Its unflushed changes are
-   * lost. Make no changes before this resolves.
+   * Switches to another state.db. `openNewFile` is called when no connection is open any more, and
+   * puts the file in place and opens it. Until then, reads see the old state. Its unflushed changes
+   * are lost. Make no changes before this resolves.
    */
   async replace(
-    replace: () => { readonly sql: SqlDatabase; readonly checkpointer: Checkpointer },
+    openNewFile: () => { readonly sql: SqlDatabase; readonly checkpointer: Checkpointer },
   ): Promise<void> {
     this.#isReplacing = true;
     await this.#checkpointer.close();
     if (this.#isClosed) return;
     this.state.tables.sql.close();
-    const { sql, checkpointer } = replace();
+    const { sql, checkpointer } = openNewFile();
     this.#checkpointer = checkpointer;
     this.#isReplacing = false;
     this.#reopen(sql);

@@ -33,12 +33,12 @@ export class StoredNames {
   /** The id of the last row whose name was read into the filter. */
   #afterId = 0;
   /** The lookups that found no key since the last page of names was read. */
-  #lookups = 0;
+  #missCount = 0;
   /**
-   * Those of `#lookups` that could not be suspended (../misses/README.md), and so have blocked the
-   * event loop.
+   * The part of `#missCount` that could not be suspended (../misses/README.md), and so has blocked
+   * the event loop.
    */
-  #blockingLookups = 0;
+  #blockingMissCount = 0;
 
   constructor(
     tables: StateTables,
@@ -71,13 +71,13 @@ export class StoredNames {
   /** Records that an SQL lookup found no key. */
   missed(): void {
     if (this.#isComplete) return;
-    if (this.#tables.misses.current === undefined) this.#blockingLookups++;
-    if (++this.#lookups < LOOKUPS_PER_PAGE) return;
+    if (this.#tables.misses.current === undefined) this.#blockingMissCount++;
+    if (++this.#missCount < LOOKUPS_PER_PAGE) return;
     // Fall back to a blocking read, because no background read ends during a long script or
     // command.
-    if (this.#blockingLookups === 2 * LOOKUPS_PER_PAGE) this.#readPage();
+    if (this.#blockingMissCount === 2 * LOOKUPS_PER_PAGE) this.#readPage();
     else if (!this.#reads.run(() => this.#readPage())) return;
-    this.#lookups = this.#blockingLookups = 0;
+    this.#missCount = this.#blockingMissCount = 0;
   }
 
   #readPage(): void {

@@ -41,11 +41,11 @@ export class StoredReplies {
   }
 
   put({ tenant, key, fingerprint, reply, dueAtMs }: StoredReply): void {
-    this.#edit(tenant).putString(key, `${fingerprint}\n${reply}`, dueAtMs, undefined);
+    this.#keyspaceToChange(tenant).putString(key, `${fingerprint}\n${reply}`, dueAtMs, undefined);
   }
 
   delete(tenant: TenantId, key: Bytes): void {
-    this.#edit(tenant).remove(key);
+    this.#keyspaceToChange(tenant).remove(key);
   }
 
   /**
@@ -63,7 +63,7 @@ export class StoredReplies {
     return this.#state().keyspaces.find(repliesOf(tenant));
   }
 
-  #edit(tenant: TenantId): Keyspace {
+  #keyspaceToChange(tenant: TenantId): Keyspace {
     return this.#state().keyspaceToChange(repliesOf(tenant));
   }
 }

@@ -14,19 +14,20 @@ import type { TreeEntry } from "./raw_keys.ts";
  */
 export class TimeShift {
   readonly #aheadMs: number;
-  readonly #from: () => WallOffsets;
-  readonly #to: WallOffsets;
+  readonly #sourceOffsets: () => WallOffsets;
+  readonly #targetOffsets: WallOffsets;
 
   /** `aheadMs`: the other log time minus this one, in whole milliseconds. */
   constructor(aheadMs: number, from: () => WallOffsets, to: WallOffsets) {
     this.#aheadMs = aheadMs;
-    this.#from = from;
-    this.#to = to;
+    this.#sourceOffsets = from;
+    this.#targetOffsets = to;
   }
 
   expiry(expireAtMs: number): number {
+    // Only absolute expiries have a fraction: see ../wall_offsets.ts.
     if (Math.floor(expireAtMs) === expireAtMs) return expireAtMs + this.#aheadMs;
-    return expiryAt(this.#to, timeOfDayOf(this.#from(), expireAtMs));
+    return expiryAt(this.#targetOffsets, timeOfDayOf(this.#sourceOffsets(), expireAtMs));
   }
 
   position(type: KeyType, position: Position): Position {

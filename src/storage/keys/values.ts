@@ -63,7 +63,7 @@ export class FoundKey implements KeyRecord {
     this.size = isTree && this.type !== "string" ? record.size : 0;
     this.dataBytes = record.dataBytes;
     this.long = isTree && this.type === "string" ? new PagedString(host, key) : undefined;
-    this.#value = this.long !== undefined ? undefined : isTree ? "" : record.text;
+    if (this.long === undefined) this.#value = isTree ? "" : record.text;
   }
 
   get value(): Bytes {

@@ -20,18 +20,18 @@ export class BackgroundAppends {
   readonly writer: LogWriter;
   readonly #commits: LogCommits;
   /** Whether the worker writes appends even on a fast disk (the mode "worker"). */
-  readonly #isAlways: boolean;
+  readonly #isAlwaysUsed: boolean;
   #pending: PendingAppend | undefined;
   /** Calls `written` for an append that has ended. Undefined when there is none. */
-  #report: (() => void) | undefined;
+  #reportOutcome: (() => void) | undefined;
   /** The writes that wait for the end of the pending append. */
-  readonly #waiting = new Set<() => void>();
+  readonly #deferredWrites = new Set<() => void>();
 
   constructor(writer: LogWriter, mode: LogWriterMode, commits: LogCommits) {
     this.writer = writer;
     this.#commits = commits;
-    this.#isAlways = mode === "worker";
-    if (!this.#isAlways) writer.onIdle = () => commits.resetAverage();
+    this.#isAlwaysUsed = mode === "worker";
+    if (!this.#isAlwaysUsed) writer.onIdle = () => commits.resetAverage();
   }
 
   /**
@@ -42,7 +42,7 @@ export class BackgroundAppends {
     if (this.#commits.isFull) return false;
     // Entries that are already acknowledged must not wait for the worker to start.
     if (inBackground) return this.writer.prepare?.() ?? true;
-    return this.#isAlways || this.#commits.isSlow;
+    return this.#isAlwaysUsed || this.#commits.isSlow;
   }
 
   begin(database: LogDatabase, job: LogJob, pending: PendingAppend): void {
@@ -55,51 +55,51 @@ export class BackgroundAppends {
   settle(): void {
     if (this.#pending === undefined) return;
     this.#commits.guard(() => this.writer.wait());
-    this.#collect();
+    this.#finishIfEnded();
   }
 
   /** See `RaftLog.betweenAppends`. */
   between(write: () => void): void {
     if (this.#pending === undefined) write();
-    else this.#waiting.add(write);
+    else this.#deferredWrites.add(write);
   }
 
   /** Reports an append that has ended to its caller. Throws as `settle` does. */
   poll(): void {
-    this.#collect();
-    const report = this.#report;
-    this.#report = undefined;
+    this.#finishIfEnded();
+    const report = this.#reportOutcome;
+    this.#reportOutcome = undefined;
     if (report === undefined) return;
     // Run these first, because the report may begin the next append.
-    for (const write of this.#waiting) {
-      this.#waiting.delete(write);
+    for (const write of this.#deferredWrites) {
+      this.#deferredWrites.delete(write);
       write();
     }
     report();
   }
 
-  readonly #tookMs = (): number | undefined => this.writer.tookMs();
+  readonly #endedAppendMs = (): number | undefined => this.writer.tookMs();
 
-  /** If the pending append has ended, finishes it and sets `#report`. Does not block. */
-  #collect(): void {
+  /** If the pending append has ended, finishes it and sets `#reportOutcome`. Does not block. */
+  #finishIfEnded(): void {
     if (this.#pending === undefined) return;
     const { rowBytes, finish, written } = this.#pending;
     try {
-      const ms = this.#commits.guard(this.#tookMs);
+      const ms = this.#commits.guard(this.#endedAppendMs);
       if (ms === undefined) return;
       this.#pending = undefined;
-      this.#report = () => written("durable");
+      this.#reportOutcome = () => written("durable");
       this.#commits.observe(ms, rowBytes);
       this.#commits.guard(finish);
     } catch (error) {
       this.#pending = undefined;
       if (!isDiskFull(error)) {
         // The node must stop, even if a caller of `settle` catches the error.
-        this.#report = () => this.#commits.check();
+        this.#reportOutcome = () => this.#commits.check();
         throw error;
       }
       this.#commits.isFull = true;
-      this.#report = () => written("full");
+      this.#reportOutcome = () => written("full");
     }
   }
 }

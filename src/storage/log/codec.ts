@@ -52,7 +52,7 @@ export function encodeEntries(
  */
 export function decodeEntries(row: Uint8Array, header: RowHeader): Entry[] {
   if (row[0] !== CODEC_VERSION) throw new RangeError(`unknown row version ${row[0]}`);
-  const reader = new Reader(row, 1);
+  const reader = new RowReader(row, 1);
   const entries: Entry[] = [];
   let term = header.firstTerm;
   for (let index = header.first; index <= header.last; index++) {
@@ -91,9 +91,9 @@ function encodedBytes(entries: readonly Entry[], from: number, to: number): numb
   let bytes = 1;
   let term = entries[from].term;
   for (let i = from; i < to; i++) {
-    const { data, term: own } = entries[i];
-    bytes += 1 + varintBytes(own - term) + varintBytes(data.length) + data.length;
-    term = own;
+    const { data, term: entryTerm } = entries[i];
+    bytes += 1 + varintBytes(entryTerm - term) + varintBytes(data.length) + data.length;
+    term = entryTerm;
   }
   return bytes;
 }
@@ -116,7 +116,7 @@ function putVarint(row: Uint8Array, at: number, value: number): number {
   return at;
 }
 
-class Reader {
+class RowReader {
   readonly #row: Uint8Array;
   #at: number;
 

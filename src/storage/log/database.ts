@@ -83,7 +83,7 @@ export class LogDatabase {
       if (access === "shareable") this.#lock();
     } catch (error) {
       sql.close();
-      throw explained(path, error);
+      throw asCorruptionError(path, error);
     }
   }
 
@@ -94,8 +94,8 @@ export class LogDatabase {
 
   /** The size of the pages that hold rows, in bytes. */
   get usedBytes(): number {
-    const free = Number(this.#statement("PRAGMA freelist_count").get()?.freelist_count);
-    return Math.max(0, this.fileBytes - (free + EMPTY_PAGES) * this.pageBytes);
+    const freePages = Number(this.#statement("PRAGMA freelist_count").get()?.freelist_count);
+    return Math.max(0, this.fileBytes - (freePages + EMPTY_PAGES) * this.pageBytes);
   }
 
   /** Whether a shareable database is now open to the LogWriter, and so to other programs. */
@@ -227,11 +227,11 @@ export function readingFile<T>(path: string, read: () => T): T {
   try {
     return read();
   } catch (error) {
-    throw explained(path, error);
+    throw asCorruptionError(path, error);
   }
 }
 
-function explained(path: string, error: unknown): unknown {
+function asCorruptionError(path: string, error: unknown): unknown {
   if (!(error instanceof SqliteError) || !DAMAGE_CODES.includes(error.code)) return error;
   return new LogCorruptError(path, "the file", error.message, { cause: error });
 }

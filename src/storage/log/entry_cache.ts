@@ -4,7 +4,7 @@ import type { Entry } from "../../raft/types.ts";
 /** The estimated memory of an entry without its data, in bytes. */
 const ENTRY_OVERHEAD_BYTES = 256;
 /** Replaces an evicted entry, so that its memory can be freed. */
-const GONE: Entry = { index: 0, term: 0, kind: "noop", data: new Uint8Array(0) };
+const EVICTED_ENTRY: Entry = { index: 0, term: 0, kind: "noop", data: new Uint8Array(0) };
 /** The array is compacted when this many entries were evicted and they make up half of it. */
 const SHIFT_MIN = 1024;
 
@@ -52,7 +52,7 @@ export class EntryCache {
   trim(bytesMax: number, lastIndex = Infinity): void {
     const end = Math.min(this.#entries.length - 1, this.#head + lastIndex + 1 - this.firstIndex);
     while (this.#bytes > bytesMax && this.#head < end) this.#evict();
-    this.#shift();
+    this.#dropEvictedSlots();
   }
 
   /** Removes the entries from `index` on. */
@@ -66,7 +66,7 @@ export class EntryCache {
   /** Removes the entries up to `index`. */
   compact(index: number): void {
     while (this.firstIndex <= index) this.#evict();
-    this.#shift();
+    this.#dropEvictedSlots();
   }
 
   clear(): void {
@@ -87,10 +87,10 @@ export class EntryCache {
 
   #evict(): void {
     this.#bytes -= costOf(this.#entries[this.#head]);
-    this.#entries[this.#head++] = GONE;
+    this.#entries[this.#head++] = EVICTED_ENTRY;
   }
 
-  #shift(): void {
+  #dropEvictedSlots(): void {
     if (this.#head === this.#entries.length) this.clear();
     else if (this.#head >= SHIFT_MIN && this.#head * 2 >= this.#entries.length) {
       this.#entries = this.#entries.slice(this.#head);

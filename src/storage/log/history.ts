@@ -19,25 +19,25 @@ export interface History {
 const HISTORY_TERMS_MAX = 24;
 
 /** Continues a history with the entries of `log` up to `lastIndex`. */
-export function extendHistory(known: History, log: LogReader, lastIndex: number): History {
-  if (lastIndex <= known.lastIndex) return known;
-  const [, knownTerm] = known.starts[known.starts.length - 1];
-  const found: TermStart[] = [];
+export function extendHistory(history: History, log: LogReader, lastIndex: number): History {
+  if (lastIndex <= history.lastIndex) return history;
+  const [, lastKnownTerm] = history.starts[history.starts.length - 1];
+  const newStarts: TermStart[] = [];
   // Terms never decrease, so each start is found by bisection, from the last one backwards.
-  for (let end = lastIndex; end > known.lastIndex && found.length < HISTORY_TERMS_MAX;) {
+  for (let end = lastIndex; end > history.lastIndex && newStarts.length < HISTORY_TERMS_MAX;) {
     const term = log.term(end) as number;
-    if (term === knownTerm) break;
-    let first = known.lastIndex + 1;
+    if (term === lastKnownTerm) break;
+    let first = history.lastIndex + 1;
     for (let last = end; first < last;) {
       const middle = first + Math.floor((last - first) / 2);
       if (log.term(middle) === term) last = middle;
       else first = middle + 1;
     }
-    const [{ data }] = log.entries(first, first + 1, 0) ?? [];
-    found.unshift([first, term, data.length === 0 ? 0 : crc32(data)]);
+    const [{ data }] = log.entries(first, first + 1, /* bytesMax */ 0) ?? [];
+    newStarts.unshift([first, term, data.length === 0 ? 0 : crc32(data)]);
     end = first - 1;
   }
-  return { starts: known.starts.concat(found).slice(-HISTORY_TERMS_MAX), lastIndex };
+  return { starts: history.starts.concat(newStarts).slice(-HISTORY_TERMS_MAX), lastIndex };
 }
 
 /** The first index at which two histories are known to have different entries, if there is one. */
@@ -46,9 +46,10 @@ export function forkOf(a: History, b: History): number | undefined {
   const last = Math.min(a.lastIndex, b.lastIndex);
   const indexes = a.starts.concat(b.starts).map(([index]) => index).sort((x, y) => x - y);
   return indexes.filter((index) => index >= first && index <= last).find((index) => {
-    const [, termA, sumA] = startOf(a, index);
-    const [, termB, sumB] = startOf(b, index);
-    return termA !== termB || (sumA !== undefined && sumB !== undefined && sumA !== sumB);
+    const [, termA, checksumA] = startOf(a, index);
+    const [, termB, checksumB] = startOf(b, index);
+    return termA !== termB ||
+      (checksumA !== undefined && checksumB !== undefined && checksumA !== checksumB);
   });
 }
 

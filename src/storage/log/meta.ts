@@ -89,7 +89,7 @@ export class LogMeta {
   }
 
   get format(): MetaValues["format"] {
-    return this.read("format") ?? this.#corrupt("format", "it is missing");
+    return this.read("format") ?? this.#throwCorrupt("format", "it is missing");
   }
 
   get turn(): MetaValues["turn"] {
@@ -105,14 +105,16 @@ export class LogMeta {
     if (row === undefined) return undefined;
     const { value, checksum } = row;
     if (typeof value !== "string" || checksum !== this.#checksum(key, value)) {
-      this.#corrupt(key, "its checksum does not match");
+      this.#throwCorrupt(key, "its checksum does not match");
     }
     return JSON.parse(value) as MetaValues[K];
   }
 
   /** Verifies a key found by listing the table. A row with a damaged key would look absent. */
   verify(key: SqlValue): void {
-    if (this.read(key as keyof MetaValues) === undefined) this.#corrupt("a key", "it is damaged");
+    if (this.read(key as keyof MetaValues) === undefined) {
+      this.#throwCorrupt("a key", "it is damaged");
+    }
   }
 
   write<K extends keyof MetaValues>(key: K, content: MetaValues[K]): void {
@@ -132,8 +134,8 @@ export class LogMeta {
     return metaChecksum(key === "format" ? 0 : this.#salt, key, value);
   }
 
-  #corrupt(key: string, what: string): never {
-    throw new LogCorruptError(this.#path, `"${key}" of the meta table`, what);
+  #throwCorrupt(key: string, problem: string): never {
+    throw new LogCorruptError(this.#path, `"${key}" of the meta table`, problem);
   }
 }
 

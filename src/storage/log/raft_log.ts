@@ -39,7 +39,7 @@ const OPEN_VERIFY_ROWS = 1024;
  */
 const APPLIED_CACHE_BYTES = 256 * 1024;
 /** The buffer for rows that the event loop writes. Only its touched pages take memory. */
-const OWN_ROWS_BYTES = 1.25 * 1024 * 1024;
+const INLINE_ROWS_BYTES = 1.25 * 1024 * 1024;
 
 export interface RaftLogOptions {
   /** The memory for recent entries, in bytes. */
@@ -91,7 +91,7 @@ export class RaftLog implements LogReader {
   readonly #rotation: LogRotation;
   readonly #cache: EntryCache;
   readonly #commits: LogCommits;
-  readonly #witness: WitnessFile<LogWitness> | undefined;
+  readonly #syncRecordFile: WitnessFile<LogWitness> | undefined;
   #background: BackgroundAppends | undefined;
   #rowMemory: RowMemory | undefined;
   #identity: Identity | undefined;
@@ -104,9 +104,9 @@ export class RaftLog implements LogReader {
   /** The size of all rows since the log began, up to the end of the log. */
   #endBytes = 0;
   /** The last row read, as a read may need several entries of it. */
-  #row: LogRow | undefined;
+  #lastReadRow: LogRow | undefined;
   #hasUnsynced: boolean;
-  #closed = false;
+  #isClosed = false;
 
   constructor(driver: SqliteDriver, path: string, options: RaftLogOptions) {
     const { writer = "inline", makeWriter, reserve, disk = SYSTEM_DISK } = options;
@@ -118,6 +118,7 @@ export class RaftLog implements LogReader {
       this.#background = new BackgroundAppends(makeWriter(driver), writer, commits);
     }
     this.#cache = new EntryCache(cacheBytes);
+    const writeAccess = isShareable ? "shareable" : "exclusive";
     this.#rotation = new LogRotation({
       driver,
       path,
@@ -125,11 +126,11 @@ export class RaftLog implements LogReader {
       commits,
       reserve,
       databaseBytes,
-      access: options.isReadOnly ? "readOnly" : isShareable ? "shareable" : "exclusive",
+      access: options.isReadOnly ? "readOnly" : writeAccess,
       isChecked: options.isChecked === true,
       salt: options.salt,
     });
-    this.#witness = options.witness;
+    this.#syncRecordFile = options.witness;
     try {
       this.#snapshot = this.#meta.snapshot;
       readingFile(this.#rotation.active.path, () => this.#load());
@@ -139,9 +140,10 @@ export class RaftLog implements LogReader {
     }
     // A node without a readable sync record must assume that it has lost unsynced entries that
     // counted towards a commit (docs/internals/protocol.md, R1).
-    const record = this.#witness?.read();
+    const record = this.#syncRecordFile?.read();
     this.#hasUnsynced = record === undefined
-      ? this.#identity !== undefined && (this.#witness?.hasContent || options.hadWitness === true)
+      ? this.#identity !== undefined &&
+        (this.#syncRecordFile?.hasContent || options.hadWitness === true)
       : record.hasUnsynced === true;
   }
 
@@ -167,7 +169,7 @@ export class RaftLog implements LogReader {
     this.#commit(() => this.#meta.write("identity", identity));
     this.#identity = identity;
     this.#rotation.stagger(identity.nodeId);
-    this.#witness?.write(this.#syncRecord());
+    this.#syncRecordFile?.write(this.#syncRecord());
   }
 
   /** The term history up to the committed entry `index`, including compacted entries. */
@@ -183,7 +185,7 @@ export class RaftLog implements LogReader {
 
   /** Whether a copy was written over the directory's files in place, keeping their inodes. */
   get isOverwritten(): boolean {
-    return this.#witness?.isReplaced === true;
+    return this.#syncRecordFile?.isReplaced === true;
   }
 
   /**
@@ -198,7 +200,7 @@ export class RaftLog implements LogReader {
   setHasUnsynced(hasUnsynced: boolean): boolean {
     if (hasUnsynced === this.#hasUnsynced) return true;
     this.#hasUnsynced = hasUnsynced;
-    const isRecorded = this.#witness?.writeDurably(this.#syncRecord()) ?? true;
+    const isRecorded = this.#syncRecordFile?.writeDurably(this.#syncRecord()) ?? true;
     this.#hasUnsynced &&= isRecorded;
     return isRecorded;
   }
@@ -261,7 +263,7 @@ export class RaftLog implements LogReader {
     if (index === this.#snapshot.index) return this.#snapshot.term;
     if (index < this.#snapshot.index || index > this.#lastIndex) return undefined;
     if (index >= this.#cache.firstIndex) return this.#cache.at(index).term;
-    const { entries, first } = this.#read(index);
+    const { entries, first } = this.#readRow(index);
     return entries[index - first].term;
   }
 
@@ -273,7 +275,7 @@ export class RaftLog implements LogReader {
     const found: Entry[] = [];
     let bytes = 0;
     for (let index = from; index < end; index++) {
-      const row = this.#read(index);
+      const row = this.#readRow(index);
       const entry = row.entries[index - row.first];
       bytes += entry.data.length;
       if (bytes > bytesMax && found.length > 0) break;
@@ -318,19 +320,21 @@ export class RaftLog implements LogReader {
       if (stateChanged || entries[0].index <= this.#lastIndex) {
         this.#replaceEnd(entries, state, stateChanged);
       } else {
-        const isWanted = this.#background?.isWanted(inBackground);
-        isDurable = this.#appendUsual(entries, state, isWanted ? written : undefined);
+        const usesWorker = this.#background?.isWanted(inBackground);
+        isDurable = this.#appendAtEnd(entries, state, usesWorker ? written : undefined);
       }
     } else if (stateChanged) {
       crashPoint("vote_before");
-      this.#commit(() => this.#meta.write("hard_state", this.#storable(state)));
+      this.#commit(() => this.#meta.write("hard_state", this.#withClampedCommit(state)));
       crashPoint("vote_after");
     }
     // A change of only the commit index is a hint, and is written with the next entries. For a
     // background append, adopt the state only once it is written, because on a full disk the append
     // fails and other entries may replace it.
     if (isDurable) this.#hardState = state;
-    if (isDurable && (entries.length > 0 || stateChanged)) this.#witness?.write(this.#syncRecord());
+    if (isDurable && (entries.length > 0 || stateChanged)) {
+      this.#syncRecordFile?.write(this.#syncRecord());
+    }
     return isDurable;
   }
 
@@ -365,7 +369,7 @@ export class RaftLog implements LogReader {
     if (meta.index <= this.#snapshot.index) return;
     assert(meta.index <= this.#lastIndex, "the log is compacted within its bounds");
     assert(meta.term === this.term(meta.index), "a snapshot has the term of its entry");
-    const live = meta.index < this.#lastIndex ? this.#read(meta.index + 1) : undefined;
+    const firstLiveRow = meta.index < this.#lastIndex ? this.#readRow(meta.index + 1) : undefined;
     const history = this.history(meta.index);
     this.#commit(() =>
       this.#rotation.active.transaction(() => {
@@ -379,9 +383,11 @@ export class RaftLog implements LogReader {
     const commit = Math.max(this.#hardState.commit, meta.index);
     this.#hardState = { ...this.#hardState, commit };
     this.#rotation.compacted(meta.index);
-    this.#startBytes = live === undefined ? this.#endBytes : live.endBytes - live.dataBytes;
+    this.#startBytes = firstLiveRow === undefined
+      ? this.#endBytes
+      : firstLiveRow.endBytes - firstLiveRow.dataBytes;
     this.#cache.compact(meta.index);
-    this.#row = undefined;
+    this.#lastReadRow = undefined;
   }
 
   /**
@@ -405,7 +411,7 @@ export class RaftLog implements LogReader {
     const term = Math.max(this.#hardState.term, meta.term);
     const votedFor = term === this.#hardState.term ? this.#hardState.votedFor : 0;
     const state = { term, votedFor, commit: meta.index };
-    this.#witness?.writeDurably(this.#syncRecord(0, 0));
+    this.#syncRecordFile?.writeDurably(this.#syncRecord(/* lastIndex */ 0, /* lastTerm */ 0));
     this.#commit(() =>
       this.#rotation.truncate(0, () => {
         this.#meta.write("snapshot", meta);
@@ -419,8 +425,8 @@ export class RaftLog implements LogReader {
     this.#lastTerm = meta.term;
     this.#startBytes = this.#endBytes;
     this.#cache.clear();
-    this.#row = undefined;
-    this.#witness?.write(this.#syncRecord());
+    this.#lastReadRow = undefined;
+    this.#syncRecordFile?.write(this.#syncRecord());
   }
 
   /** Stops the thread that writes appends, if there is one. Call this before `close`. */
@@ -441,18 +447,18 @@ export class RaftLog implements LogReader {
   }
 
   close(): void {
-    if (this.#closed) return;
-    this.#closed = true;
+    if (this.#isClosed) return;
+    this.#isClosed = true;
     try {
       if (this.#commits.failure !== undefined) return;
       // All acknowledged entries are already durable. The commit index is only a hint.
       unlessFull(() =>
-        this.#commit(() => this.#meta.write("hard_state", this.#storable(this.#hardState)))
+        this.#commit(() => this.#meta.write("hard_state", this.#withClampedCommit(this.#hardState)))
       );
     } finally {
       this.#commits.failure ??= new Error(`${this.#rotation.active.path} is closed`);
       this.#rotation.close();
-      this.#witness?.close();
+      this.#syncRecordFile?.close();
     }
   }
 
@@ -492,33 +498,33 @@ export class RaftLog implements LogReader {
       this.#rotation.stagger(identity.nodeId);
     }
     this.#hardState = meta.read("hard_state") ?? this.#hardState;
-    const last = rows.atOrBefore(Number.MAX_SAFE_INTEGER) ??
+    const lastRow = rows.atOrBefore(Number.MAX_SAFE_INTEGER) ??
       (lastSealedIndex === undefined ? undefined : this.#rotation.holding(lastSealedIndex));
     this.#lastIndex = this.#snapshot.index;
     this.#lastTerm = this.#snapshot.term;
-    this.#endBytes = last?.endBytes ?? 0;
+    this.#endBytes = lastRow?.endBytes ?? 0;
     this.#startBytes = this.#endBytes;
-    if (last !== undefined && last.last > this.#snapshot.index) {
-      const live = this.#rotation.holding(this.firstIndex);
-      this.#lastIndex = last.last;
-      this.#lastTerm = last.lastTerm;
-      this.#startBytes = live.endBytes - live.dataBytes;
-      this.#verifyEnd(last);
+    if (lastRow !== undefined && lastRow.last > this.#snapshot.index) {
+      const firstLiveRow = this.#rotation.holding(this.firstIndex);
+      this.#lastIndex = lastRow.last;
+      this.#lastTerm = lastRow.lastTerm;
+      this.#startBytes = firstLiveRow.endBytes - firstLiveRow.dataBytes;
+      this.#verifyEnd(lastRow);
     }
-    const commit = Math.max(this.#hardState.commit, last?.commit ?? 0, this.#snapshot.index);
+    const commit = Math.max(this.#hardState.commit, lastRow?.commit ?? 0, this.#snapshot.index);
     this.#hardState = { ...this.#hardState, commit };
     if (commit > this.#lastIndex) {
       const where = `entries ${this.#lastIndex + 1}..${commit}`;
       throw new LogCorruptError(path, where, "they are missing");
     }
     if (this.#hardState.term < this.#lastTerm) {
-      const what = `the last entry has term ${this.#lastTerm}, the node ${this.#hardState.term}`;
-      throw new LogCorruptError(path, '"hard_state" of the meta table', what);
+      const problem = `the last entry has term ${this.#lastTerm}, the node ${this.#hardState.term}`;
+      throw new LogCorruptError(path, '"hard_state" of the meta table', problem);
     }
   }
 
   /** Clamps the commit index to the stored entries. A quorum may have committed later ones. */
-  #storable(state: HardState): HardState {
+  #withClampedCommit(state: HardState): HardState {
     return { ...state, commit: Math.min(state.commit, this.#lastIndex) };
   }
 
@@ -543,7 +549,7 @@ export class RaftLog implements LogReader {
   }
 
   /** Appends at the end. If `written` is given, the worker writes and this returns false. */
-  #appendUsual(
+  #appendAtEnd(
     entries: readonly Entry[],
     state: HardState,
     written: ((outcome: AppendOutcome) => void) | undefined,
@@ -552,23 +558,23 @@ export class RaftLog implements LogReader {
     const background = written && this.#background;
     const commit = Math.min(state.commit, entries[entries.length - 1].index);
     const memory = background === undefined
-      ? this.#rowMemory ??= new RowMemory(new ArrayBuffer(OWN_ROWS_BYTES))
+      ? this.#rowMemory ??= new RowMemory(new ArrayBuffer(INLINE_ROWS_BYTES))
       : background.writer.memory;
     const { rows, endBytes } = active.rows.encode(entries, this.#endBytes, commit, memory);
     const rowBytes = endBytes - this.#endBytes;
     const checkpoints = this.#rotation.countAppend(rowBytes);
     if (background !== undefined && written !== undefined) {
       const finish = () => {
-        this.#appended(entries, endBytes);
+        this.#onAppended(entries, endBytes);
         this.#hardState = state;
-        this.#witness?.write(this.#syncRecord());
+        this.#syncRecordFile?.write(this.#syncRecord());
       };
       const job = { rows, checkpoints, ...this.#rotation.preparation() };
       background.begin(active, job, { rowBytes, finish, written });
       return false;
     }
-    this.#commits.run(() => active.append(rows), "append", 0, rowBytes);
-    this.#appended(entries, endBytes);
+    this.#commits.run(() => active.append(rows), "append", /* bytes */ 0, rowBytes);
+    this.#onAppended(entries, endBytes);
     if (checkpoints) this.#commits.guard(() => active.checkpoint());
     return true;
   }
@@ -578,34 +584,34 @@ export class RaftLog implements LogReader {
     const { active } = this.#rotation;
     const first = entries[0].index;
     // The row with the first replaced entry is removed. Its earlier entries are written again.
-    const cut = first <= this.#lastIndex ? this.#read(first) : undefined;
-    const kept = cut?.entries.slice(0, first - cut.first) ?? [];
-    const startBytes = cut === undefined ? this.#endBytes : cut.endBytes - cut.dataBytes;
+    const cutRow = first <= this.#lastIndex ? this.#readRow(first) : undefined;
+    const keptEntries = cutRow?.entries.slice(0, first - cutRow.first) ?? [];
+    const startBytes = cutRow === undefined ? this.#endBytes : cutRow.endBytes - cutRow.dataBytes;
     const commit = Math.min(state.commit, entries[entries.length - 1].index);
-    const batch = first === this.firstIndex ? entries : [...kept, ...entries];
+    const batch = first === this.firstIndex ? entries : [...keptEntries, ...entries];
     const { rows, endBytes } = active.rows.encode(batch, startBytes, commit);
     // Lower the sync record first. Otherwise, after a crash, the shorter log would look as if it
     // had lost synced entries.
-    if (cut !== undefined) {
-      this.#witness?.writeDurably(this.#syncRecord(first - 1, this.term(first - 1)));
+    if (cutRow !== undefined) {
+      this.#syncRecordFile?.writeDurably(this.#syncRecord(first - 1, this.term(first - 1)));
     }
     crashPoint("append_before");
     this.#commits.run(() =>
-      this.#rotation.truncate(cut?.first ?? first, () => {
+      this.#rotation.truncate(cutRow?.first ?? first, () => {
         if (stateChanged) this.#meta.write("hard_state", { ...state, commit });
         for (const row of rows) active.rows.write(row);
         crashPoint("append_in_transaction");
       }), "append");
     crashPoint("append_after");
-    if (cut !== undefined) this.#cache.truncate(first);
-    this.#row = undefined;
-    this.#appended(entries, endBytes);
+    if (cutRow !== undefined) this.#cache.truncate(first);
+    this.#lastReadRow = undefined;
+    this.#onAppended(entries, endBytes);
     const checkpoints = this.#rotation.countAppend(endBytes - startBytes);
     if (checkpoints) this.#commits.guard(() => active.checkpoint());
   }
 
   /** Notes that the appended entries are durable. */
-  #appended(entries: readonly Entry[], endBytes: number): void {
+  #onAppended(entries: readonly Entry[], endBytes: number): void {
     const last = entries[entries.length - 1];
     this.#endBytes = endBytes;
     this.#lastIndex = last.index;
@@ -613,10 +619,10 @@ export class RaftLog implements LogReader {
     this.#cache.push(entries);
   }
 
-  #read(index: number): LogRow {
-    const memo = this.#row;
-    if (memo !== undefined && memo.first <= index && index <= memo.last) return memo;
-    this.#row = this.#commits.guard(() => this.#rotation.holding(index));
-    return this.#row;
+  #readRow(index: number): LogRow {
+    const cached = this.#lastReadRow;
+    if (cached !== undefined && cached.first <= index && index <= cached.last) return cached;
+    this.#lastReadRow = this.#commits.guard(() => this.#rotation.holding(index));
+    return this.#lastReadRow;
   }
 }

@@ -76,7 +76,7 @@ export class LogRotation {
   /** The other databases that have live entries, oldest first. */
   #sealed: readonly Sealed[] = [];
   /** The unused database that a LogWriter was asked to empty. */
-  #emptied: LogDatabase | undefined;
+  #prepared: LogDatabase | undefined;
   /** Whether a LogWriter was asked to create the next database. */
   #isNextCreated = false;
   /** The size at which this node switches databases: the configured size, varied by `stagger`. */
@@ -98,8 +98,8 @@ export class LogRotation {
       const file = databasePath(path, number);
       const offset = readingFile(file, () => findWalDamage(disk, file));
       if (offset === undefined) continue;
-      const what = "it is damaged (use sqlite3 only on a copy: it would drop the later writes)";
-      throw new LogCorruptError(`${file}-wal`, `offset ${offset}`, what);
+      const problem = "it is damaged (use sqlite3 only on a copy: it would drop the later writes)";
+      throw new LogCorruptError(`${file}-wal`, `offset ${offset}`, problem);
     }
     try {
       const isNew = disk.size(path) === undefined;
@@ -143,8 +143,11 @@ export class LogRotation {
    */
   truncate(index: number, write: () => void): void {
     const { meta, rows } = this.active;
-    const cut = this.#sealed.map((each) => ({ ...each, last: Math.min(each.last, index - 1) }));
-    const sealed = withEntries(cut, meta.snapshot.index);
+    const truncated = this.#sealed.map((each) => ({
+      ...each,
+      last: Math.min(each.last, index - 1),
+    }));
+    const sealed = withLiveEntries(truncated, meta.snapshot.index);
     this.active.transaction(() => {
       rows.deleteFrom(index);
       meta.write("turn", { ...meta.turn, sealed });
@@ -155,7 +158,7 @@ export class LogRotation {
 
   /** Notes that the entries up to `index` are durably compacted. */
   compacted(index: number): void {
-    this.#sealed = withEntries(this.#sealed, index);
+    this.#sealed = withLiveEntries(this.#sealed, index);
   }
 
   /**
@@ -180,7 +183,7 @@ export class LogRotation {
    * to empty the next database. Both take many fsyncs, which the switch would otherwise wait for.
    */
   preparation(): Preparation | undefined {
-    if (this.#emptied !== undefined || this.#fullShare < PREPARED_SHARE) return undefined;
+    if (this.#prepared !== undefined || this.#fillRatio < PREPARED_SHARE) return undefined;
     let step: Preparation | undefined;
     unlessFull(() => step = this.#options.commits.guard(() => this.#prepare()));
     return step;
@@ -188,11 +191,11 @@ export class LogRotation {
 
   #prepare(): Preparation | undefined {
     const next = this.#databases.find((each) => this.#isUnused(each)) ??
-      (this.#isNextCreated ? this.#add() : undefined);
+      (this.#isNextCreated ? this.#addDatabase() : undefined);
     if (next !== undefined) {
       next.share();
-      this.#emptied = next;
-      return { empties: this.#emptied };
+      this.#prepared = next;
+      return { empties: this.#prepared };
     }
     const path = this.#clearNextPath();
     if (path === undefined) return undefined;
@@ -208,8 +211,8 @@ export class LogRotation {
     if (!this.#isActiveFull) return;
     unlessFull(() =>
       this.#options.commits.guard(() => {
-        const next = this.#emptied ?? this.#databases.find((each) => this.#isUnused(each)) ??
-          this.#add();
+        const next = this.#prepared ?? this.#databases.find((each) => this.#isUnused(each)) ??
+          this.#addDatabase();
         if (next !== undefined && this.#empty(next)) this.#switchTo(next, lastIndex);
       })
     );
@@ -241,19 +244,21 @@ export class LogRotation {
   blockedCheckpoints(): BlockedCheckpoint[] {
     const { commits, disk, reserve } = this.#options;
     const usualBytes = this.#options.databaseBytes;
-    const isLong = ({ isShared, path }: LogDatabase): boolean =>
+    const hasLongWal = ({ isShared, path }: LogDatabase): boolean =>
       isShared && (disk.size(`${path}-wal`) ?? 0) > usualBytes;
-    return this.#databases.filter(isLong).flatMap((database) =>
+    return this.#databases.filter(hasLongWal).flatMap((database) =>
       commits.guard(() => {
         const { path, fileBytes } = database;
         // One large append makes the database as long as its -wal file.
-        const before = database.wal.bytes;
-        if (before <= fileBytes + 1.5 * usualBytes) return [];
+        const walBytesBefore = database.wal.bytes;
+        if (walBytesBefore <= fileBytes + 1.5 * usualBytes) return [];
         if (reserve?.hasSpaceToGrow(path, fileBytes) === false) return [];
         database.checkpoint();
         // The LogWriter may have appended meanwhile, or restarted the file.
         const { bytes, copiedBytes } = database.wal;
-        return copiedBytes < before && bytes >= before ? [{ path, walBytes: bytes }] : [];
+        return copiedBytes < walBytesBefore && bytes >= walBytesBefore
+          ? [{ path, walBytes: bytes }]
+          : [];
       })
     );
   }
@@ -263,12 +268,12 @@ export class LogRotation {
   }
 
   /** How full the active database is: at 1, a switch is due. */
-  get #fullShare(): number {
+  get #fillRatio(): number {
     return Math.max(this.#usedBytes, this.#walBytes) / this.#databaseBytes;
   }
 
   get #isActiveFull(): boolean {
-    return this.#fullShare >= 1;
+    return this.#fillRatio >= 1;
   }
 
   #isUnused(database: LogDatabase): boolean {
@@ -303,7 +308,9 @@ export class LogRotation {
       const turn = readingFile(database.path, () => database.meta.turn);
       if (turn.number > this.active.meta.turn.number) this.active = database;
     }
-    if (!this.#options.isChecked) { for (const each of this.#databases) each.verifyStructure(); }
+    if (!this.#options.isChecked) {
+      for (const each of this.#databases) each.verifyStructure();
+    }
     this.#activate(this.active);
     // Verify the last row of each sealed database, because SQLite takes damage in the last commits
     // of a -wal file for a torn write and drops those commits.
@@ -315,8 +322,8 @@ export class LogRotation {
 
   #activate(database: LogDatabase): void {
     this.active = database;
-    this.#sealed = withEntries(database.meta.turn.sealed, database.meta.snapshot.index);
-    this.#emptied = undefined;
+    this.#sealed = withLiveEntries(database.meta.turn.sealed, database.meta.snapshot.index);
+    this.#prepared = undefined;
     this.#usedBytes = database.usedBytes;
     this.#walBytes = this.#walRowBytes = 0;
     for (const each of this.#databases) each.setWriting(each === database);
@@ -335,7 +342,7 @@ export class LogRotation {
   }
 
   /** Opens or creates another database. Undefined if there are no resources for it. */
-  #add(): LogDatabase | undefined {
+  #addDatabase(): LogDatabase | undefined {
     const { disk } = this.#options;
     const number = this.#databases.length;
     const path = this.#isNextCreated
@@ -363,7 +370,7 @@ export class LogRotation {
   /** Empties an unused database, unless the LogWriter has. Returns false if rows remain. */
   #empty(database: LogDatabase): boolean {
     const hasRows = () => database.rows.hasUpTo(Number.MAX_SAFE_INTEGER);
-    if (database === this.#emptied && !hasRows()) return true;
+    if (database === this.#prepared && !hasRows()) return true;
     if (database.usedBytes > CLEAR_BYTES_MAX) {
       database.rows.deleteOldest(Number.MAX_SAFE_INTEGER);
       if (hasRows()) return false;
@@ -382,10 +389,13 @@ export class LogRotation {
   /** Seals the active database at `lastIndex`, and activates the empty `next`. */
   #switchTo(next: LogDatabase, lastIndex: number): void {
     const { meta } = this.active;
-    const last = { database: this.#databases.indexOf(this.active), last: lastIndex };
+    const newlySealed = { database: this.#databases.indexOf(this.active), last: lastIndex };
     next.transaction(() => {
       meta.copyTo(next.meta);
-      next.meta.write("turn", { number: meta.turn.number + 1, sealed: [...this.#sealed, last] });
+      next.meta.write("turn", {
+        number: meta.turn.number + 1,
+        sealed: [...this.#sealed, newlySealed],
+      });
       crashPoint("switch_in_transaction");
     });
     crashPoint("switch_after");
@@ -400,7 +410,8 @@ export class LogRotation {
     const bytesMin = isUrgent ? SHRINK_BYTES_MIN_FULL : SHRINK_BYTES_MIN;
     const isSparse = fileBytes - usedBytes >= Math.max(bytesMin, usedBytes);
     const hasLongWal = (disk.size(`${path}-wal`) ?? 0) > usedBytes + bytesMin;
-    if (!isSparse && !(hasLongWal && (isUrgent || database !== this.active))) return;
+    const shouldTruncateWal = hasLongWal && (isUrgent || database !== this.active);
+    if (!isSparse && !shouldTruncateWal) return;
     const hasSpace = () => reserve?.hasSpaceToGrow(path, database.fileBytes) !== false;
     // After a checkpoint, VACUUM writes from the start of the -wal file instead of growing it.
     if (isUrgent && usedBytes > 0 && hasSpace()) database.checkpoint();
@@ -414,6 +425,6 @@ export class LogRotation {
 }
 
 /** The sealed databases that have entries after `snapshotIndex`. */
-function withEntries(sealed: readonly Sealed[], snapshotIndex: number): Sealed[] {
+function withLiveEntries(sealed: readonly Sealed[], snapshotIndex: number): Sealed[] {
   return sealed.filter(({ last }, at) => last > Math.max(snapshotIndex, sealed[at - 1]?.last ?? 0));
 }

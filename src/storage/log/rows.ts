@@ -31,9 +31,9 @@ export class LogRows {
   readonly #path: string;
   readonly #salt: number;
   readonly #insert: SqlStatement;
-  readonly #at: SqlStatement;
-  readonly #next: SqlStatement;
-  readonly #oldest: SqlStatement;
+  readonly #selectAtOrBefore: SqlStatement;
+  readonly #selectAtOrAfter: SqlStatement;
+  readonly #selectOldest: SqlStatement;
   readonly #deleteFrom: SqlStatement;
   readonly #deleteAll: SqlStatement;
   readonly #deleteOldest: SqlStatement;
@@ -45,10 +45,12 @@ export class LogRows {
       `INSERT INTO log(${COLUMNS}) VALUES (?, ?, ?, ?, ?, ?, ?, ?)`,
     );
     const select = `SELECT ${COLUMNS} FROM log`;
-    this.#at = database.prepare(`${select} WHERE first <= ? ORDER BY first DESC LIMIT 1`);
-    this.#next = database.prepare(`${select} WHERE first >= ? ORDER BY first LIMIT 1`);
+    this.#selectAtOrBefore = database.prepare(
+      `${select} WHERE first <= ? ORDER BY first DESC LIMIT 1`,
+    );
+    this.#selectAtOrAfter = database.prepare(`${select} WHERE first >= ? ORDER BY first LIMIT 1`);
     const oldest = "SELECT first, last, end_bytes FROM log ORDER BY first";
-    this.#oldest = database.prepare(`${oldest} LIMIT 1`);
+    this.#selectOldest = database.prepare(`${oldest} LIMIT 1`);
     this.#deleteFrom = database.prepare("DELETE FROM log WHERE first >= ?");
     // Without a WHERE clause, SQLite frees whole pages instead of single rows.
     this.#deleteAll = database.prepare("DELETE FROM log");
@@ -99,8 +101,8 @@ export class LogRows {
 
   /** The last row that begins at or before `index`. Undefined when there is none. */
   atOrBefore(index: number): LogRow | undefined {
-    const row = this.#at.get(index);
-    return row && this.#verified(row);
+    const row = this.#selectAtOrBefore.get(index);
+    return row && this.#verifyAndDecode(row);
   }
 
   /** The row with the entry `index`. Throws LogCorruptError when there is none. */
@@ -108,8 +110,8 @@ export class LogRows {
     const row = this.atOrBefore(index);
     if (row !== undefined && row.last >= index) return row;
     // The missing entries are those between the previous row and the next one.
-    const behind = this.#next.get(index);
-    const end = behind === undefined ? "the end" : String(Number(behind.first) - 1);
+    const nextRow = this.#selectAtOrAfter.get(index);
+    const end = nextRow === undefined ? "the end" : String(Number(nextRow.first) - 1);
     const start = row === undefined ? index : row.last + 1;
     throw new LogCorruptError(this.#path, `entries ${start}..${end}`, "they are missing");
   }
@@ -122,15 +124,18 @@ export class LogRows {
 
   /** Whether a row ends at or before `index`. */
   hasUpTo(index: number): boolean {
-    return Number(this.#oldest.get()?.last ?? Infinity) <= index;
+    return Number(this.#selectOldest.get()?.last ?? Infinity) <= index;
   }
 
   /** Deletes a limited number of the oldest rows that end at or before `index`. */
   deleteOldest(index: number): void {
-    this.#deleteOldest.run(index, Number(this.#oldest.get()?.end_bytes ?? 0) + DELETE_BYTES_MAX);
+    this.#deleteOldest.run(
+      index,
+      Number(this.#selectOldest.get()?.end_bytes ?? 0) + DELETE_BYTES_MAX,
+    );
   }
 
-  #verified(row: SqlRow): LogRow {
+  #verifyAndDecode(row: SqlRow): LogRow {
     const header: RowHeader = {
       first: Number(row.first),
       last: Number(row.last),
@@ -142,17 +147,17 @@ export class LogRows {
     const { data } = row;
     if (
       !(data instanceof Uint8Array) || rowChecksum(this.#salt, header, data) !== row.checksum
-    ) this.#corrupt(header, "the checksum does not match");
+    ) this.#throwCorrupt(header, "the checksum does not match");
     try {
       return { ...header, entries: decodeEntries(data, header), dataBytes: data.length };
     } catch (error) {
-      if (error instanceof RangeError) this.#corrupt(header, error.message);
+      if (error instanceof RangeError) this.#throwCorrupt(header, error.message);
       throw error;
     }
   }
 
-  #corrupt(header: RowHeader, what: string): never {
-    throw new LogCorruptError(this.#path, `entries ${header.first}..${header.last}`, what);
+  #throwCorrupt(header: RowHeader, problem: string): never {
+    throw new LogCorruptError(this.#path, `entries ${header.first}..${header.last}`, problem);
   }
 }
 
@@ -176,7 +181,7 @@ function rowEnds(entries: readonly Entry[]): number[] {
 /** A bump allocator for the encoded rows of one append. The next append reuses its buffer. */
 export class RowMemory {
   readonly buffer: ArrayBufferLike;
-  #used = 0;
+  #usedBytes = 0;
 
   constructor(buffer: ArrayBufferLike) {
     this.buffer = buffer;
@@ -184,14 +189,14 @@ export class RowMemory {
 
   /** Releases everything that `allocate` has returned. */
   clear(): void {
-    this.#used = 0;
+    this.#usedBytes = 0;
   }
 
   /** Returns `bytes` of this memory, or new memory if too little is left. */
   readonly allocate = (bytes: number): Uint8Array => {
-    const start = this.#used;
+    const start = this.#usedBytes;
     if (start + bytes > this.buffer.byteLength) return Buffer.allocUnsafeSlow(bytes);
-    this.#used += bytes;
+    this.#usedBytes += bytes;
     return new Uint8Array(this.buffer, start, bytes);
   };
 }

@@ -45,7 +45,7 @@ export const KEPT_BYTES: number = 64 * 1024;
 /** The maximum encoded size of a change, besides its command name and key. */
 const HEADER_BYTES_MAX = 11;
 /** Up to this many changes of a command are deduplicated pairwise. More use a Set. */
-const COMPARED_MAX = 16;
+const PAIRWISE_CHANGES_MAX = 16;
 /** The estimated memory of a recorded change besides its key. */
 const TOUCH_BYTES = 48;
 /** When a command's recorded changes take this much memory, the superseded ones are dropped. */
@@ -63,23 +63,23 @@ export class ChangeRecorder {
   /** The number of calls of `touch` since the start. */
   touchCount = 0;
   #count = 0;
-  /** The bytes that may still be recorded before `#dropReplaced` runs. */
+  /** The bytes that may still be recorded before `#dropSuperseded` runs. */
   #bytesLeft = TOUCHED_BYTES_MAX;
   /** A cheap hash of each key. Comparing numbers is several times as fast as comparing keys. */
-  readonly #marks = new Int32Array(COMPARED_MAX);
+  readonly #keyHashes = new Int32Array(PAIRWISE_CHANGES_MAX);
   readonly #data = new ByteWriter(KEPT_BYTES);
   /** Called for each change as it happens. Undefined when no listener is needed. */
   listener: ((kind: TouchKind, db: number, key: Bytes) => void) | undefined;
   /** Reports the allocations for changes that are recorded or read. */
   onAllocate: (bytes: number) => void = () => {};
 
-  touch(touched: TouchKind, db: number, key: Bytes): void {
+  touch(touchKind: TouchKind, db: number, key: Bytes): void {
     this.touchCount++;
-    if (this.listener !== undefined) this.listener(touched, db, key);
-    const kind = isSignalOnly(touched) ? "set" : touched;
+    if (this.listener !== undefined) this.listener(touchKind, db, key);
+    const kind = isSignalOnly(touchKind) ? "set" : touchKind;
     const last = this.#count - 1;
-    const isSame = last >= 0 && this.#keys[last] === key && this.#dbs[last] === db;
-    if (isSame && !isOfDatabase(this.#kinds[last]) && !isOfDatabase(kind)) {
+    const isSameKey = last >= 0 && this.#keys[last] === key && this.#dbs[last] === db;
+    if (isSameKey && !affectsWholeDatabase(this.#kinds[last]) && !affectsWholeDatabase(kind)) {
       this.#kinds[last] = kind;
       return;
     }
@@ -88,16 +88,16 @@ export class ChangeRecorder {
     this.#dbs[at] = db;
     this.#keys[at] = key;
     this.#bytesLeft -= TOUCH_BYTES + key.length;
-    if (this.#bytesLeft < 0) this.#dropReplaced();
+    if (this.#bytesLeft < 0) this.#dropSuperseded();
   }
 
   /**
    * Drops superseded changes, because a command may alternate between a few keys a million times,
    * each time with a new copy of the name.
    */
-  #dropReplaced(): void {
-    const lasts = this.#lasts();
-    const isLast = (_: unknown, at: number) => lasts[at] === 1;
+  #dropSuperseded(): void {
+    const isLastChange = this.#findLastChanges();
+    const isLast = (_: unknown, at: number) => isLastChange[at] === 1;
     this.#kinds = this.#kinds.filter(isLast);
     this.#dbs = this.#dbs.filter(isLast);
     this.#keys = this.#keys.filter(isLast);
@@ -115,21 +115,21 @@ export class ChangeRecorder {
   endCommand(name: Bytes): void {
     const count = this.#count;
     if (count === 0) return;
-    const lasts = count > COMPARED_MAX ? this.#lasts() : undefined;
-    if (count > 1 && lasts === undefined) {
-      for (let at = 0; at < count; at++) this.#marks[at] = markOf(this.#keys[at]);
+    const isLastChange = count > PAIRWISE_CHANGES_MAX ? this.#findLastChanges() : undefined;
+    if (count > 1 && isLastChange === undefined) {
+      for (let at = 0; at < count; at++) this.#keyHashes[at] = cheapHashOf(this.#keys[at]);
     }
     const data = this.#data;
     let bytes = 0;
     for (let at = 0; at < count; at++) {
-      if (lasts?.[at] !== 0) bytes += HEADER_BYTES_MAX + name.length + this.#keys[at].length;
+      if (isLastChange?.[at] !== 0) bytes += HEADER_BYTES_MAX + name.length + this.#keys[at].length;
     }
     if (bytes > KEPT_BYTES) {
       this.onAllocate(bytes);
       data.reserve(bytes);
     }
     for (let at = 0; at < count; at++) {
-      if (lasts === undefined ? this.#isSuperseded(at) : lasts[at] === 0) continue;
+      if (isLastChange === undefined ? this.#isSuperseded(at) : isLastChange[at] === 0) continue;
       data.uint8(KINDS.indexOf(this.#kinds[at]));
       const db = this.#dbs[at];
       data.uint8(Math.min(db, WIDE_DATABASE));
@@ -144,34 +144,37 @@ export class ChangeRecorder {
   /** Whether a later change of the command replaces this one. */
   #isSuperseded(at: number): boolean {
     for (let later = at + 1; later < this.#count; later++) {
-      if (this.#marks[later] !== this.#marks[at] || this.#keys[later] !== this.#keys[at]) continue;
+      if (this.#keyHashes[later] !== this.#keyHashes[at] || this.#keys[later] !== this.#keys[at]) {
+        continue;
+      }
       if (this.#subjectOf(later) === this.#subjectOf(at)) return true;
     }
     return false;
   }
 
   /** Returns a flag for each change: 1 unless a later change supersedes it. */
-  #lasts(): Uint8Array {
-    const lasts = new Uint8Array(this.#count);
-    const seen: Record<number, Set<Bytes>> = {};
+  #findLastChanges(): Uint8Array {
+    const isLastChange = new Uint8Array(this.#count);
+    const keysBySubject: Record<number, Set<Bytes>> = {};
     for (let at = this.#count - 1; at >= 0; at--) {
-      const keys = seen[this.#subjectOf(at)] ??= new Set();
+      const keys = keysBySubject[this.#subjectOf(at)] ??= new Set();
       const { size } = keys;
-      lasts[at] = keys.add(this.#keys[at]).size - size;
+      keys.add(this.#keys[at]);
+      isLastChange[at] = keys.size > size ? 1 : 0;
     }
-    return lasts;
+    return isLastChange;
   }
 
   /** A number that identifies the database and the class of a change: key, flush or swap. */
   #subjectOf(at: number): number {
     const kind = this.#kinds[at];
-    return this.#dbs[at] * KINDS.length + (isOfDatabase(kind) ? KINDS.indexOf(kind) : 0);
+    return this.#dbs[at] * KINDS.length + (affectsWholeDatabase(kind) ? KINDS.indexOf(kind) : 0);
   }
 
   #reset(): void {
     this.#count = 0;
     this.#bytesLeft = TOUCHED_BYTES_MAX;
-    if (this.#keys.length <= COMPARED_MAX) return;
+    if (this.#keys.length <= PAIRWISE_CHANGES_MAX) return;
     this.#kinds = [];
     this.#dbs = [];
     this.#keys = [];
@@ -207,11 +210,11 @@ export function decodeChanges(data: Bytes): Change[] {
 }
 
 /** Hashes the last two bytes, because the keys of a command tend to differ at the end. */
-function markOf(key: Bytes): number {
+function cheapHashOf(key: Bytes): number {
   const { length } = key;
   return length < 2 ? 0 : key.charCodeAt(length - 1) | key.charCodeAt(length - 2) << 8;
 }
 
-function isOfDatabase(kind: ChangeKind): boolean {
+function affectsWholeDatabase(kind: ChangeKind): boolean {
   return kind === "flush" || kind === "swap";
 }

@@ -69,13 +69,13 @@ export class ChangesTable implements SideTable {
   entryBytesMax = Infinity;
   readonly #bytesMax: number;
   /** The current flush deletes the rows whose `endBytes` are at most this. */
-  #limit = 0;
+  #trimToBytes = 0;
   /** The rows added since the last flush began. */
   #dirty: Row[] = [];
   /** The rows of the current flush, or of one that has failed. */
   #frozen: Row[] = [];
   /** The number of `#frozen` rows written in the open transaction. */
-  #written = 0;
+  #writtenRows = 0;
   /** Entries up to this index are durable in SQL. */
   #storedIndex = 0;
   #lastIndex = 0;
@@ -84,9 +84,9 @@ export class ChangesTable implements SideTable {
   /** Changes of entries up to this index are deleted. */
   #trimmedIndex = 0;
   /** The value of `#trimmedIndex` to restore if the open transaction fails. */
-  #trimmedBefore = 0;
+  #rollbackTrimmedIndex = 0;
   /** Whether the open transaction has finished deleting old rows. */
-  #isTrimmed = false;
+  #isTrimDone = false;
   /** Rows up to this index are deleted from SQL, by the open transaction or an earlier one. */
   #deletedIndex = 0;
   #sql!: {
@@ -141,8 +141,8 @@ export class ChangesTable implements SideTable {
    * must be at least `trimmedIndex`.
    */
   read(after: number): EntryChanges[] {
-    const known = this.recent.find(after);
-    if (known !== undefined) return known;
+    const cached = this.recent.find(after);
+    if (cached !== undefined) return cached;
     const rows = this.#rowsAfter(after);
     const bytes = rows.reduce((sum, { from, to }) => sum + to - from, 0);
     this.recorder.onAllocate(DECODING_FACTOR * bytes);
@@ -183,7 +183,7 @@ export class ChangesTable implements SideTable {
   forget(index: number): void {
     this.#sql.trim.run(index);
     this.#sql.trimmed.put(1, index);
-    this.#trimmedIndex = this.#trimmedBefore = index;
+    this.#trimmedIndex = this.#rollbackTrimmedIndex = index;
   }
 
   // --- state.db --------------------------------------------------------------------------------
@@ -202,7 +202,7 @@ export class ChangesTable implements SideTable {
     const [trimmed] = this.#sql.trimmed.select();
     if (trimmed === undefined) this.#sql.trimmed.put(1, appliedIndex);
     this.#trimmedIndex = Number(trimmed?.log_index ?? appliedIndex);
-    this.#trimmedBefore = this.#trimmedIndex;
+    this.#rollbackTrimmedIndex = this.#trimmedIndex;
     this.#deletedIndex = 0;
     const [last] = this.#sql.rows.select("ORDER BY log_index DESC LIMIT 1");
     this.#storedIndex = appliedIndex;
@@ -210,9 +210,9 @@ export class ChangesTable implements SideTable {
     this.#endBytes = Number(last?.end_bytes ?? 0);
     this.#dirty = [];
     this.#frozen = [];
-    this.#written = 0;
-    this.#isTrimmed = false;
-    this.#limit = 0;
+    this.#writtenRows = 0;
+    this.#isTrimDone = false;
+    this.#trimToBytes = 0;
     this.recent.clear();
     this.recorder.take();
     this.onEntry?.();
@@ -221,36 +221,42 @@ export class ChangesTable implements SideTable {
   freeze(): void {
     this.#frozen = this.#frozen.length === 0 ? this.#dirty : this.#frozen.concat(this.#dirty);
     this.#dirty = [];
-    this.#written = 0;
-    this.#isTrimmed = false;
+    this.#writtenRows = 0;
+    this.#isTrimDone = false;
     const last = this.#frozen.at(-1);
     const tooLarge = this.#frozen.findLast(({ from, to }) => to - from > this.entryBytesMax);
     if (last === undefined) return;
-    this.#limit = Math.max(this.#limit, last.endBytes - this.#bytesMax, tooLarge?.endBytes ?? 0);
+    this.#trimToBytes = Math.max(
+      this.#trimToBytes,
+      last.endBytes - this.#bytesMax,
+      tooLarge?.endBytes ?? 0,
+    );
     // Do not write rows that the same flush would delete.
-    const start = this.#frozen.findLastIndex(({ endBytes }) => endBytes <= this.#limit) + 1;
+    const start = this.#frozen.findLastIndex(({ endBytes }) => endBytes <= this.#trimToBytes) + 1;
     if (start === 0) return;
-    this.#trimmedIndex = this.#trimmedBefore = this.#frozen[start - 1].index;
-    const kept = this.#frozen.at(start)?.chunk;
-    for (const { chunk } of this.#frozen.splice(0, start)) if (chunk !== kept) freeMemory(chunk);
+    this.#trimmedIndex = this.#rollbackTrimmedIndex = this.#frozen[start - 1].index;
+    const firstKeptChunk = this.#frozen.at(start)?.chunk;
+    for (const { chunk } of this.#frozen.splice(0, start)) {
+      if (chunk !== firstKeptChunk) freeMemory(chunk);
+    }
   }
 
   writeSome(): boolean {
-    const stop = Math.min(this.#frozen.length, this.#written + ROWS_PER_WRITE);
-    for (let bytes = 0; this.#written < stop && bytes < BYTES_PER_WRITE; this.#written++) {
-      const { index, timeMs, chunk, from, to, endBytes } = this.#frozen[this.#written];
+    const stop = Math.min(this.#frozen.length, this.#writtenRows + ROWS_PER_WRITE);
+    for (let bytes = 0; this.#writtenRows < stop && bytes < BYTES_PER_WRITE; this.#writtenRows++) {
+      const { index, timeMs, chunk, from, to, endBytes } = this.#frozen[this.#writtenRows];
       bytes += to - from;
       this.#sql.rows.put(index, timeMs, endBytes, chunk.subarray(from, to));
     }
-    if (this.#written < this.#frozen.length) return false;
-    if (!this.#isTrimmed) this.#isTrimmed = this.#trimSome();
-    return this.#isTrimmed;
+    if (this.#writtenRows < this.#frozen.length) return false;
+    if (!this.#isTrimDone) this.#isTrimDone = this.#trimSome();
+    return this.#isTrimDone;
   }
 
   rewind(): void {
-    this.#written = 0;
-    this.#isTrimmed = false;
-    this.#trimmedIndex = this.#trimmedBefore;
+    this.#writtenRows = 0;
+    this.#isTrimDone = false;
+    this.#trimmedIndex = this.#rollbackTrimmedIndex;
     this.#deletedIndex = 0;
   }
 
@@ -258,10 +264,10 @@ export class ChangesTable implements SideTable {
     const last = this.#frozen[this.#frozen.length - 1];
     if (last !== undefined) this.#storedIndex = last.index;
     for (const { chunk } of this.#frozen) freeMemory(chunk);
-    this.#limit = 0;
+    this.#trimToBytes = 0;
     this.#frozen = [];
-    this.#written = 0;
-    this.#trimmedBefore = this.#trimmedIndex;
+    this.#writtenRows = 0;
+    this.#rollbackTrimmedIndex = this.#trimmedIndex;
   }
 
   /**
@@ -269,16 +275,16 @@ export class ChangesTable implements SideTable {
    * rows of earlier transactions, because the current one may run on another thread.
    */
   #trimSome(): boolean {
-    const limit = this.#limit;
+    const limit = this.#trimToBytes;
     if (limit <= 0) return true;
     const oldest = this.#sql.oldest.all(this.#deletedIndex, ROWS_PER_WRITE);
-    const old = oldest.filter((row) => Number(row.end_bytes) <= limit);
-    if (old.length > 0) {
-      this.#deletedIndex = Number(old[old.length - 1].log_index);
+    const rowsToDelete = oldest.filter((row) => Number(row.end_bytes) <= limit);
+    if (rowsToDelete.length > 0) {
+      this.#deletedIndex = Number(rowsToDelete[rowsToDelete.length - 1].log_index);
       this.#sql.trim.run(this.#deletedIndex);
       this.#trimmedIndex = Math.max(this.#trimmedIndex, this.#deletedIndex);
     }
-    if (old.length === ROWS_PER_WRITE) return false;
+    if (rowsToDelete.length === ROWS_PER_WRITE) return false;
     this.#sql.trimmed.put(1, this.#trimmedIndex);
     return true;
   }
@@ -309,7 +315,7 @@ const READS_MAX = 4;
 /** The memory of a decoded change besides its key. */
 const CHANGE_BYTES = 128;
 
-interface Read {
+interface CachedRead {
   readonly after: number;
   readonly entries: readonly EntryChanges[];
   readonly bytes: number;
@@ -321,7 +327,7 @@ interface Read {
  */
 class RecentChanges {
   /** The least recently used comes first. */
-  #reads: Read[] = [];
+  #reads: CachedRead[] = [];
 
   get bytes(): number {
     return this.#reads.reduce((sum, { bytes }) => sum + bytes, 0);

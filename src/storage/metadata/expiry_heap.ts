@@ -19,7 +19,7 @@ const CHILD_BITS = 2;
 export class ExpiryHeap<T extends ExpiryItem> {
   readonly #items: T[] = [];
   /** The time and id of each item, stored inline so that comparisons avoid CPU cache misses. */
-  readonly #keys: number[] = [];
+  readonly #sortKeys: number[] = [];
 
   get size(): number {
     return this.#items.length;
@@ -33,8 +33,8 @@ export class ExpiryHeap<T extends ExpiryItem> {
   push(item: T): void {
     const { dueAtMs, id } = item;
     this.#items.push(item);
-    this.#keys.push(dueAtMs, id);
-    this.#rise(this.#items.length - 1, item, dueAtMs, id);
+    this.#sortKeys.push(dueAtMs, id);
+    this.#siftUp(this.#items.length - 1, item, dueAtMs, id);
   }
 
   pop(): T | undefined {
@@ -48,13 +48,13 @@ export class ExpiryHeap<T extends ExpiryItem> {
     assert(this.#items[at] === item, "the record to remove is in this heap");
     item.heapIndex = -1;
     const last = this.#items.pop() as T;
-    const id = this.#keys.pop() as number;
-    const dueAtMs = this.#keys.pop() as number;
-    if (last !== item) this.#rise(this.#sink(at, dueAtMs, id), last, dueAtMs, id);
+    const id = this.#sortKeys.pop() as number;
+    const dueAtMs = this.#sortKeys.pop() as number;
+    if (last !== item) this.#siftUp(this.#siftDown(at, dueAtMs, id), last, dueAtMs, id);
   }
 
   /** Moves `item` up from the free slot at `at`. */
-  #rise(at: number, item: T, dueAtMs: number, id: number): void {
+  #siftUp(at: number, item: T, dueAtMs: number, id: number): void {
     while (at > 0) {
       const parentAt = (at - 1) >> CHILD_BITS;
       if (this.#isBefore(parentAt, dueAtMs, id)) break;
@@ -65,34 +65,36 @@ export class ExpiryHeap<T extends ExpiryItem> {
   }
 
   /** Moves the free slot at `at` down until an item with this time and id fits or must rise. */
-  #sink(at: number, dueAtMs: number, id: number): number {
-    const keys = this.#keys;
+  #siftDown(at: number, dueAtMs: number, id: number): number {
+    const keys = this.#sortKeys;
     for (;;) {
-      let first = (at << CHILD_BITS) + 1;
-      const end = Math.min(this.#items.length, first + (1 << CHILD_BITS));
-      if (first >= end) return at;
-      for (let child = first + 1; child < end; child++) {
-        if (this.#isBefore(child, keys[2 * first], keys[2 * first + 1])) first = child;
+      let leastChild = (at << CHILD_BITS) + 1;
+      const end = Math.min(this.#items.length, leastChild + (1 << CHILD_BITS));
+      if (leastChild >= end) return at;
+      for (let child = leastChild + 1; child < end; child++) {
+        if (this.#isBefore(child, keys[2 * leastChild], keys[2 * leastChild + 1])) {
+          leastChild = child;
+        }
       }
-      if (!this.#isBefore(first, dueAtMs, id)) return at;
-      this.#move(first, at);
-      at = first;
+      if (!this.#isBefore(leastChild, dueAtMs, id)) return at;
+      this.#move(leastChild, at);
+      at = leastChild;
     }
   }
 
   #isBefore(at: number, dueAtMs: number, id: number): boolean {
-    const own = this.#keys[2 * at];
-    return own < dueAtMs || (own === dueAtMs && this.#keys[2 * at + 1] < id);
+    const itemDueAtMs = this.#sortKeys[2 * at];
+    return itemDueAtMs < dueAtMs || (itemDueAtMs === dueAtMs && this.#sortKeys[2 * at + 1] < id);
   }
 
   #move(from: number, to: number): void {
-    this.#put(to, this.#items[from], this.#keys[2 * from], this.#keys[2 * from + 1]);
+    this.#put(to, this.#items[from], this.#sortKeys[2 * from], this.#sortKeys[2 * from + 1]);
   }
 
   #put(at: number, item: T, dueAtMs: number, id: number): void {
     this.#items[at] = item;
-    this.#keys[2 * at] = dueAtMs;
-    this.#keys[2 * at + 1] = id;
+    this.#sortKeys[2 * at] = dueAtMs;
+    this.#sortKeys[2 * at + 1] = id;
     item.heapIndex = at;
   }
 }

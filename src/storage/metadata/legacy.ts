@@ -44,13 +44,13 @@ export class IdempotencyTable implements SideTable {
   #rows = new Map<string, ReplyRow>();
   #expiries = new ExpiryHeap<ReplyRow>();
   #lastId = 0;
-  #added: ReplyRow[] = [];
-  #deleted: number[] = [];
-  #frozenAdded: ReplyRow[] = [];
-  #frozenDeleted: number[] = [];
+  #addedRows: ReplyRow[] = [];
+  #deletedIds: number[] = [];
+  #frozenAddedRows: ReplyRow[] = [];
+  #frozenDeletedIds: number[] = [];
   /** How many frozen changes are written. Deletions come first. */
-  #written = 0;
-  #stored: CheckedTable | undefined;
+  #writtenCount = 0;
+  #sqlTable: CheckedTable | undefined;
   #delete: SqlStatement | undefined;
 
   constructor(bytesMax: number) {
@@ -114,8 +114,8 @@ export class IdempotencyTable implements SideTable {
       isFrozen: false,
       isRemoved: false,
     };
-    this.#hold(row);
-    this.#added.push(row);
+    this.#addToMemory(row);
+    this.#addedRows.push(row);
   }
 
   /** Deletes up to `limit` expired replies, the earliest first. */
@@ -137,13 +137,13 @@ export class IdempotencyTable implements SideTable {
     if (row !== undefined) this.#remove(row);
   }
 
-  #hold(row: ReplyRow): void {
+  #addToMemory(row: ReplyRow): void {
     this.#rows.set(scopedName(row.tenant, row.key), row);
     this.#expiries.push(row);
-    this.#count(row.tenant, bytesOf(row));
+    this.#addBytes(row.tenant, bytesOf(row));
   }
 
-  #count(tenant: TenantId, bytes: number): void {
+  #addBytes(tenant: TenantId, bytes: number): void {
     this.#bytes += bytes;
     this.#bytesByTenant.set(tenant, (this.#bytesByTenant.get(tenant) ?? 0) + bytes);
   }
@@ -151,28 +151,28 @@ export class IdempotencyTable implements SideTable {
   #remove(row: ReplyRow): void {
     this.#rows.delete(scopedName(row.tenant, row.key));
     this.#expiries.remove(row);
-    this.#count(row.tenant, -bytesOf(row));
+    this.#addBytes(row.tenant, -bytesOf(row));
     row.isRemoved = true;
-    if (row.isFrozen) this.#deleted.push(row.id);
+    if (row.isFrozen) this.#deletedIds.push(row.id);
   }
 
   // --- state.db --------------------------------------------------------------------------------
 
   load(sql: SqlDatabase): void {
     sql.exec(TABLE);
-    this.#stored = new CheckedTable(sql, "idempotency");
+    this.#sqlTable = new CheckedTable(sql, "idempotency");
     this.#delete = sql.prepare("DELETE FROM idempotency WHERE id = ?");
     this.#rows = new Map();
     this.#bytesByTenant.clear();
     this.#expiries = new ExpiryHeap();
-    this.#bytes = this.#lastId = this.#written = 0;
-    this.#added = [];
-    this.#deleted = [];
-    this.#frozenAdded = [];
-    this.#frozenDeleted = [];
-    for (const row of this.#stored.select("ORDER BY id")) {
+    this.#bytes = this.#lastId = this.#writtenCount = 0;
+    this.#addedRows = [];
+    this.#deletedIds = [];
+    this.#frozenAddedRows = [];
+    this.#frozenDeletedIds = [];
+    for (const row of this.#sqlTable.select("ORDER BY id")) {
       this.#lastId = Number(row.id);
-      this.#hold({
+      this.#addToMemory({
         tenant: Number(row.tenant),
         key: bytesFromSql(row.key),
         fingerprint: String(row.fingerprint),
@@ -187,42 +187,48 @@ export class IdempotencyTable implements SideTable {
   }
 
   freeze(): void {
-    this.#frozenAdded = [...this.#frozenAdded, ...this.#added].filter((row) => !row.isRemoved);
-    for (const row of this.#frozenAdded) row.isFrozen = true;
-    this.#frozenDeleted = [...this.#frozenDeleted, ...this.#deleted];
-    this.#added = [];
-    this.#deleted = [];
-    this.#written = 0;
+    this.#frozenAddedRows = [...this.#frozenAddedRows, ...this.#addedRows].filter((row) =>
+      !row.isRemoved
+    );
+    for (const row of this.#frozenAddedRows) row.isFrozen = true;
+    this.#frozenDeletedIds = [...this.#frozenDeletedIds, ...this.#deletedIds];
+    this.#addedRows = [];
+    this.#deletedIds = [];
+    this.#writtenCount = 0;
   }
 
   writeSome(): boolean {
-    const deletions = this.#frozenDeleted.length;
-    const end = deletions + this.#frozenAdded.length;
-    const stop = Math.min(end, this.#written + ROWS_PER_WRITE);
-    for (let bytes = 0; this.#written < stop && bytes < BYTES_PER_WRITE; this.#written++) {
-      if (this.#written < deletions) {
-        this.#delete!.run(this.#frozenDeleted[this.#written]);
+    const deletions = this.#frozenDeletedIds.length;
+    const end = deletions + this.#frozenAddedRows.length;
+    const stop = Math.min(end, this.#writtenCount + ROWS_PER_WRITE);
+    for (
+      let bytes = 0;
+      this.#writtenCount < stop && bytes < BYTES_PER_WRITE;
+      this.#writtenCount++
+    ) {
+      if (this.#writtenCount < deletions) {
+        this.#delete!.run(this.#frozenDeletedIds[this.#writtenCount]);
         continue;
       }
-      const row = this.#frozenAdded[this.#written - deletions];
+      const row = this.#frozenAddedRows[this.#writtenCount - deletions];
       this.#write(row);
       bytes += bytesOf(row);
     }
-    return this.#written === end;
+    return this.#writtenCount === end;
   }
 
   rewind(): void {
-    this.#written = 0;
+    this.#writtenCount = 0;
   }
 
   committed(): void {
-    this.#frozenAdded = [];
-    this.#frozenDeleted = [];
-    this.#written = 0;
+    this.#frozenAddedRows = [];
+    this.#frozenDeletedIds = [];
+    this.#writtenCount = 0;
   }
 
   #write({ id, key, fingerprint, dueAtMs, reply, tenant }: ReplyRow): void {
-    this.#stored!.put(id, bytesToSql(key), fingerprint, dueAtMs, bytesToSql(reply), tenant);
+    this.#sqlTable!.put(id, bytesToSql(key), fingerprint, dueAtMs, bytesToSql(reply), tenant);
   }
 }
 

@@ -9,22 +9,22 @@ import { jsonLength } from "../../base/json_size.ts";
 /** A table of a few small named values, stored as JSON in state.db. All are in memory too. */
 export class NamedTable<T> implements SideTable {
   /** Called when a value was changed or deleted, or without a name when all were replaced. */
-  changed: (name?: Bytes, before?: T) => void = () => {};
+  changed: (name?: Bytes, oldValue?: T) => void = () => {};
   /** The size of all names, and of their values as JSON. */
   bytes = 0;
   readonly #table: SideTableName;
-  readonly #column: string;
+  readonly #valueColumn: string;
   #values = new Map<Bytes, T>();
   /** Names changed since the last freeze. */
-  #touched = new Set<Bytes>();
+  #changedNames = new Set<Bytes>();
   #frozen: (readonly [name: Bytes, value: T | undefined])[] = [];
-  #stored: CheckedTable | undefined;
+  #sqlTable: CheckedTable | undefined;
   #delete: SqlStatement | undefined;
 
   /** `table` is the table's name in state.db. Its second column has the values. */
   constructor(table: SideTableName) {
     this.#table = table;
-    this.#column = TABLES[table].columns.split(" ")[1];
+    this.#valueColumn = TABLES[table].columns.split(" ")[1];
   }
 
   get size(): number {
@@ -45,21 +45,21 @@ export class NamedTable<T> implements SideTable {
   }
 
   set(name: Bytes, value: T): void {
-    const before = this.#values.get(name);
+    const oldValue = this.#values.get(name);
     this.bytes += this.growth(name, value);
     this.#values.set(name, value);
-    this.#touched.add(name);
-    this.changed(name, before);
+    this.#changedNames.add(name);
+    this.changed(name, oldValue);
   }
 
   /** Returns false when there is no value with this name. */
   delete(name: Bytes): boolean {
-    const before = this.#values.get(name);
-    if (before === undefined) return false;
+    const oldValue = this.#values.get(name);
+    if (oldValue === undefined) return false;
     this.bytes += this.growth(name, undefined);
     this.#values.delete(name);
-    this.#touched.add(name);
-    this.changed(name, before);
+    this.#changedNames.add(name);
+    this.changed(name, oldValue);
     return true;
   }
 
@@ -67,17 +67,17 @@ export class NamedTable<T> implements SideTable {
 
   load(sql: SqlDatabase): void {
     const table = this.#table;
-    const column = this.#column;
+    const column = this.#valueColumn;
     sql.exec(
       `CREATE TABLE IF NOT EXISTS ${table}` +
         `(name NOT NULL PRIMARY KEY, ${column} TEXT NOT NULL, checksum INTEGER)`,
     );
-    this.#stored = new CheckedTable(sql, table);
+    this.#sqlTable = new CheckedTable(sql, table);
     this.#delete = sql.prepare(`DELETE FROM ${table} WHERE name = ?`);
-    this.#touched = new Set();
+    this.#changedNames = new Set();
     this.#frozen = [];
     this.#values = new Map(
-      this.#stored.select().map((row) =>
+      this.#sqlTable.select().map((row) =>
         // Earlier releases may have stored a long value as a BLOB.
         [bytesFromSql(row.name), JSON.parse(bytesFromSql(row[column])) as T] as const
       ),
@@ -88,16 +88,16 @@ export class NamedTable<T> implements SideTable {
   }
 
   freeze(): void {
-    for (const [name] of this.#frozen) this.#touched.add(name);
-    this.#frozen = [...this.#touched].map((name) => [name, this.#values.get(name)]);
-    this.#touched = new Set();
+    for (const [name] of this.#frozen) this.#changedNames.add(name);
+    this.#frozen = [...this.#changedNames].map((name) => [name, this.#values.get(name)]);
+    this.#changedNames = new Set();
   }
 
   /** Writes all frozen values in one step, because they are few and small. */
   writeSome(): boolean {
     for (const [name, value] of this.#frozen) {
       if (value === undefined) this.#delete!.run(bytesToSql(name));
-      else this.#stored!.put(bytesToSql(name), JSON.stringify(value));
+      else this.#sqlTable!.put(bytesToSql(name), JSON.stringify(value));
     }
     return true;
   }

@@ -29,17 +29,17 @@ export interface CommandProgress {
   bytes: number;
 }
 
-interface Unfinished extends CommandProgress {
+interface PartialCommand extends CommandProgress {
   readonly pieces: Piece[];
 }
 
 /** A row to write, or to delete when `data` is undefined. */
-interface Change {
+interface RowChange {
   readonly node: number;
   readonly start: number;
   readonly data?: Bytes;
   /** The command that the chunk belongs to. */
-  readonly of?: Unfinished;
+  readonly of?: PartialCommand;
 }
 
 /**
@@ -49,20 +49,20 @@ interface Change {
  */
 export class PiecesTable implements SideTable {
   frozenBytes = 0;
-  #unfinished = new Map<number, Unfinished>();
+  #commandsByNode = new Map<number, PartialCommand>();
   /**
    * The rows that the next flush must delete: chunks of dropped or completed commands, which a
    * flush has written or is writing.
    */
-  #deleted: Change[] = [];
-  #frozen: Change[] = [];
-  #written = 0;
-  #stored: CheckedTable | undefined;
+  #deletions: RowChange[] = [];
+  #frozen: RowChange[] = [];
+  #writtenCount = 0;
+  #sqlTable: CheckedTable | undefined;
   #delete: SqlStatement | undefined;
 
   /** Chunks that are already flushed do not count, because the rest may never arrive. */
   get isUnfinished(): boolean {
-    for (const { pieces } of this.#unfinished.values()) {
+    for (const { pieces } of this.#commandsByNode.values()) {
       if (pieces.length > 0 && !pieces[pieces.length - 1].isFrozen) return true;
     }
     return false;
@@ -70,27 +70,27 @@ export class PiecesTable implements SideTable {
 
   /** The size of all chunks. */
   get bytes(): number {
-    return [...this.#unfinished.values()].reduce((sum, { bytes }) => sum + bytes, 0);
+    return [...this.#commandsByNode.values()].reduce((sum, { bytes }) => sum + bytes, 0);
   }
 
   /** The memory for the rest of the largest command, and for two copies of it while it runs. */
   get neededBytes(): number {
-    let most = 0;
-    for (const { total, bytes } of this.#unfinished.values()) {
-      most = Math.max(most, 3 * total - bytes);
+    let maxBytes = 0;
+    for (const { total, bytes } of this.#commandsByNode.values()) {
+      maxBytes = Math.max(maxBytes, 3 * total - bytes);
     }
-    return most;
+    return maxBytes;
   }
 
   /** The unfinished commands that began before the command of `node`; all, if it has none. */
   before(node: number): CommandProgress[] {
     const at = this.nodes.indexOf(node);
-    return [...this.#unfinished.values()].slice(0, at < 0 ? undefined : at);
+    return [...this.#commandsByNode.values()].slice(0, at < 0 ? undefined : at);
   }
 
   /** The nodes with an unfinished command. */
   get nodes(): readonly number[] {
-    return [...this.#unfinished.keys()];
+    return [...this.#commandsByNode.keys()];
   }
 
   /**
@@ -103,16 +103,16 @@ export class PiecesTable implements SideTable {
       this.drop(node);
       this.#begin(node, total);
     }
-    const unfinished = this.#unfinished.get(node);
-    if (unfinished === undefined) return undefined;
-    const { pieces, bytes } = unfinished;
+    const command = this.#commandsByNode.get(node);
+    if (command === undefined) return undefined;
+    const { pieces, bytes } = command;
     const end = start + data.length;
-    if (start !== bytes || total !== unfinished.total || end > total) {
+    if (start !== bytes || total !== command.total || end > total) {
       this.drop(node);
       return undefined;
     }
     pieces.push({ start, data, isFrozen: false });
-    unfinished.bytes = end;
+    command.bytes = end;
     if (end < total) return undefined;
     this.drop(node);
     return pieces.map((piece) => piece.data);
@@ -120,75 +120,78 @@ export class PiecesTable implements SideTable {
 
   /** Drops the chunks of a node's unfinished command. */
   drop(node: number): void {
-    const unfinished = this.#unfinished.get(node);
-    if (unfinished === undefined) return;
-    this.#unfinished.delete(node);
-    for (const { start, isFrozen } of unfinished.pieces) {
-      if (isFrozen) this.#deleted.push({ node, start });
+    const command = this.#commandsByNode.get(node);
+    if (command === undefined) return;
+    this.#commandsByNode.delete(node);
+    for (const { start, isFrozen } of command.pieces) {
+      if (isFrozen) this.#deletions.push({ node, start });
     }
   }
 
   load(sql: SqlDatabase): void {
     sql.exec(TABLE);
-    this.#stored = new CheckedTable(sql, "piece");
+    this.#sqlTable = new CheckedTable(sql, "piece");
     this.#delete = sql.prepare("DELETE FROM piece WHERE node = ? AND start = ?");
-    this.#unfinished = new Map();
-    this.#deleted = [];
+    this.#commandsByNode = new Map();
+    this.#deletions = [];
     this.committed();
-    for (const row of this.#stored.select("ORDER BY node, start")) {
+    for (const row of this.#sqlTable.select("ORDER BY node, start")) {
       const node = Number(row.node);
       const start = Number(row.start);
       const data = bytesFromSql(row.data);
-      const unfinished = this.#unfinished.get(node) ?? this.#begin(node, Number(row.total));
-      unfinished.bytes = start + data.length;
-      unfinished.pieces.push({ start, data, isFrozen: true });
+      const command = this.#commandsByNode.get(node) ?? this.#begin(node, Number(row.total));
+      command.bytes = start + data.length;
+      command.pieces.push({ start, data, isFrozen: true });
     }
   }
 
   freeze(): void {
     // Deletions come first, as a new command of the node may have rows with the same keys.
-    const isHeld = ({ node, of }: Change) => this.#unfinished.get(node) === of;
-    const left = this.#frozen.filter((each) => each.data === undefined || isHeld(each));
-    this.#frozen = [...left, ...this.#deleted];
-    this.#deleted = [];
-    this.#written = 0;
+    const isStillPartial = (change: RowChange) =>
+      this.#commandsByNode.get(change.node) === change.of;
+    const uncommitted = this.#frozen.filter((each) =>
+      each.data === undefined || isStillPartial(each)
+    );
+    this.#frozen = [...uncommitted, ...this.#deletions];
+    this.#deletions = [];
+    this.#writtenCount = 0;
     this.frozenBytes = 0;
-    for (const { data } of left) this.frozenBytes += data?.length ?? 0;
-    for (const [node, of] of this.#unfinished) {
-      for (const piece of of.pieces) {
+    for (const { data } of uncommitted) this.frozenBytes += data?.length ?? 0;
+    for (const [node, command] of this.#commandsByNode) {
+      for (const piece of command.pieces) {
         if (piece.isFrozen) continue;
         piece.isFrozen = true;
-        this.#frozen.push({ node, start: piece.start, data: piece.data, of });
+        this.#frozen.push({ node, start: piece.start, data: piece.data, of: command });
         this.frozenBytes += piece.data.length;
       }
     }
   }
 
   writeSome(): boolean {
-    if (this.#written === this.#frozen.length) return true;
-    const { node, start, data, of } = this.#frozen[this.#written++];
-    if (data === undefined || of === undefined) this.#delete!.run(node, start);
+    if (this.#writtenCount === this.#frozen.length) return true;
+    const { node, start, data, of: command } = this.#frozen[this.#writtenCount++];
+    if (data === undefined || command === undefined) this.#delete!.run(node, start);
     else {
       const value = bytesToSql(data);
-      this.#stored!.put(node, start, of.total, value);
+      this.#sqlTable!.put(node, start, command.total, value);
       if (typeof value !== "string") freeMemory(value);
     }
-    return this.#written === this.#frozen.length;
+    return this.#writtenCount === this.#frozen.length;
   }
 
   rewind(): void {
-    this.#written = 0;
+    this.#writtenCount = 0;
   }
 
   committed(): void {
     this.#frozen = [];
-    this.#written = 0;
+    this.#writtenCount = 0;
     this.frozenBytes = 0;
   }
 
-  #begin(node: number, total: number): Unfinished {
-    const unfinished = { total, pieces: [], bytes: 0 };
-    this.#unfinished.set(node, unfinished);
-    return unfinished;
+  #begin(node: number, total: number): PartialCommand {
+    const command = { total, pieces: [], bytes: 0 };
+    this.#commandsByNode.set(node, command);
+    return command;
   }
 }

@@ -7,7 +7,7 @@ import { BYTES_PER_WRITE, ROWS_PER_WRITE, type SideTable } from "./side_table.ts
 
 export type Row = readonly [position: number, data: Bytes, tenant: TenantId];
 
-/** Opens a table of such rows, and creates it in a new state.db. */
+/** Opens a table whose rows have the form of `Row`, and creates it in a new state.db. */
 export function openRows(sql: SqlDatabase, name: SideTableName): CheckedTable {
   sql.exec(
     `CREATE TABLE IF NOT EXISTS ${name}` +
@@ -26,14 +26,14 @@ export class RowsTable implements SideTable {
   /** The size of the data of all rows. */
   dataBytes = 0;
   /** No row has a higher position. */
-  #last = 0;
+  #lastPosition = 0;
   readonly #name: SideTableName;
   #rows = new Map<number, Row>();
   /** Positions changed since the last freeze. */
-  #changed = new Set<number>();
+  #changedPositions = new Set<number>();
   #frozen: (readonly [position: number, row: Row | undefined])[] = [];
-  #written = 0;
-  #stored: CheckedTable | undefined;
+  #writtenCount = 0;
+  #sqlTable: CheckedTable | undefined;
   #delete: SqlStatement | undefined;
 
   /** `name` is the table's name in state.db. */
@@ -48,68 +48,74 @@ export class RowsTable implements SideTable {
 
   set(position: number, data: Bytes, tenant: TenantId = DEFAULT_TENANT): void {
     this.delete(position);
-    this.#hold([position, data, tenant]);
+    this.#addToMemory([position, data, tenant]);
   }
 
   /** Adds a row after all others. Returns its position. */
   append(data: Bytes, tenant: TenantId): number {
-    this.set(this.#last + 1, data, tenant);
-    return this.#last;
+    this.set(this.#lastPosition + 1, data, tenant);
+    return this.#lastPosition;
   }
 
   delete(position: number): void {
     this.dataBytes -= this.#rows.get(position)?.[1].length ?? 0;
     this.#rows.delete(position);
-    this.#changed.add(position);
+    this.#changedPositions.add(position);
     this.changeCount++;
   }
 
-  #hold(row: Row): void {
+  #addToMemory(row: Row): void {
     const [position, data] = row;
     this.#rows.set(position, row);
-    this.#last = Math.max(this.#last, position);
+    this.#lastPosition = Math.max(this.#lastPosition, position);
     this.dataBytes += data.length;
   }
 
   load(sql: SqlDatabase): void {
     const name = this.#name;
-    this.#stored = openRows(sql, name);
+    this.#sqlTable = openRows(sql, name);
     this.#delete = sql.prepare(`DELETE FROM ${name} WHERE position = ?`);
-    this.#changed = new Set();
+    this.#changedPositions = new Set();
     this.#frozen = [];
-    this.#written = this.#last = this.dataBytes = 0;
+    this.#writtenCount = this.#lastPosition = this.dataBytes = 0;
     this.#rows = new Map();
-    for (const { position, data, tenant } of this.#stored.select()) {
-      this.#hold([Number(position), fromUint8Array(data as Uint8Array), Number(tenant)]);
+    for (const { position, data, tenant } of this.#sqlTable.select()) {
+      this.#addToMemory([Number(position), fromUint8Array(data as Uint8Array), Number(tenant)]);
     }
     this.loaded();
   }
 
   freeze(): void {
-    for (const [position] of this.#frozen) this.#changed.add(position);
-    this.#frozen = [...this.#changed].map((position) => [position, this.#rows.get(position)]);
-    this.#changed = new Set();
-    this.#written = 0;
+    for (const [position] of this.#frozen) this.#changedPositions.add(position);
+    this.#frozen = [...this.#changedPositions].map((
+      position,
+    ) => [position, this.#rows.get(position)]);
+    this.#changedPositions = new Set();
+    this.#writtenCount = 0;
   }
 
   writeSome(): boolean {
-    const stop = Math.min(this.#frozen.length, this.#written + ROWS_PER_WRITE);
-    for (let bytes = 0; this.#written < stop && bytes < BYTES_PER_WRITE; this.#written++) {
-      const [position, row] = this.#frozen[this.#written];
+    const stop = Math.min(this.#frozen.length, this.#writtenCount + ROWS_PER_WRITE);
+    for (
+      let bytes = 0;
+      this.#writtenCount < stop && bytes < BYTES_PER_WRITE;
+      this.#writtenCount++
+    ) {
+      const [position, row] = this.#frozen[this.#writtenCount];
       bytes += row?.[1].length ?? 0;
       if (row === undefined) this.#delete!.run(position);
-      else this.#stored!.put(position, toBuffer(row[1]), row[2]);
+      else this.#sqlTable!.put(position, toBuffer(row[1]), row[2]);
     }
-    return this.#written === this.#frozen.length;
+    return this.#writtenCount === this.#frozen.length;
   }
 
   rewind(): void {
-    this.#written = 0;
+    this.#writtenCount = 0;
   }
 
   committed(): void {
     this.#frozen = [];
-    this.#written = 0;
+    this.#writtenCount = 0;
   }
 }
 

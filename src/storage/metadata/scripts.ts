@@ -7,7 +7,7 @@ import { type Row, RowsTable } from "./rows_table.ts";
 const ROW_BYTES = 200;
 const SHA1_LENGTH = 40;
 /** The prefix of the row of a script that was only sent with EVAL, and never loaded. */
-const EVALUATED = "~";
+const EVALUATED_PREFIX = "~";
 
 /** How a script became known. Those from before version 8 count as loaded. */
 export type ScriptOrigin = "loaded" | "evaluated";
@@ -54,7 +54,7 @@ export class ScriptsTable extends RowsTable {
   constructor(bytesMax: number) {
     super("script");
     this.bytesMax = bytesMax;
-    this.loaded = () => this.#take();
+    this.loaded = () => this.#rebuildPools();
   }
 
   get bytes(): number {
@@ -68,10 +68,11 @@ export class ScriptsTable extends RowsTable {
 
   /** The number of a tenant's scripts, and their approximate memory in bytes. */
   usage(tenant: TenantId): { readonly count: number; readonly bytes: number } {
-    const [a, b] = Object.values(this.#pools).map(({ tenants }) => tenants.get(tenant));
+    const loaded = this.#pools.loaded.tenants.get(tenant);
+    const evaluated = this.#pools.evaluated.tenants.get(tenant);
     return {
-      count: (a?.scripts.size ?? 0) + (b?.scripts.size ?? 0),
-      bytes: (a?.bytes ?? 0) + (b?.bytes ?? 0),
+      count: (loaded?.scripts.size ?? 0) + (evaluated?.scripts.size ?? 0),
+      bytes: (loaded?.bytes ?? 0) + (evaluated?.bytes ?? 0),
     };
   }
 
@@ -85,10 +86,10 @@ export class ScriptsTable extends RowsTable {
 
   /** Adds a script that the tenant does not have yet. */
   add(tenant: TenantId, sha1: Bytes, text: Bytes, origin: ScriptOrigin = "loaded"): void {
-    const data = (origin === "loaded" ? "" : EVALUATED) + sha1 + text;
+    const data = (origin === "loaded" ? "" : EVALUATED_PREFIX) + sha1 + text;
     const position = this.append(data, tenant);
     // As a slice of its row, the text is in memory only once.
-    this.#hold(scriptOf([position, data, tenant]), position);
+    this.#addToPool(scriptOf([position, data, tenant]), position);
     const pool = this.#pools[origin];
     while (pool.bytes > this.bytesMax) {
       const largest = [...pool.tenants.values()]
@@ -107,48 +108,50 @@ export class ScriptsTable extends RowsTable {
   renew(tenant: TenantId, sha1: Bytes, origin: ScriptOrigin): void {
     const pool = this.#pools.evaluated;
     if (origin === "evaluated" && pool.bytes <= this.bytesMax / 2) return;
-    const own = pool.tenants.get(tenant);
-    const text = own?.scripts.get(sha1)?.text;
+    const tenantScripts = pool.tenants.get(tenant);
+    const text = tenantScripts?.scripts.get(sha1)?.text;
     if (text === undefined) return;
-    this.#remove(pool, own!, sha1);
+    this.#remove(pool, tenantScripts!, sha1);
     this.add(tenant, sha1, text, origin);
   }
 
   /** Deletes all scripts of a tenant. */
   clear(tenant: TenantId): void {
     for (const pool of Object.values(this.#pools)) {
-      const own = pool.tenants.get(tenant);
-      for (const sha1 of own?.scripts.keys() ?? []) this.#remove(pool, own!, sha1);
+      const tenantScripts = pool.tenants.get(tenant);
+      for (const sha1 of tenantScripts?.scripts.keys() ?? []) {
+        this.#remove(pool, tenantScripts!, sha1);
+      }
       pool.tenants.delete(tenant);
     }
   }
 
-  #hold({ tenant, sha1, text, origin }: StoredScript, position: number): void {
+  #addToPool({ tenant, sha1, text, origin }: StoredScript, position: number): void {
     const pool = this.#pools[origin];
-    const own = pool.tenants.get(tenant) ?? new TenantScripts(tenant);
-    pool.tenants.set(tenant, own);
-    own.scripts.set(sha1, { position, text });
-    own.bytes += ROW_BYTES + text.length;
+    const tenantScripts = pool.tenants.get(tenant) ?? new TenantScripts(tenant);
+    pool.tenants.set(tenant, tenantScripts);
+    tenantScripts.scripts.set(sha1, { position, text });
+    tenantScripts.bytes += ROW_BYTES + text.length;
     pool.bytes += ROW_BYTES + text.length;
   }
 
-  #remove(pool: Pool, own: TenantScripts, sha1: Bytes): void {
-    const { position, text } = own.scripts.get(sha1)!;
-    own.scripts.delete(sha1);
-    own.bytes -= ROW_BYTES + text.length;
+  #remove(pool: Pool, tenantScripts: TenantScripts, sha1: Bytes): void {
+    const { position, text } = tenantScripts.scripts.get(sha1)!;
+    tenantScripts.scripts.delete(sha1);
+    tenantScripts.bytes -= ROW_BYTES + text.length;
     pool.bytes -= ROW_BYTES + text.length;
     this.delete(position);
   }
 
   /** Rebuilds the pools from the rows, after another state.db was loaded. */
-  #take(): void {
+  #rebuildPools(): void {
     this.#pools = { loaded: new Pool(), evaluated: new Pool() };
-    for (const row of this.rows) this.#hold(scriptOf(row), row[0]);
+    for (const row of this.rows) this.#addToPool(scriptOf(row), row[0]);
   }
 }
 
 function scriptOf([, data, tenant]: Row): StoredScript {
-  const start = data.startsWith(EVALUATED) ? EVALUATED.length : 0;
+  const start = data.startsWith(EVALUATED_PREFIX) ? EVALUATED_PREFIX.length : 0;
   return {
     tenant,
     sha1: data.slice(start, start + SHA1_LENGTH),

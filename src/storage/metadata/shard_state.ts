@@ -157,8 +157,8 @@ export function slotsOf(runs: readonly SlotRun[], shard: ShardId): SlotRange[] {
   const ranges: [number, number][] = [];
   for (const [first, last, owner] of runs) {
     if (owner !== shard) continue;
-    const before = ranges.at(-1);
-    if (before?.[1] === first - 1) before[1] = last;
+    const previous = ranges.at(-1);
+    if (previous?.[1] === first - 1) previous[1] = last;
     else ranges.push([first, last]);
   }
   return ranges;
@@ -208,11 +208,11 @@ export function withClaims(
   claims: readonly SlotRun[],
   keeper?: ShardId,
 ): readonly SlotRun[] {
-  let changed: SlotRun[] | undefined;
+  let newRuns: SlotRun[] | undefined;
   for (const [first, last, owner, epoch] of claims) {
     for (let slot = first; slot <= last;) {
-      const at = runIndexOf(changed ?? runs, slot);
-      const [from, to, oldOwner, oldEpoch] = (changed ?? runs)[at];
+      const at = runIndexOf(newRuns ?? runs, slot);
+      const [from, to, oldOwner, oldEpoch] = (newRuns ?? runs)[at];
       const end = Math.min(to, last);
       if (oldEpoch < epoch && oldOwner !== keeper) {
         const parts: SlotRun[] = [
@@ -220,17 +220,18 @@ export function withClaims(
           [slot, end, owner, epoch],
           [end + 1, to, oldOwner, oldEpoch],
         ];
-        changed ??= [...runs];
-        changed.splice(at, 1);
-        for (const part of parts.reverse()) if (part[0] <= part[1]) changed.splice(at, 0, part);
+        newRuns ??= [...runs];
+        newRuns.splice(at, 1);
+        for (const part of parts.reverse()) if (part[0] <= part[1]) newRuns.splice(at, 0, part);
       }
       slot = end + 1;
     }
   }
-  return changed === undefined ? runs : joined(changed);
+  return newRuns === undefined ? runs : mergeAdjacentRuns(newRuns);
 }
 
-function joined(runs: readonly SlotRun[]): SlotRun[] {
+/** Merges neighbouring runs that have the same owner and epoch. */
+function mergeAdjacentRuns(runs: readonly SlotRun[]): SlotRun[] {
   const result: SlotRun[] = [];
   for (const [first, last, owner, epoch] of runs) {
     const isSame = result.at(-1)?.[2] === owner && result.at(-1)?.[3] === epoch;

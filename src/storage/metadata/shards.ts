@@ -49,7 +49,9 @@ export class ShardTable {
       const json = this.#settings.find(PREFIX + name);
       return json === undefined ? [] : [[name, JSON.parse(utf8Decode(json))]];
     });
-    this.#take(stored.length === 0 ? NO_SHARDS : { ...NO_SHARDS, ...Object.fromEntries(stored) });
+    this.#adoptState(
+      stored.length === 0 ? NO_SHARDS : { ...NO_SHARDS, ...Object.fromEntries(stored) },
+    );
   }
 
   update(changes: Partial<ShardState>): void {
@@ -59,7 +61,7 @@ export class ShardTable {
     for (const [name, value] of Object.entries(changes)) {
       this.#settings.set(PREFIX + name, utf8Encode(JSON.stringify(value)));
     }
-    this.#take({ ...this.state, ...changes });
+    this.#adoptState({ ...this.state, ...changes });
   }
 
   /** Clears the optional fields, which applied to an earlier membership in a sharded cluster. */
@@ -78,12 +80,14 @@ export class ShardTable {
     assert(this.state.hidden.includes(slots), "the hidden slots are of the present state");
     const phase = changes?.phase ?? slots.phase;
     assert(slots.phase !== "discarded" || phase === "discarded", "discarded keys never return");
-    const after = changes === undefined ? [] : [{ ...slots, ...changes }];
-    this.update({ hidden: this.state.hidden.flatMap((each) => each === slots ? after : [each]) });
+    const replacement = changes === undefined ? [] : [{ ...slots, ...changes }];
+    this.update({
+      hidden: this.state.hidden.flatMap((each) => each === slots ? replacement : [each]),
+    });
   }
 
   /** Adopts a state, and recomputes the fields that are derived from it. */
-  #take(state: ShardState): void {
+  #adoptState(state: ShardState): void {
     const wasOutside = this.isOutside;
     const { self, roster, moves, hidden } = this.state = state;
     this.isSharded = self !== "" && (roster.shards.length > 1 || !isInRoster(state, self));
@@ -134,8 +138,8 @@ export class ShardTable {
   /** Records that a database was emptied. A move that had loaded keys into it must restart. */
   emptied(db: number): void {
     for (const slots of this.state.hidden) {
-      const { [db]: lost, ...counts } = slots.counts;
-      if (lost === undefined) continue;
+      const { [db]: emptiedCounts, ...counts } = slots.counts;
+      if (emptiedCounts === undefined) continue;
       // Only the removal of a tenant empties a database while a move is complete.
       const phase = slots.phase === "loading" ? "discarded" : slots.phase;
       this.updateHidden(slots, { counts, phase });

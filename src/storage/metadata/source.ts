@@ -28,8 +28,8 @@ export interface SourceState {
 }
 
 /** The name of the setting that holds the state. No CONFIG parameter has this name. */
-const NAME = "\0source";
-const NONE: SourceState = {
+const SETTING_NAME = "\0source";
+const NO_SOURCE: SourceState = {
   run: 0,
   host: "",
   port: 0,
@@ -47,12 +47,12 @@ const NONE: SourceState = {
  */
 export class SourceTable extends JsonSetting<SourceState> {
   constructor(settings: SettingsTable) {
-    super(settings, NAME, NONE);
+    super(settings, SETTING_NAME, NO_SOURCE);
   }
 
   /** Whether REPLICAOF was ever used, including REPLICAOF NO ONE. */
   get isSet(): boolean {
-    return this.state !== NONE;
+    return this.state !== NO_SOURCE;
   }
 
   /** Whether the cluster is a replica of another server. */
@@ -63,6 +63,6 @@ export class SourceTable extends JsonSetting<SourceState> {
   /** The cluster has no source from now on. */
   leave(): void {
     const { run, loads } = this.state;
-    this.update({ ...NONE, run: run + 1, loads });
+    this.update({ ...NO_SOURCE, run: run + 1, loads });
   }
 }

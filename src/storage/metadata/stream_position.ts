@@ -22,8 +22,8 @@ export interface StreamPosition {
 }
 
 /** The name of the setting that holds the position. No CONFIG parameter has this name. */
-const NAME = "\0stream";
-const NONE: StreamPosition = { run: 0, isOn: false, offset: 0, db: -1, syncs: 0, usedAtMs: 0 };
+const SETTING_NAME = "\0stream";
+const NO_STREAM: StreamPosition = { run: 0, isOn: false, offset: 0, db: -1, syncs: 0, usedAtMs: 0 };
 
 /**
  * The stream's offset is replicated state, so every node counts the same bytes for the same
@@ -31,7 +31,7 @@ const NONE: StreamPosition = { run: 0, isOn: false, offset: 0, db: -1, syncs: 0,
  */
 export class StreamTable extends JsonSetting<StreamPosition> {
   constructor(settings: SettingsTable) {
-    super(settings, NAME, NONE);
+    super(settings, SETTING_NAME, NO_STREAM);
   }
 
   /** Whether a replica may be connected. It receives applied entries, so they must be durable. */

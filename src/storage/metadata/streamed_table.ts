@@ -21,13 +21,13 @@ export abstract class StreamedTable implements SideTable {
   readonly #name: SideTableName;
   /** The changes of the next transaction; undefined deletes a value. */
   readonly #frozen = new Map<number, Encoder | undefined>();
-  #deleted: number[] = [];
+  #deletedNumbers: number[] = [];
   /** The highest number so far. */
-  #last = 0;
-  /** The unused numbers up to `#last`. */
-  #unused: number[] = [];
+  #lastNumber = 0;
+  /** The unused numbers up to `#lastNumber`. */
+  #unusedNumbers: number[] = [];
   #writes: Iterator<number> | undefined;
-  #stored: CheckedTable | undefined;
+  #sqlTable: CheckedTable | undefined;
   #delete: SqlStatement | undefined;
 
   constructor(name: SideTableName) {
@@ -42,46 +42,46 @@ export abstract class StreamedTable implements SideTable {
 
   /** A positive number that no value has. */
   protected newNumber(): number {
-    return this.#unused.pop() ?? ++this.#last;
+    return this.#unusedNumbers.pop() ?? ++this.#lastNumber;
   }
 
   protected delete(number: number): void {
-    this.#deleted.push(number);
-    this.#unused.push(number);
+    this.#deletedNumbers.push(number);
+    this.#unusedNumbers.push(number);
   }
 
   load(sql: SqlDatabase): void {
-    this.#stored = openRows(sql, this.#name);
+    this.#sqlTable = openRows(sql, this.#name);
     this.#delete = sql.prepare(`DELETE FROM ${this.#name} WHERE position >= ? AND position < ?`);
-    this.#deleted = [];
-    this.#unused = [];
-    this.#last = 0;
+    this.#deletedNumbers = [];
+    this.#unusedNumbers = [];
+    this.#lastNumber = 0;
     this.committed();
-    this.loaded(this.#read());
+    this.loaded(this.#readValues());
   }
 
-  *#read(): Generator<readonly [number: number, parts: Bytes[]]> {
+  *#readValues(): Generator<readonly [number: number, parts: Bytes[]]> {
     let parts: Bytes[] = [];
-    for (const { position, data } of this.#stored!.iterate("ORDER BY position")) {
+    for (const { position, data } of this.#sqlTable!.iterate("ORDER BY position")) {
       const number = Math.floor(Number(position) / ROWS_PER_VALUE);
-      if (number > this.#last) {
-        if (parts.length > 0) yield [this.#last, parts];
+      if (number > this.#lastNumber) {
+        if (parts.length > 0) yield [this.#lastNumber, parts];
         parts = [];
-        while (++this.#last < number) this.#unused.push(this.#last);
+        while (++this.#lastNumber < number) this.#unusedNumbers.push(this.#lastNumber);
       }
       parts.push(takeFromSql(data));
     }
-    if (parts.length > 0) yield [this.#last, parts];
+    if (parts.length > 0) yield [this.#lastNumber, parts];
   }
 
   freeze(): void {
-    for (const number of this.#deleted.splice(0)) this.#frozen.set(number, undefined);
+    for (const number of this.#deletedNumbers.splice(0)) this.#frozen.set(number, undefined);
     for (const [number, encode] of this.takeChanged()) this.#frozen.set(number, encode);
     this.rewind();
   }
 
   writeSome(): boolean {
-    this.#writes ??= this.#write();
+    this.#writes ??= this.#writeFrozen();
     for (let rows = 0, bytes = 0; rows < ROWS_PER_WRITE && bytes < BYTES_PER_WRITE; rows++) {
       const written = this.#writes.next();
       if (written.done) return true;
@@ -91,7 +91,7 @@ export abstract class StreamedTable implements SideTable {
   }
 
   /** Yields the bytes of each statement that it has run. */
-  *#write(): Generator<number> {
+  *#writeFrozen(): Generator<number> {
     for (const [number, encode] of this.#frozen) {
       let position = number * ROWS_PER_VALUE;
       this.#delete!.run(position, position + ROWS_PER_VALUE);
@@ -100,7 +100,7 @@ export abstract class StreamedTable implements SideTable {
         for (let at = 0; at < part.length; at += BYTES_PER_WRITE) {
           const text = part.slice(at, at + BYTES_PER_WRITE);
           const data = toBuffer(text);
-          this.#stored!.put(position++, data, DEFAULT_TENANT);
+          this.#sqlTable!.put(position++, data, DEFAULT_TENANT);
           freeSql(data);
           yield text.length;
         }

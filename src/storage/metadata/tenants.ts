@@ -67,11 +67,12 @@ export class TenantsTable extends NamedTable<TenantDefinition> {
   readonly #byHash = new Map<Bytes, TenantDefinition>();
   readonly #tenants = new Map<TenantId, Tenant>([[DEFAULT_TENANT, THE_DEFAULT_TENANT]]);
   /** The last result of `of`, because most commands have the same tenant as the previous one. */
-  #latest = THE_DEFAULT_TENANT;
+  #lastLookup = THE_DEFAULT_TENANT;
 
   constructor() {
     super("tenant");
-    this.changed = (name, before) => name === undefined ? this.#loaded() : this.#set(name, before);
+    this.changed = (name, before) =>
+      name === undefined ? this.#reindexAll() : this.#onTenantChanged(name, before);
   }
 
   get all(): Iterable<TenantDefinition> {
@@ -79,10 +80,10 @@ export class TenantsTable extends NamedTable<TenantDefinition> {
   }
 
   of(id: TenantId): Tenant {
-    if (id !== this.#latest.id) {
-      this.#latest = this.#tenants.get(id) ?? makeTenant(id, /* exists */ false);
+    if (id !== this.#lastLookup.id) {
+      this.#lastLookup = this.#tenants.get(id) ?? makeTenant(id, /* exists */ false);
     }
-    return this.#latest;
+    return this.#lastLookup;
   }
 
   withId(id: TenantId): TenantDefinition | undefined {
@@ -94,15 +95,15 @@ export class TenantsTable extends NamedTable<TenantDefinition> {
     return this.#byHash.get(hash);
   }
 
-  #loaded(): void {
-    for (const tenant of this.all) this.#forget(tenant);
+  #reindexAll(): void {
+    for (const tenant of this.all) this.#unindex(tenant);
     this.#byHash.clear();
     for (const name of this.names) this.#index(this.find(name)!);
     for (const listener of this.listeners) listener();
   }
 
-  #set(name: Bytes, before: TenantDefinition | undefined): void {
-    if (before !== undefined) this.#forget(before);
+  #onTenantChanged(name: Bytes, before: TenantDefinition | undefined): void {
+    if (before !== undefined) this.#unindex(before);
     const after = this.find(name);
     if (after !== undefined) this.#index(after);
     for (const id of new Set([before?.id, after?.id])) {
@@ -111,16 +112,16 @@ export class TenantsTable extends NamedTable<TenantDefinition> {
     }
   }
 
-  #forget({ id, credentials }: TenantDefinition): void {
+  #unindex({ id, credentials }: TenantDefinition): void {
     this.#byId.delete(id);
     this.#tenants.delete(id);
-    this.#latest = THE_DEFAULT_TENANT;
+    this.#lastLookup = THE_DEFAULT_TENANT;
     for (const { hash } of credentials) this.#byHash.delete(hash);
   }
 
   #index(tenant: TenantDefinition): void {
-    this.#latest = makeTenant(tenant.id, /* exists */ true, tenant);
-    this.#tenants.set(tenant.id, this.#latest);
+    this.#lastLookup = makeTenant(tenant.id, /* exists */ true, tenant);
+    this.#tenants.set(tenant.id, this.#lastLookup);
     this.#byId.set(tenant.id, tenant);
     for (const { hash } of tenant.credentials) this.#byHash.set(hash, tenant);
   }

@@ -3,7 +3,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import type { RedisOperations } from "../redis_operations.ts";
 import type { NamedTable } from "./named_table.ts";
 
-const NAME = "\0timelines";
+const SETTING_NAME = "\0timelines";
 /** The number of timelines kept. Positions of earlier timelines count as too old. */
 const TIMELINES_MAX = 64;
 
@@ -28,14 +28,14 @@ const VERSIONS_PER_MS = 1000;
 const WALL_MS_MAX = Date.UTC(2200, 0);
 
 /** The index of a timeline's first entry, and the position of that entry. */
-type Start = readonly [index: number, position: number];
+type TimelineStart = readonly [index: number, position: number];
 
-interface Stored {
-  readonly starts: readonly Start[];
+interface StoredTimelines {
+  readonly starts: readonly TimelineStart[];
   readonly skippedVersions: number;
 }
 
-const FIRST: Stored = { starts: [[0, 0]], skippedVersions: 0 };
+const INITIAL_TIMELINES: StoredTimelines = { starts: [[0, 0]], skippedVersions: 0 };
 
 /**
  * Converts between the indexes of the log and the positions that clients see. Indexes and positions
@@ -45,7 +45,7 @@ const FIRST: Stored = { starts: [[0, 0]], skippedVersions: 0 };
  */
 export class Timelines {
   readonly #settings: NamedTable<Bytes>;
-  #stored = FIRST;
+  #stored = INITIAL_TIMELINES;
 
   constructor(settings: NamedTable<Bytes>) {
     this.#settings = settings;
@@ -53,8 +53,8 @@ export class Timelines {
 
   /** Reads the timelines from the settings, after another state.db was loaded. */
   load(): void {
-    const json = this.#settings.find(NAME);
-    this.#stored = json === undefined ? FIRST : JSON.parse(json);
+    const json = this.#settings.find(SETTING_NAME);
+    this.#stored = json === undefined ? INITIAL_TIMELINES : JSON.parse(json);
   }
 
   /** Earlier entries have no known position. */
@@ -93,14 +93,14 @@ export class Timelines {
   start(ops: Pick<RedisOperations, "applied" | "skipVersions">, index: number, wallMs = 0): void {
     assert(index > 0 && index <= ops.applied.index + 1, "a timeline starts within the log");
     const ms = Math.floor(Math.min(wallMs, WALL_MS_MAX));
-    const last = this.positionOf(ops.applied.index);
-    const position = Math.max(last + POSITION_GAP, ms * POSITIONS_PER_MS);
+    const lastPosition = this.positionOf(ops.applied.index);
+    const position = Math.max(lastPosition + POSITION_GAP, ms * POSITIONS_PER_MS);
     const kept = this.#stored.starts.filter(([first]) => first < index);
     this.#stored = {
       starts: [...kept, [index, position] as const].slice(-TIMELINES_MAX),
       skippedVersions: this.skippedVersions + ops.skipVersions(VERSION_GAP, ms * VERSIONS_PER_MS),
     };
-    this.#settings.set(NAME, JSON.stringify(this.#stored));
-    assert(this.indexOf(last + 1) === undefined, "I8: the next position is never given");
+    this.#settings.set(SETTING_NAME, JSON.stringify(this.#stored));
+    assert(this.indexOf(lastPosition + 1) === undefined, "I8: the next position is never given");
   }
 }
