@@ -35,7 +35,7 @@ const ESTIMATES = {
 
 export type Estimated = keyof typeof ESTIMATES;
 
-export function estimate(thing: Estimated, version: number): number {
+export function estimate(item: Estimated, version: number): number {
   if (version < SINCE.countedCopies) return 0;
-  return ESTIMATES[thing].at(version < SINCE.lowerEstimates ? 0 : -1)!;
+  return ESTIMATES[item].at(version < SINCE.lowerEstimates ? 0 : -1)!;
 }

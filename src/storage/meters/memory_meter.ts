@@ -8,12 +8,12 @@ import type { MemoryPressure } from "./memory_pressure.ts";
 export const ITEM_BYTES = 64;
 /**
  * Values up to this size are charged at every change, without tracking which ones were already
- * charged, as long as the command has kept less than `FEW_BYTES`.
+ * charged, as long as the command has kept less than `UNTRACKED_BYTES_MAX`.
  */
 export const SMALL_BYTES = 2048;
-const FEW_BYTES = 64 * 1024;
+const UNTRACKED_BYTES_MAX = 64 * 1024;
 /** `onLarge` is called when the memory charged to a write reaches this size. */
-const HEAVY_BYTES = 4 * 1024 * 1024;
+const LARGE_WRITE_BYTES = 4 * 1024 * 1024;
 
 /**
  * The command memory limit of a node with 256 MB. The checks of new names and `needWithinLimit` use
@@ -54,16 +54,16 @@ export class MemoryMeter {
   /** Whether a command is being metered: from `begin` to `end`. */
   #isCounting = false;
   /** The memory limit of the running command. */
-  #max = Infinity;
+  #maxBytes = Infinity;
   #scriptBytes = 0;
   /** The configured limit of the log entry, from `beginEntry`. */
   #limitBytes = Infinity;
   /** The state machine version of the log entry. */
   #version = 0;
   /** The bytes already charged in this log entry for each changed value. */
-  readonly #values = new Map<number | string, number>();
-  /** Like `#values`, for keys. Nested by database because a combined ID would copy the name. */
-  readonly #keys = new Map<number, Map<Bytes, number>>();
+  readonly #chargedValues = new Map<number | string, number>();
+  /** Like `#chargedValues`, for keys. Nested by database: a combined ID would copy the name. */
+  readonly #chargedKeys = new Map<number, Map<Bytes, number>>();
   readonly #pressure: MemoryPressure;
 
   /** Every counted allocation is also reported to `pressure`. */
@@ -75,8 +75,8 @@ export class MemoryMeter {
   beginEntry(version: number, limitBytes: number): void {
     this.#version = version;
     this.#limitBytes = limitBytes;
-    if (this.#values.size > 0) this.#values.clear();
-    if (this.#keys.size > 0) this.#keys.clear();
+    if (this.#chargedValues.size > 0) this.#chargedValues.clear();
+    if (this.#chargedKeys.size > 0) this.#chargedKeys.clear();
   }
 
   /** Starts metering a command that may use `maxBytes`. */
@@ -84,7 +84,7 @@ export class MemoryMeter {
     this.#isCounting = true;
     this.isWriting = isWriting;
     this.#pressure.readBytes = isWriting ? undefined : 0;
-    this.#max = maxBytes;
+    this.#maxBytes = maxBytes;
     this.kept = this.held = this.peak = 0;
     this.#scriptBytes = 0;
   }
@@ -98,14 +98,14 @@ export class MemoryMeter {
   aside<T>(maxBytes: number, run: () => T): T {
     const { isWriting, kept, held, peak } = this;
     const isCounting = this.#isCounting;
-    const max = this.#max;
+    const savedMaxBytes = this.#maxBytes;
     const scriptBytes = this.#scriptBytes;
     const { readBytes } = this.#pressure;
     this.begin(maxBytes, /* isWriting */ false);
     try {
       return run();
     } finally {
-      this.begin(max, isWriting);
+      this.begin(savedMaxBytes, isWriting);
       [this.#isCounting, this.#scriptBytes] = [isCounting, scriptBytes];
       this.#pressure.readBytes = readBytes;
       [this.kept, this.held, this.peak] = [kept, held, peak];
@@ -123,10 +123,10 @@ export class MemoryMeter {
   /** Runs removals without a limit, because removing is how a client fixes an oversized key. */
   freeing<T>(run: () => T): T {
     const { kept, held, peak } = this;
-    const max = this.#max;
-    this.#max = Infinity;
+    const savedMaxBytes = this.#maxBytes;
+    this.#maxBytes = Infinity;
     const result = run();
-    [this.#max, this.kept, this.held, this.peak] = [max, kept, held, peak];
+    [this.#maxBytes, this.kept, this.held, this.peak] = [savedMaxBytes, kept, held, peak];
     return result;
   }
 
@@ -145,31 +145,31 @@ export class MemoryMeter {
   /** Charges a changed value once per log entry, at the largest size that the value reaches. */
   keepValue(id: number | string, bytes: number): void {
     if (!this.isWriting) return;
-    if (bytes <= SMALL_BYTES && this.kept < FEW_BYTES) return this.keep(bytes);
-    this.#keepOnce(this.#values, id, bytes);
+    if (bytes <= SMALL_BYTES && this.kept < UNTRACKED_BYTES_MAX) return this.keep(bytes);
+    this.#keepOnce(this.#chargedValues, id, bytes);
   }
 
-  #keepOnce<Id>(counted: Map<Id, number>, id: Id, bytes: number): void {
-    const before = counted.get(id) ?? 0;
-    if (bytes <= before) return;
-    counted.set(id, bytes);
-    this.keep(bytes - before);
+  #keepOnce<Id>(charged: Map<Id, number>, id: Id, bytes: number): void {
+    const chargedBytes = charged.get(id) ?? 0;
+    if (bytes <= chargedBytes) return;
+    charged.set(id, bytes);
+    this.keep(bytes - chargedBytes);
   }
 
   /** Like `keepValue`, for a key whose row holds a string of `bytes`. */
   keepKey(db: number, key: Bytes, bytes: number): void {
     const total = ITEM_BYTES + key.length + bytes;
-    if (total <= SMALL_BYTES && this.kept < FEW_BYTES) return this.keep(total);
+    if (total <= SMALL_BYTES && this.kept < UNTRACKED_BYTES_MAX) return this.keep(total);
     if (!this.isWriting) return;
-    if (!this.#keys.has(db)) this.#keys.set(db, new Map());
-    this.#keepOnce(this.#keys.get(db)!, key, total);
+    if (!this.#chargedKeys.has(db)) this.#chargedKeys.set(db, new Map());
+    this.#keepOnce(this.#chargedKeys.get(db)!, key, total);
   }
 
   /** Charges a deleted key, unless this entry already has. Only the key's name stays in memory. */
   keepDeleted(db: number, key: Bytes): void {
     if (this.#version < SINCE.uncountedValues) return this.keepKey(db, key, 0);
     // Always charge the first deletion: a command with `kept` 0 is assumed to have changed nothing.
-    const isCounted = this.kept > 0 && this.#keys.get(db)?.has(key);
+    const isCounted = this.kept > 0 && this.#chargedKeys.get(db)?.has(key);
     if (!isCounted) this.keep(ITEM_BYTES / 2 + key.length);
   }
 
@@ -196,9 +196,9 @@ export class MemoryMeter {
     }
   }
 
-  #nameBytesMax(byte: Estimated): number {
-    if (!this.isWriting || this.#max === Infinity) return Infinity;
-    return Math.floor(Math.max(LIMIT_BYTES_MIN, this.#limitBytes) / estimate(byte, this.#version));
+  #nameBytesMax(item: Estimated): number {
+    if (!this.isWriting || this.#maxBytes === Infinity) return Infinity;
+    return Math.floor(Math.max(LIMIT_BYTES_MIN, this.#limitBytes) / estimate(item, this.#version));
   }
 
   #refuseName(name: Bytes, remedy: string): never {
@@ -217,7 +217,7 @@ export class MemoryMeter {
   /** Checks that there is space for a value that is loaded into the cache and can be evicted. */
   needValue(id: number, bytes: number): void {
     if (bytes <= SMALL_BYTES) return;
-    this.need(Math.max(0, bytes - (this.isWriting ? this.#values.get(id) ?? 0 : 0)));
+    this.need(Math.max(0, bytes - (this.isWriting ? this.#chargedValues.get(id) ?? 0 : 0)));
   }
 
   /** Sets the memory in use by the running script. Pass 0 when the script ends. */
@@ -228,7 +228,7 @@ export class MemoryMeter {
 
   /** Whether `need` would accept `bytes`. */
   allows(bytes: number): boolean {
-    return !this.#isCounting || this.kept + this.held + this.#scriptBytes + bytes <= this.#max;
+    return !this.#isCounting || this.kept + this.held + this.#scriptBytes + bytes <= this.#maxBytes;
   }
 
   /**
@@ -238,10 +238,12 @@ export class MemoryMeter {
   need(bytes: number): void {
     const total = this.kept + this.held + this.#scriptBytes + bytes;
     if (total <= this.peak || !this.#isCounting) return;
-    if (total > this.#max) {
+    if (total > this.#maxBytes) {
       throw new TooMuchMemory("The command needs more memory than it may take");
     }
-    if (total >= HEAVY_BYTES && this.peak < HEAVY_BYTES && this.isWriting) this.onLarge();
+    if (total >= LARGE_WRITE_BYTES && this.peak < LARGE_WRITE_BYTES && this.isWriting) {
+      this.onLarge();
+    }
     this.#pressure.grows(total - this.peak);
     this.peak = total;
   }

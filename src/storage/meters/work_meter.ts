@@ -75,20 +75,20 @@ export class WorkMeter {
   readonly pressure: MemoryPressure = new MemoryPressure();
   readonly memory: MemoryMeter = new MemoryMeter(this.pressure);
   /** The keys that `spendOnce` has already charged for the running write. */
-  readonly #counted = new Set<string>();
-  readonly #steps: number;
+  readonly #chargedKeys = new Set<string>();
+  readonly #stepsPerCall: number;
   #stepsLeft: number;
 
   /** `listener` is called every `steps` steps. A thousand steps take from 0.1 ms to a few ms. */
   constructor(steps = 1024, unitsMax = COMMAND_UNITS_MAX) {
     this.unitsMax = unitsMax;
-    this.#steps = this.#stepsLeft = steps;
+    this.#stepsPerCall = this.#stepsLeft = steps;
   }
 
   step(count = 1): void {
     this.#stepsLeft -= count;
     if (this.#stepsLeft > 0) return;
-    this.#stepsLeft = this.#steps;
+    this.#stepsLeft = this.#stepsPerCall;
     this.listener();
   }
 
@@ -138,21 +138,21 @@ export class WorkMeter {
   list(db: number, count: number, size: number): void {
     this.step(count);
     if (!this.isCalibrated) return this.spendOfTenant(db, count * TENANT_UNITS.listedKey);
-    const isFirst = this.listedKeys < size;
+    const isFirstPass = this.listedKeys < size;
     this.listedKeys += count;
-    this.spend(count * (isFirst ? TENANT_UNITS.firstListedKey : TENANT_UNITS.listedKey));
+    this.spend(count * (isFirstPass ? TENANT_UNITS.firstListedKey : TENANT_UNITS.listedKey));
   }
 
   beginWrite(): void {
     this.broughtBytes = this.listedKeys = 0;
-    if (this.#counted.size > 0) this.#counted.clear();
+    if (this.#chargedKeys.size > 0) this.#chargedKeys.clear();
   }
 
   /** `spendOfTenant`, but once for each key that a write changes. */
   spendOnce(db: number, key: string, units: number): void {
     if (!traitsIn(db).isMetered || this.left === Infinity) return;
-    const { size } = this.#counted;
-    if (this.#counted.add(`${db} ${key}`).size > size) this.spend(units);
+    const { size } = this.#chargedKeys;
+    if (this.#chargedKeys.add(`${db} ${key}`).size > size) this.spend(units);
   }
 
   /**

@@ -34,12 +34,12 @@ export class BtreePage {
   readonly #view: DataView;
   /** The position after the last number read. */
   #at = 0;
-  /** The row id of the cell that `#open` has read. */
+  /** The row id of the cell that `#openCell` has read. */
   #rowId: number | bigint = 0;
   /** The size of that cell's record, including the part on overflow pages. */
   #recordBytes = 0;
   /** Where the part of that record on this page ends. */
-  #end = 0;
+  #localEnd = 0;
 
   constructor(pageBytes: number) {
     this.bytes = new Uint8Array(pageBytes);
@@ -89,11 +89,11 @@ export class BtreePage {
   /** Compares a cell's row id, or the first columns of its index entry, with `key`. */
   compare(cell: number, key: readonly SeekValue[]): number {
     if (this.isTable) return compareNumbers(this.rowId(cell), key[0] as number | bigint);
-    this.#open(cell);
+    this.#openCell(cell);
     const start = this.#at;
-    let valueAt = start + Number(this.#varint());
+    let valueAt = start + Number(this.#readVarint());
     for (let column = 0; column < key.length; column++) {
-      const type = Number(this.#varint());
+      const type = Number(this.#readVarint());
       const order = this.#compareValue(type, valueAt, key[column]);
       if (order !== 0) return order;
       valueAt += sizeOf(type);
@@ -103,31 +103,33 @@ export class BtreePage {
 
   /** The row id of a table's cell. */
   rowId(cell: number): number | bigint {
-    this.#open(cell);
+    this.#openCell(cell);
     return this.#rowId;
   }
 
   /** A column of a cell's record, as a copy. */
   column(cell: number, column: number): Column {
-    this.#open(cell);
+    this.#openCell(cell);
     const start = this.#at;
-    let valueAt = start + Number(this.#varint());
-    for (let before = 0; before < column; before++) valueAt += sizeOf(Number(this.#varint()));
-    const type = Number(this.#varint());
+    let valueAt = start + Number(this.#readVarint());
+    for (let skipped = 0; skipped < column; skipped++) {
+      valueAt += sizeOf(Number(this.#readVarint()));
+    }
+    const type = Number(this.#readVarint());
     const end = valueAt + sizeOf(type);
-    if (type === 0 || !(end <= this.#end)) return null;
-    if (type < FIRST_BLOB) return this.#number(type, valueAt);
+    if (type === 0 || !(end <= this.#localEnd)) return null;
+    if (type < FIRST_BLOB) return this.#readNumber(type, valueAt);
     const bytes = this.bytes.slice(valueAt, end);
     return type % 2 === 0 ? bytes : fromUint8Array(bytes);
   }
 
   /** The first overflow page of a cell, and their number. Undefined if it has none. */
   overflow(cell: number): { readonly first: number; readonly count: number } | undefined {
-    this.#open(cell);
-    const bytes = this.#recordBytes - (this.#end - this.#at);
+    this.#openCell(cell);
+    const bytes = this.#recordBytes - (this.#localEnd - this.#at);
     if (bytes === 0) return undefined;
     const count = Math.ceil(bytes / (this.bytes.length - POINTER_BYTES));
-    return { first: this.#view.getUint32(this.#end), count };
+    return { first: this.#view.getUint32(this.#localEnd), count };
   }
 
   #cellAt(cell: number): number {
@@ -135,24 +137,24 @@ export class BtreePage {
   }
 
   /** Reads the head of a cell, up to its record. */
-  #open(cell: number): void {
+  #openCell(cell: number): void {
     const { isLeaf, isTable, bytes: { length } } = this;
     this.#at = this.#cellAt(cell) + (isLeaf ? 0 : POINTER_BYTES);
-    const bytes = this.#recordBytes = isTable && !isLeaf ? 0 : Number(this.#varint());
-    if (isTable) this.#rowId = this.#varint();
+    const bytes = this.#recordBytes = isTable && !isLeaf ? 0 : Number(this.#readVarint());
+    if (isTable) this.#rowId = this.#readVarint();
     // SQLite's formulas for the part of a record that stays on the page (section 1.6: X, M and K).
     const localMax = isTable ? length - 35 : ((length - 12) * 64 / 255 | 0) - 23;
     if (bytes <= localMax) {
-      this.#end = this.#at + bytes;
+      this.#localEnd = this.#at + bytes;
       return;
     }
     const localMin = ((length - 12) * 32 / 255 | 0) - 23;
     const local = localMin + (bytes - localMin) % (length - POINTER_BYTES);
-    this.#end = this.#at + (local <= localMax ? local : localMin);
+    this.#localEnd = this.#at + (local <= localMax ? local : localMin);
   }
 
   /** Reads a big-endian varint: up to eight bytes of 7 bits, and a ninth of 8 bits. */
-  #varint(): number | bigint {
+  #readVarint(): number | bigint {
     let value = 0;
     for (let count = 0; count < 7; count++) {
       const byte = this.bytes[this.#at++];
@@ -165,7 +167,7 @@ export class BtreePage {
   }
 
   /** Reads the value of a numeric serial type. */
-  #number(type: number, at: number): number | bigint {
+  #readNumber(type: number, at: number): number | bigint {
     // The serial types 8 and 9 are the constants 0 and 1.
     if (type > REAL) return type - 8;
     if (type === REAL) return this.#view.getFloat64(at);
@@ -181,14 +183,14 @@ export class BtreePage {
   #compareValue(type: number, at: number, value: SeekValue): number {
     const isNumber = typeof value === "number" || typeof value === "bigint";
     if (type === 0 || (type < FIRST_BLOB && !isNumber)) return -1;
-    if (isNumber) return type < FIRST_BLOB ? compareNumbers(this.#number(type, at), value) : 1;
+    if (isNumber) return type < FIRST_BLOB ? compareNumbers(this.#readNumber(type, at), value) : 1;
     const isText = typeof value === "string";
     if (isText !== (type % 2 === 1)) return isText ? 1 : -1;
     const length = sizeOf(type);
     const common = Math.min(length, value.length);
     for (let i = 0; i < common; i++) {
       // The rest of a long name is on other pages.
-      if (at + i >= this.#end) return 0;
+      if (at + i >= this.#localEnd) return 0;
       const order = this.bytes[at + i] - (isText ? value.charCodeAt(i) : value[i]);
       if (order !== 0) return order;
     }

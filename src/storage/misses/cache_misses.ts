@@ -74,10 +74,10 @@ export class CacheMisses {
     this.#work?.step(STATEMENT_STEPS + Math.abs(seek.count) + this.#owedSteps);
     const loader = this.#loader;
     if (loader === undefined) return statement();
-    const begun = loader.beginRead();
+    const startMs = loader.beginRead();
     const result = statement();
     const rows = Math.abs(seek.count) + Math.floor((bytesOf?.(result) ?? 0) / ROW_BYTES);
-    const waitedMs = loader.endRead(begun, rows);
+    const waitedMs = loader.endRead(startMs, rows);
     this.blockedMs += waitedMs;
     this.#owedSteps = Math.floor(waitedMs) * STEPS_PER_WAITED_MS;
     return result;
@@ -86,8 +86,10 @@ export class CacheMisses {
   /** Starts a load, or joins the one with this id. Returns false if none is needed. */
   start(id: string, seek: Seek, isUrgent: boolean, done: () => void): boolean {
     const waiting = this.#loading.get(id);
-    waiting?.push(done);
-    if (waiting !== undefined) return true;
+    if (waiting !== undefined) {
+      waiting.push(done);
+      return true;
+    }
     const callbacks = [done];
     const isLoaded = this.#loader!.load(seek, isUrgent, () => {
       this.#loading.delete(id);
@@ -119,9 +121,9 @@ export class Attempt {
   /** For each load of this attempt, whether it has finished. */
   #loads: Map<string, boolean> | undefined;
   /** The number of loads started in this round. */
-  #started = 0;
+  #startedLoads = 0;
   /** The number of loads still in progress. */
-  #left = 0;
+  #pendingLoads = 0;
 
   /** `isUrgent`: clients wait for it. `onLoaded` is called at the end of each round. */
   constructor(misses: CacheMisses, isUrgent: boolean, onLoaded?: () => void) {
@@ -132,12 +134,12 @@ export class Attempt {
 
   /** Whether loads are in progress. */
   get isWaiting(): boolean {
-    return this.#left > 0;
+    return this.#pendingLoads > 0;
   }
 
   /** Whether the attempt has started all the loads that it may in this round. */
   get isFull(): boolean {
-    return this.#started >= (this.#misses.loading < LOADS_MAX ? ROUND_LOADS_MAX : 1);
+    return this.#startedLoads >= (this.#misses.loading < LOADS_MAX ? ROUND_LOADS_MAX : 1);
   }
 
   /** The number of its loads in all rounds. */
@@ -174,15 +176,15 @@ export class Attempt {
     if (isLoaded !== undefined || this.isFull) return isLoaded === true;
     const isStarted = this.#misses.start(id, seek, this.#isUrgent, () => {
       loads.set(id, true);
-      if (--this.#left > 0) return;
-      this.#started = 0;
+      if (--this.#pendingLoads > 0) return;
+      this.#startedLoads = 0;
       this.rounds++;
       this.#onLoaded?.();
     });
     loads.set(id, !isStarted);
     if (!isStarted) return true;
-    this.#started++;
-    this.#left++;
+    this.#startedLoads++;
+    this.#pendingLoads++;
     return false;
   }
 

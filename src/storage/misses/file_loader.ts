@@ -6,17 +6,17 @@ import { type Trees, walk } from "./tree_walk.ts";
 import type { PageLoader, Seek } from "./types.ts";
 
 /** The cached inner pages are dropped this often, because one read during a commit may be stale. */
-const KEPT_MS = 30_000;
+const INNER_PAGES_KEPT_MS = 30_000;
 
 type OpenTrees = Trees & { readonly pages: FilePages };
 
 /** The PageLoader for a real state.db. It opens the files at its first load. */
 export class FileLoader implements PageLoader {
   readonly #sql: () => SqlDatabase;
-  readonly #pace = new ReadPace();
+  readonly #slowDisk = new ReadPace();
   #trees: OpenTrees | undefined;
-  #clearedMs = 0;
-  #loads = 0;
+  #clearedAtMs = 0;
+  #pendingLoads = 0;
   /** Set from `stop` to `close`. */
   #stopped: PromiseWithResolvers<void> | undefined;
 
@@ -26,31 +26,31 @@ export class FileLoader implements PageLoader {
   }
 
   get isSlow(): boolean {
-    return this.#pace.isSlow && this.#stopped === undefined;
+    return this.#slowDisk.isSlow && this.#stopped === undefined;
   }
 
   beginRead(): number {
     return performance.now();
   }
 
-  endRead(begun: number, rows: number): number {
-    return this.#pace.blocked(performance.now() - begun, rows);
+  endRead(startMs: number, rows: number): number {
+    return this.#slowDisk.blocked(performance.now() - startMs, rows);
   }
 
   load(seek: Seek, isUrgent: boolean, done: () => void): boolean {
-    this.#pace.loaded();
-    const ended = () => {
-      if (--this.#loads === 0) this.#stopped?.resolve();
+    this.#slowDisk.loaded();
+    const onLoadEnded = () => {
+      if (--this.#pendingLoads === 0) this.#stopped?.resolve();
       done();
     };
-    const trees = this.#refreshed();
-    if (trees === undefined || walk(trees, seek, isUrgent, ended)) return true;
-    this.#loads++;
+    const trees = this.#refreshTrees();
+    if (trees === undefined || walk(trees, seek, isUrgent, onLoadEnded)) return true;
+    this.#pendingLoads++;
     return false;
   }
 
   /** Undefined if the files cannot be read: the statement will block, and report an error. */
-  #refreshed(): Trees | undefined {
+  #refreshTrees(): Trees | undefined {
     if (this.#stopped !== undefined) return undefined;
     try {
       this.#trees ??= treesOf(this.#sql());
@@ -62,15 +62,15 @@ export class FileLoader implements PageLoader {
   }
 
   tick(nowMs: number): void {
-    this.#pace.tick(nowMs);
-    if (nowMs - this.#clearedMs < KEPT_MS) return;
-    this.#clearedMs = nowMs;
+    this.#slowDisk.tick(nowMs);
+    if (nowMs - this.#clearedAtMs < INNER_PAGES_KEPT_MS) return;
+    this.#clearedAtMs = nowMs;
     this.#trees?.pages.forget();
   }
 
   stop(): Promise<void> {
     this.#stopped ??= Promise.withResolvers();
-    if (this.#loads === 0) this.#stopped.resolve();
+    if (this.#pendingLoads === 0) this.#stopped.resolve();
     return this.#stopped.promise;
   }
 
@@ -114,13 +114,13 @@ export class ReadPace {
   isSlow = false;
   readonly #readBlocks: () => number;
   /** The moving fraction of slow reads. */
-  #share = 0;
+  #slowShare = 0;
   /** The number of loads in the current period. */
-  #loads = 0;
+  #periodLoads = 0;
   /** When the current period began. The period's first `tick` sets it. */
-  #sinceMs: number | undefined;
+  #periodStartMs: number | undefined;
   /** The result of `readBlocks` when the current period began. */
-  #blocks = 0;
+  #blocksAtPeriodStart = 0;
 
   /** `readBlocks` returns the number of blocks that the process has read from disks. */
   constructor(readBlocks: () => number = () => process.resourceUsage().fsRead) {
@@ -131,9 +131,9 @@ export class ReadPace {
   blocked(ms: number, rows: number): number {
     const hasWaited = ms >= SLOW_MS + rows * ROW_MS;
     if (this.isSlow) return hasWaited ? ms - rows * ROW_MS : 0;
-    this.#share += WEIGHT * (Number(hasWaited) - this.#share);
-    if (this.#share < SLOW_SHARE) return 0;
-    this.#share = 0;
+    this.#slowShare += WEIGHT * (Number(hasWaited) - this.#slowShare);
+    if (this.#slowShare < SLOW_SHARE) return 0;
+    this.#slowShare = 0;
     this.isSlow = true;
     this.#beginPeriod();
     return ms;
@@ -141,21 +141,21 @@ export class ReadPace {
 
   /** Counts a load. Its duration is not used, because it includes event loop delay. */
   loaded(): void {
-    this.#loads++;
+    this.#periodLoads++;
   }
 
   tick(nowMs: number): void {
     if (!this.isSlow) return;
-    this.#sinceMs ??= nowMs;
-    if (this.#loads < PERIOD_LOADS && nowMs - this.#sinceMs < PERIOD_MS) return;
-    const before = this.#blocks;
+    this.#periodStartMs ??= nowMs;
+    if (this.#periodLoads < PERIOD_LOADS && nowMs - this.#periodStartMs < PERIOD_MS) return;
+    const blocksBefore = this.#blocksAtPeriodStart;
     this.#beginPeriod();
-    this.isSlow = this.#blocks - before >= PERIOD_BLOCKS_MIN;
+    this.isSlow = this.#blocksAtPeriodStart - blocksBefore >= PERIOD_BLOCKS_MIN;
   }
 
   #beginPeriod(): void {
-    this.#loads = 0;
-    this.#sinceMs = undefined;
-    this.#blocks = this.#readBlocks();
+    this.#periodLoads = 0;
+    this.#periodStartMs = undefined;
+    this.#blocksAtPeriodStart = this.#readBlocks();
   }
 }

@@ -33,52 +33,52 @@ export type OnPage = (page: BtreePage) => void;
 export class FilePages {
   readonly #path: string;
   readonly #pageBytes: number;
-  readonly #cached: CachedReads;
-  readonly #open: number[] = [];
-  #database: number | undefined;
-  #wal: number | undefined;
-  #index: WalIndex | undefined;
+  readonly #fileCacheReads: CachedReads;
+  readonly #openFds: number[] = [];
+  #databaseFd: number | undefined;
+  #walFd: number | undefined;
+  #walIndex: WalIndex | undefined;
   /** Cached inner pages. Most walks pass through the same ones. */
-  readonly #inner = new Map<number, { readonly page: BtreePage; usedMs: number }>();
+  readonly #innerPages = new Map<number, { readonly page: BtreePage; usedMs: number }>();
   #nowMs = 0;
-  readonly #free: BtreePage[] = [];
-  readonly #urgent: (readonly [number, OnPage])[] = [];
-  readonly #background: (readonly [number, OnPage])[] = [];
+  readonly #freePages: BtreePage[] = [];
+  readonly #urgentQueue: (readonly [number, OnPage])[] = [];
+  readonly #backgroundQueue: (readonly [number, OnPage])[] = [];
   #urgentReads = 0;
   #backgroundReads = 0;
 
   constructor(path: string, pageBytes: number) {
     this.#path = path;
     this.#pageBytes = pageBytes;
-    this.#cached = new CachedReads(pageBytes);
+    this.#fileCacheReads = new CachedReads(pageBytes);
   }
 
   /** Call it before a series of reads that must see the last commit. */
   refresh(nowMs: number): void {
     this.#nowMs = nowMs;
-    this.#index ??= new WalIndex(this.#openFile("-shm"));
-    if (this.#index.refresh()) this.forget();
+    this.#walIndex ??= new WalIndex(this.#openFile("-shm"));
+    if (this.#walIndex.refresh()) this.forget();
   }
 
   /** Drops the cached inner pages. */
   forget(): void {
-    this.#inner.clear();
+    this.#innerPages.clear();
   }
 
   /** Returns an inner page if it is cached and was used recently. */
   known(number: number): BtreePage | undefined {
-    const kept = this.#inner.get(number);
-    if (kept === undefined || this.#nowMs - kept.usedMs > USED_MS_MAX) return undefined;
-    kept.usedMs = this.#nowMs;
-    return kept.page;
+    const entry = this.#innerPages.get(number);
+    if (entry === undefined || this.#nowMs - entry.usedMs > USED_MS_MAX) return undefined;
+    entry.usedMs = this.#nowMs;
+    return entry.page;
   }
 
   /** Returns the page if it is in the OS file cache. Pass it to `keep` or `release`. */
   cached(number: number): BtreePage | undefined {
-    const frame = this.#index!.frameOf(number);
+    const frame = this.#walIndex!.frameOf(number);
     let bytes: Uint8Array | undefined;
     try {
-      bytes = this.#cached.read(this.#descriptor(frame), this.#position(number, frame));
+      bytes = this.#fileCacheReads.read(this.#descriptor(frame), this.#position(number, frame));
     } catch {
       // The file cannot be opened.
     }
@@ -91,29 +91,29 @@ export class FilePages {
   /** Reads a page, and calls `onPage` asynchronously. Then pass it to `keep` or `release`. */
   read(number: number, isUrgent: boolean, onPage: OnPage): void {
     if (this.#mayBegin(isUrgent)) this.#begin(number, isUrgent, onPage);
-    else (isUrgent ? this.#urgent : this.#background).push([number, onPage]);
+    else (isUrgent ? this.#urgentQueue : this.#backgroundQueue).push([number, onPage]);
   }
 
   /** Caches an inner page if there is space. `release` then does not recycle its buffer. */
   keep(number: number, page: BtreePage): void {
-    const kept = this.#inner.get(number);
-    if (kept !== undefined) {
-      kept.usedMs = this.#nowMs;
+    const entry = this.#innerPages.get(number);
+    if (entry !== undefined) {
+      entry.usedMs = this.#nowMs;
       return;
     }
-    page.isShared = this.#inner.size < INNER_PAGES_MAX;
-    if (page.isShared) this.#inner.set(number, { page, usedMs: this.#nowMs });
+    page.isShared = this.#innerPages.size < INNER_PAGES_MAX;
+    if (page.isShared) this.#innerPages.set(number, { page, usedMs: this.#nowMs });
   }
 
   /** Lets another read use the memory of a page. */
   release(page: BtreePage): void {
-    if (!page.isShared && this.#free.length < FREE_PAGES_MAX) this.#free.push(page);
+    if (!page.isShared && this.#freePages.length < FREE_PAGES_MAX) this.#freePages.push(page);
   }
 
   /** No read may be in progress. */
   close(): void {
-    for (const fd of this.#open.splice(0)) closeSync(fd);
-    this.#cached.close();
+    for (const fd of this.#openFds.splice(0)) closeSync(fd);
+    this.#fileCacheReads.close();
   }
 
   #mayBegin(isUrgent: boolean): boolean {
@@ -125,27 +125,27 @@ export class FilePages {
   #begin(number: number, isUrgent: boolean, onPage: OnPage): void {
     const page = this.#newPage();
     const { bytes } = page;
-    const frame = this.#index!.frameOf(number);
+    const frame = this.#walIndex!.frameOf(number);
     const position = this.#position(number, frame);
     if (isUrgent) this.#urgentReads++;
     else this.#backgroundReads++;
     try {
       readInBackground(this.#descriptor(frame), bytes, position, (isRead) => {
-        this.#ended(page, isRead, isUrgent, onPage);
+        this.#onReadEnded(page, isRead, isUrgent, onPage);
       });
     } catch {
-      queueMicrotask(() => this.#ended(page, /* isRead */ false, isUrgent, onPage));
+      queueMicrotask(() => this.#onReadEnded(page, /* isRead */ false, isUrgent, onPage));
     }
   }
 
-  #ended(page: BtreePage, isRead: boolean, isUrgent: boolean, onPage: OnPage): void {
+  #onReadEnded(page: BtreePage, isRead: boolean, isUrgent: boolean, onPage: OnPage): void {
     if (!isRead) page.bytes.fill(0);
     if (isUrgent) this.#urgentReads--;
     else this.#backgroundReads--;
     // Let the current walk continue before any queued read starts.
     onPage(page);
-    this.#beginWaiting(this.#urgent, /* isUrgent */ true);
-    this.#beginWaiting(this.#background, /* isUrgent */ false);
+    this.#beginWaiting(this.#urgentQueue, /* isUrgent */ true);
+    this.#beginWaiting(this.#backgroundQueue, /* isUrgent */ false);
   }
 
   #beginWaiting(queue: (readonly [number, OnPage])[], isUrgent: boolean): void {
@@ -156,7 +156,7 @@ export class FilePages {
   }
 
   #newPage(): BtreePage {
-    return this.#free.pop() ?? new BtreePage(this.#pageBytes);
+    return this.#freePages.pop() ?? new BtreePage(this.#pageBytes);
   }
 
   /** `frame`: that of the page in the -wal file, or 0. */
@@ -166,13 +166,13 @@ export class FilePages {
   }
 
   #descriptor(frame: number): number {
-    if (frame === 0) return this.#database ??= this.#openFile("");
-    return this.#wal ??= this.#openFile("-wal");
+    if (frame === 0) return this.#databaseFd ??= this.#openFile("");
+    return this.#walFd ??= this.#openFile("-wal");
   }
 
   #openFile(suffix: string): number {
     const fd = openSync(this.#path + suffix, "r");
-    this.#open.push(fd);
+    this.#openFds.push(fd);
     return fd;
   }
 }

@@ -56,7 +56,7 @@ export function walk(
 }
 
 /** Calls `onPage` synchronously if the page is in the file cache. */
-function read(load: Load, number: number, onPage: OnPage): void {
+function readPage(load: Load, number: number, onPage: OnPage): void {
   const page = load.cachedLeft-- > 0 ? load.pages.cached(number) : undefined;
   if (page !== undefined) return onPage(page);
   load.pages.read(number, load.isUrgent, (page) => {
@@ -74,12 +74,12 @@ class TreeWalk {
   readonly #withRows: boolean;
   readonly #step: number;
   /** The entries that are still to be visited. */
-  #left: number;
+  #entriesLeft: number;
   /** The number of entries in the last leaf; 0 before the first. */
   #leafEntries = 0;
   #level: Level | undefined;
   /** The page that is being read. */
-  #number = 0;
+  #pageNumber = 0;
   /** Whether an index entry has matched the seek's key exactly. */
   #isFound = false;
 
@@ -88,7 +88,7 @@ class TreeWalk {
     this.#seek = seek;
     this.#withRows = withRows;
     this.#step = seek.count < 0 ? -1 : 1;
-    this.#left = Math.abs(seek.count);
+    this.#entriesLeft = Math.abs(seek.count);
   }
 
   begin(): void {
@@ -99,12 +99,12 @@ class TreeWalk {
   #descend(number: number): void {
     const page = this.#load.pages.known(number);
     if (page !== undefined) return this.#enter(page);
-    this.#number = number;
-    read(this.#load, number, this.#onPage);
+    this.#pageNumber = number;
+    readPage(this.#load, number, this.#onPage);
   }
 
   readonly #onPage = (page: BtreePage): void => {
-    if (page.isValid && !page.isLeaf) this.#load.pages.keep(this.#number, page);
+    if (page.isValid && !page.isLeaf) this.#load.pages.keep(this.#pageNumber, page);
     this.#enter(page);
   };
 
@@ -124,7 +124,9 @@ class TreeWalk {
     const step = this.#step;
     const parent = this.#level;
     const { count } = page;
-    const at = this.#leafEntries === 0 ? page.search(this.#seek.from) : step > 0 ? 0 : count;
+    // Search on the way to the first leaf. After that, enter each page at its edge.
+    const edge = step > 0 ? 0 : count;
+    const at = this.#leafEntries === 0 ? page.search(this.#seek.from) : edge;
     if (!page.isLeaf) {
       const depth = (parent?.depth ?? 0) + 1;
       this.#level = { page, parent, depth, child: at, ahead: 0 };
@@ -132,8 +134,8 @@ class TreeWalk {
     }
     this.#leafEntries = Math.max(1, count);
     for (let cell = step > 0 ? at : at - 1; cell >= 0 && cell < count; cell += step) {
-      if (this.#left > 0) this.#visitEntry(page, cell);
-      else break;
+      if (this.#entriesLeft <= 0) break;
+      this.#visitEntry(page, cell);
     }
     this.#load.pages.release(page);
     // Only a root can be empty.
@@ -142,7 +144,7 @@ class TreeWalk {
 
   /** Moves on from a leaf below `parent`, unless the walk is complete. */
   #nextChild(parent: Level | undefined): number | undefined {
-    for (let level = parent; level !== undefined && this.#left > 0; level = level.parent) {
+    for (let level = parent; level !== undefined && this.#entriesLeft > 0; level = level.parent) {
       const { page } = level;
       const cell = this.#step > 0 ? level.child : level.child - 1;
       if (cell < 0 || cell >= page.count) {
@@ -161,7 +163,7 @@ class TreeWalk {
 
   /** Brings the following leaves into the file cache, as many as the range will probably need. */
   #readAhead(level: Level): void {
-    const count = Math.min(LEAVES_AHEAD_MAX, Math.ceil(this.#left / this.#leafEntries) - 1);
+    const count = Math.min(LEAVES_AHEAD_MAX, Math.ceil(this.#entriesLeft / this.#leafEntries) - 1);
     for (level.ahead = Math.max(0, level.ahead - 1); level.ahead < count; level.ahead++) {
       const child = level.child + this.#step * (level.ahead + 1);
       if (child < 0 || child > level.page.count) return;
@@ -171,7 +173,7 @@ class TreeWalk {
 
   #visitEntry(page: BtreePage, cell: number): void {
     const { tree, from, isDeletion } = this.#seek;
-    this.#left--;
+    this.#entriesLeft--;
     const overflow = page.overflow(cell);
     if (overflow !== undefined) {
       this.#readChain(overflow.first, Math.min(overflow.count, OVERFLOW_PAGES_MAX));
@@ -181,6 +183,7 @@ class TreeWalk {
     } else if (this.#withRows) {
       this.#isFound ||= page.compare(cell, from) === 0;
       const table = tree === "page_by_owner" ? "page" : "keys";
+      // The row id is the last column of an index entry.
       const rowId = page.column(cell, table === "page" ? 1 : 2);
       if (rowId !== null) this.#follow({ tree: table, from: [rowId], count: 1, isDeletion });
     }
@@ -209,7 +212,7 @@ class TreeWalk {
   #readChain(number: number, count: number): void {
     const load = this.#load;
     load.left++;
-    read(load, number, (page) => {
+    readPage(load, number, (page) => {
       if (count > 1 && page.next !== 0) this.#readChain(page.next, count - 1);
       load.pages.release(page);
       if (--load.left === 0) load.done();

@@ -21,7 +21,7 @@ export interface PageLoader {
   /** Measures a blocking read: pass the result of `beginRead` to `endRead`. */
   beginRead(): number;
   /** Returns how long the read has waited for a slow disk, in milliseconds. */
-  endRead(begun: number, rows: number): number;
+  endRead(startMs: number, rows: number): number;
   /**
    * Returns true if there is nothing to wait for. Otherwise calls `done` asynchronously, even after
    * a failure. Urgent loads have priority over all others.

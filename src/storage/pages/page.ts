@@ -23,6 +23,8 @@ import type { Run } from "./run.ts";
 export const PAGE_BYTES = 4032;
 export const PAGE_HEADER_BYTES = 3;
 export const SLOT_BYTES = 13;
+/** The offset of the field "end of the entry" within a slot. */
+const SLOT_END_AT = 9;
 /** The first byte of an entry whose name has this length or more. */
 export const LONG_NAME = 255;
 
@@ -67,10 +69,11 @@ export function entrySize(name: Bytes, tag: number, value: EntryValue): number {
 
 /** `entrySize` for the entry with this index in the columns. */
 export function sizeInColumns({ names, tags, numbers, texts }: EntryColumns, at: number): number {
+  const textBytes = texts === undefined ? 0 : texts[at].length;
   return entryBytes(
     names === undefined ? 0 : names.end(at) - names.start(at),
     tags === undefined ? 0 : tags[at],
-    numbers !== undefined ? 8 : texts !== undefined ? texts[at].length : 0,
+    numbers !== undefined ? 8 : textBytes,
   );
 }
 
@@ -84,8 +87,11 @@ function lengthOfValue(value: EntryValue): number {
   return typeof value === "number" ? 8 : packedBytes(value.numbers) + value.rest.length;
 }
 
+/** The size class of a tag: 0 to 3, for 0, 2, 4 or 8 bytes. */
 function tagClass(tag: number): number {
-  return tag === 0 ? 0 : tag < 2 ** 16 ? 1 : tag < 2 ** 32 ? 2 : 3;
+  if (tag === 0) return 0;
+  if (tag < 2 ** 16) return 1;
+  return tag < 2 ** 32 ? 2 : 3;
 }
 
 function tagBytes(sizeClass: number): number {
@@ -122,7 +128,7 @@ export class PackedPage {
   #bytes!: Buffer;
   #view!: DataView;
   /** The offset of the first slot in the segment. */
-  #slots = 0;
+  #slotsAt = 0;
 
   open(record: CacheRecord): this {
     const { bytes, view } = record.segment;
@@ -130,7 +136,7 @@ export class PackedPage {
     this.record = record;
     this.#bytes = bytes;
     this.#view = view;
-    this.#slots = valueAt + PAGE_HEADER_BYTES;
+    this.#slotsAt = valueAt + PAGE_HEADER_BYTES;
     this.count = view.getUint16(valueAt + 1);
     return this;
   }
@@ -142,7 +148,7 @@ export class PackedPage {
   }
 
   get level(): number {
-    return this.#bytes[this.#slots - PAGE_HEADER_BYTES];
+    return this.#bytes[this.#slotsAt - PAGE_HEADER_BYTES];
   }
 
   get length(): number {
@@ -150,11 +156,11 @@ export class PackedPage {
   }
 
   section(index: number): number {
-    return this.#bytes[this.#slots + index * SLOT_BYTES] >> 2;
+    return this.#bytes[this.#slotsAt + index * SLOT_BYTES] >> 2;
   }
 
   key(index: number): number {
-    return this.#view.getFloat64(this.#slots + index * SLOT_BYTES + 1);
+    return this.#view.getFloat64(this.#slotsAt + index * SLOT_BYTES + 1);
   }
 
   name(index: number): Bytes {
@@ -171,12 +177,19 @@ export class PackedPage {
 
   /** Compares the name of an entry with the bytes [start, end) of a buffer. */
   compareName(index: number, source: Buffer, start: number, end: number): number {
-    const own = this.#startOf(index);
-    return compareRanges(this.#bytes, this.#nameAt(own), this.#tagAt(own), source, start, end);
+    const entryStart = this.#startOf(index);
+    return compareRanges(
+      this.#bytes,
+      this.#nameAt(entryStart),
+      this.#tagAt(entryStart),
+      source,
+      start,
+      end,
+    );
   }
 
   tag(index: number): number {
-    const sizeClass = this.#bytes[this.#slots + index * SLOT_BYTES] & 3;
+    const sizeClass = this.#bytes[this.#slotsAt + index * SLOT_BYTES] & 3;
     return this.#readTag(this.#tagAt(this.#startOf(index)), sizeClass);
   }
 
@@ -215,21 +228,21 @@ export class PackedPage {
     const { nameStarts, nameEnds, valueStarts, valueEnds, keys, tags } = run;
     const bytes = this.#bytes;
     const view = this.#view;
-    const entries = this.#startOf(0);
+    const entriesAt = this.#startOf(0);
     const first = step > 0 ? index : index - count + 1;
     let start = this.#startOf(first);
     let at = run.extend(this.record.segment, start, this.#startOf(first + count), count);
     run.section = this.section(index);
     // Always decode in ascending order, because each entry begins where the previous one ends.
     if (step < 0) at += count - 1;
-    let slot = this.#slots + first * SLOT_BYTES;
+    let slot = this.#slotsAt + first * SLOT_BYTES;
     for (let left = count; left > 0; left--, slot += SLOT_BYTES, at += step) {
       const sizeClass = bytes[slot] & 3;
       const tagAt = this.#tagAt(start);
       nameStarts[at] = this.#nameAt(start);
       nameEnds[at] = tagAt;
       valueStarts[at] = tagAt + tagBytes(sizeClass);
-      valueEnds[at] = start = entries + view.getInt32(slot + 9);
+      valueEnds[at] = start = entriesAt + view.getInt32(slot + SLOT_END_AT);
       keys[at] = view.getFloat64(slot + 1);
       tags[at] = this.#readTag(tagAt, sizeClass);
     }
@@ -241,17 +254,17 @@ export class PackedPage {
    */
   findValue(value: Bytes, index: number, count: number, step: 1 | -1): number {
     const bytes = this.#bytes;
-    const entries = this.#startOf(0);
+    const entriesAt = this.#startOf(0);
     const { length } = value;
     // Compare the last byte first, because values tend to differ at the end. An entry with an empty
     // value ends with its name length, 0.
     const lastByte = length === 0 ? 0 : value.charCodeAt(length - 1);
     for (let passed = 0; passed < count; passed++, index += step) {
       const end = this.#offsetOf(index + 1);
-      if (bytes[entries + end - 1] !== lastByte || end - this.#offsetOf(index) !== 1 + length) {
+      if (bytes[entriesAt + end - 1] !== lastByte || end - this.#offsetOf(index) !== 1 + length) {
         continue;
       }
-      if (this.#compareBytes(entries + end - length, length, value) === 0) return passed;
+      if (this.#compareBytes(entriesAt + end - length, length, value) === 0) return passed;
     }
     return count;
   }
@@ -264,10 +277,10 @@ export class PackedPage {
   /** The sum of the numbers of the entries [from, to). */
   sumNumbers(from: number, to: number): number {
     const view = this.#view;
-    const numbers = this.#startOf(0) - 8;
+    const numbersAt = this.#startOf(0) - 8;
     let sum = 0;
-    for (let slot = this.#slots + from * SLOT_BYTES; from < to; from++, slot += SLOT_BYTES) {
-      sum += view.getFloat64((numbers + view.getInt32(slot + 9)) | 0);
+    for (let slot = this.#slotsAt + from * SLOT_BYTES; from < to; from++, slot += SLOT_BYTES) {
+      sum += view.getFloat64((numbersAt + view.getInt32(slot + SLOT_END_AT)) | 0);
     }
     return sum;
   }
@@ -290,11 +303,11 @@ export class PackedPage {
     const view = this.#view;
     for (let high = this.count; low < high;) {
       const middle = (low + high) >> 1;
-      const slot = this.#slots + middle * SLOT_BYTES;
+      const slot = this.#slotsAt + middle * SLOT_BYTES;
       let order = (bytes[slot] >> 2) - section;
       if (order === 0) {
-        const own = view.getFloat64(slot + 1);
-        order = own < key ? -1 : own > key ? 1 : this.#compareWithText(middle, name);
+        const entryKey = view.getFloat64(slot + 1);
+        order = entryKey < key ? -1 : entryKey > key ? 1 : this.#compareWithText(middle, name);
         if (order === 0) return middle;
       }
       if (order < 0) low = middle + 1;
@@ -309,13 +322,14 @@ export class PackedPage {
    */
   skipKeysBelow(key: number, from: number, to: number): number {
     const view = this.#view;
-    const keys = this.#slots + 1;
+    const keysAt = this.#slotsAt + 1;
     while (
-      from + SKIPPED_SLOTS < to && view.getFloat64(keys + (from + SKIPPED_SLOTS) * SLOT_BYTES) < key
+      from + SKIPPED_SLOTS < to &&
+      view.getFloat64(keysAt + (from + SKIPPED_SLOTS) * SLOT_BYTES) < key
     ) {
       from += SKIPPED_SLOTS;
     }
-    while (from < to && view.getFloat64(keys + from * SLOT_BYTES) < key) from++;
+    while (from < to && view.getFloat64(keysAt + from * SLOT_BYTES) < key) from++;
     return from;
   }
 
@@ -331,9 +345,9 @@ export class PackedPage {
    */
   prefetch(): void {
     const bytes = this.#bytes;
-    const end = this.#slots + this.count * SLOT_BYTES;
+    const end = this.#slotsAt + this.count * SLOT_BYTES;
     let sum = 0;
-    for (let at = this.#slots; at < end; at += CACHE_LINE_BYTES) sum |= bytes[at];
+    for (let at = this.#slotsAt; at < end; at += CACHE_LINE_BYTES) sum |= bytes[at];
     PREFETCHED[0] = sum;
   }
 
@@ -346,8 +360,8 @@ export class PackedPage {
   #compareBytes(from: number, length: number, name: Bytes): number {
     const common = Math.min(length, name.length);
     if (common > LOOPED_NAME_MAX) {
-      const own = sliceWord(this.#bytes, from, from + length);
-      return own === name ? 0 : own < name ? -1 : 1;
+      const entryName = sliceWord(this.#bytes, from, from + length);
+      return entryName === name ? 0 : entryName < name ? -1 : 1;
     }
     const bytes = this.#bytes;
     for (let i = 0; i < common; i++) {
@@ -369,7 +383,7 @@ export class PackedPage {
     const size = entrySize(name, tag, value) - SLOT_BYTES;
     const bytes = this.#bytes;
     const view = this.#view;
-    const slot = this.#slots + index * SLOT_BYTES;
+    const slot = this.#slotsAt + index * SLOT_BYTES;
     const offset = this.#offsetOf(index);
     let at = this.#startOf(index);
     if (index < this.count) bytes.copyWithin(at + SLOT_BYTES + size, at, this.#startOf(this.count));
@@ -378,11 +392,11 @@ export class PackedPage {
     this.record.valueLength += SLOT_BYTES + size;
     bytes[slot] = section << 2 | tagClass(tag);
     view.setFloat64(slot + 1, key);
-    view.setUint32(slot + 9, offset + size);
+    view.setUint32(slot + SLOT_END_AT, offset + size);
     this.#shiftEnds(index + 1, size);
     at = this.#writeNameLength(at + SLOT_BYTES, name.length);
     writeBytes(bytes, name, at);
-    this.#write(at + name.length, tag, value);
+    this.#writeTagAndValue(at + name.length, tag, value);
   }
 
   /** Returns the offset of the name. */
@@ -397,11 +411,11 @@ export class PackedPage {
     const { section, order, keys, names, tags, numbers, texts } = columns;
     const bytes = this.#bytes;
     const view = this.#view;
-    const oldEntries = this.#startOf(0);
-    const entries = oldEntries + (to - from) * SLOT_BYTES;
-    let at = entries + this.#offsetOf(this.count);
-    bytes.copyWithin(entries, oldEntries, this.#startOf(this.count));
-    for (let next = from, slot = oldEntries; next < to; next++, slot += SLOT_BYTES) {
+    const oldEntriesAt = this.#startOf(0);
+    const entriesAt = oldEntriesAt + (to - from) * SLOT_BYTES;
+    let at = entriesAt + this.#offsetOf(this.count);
+    bytes.copyWithin(entriesAt, oldEntriesAt, this.#startOf(this.count));
+    for (let next = from, slot = oldEntriesAt; next < to; next++, slot += SLOT_BYTES) {
       const index = order[next];
       if (names === undefined) bytes[at++] = 0;
       else {
@@ -421,23 +435,23 @@ export class PackedPage {
       }
       bytes[slot] = section << 2 | sizeClass;
       view.setFloat64(slot + 1, keys[index]);
-      view.setInt32(slot + 9, (at - entries) | 0);
+      view.setInt32(slot + SLOT_END_AT, (at - entriesAt) | 0);
     }
     this.#setCount(this.count + to - from);
-    this.record.valueLength = at - this.#slots + PAGE_HEADER_BYTES;
+    this.record.valueLength = at - this.#slotsAt + PAGE_HEADER_BYTES;
   }
 
   /** Sets the tag and value of an entry if they have the same sizes as before. */
   overwrite(index: number, tag: number, value: EntryValue): boolean {
-    const sizeClass = this.#bytes[this.#slots + index * SLOT_BYTES] & 3;
+    const sizeClass = this.#bytes[this.#slotsAt + index * SLOT_BYTES] & 3;
     if (sizeClass !== tagClass(tag) || this.valueLength(index) !== lengthOfValue(value)) {
       return false;
     }
-    this.#write(this.#tagAt(this.#startOf(index)), tag, value);
+    this.#writeTagAndValue(this.#tagAt(this.#startOf(index)), tag, value);
     return true;
   }
 
-  #write(at: number, tag: number, value: EntryValue): void {
+  #writeTagAndValue(at: number, tag: number, value: EntryValue): void {
     at = this.#writeTag(at, tag, tagClass(tag));
     if (typeof value === "string") writeBytes(this.#bytes, value, at);
     else if (typeof value === "number") this.#view.setFloat64(at, value);
@@ -458,7 +472,7 @@ export class PackedPage {
     const start = this.#startOf(from);
     const end = this.#startOf(to);
     const last = this.#startOf(this.count);
-    const slot = this.#slots + from * SLOT_BYTES;
+    const slot = this.#slotsAt + from * SLOT_BYTES;
     this.#bytes.copyWithin(slot, slot + slotsBytes, start);
     if (end < last) this.#bytes.copyWithin(start - slotsBytes, end, last);
     this.#setCount(this.count - (to - from));
@@ -470,26 +484,26 @@ export class PackedPage {
   append(other: PackedPage, from: number, to: number): void {
     const { count } = this;
     const slotsBytes = (to - from) * SLOT_BYTES;
-    const entries = this.#startOf(0);
+    const entriesAt = this.#startOf(0);
     const end = this.#startOf(count);
-    const slot = other.#slots + from * SLOT_BYTES;
-    this.#bytes.copyWithin(entries + slotsBytes, entries, end);
-    other.#bytes.copy(this.#bytes, entries, slot, slot + slotsBytes);
+    const slot = other.#slotsAt + from * SLOT_BYTES;
+    this.#bytes.copyWithin(entriesAt + slotsBytes, entriesAt, end);
+    other.#bytes.copy(this.#bytes, entriesAt, slot, slot + slotsBytes);
     other.#bytes.copy(this.#bytes, end + slotsBytes, other.#startOf(from), other.#startOf(to));
     this.#setCount(count + to - from);
     this.record.valueLength += other.sizeOf(from, to);
-    this.#shiftEnds(count, end - entries - other.#offsetOf(from));
+    this.#shiftEnds(count, end - entriesAt - other.#offsetOf(from));
   }
 
   #setCount(count: number): void {
     this.count = count;
-    this.#view.setUint16(this.#slots - 2, count);
+    this.#view.setUint16(this.#slotsAt - 2, count);
   }
 
   #shiftEnds(from: number, by: number): void {
     const view = this.#view;
-    const end = this.#slots + this.count * SLOT_BYTES;
-    for (let at = this.#slots + from * SLOT_BYTES + 9; at < end; at += SLOT_BYTES) {
+    const end = this.#slotsAt + this.count * SLOT_BYTES;
+    for (let at = this.#slotsAt + from * SLOT_BYTES + SLOT_END_AT; at < end; at += SLOT_BYTES) {
       view.setInt32(at, (view.getInt32(at) + by) | 0);
     }
   }
@@ -497,11 +511,11 @@ export class PackedPage {
   /** The offset of an entry from the start of the first entry. */
   #offsetOf(index: number): number {
     // With an unsigned result or a double as the offset, Bun's engine stops inlining the read.
-    return index === 0 ? 0 : this.#view.getInt32((this.#slots + index * SLOT_BYTES - 4) | 0);
+    return index === 0 ? 0 : this.#view.getInt32((this.#slotsAt + index * SLOT_BYTES - 4) | 0);
   }
 
   #startOf(index: number): number {
-    return this.#slots + this.count * SLOT_BYTES + this.#offsetOf(index);
+    return this.#slotsAt + this.count * SLOT_BYTES + this.#offsetOf(index);
   }
 
   #nameAt(start: number): number {
@@ -517,7 +531,7 @@ export class PackedPage {
 
   /** The offset of a value in the segment. */
   valueAt(index: number): number {
-    const sizeClass = this.#bytes[this.#slots + index * SLOT_BYTES] & 3;
+    const sizeClass = this.#bytes[this.#slotsAt + index * SLOT_BYTES] & 3;
     return this.#tagAt(this.#startOf(index)) + tagBytes(sizeClass);
   }
 }

@@ -20,7 +20,7 @@ export interface StoredPages {
 /** The pages below the roots of all trees: in the cache, in the spill file, or in state.db. */
 export class PageStore {
   readonly cache: Cache;
-  readonly #stored: StoredPages;
+  readonly #storedPages: StoredPages;
   /**
    * The highest page id assigned so far. Page ids differ between nodes, and no reply shows them.
    */
@@ -28,7 +28,7 @@ export class PageStore {
 
   constructor(cache: Cache, stored: StoredPages) {
     this.cache = cache;
-    this.#stored = stored;
+    this.#storedPages = stored;
     this.#lastId = stored.lastPageId();
   }
 
@@ -76,14 +76,14 @@ export class PageStore {
   }
 
   #readAhead(parent: PackedPage, child: number): void {
-    this.#stored.readAhead?.(parent.tag(child), (distance) => {
+    this.#storedPages.readAhead?.(parent.tag(child), (distance) => {
       const at = child + distance;
       return at >= 0 && at < parent.count ? parent.tag(at) : undefined;
     });
   }
 
   #load(root: CacheRecord, id: number): CacheRecord {
-    const data = this.#stored.page(id, root.owner);
+    const data = this.#storedPages.page(id, root.owner);
     assertStored(data !== undefined, "a tree has all its pages");
     const page = this.#add(root, id, PAGE | STORED, data.length);
     page.segment.bytes.set(data, page.valueAt);

@@ -157,7 +157,7 @@ export abstract class PagedValue {
 
   /** Moves the cursor to an entry. Returns whether it exists. */
   seek(section: number, key: number, name: Bytes): boolean {
-    const record = this.#begin();
+    const record = this.#trimAndFindRecord();
     return record !== undefined && this.cursor.seek(record, section, key, name);
   }
 
@@ -169,13 +169,13 @@ export abstract class PagedValue {
 
   /** Moves the cursor to the entry with this rank among all sections, if there is one. */
   seekRank(rank: number): boolean {
-    const record = this.#begin();
+    const record = this.#trimAndFindRecord();
     return record !== undefined && this.cursor.seekRank(record, rank);
   }
 
   /** The number of entries of all sections before a position. */
   rankOf(section: number, key = -Infinity, name: Bytes = ""): number {
-    const record = this.#begin();
+    const record = this.#trimAndFindRecord();
     if (record === undefined) return 0;
     this.cursor.seek(record, section, key, name);
     return this.cursor.rank;
@@ -216,12 +216,12 @@ export abstract class PagedValue {
     while (count > 0) {
       assertStored(this.seekRank(rank), "a value has as many elements as it counts");
       const { leaf, index } = this.cursor;
-      const some = Math.min(count, leaf.count - index);
-      for (let at = index; at < index + some; at++) valueBytes += leaf.valueLength(at);
+      const countInLeaf = Math.min(count, leaf.count - index);
+      for (let at = index; at < index + countInLeaf; at++) valueBytes += leaf.valueLength(at);
       this.edit();
-      this.cursor.remove(some);
-      this.work.step(some);
-      count -= some;
+      this.cursor.remove(countInLeaf);
+      this.work.step(countInLeaf);
+      count -= countInLeaf;
     }
     return valueBytes;
   }
@@ -242,12 +242,12 @@ export abstract class PagedValue {
     while (count > 0) {
       assertStored(this.seekRank(rank), "a value has as many elements as it counts");
       const { leaf, index } = this.cursor;
-      const some = Math.min(count, reverse ? index + 1 : leaf.count - index) | 0;
-      leaf.read(RUN.clear(units, isHeld), index, some, step);
-      this.work.step(some);
+      const countInLeaf = Math.min(count, reverse ? index + 1 : leaf.count - index) | 0;
+      leaf.read(RUN.clear(units, isHeld), index, countInLeaf, step);
+      this.work.step(countInLeaf);
       yield RUN;
-      rank += step * some;
-      count -= some;
+      rank += step * countInLeaf;
+      count -= countInLeaf;
     }
   }
 
@@ -287,7 +287,7 @@ export abstract class PagedValue {
     visit: (page: PackedPage, from: number, to: number) => void,
   ): Bytes | undefined {
     const { cursor } = this;
-    const record = this.#begin();
+    const record = this.#trimAndFindRecord();
     if (record === undefined) return undefined;
     cursor.seek(record, section, key, from);
     for (;; leavesMax--) {
@@ -320,7 +320,7 @@ export abstract class PagedValue {
     return this.size;
   }
 
-  #begin(): CacheRecord | undefined {
+  #trimAndFindRecord(): CacheRecord | undefined {
     this.context.cache.trim();
     return this.record;
   }
@@ -336,14 +336,14 @@ function checkLongName(value: PagedValue, [section, key, name]: Position): void 
 }
 
 /** Looks up the root of a tree. It is a function because eviction may move the record. */
-type Root = () => CacheRecord;
+type RootLookup = () => CacheRecord;
 
 /** Copies a tree page by page to an empty one, whose root is dirty. */
-function copyTree(store: PageStore, from: Root, to: Root, work: WorkMeter): void {
+function copyTree(store: PageStore, from: RootLookup, to: RootLookup, work: WorkMeter): void {
   const { cache } = store;
 
   /** `create` returns the dirty record for the copy, with space for a page of this size. */
-  const copy = (source: Root, create: (bytes: number) => CacheRecord): number => {
+  const copy = (source: RootLookup, create: (bytes: number) => CacheRecord): number => {
     cache.trim();
     const page = new PackedPage().open(source());
     const { level, count, length } = page;

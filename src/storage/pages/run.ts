@@ -12,7 +12,7 @@ const RUN_ELEMENTS_MAX = 1024;
 export type ElementParts = "names" | "values" | "both";
 
 /** The buffer for the elements of a detached run. The OS allocates only the touched part. */
-const COPIES = new Segment(new ArrayBuffer(GROUP_BYTES));
+const DETACHED_BUFFER = new Segment(new ArrayBuffer(GROUP_BYTES));
 
 /**
  * Consecutive elements of a collection, as columns of offsets into one buffer. A command reads them
@@ -27,16 +27,16 @@ export class Run {
   count = 0;
   /** The section of the tree that the elements are from. */
   section = 0;
-  bytes: Buffer = COPIES.bytes;
+  bytes: Buffer = DETACHED_BUFFER.bytes;
   readonly nameStarts: Int32Array = new Int32Array(RUN_ELEMENTS_MAX);
   readonly nameEnds: Int32Array = new Int32Array(RUN_ELEMENTS_MAX);
   readonly valueStarts: Int32Array = new Int32Array(RUN_ELEMENTS_MAX);
   readonly valueEnds: Int32Array = new Int32Array(RUN_ELEMENTS_MAX);
   readonly keys: Float64Array = new Float64Array(RUN_ELEMENTS_MAX);
   readonly tags: Float64Array = new Float64Array(RUN_ELEMENTS_MAX);
-  #view: DataView = COPIES.view;
+  #view: DataView = DETACHED_BUFFER.view;
   /** The units of work that `meter` charges for each element. */
-  #units = 0;
+  #unitsPerElement = 0;
   /**
    * Whether `meter` also charges memory for each element, because the caller keeps the elements.
    */
@@ -46,14 +46,14 @@ export class Run {
   #last = 0;
   #start = 0;
   #end = 0;
-  /** The used part of COPIES. */
+  /** The used part of DETACHED_BUFFER. */
   #copiedBytes = 0;
 
   /** Empties the run, and sets what `meter` charges for each element. */
   clear(units: number, isHeld: boolean): this {
     this.count = this.#first = this.#last = 0;
     this.#copiedBytes = 0;
-    this.#units = units;
+    this.#unitsPerElement = units;
     this.#isHeld = isHeld;
     return this;
   }
@@ -76,7 +76,9 @@ export class Run {
     if (this.#first === this.#last) return;
     const bytes = this.#end - this.#start;
     // Only a run with a single element can exceed GROUP_BYTES.
-    const target = bytes <= GROUP_BYTES ? COPIES : new Segment(new ArrayBuffer(aligned(bytes)));
+    const target = bytes <= GROUP_BYTES
+      ? DETACHED_BUFFER
+      : new Segment(new ArrayBuffer(aligned(bytes)));
     const shift = this.#copiedBytes - this.#start;
     copyRange(this.bytes, this.#start, this.#end, target.bytes, this.#copiedBytes);
     for (let at = this.#first; at < this.#last; at++) {
@@ -115,7 +117,7 @@ export class Run {
 
   /** Charges the work and the memory for the elements [from, to). Call it before using them. */
   meter(work: WorkMeter, from: number, to: number = from + 1): void {
-    if (this.#units > 0) work.spend(this.#units * (to - from));
+    if (this.#unitsPerElement > 0) work.spend(this.#unitsPerElement * (to - from));
     if (this.#isHeld) work.memory.hold(ITEM_BYTES * (to - from) + this.bytesOf("names", from, to));
   }
 
@@ -126,7 +128,7 @@ export class Run {
   fits(work: WorkMeter, bytes: number): boolean {
     const { count } = this;
     const heldBytes = this.#isHeld ? ITEM_BYTES * count + this.bytesOf("names", 0, count) : 0;
-    return this.#units * count <= work.left && work.memory.allows(heldBytes + bytes);
+    return this.#unitsPerElement * count <= work.left && work.memory.allows(heldBytes + bytes);
   }
 
   /** The total length of some parts of the elements [from, to). */

@@ -13,7 +13,7 @@ import {
 import type { PageStore } from "./page_store.ts";
 
 /** A leaf of less than this size is merged with a neighbour, if MERGED_BYTES allows it. */
-const SMALL_BYTES = PAGE_BYTES / 4;
+const SMALL_LEAF_BYTES = PAGE_BYTES / 4;
 /** Two leaves are merged only if they take at most this size together. */
 const MERGED_BYTES = PAGE_BYTES * 3 / 4;
 /** An inner page with fewer children is not split, however long its bounds are. */
@@ -50,25 +50,25 @@ export class TreeCursor {
   readonly #cache: Cache;
   /** The pages from the root to the leaf, and the index of the child in each inner one. */
   readonly #path = Array.from({ length: DEPTH_MAX }, () => new PackedPage());
-  readonly #children = new Int32Array(DEPTH_MAX);
+  readonly #childIndexes = new Int32Array(DEPTH_MAX);
   #depth = 0;
-  readonly #other = new PackedPage();
+  readonly #scratchPage = new PackedPage();
   /** What the last `seek` looked for. */
-  #section = 0;
-  #key = 0;
-  #name: Bytes = "";
+  #soughtSection = 0;
+  #soughtKey = 0;
+  #soughtName: Bytes = "";
   /** The index that the last `seek` found. */
   #soughtIndex = 0;
   /**
    * `changes + cache.moves` at the last `seek`. While that sum is unchanged, the result of the seek
    * is still valid. -1 if the cursor has moved in another way since.
    */
-  #soughtAt = -1;
+  #seekStamp = -1;
   /**
    * `changes + cache.moves` after a `put` at the end of the tree. While that sum is unchanged,
    * `#path` leads to the last leaf, so the next append needs no search.
    */
-  #appendedAt = -1;
+  #appendStamp = -1;
 
   constructor(store: PageStore) {
     this.#store = store;
@@ -82,11 +82,11 @@ export class TreeCursor {
     const found = this.#isAppend(root, section, key, name)
       ? ~this.leaf.count
       : this.#search(root, section, key, name);
-    this.#section = section;
-    this.#key = key;
-    this.#name = name;
+    this.#soughtSection = section;
+    this.#soughtKey = key;
+    this.#soughtName = name;
     this.index = this.#soughtIndex = found < 0 ? ~found : found;
-    this.#soughtAt = this.changes + this.#cache.moves;
+    this.#seekStamp = this.changes + this.#cache.moves;
     return this.isFound = found >= 0;
   }
 
@@ -108,14 +108,14 @@ export class TreeCursor {
   /** Whether the last `put` added the last entry of this tree, and this position is after it. */
   #isAppend(root: CacheRecord, section: number, key: number, name: Bytes): boolean {
     const { leaf } = this;
-    return this.#appendedAt === this.changes + this.#cache.moves && root === this.root &&
+    return this.#appendStamp === this.changes + this.#cache.moves && root === this.root &&
       leaf.search(section, key, name, leaf.count - 1) === ~leaf.count;
   }
 
   /** Whether the last seek was for this position. Commands often read an entry, then change it. */
   #isAt(root: CacheRecord, section: number, key: number, name: Bytes): boolean {
-    return this.#soughtAt === this.changes + this.#cache.moves && root === this.root &&
-      key === this.#key && section === this.#section && name === this.#name &&
+    return this.#seekStamp === this.changes + this.#cache.moves && root === this.root &&
+      key === this.#soughtKey && section === this.#soughtSection && name === this.#soughtName &&
       this.index === this.#soughtIndex;
   }
 
@@ -149,24 +149,24 @@ export class TreeCursor {
   /** Moves to the first entry of the next leaf. Returns false if there is none. */
   nextLeaf(): boolean {
     let depth = this.#depth - 1;
-    while (depth >= 0 && this.#children[depth] + 1 === this.#path[depth].count) depth--;
+    while (depth >= 0 && this.#childIndexes[depth] + 1 === this.#path[depth].count) depth--;
     if (depth < 0) return false;
-    let page = this.#descend(depth, this.#children[depth] + 1);
+    let page = this.#descend(depth, this.#childIndexes[depth] + 1);
     while (page.level > 0) page = this.#descend(++depth, 0);
     this.leaf = page;
     this.index = 0;
-    this.#soughtAt = -1;
+    this.#seekStamp = -1;
     return true;
   }
 
   /** Starts a new path at the root. Invalidates the old path first, because a read may throw. */
   #begin(root: CacheRecord): PackedPage {
-    this.#soughtAt = this.#appendedAt = -1;
+    this.#seekStamp = this.#appendStamp = -1;
     return this.#path[0].open(root);
   }
 
   #descend(depth: number, child: number): PackedPage {
-    this.#children[depth] = child;
+    this.#childIndexes[depth] = child;
     const parent = this.#path[depth];
     const record = this.#store.find(this.root, parent.tag(child), parent, child);
     return this.#path[depth + 1].open(record);
@@ -187,10 +187,10 @@ export class TreeCursor {
     let rank = this.index;
     for (let depth = 0; depth < this.#depth; depth++) {
       const page = this.#path[depth];
-      const child = this.#children[depth];
+      const child = this.#childIndexes[depth];
       // The parent stores the page's total, so sum whichever side of the child is shorter.
       rank += depth > 0 && 2 * child > page.count
-        ? this.#path[depth - 1].number(this.#children[depth - 1]) -
+        ? this.#path[depth - 1].number(this.#childIndexes[depth - 1]) -
           page.sumNumbers(child, page.count)
         : page.sumNumbers(0, child);
     }
@@ -200,7 +200,7 @@ export class TreeCursor {
   /** Sets the entry that the last `seek` looked for. The root must be dirty. */
   put(tag: number, value: EntryValue): void {
     if (this.onEdit !== undefined) {
-      const position = [this.#section, this.#key, this.#name] as const;
+      const position = [this.#soughtSection, this.#soughtKey, this.#soughtName] as const;
       this.onEdit(this.root, position, position);
     }
     this.changes++;
@@ -210,20 +210,27 @@ export class TreeCursor {
       if (this.leaf.overwrite(this.index, tag, value)) return;
       this.leaf.remove(this.index, this.index + 1);
     }
-    const size = entrySize(this.#name, tag, value);
-    if (this.#isFull(size)) {
+    const size = entrySize(this.#soughtName, tag, value);
+    if (this.#mustSplit(size)) {
       if (!isNew) this.#addToCounts(-1);
       do {
         this.#split(this.#depth, this.#splitIndex(size));
         this.changes++;
-        this.seek(this.root, this.#section, this.#key, this.#name);
-      } while (this.#isFull(size));
+        this.seek(this.root, this.#soughtSection, this.#soughtKey, this.#soughtName);
+      } while (this.#mustSplit(size));
       this.#addToCounts(1);
     } else if (isNew) this.#addToCounts(1);
     this.changes++;
     this.#reserve(this.leaf, size);
-    this.leaf.insert(this.index, this.#section, this.#key, this.#name, tag, value);
-    if (this.#isAtLastEntry) this.#appendedAt = this.changes + this.#cache.moves;
+    this.leaf.insert(
+      this.index,
+      this.#soughtSection,
+      this.#soughtKey,
+      this.#soughtName,
+      tag,
+      value,
+    );
+    if (this.#isAtLastEntry) this.#appendStamp = this.changes + this.#cache.moves;
   }
 
   /**
@@ -239,13 +246,13 @@ export class TreeCursor {
     this.#reserve(leaf, bytes);
     leaf.appendColumns(entries, from, to);
     this.onEdit?.(this.root, this.positionAt(first), this.positionAt(leaf.count - 1));
-    this.#appendedAt = this.changes + this.#cache.moves;
+    this.#appendStamp = this.changes + this.#cache.moves;
   }
 
   get #isAtLastEntry(): boolean {
     let isLast = this.index === this.leaf.count - 1;
     for (let depth = 0; isLast && depth < this.#depth; depth++) {
-      isLast = this.#children[depth] === this.#path[depth].count - 1;
+      isLast = this.#childIndexes[depth] === this.#path[depth].count - 1;
     }
     return isLast;
   }
@@ -263,9 +270,11 @@ export class TreeCursor {
     value: EntryValue,
   ): void {
     const record = this.onEdit === undefined ? this.#store.inMemory(root, hint.pageId) : undefined;
-    if (record !== undefined && this.#other.open(record).hasAt(hint.index, section, key, name)) {
+    if (
+      record !== undefined && this.#scratchPage.open(record).hasAt(hint.index, section, key, name)
+    ) {
       this.#cache.change(record);
-      if (this.#other.overwrite(hint.index, 0, value)) return;
+      if (this.#scratchPage.overwrite(hint.index, 0, value)) return;
     }
     this.seek(root, section, key, name);
     this.put(0, value);
@@ -274,7 +283,7 @@ export class TreeCursor {
   }
 
   /** Whether the leaf must split first. A non-root leaf may hold a single oversized entry. */
-  #isFull(size: number): boolean {
+  #mustSplit(size: number): boolean {
     const { length, count } = this.leaf;
     return length + size > PAGE_BYTES && (count > 0 || this.#depth === 0);
   }
@@ -287,7 +296,7 @@ export class TreeCursor {
     this.#cache.change(leaf.record);
     leaf.remove(this.index, (this.index + count) | 0);
     this.#addToCounts(-count);
-    if (this.#depth === 0 || leaf.length >= SMALL_BYTES) return;
+    if (this.#depth === 0 || leaf.length >= SMALL_LEAF_BYTES) return;
     if (leaf.count === 0) this.#unlink(this.#depth);
     else this.#merge();
     this.#collapseRoot();
@@ -296,7 +305,7 @@ export class TreeCursor {
   #addToCounts(count: number): void {
     for (let depth = 0; depth < this.#depth; depth++) {
       const page = this.#path[depth];
-      const child = this.#children[depth];
+      const child = this.#childIndexes[depth];
       this.#cache.change(page.record);
       page.setNumber(child, page.number(child) + count);
     }
@@ -310,8 +319,8 @@ export class TreeCursor {
     if (needed <= record.capacity) return;
     // Most roots stay small, so they grow in steps.
     const spare = Math.max(ROOT_SPARE_BYTES_MIN, page.length >> 1);
-    const usual = record.has(PAGE) ? HEADER_BYTES + PAGE_BYTES : needed + spare;
-    this.#cache.resize(record, Math.max(needed, usual));
+    const usualCapacity = record.has(PAGE) ? HEADER_BYTES + PAGE_BYTES : needed + spare;
+    this.#cache.resize(record, Math.max(needed, usualCapacity));
     page.open(record);
   }
 
@@ -321,8 +330,8 @@ export class TreeCursor {
    */
   #splitIndex(size: number): number {
     const { leaf, index } = this;
-    const isAtEnd = index === leaf.count || leaf.section(index) !== this.#section;
-    const isAtStart = index === 0 || leaf.section(index - 1) !== this.#section;
+    const isAtEnd = index === leaf.count || leaf.section(index) !== this.#soughtSection;
+    const isAtStart = index === 0 || leaf.section(index - 1) !== this.#soughtSection;
     return isAtEnd || isAtStart || size > PAGE_BYTES / 2 ? index : leaf.count >> 1;
   }
 
@@ -334,7 +343,7 @@ export class TreeCursor {
     if (depth === 0) return this.#growRoot();
     const page = this.#path[depth];
     const parent = this.#path[depth - 1];
-    const child = this.#children[depth - 1];
+    const child = this.#childIndexes[depth - 1];
     const [section, key, name] = this.#boundAt(page, at);
     const size = entrySize(name, Number.MAX_SAFE_INTEGER, 0);
     if (parent.length + size > PAGE_BYTES && parent.count >= CHILDREN_MIN) {
@@ -345,35 +354,38 @@ export class TreeCursor {
     this.#reserve(parent, size + 8);
     if (at === 0) {
       // Put the new, empty page on the left, so that no entries are copied.
-      const { id } = this.#other.clear(this.#store.create(root, 0), 0).record;
-      const first = [parent.section(child), parent.key(child), parent.name(child)] as const;
+      const { id } = this.#scratchPage.clear(this.#store.create(root, 0), 0).record;
+      const oldBound = [parent.section(child), parent.key(child), parent.name(child)] as const;
       parent.remove(child, child + 1);
-      parent.insert(child, ...first, id, 0);
+      parent.insert(child, ...oldBound, id, 0);
       return parent.insert(child + 1, section, key, name, page.record.id, total);
     }
     const record = this.#store.create(root, PAGE_HEADER_BYTES + page.sizeOf(at, page.count));
-    const right = this.#other.clear(record, page.level);
+    const right = this.#scratchPage.clear(record, page.level);
     if (at < page.count) {
       right.append(page, at, page.count);
       this.#cache.change(page.record);
       page.remove(at, page.count);
     }
-    const moved = countOf(right);
-    parent.setNumber(child, total - moved);
-    parent.insert(child + 1, section, key, name, record.id, moved);
+    const movedEntries = countOf(right);
+    parent.setNumber(child, total - movedEntries);
+    parent.insert(child + 1, section, key, name, record.id, movedEntries);
   }
 
   /** A separator for the entries from `at` on. For a leaf, the shortest possible one. */
   #boundAt(page: PackedPage, at: number): Position {
     if (page.level > 0) return [page.section(at), page.key(at), page.name(at)];
+    // At either end of the leaf, the entry to insert stands in for the missing neighbour.
     const isSought = (index: number) => index < 0 || index === page.count;
     const [before, [section, key]] = [at - 1, at].map((index) =>
-      isSought(index) ? [this.#section, this.#key] : [page.section(index), page.key(index)]
+      isSought(index)
+        ? [this.#soughtSection, this.#soughtKey]
+        : [page.section(index), page.key(index)]
     );
     if (before[0] !== section || before[1] !== key) return [section, key, ""];
     // Names may be megabytes long, so copy them only when section and key are equal.
     const [lower, name] = [at - 1, at].map((index) =>
-      isSought(index) ? this.#name : page.name(index)
+      isSought(index) ? this.#soughtName : page.name(index)
     );
     return [section, key, separatorBetween(lower, name)];
   }
@@ -382,7 +394,7 @@ export class TreeCursor {
   #growRoot(): void {
     const root = this.#path[0];
     assert(root.level + 2 < DEPTH_MAX, "the depth of a tree is limited");
-    const child = this.#other.clear(this.#store.create(root.record, root.length), root.level);
+    const child = this.#scratchPage.clear(this.#store.create(root.record, root.length), root.level);
     child.append(root, 0, root.count);
     root.clear(root.record, child.level + 1);
     this.#reserve(root, entrySize("", child.record.id, 0));
@@ -394,7 +406,7 @@ export class TreeCursor {
     const root = this.#path[0];
     if (root.count === 0) root.clear(root.record, 0);
     while (root.level > 0 && root.count === 1) {
-      const child = this.#other.open(this.#store.find(root.record, root.tag(0)));
+      const child = this.#scratchPage.open(this.#store.find(root.record, root.tag(0)));
       if (child.length > PAGE_BYTES / 2) return;
       root.clear(root.record, child.level);
       this.#reserve(root, child.length);
@@ -406,7 +418,7 @@ export class TreeCursor {
   /** Deletes an empty page, and the inner pages that this leaves empty. */
   #unlink(depth: number): void {
     for (; depth > 0 && this.#path[depth].count === 0; depth--) {
-      const child = this.#children[depth - 1];
+      const child = this.#childIndexes[depth - 1];
       this.#store.delete(this.#path[depth].record);
       this.#path[depth - 1].remove(child, child + 1);
     }
@@ -415,10 +427,10 @@ export class TreeCursor {
   /** Merges the leaf with a neighbour that has the same parent, if both are small. */
   #merge(): void {
     const parent = this.#path[this.#depth - 1];
-    const child = this.#children[this.#depth - 1];
+    const child = this.#childIndexes[this.#depth - 1];
     for (const neighbour of [child - 1, child + 1]) {
       if (neighbour < 0 || neighbour === parent.count) continue;
-      const other = this.#other.open(this.#store.find(this.root, parent.tag(neighbour)));
+      const other = this.#scratchPage.open(this.#store.find(this.root, parent.tag(neighbour)));
       if (other.length + this.leaf.length > MERGED_BYTES) continue;
       const [left, right] = neighbour < child ? [other, this.leaf] : [this.leaf, other];
       const first = Math.min(child, neighbour);

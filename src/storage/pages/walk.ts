@@ -20,8 +20,8 @@ export class Walk {
   #page: PackedPage | undefined;
   #index = 0;
   /** The counters of the cache and the cursor at the last seek. */
-  #moves = 0;
-  #changes = 0;
+  #cacheMoves = 0;
+  #cursorChanges = 0;
 
   /** Without `rank`, the walk begins at `key` and `name`, or just before them in reverse. */
   constructor(tree: PagedValue, section: number, reverse: boolean, rank?: number) {
@@ -37,7 +37,8 @@ export class Walk {
     let page = this.#page;
     const index = this.#index += this.#step;
     if (
-      page === undefined || cursor.changes !== this.#changes || cache.moves !== this.#moves ||
+      page === undefined || cursor.changes !== this.#cursorChanges ||
+      cache.moves !== this.#cacheMoves ||
       index < 0 || index >= page.count
     ) {
       if (!this.#seekNext()) return false;
@@ -45,8 +46,8 @@ export class Walk {
       this.#page ??= new PackedPage();
       page = this.#page.open(new CacheRecord(segment, at));
       this.#index = cursor.index;
-      this.#moves = cache.moves;
-      this.#changes = cursor.changes;
+      this.#cacheMoves = cache.moves;
+      this.#cursorChanges = cursor.changes;
     }
     if (page.section(this.#index) !== this.#section) return false;
     this.key = page.key(this.#index);
@@ -62,6 +63,7 @@ export class Walk {
     if (tree.record === undefined) return false;
     const isFound = tree.seek(this.#section, this.key, this.name);
     const { cursor } = tree;
+    // Going forward, skip the entry that the previous step returned, if it still exists.
     cursor.index += this.#step < 0 ? -1 : Number(isFound && !isFirst);
     return (cursor.index >= 0 && cursor.index < cursor.leaf.count) || tree.seekRank(cursor.rank);
   }

@@ -43,12 +43,12 @@ export class SalvagedLog {
         acceptAllFrames(path);
         this.mayMissEnd = true;
       }
-      const sql = openIfValid(driver, path) ?? withNewFirstPage(driver, path);
+      const sql = openIfValid(driver, path) ?? openWithNewFirstPage(driver, path);
       if (sql !== undefined) this.#databases.push(sql);
-      const last = sql &&
+      const lastRows = sql &&
         unlessDamaged(() => sql.prepare("SELECT last FROM log ORDER BY first DESC LIMIT 1").all());
-      this.lastIndex = Math.max(this.lastIndex, Number(last?.[0]?.last) || 0);
-      this.mayMissEnd ||= last === undefined || !hasIntactStructure(sql!);
+      this.lastIndex = Math.max(this.lastIndex, Number(lastRows?.[0]?.last) || 0);
+      this.mayMissEnd ||= lastRows === undefined || !hasIntactStructure(sql!);
     }
     const [format] = this.#databases.flatMap((sql) =>
       unlessDamaged(() => new LogMeta(sql).format) ?? []
@@ -117,7 +117,7 @@ function openIfValid(driver: SqliteDriver, path: string): SqlDatabase | undefine
  * Rebuilds a damaged first page, which has SQLite's header and schema, and opens the database. That
  * is possible because the roots of the two tables are always pages 2 and 3.
  */
-function withNewFirstPage(driver: SqliteDriver, path: string): SqlDatabase | undefined {
+function openWithNewFirstPage(driver: SqliteDriver, path: string): SqlDatabase | undefined {
   const [log, meta] = LOG_SCHEMA.split(";").map((sql) => sql.trim());
   writeFirstPage(path, {
     pageBytes: LOG_PAGE_BYTES,

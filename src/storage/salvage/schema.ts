@@ -52,8 +52,8 @@ export function rebuildSchema(driver: SqliteDriver, path: string, model: SqlData
       sql?.close();
     }
   };
-  const found: StoredTable[] = [];
-  const empty = [definitionOf(model, "backfill")];
+  const foundTables: StoredTable[] = [];
+  const emptyTableDefinitions = [definitionOf(model, "backfill")];
   for (const name of tablesIn(model)) {
     const sql = definitionOf(model, name);
     // Try each page as the table's root, until rows with the table's checksums are found.
@@ -64,21 +64,21 @@ export function rebuildSchema(driver: SqliteDriver, path: string, model: SqlData
           .some((row) => row.checksum === rows.checksumOf(rows.valuesOf(row)));
       })
     );
-    if (table === undefined) empty.push(sql);
-    else found.push(table);
+    if (table === undefined) emptyTableDefinitions.push(sql);
+    else foundTables.push(table);
   }
   const lastRoot = Number(model.prepare("SELECT max(rootpage) AS n FROM sqlite_schema").get()?.n);
-  const isWhole = range(3, lastRoot).every((root) => isTreePage(path, root, page.pageBytes));
-  writeFirstPage(path, { ...page, tables: found });
+  const areRootsIntact = range(3, lastRoot).every((root) => isTreePage(path, root, page.pageBytes));
+  writeFirstPage(path, { ...page, tables: foundTables });
   unlessDamaged(() => {
     const sql = driver.open(path, { synchronous: "normal" });
     try {
-      for (const definition of empty) sql.exec(definition);
+      for (const definition of emptyTableDefinitions) sql.exec(definition);
     } finally {
       sql.close();
     }
   });
-  return isWhole;
+  return areRootsIntact;
 }
 
 /** Replaces the first page of a closed database. It has no indexes and no free pages afterwards. */
@@ -96,8 +96,8 @@ export function writeFirstPage(path: string, { pageBytes, tables, ...ids }: Firs
   for (const [at, { name, root, sql }] of tables.entries()) {
     // A row of sqlite_schema has the columns type, name, tbl_name, rootpage and sql. Its record
     // lists their serial types: 13 + 2n for a text of n bytes, and 1 for an integer of one byte.
-    const text = (value: string): number[] => varint(13 + 2 * value.length);
-    const types = [text("table"), text(name), text(name), [1], text(sql)].flat();
+    const textType = (value: string): number[] => varint(13 + 2 * value.length);
+    const types = [textType("table"), textType(name), textType(name), [1], textType(sql)].flat();
     const values = Buffer.from(`table${name}${name}${String.fromCharCode(root)}${sql}`);
     const typesBytes = 1 + types.length;
     const rowId = at + 1;
@@ -117,9 +117,9 @@ export function writeFirstPage(path: string, { pageBytes, tables, ...ids }: Firs
 function definitionOf(model: SqlDatabase, table: string): string {
   const columns = model.prepare(`PRAGMA table_info(${table})`).all();
   const hasOneKey = columns.filter(({ pk }) => pk !== 0).length === 1;
-  const texts = columns.map(({ name, type, pk, dflt_value: otherwise }) => {
+  const texts = columns.map(({ name, type, pk, dflt_value: defaultValue }) => {
     const key = hasOneKey && pk === 1 && type === "INTEGER" ? " PRIMARY KEY" : "";
-    return `${name} ${type}${key}${otherwise === null ? "" : ` DEFAULT ${otherwise}`}`;
+    return `${name} ${type}${key}${defaultValue === null ? "" : ` DEFAULT ${defaultValue}`}`;
   });
   return `CREATE TABLE ${table}(${texts.join()})`;
 }

@@ -65,7 +65,7 @@ class StateCopy {
   readonly #trees = new StoredTrees();
   readonly #losses: StateLosses = { keys: [], others: [] };
   /** The highest version or owner of a key. */
-  #version = 0;
+  #highestVersion = 0;
 
   constructor(source: SqlDatabase, target: SqlDatabase) {
     this.#source = source;
@@ -78,31 +78,34 @@ class StateCopy {
     const { others } = this.#losses;
     this.#target.sql.exec("DELETE FROM changes_trimmed");
     for (const name of TABLE_NAMES) {
-      const what = TABLES[name].salvagedAs;
-      if (what !== undefined && !this.#copyTable(name)) others.push(`one or more ${what}`);
+      const description = TABLES[name].salvagedAs;
+      if (description !== undefined && !this.#copyTable(name)) {
+        others.push(`one or more ${description}`);
+      }
     }
     this.#tenants.load(this.#target.sql);
-    const known = [...this.#intactRows(new CheckedTable(this.#source, "database"))];
-    const used = new Set(known.map((row) => row?.slot));
-    const rows = new Map(known.flatMap((row) => row ? [[Number(row.db), row]] : []));
-    const hasOthers = this.#tenants.size > 0 || PERMANENT_DATABASES.every((db) => rows.has(db));
-    if (known.includes(undefined) && hasOthers) {
+    const databaseRows = [...this.#intactRows(new CheckedTable(this.#source, "database"))];
+    const usedSlots = new Set(databaseRows.map((row) => row?.slot));
+    const rowsByDb = new Map(databaseRows.flatMap((row) => row ? [[Number(row.db), row]] : []));
+    const mayHaveOtherDatabases = this.#tenants.size > 0 ||
+      PERMANENT_DATABASES.every((db) => rowsByDb.has(db));
+    if (databaseRows.includes(undefined) && mayHaveOtherDatabases) {
       others.push("one or more databases of tenants, or with a number above 15");
     }
-    for (const db of new Set([...PERMANENT_DATABASES, ...rows.keys()])) {
-      const row = rows.get(db);
+    for (const db of new Set([...PERMANENT_DATABASES, ...rowsByDb.keys()])) {
+      const row = rowsByDb.get(db);
       let slot = Number(row?.slot ?? PERMANENT_DATABASES.indexOf(db));
-      while (row === undefined && used.has(slot)) slot++;
-      used.add(slot);
-      const copied = this.#copyDatabase(db, slot, row);
+      while (row === undefined && usedSlots.has(slot)) slot++;
+      usedSlots.add(slot);
+      const copiedKeys = this.#copyDatabase(db, slot, row);
       if (row === undefined && !isInternal(db)) {
         others.push(
-          `the record of database ${db}: its ${copied} keys may be incomplete, or another's`,
+          `the record of database ${db}: its ${copiedKeys} keys may be incomplete, or another's`,
         );
       }
     }
     if (!this.#copyTable("applied")) {
-      this.#target.setApplied(this.#target.applied().applied, this.#version);
+      this.#target.setApplied(this.#target.applied().applied, this.#highestVersion);
     }
     return this.#losses;
   }
@@ -132,60 +135,60 @@ class StateCopy {
   #copyDatabase(db: number, slot: number, stored: SqlRow | undefined): number {
     const lastId = Number(stored?.last_id ?? 0);
     const cursorEpoch = Number(stored?.turns ?? 0);
-    const sums = { ...EMPTY_DATABASE, slot, lastId, cursorEpoch };
+    const counters = { ...EMPTY_DATABASE, slot, lastId, cursorEpoch };
     for (const row of this.#intactRows(this.#keys.from, slot)) {
-      if (row !== undefined) this.#copyKey(row, sums);
+      if (row !== undefined) this.#copyKey(row, counters);
     }
-    const expected = Number(stored?.keys ?? sums.keys);
-    const lost = sums.keys < expected ? this.#copyByIndex(sums) : [];
-    const unnamed = expected - sums.keys - lost.length;
+    const expected = Number(stored?.keys ?? counters.keys);
+    const lost = counters.keys < expected ? this.#copyByIndex(counters) : [];
+    const lostWithoutName = expected - counters.keys - lost.length;
     if (!isInternal(db)) {
       const place = placeOf(db, this.#tenants);
       for (const key of lost) this.#losses.keys.push({ db, place, key });
-      if (unnamed > 0) {
-        this.#losses.others.push(`${unnamed} keys of ${place}, and their names`);
+      if (lostWithoutName > 0) {
+        this.#losses.others.push(`${lostWithoutName} keys of ${place}, and their names`);
       }
-    } else if (db === INDEX_DATABASE && sums.keys < expected) {
+    } else if (db === INDEX_DATABASE && counters.keys < expected) {
       this.#losses.others.push("one or more search indexes (compare FT._LIST)");
-    } else if (holdsReplies(db) && sums.keys < expected) {
+    } else if (holdsReplies(db) && counters.keys < expected) {
       this.#losses.others.push("one or more idempotency keys");
     }
-    this.#target.setDatabase(db, sums);
-    return sums.keys;
+    this.#target.setDatabase(db, counters);
+    return counters.keys;
   }
 
   /** Looks for the missing keys in the index of names. Returns the keys that remain lost. */
-  #copyByIndex(sums: StoredDatabase): Bytes[] {
+  #copyByIndex(counters: StoredDatabase): Bytes[] {
     const lost: Bytes[] = [];
     const names = this.#source.prepare(
       `SELECT ${ID_IN_SLOT} AS id, key FROM keys WHERE slot = ? ORDER BY key`,
     );
     const byId = `WHERE rowid = ${ROW_ID}`;
-    const copied = this.#target.sql.prepare(`SELECT 1 FROM keys ${byId}`);
+    const selectCopied = this.#target.sql.prepare(`SELECT 1 FROM keys ${byId}`);
     unlessDamaged(() => {
-      for (const { id, key } of names.iterate(sums.slot)) {
-        if (copied.get(sums.slot, id) !== undefined || typeof key === "number") continue;
-        const row = unlessDamaged(() => this.#keys.from.select(byId, sums.slot, id)[0]);
-        if (row === undefined || !this.#copyKey(row, sums)) lost.push(bytesFromSql(key));
+      for (const { id, key } of names.iterate(counters.slot)) {
+        if (selectCopied.get(counters.slot, id) !== undefined || typeof key === "number") continue;
+        const row = unlessDamaged(() => this.#keys.from.select(byId, counters.slot, id)[0]);
+        if (row === undefined || !this.#copyKey(row, counters)) lost.push(bytesFromSql(key));
       }
     });
     return lost;
   }
 
   /** Returns false if one of its pages is lost. */
-  #copyKey(row: SqlRow, sums: StoredDatabase): boolean {
+  #copyKey(row: SqlRow, counters: StoredDatabase): boolean {
     const details = row.owner === null ? undefined : detailsFromSql(row);
     if (details !== undefined && !this.#copyPages(row.value, details.owner)) return false;
     const { to } = this.#keys;
-    to.put(...to.valuesOf({ ...row, slot: sums.slot }));
-    sums.keys++;
-    sums.expiring += Number(row.expire_at_ms !== null);
-    sums.due += Number(row.due_at_ms !== null);
-    sums.expiringHashes += Number(details !== undefined && details.nextExpiryMs !== NO_EXPIRY);
-    sums.lastId = Math.max(sums.lastId, Number(row.id));
-    sums.dataBytes += KEY_BYTES + bytesFromSql(row.key).length +
+    to.put(...to.valuesOf({ ...row, slot: counters.slot }));
+    counters.keys++;
+    counters.expiring += Number(row.expire_at_ms !== null);
+    counters.due += Number(row.due_at_ms !== null);
+    counters.expiringHashes += Number(details !== undefined && details.nextExpiryMs !== NO_EXPIRY);
+    counters.lastId = Math.max(counters.lastId, Number(row.id));
+    counters.dataBytes += KEY_BYTES + bytesFromSql(row.key).length +
       (details?.elementBytes ?? bytesFromSql(row.value).length);
-    this.#version = Math.max(this.#version, Number(row.version), Number(row.owner));
+    this.#highestVersion = Math.max(this.#highestVersion, Number(row.version), Number(row.owner));
     return true;
   }
 
@@ -223,12 +226,12 @@ function* readableRows(
   );
   if (statement === undefined) return yield undefined;
   /** Returns an empty array at the end of the table, and undefined for damage. */
-  const at = (id: number): SqlRow[] | undefined => {
+  const firstRowFrom = (id: number): SqlRow[] | undefined => {
     const rows = unlessDamaged(() => statement.all(id));
     return Number(rows?.[0]?.row_id) < id ? undefined : rows;
   };
   while (from <= to) {
-    const rows = at(from);
+    const rows = firstRowFrom(from);
     if (rows !== undefined) {
       if (rows.length === 0 || Number(rows[0].row_id) > to) return;
       from = Number(rows[0].row_id) + 1;
@@ -238,9 +241,9 @@ function* readableRows(
     yield undefined;
     // Find the end of the unreadable rows: first in doubling steps, and then in halving ones.
     let step = 1;
-    for (; from + step <= to && at(from + step) === undefined; step *= 2) from += step;
+    for (; from + step <= to && firstRowFrom(from + step) === undefined; step *= 2) from += step;
     for (step /= 2; step >= 1; step /= 2) {
-      if (from + step <= to && at(from + step) === undefined) from += step;
+      if (from + step <= to && firstRowFrom(from + step) === undefined) from += step;
     }
     from++;
   }

@@ -75,10 +75,10 @@ export abstract class PagedSketch extends PagedValue {
       const number = Math.floor((offset + done) / SKETCH_PART_BYTES);
       const from = (offset + done) % SKETCH_PART_BYTES;
       const chunk = bytes.slice(done, done + SKETCH_PART_BYTES - from);
-      const before = this.#part(number);
-      const part = storedPart(patchedPart(before, from, chunk));
+      const oldPart = this.#part(number);
+      const part = storedPart(patchedPart(oldPart, from, chunk));
       done += chunk.length;
-      if (part === before) continue;
+      if (part === oldPart) continue;
       this.work.memory.keepValue(`${this.edit().owner}:${number}`, part.length);
       if (part === "") this.delete(PARTS, number, "");
       else this.put(PARTS, number, "", 0, part);

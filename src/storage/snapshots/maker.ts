@@ -16,7 +16,7 @@ export interface SnapshotMakerOptions {
 /** Makes snapshots of this node's state.db, and tracks those that are being read. */
 export class SnapshotMaker {
   readonly #options: SnapshotMakerOptions;
-  readonly #open = new Map<OpenSnapshot, SnapshotUse>();
+  readonly #openSnapshots = new Map<OpenSnapshot, SnapshotUse>();
   #isStopped = false;
 
   constructor(options: SnapshotMakerOptions) {
@@ -25,7 +25,7 @@ export class SnapshotMaker {
 
   /** Whether a snapshot is being made or read. Then the -wal file cannot be reused, and grows. */
   get isActive(): boolean {
-    return this.#open.size > 0;
+    return this.#openSnapshots.size > 0;
   }
 
   /**
@@ -36,24 +36,24 @@ export class SnapshotMaker {
   async make(configuration: string, use: SnapshotUse = "peer"): Promise<SnapshotReader> {
     const { file, clock, sync, check } = this.#options;
     const image = await file.openImage(use);
-    const snapshot = new OpenSnapshot(image, () => this.#open.delete(snapshot));
-    this.#open.set(snapshot, use);
-    let checked: Promise<void> | undefined;
+    const snapshot = new OpenSnapshot(image, () => this.#openSnapshots.delete(snapshot));
+    this.#openSnapshots.set(snapshot, use);
+    let verification: Promise<void> | undefined;
     try {
       if (this.#isStopped) throw new SnapshotGivenUp("the node stops");
-      checked = check();
-      checked.catch((error) => snapshot.giveUp(String(error)));
+      verification = check();
+      verification.catch((error) => snapshot.giveUp(String(error)));
       await sync();
       await image.prepare();
       const sha256 = await snapshot.hash(clock);
-      await checked;
+      await verification;
       const { index, term } = image.applied;
       const members = toBuffer(image.applied.configuration).toString("hex") || configuration;
       snapshot.info = { index, term, configuration: members, bytes: image.bytes, sha256 };
       return snapshot.read();
     } catch (error) {
       snapshot.giveUp("it could not be made");
-      await checked;
+      await verification;
       throw error;
     }
   }
@@ -63,15 +63,15 @@ export class SnapshotMaker {
     isSuitable: (info: SnapshotInfo) => boolean,
     use: SnapshotUse = "peer",
   ): SnapshotReader | undefined {
-    const suitable = [...this.#open.keys()].findLast((each) =>
-      this.#open.get(each) === use && each.info !== undefined && isSuitable(each.info)
+    const suitable = [...this.#openSnapshots.keys()].findLast((each) =>
+      this.#openSnapshots.get(each) === use && each.info !== undefined && isSuitable(each.info)
     );
     return suitable?.read();
   }
 
   /** Releases all snapshots. Their readers throw SnapshotGivenUp with this reason. */
   giveUp(reason: string): void {
-    for (const snapshot of this.#open.keys()) snapshot.giveUp(reason);
+    for (const snapshot of this.#openSnapshots.keys()) snapshot.giveUp(reason);
   }
 
   /** Call it before state.db is closed permanently. */

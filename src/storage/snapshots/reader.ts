@@ -20,9 +20,9 @@ export class OpenSnapshot {
   info: SnapshotInfo | undefined;
   readonly image: StateImage;
   readonly #onRelease: () => void;
-  #readers = 0;
+  #readerCount = 0;
   /** Why it was released. */
-  #reason: string | undefined;
+  #releaseReason: string | undefined;
 
   constructor(image: StateImage, onRelease: () => void) {
     this.image = image;
@@ -31,18 +31,18 @@ export class OpenSnapshot {
 
   /** Adds a reader. Throws SnapshotGivenUp. */
   read(): SnapshotReader {
-    this.#checkOpen();
+    this.#throwIfReleased();
     assert(this.info !== undefined, "a snapshot is read after it is hashed");
-    this.#readers++;
+    this.#readerCount++;
     return new SnapshotReader(this, this.info, () => {
-      if (--this.#readers === 0) this.giveUp("it was closed");
+      if (--this.#readerCount === 0) this.giveUp("it was closed");
     });
   }
 
   /** Releases the image. From now on, its readers throw SnapshotGivenUp with this reason. */
   giveUp(reason: string): void {
-    if (this.#reason !== undefined) return;
-    this.#reason = reason;
+    if (this.#releaseReason !== undefined) return;
+    this.#releaseReason = reason;
     this.image.close();
     this.#onRelease();
   }
@@ -50,11 +50,11 @@ export class OpenSnapshot {
   /** Throws SnapshotGivenUp. */
   fill(chunk: Uint8Array, offset: number): void {
     try {
-      if (this.#reason === undefined) this.image.fill(chunk, offset);
+      if (this.#releaseReason === undefined) this.image.fill(chunk, offset);
     } catch (error) {
       this.giveUp(`it cannot be read: ${messageOf(error)}`);
     }
-    this.#checkOpen();
+    this.#throwIfReleased();
   }
 
   /** The SHA-256 in hex. Lets other work run in between. Rejects with SnapshotGivenUp. */
@@ -71,9 +71,9 @@ export class OpenSnapshot {
     return hash.digest("hex");
   }
 
-  #checkOpen(): void {
-    if (this.#reason === undefined) return;
-    throw new SnapshotGivenUp(`the snapshot was abandoned: ${this.#reason}`);
+  #throwIfReleased(): void {
+    if (this.#releaseReason === undefined) return;
+    throw new SnapshotGivenUp(`the snapshot was abandoned: ${this.#releaseReason}`);
   }
 }
 

@@ -109,10 +109,10 @@ export class SnapshotReceiver {
   }
 }
 
-/** Removes the received data of all snapshots, except the file `keep`. */
-export function removeParts(disk: Disk, directory: string, keep = ""): void {
+/** Removes the received data of all snapshots, except the file `keptPath`. */
+export function removeParts(disk: Disk, directory: string, keptPath = ""): void {
   for (const name of disk.list(directory)) {
     const path = join(directory, name);
-    if (name.startsWith("receive-") && path !== keep) disk.remove(path);
+    if (name.startsWith("receive-") && path !== keptPath) disk.remove(path);
   }
 }

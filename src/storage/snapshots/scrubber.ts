@@ -5,10 +5,12 @@ import { assertStored } from "../errors.ts";
 
 /** Offsets in the database header, which is the start of page 1. */
 const HEADER = { firstTrunk: 32, freePages: 36, bytes: 100 } as const;
+/** Offsets in the header of a b-tree page. */
+const TREE_HEADER = { firstFreeBlock: 1, cellCount: 3, cellsStart: 5, lastChild: 8 } as const;
 /** What the pointer map says of a page. */
-const USE = { root: 1, free: 2, firstOverflow: 3, laterOverflow: 4, branch: 5 } as const;
+const PAGE_USE = { root: 1, free: 2, firstOverflow: 3, laterOverflow: 4, branch: 5 } as const;
 /** The first byte of a b-tree page. */
-const KIND = { innerIndex: 2, innerTable: 5, leafIndex: 10, leafTable: 13 } as const;
+const PAGE_KIND = { innerIndex: 2, innerTable: 5, leafIndex: 10, leafTable: 13 } as const;
 const MAP_ENTRY_BYTES = 5;
 const POINTER_BYTES = 4;
 
@@ -35,10 +37,10 @@ export class Scrubber {
   /** The trunk pages of the file's list of free pages. */
   readonly #trunks = new Set<number>();
   /** The other pages of the emptied table. Each becomes a trunk, and is mapped to the next one. */
-  readonly #freed = new Map<number, number>();
+  readonly #freedPages = new Map<number, number>();
   #firstTrunk = 0;
   /** The page of the pointer map that was read last. */
-  #map: { readonly number: number; readonly page: Buffer } | undefined;
+  #lastMapPage: { readonly number: number; readonly page: Buffer } | undefined;
 
   /** The file must have a pointer map, which `auto_vacuum` creates. */
   constructor(fill: Fill, file: Record<"pageBytes" | "pageCount" | "emptiedRoot", number>) {
@@ -50,18 +52,22 @@ export class Scrubber {
 
   /** Reads the list of free pages and the emptied table, a page at each step. It precedes `fill`. */
   *prepare(): Generator<void> {
-    this.#firstTrunk = this.#read(1).readUInt32BE(HEADER.firstTrunk);
-    for (let trunk = this.#firstTrunk; trunk !== 0; trunk = this.#read(trunk).readUInt32BE()) {
+    this.#firstTrunk = this.#readPage(1).readUInt32BE(HEADER.firstTrunk);
+    for (let trunk = this.#firstTrunk; trunk !== 0; trunk = this.#readPage(trunk).readUInt32BE()) {
       assertStored(!this.#trunks.has(trunk), "the list of free pages ends");
       this.#trunks.add(trunk);
       yield;
     }
     const pending = this.#emptiedRoot === 0 ? [] : [this.#emptiedRoot];
     for (const number of pending) {
-      const page = this.#read(number);
-      for (const child of childrenOf(page)) pending.push(this.#free(child));
+      const page = this.#readPage(number);
+      for (const child of childrenOf(page)) pending.push(this.#freePage(child));
       for (const { firstPage } of overflowsOf(page)) {
-        for (let next = firstPage; next !== 0; next = this.#read(this.#free(next)).readUInt32BE()) {
+        for (
+          let next = firstPage;
+          next !== 0;
+          next = this.#readPage(this.#freePage(next)).readUInt32BE()
+        ) {
           yield;
         }
       }
@@ -85,53 +91,60 @@ export class Scrubber {
   #scrub(page: Buffer, number: number): void {
     if (number === 1) {
       page.writeUInt32BE(this.#firstTrunk, HEADER.firstTrunk);
-      page.writeUInt32BE(page.readUInt32BE(HEADER.freePages) + this.#freed.size, HEADER.freePages);
+      page.writeUInt32BE(
+        page.readUInt32BE(HEADER.freePages) + this.#freedPages.size,
+        HEADER.freePages,
+      );
       return clearFreeSpace(page, HEADER.bytes);
     }
     if (number === this.#mapPageOf(number)) return this.#markFreed(page, number);
     if (number === this.#emptiedRoot) {
-      page.fill(0)[0] = KIND.leafTable;
-      return void page.writeUInt16BE(page.length, 5);
+      page.fill(0);
+      page[0] = PAGE_KIND.leafTable;
+      return void page.writeUInt16BE(page.length, TREE_HEADER.cellsStart);
     }
-    const nextTrunk = this.#freed.get(number);
+    const nextTrunk = this.#freedPages.get(number);
     if (nextTrunk !== undefined) return void page.fill(0).writeUInt32BE(nextTrunk);
-    switch (this.#entryOf(number).use) {
-      case USE.root:
-      case USE.branch:
+    switch (this.#mapEntryOf(number).use) {
+      case PAGE_USE.root:
+      case PAGE_USE.branch:
         return clearFreeSpace(page, 0);
-      case USE.free: {
+      case PAGE_USE.free: {
         const pointers = this.#trunks.has(number) ? 2 + page.readUInt32BE(POINTER_BYTES) : 0;
         return void page.fill(0, pointers * POINTER_BYTES);
       }
-      case USE.firstOverflow:
-      case USE.laterOverflow:
+      case PAGE_USE.firstOverflow:
+      case PAGE_USE.laterOverflow:
         if (page.readUInt32BE() === 0) page.fill(0, POINTER_BYTES + this.#lastPayloadBytes(number));
     }
   }
 
   /** Adds a page to the list of free pages, and returns it. */
-  #free(number: number): number {
-    assertStored(!this.#freed.has(number), "a page is used once");
-    this.#freed.set(number, this.#firstTrunk);
+  #freePage(number: number): number {
+    assertStored(!this.#freedPages.has(number), "a page is used once");
+    this.#freedPages.set(number, this.#firstTrunk);
     return this.#firstTrunk = number;
   }
 
   #markFreed(map: Buffer, mapNumber: number): void {
     for (let at = 0; at + MAP_ENTRY_BYTES <= map.length; at += MAP_ENTRY_BYTES) {
-      if (!this.#freed.has(mapNumber + 1 + at / MAP_ENTRY_BYTES)) continue;
-      map.fill(0, at, at + MAP_ENTRY_BYTES)[at] = USE.free;
+      if (!this.#freedPages.has(mapNumber + 1 + at / MAP_ENTRY_BYTES)) continue;
+      map.fill(0, at, at + MAP_ENTRY_BYTES);
+      map[at] = PAGE_USE.free;
     }
   }
 
   /** The bytes of payload in the last page of an overflow chain, which only its cell knows. */
   #lastPayloadBytes(last: number): number {
     let first = last;
-    let entry = this.#entryOf(first);
-    for (let left = this.#pageCount; entry.use === USE.laterOverflow && left > 0; left--) {
+    let entry = this.#mapEntryOf(first);
+    for (let left = this.#pageCount; entry.use === PAGE_USE.laterOverflow && left > 0; left--) {
       first = entry.parent;
-      entry = this.#entryOf(first);
+      entry = this.#mapEntryOf(first);
     }
-    const cell = overflowsOf(this.#read(entry.parent)).find(({ firstPage }) => firstPage === first);
+    const cell = overflowsOf(this.#readPage(entry.parent)).find(({ firstPage }) =>
+      firstPage === first
+    );
     assertStored(cell !== undefined, "an overflow page belongs to a cell");
     return (cell.bytes - 1) % (this.#pageBytes - POINTER_BYTES) + 1;
   }
@@ -140,14 +153,16 @@ export class Scrubber {
     return number - (number - 2) % (Math.floor(this.#pageBytes / MAP_ENTRY_BYTES) + 1);
   }
 
-  #entryOf(page: number): { readonly use: number; readonly parent: number } {
+  #mapEntryOf(page: number): { readonly use: number; readonly parent: number } {
     const number = this.#mapPageOf(page);
-    if (this.#map?.number !== number) this.#map = { number, page: this.#read(number) };
+    if (this.#lastMapPage?.number !== number) {
+      this.#lastMapPage = { number, page: this.#readPage(number) };
+    }
     const at = (page - number - 1) * MAP_ENTRY_BYTES;
-    return { use: this.#map.page[at], parent: this.#map.page.readUInt32BE(at + 1) };
+    return { use: this.#lastMapPage.page[at], parent: this.#lastMapPage.page.readUInt32BE(at + 1) };
   }
 
-  #read(number: number): Buffer {
+  #readPage(number: number): Buffer {
     assertStored(number >= 1 && number <= this.#pageCount, "a page is within the file");
     const page = Buffer.allocUnsafe(this.#pageBytes);
     this.#fill(page, (number - 1) * this.#pageBytes);
@@ -157,10 +172,11 @@ export class Scrubber {
 
 /** Zeroes the gap and the free blocks of a b-tree page whose header begins at `start`. */
 function clearFreeSpace(page: Buffer, start: number): void {
-  const gap = cellPointersAt(page, start) + 2 * page.readUInt16BE(start + 3);
-  page.fill(0, gap, page.readUInt16BE(start + 5));
+  const gap = cellPointersAt(page, start) + 2 * page.readUInt16BE(start + TREE_HEADER.cellCount);
+  page.fill(0, gap, page.readUInt16BE(start + TREE_HEADER.cellsStart));
   let end = gap;
-  for (let block = page.readUInt16BE(start + 1); block !== 0; block = page.readUInt16BE(block)) {
+  const firstBlock = page.readUInt16BE(start + TREE_HEADER.firstFreeBlock);
+  for (let block = firstBlock; block !== 0; block = page.readUInt16BE(block)) {
     const bytes = page.readUInt16BE(block + 2);
     assertStored(block >= end && bytes >= 4, "the free blocks of a page are in order");
     end = block + bytes;
@@ -169,35 +185,37 @@ function clearFreeSpace(page: Buffer, start: number): void {
 }
 
 function cellPointersAt(page: Buffer, start: number): number {
-  return start + (page[start] < KIND.leafIndex ? 12 : 8);
+  return start + (page[start] < PAGE_KIND.leafIndex ? 12 : 8);
 }
 
 /** The offsets of the cells of a b-tree page whose header begins at `start`. */
 function cellsOf(page: Buffer, start: number): number[] {
   const at = cellPointersAt(page, start);
-  const length = page.readUInt16BE(start + 3);
+  const length = page.readUInt16BE(start + TREE_HEADER.cellCount);
   return Array.from({ length }, (_, i) => page.readUInt16BE(at + 2 * i));
 }
 
 /** The pages directly below a page of a table. */
 function childrenOf(page: Buffer): number[] {
-  if (page[0] !== KIND.innerTable) return [];
-  return [8, ...cellsOf(page, 0)].map((at) => page.readUInt32BE(at));
+  if (page[0] !== PAGE_KIND.innerTable) return [];
+  return [TREE_HEADER.lastChild, ...cellsOf(page, 0)].map((at) => page.readUInt32BE(at));
 }
 
 /** The overflow chains that begin in a b-tree page. */
 function overflowsOf(page: Buffer): Overflow[] {
   // Page 1 has the schema. Its header precedes that of its b-tree page, and begins with a letter.
-  const start = page[0] > KIND.leafTable ? HEADER.bytes : 0;
+  const start = page[0] > PAGE_KIND.leafTable ? HEADER.bytes : 0;
   const kind = page[start];
-  if (kind === KIND.innerTable) return [];
-  const share = (of255: number): number => Math.floor((page.length - 12) * of255 / 255) - 23;
-  const localMin = share(32);
-  const localMax = kind === KIND.leafTable ? page.length - 35 : share(64);
+  if (kind === PAGE_KIND.innerTable) return [];
+  // SQLite's formulas for the part of a payload that stays on the page (section 1.6).
+  const payloadFraction = (of255: number): number =>
+    Math.floor((page.length - 12) * of255 / 255) - 23;
+  const localMin = payloadFraction(32);
+  const localMax = kind === PAGE_KIND.leafTable ? page.length - 35 : payloadFraction(64);
   return cellsOf(page, start).flatMap((cell) => {
-    const size = varintAt(page, kind === KIND.innerIndex ? cell + POINTER_BYTES : cell);
+    const size = varintAt(page, kind === PAGE_KIND.innerIndex ? cell + POINTER_BYTES : cell);
     if (size.value <= localMax) return [];
-    const payloadAt = kind === KIND.leafTable ? varintAt(page, size.end).end : size.end;
+    const payloadAt = kind === PAGE_KIND.leafTable ? varintAt(page, size.end).end : size.end;
     const fitting = localMin + (size.value - localMin) % (page.length - POINTER_BYTES);
     const local = fitting <= localMax ? fitting : localMin;
     return [{ firstPage: page.readUInt32BE(payloadAt + local), bytes: size.value - local }];

@@ -51,7 +51,7 @@ export function publish(
   const file = snapshotPath(directory, info);
   const description = descriptionPath(directory, info);
   // There may already be a snapshot of the same state.
-  const isKnown = disk.size(description) !== undefined;
+  const alreadyExists = disk.size(description) !== undefined;
   try {
     disk.rename(temporary, file);
     crashPoint("receive_named");
@@ -61,7 +61,7 @@ export function publish(
     disk.syncDirectory(directory);
   } catch (error) {
     disk.remove(`${description}.tmp`);
-    if (!isKnown) { for (const path of [description, file]) disk.remove(path); }
+    if (!alreadyExists) { for (const path of [description, file]) disk.remove(path); }
     throw error;
   }
   crashPoint("receive_described");
@@ -69,23 +69,23 @@ export function publish(
 }
 
 /**
- * Hashes the first `bytes` bytes of a file, and lets other work run in between. It stops when `fd`
- * returns undefined. Returns the number of hashed bytes.
+ * Hashes the first `bytes` bytes of a file, and lets other work run in between. It stops when
+ * `currentFd` returns undefined. Returns the number of hashed bytes.
  */
 export async function hashInBackground(
   disk: Disk,
-  fd: () => number | undefined,
+  currentFd: () => number | undefined,
   bytes: number,
   hash: Hash,
   clock: Clock,
 ): Promise<number> {
   const slice = new Uint8Array(HASH_CHUNK_BYTES);
   let offset = 0;
-  for (let file; offset < bytes && (file = fd()) !== undefined; await sleep(clock, 0)) {
-    const read = disk.read(file, slice, 0, Math.min(slice.length, bytes - offset), offset);
-    if (read === 0) break;
-    hash.update(slice.subarray(0, read));
-    offset += read;
+  for (let file; offset < bytes && (file = currentFd()) !== undefined; await sleep(clock, 0)) {
+    const bytesRead = disk.read(file, slice, 0, Math.min(slice.length, bytes - offset), offset);
+    if (bytesRead === 0) break;
+    hash.update(slice.subarray(0, bytesRead));
+    offset += bytesRead;
   }
   return offset;
 }

@@ -75,7 +75,7 @@ export class SqliteStateFile implements StateFile {
 }
 
 /** The frames [first, end) of a commit that may not be in state.db yet, counted from 0. */
-interface Frames {
+interface FrameRange {
   readonly first: number;
   readonly end: number;
 }
@@ -87,12 +87,12 @@ class WalImage implements StateImage {
   readonly #options: StateFileOptions;
   /** Its read transaction keeps checkpoints and commits from overwriting the image. */
   readonly #sql: SqlDatabase;
-  readonly #frames: Frames;
+  readonly #frames: FrameRange;
   readonly #pageBytes: number;
   readonly #stateFd: number;
   readonly #walFd: number;
   /** For each page that is read from the -wal file, its offset there, by 0-based page number. */
-  readonly #inWal = new Map<number, number>();
+  readonly #walOffsets = new Map<number, number>();
   readonly #scrubber: Scrubber | undefined;
   #isClosed = false;
 
@@ -116,11 +116,11 @@ class WalImage implements StateImage {
 
   async prepare(): Promise<void> {
     const { first, end } = this.#frames;
-    const number = Buffer.alloc(4);
+    const pageNumber = Buffer.alloc(4);
     for (let frame = first; frame < end && !this.#isClosed; frame++) {
       const position = WAL_HEADER_BYTES + frame * (FRAME_HEADER_BYTES + this.#pageBytes);
-      this.#readWal(number, position);
-      this.#inWal.set(number.readUInt32BE() - 1, position + FRAME_HEADER_BYTES);
+      this.#readWal(pageNumber, position);
+      this.#walOffsets.set(pageNumber.readUInt32BE() - 1, position + FRAME_HEADER_BYTES);
       if ((frame + 1) % FRAMES_PER_STEP === 0) await sleep(this.#options.clock, 0);
     }
     const steps = this.#scrubber?.prepare();
@@ -152,7 +152,7 @@ class WalImage implements StateImage {
     chunk.fill(0, readAll(this.#options.disk, this.#stateFd, chunk, offset));
     const pageBytes = this.#pageBytes;
     for (let page = Math.floor(offset / pageBytes); page * pageBytes < end; page++) {
-      const position = this.#inWal.get(page);
+      const position = this.#walOffsets.get(page);
       if (position === undefined) continue;
       const start = page * pageBytes;
       const from = Math.max(start, offset);
@@ -178,7 +178,7 @@ class WalImage implements StateImage {
  * Begins a read transaction, and returns the frames that it sees. Only a connection outside of a
  * transaction can count the frames, so this retries if another thread has committed in between.
  */
-function beginReading(sql: SqlDatabase, options: StateFileOptions): Frames {
+function beginReading(sql: SqlDatabase, options: StateFileOptions): FrameRange {
   const observer = openReadOnly(options.driver, options.path);
   try {
     for (;;) {

@@ -44,14 +44,14 @@ export class StateView {
         sideTables: [settings],
         shards: settings.shards,
       });
-      this.#tenant = tenant === undefined ? DEFAULT_TENANT : this.#idOf(tenant);
+      this.#tenant = tenant === undefined ? DEFAULT_TENANT : this.#tenantIdOf(tenant);
     } catch (error) {
       this.#sql.close();
       throw error;
     }
   }
 
-  #idOf(name: Bytes): TenantId {
+  #tenantIdOf(name: Bytes): TenantId {
     const [row] = new CheckedTable(this.#sql, "tenant").select("WHERE name = ?", bytesToSql(name));
     if (row === undefined) throw new Error("no such tenant: balsa tenant list shows all");
     return (JSON.parse(bytesFromSql(row.definition)) as TenantDefinition).id;

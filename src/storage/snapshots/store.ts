@@ -72,14 +72,14 @@ export class SnapshotStore {
   }
 
   #removeOthers(): void {
-    const keep = this.#current;
-    const kept = keep === undefined
+    const current = this.#current;
+    const keptPaths = current === undefined
       ? []
-      : [snapshotPath(this.directory, keep), descriptionPath(this.directory, keep)];
+      : [snapshotPath(this.directory, current), descriptionPath(this.directory, current)];
     for (const name of this.disk.list(this.directory)) {
       const path = join(this.directory, name);
       // A partly received snapshot may be resumed after a restart.
-      if (kept.includes(path) || /^receive-[0-9a-f]{64}\.part$/.test(name)) continue;
+      if (keptPaths.includes(path) || /^receive-[0-9a-f]{64}\.part$/.test(name)) continue;
       if (/^(snapshot|make)-/.test(name)) this.disk.remove(path);
     }
     this.disk.syncDirectory(this.directory);
@@ -101,9 +101,9 @@ function byPosition(a: SnapshotInfo, b: SnapshotInfo): number {
 function readDescription(disk: Disk, path: string): SnapshotInfo | undefined {
   try {
     const info = JSON.parse(disk.readText(path) ?? "null") as SnapshotInfo | null;
-    const isKnown = info !== null && /^[0-9a-f]{64}$/.test(info.sha256) &&
+    const isValid = info !== null && /^[0-9a-f]{64}$/.test(info.sha256) &&
       typeof info.configuration === "string";
-    return isKnown ? info : undefined;
+    return isValid ? info : undefined;
   } catch (error) {
     if (error instanceof SyntaxError) return undefined;
     throw error;

@@ -4,7 +4,7 @@ import type { SqlValue } from "./types.ts";
 /** Longer byte strings are BLOBs. */
 export const TEXT_LENGTH_MAX = 1024;
 // deno-lint-ignore no-control-regex -- the whole ASCII range without NUL is meant.
-const PLAIN = /^[\x01-\x7f]*$/;
+const ASCII_WITHOUT_NUL = /^[\x01-\x7f]*$/;
 
 /**
  * The value that SQLite stores for a byte string: TEXT if it is short ASCII without NUL, so that
@@ -17,7 +17,7 @@ export function bytesToSql(bytes: Bytes): string | Uint8Array {
 
 /** Whether SQLite stores a byte string as TEXT. */
 export function isText(bytes: Bytes): boolean {
-  return bytes.length <= TEXT_LENGTH_MAX && PLAIN.test(bytes);
+  return bytes.length <= TEXT_LENGTH_MAX && ASCII_WITHOUT_NUL.test(bytes);
 }
 
 /** The byte string that `bytesToSql` stored. "" for NULL. */

@@ -115,8 +115,8 @@ export function unlessDamaged<T>(read: () => T): T | undefined {
   try {
     return read();
   } catch (error) {
-    const isOfSchema = error instanceof SqliteError && error.code === "SQLITE_ERROR";
-    if (!isOfSchema && damageOf(error) === undefined) throw error;
+    const isSchemaError = error instanceof SqliteError && error.code === "SQLITE_ERROR";
+    if (!isSchemaError && damageOf(error) === undefined) throw error;
     return undefined;
   }
 }

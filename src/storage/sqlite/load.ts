@@ -45,13 +45,13 @@ export function checkSqliteVersion(
   platform: string = process.platform,
 ): void {
   if (isSqliteNewEnough(version)) return;
-  const isApples = platform === "darwin" && driver === "bun:sqlite";
+  const isAppleSqlite = platform === "darwin" && driver === "bun:sqlite";
   // An executable cannot continue on another runtime.
-  const otherwise = isBunExecutable()
+  const alternative = isBunExecutable()
     ? "build with ./compile.sh --with deno"
     : "install Deno or a new Node.js";
-  const advice = isApples
-    ? `Bun takes that of macOS: run "brew install sqlite", or ${otherwise}.`
+  const advice = isAppleSqlite
+    ? `Bun takes that of macOS: run "brew install sqlite", or ${alternative}.`
     : `Update the runtime${process.versions.deno ? " to Deno 2.9.1 or newer" : " or the package"}.`;
   throw new SqliteTooOldError(
     `Cannot use ${driver}: its SQLite is ${version}, and one older than ${SQLITE_VERSION_MIN} ` +
@@ -61,7 +61,7 @@ export function checkSqliteVersion(
 
 function load(name: SqliteDriverName): Promise<SqliteDriver> {
   if (name === "bun:sqlite") return loadBun();
-  return name === "better-sqlite3" ? loadBetter() : loadNode();
+  return name === "better-sqlite3" ? loadBetterSqlite3() : loadNode();
 }
 
 async function loadBun(): Promise<SqliteDriver> {
@@ -103,9 +103,9 @@ const HOMEBREW_PATHS = ["/opt/homebrew", "/usr/local"].map((prefix) =>
 export function useHomebrewSqlite(
   database: { setCustomSQLite(path: string): unknown },
   platform: string = process.platform,
-  isThere: (path: string) => boolean = existsSync,
+  exists: (path: string) => boolean = existsSync,
 ): void {
-  const path = platform === "darwin" ? HOMEBREW_PATHS.find(isThere) : undefined;
+  const path = platform === "darwin" ? HOMEBREW_PATHS.find(exists) : undefined;
   if (path === undefined) return;
   try {
     database.setCustomSQLite(path);
@@ -114,19 +114,19 @@ export function useHomebrewSqlite(
   }
 }
 
-type BetterClass = new (
+type BetterSqlite3Class = new (
   path: string,
   options?: { readonly?: boolean; timeout?: number },
 ) => NativeDatabase;
 
-async function loadBetter(): Promise<SqliteDriver> {
+async function loadBetterSqlite3(): Promise<SqliteDriver> {
   // On an older Node.js, loading the add-on kills the process.
   const problem = nodeVersionProblem(process.versions);
   if (problem !== undefined) throw new Error(problem);
   // Not a literal: compiled binaries use their runtime's built-in SQLite, and a bundler would
   // otherwise include the native files of eight platforms.
   const specifier = ["better", "sqlite3"].join("-");
-  const { default: Database } = await importOf(specifier) as { default: BetterClass };
+  const { default: Database } = await importDriver(specifier) as { default: BetterSqlite3Class };
   return driverOf("better-sqlite3", (path, readonly) => new Database(path, { readonly }));
 }
 
@@ -161,7 +161,7 @@ function driverOf(
   return { name, version: row.version, open: (path, options) => openNative(create, path, options) };
 }
 
-async function importOf(specifier: string): Promise<unknown> {
+async function importDriver(specifier: string): Promise<unknown> {
   try {
     return await import(specifier);
   } catch (error) {

@@ -13,7 +13,7 @@ const UNSHARED_READS = 2;
 export class ReadTransaction {
   readonly #sql: SqlDatabase;
   /** The number of reads since `allow`. Undefined while reads may not share a transaction. */
-  #reads: number | undefined;
+  #readCount: number | undefined;
 
   constructor(sql: SqlDatabase) {
     this.#sql = sql;
@@ -21,17 +21,18 @@ export class ReadTransaction {
 
   /** Lets the reads until `end` share a transaction. The connection must not have another one. */
   allow(): void {
-    this.#reads ??= 0;
+    this.#readCount ??= 0;
   }
 
   /** Call this before each read. */
   read(): void {
-    if (this.#reads !== undefined && this.#reads++ === UNSHARED_READS) this.#sql.exec("BEGIN");
+    if (this.#readCount === undefined) return;
+    if (this.#readCount++ === UNSHARED_READS) this.#sql.exec("BEGIN");
   }
 
   end(): void {
-    const isOpen = this.#reads !== undefined && this.#reads > UNSHARED_READS;
-    this.#reads = undefined;
+    const isOpen = this.#readCount !== undefined && this.#readCount > UNSHARED_READS;
+    this.#readCount = undefined;
     if (isOpen) rollBack(this.#sql);
   }
 }

@@ -47,8 +47,8 @@ export class RecordedDatabase implements SqlDatabase {
   }
 
   prepare(sql: string): SqlStatement {
-    const known = this.#statements.get(sql);
-    if (known !== undefined) return known;
+    const cached = this.#statements.get(sql);
+    if (cached !== undefined) return cached;
     const inner = this.#inner.prepare(sql);
     const statement = new RecordedStatement(this, inner, this.texts.push(sql) - 1);
     this.#statements.set(sql, statement);
@@ -84,25 +84,25 @@ class RecordedStatement implements SqlStatement {
       const bytes = sqlLength(value);
       if (bytes >= LONG_BYTES) this.#database.onAllocate(COPIES * bytes);
     }
-    if (!this.#database.isOn) return this.#ready().run(...params);
+    if (!this.#database.isOn) return this.#beforeRun().run(...params);
     this.#database.writer.statement(this.number, params);
     return 1;
   }
 
   get(...params: SqlValue[]): SqlRow | undefined {
-    return this.#ready().get(...params);
+    return this.#beforeRun().get(...params);
   }
 
   all(...params: SqlValue[]): SqlRow[] {
-    return this.#ready().all(...params);
+    return this.#beforeRun().all(...params);
   }
 
   iterate(...params: SqlValue[]): IterableIterator<SqlRow> {
-    return this.#ready().iterate(...params);
+    return this.#beforeRun().iterate(...params);
   }
 
-  /** Returns the statement to run now. */
-  #ready(): SqlStatement {
+  /** Joins the shared read transaction, or ends it for a write. Returns the statement to run. */
+  #beforeRun(): SqlStatement {
     if (this.#isSelect) this.#database.reads.read();
     else this.#database.reads.end();
     return this.#inner;

@@ -21,7 +21,7 @@ const BIGINT = 2;
 const TEXT = 3;
 const BLOB = 4;
 /** The value is the next one of `strings`. */
-const TEXT_APART = 5;
+const NON_ASCII_TEXT = 5;
 
 /** The buffer size that is kept for the next recording. Only touched pages take memory. */
 const KEPT_BYTES = 256 * 1024;
@@ -34,7 +34,7 @@ export class RecordingWriter {
   statement(number: number, params: readonly SqlValue[]): void {
     this.#out.uint32(number);
     this.#out.uint8(params.length);
-    for (let i = 0; i < params.length; i++) this.#value(params[i]);
+    for (let i = 0; i < params.length; i++) this.#writeValue(params[i]);
   }
 
   /** Returns what was recorded since the last call. */
@@ -46,7 +46,7 @@ export class RecordingWriter {
     return recording;
   }
 
-  #value(value: SqlValue): void {
+  #writeValue(value: SqlValue): void {
     const out = this.#out;
     if (typeof value === "number") {
       out.uint8(NUMBER);
@@ -54,7 +54,7 @@ export class RecordingWriter {
     } else if (value === null) {
       out.uint8(NULL);
     } else if (typeof value === "string") {
-      if (!isAscii(value)) return this.#apart(value);
+      if (!isAscii(value)) return this.#writeNonAscii(value);
       out.uint8(TEXT);
       out.sized(value);
     } else if (typeof value === "bigint") {
@@ -67,8 +67,8 @@ export class RecordingWriter {
     }
   }
 
-  #apart(string: string): void {
-    this.#out.uint8(TEXT_APART);
+  #writeNonAscii(string: string): void {
+    this.#out.uint8(NON_ASCII_TEXT);
     this.#strings.push(string);
   }
 }
@@ -93,28 +93,30 @@ export class RecordingReader {
 
   /** The number of the next statement. */
   statement(): number {
-    return this.#view.getUint32(this.#take(4));
+    return this.#view.getUint32(this.#advance(4));
   }
 
   params(): SqlValue[] {
     const params: SqlValue[] = [];
-    for (let left = this.#buffer[this.#take(1)]; left > 0; left--) params.push(this.#value());
+    for (let left = this.#buffer[this.#advance(1)]; left > 0; left--) {
+      params.push(this.#readValue());
+    }
     return params;
   }
 
-  #value(): SqlValue {
-    const tag = this.#buffer[this.#take(1)];
+  #readValue(): SqlValue {
+    const tag = this.#buffer[this.#advance(1)];
     if (tag === NULL) return null;
-    if (tag === NUMBER) return this.#view.getFloat64(this.#take(8));
-    if (tag === TEXT_APART) return this.#strings[this.#stringAt++];
-    const start = this.#take(this.#view.getUint32(this.#take(4)));
+    if (tag === NUMBER) return this.#view.getFloat64(this.#advance(8));
+    if (tag === NON_ASCII_TEXT) return this.#strings[this.#stringAt++];
+    const start = this.#advance(this.#view.getUint32(this.#advance(4)));
     if (tag === BLOB) return this.#buffer.subarray(start, this.#at);
     const text = sliceBytes(this.#buffer, start, this.#at);
     return tag === BIGINT ? BigInt(text) : text;
   }
 
   /** Passes over bytes. Returns where they begin. */
-  #take(count: number): number {
+  #advance(count: number): number {
     const at = this.#at;
     this.#at += count;
     return at;

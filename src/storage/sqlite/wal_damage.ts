@@ -15,6 +15,10 @@ const PAGE_SIZES = [8192, 4096];
 /** The number of frames that `suspectsWalDamage` reads between two pauses. */
 const STEP_FRAMES = 16;
 
+/** The offsets of fields in the file's header, and in the header of a frame. */
+const HEADER = { pageBytes: 8, salt: 16, checksum: 24 } as const;
+const FRAME = { commitSize: 4, salt: 8, checksum: 16 } as const;
+
 type Checksum = readonly [number, number];
 
 interface WalHeader {
@@ -45,7 +49,7 @@ export interface WalContent {
  * and was not just torn by a crash.
  */
 export function findWalDamage(disk: Disk, databasePath: string): number | undefined {
-  return reading(disk, `${databasePath}-wal`, (fill) => {
+  return withReader(disk, `${databasePath}-wal`, (fill) => {
     for (const header of readHeaders(fill)) {
       const { brokenAt, isContinued } = readFrames(header, fill);
       if (isContinued) return brokenAt;
@@ -63,13 +67,13 @@ export async function suspectsWalDamage(
   pause: (bytes: number) => Promise<void>,
 ): Promise<boolean> {
   const path = `${databasePath}-wal`;
-  for (const header of reading(disk, path, readHeaders) ?? []) {
-    const frames = new Frames(header);
+  for (const header of withReader(disk, path, readHeaders) ?? []) {
+    const frames = new FrameReader(header);
     const step = (fill: Fill): boolean => {
       for (let left = STEP_FRAMES; left > 0; left--) if (!frames.readNext(fill)) return false;
       return true;
     };
-    while (reading(disk, path, step)) await pause(STEP_FRAMES * header.pageBytes);
+    while (withReader(disk, path, step)) await pause(STEP_FRAMES * header.pageBytes);
     if (frames.isContinued) return true;
   }
   return false;
@@ -77,7 +81,7 @@ export async function suspectsWalDamage(
 
 /** Reads all of a database's -wal file. */
 export function readWal(disk: Disk, databasePath: string): WalContent {
-  return reading(disk, `${databasePath}-wal`, (fill) => {
+  return withReader(disk, `${databasePath}-wal`, (fill) => {
     const [header] = readHeaders(fill);
     if (header?.salt === undefined) return undefined;
     return { salt: header.salt.toString(16), frames: readFrames(header, fill).committed };
@@ -86,7 +90,8 @@ export function readWal(disk: Disk, databasePath: string): WalContent {
 
 /** Like `readWal`, but reads only the header. */
 export function readWalSalt(disk: Disk, databasePath: string): WalContent["salt"] {
-  return reading(disk, `${databasePath}-wal`, (fill) => readHeaders(fill)[0]?.salt?.toString(16));
+  const path = `${databasePath}-wal`;
+  return withReader(disk, path, (fill) => readHeaders(fill)[0]?.salt?.toString(16));
 }
 
 /** Some pages of a database, and a checksum of their contents. */
@@ -102,7 +107,7 @@ export function sampleWal(
   databasePath: string,
   [from, to]: readonly [number, number],
 ): PageSample | undefined {
-  return reading(disk, `${databasePath}-wal`, (fill) => {
+  return withReader(disk, `${databasePath}-wal`, (fill) => {
     const [header] = readHeaders(fill);
     if (header?.salt === undefined || from >= to) return undefined;
     const { pageBytes } = header;
@@ -113,7 +118,7 @@ export function sampleWal(
       if (!fill(frame, WAL_HEADER_BYTES + at * frame.byteLength)) return undefined;
       if (numbers.includes(frame.getUint32(0))) continue;
       numbers.push(frame.getUint32(0));
-      checksum = sampleSum(frame, FRAME_HEADER_BYTES, checksum);
+      checksum = sampleChecksum(frame, FRAME_HEADER_BYTES, checksum);
     }
     return { pageBytes, numbers, checksum };
   });
@@ -125,14 +130,14 @@ export function sampleWal(
  */
 export function hasSample(disk: Disk, databasePath: string, sample: PageSample): boolean {
   const { pageBytes, numbers } = sample;
-  return reading(disk, databasePath, (fill) => {
+  return withReader(disk, databasePath, (fill) => {
     const page = new DataView(new ArrayBuffer(pageBytes));
     let checksum: Checksum = [0, 0];
     for (const number of numbers) {
       if (!fill(page, (number - 1) * pageBytes)) return false;
-      checksum = sampleSum(page, 0, checksum);
+      checksum = sampleChecksum(page, 0, checksum);
     }
-    return isSame(checksum, sample.checksum);
+    return isSameChecksum(checksum, sample.checksum);
   }) ?? false;
 }
 
@@ -150,37 +155,40 @@ export function acceptAllFrames(databasePath: string): void {
 function rewriteFrames(file: Uint8Array): void {
   const view = new DataView(file.buffer, file.byteOffset, file.length);
   if (file.length < WAL_HEADER_BYTES) return;
-  for (const { pageBytes, isLittleEndian, salt: known } of headersOf(view)) {
+  for (const { pageBytes, isLittleEndian, salt: headerSalt } of headersOf(view)) {
     const frames: number[] = [];
     const frameBytes = FRAME_HEADER_BYTES + pageBytes;
     for (let at = WAL_HEADER_BYTES; at + frameBytes <= file.length; at += frameBytes) {
       frames.push(at);
     }
-    const salts = frames.map((at) => view.getBigUint64(at + 8));
-    const salt = known ?? salts.find((each, at) => each !== 0n && each === salts[at + 1]);
+    const salts = frames.map((at) => view.getBigUint64(at + FRAME.salt));
+    const salt = headerSalt ?? salts.find((each, at) => each !== 0n && each === salts[at + 1]);
     if (salt === undefined) continue;
-    const store = (at: number, checksum: Checksum): Checksum => {
+    const store = (at: number, checksum: Checksum): void => {
       checksum.forEach((word, half) => view.setInt32(at + 4 * half, word));
-      return checksum;
     };
     [isLittleEndian ? MAGIC : MAGIC + 1, WAL_VERSION, pageBytes]
       .forEach((word, at) => view.setUint32(4 * at, word));
-    view.setBigUint64(16, salt);
-    let checksum = store(24, sum(view, 0, 24, [0, 0], isLittleEndian));
-    const kept = frames.filter((from, at) => salts[at] === salt && view.getUint32(from) !== 0);
-    for (const [number, from] of kept.entries()) {
+    view.setBigUint64(HEADER.salt, salt);
+    let checksum = walChecksum(view, 0, HEADER.checksum, [0, 0], isLittleEndian);
+    store(HEADER.checksum, checksum);
+    const keptFrames = frames.filter((from, at) =>
+      salts[at] === salt && view.getUint32(from) !== 0
+    );
+    for (const [number, from] of keptFrames.entries()) {
       const at = frames[number];
       file.copyWithin(at, from, from + frameBytes);
-      checksum = sum(view, at, at + 8, checksum, isLittleEndian);
-      checksum = sum(view, at + FRAME_HEADER_BYTES, at + frameBytes, checksum, isLittleEndian);
-      store(at + 16, checksum);
+      checksum = walChecksum(view, at, at + FRAME.salt, checksum, isLittleEndian);
+      const pageAt = at + FRAME_HEADER_BYTES;
+      checksum = walChecksum(view, pageAt, at + frameBytes, checksum, isLittleEndian);
+      store(at + FRAME.checksum, checksum);
     }
     return;
   }
 }
 
 /** Runs `read` on a file, unless it is missing or empty. */
-function reading<T>(disk: Disk, path: string, read: (fill: Fill) => T): T | undefined {
+function withReader<T>(disk: Disk, path: string, read: (fill: Fill) => T): T | undefined {
   if (!disk.size(path)) return undefined;
   const fd = disk.open(path, "r");
   try {
@@ -204,21 +212,24 @@ function readHeaders(fill: Fill): WalHeader[] {
 function headersOf(view: DataView): WalHeader[] {
   const magic = view.getUint32(0);
   const isLittleEndian = magic === MAGIC;
-  const checksum = storedAt(view, 24);
-  if ((magic & ~1) !== MAGIC || !isSame(checksum, sum(view, 0, 24, [0, 0], isLittleEndian))) {
+  const checksum = storedChecksumAt(view, HEADER.checksum);
+  const isIntact = (magic & ~1) === MAGIC &&
+    isSameChecksum(checksum, walChecksum(view, 0, HEADER.checksum, [0, 0], isLittleEndian));
+  if (!isIntact) {
     return PAGE_SIZES.map((pageBytes) => ({ pageBytes, isLittleEndian: true }));
   }
-  return [{ pageBytes: view.getUint32(8), isLittleEndian, salt: view.getBigUint64(16), checksum }];
+  const pageBytes = view.getUint32(HEADER.pageBytes);
+  return [{ pageBytes, isLittleEndian, salt: view.getBigUint64(HEADER.salt), checksum }];
 }
 
-function readFrames(header: WalHeader, fill: Fill): Frames {
-  const frames = new Frames(header);
+function readFrames(header: WalHeader, fill: Fill): FrameReader {
+  const frames = new FrameReader(header);
   while (frames.readNext(fill));
   return frames;
 }
 
 /** Reads and validates the frames of a -wal file one by one. */
-class Frames {
+class FrameReader {
   /** The position of the first invalid frame. */
   brokenAt: number | undefined;
   /** Whether a valid frame follows a commit that is at or after the first invalid frame. */
@@ -229,7 +240,7 @@ class Frames {
   readonly #frame: DataView;
   #position = WAL_HEADER_BYTES;
   /** The checksum stored in the previous frame, from which the next frame's checksum continues. */
-  #before: Checksum;
+  #previousChecksum: Checksum;
   /** Whether the previous frame ended a transaction. */
   #isAfterCommit = false;
 
@@ -237,7 +248,7 @@ class Frames {
     this.#header = header;
     this.#frame = new DataView(new ArrayBuffer(FRAME_HEADER_BYTES + header.pageBytes));
     this.brokenAt = header.checksum === undefined ? 0 : undefined;
-    this.#before = header.checksum ?? [0, 0];
+    this.#previousChecksum = header.checksum ?? [0, 0];
   }
 
   /** Returns false at the end of the file. */
@@ -245,26 +256,29 @@ class Frames {
     const { isLittleEndian, salt } = this.#header;
     const frame = this.#frame;
     if (!fill(frame, this.#position)) return false;
-    const stored = storedAt(frame, 16);
+    const stored = storedChecksumAt(frame, FRAME.checksum);
     const isCurrent = frame.getUint32(0) !== 0 &&
-      (salt === undefined || frame.getBigUint64(8) === salt);
-    const start = sum(frame, 0, 8, this.#before, isLittleEndian);
-    const continues = isCurrent &&
-      isSame(stored, sum(frame, FRAME_HEADER_BYTES, frame.byteLength, start, isLittleEndian));
-    this.isContinued ||= continues && this.#isAfterCommit && this.brokenAt !== undefined;
-    if (!continues) this.brokenAt ??= this.#position;
-    this.#isAfterCommit = isCurrent && frame.getUint32(4) !== 0;
+      (salt === undefined || frame.getBigUint64(FRAME.salt) === salt);
+    const start = walChecksum(frame, 0, FRAME.salt, this.#previousChecksum, isLittleEndian);
+    const isValid = isCurrent &&
+      isSameChecksum(
+        stored,
+        walChecksum(frame, FRAME_HEADER_BYTES, frame.byteLength, start, isLittleEndian),
+      );
+    this.isContinued ||= isValid && this.#isAfterCommit && this.brokenAt !== undefined;
+    if (!isValid) this.brokenAt ??= this.#position;
+    this.#isAfterCommit = isCurrent && frame.getUint32(FRAME.commitSize) !== 0;
     this.#position += frame.byteLength;
     if (this.#isAfterCommit && this.brokenAt === undefined) {
       this.committed = (this.#position - WAL_HEADER_BYTES) / frame.byteLength;
     }
-    this.#before = stored;
+    this.#previousChecksum = stored;
     return true;
   }
 }
 
 /** Continues SQLite's checksum over the bytes from `from` to before `to`. */
-function sum(
+function walChecksum(
   view: DataView,
   from: number,
   to: number,
@@ -279,14 +293,14 @@ function sum(
 }
 
 /** Continues the checksum of a PageSample over the page that fills `view` from `from` on. */
-function sampleSum(view: DataView, from: number, before: Checksum): Checksum {
-  return sum(view, from, view.byteLength, before, /* isLittleEndian */ true);
+function sampleChecksum(view: DataView, from: number, previous: Checksum): Checksum {
+  return walChecksum(view, from, view.byteLength, previous, /* isLittleEndian */ true);
 }
 
-function storedAt(view: DataView, at: number): Checksum {
+function storedChecksumAt(view: DataView, at: number): Checksum {
   return [view.getInt32(at), view.getInt32(at + 4)];
 }
 
-function isSame(a: Checksum, b: Checksum): boolean {
+function isSameChecksum(a: Checksum, b: Checksum): boolean {
   return a[0] === b[0] && a[1] === b[1];
 }

@@ -42,12 +42,12 @@ export const GROUP_ITEM_BYTES = 2 * ELEMENT_BYTES;
 export class PagedGroup implements StreamGroup {
   readonly name: Bytes;
   readonly #stream: PagedValue;
-  readonly #number: number;
+  readonly #groupNumber: number;
 
   constructor(stream: PagedValue, name: Bytes, number: number) {
     this.#stream = stream;
     this.name = name;
-    this.#number = number;
+    this.#groupNumber = number;
   }
 
   get lastId(): StreamId {
@@ -65,12 +65,12 @@ export class PagedGroup implements StreamGroup {
 
   setPosition({ ms, seq }: StreamId, entriesRead: Int64): void {
     const value = packNumbers([ms, seq, entriesRead]);
-    const isNew = this.#stream.put(GROUPS, 0, this.name, this.#number, value);
-    this.#changed(isNew ? GROUP_ITEM_BYTES + this.name.length : 0);
+    const isNew = this.#stream.put(GROUPS, 0, this.name, this.#groupNumber, value);
+    this.#reportChange(isNew ? GROUP_ITEM_BYTES + this.name.length : 0);
   }
 
   /** Group changes do not change the key's version, because they do not break a WATCH. */
-  #changed(bytes: number, kind: SignalKind = "aside"): void {
+  #reportChange(bytes: number, kind: SignalKind = "aside"): void {
     this.#stream.signal(kind, bytes);
   }
 
@@ -81,14 +81,14 @@ export class PagedGroup implements StreamGroup {
   }
 
   *eachConsumer(): Iterable<StreamConsumer> {
-    for (const { name, tag, value } of this.#entries(CONSUMERS, this.#number)) {
+    for (const { name, tag, value } of this.#entries(CONSUMERS, this.#groupNumber)) {
       this.#stream.work.charge(CONSUMER_UNITS);
       yield this.#consumerOf(name, tag, value);
     }
   }
 
   consumer(name: Bytes): StreamConsumer | undefined {
-    const number = this.#numberOf(name);
+    const number = this.#seekConsumer(name);
     if (number === undefined) return undefined;
     const { leaf, index } = this.#stream.cursor;
     return this.#consumerOf(name, number, leaf.value(index));
@@ -100,84 +100,88 @@ export class PagedGroup implements StreamGroup {
   }
 
   /** Moves the cursor to a consumer, and returns its number. */
-  #numberOf(consumer: Bytes): number | undefined {
+  #seekConsumer(consumer: Bytes): number | undefined {
     const { cursor } = this.#stream;
-    return this.#stream.seek(CONSUMERS, this.#number, consumer)
+    return this.#stream.seek(CONSUMERS, this.#groupNumber, consumer)
       ? cursor.leaf.tag(cursor.index)
       : undefined;
   }
 
   see(name: Bytes, seenAtMs: number, activeAtMs?: number): boolean {
     const stream = this.#stream;
-    const number = this.#numberOf(name);
-    const before = number === undefined ? undefined : stream.cursor.leaf.value(stream.cursor.index);
-    activeAtMs ??= before === undefined
+    const number = this.#seekConsumer(name);
+    const oldValue = number === undefined
+      ? undefined
+      : stream.cursor.leaf.value(stream.cursor.index);
+    activeAtMs ??= oldValue === undefined
       ? NEVER_ACTIVE
-      : unpackNumbers(before, 2).numbers[1] as number;
+      : unpackNumbers(oldValue, 2).numbers[1] as number;
     const value = packNumbers([seenAtMs, activeAtMs]);
-    if (value === before) return false;
-    stream.put(CONSUMERS, this.#number, name, number ?? ++stream.edit().lastInsertion, value);
-    this.#changed(number === undefined ? GROUP_ITEM_BYTES + name.length : 0);
+    if (value === oldValue) return false;
+    stream.put(CONSUMERS, this.#groupNumber, name, number ?? ++stream.edit().lastInsertion, value);
+    this.#reportChange(number === undefined ? GROUP_ITEM_BYTES + name.length : 0);
     return number === undefined;
   }
 
   removeConsumer(name: Bytes): number {
-    if (this.#numberOf(name) === undefined) return 0;
+    if (this.#seekConsumer(name) === undefined) return 0;
     let count = 0;
     for (const entry of this.pendingFrom(ID_ZERO, name)) {
-      this.#remove(entry);
+      this.#removePending(entry);
       this.#stream.work.step();
       count++;
     }
-    this.#stream.delete(CONSUMERS, this.#number, name);
-    this.#changed(-(count + 1) * GROUP_ITEM_BYTES - name.length);
+    this.#stream.delete(CONSUMERS, this.#groupNumber, name);
+    this.#reportChange(-(count + 1) * GROUP_ITEM_BYTES - name.length);
     return count;
   }
 
   /** Removes the group with its consumers and pending entries. */
   destroy(): void {
     let bytes = (this.pendingCount + 1) * GROUP_ITEM_BYTES + this.name.length;
-    for (const { name, tag } of this.#entries(CONSUMERS, this.#number)) {
+    for (const { name, tag } of this.#entries(CONSUMERS, this.#groupNumber)) {
       this.#deleteAll(CONSUMER_PENDING, tag);
       bytes += GROUP_ITEM_BYTES + name.length;
     }
-    for (const section of [CONSUMERS, PENDING, DELIVERIES]) this.#deleteAll(section, this.#number);
+    for (const section of [CONSUMERS, PENDING, DELIVERIES]) {
+      this.#deleteAll(section, this.#groupNumber);
+    }
     this.#stream.delete(GROUPS, 0, this.name);
-    this.#changed(-bytes, "wake");
+    this.#reportChange(-bytes, "wake");
   }
 
   // --- pending entries -----------------------------------------------------------------------
 
   get pendingCount(): number {
-    return this.#count(PENDING, this.#number);
+    return this.#count(PENDING, this.#groupNumber);
   }
 
   get firstPending(): StreamId | undefined {
-    return this.#nextId(this.#stream.walkFrom(PENDING, this.#number));
+    return this.#nextId(this.#stream.walkFrom(PENDING, this.#groupNumber));
   }
 
   get lastPending(): StreamId | undefined {
-    return this.#nextId(this.#stream.walkBefore(PENDING, this.#number + 1));
+    return this.#nextId(this.#stream.walkBefore(PENDING, this.#groupNumber + 1));
   }
 
   #nextId(walk: Walk): StreamId | undefined {
-    return walk.next() && walk.key === this.#number ? idOfName(walk.name) : undefined;
+    return walk.next() && walk.key === this.#groupNumber ? idOfName(walk.name) : undefined;
   }
 
   pending(id: StreamId): PendingEntry | undefined {
-    const value = this.#stream.valueAt(PENDING, this.#number, idName(id));
+    const value = this.#stream.valueAt(PENDING, this.#groupNumber, idName(id));
     return value === undefined ? undefined : unpackPending(id, value);
   }
 
   *pendingFrom(id: StreamId, consumer?: Bytes): Iterable<PendingEntry> {
     if (consumer === undefined) {
-      for (const { name, value } of this.#entries(PENDING, this.#number, idName(id))) {
+      for (const { name, value } of this.#entries(PENDING, this.#groupNumber, idName(id))) {
         this.#stream.work.charge(PENDING_UNITS);
         yield unpackPending(idOfName(name), value);
       }
       return;
     }
-    const number = this.#numberOf(consumer);
+    const number = this.#seekConsumer(consumer);
     if (number === undefined) return;
     for (const { name } of this.#entries(CONSUMER_PENDING, number, idName(id))) {
       this.#stream.work.charge(2 * PENDING_UNITS);
@@ -186,23 +190,30 @@ export class PagedGroup implements StreamGroup {
   }
 
   setPending(entry: PendingEntry): void {
-    this.#changed(this.#put(entry));
+    this.#reportChange(this.#putPending(entry));
   }
 
   acknowledge(id: StreamId): boolean {
     const entry = this.pending(id);
     if (entry === undefined) return false;
-    this.#remove(entry);
-    this.#changed(-GROUP_ITEM_BYTES);
+    this.#removePending(entry);
+    this.#reportChange(-GROUP_ITEM_BYTES);
     return true;
   }
 
   release(id: StreamId, deliveries: Uint64): void {
-    const walk = this.#stream.walkBefore(DELIVERIES, this.#number + 1);
-    const hasOthers = walk.next() && walk.key === this.#number && walk.name[0] === RELEASED;
-    const deliveredAtMs = hasOthers ? this.#delivered(walk.name).deliveredAtMs + 1 : RELEASED_FIRST;
-    const addedBytes = this.#put({ ...idOf(id), consumer: undefined, deliveredAtMs, deliveries });
-    this.#changed(addedBytes, "wake");
+    const walk = this.#stream.walkBefore(DELIVERIES, this.#groupNumber + 1);
+    const hasReleased = walk.next() && walk.key === this.#groupNumber && walk.name[0] === RELEASED;
+    const deliveredAtMs = hasReleased
+      ? this.#entryOfDelivery(walk.name).deliveredAtMs + 1
+      : RELEASED_FIRST;
+    const addedBytes = this.#putPending({
+      ...idOf(id),
+      consumer: undefined,
+      deliveredAtMs,
+      deliveries,
+    });
+    this.#reportChange(addedBytes, "wake");
   }
 
   released(): Iterable<PendingEntry> {
@@ -210,7 +221,7 @@ export class PagedGroup implements StreamGroup {
   }
 
   get releasedCount(): number {
-    return this.#count(DELIVERIES, this.#number, RELEASED);
+    return this.#count(DELIVERIES, this.#groupNumber, RELEASED);
   }
 
   byDelivery(): Iterable<PendingEntry> {
@@ -218,39 +229,39 @@ export class PagedGroup implements StreamGroup {
   }
 
   *#deliveries(kind: Bytes): Iterable<PendingEntry> {
-    for (const { name } of this.#entries(DELIVERIES, this.#number, kind)) {
+    for (const { name } of this.#entries(DELIVERIES, this.#groupNumber, kind)) {
       if (name[0] !== kind) return;
-      yield this.#delivered(name);
+      yield this.#entryOfDelivery(name);
     }
   }
 
-  #delivered(deliveryName: Bytes): PendingEntry {
+  #entryOfDelivery(deliveryName: Bytes): PendingEntry {
     return this.pending(idOfName(deliveryName.slice(DELIVERY_BYTES))) as PendingEntry;
   }
 
   /** Adds or replaces a pending entry in all its sections. Returns the growth for maxmemory. */
-  #put(entry: PendingEntry): number {
+  #putPending(entry: PendingEntry): number {
     const stream = this.#stream;
-    const before = this.pending(entry);
-    if (before !== undefined) this.#remove(before);
+    const oldEntry = this.pending(entry);
+    if (oldEntry !== undefined) this.#removePending(oldEntry);
     const name = idName(entry);
-    stream.put(PENDING, this.#number, name, 0, packPending(entry));
-    stream.put(DELIVERIES, this.#number, deliveryName(entry), 0, "");
+    stream.put(PENDING, this.#groupNumber, name, 0, packPending(entry));
+    stream.put(DELIVERIES, this.#groupNumber, deliveryName(entry), 0, "");
     if (entry.consumer !== undefined) {
-      const number = this.#numberOf(entry.consumer);
+      const number = this.#seekConsumer(entry.consumer);
       assert(number !== undefined, "an entry is pending for a consumer that exists");
       stream.put(CONSUMER_PENDING, number, name, 0, "");
     }
-    return before === undefined ? GROUP_ITEM_BYTES : 0;
+    return oldEntry === undefined ? GROUP_ITEM_BYTES : 0;
   }
 
-  #remove(entry: PendingEntry): void {
+  #removePending(entry: PendingEntry): void {
     const stream = this.#stream;
     const name = idName(entry);
-    stream.delete(PENDING, this.#number, name);
-    stream.delete(DELIVERIES, this.#number, deliveryName(entry));
+    stream.delete(PENDING, this.#groupNumber, name);
+    stream.delete(DELIVERIES, this.#groupNumber, deliveryName(entry));
     if (entry.consumer === undefined) return;
-    stream.delete(CONSUMER_PENDING, this.#numberOf(entry.consumer) as number, name);
+    stream.delete(CONSUMER_PENDING, this.#seekConsumer(entry.consumer) as number, name);
   }
 
   // --- the entries of a section that have one key --------------------------------------------

@@ -51,13 +51,13 @@ export function idOf({ ms, seq }: StreamId): StreamId {
 }
 
 /** The time that was formatted last: consecutive entries often share it. */
-const formatted = { ms: 0 as Uint64, prefix: "0-" };
+const lastFormatted = { ms: 0 as Uint64, prefix: "0-" };
 
 /** The id in the form that clients see. */
 export function idText({ ms, seq }: StreamId): string {
-  if (ms !== formatted.ms) {
-    formatted.ms = ms;
-    formatted.prefix = `${ms}-`;
+  if (ms !== lastFormatted.ms) {
+    lastFormatted.ms = ms;
+    lastFormatted.prefix = `${ms}-`;
   }
-  return formatted.prefix + seq;
+  return lastFormatted.prefix + seq;
 }

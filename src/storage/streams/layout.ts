@@ -102,17 +102,18 @@ export function deliveryName(entry: PendingEntry): Bytes {
 /** The `deliveryName` of the same entry, if it had been delivered `byMs` later. */
 export function shiftDeliveryName(name: Bytes, byMs: number): Bytes {
   if (name[0] !== DELIVERED) return name;
-  const time = flipped(name.slice(1, DELIVERY_BYTES), name.charCodeAt(1) < 0x80);
+  const time = flipForSorting(name.slice(1, DELIVERY_BYTES), name.charCodeAt(1) < 0x80);
   const deliveredAtMs = unpackNumbers(time, 1).numbers[0] as number;
   return DELIVERED + orderedTime(deliveredAtMs + byMs) + name.slice(DELIVERY_BYTES);
 }
 
 function orderedTime(ms: number): Bytes {
-  return flipped(packNumbers([ms + 0]), ms < 0);
+  // The addition turns -0 into 0.
+  return flipForSorting(packNumbers([ms + 0]), ms < 0);
 }
 
 /** Flips bits so that f64 bytes sort numerically: all if negative, or else the sign bit. */
-function flipped(time: Bytes, isNegative: boolean): Bytes {
+function flipForSorting(time: Bytes, isNegative: boolean): Bytes {
   const flip = (byte: Bytes) =>
     String.fromCharCode(byte.charCodeAt(0) ^ (isNegative ? 0xff : 0x80));
   return isNegative ? Array.from(time, flip).join("") : flip(time) + time.slice(1);
@@ -173,13 +174,13 @@ export function packCounters({ lastId, maxDeletedId, entriesAdded }: StreamCount
 }
 
 /** The fields that were packed last: all entries of a node repeat them. */
-const packedFields = { fields: [] as readonly Bytes[], text: "[]" };
+const lastPackedFields = { fields: [] as readonly Bytes[], text: "[]" };
 
 export function packNode({ live, deleted, bytes, lastId, fields }: StreamNode): NumberRow {
-  if (fields !== packedFields.fields) {
-    Object.assign(packedFields, { fields, text: packWords(fields) });
+  if (fields !== lastPackedFields.fields) {
+    Object.assign(lastPackedFields, { fields, text: packWords(fields) });
   }
-  return { numbers: [live, deleted, bytes, lastId.ms, lastId.seq], rest: packedFields.text };
+  return { numbers: [live, deleted, bytes, lastId.ms, lastId.seq], rest: lastPackedFields.text };
 }
 
 export function unpackNode({ ms, seq }: StreamId, value: Bytes): StreamNode {

@@ -49,10 +49,10 @@ function nodeBytes({ live, deleted, bytes }: StreamNode): number {
 }
 
 function isNodeFull(node: StreamNode, words: readonly Bytes[], limits: NodeLimits): boolean {
-  let added = 0;
-  for (const word of words) added += word.length;
+  let addedBytes = 0;
+  for (const word of words) addedBytes += word.length;
   const bytesMax = limits.bytes === 0 ? NODE_BYTES_MAX : Math.min(limits.bytes, NODE_BYTES_MAX);
-  if (nodeBytes(node) + added >= bytesMax) return true;
+  if (nodeBytes(node) + addedBytes >= bytesMax) return true;
   return limits.entries !== 0 && node.live + node.deleted >= limits.entries;
 }
 
@@ -75,14 +75,14 @@ export function hasNodeFields(node: StreamNode, words: readonly Bytes[]): boolea
 
 /** The size of an entry in the listpack of a node, in bytes. */
 function entryBytes(node: StreamNode, id: StreamId, words: readonly Bytes[]): number {
-  const isSame = hasNodeFields(node, words);
+  const sharesFields = hasNodeFields(node, words);
   const count = words.length / 2;
   // The flags, both parts of the id, and the number of elements at the end.
   let bytes = listpackIntegerBytes(0) + differenceBytes(id.ms, node.ms) +
     differenceBytes(id.seq, node.seq) +
-    listpackIntegerBytes(isSame ? count + 3 : count * 2 + 4);
-  if (!isSame) bytes += listpackIntegerBytes(count);
-  for (let i = isSame ? 1 : 0; i < words.length; i += isSame ? 2 : 1) {
+    listpackIntegerBytes(sharesFields ? count + 3 : count * 2 + 4);
+  if (!sharesFields) bytes += listpackIntegerBytes(count);
+  for (let i = sharesFields ? 1 : 0; i < words.length; i += sharesFields ? 2 : 1) {
     bytes += listpackBytes(words[i]);
   }
   return bytes;
@@ -121,14 +121,17 @@ function countBranch(
   if (to - from === 1) return depth === bytes ? 1 : 2;
   const first = keys[from];
   const last = keys[to - 1];
-  let same = depth;
-  while (first.slice(same * 2, same * 2 + 2) === last.slice(same * 2, same * 2 + 2)) same++;
-  let count = same > depth ? 2 : 1;
+  let commonBytes = depth;
+  while (
+    first.slice(commonBytes * 2, commonBytes * 2 + 2) ===
+      last.slice(commonBytes * 2, commonBytes * 2 + 2)
+  ) commonBytes++;
+  let count = commonBytes > depth ? 2 : 1;
   for (let start = from; start < to;) {
-    const digits = keys[start].slice(same * 2, same * 2 + 2);
+    const digits = keys[start].slice(commonBytes * 2, commonBytes * 2 + 2);
     let end = start + 1;
-    while (end < to && keys[end].slice(same * 2, same * 2 + 2) === digits) end++;
-    count += countBranch(keys, start, end, same + 1);
+    while (end < to && keys[end].slice(commonBytes * 2, commonBytes * 2 + 2) === digits) end++;
+    count += countBranch(keys, start, end, commonBytes + 1);
     start = end;
   }
   return count;

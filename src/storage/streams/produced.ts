@@ -63,7 +63,7 @@ const REMOVED_MAX = 1000;
  * - PRODUCED_IN_TURN: each iid by producer and insertion number, to evict a producer's oldest iid.
  * - PRODUCERS: each producer by the insertion number of its newest iid, to find expired producers.
  *
- * Invariant: `#enter` and `#remove` keep the last three sections consistent with each other.
+ * Invariant: `#insert` and `#remove` keep the last three sections consistent with each other.
  */
 export class PagedProducedIds implements ProducedIds {
   readonly #stream: PagedValue;
@@ -123,7 +123,7 @@ export class PagedProducedIds implements ProducedIds {
       this.#remove(id);
     }
     const newest = this.#stream.walkBefore(PRODUCERS);
-    this.#enter({ producer, iid, ms, seq, place: newest.next() ? newest.key + 1 : 0 });
+    this.#insert({ producer, iid, ms, seq, place: newest.next() ? newest.key + 1 : 0 });
     this.#update({ added: added + 1 });
   }
 
@@ -140,8 +140,11 @@ export class PagedProducedIds implements ProducedIds {
   }
 
   tracked(wallMs: number): { readonly producers: number; readonly ids: number } {
-    const known = this.#all().filter((id) => !this.#isExpired(id, wallMs));
-    return { producers: new Set(known.map(({ producer }) => producer)).size, ids: known.length };
+    const liveIds = this.#all().filter((id) => !this.#isExpired(id, wallMs));
+    return {
+      producers: new Set(liveIds.map(({ producer }) => producer)).size,
+      ids: liveIds.length,
+    };
   }
 
   /** Undefined if IDMP was never used. */
@@ -152,7 +155,7 @@ export class PagedProducedIds implements ProducedIds {
   }
 
   assign({ ids, ...totals }: ProducedContents): void {
-    for (const id of ids) this.#enter(id);
+    for (const id of ids) this.#insert(id);
     this.#update(totals);
   }
 
@@ -162,12 +165,12 @@ export class PagedProducedIds implements ProducedIds {
 
   /** Removes the producers whose newest iid has expired. */
   #removeExpired(wallMs: number): void {
-    let left = REMOVED_MAX;
-    for (const walk = this.#stream.walkFrom(PRODUCERS); left > 0 && walk.next();) {
+    let removalsLeft = REMOVED_MAX;
+    for (const walk = this.#stream.walkFrom(PRODUCERS); removalsLeft > 0 && walk.next();) {
       if (!this.#isExpired(this.#newestOf(walk.name) as ProducedId, wallMs)) return;
       for (const id of this.#idsOf(walk.name)) {
         this.#remove(id);
-        left--;
+        removalsLeft--;
       }
     }
   }
@@ -208,10 +211,10 @@ export class PagedProducedIds implements ProducedIds {
     return ids;
   }
 
-  #enter({ producer, iid, ms, seq, place }: ProducedId): void {
+  #insert({ producer, iid, ms, seq, place }: ProducedId): void {
     const stream = this.#stream;
-    const before = this.#newestOf(producer);
-    if (before !== undefined) stream.delete(PRODUCERS, before.place, producer);
+    const previousNewest = this.#newestOf(producer);
+    if (previousNewest !== undefined) stream.delete(PRODUCERS, previousNewest.place, producer);
     stream.put(PRODUCED, 0, prefixOf(producer) + iid, place, packNumbers([ms, seq]));
     stream.put(PRODUCED_IN_TURN, 0, prefixOf(producer) + packNumbers([place]), 0, iid);
     stream.put(PRODUCERS, place, producer, 0, "");

@@ -42,7 +42,7 @@ const VISIT_UNITS = 12;
 const NO_COUNTERS: StreamCounters = { lastId: ID_ZERO, maxDeletedId: ID_ZERO, entriesAdded: 0 };
 
 /** What each XADD needs, decoded. The cache keeps it as the attachment of the key. */
-interface Decoded {
+interface DecodedStream {
   counters?: StreamCounters;
   lastNode?: StreamNode;
   /** The number of entries in the first node. */
@@ -66,7 +66,7 @@ const SHARED_BYTES_MIN = 8192;
 const SHARED_BYTES_MAX = 1024 * 1024;
 
 /** The long entry that was read last, cached because one XADD may wake any number of groups. */
-let shared: { readonly stream: Decoded; readonly entry: StreamEntry } | undefined;
+let sharedEntry: { readonly stream: DecodedStream; readonly entry: StreamEntry } | undefined;
 
 /** A stream. layout.ts describes its sections. */
 export class PagedStream extends PagedValue implements StreamOperations {
@@ -95,11 +95,11 @@ export class PagedStream extends PagedValue implements StreamOperations {
   }
 
   /** The decoded state. Changes to it are lost if the key does not exist, or at an eviction. */
-  get #decoded(): Decoded {
+  get #decoded(): DecodedStream {
     const { record } = this;
-    const known = record?.attachment?.value as Decoded | undefined;
-    if (known !== undefined) return known;
-    const value: Decoded = {
+    const attached = record?.attachment?.value as DecodedStream | undefined;
+    if (attached !== undefined) return attached;
+    const value: DecodedStream = {
       counters: undefined,
       lastNode: undefined,
       firstLive: undefined,
@@ -128,16 +128,16 @@ export class PagedStream extends PagedValue implements StreamOperations {
 
   setCounters(counters: Partial<StreamCounters>): void {
     const isNew = this.record === undefined;
-    const before = this.#counters;
-    const { lastId = before.lastId, maxDeletedId = before.maxDeletedId } = counters;
-    const { entriesAdded = before.entriesAdded } = counters;
-    const node = compareIds(lastId, before.lastId) < 0 ? this.#lastNode : undefined;
+    const old = this.#counters;
+    const { lastId = old.lastId, maxDeletedId = old.maxDeletedId } = counters;
+    const { entriesAdded = old.entriesAdded } = counters;
+    const node = compareIds(lastId, old.lastId) < 0 ? this.#lastNode : undefined;
     // The node's last entries were deleted, and their ids may be used again.
     if (node !== undefined && compareIds(lastId, node.lastId) < 0) {
       this.#putNode({ ...node, lastId });
     }
     this.#putCounters({ lastId, maxDeletedId, entriesAdded });
-    if (isNew) this.changed(0, 0);
+    if (isNew) this.changed(/* elements */ 0, /* bytes */ 0);
     else this.signal("aside");
   }
 
@@ -188,7 +188,9 @@ export class PagedStream extends PagedValue implements StreamOperations {
   }
 
   #walkRange(from: StreamId, to: StreamId, reverse: boolean): Walk {
-    return reverse ? this.#upTo(ENTRIES, to) : this.walkFrom(ENTRIES, idKey(from), idRest(from));
+    return reverse
+      ? this.#walkDownFrom(ENTRIES, to)
+      : this.walkFrom(ENTRIES, idKey(from), idRest(from));
   }
 
   /** Moves to the next entry of a range, counts its work, and returns its id. */
@@ -202,7 +204,7 @@ export class PagedStream extends PagedValue implements StreamOperations {
   }
 
   /** The entries or nodes up to an id, in descending order. */
-  #upTo(section: number, id: StreamId): Walk {
+  #walkDownFrom(section: number, id: StreamId): Walk {
     return this.walkBefore(section, idKey(id), idRest(id) + "\0");
   }
 
@@ -245,7 +247,7 @@ export class PagedStream extends PagedValue implements StreamOperations {
   /** Returns the size of the entry, as maxmemory counts it. */
   #putEntry(entry: StreamId, words: Bytes): number {
     // After XSETID, an ID may be used again.
-    shared = undefined;
+    sharedEntry = undefined;
     this.put(ENTRIES, idKey(entry), idRest(entry), 0, words);
     return ELEMENT_BYTES + words.length;
   }
@@ -269,25 +271,25 @@ export class PagedStream extends PagedValue implements StreamOperations {
     const { size } = this;
     const lengthMax = "lengthMax" in request ? request.lengthMax : undefined;
     // An approximate trim does nothing until the whole first node can be removed.
-    const least = request.isApproximate ? this.#firstLive : 0;
-    if (lengthMax !== undefined && (size <= lengthMax || size - least < lengthMax)) return 0;
+    const removedMin = request.isApproximate ? this.#firstLive : 0;
+    if (lengthMax !== undefined && (size <= lengthMax || size - removedMin < lengthMax)) return 0;
     let count = 0;
-    let nodes = 0;
+    let removedNodes = 0;
     for (const node of this.#nodes()) {
       if (lengthMax !== undefined && size - count <= lengthMax) break;
       if (request.limit > 0 && count + node.live > request.limit) break;
-      const isWhole = "lengthMax" in request
+      const removesWholeNode = "lengthMax" in request
         ? size - count - node.live >= request.lengthMax
         : compareIds(node.lastId, request.minId) < 0;
-      if (!isWhole) {
-        if (!request.isApproximate) count += this.#cutNode(node, request, count);
+      if (!removesWholeNode) {
+        if (!request.isApproximate) count += this.#trimWithinNode(node, request, count);
         break;
       }
       count += node.live;
-      nodes++;
+      removedNodes++;
     }
-    if (count === 0 && nodes === 0) return 0;
-    this.#deleteNodes(this.rankOf(NODES), nodes);
+    if (count === 0 && removedNodes === 0) return 0;
+    this.#deleteNodes(this.rankOf(NODES), removedNodes);
     const bytes = this.deleteRanks(this.rankOf(ENTRIES), count);
     // A removed node may have contained only deleted entries.
     if (count === 0) this.signal("aside", -bytes);
@@ -295,12 +297,12 @@ export class PagedStream extends PagedValue implements StreamOperations {
     return count;
   }
 
-  /** Marks the trimmed entries of a node as deleted. `before` counts those of earlier nodes. */
-  #cutNode(node: StreamNode, request: TrimRequest, before: number): number {
-    const old = "lengthMax" in request
+  /** Marks a node's trimmed entries as deleted. `alreadyTrimmed` counts those of earlier nodes. */
+  #trimWithinNode(node: StreamNode, request: TrimRequest, alreadyTrimmed: number): number {
+    const trimmedTotal = "lengthMax" in request
       ? this.size - request.lengthMax
       : this.rankOf(ENTRIES, idKey(request.minId), idRest(request.minId)) - this.rankOf(ENTRIES);
-    const count = Math.max(0, Math.min(node.live, old - before));
+    const count = Math.max(0, Math.min(node.live, trimmedTotal - alreadyTrimmed));
     if (count > 0) {
       this.#putNode({ ...node, live: node.live - count, deleted: node.deleted + count });
     }
@@ -310,7 +312,7 @@ export class PagedStream extends PagedValue implements StreamOperations {
   // --- the nodes that Redis would have -------------------------------------------------------
 
   nodeOf(id: StreamId): StreamNode | undefined {
-    return nextNode(this.#upTo(NODES, id));
+    return nextNode(this.#walkDownFrom(NODES, id));
   }
 
   get #lastNode(): StreamNode | undefined {
@@ -441,14 +443,14 @@ function nextEntry(walk: Walk): StreamEntry | undefined {
 }
 
 /** The current entry of a walk. If `stream` is given, its readers share a long entry. */
-function entryAt(walk: Walk, id: StreamId, stream?: Decoded): StreamEntry {
+function entryAt(walk: Walk, id: StreamId, stream?: DecodedStream): StreamEntry {
   const bytes = walk.valueLength;
   const isShared = stream !== undefined && bytes >= SHARED_BYTES_MIN && bytes <= SHARED_BYTES_MAX;
-  if (isShared && shared?.stream === stream && compareIds(shared.entry, id) === 0) {
-    return shared.entry;
+  if (isShared && sharedEntry?.stream === stream && compareIds(sharedEntry.entry, id) === 0) {
+    return sharedEntry.entry;
   }
   const entry = { ms: id.ms, seq: id.seq, words: unpackWords(walk.value) };
-  if (isShared) shared = { stream, entry };
+  if (isShared) sharedEntry = { stream, entry };
   return entry;
 }
 

@@ -31,7 +31,7 @@ export interface ChunkEnd {
 }
 
 /** The `change` of a value that follows in full, and of one that equals the previous value. */
-const WHOLE = 0;
+const FULL_VALUE = 0;
 const UNCHANGED = 1;
 /** The `scale` after a value that was stored as an f64, because no decimal form is exact. */
 const NO_SCALE = -1;
@@ -62,7 +62,9 @@ export function encodeSample(end: ChunkEnd, time: number, value: number): Bytes 
   end.value = value;
   if (isSame) return firstVarint(UNCHANGED, hasStep) + stepBytes;
   const units = end.scale === NO_SCALE ? undefined : unitsOf(value, end.scale);
-  if (units === undefined) return firstVarint(WHOLE, hasStep) + stepBytes + encodeWhole(end, value);
+  if (units === undefined) {
+    return firstVarint(FULL_VALUE, hasStep) + stepBytes + encodeFullValue(end, value);
+  }
   const difference = units - end.units;
   end.units = units;
   const change = difference < 0 ? -2 * difference : 2 * difference + 1;
@@ -74,7 +76,7 @@ function firstVarint(change: number, hasStep: 0 | 1): Bytes {
 }
 
 /** Encodes a value in full: as a decimal number if that is exact, and otherwise as an f64. */
-function encodeWhole(end: ChunkEnd, value: number): Bytes {
+function encodeFullValue(end: ChunkEnd, value: number): Bytes {
   for (let scale = 0; scale < POWERS.length; scale++) {
     const units = unitsOf(value, scale);
     if (units === undefined) continue;
@@ -115,10 +117,10 @@ function varint(value: number): Bytes {
 
 /** The first byte has the sign and six bits, so that all safe integers stay exact. */
 function signedVarint(value: number): Bytes {
-  const size = Math.abs(value);
-  const first = (size % 64) * 2 + (value < 0 ? 1 : 0);
-  if (size < 64) return String.fromCharCode(first);
-  return String.fromCharCode(128 + first) + varint(Math.floor(size / 64));
+  const magnitude = Math.abs(value);
+  const first = (magnitude % 64) * 2 + (value < 0 ? 1 : 0);
+  if (magnitude < 64) return String.fromCharCode(first);
+  return String.fromCharCode(128 + first) + varint(Math.floor(magnitude / 64));
 }
 
 /** Reads the chunk whose first sample is at `start`. */
@@ -140,7 +142,7 @@ export function decodeChunk(start: number, bytes: Bytes): Samples {
       const half = Math.floor(change / 2);
       units += change === half * 2 ? -half : half;
       value = units / power;
-    } else if (change === WHOLE) {
+    } else if (change === FULL_VALUE) {
       const form = bytes.charCodeAt(reader.at++);
       if (form >= RAW) value = reader.double(form - RAW);
       else {
@@ -175,8 +177,8 @@ class ChunkReader {
 
   signed(): number {
     const first = this.#bytes.charCodeAt(this.at++);
-    const size = ((first & 127) >> 1) + (first < 128 ? 0 : this.varint() * 64);
-    return first & 1 ? -size : size;
+    const magnitude = ((first & 127) >> 1) + (first < 128 ? 0 : this.varint() * 64);
+    return first & 1 ? -magnitude : magnitude;
   }
 
   double(length: number): number {

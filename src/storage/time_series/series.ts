@@ -95,11 +95,11 @@ class Head implements SeriesSettings, ChunkEnd {
  * that it has read, so take a new one after another handle may have changed the series.
  */
 export class PagedSeries extends PagedValue {
-  #loaded: Head | undefined;
+  #loadedHead: Head | undefined;
   /** By how much the changes since the last `#save` have increased the size. */
   #addedBytes = 0;
   /** Whether `together` is running, so that `#save` does not write the head yet. */
-  #isTogether = false;
+  #isBatching = false;
   /** Whether `together` must write the head when it ends. */
   #isUnsaved = false;
 
@@ -118,10 +118,10 @@ export class PagedSeries extends PagedValue {
 
   /** Creates the key, which must not exist. */
   create(settings: SeriesSettings, labels: readonly Label[]): void {
-    this.#loaded = Object.assign(new Head(), settings);
+    this.#loadedHead = Object.assign(new Head(), settings);
     this.#addedBytes = ELEMENT_BYTES + HEAD_BYTES;
     this.#putLabels(labels);
-    this.#save(1);
+    this.#save(/* elements */ 1);
   }
 
   get settings(): Readonly<SeriesSettings> {
@@ -133,7 +133,7 @@ export class PagedSeries extends PagedValue {
     // Remove expired samples first, so that a longer retention does not bring them back.
     this.#remove(0, this.oldestKept - 1);
     Object.assign(this.#head, settings);
-    this.#trim();
+    this.#removeExpiredChunks();
     if (labels !== undefined) this.#putLabels(labels);
     this.#save();
   }
@@ -150,14 +150,14 @@ export class PagedSeries extends PagedValue {
   #putLabels(labels: readonly Label[]): void {
     const bytesOf = (all: readonly Label[]) =>
       all.reduce((sum, [name, value]) => sum + ELEMENT_BYTES + name.length + value.length, 0);
-    const before = this.labels();
+    const oldLabels = this.labels();
     const labelByte = estimate("seriesLabelByte", this.context.stateVersion);
     this.work.memory.need(labelByte * jsonLength(labels));
     this.work.memory.keep(3 * bytesOf(labels));
     this.work.spend(labels.length * ENTRY_UNITS);
-    this.deleteRanks(0, before.length);
+    this.deleteRanks(0, oldLabels.length);
     for (const [at, [name, value]] of labels.entries()) this.put(LABELS, at, name, 0, value);
-    this.#addedBytes += bytesOf(labels) - bytesOf(before);
+    this.#addedBytes += bytesOf(labels) - bytesOf(oldLabels);
     this.host.labelsChanged(this.key);
   }
 
@@ -188,7 +188,8 @@ export class PagedSeries extends PagedValue {
   }
 
   putRule({ position, destination, numbers }: StoredRule): void {
-    if (!this.put(RULES, position, destination, 0, pack(numbers))) return this.changed(0, 0);
+    const isNew = this.put(RULES, position, destination, 0, pack(numbers));
+    if (!isNew) return this.changed(/* elements */ 0, /* bytes */ 0);
     this.work.memory.keep(destination.length + RULE_BYTES);
     this.#addedBytes += destination.length + RULE_BYTES;
     this.#head.ruleCount++;
@@ -278,16 +279,16 @@ export class PagedSeries extends PagedValue {
   /** Adds a sample that is later than all others. */
   append(time: number, value: number): void {
     this.#push(time, value);
-    this.#trim();
+    this.#removeExpiredChunks();
     this.#save();
   }
 
   /** Runs changes through this handle, and writes the head only once, after them. */
   together(change: () => void): void {
-    this.#isTogether = true;
+    this.#isBatching = true;
     this.#isUnsaved = false;
     change();
-    this.#isTogether = false;
+    this.#isBatching = false;
     if (this.#isUnsaved) this.#save();
   }
 
@@ -295,7 +296,7 @@ export class PagedSeries extends PagedValue {
   appendAll({ times, values }: Samples): void {
     this.work.spend(times.length);
     for (let at = 0; at < times.length; at++) this.#push(times[at], values[at]);
-    this.#trim();
+    this.#removeExpiredChunks();
     this.#save();
   }
 
@@ -321,8 +322,8 @@ export class PagedSeries extends PagedValue {
       this.#head.count++;
     }
     this.#replace(start, chunk);
-    this.#settle();
-    this.#trim();
+    this.#updateHead();
+    this.#removeExpiredChunks();
     this.#save();
     return true;
   }
@@ -359,18 +360,18 @@ export class PagedSeries extends PagedValue {
   }
 
   /** Removes the chunks in which all samples have expired. */
-  #trim(): void {
+  #removeExpiredChunks(): void {
     const { oldestKept } = this;
     if (oldestKept < this.#head.secondStart) return;
     this.#removeChunks(0, this.chunkUpTo(oldestKept)!);
-    this.#settle();
+    this.#updateHead();
   }
 
   #remove(from: number, to: number): number {
     const head = this.#head;
     const first = this.chunkFor(from);
     const last = this.chunkUpTo(to);
-    const before = head.count;
+    const oldCount = head.count;
     if (from > to || first === undefined || last === undefined) return 0;
     this.#removeChunks(first + 1, last);
     for (const start of first === last ? [first] : [first, last]) {
@@ -383,8 +384,8 @@ export class PagedSeries extends PagedValue {
       head.count -= count;
       this.#replace(start, chunk);
     }
-    this.#settle();
-    return before - head.count;
+    this.#updateHead();
+    return oldCount - head.count;
   }
 
   /** Removes the chunks that start in [from, to), except the last of the series. */
@@ -398,7 +399,7 @@ export class PagedSeries extends PagedValue {
     this.#addedBytes -= bytes + chunks * CHUNK_OVERHEAD_BYTES;
   }
 
-  /** Replaces a chunk by any number of samples. The caller counts them, and calls `#settle`. */
+  /** Replaces a chunk by any number of samples. The caller counts them, and calls `#updateHead`. */
   #replace(start: number, samples: Samples): void {
     const head = this.#head;
     const isTail = start === head.tailStart;
@@ -427,7 +428,7 @@ export class PagedSeries extends PagedValue {
   }
 
   /** Brings the head up to date after chunks were replaced. */
-  #settle(): void {
+  #updateHead(): void {
     const head = this.#head;
     if (head.count === 0) {
       head.tailStart = 0;
@@ -459,10 +460,10 @@ export class PagedSeries extends PagedValue {
   // --- the head ------------------------------------------------------------------------------
 
   get #head(): Head {
-    return this.#loaded ??= this.#load();
+    return this.#loadedHead ??= this.#loadHead();
   }
 
-  #load(): Head {
+  #loadHead(): Head {
     assertStored(this.seek(HEAD, 0, ""), "a series has a head");
     const { leaf, index } = this.cursor;
     const { view, bytes } = leaf.record.segment;
@@ -489,8 +490,8 @@ export class PagedSeries extends PagedValue {
   }
 
   #save(elements = 0): void {
-    this.#isUnsaved = this.#isTogether;
-    if (this.#isTogether) return this.work.spend(2);
+    this.#isUnsaved = this.#isBatching;
+    if (this.#isBatching) return this.work.spend(2);
     const head = this.#head;
     const isNan = Number.isNaN(head.value);
     const numbers = [

@@ -25,15 +25,15 @@ export interface CodeList {
 
 /** Stores the code of a vector for an id. Without a vector it removes the code, if there is one. */
 export function setCode(tree: PagedValue, list: CodeList, id: number, vector?: Float32Array): void {
-  const size = 1 + NORM_BYTES + codeBits(list.dimensions) / 8;
-  const offset = id % Math.min(BLOCK_CODES_MAX, Math.floor(BLOCK_BYTES / size));
+  const recordBytes = 1 + NORM_BYTES + codeBits(list.dimensions) / 8;
+  const offset = id % Math.min(BLOCK_CODES_MAX, Math.floor(BLOCK_BYTES / recordBytes));
   const name = list.nameOf(id - offset);
-  const old = tree.valueAt(list.section, list.key, name) ?? "";
+  const oldBlock = tree.valueAt(list.section, list.key, name) ?? "";
   let at = 0;
-  while (old.charCodeAt(at) < offset) at += size;
+  while (oldBlock.charCodeAt(at) < offset) at += recordBytes;
   const record = vector === undefined ? "" : String.fromCharCode(offset) + encodeCode(vector);
-  const block = old.slice(0, at) + record +
-    old.slice(old.charCodeAt(at) === offset ? at + size : at);
+  const block = oldBlock.slice(0, at) + record +
+    oldBlock.slice(oldBlock.charCodeAt(at) === offset ? at + recordBytes : at);
   if (block === "") tree.delete(list.section, list.key, name);
   else tree.put(list.section, list.key, name, id - offset, block);
 }

@@ -19,7 +19,7 @@ function decoder(size: number, read: (view: DataView, at: number) => number) {
   };
 }
 
-function integer(min: number, max: number): ComponentType {
+function integerType(min: number, max: number): ComponentType {
   return {
     bytes: 1,
     decode: decoder(1, (view, at) => min < 0 ? view.getInt8(at) : view.getUint8(at)),
@@ -28,25 +28,26 @@ function integer(min: number, max: number): ComponentType {
 }
 
 /** A binary floating-point format of 16 bits, by the rules of IEEE 754. */
-function shortFloat(fractionBits: number): ComponentType {
+function halfFloatType(fractionBits: number): ComponentType {
   const exponentMax = 2 ** (15 - fractionBits) - 1;
   const bias = exponentMax >> 1;
-  const one = 1 << fractionBits;
+  const implicitBit = 1 << fractionBits;
   return {
     bytes: 2,
     decode: decoder(2, (view, at) => {
       const bits = view.getUint16(at, true);
       const exponent = bits >> fractionBits & exponentMax;
       if (exponent === exponentMax) return NaN;
-      const significand = bits % one + (exponent === 0 ? 0 : one);
+      const significand = bits % implicitBit + (exponent === 0 ? 0 : implicitBit);
       const unit = 2 ** (Math.max(1, exponent) - bias - fractionBits);
       return (bits < 0x8000 ? significand : -significand) * unit;
     }),
     round(value) {
-      const size = Math.abs(value);
-      const unit = 2 ** (Math.max(1 - bias, Math.floor(Math.log2(size))) - fractionBits);
-      const units = Math.round(size / unit);
-      const rounded = (units - size / unit === 0.5 ? units - units % 2 : units) * unit;
+      const magnitude = Math.abs(value);
+      const unit = 2 ** (Math.max(1 - bias, Math.floor(Math.log2(magnitude))) - fractionBits);
+      const units = Math.round(magnitude / unit);
+      // A tie is rounded to even.
+      const rounded = (units - magnitude / unit === 0.5 ? units - units % 2 : units) * unit;
       return rounded < 2 ** (bias + 1) ? Math.sign(value) * rounded : NaN;
     },
   };
@@ -59,10 +60,10 @@ export const COMPONENT_TYPES = {
     decode: decoder(8, (view, at) => view.getFloat64(at, true)),
     round: Math.fround,
   },
-  FLOAT16: shortFloat(10),
-  BFLOAT16: shortFloat(7),
-  INT8: integer(-128, 127),
-  UINT8: integer(0, 255),
+  FLOAT16: halfFloatType(10),
+  BFLOAT16: halfFloatType(7),
+  INT8: integerType(-128, 127),
+  UINT8: integerType(0, 255),
 } satisfies Record<string, ComponentType>;
 
 export type ComponentName = keyof typeof COMPONENT_TYPES;

@@ -33,11 +33,11 @@ export interface Kernels {
   readonly storedAt: number;
 }
 
-let loaded: Kernels | undefined;
+let loadedKernels: Kernels | undefined;
 
 /** Returns the kernels. The first call compiles them. */
 export function kernels(): Kernels {
-  return loaded ??= load();
+  return loadedKernels ??= load();
 }
 
 /**

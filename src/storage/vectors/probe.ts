@@ -30,7 +30,7 @@ export class Probe {
   readonly #metric: Metric;
   readonly #kernels: Kernels = kernels();
   /** Identifies the vector or code that is in the query area of the kernels. */
-  static #loaded: object | undefined;
+  static #queryOwner: object | undefined;
 
   constructor(vector: Float32Array, metric: Metric) {
     this.#vector = vector;
@@ -42,19 +42,19 @@ export class Probe {
   /** The distance of the stored vector in an entry. */
   distance(page: PackedPage, index: number): number {
     const { memory, storedAt } = this.#kernels;
-    this.#load(this, this.#encoded);
+    this.#loadQuery(this, this.#encoded);
     page.copyValues(index, index + 1, memory, storedAt);
     return this.#distanceAt(storedAt);
   }
 
   /** Returns a visitor that reports the distance of each stored vector. */
-  distances(measured: Measured): LeafVisitor {
+  distances(onDistance: Measured): LeafVisitor {
     const { memory, storedAt } = this.#kernels;
     return (page, from, to) => {
-      this.#load(this, this.#encoded);
+      this.#loadQuery(this, this.#encoded);
       const shift = page.copyValues(from, to, memory, storedAt);
       for (let index = from; index < to; index++) {
-        measured(page.tag(index), this.#distanceAt(page.valueAt(index) + shift));
+        onDistance(page.tag(index), this.#distanceAt(page.valueAt(index) + shift));
       }
     };
   }
@@ -63,19 +63,19 @@ export class Probe {
    * Returns a visitor that reports, for each code, a probable lower bound on its vector's distance.
    * It omits the codes whose bound exceeds `distanceMax`.
    */
-  bounds(distanceMax: () => number, measured: Measured): LeafVisitor {
+  bounds(distanceMax: () => number, onDistance: Measured): LeafVisitor {
     const { memory, bounds, found, queryAt, storedAt } = this.#kernels;
     const query = this.#codeQuery();
     const owner = {};
     const foundAt = found.byteOffset;
     return (page, from, to) => {
-      this.#load(owner, query);
+      this.#loadQuery(owner, query);
       const shift = page.copyValues(from, to, memory, storedAt);
       for (let index = from; index < to; index++) {
         const blockAt = page.valueAt(index) + shift;
         const count = bounds(queryAt, blockAt, page.valueLength(index), distanceMax(), foundAt);
         const firstId = page.tag(index);
-        for (let at = 0; at < 2 * count; at += 2) measured(firstId + found[at], found[at + 1]);
+        for (let at = 0; at < 2 * count; at += 2) onDistance(firstId + found[at], found[at + 1]);
       }
     };
   }
@@ -95,9 +95,9 @@ export class Probe {
       fromUint8Array(new Uint8Array(cosineBounds(bits).buffer));
   }
 
-  #load(owner: object, query: Bytes): void {
-    if (Probe.#loaded !== owner) writeBytes(this.#kernels.memory, query, this.#kernels.queryAt);
-    Probe.#loaded = owner;
+  #loadQuery(owner: object, query: Bytes): void {
+    if (Probe.#queryOwner !== owner) writeBytes(this.#kernels.memory, query, this.#kernels.queryAt);
+    Probe.#queryOwner = owner;
   }
 
   #distanceAt(at: number): number {
@@ -126,12 +126,12 @@ export class Probe {
     let storedSquares = 0;
     let differences = 0;
     for (let index = 0; index < vector.length; index++) {
-      const own = vector[index];
+      const component = vector[index];
       const stored = view.getFloat32(at + NORM_BYTES + 4 * index, true);
-      product += own * stored;
-      squares += own * own;
+      product += component * stored;
+      squares += component * component;
       storedSquares += stored * stored;
-      differences += (own - stored) * (own - stored);
+      differences += (component - stored) * (component - stored);
     }
     if (this.#metric === "L2") return differences;
     if (this.#metric === "IP") return 1 - product;
@@ -142,8 +142,8 @@ export class Probe {
 
 /** For each Hamming distance between codes, the cosine of the smallest probable angle. */
 function cosineBounds(bits: number): Float32Array {
-  return Float32Array.from({ length: bits + 1 }, (_, different) => {
-    const share = different / bits;
+  return Float32Array.from({ length: bits + 1 }, (_, differingBits) => {
+    const share = differingBits / bits;
     const deviation = Math.sqrt((share * (1 - share) + 1 / bits) / bits);
     return Math.cos(Math.PI * Math.max(0, share - DEVIATIONS * deviation));
   });

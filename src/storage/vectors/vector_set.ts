@@ -144,13 +144,15 @@ export class PagedVectorSet extends PagedValue {
    * Sets the attribute of an element, or removes it with "". Returns whether the element exists.
    */
   setAttribute(name: Bytes, attribute: Bytes): boolean {
-    const before = this.attribute(name);
-    if (before === undefined) return false;
+    const oldAttribute = this.attribute(name);
+    if (oldAttribute === undefined) return false;
     this.work.memory.keep(ITEM_BYTES + attribute.length);
     this.put(NAMES, 0, name, this.idOf(name), attribute);
-    const added = Number(attribute !== "") - Number(before !== "");
-    if (added !== 0) this.create(this.header(), this.header().attributes + added);
-    this.changed(0, attribute.length - before.length);
+    const addedAttributes = Number(attribute !== "") - Number(oldAttribute !== "");
+    if (addedAttributes !== 0) {
+      this.create(this.header(), this.header().attributes + addedAttributes);
+    }
+    this.changed(0, attribute.length - oldAttribute.length);
     return true;
   }
 

@@ -32,17 +32,22 @@ export function checkLog(files: Inspection): RaftLog | undefined {
     () => files.openLog(),
     (cause) => new LogCorruptError(logPath, "the header", "it is damaged", { cause }),
   );
-  const lost = lostWrites(log, disk, path);
+  const lost = describeLostWrites(log, disk, path);
   if (lost === undefined) return log;
   throw new LogCorruptError(logPath, lost, "they were synced, and are missing");
 }
 
 /** Describes what is missing from the log, according to its sync record and members.json. */
-function lostWrites(log: RaftLog | undefined, disk: Disk, directory: string): string | undefined {
+function describeLostWrites(
+  log: RaftLog | undefined,
+  disk: Disk,
+  directory: string,
+): string | undefined {
   const witness = readLogWitness(disk, directory);
   const { lastIndex = 0, hardState: { term = 0, votedFor = 0 } = {} } = log ?? {};
   const lastTerm = log?.term(lastIndex) ?? 0;
   if (witness !== undefined) {
+    // Logs are compared by term, and then by index.
     if ((lastTerm - witness.lastTerm || lastIndex - witness.lastIndex) < 0) {
       return `entries ${Math.min(lastIndex + 1, witness.lastIndex)}..${witness.lastIndex}`;
     }
@@ -72,14 +77,14 @@ export function checkState(files: Inspection, log: RaftLog | undefined): SqlData
   const sql = format === 0 ? undefined : opened;
   if (sql !== undefined) verifyStateStructure(sql);
   const index = sql === undefined ? 0 : readAppliedState(sql).index;
-  const mixed = sql && moments.whyMixed(index);
-  if (mixed !== undefined) throw new DamagedStateError(`${statePath}-wal`, mixed);
+  const whyMixed = sql && moments.whyMixed(index);
+  if (whyMixed !== undefined) throw new DamagedStateError(`${statePath}-wal`, whyMixed);
   if (sql !== undefined && format === STATE_FORMAT) verifyMetadata(sql);
   if (log === undefined) return sql;
   if (index < log.snapshot.index) {
-    const what = `it ends at entry ${index}, the log begins after ${log.snapshot.index}, and ` +
+    const problem = `it ends at entry ${index}, the log begins after ${log.snapshot.index}, and ` +
       "there is no snapshot between them";
-    throw new DamagedStateError(statePath, what);
+    throw new DamagedStateError(statePath, problem);
   }
   if (log.identity === undefined || index <= log.lastIndex) return sql;
   throw new LogCorruptError(logPath, `entries ${log.lastIndex + 1}..${index}`, "they are missing");
@@ -115,9 +120,9 @@ function verifyMetadata(sql: SqlDatabase): void {
 
 /** The statements that open state.db are fixed, so a schema error means that it is damaged. */
 export function asStateDamage(error: unknown, statePath: string): unknown {
-  const isOfSchema = error instanceof SqliteError && error.code === "SQLITE_ERROR" &&
+  const isSchemaError = error instanceof SqliteError && error.code === "SQLITE_ERROR" &&
     /no such (table|column|index)|has \d+ columns|duplicate column|already exists|ON CONFLICT|unsupported file format/
       .test(error.message);
-  if (!isOfSchema) return error;
+  if (!isSchemaError) return error;
   return new DamagedStateError(statePath, error.message.replace(`${statePath}: `, ""));
 }

@@ -8,12 +8,18 @@ import { databasePath, DATABASES_MAX } from "../log/rotation.ts";
 import { openReadOnly } from "../sqlite/open.ts";
 import type { SqlDatabase, SqliteDriver } from "../sqlite/types.ts";
 
-type Place = Pick<DataDirectory, "path" | "logPath" | "statePath">;
+type DirectoryPaths = Pick<DataDirectory, "path" | "logPath" | "statePath">;
 
 /** The prefix of the hard links to the files. */
-const PREFIX = "inspected-";
+const LINK_PREFIX = "inspected-";
 /** The errors of a file system without hard links. */
-const NO_LINKS: ReadonlySet<unknown> = new Set(["EPERM", "ENOTSUP", "ENOSYS", "EXDEV", "EISDIR"]);
+const NO_HARD_LINK_CODES: ReadonlySet<unknown> = new Set([
+  "EPERM",
+  "ENOTSUP",
+  "ENOSYS",
+  "EXDEV",
+  "EISDIR",
+]);
 
 /**
  * Reads the databases of a locked data directory without changing any of their files.
@@ -24,11 +30,11 @@ const NO_LINKS: ReadonlySet<unknown> = new Set(["EPERM", "ENOTSUP", "ENOSYS", "E
  */
 export class Inspection {
   readonly disk: Disk;
-  readonly directory: Place;
+  readonly directory: DirectoryPaths;
   readonly #driver: SqliteDriver;
-  readonly #open: { close(): void }[] = [];
+  readonly #opened: { close(): void }[] = [];
 
-  private constructor(driver: SqliteDriver, disk: Disk, directory: Place) {
+  private constructor(driver: SqliteDriver, disk: Disk, directory: DirectoryPaths) {
     this.#driver = driver;
     this.disk = disk;
     this.directory = directory;
@@ -38,7 +44,7 @@ export class Inspection {
   static run<T>(
     driver: SqliteDriver,
     disk: Disk,
-    directory: Place,
+    directory: DirectoryPaths,
     use: (files: Inspection) => T,
   ): T {
     const files = new Inspection(driver, disk, directory);
@@ -48,8 +54,8 @@ export class Inspection {
       return use(files);
     } catch (error) {
       if (error instanceof Error) {
-        const prefixed = join(directory.path, PREFIX);
-        error.message = error.message.replaceAll(prefixed, prefixed.slice(0, -PREFIX.length));
+        const prefixed = join(directory.path, LINK_PREFIX);
+        error.message = error.message.replaceAll(prefixed, prefixed.slice(0, -LINK_PREFIX.length));
       }
       throw error;
     } finally {
@@ -71,7 +77,7 @@ export class Inspection {
     );
     if (table === undefined) return undefined;
     const log = openRaftLog(this.#driver, path, { disk: this.disk, isReadOnly: true });
-    this.#open.push({ close: () => log.abandon() });
+    this.#opened.push({ close: () => log.abandon() });
     return log;
   }
 
@@ -87,9 +93,9 @@ export class Inspection {
    */
   readStateAlone<T>(read: (sql: SqlDatabase) => T): T | undefined {
     const { path, statePath } = this.directory;
-    const alone = join(path, `${PREFIX}alone.db`);
-    if (!this.disk.size(statePath) || !this.#tryLink(statePath, alone)) return undefined;
-    const sql = openReadOnly(this.#driver, alone);
+    const alonePath = join(path, `${LINK_PREFIX}alone.db`);
+    if (!this.disk.size(statePath) || !this.#tryLink(statePath, alonePath)) return undefined;
+    const sql = openReadOnly(this.#driver, alonePath);
     try {
       return read(sql);
     } finally {
@@ -99,13 +105,13 @@ export class Inspection {
 
   #connect(path: string): SqlDatabase {
     const sql = openReadOnly(this.#driver, path);
-    this.#open.push(sql);
+    this.#opened.push(sql);
     return sql;
   }
 
   /** Returns the path at which to open a database. */
   #link(path: string): string {
-    const linked = join(this.directory.path, PREFIX + basename(path));
+    const linked = join(this.directory.path, LINK_PREFIX + basename(path));
     if (this.disk.size(path) === undefined) return linked;
     if (!this.#tryLink(path, linked)) return path;
     if (this.disk.size(`${path}-wal`) !== undefined) this.disk.link(`${path}-wal`, `${linked}-wal`);
@@ -117,16 +123,16 @@ export class Inspection {
       this.disk.link(from, to);
       return true;
     } catch (error) {
-      if (NO_LINKS.has(errnoOf(error))) return false;
+      if (NO_HARD_LINK_CODES.has(errnoOf(error))) return false;
       throw error;
     }
   }
 
   #close(): void {
-    for (const each of this.#open.splice(0)) each.close();
+    for (const each of this.#opened.splice(0)) each.close();
     const { path } = this.directory;
     for (const name of this.disk.list(path)) {
-      if (name.startsWith(PREFIX)) this.disk.remove(join(path, name));
+      if (name.startsWith(LINK_PREFIX)) this.disk.remove(join(path, name));
     }
   }
 }

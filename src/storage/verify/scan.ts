@@ -77,8 +77,8 @@ class StateScan {
     for (const row of sql.prepare(`SELECT ${table.columns} FROM ${name}`).iterate()) {
       table.verify(row);
       const compared = TABLES[name].compared.map((column) => bytesFromSql(row[column]));
-      if (compared.length > 0) this.#add([name, row.tenant ?? null, ...compared]);
-      this.#read(row.data);
+      if (compared.length > 0) this.#addToDigest([name, row.tenant ?? null, ...compared]);
+      this.#reportBytesRead(row.data);
     }
   }
 
@@ -97,8 +97,8 @@ class StateScan {
         table.verify(row);
         assertStored(row.slot === slot && row.is_indexed, "the indexes have each key");
         const value = row.owner === null ? row.value ?? "" : this.#scanTree(row, isCompared);
-        if (isCompared) this.#add([db, row.key, row.type, row.expire_at_ms, value]);
-        this.#read(row.value, row.key);
+        if (isCompared) this.#addToDigest([db, row.key, row.type, row.expire_at_ms, value]);
+        this.#reportBytesRead(row.value, row.key);
         count++;
       }
       assertStored(count === keys, "a database has as many keys as it counts");
@@ -112,18 +112,18 @@ class StateScan {
     const digest = isCompared ? new ValueDigest(row.type as KeyType) : undefined;
     const pageOf = (id: number): Uint8Array | undefined => {
       const page = this.#tables.pages.page(id, Number(row.owner));
-      this.#read(page);
+      this.#reportBytesRead(page);
       return page;
     };
     this.#trees.walk(row.value, pageOf, (leaf) => digest?.add(leaf));
     return digest === undefined ? 0 : mix(digest.finish(), detailsFromSql(row).size);
   }
 
-  #add(values: readonly SqlValue[]): void {
+  #addToDigest(values: readonly SqlValue[]): void {
     this.#digest = (this.#digest + values.reduce(mix, 0)) >>> 0;
   }
 
-  #read(value: SqlValue | undefined, key?: SqlValue): void {
+  #reportBytesRead(value: SqlValue | undefined, key?: SqlValue): void {
     this.#options.onRead?.(ROW_BYTES + sqlLength(value) + sqlLength(key));
   }
 }
@@ -154,7 +154,9 @@ class ValueDigest {
         continue;
       }
       const isNumbered = type === "stream" && section < NODES;
-      const key = type === "list" ? this.#rank : isNumbered ? 0 : leaf.key(at);
+      let key = 0;
+      if (type === "list") key = this.#rank;
+      else if (!isNumbered) key = leaf.key(at);
       this.#sum = (this.#sum + mix(mix(mix(section, key), leaf.name(at)), value)) | 0;
     }
   }

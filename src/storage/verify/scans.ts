@@ -7,9 +7,9 @@ import { damageOf, NO_MEMORY_FOR_THREAD } from "../errors.ts";
 /** The interval at which a digest checks whether its flush has ended or its scan has begun. */
 const POLL_MS = 5;
 /** How often a digest tries to get memory for its thread. Flushes wait meanwhile. */
-const SPACE_ATTEMPTS = 10;
+const MEMORY_ATTEMPTS = 10;
 /** The pause between two of these tries. */
-const SPACE_POLL_MS = 200;
+const MEMORY_POLL_MS = 200;
 /**
  * A scan stops pausing for clients once the log has grown by this much, because the scan prevents
  * the reuse of the -wal file and often of the log.
@@ -37,7 +37,7 @@ export class StateScans {
   readonly #options: StateScansOptions;
   readonly #running = new Map<ScanControl, RunningScan>();
   /** The running digests, each with the reason if it was stopped. */
-  readonly #digests = new Map<ScanControl, Error | undefined>();
+  readonly #stopReasonByDigest = new Map<ScanControl, Error | undefined>();
 
   constructor(options: StateScansOptions) {
     this.#options = options;
@@ -54,12 +54,14 @@ export class StateScans {
   /** Verifies the data of exactly the entry that was applied last, and returns their digest. */
   digest(control: ScanControl, bytesPerSecond: number | undefined): Promise<number> {
     const release = this.#options.ops.flushAndHold();
-    this.#digests.set(control, undefined);
+    this.#stopReasonByDigest.set(control, undefined);
     return this.#track(control, this.#digest(control, bytesPerSecond, release).finally(release))
       .catch((error) => {
-        throw damageOf(error) === undefined ? this.#digests.get(control) ?? error : error;
+        throw damageOf(error) === undefined
+          ? this.#stopReasonByDigest.get(control) ?? error
+          : error;
       })
-      .finally(() => this.#digests.delete(control));
+      .finally(() => this.#stopReasonByDigest.delete(control));
   }
 
   get threads(): number {
@@ -68,8 +70,8 @@ export class StateScans {
 
   /** Makes the running digests fail. */
   stopDigests(reason: string): void {
-    for (const control of this.#digests.keys()) {
-      this.#digests.set(control, new Error(reason));
+    for (const control of this.#stopReasonByDigest.keys()) {
+      this.#stopReasonByDigest.set(control, new Error(reason));
       control.stop();
     }
   }
@@ -97,8 +99,8 @@ export class StateScans {
     while (ops.flusher.isActive && !control.isStopped) await sleep(clock, POLL_MS);
     // Retry, because the cache shrinks only after the thread was refused.
     for (let attempt = 1; !control.isStopped && !admitsThread(); attempt++) {
-      if (attempt === SPACE_ATTEMPTS) throw new Error(NO_MEMORY_FOR_THREAD);
-      await sleep(clock, SPACE_POLL_MS);
+      if (attempt === MEMORY_ATTEMPTS) throw new Error(NO_MEMORY_FOR_THREAD);
+      await sleep(clock, MEMORY_POLL_MS);
     }
     if (ops.durable.index === index && !control.isStopped) {
       const scan = run({ ...task, withDigest: true, bytesPerSecond, control: control.memory });

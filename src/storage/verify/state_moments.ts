@@ -13,9 +13,9 @@ export class StateMoments {
   readonly #witness: StateWitness | undefined;
   readonly #wal: ReturnType<typeof readWal>;
   /** The applied index without the -wal file. In the middle of a checkpoint it may be unreadable. */
-  readonly #aloneIndex: number | undefined;
+  readonly #mainFileIndex: number | undefined;
   /** Whether the main file has the pages that the last checkpoint could not copy. */
-  readonly #isCompleted: boolean;
+  readonly #hasUncopiedPages: boolean;
 
   /** state.db must not be open. */
   constructor(files: Inspection) {
@@ -23,9 +23,9 @@ export class StateMoments {
     this.#witness = readStateWitness(disk, statePath);
     this.#wal = readWal(disk, statePath);
     const uncopied = this.#wal.frames === 0 ? this.#witness?.uncopied : undefined;
-    this.#isCompleted = uncopied !== undefined && hasSample(disk, statePath, uncopied);
+    this.#hasUncopiedPages = uncopied !== undefined && hasSample(disk, statePath, uncopied);
     if (this.#wal.frames === 0) return;
-    this.#aloneIndex = unlessDamaged(() => files.readStateAlone(appliedIndexIn));
+    this.#mainFileIndex = unlessDamaged(() => files.readStateAlone(appliedIndexIn));
   }
 
   /** Why state.db, which seems to be at `index`, mixes different commits. Undefined if not. */
@@ -35,18 +35,20 @@ export class StateMoments {
     const isRestarted = salt !== undefined && salt !== witness?.salt;
     if (witness !== undefined && !isRestarted && frames < witness.frames) {
       // Another program may have completed the checkpoint.
-      const isWhole = frames === 0 &&
+      const isCheckpointComplete = frames === 0 &&
         (witness.isComplete || index > witness.index ||
-          (index === witness.index && this.#isCompleted));
-      if (!isWhole) {
+          (index === witness.index && this.#hasUncopiedPages));
+      if (!isCheckpointComplete) {
         return `it has ${frames} valid frames, and a checkpoint has used ${witness.frames}`;
       }
     }
     if (frames === 0) return undefined;
-    const alone = this.#aloneIndex;
-    if (index < Math.max(witness?.index ?? 0, alone ?? 0)) return "it is older than state.db";
-    const isOlder = (alone ?? Infinity) < (witness?.completeIndex ?? 0);
-    return isOlder ? "it continues a later state.db" : undefined;
+    const mainFileIndex = this.#mainFileIndex;
+    if (index < Math.max(witness?.index ?? 0, mainFileIndex ?? 0)) {
+      return "it is older than state.db";
+    }
+    const isMainFileOlder = (mainFileIndex ?? Infinity) < (witness?.completeIndex ?? 0);
+    return isMainFileOlder ? "it continues a later state.db" : undefined;
   }
 }
 

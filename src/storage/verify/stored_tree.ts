@@ -27,9 +27,12 @@ export class StoredTrees {
     for (let at = 0; at < page.count; at++) {
       const child = pageOf(page.tag(at));
       assertStored(child?.[0] === page.level - 1, "a tree has all its pages");
-      const below = this.walk(child, pageOf, visit);
-      assertStored(below === page.number(at), "a page has as many entries as its parent counts");
-      entries += below;
+      const childEntries = this.walk(child, pageOf, visit);
+      assertStored(
+        childEntries === page.number(at),
+        "a page has as many entries as its parent counts",
+      );
+      entries += childEntries;
     }
     return entries;
   }

@@ -81,27 +81,28 @@ export class ScanControl {
 export function scanNow(
   driver: SqliteDriver,
   task: ScanTask,
-  collect?: (bytes: number) => void,
+  collectGarbage?: (bytes: number) => void,
 ): ScanResult {
   const { statePath, withDigest, bytesPerSecond = Infinity } = task;
   const control = new ScanControl(task.control);
   const sql = openReadOnly(driver, statePath);
   try {
     sql.exec("BEGIN");
-    const total = databaseBytes(sql);
+    const totalBytes = databaseBytes(sql);
     control.advance(0);
     if (bytesPerSecond === Infinity) checkStructure(sql, "quick_check");
-    let read = 0;
-    let reported = 0;
+    let readBytes = 0;
+    let reportedBytes = 0;
     let stepStartMs = performance.now();
     const onRead = (bytes: number): void => {
-      read += bytes;
-      collect?.(bytes);
+      readBytes += bytes;
+      collectGarbage?.(bytes);
       const workedMs = performance.now() - stepStartMs;
       if (workedMs < STEP_MS) return;
-      const rateMs = 1000 * (read - reported) / bytesPerSecond;
-      control.advance(read / total, Math.max(rateMs, control.yields ? PAUSE_FACTOR * STEP_MS : 0));
-      reported = read;
+      const rateMs = 1000 * (readBytes - reportedBytes) / bytesPerSecond;
+      const yieldMs = control.yields ? PAUSE_FACTOR * STEP_MS : 0;
+      control.advance(readBytes / totalBytes, Math.max(rateMs, yieldMs));
+      reportedBytes = readBytes;
       stepStartMs = performance.now();
     };
     return scanState(sql, { withDigest, onRead });

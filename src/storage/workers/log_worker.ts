@@ -12,13 +12,13 @@ assert(parentPort !== null, "the log worker is started as a worker");
 void run(parentPort, workerData as LogWorkerData);
 
 async function run(port: MessagePort, data: LogWorkerData): Promise<void> {
-  const received: unknown[] = [];
-  const early = (message: unknown) => received.push(message);
-  port.on("message", early);
+  const earlyMessages: unknown[] = [];
+  const queueMessage = (message: unknown) => earlyMessages.push(message);
+  port.on("message", queueMessage);
   const driver = await loadSqlite(data.driver);
   const outcome = new WorkerOutcome(data.memory);
   let database: LogDatabase | undefined;
-  port.off("message", early);
+  port.off("message", queueMessage);
   const fromSent = (value: SentValue): SqlValue => {
     if (value instanceof ArrayBuffer) return new Uint8Array(value);
     const isShared = value !== null && typeof value === "object" && "offset" in value;
@@ -54,12 +54,12 @@ async function run(port: MessagePort, data: LogWorkerData): Promise<void> {
     // An error of the checkpoint ends the worker, and so the node.
     if (isCommitted && checkpoints) database?.checkpoint();
   };
-  const take = (message: unknown): void => {
+  const onMessage = (message: unknown): void => {
     if (message !== "close") return runJob(message as SentLogJob);
     database?.close();
     port.postMessage("closed");
   };
-  port.on("message", take);
+  port.on("message", onMessage);
   port.postMessage("started");
-  for (const message of received) take(message);
+  for (const message of earlyMessages) onMessage(message);
 }

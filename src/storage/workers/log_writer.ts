@@ -43,20 +43,20 @@ export class WorkerLogWriter implements LogWriter {
   onDone = (): void => {};
   /** Without it, the worker is never stopped. */
   onIdle: (() => void) | undefined;
-  readonly #idle: IdleTimer;
+  readonly #idleTimer: IdleTimer;
   /** Resolves when all workers that were stopped for being idle have closed the file. */
   #idleClosed = Promise.resolve();
   readonly #data: Omit<LogWorkerData, "rows">;
   readonly #outcome = new WorkerOutcome();
   #worker: Worker | undefined;
   /** The last worker that has loaded its code. */
-  #started: Worker | undefined;
+  #readyWorker: Worker | undefined;
   #memory: RowMemory | undefined;
-  #sent = 0;
+  #sentJobs = 0;
   #error: Error | undefined;
 
   constructor(driver: SqliteDriverName, idleMs?: number) {
-    this.#idle = new IdleTimer(() => this.#stopIdle(), idleMs);
+    this.#idleTimer = new IdleTimer(() => this.#stopIdle(), idleMs);
     this.#data = { driver, memory: this.#outcome.memory };
   }
 
@@ -65,19 +65,19 @@ export class WorkerLogWriter implements LogWriter {
   }
 
   prepare(): boolean {
-    return this.#use() === this.#started;
+    return this.#useWorker() === this.#readyWorker;
   }
 
-  #use(): Worker {
-    if (this.onIdle !== undefined) this.#idle.used();
+  #useWorker(): Worker {
+    if (this.onIdle !== undefined) this.#idleTimer.used();
     return this.#worker ??= this.#start();
   }
 
   begin({ path }: LogDatabase, job: LogJob): void {
     if (this.#error !== undefined) throw this.#error;
-    const worker = this.#use();
+    const worker = this.#useWorker();
     this.#outcome.begin();
-    this.#sent = (this.#sent + 1) | 0;
+    this.#sentJobs = (this.#sentJobs + 1) | 0;
     const rows = job.rows.map((row) => row.map((value) => this.#toSent(value)));
     const message: SentLogJob = { ...job, path, rows, empties: job.empties?.path };
     worker.postMessage(message, rows.flat().filter((value) => value instanceof ArrayBuffer));
@@ -98,17 +98,19 @@ export class WorkerLogWriter implements LogWriter {
   }
 
   wait(): void {
-    if (!this.#outcome.wait(this.#sent)) throw new Error("The writer of the log does not answer");
+    if (!this.#outcome.wait(this.#sentJobs)) {
+      throw new Error("The writer of the log does not answer");
+    }
   }
 
   async close(): Promise<void> {
-    this.#idle.stop();
+    this.#idleTimer.stop();
     await this.#idleClosed;
     await this.#closeWorker();
   }
 
   #stopIdle(): void {
-    if (this.#outcome.done !== this.#sent) return this.#idle.used();
+    if (this.#outcome.done !== this.#sentJobs) return this.#idleTimer.used();
     const closed = this.#closeWorker();
     this.#memory = undefined;
     this.#idleClosed = this.#idleClosed.then(() => closed);
@@ -120,7 +122,7 @@ export class WorkerLogWriter implements LogWriter {
   async #closeWorker(): Promise<void> {
     const worker = this.#worker;
     if (worker === undefined || this.#error !== undefined) return;
-    this.#worker = this.#started = undefined;
+    this.#worker = this.#readyWorker = undefined;
     const closed = new Promise<void>((resolve) => {
       worker.on("message", (message) => message === "closed" && resolve());
       worker.on("exit", () => resolve());
@@ -135,16 +137,16 @@ export class WorkerLogWriter implements LogWriter {
     const worker = startWorker("log_worker.ts", { ...this.#data, rows: this.memory.buffer });
     worker.on("message", (message) => {
       if (worker !== this.#worker) return;
-      if (message === "started") this.#started = worker;
+      if (message === "started") this.#readyWorker = worker;
       else this.onDone();
     });
-    const died = (cause: unknown) => {
+    const onDied = (cause: unknown) => {
       if (worker !== this.#worker) return;
       this.#error ??= new Error("Cannot write the log: the worker died", { cause });
       this.onDone();
     };
-    worker.on("error", died);
-    worker.on("exit", died);
+    worker.on("error", onDied);
+    worker.on("exit", onDied);
     // Call unref last, because adding a listener makes the worker keep the process alive again.
     worker.unref();
     return worker;

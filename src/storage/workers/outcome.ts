@@ -5,7 +5,7 @@ import { SqliteError } from "../sqlite/types.ts";
 const DONE = 0;
 const OUTCOME = 1;
 const ERROR_LENGTH = 2;
-const TOOK_US = 3;
+const DURATION_US = 3;
 const PROGRESS = 4;
 const WORDS = 5;
 const ERROR_BYTES_MAX = 1000;
@@ -15,7 +15,7 @@ const OPEN = 0;
 const COMMITTED = 1;
 const FAILED = 2;
 /** The values of OUTCOME for errors that are transient or repairable. All others are FAILED. */
-const CODES = new Map([["SQLITE_FULL", 3], ["SQLITE_BUSY", 4], ["SQLITE_CORRUPT", 5]]);
+const OUTCOME_BY_CODE = new Map([["SQLITE_FULL", 3], ["SQLITE_BUSY", 4], ["SQLITE_CORRUPT", 5]]);
 
 /** The longest wait without any progress. */
 const WAIT_MS_MAX = 60_000;
@@ -35,11 +35,11 @@ export class WorkerOutcome {
 
   /** The duration of the last transaction, in milliseconds. */
   get tookMs(): number {
-    return Atomics.load(this.#words, TOOK_US) / 1000;
+    return Atomics.load(this.#words, DURATION_US) / 1000;
   }
 
   set tookMs(ms: number) {
-    Atomics.store(this.#words, TOOK_US, Math.min(ms * 1000, 2 ** 31 - 1));
+    Atomics.store(this.#words, DURATION_US, Math.min(ms * 1000, 2 ** 31 - 1));
   }
 
   /** The number of jobs or batches that the worker has run. It wraps around at 32 bits. */
@@ -64,7 +64,7 @@ export class WorkerOutcome {
     this.#text.set(bytes);
     Atomics.store(this.#words, ERROR_LENGTH, bytes.length);
     const code = error instanceof SqliteError ? error.code : "";
-    Atomics.store(this.#words, OUTCOME, CODES.get(code) ?? FAILED);
+    Atomics.store(this.#words, OUTCOME, OUTCOME_BY_CODE.get(code) ?? FAILED);
   }
 
   begin(): void {
@@ -77,7 +77,7 @@ export class WorkerOutcome {
     if (outcome < FAILED) return outcome === COMMITTED;
     const length = Atomics.load(this.#words, ERROR_LENGTH);
     const text = Buffer.from(this.#text.slice(0, length)).toString("utf8");
-    const known = [...CODES].find(([, word]) => word === outcome);
+    const known = [...OUTCOME_BY_CODE].find(([, word]) => word === outcome);
     throw new SqliteError(text, known?.[0] ?? "SQLITE_IOERR");
   }
 
@@ -88,9 +88,9 @@ export class WorkerOutcome {
   wait(count: number): boolean {
     let progress = Atomics.load(this.#words, PROGRESS);
     for (let waitedMs = 0; this.done !== count; waitedMs += POLL_MS) {
-      const before = progress;
+      const lastProgress = progress;
       progress = Atomics.load(this.#words, PROGRESS);
-      if (progress !== before) waitedMs = 0;
+      if (progress !== lastProgress) waitedMs = 0;
       if (waitedMs >= WAIT_MS_MAX) return false;
       Atomics.wait(this.#words, DONE, this.done === count ? count - 1 : this.done, POLL_MS);
     }

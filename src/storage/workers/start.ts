@@ -11,32 +11,32 @@ import { leaveDeletedDirectory } from "../../runtime/working_directory.ts";
 export function startWorker(
   name: `${string}_worker.ts`,
   workerData: unknown,
-  beside: string = import.meta.url,
+  besideUrl: string = import.meta.url,
 ): Worker {
-  const file = beside.endsWith(".ts") ? name : name.replace(/ts$/, "js");
+  const file = besideUrl.endsWith(".ts") ? name : name.replace(/ts$/, "js");
   // `smol` gives Bun a small heap. By default each thread accumulates 32 MB of garbage.
   const options = { workerData, smol: true };
   leaveDeletedDirectory();
-  return new Worker(new URL(`./${file}`, beside), options);
+  return new Worker(new URL(`./${file}`, besideUrl), options);
 }
 
 /** A worker that is idle for this long is stopped, because it takes 25 MB and restarts in 50 ms. */
 const IDLE_MS = 10_000;
 
-/** Calls `rest` when `used` was not called for some time. It does not keep the process alive. */
+/** Calls `onIdle` after some time without a recorded use. It does not keep the process alive. */
 export class IdleTimer {
-  readonly #rest: () => void;
+  readonly #onIdle: () => void;
   readonly #idleMs: number;
-  #usedMs = 0;
+  #lastUsedAtMs = 0;
   #timer: ReturnType<typeof setTimeout> | undefined;
 
-  constructor(rest: () => void, idleMs = IDLE_MS) {
-    this.#rest = rest;
+  constructor(onIdle: () => void, idleMs = IDLE_MS) {
+    this.#onIdle = onIdle;
     this.#idleMs = idleMs;
   }
 
   used(): void {
-    this.#usedMs = performance.now();
+    this.#lastUsedAtMs = performance.now();
     if (this.#timer === undefined) this.#wait(this.#idleMs);
   }
 
@@ -48,9 +48,9 @@ export class IdleTimer {
   #wait(ms: number): void {
     this.#timer = setTimeout(() => {
       this.#timer = undefined;
-      const leftMs = this.#usedMs + this.#idleMs - performance.now();
+      const leftMs = this.#lastUsedAtMs + this.#idleMs - performance.now();
       if (leftMs > 0) this.#wait(leftMs);
-      else this.#rest();
+      else this.#onIdle();
     }, ms);
     this.#timer.unref();
   }
