@@ -121,8 +121,8 @@ export class FrameReader {
   /** Larger payloads are refused. */
   payloadBytesMax: number;
   /** The start of a frame whose rest has not arrived. */
-  #held: Buffer | undefined;
-  #heldBytes = 0;
+  #partialFrame: Buffer | undefined;
+  #partialBytes = 0;
   #chunk: Buffer | undefined;
   #at = 0;
 
@@ -140,13 +140,17 @@ export class FrameReader {
   next(): Frame | undefined {
     const chunk = this.#chunk;
     if (chunk === undefined) return undefined;
-    if (this.#heldBytes > 0) return this.#finishHeld(chunk);
-    const rest = chunk.length - this.#at;
-    const need = rest >= HEADER_BYTES ? this.#frameBytes(chunk, this.#at) : HEADER_BYTES;
-    if (rest < need || rest < HEADER_BYTES) return this.#hold(chunk, chunk.length);
+    if (this.#partialBytes > 0) return this.#finishPartial(chunk);
+    const availableBytes = chunk.length - this.#at;
+    const frameBytes = availableBytes >= HEADER_BYTES
+      ? this.#frameBytes(chunk, this.#at)
+      : HEADER_BYTES;
+    if (availableBytes < frameBytes || availableBytes < HEADER_BYTES) {
+      return this.#bufferPartial(chunk, chunk.length);
+    }
     const start = this.#at;
-    this.#at += need;
-    return toFrame(chunk, start, this.#at, /* isOwn */ false);
+    this.#at += frameBytes;
+    return toFrame(chunk, start, this.#at, /* ownsPayload */ false);
   }
 
   #frameBytes(buffer: Buffer, at: number): number {
@@ -158,13 +162,18 @@ export class FrameReader {
   }
 
   /** Keeps chunk[at, end) until more bytes arrive. */
-  #hold(chunk: Buffer, end: number): undefined {
+  #bufferPartial(chunk: Buffer, end: number): undefined {
     const bytes = end - this.#at;
     if (bytes > 0) {
-      const needed = this.#heldBytes + bytes;
-      this.#held = growBuffer(this.#held, this.#heldBytes, needed, Math.max(needed, this.#limit()));
-      chunk.copy(this.#held, this.#heldBytes, this.#at, end);
-      this.#heldBytes = needed;
+      const needed = this.#partialBytes + bytes;
+      this.#partialFrame = growBuffer(
+        this.#partialFrame,
+        this.#partialBytes,
+        needed,
+        Math.max(needed, this.#expectedBytes()),
+      );
+      chunk.copy(this.#partialFrame, this.#partialBytes, this.#at, end);
+      this.#partialBytes = needed;
       this.#at = end;
     }
     if (this.#at >= chunk.length) this.#chunk = undefined;
@@ -172,28 +181,35 @@ export class FrameReader {
   }
 
   /** The size of the held frame, or of a header while that size is unknown. */
-  #limit(): number {
-    const held = this.#held;
-    return held === undefined || this.#heldBytes < HEADER_BYTES
+  #expectedBytes(): number {
+    const partial = this.#partialFrame;
+    return partial === undefined || this.#partialBytes < HEADER_BYTES
       ? HEADER_BYTES
-      : this.#frameBytes(held, 0);
+      : this.#frameBytes(partial, 0);
   }
 
-  #finishHeld(chunk: Buffer): Frame | undefined {
-    if (this.#heldBytes < HEADER_BYTES) {
-      this.#hold(chunk, Math.min(chunk.length, this.#at + HEADER_BYTES - this.#heldBytes));
-      if (this.#heldBytes < HEADER_BYTES) return undefined;
+  #finishPartial(chunk: Buffer): Frame | undefined {
+    if (this.#partialBytes < HEADER_BYTES) {
+      this.#bufferPartial(
+        chunk,
+        Math.min(chunk.length, this.#at + HEADER_BYTES - this.#partialBytes),
+      );
+      if (this.#partialBytes < HEADER_BYTES) return undefined;
     }
-    const need = this.#frameBytes(this.#held!, 0);
-    this.#hold(chunk, Math.min(chunk.length, this.#at + need - this.#heldBytes));
-    if (this.#heldBytes < need) return undefined;
-    const frame = toFrame(this.#held!, 0, need, /* isOwn */ true);
-    this.#held = undefined;
-    this.#heldBytes = 0;
+    const frameBytes = this.#frameBytes(this.#partialFrame!, 0);
+    this.#bufferPartial(chunk, Math.min(chunk.length, this.#at + frameBytes - this.#partialBytes));
+    if (this.#partialBytes < frameBytes) return undefined;
+    const frame = toFrame(this.#partialFrame!, 0, frameBytes, /* ownsPayload */ true);
+    this.#partialFrame = undefined;
+    this.#partialBytes = 0;
     return frame;
   }
 }
 
-function toFrame(bytes: Buffer, start: number, end: number, isOwn: boolean): Frame {
-  return { type: bytes[start + 4], payload: bytes.subarray(start + HEADER_BYTES, end), isOwn };
+function toFrame(bytes: Buffer, start: number, end: number, ownsPayload: boolean): Frame {
+  return {
+    type: bytes[start + 4],
+    payload: bytes.subarray(start + HEADER_BYTES, end),
+    isOwn: ownsPayload,
+  };
 }

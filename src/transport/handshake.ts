@@ -98,13 +98,13 @@ export class HandshakeError extends Error {
 
 export const parseHello = (payload: Buffer): Hello => ({
   ...parse(HelloSchema, payload),
-  knows: knownIn(payload),
+  knows: newestVersionIn(payload),
 });
 export const parseChallenge = (payload: Buffer) => parse(ChallengeSchema, payload);
 export const parseProof = (payload: Buffer) => parse(ProofSchema, payload);
 export const parseWelcome = (payload: Buffer): Welcome => ({
   ...parse(WelcomeSchema, payload),
-  knows: knownIn(payload),
+  knows: newestVersionIn(payload),
 });
 export const parseRefusal = (payload: Buffer) => parse(RefusalSchema, payload);
 
@@ -112,16 +112,16 @@ export const parseRefusal = (payload: Buffer) => parse(RefusalSchema, payload);
  * Encodes a hello or welcome: JSON, followed by one space for each state machine version after the
  * first that the sender supports. Every release reads it there, so each can name the other's.
  */
-export function encodeIntroduction({ knows, ...words }: Hello | Welcome): Buffer {
-  return Buffer.concat([encodeJson(words), Buffer.alloc(knows - 1, BLANK)]);
+export function encodeIntroduction({ knows, ...fields }: Hello | Welcome): Buffer {
+  return Buffer.concat([encodeJson(fields), Buffer.alloc(knows - 1, SPACE)]);
 }
 
-const BLANK = 0x20;
+const SPACE = 0x20;
 
 /** Decodes the newest supported state machine version from the spaces after the JSON. */
-function knownIn(payload: Buffer): number {
+function newestVersionIn(payload: Buffer): number {
   let end = payload.length;
-  while (end > 0 && payload[end - 1] === BLANK) end--;
+  while (end > 0 && payload[end - 1] === SPACE) end--;
   return 1 + payload.length - end;
 }
 
@@ -187,8 +187,8 @@ function makeProof(
 ): string {
   const { challenge, fingerprint = "" } = transcript;
   const claims = [transcript.hello.toString("latin1"), welcome];
-  const shown = fingerprint === "" ? [] : [fingerprint];
-  const text = JSON.stringify(["balsa-peer", role, challenge.nonce, ...claims, ...shown]);
+  const fingerprints = fingerprint === "" ? [] : [fingerprint];
+  const text = JSON.stringify(["balsa-peer", role, challenge.nonce, ...claims, ...fingerprints]);
   return createHmac("sha256", secret).update(text).digest("hex");
 }
 

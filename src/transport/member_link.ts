@@ -26,7 +26,7 @@ const STALL_MS = 2000;
  * alone may need minutes to detect a partition, and as long again to recover from it.
  */
 const PINGS_UNHEARD_MAX = 3;
-const NOTHING = new Uint8Array(0);
+const EMPTY_PAYLOAD = new Uint8Array(0);
 
 /**
  * The two TCP connections to a member. The message connection carries frames in order. While it has
@@ -42,17 +42,17 @@ export class MemberLink {
   readonly #clock: Clock;
   readonly #onTransfer: (transfer: Transfer) => void;
   /** The send time of each undelivered block of `BACKLOG_BYTES`, oldest first. */
-  readonly #marks: { readonly sentBytes: number; readonly atMs: number }[] = [];
-  #markedBytes = 0;
+  readonly #sentBlocks: { readonly sentBytes: number; readonly atMs: number }[] = [];
+  #lastBlockEndBytes = 0;
   /** The bytes sent on the message connection that the peer has reported as delivered. */
   #deliveredBytes = 0;
   /** The bytes received on the message connection that this node has reported to the peer. */
   #reportedBytes = 0;
   #reportTimer: Timer | undefined;
   /** When the backlog began, or the peer last reported a delivery. */
-  #movedMs = -Infinity;
+  #backlogMovedAtMs = -Infinity;
   /** When a report was last sent or received. */
-  #reportMs = -Infinity;
+  #lastReportAtMs = -Infinity;
   /**
    * `messages.sentBytes` at the last ping. An unchanged value means that the connection is idle.
    */
@@ -67,8 +67,8 @@ export class MemberLink {
       if (messages.receivedBytes - this.#reportedBytes < BACKLOG_BYTES) return;
       this.#reportTimer ??= clock.after(REPORT_MS, () => {
         this.#reportTimer = undefined;
-        this.#report();
-        this.#progressed(/* isInbound */ true, 0);
+        this.#reportDelivery();
+        this.#onProgress(/* isInbound */ true, /* backlogMs */ 0);
       });
     };
   }
@@ -82,7 +82,7 @@ export class MemberLink {
   attach(control: PeerConnection): void {
     this.#control?.close("");
     this.#control = control;
-    this.#report();
+    this.#reportDelivery();
   }
 
   /** Returns false if the link is closed. */
@@ -95,11 +95,11 @@ export class MemberLink {
     }
     const hadBacklog = this.#hasBacklog;
     const isSent = this.messages.send(type, payload);
-    if (!hadBacklog && this.#hasBacklog) this.#movedMs = this.#clock.monotonicMs();
+    if (!hadBacklog && this.#hasBacklog) this.#backlogMovedAtMs = this.#clock.monotonicMs();
     const { sentBytes } = this.messages;
-    if (sentBytes - this.#markedBytes >= BACKLOG_BYTES && this.control !== undefined) {
-      this.#markedBytes = sentBytes;
-      this.#marks.push({ sentBytes, atMs: this.#clock.monotonicMs() });
+    if (sentBytes - this.#lastBlockEndBytes >= BACKLOG_BYTES && this.control !== undefined) {
+      this.#lastBlockEndBytes = sentBytes;
+      this.#sentBlocks.push({ sentBytes, atMs: this.#clock.monotonicMs() });
     }
     return isSent;
   }
@@ -108,9 +108,9 @@ export class MemberLink {
   receive({ type, payload }: Frame): boolean {
     if (type === FRAME.busy) this.messages.pingsUnheard = 0;
     else if (payload.length < 8) return false;
-    else if (type === FRAME.delivered) this.#delivered(payload.readDoubleBE(0));
+    else if (type === FRAME.delivered) this.#onDeliveryReport(payload.readDoubleBE(0));
     else if (type === FRAME.backlog) {
-      this.#progressed(/* isInbound */ true, payload.readDoubleBE(0));
+      this.#onProgress(/* isInbound */ true, payload.readDoubleBE(0));
     } else return false;
     return true;
   }
@@ -124,13 +124,13 @@ export class MemberLink {
       }
     }
     (this.control ?? messages).send(FRAME.ping, payload);
-    if (messages.sentBytes === this.#bytesAtPing) messages.send(FRAME.ping, NOTHING);
+    if (messages.sentBytes === this.#bytesAtPing) messages.send(FRAME.ping, EMPTY_PAYLOAD);
     this.#bytesAtPing = messages.sentBytes;
   }
 
   /** Sends a keepalive for both connections during a long event loop iteration. */
   pingImmediately(): void {
-    if (this.control !== undefined) this.send(FRAME.busy, NOTHING, "immediate");
+    if (this.control !== undefined) this.send(FRAME.busy, EMPTY_PAYLOAD, "immediate");
   }
 
   close(reason: string): void {
@@ -144,10 +144,10 @@ export class MemberLink {
   }
 
   get #hasMovingBacklog(): boolean {
-    return this.#hasBacklog && this.#clock.monotonicMs() - this.#movedMs < STALL_MS;
+    return this.#hasBacklog && this.#clock.monotonicMs() - this.#backlogMovedAtMs < STALL_MS;
   }
 
-  #report(): void {
+  #reportDelivery(): void {
     this.#reportedBytes = this.messages.receivedBytes;
     this.#sendNumber(FRAME.delivered, this.#reportedBytes);
   }
@@ -156,13 +156,13 @@ export class MemberLink {
    * Handles the peer's delivery report. Answers with the age of the remaining backlog, because only
    * the sending side knows that age.
    */
-  #delivered(bytes: number): void {
-    const nowMs = this.#movedMs = this.#clock.monotonicMs();
+  #onDeliveryReport(bytes: number): void {
+    const nowMs = this.#backlogMovedAtMs = this.#clock.monotonicMs();
     this.#deliveredBytes = bytes;
-    while (this.#marks[0]?.sentBytes <= bytes) this.#marks.shift();
-    const ageMs = this.#hasBacklog ? nowMs - (this.#marks[0]?.atMs ?? nowMs) : 0;
+    while (this.#sentBlocks[0]?.sentBytes <= bytes) this.#sentBlocks.shift();
+    const ageMs = this.#hasBacklog ? nowMs - (this.#sentBlocks[0]?.atMs ?? nowMs) : 0;
     if (ageMs >= BACKLOG_MS_MIN) this.#sendNumber(FRAME.backlog, ageMs);
-    this.#progressed(/* isInbound */ false, ageMs >= BACKLOG_MS_MIN ? ageMs : 0);
+    this.#onProgress(/* isInbound */ false, ageMs >= BACKLOG_MS_MIN ? ageMs : 0);
   }
 
   #sendNumber(type: number, value: number): void {
@@ -175,9 +175,11 @@ export class MemberLink {
    * Calls `onTransfer`, but only if delivery reports follow each other closely. An occasional
    * report proves no large transfer, because heartbeats alone also add up to `BACKLOG_BYTES`.
    */
-  #progressed(isInbound: boolean, backlogMs: number): void {
-    const beforeMs = this.#reportMs;
-    this.#reportMs = this.#clock.monotonicMs();
-    if (this.#reportMs - beforeMs < STALL_MS) this.#onTransfer({ isInbound, backlogMs });
+  #onProgress(isInbound: boolean, backlogMs: number): void {
+    const previousReportAtMs = this.#lastReportAtMs;
+    this.#lastReportAtMs = this.#clock.monotonicMs();
+    if (this.#lastReportAtMs - previousReportAtMs < STALL_MS) {
+      this.#onTransfer({ isInbound, backlogMs });
+    }
   }
 }

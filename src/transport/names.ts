@@ -24,8 +24,8 @@ export function namesOf(servers: readonly string[]): Names {
       const resolver = newResolver(servers);
       const answers = await Promise.allSettled([resolver.resolve4(name), resolver.resolve6(name)]);
       const found = answers.flatMap((each) => each.status === "fulfilled" ? each.value : []);
-      const [failed] = answers.filter((each) => each.status === "rejected");
-      if (found.length === 0 && failed !== undefined) throw failed.reason;
+      const [firstFailure] = answers.filter((each) => each.status === "rejected");
+      if (found.length === 0 && firstFailure !== undefined) throw firstFailure.reason;
       return found;
     },
     services: (name) => servicesOf(newResolver(servers), name),

@@ -43,8 +43,8 @@ export interface Net {
   readonly tls?: TlsNeed;
   /** How many connections may be open beyond one for each member; UNKNOWN_PEERS_MAX if absent. */
   readonly unknownPeersMax?: number;
-  /** `isClear`: without TLS, whatever `tls` says. */
-  connect(to: HostPort, isClear?: boolean): PeerSocket;
+  /** `isPlaintext`: without TLS, whatever `tls` says. */
+  connect(to: HostPort, isPlaintext?: boolean): PeerSocket;
   /**
    * Listens; rejects with the system's error if it cannot. Later errors go to `failed`. `refused`
    * is called for each peer that fails to set up TLS.

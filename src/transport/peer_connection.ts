@@ -118,9 +118,9 @@ export class PeerConnection {
   readonly #socket: PeerSocket;
   readonly #options: ConnectionOptions;
   readonly #reader = new FrameReader(HANDSHAKE_BYTES_MAX);
-  readonly #timer: Timer;
+  readonly #handshakeTimer: Timer;
   readonly #createdMs: number;
-  #isHeard = false;
+  #hasReceivedData = false;
   #state: State;
   /** The payload of the hello, which the proofs cover. */
   #hello: Buffer | undefined;
@@ -137,8 +137,8 @@ export class PeerConnection {
     this.#createdMs = options.clock.monotonicMs();
     this.#state = dialed ? "challenge" : "hello";
     this.remoteAddress = originOf(socket);
-    const tooLong = () => this.close(TOO_SLOW);
-    this.#timer = options.clock.after(HANDSHAKE_TIMEOUT_MS, tooLong);
+    const onTimeout = () => this.close(TOO_SLOW);
+    this.#handshakeTimer = options.clock.after(HANDSHAKE_TIMEOUT_MS, onTimeout);
     socket.on("data", (chunk: Buffer) => this.#receive(chunk));
     socket.on("error", (error: Error) => this.close(error.message));
     socket.on("close", () => this.close(""));
@@ -181,7 +181,8 @@ export class PeerConnection {
 
   /** Whether a connection that ended for `reason` may have failed because of TLS. */
   mayHaveFailedByTls(reason: string): boolean {
-    return this.#socket.channel?.isReached === true && !this.#isHeard && reason !== TOO_SLOW;
+    return this.#socket.channel?.isReached === true && !this.#hasReceivedData &&
+      reason !== TOO_SLOW;
   }
 
   get unsentBytes(): number {
@@ -209,7 +210,7 @@ export class PeerConnection {
   close(reason: string): void {
     if (this.#state === "closed") return;
     this.#state = "closed";
-    this.#timer.cancel();
+    this.#handshakeTimer.cancel();
     this.#socket.destroy();
     this.#options.closed(this, reason);
   }
@@ -225,7 +226,7 @@ export class PeerConnection {
 
   #receive(chunk: Buffer): void {
     this.pingsUnheard = 0;
-    this.#isHeard = true;
+    this.#hasReceivedData = true;
     this.receivedBytes += chunk.length;
     this.onRead?.();
     if (this.#state === "hello" && chunk[0] === TLS_FIRST_BYTE) return this.close(SPEAKS_TLS);
@@ -248,16 +249,16 @@ export class PeerConnection {
     if (type === FRAME.refusal && this.dialed) {
       return this.close(explainRefusal(parseRefusal(payload).reason));
     }
-    if (this.#state === "hello" && type === FRAME.hello) return this.#takeHello(payload);
+    if (this.#state === "hello" && type === FRAME.hello) return this.#onHello(payload);
     if (this.#state === "challenge" && type === FRAME.challenge) {
-      return this.#takeChallenge(payload);
+      return this.#onChallenge(payload);
     }
-    if (this.#state === "proof" && type === FRAME.proof) return this.#takeProof(payload);
-    if (this.#state === "welcome" && type === FRAME.welcome) return this.#takeWelcome(payload);
+    if (this.#state === "proof" && type === FRAME.proof) return this.#onProof(payload);
+    if (this.#state === "welcome" && type === FRAME.welcome) return this.#onWelcome(payload);
     throw new HandshakeError("it violates the handshake protocol");
   }
 
-  #takeHello(payload: Buffer): void {
+  #onHello(payload: Buffer): void {
     const hello = parseHello(payload);
     if (hello.protocol !== PEER_PROTOCOL) {
       throw new HandshakeError(
@@ -276,7 +277,7 @@ export class PeerConnection {
     this.#write(FRAME.challenge, encodeJson(this.#challenge));
   }
 
-  #takeChallenge(payload: Buffer): void {
+  #onChallenge(payload: Buffer): void {
     this.#challenge = parseChallenge(payload);
     if (isUnmarked(this.#challenge)) throw new HandshakeError(TOO_OLD);
     const proof = dialerProof(this.#secret, this.#transcript);
@@ -284,11 +285,11 @@ export class PeerConnection {
     this.#write(FRAME.proof, encodeJson({ proof }));
   }
 
-  #takeProof(payload: Buffer): void {
+  #onProof(payload: Buffer): void {
     const toNodeId = this.#toNodeId;
-    const given = parseProof(payload).proof;
+    const givenProof = parseProof(payload).proof;
     const secret = this.#options.accepts(this.remote, this.purpose).find((each) =>
-      sameProof(given, dialerProof(each, this.#transcript))
+      sameProof(givenProof, dialerProof(each, this.#transcript))
     );
     if (secret === undefined) throw new HandshakeError(WRONG_SECRET);
     const local = this.#options.local();
@@ -302,7 +303,7 @@ export class PeerConnection {
     this.#state = "welcomed";
   }
 
-  #takeWelcome(payload: Buffer): void {
+  #onWelcome(payload: Buffer): void {
     const remote = provenIdentity(this.#secret, this.#transcript, payload);
     if (remote === undefined) throw new HandshakeError(WRONG_SECRET);
     this.#identify(remote);
@@ -329,7 +330,7 @@ export class PeerConnection {
   }
 
   #establish(): void {
-    this.#timer.cancel();
+    this.#handshakeTimer.cancel();
     this.#state = "established";
     if (this.purpose === "control") sendImmediately(this.#socket);
     this.#options.established(this);

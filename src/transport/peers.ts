@@ -53,7 +53,7 @@ export interface PeersOptions {
   /** Returns the payload for the next ping, which may be empty. */
   readonly word: () => Uint8Array;
   /** A ping with a payload has arrived. */
-  readonly heard: (from: number, word: Buffer) => void;
+  readonly heard: (from: number, payload: Buffer) => void;
   /** A frame has arrived on a message connection. */
   readonly message: (from: number, frame: Frame) => void;
   /** A payload of this size is about to be sent to a member. */
@@ -108,20 +108,20 @@ interface Member {
  */
 export class Peers {
   readonly #options: PeersOptions;
-  readonly #repeated: RepeatedLines;
+  readonly #repeatedLines: RepeatedLines;
   readonly #wrongSecrets: WrongSecrets;
   readonly #members = new Map<number, Member>();
   readonly #handlers = new Map<PeerConnection, FrameHandler>();
   readonly #connections = new Set<PeerConnection>();
   #listener: PeerListener | undefined;
-  #ping: Timer | undefined;
-  #pingedMs = Infinity;
-  #stopped = false;
+  #pingTimer: Timer | undefined;
+  #lastPingAtMs = Infinity;
+  #isStopped = false;
 
   constructor(options: PeersOptions) {
     this.#options = options;
     this.#wrongSecrets = new WrongSecrets(options.clock);
-    this.#repeated = new RepeatedLines(options.logger, options.clock);
+    this.#repeatedLines = new RepeatedLines(options.logger, options.clock);
   }
 
   /** The port in use; 0 before `listen`. */
@@ -136,24 +136,24 @@ export class Peers {
       { host, port },
       (socket) => this.#accept(socket),
       (error) => logger.error("peer listener failed", { error: error.message }),
-      (from, reason) => this.#reportRefused(from, 0, reason),
+      (from, reason) => this.#reportRefused(from, /* node */ 0, reason),
     );
-    if (this.#stopped) this.#listener.close();
-    else this.#planPing();
+    if (this.#isStopped) this.#listener.close();
+    else this.#schedulePing();
   }
 
   /**
    * Keeps a message connection to each of these nodes, and closes the connections to all others.
-   * Existing connections to `awaited` nodes stay open, because this node has not yet learned that
+   * Existing connections to `isAwaited` nodes stay open, because this node has not yet learned that
    * they were added.
    */
   setMembers(
     addresses: ReadonlyMap<number, string>,
-    awaited: (id: number) => boolean = () => false,
+    isAwaited: (id: number) => boolean = () => false,
   ): void {
     for (const [id, member] of this.#members) {
       if (addresses.has(id)) continue;
-      if (member.link !== undefined && awaited(id)) continue;
+      if (member.link !== undefined && isAwaited(id)) continue;
       // Close it while the node is still a member, so that its end is reported like any other.
       member.link?.close("it is no longer a member");
       this.#members.delete(id);
@@ -165,7 +165,7 @@ export class Peers {
       else if (member.link === undefined && member.address !== address) {
         const wasUnknown = member.address === "";
         member.address = address;
-        if (wasUnknown && !member.dialing) this.#planDial(member, 0);
+        if (wasUnknown && !member.dialing) this.#scheduleDial(member, 0);
       }
     }
   }
@@ -195,7 +195,7 @@ export class Peers {
     if (member === undefined || member.link !== undefined) return;
     if (address === member.address || address === member.foundAt) return;
     member.foundAt = address;
-    if (!member.dialing) this.#planDial(member, 0);
+    if (!member.dialing) this.#scheduleDial(member, 0);
   }
 
   /** The identities of the members with a message connection, from their handshakes. */
@@ -213,7 +213,7 @@ export class Peers {
    * Call it repeatedly during a long event loop iteration. Sends keepalives if pings are overdue.
    */
   working(): void {
-    if (this.#options.clock.monotonicMs() - this.#pingedMs < 1.5 * PING_INTERVAL_MS) return;
+    if (this.#options.clock.monotonicMs() - this.#lastPingAtMs < 1.5 * PING_INTERVAL_MS) return;
     for (const { link } of this.#members.values()) link?.pingImmediately();
   }
 
@@ -251,8 +251,8 @@ export class Peers {
   }
 
   stop(): void {
-    this.#stopped = true;
-    this.#ping?.cancel();
+    this.#isStopped = true;
+    this.#pingTimer?.cancel();
     this.#wrongSecrets.stop();
     this.#listener?.close();
     const members = [...this.#members.values()];
@@ -266,7 +266,7 @@ export class Peers {
 
   #addMember(id: number, address: string): void {
     const member = this.#newMember(id, address);
-    this.#planDial(member, id > this.#options.local().nodeId ? DIAL_DELAY_MS : 0);
+    this.#scheduleDial(member, id > this.#options.local().nodeId ? DIAL_DELAY_MS : 0);
   }
 
   #newMember(id: number, address: string): Member {
@@ -283,13 +283,13 @@ export class Peers {
     return member;
   }
 
-  #planDial(member: Member, delayMs: number): void {
+  #scheduleDial(member: Member, delayMs: number): void {
     member.timer?.cancel();
     member.timer = this.#options.clock.after(delayMs, () => this.#dialMember(member));
   }
 
   #dialMember(member: Member): void {
-    if (this.#stopped || this.#members.get(member.id) !== member) return;
+    if (this.#isStopped || this.#members.get(member.id) !== member) return;
     if (member.link !== undefined || member.dialing) return;
     const address = member.foundAt ?? member.address;
     // The member will dial this node, or another node will find it.
@@ -299,17 +299,17 @@ export class Peers {
       this.#dial(address, { nodeId: member.id, purpose: "messages" }, {
         ...this.#connectionOptions(),
         closed: (connection, reason) => {
-          this.#closed(connection, reason);
-          this.#dialFailed(member, address, reason);
+          this.#onClosed(connection, reason);
+          this.#onDialFailed(member, address, reason);
         },
       });
     } catch (error) {
       // The address may be invalid, because each member advertises its own.
-      this.#dialFailed(member, address, messageOf(error));
+      this.#onDialFailed(member, address, messageOf(error));
     }
   }
 
-  #dialFailed(member: Member, address: string, reason: string): void {
+  #onDialFailed(member: Member, address: string, reason: string): void {
     member.dialing = false;
     if (member.foundAt === address) member.foundAt = undefined;
     // The member has dialed this node in the meantime.
@@ -320,35 +320,43 @@ export class Peers {
     }
     if (reason !== "") this.#warn("no connection", { node: member.id, address, reason });
     member.retryMs = Math.min(member.retryMs * 2, DIAL_RETRY_MS_MAX);
-    this.#planDial(member, member.retryMs * (0.5 + randomFraction(this.#options.entropy) / 2));
+    this.#scheduleDial(member, member.retryMs * (0.5 + randomFraction(this.#options.entropy) / 2));
   }
 
   /**
    * Opens a connection. Retries with the next of `secrets` if the peer refuses the first, and in
-   * plaintext (`isClear`) if TLS fails and is optional.
+   * plaintext (`isPlaintext`) if TLS fails and is optional.
    */
   #dial(
     address: string,
     to: { readonly nodeId: number; readonly purpose: Purpose },
     options: ConnectionOptions,
-    isClear = false,
+    isPlaintext = false,
     secrets = this.#options.secrets.offered(),
   ): void {
     const { net } = this.#options;
-    const socket = net.connect(splitAddress(address), isClear);
+    const socket = net.connect(splitAddress(address), isPlaintext);
     // A node without any secret still dials, so that the refusal tells it what is missing.
-    const [secret = randomHex(this.#options.entropy, NONCE_BYTES), ...others] = secrets;
+    const [secret = randomHex(this.#options.entropy, NONCE_BYTES), ...otherSecrets] = secrets;
     const closed = (connection: PeerConnection, reason: string) => {
-      const isTls = connection.mayHaveFailedByTls(reason);
-      const why = isTls && reason === "" ? TLS_ENDED : reason;
-      const isNextTried = others.length > 0 && reason.includes(WRONG_SECRET);
-      const isClearNext = isTls && net.tls === "optional";
-      if (this.#stopped || !(isNextTried || isClearNext)) return options.closed(connection, why);
+      const isTlsFailure = connection.mayHaveFailedByTls(reason);
+      const why = isTlsFailure && reason === "" ? TLS_ENDED : reason;
+      const triesNextSecret = otherSecrets.length > 0 && reason.includes(WRONG_SECRET);
+      const retriesInPlaintext = isTlsFailure && net.tls === "optional";
+      if (this.#isStopped || !(triesNextSecret || retriesInPlaintext)) {
+        return options.closed(connection, why);
+      }
       this.#connections.delete(connection);
-      if (isClearNext) {
+      if (retriesInPlaintext) {
         this.#warn("TLS with a node failed: continuing in plaintext", { address, reason: why });
       }
-      this.#dial(address, to, options, isClear || isClearNext, isNextTried ? others : secrets);
+      this.#dial(
+        address,
+        to,
+        options,
+        isPlaintext || retriesInPlaintext,
+        triesNextSecret ? otherSecrets : secrets,
+      );
     };
     this.#connections.add(
       PeerConnection.dial(socket, { ...to, address }, { ...options, secret, closed }),
@@ -357,11 +365,14 @@ export class Peers {
 
   #accept(socket: PeerSocket): void {
     const { unknownPeersMax = UNKNOWN_PEERS_MAX } = this.#options.net;
-    const known =
+    const exemptConnections =
       [...this.#handlers.keys()].filter(({ purpose }) =>
         purpose === "shard" || purpose === "control"
       ).length;
-    if (this.#stopped || this.#connections.size - this.#members.size - known > unknownPeersMax) {
+    if (
+      this.#isStopped ||
+      this.#connections.size - this.#members.size - exemptConnections > unknownPeersMax
+    ) {
       socket.on("error", () => {});
       socket.destroy();
       return;
@@ -382,36 +393,36 @@ export class Peers {
       isTlsRequired: net.tls === "required",
       refuse: (remote, purpose) => {
         this.#wrongSecrets.proven(remote);
-        return this.#refuse(remote, purpose);
+        return this.#refusalReason(remote, purpose);
       },
-      established: (connection) => this.#established(connection),
-      frame: (connection, frame) => this.#frame(connection, frame),
-      closed: (connection, reason) => this.#closed(connection, reason),
+      established: (connection) => this.#onEstablished(connection),
+      frame: (connection, frame) => this.#onFrame(connection, frame),
+      closed: (connection, reason) => this.#onClosed(connection, reason),
     };
   }
 
   /** Why a peer that has proven the secret is refused; undefined if it is accepted. */
-  #refuse(remote: PeerIdentity, purpose: Purpose): string | undefined {
-    const present = this.#members.get(remote.nodeId)?.link?.messages;
+  #refusalReason(remote: PeerIdentity, purpose: Purpose): string | undefined {
+    const existing = this.#members.get(remote.nodeId)?.link?.messages;
     if (purpose === "control") {
-      const isSame = present?.remote.clusterId === remote.clusterId &&
-        present.remote.runs[0] === remote.runs[0];
-      return isSame ? undefined : NO_LINK;
+      const isSameProcess = existing?.remote.clusterId === remote.clusterId &&
+        existing.remote.runs[0] === remote.runs[0];
+      return isSameProcess ? undefined : NO_LINK;
     }
     // A different run ID while the current connection still answers pings means two live processes.
-    const isAnother = purpose === "messages" && present !== undefined &&
-      present.pingsUnheard < 2 && present.remote.runs[0] !== remote.runs[0];
-    if (isAnother) {
+    const isAnotherProcess = purpose === "messages" && existing !== undefined &&
+      existing.pingsUnheard < 2 && existing.remote.runs[0] !== remote.runs[0];
+    if (isAnotherProcess) {
       return `node ${remote.nodeId} is connected already, as another process: ` +
         "one of the two runs on a copy of the other's data directory";
     }
     const reason = this.#options.refuse(remote, purpose);
     if (reason !== undefined || purpose !== "messages") return reason;
-    const isLetIn = this.#members.has(remote.nodeId) || this.#options.mayBeNew(remote.nodeId);
-    return isLetIn ? undefined : NOT_A_MEMBER;
+    const isAllowed = this.#members.has(remote.nodeId) || this.#options.mayBeNew(remote.nodeId);
+    return isAllowed ? undefined : NOT_A_MEMBER;
   }
 
-  #established(connection: PeerConnection): void {
+  #onEstablished(connection: PeerConnection): void {
     if (connection.purpose === "control") return this.#attachControl(connection);
     if (connection.purpose !== "messages") {
       const handler = this.#options.accepted(connection);
@@ -420,7 +431,7 @@ export class Peers {
       return;
     }
     const { nodeId, address } = connection.remote;
-    if (this.#stopped) return connection.close("");
+    if (this.#isStopped) return connection.close("");
     let member = this.#members.get(nodeId);
     if (member === undefined) {
       if (!this.#options.mayBeNew(nodeId)) {
@@ -471,23 +482,27 @@ export class Peers {
       },
       closed: (connection, reason) => {
         link.hasDialed = false;
-        this.#closed(connection, reason);
+        this.#onClosed(connection, reason);
         if (reason === "" || !link.messages.isEstablished) return;
-        this.#repeated.log("info", "no control connection", { node: nodeId, reason });
+        this.#repeatedLines.log("info", "no control connection", { node: nodeId, reason });
       },
-    }, !isSecure);
+    }, /* isPlaintext */ !isSecure);
   }
 
   #attachControl(connection: PeerConnection): void {
     const { nodeId } = connection.remote;
     const link = this.#members.get(nodeId)?.link;
     // The link may have been replaced since the handshake checked it.
-    if (link === undefined || this.#refuse(connection.remote, "control")) {
+    if (link === undefined || this.#refusalReason(connection.remote, "control")) {
       return connection.close("");
     }
     this.#handlers.set(connection, {
-      frame: (frame) => link.receive(frame) || this.#frame(link.messages, frame),
-      closed: () => link.messages.isEstablished && this.#options.interrupted?.(nodeId),
+      frame: (frame) => {
+        if (!link.receive(frame)) this.#onFrame(link.messages, frame);
+      },
+      closed: () => {
+        if (link.messages.isEstablished) this.#options.interrupted?.(nodeId);
+      },
     });
     link.attach(connection);
   }
@@ -500,18 +515,18 @@ export class Peers {
   #keepsExisting(existing: PeerConnection, connection: PeerConnection): boolean {
     if (existing.remote.runs[0] !== connection.remote.runs[0]) return false;
     if (existing.ageMs > HANDSHAKE_TIMEOUT_MS) return false;
-    const higherDials = connection.remote.nodeId < this.#options.local().nodeId;
-    return existing.dialed === higherDials && connection.dialed !== higherDials;
+    const isLocalIdHigher = connection.remote.nodeId < this.#options.local().nodeId;
+    return existing.dialed === isLocalIdHigher && connection.dialed !== isLocalIdHigher;
   }
 
-  #frame(connection: PeerConnection, frame: Frame): void {
+  #onFrame(connection: PeerConnection, frame: Frame): void {
     const handler = this.#handlers.get(connection);
     if (handler !== undefined) return handler.frame(frame);
     if (frame.type !== FRAME.ping) this.#options.message(connection.remote.nodeId, frame);
     else if (frame.payload.length > 0) this.#options.heard(connection.remote.nodeId, frame.payload);
   }
 
-  #closed(connection: PeerConnection, reason: string): void {
+  #onClosed(connection: PeerConnection, reason: string): void {
     this.#connections.delete(connection);
     const handler = this.#handlers.get(connection);
     if (handler !== undefined) {
@@ -525,7 +540,7 @@ export class Peers {
       member.link = undefined;
       this.#options.logger.info("disconnected", { node: nodeId, reason });
       this.#options.disconnected(nodeId);
-      this.#planDial(member, DIAL_RETRY_MS_MIN);
+      this.#scheduleDial(member, DIAL_RETRY_MS_MIN);
     } else if (!connection.dialed && reason !== "") {
       const report = () => this.#reportRefused(connection.remoteAddress, nodeId, reason);
       if (reason === WRONG_SECRET) this.#wrongSecrets.refused(connection.remote, report);
@@ -545,22 +560,22 @@ export class Peers {
       fields.reason.endsWith(reason)
     );
     const level = isNormal ? "info" : "warn";
-    this.#repeated.log(level, message, fields, key);
+    this.#repeatedLines.log(level, message, fields, key);
   }
 
-  #planPing(): void {
-    this.#pingedMs = this.#options.clock.monotonicMs();
-    this.#ping = this.#options.clock.after(PING_INTERVAL_MS, () => {
-      this.#planPing();
+  #schedulePing(): void {
+    this.#lastPingAtMs = this.#options.clock.monotonicMs();
+    this.#pingTimer = this.#options.clock.after(PING_INTERVAL_MS, () => {
+      this.#schedulePing();
       this.#pingAll();
     });
   }
 
   #pingAll(): void {
-    const word = this.#options.word();
+    const payload = this.#options.word();
     for (const { link } of this.#members.values()) {
       if (link === undefined) continue;
-      link.ping(word);
+      link.ping(payload);
       this.#dialControl(link);
     }
   }

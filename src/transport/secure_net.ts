@@ -46,8 +46,8 @@ export function secureNet(
   return {
     tls,
     unknownPeersMax,
-    connect: (to, isClear = false) =>
-      isClear ? SYSTEM_NET.connect(to) : connectSecurely(to, certificate()),
+    connect: (to, isPlaintext = false) =>
+      isPlaintext ? SYSTEM_NET.connect(to) : connectSecurely(to, certificate()),
     listen: (at, accept, failed, refused = () => {}) => {
       const detector = new TlsDetector(certificate, accept, refused);
       return listenWithNode(
@@ -70,7 +70,7 @@ function connectSecurely(
     // Nodes change addresses, so host names are not checked. The cluster secret rules out a man in
     // the middle, because the proof covers the certificate: see handshake.ts.
     verifies: "authority",
-    onCertificate: (shown) => fingerprint = shown,
+    onCertificate: (peerFingerprint) => fingerprint = peerFingerprint,
   }, KEEP_ALIVE_MS);
   const channel = { isReached: false, fingerprint: () => fingerprint };
   socket.once("connect", () => channel.isReached = true);
@@ -81,11 +81,11 @@ function connectSecurely(
 class TlsDetector {
   readonly #certificate: () => PeerCertificate;
   readonly #accept: (socket: PeerSocket) => void;
-  readonly #refused: (from: string, reason: string) => void;
+  readonly #onRefused: (from: string, reason: string) => void;
   /** By the peer's address: connections that are not set up yet. */
-  readonly #setups = new Map<string, Timer>();
-  #used: PeerCertificate | undefined;
-  #tls: TlsServer | undefined;
+  readonly #setupTimers = new Map<string, Timer>();
+  #serverCertificate: PeerCertificate | undefined;
+  #tlsServer: TlsServer | undefined;
 
   constructor(
     certificate: () => PeerCertificate,
@@ -94,57 +94,59 @@ class TlsDetector {
   ) {
     this.#certificate = certificate;
     this.#accept = accept;
-    this.#refused = refused;
+    this.#onRefused = refused;
   }
 
   open(socket: Socket, setupsMax: number): void {
     const from = originOf(socket);
     socket.on("error", () => {});
-    if (this.#setups.size >= setupsMax) return void socket.destroy();
-    this.#setups.set(from, closeAfter(socket, SETUP_TIMEOUT_MS));
-    socket.once("close", () => this.#settle(from));
+    if (this.#setupTimers.size >= setupsMax) return void socket.destroy();
+    this.#setupTimers.set(from, closeAfter(socket, SETUP_TIMEOUT_MS));
+    socket.once("close", () => this.#cancelSetupTimer(from));
     socket.once("data", (chunk: Buffer) => {
       if (chunk[0] === TLS_FIRST_BYTE) this.#setUp(socket, chunk, from);
       else {
-        this.#settle(from);
+        this.#cancelSetupTimer(from);
         this.#accept(socket);
         socket.emit("data", chunk);
       }
     });
   }
 
-  #setUp(socket: Socket, first: Buffer, from: string): void {
+  #setUp(socket: Socket, firstChunk: Buffer, from: string): void {
     try {
-      this.#server().adopt(socket, first);
+      this.#server().adopt(socket, firstChunk);
     } catch (error) {
-      this.#refused(from, `no TLS: ${messageOf(error)}`);
+      this.#onRefused(from, `no TLS: ${messageOf(error)}`);
       socket.destroy();
     }
   }
 
   /** Cancels the setup timeout of a connection that is set up or closed. */
-  #settle(from: string): void {
-    this.#setups.get(from)?.cancel();
-    this.#setups.delete(from);
+  #cancelSetupTimer(from: string): void {
+    this.#setupTimers.get(from)?.cancel();
+    this.#setupTimers.delete(from);
   }
 
   /** A server that does not listen, but sets up TLS on the connections that it is given. */
   #server(): TlsServer {
     const certificate = this.#certificate();
-    if (this.#tls !== undefined && this.#used === certificate) return this.#tls;
+    if (this.#tlsServer !== undefined && this.#serverCertificate === certificate) {
+      return this.#tlsServer;
+    }
     const { fingerprint256 } = new X509Certificate(certificate.cert);
     const channel = { isReached: true, fingerprint: () => fingerprint256 };
     const server = new TlsServer({ ...certificate, authClients: "yes" }, {
       keepAliveMs: KEEP_ALIVE_MS,
       allowHalfOpen: false,
       begin: () => (socket) => {
-        this.#settle(originOf(socket));
+        this.#cancelSetupTimer(originOf(socket));
         this.#accept(Object.assign(socket, { channel }));
       },
-      failed: (socket, reason) => this.#refused(originOf(socket), `TLS failed: ${reason}`),
+      failed: (socket, reason) => this.#onRefused(originOf(socket), `TLS failed: ${reason}`),
     });
-    this.#used = certificate;
-    this.#tls = server;
+    this.#serverCertificate = certificate;
+    this.#tlsServer = server;
     return server;
   }
 }
