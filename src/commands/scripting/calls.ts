@@ -51,7 +51,7 @@ export interface CommandTable {
   arityFits(arity: number, count: number): boolean;
 }
 
-const UNKNOWN = err("Unknown Redis command called from script");
+const UNKNOWN_COMMAND = err("Unknown Redis command called from script");
 const WRONG_ARITY = err("Wrong number of args calling Redis command from script");
 const NOT_ALLOWED = err("This Redis command is not allowed from script");
 export const READ_ONLY = err("Write commands are not allowed from read-only scripts.");
@@ -67,7 +67,7 @@ const LOCAL_CALLS: ReadonlyMap<Bytes, LocalCall> = new Map<Bytes, LocalCall>([
     "debug",
     (_calls, argv) =>
       optionName(argv[1]) === "protocol" && argv.length === 3
-        ? protocolSample(optionName(argv[2]), 2)
+        ? protocolSample(optionName(argv[2]), /* protocol */ 2)
         : NOT_ALLOWED,
   ],
   ["time", (calls) => calls.time()],
@@ -173,7 +173,7 @@ export class ScriptCalls implements ScriptHost {
   }
 
   call(request: readonly Bytes[], protocol: 2 | 3): Bytes {
-    const argv = this.#original(request);
+    const argv = this.#undoRename(request);
     const memory = this.#memory;
     const { held, kept } = memory;
     const { work } = this.#context.ops;
@@ -183,7 +183,7 @@ export class ScriptCalls implements ScriptHost {
     memory.held = held;
     // Count the arguments of a write as retained memory, because the change keeps them and they are
     // not part of the log entry.
-    if (this.#mayStore) memory.keep(Math.max(0, kept + lengthOf(argv) - memory.kept));
+    if (this.#mayStore) memory.keep(Math.max(0, kept + totalBytesOf(argv) - memory.kept));
     this.#mayStore = false;
     return reply;
   }
@@ -194,9 +194,9 @@ export class ScriptCalls implements ScriptHost {
    */
   #addCredit(argv: readonly Bytes[], changes: number, listedBefore: number): void {
     const { ops, db } = this.#context;
-    const listed = Math.min(ops.work.listedKeys, ops.size(db)) - listedBefore;
+    const newlyListedKeys = Math.min(ops.work.listedKeys, ops.size(db)) - listedBefore;
     const removed = changes > 0 && onlyFrees(this.#find(argv)!) ? changes : 0;
-    const units = Math.max(0, listed) * LISTED_CREDIT + removed * REMOVED_CREDIT;
+    const units = Math.max(0, newlyListedKeys) * LISTED_CREDIT + removed * REMOVED_CREDIT;
     this.credit = Math.min(this.credit + units, SCRIPT_UNITS_MAX - this.unitsMax);
   }
 
@@ -216,7 +216,7 @@ export class ScriptCalls implements ScriptHost {
     this.#memory.need(bytes * estimate("calledByte", this.version));
   }
 
-  /** The script has ended with a result of this size. */
+  /** Stops counting Lua's heap when the script has ended, and counts its result instead. */
   ended(resultBytes: number): void {
     this.#memory.setScriptBytes(0);
     this.#memory.hold(resultBytes * HEAP_SHARE);
@@ -235,7 +235,7 @@ export class ScriptCalls implements ScriptHost {
 
   /** redis.acl_check_cmd */
   mayCall(request: readonly Bytes[]): boolean | "wrong arity" | undefined {
-    const argv = this.#original(request);
+    const argv = this.#undoRename(request);
     const command = this.#find(argv);
     if (command === undefined) return undefined;
     const fits = this.version < SINCE.redis88Scripts ||
@@ -293,7 +293,7 @@ export class ScriptCalls implements ScriptHost {
   /** PUBLISH: returns 0, because the number of receivers differs between nodes. */
   publish(space: "channel" | "shard", argv: readonly Bytes[]): Reply {
     // The message is buffered until the script ends.
-    this.#memory.keep(ITEM_BYTES + lengthOf(argv));
+    this.#memory.keep(ITEM_BYTES + totalBytesOf(argv));
     const { tenant, ops, callObserver } = this.#context;
     ops.work.charge(MESSAGE_UNITS);
     // Only the client's node forwards the message to other shards.
@@ -306,19 +306,19 @@ export class ScriptCalls implements ScriptHost {
   /**
    * Undoes `rename-command` for a request. A disabled command gets an empty name, which is unknown.
    */
-  #original(argv: readonly Bytes[]): readonly Bytes[] {
+  #undoRename(argv: readonly Bytes[]): readonly Bytes[] {
     return this.#renamed === undefined ? argv : withOriginalName(this.#renamed, argv) ?? [""];
   }
 
   #find(argv: readonly Bytes[]): Command | undefined {
-    const command = this.#known(this.#commands.find(argv[0]));
+    const command = this.#ifKnownAtVersion(this.#commands.find(argv[0]));
     if (command?.path !== "container" || argv.length === 1) return command;
-    const subcommand = this.#known(command.subcommands.get(argv[1].toLowerCase()));
+    const subcommand = this.#ifKnownAtVersion(command.subcommands.get(argv[1].toLowerCase()));
     return subcommand && isLaterSubcommand(subcommand.name, this.version) ? undefined : subcommand;
   }
 
   /** Hides a command that did not exist at the log's version. */
-  #known(command: Command | undefined): Command | undefined {
+  #ifKnownAtVersion(command: Command | undefined): Command | undefined {
     const isUnknown = command !== undefined && isUnknownAt(this.#context.version, command);
     return isUnknown ? undefined : command;
   }
@@ -330,7 +330,7 @@ export class ScriptCalls implements ScriptHost {
     if (refusal !== undefined) {
       if (callObserver !== undefined) {
         callObserver.refused(command, refusal);
-        this.#noteError(refusal);
+        this.#recordObservedError(refusal);
       }
       return refusal;
     }
@@ -341,18 +341,18 @@ export class ScriptCalls implements ScriptHost {
     const reply = this.#runAllowed(runnable, argv);
     this.#context.isOwnScriptRead = false;
     callObserver.ran(runnable, argv, this.#context.db, reply);
-    if (reply instanceof ErrorReply) this.#noteError(reply);
+    if (reply instanceof ErrorReply) this.#recordObservedError(reply);
     return reply;
   }
 
-  #noteError({ text }: ErrorReply): void {
+  #recordObservedError({ text }: ErrorReply): void {
     this.observedErrors ??= new Set();
     this.observedErrors.add(text);
   }
 
   /** Returns the error if the command may not run. */
   #refusal(command: Command | undefined, argv: readonly Bytes[]): ErrorReply | undefined {
-    if (command === undefined) return UNKNOWN;
+    if (command === undefined) return UNKNOWN_COMMAND;
     if (!this.#commands.arityFits(command.arity, argv.length)) return WRONG_ARITY;
     if (command.path === "container") return NOT_ALLOWED;
     const isAllowed = command.path !== "local" || LOCAL_CALLS.has(command.name) ||
@@ -370,13 +370,13 @@ export class ScriptCalls implements ScriptHost {
       );
     }
     const { isReplica, isFromSource, ops: { shards } } = this.#context;
-    const elsewhere = this.#slots === undefined && shards.isSharded
+    const slotRefusal = this.#slots === undefined && shards.isSharded
       ? legacyCallRefusal(shards, command, argv)
       : this.#slots?.refusal(shards, command, argv);
-    if (elsewhere !== undefined) return elsewhere;
+    if (slotRefusal !== undefined) return slotRefusal;
     if (isReplica && !isFromSource && isRefusedAtReplica(command, argv)) return NO_WRITES_HERE;
-    const isHeldBack = this.#context.isFull && !this.#hasWritten && command.denyOom;
-    return isHeldBack ? OUT_OF_MEMORY : undefined;
+    const isOutOfMemory = this.#context.isFull && !this.#hasWritten && command.denyOom;
+    return isOutOfMemory ? OUT_OF_MEMORY : undefined;
   }
 
   #runAllowed(command: RunnableCommand, argv: readonly Bytes[]): Reply {
@@ -405,7 +405,7 @@ export class ScriptCalls implements ScriptHost {
   }
 }
 
-function lengthOf(argv: readonly Bytes[]): number {
+function totalBytesOf(argv: readonly Bytes[]): number {
   let bytes = 0;
   for (let at = 0; at < argv.length; at++) bytes += argv[at].length;
   return bytes;

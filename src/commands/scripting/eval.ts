@@ -50,6 +50,8 @@ export const WRITES = err("Can not execute a script with write flag using *_ro c
 const NO_CLUSTER = err("Can not run script on cluster, 'no-cluster' flag is set.");
 const NO_DEBUGGER = err("there is no debugger for scripts");
 
+const SHA1_HEX_LENGTH = 40;
+
 /** Parses the number of keys in argv[2], or returns Redis's error. */
 export function keyCountOf(
   argv: readonly Bytes[],
@@ -83,10 +85,10 @@ function replyOf(
   const [, message, source, line] = decodeStrings(bytes);
   const where = source && line ? ` script: ${name}, on ${source}:${line}.` : "";
   if (kind === "exhausted") {
-    const spent = tenant.traits.isMetered && unitsMax < SCRIPT_UNITS_MAX
+    const unitName = tenant.traits.isMetered && unitsMax < SCRIPT_UNITS_MAX
       ? `instructions: ${describeLimit(tenant, "max-work")}`
       : "units of work";
-    return err(`Script stopped after ${unitsMax} ${spent}.${where}`);
+    return err(`Script stopped after ${unitsMax} ${unitName}.${where}`);
   }
   if (line === undefined) return errQuoting(`Error running script ${name}, ${message}`);
   const reason = message === "" && version >= SINCE.redis88Scripts ? "ERR unknown error" : message;
@@ -108,7 +110,7 @@ function compileError(context: DataContext, source: LuaSource): ErrorReply | und
 }
 
 /** The script of an EVAL or EVALSHA request. */
-interface Found {
+interface FoundScript {
   readonly sha1: Bytes;
   readonly source: LuaSource;
   readonly head: ScriptHead;
@@ -117,12 +119,12 @@ interface Found {
 /**
  * Returns the script with this text, and adds it if it is new. Returns an error if it is invalid.
  */
-function ofText(
+function findByText(
   context: DataContext,
   text: Bytes,
   isRead: boolean,
   origin: ScriptOrigin = "evaluated",
-): Found | ErrorReply {
+): FoundScript | ErrorReply {
   const surroundings = surroundingsOf(context);
   const sha1 = nameOfScript(text);
   const isNew = textOf(context, sha1, isRead) === undefined;
@@ -135,8 +137,8 @@ function ofText(
     if (error !== undefined) return error;
     if (isRead) surroundings.keepToRead(context.tenantId, sha1, text);
     else {
-      const isApart = context.version >= SINCE.keptScripts;
-      surroundings.table.add(context.tenantId, sha1, text, isApart ? origin : "loaded");
+      const tracksOrigin = context.version >= SINCE.keptScripts;
+      surroundings.table.add(context.tenantId, sha1, text, tracksOrigin ? origin : "loaded");
     }
   } else if (!isRead) surroundings.table.renew(context.tenantId, sha1, origin);
   return { sha1, source, head };
@@ -150,7 +152,7 @@ function textOf(context: DataContext, sha1: Bytes, isRead: boolean): Bytes | und
 }
 
 /** Returns the cached script with this SHA-1, or NOSCRIPT. */
-function ofSha1(context: DataContext, name: Bytes, isRead: boolean): Found | ErrorReply {
+function findBySha1(context: DataContext, name: Bytes, isRead: boolean): FoundScript | ErrorReply {
   const sha1 = name.toLowerCase();
   const text = textOf(context, sha1, isRead);
   if (text === undefined) return NO_SCRIPT;
@@ -184,9 +186,9 @@ export function runLua(
 ): Reply {
   const surroundings = surroundingsOf(context);
   const keys = argv.slice(3, 3 + keyCount);
-  const hasSlots = context.ops.shards.isSharded && context.version >= SINCE.scriptSlotFlags;
-  if (hasSlots && slots === "none") return NO_CLUSTER;
-  const scriptSlots = hasSlots ? new ScriptSlots(slots === "one", keys[0]) : undefined;
+  const checksSlots = context.ops.shards.isSharded && context.version >= SINCE.scriptSlotFlags;
+  if (checksSlots && slots === "none") return NO_CLUSTER;
+  const scriptSlots = checksSlots ? new ScriptSlots(slots === "one", keys[0]) : undefined;
   const calls = new ScriptCalls(context, surroundings, commands, {
     code: source.text,
     isReadOnly,
@@ -217,7 +219,7 @@ function runScript(
   context: DataContext,
   argv: readonly Bytes[],
   keyCount: number,
-  { sha1, source, head }: Found,
+  { sha1, source, head }: FoundScript,
   isRead: boolean,
   commands: CommandTable,
 ): Reply {
@@ -232,23 +234,23 @@ function runScript(
   );
 }
 
-type Find = (context: DataContext, name: Bytes, isRead: boolean) => Found | ErrorReply;
+type FindScript = (context: DataContext, name: Bytes, isRead: boolean) => FoundScript | ErrorReply;
 
-function evaluate(find: Find, isRead: boolean, commands: CommandTable): DataRun {
+function evaluate(find: FindScript, isRead: boolean, commands: CommandTable): DataRun {
   return (context, argv) => {
-    if (find === ofSha1 && argv[1].length !== 40) return NO_SCRIPT;
+    if (find === findBySha1 && argv[1].length !== SHA1_HEX_LENGTH) return NO_SCRIPT;
     const keyCount = keyCountOf(argv);
     if (keyCount instanceof ErrorReply) return keyCount;
-    const found = find(context, argv[1], isRead);
-    if (found instanceof ErrorReply) return found;
-    return runScript(context, argv, keyCount, found, isRead, commands);
+    const script = find(context, argv[1], isRead);
+    if (script instanceof ErrorReply) return script;
+    return runScript(context, argv, keyCount, script, isRead, commands);
   };
 }
 
 /** SCRIPT LOAD script */
 function load(context: DataContext, argv: readonly Bytes[]): Reply {
-  const found = ofText(context, argv[2], /* isRead */ false, "loaded");
-  return found instanceof ErrorReply ? found : found.sha1;
+  const script = findByText(context, argv[2], /* isRead */ false, "loaded");
+  return script instanceof ErrorReply ? script : script.sha1;
 }
 
 /** SCRIPT EXISTS sha1 [sha1 …] */
@@ -303,10 +305,15 @@ const HELP_LINES = [
 export function scriptCommands(commands: CommandTable): readonly Command[] {
   const changesScripts = { ...NOT_IN_SCRIPTS, countsAsWrite: false, refusedOnReplica: false };
   return [
-    writeCommand("eval", -3, evaluate(ofText, /* isRead */ false, commands), WRITING_SCRIPT),
-    writeCommand("evalsha", -3, evaluate(ofSha1, /* isRead */ false, commands), WRITING_SCRIPT),
-    readCommand("eval_ro", -3, evaluate(ofText, /* isRead */ true, commands), READING_SCRIPT),
-    readCommand("evalsha_ro", -3, evaluate(ofSha1, /* isRead */ true, commands), READING_SCRIPT),
+    writeCommand("eval", -3, evaluate(findByText, /* isRead */ false, commands), WRITING_SCRIPT),
+    writeCommand("evalsha", -3, evaluate(findBySha1, /* isRead */ false, commands), WRITING_SCRIPT),
+    readCommand("eval_ro", -3, evaluate(findByText, /* isRead */ true, commands), READING_SCRIPT),
+    readCommand(
+      "evalsha_ro",
+      -3,
+      evaluate(findBySha1, /* isRead */ true, commands),
+      READING_SCRIPT,
+    ),
     localContainer("script", [
       // Scripts block all other commands until they end, so there is never a script to kill.
       ["kill", 2, () => NOT_BUSY],

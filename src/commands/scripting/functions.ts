@@ -78,10 +78,10 @@ function list(context: DataContext, argv: readonly Bytes[]): Reply {
   context.ops.work.charge(librariesOf(context).all.length);
   return librariesOf(context).all
     .filter(({ name }) => pattern === undefined || globMatches(pattern, name.toLowerCase()))
-    .map((library) => describe(library, withCode));
+    .map((library) => libraryReply(library, withCode));
 }
 
-function describe({ name, code, functions }: Library, withCode: boolean): Reply {
+function libraryReply({ name, code, functions }: Library, withCode: boolean): Reply {
   return mapOf({
     library_name: name,
     engine: "LUA",
@@ -136,7 +136,7 @@ function readCodes(reader: Reader): Bytes[] | ErrorReply {
 }
 
 /** FCALL function numkeys [key …] [arg …] */
-function call(isRead: boolean, commands: CommandTable): DataRun {
+function fcallHandler(isRead: boolean, commands: CommandTable): DataRun {
   return (context, argv) => {
     const found = librariesOf(context).find(argv[1]);
     if (found === undefined) return err("Function not found");
@@ -199,8 +199,8 @@ const HELP_LINES = [
 export function functionCommands(commands: CommandTable): readonly Command[] {
   const changesLibraries = { ...NOT_IN_SCRIPTS, rewrite: verbatim, changesFunctions: true };
   return [
-    writeCommand("fcall", -3, call(/* isRead */ false, commands), WRITING_SCRIPT),
-    readCommand("fcall_ro", -3, call(/* isRead */ true, commands), READING_SCRIPT),
+    writeCommand("fcall", -3, fcallHandler(/* isRead */ false, commands), WRITING_SCRIPT),
+    readCommand("fcall_ro", -3, fcallHandler(/* isRead */ true, commands), READING_SCRIPT),
     localContainer("function", [
       ["kill", 2, () => NOT_BUSY],
       ["help", 2, () => helpReply("FUNCTION", HELP_LINES)],

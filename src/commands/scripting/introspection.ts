@@ -16,12 +16,12 @@ import { answerFromCounts } from "../pubsub/logged_counts.ts";
 import type { ScriptOutlets } from "./surroundings.ts";
 
 /** The commands that every script may call, even one that runs from the log. */
-const IN_LOG = /^(info|cluster\|keyslot|pubsub\|(?!help).*)$/;
+const ALLOWED_IN_LOG = /^(info|cluster\|keyslot|pubsub\|(?!help).*)$/;
 /**
  * The additional commands for scripts that run as reads. Each is allowed for every tenant, and
  * replies synchronously.
  */
-const IN_READS =
+const ALLOWED_IN_READS =
   /^(lastsave|lolwut|command(\|(?!help).*)?|cluster\|(info|myid|myshardid|nodes|shards|slots))$/;
 
 /** The work units for a call that is answered without collecting the node's state. */
@@ -31,8 +31,8 @@ const NODE_CALL_UNITS = 5000;
 
 /** Whether the running script may call this local command to inspect the server. */
 export function mayIntrospect({ isLocal, version }: DataContext, { name }: LocalCommand): boolean {
-  if (isLocal) return IN_LOG.test(name) || IN_READS.test(name);
-  return version >= SINCE.introspectionInScripts && IN_LOG.test(name);
+  if (isLocal) return ALLOWED_IN_LOG.test(name) || ALLOWED_IN_READS.test(name);
+  return version >= SINCE.introspectionInScripts && ALLOWED_IN_LOG.test(name);
 }
 
 /** Runs a command that `mayIntrospect` allows. */
@@ -58,7 +58,7 @@ export function introspect(
 }
 
 /** The fields of INFO that follow from the replicated state. */
-function replicatedInfo(context: DataContext, asked: readonly string[]): Reply {
+function replicatedInfo(context: DataContext, requestedSections: readonly string[]): Reply {
   const { ops, tenantId, isReplica } = context;
   const { isSharded } = ops.shards;
   const sections: Record<string, () => string[]> = {
@@ -76,9 +76,10 @@ function replicatedInfo(context: DataContext, asked: readonly string[]): Reply {
         `db${databaseNumber(db)}:keys=${ops.size(db)},expires=${ops.sizeWithExpiry(db)},avg_ttl=0`
       ),
   };
-  const isAll = asked.length === 0 || asked.some((name) => /^(default|all|everything)$/.test(name));
+  const isAll = requestedSections.length === 0 ||
+    requestedSections.some((name) => /^(default|all|everything)$/.test(name));
   const text = Object.entries(sections)
-    .filter(([title]) => isAll || asked.includes(title.toLowerCase()))
+    .filter(([title]) => isAll || requestedSections.includes(title.toLowerCase()))
     .map(([title, lines]) => [`# ${title}`, ...lines(), ""].join("\r\n"))
     .join("\r\n");
   return new VerbatimReply("txt", text);

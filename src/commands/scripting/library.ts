@@ -42,7 +42,7 @@ const BAD_NAME = err(
   "Library names can only contain letters, numbers, or underscores(_) and must be at least one " +
     "character long",
 );
-const FULL = new ErrorReply("OOM the libraries of functions take too much memory");
+const LIBRARIES_TOO_LARGE = new ErrorReply("OOM the libraries of functions take too much memory");
 
 /** Parses the first line, `#!lua name=NAME`. Returns the name and the length of the line. */
 function parseHead(code: Bytes): { name: Bytes; length: number } | ErrorReply {
@@ -57,7 +57,7 @@ function parseHead(code: Bytes): { name: Bytes; length: number } | ErrorReply {
     if (name !== undefined) {
       return err("Invalid metadata value, name argument was given multiple times");
     }
-    name = option.slice(5);
+    name = option.slice("name=".length);
   }
   if (name === undefined) return err("Library name was not given");
   if (!/^[A-Za-z0-9_]+$/.test(name)) return BAD_NAME;
@@ -72,7 +72,7 @@ function functionsOf(
   { kind, bytes }: ScriptOutcome,
   meter?: WorkMeter,
 ): LibraryFunction[] | ErrorReply {
-  if (kind === "done") return registered(bytes, meter);
+  if (kind === "done") return decodeFunctions(bytes, meter);
   if (kind === "exhausted") return err("Error registering functions: ERR FUNCTION LOAD timeout");
   if (kind === "error") {
     return errQuoting(
@@ -90,9 +90,9 @@ function functionsOf(
  * Decodes the functions that a library has registered. For each function, `bytes` has its name (tag
  * "*"), then its description, then its flags.
  */
-function registered(bytes: Bytes, meter?: WorkMeter): LibraryFunction[] | ErrorReply {
+function decodeFunctions(bytes: Bytes, meter?: WorkMeter): LibraryFunction[] | ErrorReply {
   const functions: { name: Bytes; description: Bytes | null; flags: Bytes[] }[] = [];
-  let isNamed = false;
+  let followsName = false;
   meter?.memory.hold(LIBRARY_BYTES + bytes.length);
   for (const [tag, text] of decodeTagged(bytes)) {
     if (tag === "*") {
@@ -101,9 +101,9 @@ function registered(bytes: Bytes, meter?: WorkMeter): LibraryFunction[] | ErrorR
     }
     const last = functions.at(-1);
     assert(last !== undefined, "a function's name comes first");
-    if (tag !== "*" && isNamed) last.description = tag === "$" ? text : null;
+    if (tag !== "*" && followsName) last.description = tag === "$" ? text : null;
     else if (tag === "$" && !last.flags.includes(text)) last.flags.push(text);
-    isNamed = tag === "*";
+    followsName = tag === "*";
   }
   if (functions.length === 0) return err("No functions registered");
   for (const each of functions) each.flags = FLAGS.filter((flag) => each.flags.includes(flag));
@@ -117,7 +117,7 @@ export interface LoadCharges {
 }
 
 /** Runs the code and returns its library, or Redis's error if it is invalid. */
-function readLibrary(
+function compileLibrary(
   engine: LuaEngine,
   code: Bytes,
   isTaken: (name: Bytes) => boolean,
@@ -234,7 +234,7 @@ export class Libraries {
     charges?: LoadCharges,
   ): Bytes | ErrorReply {
     const set = this.#libraries;
-    const library = readLibrary(
+    const library = compileLibrary(
       this.#engine(),
       code,
       (name) => !replaces && set.byName.has(name),
@@ -243,8 +243,9 @@ export class Libraries {
     );
     if (library instanceof ErrorReply) return library;
     const old = set.byName.get(library.name);
-    const gone = old === undefined ? [] : [old];
-    const error = set.collision(library, gone) ?? this.#refused([library], gone, charges);
+    const removed = old === undefined ? [] : [old];
+    const error = set.collision(library, removed) ??
+      this.#sizeLimitError([library], removed, charges);
     if (error !== undefined) return error;
     if (old !== undefined) this.#remove(old);
     this.#add(library);
@@ -261,7 +262,7 @@ export class Libraries {
     const added = new LibrarySet();
     for (const code of codes) {
       const isTaken = (name: Bytes) => added.byName.has(name);
-      const library = readLibrary(this.#engine(), code, isTaken, version, charges);
+      const library = compileLibrary(this.#engine(), code, isTaken, version, charges);
       if (library instanceof ErrorReply) return library;
       const error = added.collision(library);
       if (error !== undefined) return error;
@@ -271,14 +272,14 @@ export class Libraries {
     const set = this.#libraries;
     const old = libraries.flatMap(({ name }) => set.byName.get(name) ?? []);
     if (policy === "append" && old.length > 0) return err(`Library ${old[0].name} already exists`);
-    const gone = policy === "flush" ? this.all : old;
+    const removed = policy === "flush" ? this.all : old;
     for (const library of libraries) {
-      const error = set.collision(library, gone);
+      const error = set.collision(library, removed);
       if (error !== undefined) return error;
     }
-    const error = this.#refused(libraries, gone, charges);
+    const error = this.#sizeLimitError(libraries, removed, charges);
     if (error !== undefined) return error;
-    for (const library of gone) this.#remove(library);
+    for (const library of removed) this.#remove(library);
     for (const library of libraries) this.#add(library);
     return undefined;
   }
@@ -296,43 +297,52 @@ export class Libraries {
   }
 
   /**
-   * Returns an OOM error if replacing the libraries `gone` by `added` would exceed a size limit.
+   * Returns an OOM error if replacing the libraries `removed` by `added` would exceed a size limit.
    */
-  #refused(
+  #sizeLimitError(
     added: readonly Library[],
-    gone: readonly Library[],
+    removed: readonly Library[],
     charges?: LoadCharges,
   ): ErrorReply | undefined {
     const growth = (sizeOf: (library: Library) => number) =>
       added.reduce((sum, each) => sum + sizeOf(each), 0) -
-      gone.reduce((sum, each) => sum + sizeOf(each), 0);
-    const more = growth(({ code }) => code.length);
-    const ownMax = LIBRARIES_BYTES_MAX * traitsOf(this.#tenant).spaceShare;
-    if (this.#bytes + more > ownMax) {
+      removed.reduce((sum, each) => sum + sizeOf(each), 0);
+    const codeGrowth = growth(({ code }) => code.length);
+    const tenantBytesMax = LIBRARIES_BYTES_MAX * traitsOf(this.#tenant).spaceShare;
+    if (this.#bytes + codeGrowth > tenantBytesMax) {
       return new ErrorReply(
-        `OOM the function libraries of a tenant may have ${ownMax} bytes: delete one first`,
+        `OOM the function libraries of a tenant may have ${tenantBytesMax} bytes: delete one first`,
       );
     }
-    const registered = charges?.meter === undefined ? 0 : growth((each) => each.registeredBytes);
-    const registeredMax = Math.min(ownMax, LIBRARIES_BYTES_MAX);
-    if (registered > 0 && this.registeredBytes + registered > registeredMax) {
+    const registeredGrowth = charges?.meter === undefined
+      ? 0
+      : growth((each) => each.registeredBytes);
+    const registeredMax = Math.min(tenantBytesMax, LIBRARIES_BYTES_MAX);
+    if (registeredGrowth > 0 && this.registeredBytes + registeredGrowth > registeredMax) {
       return new ErrorReply(
         `OOM registered functions may take ${registeredMax} bytes: delete a library first`,
       );
     }
-    return this.#table.dataBytes + more > LIBRARIES_BYTES_MAX ? FULL : undefined;
+    return this.#table.dataBytes + codeGrowth > LIBRARIES_BYTES_MAX
+      ? LIBRARIES_TOO_LARGE
+      : undefined;
   }
 
   get #libraries(): LibrarySet {
-    this.#set ??= this.#read();
+    this.#set ??= this.#loadFromTable();
     return this.#set;
   }
 
-  #read(): LibrarySet {
+  #loadFromTable(): LibrarySet {
     const set = new LibrarySet();
     for (const [position, code, tenant] of this.#table.rows) {
       if (tenant !== this.#tenant) continue;
-      const library = readLibrary(this.#engine(), code, () => false, STATE_VERSION_NEWEST);
+      const library = compileLibrary(
+        this.#engine(),
+        code,
+        /* isTaken */ () => false,
+        STATE_VERSION_NEWEST,
+      );
       assert(!(library instanceof ErrorReply), "a library that was loaded can be loaded again");
       set.add(library);
       this.#positions.set(library, position);

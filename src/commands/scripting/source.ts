@@ -70,20 +70,20 @@ export function parseHead(text: Bytes): ScriptHead | ErrorReply {
   const [engine, ...options] = splitInline(text.slice(0, length)) ?? [];
   if (engine === undefined) return err("Invalid engine in script shebang");
   if (engine !== "#!lua") return errQuoting(`Unexpected engine in script shebang: ${engine}`);
-  const given: Bytes[] = [];
+  const givenFlags: Bytes[] = [];
   for (const option of options) {
     if (!option.startsWith("flags=")) return errQuoting(`Unknown lua shebang option: ${option}`);
-    const flags = option.slice(6);
-    for (const flag of flags === "" ? [] : flags.split(",")) {
+    if (option === "flags=") continue;
+    for (const flag of option.slice("flags=".length).split(",")) {
       if (!FLAGS.includes(flag)) return errQuoting(`Unexpected flag in script shebang: ${flag}`);
-      given.push(flag);
+      givenFlags.push(flag);
     }
   }
   return {
     hasShebang: true,
-    isReadOnly: given.includes("no-writes"),
-    allowsFull: given.includes("allow-oom"),
-    slots: slotRuleOf(given),
+    isReadOnly: givenFlags.includes("no-writes"),
+    allowsFull: givenFlags.includes("allow-oom"),
+    slots: slotRuleOf(givenFlags),
     length,
   };
 }

@@ -61,7 +61,7 @@ export interface ScriptOutlets {
 const LOG_WARNING = 3;
 const WARNINGS_MAX = 100;
 
-const NOWHERE: ScriptOutlets = { publish: () => {}, log: () => {} };
+const NO_OUTLETS: ScriptOutlets = { publish: () => {}, log: () => {} };
 
 /** The Lua engine. The process shares one, as a run leaves no state in it. */
 let engine: LuaEngine | undefined;
@@ -74,15 +74,15 @@ export class ScriptSurroundings {
   readonly table: ScriptsTable;
   readonly #libraryTable: RowsTable;
   readonly #libraries = new Map<TenantId, Libraries>();
-  outlets: ScriptOutlets = NOWHERE;
+  outlets: ScriptOutlets = NO_OUTLETS;
   /** See LuaEngine. */
   onAllocate: (bytes: number) => boolean = () => true;
   /**
    * The texts of scripts that ran on this node by EVAL_RO, keyed by tenant-scoped SHA-1. They are
    * not in the log, so other nodes don't know them.
    */
-  readonly #readHere = new Map<Bytes, Bytes>();
-  #readHereBytes = 0;
+  readonly #localScripts = new Map<Bytes, Bytes>();
+  #localScriptBytes = 0;
   readonly #warnings = new Set<Bytes>();
 
   constructor(table: ScriptsTable, libraryTable: RowsTable) {
@@ -131,7 +131,7 @@ export class ScriptSurroundings {
 
   /** The memory of the scripts of all tenants, and of Lua. */
   get bytes(): number {
-    return this.table.bytes + this.#readHereBytes + this.engineBytes;
+    return this.table.bytes + this.#localScriptBytes + this.engineBytes;
   }
 
   /** The memory of the functions that the libraries of all tenants have registered. */
@@ -156,28 +156,28 @@ export class ScriptSurroundings {
 
   /** Returns the text of a script that the cluster knows, or that ran on this node by EVAL_RO. */
   findToRead(tenant: TenantId, sha1: Bytes): Bytes | undefined {
-    return this.table.find(tenant, sha1) ?? this.#readHere.get(scopedName(tenant, sha1));
+    return this.table.find(tenant, sha1) ?? this.#localScripts.get(scopedName(tenant, sha1));
   }
 
-  /** Stores a script that ran by EVAL_RO. */
+  /** Caches a script of EVAL_RO on this node only, and evicts the oldest ones above the limit. */
   keepToRead(tenant: TenantId, sha1: Bytes, text: Bytes): void {
     if (this.findToRead(tenant, sha1) !== undefined || text.length > SCRIPT_TEXTS_BYTES_MAX) return;
-    this.#readHere.set(scopedName(tenant, sha1), text);
-    this.#readHereBytes += text.length;
-    for (const [oldest, { length }] of this.#readHere) {
-      if (this.#readHereBytes <= this.table.bytesMax || this.#readHere.size === 1) break;
-      this.#readHere.delete(oldest);
-      this.#readHereBytes -= length;
+    this.#localScripts.set(scopedName(tenant, sha1), text);
+    this.#localScriptBytes += text.length;
+    for (const [oldest, { length }] of this.#localScripts) {
+      if (this.#localScriptBytes <= this.table.bytesMax || this.#localScripts.size === 1) break;
+      this.#localScripts.delete(oldest);
+      this.#localScriptBytes -= length;
     }
   }
 
   /** Removes all scripts of a tenant, for SCRIPT FLUSH. */
   clear(tenant: TenantId): void {
     this.table.clear(tenant);
-    for (const [name, { length }] of this.#readHere) {
+    for (const [name, { length }] of this.#localScripts) {
       if (splitScopedName(name)[0] !== tenant) continue;
-      this.#readHere.delete(name);
-      this.#readHereBytes -= length;
+      this.#localScripts.delete(name);
+      this.#localScriptBytes -= length;
     }
   }
 

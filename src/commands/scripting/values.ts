@@ -68,7 +68,7 @@ function encodeItems(tag: string, items: readonly Reply[], protocol: 2 | 3): Byt
 }
 
 /** The buffer for converting a chunk of a BulkArray. Conversion grows a chunk by less than 10 %. */
-const CONVERTED = uninitializedBuffer(2 * CHUNK_BYTES);
+const CONVERSION_BUFFER = uninitializedBuffer(2 * CHUNK_BYTES);
 const CR = 13;
 const DOLLAR = 36;
 const ZERO = 48;
@@ -76,7 +76,7 @@ const ZERO = 48;
 /** Converts RESP to the script format, which has the same tags but binary lengths and no CRLF. */
 function encodeBulkArray(reply: BulkArray, protocol: 2 | 3): Bytes {
   const { sigil, count } = bulkHead(reply, protocol);
-  const out = CONVERTED;
+  const out = CONVERSION_BUFFER;
   let text = sigil + uint32(count);
   for (const { encoded, long } of reply.chunks) {
     // The input is at the end of the buffer, so the output never overtakes it.
@@ -183,7 +183,7 @@ class Decoder {
   }
 
   tagged(): readonly [tag: string, text: Bytes] {
-    return [this.#bytes[this.#at++], this.#sized()];
+    return [this.#bytes[this.#at++], this.#sizedString()];
   }
 
   reply(): Reply {
@@ -192,17 +192,17 @@ class Decoder {
       case "i":
         return integerOf(this.#double());
       case "$":
-        return this.#sized();
+        return this.#sizedString();
       case "+":
-        return new Status(oneLine(this.#sized()));
+        return new Status(oneLine(this.#sizedString()));
       case "-":
-        return this.#error(this.#sized());
+        return this.#error(this.#sizedString());
       case ",": {
         const value = this.#double();
         return new DoubleReply(Number.isNaN(value) ? "nan" : replyText(value, this.#version));
       }
       case "(":
-        return new BigNumberReply(withoutLineBreaks(this.#sized()));
+        return new BigNumberReply(withoutLineBreaks(this.#sizedString()));
       case "=":
         return this.#verbatim();
       case "t":
@@ -221,14 +221,14 @@ class Decoder {
   }
 
   #error(text: Bytes): Reply {
-    const isCalled = this.#calledErrors?.has(text);
-    return isCalled ? new CalledErrorReply(oneLine(text)) : new ErrorReply(oneLine(text));
+    const isFromCall = this.#calledErrors?.has(text);
+    return isFromCall ? new CalledErrorReply(oneLine(text)) : new ErrorReply(oneLine(text));
   }
 
   #verbatim(): Reply {
     const format = this.#take(3);
     this.#at++;
-    return new VerbatimReply(format as VerbatimReply["format"], this.#sized());
+    return new VerbatimReply(format as VerbatimReply["format"], this.#sizedString());
   }
 
   #map(): Reply {
@@ -248,7 +248,7 @@ class Decoder {
     return this.#bytes.slice(this.#at - length, this.#at);
   }
 
-  #sized(): Bytes {
+  #sizedString(): Bytes {
     return this.#take(this.#uint32());
   }
 
