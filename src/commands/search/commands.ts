@@ -40,11 +40,11 @@ function indexRefusal(
   argv: readonly Bytes[],
 ): ErrorReply | undefined {
   if (scriptUser === undefined || version < SINCE.indexPermissions) return undefined;
-  const foreign = argv.slice(1, command.name.includes("alias") ? 3 : 2)
+  const forbiddenPrefix = argv.slice(1, command.name.includes("alias") ? 3 : 2)
     .flatMap((name) => search?.find(db, name)?.definition.prefixes ?? [])
     .find((prefix) => !scriptUser.writesPrefix({ command, argv, db }, prefix));
-  if (foreign === undefined) return undefined;
-  scriptUser.refused?.({ reason: "key", object: `${foreign}*`, at: 1 });
+  if (forbiddenPrefix === undefined) return undefined;
+  scriptUser.refused?.({ reason: "key", object: `${forbiddenPrefix}*`, at: 1 });
   return FOREIGN_INDEX;
 }
 
@@ -59,13 +59,13 @@ export function indexWrite(
   traits: DataTraits = {},
 ): DataCommand {
   const change = catchingErrors(run);
-  const answer: DataRun = (context, argv) =>
+  const checkAndChange: DataRun = (context, argv) =>
     indexRefusal(context, command, argv) ?? change(context, argv);
   // Creating an index needs no check of key permissions, because it changes no other index, and
   // searches return only the keys that their user may read.
   const checksUser = !name.includes("create");
-  const all = { noScript: true, refusedOnReplica: false, checksUser, ...traits };
-  const command = since(SINCE.search, writeCommand(name, arity, answer, all));
+  const allTraits = { noScript: true, refusedOnReplica: false, checksUser, ...traits };
+  const command = since(SINCE.search, writeCommand(name, arity, checkAndChange, allTraits));
   return command;
 }
 
@@ -81,7 +81,7 @@ export function indexRead(name: string, arity: number, run: LocalRun): LocalComm
 }
 
 /** As `indexRead`, for a command whose reply may name keys. A read-only token may not list keys. */
-function keysRead(name: string, arity: number, run: LocalRun): LocalCommand {
+function keyListingRead(name: string, arity: number, run: LocalRun): LocalCommand {
   return { ...indexRead(name, arity, run), readOnlyToken: false };
 }
 
@@ -93,7 +93,7 @@ function schemaWrite(name: string, run: DataRun): DataCommand {
 /**
  * Defines a form of the deprecated FT.DROP, which deletes the indexed keys unless given KEEPDOCS.
  */
-function olderDrop(name: string, run: DataRun): DataCommand {
+function deprecatedDrop(name: string, run: DataRun): DataCommand {
   const needsAllKeys = (argv: readonly Bytes[]) => argv[2]?.toUpperCase() !== "KEEPDOCS";
   return since(SINCE.searchExtended, indexWrite(name, -2, run, { needsAllKeys }));
 }
@@ -102,7 +102,7 @@ function olderDrop(name: string, run: DataRun): DataCommand {
  * Wraps a command so that an error containing `text` becomes OK. RediSearch sends such variants,
  * like FT._CREATEIFNX, to its replicas.
  */
-function ignoring(text: Bytes, run: DataRun): DataRun {
+function ignoringError(text: Bytes, run: DataRun): DataRun {
   return (context, argv) => {
     const reply = catchingErrors(run)(context, argv);
     return reply instanceof ErrorReply && reply.text.includes(text) ? OK : reply;
@@ -110,28 +110,34 @@ function ignoring(text: Bytes, run: DataRun): DataRun {
 }
 
 /** The traits of FT.DROPINDEX: with DD it deletes keys, so it needs access to all keys. */
-const DROPS = { needsAllKeys: (argv: readonly Bytes[]) => argv.length > 2 };
+const DROP_TRAITS = { needsAllKeys: (argv: readonly Bytes[]) => argv.length > 2 };
 
 /** The commands with their summaries. */
 const ENTRIES: readonly (readonly [DataCommand | LocalCommand, string])[] = [
   [schemaWrite("ft.create", ftCreate), "Creates an index."],
   [schemaWrite("ft.alter", ftAlter), "Adds fields to an index."],
-  [indexWrite("ft.dropindex", -2, ftDropindex, DROPS), "Deletes an index, and with DD its keys."],
-  [olderDrop("ft.drop", ftDrop), "Deletes an index, and without KEEPDOCS its keys."],
+  [
+    indexWrite("ft.dropindex", -2, ftDropindex, DROP_TRAITS),
+    "Deletes an index, and with DD its keys.",
+  ],
+  [deprecatedDrop("ft.drop", ftDrop), "Deletes an index, and without KEEPDOCS its keys."],
   [indexWrite("ft.aliasadd", 3, ftAliasadd), "Adds an alias to an index."],
   [indexWrite("ft.aliasupdate", 3, ftAliasupdate), "Adds an alias, or moves it to another index."],
   [indexWrite("ft.aliasdel", 2, ftAliasdel), "Deletes an alias."],
   [indexRead("ft._list", 1, ftList), "Returns the names of all indexes."],
-  [keysRead("ft.info", 2, ftInfo), "Returns the definition and the progress of an index."],
-  [keysRead("ft.search", -3, ftSearch), "Returns the keys that match a query."],
+  [keyListingRead("ft.info", 2, ftInfo), "Returns the definition and the progress of an index."],
+  [keyListingRead("ft.search", -3, ftSearch), "Returns the keys that match a query."],
   [
-    keysRead("ft.aggregate", -3, ftAggregate),
+    keyListingRead("ft.aggregate", -3, ftAggregate),
     "Groups, computes and sorts the matches of a query.",
   ],
-  [keysRead("ft.hybrid", -7, ftHybrid), "Combines the results of a text and a vector search."],
+  [
+    keyListingRead("ft.hybrid", -7, ftHybrid),
+    "Combines the results of a text and a vector search.",
+  ],
   // Rejected in MULTI, because a read-only transaction may run twice and would then skip rows.
   [
-    { ...keysRead("ft.cursor", -4, ftCursor), inMulti: "refused" },
+    { ...keyListingRead("ft.cursor", -4, ftCursor), inMulti: "refused" },
     "Reads or closes a cursor of FT.AGGREGATE.",
   ],
   [indexRead("ft.tagvals", 3, ftTagvals), "Returns the different tags of a field."],
@@ -144,16 +150,16 @@ const ENTRIES: readonly (readonly [DataCommand | LocalCommand, string])[] = [
   [indexRead("search.listindexes", -1, manage.listIndexes), "Returns all indexes."],
   [indexRead("search.describe", 2, manage.describe), "Returns the definition of an index."],
   [indexRead("search.waitindexing", 2, manage.waitIndexing), "Waits until an index is complete."],
-  [keysRead("search.query", -3, searchQuery), "Returns the keys that match a JSON filter."],
+  [keyListingRead("search.query", -3, searchQuery), "Returns the keys that match a JSON filter."],
   [indexRead("search.count", 3, searchCount), "Counts the keys that match a JSON filter."],
   [indexRead("search.aggregate", 4, searchAggregate), "Aggregates the matches of a JSON filter."],
   ...[
-    schemaWrite("ft._createifnx", ignoring("already exists", ftCreate)),
-    schemaWrite("ft._alterifnx", ignoring("Duplicate field", ftAlter)),
-    indexWrite("ft._dropindexifx", -2, ignoring("Unknown index", ftDropindex), DROPS),
-    olderDrop("ft._dropifx", ignoring("Unknown index", ftDrop)),
-    indexWrite("ft._aliasaddifnx", 3, ignoring("already exists", ftAliasadd)),
-    indexWrite("ft._aliasdelifx", 2, ignoring("does not exist", ftAliasdel)),
+    schemaWrite("ft._createifnx", ignoringError("already exists", ftCreate)),
+    schemaWrite("ft._alterifnx", ignoringError("Duplicate field", ftAlter)),
+    indexWrite("ft._dropindexifx", -2, ignoringError("Unknown index", ftDropindex), DROP_TRAITS),
+    deprecatedDrop("ft._dropifx", ignoringError("Unknown index", ftDrop)),
+    indexWrite("ft._aliasaddifnx", 3, ignoringError("already exists", ftAliasadd)),
+    indexWrite("ft._aliasdelifx", 2, ignoringError("does not exist", ftAliasdel)),
   ].map((command) => [command, "An internal command of the replication from Redis."] as const),
 ];
 

@@ -21,6 +21,8 @@ const INDEXES_MAX = 256;
 const ALIASES_MAX = 256;
 /** The limit for a definition as JSON. */
 const DEFINITION_BYTES_MAX = 256 * 1024;
+/** The work units to check whether one key belongs to a dropped index. */
+const KEY_CHECK_UNITS = 4;
 
 // Client libraries compare the texts of the next three errors, so they must not change.
 const INDEX_EXISTS = new ErrorReply("Index already exists");
@@ -32,7 +34,7 @@ export function catalogOf({ search }: DataContext): SearchCatalog {
   return search;
 }
 
-function indexOf(context: DataContext, name: Bytes): SearchIndex {
+function requireIndex(context: DataContext, name: Bytes): SearchIndex {
   const index = catalogOf(context).find(context.db, name);
   if (index === undefined) fail(UNKNOWN_INDEX);
   return index;
@@ -53,15 +55,15 @@ export function definitionArguments({ version }: DataContext, argv: readonly Byt
 /**
  * Returns a new or altered definition if it fits the size and memory limits. Throws CommandError.
  */
-function checked(context: DataContext, definition: Definition): Definition {
+function requireWithinLimits(context: DataContext, definition: Definition): Definition {
   checkSize(jsonLength(definition));
   const bytes = countedBytes(definition);
   // Small definitions are limited only in number, so that one tenant cannot use up the space that
   // other tenants need.
   if (bytes <= SMALL_BYTES) return definition;
   const catalog = catalogOf(context);
-  const before = catalog.find(definition.db, definition.name)?.definitionBytes ?? 0;
-  const refusal = context.refusedGrowth("indexes", catalog.definitionBytes, bytes - before);
+  const oldBytes = catalog.find(definition.db, definition.name)?.definitionBytes ?? 0;
+  const refusal = context.refusedGrowth("indexes", catalog.definitionBytes, bytes - oldBytes);
   if (refusal !== undefined) fail(refusal);
   return definition;
 }
@@ -76,7 +78,8 @@ export function createIndex(context: DataContext, definition: Definition): void 
     fail(limitError("ERR Too many indexes", tenant, "max-indexes"));
   }
   if (count >= INDEXES_MAX) fail(`A cluster has at most ${INDEXES_MAX} indexes: drop one first`);
-  catalog.create(checked(context, definition), !definition.flags.includes("SKIPINITIALSCAN"));
+  const scans = !definition.flags.includes("SKIPINITIALSCAN");
+  catalog.create(requireWithinLimits(context, definition), scans);
 }
 
 /** FT.CREATE index [option …] SCHEMA field … */
@@ -89,20 +92,20 @@ export function ftCreate(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** FT.ALTER index [SKIPINITIALSCAN] SCHEMA ADD field … */
 export function ftAlter(context: DataContext, argv: readonly Bytes[]): Reply {
-  const index = indexOf(context, argv[1]);
+  const index = requireIndex(context, argv[1]);
   const args = definitionArguments(context, argv);
   const scans = !args.accept("SKIPINITIALSCAN");
   if (!args.accept("SCHEMA") || !args.accept("ADD")) {
     fail("FT.ALTER must be followed by SCHEMA ADD");
   }
   const altered = withFields(index.definition, args, context.version);
-  catalogOf(context).alter(index, checked(context, altered), scans);
+  catalogOf(context).alter(index, requireWithinLimits(context, altered), scans);
   return OK;
 }
 
 /** FT.DROPINDEX index [DD] */
 export function ftDropindex(context: DataContext, argv: readonly Bytes[]): Reply {
-  const index = indexOf(context, argv[1]);
+  const index = requireIndex(context, argv[1]);
   const args = new Arguments(argv, 2);
   const deletesKeys = args.accept("DD");
   if (!args.isEnd) throw args.unknown();
@@ -111,7 +114,7 @@ export function ftDropindex(context: DataContext, argv: readonly Bytes[]): Reply
 
 /** FT.DROP index [KEEPDOCS]: the older form, which deletes the keys by default. */
 export function ftDrop(context: DataContext, argv: readonly Bytes[]): Reply {
-  const index = indexOf(context, argv[1]);
+  const index = requireIndex(context, argv[1]);
   const args = new Arguments(argv, 2);
   const keepsKeys = args.accept("KEEPDOCS");
   // redis-py sends an empty argument in place of KEEPDOCS.
@@ -133,7 +136,7 @@ function deleteKeys(context: DataContext, index: SearchIndex): void {
   const type = { HASH: "hash", JSON: JSON_TYPE, STRING: "string" }[index.definition.on];
   const keys: Bytes[] = [];
   for (const key of ops.keys(db)) {
-    ops.work.spend(4);
+    ops.work.spend(KEY_CHECK_UNITS);
     if (!index.covers(key) || context.findWithoutUse(key)?.type !== type) continue;
     context.take(key.length);
     keys.push(key);
@@ -146,20 +149,22 @@ function deleteKeys(context: DataContext, index: SearchIndex): void {
 
 /** FT.ALIASADD alias index */
 export function ftAliasadd(context: DataContext, argv: readonly Bytes[]): Reply {
-  indexOf(context, argv[2]);
+  requireIndex(context, argv[2]);
   return catalogOf(context).find(context.db, argv[1]) ? ALIAS_EXISTS : ftAliasupdate(context, argv);
 }
 
 /** FT.ALIASUPDATE alias index */
 export function ftAliasupdate(context: DataContext, [, alias, name]: readonly Bytes[]): Reply {
   const catalog = catalogOf(context);
-  const { definition } = indexOf(context, name);
+  const { definition } = requireIndex(context, name);
   if (catalog.find(context.db, alias)?.definition.name === alias) return INDEX_EXISTS;
   if (definition.aliases.includes(alias)) return OK;
   if (definition.aliases.length >= ALIASES_MAX) fail(`An index has at most ${ALIASES_MAX} aliases`);
-  const altered = checked(context, { ...definition, aliases: [...definition.aliases, alias] });
+  const aliases = [...definition.aliases, alias];
+  const altered = requireWithinLimits(context, { ...definition, aliases });
+  // Take the alias from the index that has it now, if any.
   ftAliasdel(context, ["", alias]);
-  catalog.alter(indexOf(context, definition.name), altered, /* scans */ false);
+  catalog.alter(requireIndex(context, definition.name), altered, /* scans */ false);
   return OK;
 }
 

@@ -32,12 +32,12 @@ export type Excerpt = (candidate: Candidate, property: Bytes, text: Bytes) => By
 /** The options HIGHLIGHT and SUMMARIZE of FT.SEARCH. */
 export class Excerpts {
   /** The fields of HIGHLIGHT. Empty means all fields; undefined means that the option is absent. */
-  #highlighted: readonly Bytes[] | undefined;
+  #highlightFields: readonly Bytes[] | undefined;
   /** The fields of SUMMARIZE. Empty means all fields; undefined means that the option is absent. */
-  #summarized: readonly Bytes[] | undefined;
-  #open = "<b>";
-  #close = "</b>";
-  #fragments = 3;
+  #summarizeFields: readonly Bytes[] | undefined;
+  #openTag = "<b>";
+  #closeTag = "</b>";
+  #fragmentCount = 3;
   #fragmentWords = 20;
   #separator = "... ";
 
@@ -45,17 +45,17 @@ export class Excerpts {
   accept(args: Arguments): boolean {
     const fields = () => args.accept("FIELDS") ? args.list("FIELDS") : [];
     if (args.accept("HIGHLIGHT")) {
-      this.#highlighted = fields();
+      this.#highlightFields = fields();
       if (args.accept("TAGS")) {
-        this.#open = shortText(args, "TAGS");
-        this.#close = shortText(args, "TAGS");
+        this.#openTag = shortText(args, "TAGS");
+        this.#closeTag = shortText(args, "TAGS");
       }
       return true;
     }
     if (!args.accept("SUMMARIZE")) return false;
-    this.#summarized = fields();
+    this.#summarizeFields = fields();
     for (;;) {
-      if (args.accept("FRAGS")) this.#fragments = args.integer("FRAGS", 1);
+      if (args.accept("FRAGS")) this.#fragmentCount = args.integer("FRAGS", 1);
       else if (args.accept("LEN")) this.#fragmentWords = args.integer("LEN", 1);
       else if (args.accept("SEPARATOR")) this.#separator = shortText(args, "SEPARATOR");
       else return true;
@@ -67,49 +67,57 @@ export class Excerpts {
    * neither option was given. `hold` counts the bytes that are added to a text. Throws CommandError.
    */
   of(index: SearchIndex, query: Query, hold: (bytes: number) => void): Excerpt | undefined {
-    if (this.#highlighted === undefined && this.#summarized === undefined) return undefined;
+    if (this.#highlightFields === undefined && this.#summarizeFields === undefined) {
+      return undefined;
+    }
     const flag = index.definition.flags.find((each) => each === "NOHL" || each === "NOOFFSETS");
     if (flag !== undefined) {
       fail(
         `HIGHLIGHT and SUMMARIZE need an index that was created without ${flag}`,
       );
     }
-    for (const name of [...this.#highlighted ?? [], ...this.#summarized ?? []]) index.field(name);
+    // `index.field` throws for an unknown field.
+    for (const name of [...this.#highlightFields ?? [], ...this.#summarizeFields ?? []]) {
+      index.field(name);
+    }
     const queries = [...partsOf(query)].filter((part) => part.kind === "word");
     return (candidate, property, text) => {
       const field = index.findField(property);
-      const [marks, shortens] = [this.#highlighted, this.#summarized]
+      const [highlights, summarizes] = [this.#highlightFields, this.#summarizeFields]
         .map((names) => names !== undefined && (names.length === 0 || names.includes(property)));
-      if (field?.type !== "TEXT" || !(marks || shortens)) return text;
+      if (field?.type !== "TEXT" || !(highlights || summarizes)) return text;
       // A text above the index's size limit was not indexed, even though it has the field's name.
       // So it is returned unchanged.
       if (text.length > INDEXED_BYTES_MAX) return text;
       const words = wordsIn(candidate, field, queries, text);
-      const part = (first: number, end: number, from: number, to: number) => {
+      /** The text between the offsets `from` and `to`, which has the words `first` up to `end`. */
+      const render = (first: number, end: number, from: number, to: number) => {
+        if (!highlights) return text.slice(from, to);
         let written = "";
-        for (const word of marks ? words.slice(first, end) : []) {
+        for (const word of words.slice(first, end)) {
           if (!word.isMatch) continue;
-          hold(this.#open.length + this.#close.length);
-          written += text.slice(from, word.start) + this.#open + text.slice(word.start, word.end) +
-            this.#close;
+          hold(this.#openTag.length + this.#closeTag.length);
+          written += text.slice(from, word.start) + this.#openTag +
+            text.slice(word.start, word.end) +
+            this.#closeTag;
           from = word.end;
         }
         return written + text.slice(from, to);
       };
-      if (!shortens || words.length === 0) return part(0, words.length, 0, text.length);
-      const fragments = this.#fragmentsOf(words);
+      if (!summarizes || words.length === 0) return render(0, words.length, 0, text.length);
+      const fragments = this.#bestFragments(words);
       // A text without a match is cut to the length of all fragments.
-      const kept = this.#fragments * this.#fragmentWords;
-      if (fragments.length === 0) return text.slice(0, words[kept]?.start).replace(/ $/, "");
+      const keptWords = this.#fragmentCount * this.#fragmentWords;
+      if (fragments.length === 0) return text.slice(0, words[keptWords]?.start).replace(/ $/, "");
       hold(fragments.length * this.#separator.length);
       return fragments.map(({ first, end }) =>
-        part(first, end, words[first].start, words[end - 1].end) + this.#separator
+        render(first, end, words[first].start, words[end - 1].end) + this.#separator
       ).join("");
     };
   }
 
   /** The fragments with the most matches, in the order of the text. They share no word. */
-  #fragmentsOf(words: readonly Word[]): Fragment[] {
+  #bestFragments(words: readonly Word[]): Fragment[] {
     const length = this.#fragmentWords;
     const all: Fragment[] = [];
     for (const [at, { isMatch }] of words.entries()) {
@@ -122,12 +130,12 @@ export class Excerpts {
         last.matches++;
       }
     }
-    const best = all.sort((a, b) => b.matches - a.matches).slice(0, this.#fragments)
+    const best = all.sort((a, b) => b.matches - a.matches).slice(0, this.#fragmentCount)
       .sort((a, b) => a.first - b.first);
     for (const [at, fragment] of best.entries()) {
-      const context = Math.floor((length - (fragment.end - fragment.first)) / 2);
-      fragment.first = Math.max(fragment.first - context, best[at - 1]?.end ?? 0);
-      fragment.end = Math.min(fragment.end + context, best[at + 1]?.first ?? words.length);
+      const contextWords = Math.floor((length - (fragment.end - fragment.first)) / 2);
+      fragment.first = Math.max(fragment.first - contextWords, best[at - 1]?.end ?? 0);
+      fragment.end = Math.min(fragment.end + contextWords, best[at + 1]?.first ?? words.length);
     }
     return best;
   }
@@ -146,15 +154,15 @@ function wordsIn(
   queries: readonly WordQuery[],
   text: Bytes,
 ): Word[] {
-  const own = queries.filter(({ fields }) => fields.includes(field));
-  const known = new Map<Bytes, boolean>();
+  const fieldQueries = queries.filter(({ fields }) => fields.includes(field));
+  const isMatchByWord = new Map<Bytes, boolean>();
   return Array.from(text.matchAll(WORD), ({ 0: written, index: start }) => {
-    let isMatch = known.get(written);
+    let isMatch = isMatchByWord.get(written);
     if (isMatch === undefined) {
       const word = foldCase(withoutEscapes(written));
       isMatch = !candidate.index.stopWords.has(word) &&
-        own.some((query) => candidate.isWord(query, field, word));
-      known.set(written, isMatch);
+        fieldQueries.some((query) => candidate.isWord(query, field, word));
+      isMatchByWord.set(written, isMatch);
     }
     return { start, end: start + written.length, isMatch };
   });

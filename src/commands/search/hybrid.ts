@@ -30,7 +30,7 @@ const MATCH_BYTES = 300;
 type Ranked = readonly [id: number, score: number];
 
 /** The clauses SEARCH, VSIM and COMBINE. The constructor throws CommandError. */
-class Fusion {
+class HybridClauses {
   readonly text: Bytes;
   scorer: ScorerName = "BM25STD";
   readonly field: Bytes;
@@ -63,23 +63,26 @@ class Fusion {
     }
     this.field = args.property("VSIM");
     this.vector = args.text("VSIM");
-    if (args.accept("KNN")) this.#takeMethod(new Arguments(args.list("KNN")), "K");
-    else if (args.accept("RANGE")) this.#takeMethod(new Arguments(args.list("RANGE")), "RADIUS");
+    if (args.accept("KNN")) this.#parseVectorMethod(new Arguments(args.list("KNN")), "K");
+    else if (args.accept("RANGE")) {
+      this.#parseVectorMethod(new Arguments(args.list("RANGE")), "RADIUS");
+    }
     for (;;) {
       if (args.accept("YIELD_SCORE_AS")) this.scoreNames[1] = args.text("YIELD_SCORE_AS");
-      else if (this.filter === undefined && args.accept("FILTER")) this.#takeFilter(args);
+      else if (this.filter === undefined && args.accept("FILTER")) this.#parseFilter(args);
       else break;
     }
-    if (args.accept("COMBINE")) this.#takeCombination(args);
+    if (args.accept("COMBINE")) this.#parseCombine(args);
   }
 
-  #takeMethod(args: Arguments, required: "K" | "RADIUS"): void {
+  #parseVectorMethod(args: Arguments, required: "K" | "RADIUS"): void {
     let value: number | undefined;
     while (!args.isEnd) {
       if (args.accept(required)) {
         value = required === "K" ? args.integer("K", 1) : args.number("RADIUS", 0);
       } else if (args.accept("YIELD_SCORE_AS")) this.scoreNames[1] = args.text("YIELD_SCORE_AS");
       else if (["EF_RUNTIME", "EPSILON", "SHARD_K_RATIO"].includes(args.peek())) {
+        // These tuning options of RediSearch are checked and ignored.
         args.number(args.keyword(""), 0);
       } else throw args.unknown();
     }
@@ -91,14 +94,14 @@ class Fusion {
   /**
    * `FILTER query`, or the form with a count and tuning options of RediSearch, which are ignored.
    */
-  #takeFilter(outer: Arguments): void {
+  #parseFilter(outer: Arguments): void {
     const args = /^\d+$/.test(outer.peek()) ? new Arguments(outer.list("FILTER")) : outer;
     this.filter = args.text("FILTER");
     while (args.accept("POLICY") || args.accept("BATCH_SIZE")) args.text("FILTER");
     if (args !== outer && !args.isEnd) throw args.unknown();
   }
 
-  #takeCombination(outer: Arguments): void {
+  #parseCombine(outer: Arguments): void {
     this.isLinear = outer.oneOf("COMBINE", ["RRF", "LINEAR"]) === "LINEAR";
     const args = new Arguments(/^\d+$/.test(outer.peek()) ? outer.list("COMBINE") : []);
     while (!args.isEnd) {
@@ -117,16 +120,16 @@ class Fusion {
 /** FT.HYBRID index SEARCH query … VSIM @field $vector … [COMBINE …] [step …] */
 export function ftHybrid(local: LocalContext, argv: readonly Bytes[]): Reply | Promise<Reply> {
   const args = new Arguments(argv, 2);
-  const fusion = new Fusion(args);
+  const clauses = new HybridClauses(args);
   const pipeline = new Pipeline(args, { dialect: 2, sortedRows: Infinity, takesNoSort: true });
   if (pipeline.cursor !== undefined) throw unsupported("WITHCURSOR in FT.HYBRID");
   if (!pipeline.hasLimit) pipeline.steps.push(limitStep(0, ROWS_DEFAULT));
   if (!pipeline.hasLoad) {
-    for (const name of ["__key", fusion.combinedName]) pipeline.loaded.set(name, name);
+    for (const name of ["__key", clauses.combinedName]) pipeline.loaded.set(name, name);
   }
   const startMs = local.node.monotonicMs();
   return readIndex(local, argv[1], function* (context, index) {
-    const matches = new FusedMatches(context, index, fusion, pipeline);
+    const matches = new FusedMatches(context, index, clauses, pipeline);
     const aggregation = new Aggregation(context, index, matches, pipeline);
     const rows = yield* aggregation.read(context, Infinity);
     const results = yield* mapped(rows, rowReply, context);
@@ -145,44 +148,49 @@ class FusedMatches implements Matches {
   readonly names: readonly Bytes[];
   total = 0;
   readonly #index: SearchIndex;
-  readonly #fusion: Fusion;
+  readonly #clauses: HybridClauses;
   /** Whether rows get the combined score: only if the request names or loads it. */
   readonly #showsScore: boolean;
-  readonly #text: Query;
+  readonly #textQuery: Query;
   readonly #filter: Query;
-  readonly #term: VectorTerm;
+  readonly #vectorTerm: VectorTerm;
 
-  constructor(context: TaskContext, index: SearchIndex, fusion: Fusion, pipeline: Pipeline) {
+  constructor(
+    context: TaskContext,
+    index: SearchIndex,
+    clauses: HybridClauses,
+    pipeline: Pipeline,
+  ) {
     const options = pipeline.forQuery(context, index);
     const parse = (text: Bytes) => {
       const { query, nearest } = parseQuery(index, text, options);
       if (nearest === undefined) return query;
       fail("A query of FT.HYBRID cannot have KNN: use VSIM");
     };
-    const field = index.vectorField(fusion.field);
-    const name = /^\$(\w+)$/.exec(fusion.vector)?.[1];
-    const blob = name === undefined ? fusion.vector : options.params.get(name);
+    const field = index.vectorField(clauses.field);
+    const name = /^\$(\w+)$/.exec(clauses.vector)?.[1];
+    const blob = name === undefined ? clauses.vector : options.params.get(name);
     if (blob === undefined) fail(`No such parameter ${shown(name!)}`);
-    const windowCount = Math.min(fusion.window, index.progress.documents);
-    checkNearestCount(Math.max(fusion.count, windowCount), context.resultsMax);
+    const windowCount = Math.min(clauses.window, index.progress.documents);
+    checkNearestCount(Math.max(clauses.count, windowCount), context.resultsMax);
     this.#index = index;
-    this.#fusion = fusion;
-    this.#text = parse(fusion.text);
-    this.#filter = fusion.filter === undefined ? ALL : parse(fusion.filter);
-    this.#term = { field, probe: probeOf(field, blob), as: undefined };
-    this.#showsScore = fusion.combinedName !== "__score" ||
+    this.#clauses = clauses;
+    this.#textQuery = parse(clauses.text);
+    this.#filter = clauses.filter === undefined ? ALL : parse(clauses.filter);
+    this.#vectorTerm = { field, probe: probeOf(field, blob), as: undefined };
+    this.#showsScore = clauses.combinedName !== "__score" ||
       [...pipeline.loaded.values()].includes("__score");
-    this.names = [...fusion.scoreNames.filter((each) => each !== undefined), fusion.combinedName];
+    this.names = [...clauses.scoreNames.filter((each) => each !== undefined), clauses.combinedName];
   }
 
   *find(context: TaskContext): Task<Iterable<Match>> {
-    const { isLinear, weights, constant, scoreNames, combinedName } = this.#fusion;
-    const lists = [yield* this.#byText(context), yield* this.#byVector(context)];
-    const found = new Map<number, { id: number; score: number; row: Row }>();
-    for (const [at, list] of lists.entries()) {
-      for (const [rank, [id, score]] of list.entries()) {
-        const match = found.get(id) ?? { id, score: 0, row: new Map() };
-        found.set(id, match);
+    const { isLinear, weights, constant, scoreNames, combinedName } = this.#clauses;
+    const rankings = [yield* this.#rankByText(context), yield* this.#rankByVector(context)];
+    const matchesById = new Map<number, { id: number; score: number; row: Row }>();
+    for (const [at, ranking] of rankings.entries()) {
+      for (const [rank, [id, score]] of ranking.entries()) {
+        const match = matchesById.get(id) ?? { id, score: 0, row: new Map() };
+        matchesById.set(id, match);
         match.score += isLinear ? weights[at] * score : 1 / (constant + rank + 1);
         if (scoreNames[at] !== undefined) match.row.set(scoreNames[at], score);
         if (this.#showsScore) match.row.set(combinedName, match.score);
@@ -190,24 +198,24 @@ class FusedMatches implements Matches {
         if (context.shouldYield(COST.small)) yield;
       }
     }
-    this.total = found.size;
-    const all = [...found.values()];
+    this.total = matchesById.size;
+    const all = [...matchesById.values()];
     const best = yield* sorted(all, (a, b) => b.score - a.score || a.id - b.id, context);
     return best.map(({ id, row }) => ({ id, rowOf: () => row }));
   }
 
-  *#byText(context: TaskContext): Task<readonly Ranked[]> {
-    const selection = { query: this.#text };
-    const scorer = yield* scorerOf(context, this.#index, selection, this.#fusion.scorer);
+  *#rankByText(context: TaskContext): Task<readonly Ranked[]> {
+    const selection = { query: this.#textQuery };
+    const scorer = yield* scorerOf(context, this.#index, selection, this.#clauses.scorer);
     const load = ({ id }: Candidate, score: number): Ranked => [id, score];
-    const request = { ...selection, offset: 0, count: this.#fusion.window, scorer, load };
+    const request = { ...selection, offset: 0, count: this.#clauses.window, scorer, load };
     return (yield* search(context, this.#index, request)).rows;
   }
 
-  *#byVector(context: TaskContext): Task<readonly Ranked[]> {
-    const { radius, window } = this.#fusion;
-    const term = this.#term;
-    const count = radius === undefined ? Math.min(this.#fusion.count, window) : window;
+  *#rankByVector(context: TaskContext): Task<readonly Ranked[]> {
+    const { radius, window } = this.#clauses;
+    const term = this.#vectorTerm;
+    const count = radius === undefined ? Math.min(this.#clauses.count, window) : window;
     const query = radius === undefined
       ? this.#filter
       : joined("and", [{ kind: "near", radius, ...term }, this.#filter]);

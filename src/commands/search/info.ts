@@ -41,14 +41,14 @@ export function ftInfo(local: LocalContext, argv: readonly Bytes[]): Reply | Pro
 }
 
 /** Fields for internals of RediSearch, included because some clients find fields by position. */
-function zeros(names: string): Values {
+function zeroFields(names: string): Values {
   return Object.fromEntries(names.split(" ").map((name) => [name, 0]));
 }
 
 function infoOf(index: SearchIndex, context: TaskContext): Reply {
   const { definition, progress, tree, isScanning } = index;
   const { scoreField, stopWords } = definition;
-  const share = progress.scannedKeys / Math.max(1, index.ops.size(definition.db));
+  const scannedFraction = progress.scannedKeys / Math.max(1, index.ops.size(definition.db));
   const last = progress.lastFailure;
   const [failedKey, failure] = last && context.isVisible(last[0]) ? last : ["N/A", "N/A"];
   return namedValues({
@@ -63,23 +63,23 @@ function infoOf(index: SearchIndex, context: TaskContext): Reply {
     }),
     attributes: definition.fields.map(fieldReply),
     num_docs: progress.documents,
-    ...zeros("max_doc_id num_terms"),
+    ...zeroFields("max_doc_id num_terms"),
     num_records: tree.rankOf(VECTORS + 1) - tree.rankOf(POSTINGS),
-    ...zeros(
+    ...zeroFields(
       "inverted_sz_mb vector_index_sz_mb total_inverted_index_blocks offset_vectors_sz_mb " +
         "doc_table_size_mb sortable_values_size_mb key_table_size_mb records_per_doc_avg " +
         "bytes_per_record_avg offsets_per_term_avg offset_bits_per_record_avg",
     ),
     hash_indexing_failures: progress.failures,
     indexing: Number(isScanning),
-    percent_indexed: new DoubleReply(String(isScanning ? Math.min(0.99, share) : 1)),
-    gc_stats: namedValues(zeros(
+    percent_indexed: new DoubleReply(String(isScanning ? Math.min(0.99, scannedFraction) : 1)),
+    gc_stats: namedValues(zeroFields(
       "bytes_collected total_ms_run total_cycles average_cycle_time_ms last_run_time_ms " +
         "gc_numeric_trees_missed gc_blocks_denied",
     )),
-    cursor_stats: namedValues(zeros("global_idle global_total index_capacity index_total")),
+    cursor_stats: namedValues(zeroFields("global_idle global_total index_capacity index_total")),
     ...stopWords !== undefined && { stopwords_list: stopWords },
-    ...zeros(
+    ...zeroFields(
       "cleaning number_of_uses total_indexing_time geoshapes_sz_mb tag_overhead_sz_mb " +
         "text_overhead_sz_mb total_index_memory_sz_mb",
     ),

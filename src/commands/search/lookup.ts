@@ -41,7 +41,7 @@ export function readIndex(
     timeoutMs,
     covers: (key) => search.catalog.find(db, name)?.covers(key) === true,
     *run(context) {
-      for (;; yield "idle") {
+      for (;;) {
         const index = search.catalog.find(db, name);
         if (index === undefined) return noSuchIndex(name);
         if (index.progress.defect !== undefined) {
@@ -50,8 +50,9 @@ export function readIndex(
               "and create it again",
           );
         }
-        const isUsable = namesFields && index.progress.completeFields !== undefined;
-        if (isUsable || !index.isScanning) return yield* read(context, index);
+        const mayReadDuringScan = namesFields && index.progress.completeFields !== undefined;
+        if (mayReadDuringScan || !index.isScanning) return yield* read(context, index);
+        yield "idle";
       }
     },
   });

@@ -23,7 +23,7 @@ export function parseOperators<Term, Operation>(
   grammar: Grammar<Term, Operation>,
 ): Term {
   const { levels } = grammar;
-  let operands = 0;
+  let operandCount = 0;
 
   function expression(level = 0): Term {
     if (level === levels.length) return operand();
@@ -36,7 +36,7 @@ export function parseOperators<Term, Operation>(
   }
 
   function operand(): Term {
-    if (++operands > OPERANDS_MAX) fail(`An expression has at most ${OPERANDS_MAX} operands`);
+    if (++operandCount > OPERANDS_MAX) fail(`An expression has at most ${OPERANDS_MAX} operands`);
     if (!reader.accept("(")) return grammar.operand({ operand, expression });
     const inner = expression();
     reader.expect(")");

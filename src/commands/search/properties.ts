@@ -29,10 +29,9 @@ export function distanceText(distance: number): Bytes {
 
 /** The values of a property in a key: a field of the schema, a field of a hash, or a JSONPath. */
 export function valuesOf(index: SearchIndex, source: Source, name: Bytes): readonly JsonValue[] {
-  const identifier = index.findField(name)?.identifier ?? name;
-  if (index.definition.on === "JSON" && identifier === name && !name.startsWith("$")) {
-    if (index.findField(name) === undefined) return [];
-  }
+  const field = index.findField(name);
+  if (field === undefined && index.definition.on === "JSON" && !name.startsWith("$")) return [];
+  const identifier = field?.identifier ?? name;
   if (index.definition.on !== "HASH" && identifier.length > QUERY_BYTES_MAX) {
     fail(`A path is longer than ${QUERY_BYTES_MAX} bytes`);
   }

@@ -49,10 +49,12 @@ class SearchOptions extends CommonOptions {
 
   constructor(args: Arguments) {
     super();
-    while (!args.isEnd) if (!this.accept(args) && !this.excerpts.accept(args)) this.#take(args);
+    while (!args.isEnd) {
+      if (!this.accept(args) && !this.excerpts.accept(args)) this.#parseOption(args);
+    }
   }
 
-  #take(args: Arguments): void {
+  #parseOption(args: Arguments): void {
     const operands = (option: string, count: number) =>
       Array.from({ length: count }, () => args.text(option));
     if (args.accept("NOCONTENT")) this.hasContent = false;
@@ -98,8 +100,8 @@ export function ftSearch(local: LocalContext, argv: readonly Bytes[]): Reply | P
   const options = new SearchOptions(new Arguments(argv, 3));
   return readIndex(local, argv[1], function* (context, index) {
     const selection = selectionOf(context, index, argv[2], options);
-    const sorted = options.sortBy && index.findField(options.sortBy.name);
-    if (sorted !== undefined) yield* untilIndexed(index, [sorted]);
+    const sortField = options.sortBy && index.findField(options.sortBy.name);
+    if (sortField !== undefined) yield* untilIndexed(index, [sortField]);
     const request = requestOf(context, index, selection, options);
     const scorer = yield* scorerOf(context, index, selection, options.scorer);
     const found = yield* search(context, index, { ...request, scorer });
@@ -143,14 +145,14 @@ function requestOf(
     );
   }
   const distances = distancesOf(selection);
-  const sortedDistance = sortBy && distances.get(sortBy.name);
-  if (sortBy !== undefined && sortedDistance === undefined && !index.findField(sortBy.name)) {
+  const sortDistanceTerm = sortBy && distances.get(sortBy.name);
+  if (sortBy !== undefined && sortDistanceTerm === undefined && !index.findField(sortBy.name)) {
     fail(`Property ${shown(sortBy.name)} not loaded nor in schema`);
   }
   const sort = sortBy && {
     isDescending: sortBy.isDescending,
     keyOf: (candidate: Candidate) =>
-      sortedDistance ? candidate.distance(sortedDistance) : sortKeyOf(candidate, sortBy.name),
+      sortDistanceTerm ? candidate.distance(sortDistanceTerm) : sortKeyOf(candidate, sortBy.name),
   };
   // As in RediSearch, the distances and the property of SORTBY come first.
   const first = options.returned ??
@@ -197,16 +199,16 @@ function contentOf(
     const distance = candidate.distance(term);
     return distance === Infinity ? undefined : distanceText(distance);
   };
-  const names = new Set<Bytes>();
+  const addedNames = new Set<Bytes>();
   for (const [property, name] of first) {
-    const text = names.has(name) ? undefined : textOf(property);
+    const text = addedNames.has(name) ? undefined : textOf(property);
     if (text === undefined) continue;
-    names.add(name);
+    addedNames.add(name);
     add(property, name, text);
   }
   if (returned !== undefined) return content;
   for (const [name, value] of source.entries()) {
-    if (!names.has(name)) add(name, name, propertyText(index, [value], dialect)!);
+    if (!addedNames.has(name)) add(name, name, propertyText(index, [value], dialect)!);
   }
   return content;
 }

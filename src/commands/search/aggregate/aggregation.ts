@@ -83,7 +83,8 @@ export class Aggregation implements StepContext {
     this.index = index;
     this.pipeline = pipeline;
     this.#matches = matches;
-    for (const name of pipeline.loadsAll ? [] : pipeline.implicit) {
+    if (pipeline.loadsAll) return;
+    for (const name of pipeline.implicit) {
       const isKnown = index.findField(name) !== undefined || matches.names.includes(name) ||
         name === "__key";
       if (!isKnown) fail(`Property ${shown(name)} not loaded nor in schema`);
@@ -106,7 +107,10 @@ export class Aggregation implements StepContext {
     if (this.#rows === undefined) {
       const found = yield* this.#matches.find(context);
       if (this.index.isClosed) throw new Outdated();
-      this.#rows = this.pipeline.steps.reduce((rows, step) => step(rows, this), this.#load(found));
+      this.#rows = this.pipeline.steps.reduce(
+        (rows, step) => step(rows, this),
+        this.#loadRows(found),
+      );
     }
     const rows: Row[] = [];
     while (rows.length < count) {
@@ -127,7 +131,7 @@ export class Aggregation implements StepContext {
   }
 
   /** Yields a row for each match that still exists and that the client may read. */
-  *#load(matches: Iterable<Match>): Rows {
+  *#loadRows(matches: Iterable<Match>): Rows {
     const { index, pipeline: { loadsAll, loaded, dialect } } = this;
     for (const { id, rowOf } of matches) {
       if (this.shouldYield(COST.large)) yield;
@@ -140,11 +144,13 @@ export class Aggregation implements StepContext {
       const source = loadsAll || loaded.size > 0 ? index.source(key)! : undefined;
       const add = (name: Bytes, property: Bytes, text: Bytes | undefined) => {
         if (text !== undefined && !row.has(name)) {
-          setCounted(this, row, name, this.#typed(property, text));
+          setCounted(this, row, name, this.#toFieldValue(property, text));
         }
       };
-      for (const [name, value] of loadsAll ? source!.entries() : []) {
-        add(name, name, propertyText(index, [value], dialect));
+      if (loadsAll) {
+        for (const [name, value] of source!.entries()) {
+          add(name, name, propertyText(index, [value], dialect));
+        }
       }
       for (const [name, property] of loaded) {
         if (row.has(property) && this.#matches.names.includes(property)) {
@@ -160,7 +166,7 @@ export class Aggregation implements StepContext {
   }
 
   /** Converts the text of a NUMERIC field to a number. Other texts stay unchanged. */
-  #typed(property: Bytes, text: Bytes): Value {
+  #toFieldValue(property: Bytes, text: Bytes): Value {
     const number = this.index.findField(property)?.type === "NUMERIC" ? toNumber(text) : NaN;
     return Number.isNaN(number) ? text : number;
   }

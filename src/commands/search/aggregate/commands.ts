@@ -22,7 +22,7 @@ export function ftAggregate(local: LocalContext, argv: readonly Bytes[]): Reply 
     }
     // Derive the id from the clock, so that it differs from ids of other nodes and earlier runs.
     const id = 1 + local.node.nowUs() % 2 ** 46;
-    return yield* readPart(local, context, aggregation, id, pipeline.cursor.count);
+    return yield* readCursorBatch(local, context, aggregation, id, pipeline.cursor.count);
   }, { timeoutMs: pipeline.timeoutMs, namesFields: true });
 }
 
@@ -46,7 +46,7 @@ export function ftCursor(local: LocalContext, argv: readonly Bytes[]): Reply | P
       try {
         context.hold(aggregation.heldBytes);
         const rowCount = count ?? aggregation.pipeline.cursor!.count;
-        return yield* readPart(local, context, aggregation, id, rowCount);
+        return yield* readCursorBatch(local, context, aggregation, id, rowCount);
       } catch (error) {
         if (!(error instanceof Outdated)) throw error;
         fail("The index was changed or dropped while the cursor was open");
@@ -59,7 +59,7 @@ export function ftCursor(local: LocalContext, argv: readonly Bytes[]): Reply | P
  * Reads up to `count` rows, and stores a cursor if the aggregation has not ended. The reply has the
  * rows and the cursor's id, or 0 after the end.
  */
-function* readPart(
+function* readCursorBatch(
   local: LocalContext,
   context: TaskContext,
   aggregation: Aggregation,

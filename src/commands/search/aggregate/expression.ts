@@ -45,7 +45,7 @@ const ADD = arithmetic((a, b) => a + b);
 const SUBTRACT = arithmetic((a, b) => a - b);
 
 /** The binary operators, from the lowest precedence to the highest. */
-const LEVELS: readonly (readonly (readonly [RegExp, Operation])[])[] = [
+const PRECEDENCE_LEVELS: readonly (readonly (readonly [RegExp, Operation])[])[] = [
   [[/\|\|/y, (a, b) => Number(isTrue(a) || isTrue(b))]],
   [[/&&/y, (a, b) => Number(isTrue(a) && isTrue(b))]],
   [
@@ -65,11 +65,11 @@ const LEVELS: readonly (readonly (readonly [RegExp, Operation])[])[] = [
   [[/\^/y, arithmetic((a, b) => Math.abs(a) === 1 && Math.abs(b) === Infinity ? 1 : a ** b)]],
 ];
 
-/** Parses an expression of APPLY or FILTER. `uses` is called with each property in it. */
-export function parseExpression(text: Bytes, uses: (property: Bytes) => void): Expression {
+/** Parses an expression of APPLY or FILTER. `onProperty` is called with each property in it. */
+export function parseExpression(text: Bytes, onProperty: (property: Bytes) => void): Expression {
   const reader = new QueryReader(text);
   /** The size of what functions have returned for the current row. */
-  let madeBytes = 0;
+  let resultBytes = 0;
 
   function operand(parts: { operand(): Expression; expression(): Expression }): Expression {
     const sign = reader.match(/[!+-]/y);
@@ -81,13 +81,13 @@ export function parseExpression(text: Bytes, uses: (property: Bytes) => void): E
     const property = reader.match(/@((?:[\w\x80-\xff]|\\[^])+)/y);
     if (property !== undefined) {
       const name = withoutEscapes(property);
-      uses(name);
+      onProperty(name);
       return (row) => row.get(name) ?? null;
     }
     const number = reader.match(/(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?|inf\b/iy);
-    const quoted = number ?? reader.match(QUOTED);
-    if (quoted === undefined) return call(reader.require(/\w+/y).toLowerCase(), parts.expression);
-    const value = number === undefined ? withoutEscapes(quoted) : toNumber(number);
+    const literal = number ?? reader.match(QUOTED);
+    if (literal === undefined) return call(reader.require(/\w+/y).toLowerCase(), parts.expression);
+    const value = number === undefined ? withoutEscapes(literal) : toNumber(number);
     return () => value;
   }
 
@@ -105,21 +105,21 @@ export function parseExpression(text: Bytes, uses: (property: Bytes) => void): E
     }
     return (row, context) => {
       const value = run(args.map((each) => each(row, context)));
-      madeBytes += bytesOf(value);
-      if (madeBytes > SMALL_BYTES) need(context, madeBytes);
+      resultBytes += bytesOf(value);
+      if (resultBytes > SMALL_BYTES) need(context, resultBytes);
       return value;
     };
   }
 
-  const whole = parseOperators<Expression, Operation>(reader, {
-    levels: LEVELS,
+  const root = parseOperators<Expression, Operation>(reader, {
+    levels: PRECEDENCE_LEVELS,
     isLastRightToLeft: false,
     combine: (operation, left, right) => (row, context) =>
       operation(left(row, context), right(row, context)),
     operand,
   });
   return (row, context) => {
-    madeBytes = 0;
-    return whole(row, context);
+    resultBytes = 0;
+    return root(row, context);
   };
 }

@@ -18,17 +18,21 @@ const TIME_FORMAT_BYTES_MAX = 256 * 1024;
 const PARTS_MAX = 500_000;
 const DAY_S = 86_400;
 
-function ofNumber(run: (number: number) => number): Builtin {
+function numberFunction(run: (number: number) => number): Builtin {
   return [1, 1, ([value]) => run(toNumber(value))];
 }
 
-/** Null unless the first argument is a text. */
-function ofText(min: number, max: number, run: (text: Bytes, args: Value[]) => Value): Builtin {
+/** A function of `min` to `max` arguments. Its result is null unless the first one is a text. */
+function textFunction(
+  min: number,
+  max: number,
+  run: (text: Bytes, args: Value[]) => Value,
+): Builtin {
   return [min, max, ([text, ...args]) => typeof text === "string" ? run(text, args) : null];
 }
 
 /** A function of a Unix time in seconds. */
-function ofTime(run: (time: UtcTime, seconds: number) => number): Builtin {
+function timeFunction(run: (time: UtcTime, seconds: number) => number): Builtin {
   return [1, 1, ([value]) => {
     const time = utcTime(toNumber(value));
     return time === undefined ? null : run(time, toNumber(value));
@@ -39,41 +43,41 @@ function ofTime(run: (time: UtcTime, seconds: number) => number): Builtin {
 export const FUNCTIONS: ReadonlyMap<string, Builtin> = new Map(Object.entries<Builtin>({
   exists: [1, 1, ([value]) => Number(value !== null)],
   case: [3, 3, ([condition, ifTrue, ifFalse]) => isTrue(condition) ? ifTrue : ifFalse],
-  to_number: ofNumber((number) => number),
+  to_number: numberFunction((number) => number),
   to_str: [1, 1, ([value]) => toText(value)],
-  abs: ofNumber(Math.abs),
-  ceil: ofNumber(Math.ceil),
-  floor: ofNumber(Math.floor),
-  sqrt: ofNumber(Math.sqrt),
-  exp: ofNumber(Math.exp),
-  log: ofNumber(Math.log),
-  log2: ofNumber(Math.log2),
-  lower: ofText(1, 1, foldCase),
-  upper: ofText(1, 1, upperCase),
-  strlen: ofText(1, 1, (text) => text.length),
-  startswith: ofText(2, 2, (text, [prefix]) => Number(text.startsWith(toText(prefix)))),
-  contains: ofText(2, 2, (text, [part]) => occurrences(text, toText(part))),
-  substr: ofText(3, 3, (text, [offset, count]) => {
+  abs: numberFunction(Math.abs),
+  ceil: numberFunction(Math.ceil),
+  floor: numberFunction(Math.floor),
+  sqrt: numberFunction(Math.sqrt),
+  exp: numberFunction(Math.exp),
+  log: numberFunction(Math.log),
+  log2: numberFunction(Math.log2),
+  lower: textFunction(1, 1, foldCase),
+  upper: textFunction(1, 1, upperCase),
+  strlen: textFunction(1, 1, (text) => text.length),
+  startswith: textFunction(2, 2, (text, [prefix]) => Number(text.startsWith(toText(prefix)))),
+  contains: textFunction(2, 2, (text, [part]) => occurrences(text, toText(part))),
+  substr: textFunction(3, 3, (text, [offset, count]) => {
     const rest = toNumber(offset) < -text.length ? "" : text.slice(toNumber(offset));
     const length = toNumber(count);
     return rest.slice(0, length < 0 ? Math.max(0, rest.length + length) : length);
   }),
-  split: ofText(
+  split: textFunction(
     1,
     3,
     (text, [separators = ",", stripped = " "]) => split(text, toText(separators), toText(stripped)),
   ),
-  format: ofText(1, 64, format),
-  minute: ofTime((_, seconds) => seconds - seconds % 60),
-  hour: ofTime((_, seconds) => seconds - seconds % 3600),
-  day: ofTime((_, seconds) => seconds - seconds % DAY_S),
-  month: ofTime(({ day }, seconds) => seconds - seconds % DAY_S - (day - 1) * DAY_S),
-  year: ofTime(({ year }) => year),
-  monthofyear: ofTime(({ month }) => month - 1),
-  dayofmonth: ofTime(({ day }) => day),
-  dayofweek: ofTime(({ dayOfWeek }) => dayOfWeek),
-  dayofyear: ofTime(({ dayOfYear }) => dayOfYear),
-  timefmt: [1, 2, ([time, form = "%FT%TZ"]) => formatTime(toNumber(time), toText(form))],
+  format: textFunction(1, 64, format),
+  minute: timeFunction((_, seconds) => seconds - seconds % 60),
+  hour: timeFunction((_, seconds) => seconds - seconds % 3600),
+  day: timeFunction((_, seconds) => seconds - seconds % DAY_S),
+  month: timeFunction(({ day }, seconds) => seconds - seconds % DAY_S - (day - 1) * DAY_S),
+  year: timeFunction(({ year }) => year),
+  monthofyear: timeFunction(({ month }) => month - 1),
+  dayofmonth: timeFunction(({ day }) => day),
+  dayofweek: timeFunction(({ dayOfWeek }) => dayOfWeek),
+  dayofyear: timeFunction(({ dayOfYear }) => dayOfYear),
+  timefmt: [1, 2, ([time, template = "%FT%TZ"]) => formatTime(toNumber(time), toText(template))],
   geodistance: [2, 4, (args) => {
     const numbers = args.flatMap((value) => toText(value).split(",", 4)).map(toNumber);
     const from = { longitude: numbers[0], latitude: numbers[1] };
@@ -108,22 +112,23 @@ function split(text: Bytes, separators: Bytes, stripped: Bytes): Value {
   return parts;
 }
 
-function format(form: Bytes, args: Value[]): Bytes {
+function format(template: Bytes, args: Value[]): Bytes {
   const texts = args.map(toText);
-  if (texts.reduce((sum, { length }) => sum + length, form.length) > TEXT_BYTES_MAX) {
+  if (texts.reduce((sum, { length }) => sum + length, template.length) > TEXT_BYTES_MAX) {
     fail(`format makes at most ${TEXT_BYTES_MAX} bytes`);
   }
-  return form.replace(/%([^]?)/g, (_, letter) => {
-    const text = letter === "%" ? "%" : letter === "s" ? texts.shift() : undefined;
+  return template.replace(/%([^]?)/g, (_, letter) => {
+    if (letter === "%") return "%";
+    const text = letter === "s" ? texts.shift() : undefined;
     if (text === undefined) fail("format takes %% and %s, with an argument for each %s");
     return text;
   });
 }
 
-function formatTime(seconds: number, form: Bytes): Value {
+function formatTime(seconds: number, template: Bytes): Value {
   const time = utcTime(seconds);
-  if (time === undefined || form === "") return null;
-  if (form.length > TIME_FORMAT_BYTES_MAX) {
+  if (time === undefined || template === "") return null;
+  if (template.length > TIME_FORMAT_BYTES_MAX) {
     fail(`A format of timefmt may have ${TIME_FORMAT_BYTES_MAX} bytes`);
   }
   const [, Y, m, d, H, M, S] = /^(.+)-(..)-(..)T(..):(..):(..)/.exec(time.iso)!;
@@ -132,7 +137,7 @@ function formatTime(seconds: number, form: Bytes): Value {
     j: `${time.dayOfYear + 1}`.padStart(3, "0"),
     s: `${Math.floor(seconds)}`,
   }));
-  return form.replace(/%([^]?)/g, (found, letter) => {
+  return template.replace(/%([^]?)/g, (found, letter) => {
     const text = parts.get(letter);
     if (text === undefined) fail(`${shown(found)} is not supported in timefmt`);
     return text;

@@ -48,7 +48,7 @@ export class Pipeline extends CommonOptions {
   /** The options of WITHCURSOR; undefined without it. */
   cursor: { count: number; idleMs: number } | undefined;
   /** The properties that the steps so far have produced. */
-  #made = new Set<Bytes>();
+  #producedProperties = new Set<Bytes>();
   /** Whether a GROUPBY has been parsed. Later steps can no longer load properties from keys. */
   #isGrouped = false;
   readonly #sortedRows: number;
@@ -64,52 +64,52 @@ export class Pipeline extends CommonOptions {
     while (!args.isEnd) {
       // NOSORT permits any order, so it can be ignored.
       if (takesNoSort && args.accept("NOSORT")) continue;
-      if (!this.accept(args)) this.#take(args);
+      if (!this.accept(args)) this.#parseOption(args);
       if (this.steps.length > STEPS_MAX) fail(`An aggregation has at most ${STEPS_MAX} steps`);
     }
   }
 
-  #take(args: Arguments): void {
+  #parseOption(args: Arguments): void {
     const { steps } = this;
-    const expression = (text: Bytes) => parseExpression(text, (name) => this.#use(name));
-    if (args.accept("LOAD")) this.#load(args);
+    const expression = (text: Bytes) => parseExpression(text, (name) => this.#useProperty(name));
+    if (args.accept("LOAD")) this.#parseLoad(args);
     else if (args.accept("ADDSCORES")) this.addsScores = true;
     else if (args.accept("FILTER")) steps.push(filterStep(expression(args.text("FILTER"))));
-    else if (args.accept("LIMIT")) this.#limit(args.integer("LIMIT"), args.integer("LIMIT"));
-    else if (args.accept("GROUPBY")) this.#group(args);
-    else if (args.accept("SORTBY")) this.#sort(args);
+    else if (args.accept("LIMIT")) this.#addLimit(args.integer("LIMIT"), args.integer("LIMIT"));
+    else if (args.accept("GROUPBY")) this.#parseGroupBy(args);
+    else if (args.accept("SORTBY")) this.#parseSortBy(args);
     else if (args.accept("APPLY")) {
       const text = args.text("APPLY");
       const computed = expression(text);
       const name = args.alias() ?? text;
-      this.#made.add(name);
+      this.#producedProperties.add(name);
       steps.push(applyStep(name, computed));
     } else if (args.accept("WITHCURSOR")) this.cursor = parseCursorOptions(args);
     else throw args.unknown();
   }
 
-  #list(args: Arguments, option: string): Arguments {
+  #propertyList(args: Arguments, option: string): Arguments {
     const items = args.list(option);
     if (items.length > 3 * PROPERTIES_MAX) fail(`${option} has too many arguments`);
     return new Arguments(items);
   }
 
-  #load(outer: Arguments): void {
+  #parseLoad(outer: Arguments): void {
     if (this.#isGrouped) fail("LOAD must come before GROUPBY");
     this.hasLoad = true;
     if (outer.accept("*")) {
       this.loadsAll = true;
       return;
     }
-    for (const args = this.#list(outer, "LOAD"); !args.isEnd;) {
+    for (const args = this.#propertyList(outer, "LOAD"); !args.isEnd;) {
       const property = args.property("LOAD");
       this.loaded.set(args.alias() ?? property, property);
     }
   }
 
   /** Notes that a step reads a property. Returns its name. */
-  #use(name: Bytes): Bytes {
-    if (this.#made.has(name)) return name;
+  #useProperty(name: Bytes): Bytes {
+    if (this.#producedProperties.has(name)) return name;
     if (this.#isGrouped) fail(`Property ${shown(name)} not loaded nor in pipeline`);
     if (!this.loaded.has(name)) {
       this.loaded.set(name, name);
@@ -118,10 +118,10 @@ export class Pipeline extends CommonOptions {
     return name;
   }
 
-  #group(outer: Arguments): void {
+  #parseGroupBy(outer: Arguments): void {
     const properties: Bytes[] = [];
-    for (const args = this.#list(outer, "GROUPBY"); !args.isEnd;) {
-      properties.push(this.#use(args.property("GROUPBY")));
+    for (const args = this.#propertyList(outer, "GROUPBY"); !args.isEnd;) {
+      properties.push(this.#useProperty(args.property("GROUPBY")));
     }
     const reducers: [name: Bytes, make: () => Accumulator][] = [];
     while (outer.accept("REDUCE")) {
@@ -132,34 +132,35 @@ export class Pipeline extends CommonOptions {
         fail(`An argument of REDUCE may have ${QUERY_BYTES_MAX} bytes`);
       }
       const args = new Arguments(items);
-      const make = parseReducer(name, args, () => this.#use(args.property(name)));
+      const make = parseReducer(name, args, () => this.#useProperty(args.property(name)));
       if (!args.isEnd) throw args.unknown();
-      const generated = `__generated_alias${name}${items.join().replaceAll("@", "")}`.toLowerCase();
-      reducers.push([outer.alias() ?? generated, make]);
+      const defaultAlias = `__generated_alias${name}${items.join().replaceAll("@", "")}`
+        .toLowerCase();
+      reducers.push([outer.alias() ?? defaultAlias, make]);
     }
     this.steps.push(groupStep(properties, reducers));
-    this.#made = new Set([...properties, ...reducers.map(([name]) => name)]);
+    this.#producedProperties = new Set([...properties, ...reducers.map(([name]) => name)]);
     this.#isGrouped = true;
   }
 
-  #sort(outer: Arguments): void {
+  #parseSortBy(outer: Arguments): void {
     const keys: [Bytes, number][] = [];
     let max: number | undefined;
-    for (const args = this.#list(outer, "SORTBY"); !args.isEnd;) {
+    for (const args = this.#propertyList(outer, "SORTBY"); !args.isEnd;) {
       // Some clients count MAX among these arguments.
       if (args.accept("MAX")) max = args.integer("MAX");
-      else keys.push([this.#use(args.property("SORTBY")), args.direction()]);
+      else keys.push([this.#useProperty(args.property("SORTBY")), args.direction()]);
     }
     if (outer.accept("MAX")) max = outer.integer("MAX");
     if (outer.accept("LIMIT")) {
       const offset = outer.integer("LIMIT");
       const count = outer.integer("LIMIT");
       this.steps.push(sortStep(keys, offset + count));
-      this.#limit(offset, count);
+      this.#addLimit(offset, count);
     } else this.steps.push(sortStep(keys, max || this.#sortedRows));
   }
 
-  #limit(offset: number, count: number): void {
+  #addLimit(offset: number, count: number): void {
     this.hasLimit = true;
     this.steps.push(limitStep(offset, count));
   }

@@ -46,15 +46,16 @@ function reducerOf(
       return () => folding(property, -Infinity, Math.max);
     case "AVG":
     case "STDDEV":
-      return () => moments(property, name === "AVG");
+      return () => meanOrDeviation(property, name === "AVG");
     case "COUNT_DISTINCT":
     case "COUNT_DISTINCTISH":
     case "TOLIST":
       return () => distinct(property, name === "TOLIST");
     case "QUANTILE": {
-      const share = args.number(name, 0, 1);
+      const fraction = args.number(name, 0, 1);
+      // The optional resolution is ignored, because the quantile is exact.
       if (!args.isEnd) args.integer(name, 1);
-      return () => quantile(property, share);
+      return () => quantile(property, fraction);
     }
     case "FIRST_VALUE": {
       const by = args.accept("BY") ? takeProperty() : undefined;
@@ -102,11 +103,11 @@ function folding(
 }
 
 /** The mean or the sample standard deviation, by Welford's method. */
-function moments(property: Bytes, isMean: boolean): Accumulator {
+function meanOrDeviation(property: Bytes, isMean: boolean): Accumulator {
   let count = 0;
   let sum = 0;
   let mean = 0;
-  let squares = 0;
+  let squaredDeviations = 0;
   return {
     add(row) {
       const number = numberIn(row, property);
@@ -115,12 +116,12 @@ function moments(property: Bytes, isMean: boolean): Accumulator {
       count++;
       sum += number;
       mean += difference / count;
-      squares += difference * (number - mean);
+      squaredDeviations += difference * (number - mean);
       return 0;
     },
     result() {
       if (isMean) return sum / (count || 1);
-      return count > 1 ? Math.sqrt(squares / (count - 1)) : 0;
+      return count > 1 ? Math.sqrt(squaredDeviations / (count - 1)) : 0;
     },
   };
 }
@@ -140,7 +141,7 @@ function distinct(property: Bytes, isList: boolean): Accumulator {
   };
 }
 
-function quantile(property: Bytes, share: number): Accumulator {
+function quantile(property: Bytes, fraction: number): Accumulator {
   const numbers: number[] = [];
   return {
     add(row) {
@@ -149,7 +150,7 @@ function quantile(property: Bytes, share: number): Accumulator {
       return bytesOf(number);
     },
     finish: (slice) => sorted(numbers, (a, b) => a - b || 0, slice),
-    result: () => numbers[Math.max(0, Math.ceil(share * numbers.length) - 1)] ?? NaN,
+    result: () => numbers[Math.max(0, Math.ceil(fraction * numbers.length) - 1)] ?? NaN,
   };
 }
 
@@ -161,9 +162,9 @@ function firstValue(property: Bytes, by: Bytes | undefined, direction: number): 
       const isBetter = best === undefined ||
         key !== null && (best.key === null || direction * compareValues(key, best.key) < 0);
       if (!isBetter) return 0;
-      const before = best === undefined ? 0 : bytesOf(best.value);
+      const replacedBytes = best === undefined ? 0 : bytesOf(best.value);
       best = { value: row.get(property) ?? null, key };
-      return bytesOf(best.value) - before;
+      return bytesOf(best.value) - replacedBytes;
     },
     result: () => best?.value ?? null,
   };
@@ -173,16 +174,16 @@ function firstValue(property: Bytes, by: Bytes | undefined, direction: number): 
 function sample(property: Bytes, size: number): Accumulator {
   const values: Value[] = [];
   const prng = new Prng(size);
-  let seen = 0;
+  let valueCount = 0;
   return {
     add(row) {
       const value = row.get(property) ?? null;
       if (value === null) return 0;
-      const at = ++seen <= size ? seen - 1 : prng.below(seen);
+      const at = ++valueCount <= size ? valueCount - 1 : prng.below(valueCount);
       if (at >= size) return 0;
-      const before = at < values.length ? bytesOf(values[at]) : 0;
+      const replacedBytes = at < values.length ? bytesOf(values[at]) : 0;
       values[at] = value;
-      return bytesOf(value) - before;
+      return bytesOf(value) - replacedBytes;
     },
     result: () => values,
   };

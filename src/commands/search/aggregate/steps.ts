@@ -128,11 +128,11 @@ export function sortStep(keys: readonly (readonly [Bytes, number])[], count: num
     return 0;
   };
   return function* (rows, context) {
-    let kept: Row[] = [];
+    let keptRows: Row[] = [];
     let total = 0;
-    function* cut(): Generator<undefined> {
-      kept = yield* sorted(kept, compare, context);
-      yield* mapped(kept.splice(count), (row) => context.hold(-rowBytes(row)), context);
+    function* sortAndTruncate(): Generator<undefined> {
+      keptRows = yield* sorted(keptRows, compare, context);
+      yield* mapped(keptRows.splice(count), (row) => context.hold(-rowBytes(row)), context);
     }
     for (const row of rows) {
       if (row === undefined) {
@@ -141,11 +141,12 @@ export function sortStep(keys: readonly (readonly [Bytes, number])[], count: num
       }
       total++;
       context.hold(rowBytes(row));
-      if (kept.push(row) >= 2 * count + SORTED_ROWS_MIN) yield* cut();
+      keptRows.push(row);
+      if (keptRows.length >= 2 * count + SORTED_ROWS_MIN) yield* sortAndTruncate();
     }
-    yield* cut();
+    yield* sortAndTruncate();
     context.total = total;
-    for (const row of kept) {
+    for (const row of keptRows) {
       yield row;
       if (context.shouldYield(COST.medium)) yield;
     }

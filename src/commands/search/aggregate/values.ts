@@ -19,7 +19,8 @@ export function toText(value: Value): Bytes {
   if (typeof value === "string") return value;
   if (value === null) return "(null)";
   if (typeof value !== "number") return value.map(toText).join(",");
-  if (!Number.isFinite(value)) return Number.isNaN(value) ? "nan" : value > 0 ? "inf" : "-inf";
+  if (Number.isNaN(value)) return "nan";
+  if (!Number.isFinite(value)) return value > 0 ? "inf" : "-inf";
   return isWhole(value) ? numberText(value) : String(Number(value.toPrecision(12)));
 }
 
@@ -43,7 +44,8 @@ export function rowReply(row: Row): Reply {
 }
 
 function toReply(value: Value): Reply {
-  return value === null ? null : typeof value === "object" ? value.map(toReply) : toText(value);
+  if (value === null) return null;
+  return typeof value === "object" ? value.map(toReply) : toText(value);
 }
 
 export function isTrue(value: Value): boolean {

@@ -38,11 +38,11 @@ export class SearchCatalog implements KeyObserver {
   #byDatabase: ReadonlyMap<number, readonly SearchIndex[]> = new Map();
   /** The indexes by key prefix. Rebuilt lazily by the first write after the indexes change. */
   readonly #byPrefix = new Map<number, PrefixIndex<SearchIndex>>();
-  #dangling: readonly DanglingAlias[] = [];
+  #danglingAliases: readonly DanglingAlias[] = [];
   /** The keys that the running entry has changed. */
-  readonly #changed = new Map<SearchIndex, Set<Bytes>>();
+  readonly #changedKeys = new Map<SearchIndex, Set<Bytes>>();
   /** The changed keys whose indexing `chargeWrite` has yet to charge to the running write. */
-  readonly #uncharged = new Map<SearchIndex, Set<Bytes>>();
+  readonly #unchargedKeys = new Map<SearchIndex, Set<Bytes>>();
 
   /** Connects the storage. Without it there are no indexes. */
   attach(ops: IndexedOperations): void {
@@ -64,7 +64,7 @@ export class SearchCatalog implements KeyObserver {
     return this.#byDatabase.get(db) ?? [];
   }
 
-  /** The indexes with a prefix that matches the key, in the order of `of`. */
+  /** The indexes with a prefix that matches the key, in their order in the database. */
   covering(db: number, key: Bytes): readonly SearchIndex[] {
     if (!this.#byDatabase.has(db)) return [];
     let byPrefix = this.#byPrefix.get(db);
@@ -93,24 +93,24 @@ export class SearchCatalog implements KeyObserver {
   }
 
   get danglingAliases(): readonly DanglingAlias[] {
-    return this.#dangling;
+    return this.#danglingAliases;
   }
 
   /** Replaces the dangling aliases of all databases. */
   setDanglingAliases(aliases: readonly DanglingAlias[]): void {
     const { indexes } = this.#ops!;
-    if (this.#dangling.length > 0) indexes.drop(ALIAS_TREE);
+    if (this.#danglingAliases.length > 0) indexes.drop(ALIAS_TREE);
     if (aliases.length > 0) {
       writeHead(indexes.create(ALIAS_TREE), ALIASES, aliases);
     }
-    this.#dangling = aliases;
+    this.#danglingAliases = aliases;
   }
 
   /** Removes the dangling aliases of a database that pass a test, and returns their names. */
   takeDanglingAliases(db: number, test: (alias: DanglingAlias) => boolean): Bytes[] {
-    const taken = this.#dangling.filter((each) => each.db === db && test(each));
+    const taken = this.#danglingAliases.filter((each) => each.db === db && test(each));
     if (taken.length > 0) {
-      this.setDanglingAliases(this.#dangling.filter((each) => !taken.includes(each)));
+      this.setDanglingAliases(this.#danglingAliases.filter((each) => !taken.includes(each)));
     }
     return taken.map(({ alias }) => alias);
   }
@@ -120,11 +120,11 @@ export class SearchCatalog implements KeyObserver {
     const { all } = this;
     const { db, name, aliases } = definition;
     this.takeDanglingAliases(db, ({ alias }) => alias === name);
-    const waiting = this.takeDanglingAliases(db, ({ target }) => target === name);
-    definition = { ...definition, aliases: [...aliases, ...waiting] };
+    const adoptedAliases = this.takeDanglingAliases(db, ({ target }) => target === name);
+    definition = { ...definition, aliases: [...aliases, ...adoptedAliases] };
     const tree = this.#ops!.indexes.create(treeName(definition));
     const progress = { cursor: scans && this.#ops!.size(definition.db) > 0 ? 0 : null };
-    this.#replace([...all, SearchIndex.define(this.#ops!, tree, definition, progress)]);
+    this.#setIndexes([...all, SearchIndex.define(this.#ops!, tree, definition, progress)]);
     this.#byPrefix.delete(db);
   }
 
@@ -137,23 +137,23 @@ export class SearchCatalog implements KeyObserver {
     };
     if (scans && !index.isScanning) progress.completeFields = index.definition.fields.length;
     const altered = SearchIndex.define(this.#ops!, index.tree, definition, progress);
-    const changed = this.#changed.get(index);
-    if (changed !== undefined) this.#changed.set(altered, changed);
+    const changed = this.#changedKeys.get(index);
+    if (changed !== undefined) this.#changedKeys.set(altered, changed);
     this.#close(index);
-    this.#replace(this.all.map((each) => each === index ? altered : each));
+    this.#setIndexes(this.all.map((each) => each === index ? altered : each));
   }
 
   drop(index: SearchIndex): void {
     this.#ops!.indexes.drop(treeName(index.definition));
     this.#close(index);
-    this.#replace(this.all.filter((each) => each !== index));
+    this.#setIndexes(this.all.filter((each) => each !== index));
   }
 
   #close(index: SearchIndex): void {
     index.isClosed = true;
     this.#byPrefix.delete(index.definition.db);
-    this.#changed.delete(index);
-    this.#uncharged.delete(index);
+    this.#changedKeys.delete(index);
+    this.#unchargedKeys.delete(index);
   }
 
   /**
@@ -163,7 +163,7 @@ export class SearchCatalog implements KeyObserver {
   scanSome(isOver: () => boolean): void {
     const index = this.all.find(({ isScanning }) => isScanning);
     if (index === undefined) return;
-    this.#change(index, () => {
+    this.#changeOrStop(index, () => {
       do index.scanSome(); while (index.isScanning && !isOver());
     });
     this.#ops!.indexes.changedBetweenEntries();
@@ -173,7 +173,7 @@ export class SearchCatalog implements KeyObserver {
    * Changes the contents of an index. A bug stops only the index, because otherwise the node would
    * crash at each replay of the log.
    */
-  #change(index: SearchIndex, run: () => void): void {
+  #changeOrStop(index: SearchIndex, run: () => void): void {
     if (index.progress.defect !== undefined) return;
     try {
       run();
@@ -192,9 +192,9 @@ export class SearchCatalog implements KeyObserver {
     const indexes = this.covering(db, key);
     if (indexes.length === 0) return;
     for (const index of indexes) {
-      addKey(this.#changed, index, key);
+      addKey(this.#changedKeys, index, key);
       if (this.#ops!.work.isCalibrated && this.#ops!.work.broughtBytes > 0) {
-        addKey(this.#uncharged, index, key);
+        addKey(this.#unchargedKeys, index, key);
       }
     }
     this.#ops!.work.spendOnce(db, key, indexes.length * TENANT_UNITS.indexedKey);
@@ -206,10 +206,10 @@ export class SearchCatalog implements KeyObserver {
    * TooMuchWork.
    */
   chargeWrite(): void {
-    if (this.#uncharged.size === 0) return;
+    if (this.#unchargedKeys.size === 0) return;
     const { work } = this.#ops!;
-    const uncharged = [...this.#uncharged];
-    this.#uncharged.clear();
+    const uncharged = [...this.#unchargedKeys];
+    this.#unchargedKeys.clear();
     for (const [index, keys] of uncharged) {
       // Limit the new terms by the bytes that the write has added. Existing terms are only
       // compared.
@@ -225,12 +225,12 @@ export class SearchCatalog implements KeyObserver {
 
   /** Updates the indexes from the keys that the log entry has changed. */
   endEntry(): void {
-    if (this.#changed.size === 0) return;
-    this.#uncharged.clear();
-    for (const [index, keys] of this.#changed) {
-      this.#change(index, () => keys.forEach((key) => index.update(key)));
+    if (this.#changedKeys.size === 0) return;
+    this.#unchargedKeys.clear();
+    for (const [index, keys] of this.#changedKeys) {
+      this.#changeOrStop(index, () => keys.forEach((key) => index.update(key)));
     }
-    this.#changed.clear();
+    this.#changedKeys.clear();
   }
 
   /** As in Redis, FLUSHDB drops the indexes too. */
@@ -251,18 +251,18 @@ export class SearchCatalog implements KeyObserver {
   reopened(): void {
     const ops = this.#ops!;
     for (const index of this.#indexes) this.#close(index);
-    this.#dangling = [];
-    this.#replace(
+    this.#danglingAliases = [];
+    this.#setIndexes(
       ops.indexes.trees().flatMap((tree) => {
         const aliases = readHead(tree, ALIASES);
         if (aliases === undefined) return [new SearchIndex(ops, tree)];
-        this.#dangling = JSON.parse(aliases);
+        this.#danglingAliases = JSON.parse(aliases);
         return [];
       }),
     );
   }
 
-  #replace(indexes: readonly SearchIndex[]): void {
+  #setIndexes(indexes: readonly SearchIndex[]): void {
     this.#indexes = indexes;
     this.#byDatabase = Map.groupBy(indexes, ({ definition }) => definition.db);
   }

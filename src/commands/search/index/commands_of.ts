@@ -4,29 +4,31 @@ import type { Definition, Field } from "./schema.ts";
 /** The commands that recreate an index with its aliases, including the scan of existing keys. */
 export function commandsOf(definition: Definition): Bytes[][] {
   const { name, on, prefixes, language, score, scoreField, stopWords, fields } = definition;
-  const head = [name, "ON", on, ...counted("PREFIX", prefixes), "LANGUAGE", language];
-  const typed = fields.filter(({ valueType }) => valueType !== undefined);
+  const head = [name, "ON", on, ...countedList("PREFIX", prefixes), "LANGUAGE", language];
+  const typedFields = fields.filter(({ valueType }) => valueType !== undefined);
   // FT.ALTER may have added fields to an index of SEARCH.CREATE.
-  const plain = fields.slice(typed.length).flatMap(fieldArguments);
-  const aliases = definition.aliases.map((alias) => ["FT.ALIASADD", alias, name]);
-  if (typed.length > 0) {
-    const added = plain.length === 0 ? [] : [["FT.ALTER", name, "SCHEMA", "ADD", ...plain]];
+  const untypedArguments = fields.slice(typedFields.length).flatMap(fieldArguments);
+  const aliasCommands = definition.aliases.map((alias) => ["FT.ALIASADD", alias, name]);
+  if (typedFields.length > 0) {
+    const alterCommands = untypedArguments.length === 0
+      ? []
+      : [["FT.ALTER", name, "SCHEMA", "ADD", ...untypedArguments]];
     return [
-      ["SEARCH.CREATE", ...head, "SCHEMA", ...typed.flatMap(typedArguments)],
-      ...added,
-      ...aliases,
+      ["SEARCH.CREATE", ...head, "SCHEMA", ...typedFields.flatMap(typedArguments)],
+      ...alterCommands,
+      ...aliasCommands,
     ];
   }
   const options = [
     ...["SCORE", String(score)],
     ...scoreField === undefined ? [] : ["SCORE_FIELD", scoreField],
-    ...stopWords === undefined ? [] : counted("STOPWORDS", stopWords),
+    ...stopWords === undefined ? [] : countedList("STOPWORDS", stopWords),
     ...definition.flags.filter((flag) => flag !== "SKIPINITIALSCAN"),
   ];
-  return [["FT.CREATE", ...head, ...options, "SCHEMA", ...plain], ...aliases];
+  return [["FT.CREATE", ...head, ...options, "SCHEMA", ...untypedArguments], ...aliasCommands];
 }
 
-function counted(option: string, args: readonly Bytes[]): Bytes[] {
+function countedList(option: string, args: readonly Bytes[]): Bytes[] {
   return [option, String(args.length), ...args];
 }
 
@@ -35,6 +37,7 @@ function fieldArguments(field: Field): Bytes[] {
   if (field.type === "TEXT") args.push("WEIGHT", String(field.weight));
   if (field.type === "TAG" && field.separator !== "") args.push("SEPARATOR", field.separator);
   if (field.type === "VECTOR") {
+    // "6" is the number of the arguments that follow.
     args.push(field.algorithm, "6", "TYPE", field.components ?? "FLOAT32");
     args.push("DIM", String(field.dimensions), "DISTANCE_METRIC", field.metric);
   }

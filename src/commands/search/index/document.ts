@@ -38,7 +38,7 @@ export class IndexingError extends Error {}
 /** The limit for the total size of one key's indexed values, not counting vectors. */
 export const INDEXED_BYTES_MAX = 1024 * 1024;
 /** The maximum number of vectors in one field of a key. */
-const VALUES_MAX = 65_535;
+const VECTORS_MAX = 65_535;
 
 /** Reads the fields of a key. Throws IndexingError or PathError. */
 export function extract(
@@ -49,13 +49,13 @@ export function extract(
 ): Extracted {
   const isJson = definition.on !== "HASH";
   const vectors = new Map<VectorField, Float32Array[]>();
-  let length = 0;
+  let wordCount = 0;
   let bytes = 0;
   const values = definition.fields.map((field): FieldValues => {
     const found = source.valuesAt(field.identifier).filter((value) => value !== null);
     if (found.length === 0) return null;
     if (field.type === "VECTOR") {
-      if (found.length > VALUES_MAX) throw new IndexingError(`${field.name} has too many vectors`);
+      if (found.length > VECTORS_MAX) throw new IndexingError(`${field.name} has too many vectors`);
       vectors.set(field, found.map((value) => vectorOf(field, value, isJson)));
       return [found.length];
     }
@@ -68,22 +68,26 @@ export function extract(
     if (field.valueType !== undefined) {
       const typed = typedValues(field, items, isJson);
       if (field.type === "TEXT") {
-        for (const words of typed ?? []) length += (words as []).length;
+        for (const words of typed ?? []) wordCount += (words as []).length;
       }
       return typed;
     }
     if (field.type === "NUMERIC") return items.map((item) => numberIn(field, item, isJson));
     if (field.type === "GEO") return items.map((item) => geohashOf(field, stringIn(field, item)));
     if (field.type === "TAG") return [...new Set(items.flatMap((item) => tagsOf(field, item)))];
+    // A TEXT field.
     return items.map((item) => {
       const words = item === "" && field.flags.includes("INDEXEMPTY")
         ? [""]
         : wordsOf(stringIn(field, item), stopWords);
-      length += words.length;
+      wordCount += words.length;
       return words;
     });
   });
-  return { document: { key, score: documentScore(definition, source), length, values }, vectors };
+  return {
+    document: { key, score: documentScore(definition, source), length: wordCount, values },
+    vectors,
+  };
 }
 
 /**
@@ -100,8 +104,8 @@ export function normalTag({ flags }: TagField, tag: Bytes): Bytes {
 
 function documentScore({ score, scoreField }: Definition, source: Source): number {
   const [value = null] = scoreField === undefined ? [] : source.valuesAt(scoreField);
-  const own = typeof value === "string" ? parseDouble(value) : numberOf(value);
-  return finite(Number(own ?? score));
+  const fieldScore = typeof value === "string" ? parseDouble(value) : numberOf(value);
+  return finite(Number(fieldScore ?? score));
 }
 
 function stringIn(field: Field, value: JsonValue): Bytes {

@@ -101,14 +101,15 @@ export function postingsWithPrefix(list: number, prefix: Bytes): EntryRange {
   return { section: POSTINGS, key: list, from: escape(prefix), to: escape(prefix) + END };
 }
 
-const NUMBER = uninitializedBuffer(8);
+const NUMBER_BUFFER = uninitializedBuffer(8);
 
 /** The term of a number. Terms sort as their numbers do. */
 export function numberTerm(number: number): Bytes {
-  NUMBER.writeDoubleBE(number);
-  if (number >= 0) NUMBER[0] ^= 0x80;
-  else for (let at = 0; at < NUMBER.length; at++) NUMBER[at] ^= 0xff;
-  return sliceBytes(NUMBER, 0, NUMBER.length);
+  NUMBER_BUFFER.writeDoubleBE(number);
+  // For the byte order, flip the sign bit of a positive number, and all bits of a negative one.
+  if (number >= 0) NUMBER_BUFFER[0] ^= 0x80;
+  else for (let at = 0; at < NUMBER_BUFFER.length; at++) NUMBER_BUFFER[at] ^= 0xff;
+  return sliceBytes(NUMBER_BUFFER, 0, NUMBER_BUFFER.length);
 }
 
 /**
@@ -132,9 +133,11 @@ export function termsOf(
     }
     const isStemmed = !field.flags.includes("NOSTEM");
     for (const text of values as Bytes[][]) {
-      for (const each of text) {
-        terms.add(list + each);
-        if (isStemmed && stem(each) !== each) terms.add(word(stemList(field)) + stem(each));
+      for (const textWord of text) {
+        terms.add(list + textWord);
+        if (isStemmed && stem(textWord) !== textWord) {
+          terms.add(word(stemList(field)) + stem(textWord));
+        }
       }
     }
   }

@@ -108,14 +108,14 @@ function parseField(args: Arguments, number: number, on: Definition["on"], versi
   if (args.isEnd) fail(`Field ${shown(name)} does not have a type`);
   const type = args.keyword("SCHEMA");
   if (type === "GEOSHAPE") throw unsupported(type);
-  const allowed = FIELD_FLAGS.get(type);
-  if (allowed === undefined) fail(`Invalid field type for field ${shown(name)}`);
+  const allowedFlags = FIELD_FLAGS.get(type);
+  if (allowedFlags === undefined) fail(`Invalid field type for field ${shown(name)}`);
   const vector = type === "VECTOR" ? parseVector(args, version >= SINCE.searchExtended) : undefined;
   let weight = 1;
   let separator = on === "HASH" ? "," : "";
   const flags: string[] = [];
   for (;;) {
-    if (allowed.includes(args.peek())) flags.push(args.keyword(""));
+    if (allowedFlags.includes(args.peek())) flags.push(args.keyword(""));
     else if (type === "TEXT" && args.accept("WEIGHT")) weight = args.number("WEIGHT", 0, 1e9);
     else if (type === "TEXT" && args.accept("PHONETIC")) throw unsupported("PHONETIC");
     else if (type === "TAG" && args.accept("SEPARATOR")) {
@@ -147,9 +147,9 @@ function parseVector(
   let type: ComponentName | undefined;
   let dimensions: number | undefined;
   let metric: VectorField["metric"] | undefined;
-  const given = new Set<string>();
+  const givenOptions = new Set<string>();
   while (!args.isEnd) {
-    given.add(args.peek());
+    givenOptions.add(args.peek());
     if (args.accept("TYPE")) type = args.oneOf("TYPE", types);
     else if (args.accept("DIM")) dimensions = args.integer("DIM", 1, DIMENSIONS_MAX);
     else if (args.accept("DISTANCE_METRIC")) {
@@ -164,7 +164,7 @@ function parseVector(
       "Missing mandatory parameter: VECTOR needs TYPE, DIM and DISTANCE_METRIC",
     );
   }
-  if (given.has("TRAINING_THRESHOLD") && !given.has("COMPRESSION")) {
+  if (givenOptions.has("TRAINING_THRESHOLD") && !givenOptions.has("COMPRESSION")) {
     fail("TRAINING_THRESHOLD needs COMPRESSION");
   }
   return { algorithm, dimensions, metric, ...type !== "FLOAT32" && { components: type } };

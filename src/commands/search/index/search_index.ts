@@ -65,7 +65,7 @@ export interface IndexingProgress {
 }
 
 /** The number of keys that a step of the initial scan examines. */
-const SCANNED_KEYS = 16;
+const KEYS_PER_SCAN_STEP = 16;
 /** The key and the reason of `lastFailure` are cut to this length. */
 const FAILURE_TEXT_MAX = 256;
 
@@ -123,7 +123,7 @@ export class SearchIndex {
     definition: Definition,
     progress: Partial<IndexingProgress>,
   ): SearchIndex {
-    const empty = {
+    const initialProgress = {
       documents: 0,
       words: 0,
       cursor: 0,
@@ -132,7 +132,7 @@ export class SearchIndex {
       failures: 0,
     };
     writeHead(tree, DEFINITION, definition);
-    writeHead(tree, PROGRESS, { ...empty, ...progress });
+    writeHead(tree, PROGRESS, { ...initialProgress, ...progress });
     return new SearchIndex(ops, tree);
   }
 
@@ -194,7 +194,11 @@ export class SearchIndex {
   /** Indexes some of the keys that existed before the index. Call `saveProgress` afterwards. */
   scanSome(): void {
     const { progress } = this;
-    const { keys, cursor } = this.ops.scan(this.definition.db, progress.cursor!, SCANNED_KEYS);
+    const { keys, cursor } = this.ops.scan(
+      this.definition.db,
+      progress.cursor!,
+      KEYS_PER_SCAN_STEP,
+    );
     for (const key of keys) if (this.covers(key)) this.update(key);
     progress.scannedKeys += keys.length;
     progress.cursor = cursor === 0 ? null : cursor;
@@ -208,15 +212,15 @@ export class SearchIndex {
   /** Updates the index entries of a key from its value. Call `saveProgress` afterwards. */
   update(key: Bytes): void {
     const { tree } = this;
-    const extracted = this.#extract(key);
+    const extracted = this.#extractOrRecordFailure(key);
     const oldId = readId(tree, key);
     const id = extracted === undefined ? NO_ID : this.ops.indexes.idOf(this.definition.db, key);
     if (id !== oldId) {
       writeId(tree, key, id);
-      if (oldId !== NO_ID) this.#replace(oldId, { old: this.document(oldId) });
+      if (oldId !== NO_ID) this.#replaceDocument(oldId, { old: this.document(oldId) });
     }
     if (id === NO_ID) return;
-    this.#replace(id, { old: id === oldId ? this.document(id) : undefined, extracted });
+    this.#replaceDocument(id, { old: id === oldId ? this.document(id) : undefined, extracted });
   }
 
   /** Measures a key's indexed content: its bytes, its words or values, and its distinct terms. */
@@ -226,8 +230,8 @@ export class SearchIndex {
       const source = sourceOf(this.ops, this.definition, key);
       if (source === undefined) return size;
       const { document, vectors } = extract(this.definition, this.stopWords, key, source);
-      for (const ofField of document.values) {
-        const values = (ofField ?? []).flat() as (Bytes | number)[];
+      for (const fieldValues of document.values) {
+        const values = (fieldValues ?? []).flat() as (Bytes | number)[];
         for (const value of values) size.bytes += typeof value === "string" ? value.length : 8;
         size.values += values.length;
         size.terms += new Set(values).size;
@@ -239,7 +243,7 @@ export class SearchIndex {
     return size;
   }
 
-  #extract(key: Bytes): Extracted | undefined {
+  #extractOrRecordFailure(key: Bytes): Extracted | undefined {
     try {
       const source = sourceOf(this.ops, this.definition, key);
       return source && extract(this.definition, this.stopWords, key, source);
@@ -255,16 +259,19 @@ export class SearchIndex {
   }
 
   /** Writes the differences between two versions of a document. */
-  #replace(id: number, { old, extracted }: { old?: Document; extracted?: Extracted }): void {
+  #replaceDocument(
+    id: number,
+    { old, extracted }: { old?: Document; extracted?: Extracted },
+  ): void {
     const { tree, progress, definition: { fields } } = this;
     const document = extracted?.document;
     const name = idName(id);
     writeDocument(tree, id, document);
-    const added = termsOf(fields, this.stem, document);
+    const newTerms = termsOf(fields, this.stem, document);
     for (const item of termsOf(fields, this.stem, old)) {
-      if (!added.delete(item)) tree.delete(POSTINGS, ...postingOf(item, name));
+      if (!newTerms.delete(item)) tree.delete(POSTINGS, ...postingOf(item, name));
     }
-    for (const item of added) tree.put(POSTINGS, ...postingOf(item, name), id, UNUSED.value);
+    for (const item of newTerms) tree.put(POSTINGS, ...postingOf(item, name), id, UNUSED.value);
     for (const field of fields) {
       const { number } = field;
       let count = document?.values[number]?.length ?? 0;

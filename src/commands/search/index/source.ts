@@ -21,10 +21,10 @@ export interface Source {
 /** The size limit for a string that holds JSON, because the string is parsed after each write. */
 const STRING_BYTES_MAX = 1024 * 1024;
 /** The limit for the total text length of the cached paths. Above it, the cache is cleared. */
-const PATHS_BYTES_MAX = 128 * 1024;
+const PATH_CACHE_BYTES_MAX = 128 * 1024;
 /** A cache of parsed JSONPaths by their text. */
-const paths = new Map<Bytes, JsonPath>();
-let pathsBytes = 0;
+const pathCache = new Map<Bytes, JsonPath>();
+let pathCacheBytes = 0;
 
 /**
  * Returns the value of a key; undefined unless it has the type of the index. Throws IndexingError
@@ -36,7 +36,9 @@ export function sourceOf(
   key: Bytes,
 ): Source | undefined {
   if (on !== "HASH") {
-    const root = on === "JSON" ? ops.collection(db, key, JSON_TYPE)?.root : objectIn(ops, db, key);
+    const root = on === "JSON"
+      ? ops.collection(db, key, JSON_TYPE)?.root
+      : parseStringAsObject(ops, db, key);
     return root === undefined ? undefined : {
       valuesAt: (path) => select(root, pathOf(path)).map(({ value }) => value),
       entries: () => [["$", root]],
@@ -79,7 +81,7 @@ export function partlyExpiredSource(
   };
 }
 
-function objectIn(ops: RedisOperations, db: number, key: Bytes): JsonObject | undefined {
+function parseStringAsObject(ops: RedisOperations, db: number, key: Bytes): JsonObject | undefined {
   const record = ops.findWithoutUse(db, key);
   if (record?.type !== "string") return undefined;
   if ((record.long ?? record.value).length > STRING_BYTES_MAX) {
@@ -96,14 +98,14 @@ function objectIn(ops: RedisOperations, db: number, key: Bytes): JsonObject | un
 }
 
 function pathOf(text: Bytes): JsonPath {
-  let path = paths.get(text);
+  let path = pathCache.get(text);
   if (path !== undefined) return path;
-  pathsBytes += text.length;
-  if (pathsBytes > PATHS_BYTES_MAX) {
-    paths.clear();
-    pathsBytes = text.length;
+  pathCacheBytes += text.length;
+  if (pathCacheBytes > PATH_CACHE_BYTES_MAX) {
+    pathCache.clear();
+    pathCacheBytes = text.length;
   }
   path = parsePath(text);
-  paths.set(text, path);
+  pathCache.set(text, path);
   return path;
 }

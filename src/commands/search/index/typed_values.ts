@@ -20,10 +20,11 @@ export function typedValues(
   let values: FieldValues;
   if (field.type === "NUMERIC") {
     values = items.flatMap((item) => typedNumber(field.valueType!, item, !isJson) ?? []);
-  } else if (field.type === "TEXT") values = texts.map((text) => tokensOf(field, text));
-  else {values = [...new Set(texts)].filter((text) =>
-      field.valueType !== "FACET" || text[0] === "/"
-    );}
+  } else if (field.type === "TEXT") {
+    values = texts.map((text) => tokensOf(field, text));
+  } else {
+    values = [...new Set(texts)].filter((text) => field.valueType !== "FACET" || text[0] === "/");
+  }
   return values.length === 0 ? null : values;
 }
 
@@ -46,6 +47,7 @@ export function typedNumber(
   const fits = type === "F64"
     ? Number.isFinite(number)
     : Number.isInteger(number) && (type === "I64" || number >= 0);
+  // Adding 0 turns -0 into 0.
   return fits ? number + 0 : undefined;
 }
 

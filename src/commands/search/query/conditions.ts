@@ -57,9 +57,10 @@ function boundOf(text: Bytes, inward: 1 | -1): number {
 }
 
 /** The next double above a finite number (1), or below it (-1). */
-export function adjacent(number: number, inward: 1 | -1): number {
-  if (number === 0) return inward * Number.MIN_VALUE;
+export function adjacent(number: number, direction: 1 | -1): number {
+  if (number === 0) return direction * Number.MIN_VALUE;
   DOUBLE[0] = number;
-  BITS[0] += number * inward > 0 ? 1n : -1n;
+  BITS[0] += number * direction > 0 ? 1n : -1n;
+  // Adding 0 turns -0 into 0.
   return DOUBLE[0] + 0;
 }

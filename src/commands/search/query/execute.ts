@@ -142,15 +142,15 @@ class SearchRun<Row> implements Scanner {
   /** The best matches so far: the nearest for a KNN query, otherwise the first in reply order. */
   readonly #top: Top<Hit<Row>>;
   /** For a KNN query: the nearest matches so far, in the order of the reply. */
-  readonly #reordered: Top<Hit<Row>> | undefined;
+  readonly #nearestInReplyOrder: Top<Hit<Row>> | undefined;
   /** The ids of all matches so far. */
-  readonly #matched = new IdSet();
+  readonly #matchedIds = new IdSet();
   /** The documents that have changed during the search and must be examined again. */
-  readonly #changed = new Set<number>();
+  readonly #changedIds = new Set<number>();
   /** Whether each candidate of the running scan is known to match. */
-  #isExact = false;
+  #allCandidatesMatch = false;
   /** The work of `take` that has not been reported to `TaskContext.shouldYield` yet. */
-  #steps = 0;
+  #unreportedSteps = 0;
 
   constructor(
     context: TaskContext,
@@ -164,9 +164,9 @@ class SearchRun<Row> implements Scanner {
     this.#request = request;
     this.#scorer = request.scorer ?? (isScored(query) ? new Scorer(index) : undefined);
     this.#top = nearest === undefined
-      ? new Top(count === 0 ? 0 : offset + count, spare, this.#inOrder)
+      ? new Top(count === 0 ? 0 : offset + count, spare, this.#compareForReply)
       : new Top<Hit<Row>>(nearest.count, spare, byDistance);
-    this.#reordered = nearest && new Top(Infinity, 0, this.#inOrder);
+    this.#nearestInReplyOrder = nearest && new Top(Infinity, 0, this.#compareForReply);
   }
 
   get tree(): SearchIndex["tree"] {
@@ -174,8 +174,8 @@ class SearchRun<Row> implements Scanner {
   }
 
   shouldYield(steps = 1): boolean {
-    steps += this.#steps;
-    this.#steps = 0;
+    steps += this.#unreportedSteps;
+    this.#unreportedSteps = 0;
     return this.#context.shouldYield(steps);
   }
 
@@ -186,37 +186,39 @@ class SearchRun<Row> implements Scanner {
 
   /** The index calls this for each document that changes during the run. */
   readonly changed = (id: number): void => {
-    this.#matched.delete(id);
+    this.#matchedIds.delete(id);
     this.#top.delete(id);
-    this.#reordered?.delete(id);
-    this.#changed.add(id);
+    this.#nearestInReplyOrder?.delete(id);
+    this.#changedIds.add(id);
   };
 
   /** Examines a candidate, and records it if it matches and the client may read it. */
   take(id: number, isStale: boolean): void {
-    if (this.#matched.has(id)) return;
+    if (this.#matchedIds.has(id)) return;
     const { query, nearest, sort, count } = this.#request;
     const context = this.#context;
     const candidate = new Candidate(this.#index, id);
     // A changed document is examined at the end.
-    if (isStale && this.#changed.has(id)) return;
+    if (isStale && this.#changedIds.has(id)) return;
     const isRanked = sort !== undefined || nearest !== undefined || this.#scorer !== undefined;
-    if (isRanked || !this.#isExact || !context.seesAll) this.#steps += DOCUMENT_STEPS;
-    if (!this.#isExact && !candidate.exists) return;
+    if (isRanked || !this.#allCandidatesMatch || !context.seesAll) {
+      this.#unreportedSteps += DOCUMENT_STEPS;
+    }
+    if (!this.#allCandidatesMatch && !candidate.exists) return;
     // Check visibility first, because an error from matching would reveal the key.
     if (!context.seesAll && !context.isVisible(candidate.key)) return;
-    const isOutdated = !context.seesAll && candidate.dropExpiredFields();
-    if ((isOutdated || !this.#isExact) && !candidate.matches(query)) return;
+    const hasExpiredFields = !context.seesAll && candidate.dropExpiredFields();
+    if ((hasExpiredFields || !this.#allCandidatesMatch) && !candidate.matches(query)) return;
     const distance = nearest === undefined ? 0 : candidate.distance(nearest);
     if (distance === Infinity) return;
-    this.#matched.add(id);
+    this.#matchedIds.add(id);
     if (count === 0 && nearest === undefined) return;
     const score = this.#scorer?.score(candidate, query) ?? 0;
     const sortKey = sort?.keyOf(candidate, score) ?? null;
     this.#top.add({ id, score, distance, sortKey, row: undefined });
   }
 
-  readonly #inOrder = (a: Hit<Row>, b: Hit<Row>): number => {
+  readonly #compareForReply = (a: Hit<Row>, b: Hit<Row>): number => {
     const { sort } = this.#request;
     if (sort === undefined) return a.distance - b.distance || b.score - a.score || a.id - b.id;
     const order = compareKeys(a.sortKey, b.sortKey) || a.id - b.id;
@@ -227,35 +229,35 @@ class SearchRun<Row> implements Scanner {
   *run(listsAll: boolean): Task<SearchResult<Row> | undefined> {
     const { query, nearest, offset, count } = this.#request;
     const plan = yield* planOf(this.#index, query, this);
-    const counted = listsAll ? undefined : yield* this.#pageOfRange(plan);
-    if (counted !== undefined) return counted;
+    const rangePage = listsAll ? undefined : yield* this.#pageOfRange(plan);
+    if (rangePage !== undefined) return rangePage;
     if (nearest !== undefined && nearest.count === 0) return { total: 0, rows: [], ids: [] };
     yield* this.#scan(plan);
-    this.#isExact = false;
+    this.#allCandidatesMatch = false;
     for (;;) {
-      yield* takeAll(this, drained(this.#changed), /* isStale */ false);
-      const first = this.#top.first();
-      if (first === undefined) return undefined;
-      const hits = nearest === undefined ? first : yield* this.#reorder(first);
+      yield* takeAll(this, drain(this.#changedIds), /* isStale */ false);
+      const bestHits = this.#top.first();
+      if (bestHits === undefined) return undefined;
+      const hits = nearest === undefined ? bestHits : yield* this.#reorder(bestHits);
       const page = hits.slice(offset, offset + count);
       for (const hit of page) {
-        if (hit.row !== undefined || this.#changed.has(hit.id)) continue;
+        if (hit.row !== undefined || this.#changedIds.has(hit.id)) continue;
         hit.row = this.#request.load(new Candidate(this.#index, hit.id), hit.score);
         if (this.shouldYield(DOCUMENT_STEPS)) yield* this.pause();
       }
-      if (this.#changed.size > 0) continue;
+      if (this.#changedIds.size > 0) continue;
       const rows = page.map(({ row }) => row as Row);
       return nearest === undefined
-        ? { total: this.#matched.size, rows, ids: this.#matched }
+        ? { total: this.#matchedIds.size, rows, ids: this.#matchedIds }
         : { total: hits.length, rows, ids: hits.map(({ id }) => id) };
     }
   }
 
   /** Sorts the nearest matches for the reply. Later calls insert only the new matches. */
   *#reorder(nearest: readonly Hit<Row>[]): Task<Hit<Row>[]> {
-    const reordered = this.#reordered!;
+    const reordered = this.#nearestInReplyOrder!;
     for (const hit of nearest) {
-      if (reordered.has(hit.id) || this.#changed.has(hit.id)) continue;
+      if (reordered.has(hit.id) || this.#changedIds.has(hit.id)) continue;
       reordered.add(hit);
       if (this.shouldYield(COST.small)) yield* this.pause();
     }
@@ -270,17 +272,17 @@ class SearchRun<Row> implements Scanner {
     if (!isUnordered || !this.#context.seesAll || count > VISITED_MAX) return undefined;
     const rows = new Map<number, Row>();
     while (plan.isCounted && plan.size > VISITED_MAX) {
-      for (const id of drained(this.#changed)) rows.delete(id);
+      for (const id of drain(this.#changedIds)) rows.delete(id);
       const { section, key, from } = (plan.sources[0] as { range: EntryRange }).range;
       const walk = this.tree.walk(section, this.tree.rankOf(section, key, from) + offset);
       const ids: number[] = [];
       while (ids.length < Math.min(count, plan.size - offset) && walk.next()) ids.push(walk.tag);
       for (const id of ids) {
-        if (rows.has(id) || this.#changed.has(id)) continue;
+        if (rows.has(id) || this.#changedIds.has(id)) continue;
         rows.set(id, load(new Candidate(this.#index, id), 0));
         if (this.shouldYield(DOCUMENT_STEPS)) yield* this.pause();
       }
-      if (this.#changed.size === 0) {
+      if (this.#changedIds.size === 0) {
         return { total: plan.size, rows: ids.map((id) => rows.get(id) as Row), ids: undefined };
       }
       plan = yield* planOf(this.#index, query, this);
@@ -295,7 +297,7 @@ class SearchRun<Row> implements Scanner {
   *#scan({ sources, size, isExact }: Plan): Task<void> {
     const { nearest, query } = this.#request;
     if (nearest !== undefined && size * SEEK_COST >= this.#index.progress.documents) {
-      this.#isExact = query.kind === "all";
+      this.#allCandidatesMatch = query.kind === "all";
       const { field, probe, count } = nearest;
       const isApproximate = hasCodes(field) && this.#index.progress.documents >= APPROXIMATED_MIN;
       return yield* scanNearest(this, {
@@ -306,7 +308,7 @@ class SearchRun<Row> implements Scanner {
         distanceMax: () => this.#top.bound?.distance ?? Infinity,
       });
     }
-    this.#isExact = isExact;
+    this.#allCandidatesMatch = isExact;
     for (const source of sources) yield* this.#scanSource(source);
   }
 
@@ -330,7 +332,7 @@ function byDistance(a: Hit<unknown>, b: Hit<unknown>): number {
 }
 
 /** Removes and yields the items of a set, including items that are added during the iteration. */
-function* drained(ids: Set<number>): Generator<number> {
+function* drain(ids: Set<number>): Generator<number> {
   for (const id of ids) {
     ids.delete(id);
     yield id;
@@ -377,9 +379,9 @@ export class IdSet {
     }
   }
 
-  #flip(id: number, added: number): void {
+  #flip(id: number, sizeChange: number): void {
     const block = Math.floor(id / BLOCK_IDS);
     this.#blocks.set(block, (this.#blocks.get(block) ?? 0) ^ 1 << id % BLOCK_IDS);
-    this.size += added;
+    this.size += sizeChange;
   }
 }

@@ -29,7 +29,7 @@ export class Candidate {
   #document: Document | undefined;
   #key: Bytes | undefined;
   /** The words of some fields by their stems. */
-  #stems: Map<TextField, Map<Bytes, Bytes[]>> | undefined;
+  #wordsByStem: Map<TextField, Map<Bytes, Bytes[]>> | undefined;
 
   constructor(index: SearchIndex, id: number) {
     this.index = index;
@@ -62,13 +62,15 @@ export class Candidate {
    */
   distance({ field, probe }: VectorTerm): number {
     const { tree, progress } = this.index;
-    let least = Infinity;
-    if (this.#document !== undefined && !this.#document.values[field.number]?.length) return least;
+    let minDistance = Infinity;
+    if (this.#document !== undefined && !this.#document.values[field.number]?.length) {
+      return minDistance;
+    }
     for (let at = 0; tree.seek(VECTORS, field.number, vectorName(this.id, at)); at++) {
-      least = Math.min(least, probe.distance(tree.cursor.leaf, tree.cursor.index));
+      minDistance = Math.min(minDistance, probe.distance(tree.cursor.leaf, tree.cursor.index));
       if (!progress.multiValued.includes(field.number)) break;
     }
-    return least;
+    return minDistance;
   }
 
   /**
@@ -76,8 +78,8 @@ export class Candidate {
    * others. The caller must test each word with `isWord`.
    */
   wordsFor({ pattern }: WordQuery, field: TextField): readonly (readonly Bytes[])[] {
-    const isFew = this.#comparisons < PASSES_MAX * this.document.length;
-    if (isFew || pattern.kind === "expanded") return this.#texts(field);
+    const prefersLinearPass = this.#comparisons < PASSES_MAX * this.document.length;
+    if (prefersLinearPass || pattern.kind === "expanded") return this.#texts(field);
     const { stem } = this.index;
     const byStem = this.#byStem(field);
     const stems = new Set([stem(pattern.term)]);
@@ -91,14 +93,14 @@ export class Candidate {
   }
 
   #byStem(field: TextField): ReadonlyMap<Bytes, readonly Bytes[]> {
-    const stems = this.#stems ??= new Map();
+    const stems = this.#wordsByStem ??= new Map();
     if (!stems.has(field)) {
       stems.set(field, Map.groupBy(this.#texts(field).flat(), (word) => this.index.stem(word)));
     }
     return stems.get(field);
   }
 
-  #count(comparisons: number): void {
+  #chargeComparisons(comparisons: number): void {
     this.#comparisons += comparisons;
     if (this.#comparisons <= COMPARISONS_MAX) return;
     fail(
@@ -109,14 +111,14 @@ export class Candidate {
 
   /** Whether a word of a field is one that the query asks for. */
   isWord(query: WordQuery, field: TextField, word: Bytes): boolean {
-    this.#count(1);
+    this.#chargeComparisons(1);
     const isStemmed = query.pattern.kind === "stemmed" && !field.flags.includes("NOSTEM");
     return selects(query.pattern, word, isStemmed ? this.index.stem : undefined);
   }
 
   /** Whether the document matches a query. Throws CommandError above COMPARISONS_MAX. */
   matches(query: Query): boolean {
-    this.#count(1);
+    this.#chargeComparisons(1);
     switch (query.kind) {
       case "all":
       case "optional":
@@ -147,7 +149,7 @@ export class Candidate {
     if (query.kind === "missing" || values === null) {
       return query.kind === "missing" && values === null;
     }
-    this.#count(values.length);
+    this.#chargeComparisons(values.length);
     if (query.kind === "tag") return (values as Bytes[]).some((tag) => selects(query.pattern, tag));
     const numbers = values as number[];
     if (query.kind === "range") return numbers.some((n) => n >= query.min && n <= query.max);
@@ -165,7 +167,8 @@ export class Candidate {
       if (field.type !== "TEXT" || field.flags.includes("NOINDEX")) continue;
       let gap = 0;
       for (const words of this.#texts(field)) {
-        const start = at += gap;
+        at += gap;
+        const start = at;
         for (const word of words) if (test(field, word, at++, start)) return true;
         gap = TEXT_GAP;
       }
@@ -177,19 +180,19 @@ export class Candidate {
     const fits = (part: readonly WordQuery[], field: TextField, word: Bytes) =>
       part.some((query) => query.fields.includes(field) && this.isWord(query, field, word));
     const isInOneText = slop === 0 && inOrder;
-    const searched = new Set(parts.flatMap((part) => part.flatMap(({ fields }) => fields)));
+    const searchedFields = new Set(parts.flatMap((part) => part.flatMap(({ fields }) => fields)));
     // For each part: with `inOrder`, the latest position at which a match of the parts up to this
     // one starts; otherwise the last position of the part.
     const latest = parts.map(() => -1);
     return this.someWord((field, word, at, textStart) => {
-      if (!searched.has(field)) return false;
-      let isEnd = false;
+      if (!searchedFields.has(field)) return false;
+      let mayEndPhrase = false;
       for (let part = parts.length - 1; part >= 0; part--) {
         if (!fits(parts[part], field, word)) continue;
         latest[part] = inOrder && part > 0 ? latest[part - 1] : at;
-        isEnd ||= !inOrder || part === parts.length - 1;
+        mayEndPhrase ||= !inOrder || part === parts.length - 1;
       }
-      if (!isEnd) return false;
+      if (!mayEndPhrase) return false;
       const start = inOrder ? latest[parts.length - 1] : latest.reduce((a, b) => Math.min(a, b));
       return start >= (isInOneText ? textStart : 0) && at - start + 1 - parts.length <= slop;
     });

@@ -43,19 +43,19 @@ interface Precedence {
 }
 
 /** The precedence of an operand by its first character, in dialect 1. */
-const FIRST_OPERANDS: Readonly<Record<string, number>> = { "~": 1, '"': 2, "-": 3, "@": 5 };
+const DIALECT_ONE_OPERANDS: Readonly<Record<string, number>> = { "~": 1, '"': 2, "-": 3, "@": 5 };
 
 /**
  * Dialect 1: `|` binds tightest, and a field applies to a whole union. A negation extends to the
  * next `-`, `~` or phrase.
  */
-const FIRST_DIALECT: Precedence = {
+const DIALECT_ONE: Precedence = {
   optional: 1,
   not: 3,
   field: 5,
   and: 6,
   or: 7,
-  ofOperand: (first) => FIRST_OPERANDS[first] ?? 4,
+  ofOperand: (first) => DIALECT_ONE_OPERANDS[first] ?? 4,
   joinsWords: true,
 };
 
@@ -146,25 +146,27 @@ class QueryParser {
   readonly #options: QueryOptions;
   readonly #reader: QueryReader;
   readonly #precedence: Precedence;
-  #terms = 0;
+  #termCount = 0;
   #parameterBytes = 0;
 
   constructor(index: SearchIndex, text: Bytes, options: QueryOptions) {
     this.#index = index;
     this.#options = options;
     this.#reader = new QueryReader(text, options.isDialectOne);
-    this.#precedence = options.isDialectOne ? FIRST_DIALECT : LATER_DIALECTS;
+    this.#precedence = options.isDialectOne ? DIALECT_ONE : LATER_DIALECTS;
   }
 
   parse(): Selection {
     const reader = this.#reader;
     const { fields = this.#index.definition.fields.filter(isSearchedText), slop, inOrder } =
       this.#options;
-    let query = reader.nextToken() === "" ? undefined : this.#expression(fields, 0, 0);
+    let query = reader.nextToken() === ""
+      ? undefined
+      : this.#expression(fields, /* depth */ 0, /* weakest */ 0);
     if (query?.kind === "and" && (slop !== undefined || inOrder)) {
       query = asPhrase(query, slop ?? Infinity, inOrder ?? false);
     }
-    const nearest = reader.accept("=>") ? this.#nearest() : undefined;
+    const nearest = reader.accept("=>") ? this.#knnClause() : undefined;
     if (reader.nextToken() !== "") throw reader.syntaxError();
     return { query: query ?? NOTHING, nearest };
   }
@@ -191,7 +193,9 @@ class QueryParser {
     const reader = this.#reader;
     if (depth > DEPTH_MAX) fail(`The query is nested more than ${DEPTH_MAX} deep`);
     reader.nextToken();
-    const kind = reader.accept("-") ? "not" : reader.accept("~") ? "optional" : undefined;
+    let kind: "not" | "optional" | undefined;
+    if (reader.accept("-")) kind = "not";
+    else if (reader.accept("~")) kind = "optional";
     if (kind !== undefined) {
       const part = this.#expression(fields, depth + 1, this.#precedence[kind]);
       return part && { kind, part };
@@ -210,7 +214,7 @@ class QueryParser {
     const reader = this.#reader;
     this.#countTerm();
     if (reader.accept("(")) {
-      const query = this.#expression(fields, depth + 1, 0);
+      const query = this.#expression(fields, depth + 1, /* weakest */ 0);
       reader.expect(")");
       return query;
     }
@@ -226,7 +230,7 @@ class QueryParser {
   }
 
   #countTerm(): void {
-    if (++this.#terms > TERMS_MAX) fail(`The query has more than ${TERMS_MAX} terms`);
+    if (++this.#termCount > TERMS_MAX) fail(`The query has more than ${TERMS_MAX} terms`);
   }
 
   /** Parses `@field…`. In nested field lists, only fields that are also in `outer` are searched. */
@@ -261,7 +265,7 @@ class QueryParser {
       return this.#tags(field);
     }
     reader.expect("[", `${shown(field.name)} is a ${field.type} field: write @name:[...]`);
-    if (field.type === "VECTOR") return this.#near(field);
+    if (field.type === "VECTOR") return this.#vectorRange(field);
     const values: Bytes[] = [];
     for (; !reader.accept("]"); reader.accept(",")) values.push(this.#value());
     return field.type === "GEO" ? geoQuery(field, values) : rangeQuery(field, values);
@@ -272,6 +276,7 @@ class QueryParser {
     const text = this.#reader.match(/\(\s*[^\t-\r ,;[\]{}|)]+/y) ?? this.#reader.require(VALUE);
     const [, prefix, name] = /^([(\s+-]*)\$(\w+)$/.exec(text) ?? [];
     const value = name === undefined ? text : prefix + this.#parameter(name);
+    // Remove the spaces after "(", and merge two signs into one, as in "-$x" with a negative x.
     return value.replace(/^\(\s+/, "(").replace(
       /^(\(?)([+-])([+-])/,
       (_, bracket, a, b) => bracket + (a === b ? "" : "-"),
@@ -309,12 +314,14 @@ class QueryParser {
       keepsCase ? make(text) : caseless(text, make);
     const wildcard = reader.match(WILDCARD);
     if (wildcard !== undefined) {
-      return [expand(normalTag(field, this.#named(wildcard) ?? wildcard), wildcardPattern)];
+      return [
+        expand(normalTag(field, this.#parameterNamedBy(wildcard) ?? wildcard), wildcardPattern),
+      ];
     }
     const isOpenLeft = reader.accept("*");
     const quoted = reader.match(QUOTED);
     const text = quoted ?? reader.require(TAG_TEXT);
-    const value = quoted === undefined ? this.#named(text) : undefined;
+    const value = quoted === undefined ? this.#parameterNamedBy(text) : undefined;
     const tag = normalTag(field, value === undefined ? withoutEscapes(text) : unescapeValue(value));
     const isOpenRight = reader.accept("*");
     if (!isOpenLeft && !isOpenRight) {
@@ -325,7 +332,7 @@ class QueryParser {
   }
 
   /** The value of the parameter that a text names; undefined if it names none. */
-  #named(text: Bytes): Bytes | undefined {
+  #parameterNamedBy(text: Bytes): Bytes | undefined {
     return /^\$\w+$/.test(text) ? this.#parameter(text.slice(1)) : undefined;
   }
 
@@ -336,32 +343,36 @@ class QueryParser {
     const exactly = (term: Bytes) => wordOf({ kind: "exact", term });
     const wildcard = reader.match(WILDCARD);
     if (wildcard !== undefined) {
-      return wordOf(caseless(foldCase(this.#named(wildcard) ?? wildcard), wildcardPattern));
+      return wordOf(
+        caseless(foldCase(this.#parameterNamedBy(wildcard) ?? wildcard), wildcardPattern),
+      );
     }
     const quoted = reader.match(QUOTED);
     if (quoted === "") {
-      for (const field of fields.length === 1 ? fields : []) requireFlag(field, "INDEXEMPTY", '""');
+      if (fields.length === 1) requireFlag(fields[0], "INDEXEMPTY", '""');
       return exactly("");
     }
     if (quoted !== undefined) {
       const parts = wordsOf(quoted, stopWords).map((word) => spellingsOf(word).map(exactly));
       parts.forEach(() => this.#countTerm());
-      const stop = this.#options.isDialectOne ? firstStopWord(quoted, stopWords) : undefined;
-      if (stop !== undefined) throw reader.unexpected(stop[0], quoted.length + 1 - stop.index);
+      const stopWord = this.#options.isDialectOne ? firstStopWord(quoted, stopWords) : undefined;
+      if (stopWord !== undefined) {
+        throw reader.unexpected(stopWord[0], quoted.length + 1 - stopWord.index);
+      }
       if (parts.length <= 1) return parts[0] && joined("or", parts[0]);
       return { kind: "phrase", parts, slop: 0, inOrder: true };
     }
-    const marks = reader.match(/%{1,3}/y);
-    const isOpenLeft = marks === undefined && reader.accept("*");
+    const fuzzyMarks = reader.match(/%{1,3}/y);
+    const isOpenLeft = fuzzyMarks === undefined && reader.accept("*");
     const name = reader.match(PARAMETER);
     const word = foldCase(
       name === undefined
         ? withoutEscapes(reader.match(NUMBER_WORD) ?? reader.require(WORD))
         : unescapeValue(this.#parameter(name)),
     );
-    if (marks !== undefined) {
-      reader.expect(marks);
-      return wordOf(caseless(word, (each) => fuzzyPattern(each, marks.length)));
+    if (fuzzyMarks !== undefined) {
+      reader.expect(fuzzyMarks);
+      return wordOf(caseless(word, (each) => fuzzyPattern(each, fuzzyMarks.length)));
     }
     const isOpenRight = reader.acceptAdjacent("*");
     // An apostrophe directly after a word does not begin a phrase.
@@ -390,7 +401,7 @@ class QueryParser {
   }
 
   /** `VECTOR_RANGE radius $vector]` */
-  #near(field: VectorField): Query {
+  #vectorRange(field: VectorField): Query {
     this.#reader.require(/VECTOR_RANGE\b/iy);
     const radius = numberIn("VECTOR_RANGE", this.#value());
     const probe = this.#probe(field);
@@ -399,7 +410,7 @@ class QueryParser {
   }
 
   /** `[KNN count @field $vector [option value …]]` */
-  #nearest(): Selection["nearest"] {
+  #knnClause(): Selection["nearest"] {
     const reader = this.#reader;
     reader.require(/\[\s*KNN\b/iy);
     const count = numberIn("KNN", this.#value());

@@ -35,14 +35,14 @@ export function wildcardPattern(text: Bytes): TermPattern {
   // A question mark matches one character, so each character must be a single UTF-16 code unit.
   // Replace surrogate pairs by unpaired surrogates: a distinct one for each such character in the
   // pattern, and a shared one for all others.
-  const named = [...new Set(utf8Decode(glob).match(TWO_UNITS))];
-  const inUnits = (bytes: Bytes) =>
+  const patternCharacters = [...new Set(utf8Decode(glob).match(TWO_UNITS))];
+  const toSingleUnits = (bytes: Bytes) =>
     utf8Decode(bytes).replace(
       TWO_UNITS,
-      (found) => String.fromCharCode(0xd801 + named.indexOf(found)),
+      (found) => String.fromCharCode(0xd801 + patternCharacters.indexOf(found)),
     );
-  const decoded = inUnits(glob);
-  const test = (term: Bytes) => globMatches(decoded, isAscii(term) ? term : inUnits(term));
+  const decoded = toSingleUnits(glob);
+  const test = (term: Bytes) => globMatches(decoded, isAscii(term) ? term : toSingleUnits(term));
   return { kind: "expanded", prefix, test };
 }
 
@@ -68,9 +68,9 @@ export function spellingsOf(term: Bytes): Bytes[] {
 export function caseless(text: Bytes, make: (text: Bytes) => TermPattern): TermPattern {
   if (!SIGMA.test(text)) return make(text);
   const pattern = make(withPlainSigma(text));
-  const start = pattern.kind === "expanded" ? pattern.prefix : pattern.term;
+  const patternPrefix = pattern.kind === "expanded" ? pattern.prefix : pattern.term;
   // Before a Greek letter, sigma has one form.
-  const [prefix] = start.split(/\xcf\x83(?![\xce\xcf])/, 1);
+  const [prefix] = patternPrefix.split(/\xcf\x83(?![\xce\xcf])/, 1);
   return { kind: "expanded", prefix, test: (term) => selects(pattern, withPlainSigma(term)) };
 }
 
@@ -96,7 +96,8 @@ export function fuzzyPattern(
     if (surplus > max || (!isPrefix && -surplus > max)) return false;
     while (i < a.length && a[i] === b[j]) [i, j] = [i + 1, j + 1];
     if (i === a.length || j === b.length) return true;
-    if (max-- === 0) return false;
+    if (max === 0) return false;
+    max--;
     const isSwapped = transposes && a[i] === b[j + 1] && a[i + 1] === b[j];
     return isWithin(b, max, i + 1, j + 1) || isWithin(b, max, i + 1, j) ||
       isWithin(b, max, i, j + 1) || (isSwapped && isWithin(b, max, i + 2, j + 2));

@@ -53,7 +53,7 @@ export function* planOf(index: SearchIndex, query: Query, pacer: Pacer): Task<Pl
     return plans;
   }
   /** `isUnique`: no document has more than one entry in a source. */
-  const scanning = (
+  const scanPlan = (
     sources: readonly IdSource[],
     { isExact = true, isUnique = false } = {},
   ): Plan => {
@@ -66,11 +66,11 @@ export function* planOf(index: SearchIndex, query: Query, pacer: Pacer): Task<Pl
   switch (query.kind) {
     case "all":
     case "optional":
-      return scanning([{ range: ALL_DOCUMENTS }], { isUnique: true });
+      return scanPlan([{ range: ALL_DOCUMENTS }], { isUnique: true });
     case "not":
     case "missing":
     case "keys":
-      return scanning([{ range: ALL_DOCUMENTS }], { isExact: false });
+      return scanPlan([{ range: ALL_DOCUMENTS }], { isExact: false });
     case "weighted":
     case "constant":
       return yield* planOf(index, query.part, pacer);
@@ -93,26 +93,30 @@ export function* planOf(index: SearchIndex, query: Query, pacer: Pacer): Task<Pl
       };
     }
     case "word":
-      return scanning(query.fields.flatMap((field) => termSources(field, query.pattern)));
+      return scanPlan(query.fields.flatMap((field) => termSources(field, query.pattern)));
     case "tag": {
       const isUnique = query.pattern.kind === "exact";
-      return scanning(termSources(query.field, query.pattern), { isUnique });
+      return scanPlan(termSources(query.field, query.pattern), { isUnique });
     }
     case "range": {
-      const ranges = query.min > query.max ? [] : [numbers(query.field, query.min, query.max)];
+      const ranges = query.min > query.max
+        ? []
+        : [numberRangeSource(query.field, query.min, query.max)];
       const isUnique = !index.progress.multiValued.includes(query.field.number);
-      return scanning(ranges, { isUnique });
+      return scanPlan(ranges, { isUnique });
     }
     case "geo": {
-      const ranges = spansOf(query.shape).map(({ from, to }) => numbers(query.field, from, to));
-      return scanning(ranges, { isExact: false });
+      const ranges = spansOf(query.shape).map(({ from, to }) =>
+        numberRangeSource(query.field, from, to)
+      );
+      return scanPlan(ranges, { isExact: false });
     }
     case "near":
-      return scanning([{ near: query }]);
+      return scanPlan([{ near: query }]);
   }
 }
 
-function numbers(field: Field, min: number, max: number): IdSource {
+function numberRangeSource(field: Field, min: number, max: number): IdSource {
   return { range: postings(termList(field), numberTerm(min), numberTerm(max)) };
 }
 

@@ -62,6 +62,7 @@ function allTags(select: (tag: number) => void): LeafVisitor {
 /** Iterates over the distinct terms in a range of postings. Each step is one seek. */
 export function* termsIn(tree: PagedValue, range: EntryRange): Generator<Bytes> {
   for (let { from } = range;;) {
+    // A visit of 0 leaves only returns the name of the first entry.
     const name = tree.visitLeaves({ ...range, from }, 0, () => {});
     if (name === undefined) return;
     const term = termOfPosting(name);
@@ -95,7 +96,7 @@ export function* scanNearest(scanner: Scanner, scan: NearestScan): Task<void> {
         if (distance <= distanceMax()) select(tag);
       }));
   }
-  let bounds = new Bounds(2 * scan.count + PROMISING_MIN);
+  let bounds = new CandidateBounds(2 * scan.count + PROMISING_MIN);
   let dueSize = BLOCK_PAIRS;
   const visit = probe.bounds(distanceMax, (tag, bound) => bounds.add(tag, bound));
   for (let from: Bytes | undefined = codes.from; from !== undefined;) {
@@ -113,17 +114,17 @@ export function* scanNearest(scanner: Scanner, scan: NearestScan): Task<void> {
 /** Passes on the tags whose bound is at most `limit`. Returns the rest within `distanceMax`. */
 function* takeUpTo(
   scanner: Scanner,
-  bounds: Bounds,
+  bounds: CandidateBounds,
   limit: number,
   distanceMax: () => number,
-): Task<Bounds> {
-  const others = new Bounds(bounds.count);
+): Task<CandidateBounds> {
+  const remaining = new CandidateBounds(bounds.count);
   for (const block of bounds.drain()) {
     for (let at = 0; at < block.length; at += 2) {
       const bound = block[at + 1];
       if (bound > distanceMax()) continue;
       if (bound > limit) {
-        others.add(block[at], bound);
+        remaining.add(block[at], bound);
         continue;
       }
       scanner.take(block[at], /* isStale */ true);
@@ -131,12 +132,12 @@ function* takeUpTo(
     }
     if (scanner.shouldYield(LEAF_STEPS)) yield* scanner.pause();
   }
-  return others;
+  return remaining;
 }
 
 /** How many vectors an approximate search reads early, in addition to twice the wanted count. */
 const PROMISING_MIN = 64;
-/** The number of pairs of a tag and a bound in one block of `Bounds`. */
+/** The number of pairs of a tag and a bound in one block of `CandidateBounds`. */
 const BLOCK_PAIRS = 2048;
 
 /**
@@ -144,14 +145,14 @@ const BLOCK_PAIRS = 2048;
  * of its distance, in 16 bytes. The candidates with the `count` lowest bounds are called promising,
  * and their vectors are read first.
  */
-class Bounds {
+class CandidateBounds {
   /** How many of the lowest bounds count as promising. */
   readonly count: number;
   size = 0;
   readonly #blocks: Float64Array[] = [];
-  /** The lowest bounds. All others are at least `#highest`. */
-  #lowest: number[] = [];
-  #highest = Infinity;
+  /** The lowest bounds. All others are at least `#threshold`. */
+  #lowestBounds: number[] = [];
+  #threshold = Infinity;
 
   constructor(count: number) {
     this.count = count;
@@ -163,7 +164,10 @@ class Bounds {
     const block = this.#blocks[this.#blocks.length - 1];
     block[at] = tag;
     block[at + 1] = bound;
-    if (bound < this.#highest && this.#lowest.push(bound) === 2 * this.count) this.#cut();
+    if (bound < this.#threshold) {
+      this.#lowestBounds.push(bound);
+      if (this.#lowestBounds.length === 2 * this.count) this.#trimLowestBounds();
+    }
   }
 
   /** Removes and yields the blocks, which have pairs of a tag and a bound. */
@@ -177,12 +181,12 @@ class Bounds {
 
   /** The `count`-th lowest bound; Infinity if there are fewer codes. */
   get promising(): number {
-    this.#cut();
-    return this.#highest;
+    this.#trimLowestBounds();
+    return this.#threshold;
   }
 
-  #cut(): void {
-    this.#lowest = [...Float64Array.from(this.#lowest).sort().subarray(0, this.count)];
-    this.#highest = this.#lowest[this.count - 1] ?? Infinity;
+  #trimLowestBounds(): void {
+    this.#lowestBounds = [...Float64Array.from(this.#lowestBounds).sort().subarray(0, this.count)];
+    this.#threshold = this.#lowestBounds[this.count - 1] ?? Infinity;
   }
 }

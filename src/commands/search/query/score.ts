@@ -25,7 +25,7 @@ const B = 0.75;
 /** BM25STD.TANH divides the score by this before it applies tanh. */
 const TANH_STRETCH = 4;
 /** The number of cached inverse document frequencies at which the cache is cleared. */
-const KNOWN_WORDS_MAX = 10_000;
+const IDF_CACHE_MAX = 10_000;
 
 /** Whether the matches of a query may have a score other than 0. */
 export function isScored(query: Query, name: ScorerName = "BM25STD"): boolean {
@@ -39,23 +39,23 @@ export function isScored(query: Query, name: ScorerName = "BM25STD"): boolean {
  */
 export class Scorer {
   /** For BM25STD.NORM: the highest BM25STD score among the matches. */
-  readonly #highest: number;
+  readonly #highestScore: number;
   readonly #name: ScorerName;
   /** Whether the scorer is BM25STD or one of its variants. */
   readonly #isStandard: boolean;
   readonly #index: SearchIndex;
-  readonly #documents: number;
+  readonly #documentCount: number;
   readonly #meanLength: number;
-  /** A cache of inverse document frequencies: see `#rarity`. */
-  readonly #rarities = new Map<Bytes, number>();
+  /** A cache of inverse document frequencies: see `#idf`. */
+  readonly #idfCache = new Map<Bytes, number>();
 
   constructor(index: SearchIndex, name: ScorerName = "BM25STD", highest = 0) {
     const { documents, words } = index.progress;
     this.#name = name;
     this.#isStandard = name.startsWith("BM25STD");
-    this.#highest = highest;
+    this.#highestScore = highest;
     this.#index = index;
-    this.#documents = documents;
+    this.#documentCount = documents;
     this.#meanLength = words / documents || 1;
   }
 
@@ -70,7 +70,7 @@ export class Scorer {
       case "BM25STD":
         return sum * score;
       case "BM25STD.NORM":
-        return this.#highest === 0 ? 0 : Math.min(1, sum * score / this.#highest);
+        return this.#highestScore === 0 ? 0 : Math.min(1, sum * score / this.#highestScore);
       case "BM25STD.TANH":
         return Math.tanh(sum * score / TANH_STRETCH);
       case "DISMAX":
@@ -86,16 +86,16 @@ export class Scorer {
 
   /** The sum over the words of the parts that the document matches. */
   #sum(candidate: Candidate, query: Query): number {
-    const over = (parts: readonly Query[]) =>
+    const sumOver = (parts: readonly Query[]) =>
       parts.reduce((sum, part) => sum + this.#sum(candidate, part), 0);
     switch (query.kind) {
       case "and":
-        return over(query.parts);
+        return sumOver(query.parts);
       case "phrase":
-        return over(query.parts.flat());
+        return sumOver(query.parts.flat());
       case "or": {
         const parts = query.parts.filter((part) => candidate.matches(part));
-        if (this.#name !== "DISMAX") return over(parts);
+        if (this.#name !== "DISMAX") return sumOver(parts);
         return parts.reduce((best, part) => Math.max(best, this.#sum(candidate, part)), 0);
       }
       case "optional":
@@ -105,9 +105,9 @@ export class Scorer {
       case "constant":
         return query.weight;
       case "word":
-        return this.#ofWord(candidate, query);
+        return this.#scoreWord(candidate, query);
       case "all":
-        return this.#isStandard ? 0 : this.#ofTerm(candidate, 1, 1);
+        return this.#isStandard ? 0 : this.#scoreTerm(candidate, /* frequency */ 1, /* idf */ 1);
       default:
         return 0;
     }
@@ -117,60 +117,60 @@ export class Scorer {
    * The score of one query word. A stem counts as an extra term, so the exact word scores higher
    * than its other inflections.
    */
-  #ofWord(candidate: Candidate, query: WordQuery): number {
+  #scoreWord(candidate: Candidate, query: WordQuery): number {
     const { pattern } = query;
     const isStemmed = pattern.kind === "stemmed";
     const frequencies = new Map<Bytes, number>();
-    let inflected = 0;
+    let inflectedFrequency = 0;
     for (const field of query.fields) {
       for (const words of candidate.wordsFor(query, field)) {
         for (const word of words) {
           if (!candidate.isWord(query, field, word)) continue;
           const isInflected = isStemmed && word !== pattern.stem && !field.flags.includes("NOSTEM");
-          if (isInflected) inflected += field.weight;
+          if (isInflected) inflectedFrequency += field.weight;
           if (isInflected && word !== pattern.term) continue;
           frequencies.set(word, (frequencies.get(word) ?? 0) + field.weight);
         }
       }
     }
-    let sum = isStemmed && inflected > 0
-      ? this.#ofTerm(candidate, inflected, this.#rarity(pattern.stem, /* isStem */ true))
+    let sum = isStemmed && inflectedFrequency > 0
+      ? this.#scoreTerm(candidate, inflectedFrequency, this.#idf(pattern.stem, /* isStem */ true))
       : 0;
     for (const [word, frequency] of frequencies) {
-      const score = this.#ofTerm(candidate, frequency, this.#rarity(word, /* isStem */ false));
+      const score = this.#scoreTerm(candidate, frequency, this.#idf(word, /* isStem */ false));
       sum = this.#name === "DISMAX" ? Math.max(sum, score) : sum + score;
     }
     return sum;
   }
 
-  #ofTerm({ document }: Candidate, frequency: number, rarity: number): number {
+  #scoreTerm({ document }: Candidate, frequency: number, idf: number): number {
     if (this.#isStandard) {
       const saturation = K1 * (1 - B + B * document.length / this.#meanLength);
-      return rarity * frequency * (K1 + 1) / (frequency + saturation);
+      return idf * frequency * (K1 + 1) / (frequency + saturation);
     }
     if (this.#name === "DISMAX") return frequency;
-    if (this.#name !== "BM25") return rarity * frequency;
+    if (this.#name !== "BM25") return idf * frequency;
     // The older formula ignores the length of the document, and has K1 in single precision.
-    return rarity * frequency / (frequency + Math.fround(K1) * (1 + this.#meanLength) / 2);
+    return idf * frequency / (frequency + Math.fround(K1) * (1 + this.#meanLength) / 2);
   }
 
   /** The inverse document frequency. A document counts once for each field that has the term. */
-  #rarity(term: Bytes, isStem: boolean): number {
-    const name = (isStem ? "+" : " ") + term;
-    let rarity = this.#rarities.get(name);
-    if (rarity !== undefined) return rarity;
+  #idf(term: Bytes, isStem: boolean): number {
+    const cacheKey = (isStem ? "+" : " ") + term;
+    let idf = this.#idfCache.get(cacheKey);
+    if (idf !== undefined) return idf;
     let count = 0;
     for (const field of this.#index.definition.fields) {
       if (field.type !== "TEXT") continue;
       count += this.#index.count(postings(isStem ? stemList(field) : termList(field), term));
     }
-    count = Math.min(count, this.#documents);
-    rarity = this.#isStandard
-      ? Math.log(1 + (this.#documents - count + 0.5) / (count + 0.5))
-      : Math.floor(Math.log2(1 + this.#documents / (count || 1)));
-    if (this.#rarities.size === KNOWN_WORDS_MAX) this.#rarities.clear();
-    this.#rarities.set(name, rarity);
-    return rarity;
+    count = Math.min(count, this.#documentCount);
+    idf = this.#isStandard
+      ? Math.log(1 + (this.#documentCount - count + 0.5) / (count + 0.5))
+      : Math.floor(Math.log2(1 + this.#documentCount / (count || 1)));
+    if (this.#idfCache.size === IDF_CACHE_MAX) this.#idfCache.clear();
+    this.#idfCache.set(cacheKey, idf);
+    return idf;
   }
 }
 
@@ -190,7 +190,7 @@ function highestFrequency(candidate: Candidate): number {
 /** The square root of the sum of the squared minimum distances between consecutive query words. */
 function spreadOf(candidate: Candidate, query: Query): number {
   let squares = 0;
-  let before: number[] = [];
+  let previousPositions: number[] = [];
   for (const part of partsOf(query)) {
     if (part.kind !== "word") continue;
     const positions: number[] = [];
@@ -199,14 +199,14 @@ function spreadOf(candidate: Candidate, query: Query): number {
       return false;
     });
     if (positions.length === 0) continue;
-    let least = before.length === 0 ? 0 : Infinity;
-    for (let a = 0, b = 0; a < before.length && b < positions.length;) {
-      least = Math.min(least, Math.abs(before[a] - positions[b]));
-      if (before[a] < positions[b]) a++;
+    let minDistance = previousPositions.length === 0 ? 0 : Infinity;
+    for (let a = 0, b = 0; a < previousPositions.length && b < positions.length;) {
+      minDistance = Math.min(minDistance, Math.abs(previousPositions[a] - positions[b]));
+      if (previousPositions[a] < positions[b]) a++;
       else b++;
     }
-    squares += least ** 2;
-    before = positions;
+    squares += minDistance ** 2;
+    previousPositions = positions;
   }
   return Math.floor(Math.sqrt(squares)) || 1;
 }

@@ -11,12 +11,12 @@ export class Top<T extends { readonly id: number }> {
   readonly #byId = new Map<number, T>();
   readonly #items: T[] = [];
   readonly #count: number;
-  readonly #kept: number;
+  readonly #capacity: number;
   readonly #compare: (a: T, b: T) => number;
 
   constructor(count: number, spare: number, compare: (a: T, b: T) => number) {
     this.#count = count;
-    this.#kept = count + spare;
+    this.#capacity = count + spare;
     this.#compare = compare;
   }
 
@@ -38,7 +38,7 @@ export class Top<T extends { readonly id: number }> {
     }
     items.splice(low, 0, item);
     this.#byId.set(item.id, item);
-    if (items.length <= this.#kept) return;
+    if (items.length <= this.#capacity) return;
     this.#byId.delete(items.pop()!.id);
     this.bound = items.at(-1);
   }

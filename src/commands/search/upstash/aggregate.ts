@@ -25,32 +25,32 @@ export function searchAggregate(
   argv: readonly Bytes[],
 ): Reply | Promise<Reply> {
   const what = "The argument with the aggregations";
-  const given = parseArgument(what, argv[3]);
-  return readIndexOr(null, local, argv[1], function* (outer, index) {
-    const regexes = new Regexes(outer);
+  const aggregationsJson = parseArgument(what, argv[3]);
+  return readIndexOr(null, local, argv[1], function* (taskContext, index) {
+    const regexes = new Regexes(taskContext);
     const { context } = regexes;
     const { query } = parseFilter(index, regexes, argv[2]);
-    const shared = { index, regexes, aggregations: 0, buckets: 0 };
+    const state = { index, regexes, aggregationCount: 0, bucketCount: 0 };
     const aggregations = parseAggregations(
-      shared,
-      new Members(what, given),
+      state,
+      new Members(what, aggregationsJson),
       /* isOutermost */ true,
     );
-    const all = new Bucket(aggregations);
+    const rootBucket = new Bucket(aggregations);
     for (const id of yield* matchingIds(context, index, { query })) {
       if (context.shouldYield(COST.medium)) yield;
       if (index.isClosed) throw new Outdated();
       const document = index.document(id);
       if (document === undefined) continue;
-      if (context.seesAll || context.isVisible(document.key)) yield* all.add(document);
+      if (context.seesAll || context.isVisible(document.key)) yield* rootBucket.add(document);
     }
-    return new MapReply(yield* all.entries());
+    return new MapReply(yield* rootBucket.entries());
   });
 }
 
-function parseAggregations(shared: Shared, members: Members, isOutermost: boolean): Named[] {
+function parseAggregations(state: Shared, members: Members, isOutermost: boolean): Named[] {
   return members.rest().map(([name, value]) => {
-    if (++shared.aggregations > AGGREGATIONS_MAX) {
+    if (++state.aggregationCount > AGGREGATIONS_MAX) {
       fail(`A command may have ${AGGREGATIONS_MAX} aggregations`);
     }
     const what = `Aggregation ${shown(name)}`;
@@ -60,15 +60,15 @@ function parseAggregations(shared: Shared, members: Members, isOutermost: boolea
     const grouping = GROUPINGS.get(operator);
     const parse = grouping ?? (operator === "$facet" ? facet : METRICS.get(operator));
     if (parse === undefined || others.length > 0) {
-      const known = [...METRICS.keys(), ...GROUPINGS.keys(), "$facet"];
-      fail(`${what} needs exactly one of the operators ${known.join(", ")}`);
+      const knownOperators = [...METRICS.keys(), ...GROUPINGS.keys(), "$facet"];
+      fail(`${what} needs exactly one of the operators ${knownOperators.join(", ")}`);
     }
     if (inner !== undefined && grouping === undefined) {
       fail(`${what} cannot have $aggs, as ${operator} has no buckets for them`);
     }
     if (operator === "$facet" && !isOutermost) fail(`${what} cannot use $facet within $aggs`);
-    const operand = new Operand(shared, new Members(what, options));
-    const nested = inner ? parseAggregations(shared, inner, /* isOutermost */ false) : [];
+    const operand = new Operand(state, new Members(what, options));
+    const nested = inner ? parseAggregations(state, inner, /* isOutermost */ false) : [];
     const aggregator = parse(operand, nested);
     operand.options.end();
     return { name, operator, aggregator };
@@ -105,16 +105,16 @@ function facet(operand: Operand): Aggregator {
     compareKeys(a.path, b.path);
 
   function* replyOf(node: FacetNode, level: number): Task<Reply> {
-    const all = yield* sorted([...node.children.values()], compare, context);
-    const kept = all.filter(({ count }) => count >= countMin).slice(0, size);
-    operand.returnBuckets(kept.length);
+    const sortedChildren = yield* sorted([...node.children.values()], compare, context);
+    const shownChildren = sortedChildren.filter(({ count }) => count >= countMin).slice(0, size);
+    operand.returnBuckets(shownChildren.length);
     const sum = (nodes: FacetNode[]) => nodes.reduce((total, { count }) => total + count, 0);
     const entries: [Bytes, Reply][] = level === 0
       ? [["path", path]]
       : [["path", node.path], ["docCount", node.count]];
-    entries.push(["sumOtherDocCount", sum(all) - sum(kept)]);
+    entries.push(["sumOtherDocCount", sum(sortedChildren) - sum(shownChildren)]);
     const children: Reply[] = [];
-    for (const child of kept) children.push(yield* replyOf(child, level + 1));
+    for (const child of shownChildren) children.push(yield* replyOf(child, level + 1));
     if (level === 0 || children.length > 0) entries.push(["children", children]);
     if (context.shouldYield(COST.small)) yield;
     return new MapReply(entries);
@@ -122,10 +122,10 @@ function facet(operand: Operand): Aggregator {
 
   return () => {
     const root = new FacetNode(base);
-    let added = 0;
+    let documentOrdinal = 0;
     return {
       *add(document) {
-        added++;
+        documentOrdinal++;
         for (const value of operand.valuesOf(document) as readonly Bytes[]) {
           if (!value.startsWith(base + "/")) continue;
           let node = root;
@@ -136,13 +136,13 @@ function facet(operand: Operand): Aggregator {
               node.children.set(name, new FacetNode(`${node.path}/${name}`));
             }
             node = node.children.get(name)!;
-            if (node.counted !== added) node.count++;
-            node.counted = added;
+            if (node.counted !== documentOrdinal) node.count++;
+            node.counted = documentOrdinal;
           }
           if (context.shouldYield(depth)) yield;
         }
       },
-      reply: () => replyOf(root, 0),
+      reply: () => replyOf(root, /* level */ 0),
     };
   };
 }

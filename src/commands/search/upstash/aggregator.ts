@@ -45,9 +45,9 @@ export interface Shared {
   readonly index: SearchIndex;
   readonly regexes: Regexes;
   /** The number of aggregations parsed so far. */
-  aggregations: number;
+  aggregationCount: number;
   /** The number of buckets in the reply so far. */
-  buckets: number;
+  bucketCount: number;
 }
 
 /** The options of an operator, with its field. All methods throw CommandError. */
@@ -55,21 +55,21 @@ export class Operand {
   readonly options: Members;
   readonly regexes: Regexes;
   readonly context: TaskContext;
-  readonly #shared: Shared;
-  readonly #name: Bytes;
+  readonly #state: Shared;
+  readonly #fieldName: Bytes;
   #field: Field | undefined;
 
-  constructor(shared: Shared, options: Members) {
+  constructor(state: Shared, options: Members) {
     this.options = options;
-    this.regexes = shared.regexes;
-    this.context = shared.regexes.context;
-    this.#shared = shared;
-    this.#name = options.text("field") ?? options.missing("field");
+    this.regexes = state.regexes;
+    this.context = state.regexes.context;
+    this.#state = state;
+    this.#fieldName = options.text("field") ?? options.missing("field");
   }
 
   /** Checks the type of the field. Call it before anything that uses the field. */
   ofTypes(types: readonly string[]): this {
-    this.#field = fieldFor(this.options.what, this.#shared.index, this.#name, types);
+    this.#field = fieldFor(this.options.what, this.#state.index, this.#fieldName, types);
     return this;
   }
 
@@ -108,8 +108,8 @@ export class Operand {
 
   /** Counts buckets of the reply. */
   returnBuckets(count: number): void {
-    this.#shared.buckets += count;
-    if (this.#shared.buckets <= BUCKETS_MAX) return;
+    this.#state.bucketCount += count;
+    if (this.#state.bucketCount <= BUCKETS_MAX) return;
     fail(
       `The aggregations have more than ${BUCKETS_MAX} buckets: use a larger interval, a smaller ` +
         "size or a narrower filter",

@@ -37,7 +37,6 @@ class Buckets<Key extends Scalar> {
     this.#inner = inner;
   }
 
-  /** Creates the bucket if necessary. */
   at(key: Key): Bucket {
     let bucket = this.byKey.get(key);
     if (bucket !== undefined) return bucket;
@@ -53,11 +52,11 @@ class Buckets<Key extends Scalar> {
     values: readonly Scalar[],
     keysOf: (value: Scalar) => readonly Key[],
   ): Task<void> {
-    const seen = new Set<Key>();
+    const addedKeys = new Set<Key>();
     for (const value of values) {
       for (const key of keysOf(value)) {
-        if (!seen.has(key)) yield* this.at(key).add(document);
-        seen.add(key);
+        if (!addedKeys.has(key)) yield* this.at(key).add(document);
+        addedKeys.add(key);
       }
       if (this.#operand.context.shouldYield(COST.tiny)) yield;
     }
@@ -83,7 +82,7 @@ class Buckets<Key extends Scalar> {
 }
 
 /** A value of the field under a name. A date or boolean is also given as a string. */
-function described({ field: { valueType } }: Operand, name: Bytes, value: Scalar): Entries {
+function valueEntries({ field: { valueType } }: Operand, name: Bytes, value: Scalar): Entries {
   if (typeof value === "string") return [[name, value]];
   const entries: Entries = [[name, numberReply(value)]];
   let text: Bytes | undefined;
@@ -99,17 +98,17 @@ function terms(operand: Operand, inner: readonly Named[]): Aggregator {
   const countMin = options.integer("minDocCount", 1) ?? 1;
   // The counts are exact, so there is no accuracy to tune.
   options.integer("segmentSize", 1);
-  const error: Entries = [["docCountErrorUpperBound", 0]];
-  const bucketError = options.boolean("showTermDocCountError") ? error : [];
+  const errorBound: Entries = [["docCountErrorUpperBound", 0]];
+  const bucketErrorBound = options.boolean("showTermDocCountError") ? errorBound : [];
   const includes = termTest(operand, "include");
   const excludes = termTest(operand, "exclude");
   const keysOf = (value: Scalar) => includes?.(value) === false || excludes?.(value) ? [] : [value];
   const metrics = inner.filter(({ operator }) => SINGLE_METRICS.has(operator));
   const [by, direction] = operand.order(["count", "key", ...metrics.map(({ name }) => name)]);
-  const metric = inner.findIndex(({ name }) => name === by);
+  const orderMetricIndex = inner.findIndex(({ name }) => name === by);
   const rankOf = (key: Scalar, { count, collectors }: Bucket) => {
     if (by === "count" || by === "key") return by === "key" ? key : count;
-    const value = collectors[metric].value!();
+    const value = collectors[orderMetricIndex].value!();
     // A bucket without a result comes last.
     return Number.isFinite(value) ? value : direction * Infinity;
   };
@@ -118,10 +117,10 @@ function terms(operand: Operand, inner: readonly Named[]): Aggregator {
     return {
       add: (document) => buckets.add(document, valuesOf(document), keysOf),
       *reply() {
-        let others = 0;
+        let otherDocCount = 0;
         const ranked: (readonly [rank: Scalar, key: Scalar])[] = [];
         for (const [key, bucket] of buckets.byKey) {
-          others += bucket.count;
+          otherDocCount += bucket.count;
           if (bucket.count >= countMin) ranked.push([rankOf(key, bucket), key]);
           if (context.shouldYield()) yield;
         }
@@ -132,10 +131,14 @@ function terms(operand: Operand, inner: readonly Named[]): Aggregator {
         );
         const keys = ordered.slice(0, size).map(([, key]) => key);
         const list = yield* buckets.reply(keys, (key, count) => {
-          others -= count;
-          return [...described(operand, "key", key), ["docCount", count], ...bucketError];
+          otherDocCount -= count;
+          return [...valueEntries(operand, "key", key), ["docCount", count], ...bucketErrorBound];
         });
-        return new MapReply([["buckets", list], ["sumOtherDocCount", others], ...error]);
+        return new MapReply([
+          ["buckets", list],
+          ["sumOtherDocCount", otherDocCount],
+          ...errorBound,
+        ]);
       },
     };
   };
@@ -165,16 +168,16 @@ function range(operand: Operand, inner: readonly Named[]): Aggregator {
     members.end();
     return { key, from, to };
   });
-  const all = ranges.map((_, at) => at);
+  const rangeIndexes = ranges.map((_, at) => at);
   const keysOf = (value: Scalar) =>
-    all.filter((at) => {
+    rangeIndexes.filter((at) => {
       const { from = -Infinity, to = Infinity } = ranges[at];
       return Number(value) >= from && Number(value) < to;
     });
   const headOf = (at: number, count: number): Entries => {
     const { key, from, to } = ranges[at];
     const bound = (name: Bytes, value?: number) =>
-      value === undefined ? [] : described(operand, name, value);
+      value === undefined ? [] : valueEntries(operand, name, value);
     return [["key", key], ["docCount", count], ...bound("from", from), ...bound("to", to)];
   };
   const nameOf = options.boolean("keyed") ? (at: number) => ranges[at].key : undefined;
@@ -183,7 +186,7 @@ function range(operand: Operand, inner: readonly Named[]): Aggregator {
     return {
       add: (document) => buckets.add(document, operand.valuesOf(document), keysOf),
       *reply() {
-        return new MapReply([["buckets", yield* buckets.reply(all, headOf, nameOf)]]);
+        return new MapReply([["buckets", yield* buckets.reply(rangeIndexes, headOf, nameOf)]]);
       },
     };
   };
@@ -203,13 +206,14 @@ function histogram(
   if (interval <= 0) throw options.invalid("interval", "above 0");
   const countMin = options.integer("minDocCount", 0) ?? 0;
   const [min, max] = boundsOf(operand, "hardBounds") ?? [-Infinity, Infinity];
-  const extended = boundsOf(operand, "extendedBounds") ?? [];
+  const extendedBounds = boundsOf(operand, "extendedBounds") ?? [];
+  // Adding 0 turns -0 into 0.
   const keyOf = (value: number) => Math.floor((value - offset) / interval) + 0;
   const keysOf = (value: Scalar) =>
     Number(value) >= min && Number(value) <= max ? [keyOf(Number(value))] : [];
   const startOf = (key: number) => key * interval + offset;
   const headOf = (key: number, count: number): Entries => [
-    ...described(operand, "key", startOf(key)),
+    ...valueEntries(operand, "key", startOf(key)),
     ["docCount", count],
   ];
   const nameOf = options.boolean("keyed") ? (key: number) => String(startOf(key)) : undefined;
@@ -224,7 +228,7 @@ function histogram(
           if (context.shouldYield()) yield;
         }
         if (countMin === 0) {
-          for (const bound of extended) keys.push(keyOf(Math.min(max, Math.max(min, bound))));
+          for (const bound of extendedBounds) keys.push(keyOf(Math.min(max, Math.max(min, bound))));
         }
         keys = yield* sorted(keys, compareKeys, context);
         if (countMin === 0 && keys.length > 0) {

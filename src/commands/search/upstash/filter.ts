@@ -31,16 +31,16 @@ type Bound = readonly [operator: Bytes, value: JsonValue];
 
 /** Throws CommandError. */
 export function parseFilter(index: SearchIndex, regexes: Regexes, text: Bytes): Filter {
-  let terms = 0;
-  const count = (more: number) => {
-    terms += more;
-    if (terms <= TERMS_MAX) return;
+  let termCount = 0;
+  const countTerms = (addedTerms: number) => {
+    termCount += addedTerms;
+    if (termCount <= TERMS_MAX) return;
     fail(`The filter has more than ${TERMS_MAX} terms`);
   };
-  const query = filterOf({ index, regexes, count }, parseArgument("The filter", text));
-  return query.kind === "constant" && ![...partsOf(query)].some(({ kind }) => kind === "word")
-    ? { query: query.part, score: query.weight }
-    : { query, score: undefined };
+  const query = filterOf({ index, regexes, countTerms }, parseArgument("The filter", text));
+  const isConstant = query.kind === "constant" &&
+    ![...partsOf(query)].some(({ kind }) => kind === "word");
+  return isConstant ? { query: query.part, score: query.weight } : { query, score: undefined };
 }
 
 function filterOf(context: FilterContext, value: JsonValue): Query {
@@ -67,7 +67,7 @@ function filterOf(context: FilterContext, value: JsonValue): Query {
     required.push(required.length === 0 ? preferred : { kind: "optional", part: preferred });
   }
   if (required.length === 0) {
-    context.count(1);
+    context.countTerms(1);
     // As in Upstash, $mustNot only removes the matches of other conditions.
     return excluded === undefined ? boosted(constant(ALL), boost) : NOTHING;
   }
@@ -98,7 +98,7 @@ function conditionOf(context: FilterContext, name: Bytes, value: JsonValue): Que
     else parts.push(operatorOf(context, name, operator, operand));
   }
   if (bounds.length > 0) {
-    context.count(1);
+    context.countTerms(1);
     const field = fieldFor(bounds[0][0], context.index, name, RANGE_TYPES);
     parts.push(constant(field.type === "TAG" ? tagRange(field, bounds) : range(field, bounds)));
   }
@@ -108,11 +108,16 @@ function conditionOf(context: FilterContext, name: Bytes, value: JsonValue): Que
 
 function operatorOf(context: FilterContext, name: Bytes, operator: Bytes, value: JsonValue): Query {
   const field = fieldFor("A filter", context.index, name, ALL_TYPES);
-  const text = () =>
+  const textConditions = () =>
     new TextConditions(context, fieldFor(operator, context.index, name, ["TEXT"]) as TextField);
   const anyEqual = (values: readonly JsonValue[]) => {
-    if (field.type === "TEXT") return joined("or", values.map((each) => text().equal(each)));
-    context.count(values.length);
+    if (field.type === "TEXT") {
+      return joined(
+        "or",
+        values.map((each) => textConditions().equal(each)),
+      );
+    }
+    context.countTerms(values.length);
     return constant(joined("or", values.map((each) => equal(field, each))));
   };
   switch (operator) {
@@ -121,13 +126,13 @@ function operatorOf(context: FilterContext, name: Bytes, operator: Bytes, value:
     case "$in":
       return Array.isArray(value) ? anyEqual(value) : fail("$in takes an array of values");
     case "$smart":
-      return field.type === "TEXT" ? text().smart(value) : anyEqual([value]);
+      return field.type === "TEXT" ? textConditions().smart(value) : anyEqual([value]);
     case "$phrase":
-      return text().phrase(value);
+      return textConditions().phrase(value);
     case "$fuzzy":
-      return text().fuzzy(value);
+      return textConditions().fuzzy(value);
     case "$regex":
-      return text().regex(value);
+      return textConditions().regex(value);
   }
   fail(
     `Unknown field operator: ${operator.slice(0, 128)}; use $eq, $in, $gt, $gte, $lt, $lte, ` +
@@ -161,8 +166,9 @@ function range(field: Field, bounds: readonly Bound[]): Query {
 function tagRange(field: TagField, bounds: readonly Bound[]): Query {
   const tests = bounds.map(([operator, value]) => {
     const bound = tagIn(field, value);
-    return (term: Bytes) =>
-      term === bound ? operator.endsWith("e") : term > bound === operator.startsWith("$g");
+    const isInclusive = operator.endsWith("e");
+    const isLowerBound = operator.startsWith("$g");
+    return (term: Bytes) => term === bound ? isInclusive : (term > bound) === isLowerBound;
   });
   const test = (term: Bytes) => tests.every((each) => each(term));
   return { kind: "tag", field, pattern: { kind: "expanded", prefix: "", test } };
@@ -182,8 +188,8 @@ export function numberIn(field: Field, value: JsonValue): number {
   const isInteger = type === "U64" || type === "I64";
   const number = typedNumber(isInteger ? "F64" : type, value, /* readsText */ true);
   if (number === undefined) {
-    const date = "a date such as 2025-01-31T12:00:00Z";
-    throw invalidValue(field, type === "DATE" ? date : type === "BOOL" ? "a boolean" : "a number");
+    if (type === "DATE") throw invalidValue(field, "a date such as 2025-01-31T12:00:00Z");
+    throw invalidValue(field, type === "BOOL" ? "a boolean" : "a number");
   }
   if (!isInteger || Math.abs(number) <= Number.MAX_SAFE_INTEGER) return number;
   throw invalidValue(field, "below 2^53: index larger integers as strings in a KEYWORD field");

@@ -23,25 +23,25 @@ export function parseArgument(what: string, text: Bytes): JsonValue {
 export class Members {
   /** Names the object in errors. */
   readonly what: Bytes;
-  readonly #left: Map<Bytes, JsonValue>;
+  readonly #unconsumed: Map<Bytes, JsonValue>;
 
   constructor(what: Bytes, value: JsonValue) {
     if (!(value instanceof JsonObject)) fail(`${what} must be a JSON object`);
     this.what = what;
-    this.#left = new Map(value.names.map((name, at) => [name, value.values[at]]));
+    this.#unconsumed = new Map(value.names.map((name, at) => [name, value.values[at]]));
   }
 
   /** Consumes a member; undefined if there is none. */
   take(name: Bytes): JsonValue | undefined {
-    const value = this.#left.get(name);
-    this.#left.delete(name);
+    const value = this.#unconsumed.get(name);
+    this.#unconsumed.delete(name);
     return value;
   }
 
   /** Consumes all remaining members. */
   rest(): [Bytes, JsonValue][] {
-    const rest = [...this.#left];
-    this.#left.clear();
+    const rest = [...this.#unconsumed];
+    this.#unconsumed.clear();
     return rest;
   }
 
@@ -96,7 +96,7 @@ export class Members {
 
   /** Throws if a member was not consumed. */
   end(): void {
-    for (const name of this.#left.keys()) {
+    for (const name of this.#unconsumed.keys()) {
       fail(`${this.what} has the unknown property ${shown(name)}`);
     }
   }

@@ -36,7 +36,7 @@ export function create(context: DataContext, argv: readonly Bytes[]): Reply {
     createIndex(context, definition);
     return 1;
   }
-  if (mayExist && essenceOf(existing) === essenceOf(definition)) return 0;
+  if (mayExist && comparableDefinition(existing) === comparableDefinition(definition)) return 0;
   const reason = mayExist ? " with another definition: drop it first" : "";
   fail(`Index ${quoted(argv[1], 128)} already exists${reason}`);
 }
@@ -45,7 +45,7 @@ export function create(context: DataContext, argv: readonly Bytes[]): Reply {
  * Serializes the parts of a definition that EXISTSOK compares, ignoring the order of prefixes and
  * fields.
  */
-function essenceOf({ on, prefixes, language, fields }: Definition): string {
+function comparableDefinition({ on, prefixes, language, fields }: Definition): string {
   const described = fields.map((field) => JSON.stringify(fieldReply(field)));
   return JSON.stringify([on, language, prefixes.toSorted(), described.sort()]);
 }
@@ -56,8 +56,10 @@ export function drop(context: DataContext, [, name]: readonly Bytes[]): Reply {
   const catalog = catalogOf(context);
   const index = catalog.find(db, name);
   if (index?.definition.name !== name) return 0;
-  const left = index.definition.aliases.map((alias) => ({ db, alias, target: name }));
-  if (left.length > 0) setDangling(context, [...catalog.danglingAliases, ...left]);
+  const orphanedAliases = index.definition.aliases.map((alias) => ({ db, alias, target: name }));
+  if (orphanedAliases.length > 0) {
+    setDangling(context, [...catalog.danglingAliases, ...orphanedAliases]);
+  }
   catalog.drop(index);
   return 1;
 }
@@ -77,12 +79,12 @@ export function addAlias(context: DataContext, argv: readonly Bytes[]): Reply {
   const { db } = context;
   const [, alias, target] = argv;
   const catalog = catalogOf(context);
-  const present = catalog.find(db, alias);
-  if (alias === target || present?.definition.name === alias) {
+  const currentIndex = catalog.find(db, alias);
+  if (alias === target || currentIndex?.definition.name === alias) {
     fail(`${shown(alias)} is the name of an index: choose another alias`);
   }
   const others = catalog.danglingAliases.filter((each) => each.db !== db || each.alias !== alias);
-  const existed = present !== undefined || others.length < catalog.danglingAliases.length;
+  const existed = currentIndex !== undefined || others.length < catalog.danglingAliases.length;
   if (catalog.find(db, target) !== undefined) ftAliasupdate(context, argv);
   else {
     setDangling(context, [...others, { db, alias, target }]);
@@ -92,9 +94,12 @@ export function addAlias(context: DataContext, argv: readonly Bytes[]): Reply {
 }
 
 function setDangling(context: DataContext, all: readonly DanglingAlias[]): void {
-  const aliases = all.filter(({ db }) => tenantOf(db) === context.tenantId);
-  const bytes = aliases.reduce((sum, { alias, target }) => sum + alias.length + target.length, 0);
-  if (aliases.length > DANGLING_ALIASES_MAX || bytes > DANGLING_BYTES_MAX) {
+  const tenantAliases = all.filter(({ db }) => tenantOf(db) === context.tenantId);
+  const bytes = tenantAliases.reduce(
+    (sum, { alias, target }) => sum + alias.length + target.length,
+    0,
+  );
+  if (tenantAliases.length > DANGLING_ALIASES_MAX || bytes > DANGLING_BYTES_MAX) {
     fail(
       `At most ${DANGLING_ALIASES_MAX} aliases, of ${DANGLING_BYTES_MAX} bytes together, may ` +
         "have no index: delete some with SEARCH.ALIASDEL",

@@ -13,10 +13,12 @@ import { numberReply } from "./read.ts";
 import { NUMERIC_TYPES, SCALAR_TYPES } from "./schema.ts";
 
 /** The default of the option `percents`. */
-const PERCENTS = [1, 5, 25, 50, 75, 95, 99];
+const DEFAULT_PERCENTS = [1, 5, 25, 50, 75, 95, 99];
 const PERCENTS_MAX = 100;
+/** The approximate memory of a number that is kept for the percentiles. */
+const NUMBER_BYTES = 24;
 
-/** A reducer of FT.AGGREGATE, on a property of the rows that `reducing` makes. */
+/** A reducer of FT.AGGREGATE, on a property of the rows that `reducingAggregator` makes. */
 function reducer(name: string, property: Bytes): () => Accumulator {
   return parseReducer(name, new Arguments([property]), () => property);
 }
@@ -35,7 +37,7 @@ type Reduced<Name extends keyof typeof REDUCERS> = Readonly<Record<Name, number>
 type Results = { readonly [name: string]: number | Results };
 
 /** Passes each value of a field to some reducers, and computes the results from theirs. */
-function reducing<Name extends keyof typeof REDUCERS>(
+function reducingAggregator<Name extends keyof typeof REDUCERS>(
   operand: Operand,
   names: readonly Name[],
   resultsOf: (reduced: Reduced<Name>) => Results,
@@ -80,9 +82,9 @@ function replyOf(results: Results): Reply {
   );
 }
 
-function single(name: keyof typeof REDUCERS, types = NUMERIC_TYPES): Metric {
+function singleValueMetric(name: keyof typeof REDUCERS, types = NUMERIC_TYPES): Metric {
   return (operand) =>
-    reducing(operand.ofTypes(types), [name], (reduced) => ({ value: reduced[name] }));
+    reducingAggregator(operand.ofTypes(types), [name], (reduced) => ({ value: reduced[name] }));
 }
 
 const STATS = ["count", "min", "max", "sum"] as const;
@@ -94,7 +96,7 @@ function stats({ count, min, max, sum }: Reduced<typeof STATS[number]>): Results
 function extendedStats(operand: Operand): Aggregator {
   const sigma = operand.options.number("sigma") ?? 2;
   const names = [...STATS, "squares", "deviation"] as const;
-  return reducing(operand.ofTypes(NUMERIC_TYPES), names, (reduced) => {
+  return reducingAggregator(operand.ofTypes(NUMERIC_TYPES), names, (reduced) => {
     const { count, sum, squares, deviation } = reduced;
     const sampling = count > 1 ? deviation : NaN;
     const variance = deviation ** 2 * (count - 1) / count;
@@ -127,7 +129,7 @@ function percentiles(operand: Operand): Aggregator {
   const valuesOf = operand.ofTypes(NUMERIC_TYPES).valuesWithMissing();
   const isKeyed = options.boolean("keyed") ?? true;
   const percents = options.list("percents", PERCENTS_MAX)?.map((each) => Number(numberOf(each))) ??
-    PERCENTS;
+    DEFAULT_PERCENTS;
   if (!percents.every((percent) => percent >= 0 && percent <= 100)) {
     throw options.invalid("percents", "numbers from 0 to 100");
   }
@@ -136,7 +138,7 @@ function percentiles(operand: Operand): Aggregator {
     return {
       *add(document) {
         const values = valuesOf(document) as readonly number[];
-        context.hold(24 * values.length);
+        context.hold(NUMBER_BYTES * values.length);
         for (const value of values) numbers.push(value);
         if (context.shouldYield(values.length)) yield;
       },
@@ -150,8 +152,14 @@ function percentiles(operand: Operand): Aggregator {
           return numberReply(below + (above - below) * (rank % 1));
         };
         const values = isKeyed
-          ? new MapReply(percents.map((at) => [at % 1 === 0 ? `${at}.0` : `${at}`, valueAt(at)]))
-          : percents.map((at) => new MapReply([["key", numberReply(at)], ["value", valueAt(at)]]));
+          ? new MapReply(
+            percents.map((
+              percentile,
+            ) => [percentile % 1 === 0 ? `${percentile}.0` : `${percentile}`, valueAt(percentile)]),
+          )
+          : percents.map((percentile) =>
+            new MapReply([["key", numberReply(percentile)], ["value", valueAt(percentile)]])
+          );
         return new MapReply([["values", values]]);
       },
     };
@@ -162,15 +170,15 @@ type Metric = (operand: Operand) => Aggregator;
 
 /** The metrics with one `value`, by which buckets can be ordered. */
 export const SINGLE_METRICS: ReadonlyMap<Bytes, Metric> = new Map([
-  ["$sum", single("sum")],
-  ["$min", single("min")],
-  ["$max", single("max")],
-  ["$count", single("count", SCALAR_TYPES)],
-  ["$cardinality", single("distinct", SCALAR_TYPES)],
+  ["$sum", singleValueMetric("sum")],
+  ["$min", singleValueMetric("min")],
+  ["$max", singleValueMetric("max")],
+  ["$count", singleValueMetric("count", SCALAR_TYPES)],
+  ["$cardinality", singleValueMetric("distinct", SCALAR_TYPES)],
   [
     "$avg",
     (operand) =>
-      reducing(operand.ofTypes(NUMERIC_TYPES), ["sum", "count"], ({ sum, count }) => ({
+      reducingAggregator(operand.ofTypes(NUMERIC_TYPES), ["sum", "count"], ({ sum, count }) => ({
         value: sum / count,
       })),
   ],
@@ -178,7 +186,7 @@ export const SINGLE_METRICS: ReadonlyMap<Bytes, Metric> = new Map([
 
 export const METRICS: ReadonlyMap<Bytes, Metric> = new Map([
   ...SINGLE_METRICS,
-  ["$stats", (operand) => reducing(operand.ofTypes(NUMERIC_TYPES), STATS, stats)],
+  ["$stats", (operand) => reducingAggregator(operand.ofTypes(NUMERIC_TYPES), STATS, stats)],
   ["$extendedStats", extendedStats],
   ["$percentiles", percentiles],
 ]);

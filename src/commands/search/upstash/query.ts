@@ -63,8 +63,8 @@ class QueryOptions {
 /** SEARCH.QUERY index filter [option …] */
 export function searchQuery(local: LocalContext, argv: readonly Bytes[]): Reply | Promise<Reply> {
   const options = new QueryOptions(new Arguments(argv, 3));
-  return readIndexOr(null, local, argv[1], function* (outer, index) {
-    const regexes = new Regexes(outer);
+  return readIndexOr(null, local, argv[1], function* (taskContext, index) {
+    const regexes = new Regexes(taskContext);
     const { context } = regexes;
     const filter = parseFilter(index, regexes, argv[2]);
     const { sort, scoreOf } = rankingOf(index, filter, options);
@@ -82,7 +82,7 @@ export function searchQuery(local: LocalContext, argv: readonly Bytes[]): Reply 
 
 /** SEARCH.COUNT index filter */
 export function searchCount(local: LocalContext, argv: readonly Bytes[]): Reply | Promise<Reply> {
-  return readIndexOr(-1, local, argv[1], function* (context, index) {
+  return readIndexOr(/* missing */ -1, local, argv[1], function* (context, index) {
     const regexes = new Regexes(context);
     const { query } = parseFilter(index, regexes, argv[2]);
     return yield* countMatches(regexes.context, index, query);
@@ -176,35 +176,35 @@ interface FieldValue {
 
 /** The SCOREFUNC option: it combines the relevance of a match with numbers in its fields. */
 class ScoreFunction {
-  readonly #values: FieldValue[] = [];
-  #combine = MODES.MULTIPLY;
-  #apply = MODES.MULTIPLY;
+  readonly #fieldValues: FieldValue[] = [];
+  #combineMode = MODES.MULTIPLY;
+  #scoreMode = MODES.MULTIPLY;
 
   /** Consumes the arguments after SCOREFUNC. Throws CommandError. */
   constructor(args: Arguments) {
     const number = (option: string) => args.number(option, -Number.MAX_VALUE, Number.MAX_VALUE);
     for (let last: FieldValue | undefined;;) {
       if (args.accept("SCOREMODE")) {
-        this.#apply = MODES[args.oneOf("SCOREMODE", ["MULTIPLY", "SUM", "REPLACE"] as const)];
+        this.#scoreMode = MODES[args.oneOf("SCOREMODE", ["MULTIPLY", "SUM", "REPLACE"] as const)];
       } else if (args.accept("COMBINEMODE")) {
-        this.#combine = MODES[args.oneOf("COMBINEMODE", ["MULTIPLY", "SUM"] as const)];
+        this.#combineMode = MODES[args.oneOf("COMBINEMODE", ["MULTIPLY", "SUM"] as const)];
       } else if (args.accept("FIELDVALUE")) {
         last = { name: args.text("FIELDVALUE"), modify: MODIFIERS.NONE, factor: 1, missing: 0 };
-        this.#values.push(last);
+        this.#fieldValues.push(last);
       } else if (last && args.accept("MODIFIER")) {
         last.modify = MODIFIERS[args.oneOf("MODIFIER", Object.keys(MODIFIERS))];
       } else if (last && args.accept("FACTOR")) last.factor = number("FACTOR");
       else if (last && args.accept("MISSING")) last.missing = number("MISSING");
       else break;
     }
-    if (this.#values.length === 0 || this.#values.length > SCORE_FIELDS_MAX) {
+    if (this.#fieldValues.length === 0 || this.#fieldValues.length > SCORE_FIELDS_MAX) {
       fail(`SCOREFUNC takes 1 to ${SCORE_FIELDS_MAX} FIELDVALUE options`);
     }
   }
 
   /** Returns the function for the documents of an index. Its results are finite. */
   on(index: SearchIndex): (document: Document, relevance: number) => number {
-    const parts = this.#values.map(({ name, modify, factor, missing }) => {
+    const parts = this.#fieldValues.map(({ name, modify, factor, missing }) => {
       const { number } = fieldFor("SCOREFUNC", index, name, NUMBER_TYPES);
       const fallback = Number.isFinite(modify(missing)) ? modify(missing) : missing;
       return ({ values }: Document) => {
@@ -213,8 +213,8 @@ class ScoreFunction {
       };
     });
     return (document, relevance) => {
-      const combined = parts.map((part) => part(document)).reduce(this.#combine);
-      return finite(this.#apply(relevance, combined) || 0);
+      const combined = parts.map((part) => part(document)).reduce(this.#combineMode);
+      return finite(this.#scoreMode(relevance, combined) || 0);
     };
   }
 }
@@ -225,7 +225,7 @@ const TAG_BYTES_MAX = 256;
 type Marker = (path: Bytes, value: JsonValue) => JsonValue;
 
 /** The words to mark in a text. */
-interface Marks {
+interface WordsToMark {
   /** The field that splits the text into words. */
   readonly field: TextField;
   readonly tests: ((word: Bytes) => boolean)[];
@@ -233,13 +233,13 @@ interface Marks {
 
 /** The HIGHLIGHT option. */
 class Highlight {
-  readonly #names: ReadonlySet<Bytes>;
+  readonly #fieldNames: ReadonlySet<Bytes>;
   readonly #tags: readonly [open: Bytes, close: Bytes];
 
   /** Consumes the arguments after HIGHLIGHT. Throws CommandError. */
   constructor(args: Arguments) {
     if (!args.accept("FIELDS")) fail("HIGHLIGHT must be followed by FIELDS");
-    this.#names = new Set(args.list("FIELDS", FIELDS_MAX));
+    this.#fieldNames = new Set(args.list("FIELDS", FIELDS_MAX));
     this.#tags = args.accept("TAGS") ? [args.text("TAGS"), args.text("TAGS")] : ["<em>", "</em>"];
     if (this.#tags.some(({ length }) => length > TAG_BYTES_MAX)) {
       fail(`Each of the TAGS may have ${TAG_BYTES_MAX} bytes`);
@@ -263,13 +263,13 @@ class Highlight {
         value.names.forEach((name, at) => copy.set(name, mark(prefix + name, value.values[at])));
         return copy;
       }
-      const found = marks.get(path);
-      if (found === undefined || typeof value !== "string" || !isUtf8(value)) return value;
+      const wordsToMark = marks.get(path);
+      if (wordsToMark === undefined || typeof value !== "string" || !isUtf8(value)) return value;
       // A text above the index's size limit was not indexed, even though its path equals the
       // field's. So it has no matches to mark.
       if (value.length > INDEXED_BYTES_MAX) return value;
-      return replaceTokens(found.field, value, (written, word) => {
-        if (!found.tests.some((test) => test(word))) return written;
+      return replaceTokens(wordsToMark.field, value, (written, word) => {
+        if (!wordsToMark.tests.some((test) => test(word))) return written;
         context.hold(open.length + close.length);
         return open + written + close;
       });
@@ -280,10 +280,10 @@ class Highlight {
   /**
    * Groups the words to mark by the path of the text, because several fields may index one path.
    */
-  #marksOf(index: SearchIndex, query: Query): Map<Bytes, Marks> {
+  #marksOf(index: SearchIndex, query: Query): Map<Bytes, WordsToMark> {
     const words = [...partsOf(query)].filter((part) => part.kind === "word");
-    const marks = new Map<Bytes, Marks>();
-    for (const name of this.#names) {
+    const marks = new Map<Bytes, WordsToMark>();
+    for (const name of this.#fieldNames) {
       const field = fieldFor("HIGHLIGHT", index, name, ["TEXT"]) as TextField;
       if (field.valueType === undefined) {
         fail(`HIGHLIGHT needs a field of SEARCH.CREATE, unlike ${shown(name)}`);

@@ -9,9 +9,9 @@ const PATTERNS_MAX = 32;
 /** The limit for the work on one key, in steps of at most about 1 µs. */
 const STEPS_MAX = 250_000;
 /** The number of terms at which a pattern's cache of results is cleared. */
-const KNOWN_TERMS_MAX = 4096;
+const CACHED_TERMS_MAX = 4096;
 /** The length of the longest term whose result is cached. */
-const KNOWN_BYTES_MAX = 64;
+const CACHED_TERM_BYTES_MAX = 64;
 
 /**
  * The regular expressions of one command. They do not backtrack, so the cost of a match is known in
@@ -21,13 +21,13 @@ export class Regexes {
   /** The context for the task to use. Its `shouldYield` includes the cost of matching. */
   readonly context: TaskContext;
   /** The cost of the matches since the last call of `shouldYield`. */
-  #steps = 0;
-  #count = 0;
+  #unreportedSteps = 0;
+  #patternCount = 0;
 
   constructor(context: TaskContext) {
     const shouldYield = (steps = 1) => {
-      steps += this.#steps;
-      this.#steps = 0;
+      steps += this.#unreportedSteps;
+      this.#unreportedSteps = 0;
       return context.shouldYield(steps);
     };
     this.context = { ...context, shouldYield };
@@ -35,7 +35,7 @@ export class Regexes {
 
   /** Returns a test of whether a whole term matches. This method and the test throw CommandError. */
   compile(source: Bytes, ignoresCase: boolean): (term: Bytes) => boolean {
-    if (source.length > PATTERN_BYTES_MAX || ++this.#count > PATTERNS_MAX) {
+    if (source.length > PATTERN_BYTES_MAX || ++this.#patternCount > PATTERNS_MAX) {
       fail(
         `A command may have ${PATTERNS_MAX} regular expressions of ${PATTERN_BYTES_MAX} bytes each`,
       );
@@ -51,20 +51,20 @@ export class Regexes {
       );
     }
     const stepsPerByte = 0.25 + statesOf(source) / 50;
-    const known = new Map<Bytes, boolean>();
+    const resultCache = new Map<Bytes, boolean>();
     return (term) => {
-      let matches = known.get(term);
+      let matches = resultCache.get(term);
       if (matches !== undefined) return matches;
-      this.#steps += 1 + term.length * stepsPerByte;
-      if (this.#steps > STEPS_MAX) {
+      this.#unreportedSteps += 1 + term.length * stepsPerByte;
+      if (this.#unreportedSteps > STEPS_MAX) {
         fail(
           `The regular expression ${shown(source)} takes too long for the text of one key: ` +
             "simplify it, or begin it with literal characters",
         );
       }
       matches = pattern.isIn(utf8Decode(term));
-      if (known.size === KNOWN_TERMS_MAX) known.clear();
-      if (term.length <= KNOWN_BYTES_MAX) known.set(term, matches);
+      if (resultCache.size === CACHED_TERMS_MAX) resultCache.clear();
+      if (term.length <= CACHED_TERM_BYTES_MAX) resultCache.set(term, matches);
       return matches;
     };
   }

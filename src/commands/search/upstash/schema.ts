@@ -75,11 +75,16 @@ function parseFields(schema: readonly Bytes[], on: Definition["on"]): Field[] {
     }
     const identifier = identifierOf(on, from ?? name);
     const base = { identifier, name, number: fields.length, valueType, from };
-    const given = [...flags].sort();
-    if (valueType === "TEXT") fields.push({ ...base, type: "TEXT", flags: given, weight: 1 });
+    const sortedFlags = [...flags].sort();
+    if (valueType === "TEXT") fields.push({ ...base, type: "TEXT", flags: sortedFlags, weight: 1 });
     else if (NUMERIC_TYPES.includes(valueType)) {
-      fields.push({ ...base, type: "NUMERIC", flags: given });
-    } else fields.push({ ...base, type: "TAG", flags: [...given, "CASESENSITIVE"], separator: "" });
+      fields.push({ ...base, type: "NUMERIC", flags: sortedFlags });
+    } else {fields.push({
+        ...base,
+        type: "TAG",
+        flags: [...sortedFlags, "CASESENSITIVE"],
+        separator: "",
+      });}
   }
   return fields;
 }
@@ -108,15 +113,17 @@ export function identifierOf(on: Definition["on"], name: Bytes): Bytes {
 
 /** The SEARCH.CREATE type of a field, or the equivalent for a field that FT.CREATE has defined. */
 export function typeOf({ valueType, type }: Field): string {
-  return valueType ?? (type === "TAG" ? "KEYWORD" : type === "NUMERIC" ? "F64" : type);
+  if (valueType !== undefined) return valueType;
+  if (type === "TAG") return "KEYWORD";
+  return type === "NUMERIC" ? "F64" : type;
 }
 
 /**
- * Returns a field, which must have one of `types`. `user` names the option or operator for the
+ * Returns a field, which must have one of `types`. `usedBy` names the option or operator for the
  * error. Throws CommandError.
  */
 export function fieldFor(
-  user: string,
+  usedBy: string,
   index: SearchIndex,
   name: Bytes,
   types: readonly string[],
@@ -127,7 +134,7 @@ export function fieldFor(
   }
   if (types.includes(typeOf(field))) return field;
   fail(
-    `${user} does not apply to the ${typeOf(field)} field ${shown(name)}, only to ` +
+    `${usedBy} does not apply to the ${typeOf(field)} field ${shown(name)}, only to ` +
       types.join(", "),
   );
 }

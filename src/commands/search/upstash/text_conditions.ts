@@ -29,7 +29,7 @@ export interface FilterContext {
   readonly index: SearchIndex;
   readonly regexes: Regexes;
   /** Counts terms for the limit. Throws CommandError. */
-  count(terms: number): void;
+  countTerms(terms: number): void;
 }
 
 /** A condition whose matches all score 1. */
@@ -59,13 +59,13 @@ export class TextConditions {
 
   /** A word, or several as a phrase. */
   equal(value: JsonValue): Query {
-    return this.#phrase(this.#words(value), 0);
+    return this.#phrase(this.#tokenize(value), /* slop */ 0);
   }
 
   phrase(value: JsonValue): Query {
     if (typeof value === "string") return this.equal(value);
     const options = new Members("$phrase", value);
-    const words = this.#words(options.text("value") ?? options.missing("value"));
+    const words = this.#tokenize(options.text("value") ?? options.missing("value"));
     const slop = options.integer("slop", 0);
     const isPrefix = options.boolean("prefix");
     options.end();
@@ -73,9 +73,11 @@ export class TextConditions {
   }
 
   fuzzy(value: JsonValue): Query {
-    if (typeof value === "string") return this.#allSimilar(this.#words(value), 1, {});
+    if (typeof value === "string") {
+      return this.#allSimilar(this.#tokenize(value), /* distance */ 1, {});
+    }
     const options = new Members("$fuzzy", value);
-    const words = this.#words(options.text("value") ?? options.missing("value"));
+    const words = this.#tokenize(options.text("value") ?? options.missing("value"));
     const distance = options.integer("distance", 0, 2) ?? 1;
     const transposes = options.boolean("transpositionCostOne");
     const isPrefix = options.boolean("prefix");
@@ -84,9 +86,9 @@ export class TextConditions {
   }
 
   regex(value: JsonValue): Query {
-    const source = this.#text(value);
+    const source = this.#requireString(value);
     const test = this.#context.regexes.compile(source, /* ignoresCase */ true);
-    return constant(this.#word({ kind: "expanded", prefix: literalPrefix(source), test }));
+    return constant(this.#wordQuery({ kind: "expanded", prefix: literalPrefix(source), test }));
   }
 
   /**
@@ -94,9 +96,9 @@ export class TextConditions {
    * text in quotes matches only as a phrase.
    */
   smart(value: JsonValue): Query {
-    const text = this.#text(value);
+    const text = this.#requireString(value);
     if (/^"[^]+"$/.test(text)) return this.equal(text.slice(1, -1));
-    const words = this.#words(text);
+    const words = this.#tokenize(text);
     if (words.length === 0) return NOTHING;
     const similar = words.map((word, at) =>
       this.#similar(word, word.length < FUZZY_BYTES_MIN ? 0 : 1, {
@@ -105,32 +107,32 @@ export class TextConditions {
     );
     const parts = words.map((word) => boosted(this.#exact(word), WORD_BOOST));
     if (words.length > 1) {
-      parts.push(boosted(this.#phrase(words, 0), PHRASE_BOOST));
+      parts.push(boosted(this.#phrase(words, /* slop */ 0), PHRASE_BOOST));
       parts.push(boosted(this.#phrase(words, NEAR_SLOP), NEAR_BOOST));
     }
     return joined("or", [...parts, constant(joined("and", similar))]);
   }
 
-  #text(value: JsonValue): Bytes {
+  #requireString(value: JsonValue): Bytes {
     if (typeof value === "string") return value;
     fail(`A value for the TEXT field ${shown(this.#field.name)} must be a string`);
   }
 
-  #words(value: JsonValue): Bytes[] {
-    const text = this.#text(value);
+  #tokenize(value: JsonValue): Bytes[] {
+    const text = this.#requireString(value);
     return this.#field.valueType === undefined
       ? wordsOf(text, this.#context.index.stopWords)
       : tokensOf(this.#field, text);
   }
 
-  #word(pattern: TermPattern): WordQuery {
-    this.#context.count(1);
+  #wordQuery(pattern: TermPattern): WordQuery {
+    this.#context.countTerms(1);
     return { kind: "word", fields: [this.#field], pattern };
   }
 
   #exact(term: Bytes): WordQuery {
     const { stem } = this.#context.index;
-    return this.#word(
+    return this.#wordQuery(
       this.#isStemmed ? { kind: "stemmed", term, stem: stem(term) } : { kind: "exact", term },
     );
   }
@@ -140,7 +142,7 @@ export class TextConditions {
     const parts = words.map((word) => [this.#exact(word)]);
     if (endsWithPrefix) {
       parts.at(-1)!.push(
-        this.#word(caseless(words.at(-1)!, (prefix) => ({ kind: "expanded", prefix }))),
+        this.#wordQuery(caseless(words.at(-1)!, (prefix) => ({ kind: "expanded", prefix }))),
       );
     }
     return parts.length === 1
@@ -156,13 +158,13 @@ export class TextConditions {
   /** The words that are similar, or whose stems are. */
   #similar(word: Bytes, distance: number, { transposes = true, isPrefix }: FuzzyOptions): Query {
     const { stem } = this.#context.index;
-    const written = caseless(
+    const wordPattern = caseless(
       word,
       (text) => fuzzyPattern(text, distance, { transposes, isPrefix }),
     );
-    if (!this.#isStemmed || isPrefix) return this.#word(written);
-    const stems = fuzzyPattern(stem(word), distance, { transposes });
-    const test = (term: Bytes) => selects(written, term) || selects(stems, stem(term));
-    return this.#word({ kind: "expanded", prefix: "", test });
+    if (!this.#isStemmed || isPrefix) return this.#wordQuery(wordPattern);
+    const stemPattern = fuzzyPattern(stem(word), distance, { transposes });
+    const test = (term: Bytes) => selects(wordPattern, term) || selects(stemPattern, stem(term));
+    return this.#wordQuery({ kind: "expanded", prefix: "", test });
   }
 }
