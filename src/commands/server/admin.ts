@@ -24,7 +24,7 @@ import { commandLogCommand, slowLogCommand } from "./slowlog.ts";
 import { time } from "./time.ts";
 import { wait, waitAof } from "./wait.ts";
 
-const NO_FILTER = err("a file has always all data: FUNCTION DUMP returns functions alone");
+const FILTER_UNSUPPORTED = err("a file has always all data: FUNCTION DUMP returns functions alone");
 const INVALID_PORT = err("Invalid master port");
 
 /** REPLICAOF host port | NO ONE: makes the whole cluster a replica of that server, or ends that. */
@@ -53,7 +53,9 @@ function sync({ client, node }: LocalContext): Reply {
 function replconf({ client, node }: LocalContext, argv: readonly Bytes[]): Reply {
   if (argv.length % 2 === 0) return SYNTAX_ERROR;
   for (let at = 1; at < argv.length; at += 2) {
-    if (optionName(argv[at]) === "rdb-filter-only" && argv[at + 1] !== "") return NO_FILTER;
+    if (optionName(argv[at]) === "rdb-filter-only" && argv[at + 1] !== "") {
+      return FILTER_UNSUPPORTED;
+    }
   }
   node.configureReplica(client, argv.slice(1));
   return OK;
@@ -68,7 +70,7 @@ const replicationCommands: readonly Command[] = [
   localCommand("replconf", -1, replconf, { noHttp: true }),
 ];
 
-const IS_SAVING = err("Background save already in progress");
+const SAVE_IN_PROGRESS = err("Background save already in progress");
 const NO_FAILOVER = err("FAILOVER requires connected replicas.");
 
 /** LOLWUT [VERSION version] [arguments]: all versions show the same text. */
@@ -86,6 +88,7 @@ function shutdown({ node }: LocalContext, argv: readonly Bytes[]): Reply | Promi
   const flags = new Set(argv.slice(1).map(optionName));
   for (const flag of flags) if (!SHUTDOWN_FLAGS.includes(flag)) return SYNTAX_ERROR;
   if (flags.has("nosave") && flags.has("save")) return SYNTAX_ERROR;
+  // Undefined if the request has neither SAVE nor NOSAVE.
   const saves = flags.has("save") || (flags.has("nosave") ? false : undefined);
   if (!flags.has("abort")) return node.shutdown(saves);
   return flags.size > 1 ? SYNTAX_ERROR : err("No shutdown in progress.");
@@ -120,7 +123,7 @@ function lastSave({ node }: LocalContext): Reply {
 
 /** SAVE: unlike in Redis, the node serves other clients meanwhile. */
 async function save({ node }: LocalContext): Promise<Reply> {
-  if (node.dumps.isSaving) return IS_SAVING;
+  if (node.dumps.isSaving) return SAVE_IN_PROGRESS;
   const failure = await node.dumps.save();
   return failure === undefined ? OK : err(`Cannot save the data: ${failure}`);
 }
@@ -130,7 +133,7 @@ function bgsave({ node }: LocalContext, argv: readonly Bytes[]): Reply {
   if (argv.length > 2 || (argv.length === 2 && optionName(argv[1]) !== "schedule")) {
     return SYNTAX_ERROR;
   }
-  if (node.dumps.isSaving) return IS_SAVING;
+  if (node.dumps.isSaving) return SAVE_IN_PROGRESS;
   void node.dumps.save();
   return new Status("Background saving started");
 }

@@ -13,13 +13,16 @@ import type { Command, RunnableCommand } from "../command.ts";
 import { localCommand, localContainer, type LocalRun, type Subcommand } from "../define_local.ts";
 import { globMatches } from "../glob.ts";
 import { helpReply } from "../help.ts";
-import { loadMetadata } from "../command_docs/metadata.ts";
+import { loadMetadata, statusesOf, toReply } from "../command_docs/metadata.ts";
 import type { Metadata } from "../command_docs/types.ts";
-import { statusesOf, toReply } from "../command_docs/metadata.ts";
 import { optionName } from "../parse.ts";
 
 /** All commands by name in lower case. */
 type Table = ReadonlyMap<string, Command>;
+
+// Positions in the `info` of a command's metadata.
+const INFO_FLAGS = 1;
+const INFO_CATEGORIES = 5;
 
 /** Defines the command COMMAND. `table` is called only when a subcommand runs. */
 export function introspectionCommands(table: () => Table): readonly Command[] {
@@ -77,7 +80,7 @@ function lookUp(table: Table, name: Bytes): Command | undefined {
 /** COMMAND; COMMAND INFO [command-name …] */
 function infoReply(table: Table, metadata: Metadata, argv: readonly Bytes[]): Reply {
   if (argv.length <= 2) return [...table.values()].map((command) => infoRow(metadata, command));
-  const rowOf = onceEach((command) => infoRow(metadata, command));
+  const rowOf = memoized((command) => infoRow(metadata, command));
   return argv.slice(2).map((name) => {
     const command = lookUp(table, name);
     return command === undefined ? null : rowOf(command);
@@ -85,11 +88,11 @@ function infoReply(table: Table, metadata: Metadata, argv: readonly Bytes[]): Re
 }
 
 /** Memoizes replies, because a request may repeat a name any number of times. */
-function onceEach(make: (command: Command) => Reply): (command: Command) => Reply {
-  const made = new Map<Command, Reply>();
+function memoized(make: (command: Command) => Reply): (command: Command) => Reply {
+  const replies = new Map<Command, Reply>();
   return (command) => {
-    if (!made.has(command)) made.set(command, make(command));
-    return made.get(command)!;
+    if (!replies.has(command)) replies.set(command, make(command));
+    return replies.get(command)!;
   };
 }
 
@@ -103,11 +106,11 @@ function infoRow(metadata: Metadata, command: Command): Reply {
 
 /** COMMAND DOCS [command-name …] */
 function docsReply(table: Table, metadata: Metadata, argv: readonly Bytes[]): Reply {
-  const wanted = argv.length === 2
+  const commands = argv.length === 2
     ? [...table.values()]
     : argv.slice(2).map((name) => lookUp(table, name)).filter((found) => found !== undefined);
-  const describe = onceEach((command) => docsOf(metadata, command));
-  return new MapReply(wanted.map((command) => [command.name, describe(command)]));
+  const describe = memoized((command) => docsOf(metadata, command));
+  return new MapReply(commands.map((command) => [command.name, describe(command)]));
 }
 
 function docsOf(metadata: Metadata, command: Command): Reply {
@@ -128,28 +131,30 @@ function keysReply(
   request: readonly Bytes[],
   withFlags: boolean,
 ): Reply {
-  const command = runnable(table, request);
+  const command = findRunnable(table, request);
   if (command === undefined) return err("Invalid command specified");
   // Cluster clients ask this to find the node for a command that they do not know.
   if (command.name === "idempotent" && request.length > 3 && !/^idempotent$/i.test(request[3])) {
     return keysReply(table, metadata, request.slice(3), withFlags);
   }
-  const known = metadata[command.name];
-  if (!mayHaveKeys(known)) return err("The command has no key arguments");
+  const commandMetadata = metadata[command.name];
+  if (!mayHaveKeys(commandMetadata)) return err("The command has no key arguments");
   const { arity } = command;
   if (arity > 0 ? request.length !== arity : request.length < -arity) {
     return err("Invalid number of arguments specified for command");
   }
-  const keys = findKeys(command, known, request);
+  const keys = findKeys(command, commandMetadata, request);
   if (keys.length === 0) {
-    const optional = statusesOf(known.info[1]).includes("no_mandatory_keys");
-    return optional ? [] : err("Invalid arguments specified for command");
+    const areKeysOptional = statusesOf(commandMetadata.info[INFO_FLAGS]).includes(
+      "no_mandatory_keys",
+    );
+    return areKeysOptional ? [] : err("Invalid arguments specified for command");
   }
   if (!withFlags) return keys.map(({ key }) => key);
   return keys.map(({ key, flags }) => [key, new SetReply(flags.map((flag) => new Status(flag)))]);
 }
 
-function runnable(table: Table, request: readonly Bytes[]): RunnableCommand | undefined {
+function findRunnable(table: Table, request: readonly Bytes[]): RunnableCommand | undefined {
   const command = table.get(request[0].toLowerCase());
   if (command?.path !== "container") return command;
   if (request.length === 1) return command.alone;
@@ -180,7 +185,8 @@ function parseFilter(
     case "module":
       return () => false;
     case "aclcat":
-      return (command) => statusesOf(metadata[command.name].info[5]).includes(`@${argument}`);
+      return (command) =>
+        statusesOf(metadata[command.name].info[INFO_CATEGORIES]).includes(`@${argument}`);
     case "pattern":
       return (command) => globMatches(argument, command.name);
     default:

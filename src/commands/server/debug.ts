@@ -177,18 +177,21 @@ function digestOf({ ops, db }: DataContext, value: DumpedValue): Bytes {
   };
   if (value.type === "string") add(value.value);
   else if (value.type === "list") value.items.forEach((item, at) => add(at, item));
-  else if (value.type === "set") { for (const member of value.items) add(member); }
-  else if (value.type === "zset") { for (const each of value.members) add(each.name, each.score); }
-  else if (value.type === "hash") {
+  else if (value.type === "set") {
+    for (const member of value.items) add(member);
+  } else if (value.type === "zset") {
+    for (const { name, score } of value.members) add(name, score);
+  } else if (value.type === "hash") {
     for (const { name, value: text, expireAtMs } of value.fields) add(name, text, expireAtMs);
   } else add(writeValue(value));
   return digest.text;
 }
 
 /** DEBUG OBJECT key. Addresses and the LRU clock are 0, as Balsa has neither. */
-function object(context: DataContext, argv: readonly Bytes[]): Reply {
+function debugObject(context: DataContext, argv: readonly Bytes[]): Reply {
   const record = context.findSilently(argv[2]);
   if (record === undefined) return NO_SUCH_KEY;
+  // The length does not include the type byte.
   const length = writeValue(valueOf(context, argv[2], record)).length - 1;
   const encoding = encodingOf(context, argv[2], record);
   return new Status(
@@ -210,23 +213,24 @@ function digestValue(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** DEBUG DIGEST: the digest of all keys in all databases. */
 function digest(context: DataContext): Reply {
-  const { db } = context;
-  const all = new Digest();
-  for (context.db of context.ops.databases(context.tenantId)) {
+  const selectedDb = context.db;
+  const totalDigest = new Digest();
+  for (const db of context.ops.databases(context.tenantId)) {
+    context.db = db;
     for (const key of context.ops.keys(context.db)) {
       const record = context.findSilently(key);
       if (record === undefined) continue;
       const expiry = record.expireAtMs === NO_EXPIRY ? "" : "!!expire!!";
       const value = digestOf(context, valueOf(context, key, record));
-      all.add(`${databaseNumber(context.db)} ${key.length} ${key}${value}${expiry}`);
+      totalDigest.add(`${databaseNumber(context.db)} ${key.length} ${key}${value}${expiry}`);
     }
   }
-  context.db = db;
-  return new Status(all.text);
+  context.db = selectedDb;
+  return new Status(totalDigest.text);
 }
 
-const ON_DATA: ReadonlyMap<string, DataCommand> = new Map([
-  ["object", readCommand("debug", 3, object, { keys: SUBCOMMAND_KEY })],
+const DATA_SUBCOMMANDS: ReadonlyMap<string, DataCommand> = new Map([
+  ["object", readCommand("debug", 3, debugObject, { keys: SUBCOMMAND_KEY })],
   ["digest", readCommand("debug", 2, digest)],
   [
     "digest-value",
@@ -236,7 +240,7 @@ const ON_DATA: ReadonlyMap<string, DataCommand> = new Map([
 
 /** Returns the data command for the subcommands of DEBUG that read data; undefined for others. */
 function debugOnData(argv: readonly Bytes[]): DataCommand | undefined {
-  const command = ON_DATA.get(optionName(argv[1]));
+  const command = DATA_SUBCOMMANDS.get(optionName(argv[1]));
   if (command === undefined) return undefined;
   return command.arity > 0 && argv.length !== command.arity ? undefined : command;
 }

@@ -12,13 +12,13 @@ import type { HotKeysMetric, HotKeysOptions } from "./hot_keys_view.ts";
 const IN_PROGRESS = err("hotkey tracking session already in progress");
 const NOT_STOPPED = err("hotkey tracking session in progress, stop tracking first");
 const NO_METRICS = err("METRICS parameter is required");
-const WRONG_NUMBER = err("METRICS count must be > 0 and <= 2");
-const TOO_FEW = err("METRICS count does not match number of metric types provided");
-const NONE_VALID = err("METRICS no valid metrics passed. Supported: CPU|NET");
+const BAD_METRIC_COUNT = err("METRICS count must be > 0 and <= 2");
+const TOO_FEW_METRICS = err("METRICS count does not match number of metric types provided");
+const NO_VALID_METRICS = err("METRICS no valid metrics passed. Supported: CPU|NET");
 const NO_SLOTS = err("SLOTS parameter cannot be used in non-cluster mode");
 
 /** The numeric options, with their maximum values and Redis's errors for invalid values. */
-const NUMBERS = new Map<string, readonly [keyof HotKeysOptions, number, ErrorReply]>([
+const NUMERIC_OPTIONS = new Map<string, readonly [keyof HotKeysOptions, number, ErrorReply]>([
   ["count", ["keysMax", 64, err("COUNT must be between 1 and 64")]],
   ["duration", ["durationS", 1_000_000, err("DURATION must be between 1 and 1000000")]],
   ["sample", ["ratio", 2 ** 31 - 1, err("SAMPLE ratio must be positive")]],
@@ -39,20 +39,20 @@ function start({ node }: LocalContext, argv: readonly Bytes[]): Reply {
 function parseOptions(argv: readonly Bytes[]): HotKeysOptions | ErrorReply {
   if (argv.length < 4 || optionName(argv[2]) !== "metrics") return NO_METRICS;
   const count = Number(parseInt64(argv[3]) ?? 0);
-  if (count < 1 || count > 2) return WRONG_NUMBER;
+  if (count < 1 || count > 2) return BAD_METRIC_COUNT;
   const args = argv.slice(4, 4 + count).map(optionName);
-  if (args.length < count) return TOO_FEW;
+  if (args.length < count) return TOO_FEW_METRICS;
   const metrics = args.filter((arg): arg is HotKeysMetric => arg === "cpu" || arg === "net");
-  if (metrics.length === 0) return NONE_VALID;
+  if (metrics.length === 0) return NO_VALID_METRICS;
   if (metrics.length === 2 && metrics[0] === metrics[1]) {
     return err(`METRICS ${metrics[0].toUpperCase()} defined more than once!`);
   }
   const options = { metrics, keysMax: 10, durationS: 0, ratio: 1 };
   for (const parser = new OptionParser(argv, 4 + count); !parser.isDone;) {
     if (parser.accept("slots", 1)) return NO_SLOTS;
-    const number = NUMBERS.get(parser.takeName());
-    if (number === undefined || parser.isDone) return SYNTAX_ERROR;
-    const [field, max, error] = number;
+    const numericOption = NUMERIC_OPTIONS.get(parser.takeName());
+    if (numericOption === undefined || parser.isDone) return SYNTAX_ERROR;
+    const [field, max, error] = numericOption;
     const value = parseInt64(parser.take());
     if (value === undefined || value < 1 || value > max) return error;
     Object.assign(options, { [field]: Number(value) });
@@ -79,12 +79,12 @@ function get({ node }: LocalContext): Reply {
     fields.push(["total-cpu-time-sys-ms", Math.floor(report.systemMs)]);
   }
   if (hasNet) fields.push(["total-net-bytes", report.totalBytes]);
-  if (hasCpu) fields.push(["by-cpu-time-us", flat(report.hottest.cpu)]);
-  if (hasNet) fields.push(["by-net-bytes", flat(report.hottest.net)]);
+  if (hasCpu) fields.push(["by-cpu-time-us", flatTotals(report.hottest.cpu)]);
+  if (hasNet) fields.push(["by-net-bytes", flatTotals(report.hottest.net)]);
   return [new MapReply(fields)];
 }
 
-function flat(keys: readonly (readonly [Bytes, number])[]): Reply {
+function flatTotals(keys: readonly (readonly [Bytes, number])[]): Reply {
   return keys.flatMap(([key, number]) => [key, Math.round(number)]);
 }
 

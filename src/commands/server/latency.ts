@@ -50,13 +50,17 @@ function nowSeconds(node: NodeView): number {
 
 /** LATENCY HISTOGRAM [command …] */
 function histogram({ node }: LocalContext, argv: readonly Bytes[]): Reply {
-  const all = node.latencies();
-  const wanted = argv.slice(2).map((name) => name.toLowerCase());
-  const names = wanted.length === 0 ? [...all.keys()] : wanted.flatMap((name) => {
-    return all.has(name) ? [name] : [...all.keys()].filter((each) => each.startsWith(`${name}|`));
-  });
+  const latencies = node.latencies();
+  const requestedNames = argv.slice(2).map((name) => name.toLowerCase());
+  const names = requestedNames.length === 0
+    ? [...latencies.keys()]
+    : requestedNames.flatMap((name) => {
+      return latencies.has(name)
+        ? [name]
+        : [...latencies.keys()].filter((each) => each.startsWith(`${name}|`));
+    });
   return new MapReply(names.map((name) => {
-    const { calls, upToUs } = all.get(name)!;
+    const { calls, upToUs } = latencies.get(name)!;
     return [
       name,
       new MapReply([["calls", calls], ["histogram_usec", new MapReply([...upToUs])]]),
@@ -96,7 +100,7 @@ export const latencyCommand = localContainer("latency", [
 const SECONDS_A_MINUTE = 60;
 const SECONDS_AN_HOUR = 3600;
 const SECONDS_A_DAY = 86_400;
-const RULE = "-".repeat(80);
+const DASHES = "-".repeat(80);
 
 /** The graph of an event for LATENCY GRAPH, as Redis draws it. */
 function latencyGraph(name: string, event: LatencyEvent, nowSeconds: number): string {
@@ -105,13 +109,13 @@ function latencyGraph(name: string, event: LatencyEvent, nowSeconds: number): st
   const low = minOf(durations);
   const points = event.samples.map(({ atSeconds, durationMs }) => ({
     value: durationMs,
-    label: ago(nowSeconds - atSeconds),
+    label: formatAge(nowSeconds - atSeconds),
   }));
-  return `${name} - high ${high} ms, low ${low} ms (all time high ${event.maxMs} ms)\n${RULE}\n` +
+  return `${name} - high ${high} ms, low ${low} ms (all time high ${event.maxMs} ms)\n${DASHES}\n` +
     sparkline(points);
 }
 
-function ago(seconds: number): string {
+function formatAge(seconds: number): string {
   if (seconds < SECONDS_A_MINUTE) return `${seconds}s`;
   if (seconds < SECONDS_AN_HOUR) return `${Math.trunc(seconds / SECONDS_A_MINUTE)}m`;
   if (seconds < SECONDS_A_DAY) return `${Math.trunc(seconds / SECONDS_AN_HOUR)}h`;
@@ -130,42 +134,46 @@ interface ReportSources {
 }
 
 /** Redis's text. */
-const OFF = "I'm sorry, Dave, I can't do that. Latency monitoring is disabled in this Redis " +
+const MONITOR_DISABLED =
+  "I'm sorry, Dave, I can't do that. Latency monitoring is disabled in this Redis " +
   'instance. You may use "CONFIG SET latency-monitor-threshold <milliseconds>." in order to ' +
   "enable it. If we weren't in a deep space mission I'd suggest to take a look at " +
   "https://redis.io/docs/latest/operate/oss_and_stack/management/optimization/latency-monitor.\n";
-const BEGIN = "Dave, I have observed latency spikes in this Redis instance. You don't mind " +
+const REPORT_INTRO =
+  "Dave, I have observed latency spikes in this Redis instance. You don't mind " +
   "talking about it, do you Dave?\n\n";
 
-const ELSEWHERE = "Slow commands are in SLOWLOG GET; times of fsync and of log entries are in " +
+const SEE_ALSO = "Slow commands are in SLOWLOG GET; times of fsync and of log entries are in " +
   "INFO raft and INFO persistence.";
 
 /** The report of LATENCY DOCTOR: how often each event occurred, and what may help. */
 function latencyReport(sources: ReportSources): string {
   const { events, thresholdMs, nowSeconds } = sources;
   if (events.size === 0) {
-    if (thresholdMs === 0) return OFF;
-    return `Dave, no latency spike was observed: nothing took ${thresholdMs} ms. ${ELSEWHERE}\n`;
+    if (thresholdMs === 0) return MONITOR_DISABLED;
+    return `Dave, no latency spike was observed: nothing took ${thresholdMs} ms. ${SEE_ALSO}\n`;
   }
   const lines = [...events].map(([name, event], at) =>
     `${at + 1}. ${name}: ${summary(event, nowSeconds)}\n`
   );
   const advice = [...events.keys()].flatMap((name) => ADVICE[name]?.(sources) ?? []);
-  const all = [...advice, ELSEWHERE].map((each) => `- ${each}\n`);
-  return `${BEGIN}${lines.join("")}\nI have a few advices for you:\n\n${all.join("")}`;
+  const adviceLines = [...advice, SEE_ALSO].map((each) => `- ${each}\n`);
+  return `${REPORT_INTRO}${lines.join("")}\nI have a few advices for you:\n\n${
+    adviceLines.join("")
+  }`;
 }
 
 function summary({ samples, maxMs }: LatencyEvent, nowSeconds: number): string {
   const durations = samples.map(({ durationMs }) => durationMs);
-  const averageMs = wholeMean(durations);
-  const deviationMs = wholeMean(durations.map((each) => Math.abs(averageMs - each)));
+  const averageMs = truncatedMean(durations);
+  const deviationMs = truncatedMean(durations.map((each) => Math.abs(averageMs - each)));
   const oldest = minOf(samples.map(({ atSeconds }) => atSeconds));
   const period = ((nowSeconds - oldest || 1) / samples.length).toFixed(2);
   return `${samples.length} latency spikes (average ${averageMs}ms, mean deviation ` +
     `${deviationMs}ms, period ${period} sec). Worst all time event ${maxMs}ms.`;
 }
 
-function wholeMean(values: readonly number[]): number {
+function truncatedMean(values: readonly number[]): number {
   return Math.trunc(values.reduce((sum, value) => sum + value, 0) / values.length);
 }
 

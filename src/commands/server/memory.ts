@@ -6,11 +6,12 @@ import { helpReply } from "../help.ts";
 import type { LocalContext } from "../local_context.ts";
 import { memoryUsage } from "../keys/object.ts";
 
-const DOCTOR = "Balsa keeps its data in SQLite on disk and has no memory detectors. What the " +
+const DOCTOR_TEXT =
+  "Balsa keeps its data in SQLite on disk and has no memory detectors. What the " +
   "process takes is in INFO memory.\n";
 
 /** Fields of MEMORY STATS in Redis's order, with the names of the same metrics in INFO. */
-const BEFORE_DATABASES: readonly (readonly [name: string, infoName: string])[] = [
+const LEADING_FIELDS: readonly (readonly [name: string, infoName: string])[] = [
   ["peak.allocated", "used_memory_peak"],
   ["total.allocated", "used_memory"],
   ["startup.allocated", "used_memory_startup"],
@@ -31,27 +32,27 @@ function stats({ node }: LocalContext): Reply {
   const info = new Map(lines.map((line) => line.split(":") as [string, string]));
   const metric = (name: string) => Number.parseFloat(info.get(name) ?? "0");
   const databases = [...info].filter(([name]) => /^db\d+$/.test(name));
-  let keys = 0;
-  for (const [, text] of databases) keys += Number(/^keys=(\d+)/.exec(text)?.[1]);
+  let keyCount = 0;
+  for (const [, text] of databases) keyCount += Number(/^keys=(\d+)/.exec(text)?.[1]);
   const [total, peak, resident] = ["used_memory", "used_memory_peak", "used_memory_rss"]
     .map(metric);
-  const net = total - metric("used_memory_startup");
+  const usedSinceStartup = total - metric("used_memory_startup");
   const data = metric("used_memory_dataset");
   const allocated = metric("allocator_allocated");
   const active = metric("allocator_active");
   return new MapReply([
-    ...BEFORE_DATABASES.map(([name, infoName]): [Bytes, Reply] => [name, metric(infoName)]),
+    ...LEADING_FIELDS.map(([name, infoName]): [Bytes, Reply] => [name, metric(infoName)]),
     ["functions.caches", 0],
     ["script.VMs", metric("used_memory_vm_total")],
-    ...databases.map(([name]): [Bytes, Reply] => [`db.${name.slice(2)}`, NO_TABLES]),
+    ...databases.map(([name]): [Bytes, Reply] => [`db.${name.slice(2)}`, ZERO_DATABASE_OVERHEAD]),
     ["overhead.db.hashtable.lut", 0],
     ["overhead.db.hashtable.rehashing", 0],
     ["overhead.total", metric("used_memory_overhead")],
     ["db.dict.rehashing.count", 0],
-    ["keys.count", keys],
-    ["keys.bytes-per-key", keys === 0 ? 0 : Math.floor(net / keys)],
+    ["keys.count", keyCount],
+    ["keys.bytes-per-key", keyCount === 0 ? 0 : Math.floor(usedSinceStartup / keyCount)],
     ["dataset.bytes", data],
-    ["dataset.percentage", ratio(100 * data, net)],
+    ["dataset.percentage", ratio(100 * data, usedSinceStartup)],
     ["peak.percentage", ratio(100 * total, peak)],
     ["allocator.allocated", allocated],
     ["allocator.active", active],
@@ -69,7 +70,7 @@ function stats({ node }: LocalContext): Reply {
   ]);
 }
 
-const NO_TABLES = new MapReply([
+const ZERO_DATABASE_OVERHEAD = new MapReply([
   ["overhead.hashtable.main", 0],
   ["overhead.hashtable.expires", 0],
 ]);
@@ -98,7 +99,7 @@ const HELP_LINES = [
 
 /** The command MEMORY. PURGE does nothing, as the runtime controls the allocator. */
 export const memoryCommand = localContainer("memory", [
-  ["doctor", 2, () => new VerbatimReply("txt", DOCTOR)],
+  ["doctor", 2, () => new VerbatimReply("txt", DOCTOR_TEXT)],
   ["malloc-stats", 2, mallocStats],
   ["purge", 2, () => OK],
   ["stats", 2, stats],

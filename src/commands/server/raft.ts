@@ -1,6 +1,5 @@
-import type { Bytes } from "../../base/bytes.ts";
+import { type Bytes, utf8Encode } from "../../base/bytes.ts";
 import { encodeRdbCopy } from "../rdb/copy_reply.ts";
-import { utf8Encode } from "../../base/bytes.ts";
 import { isWildcard } from "../../base/wildcard.ts";
 import {
   err,
@@ -47,8 +46,10 @@ function clusterInit({ node }: LocalContext): Reply {
  */
 async function clusterJoin({ node }: LocalContext, argv: readonly Bytes[]): Promise<Reply> {
   const addresses = argv.slice(2);
-  const wrong = addresses.find((address) => !isAddress(address));
-  if (wrong !== undefined) return errQuoting(`invalid node address '${quoted(wrong, 128)}'`);
+  const invalidAddress = addresses.find((address) => !isAddress(address));
+  if (invalidAddress !== undefined) {
+    return errQuoting(`invalid node address '${quoted(invalidAddress, 128)}'`);
+  }
   const answer = await node.cluster.join(addresses);
   return answer.ok ? OK : failureReply(answer);
 }
@@ -150,7 +151,7 @@ function nodeList({ node }: LocalContext): Reply {
  * For ID 0 the leader chooses one.
  */
 async function nodeAdd({ node }: LocalContext, argv: readonly Bytes[]): Promise<Reply> {
-  const id = parseId(argv[2], 0);
+  const id = parseId(argv[2], /* min */ 0);
   if (id === undefined) return INVALID_NODE_ID;
   const address = argv[3];
   if (!isAddress(address)) return errQuoting(`invalid node address '${quoted(address, 128)}'`);
@@ -168,11 +169,11 @@ async function nodeAdd({ node }: LocalContext, argv: readonly Bytes[]): Promise<
  */
 function nodeChange(kind: "promote" | "remove"): LocalRun {
   return (context, argv) => {
-    const id = parseId(argv[2], 1);
+    const id = parseId(argv[2], /* min */ 1);
     if (id === undefined) return INVALID_NODE_ID;
-    if (argv.length === 3) return carryOut(context, { kind, id });
+    if (argv.length === 3) return requestChange(context, { kind, id });
     if (argv.length > 4 || optionName(argv[3]) !== "force") return SYNTAX_ERROR;
-    return carryOut(context, { kind, id, force: true });
+    return requestChange(context, { kind, id, force: true });
   };
 }
 
@@ -181,10 +182,10 @@ function nodeChange(kind: "promote" | "remove"): LocalRun {
  */
 function transferLeader(context: LocalContext, argv: readonly Bytes[]): Reply | Promise<Reply> {
   if (argv.length > 2) return wrongArity("raft.transfer_leader");
-  const id = argv.length === 1 ? 0 : parseId(argv[1], 1);
+  const id = argv.length === 1 ? 0 : parseId(argv[1], /* min */ 1);
   if (id === undefined) return INVALID_NODE_ID;
   if (id !== 0 && context.node.cluster.status().leader === id) return OK;
-  return carryOut(context, { kind: "transfer", id });
+  return requestChange(context, { kind: "transfer", id });
 }
 
 /** RAFT.SNAPSHOT: takes a snapshot on this node and returns its log index. */
@@ -223,7 +224,7 @@ async function backup({ node }: LocalContext, argv: readonly Bytes[]): Promise<R
   );
 }
 
-async function carryOut({ node }: LocalContext, request: ClusterRequest): Promise<Reply> {
+async function requestChange({ node }: LocalContext, request: ClusterRequest): Promise<Reply> {
   const answer = await node.cluster.request(request);
   return answer.ok ? OK : failureReply(answer);
 }

@@ -12,11 +12,11 @@ const BAD_TYPE = err("type should be one of the following: slow, large-request, 
 /** SLOWLOG GET [count] */
 function get({ node }: LocalContext, argv: readonly Bytes[]): Reply {
   if (argv.length > 3) return unknownSubcommandOrArity("slowlog", argv[1]);
-  return latest(node.slowLog, argv[2] ?? COUNT_DEFAULT);
+  return latestEntriesReply(node.slowLog, argv[2] ?? COUNT_DEFAULT);
 }
 
 /** Returns this many of the latest entries; -1: all. */
-function latest(log: CommandLogView, countText: Bytes): Reply {
+function latestEntriesReply(log: CommandLogView, countText: Bytes): Reply {
   const count = parseOffset(countText);
   if (count === undefined || count < -1) return BAD_COUNT;
   const entries = count === -1 ? log.entries : log.entries.slice(0, count);
@@ -29,7 +29,7 @@ function reset(log: CommandLogView): Reply {
 }
 
 /** A subcommand of COMMANDLOG, whose last argument names the log. */
-function onLog(run: (log: CommandLogView, argv: readonly Bytes[]) => Reply): LocalRun {
+function withNamedLog(run: (log: CommandLogView, argv: readonly Bytes[]) => Reply): LocalRun {
   return ({ node }, argv) => {
     const type = optionName(argv[argv.length - 1]);
     if (type === "slow") return run(node.slowLog, argv);
@@ -81,8 +81,8 @@ const COMMAND_LOG_HELP_LINES = [
 
 /** The command COMMANDLOG of Valkey. */
 export const commandLogCommand = localContainer("commandlog", [
-  ["get", 4, onLog((log, argv) => latest(log, argv[2]))],
-  ["len", 3, onLog((log) => log.entries.length)],
-  ["reset", 3, onLog(reset)],
+  ["get", 4, withNamedLog((log, argv) => latestEntriesReply(log, argv[2]))],
+  ["len", 3, withNamedLog((log) => log.entries.length)],
+  ["reset", 3, withNamedLog(reset)],
   ["help", 2, () => helpReply("COMMANDLOG", COMMAND_LOG_HELP_LINES)],
 ]);

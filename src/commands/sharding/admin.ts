@@ -7,7 +7,7 @@ import { helpReply } from "../help.ts";
 import type { LocalContext } from "../local_context.ts";
 import type { Replacement } from "../shards_view.ts";
 
-const HELP = [
+const HELP_LINES = [
   "ADD <host:peer-port>",
   "    Add the empty cluster of that node as a shard without slots, or reconnect a shard.",
   "ADD <host:peer-port> REPLACE <shard-id> [<host:peer-port> REPLACE <shard-id> ...]",
@@ -24,19 +24,20 @@ const HELP = [
   "    Give all shards the users, functions and settings of this one.",
 ];
 
+/** RAFT.SHARD ADD host:peer-port [REPLACE shard-id [host:peer-port REPLACE shard-id …]] */
 async function add({ node }: LocalContext, [, , ...args]: readonly Bytes[]): Promise<Reply> {
   // The first token creates the key of ACL RESTTOKEN, which the new shard must inherit.
   const token = await node.acl.restToken("default", "");
   if (token instanceof ErrorReply) return token;
   const { shards } = node;
   if (args.length === 1) return shards.add(utf8Decode(args[0]));
-  const wanted: Replacement[] = [];
+  const replacements: Replacement[] = [];
   for (let at = 0; at < args.length; at += 3) {
     const [address, option, lost] = args.slice(at, at + 3);
     if (!lost || option.toLowerCase() !== "replace") return SYNTAX_ERROR;
-    wanted.push({ address: utf8Decode(address), lost });
+    replacements.push({ address: utf8Decode(address), lost });
   }
-  return shards.replace(wanted);
+  return shards.replace(replacements);
 }
 
 /** RAFT.SHARD: the steps of `balsa shard`. */
@@ -48,7 +49,7 @@ export const shardCommand: Command = {
     ["sizes", 3, ({ node }, argv) => node.shards.sizes(argv[2]), { inMulti: "refused" }],
     ["status", 2, async ({ node }) => utf8Encode(JSON.stringify(await node.shards.status()))],
     ["sync", 2, ({ node }) => node.shards.sync()],
-    ["help", 2, () => helpReply("RAFT.SHARD", HELP)],
+    ["help", 2, () => helpReply("RAFT.SHARD", HELP_LINES)],
   ]),
   since: SINCE.shards,
 };

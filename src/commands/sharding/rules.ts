@@ -39,7 +39,7 @@ const NO_SOURCE = err(
 );
 
 /** The commands that a sharded cluster rejects, by name or by prefix up to "." or "|". */
-const REFUSED: ReadonlyMap<string, ErrorReply> = new Map([
+const REFUSED_COMMANDS: ReadonlyMap<string, ErrorReply> = new Map([
   ["ft.", NO_SEARCH],
   ["search.", NO_SEARCH],
   [
@@ -80,15 +80,16 @@ const routers = new Map<string, Router>([
 export function routeOf(command: RunnableCommand, argv: readonly Bytes[]): Route {
   let router = routers.get(command.name);
   if (router === undefined) {
-    router = routerOf(command);
+    router = makeRouter(command);
     routers.set(command.name, router);
   }
   return router(argv);
 }
 
-function routerOf(command: RunnableCommand): Router {
+function makeRouter(command: RunnableCommand): Router {
   const { name, keys } = command;
-  const refusal = REFUSED.get(name) ?? REFUSED.get(name.replace(/([.|]).*/, "$1"));
+  const refusal = REFUSED_COMMANDS.get(name) ??
+    REFUSED_COMMANDS.get(name.replace(/([.|]).*/, "$1"));
   if (refusal !== undefined) return () => refusal;
   if (name === "debug") {
     return (argv) =>
@@ -100,8 +101,8 @@ function routerOf(command: RunnableCommand): Router {
   if (metadata === undefined || !mayHaveKeys(metadata)) {
     return (argv) => routeOfKeys(command.findKeys?.(argv) ?? []);
   }
-  const isFixed = !statusesOf(metadata.info[1]).includes("movablekeys");
-  if (isFixed && keys !== undefined && keys.first === keys.last) {
+  const hasFixedKeyPositions = !statusesOf(metadata.info[1]).includes("movablekeys");
+  if (hasFixedKeyPositions && keys !== undefined && keys.first === keys.last) {
     return (argv) => keys.first < argv.length ? keySlot(argv[keys.first]) : undefined;
   }
   const router: Router = (argv) =>
@@ -115,9 +116,9 @@ function patternRefusal(argv: readonly Bytes[]): ErrorReply | undefined {
     const option = optionName(argv[at]);
     if (option === "store") at++;
     if (option !== "by" && option !== "get") continue;
-    const [start, rest] = argv[++at].split("*", 2);
-    const isTagged = /^[^{]*\{[^}]+\}/.test(start) && keySlot(start) === keySlot(argv[1]);
-    if (rest === undefined || isTagged) continue;
+    const [beforeStar, afterStar] = argv[++at].split("*", 2);
+    const isTagged = /^[^{]*\{[^}]+\}/.test(beforeStar) && keySlot(beforeStar) === keySlot(argv[1]);
+    if (afterStar === undefined || isTagged) continue;
     return err(
       `${option.toUpperCase()} option of SORT denied in Cluster mode when keys formed by the ` +
         "pattern may be in different slots.",

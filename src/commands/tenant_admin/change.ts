@@ -23,7 +23,7 @@ type Step = (context: DataContext, tenant: TenantDefinition, args: readonly Byte
 /** The steps that change an existing tenant. */
 const STEPS: Readonly<Record<string, Step>> = { set, rotate, revoke, remove, replace };
 
-/** `TENANT_NAME step tenant word …`. `tenant` is a name, or `#` and an id. */
+/** `TENANT_NAME step tenant arg …`. `tenant` is a name, or `#` and an id. */
 export const CHANGE_TENANT: DataCommand = since(SINCE.tenants, {
   name: "tenant",
   arity: -3,
@@ -82,12 +82,12 @@ function rotate(
   [hash, ...options]: readonly Bytes[],
 ): Reply {
   const isReadOnly = options.includes("readonly");
-  const kept = tenant.credentials
+  const keptCredentials = tenant.credentials
     .filter((each) => options.includes("keep") || each.isReadOnly !== isReadOnly);
-  if (kept.length >= CREDENTIALS_MAX) {
+  if (keptCredentials.length >= CREDENTIALS_MAX) {
     return err(`A tenant has at most ${CREDENTIALS_MAX} passwords: revoke the old ones first`);
   }
-  return store(context, { ...tenant, credentials: [...kept, { hash, isReadOnly }] });
+  return store(context, { ...tenant, credentials: [...keptCredentials, { hash, isReadOnly }] });
 }
 
 /** `revoke tenant old|readonly`. Returns the number of revoked passwords. */

@@ -29,7 +29,7 @@ const SETTINGS = [
  */
 const LEVELS: readonly string[] = ["durability", "consistency", "pop-delivery"];
 /** The value of a level that means "inherit the cluster's value". */
-const OF_CLUSTER = "default";
+const INHERITED_LEVEL = "default";
 /** The maximum length of a value that a tenant gives a parameter by CONFIG SET. */
 const VALUE_BYTES_MAX = 256;
 /** The cap on a tenant's `slowlog-max-len`. */
@@ -42,12 +42,12 @@ const READABLE = new RegExp(
     "slowlog-.*|cluster-(enabled|preferred-endpoint-type)|availability-zone|min-replicas-.*)$",
 );
 
-const BY_NAME: ReadonlyMap<string | undefined, ConfigParameter> = new Map(
+const PARAMETERS_BY_NAME: ReadonlyMap<string | undefined, ConfigParameter> = new Map(
   CONFIG_PARAMETERS.flatMap((each) => [[each.name, each], [each.alias, each]]),
 );
 
 /** Whether each tenant has its own value. This includes those without effect for a tenant. */
-function isOfTenant(parameter: ConfigParameter): boolean {
+function isPerTenant(parameter: ConfigParameter): boolean {
   return SETTINGS.some((name) => name === parameter.name) || LEVELS.includes(parameter.name) ||
     ["save", "shutdown-on-sigterm"].includes(parameter.name) ||
     (ACCEPTED_PARAMETERS.includes(parameter) && !parameter.immutable);
@@ -55,17 +55,17 @@ function isOfTenant(parameter: ConfigParameter): boolean {
 
 /** A tenant's value of a parameter. It never depends on the default tenant's. */
 export function settingOf({ settings }: TenantDefinition, name: typeof SETTINGS[number]): Bytes {
-  return settings[name] ?? BY_NAME.get(name)!.value;
+  return settings[name] ?? PARAMETERS_BY_NAME.get(name)!.value;
 }
 
 /** A tenant's own levels by name, or "default" where it inherits the cluster's level. */
 export function levelsOf({ settings }: TenantDefinition): Record<string, Bytes> {
-  return Object.fromEntries(LEVELS.map((name) => [name, settings[name] ?? OF_CLUSTER]));
+  return Object.fromEntries(LEVELS.map((name) => [name, settings[name] ?? INHERITED_LEVEL]));
 }
 
 /** Whether a value makes a tenant follow the cluster's level again. */
 export function resetsLevel(name: Bytes, value: Bytes | undefined): boolean {
-  return LEVELS.includes(name) && value?.toLowerCase() === OF_CLUSTER;
+  return LEVELS.includes(name) && value?.toLowerCase() === INHERITED_LEVEL;
 }
 
 /** The number of entries that a tenant's slow log keeps. */
@@ -76,41 +76,41 @@ export function slowLogLength(tenant: TenantDefinition): number {
 /** What CONFIG GET shows a tenant in place of the cluster's `value`; undefined: nothing. */
 export function shownValue(
   tenant: TenantDefinition,
-  asked: Bytes,
+  requestedName: Bytes,
   value: Bytes,
 ): Bytes | undefined {
-  const parameter = BY_NAME.get(asked.toLowerCase())!;
+  const parameter = PARAMETERS_BY_NAME.get(requestedName.toLowerCase())!;
   const { name } = parameter;
   if (name === "databases") return String(DATABASE_COUNT);
   if (name === "maxmemory") return String(tenant.limits.maxmemory);
   if (name === "maxclients") return String(tenant.limits.maxclients || value);
   if (name === "slowlog-max-len") return String(slowLogLength(tenant));
   if (LEVELS.includes(name)) return tenant.settings[name] ?? value;
-  if (!isOfTenant(parameter)) return READABLE.test(name) ? value : undefined;
+  if (!isPerTenant(parameter)) return READABLE.test(name) ? value : undefined;
   return tenant.settings[name] ?? (parameter.type.parse(parameter.value) as { value: Bytes }).value;
 }
 
 /** Whether a tenant may give a parameter this value by CONFIG SET. */
 export function maySet(parameter: ConfigParameter, value: Bytes): boolean {
-  return isOfTenant(parameter) && value.length <= VALUE_BYTES_MAX;
+  return isPerTenant(parameter) && value.length <= VALUE_BYTES_MAX;
 }
 
 /** Parses an administrator's `parameter value …` for a tenant. Returns the canonical forms. */
 export function parseTenantParameters(args: readonly Bytes[]): Bytes[] | ErrorReply {
   const types = new Map([
     ...Object.entries(LIMIT_TYPES),
-    ...[...SETTINGS, ...LEVELS].map((name) => [name, BY_NAME.get(name)!.type] as const),
+    ...[...SETTINGS, ...LEVELS].map((name) => [name, PARAMETERS_BY_NAME.get(name)!.type] as const),
   ]);
   const pairs: Bytes[] = [];
   for (let at = 0; at < args.length; at += 2) {
     const name = args[at].toLowerCase();
     const type = types.get(name);
     if (type === undefined) {
-      const known = [...types.keys()].join(", ");
-      return errQuoting(`A tenant has no parameter '${quoted(args[at], 128)}': use ${known}`);
+      const knownNames = [...types.keys()].join(", ");
+      return errQuoting(`A tenant has no parameter '${quoted(args[at], 128)}': use ${knownNames}`);
     }
     if (resetsLevel(name, args[at + 1])) {
-      pairs.push(name, OF_CLUSTER);
+      pairs.push(name, INHERITED_LEVEL);
       continue;
     }
     const parsed = at + 1 < args.length ? type.parse(args[at + 1]) : { error: "it has no value" };

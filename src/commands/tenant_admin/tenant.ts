@@ -13,7 +13,7 @@ import { newTenantPassword } from "../tenants/passwords.ts";
 import { noSuchTenant } from "./change.ts";
 import { levelsOf, parseTenantParameters, settingOf } from "./parameters.ts";
 
-const NAME = /^[A-Za-z0-9][\w.-]{0,63}$/;
+const VALID_NAME = /^[A-Za-z0-9][\w.-]{0,63}$/;
 const INVALID_NAME = err(
   "A tenant's name has 1 to 64 letters, digits, '.', '-' and '_', begins with a letter or digit, " +
     "and is not 'default'",
@@ -77,7 +77,7 @@ export function describeTenant(
   tenant: TenantDefinition,
 ): MapReply {
   const { keys, usedBytes, indexes, connections, commands, rejected } = node.tenants.usage(tenant);
-  const readOnly = tenant.credentials.filter(({ isReadOnly }) => isReadOnly).length;
+  const readOnlyCount = tenant.credentials.filter(({ isReadOnly }) => isReadOnly).length;
   return new MapReply(Object.entries({
     name: tenant.name,
     id: tenant.id,
@@ -87,8 +87,8 @@ export function describeTenant(
     connections,
     commands,
     rejected,
-    passwords: tenant.credentials.length - readOnly,
-    "readonly-passwords": readOnly,
+    passwords: tenant.credentials.length - readOnlyCount,
+    "readonly-passwords": readOnlyCount,
     ...tenant.limits,
     "maxmemory-policy": settingOf(tenant, "maxmemory-policy"),
     "notify-keyspace-events": settingOf(tenant, "notify-keyspace-events"),
@@ -97,14 +97,14 @@ export function describeTenant(
 }
 
 /** Checks the name in a subcommand's first argument. */
-function named(run: LocalRun): LocalRun {
+function withValidName(run: LocalRun): LocalRun {
   return (context, argv) =>
-    NAME.test(argv[2]) && argv[2] !== "default" ? run(context, argv) : INVALID_NAME;
+    VALID_NAME.test(argv[2]) && argv[2] !== "default" ? run(context, argv) : INVALID_NAME;
 }
 
 /** A subcommand whose arguments are those of its step. */
 function step(name: Bytes): LocalRun {
-  return named(({ node }, argv) => node.tenants.change([name, ...argv.slice(2)]));
+  return withValidName(({ node }, argv) => node.tenants.change([name, ...argv.slice(2)]));
 }
 
 const HELP_LINES = [
@@ -134,14 +134,14 @@ const use: LocalRun = ({ node, client }, argv) => node.tenants.use(client, argv[
 /** The command TENANT. Redis does not have it. */
 export const tenantCommand: ContainerCommand = {
   ...localContainer("tenant", [
-    ["add", -3, named(add), TRAITS],
+    ["add", -3, withValidName(add), TRAITS],
     ["list", -2, list, TRAITS],
-    ["set", -5, named(set), TRAITS],
-    ["rotate", -3, named(rotate), TRAITS],
-    ["revoke", 4, named(revoke), TRAITS],
+    ["set", -5, withValidName(set), TRAITS],
+    ["rotate", -3, withValidName(rotate), TRAITS],
+    ["revoke", 4, withValidName(revoke), TRAITS],
     ["remove", 3, step("remove"), TRAITS],
     ["replace", 4, step("replace"), TRAITS],
-    ["use", 3, named(use), { ...TRAITS, noHttp: true }],
+    ["use", 3, withValidName(use), { ...TRAITS, noHttp: true }],
     ["help", 2, () => helpReply("TENANT", HELP_LINES)],
   ]),
   since: SINCE.tenants,

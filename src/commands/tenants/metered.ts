@@ -18,7 +18,7 @@ import type { DataCommand } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 
 /** The commands that only remove data. */
-const FREEING: ReadonlySet<string> = new Set(
+const FREEING_COMMANDS: ReadonlySet<string> = new Set(
   [
     "del unlink delex delifeq getdel flushdb flushall sflush hdel hgetdel srem spop vrem",
     "ltrim lrem lpop rpop lmpop zrem zremrangebyscore zremrangebyrank zremrangebylex",
@@ -34,7 +34,7 @@ const REMOVAL_UNITS = 400;
  * The base cost that each command gets free, because the cost of the key lookup already covers a
  * short request and reply.
  */
-const SHORT_UNITS = 40;
+const FREE_BASE_UNITS = 40;
 /** The base cost of one argument. */
 const ARGUMENT_UNITS = 4;
 const ARGUMENT_BYTES_PER_UNIT = 128;
@@ -44,7 +44,7 @@ const REPLY_ITEM_UNITS = 3;
 
 /** Whether a command only removes data. */
 export function onlyFrees({ name }: Pick<DataCommand, "name">): boolean {
-  return FREEING.has(name);
+  return FREEING_COMMANDS.has(name);
 }
 
 /**
@@ -71,7 +71,7 @@ export function runMetered(
     ? 0
     : encodedBytes(reply, 2) / REPLY_BYTES_PER_UNIT + countItems(reply) * REPLY_ITEM_UNITS;
   const units = argv.length * ARGUMENT_UNITS + bytes / ARGUMENT_BYTES_PER_UNIT + replyUnits;
-  settle(work, work.owed + Math.max(0, units - SHORT_UNITS));
+  settle(work, work.owed + Math.max(0, units - FREE_BASE_UNITS));
   return reply;
 }
 
@@ -85,10 +85,10 @@ function runFreeing(context: DataContext, command: DataCommand, argv: readonly B
   work.owedMax = unitsMax;
   const reply = command.run(context, argv);
   const units = unitsMax - work.left + work.owed + argv.length * ARGUMENT_UNITS;
-  const removed = Math.max(work.changes - changes, typeof reply === "number" ? reply : 0);
+  const removedCount = Math.max(work.changes - changes, typeof reply === "number" ? reply : 0);
   work.left = left;
   work.owedMax = owedMax;
-  settle(work, Math.max(0, units - (work.changes > changes ? removed * REMOVAL_UNITS : 0)));
+  settle(work, Math.max(0, units - (work.changes > changes ? removedCount * REMOVAL_UNITS : 0)));
   return reply;
 }
 

@@ -2,7 +2,7 @@ import type { Bytes } from "../../base/bytes.ts";
 
 const PREFIX = "balsa_";
 const DIGITS = 40;
-const FORM = new RegExp(`^${PREFIX}[0-9a-f]{${DIGITS}}$`);
+const PASSWORD_FORMAT = new RegExp(`^${PREFIX}[0-9a-f]{${DIGITS}}$`);
 
 export function newTenantPassword(randomHex: (digits: number) => Bytes): Bytes {
   return PREFIX + randomHex(DIGITS);
@@ -14,5 +14,5 @@ export function newTenantPassword(randomHex: (digits: number) => Bytes): Bytes {
  * application of a removed tenant would continue on the default tenant's data.
  */
 export function isTenantPassword(text: Bytes): boolean {
-  return FORM.test(text);
+  return PASSWORD_FORMAT.test(text);
 }
