@@ -47,7 +47,7 @@ function inputsOf(combination: Combination, sets: Sets): CombinedInput[] {
 }
 
 /** SINTER|SUNION|SDIFF key [key ...] */
-function combined(combination: Combination): DataRun {
+function combineHandler(combination: Combination): DataRun {
   return (context, argv) => {
     const sets = setsAt(context, argv.slice(1));
     if (sets instanceof ErrorReply) return sets;
@@ -67,65 +67,68 @@ function addInOrder(writer: BulkWriter, members: MemberBatch, order: Int32Array)
 }
 
 /** SINTERSTORE|SUNIONSTORE|SDIFFSTORE destination key [key ...] */
-function stored(event: Bytes, combination: Combination): DataRun {
+function storeHandler(event: Bytes, combination: Combination): DataRun {
   return (context, argv) => {
     const sets = setsAt(context, argv.slice(2));
     if (sets instanceof ErrorReply) return sets;
     const inputs = inputsOf(combination, sets);
-    const own = sets[argv.slice(2).indexOf(argv[1])];
+    const destinationInput = sets[argv.slice(2).indexOf(argv[1])];
     return storeCombination(context, { key: argv[1], type: "set", event }, {
       combination,
       inputs,
-      own,
+      destinationInput,
     });
   };
 }
 
 /** SINTERCARD|SDIFFCARD numkeys key [key ...] [LIMIT limit] */
-function counted(combination: Combination): DataRun {
+function countHandler(combination: Combination): DataRun {
   return (context, argv) => {
-    const counting = parseCounting(context, argv);
-    if (counting instanceof ErrorReply) return counting;
-    if (counting.isApproximate) return SYNTAX_ERROR;
-    return countOf(context, combination, counting);
+    const request = parseCountRequest(context, argv);
+    if (request instanceof ErrorReply) return request;
+    if (request.isApproximate) return SYNTAX_ERROR;
+    return countOf(context, combination, request);
   };
 }
 
 /** SUNIONCARD numkeys key [key ...] [APPROX] [LIMIT limit] */
 function sunioncard(context: DataContext, argv: readonly Bytes[]): Reply {
-  const counting = parseCounting(context, argv);
-  if (counting instanceof ErrorReply) return counting;
-  const { sets, limit, isApproximate } = counting;
-  if (!isApproximate) return countOf(context, "union", counting);
-  const log = HyperLogLog.empty();
-  for (const set of sets) for (const member of set?.members() ?? []) log.add(member);
-  return Math.min(Number(log.cardinality()), limit);
+  const request = parseCountRequest(context, argv);
+  if (request instanceof ErrorReply) return request;
+  const { sets, limit, isApproximate } = request;
+  if (!isApproximate) return countOf(context, "union", request);
+  const hyperLogLog = HyperLogLog.empty();
+  for (const set of sets) for (const member of set?.members() ?? []) hyperLogLog.add(member);
+  return Math.min(Number(hyperLogLog.cardinality()), limit);
 }
 
 function countOf(
   { version }: DataContext,
   combination: Combination,
-  { sets, limit }: Counting,
+  { sets, limit }: CountRequest,
 ): number {
   const inputs = inputsOf(combination, sets);
   if (version < SINCE.chargedForWhatItHolds) return combine(inputs, combination, { limit }).length;
   return countCombined(inputs, combination, limit);
 }
 
-interface Counting {
+interface CountRequest {
   readonly sets: Sets;
   /** Infinity when there is none. */
   readonly limit: number;
   readonly isApproximate: boolean;
 }
 
-function parseCounting(context: DataContext, argv: readonly Bytes[]): Counting | ErrorReply {
-  const count = parseAtLeast(1, argv[1], NUMKEYS_NOT_POSITIVE);
-  if (count instanceof ErrorReply) return count;
-  if (count > argv.length - 2) return NUMKEYS_TOO_LARGE;
+function parseCountRequest(
+  context: DataContext,
+  argv: readonly Bytes[],
+): CountRequest | ErrorReply {
+  const keyCount = parseAtLeast(1, argv[1], NUMKEYS_NOT_POSITIVE);
+  if (keyCount instanceof ErrorReply) return keyCount;
+  if (keyCount > argv.length - 2) return NUMKEYS_TOO_LARGE;
   let limit = 0;
   let isApproximate = false;
-  for (const parser = new OptionParser(argv, 2 + count); !parser.isDone;) {
+  for (const parser = new OptionParser(argv, 2 + keyCount); !parser.isDone;) {
     if (parser.accept("approx")) isApproximate = true;
     else if (parser.accept("limit", 1)) {
       const parsed = parseAtLeast(0, parser.take(), LIMIT_NEGATIVE);
@@ -133,22 +136,22 @@ function parseCounting(context: DataContext, argv: readonly Bytes[]): Counting |
       limit = parsed;
     } else return SYNTAX_ERROR;
   }
-  const sets = setsAt(context, argv.slice(2, 2 + count));
+  const sets = setsAt(context, argv.slice(2, 2 + keyCount));
   if (sets instanceof ErrorReply) return sets;
   return { sets, limit: limit === 0 ? Infinity : limit, isApproximate };
 }
 
-const STORES: DataTraits = { ...ADDS_TO_KEY, keys: ALL_KEYS, copiesData: "always" };
+const STORE_TRAITS: DataTraits = { ...ADDS_TO_KEY, keys: ALL_KEYS, copiesData: "always" };
 
 /** The commands that combine sets. */
 export const setAlgebraCommands: readonly Command[] = [
-  readCommand("sinter", -2, combined("inter"), { keys: ALL_KEYS }),
-  readCommand("sunion", -2, combined("union"), { keys: ALL_KEYS }),
-  readCommand("sdiff", -2, combined("diff"), { keys: ALL_KEYS }),
-  writeCommand("sinterstore", -3, stored("sinterstore", "inter"), STORES),
-  writeCommand("sunionstore", -3, stored("sunionstore", "union"), STORES),
-  writeCommand("sdiffstore", -3, stored("sdiffstore", "diff"), STORES),
-  countedReadCommand("sintercard", -3, counted("inter")),
+  readCommand("sinter", -2, combineHandler("inter"), { keys: ALL_KEYS }),
+  readCommand("sunion", -2, combineHandler("union"), { keys: ALL_KEYS }),
+  readCommand("sdiff", -2, combineHandler("diff"), { keys: ALL_KEYS }),
+  writeCommand("sinterstore", -3, storeHandler("sinterstore", "inter"), STORE_TRAITS),
+  writeCommand("sunionstore", -3, storeHandler("sunionstore", "union"), STORE_TRAITS),
+  writeCommand("sdiffstore", -3, storeHandler("sdiffstore", "diff"), STORE_TRAITS),
+  countedReadCommand("sintercard", -3, countHandler("inter")),
   countedReadCommand("sunioncard", -3, sunioncard),
-  countedReadCommand("sdiffcard", -3, counted("diff")),
+  countedReadCommand("sdiffcard", -3, countHandler("diff")),
 ];

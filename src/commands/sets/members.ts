@@ -119,12 +119,12 @@ function smove(context: DataContext, argv: readonly Bytes[]): Reply {
   const set = context.edit(source, "set");
   if (set instanceof ErrorReply) return set;
   if (set.size === 0) return 0;
-  const other = context.edit(target, "set");
-  if (other instanceof ErrorReply) return other;
+  const targetSet = context.edit(target, "set");
+  if (targetSet instanceof ErrorReply) return targetSet;
   if (source === target) return set.has(member) ? 1 : 0;
   if (!set.remove(member)) return 0;
   notifyRemoval(context, "srem", source, set);
-  if (other.add(member)) context.notify("set", "sadd", target);
+  if (targetSet.add(member)) context.notify("set", "sadd", target);
   return 1;
 }
 
@@ -170,14 +170,14 @@ function spop(context: DataContext, argv: readonly Bytes[]): Reply {
   const { size } = set;
   if (size === 0) return count === undefined ? null : EMPTY_SET;
   if (count === 0) return EMPTY_SET;
-  const popped = popSome(context, argv[1], set, count ?? 1);
+  const popped = popRandomMembers(context, argv[1], set, count ?? 1);
   context.notify("set", "spop", argv[1]);
   if (popped.length === size) context.notify("generic", "del", argv[1]);
   return count === undefined ? popped[0] : new SetReply(popped);
 }
 
 /** Removes and returns `count` random members. Deletes the key when no member is left. */
-function popSome(
+function popRandomMembers(
   context: DataContext,
   key: Bytes,
   set: SetOperations,
@@ -213,10 +213,12 @@ function srandmember(context: DataContext, argv: readonly Bytes[]): Reply {
   if (count === undefined) return set.random(random);
   if (-count > REPETITIONS_MAX) return TOO_MANY;
   context.willSample(count, set.size);
-  return count >= 0 ? sample(context, set, count) : draw(context, set, -count);
+  return count >= 0
+    ? sampleDistinct(context, set, count)
+    : sampleWithRepetition(context, set, -count);
 }
 
-function draw(context: DataContext, set: SetOperations, length: number): Bytes[] {
+function sampleWithRepetition(context: DataContext, set: SetOperations, length: number): Bytes[] {
   const random = () => context.prng.next();
   return Array.from({ length }, () => context.takeLong(set.random(random)));
 }
@@ -229,7 +231,8 @@ function parseSampleSize(text: Bytes): number | ErrorReply {
 }
 
 /** Returns up to `count` distinct members. All choices are equally likely. */
-function sample(context: DataContext, set: SetOperations, count: number): readonly Bytes[] {
+function sampleDistinct(context: DataContext, set: SetOperations, count: number): readonly Bytes[] {
+  // For more than a third of the set, a partial shuffle is cheaper than repeated draws.
   if (count * 3 > set.size) {
     const members = Array.from(set.members(), (member) => context.takeLong(member));
     if (count >= set.size) return inReplyOrder(members);
@@ -241,7 +244,9 @@ function sample(context: DataContext, set: SetOperations, count: number): readon
   }
   const chosen = new Set<Bytes>();
   while (chosen.size < count) {
-    for (const member of draw(context, set, count - chosen.size)) chosen.add(member);
+    for (const member of sampleWithRepetition(context, set, count - chosen.size)) {
+      chosen.add(member);
+    }
   }
   return [...chosen];
 }
@@ -256,16 +261,16 @@ function sscan(context: DataContext, argv: readonly Bytes[]): Reply {
   const options = parseScanOptions(argv, 3, "set");
   if (options instanceof ErrorReply) return options;
   // Small sets of integers are returned whole, as in Redis.
-  const all = set.size <= ORDERED_SIZE_MAX ? orderedIntegers(namesIn(set.runs(1))) : undefined;
+  const integers = set.size <= ORDERED_SIZE_MAX ? orderedIntegers(namesIn(set.runs(1))) : undefined;
   const { pattern, count } = options;
-  if (all === undefined) {
+  if (integers === undefined) {
     const page = elementsAt(context, cursor, count, set);
     return elementsReply(context, page.runs, { cursor: page.cursor, pattern });
   }
   const { work } = context.ops;
   return [
     "0",
-    pattern === undefined ? all : all.filter((each) => globMatches(pattern, each, work)),
+    pattern === undefined ? integers : integers.filter((each) => globMatches(pattern, each, work)),
   ];
 }
 

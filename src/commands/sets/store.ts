@@ -32,26 +32,33 @@ export interface StoredCombination {
   readonly inputs: readonly CombinedInput[];
   readonly score?: ScoreRule;
   /** The input that is the destination, if there is one. */
-  readonly own: CombinedInput | undefined;
-  /** Whether a member that is only in `own` may get a different score. */
+  readonly destinationInput: CombinedInput | undefined;
+  /** Whether a member that is only in the destination may get a different score. */
   readonly rescores?: boolean;
 }
 
 /** Like `storeMembers`. If a large destination is also an input, only its changes are written. */
 export function storeCombination(
   context: DataContext,
-  to: Destination,
-  stored: StoredCombination,
+  destination: Destination,
+  request: StoredCombination,
 ): number {
-  const { combination, inputs, score, own, rescores } = stored;
-  const mayEdit = own !== undefined && context.version >= SINCE.combinedInPlace &&
-    context.find(to.key)?.type === to.type;
-  const few = mayEdit && !rescores ? changesByLookups(own, inputs, stored) : undefined;
-  if (few !== undefined) return storeChanges(context, to, few);
+  const { combination, inputs, score, destinationInput, rescores } = request;
+  const mayEditInPlace = destinationInput !== undefined &&
+    context.version >= SINCE.combinedInPlace &&
+    context.find(destination.key)?.type === destination.type;
+  const lookedUpChanges = mayEditInPlace && !rescores
+    ? changesByLookups(destinationInput, inputs, request)
+    : undefined;
+  if (lookedUpChanges !== undefined) return storeChanges(context, destination, lookedUpChanges);
   context.willKeep(storedBytesMin(inputs, combination));
   const members = combine(inputs, combination, { score });
-  const changes = mayEdit ? changesByComparison(own, members, context.ops.work) : undefined;
-  return changes ? storeChanges(context, to, changes) : storeMembers(context, to, members);
+  const changes = mayEditInPlace
+    ? changesByComparison(destinationInput, members, context.ops.work)
+    : undefined;
+  return changes
+    ? storeChanges(context, destination, changes)
+    : storeMembers(context, destination, members);
 }
 
 /** Replaces a key of any type by these members, or deletes it if there are none. Returns their number. */
@@ -61,14 +68,14 @@ export function storeMembers(
   members: MemberBatch,
 ): number {
   context.willKeep(storedBytes(members));
-  const before = context.find(key)?.type;
-  context.replace(key, before !== undefined, () => {
+  const oldType = context.find(key)?.type;
+  context.replace(key, oldType !== undefined, () => {
     if (members.length > 0) context.ops.edit(context.db, key, type).assign(members);
   });
   if (members.length > 0) {
-    context.notifyOverwritten(key, before);
+    context.notifyOverwritten(key, oldType);
     context.notify(type, event, key);
-  } else if (before !== undefined) context.notify("generic", "del", key);
+  } else if (oldType !== undefined) context.notify("generic", "del", key);
   return members.length;
 }
 

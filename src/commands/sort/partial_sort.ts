@@ -55,11 +55,11 @@ function partition<T>(items: T[], [start, end]: Part, compare: Compare<T>): read
     if (left > right) break;
     swap(items, left++, right--);
   }
-  const smaller = left - equalLeft;
-  const larger = equalRight - right;
-  swapBlocks(items, start, left, Math.min(equalLeft - start, smaller));
-  swapBlocks(items, left, end, Math.min(larger, last - equalRight));
-  return [[end - larger, end], [start, start + smaller]];
+  const smallerCount = left - equalLeft;
+  const largerCount = equalRight - right;
+  swapBlocks(items, start, left, Math.min(equalLeft - start, smallerCount));
+  swapBlocks(items, left, end, Math.min(largerCount, last - equalRight));
+  return [[end - largerCount, end], [start, start + smallerCount]];
 }
 
 /** Returns the index of the pivot for a part. */

@@ -38,12 +38,12 @@ const NORMAL_MIN = 2 ** -1022;
  * itself. Returns null when there is no such value.
  */
 function lookUp(context: DataContext, pattern: Bytes, element: Bytes): Bytes | null {
-  const visible = cString(pattern);
-  if (visible === "#") return element;
-  const star = visible.indexOf("*");
+  const patternToNul = cString(pattern);
+  if (patternToNul === "#") return element;
+  const star = patternToNul.indexOf("*");
   if (star < 0) return null;
-  const arrow = visible.indexOf("->", star + 1);
-  const isField = arrow >= 0 && arrow + 2 < visible.length;
+  const arrow = patternToNul.indexOf("->", star + 1);
+  const isField = arrow >= 0 && arrow + 2 < patternToNul.length;
   const key = pattern.slice(0, star) + element +
     pattern.slice(star + 1, isField ? arrow : undefined);
   if (isField) return fieldOf(context, key, pattern.slice(arrow + 2));
@@ -68,8 +68,8 @@ function weightOf({ version, isFromSource }: DataContext, text: Bytes): number |
  * Undefined when it is not a number or is out of a double's range.
  */
 function weightOfRedis7(text: Bytes): number | undefined {
-  const plain = parseDigits(text);
-  if (plain !== undefined) return plain;
+  const digitsValue = parseDigits(text);
+  if (digitsValue !== undefined) return digitsValue;
   const line = cString(text);
   if (line === "") return 0;
   const value = parseDouble(line.replace(/^[ \t-\r]+/, ""));
@@ -78,9 +78,9 @@ function weightOfRedis7(text: Bytes): number | undefined {
 }
 
 /** The work units to sort one element among many. */
-const SORTED_UNITS = 4;
+const SORT_UNITS = 4;
 /** The work units to look up the value of a BY or GET pattern for one element. */
-const FOUND_UNITS = 16;
+const LOOKUP_UNITS = 16;
 
 const NOT_DOUBLE = err("One or more scores can't be converted into double");
 
@@ -141,11 +141,11 @@ interface Source {
   readonly range?: (start: number, stop: number) => readonly Bytes[];
 }
 
-const NOTHING: Source = { size: 0, all: () => [] };
+const EMPTY_SOURCE: Source = { size: 0, all: () => [] };
 
 function sourceAt(context: DataContext, key: Bytes): Source | ErrorReply {
   const { type, dataBytes = 0 } = context.find(key) ?? {};
-  if (type === undefined) return NOTHING;
+  if (type === undefined) return EMPTY_SOURCE;
   const { db, ops } = context;
   if (type === "list") {
     const list = ops.collection(db, key, "list")!;
@@ -247,16 +247,19 @@ function sortByText(
   { by, descending, store }: Options,
 ): readonly Bytes[] {
   const missing: Bytes[] = [];
-  const found: number[] = [];
+  const presentIndexes: number[] = [];
   const copies = by === undefined ? 0 : estimate("sortedByte", context.version);
   const texts = elements.map((element, at) => {
     const text = by === undefined ? element : lookUp(context, by, element);
-    if (text === null) missing.push(element);
-    else found.push(at);
-    if (text !== null) context.hold(copies * text.length);
-    return text === null || store !== undefined ? text ?? "" : cString(text);
+    if (text === null) {
+      missing.push(element);
+      return "";
+    }
+    presentIndexes.push(at);
+    context.hold(copies * text.length);
+    return store === undefined ? cString(text) : text;
   });
-  const order = Uint32Array.from(found);
+  const order = Uint32Array.from(presentIndexes);
   orderTexts(textOrder(context, texts, order, descending), 0, order.length);
   const sorted = itemsAt(elements, order);
   if (missing.length === 0) return sorted;
@@ -264,19 +267,19 @@ function sortByText(
 }
 
 /** Returns the requested elements in order. */
-function sorted(
+function sortElements(
   context: DataContext,
   source: Source,
   options: Options,
 ): readonly Bytes[] | ErrorReply {
   let { alpha, by, unsorted } = options;
-  const isKept = options.store !== undefined || context.isInScript;
-  if (unsorted && isKept && source.range === undefined) {
+  const needsDefinedOrder = options.store !== undefined || context.isInScript;
+  if (unsorted && needsDefinedOrder && source.range === undefined) {
     // With STORE or in a script, the elements of a set are always sorted, whatever BY says.
     [alpha, by, unsorted] = [true, undefined, false];
   }
   if (unsorted) return unsortedPart(source, options);
-  const units = by === undefined ? SORTED_UNITS : SORTED_UNITS + FOUND_UNITS;
+  const units = by === undefined ? SORT_UNITS : SORT_UNITS + LOOKUP_UNITS;
   context.ops.work.spend(source.size * units);
   const elements = alpha
     ? sortByText(context, source.all(), { ...options, by })
@@ -289,8 +292,8 @@ function sorted(
 }
 
 /** Returns the value of a GET pattern for an element. */
-function got(context: DataContext, pattern: Bytes, element: Bytes): Bytes | null {
-  context.ops.work.spend(FOUND_UNITS);
+function getPatternValue(context: DataContext, pattern: Bytes, element: Bytes): Bytes | null {
+  context.ops.work.spend(LOOKUP_UNITS);
   const value = lookUp(context, pattern, element);
   if (value !== null) context.take(value.length);
   return value;
@@ -300,25 +303,27 @@ function got(context: DataContext, pattern: Bytes, element: Bytes): Bytes | null
  * SORT|SORT_RO key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern ...]] [ASC|DESC]
  * [ALPHA] [STORE destination]
  */
-function sortWith(canStore: boolean) {
+function sortHandler(canStore: boolean) {
   return (context: DataContext, argv: readonly Bytes[]): Reply => {
     const options = parseOptions(argv, canStore);
     if (options instanceof ErrorReply) return options;
     const source = sourceAt(context, argv[1]);
     if (source instanceof ErrorReply) return source;
-    const elements = sorted(context, source, options);
+    const elements = sortElements(context, source, options);
     if (elements instanceof ErrorReply) return elements;
     const { gets, store } = options;
-    const found = gets.length === 0
+    const values = gets.length === 0
       ? elements
-      : elements.flatMap((element) => gets.map((pattern) => got(context, pattern, element)));
-    if (store === undefined) return found;
-    const before = context.find(store)?.type;
-    storeList(context, store, found.map((value) => value ?? ""), before !== undefined);
-    context.notifyOverwritten(store, before);
-    if (found.length > 0) context.notify("list", "sortstore", store);
-    else if (before !== undefined) context.notify("generic", "del", store);
-    return found.length;
+      : elements.flatMap((element) =>
+        gets.map((pattern) => getPatternValue(context, pattern, element))
+      );
+    if (store === undefined) return values;
+    const oldType = context.find(store)?.type;
+    storeList(context, store, values.map((value) => value ?? ""), oldType !== undefined);
+    context.notifyOverwritten(store, oldType);
+    if (values.length > 0) context.notify("list", "sortstore", store);
+    else if (oldType !== undefined) context.notify("generic", "del", store);
+    return values.length;
   };
 }
 
@@ -328,7 +333,7 @@ function storesNothing(argv: readonly Bytes[]): boolean {
   return options instanceof ErrorReply || options.store === undefined;
 }
 
-const ARGUMENTS_OF_OPTIONS: ReadonlyMap<string, number> = new Map([
+const OPTION_ARGUMENT_COUNTS: ReadonlyMap<string, number> = new Map([
   ["limit", 2],
   ["get", 1],
   ["by", 1],
@@ -339,7 +344,7 @@ function sortKeys(argv: readonly Bytes[]): readonly FoundKey[] {
   let target: Bytes | undefined;
   for (const parser = new OptionParser(argv, 2); !parser.isDone;) {
     if (parser.accept("store", 1)) target = parser.take();
-    else parser.skip(1 + (ARGUMENTS_OF_OPTIONS.get(parser.name) ?? 0));
+    else parser.skip(1 + (OPTION_ARGUMENT_COUNTS.get(parser.name) ?? 0));
   }
   return sourceAndTarget(argv[1], target);
 }
@@ -351,7 +356,7 @@ function rewriteSort(argv: readonly Bytes[]): Commands | undefined {
 
 /** The commands SORT and SORT_RO. */
 export const sortCommands: readonly Command[] = [
-  writeCommand("sort", -2, sortWith(/* canStore */ true), {
+  writeCommand("sort", -2, sortHandler(/* canStore */ true), {
     keys: FIRST_KEY,
     denyOom: true,
     copiesData: "with STORE",
@@ -359,7 +364,7 @@ export const sortCommands: readonly Command[] = [
     onlyReads: storesNothing,
     keysAndFlags: sortKeys,
   }),
-  readCommand("sort_ro", -2, sortWith(/* canStore */ false), {
+  readCommand("sort_ro", -2, sortHandler(/* canStore */ false), {
     keys: FIRST_KEY,
     keysAndFlags: (argv) => sourceAndTarget(argv[1], undefined),
   }),

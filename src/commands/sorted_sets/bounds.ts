@@ -13,7 +13,7 @@ const NOT_A_STRING = err("min or max not valid string range item");
  * a listpack. The result is then the same as in Redis even if the members have different scores, in
  * which case the range is not well defined.
  */
-const SEARCHED_IN_TURN_MAX = 128;
+const LINEAR_SEARCH_MAX = 128;
 
 /** A range of ranks, both inclusive; empty when start > stop. */
 export interface RankRange {
@@ -62,8 +62,8 @@ function parseStringBound(text: Bytes): StringBound | undefined {
   if (kind === "[" || kind === "(") {
     return { text: text.slice(1), infinite: 0, exclusive: kind === "(" };
   }
-  const isWhole = text.length === 1 || text[1] === "\0";
-  if (!isWhole || (kind !== "-" && kind !== "+")) return undefined;
+  const isSingleCharacter = text.length === 1 || text[1] === "\0";
+  if (!isSingleCharacter || (kind !== "-" && kind !== "+")) return undefined;
   return { text: "", infinite: kind === "-" ? -1 : 1, exclusive: true };
 }
 
@@ -103,17 +103,19 @@ export function* membersByString(
   const endText = toBuffer(end.text);
   const isOutside = ({ bytes, nameStarts, nameEnds }: Run, at: number) => {
     const order = compareRanges(bytes, nameStarts[at], nameEnds[at], endText, 0, endText.length);
-    return reverse ? isBefore(order, end) : isBehind(order, end);
+    return reverse ? isBelowMin(order, end) : isAboveMax(order, end);
   };
-  let left = limit;
+  let remaining = limit;
   for (const run of runs) {
     const { count } = run;
-    let inside = 0;
-    for (; inside < count && left !== 0 && !isOutside(run, inside); left--) inside++;
-    run.count = inside;
-    if (inside > 0) yield run;
+    let insideCount = 0;
+    for (; insideCount < count && remaining !== 0 && !isOutside(run, insideCount); remaining--) {
+      insideCount++;
+    }
+    run.count = insideCount;
+    if (insideCount > 0) yield run;
     // The member that ends the search counts too.
-    if (inside < count) return run.meter(work, inside);
+    if (insideCount < count) return run.meter(work, insideCount);
   }
 }
 
@@ -123,11 +125,10 @@ export function countByString(
   work: WorkMeter,
   range: StringRange,
 ): number {
-  if (zset.size <= SEARCHED_IN_TURN_MAX) {
+  if (zset.size <= LINEAR_SEARCH_MAX) {
     let count = 0;
-    for (
-      const run of membersByString(zset, work, range, { offset: 0, limit: -1, reverse: false })
-    ) {
+    const runs = membersByString(zset, work, range, { offset: 0, limit: -1, reverse: false });
+    for (const run of runs) {
       for (let at = 0; at < run.count; at++, count++) run.meter(work, at);
     }
     return count;
@@ -138,15 +139,16 @@ export function countByString(
 
 /** The rank of the first (`reverse`: last) member in the range; -1 when there is none. */
 function firstInRange(zset: SortedSetOperations, range: StringRange, reverse: boolean): number {
-  if (zset.size > SEARCHED_IN_TURN_MAX) {
+  if (zset.size > LINEAR_SEARCH_MAX) {
     const start = countBefore(zset, range.min, range.min.exclusive);
     const stop = countBefore(zset, range.max, !range.max.exclusive) - 1;
-    return start > stop ? -1 : (reverse ? stop : start);
+    if (start > stop) return -1;
+    return reverse ? stop : start;
   }
   if (isEmpty(range) || zset.size === 0) return -1;
   const members = Array.from(zset.range(0, zset.size - 1), ({ name }) => ({
-    isBelow: isBefore(compareTexts(name, range.min.text), range.min),
-    isAbove: isBehind(compareTexts(name, range.max.text), range.max),
+    isBelow: isBelowMin(compareTexts(name, range.min.text), range.min),
+    isAbove: isAboveMax(compareTexts(name, range.max.text), range.max),
   }));
   if (members[members.length - 1].isBelow || members[0].isAbove) return -1;
   const rank = reverse
@@ -162,17 +164,18 @@ function isEmpty({ min, max }: StringRange): boolean {
 }
 
 function compareTexts(a: Bytes, b: Bytes): number {
-  return a === b ? 0 : a < b ? -1 : 1;
+  if (a === b) return 0;
+  return a < b ? -1 : 1;
 }
 
 /** Whether a member is below the range. `order`: the member compared with the text of `min`. */
-function isBefore(order: number, min: StringBound): boolean {
+function isBelowMin(order: number, min: StringBound): boolean {
   if (min.infinite !== 0) return min.infinite > 0;
   return min.exclusive ? order <= 0 : order < 0;
 }
 
 /** Whether a member is above the range. `order`: the member compared with the text of `max`. */
-function isBehind(order: number, max: StringBound): boolean {
+function isAboveMax(order: number, max: StringBound): boolean {
   if (max.infinite !== 0) return max.infinite < 0;
   return max.exclusive ? order >= 0 : order > 0;
 }

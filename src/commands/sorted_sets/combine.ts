@@ -44,7 +44,7 @@ import { legacyCombine } from "./legacy.ts";
 const WEIGHT_NOT_FLOAT = err("weight value is not a float");
 
 /** The operation of a command and the form of its result. */
-interface Form {
+interface CommandForm {
   readonly name: string;
   readonly operation: Combination;
   readonly result: "reply" | "store" | "count";
@@ -64,15 +64,15 @@ interface Options {
  * ZUNION|ZINTER|ZDIFF numkeys key [key ...] [WEIGHTS weight ...] [AGGREGATE SUM|MIN|MAX|COUNT]
  * [WITHSCORES]; the STORE variants have a destination before numkeys; ZINTERCARD … [LIMIT limit].
  */
-function combined(form: Form): DataRun {
-  const countAt = form.result === "store" ? 2 : 1;
+function combineHandler(form: CommandForm): DataRun {
+  const keyCountAt = form.result === "store" ? 2 : 1;
   return (context, argv) => {
-    const keyCount = parseOffset(argv[countAt]);
+    const keyCount = parseOffset(argv[keyCountAt]);
     if (keyCount === undefined) return NOT_INTEGER;
     if (keyCount < 1) return err(`at least 1 input key is needed for '${form.name}' command`);
-    if (keyCount > argv.length - countAt - 1) return SYNTAX_ERROR;
-    const optionsAt = countAt + 1 + keyCount;
-    const keys = argv.slice(countAt + 1, optionsAt);
+    if (keyCount > argv.length - keyCountAt - 1) return SYNTAX_ERROR;
+    const optionsAt = keyCountAt + 1 + keyCount;
+    const keys = argv.slice(keyCountAt + 1, optionsAt);
     const inputs = keys.map((key) => findInput(context, key));
     if (inputs.includes(WRONG_TYPE)) return WRONG_TYPE;
     const options = parseOptions(argv, optionsAt, keyCount, form);
@@ -88,12 +88,12 @@ function combined(form: Form): DataRun {
     }
     const plan = planOf(form.operation, sources, options);
     if (form.result === "store") {
-      const own: Source | undefined = sources[keys.indexOf(argv[1])];
+      const destination: Source | undefined = sources[keys.indexOf(argv[1])];
       return storeCombination(context, { key: argv[1], type: "zset", event: form.name }, {
         ...plan,
         combination: form.operation,
-        own: own?.input,
-        rescores: own?.weight !== 1 || options.ignoresScores,
+        destinationInput: destination?.input,
+        rescores: destination?.weight !== 1 || options.ignoresScores,
       });
     }
     const limit = options.limit || Infinity;
@@ -142,8 +142,8 @@ function planOf(
   const score: ScoreRule = {
     first: (input, score) => numberOrZero(weighted(input, score)),
     next: (total, input, score) => {
-      const own = weighted(input, score);
-      return aggregate(total, operation === "union" ? numberOrZero(own) : own);
+      const weightedScore = weighted(input, score);
+      return aggregate(total, operation === "union" ? numberOrZero(weightedScore) : weightedScore);
     },
   };
   return { inputs: sorted.map(({ input }) => input), score };
@@ -153,7 +153,7 @@ function parseOptions(
   argv: readonly Bytes[],
   start: number,
   keyCount: number,
-  { operation, result }: Form,
+  { operation, result }: CommandForm,
 ): Options | ErrorReply {
   const isWeighted = operation !== "diff" && result !== "count";
   const options = {
@@ -201,9 +201,9 @@ function rewriteStore(argv: readonly Bytes[]): Commands | undefined {
 /** Defines ZUNION, ZINTER or ZDIFF, and its variant that stores the result. */
 function commandsOf(operation: "union" | "inter" | "diff"): Command[] {
   const name = `z${operation}`;
-  const store = combined({ name: `${name}store`, operation, result: "store" });
+  const store = combineHandler({ name: `${name}store`, operation, result: "store" });
   return [
-    countedReadCommand(name, -3, combined({ name, operation, result: "reply" })),
+    countedReadCommand(name, -3, combineHandler({ name, operation, result: "reply" })),
     writeCommand(`${name}store`, -4, store, {
       ...ADDS_TO_KEY,
       copiesData: "always",
@@ -212,7 +212,7 @@ function commandsOf(operation: "union" | "inter" | "diff"): Command[] {
   ];
 }
 
-const zintercard = combined({ name: "zintercard", operation: "inter", result: "count" });
+const zintercard = combineHandler({ name: "zintercard", operation: "inter", result: "count" });
 
 /** The commands on several sorted sets. */
 export const zsetCombineCommands: readonly Command[] = [

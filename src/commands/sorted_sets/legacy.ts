@@ -13,10 +13,10 @@ import { type Aggregate, bySize, numberOrZero, type Source } from "./sources.ts"
 export function legacyAggregateAt(countAt: number): LegacyRun {
   return (context, argv, run) => {
     const optionsAt = countAt + 1 + Math.max(0, parseOffset(argv[countAt]) ?? 0);
-    const found = argv.findIndex((word, at) =>
-      at > optionsAt && optionName(word) === "count" && optionName(argv[at - 1]) === "aggregate"
+    const countOptionAt = argv.findIndex((arg, at) =>
+      at > optionsAt && optionName(arg) === "count" && optionName(argv[at - 1]) === "aggregate"
     );
-    return run(context, found < 0 ? argv : argv.with(found, "?"));
+    return run(context, countOptionAt < 0 ? argv : argv.with(countOptionAt, "?"));
   };
 }
 
@@ -34,19 +34,23 @@ export function legacyCombine(
   for (const { name, score } of membersOf(first)) {
     let total: number | undefined = score;
     if (combination !== "diff") total = numberOrZero(first.weight * score);
-    for (const { input, weight } of combination === "union" ? [] : others) {
-      const found = input.score(name);
-      if (combination === "diff") total = found === undefined ? total : undefined;
-      else total = found === undefined ? found : aggregate(total, found * weight);
-      if (total === undefined) break;
+    if (combination !== "union") {
+      for (const { input, weight } of others) {
+        const otherScore = input.score(name);
+        if (combination === "diff") total = otherScore === undefined ? total : undefined;
+        else total = otherScore === undefined ? undefined : aggregate(total, otherScore * weight);
+        if (total === undefined) break;
+      }
     }
     if (total !== undefined) scores.set(name, total);
   }
-  for (const source of combination === "union" ? others : []) {
-    for (const { name, score } of membersOf(source)) {
-      const weighted = numberOrZero(source.weight * score);
-      const before = scores.get(name);
-      scores.set(name, before === undefined ? weighted : aggregate(before, weighted));
+  if (combination === "union") {
+    for (const source of others) {
+      for (const { name, score } of membersOf(source)) {
+        const weighted = numberOrZero(source.weight * score);
+        const oldTotal = scores.get(name);
+        scores.set(name, oldTotal === undefined ? weighted : aggregate(oldTotal, weighted));
+      }
     }
   }
   return [...scores].map(([name, score]) => ({ name, score }));
@@ -55,7 +59,7 @@ export function legacyCombine(
 /** The members of a sorted set in descending order, or those of a set. */
 function* membersOf({ input }: Source): Iterable<ScoredMember> {
   if ("range" in input) {
-    yield* (input as SortedSetOperations).range(0, input.size - 1, true);
+    yield* (input as SortedSetOperations).range(0, input.size - 1, /* reverse */ true);
     return;
   }
   yield* elementsOf(input);

@@ -86,9 +86,9 @@ function zaddNoop(context: DataContext, argv: readonly Bytes[]): Reply | undefin
   const { options, scores, first } = request;
   if (options.incr) return undefined;
   for (const [at, score] of scores.entries()) {
-    const before = zset.score(argv[first + 2 * at + 1]);
-    if (before === undefined) return undefined;
-    if (score !== before && fulfils(options, before, score)) return undefined;
+    const oldScore = zset.score(argv[first + 2 * at + 1]);
+    if (oldScore === undefined) return undefined;
+    if (score !== oldScore && allowsScore(options, oldScore, score)) return undefined;
   }
   return 0;
 }
@@ -140,28 +140,28 @@ export function addMembers(
   let updated = 0;
   for (let i = 0; i < scores.length; i++) {
     const member = memberAt(i);
-    const before = zset.score(member);
-    const score = options.incr && before !== undefined ? before + scores[i] : scores[i];
+    const oldScore = zset.score(member);
+    const score = options.incr && oldScore !== undefined ? oldScore + scores[i] : scores[i];
     if (Number.isNaN(score)) return NOT_A_NUMBER;
-    const isWanted = fulfils(options, before, score);
-    if (isWanted && score !== before) {
+    const isAllowed = allowsScore(options, oldScore, score);
+    if (isAllowed && score !== oldScore) {
       zset.set(member, score);
-      if (before === undefined) added++;
+      if (oldScore === undefined) added++;
       else updated++;
     }
     if (options.incr) {
       if (added + updated > 0) context.notify("zset", "zincr", key);
-      return isWanted ? doubleReply(score, context.version) : null;
+      return isAllowed ? doubleReply(score, context.version) : null;
     }
   }
   if (added + updated > 0) context.notify("zset", "zadd", key);
   return options.ch ? added + updated : added;
 }
 
-/** Whether the options allow the new score. `before` is undefined for a new member. */
-function fulfils(options: AddOptions, before: number | undefined, score: number): boolean {
-  if (before === undefined) return !options.xx;
-  return !options.nx && !(options.lt && score >= before) && !(options.gt && score <= before);
+/** Whether the options allow the new score. `oldScore` is undefined for a new member. */
+function allowsScore(options: AddOptions, oldScore: number | undefined, score: number): boolean {
+  if (oldScore === undefined) return !options.xx;
+  return !options.nx && !(options.lt && score >= oldScore) && !(options.gt && score <= oldScore);
 }
 
 /** ZREM key member [member ...] */
@@ -233,15 +233,15 @@ function zscan(context: DataContext, argv: readonly Bytes[]): Reply {
   if (zset === undefined) return ["0", []];
   const options = parseScanOptions(argv, 3, "zset");
   if (options instanceof ErrorReply) return options;
-  const isWhole = isCompact(context, zset);
-  const page = isWhole
+  const isListpack = isCompact(context, zset);
+  const page = isListpack
     ? { cursor: "0", runs: zset.rangeRuns(0, zset.size - 1) }
     : elementsAt(context, cursor, options.count, zset);
   // ZSCAN of a large sorted set is the only place where Redis still shows 17 digits.
   const compactFormat = context.version >= SINCE.shortDoubles
     ? formatShortDouble
     : formatCompactDouble;
-  const format = isWhole ? compactFormat : formatDouble;
+  const format = isListpack ? compactFormat : formatDouble;
   return elementsReply(context, page.runs, {
     cursor: page.cursor,
     pattern: options.pattern,

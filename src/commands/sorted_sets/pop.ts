@@ -128,12 +128,12 @@ function bzpopCommand(end: ZsetEnd): Command {
   });
 }
 
-const POPS = { ...CHANGES_KEY, putBack: putBackMembers, noopReply: nothingToPop };
+const POP_TRAITS = { ...CHANGES_KEY, putBack: putBackMembers, noopReply: nothingToPop };
 
 /** The commands that pop members from one end of a sorted set, or block until they can. */
 export const zsetPopCommands: readonly Command[] = [
-  writeCommand("zpopmin", -2, zpop("min"), POPS),
-  writeCommand("zpopmax", -2, zpop("max"), POPS),
+  writeCommand("zpopmin", -2, zpop("min"), POP_TRAITS),
+  writeCommand("zpopmax", -2, zpop("max"), POP_TRAITS),
   writeCommand("zmpop", -4, zmpop, {
     changesOnlyKeys: true,
     rewrite: rewriteMultiPop(1),

@@ -21,8 +21,8 @@ function zrandmember(context: DataContext, argv: readonly Bytes[]): Reply {
   if (count < -INT64_MAX) return NOT_NEGATABLE;
   const withScores = argv.length === 4;
   if (argv.length > 4 || (withScores && optionName(argv[3]) !== "withscores")) return SYNTAX_ERROR;
-  const most = INT64_MAX / 2n;
-  if (withScores && (count < -most || count > most)) return TOO_MANY;
+  const scoredCountMax = INT64_MAX / 2n;
+  if (withScores && (count < -scoredCountMax || count > scoredCountMax)) return TOO_MANY;
   const zset = context.read(argv[1], "zset");
   if (zset instanceof ErrorReply) return zset;
   if (zset === undefined || count === 0) return [];

@@ -54,17 +54,17 @@ interface RangeForm {
 }
 
 /** Returns the members of a range of a sorted set. */
-type Selection = (zset: SortedSetOperations, work: WorkMeter) => Iterable<Run>;
+type RangeSelector = (zset: SortedSetOperations, work: WorkMeter) => Iterable<Run>;
 
 /**
  * ZRANGE key start stop [BYSCORE|BYLEX] [REV] [LIMIT offset count] [WITHSCORES], and the commands
  * for one of its variants.
  */
-function range(form: RangeForm): DataRun {
+function zrange(form: RangeForm): DataRun {
   return (context, argv) => {
     const options = parseRangeOptions(argv, form);
     if (options instanceof ErrorReply) return options;
-    const select = parseSelection(argv, form.keyAt ?? 1, options);
+    const select = parseSelector(argv, form.keyAt ?? 1, options);
     if (select instanceof ErrorReply) return select;
     const zset = context.read(argv[form.keyAt ?? 1], "zset");
     if (zset instanceof ErrorReply) return zset;
@@ -143,11 +143,11 @@ function parseRangeOptions(argv: readonly Bytes[], form: RangeForm): RangeOption
   return { kind, reverse: reverse ?? false, withScores, offset, limit };
 }
 
-function parseSelection(
+function parseSelector(
   argv: readonly Bytes[],
   keyAt: number,
   { kind, reverse, offset, limit }: RangeOptions,
-): Selection | ErrorReply {
+): RangeSelector | ErrorReply {
   const first = argv[keyAt + 1];
   const second = argv[keyAt + 2];
   if (kind === "rank") {
@@ -210,14 +210,14 @@ function zremrange(kind: RangeKind): DataCommand {
   const event = `zremrangeby${kind}`;
   const options = { kind, reverse: false, withScores: false, offset: 0, limit: -1 };
   const run: DataRun = (context, argv) => {
-    const select = parseSelection(argv, 1, options);
+    const select = parseSelector(argv, 1, options);
     if (select instanceof ErrorReply) return select;
     const zset = context.edit(argv[1], "zset");
     if (zset instanceof ErrorReply) return zset;
     const { work } = context.ops;
     const count = context.version < SINCE.chargedForWhatItHolds
       ? legacyRemove(zset, batchOf(select(zset, work), work))
-      : work.memory.freeing(() => remove(context, argv[1], zset, select(zset, work)));
+      : work.memory.freeing(() => removeRuns(context, argv[1], zset, select(zset, work)));
     if (count > 0) notifyRemoved(context, argv[1], event, zset);
     return count;
   };
@@ -225,13 +225,13 @@ function zremrange(kind: RangeKind): DataCommand {
     keys: FIRST_KEY,
     rewrite: verbatim,
     noopReply: (context, argv) => {
-      const select = parseSelection(argv, 1, options);
+      const select = parseSelector(argv, 1, options);
       if (select instanceof ErrorReply) return select;
       const zset = context.read(argv[1], "zset");
       if (zset instanceof ErrorReply) return zset;
-      const [found] = zset === undefined ? [] : select(zset, context.ops.work);
-      found?.meter(context.ops.work, 0);
-      return found === undefined ? 0 : undefined;
+      const [firstRun] = zset === undefined ? [] : select(zset, context.ops.work);
+      firstRun?.meter(context.ops.work, 0);
+      return firstRun === undefined ? 0 : undefined;
     },
   });
 }
@@ -243,7 +243,7 @@ function zremrange(kind: RangeKind): DataCommand {
 const REMOVED_SINGLY_MAX = 512;
 
 /** Removes members of consecutive ranks. Returns their number. */
-function remove(
+function removeRuns(
   { ops, db }: DataContext,
   key: Bytes,
   zset: SortedSetOperations,
@@ -263,13 +263,15 @@ function remove(
 
 /** The commands on ranges of a sorted set. */
 export const zsetRangeCommands: readonly Command[] = [
-  readCommand("zrange", -4, range({}), { keys: FIRST_KEY }),
-  readCommand("zrevrange", -4, range({ kind: "rank", reverse: true }), { keys: FIRST_KEY }),
-  readCommand("zrangebyscore", -4, range({ kind: "score", reverse: false }), { keys: FIRST_KEY }),
-  readCommand("zrevrangebyscore", -4, range({ kind: "score", reverse: true }), { keys: FIRST_KEY }),
-  readCommand("zrangebylex", -4, range({ kind: "lex", reverse: false }), { keys: FIRST_KEY }),
-  readCommand("zrevrangebylex", -4, range({ kind: "lex", reverse: true }), { keys: FIRST_KEY }),
-  writeCommand("zrangestore", -5, range({ keyAt: 2 }), {
+  readCommand("zrange", -4, zrange({}), { keys: FIRST_KEY }),
+  readCommand("zrevrange", -4, zrange({ kind: "rank", reverse: true }), { keys: FIRST_KEY }),
+  readCommand("zrangebyscore", -4, zrange({ kind: "score", reverse: false }), { keys: FIRST_KEY }),
+  readCommand("zrevrangebyscore", -4, zrange({ kind: "score", reverse: true }), {
+    keys: FIRST_KEY,
+  }),
+  readCommand("zrangebylex", -4, zrange({ kind: "lex", reverse: false }), { keys: FIRST_KEY }),
+  readCommand("zrevrangebylex", -4, zrange({ kind: "lex", reverse: true }), { keys: FIRST_KEY }),
+  writeCommand("zrangestore", -5, zrange({ keyAt: 2 }), {
     keys: TWO_KEYS,
     denyOom: true,
     copiesData: "always",

@@ -61,9 +61,9 @@ function delex(context: DataContext, argv: readonly Bytes[]): Reply {
     if (record.type !== "string") return NEEDS_STRING;
     const comparison = comparisonOf(optionName(option));
     if (comparison === undefined) return NOT_A_CONDITION;
-    const isTrue = compareValue(record.value, comparison, operand);
-    if (isTrue instanceof ErrorReply) return isTrue;
-    if (!isTrue) return 0;
+    const isMet = compareValue(record.value, comparison, operand);
+    if (isMet instanceof ErrorReply) return isMet;
+    if (!isMet) return 0;
   }
   context.ops.del(context.db, key);
   context.notify("generic", "del", key);

@@ -36,7 +36,7 @@ import { lengthOf } from "./parts.ts";
 import { type Commands, verbatim } from "../rewrite.ts";
 
 /** The conditions of SET on whether the key exists. */
-const EXISTENCE = /^[nx]x$/i;
+const NX_OR_XX = /^[nx]x$/i;
 
 /** GET key */
 function get(context: DataContext, argv: readonly Bytes[]): Reply {
@@ -63,31 +63,32 @@ function set(context: DataContext, argv: readonly Bytes[]): Reply {
     if (parsed instanceof ErrorReply) return parsed;
     expireAtMs = parsed;
   }
-  const plain = !options.get && !options.keepTtl && options.condition === undefined;
-  const record = plain ? undefined : context.find(argv[1]);
+  const ignoresOldValue = !options.get && !options.keepTtl && options.condition === undefined;
+  const record = ignoresOldValue ? undefined : context.find(argv[1]);
   const needsString = options.get || options.operand !== undefined;
   if (needsString && record !== undefined && record.type !== "string") return WRONG_TYPE;
-  const before = options.get ? record?.value ?? null : OK;
-  const isMet = meets(record, options);
+  const oldValueOrOk = options.get ? record?.value ?? null : OK;
+  const isMet = meetsCondition(record, options);
   if (isMet instanceof ErrorReply) return isMet;
-  if (!isMet) return options.get ? before : null;
+  if (!isMet) return options.get ? oldValueOrOk : null;
   if (options.keepTtl && record !== undefined) {
     overwrite(context, argv[1], argv[2], record.expireAtMs);
   } else setUntil(context, argv[1], argv[2], expireAtMs);
   context.notify("string", "set", argv[1]);
   if (options.unit !== undefined) notifyExpiry(context, argv[1], expireAtMs);
-  return before;
+  return oldValueOrOk;
 }
 
 /** The no-op check of SET: its condition is not met, as when another client holds a lock. */
 function setNoop(context: DataContext, argv: readonly Bytes[]): Reply | undefined {
-  if (!argv.some((arg, at) => at > 2 && EXISTENCE.test(arg))) return undefined;
+  if (!argv.some((arg, at) => at > 2 && NX_OR_XX.test(arg))) return undefined;
   const options = parseOptions(argv, 3, /* getex */ false);
   if (options instanceof ErrorReply) return options;
   const { condition, get, unit, expiry } = options;
   if (condition !== "nx" && condition !== "xx") return undefined;
   const record = context.find(argv[1]);
-  if ((record === undefined) === (condition === "nx")) return undefined;
+  const isMet = (record === undefined) === (condition === "nx");
+  if (isMet) return undefined;
   if (unit !== undefined && parseExpiry(expiry, unit, context, "set") instanceof ErrorReply) {
     return undefined;
   }
@@ -96,7 +97,7 @@ function setNoop(context: DataContext, argv: readonly Bytes[]): Reply | undefine
 }
 
 /** Whether the condition of SET is true for the key. */
-function meets(
+function meetsCondition(
   record: KeyRecord | undefined,
   { condition, operand }: StringOptions,
 ): boolean | ErrorReply {
@@ -135,13 +136,13 @@ export function overwrite(
   value: Bytes,
   expireAtMs: number,
 ): void {
-  const before = context.typeToOverwrite(key);
+  const oldType = context.typeToOverwrite(key);
   context.ops.set(context.db, key, value, expireAtMs);
-  context.notifyOverwritten(key, before);
+  context.notifyOverwritten(key, oldType);
 }
 
 /** `setUntil`, which also sends the event. */
-function store(context: DataContext, key: Bytes, value: Bytes, expireAtMs: number): void {
+function setAndNotify(context: DataContext, key: Bytes, value: Bytes, expireAtMs: number): void {
   setUntil(context, key, value, expireAtMs);
   context.notify("string", "set", key);
 }
@@ -183,8 +184,8 @@ export function parseOptions(
     const name = parser.takeName();
     const unit = expiryUnit(name);
     if (unit !== undefined) {
-      const mixed = options.unit !== undefined && options.unit !== unit;
-      if (mixed || options.keepTtl || options.persist || parser.isDone) return SYNTAX_ERROR;
+      const hasOtherUnit = options.unit !== undefined && options.unit !== unit;
+      if (hasOtherUnit || options.keepTtl || options.persist || parser.isDone) return SYNTAX_ERROR;
       options.unit = unit;
       options.expiry = parser.take();
     } else if (getex) {
@@ -236,9 +237,9 @@ function expiryUnit(name: string): ExpiryUnit | undefined {
 /** The key of the request. SET reads it only with the option GET. */
 function setKeys(argv: readonly Bytes[]): readonly FoundKey[] {
   const names = argv.slice(3).map(optionName);
-  const compared = names.some((name) => comparisonOf(name) !== undefined);
-  const flags = names.includes("get") ? READS_AND_WRITES : compared ? CHANGES : OVERWRITES;
-  return [{ key: argv[1], flags }];
+  if (names.includes("get")) return [{ key: argv[1], flags: READS_AND_WRITES }];
+  const comparesValue = names.some((name) => comparisonOf(name) !== undefined);
+  return [{ key: argv[1], flags: comparesValue ? CHANGES : OVERWRITES }];
 }
 
 /** SETNX key value */
@@ -274,28 +275,28 @@ function setWithExpiry(
 ): Reply {
   const expireAtMs = parseExpiry(argv[2], unit, context, command);
   if (expireAtMs instanceof ErrorReply) return expireAtMs;
-  store(context, argv[1], argv[3], expireAtMs);
+  setAndNotify(context, argv[1], argv[3], expireAtMs);
   notifyExpiry(context, argv[1], expireAtMs);
   return OK;
 }
 
 /** GETSET key value */
 function getset(context: DataContext, argv: readonly Bytes[]): Reply {
-  const before = get(context, argv);
-  if (before === WRONG_TYPE) return before;
+  const oldValue = get(context, argv);
+  if (oldValue === WRONG_TYPE) return oldValue;
   overwrite(context, argv[1], argv[2], NO_EXPIRY);
   context.notify("string", "set", argv[1]);
-  return before;
+  return oldValue;
 }
 
 /** GETDEL key */
 function getdel(context: DataContext, argv: readonly Bytes[]): Reply {
-  const before = get(context, argv);
-  if (before !== null && before !== WRONG_TYPE) {
+  const oldValue = get(context, argv);
+  if (oldValue !== null && oldValue !== WRONG_TYPE) {
     context.ops.del(context.db, argv[1]);
     context.notify("generic", "del", argv[1]);
   }
-  return before;
+  return oldValue;
 }
 
 /** GETEX key [EX s|PX ms|EXAT s|PXAT ms|PERSIST] */

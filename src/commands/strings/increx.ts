@@ -116,23 +116,26 @@ function parseOptions(argv: readonly Bytes[]): Options | ErrorReply {
   };
   for (const parser = new OptionParser(argv, 2); !parser.isDone;) {
     const { name } = parser;
-    const isTimed = options.unit !== undefined || options.persists;
+    const hasExpiryOption = options.unit !== undefined || options.persists;
     if (!options.saturates && parser.accept("saturate")) options.saturates = true;
     else if (!options.isForNone && !options.persists && parser.accept("enx")) {
       options.isForNone = true;
-    } else if (!isTimed && !options.isForNone && parser.accept("persist")) options.persists = true;
-    else if (
+    } else if (!hasExpiryOption && !options.isForNone && parser.accept("persist")) {
+      options.persists = true;
+    } else if (
       options.by === undefined && (parser.accept("byint", 1) || parser.accept("byfloat", 1))
     ) {
       options.by = parser.take();
       options.isFloat = name === "byfloat";
-      const error = options.isFloat ? wrongFloat(options.by) : wrongInteger(options.by);
+      const error = options.isFloat
+        ? floatIncrementError(options.by)
+        : integerIncrementError(options.by);
       if (error !== undefined) return error;
     } else if (options.lower === undefined && parser.accept("lbound", 1)) {
       options.lower = parser.take();
     } else if (options.upper === undefined && parser.accept("ubound", 1)) {
       options.upper = parser.take();
-    } else if (!isTimed && EXPIRY_UNITS.has(name) && parser.accept(name, 1)) {
+    } else if (!hasExpiryOption && EXPIRY_UNITS.has(name) && parser.accept(name, 1)) {
       options.unit = EXPIRY_UNITS.get(name);
       options.expiry = parser.take();
     } else return SYNTAX_ERROR;
@@ -140,11 +143,11 @@ function parseOptions(argv: readonly Bytes[]): Options | ErrorReply {
   return options;
 }
 
-function wrongInteger(text: Bytes): ErrorReply | undefined {
+function integerIncrementError(text: Bytes): ErrorReply | undefined {
   return parseInt64(text) === undefined ? NOT_AN_INCREMENT : undefined;
 }
 
-function wrongFloat(text: Bytes): ErrorReply | undefined {
+function floatIncrementError(text: Bytes): ErrorReply | undefined {
   const value = parseLongDouble(text);
   if (value === undefined) return NOT_A_FLOAT_INCREMENT;
   return isInfinite(value) ? INFINITE_INCREMENT : undefined;
@@ -166,36 +169,36 @@ function add<T>(
   context: DataContext,
   key: Bytes,
   options: Options,
-  numbers: Arithmetic<T>,
+  arithmetic: Arithmetic<T>,
 ): Reply {
-  const bounds = boundsOf(options, numbers);
+  const bounds = boundsOf(options, arithmetic);
   if (bounds instanceof ErrorReply) return bounds;
   if (options.isForNone && options.unit === undefined) return NO_EXPIRATION;
   const expireAtMs = options.unit && parseExpiry(options.expiry, options.unit, context, "increx");
   if (expireAtMs instanceof ErrorReply) return expireAtMs;
   const record = context.find(key);
   if (record !== undefined && record.type !== "string") return WRONG_TYPE;
-  const old = record === undefined ? numbers.zero : numbers.parse(record.value);
-  if (old === undefined) return numbers.notANumber;
-  if (!numbers.isFinite(old)) return INFINITE_VALUE;
-  const by = options.by === undefined ? numbers.parse("1")! : numbers.parse(options.by)!;
-  const value = sumOf(old, by, bounds, options.saturates, numbers);
-  if (value === undefined) return [numbers.reply(old), numbers.reply(numbers.zero)];
-  const applied = numbers.add(value, numbers.negated(old));
+  const old = record === undefined ? arithmetic.zero : arithmetic.parse(record.value);
+  if (old === undefined) return arithmetic.notANumber;
+  if (!arithmetic.isFinite(old)) return INFINITE_VALUE;
+  const by = options.by === undefined ? arithmetic.parse("1")! : arithmetic.parse(options.by)!;
+  const value = sumOf(old, by, bounds, options.saturates, arithmetic);
+  if (value === undefined) return [arithmetic.reply(old), arithmetic.reply(arithmetic.zero)];
+  const applied = arithmetic.add(value, arithmetic.negated(old));
   if (applied === undefined) return OVERFLOW;
-  store(context, key, record, numbers.format(value), options, expireAtMs, numbers.event);
-  return [numbers.reply(value), numbers.reply(applied)];
+  store(context, key, record, arithmetic.format(value), options, expireAtMs, arithmetic.event);
+  return [arithmetic.reply(value), arithmetic.reply(applied)];
 }
 
 function boundsOf<T>(
   { lower, upper }: Options,
-  numbers: Arithmetic<T>,
+  arithmetic: Arithmetic<T>,
 ): readonly [T, T] | ErrorReply {
-  const low = lower === undefined ? numbers.smallest : numbers.parse(lower);
-  if (low === undefined) return err(`LBOUND ${numbers.notABound}`);
-  const high = upper === undefined ? numbers.largest : numbers.parse(upper);
-  if (high === undefined) return err(`UBOUND ${numbers.notABound}`);
-  return numbers.compare(low, high) > 0 ? CROSSED_BOUNDS : [low, high];
+  const low = lower === undefined ? arithmetic.smallest : arithmetic.parse(lower);
+  if (low === undefined) return err(`LBOUND ${arithmetic.notABound}`);
+  const high = upper === undefined ? arithmetic.largest : arithmetic.parse(upper);
+  if (high === undefined) return err(`UBOUND ${arithmetic.notABound}`);
+  return arithmetic.compare(low, high) > 0 ? CROSSED_BOUNDS : [low, high];
 }
 
 /** The sum, clamped to the bounds with SATURATE; without SATURATE, undefined if out of bounds. */
@@ -204,14 +207,14 @@ function sumOf<T>(
   by: T,
   [low, high]: readonly [T, T],
   saturates: boolean,
-  numbers: Arithmetic<T>,
+  arithmetic: Arithmetic<T>,
 ): T | undefined {
-  const isUp = numbers.compare(by, numbers.zero) > 0;
-  const exact = numbers.add(old, by);
+  const isIncrease = arithmetic.compare(by, arithmetic.zero) > 0;
+  const exact = arithmetic.add(old, by);
   if (exact === undefined && !saturates) return undefined;
-  const sum = exact ?? (isUp ? numbers.largest : numbers.smallest);
-  if (numbers.compare(sum, low) < 0) return saturates ? low : undefined;
-  if (numbers.compare(sum, high) > 0) return saturates ? high : undefined;
+  const sum = exact ?? (isIncrease ? arithmetic.largest : arithmetic.smallest);
+  if (arithmetic.compare(sum, low) < 0) return saturates ? low : undefined;
+  if (arithmetic.compare(sum, high) > 0) return saturates ? high : undefined;
   return sum;
 }
 
@@ -224,19 +227,19 @@ function store(
   expireAtMs: number | undefined,
   event: Bytes,
 ): void {
-  const before = record?.expireAtMs ?? NO_EXPIRY;
-  const isTimed = expireAtMs !== undefined && (!isForNone || before === NO_EXPIRY);
-  if (isTimed && context.isPast(expireAtMs)) {
+  const oldExpireAtMs = record?.expireAtMs ?? NO_EXPIRY;
+  const setsExpiry = expireAtMs !== undefined && (!isForNone || oldExpireAtMs === NO_EXPIRY);
+  if (setsExpiry && context.isPast(expireAtMs)) {
     if (context.ops.del(context.db, key)) context.notify("generic", "del", key);
     context.countExpired();
     return;
   }
-  const after = isTimed ? expireAtMs : persists ? NO_EXPIRY : before;
+  const remainingExpiry = persists ? NO_EXPIRY : oldExpireAtMs;
   const encoding = event === "incrbyfloat" ? "embstr" : undefined;
-  context.ops.set(context.db, key, value, after, encoding);
+  context.ops.set(context.db, key, value, setsExpiry ? expireAtMs : remainingExpiry, encoding);
   context.notify("string", event, key);
-  if (isTimed) context.notify("generic", "expire", key);
-  else if (persists && before !== NO_EXPIRY) context.notify("generic", "persist", key);
+  if (setsExpiry) context.notify("generic", "expire", key);
+  else if (persists && oldExpireAtMs !== NO_EXPIRY) context.notify("generic", "persist", key);
 }
 
 /** The command INCREX. */

@@ -41,9 +41,10 @@ function lcs(context: DataContext, argv: readonly Bytes[]): Reply {
   if (options instanceof ErrorReply) return options;
   const a = recordA?.value ?? "";
   const b = recordB?.value ?? "";
-  if ((a.length + 1) * (b.length + 1) * 4 > BULK_BYTES_MAX) return TOO_LARGE;
-  context.ops.work.spend((a.length + 1) * (b.length + 1) / 8);
-  context.hold((a.length + 1) * (b.length + 1));
+  const cellCount = (a.length + 1) * (b.length + 1);
+  if (cellCount * Uint32Array.BYTES_PER_ELEMENT > BULK_BYTES_MAX) return TOO_LARGE;
+  context.ops.work.spend(cellCount / 8);
+  context.hold(cellCount);
   const table = LcsTable.tryMake(a, b);
   if (table === undefined) return NO_MEMORY;
   if (options.len) return table.length;

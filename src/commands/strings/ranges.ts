@@ -33,10 +33,10 @@ function append(context: DataContext, argv: readonly Bytes[]): Reply {
     return argv[2].length;
   }
   if (record.type !== "string") return WRONG_TYPE;
-  const before = lengthOf(record);
-  const length = before + argv[2].length;
+  const oldLength = lengthOf(record);
+  const length = oldLength + argv[2].length;
   if (length > STRING_BYTES_MAX) return TOO_LONG;
-  writePart(context, argv[1], record, before, argv[2]);
+  writePart(context, argv[1], record, oldLength, argv[2]);
   context.notify("string", "append", argv[1]);
   return length;
 }

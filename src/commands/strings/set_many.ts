@@ -16,10 +16,14 @@ const TOO_FEW_PAIRS = err("wrong number of key-value pairs");
 function msetex(context: DataContext, argv: readonly Bytes[]): Reply {
   const count = parseInt32(argv[1]);
   if (count instanceof ErrorReply || count < 1) return WRONG_COUNT;
-  const end = 2 + count * 2;
-  if (end > argv.length) return TOO_FEW_PAIRS;
+  const optionsAt = 2 + count * 2;
+  if (optionsAt > argv.length) return TOO_FEW_PAIRS;
   const isRewritten = context.isFromSource && context.version >= SINCE.redis88Replication;
-  const options = parseOptions(isRewritten ? lastExpiry(argv, end) : argv, end, /* getex */ false);
+  const options = parseOptions(
+    isRewritten ? withoutRelativeExpiries(argv, optionsAt) : argv,
+    optionsAt,
+    /* getex */ false,
+  );
   if (options instanceof ErrorReply) return options;
   const { condition, unit, keepTtl } = options;
   if (options.get || options.operand !== undefined) return SYNTAX_ERROR;
@@ -27,13 +31,15 @@ function msetex(context: DataContext, argv: readonly Bytes[]): Reply {
     ? NO_EXPIRY
     : parseExpiry(options.expiry, unit, context, "msetex");
   if (expireAtMs instanceof ErrorReply) return expireAtMs;
-  for (let i = 2; i < end && condition !== undefined; i += 2) {
-    if ((context.find(argv[i]) === undefined) !== (condition === "nx")) return 0;
+  if (condition !== undefined) {
+    for (let i = 2; i < optionsAt; i += 2) {
+      if ((context.find(argv[i]) === undefined) !== (condition === "nx")) return 0;
+    }
   }
-  for (let i = 2; i < end; i += 2) {
-    const kept = keepTtl ? context.find(argv[i])?.expireAtMs : undefined;
-    if (kept === undefined) setUntil(context, argv[i], argv[i + 1], expireAtMs);
-    else overwrite(context, argv[i], argv[i + 1], kept);
+  for (let i = 2; i < optionsAt; i += 2) {
+    const keptExpireAtMs = keepTtl ? context.find(argv[i])?.expireAtMs : undefined;
+    if (keptExpireAtMs === undefined) setUntil(context, argv[i], argv[i + 1], expireAtMs);
+    else overwrite(context, argv[i], argv[i + 1], keptExpireAtMs);
     if (unit !== undefined) context.notify("generic", "expire", argv[i]);
     context.notify("string", "set", argv[i]);
     if (context.isPast(expireAtMs)) context.notify("expired", "expired", argv[i]);
@@ -45,7 +51,7 @@ function msetex(context: DataContext, argv: readonly Bytes[]): Reply {
  * Drops the relative expiries if the options have a PXAT. If EX or PX is repeated, Redis 8.8
  * rewrites only the last one to PXAT for its replicas.
  */
-function lastExpiry(argv: readonly Bytes[], optionsAt: number): readonly Bytes[] {
+function withoutRelativeExpiries(argv: readonly Bytes[], optionsAt: number): readonly Bytes[] {
   const names = argv.slice(optionsAt).map(optionName);
   if (!names.includes("pxat")) return argv;
   const isRelative = (at: number) =>
