@@ -60,8 +60,8 @@ function findGroup(
   [, key, name]: readonly Bytes[],
   access: "read" | "edit",
 ): Pick<Claim, "stream" | "group"> | ErrorReply {
-  const isThere = context.find(key) !== undefined;
-  const stream = isThere ? context[access](key, "stream") : undefined;
+  const keyExists = context.find(key) !== undefined;
+  const stream = keyExists ? context[access](key, "stream") : undefined;
   if (stream instanceof ErrorReply) return stream;
   const group = stream?.group(name);
   return stream === undefined || group === undefined ? noKeyOrGroup(key, name) : { stream, group };
@@ -97,7 +97,7 @@ function xclaim(context: DataContext, argv: readonly Bytes[]): Reply {
     group.setPosition(options.lastId, group.entriesRead);
   }
   const [, key, , consumer] = argv;
-  const claim = { context, key, ...found, consumer, minIdleMs, ...options, isSeen: false };
+  const claim: Claim = { context, key, ...found, consumer, minIdleMs, ...options, isSeen: false };
   const claimed: Reply[] = [];
   for (const id of ids) {
     const pending = group.pending(id);
@@ -106,7 +106,7 @@ function xclaim(context: DataContext, argv: readonly Bytes[]): Reply {
       continue;
     }
     if (pending === undefined && !options.force) continue;
-    const reply = take(claim, id, pending);
+    const reply = claimEntry(claim, id, pending);
     if (reply !== undefined) claimed.push(reply);
   }
   return claimed;
@@ -122,12 +122,12 @@ function xclaimNoop(context: DataContext, argv: readonly Bytes[]): Reply | undef
   const { minIdleMs, ids, options } = request;
   if (mustNote(context, group, argv[3])) return undefined;
   if (compareIds(options.lastId, group.lastId) > 0) return undefined;
-  const changes = (id: StreamId): boolean => {
+  const wouldChange = (id: StreamId): boolean => {
     const pending = group.pending(id);
     if (pending === undefined) return options.force && stream.has(id);
     return !stream.has(id) || isClaimable(context, pending, minIdleMs);
   };
-  return ids.some(changes) ? undefined : [];
+  return ids.some(wouldChange) ? undefined : [];
 }
 
 interface ClaimOptions extends Pick<Claim, "deliveredAtMs" | "justId" | "deliveries"> {
@@ -186,7 +186,7 @@ function isClaimable({ nowMs }: DataContext, pending: PendingEntry, minIdleMs: n
  * Assigns an existing entry to the claim's consumer; undefined when the entry was not idle long
  * enough.
  */
-function take(
+function claimEntry(
   claim: Claim,
   id: StreamId,
   pending: PendingEntry | undefined,
@@ -195,8 +195,9 @@ function take(
   if (pending !== undefined && !isClaimable(context, pending, claim.minIdleMs)) return undefined;
   if (!claim.isSeen) seeConsumer(context, key, group, consumer, /* isActive */ true);
   claim.isSeen = true;
-  const before = pending?.deliveries ?? 1;
-  const deliveries = claim.deliveries ?? (justId ? before : oneMore(before, context.version));
+  const oldDeliveries = pending?.deliveries ?? 1;
+  const deliveries = claim.deliveries ??
+    (justId ? oldDeliveries : oneMore(oldDeliveries, context.version));
   group.setPending({ ...idOf(id), consumer, deliveredAtMs, deliveries });
   if (justId) return idText(id);
   const [entry] = stream.range(id, id);
@@ -239,15 +240,15 @@ function xautoclaim(context: DataContext, argv: readonly Bytes[]): Reply {
   const { stream, group } = found;
   const [, key, , consumer] = argv;
   const options = { justId, deliveredAtMs: context.nowMs, deliveries: undefined };
-  const claim = { context, key, ...found, consumer, minIdleMs, ...options, isSeen: false };
+  const claim: Claim = { context, key, ...found, consumer, minIdleMs, ...options, isSeen: false };
   const claimed: Reply[] = [];
   const deleted: Reply[] = [];
-  let attempts = count * ATTEMPTS_PER_ENTRY;
+  let attemptsLeft = count * ATTEMPTS_PER_ENTRY;
   let next = nextPending(group, start);
-  for (; next !== undefined && attempts > 0 && count > 0; attempts--) {
+  for (; next !== undefined && attemptsLeft > 0 && count > 0; attemptsLeft--) {
     const after = idAfter(next);
     if (stream.has(next)) {
-      const reply = take(claim, next, next);
+      const reply = claimEntry(claim, /* id */ next, /* pending */ next);
       if (reply !== undefined) {
         claimed.push(reply);
         count--;
@@ -270,10 +271,10 @@ function xautoclaimNoop(context: DataContext, argv: readonly Bytes[]): Reply | u
   if (found instanceof ErrorReply) return found;
   const { stream, group } = found;
   if (mustNote(context, group, argv[3])) return undefined;
-  let attempts = request.count * ATTEMPTS_PER_ENTRY;
-  if (Math.min(attempts, group.pendingCount) > NOOP_ATTEMPTS_MAX) return undefined;
+  let attemptsLeft = request.count * ATTEMPTS_PER_ENTRY;
+  if (Math.min(attemptsLeft, group.pendingCount) > NOOP_ATTEMPTS_MAX) return undefined;
   for (const pending of group.pendingFrom(request.start)) {
-    if (attempts-- === 0) return [idText(pending), [], []];
+    if (attemptsLeft-- === 0) return [idText(pending), [], []];
     if (isClaimable(context, pending, request.minIdleMs) || !stream.has(pending)) return undefined;
   }
   return [idText(ID_ZERO), [], []];
@@ -302,7 +303,7 @@ function rewriteClaim(
   const group = context.ops.collection(context.db, key, "stream")!.group(name)!;
   const ids = leadingIds(argv.slice(5));
   const commands = rewriteClaimed(context, argv, reply, ids.filter((id) => !group.pending(id)));
-  const movesGroup = argv.slice(5 + ids.length).some((word) => word.toLowerCase() === "lastid");
+  const movesGroup = argv.slice(5 + ids.length).some((arg) => arg.toLowerCase() === "lastid");
   return movesGroup ? [...commands, setIdCommand(key, group)] : commands;
 }
 

@@ -25,15 +25,15 @@ export function signedOf(value: number | bigint): Int64 {
 }
 
 /** Whether XDEL deleted an entry at or after this ID. */
-function hasDeletedAfter({ firstEntryId: first, maxDeletedId }: Counted, id: StreamId): boolean {
-  return first !== undefined && !isZeroId(maxDeletedId) && compareIds(id, maxDeletedId) <= 0;
+function hasDeletedAfter({ firstEntryId, maxDeletedId }: StreamState, id: StreamId): boolean {
+  return firstEntryId !== undefined && !isZeroId(maxDeletedId) && compareIds(id, maxDeletedId) <= 0;
 }
 
 /** The properties of a stream that are needed here. */
-type Counted = Pick<StreamOperations, "firstEntryId" | "length" | keyof StreamCounters>;
+type StreamState = Pick<StreamOperations, "firstEntryId" | "length" | keyof StreamCounters>;
 
 /** The number of entries added up to this ID; READ_UNKNOWN when that is unknown. */
-function readCountAt(stream: Counted, id: StreamId): Int64 {
+function readCountAt(stream: StreamState, id: StreamId): Int64 {
   const { firstEntryId: first, entriesAdded, maxDeletedId } = stream;
   const isBeforeDeleted = first !== undefined && !isZeroId(id) && compareIds(id, maxDeletedId) < 0;
   return isBeforeDeleted && signedOf(entriesAdded) !== 0
@@ -42,37 +42,37 @@ function readCountAt(stream: Counted, id: StreamId): Int64 {
 }
 
 /** Like `readCountAt`, but an ID before a deleted entry may have a count too. */
-export function estimatedReadCount(stream: Counted, id: StreamId): Int64 {
+export function estimatedReadCount(stream: StreamState, id: StreamId): Int64 {
   const { firstEntryId: first, length, lastId, maxDeletedId } = stream;
   const added = signedOf(stream.entriesAdded);
   if (added === 0) return 0;
-  const toLast = compareIds(id, lastId);
-  if (first === undefined && toLast <= 0) return added;
-  if (toLast === 0) return added;
-  if (toLast > 0 || first === undefined) return READ_UNKNOWN;
+  const orderToLast = compareIds(id, lastId);
+  if (first === undefined && orderToLast <= 0) return added;
+  if (orderToLast === 0) return added;
+  if (orderToLast > 0 || first === undefined) return READ_UNKNOWN;
   if (!isZeroId(maxDeletedId) && compareIds(maxDeletedId, first) >= 0) return READ_UNKNOWN;
-  const toFirst = compareIds(id, first);
-  if (toFirst > 0) return READ_UNKNOWN;
-  return difference(added, toFirst < 0 ? length : length - 1);
+  const orderToFirst = compareIds(id, first);
+  if (orderToFirst > 0) return READ_UNKNOWN;
+  return difference(added, orderToFirst < 0 ? length : length - 1);
 }
 
 /**
- * Returns a group's `entries-read` after it advances from `position` to the entry `id`. `before` is
- * the previous count.
+ * Returns a group's `entries-read` after it advances from `position` to the entry `id`. `oldCount`
+ * is the previous count.
  */
 export function countRead(
   stream: StreamOperations,
   position: StreamId,
   id: StreamId,
-  before: Int64,
+  oldCount: Int64,
   version: number,
 ): Int64 {
-  if (version < SINCE.redis88Streams) return legacyCountRead(stream, id, before);
+  if (version < SINCE.redis88Streams) return legacyCountRead(stream, id, oldCount);
   // Entries that were trimmed or deleted before the group read them count as read.
   const isNext = compareIds(position, stream.firstEntryId ?? id) >= 0 &&
     !hasDeletedAfter(stream, position);
-  if (before !== READ_UNKNOWN && isNext) return addInt64(before, 1) ?? READ_UNKNOWN;
-  return stream.entriesAdded === 0 ? before : readCountAt(stream, id);
+  if (oldCount !== READ_UNKNOWN && isNext) return addInt64(oldCount, 1) ?? READ_UNKNOWN;
+  return stream.entriesAdded === 0 ? oldCount : readCountAt(stream, id);
 }
 
 /** The number of entries that a group has yet to read; undefined when that is unknown. */
@@ -88,8 +88,8 @@ export function lagOf(
   if (first === undefined) return 0;
   if (compareIds(lastId, first) < 0 && compareIds(maxDeletedId, first) < 0) return stream.length;
   const isKnown = entriesRead !== READ_UNKNOWN && !hasDeletedAfter(stream, lastId);
-  const read = isKnown ? entriesRead : readCountAt(stream, lastId);
-  return read === READ_UNKNOWN ? undefined : difference(added, read);
+  const readCount = isKnown ? entriesRead : readCountAt(stream, lastId);
+  return readCount === READ_UNKNOWN ? undefined : difference(added, readCount);
 }
 
 /** Increments a delivery count, unless XNACK FATAL has set it to the maximum. */
@@ -107,21 +107,21 @@ function difference(a: Int64, b: Int64): Int64 {
 }
 
 /** `countRead` of Redis 7.0. */
-function legacyCountRead(stream: Counted, id: StreamId, before: Int64): Int64 {
-  if (before !== READ_UNKNOWN && !legacyHasDeletedAfter(stream, id)) {
-    return addInt64(before, 1) ?? READ_UNKNOWN;
+function legacyCountRead(stream: StreamState, id: StreamId, oldCount: Int64): Int64 {
+  if (oldCount !== READ_UNKNOWN && !legacyHasDeletedAfter(stream, id)) {
+    return addInt64(oldCount, 1) ?? READ_UNKNOWN;
   }
-  return stream.entriesAdded === 0 ? before : estimatedReadCount(stream, id);
+  return stream.entriesAdded === 0 ? oldCount : estimatedReadCount(stream, id);
 }
 
 /** `lagOf` of Redis 7.0. */
-function legacyLagOf(stream: Counted, lastId: StreamId, entriesRead: Int64): Int64 | undefined {
+function legacyLagOf(stream: StreamState, lastId: StreamId, entriesRead: Int64): Int64 | undefined {
   const isKnown = entriesRead !== READ_UNKNOWN && !legacyHasDeletedAfter(stream, lastId);
-  const read = isKnown ? entriesRead : estimatedReadCount(stream, lastId);
-  return read === READ_UNKNOWN ? undefined : difference(signedOf(stream.entriesAdded), read);
+  const count = isKnown ? entriesRead : estimatedReadCount(stream, lastId);
+  return count === READ_UNKNOWN ? undefined : difference(signedOf(stream.entriesAdded), count);
 }
 
 /** Redis 7.0 ignores deletions before the first entry. */
-function legacyHasDeletedAfter(stream: Counted, id: StreamId): boolean {
+function legacyHasDeletedAfter(stream: StreamState, id: StreamId): boolean {
   return hasDeletedAfter(stream, id) && compareIds(stream.firstEntryId!, stream.maxDeletedId) <= 0;
 }

@@ -45,14 +45,14 @@ const IDS_EXHAUSTED = err(
   "The stream has exhausted the last possible ID, unable to add more items",
 );
 const ADDED_NEGATIVE = err("entries_added must be positive");
-const BELOW_DELETED = err(
+const ID_BELOW_GIVEN_MAX_DELETED = err(
   "The ID specified in XSETID is smaller than the provided max_deleted_entry_id",
 );
-const BELOW_LAST_DELETED = err(
+const ID_BELOW_MAX_DELETED = err(
   "The ID specified in XSETID is smaller than current max_deleted_entry_id",
 );
-const BELOW_TOP = err("The ID specified in XSETID is smaller than the target stream top item");
-const BELOW_LENGTH = err(
+const ID_BELOW_TOP = err("The ID specified in XSETID is smaller than the target stream top item");
+const ADDED_BELOW_LENGTH = err(
   "The entries_added specified in XSETID is smaller than the target stream length",
 );
 
@@ -65,8 +65,8 @@ function xadd(context: DataContext, argv: readonly Bytes[]): Reply {
   if (options instanceof ErrorReply) return options;
   const words = argv.slice(options.idAt + 1);
   if (words.length < 2 || words.length % 2 === 1) return wrongArity("xadd");
-  const { id: wanted } = options;
-  if (wanted?.ms === 0 && wanted.seq === 0) return ID_ZERO_ERROR;
+  const { id: requestedId } = options;
+  if (requestedId?.ms === 0 && requestedId.seq === 0) return ID_ZERO_ERROR;
   const key = argv[1];
   if (options.noMakeStream && context.find(key) === undefined) return null;
   const stream = context.edit(key, "stream");
@@ -75,19 +75,19 @@ function xadd(context: DataContext, argv: readonly Bytes[]): Reply {
   if (produced !== undefined && context.isFromSource && context.version >= SINCE.exactReplication) {
     // The replication source has already deduplicated: it sends a new entry with a new ID, and a
     // duplicate request without one.
-    const isNew = wanted?.seq !== undefined &&
-      compareIds({ ms: wanted.ms, seq: wanted.seq }, stream.lastId) > 0;
+    const isNew = requestedId?.seq !== undefined &&
+      compareIds({ ms: requestedId.ms, seq: requestedId.seq }, stream.lastId) > 0;
     if (!isNew) {
       stream.produced.countDuplicate();
       return null;
     }
   } else {
-    const known = produced && knownEntry(stream, produced, context.wallMs);
-    if (known !== undefined) return idText(known);
+    const duplicateId = produced && knownEntry(stream, produced, context.wallMs);
+    if (duplicateId !== undefined) return idText(duplicateId);
   }
   const { lastId } = stream;
   if (isMaxId(lastId)) return IDS_EXHAUSTED;
-  const id = newId(wanted, lastId, context.wallMs);
+  const id = newId(requestedId, lastId, context.wallMs);
   if (id === undefined || compareIds(id, lastId) <= 0) return ID_TOO_SMALL;
   const isCreated = stream.length === 0 && context.findSilently(key) === undefined;
   stream.append({ ms: id.ms, seq: id.seq, words }, options.limits);
@@ -96,12 +96,12 @@ function xadd(context: DataContext, argv: readonly Bytes[]): Reply {
     stream.produced.add(produced.producer, produced.iid, id, context.wallMs);
   }
   context.notify("stream", "xadd", key);
-  if (trimmed(context, stream, options) > 0) context.notify("stream", "xtrim", key);
+  if (applyTrim(context, stream, options) > 0) context.notify("stream", "xtrim", key);
   return idText(id);
 }
 
 /** Trims the stream if the options say so. Returns the number of deleted entries. */
-function trimmed(
+function applyTrim(
   { effects, ops }: DataContext,
   stream: StreamOperations,
   { trim, references }: AddOrTrim,
@@ -113,9 +113,13 @@ function trimmed(
 }
 
 /** Returns the ID of a new entry; undefined when no sequence number is left for that time. */
-function newId(wanted: NewId | undefined, lastId: StreamId, nowMs: number): StreamId | undefined {
-  if (wanted === undefined) return nowMs > lastId.ms ? { ms: nowMs, seq: 0 } : idAfter(lastId);
-  const { ms, seq } = wanted;
+function newId(
+  requestedId: NewId | undefined,
+  lastId: StreamId,
+  nowMs: number,
+): StreamId | undefined {
+  if (requestedId === undefined) return nowMs > lastId.ms ? { ms: nowMs, seq: 0 } : idAfter(lastId);
+  const { ms, seq } = requestedId;
   if (seq !== undefined) return { ms, seq };
   if (ms !== lastId.ms) return { ms, seq: 0 };
   return lastId.seq === UINT64_MAX ? undefined : following(lastId);
@@ -130,15 +134,15 @@ function xlen(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** XRANGE key start end [COUNT count] */
 function xrange(context: DataContext, argv: readonly Bytes[]): Reply {
-  return range(context, argv, argv[2], argv[3], /* reverse */ false);
+  return rangeReply(context, argv, argv[2], argv[3], /* reverse */ false);
 }
 
 /** XREVRANGE key end start [COUNT count] */
 function xrevrange(context: DataContext, argv: readonly Bytes[]): Reply {
-  return range(context, argv, argv[3], argv[2], /* reverse */ true);
+  return rangeReply(context, argv, argv[3], argv[2], /* reverse */ true);
 }
 
-function range(
+function rangeReply(
   context: DataContext,
   argv: readonly Bytes[],
   startText: Bytes,
@@ -201,7 +205,7 @@ function xtrim(context: DataContext, argv: readonly Bytes[]): Reply {
   if (context.find(key) === undefined) return 0;
   const stream = context.edit(key, "stream");
   if (stream instanceof ErrorReply) return stream;
-  const count = trimmed(context, stream, options);
+  const count = applyTrim(context, stream, options);
   if (count > 0) context.notify("stream", "xtrim", key);
   return count;
 }
@@ -237,7 +241,7 @@ function xsetid(context: DataContext, argv: readonly Bytes[]): Reply {
     } else if (parser.accept("maxdeletedid", 1)) {
       const id = parseId(parser.take());
       if (id instanceof ErrorReply) return id;
-      if (compareIds(lastId, id) < 0) return BELOW_DELETED;
+      if (compareIds(lastId, id) < 0) return ID_BELOW_GIVEN_MAX_DELETED;
       maxDeletedId = id;
     } else return SYNTAX_ERROR;
   }
@@ -246,10 +250,10 @@ function xsetid(context: DataContext, argv: readonly Bytes[]): Reply {
   if (stream instanceof ErrorReply) return stream;
   // Redis 7.0 accepts such an ID, so a replication source may send one.
   const isChecked = context.version >= SINCE.redis88Arguments && !context.isFromSource;
-  if (isChecked && compareIds(lastId, stream.maxDeletedId) < 0) return BELOW_LAST_DELETED;
+  if (isChecked && compareIds(lastId, stream.maxDeletedId) < 0) return ID_BELOW_MAX_DELETED;
   if (stream.lastEntryId !== undefined) {
-    if (compareIds(lastId, stream.lastEntryId) < 0) return BELOW_TOP;
-    if (entriesAdded !== undefined && stream.length > entriesAdded) return BELOW_LENGTH;
+    if (compareIds(lastId, stream.lastEntryId) < 0) return ID_BELOW_TOP;
+    if (entriesAdded !== undefined && stream.length > entriesAdded) return ADDED_BELOW_LENGTH;
   }
   stream.setCounters({
     lastId,
@@ -302,12 +306,12 @@ function trimCommands(
   const stream = context.ops.collection(context.db, key, "stream")!;
   const { first } = stream;
   // ACKED leaves the entries that are still needed, and continues after them.
-  const inner = trimmed.filter((id) => first !== undefined && compareIds(id, first) > 0);
+  const idsAfterFirst = trimmed.filter((id) => first !== undefined && compareIds(id, first) > 0);
   const groups = references === "delref" ? stream.groups() : [];
   if (context.effects?.admits(groups.length * trimmed.length * ITEM_BYTES) === false) return [];
   return [
     trimToFirst(context, key),
-    ...withIds(["XDEL", key], inner),
+    ...withIds(["XDEL", key], idsAfterFirst),
     ...groups.flatMap(({ name }) => withIds(["XACK", key, name], trimmed)),
   ];
 }

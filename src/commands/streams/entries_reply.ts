@@ -18,7 +18,7 @@ export class EntriesReply {
   /** Adds an entry, and counts it with `DataContext.take`. Returns its size in RESP2. */
   add(entry: StreamEntry | EntryInPlace): number {
     const writer = this.#writer;
-    const { bytes } = writer;
+    const bytesBefore = writer.bytes;
     const { ms, seq } = entry;
     writer.beginArray(2);
     if (typeof ms === "number" && typeof seq === "number") writer.addHyphenated(ms, seq);
@@ -26,7 +26,7 @@ export class EntriesReply {
     if ("words" in entry) this.#addWords(entry);
     else this.#addWordsInPlace(entry);
     this.length++;
-    return writer.bytes - bytes;
+    return writer.bytes - bytesBefore;
   }
 
   #addWords({ words }: StreamEntry): void {

@@ -64,7 +64,7 @@ function parseOptions(argv: readonly Bytes[], isCreate: boolean): PositionOption
 }
 
 /** A group cannot have read more entries than were added. */
-function readAtMost(
+function clampedEntriesRead(
   { version }: DataContext,
   { entriesAdded }: StreamOperations,
   { entriesRead }: PositionOptions,
@@ -79,20 +79,21 @@ function create(context: DataContext, argv: readonly Bytes[]): Reply {
   const options = parseOptions(argv, /* isCreate */ true);
   if (options instanceof ErrorReply) return options;
   const [, , key, name, idText] = argv;
-  const found = context.read(key, "stream");
-  if (found instanceof ErrorReply) return found;
-  if (found === undefined && !options.makeStream) return NEEDS_KEY;
+  const existingStream = context.read(key, "stream");
+  if (existingStream instanceof ErrorReply) return existingStream;
+  if (existingStream === undefined && !options.makeStream) return NEEDS_KEY;
   if (argv.length > 8) return unknownSubcommandOrArity("xgroup", argv[1]);
-  const id = idText === "$" ? found?.lastId ?? ID_ZERO : parseId(idText);
+  const id = idText === "$" ? existingStream?.lastId ?? ID_ZERO : parseId(idText);
   if (id instanceof ErrorReply) return id;
-  if (found?.group(name) !== undefined) return BUSY_GROUP;
+  if (existingStream?.group(name) !== undefined) return BUSY_GROUP;
   const stream = context.edit(key, "stream");
   if (stream instanceof ErrorReply) return stream;
-  if (found === undefined) {
+  if (existingStream === undefined) {
+    // Setting no counter creates the empty stream.
     stream.setCounters({});
     setInitialLimits(context, stream);
   }
-  stream.addGroup(name, id, readAtMost(context, stream, options));
+  stream.addGroup(name, id, clampedEntriesRead(context, stream, options));
   context.notify("stream", "xgroup-create", key);
   return OK;
 }
@@ -107,7 +108,7 @@ function setId(context: DataContext, argv: readonly Bytes[]): Reply {
   if (argv.length !== 5 && argv.length !== 7) return unknownSubcommandOrArity("xgroup", argv[1]);
   const id: StreamId | ErrorReply = argv[4] === "$" ? stream.lastId : parseIdOrEnd(argv[4]);
   if (id instanceof ErrorReply) return id;
-  group.setPosition(id, readAtMost(context, stream, options));
+  group.setPosition(id, clampedEntriesRead(context, stream, options));
   context.notify("stream", "xgroup-setid", argv[2]);
   return OK;
 }
@@ -136,9 +137,9 @@ function deleteConsumer(context: DataContext, argv: readonly Bytes[]): Reply {
   const found = editGroup(context, argv);
   if (found instanceof ErrorReply) return found;
   if (found.group.consumer(argv[4]) === undefined) return 0;
-  const pending = found.group.removeConsumer(argv[4]);
+  const pendingCount = found.group.removeConsumer(argv[4]);
   context.notify("stream", "xgroup-delconsumer", argv[2]);
-  return pending;
+  return pendingCount;
 }
 
 /** The no-op check of XGROUP CREATE: the group exists. Some consumers send it before each read. */

@@ -37,9 +37,9 @@ export function parseId(text: Bytes, missingSeq: Uint64 = 0): StreamId | ErrorRe
 /** `parseId` that also accepts "-" and "+" for the lowest and the highest ID. */
 export function parseIdOrEnd(text: Bytes, missingSeq: Uint64 = 0): StreamId | ErrorReply {
   if (text.length <= ID_BYTES_MAX) {
-    const plain = quoted(text);
-    if (plain === "-") return ID_ZERO;
-    if (plain === "+") return ID_MAX;
+    const textToNul = quoted(text);
+    if (textToNul === "-") return ID_ZERO;
+    if (textToNul === "+") return ID_MAX;
   }
   return parseId(text, missingSeq);
 }
@@ -98,11 +98,11 @@ function isExclusive(text: Bytes): boolean {
 
 function parseParts(text: Bytes, takesStar: boolean): NewId | undefined {
   if (text.length > ID_BYTES_MAX) return undefined;
-  const plain = quoted(text);
-  const dash = plain.indexOf("-");
-  const ms = parseUint64(dash < 0 ? plain : plain.slice(0, dash));
+  const textToNul = quoted(text);
+  const dash = textToNul.indexOf("-");
+  const ms = parseUint64(dash < 0 ? textToNul : textToNul.slice(0, dash));
   if (ms === undefined) return undefined;
-  const rest = plain.slice(dash + 1);
+  const rest = textToNul.slice(dash + 1);
   if (dash < 0) return { ms, seq: takesStar ? 0 : undefined };
   if (takesStar && rest === "*") return { ms, seq: undefined };
   const seq = parseUint64(rest);

@@ -94,7 +94,7 @@ function fullInfo(
   count: number,
   context: DataContext,
 ): readonly (readonly [Reply, Reply])[] {
-  const entries = firstOf(stream.range(ID_ZERO, ID_MAX), count, (entry) => {
+  const entries = firstReplies(stream.range(ID_ZERO, ID_MAX), count, (entry) => {
     context.takeRow(2);
     if (context.version >= SINCE.countedCopies) context.takeAll(entry.words);
     return entryReply(entry);
@@ -109,17 +109,21 @@ function fullGroup(
   count: number,
   context: DataContext,
 ): Reply {
-  const { wall: { offsetMs: wallAheadMs }, version } = context;
+  const { wall: { offsetMs: wallOffsetMs }, version } = context;
   context.takeRow(MAP_ITEMS);
-  const pending = firstOf(group.pendingFrom(ID_ZERO), count, (each) => {
+  const pending = firstReplies(group.pendingFrom(ID_ZERO), count, (each) => {
     context.takeRow(4);
-    return [idText(each), context.takeLong(each.consumer ?? ""), ...deliveryOf(each, wallAheadMs)];
+    return [
+      idText(each),
+      context.takeLong(each.consumer ?? ""),
+      ...deliveryFields(each, wallOffsetMs),
+    ];
   });
   return new MapReply([
     ["name", group.name],
-    ...positionOf(stream, group, version),
+    ...positionFields(stream, group, version),
     ["pel-count", group.pendingCount],
-    ...releasedCount(group, version),
+    ...releasedCountField(group, version),
     ["pending", pending],
     [
       "consumers",
@@ -134,23 +138,23 @@ function fullConsumer(
   count: number,
   context: DataContext,
 ): Reply {
-  const wallAheadMs = context.wall.offsetMs;
+  const wallOffsetMs = context.wall.offsetMs;
   const { seenAtMs, activeAtMs } = consumer;
   context.takeRow(MAP_ITEMS);
-  const pending = firstOf(group.pendingFrom(ID_ZERO, consumer.name), count, (each) => {
+  const pending = firstReplies(group.pendingFrom(ID_ZERO, consumer.name), count, (each) => {
     context.takeRow(3);
-    return [idText(each), ...deliveryOf(each, wallAheadMs)];
+    return [idText(each), ...deliveryFields(each, wallOffsetMs)];
   });
   return new MapReply([
     ["name", context.takeLong(consumer.name)],
-    ["seen-time", seenAtMs + wallAheadMs],
-    ["active-time", activeAtMs === NEVER_ACTIVE ? NEVER_ACTIVE : activeAtMs + wallAheadMs],
+    ["seen-time", seenAtMs + wallOffsetMs],
+    ["active-time", activeAtMs === NEVER_ACTIVE ? NEVER_ACTIVE : activeAtMs + wallOffsetMs],
     ["pel-count", consumer.pendingCount],
     ["pending", pending],
   ]);
 }
 
-function releasedCount(
+function releasedCountField(
   { releasedCount }: StreamGroup,
   version: number,
 ): readonly (readonly [Reply, Reply])[] {
@@ -159,12 +163,12 @@ function releasedCount(
     : [["nacked-count", releasedCount]];
 }
 
-function deliveryOf(entry: PendingEntry, wallAheadMs: number): Reply[] {
-  const atMs = entry.consumer === undefined ? 0 : entry.deliveredAtMs + wallAheadMs;
+function deliveryFields(entry: PendingEntry, wallOffsetMs: number): Reply[] {
+  const atMs = entry.consumer === undefined ? 0 : entry.deliveredAtMs + wallOffsetMs;
   return [atMs, signedOf(entry.deliveries)];
 }
 
-function positionOf(
+function positionFields(
   stream: StreamOperations,
   group: StreamGroup,
   version: number,
@@ -189,7 +193,7 @@ function groupsInfo(context: DataContext, argv: readonly Bytes[]): Reply {
       ["name", group.name],
       ["consumers", group.consumers().length],
       ["pending", group.pendingCount],
-      ...positionOf(stream, group, context.version),
+      ...positionFields(stream, group, context.version),
     ])
   );
 }
@@ -201,27 +205,27 @@ function consumersInfo(context: DataContext, argv: readonly Bytes[]): Reply {
   if (stream instanceof ErrorReply) return stream;
   const group = stream.group(argv[3]);
   if (group === undefined) return noGroupOf(argv[2], argv[3]);
-  const sinceMs = (atMs: number) => Math.max(0, context.nowMs - atMs);
+  const elapsedSince = (atMs: number) => Math.max(0, context.nowMs - atMs);
   const consumers = group.consumers();
   context.takeRow(consumers.length * MAP_ITEMS);
   return consumers.map(({ name, pendingCount, seenAtMs, activeAtMs }) =>
     new MapReply([
       ["name", name],
       ["pending", pendingCount],
-      ["idle", sinceMs(seenAtMs)],
-      ["inactive", activeAtMs === NEVER_ACTIVE ? NEVER_ACTIVE : sinceMs(activeAtMs)],
+      ["idle", elapsedSince(seenAtMs)],
+      ["inactive", activeAtMs === NEVER_ACTIVE ? NEVER_ACTIVE : elapsedSince(activeAtMs)],
     ])
   );
 }
 
 /** Returns the replies for the first `count` items, or for all for 0. */
-function firstOf<T>(items: Iterable<T>, count: number, replyOf: (item: T) => Reply): Reply[] {
-  const first: Reply[] = [];
+function firstReplies<T>(items: Iterable<T>, count: number, replyOf: (item: T) => Reply): Reply[] {
+  const replies: Reply[] = [];
   for (const item of items) {
-    first.push(replyOf(item));
-    if (first.length === count) break;
+    replies.push(replyOf(item));
+    if (replies.length === count) break;
   }
-  return first;
+  return replies;
 }
 
 /** The command XINFO. */

@@ -8,7 +8,9 @@ const LATER_READ_OPTIONS: ReadonlySet<string> = new Set(["claim", "maxcount", "m
 export function hasLaterOption(argv: readonly Bytes[]): boolean {
   for (let i = 1; i < argv.length; i++) {
     const name = optionName(argv[i]);
-    if (LATER_READ_OPTIONS.has(name) || name === "streams") return name !== "streams";
+    if (name === "streams") return false;
+    if (LATER_READ_OPTIONS.has(name)) return true;
+    // Skip the option's operands.
     if (name === "group") i += 2;
     else if (name !== "noack") i++;
   }
@@ -16,10 +18,12 @@ export function hasLaterOption(argv: readonly Bytes[]): boolean {
 }
 
 /** The digest of IDMPAUTO before version 5 of the state machine. */
-export function legacyDigestOf(words: readonly Bytes[]): Bytes {
+export function legacyDigestOf(fieldsAndValues: readonly Bytes[]): Bytes {
   const pairs: Bytes[] = [];
-  for (let i = 0; i < words.length; i += 2) {
-    pairs.push(`${words[i].length}:${words[i]}${words[i + 1].length}:${words[i + 1]}`);
+  for (let i = 0; i < fieldsAndValues.length; i += 2) {
+    const field = fieldsAndValues[i];
+    const value = fieldsAndValues[i + 1];
+    pairs.push(`${field.length}:${field}${value.length}:${value}`);
   }
   const text = pairs.sort().join("");
   return [xxh3(text), xxh3(`${text}+`)].map((part) => part.toString(16).padStart(16, "0")).join("");

@@ -59,7 +59,7 @@ function xpending(context: DataContext, argv: readonly Bytes[]): Reply {
   if (stream instanceof ErrorReply) return stream;
   const group = stream?.group(argv[2]);
   if (group === undefined) return noKeyOrGroup(argv[1], argv[2]);
-  return range === undefined ? summary(group) : listPending(context, group, range);
+  return range === undefined ? summaryReply(group) : listPending(context, group, range);
 }
 
 function parsePendingRange(argv: readonly Bytes[]): PendingRange | ErrorReply {
@@ -84,7 +84,7 @@ function parsePendingRange(argv: readonly Bytes[]): PendingRange | ErrorReply {
  * Returns the number of pending entries, the first and the last ID, and the number for each
  * consumer.
  */
-function summary(group: StreamGroup): Reply {
+function summaryReply(group: StreamGroup): Reply {
   const { firstPending, lastPending } = group;
   if (firstPending === undefined || lastPending === undefined) return [0, null, null, NIL_ARRAY];
   const consumers = group.consumers()
@@ -96,9 +96,9 @@ function summary(group: StreamGroup): Reply {
 function listPending(context: DataContext, group: StreamGroup, range: PendingRange): Reply {
   const { nowMs, ops } = context;
   const { idleMs, start, end, count, consumer } = range;
-  const found: Reply[] = [];
-  if (consumer !== undefined && group.consumer(consumer) === undefined) return found;
-  if (count <= 0) return found;
+  const rows: Reply[] = [];
+  if (consumer !== undefined && group.consumer(consumer) === undefined) return rows;
+  if (count <= 0) return rows;
   for (const entry of group.pendingFrom(start, consumer)) {
     if (compareIds(entry, end) > 0) break;
     ops.work.spend();
@@ -106,15 +106,15 @@ function listPending(context: DataContext, group: StreamGroup, range: PendingRan
     if (idleMs !== 0 && elapsedMs < idleMs && entry.consumer !== undefined) continue;
     const idle = entry.consumer === undefined ? -1 : Math.max(0, elapsedMs);
     context.takeRow(4);
-    found.push([
+    rows.push([
       idText(entry),
       context.takeLong(entry.consumer ?? ""),
       idle,
       signedOf(entry.deliveries),
     ]);
-    if (found.length === count) break;
+    if (rows.length === count) break;
   }
-  return found;
+  return rows;
 }
 
 /** The commands on pending entries. */

@@ -53,20 +53,26 @@ interface RequestId {
  */
 export function withIid(
   { producer, iid }: Produced,
-  words: readonly Bytes[],
+  fieldsAndValues: readonly Bytes[],
   version: number,
 ): RequestId {
   if (iid !== undefined) return { producer, iid };
-  if (version < SINCE.redisEntryDigest) return { producer, iid: legacyDigestOf(words) };
-  return { producer, iid: digestOf(words), formerIid: () => legacyDigestOf(words) };
+  if (version < SINCE.redisEntryDigest) return { producer, iid: legacyDigestOf(fieldsAndValues) };
+  return {
+    producer,
+    iid: digestOf(fieldsAndValues),
+    formerIid: () => legacyDigestOf(fieldsAndValues),
+  };
 }
 
 /** The digest of Redis 8.8, so that ids stay known when a stream moves between the servers. */
-function digestOf(words: readonly Bytes[]): Bytes {
+function digestOf(fieldsAndValues: readonly Bytes[]): Bytes {
   const sum = { low: 0n, high: 0n };
   const xor = { low: 0n, high: 0n };
-  for (let i = 0; i < words.length; i += 2) {
-    const { low, high } = xxh128(words[i] + littleEndian(words[i].length, 8) + words[i + 1]);
+  for (let i = 0; i < fieldsAndValues.length; i += 2) {
+    const { low, high } = xxh128(
+      fieldsAndValues[i] + littleEndian(fieldsAndValues[i].length, 8) + fieldsAndValues[i + 1],
+    );
     sum.low += low;
     sum.high += high;
     xor.low ^= low;
@@ -83,10 +89,10 @@ export function knownEntry(
   wallMs: number,
 ): StreamId | undefined {
   if (!produced.isUsed) return undefined;
-  const known = produced.find(producer, iid, wallMs) ??
+  const knownId = produced.find(producer, iid, wallMs) ??
     (formerIid && produced.find(producer, formerIid(), wallMs));
-  if (known !== undefined) produced.countDuplicate();
-  return known;
+  if (knownId !== undefined) produced.countDuplicate();
+  return knownId;
 }
 
 /** Gives a new stream the limits of `stream-idmp-*`. The defaults need not be stored. */
@@ -99,9 +105,9 @@ export function setInitialLimits(context: DataContext, { produced }: StreamOpera
 
 /** XCFGSET key [IDMP-DURATION seconds] [IDMP-MAXSIZE count] */
 function xcfgset(context: DataContext, argv: readonly Bytes[]): Reply {
-  const read = context.read(argv[1], "stream");
-  if (read === undefined) return NO_SUCH_KEY;
-  if (read instanceof ErrorReply) return read;
+  const existingStream = context.read(argv[1], "stream");
+  if (existingStream === undefined) return NO_SUCH_KEY;
+  if (existingStream instanceof ErrorReply) return existingStream;
   if (argv.length === 2) return NO_PARAMETER;
   const limits: { durationS?: number; sizeMax?: number } = {};
   for (const parser = new OptionParser(argv, 2); !parser.isDone;) {
@@ -137,8 +143,8 @@ function xidmprecord(context: DataContext, argv: readonly Bytes[]): Reply {
   if (stream instanceof ErrorReply) return stream;
   if (!stream.has(id)) return NO_ENTRY;
   const { produced } = stream;
-  const known = produced.isUsed ? produced.find(producer, iid, context.wallMs) : undefined;
-  if (known !== undefined) return compareIds(known, id) === 0 ? OK : OTHER_ENTRY;
+  const knownId = produced.isUsed ? produced.find(producer, iid, context.wallMs) : undefined;
+  if (knownId !== undefined) return compareIds(knownId, id) === 0 ? OK : OTHER_ENTRY;
   produced.add(producer, iid, id, context.wallMs);
   return OK;
 }

@@ -26,7 +26,7 @@ import { following, parseId } from "./id.ts";
 import { hasBlockOption, parseRead, UNBALANCED, UNBALANCED_BEFORE } from "./read_arguments.ts";
 import { ReplyBounds } from "./reply_bounds.ts";
 
-const GROUP_ID = err(
+const GROUP_ID_IN_XREAD = err(
   "The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> " +
     "option.",
 );
@@ -49,41 +49,41 @@ function xread(context: DataContext, argv: readonly Bytes[]): Reply | Waiting {
     const stream = context.read(key, "stream");
     // A key that was replaced by another type while the client was blocked may become a stream
     // again.
-    const known = isWoken && stream instanceof ErrorReply ? undefined : stream;
-    if (known instanceof ErrorReply) return known;
-    const id = readFrom(request.ids[at], known);
+    const usableStream = isWoken && stream instanceof ErrorReply ? undefined : stream;
+    if (usableStream instanceof ErrorReply) return usableStream;
+    const id = resolveStartId(request.ids[at], usableStream);
     if (id instanceof ErrorReply) return id;
     ids.push(id);
   }
-  const isOfOneKey = isWoken && context.version < SINCE.wakeOnAllKeys;
-  const count = request.count === 0 && isOfOneKey ? WAITING_COUNT : request.count;
+  const readsOnlyWokenKey = isWoken && context.version < SINCE.wakeOnAllKeys;
+  const count = request.count === 0 && readsOnlyWokenKey ? WAITING_COUNT : request.count;
   const bounds = new ReplyBounds(request.countMax, request.bytesMax);
   for (const [at, key] of keys.entries()) {
     if (bounds.isReached) break;
-    if (isOfOneKey && key !== context.wokenBy) continue;
+    if (readsOnlyWokenKey && key !== context.wokenBy) continue;
     const stream = context.read(key, "stream");
     if (stream === undefined || stream instanceof ErrorReply) continue;
     if (stream.lastEntryId === undefined || compareIds(stream.lastEntryId, ids[at]) <= 0) continue;
     bounds.begin(key);
     const entries = entriesAfter(context, stream, ids[at], count, bounds);
     if (entries.length > 0) found.push([key, entries]);
-    if (isOfOneKey) break;
+    if (readsOnlyWokenKey) break;
   }
   if (found.length > 0) return new KeyedReply(found);
   if (blockMs === undefined) return NIL_ARRAY;
   // Replace "$" by the last ID at the time of the request.
-  const fixed = [...argv.slice(0, keysAt + keys.length), ...ids.map(idText)];
-  return new Waiting(keys, blockMs, fixed);
+  const retryArgv = [...argv.slice(0, keysAt + keys.length), ...ids.map(idText)];
+  return new Waiting(keys, blockMs, retryArgv);
 }
 
 /** Returns the ID after which to read. */
-function readFrom(text: Bytes, stream: StreamOperations | undefined): StreamId | ErrorReply {
+function resolveStartId(text: Bytes, stream: StreamOperations | undefined): StreamId | ErrorReply {
   if (text === "$") return stream?.lastId ?? ID_ZERO;
   // "+" of Redis 7.4: the last existing entry, or the next one if the stream is empty.
   if (text === "+") {
     return (stream?.lastEntryId && idBefore(stream.lastEntryId)) ?? stream?.lastId ?? ID_ZERO;
   }
-  return text === ">" ? GROUP_ID : parseId(text);
+  return text === ">" ? GROUP_ID_IN_XREAD : parseId(text);
 }
 
 function entriesAfter(

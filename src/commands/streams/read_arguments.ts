@@ -16,10 +16,10 @@ const UNBALANCED_OF_GROUP = err(
 );
 const IDLE_NOT_INTEGER = err("min-idle-time is not an integer or out of range");
 const IDLE_NEGATIVE = err("min-idle-time must be a positive integer");
-const BELOW_COUNT = err("MAXCOUNT must be greater than or equal to COUNT");
+const MAXCOUNT_BELOW_COUNT = err("MAXCOUNT must be greater than or equal to COUNT");
 const NO_GROUP_OPTION = err("Missing GROUP option for XREADGROUP");
 
-function onlyOfGroups(option: string): ErrorReply {
+function groupOnlyError(option: string): ErrorReply {
   return err(
     `The ${option} option is only supported by XREADGROUP. You called XREAD instead.`,
   );
@@ -47,19 +47,19 @@ export interface ReadRequest {
 }
 
 /** Caches the last valid request, because the server parses each request several times in a row. */
-let last: { argv: readonly Bytes[]; ofGroup: boolean; request: ReadRequest } | undefined;
+let lastParsed: { argv: readonly Bytes[]; ofGroup: boolean; request: ReadRequest } | undefined;
 
 /** Parses the arguments of XREAD or (`ofGroup`) XREADGROUP; Redis's error for invalid ones. */
 export function parseRead(argv: readonly Bytes[], ofGroup: boolean): ReadRequest | ErrorReply {
-  if (last?.argv === argv && last.ofGroup === ofGroup) return last.request;
-  const request = parseAnew(argv, ofGroup);
-  if (!(request instanceof ErrorReply)) last = { argv, ofGroup, request };
+  if (lastParsed?.argv === argv && lastParsed.ofGroup === ofGroup) return lastParsed.request;
+  const request = parseUncached(argv, ofGroup);
+  if (!(request instanceof ErrorReply)) lastParsed = { argv, ofGroup, request };
   return request;
 }
 
-function parseAnew(argv: readonly Bytes[], ofGroup: boolean): ReadRequest | ErrorReply {
+function parseUncached(argv: readonly Bytes[], ofGroup: boolean): ReadRequest | ErrorReply {
   let count = 0;
-  const most = { maxcount: Infinity, maxsize: Infinity };
+  const replyLimits = { maxcount: Infinity, maxsize: Infinity };
   let blockMs: number | undefined;
   let noAck = false;
   let claimMs: number | undefined;
@@ -80,33 +80,33 @@ function parseAnew(argv: readonly Bytes[], ofGroup: boolean): ReadRequest | Erro
       const parsed = parseOffset(parser.take());
       if (parsed === undefined) return NOT_INTEGER;
       if (parsed < 1) return err(`${name.toUpperCase()} must be a positive integer`);
-      most[name] = parsed;
+      replyLimits[name] = parsed;
     } else if (parser.accept("group", 2)) {
-      if (!ofGroup) return onlyOfGroups("GROUP");
+      if (!ofGroup) return groupOnlyError("GROUP");
       group = parser.take();
       consumer = parser.take();
     } else if (parser.accept("claim", 1)) {
-      if (!ofGroup) return onlyOfGroups("CLAIM");
+      if (!ofGroup) return groupOnlyError("CLAIM");
       claimMs = parseOffset(parser.take());
       if (claimMs === undefined) return IDLE_NOT_INTEGER;
       if (claimMs < 0) return IDLE_NEGATIVE;
     } else if (parser.accept("noack")) {
-      if (!ofGroup) return onlyOfGroups("NOACK");
+      if (!ofGroup) return groupOnlyError("NOACK");
       noAck = true;
     } else return SYNTAX_ERROR;
   }
   const keysAt = parser.at;
   if (parser.left % 2 !== 0) return ofGroup ? UNBALANCED_OF_GROUP : UNBALANCED;
   if (ofGroup && group === undefined) return NO_GROUP_OPTION;
-  if (most.maxcount < count) return BELOW_COUNT;
+  if (replyLimits.maxcount < count) return MAXCOUNT_BELOW_COUNT;
   const idsAt = keysAt + (argv.length - keysAt) / 2;
   return {
     keysAt,
     keys: argv.slice(keysAt, idsAt),
     ids: argv.slice(idsAt),
     count,
-    countMax: most.maxcount,
-    bytesMax: most.maxsize,
+    countMax: replyLimits.maxcount,
+    bytesMax: replyLimits.maxsize,
     blockMs,
     noAck,
     claimMs,
@@ -117,5 +117,5 @@ function parseAnew(argv: readonly Bytes[], ofGroup: boolean): ReadRequest | Erro
 
 /** Whether BLOCK comes before STREAMS. The request need not be valid. */
 export function hasBlockOption(argv: readonly Bytes[]): boolean {
-  return argv.find((word) => /^(block|streams)$/i.test(word))?.toLowerCase() === "block";
+  return argv.find((arg) => /^(block|streams)$/i.test(arg))?.toLowerCase() === "block";
 }

@@ -34,7 +34,7 @@ import { SINCE } from "../../state_versions.ts";
  * The minimum interval at which empty reads update a consumer's seen time. Updates are rare because
  * each one needs a log entry.
  */
-const SEEN_MS = 1000;
+const SEEN_UPDATE_INTERVAL_MS = 1000;
 
 /** A stream and the ID to read from. ID_MAX: the entries that the group has not read yet. */
 interface Source {
@@ -73,13 +73,13 @@ function xreadgroup(context: DataContext, argv: readonly Bytes[]): Reply | Waiti
   if (found.length > 0) return new KeyedReply(found);
   if (blockMs === undefined) return NIL_ARRAY;
   if (wokenBy !== undefined) return new Waiting(keys, 0);
-  return new Waiting(keys, blockMs, undefined, untilIdle(context, argv));
+  return new Waiting(keys, blockMs, undefined, msUntilClaimable(context, argv));
 }
 
 /**
  * With CLAIM: the milliseconds until the oldest pending entry can be claimed. Otherwise undefined.
  */
-function untilIdle(context: DataContext, argv: readonly Bytes[]): number | undefined {
+function msUntilClaimable(context: DataContext, argv: readonly Bytes[]): number | undefined {
   const request = parseRead(argv, /* ofGroup */ true);
   if (request instanceof ErrorReply || request.claimMs === undefined) return undefined;
   const { keys, group, claimMs } = request;
@@ -114,7 +114,7 @@ function xreadgroupNoop(context: DataContext, argv: readonly Bytes[]): Reply | u
       if (lastEntryId !== undefined && compareIds(lastEntryId, group.lastId) > 0) return undefined;
       const idle = claimMs === undefined
         ? []
-        : idleEntries(context, stream, request.group, claimMs, 1);
+        : idleEntries(context, stream, request.group, claimMs, /* count */ 1);
       if (idle.length > 0) return undefined;
     } else {
       const [pending] = group.pendingFrom(following(id), consumer);
@@ -125,7 +125,7 @@ function xreadgroupNoop(context: DataContext, argv: readonly Bytes[]): Reply | u
   return histories.length > 0 ? new KeyedReply(histories) : NIL_ARRAY;
 }
 
-function meaningless(id: Bytes): ErrorReply {
+function meaninglessIdError(id: Bytes): ErrorReply {
   return err(
     `The ${id} ID is meaningless in the context of XREADGROUP: you want to read the history of ` +
       `this consumer by specifying a proper ID, or use the > ID to get new messages. The ${id} ID ` +
@@ -149,7 +149,7 @@ function sourceId(
     );
   }
   if (text === "$" || (text === "+" && context.version >= SINCE.redis88Arguments)) {
-    return meaningless(text);
+    return meaninglessIdError(text);
   }
   return text === ">" ? ID_MAX : parseId(text);
 }
@@ -167,15 +167,20 @@ export function readSource(
   bounds: ReplyBounds,
 ): Reply[] | undefined {
   if (bounds.isReached) return undefined;
-  const isNew = isMaxId(id);
-  const read = context.read(key, "stream");
-  const position = read instanceof ErrorReply ? undefined : read?.group(groupName)?.lastId;
-  if (position === undefined || read === undefined || read instanceof ErrorReply) return undefined;
-  const idle = isNew && claimMs !== undefined
-    ? idleEntries(context, read, groupName, claimMs, count)
+  const readsNew = isMaxId(id);
+  const readStream = context.read(key, "stream");
+  const position = readStream instanceof ErrorReply
+    ? undefined
+    : readStream?.group(groupName)?.lastId;
+  if (position === undefined || readStream === undefined || readStream instanceof ErrorReply) {
+    return undefined;
+  }
+  const idle = readsNew && claimMs !== undefined
+    ? idleEntries(context, readStream, groupName, claimMs, count)
     : [];
-  const hasNew = read.lastEntryId !== undefined && compareIds(read.lastEntryId, position) > 0;
-  if (isNew && !hasNew && idle.length === 0) return undefined;
+  const hasNew = readStream.lastEntryId !== undefined &&
+    compareIds(readStream.lastEntryId, position) > 0;
+  if (readsNew && !hasNew && idle.length === 0) return undefined;
   bounds.begin(key);
   if (bounds.isReached) return undefined;
   const stream = context.edit(key, "stream");
@@ -183,27 +188,31 @@ export function readSource(
   if (stream instanceof ErrorReply || group === undefined) return undefined;
   // A consumer counts as active when entries become pending for it.
   const getsPending = context.version < SINCE.redis88Streams || !noAck || idle.length > 0;
-  seeConsumer(context, key, group, consumer, isNew && getsPending);
-  if (!isNew) return readHistory(context, stream, group, consumer, following(id), count, bounds);
+  seeConsumer(context, key, group, consumer, readsNew && getsPending);
+  if (!readsNew) return readHistory(context, stream, group, consumer, following(id), count, bounds);
   const claimed: Reply[] = [];
   for (const pending of idle) {
     if (bounds.isReached) break;
     claimed.push(claim(context, stream, group, consumer, pending, bounds));
   }
-  const isFull = claimed.length > 0 && claimed.length === count;
-  const more = claimMs === undefined ? 0 : 2 * headerBytes(0);
-  const entries = isFull || !hasNew
+  const isCountReached = claimed.length > 0 && claimed.length === count;
+  // With CLAIM, each new entry is followed by an idle time and a delivery count, both 0.
+  const claimFieldBytes = claimMs === undefined ? 0 : 2 * headerBytes(0);
+  const newCountMax = count === 0 ? 0 : count - claimed.length;
+  const entries = isCountReached || !hasNew
     ? []
-    : takeNew(context, stream, group, count && count - claimed.length, (entry) => {
+    : takeNewEntries(context, stream, group, newCountMax, (entry) => {
       if (bounds.isReached) return false;
-      bounds.add(entry, more);
+      bounds.add(entry, claimFieldBytes);
       for (const word of entry.words) context.hold(ITEM_BYTES + word.length);
       return true;
     });
   bounds.end(claimed.length + entries.length);
   if (!noAck && entries.length > 0) {
-    const charged = context.version < SINCE.chargedForWhatItHolds ? group.pendingCount : 0;
-    context.ops.work.memory.need((charged + entries.length) * ITEM_BYTES);
+    const legacyChargedCount = context.version < SINCE.chargedForWhatItHolds
+      ? group.pendingCount
+      : 0;
+    context.ops.work.memory.need((legacyChargedCount + entries.length) * ITEM_BYTES);
     for (const { ms, seq } of entries) {
       group.setPending({ ms, seq, consumer, deliveredAtMs: context.nowMs, deliveries: 1 });
     }
@@ -277,7 +286,7 @@ export function mustNote(
 ): boolean {
   if (version < SINCE.idleConsumersSeen) return false;
   const seenAtMs = group.consumer(consumer)?.seenAtMs;
-  return seenAtMs === undefined || nowMs - seenAtMs >= SEEN_MS;
+  return seenAtMs === undefined || nowMs - seenAtMs >= SEEN_UPDATE_INTERVAL_MS;
 }
 
 /**
@@ -290,9 +299,9 @@ export function noteAttempt(
   groupName: Bytes,
   consumer: Bytes,
 ): void {
-  const read = context.read(key, "stream");
-  const known = read instanceof ErrorReply ? undefined : read?.group(groupName);
-  if (known === undefined || !mustNote(context, known, consumer)) return;
+  const readStream = context.read(key, "stream");
+  const existingGroup = readStream instanceof ErrorReply ? undefined : readStream?.group(groupName);
+  if (existingGroup === undefined || !mustNote(context, existingGroup, consumer)) return;
   const stream = context.edit(key, "stream");
   const group = stream instanceof ErrorReply ? undefined : stream.group(groupName);
   if (group !== undefined) seeConsumer(context, key, group, consumer, /* isActive */ false);
@@ -317,7 +326,7 @@ export function seeConsumer(
  * Returns up to `count` entries (0: all) that the group has not read yet, while `mayTake` allows
  * it, and moves its position.
  */
-function takeNew(
+function takeNewEntries(
   { version }: DataContext,
   stream: StreamOperations,
   group: StreamGroup,
@@ -404,7 +413,7 @@ export const streamReadGroupCommands: readonly Command[] = [
     nil: NIL_ARRAY,
     mayWait: (argv) => readMayWait(argv, /* ofGroup */ true),
     timeoutMs: (argv) => blockMsOf(argv, /* ofGroup */ true) ?? 0,
-    retryMs: untilIdle,
+    retryMs: msUntilClaimable,
     condition: (argv) => conditionOf(argv, /* ofGroup */ true),
     rewrite: rewriteReadGroup,
     noHttp: hasBlockOption,

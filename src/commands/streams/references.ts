@@ -110,13 +110,13 @@ function deleteEach(
   if (decide === undefined) return notFound;
   const ids = parseIds(options.ids, 0);
   if (ids instanceof ErrorReply) return ids;
-  let isChanged = false;
+  let hasDeleted = false;
   const replies = ids.map((id) => {
     const reply = decide(id);
-    if (reply === DELETED && stream.remove(id)) isChanged = true;
+    if (reply === DELETED && stream.remove(id)) hasDeleted = true;
     return reply;
   });
-  if (isChanged) context.notify("stream", "xdel", key);
+  if (hasDeleted) context.notify("stream", "xdel", key);
   return replies;
 }
 
@@ -163,7 +163,7 @@ export function trimWithReferences(
   let count = 0;
   for (let node = nodeFrom(stream, ID_ZERO); node !== undefined && !isDone(node);) {
     if (request.limit > 0 && count + node.live > request.limit) break;
-    const isWhole = "lengthMax" in request
+    const trimsWholeNode = "lengthMax" in request
       ? stream.length - node.live >= request.lengthMax
       : compareIds(node.lastId, request.minId) < 0;
     for (const entry of [...stream.range(node, node.lastId)]) {
@@ -176,7 +176,9 @@ export function trimWithReferences(
       count++;
     }
     // All entries after one that a group has not read are needed too.
-    if (!isWhole || (references === "acked" && compareIds(node.lastId, readByAll) > 0)) break;
+    if (!trimsWholeNode || (references === "acked" && compareIds(node.lastId, readByAll) > 0)) {
+      break;
+    }
     node = nodeFrom(stream, idAfter(node.lastId));
   }
   // Restore `maxDeletedId`, because trimming does not count as a deletion, unlike XDEL.
@@ -198,13 +200,13 @@ function rewriteDeletion(
   { ops, db, effects }: DataContext,
 ): Commands | undefined {
   const [command, key] = argv;
-  const own = command.toLowerCase() === "xackdel" ? argv[2] : undefined;
-  const options = parseDeletion(argv, own === undefined ? 2 : 3);
+  const ackedGroupName = command.toLowerCase() === "xackdel" ? argv[2] : undefined;
+  const options = parseDeletion(argv, ackedGroupName === undefined ? 2 : 3);
   const stream = ops.collection(db, key, "stream");
   if (options instanceof ErrorReply || stream === undefined) return undefined;
   const ids = leadingIds(options.ids);
   const groups = stream.groups().filter(({ name }) =>
-    options.references === "delref" || name === own
+    options.references === "delref" || name === ackedGroupName
   );
   if (effects?.admits(groups.length * ids.length * ITEM_BYTES) === false) return [];
   return [

@@ -23,8 +23,11 @@ const NUMIDS_MAX = 2 ** 31 - 1;
 /** How the delivery count changes, by the reason for releasing an entry. */
 const MODES = new Map<string, (deliveries: Uint64) => Uint64>([
   // This delivery does not count.
-  ["silent", (before) => typeof before === "number" ? Math.max(0, before - 1) : before - 1n],
-  ["fail", (before) => before],
+  [
+    "silent",
+    (deliveries) => typeof deliveries === "number" ? Math.max(0, deliveries - 1) : deliveries - 1n,
+  ],
+  ["fail", (deliveries) => deliveries],
   ["fatal", () => INT64_MAX],
 ]);
 
@@ -42,9 +45,9 @@ interface ReleaseOptions {
  */
 function xnack(context: DataContext, argv: readonly Bytes[]): Reply {
   const [, key, name] = argv;
-  const read = context.read(key, "stream");
-  if (read instanceof ErrorReply) return read;
-  if (read?.group(name) === undefined) return noKeyOrGroup(key, name);
+  const existingStream = context.read(key, "stream");
+  if (existingStream instanceof ErrorReply) return existingStream;
+  if (existingStream?.group(name) === undefined) return noKeyOrGroup(key, name);
   const mode = MODES.get(optionName(argv[3]));
   if (mode === undefined) return UNKNOWN_MODE;
   const options = parseRelease(argv);
@@ -65,7 +68,7 @@ function xnack(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** Parses the arguments after the mode. If IDS is repeated, the last one applies. */
 function parseRelease(argv: readonly Bytes[]): ReleaseOptions | ErrorReply {
-  let args: readonly Bytes[] | undefined;
+  let idArgs: readonly Bytes[] | undefined;
   let deliveries: Int64 | undefined;
   let force = false;
   for (const parser = new OptionParser(argv, 4); !parser.isDone;) {
@@ -73,7 +76,7 @@ function parseRelease(argv: readonly Bytes[]): ReleaseOptions | ErrorReply {
       const count = parseInt64(parser.take());
       if (count === undefined || count < 1 || count > NUMIDS_MAX) return NUMIDS_NOT_POSITIVE;
       if (count > parser.left) return TOO_FEW_IDS;
-      args = parser.takeMany(Number(count));
+      idArgs = parser.takeMany(Number(count));
     } else if (parser.accept("retrycount", 1)) {
       deliveries = parseInt64(parser.take());
       if (deliveries === undefined) return NOT_INTEGER;
@@ -81,8 +84,8 @@ function parseRelease(argv: readonly Bytes[]): ReleaseOptions | ErrorReply {
     } else if (parser.accept("force")) force = true;
     else return errQuoting(`Unrecognized XNACK option '${quoted(parser.word)}'`);
   }
-  if (args === undefined) return NO_IDS;
-  const ids = parseIds(args, 0);
+  if (idArgs === undefined) return NO_IDS;
+  const ids = parseIds(idArgs, 0);
   return ids instanceof ErrorReply ? ids : { ids, deliveries, force };
 }
 

@@ -3,7 +3,7 @@ import { idText } from "../../storage/streams/id.ts";
 import type { StreamEntry } from "../../storage/streams/types.ts";
 
 /** The size of `*2\r\n`, the RESP2 header of a pair. */
-const HEADER_BYTES = 4;
+const PAIR_HEADER_BYTES = 4;
 
 /**
  * MAXCOUNT and MAXSIZE of XREAD and XREADGROUP, which apply to all streams of a request together.
@@ -28,14 +28,14 @@ export class ReplyBounds {
 
   /** Counts the name of a stream whose entries follow. */
   begin(key: Bytes): void {
-    if (this.#bytesMax !== Infinity) this.#bytes += HEADER_BYTES + bulkBytes(key);
+    if (this.#bytesMax !== Infinity) this.#bytes += PAIR_HEADER_BYTES + bulkBytes(key);
   }
 
-  /** Counts an entry, and `more` bytes of the fields that accompany it in the reply. */
-  add(entry: StreamEntry, more = 0): void {
+  /** Counts an entry, and `extraBytes` bytes of the fields that accompany it in the reply. */
+  add(entry: StreamEntry, extraBytes = 0): void {
     this.#count++;
     if (this.#bytesMax === Infinity) return;
-    this.#bytes += HEADER_BYTES + bulkBytes(idText(entry)) + more;
+    this.#bytes += PAIR_HEADER_BYTES + bulkBytes(idText(entry)) + extraBytes;
     this.#bytes += headerBytes(entry.words.length);
     for (const word of entry.words) this.#bytes += bulkBytes(word);
   }
@@ -47,8 +47,8 @@ export class ReplyBounds {
   }
 
   /** Counts the array header that precedes the entries of a stream. */
-  end(entries: number): void {
-    if (this.#bytesMax !== Infinity) this.#bytes += headerBytes(entries);
+  end(entryCount: number): void {
+    if (this.#bytesMax !== Infinity) this.#bytes += headerBytes(entryCount);
   }
 }
 

@@ -15,8 +15,8 @@ export function withIds(command: readonly Bytes[], ids: readonly StreamId[]): Co
 /** The ids that `args` begins with. */
 export function leadingIds(args: readonly Bytes[]): StreamId[] {
   const ids: StreamId[] = [];
-  for (const word of args) {
-    const id = parseId(word);
+  for (const arg of args) {
+    const id = parseId(arg);
     if (id instanceof ErrorReply) break;
     ids.push(id);
   }

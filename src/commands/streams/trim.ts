@@ -114,7 +114,7 @@ export function parseAddOrTrim(
   // Redis replaces "~" by "=" for its replicas, and leaves LIMIT in the command.
   if (isFromSource && version >= SINCE.redis88Replication && !isApproximate) limit = undefined;
   if (limit !== undefined && !isApproximate) return LIMIT_EXACT;
-  limit ??= isApproximate ? limitOf((limits ?? NODE_LIMITS).entries) : 0;
+  limit ??= isApproximate ? defaultLimit((limits ?? NODE_LIMITS).entries) : 0;
   const trim = strategy &&
     ("minId" in strategy
       ? { minId: strategy.minId, isApproximate, limit }
@@ -162,6 +162,6 @@ function parseStrategy(name: "maxlen" | "minid", text: Bytes): Strategy | ErrorR
 }
 
 /** The maximum number of entries that "~" removes without LIMIT. */
-function limitOf(nodeEntries: number): number {
+function defaultLimit(nodeEntries: number): number {
   return nodeEntries === 0 ? 10_000 : Math.min(NODES_PER_TRIM * nodeEntries, 1_000_000);
 }
