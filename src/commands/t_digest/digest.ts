@@ -12,7 +12,7 @@ export const COMPRESSION_MAX: number = Math.floor((2 ** 31 - 11) / 6);
  */
 export const EFFECTIVE_COMPRESSION_MAX = 100_000;
 /** About the memory of a centroid as an object. */
-const HELD_BYTES = 64;
+const CENTROID_OBJECT_BYTES = 64;
 
 export function redisCapacityOf(compression: number): number {
   return 6 * compression + 10;
@@ -65,7 +65,7 @@ export class Digest {
 
   /** Stores the header. Call it after the changes of a command. */
   save(): void {
-    const [before] = this.#sketch.header;
+    const [oldCompression] = this.#sketch.header;
     this.#sketch.save([
       this.compression,
       this.min,
@@ -75,25 +75,26 @@ export class Digest {
       this.mergedWeight,
       this.unmergedWeight,
       this.compressions,
-    ], (capacityOf(this.compression) - capacityOf(before)) * CENTROID_BYTES);
+    ], (capacityOf(this.compression) - capacityOf(oldCompression)) * CENTROID_BYTES);
   }
 
   /** All observations, merged. It changes nothing. Undefined if there are none. */
   distribution(): Distribution | undefined {
     const { total, min, max } = this;
-    return total === 0 ? undefined : { centroids: this.#merged(), total, min, max };
+    return total === 0 ? undefined : { centroids: this.#mergedCentroids(), total, min, max };
   }
 
   add(centroids: readonly Centroid[]): void {
     for (let at = 0; at < centroids.length;) {
-      const free = () => capacityOf(this.compression) - 1 - this.mergedCount - this.unmergedCount;
-      if (free() <= 0) this.assign(this.#merged(), this.compressions + 1);
-      const some = centroids.slice(at, at + Math.max(1, free()));
-      at += some.length;
-      this.#write(this.mergedCount + this.unmergedCount, some);
-      this.unmergedCount += some.length;
-      this.unmergedWeight += totalWeight(some);
-      for (const { mean } of some) this.include(mean, mean);
+      const freeSlots = () =>
+        capacityOf(this.compression) - 1 - this.mergedCount - this.unmergedCount;
+      if (freeSlots() <= 0) this.assign(this.#mergedCentroids(), this.compressions + 1);
+      const batch = centroids.slice(at, at + Math.max(1, freeSlots()));
+      at += batch.length;
+      this.#write(this.mergedCount + this.unmergedCount, batch);
+      this.unmergedCount += batch.length;
+      this.unmergedWeight += totalWeight(batch);
+      for (const { mean } of batch) this.include(mean, mean);
     }
   }
 
@@ -101,10 +102,10 @@ export class Digest {
   append(centroids: readonly Centroid[]): boolean {
     const { mergedCount: count } = this;
     const weight = this.mergedWeight + totalWeight(centroids);
-    const least = count === 0 ? -Infinity : this.#read(count - 1, 1)[0].mean;
+    const lastMean = count === 0 ? -Infinity : this.#read(count - 1, 1)[0].mean;
     const fits = this.unmergedCount === 0 && Number.isSafeInteger(weight) &&
       count + centroids.length <= capacityOf(this.compression) &&
-      centroids.every(({ mean }) => mean >= least);
+      centroids.every(({ mean }) => mean >= lastMean);
     if (!fits) return false;
     this.#write(count, centroids);
     this.mergedCount += centroids.length;
@@ -134,10 +135,10 @@ export class Digest {
     this.max = -Number.MAX_VALUE;
   }
 
-  #merged(): Centroid[] {
+  #mergedCentroids(): Centroid[] {
     const { work } = this.#sketch;
     const count = this.mergedCount + this.unmergedCount;
-    work.memory.need(count * HELD_BYTES);
+    work.memory.need(count * CENTROID_OBJECT_BYTES);
     work.spend(count * 4);
     const all = this.#read(0, count);
     if (this.unmergedCount === 0) return all;
@@ -156,8 +157,8 @@ export class Digest {
   #write(position: number, centroids: readonly Centroid[]): void {
     const view = new DataView(new ArrayBuffer(centroids.length * CENTROID_BYTES));
     for (const [at, { mean, weight }] of centroids.entries()) {
-      view.setFloat64(at * CENTROID_BYTES, mean, true);
-      view.setFloat64(at * CENTROID_BYTES + 8, weight, true);
+      view.setFloat64(at * CENTROID_BYTES, mean, /* littleEndian */ true);
+      view.setFloat64(at * CENTROID_BYTES + 8, weight, /* littleEndian */ true);
     }
     this.#sketch.write(position * CENTROID_BYTES, fromUint8Array(new Uint8Array(view.buffer)));
   }

@@ -30,20 +30,22 @@ export function compressed(sorted: readonly Centroid[], compression: number): Ce
   const total = totalWeight(sorted);
   const scale = total <= 1 ? Infinity : compression / (2 * Math.PI * total * naturalLog(total));
   const merged: Centroid[] = [];
-  let before = 0;
+  let weightBefore = 0;
   for (const { mean, weight } of sorted) {
     const last = merged.at(-1);
     if (last !== undefined) {
-      const joined = last.weight + weight;
-      const low = before / total;
-      const high = (before + joined) / total;
-      if (joined * scale <= Math.min(low * (1 - low), high * (1 - high))) {
-        const moved = last.mean + (mean - last.mean) * weight / joined;
-        last.mean = Number.isFinite(moved) ? moved : between(last.mean, last.weight, mean, weight);
-        last.weight = joined;
+      const joinedWeight = last.weight + weight;
+      const low = weightBefore / total;
+      const high = (weightBefore + joinedWeight) / total;
+      if (joinedWeight * scale <= Math.min(low * (1 - low), high * (1 - high))) {
+        const newMean = last.mean + (mean - last.mean) * weight / joinedWeight;
+        last.mean = Number.isFinite(newMean)
+          ? newMean
+          : weightedAverage(last.mean, last.weight, mean, weight);
+        last.weight = joinedWeight;
         continue;
       }
-      before += last.weight;
+      weightBefore += last.weight;
     }
     merged.push({ mean, weight });
   }
@@ -51,7 +53,7 @@ export function compressed(sorted: readonly Centroid[], compression: number): Ce
 }
 
 /** The weighted average of two ascending values. */
-function between(low: number, lowWeight: number, high: number, highWeight: number): number {
+function weightedAverage(low: number, lowWeight: number, high: number, highWeight: number): number {
   const total = lowWeight + highWeight;
   let value = (low * lowWeight + high * highWeight) / total;
   if (!Number.isFinite(value)) value = low * (lowWeight / total) + high * (highWeight / total);
@@ -71,18 +73,18 @@ export function quantile({ centroids, total, min, max }: Distribution, fraction:
   if (last.weight > 2 && total - index <= last.weight / 2) {
     return max - (total - index - 1) / (last.weight / 2 - 1) * (max - last.mean);
   }
-  let reached = first.weight / 2;
+  let weightSoFar = first.weight / 2;
   for (let at = 1; at < centroids.length; at++) {
     const left = centroids[at - 1];
     const right = centroids[at];
     const span = (left.weight + right.weight) / 2;
-    if (reached + span > index) {
-      const fromLeft = index - reached - (left.weight === 1 ? 0.5 : 0);
-      const toRight = reached + span - index - (right.weight === 1 ? 0.5 : 0);
+    if (weightSoFar + span > index) {
+      const fromLeft = index - weightSoFar - (left.weight === 1 ? 0.5 : 0);
+      const toRight = weightSoFar + span - index - (right.weight === 1 ? 0.5 : 0);
       if (fromLeft < 0) return left.mean;
-      return toRight <= 0 ? right.mean : between(left.mean, toRight, right.mean, fromLeft);
+      return toRight <= 0 ? right.mean : weightedAverage(left.mean, toRight, right.mean, fromLeft);
     }
-    reached += span;
+    weightSoFar += span;
   }
   return max;
 }
@@ -98,22 +100,22 @@ export function cumulative({ centroids, total, min, max }: Distribution, value: 
     (share === 0 ? 0.5 : 1 + share * (weight / 2 - 1)) / total;
   if (value < first.mean) return tail((value - min) / (first.mean - min), first);
   if (value > last.mean) return 1 - tail((max - value) / (max - last.mean), last);
-  let reached = 0;
+  let weightSoFar = 0;
   for (let at = 0; at + 1 < centroids.length; at++) {
     const left = centroids[at];
     const right = centroids[at + 1];
     if (left.mean === value) {
-      let equal = 0;
-      for (; centroids[at]?.mean === value; at++) equal += centroids[at].weight;
-      return (reached + equal / 2) / total;
+      let equalWeight = 0;
+      for (; centroids[at]?.mean === value; at++) equalWeight += centroids[at].weight;
+      return (weightSoFar + equalWeight / 2) / total;
     }
     if (value < right.mean) {
       const [leftExact, rightExact] = [left, right].map(({ weight }) => weight === 1 ? 0.5 : 0);
       const span = (left.weight + right.weight) / 2 - leftExact - rightExact;
       const inside = span * (value - left.mean) / (right.mean - left.mean);
-      return (reached + left.weight / 2 + leftExact + inside) / total;
+      return (weightSoFar + left.weight / 2 + leftExact + inside) / total;
     }
-    reached += left.weight;
+    weightSoFar += left.weight;
   }
   return 1 - 0.5 / total;
 }
@@ -122,11 +124,11 @@ export function cumulative({ centroids, total, min, max }: Distribution, value: 
 export function trimmedMean({ centroids, total }: Distribution, low: number, high: number): number {
   const from = Math.floor(total * low);
   const to = Math.ceil(total * high);
-  let reached = 0;
+  let weightSoFar = 0;
   let sum = 0;
   for (const { mean, weight } of centroids) {
-    sum += mean * Math.max(0, Math.min(reached + weight, to) - Math.max(reached, from));
-    reached += weight;
+    sum += mean * Math.max(0, Math.min(weightSoFar + weight, to) - Math.max(weightSoFar, from));
+    weightSoFar += weight;
   }
   return sum / (to - from);
 }

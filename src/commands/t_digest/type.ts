@@ -47,7 +47,7 @@ function refuse(text: Bytes): never {
   fail(`T-Digest: ${text}`);
 }
 
-function existing(context: DataContext, key: Bytes): Digest {
+function existingDigest(context: DataContext, key: Bytes): Digest {
   return new Digest(sketchAt(context, key, TYPE) ?? refuse("key does not exist"));
 }
 
@@ -62,8 +62,12 @@ function double(value: number): Reply {
 function parseCompression({ version }: DataContext, text: Bytes): number {
   const compression = parseOffset(text) ?? refuse("error parsing compression parameter");
   if (compression <= 0) refuse("compression parameter needs to be a positive integer");
-  const most = version < SINCE.moduleArguments ? EFFECTIVE_COMPRESSION_MAX : COMPRESSION_MAX;
-  if (compression > most) refuse(`compression parameter may be at most ${most}`);
+  const compressionMax = version < SINCE.moduleArguments
+    ? EFFECTIVE_COMPRESSION_MAX
+    : COMPRESSION_MAX;
+  if (compression > compressionMax) {
+    refuse(`compression parameter may be at most ${compressionMax}`);
+  }
   return compression;
 }
 
@@ -78,7 +82,7 @@ function create(context: DataContext, argv: readonly Bytes[]): Reply {
   return OK;
 }
 
-function saved(context: DataContext, argv: readonly Bytes[], digest: Digest): Reply {
+function saveAndAnnounce(context: DataContext, argv: readonly Bytes[], digest: Digest): Reply {
   digest.save();
   announce(context, argv);
   return OK;
@@ -86,14 +90,14 @@ function saved(context: DataContext, argv: readonly Bytes[], digest: Digest): Re
 
 /** TDIGEST.RESET key */
 function reset(context: DataContext, argv: readonly Bytes[]): Reply {
-  const digest = existing(context, argv[1]);
+  const digest = existingDigest(context, argv[1]);
   digest.reset();
-  return saved(context, argv, digest);
+  return saveAndAnnounce(context, argv, digest);
 }
 
 /** TDIGEST.ADD key value [value ...] */
 function add(context: DataContext, argv: readonly Bytes[]): Reply {
-  const digest = existing(context, argv[1]);
+  const digest = existingDigest(context, argv[1]);
   digest.add(
     argv.slice(2).map((text) => {
       const mean = numberOf(text, "val parameter");
@@ -101,7 +105,7 @@ function add(context: DataContext, argv: readonly Bytes[]): Reply {
       return { mean, weight: 1 };
     }),
   );
-  return saved(context, argv, digest);
+  return saveAndAnnounce(context, argv, digest);
 }
 
 /** TDIGEST.MERGE destination numkeys source [source ...] [COMPRESSION compression] [OVERRIDE] */
@@ -123,11 +127,11 @@ function merge(context: DataContext, argv: readonly Bytes[]): Reply {
     } else if (isLenient) parser.skip();
     else refuse("wrong keyword");
   }
-  const sources = argv.slice(3, 3 + keyCount).map((key) => existing(context, key));
-  const kept = found === undefined || overrides ? [] : [new Digest(found)];
-  compression ??= kept[0]?.compression ??
+  const sources = argv.slice(3, 3 + keyCount).map((key) => existingDigest(context, key));
+  const keptDestination = found === undefined || overrides ? [] : [new Digest(found)];
+  compression ??= keptDestination[0]?.compression ??
     sources.reduce((most, source) => Math.max(most, source.compression), 0);
-  const parts = [...kept, ...sources].flatMap((source) => {
+  const parts = [...keptDestination, ...sources].flatMap((source) => {
     const distribution = source.distribution();
     context.hold((distribution?.centroids.length ?? 0) * 4 * CENTROID_BYTES);
     return distribution ?? [];
@@ -144,17 +148,17 @@ function merge(context: DataContext, argv: readonly Bytes[]): Reply {
     digest.add(centroids);
     digest.include(min, max);
   }
-  return saved(context, argv, digest);
+  return saveAndAnnounce(context, argv, digest);
 }
 
 /** A command that answers for each argument. An empty digest answers `ifEmpty`. */
-function estimates(
+function estimateHandler(
   parse: (text: Bytes) => number,
   estimate: (distribution: Distribution, argument: number) => Reply,
   ifEmpty: Reply = double(NaN),
 ): DataRun {
   return (context, argv) => {
-    const digest = existing(context, argv[1]);
+    const digest = existingDigest(context, argv[1]);
     const numbers = argv.slice(2).map(parse);
     const distribution = digest.distribution();
     if (distribution === undefined) return numbers.map(() => ifEmpty);
@@ -163,27 +167,29 @@ function estimates(
   };
 }
 
-const quantiles = estimates((text) => {
+const quantiles = estimateHandler((text) => {
   const fraction = numberOf(text, "quantile");
   return fraction < 0 || fraction > 1 ? refuse("quantile should be in [0,1]") : fraction;
 }, (distribution, fraction) => double(quantile(distribution, fraction)));
 
-const fractions = estimates(
+const cdf = estimateHandler(
   (text) => numberOf(text, "cdf"),
   (distribution, value) => double(cumulative(distribution, value)),
 );
 
-function ranks(isReverse: boolean): DataRun {
-  return estimates((text) => numberOf(text, "value"), (distribution, value) => {
+function rankHandler(isReverse: boolean): DataRun {
+  return estimateHandler((text) => numberOf(text, "value"), (distribution, value) => {
     const { min, max, total } = distribution;
-    if (value < min || value > max) return value < min === isReverse ? total : -1;
+    if (value < min) return isReverse ? total : -1;
+    if (value > max) return isReverse ? -1 : total;
     const below = cumulative(distribution, value) * total;
+    // Adding 0 turns -0 into 0.
     return isReverse ? total - Math.round(below) : Math.ceil(below - 0.5) + 0;
-  }, -2);
+  }, /* ifEmpty */ -2);
 }
 
-function byRanks(isReverse: boolean): DataRun {
-  return estimates((text) => {
+function byRankHandler(isReverse: boolean): DataRun {
+  return estimateHandler((text) => {
     const rank = parseOffset(text) ?? refuse("error parsing rank");
     return rank < 0 ? refuse("rank needs to be non negative") : rank;
   }, (distribution, rank) => {
@@ -196,14 +202,14 @@ function byRanks(isReverse: boolean): DataRun {
 
 function extreme(name: "min" | "max"): DataRun {
   return (context, argv) => {
-    const digest = existing(context, argv[1]);
+    const digest = existingDigest(context, argv[1]);
     return double(digest.total === 0 ? NaN : digest[name]);
   };
 }
 
 /** TDIGEST.TRIMMED_MEAN key low high */
 function mean(context: DataContext, argv: readonly Bytes[]): Reply {
-  const digest = existing(context, argv[1]);
+  const digest = existingDigest(context, argv[1]);
   const low = numberOf(argv[2], "low_cut_percentile");
   const high = numberOf(argv[3], "high_cut_percentile");
   if (Math.min(low, high) < 0 || Math.max(low, high) > 1) {
@@ -216,7 +222,7 @@ function mean(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** TDIGEST.INFO key */
 function info(context: DataContext, argv: readonly Bytes[]): Reply {
-  const digest = existing(context, argv[1]);
+  const digest = existingDigest(context, argv[1]);
   const capacity = redisCapacityOf(digest.compression);
   return namedValues({
     "Compression": digest.compression,
@@ -237,27 +243,28 @@ function read(reader: Reader, version: number): Contents {
   const compression = double();
   const min = double();
   const max = double();
-  const [, count, unmerged, compressions] = [0, 1, 2, 3].map(unsigned);
+  // The first of these four fields is the capacity.
+  const [, count, unmergedCount, compressions] = [0, 1, 2, 3].map(unsigned);
   // The weights follow from the centroids.
   for (let field = 0; field < 2; field++) double();
   const { readsAllModuleForms: readsAll } = reader;
   const isValid = version === 0 && Number.isInteger(compression) && compression > 0 &&
     compression <= (readsAll ? COMPRESSION_MAX : EFFECTIVE_COMPRESSION_MAX) &&
-    count <= redisCapacityOf(compression) && unmerged <= (readsAll && count === 0 ? 1 : 0) &&
+    count <= redisCapacityOf(compression) && unmergedCount <= (readsAll && count === 0 ? 1 : 0) &&
     Number.isFinite(min) && Number.isFinite(max) && Number.isSafeInteger(compressions);
   if (!isValid) throw new BadDump();
   const means: number[] = [];
   while (means.length < count) means.push(double());
   let centroids = means.map((mean) => ({ mean, weight: double() }));
   // Redis does not merge a single observation, and saves it only as the minimum and maximum.
-  if (unmerged === 1) centroids = [{ mean: min, weight: 1 }];
-  if (readsAll && !areOrdered(centroids)) centroids = repaired(centroids, min, max);
-  if (!areOrdered(centroids)) throw new BadDump();
+  if (unmergedCount === 1) centroids = [{ mean: min, weight: 1 }];
+  if (readsAll && !areValidCentroids(centroids)) centroids = repairCentroids(centroids, min, max);
+  if (!areValidCentroids(centroids)) throw new BadDump();
   if (count > capacityOf(compression)) centroids = compressed(centroids, EFFECTIVE_COMPRESSION_MAX);
   return { compression, min, max, compressions, centroids };
 }
 
-function areOrdered(centroids: readonly Centroid[]): boolean {
+function areValidCentroids(centroids: readonly Centroid[]): boolean {
   return Number.isSafeInteger(totalWeight(centroids)) &&
     centroids.every(({ mean, weight }, at) =>
       Number.isFinite(mean) && mean >= (centroids[at - 1]?.mean ?? mean) &&
@@ -269,7 +276,7 @@ function areOrdered(centroids: readonly Centroid[]): boolean {
  * Repairs centroids from Redis, where the mean of very large values overflows, and a single
  * observation is reloaded from a file as a centroid without weight.
  */
-function repaired(centroids: readonly Centroid[], min: number, max: number): Centroid[] {
+function repairCentroids(centroids: readonly Centroid[], min: number, max: number): Centroid[] {
   return centroids.filter(({ weight }) => weight !== 0)
     .map(({ mean, weight }) => ({ mean: Math.max(min, Math.min(mean || 0, max)), weight }))
     .sort((a, b) => a.mean - b.mean);
@@ -311,27 +318,27 @@ export const tDigestType: ModuleType<typeof TYPE, Contents> = {
       "Estimates the values at quantiles.",
     ],
     [
-      reads("tdigest.cdf", -3, fractions),
+      reads("tdigest.cdf", -3, cdf),
       "key@ value%...",
       "Estimates the fractions below values.",
     ],
     [
-      reads("tdigest.rank", -3, ranks(/* isReverse */ false)),
+      reads("tdigest.rank", -3, rankHandler(/* isReverse */ false)),
       "key@ value%...",
       "Estimates the ranks of values.",
     ],
     [
-      reads("tdigest.revrank", -3, ranks(/* isReverse */ true)),
+      reads("tdigest.revrank", -3, rankHandler(/* isReverse */ true)),
       "key@ value%...",
       "Estimates the ranks of values from the top.",
     ],
     [
-      reads("tdigest.byrank", -3, byRanks(/* isReverse */ false)),
+      reads("tdigest.byrank", -3, byRankHandler(/* isReverse */ false)),
       "key@ rank#...",
       "Estimates the values at ranks.",
     ],
     [
-      reads("tdigest.byrevrank", -3, byRanks(/* isReverse */ true)),
+      reads("tdigest.byrevrank", -3, byRankHandler(/* isReverse */ true)),
       "key@ reverse_rank#...",
       "Estimates the values at ranks from the top.",
     ],
@@ -378,7 +385,7 @@ export const tDigestType: ModuleType<typeof TYPE, Contents> = {
       centroids.push({ mean: readDoubleField(reader), weight: readDoubleField(reader) });
     }
     const digest = new Digest(sketch);
-    if (!areOrdered(centroids) || !digest.append(centroids)) throw new BadDump();
+    if (!areValidCentroids(centroids) || !digest.append(centroids)) throw new BadDump();
     digest.save();
   },
   *write({ compression, min, max, compressions, centroids }) {

@@ -61,18 +61,22 @@ export class Options {
   /**
    * The `count` arguments after a keyword; undefined if it is absent. Throws if there are fewer.
    */
-  after(name: string, count: number, missing: Bytes | ErrorReply): readonly Bytes[] | undefined {
+  after(
+    name: string,
+    count: number,
+    missingError: Bytes | ErrorReply,
+  ): readonly Bytes[] | undefined {
     const at = this.indexOf(name);
     if (at < 0) return undefined;
     return at + count < this.argv.length
       ? this.argv.slice(at + 1, at + 1 + count)
-      : refuse(missing);
+      : refuse(missingError);
   }
 
   /** The integer after a keyword; undefined without it. */
-  integer(name: string, invalid: Bytes): number | undefined {
-    const args = this.after(name, 1, invalid);
-    return args && (parseOffset(args[0]) ?? refuse(invalid));
+  integer(name: string, invalidError: Bytes): number | undefined {
+    const args = this.after(name, 1, invalidError);
+    return args && (parseOffset(args[0]) ?? refuse(invalidError));
   }
 
   get wrongArity(): ErrorReply {
@@ -91,14 +95,15 @@ export function parseValue(text: Bytes): number | undefined {
 
 const INVALID_TIME = tsError("invalid timestamp");
 const NEGATIVE_TIME = tsError("invalid timestamp, must be a nonnegative integer");
-const LATE_TIME = tsError(`invalid timestamp, must be at most ${TIME_MAX}: use a larger unit`);
+const TIME_TOO_LARGE = tsError(`invalid timestamp, must be at most ${TIME_MAX}: use a larger unit`);
 
 /** The time of a new sample. "*" is `wallMs`. */
 export function parseTime(text: Bytes, wallMs: number): number | ErrorReply {
   if (text === "*") return Math.floor(wallMs);
   const time = parseOffset(text);
   if (time === undefined) return INVALID_TIME;
-  return time < 0 ? NEGATIVE_TIME : time > TIME_MAX ? LATE_TIME : time;
+  if (time < 0) return NEGATIVE_TIME;
+  return time > TIME_MAX ? TIME_TOO_LARGE : time;
 }
 
 /** A time in a query, at most TIME_MAX + 1. Undefined unless it is an integer of 0 or more. */

@@ -32,7 +32,7 @@ const BLOCKED = tsError(
   "Error at upsert, update is not supported when DUPLICATE_POLICY is set to BLOCK mode, or " +
     "either current or new value is NaN and DUPLICATE_POLICY is MAX/MIN/SUM",
 );
-const LAST = POLICIES.indexOf("last");
+const LAST_POLICY = POLICIES.indexOf("last");
 
 /** Creates the series of a key that does not exist. */
 function createSeries(context: DataContext, key: Bytes, options: Options): PagedSeries {
@@ -63,15 +63,15 @@ export function alter(context: DataContext, argv: readonly Bytes[]): Reply {
 }
 
 /** The value to store for a duplicate timestamp; undefined if the policy rejects the duplicate. */
-function merged(policy: Policy, before: number, value: number): number | undefined {
-  const wasNan = Number.isNaN(before);
+function resolveDuplicate(policy: Policy, oldValue: number, value: number): number | undefined {
+  const wasNan = Number.isNaN(oldValue);
   const isNan = Number.isNaN(value);
-  if (policy === "first") return wasNan ? value : before;
-  if (policy === "last") return isNan ? before : value;
+  if (policy === "first") return wasNan ? value : oldValue;
+  if (policy === "last") return isNan ? oldValue : value;
   if (policy === "block" || wasNan !== isNan) return undefined;
-  if (policy === "sum") return before + value;
-  const replaces = policy === "min" ? value < before : value > before;
-  return replaces ? value : before;
+  if (policy === "sum") return oldValue + value;
+  const replaces = policy === "min" ? value < oldValue : value > oldValue;
+  return replaces ? value : oldValue;
 }
 
 /**
@@ -87,8 +87,8 @@ function addSample(
 ): number | ErrorReply {
   const { lastTime, isEmpty, settings } = series;
   if (time < series.oldestKept) return TOO_OLD;
-  const mayIgnore = policy === LAST &&
-    (settings.policy === LAST || context.version >= SINCE.moduleArguments);
+  const mayIgnore = policy === LAST_POLICY &&
+    (settings.policy === LAST_POLICY || context.version >= SINCE.moduleArguments);
   const isIgnored = mayIgnore && !isEmpty && time >= lastTime &&
     time - lastTime <= settings.ignoredMs &&
     Math.abs(value - series.lastValue) <= settings.ignoredChange && series.source === undefined;
@@ -98,7 +98,9 @@ function addSample(
     if (series.hasRules) compactAppended(context, series, { time, value });
     return time;
   }
-  if (!series.upsert(time, value, (before) => merged(POLICIES[policy], before, value))) {
+  if (
+    !series.upsert(time, value, (oldValue) => resolveDuplicate(POLICIES[policy], oldValue, value))
+  ) {
     return BLOCKED;
   }
   if (series.hasRules) compactAgain(context, series, [time, time]);
@@ -140,6 +142,7 @@ export function madd(context: DataContext, argv: readonly Bytes[]): Reply {
       replies.push(reply);
     }
   };
+  // Each sample has three arguments and one reply, so the replies tell where the next run begins.
   for (let at = 1; at < argv.length; at = 1 + 3 * replies.length) {
     const series = context.read(argv[at], TIME_SERIES);
     if (series === undefined || series instanceof ErrorReply) addRun(undefined, at);
@@ -151,8 +154,8 @@ export function madd(context: DataContext, argv: readonly Bytes[]): Reply {
 /** TS.INCRBY and TS.DECRBY key amount [TIMESTAMP timestamp] [option ...] [LABELS name value ...] */
 export function changeBy(sign: 1 | -1): (context: DataContext, argv: readonly Bytes[]) => Reply {
   return (context, argv) => {
-    const found = context.read(argv[1], TIME_SERIES);
-    if (found instanceof ErrorReply) return OTHER_TYPE;
+    const existing = context.read(argv[1], TIME_SERIES);
+    if (existing instanceof ErrorReply) return OTHER_TYPE;
     // Redis accepts more number formats here than for a sample.
     const isLenient = context.version >= SINCE.moduleArguments;
     const amount = parseValue(argv[2]) ?? (isLenient ? parseDouble(argv[2]) : undefined) ?? NaN;
@@ -161,14 +164,14 @@ export function changeBy(sign: 1 | -1): (context: DataContext, argv: readonly By
     const [text] = options.after("timestamp", 1, "invalid timestamp") ?? ["*"];
     const time = parseTime(text, context.wallMs);
     if (typeof time !== "number") return time;
-    const series = found ?? createSeries(context, argv[1], options);
+    const series = existing ?? createSeries(context, argv[1], options);
     if (time < series.lastTime) {
       return new ErrorReply(
         "TSDB: timestamp must be equal to or higher than the maximum existing timestamp",
       );
     }
     if (Number.isNaN(series.lastValue)) return tsError("cannot increment/decrement NaN value");
-    const reply = addSample(context, series, time, series.lastValue + sign * amount, LAST);
+    const reply = addSample(context, series, time, series.lastValue + sign * amount, LAST_POLICY);
     context.notify("module", sign > 0 ? "ts.incrby" : "ts.decrby", argv[1]);
     return reply;
   };
@@ -179,9 +182,9 @@ export function del(context: DataContext, argv: readonly Bytes[]): Reply {
   const [from, to] = parseBounds(argv[2], argv[3]);
   const series = existingSeries(context, argv[1]);
   const { oldestKept } = series;
-  if (
-    oldestKept > 0 && rulesOf(context, series).some((rule) => bucketStart(rule, from) < oldestKept)
-  ) {
+  const reachesExpiredBucket = oldestKept > 0 &&
+    rulesOf(context, series).some((rule) => bucketStart(rule, from) < oldestKept);
+  if (reachesExpiredBucket) {
     refuse(
       "When a series has compactions, deleting samples or compaction buckets beyond the series " +
         "retention period is not possible",
@@ -195,8 +198,8 @@ export function del(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** Replicas receive the time that "*" had in the log. */
 export const rewriteAdd: Rewrite = (argv, _reply, { wallMs }) => {
-  const isMany = argv[0].toLowerCase() === "ts.madd";
-  const isTime = (at: number) => isMany ? at % 3 === 2 : at === 2;
+  const isMadd = argv[0].toLowerCase() === "ts.madd";
+  const isTime = (at: number) => isMadd ? at % 3 === 2 : at === 2;
   return [argv.map((arg, at) => arg === "*" && isTime(at) ? String(Math.floor(wallMs)) : arg)];
 };
 

@@ -29,16 +29,16 @@ interface Condition {
 }
 
 /** A parsed filter. A query calls it to get the conditions, which may count memory. */
-export type Filter = (reading: Reading) => readonly Condition[];
+export type Filter = (context: Reading) => readonly Condition[];
 
 /** Parses a filter. A long filter is parsed lazily, once the query can count its memory. */
 export function parseFilter(args: readonly Bytes[]): Filter {
-  const values = args.reduce((sum, arg) => sum + 1 + countChars(arg, ","), 0);
-  const parsed = values > UNCOUNTED_VALUES ? undefined : parseConditions(args);
-  return (reading) => {
+  const valueCount = args.reduce((sum, arg) => sum + 1 + countChars(arg, ","), 0);
+  const parsed = valueCount > UNCOUNTED_VALUES ? undefined : parseConditions(args);
+  return (context) => {
     if (parsed !== undefined) return parsed;
-    const bytes = estimate("seriesFilterValue", reading.ops.applied.version);
-    if (bytes > 0) reading.hold(values * bytes);
+    const bytes = estimate("seriesFilterValue", context.ops.applied.version);
+    if (bytes > 0) context.hold(valueCount * bytes);
     return parseConditions(args);
   };
 }
@@ -80,43 +80,44 @@ function matches(labels: readonly Label[], conditions: readonly Condition[]): bo
  * before it is visited comes last.
  */
 export function* eachMatch(
-  reading: Reading,
+  context: Reading,
   filter: Filter,
   visit: (series: PagedSeries, labels: readonly Label[]) => Task<void> | void,
 ): Task<void> {
-  const conditions = filter(reading);
-  const { renames } = reading.ops.labels;
-  const renamed: Bytes[] = [];
+  const conditions = filter(context);
+  const { renames } = context.ops.labels;
+  const renamedKeys: Bytes[] = [];
   const visited = new Set<Bytes | number>();
   function* visitAll(keys: readonly Bytes[]): Task<void> {
     for (const key of keys) {
-      if (reading.shouldYield(COST.small)) yield;
-      const series = seriesAt(reading, key);
+      if (context.shouldYield(COST.small)) yield;
+      const series = seriesAt(context, key);
       const labels = series?.labels() ?? [];
       if (series === undefined || !matches(labels, conditions)) continue;
       if (visited.has(series.identity)) continue;
       // This series has replaced one that is already in the result, so restart the query.
       if (visited.has(key)) throw new Outdated();
       visited.add(key).add(series.identity);
-      if (!reading.isVisible(key)) refuse(NOT_READABLE);
-      reading.hold(
+      if (!context.isVisible(key)) refuse(NOT_READABLE);
+      context.hold(
         labels.reduce((sum, [name, value]) => sum + NAME_BYTES + name.length + value.length, 0),
       );
-      yield* visit(series, labels) ?? [];
+      const task = visit(series, labels);
+      if (task !== undefined) yield* task;
     }
   }
-  renames.set(renamed, reading.db);
+  renames.set(renamedKeys, context.db);
   try {
-    yield* visitAll(yield* candidates(reading, conditions));
-    yield* visitAll(renamed);
+    yield* visitAll(yield* candidates(context, conditions));
+    yield* visitAll(renamedKeys);
   } finally {
-    renames.delete(renamed);
+    renames.delete(renamedKeys);
   }
 }
 
 /** The keys that the label index has for the most selective condition. */
-function* candidates(reading: Reading, conditions: readonly Condition[]): Task<Bytes[]> {
-  const { ops, db } = reading;
+function* candidates(context: Reading, conditions: readonly Condition[]): Task<Bytes[]> {
+  const { ops, db } = context;
   const choices = conditions.filter(isMatcher).map(({ name, values }) => {
     const labels = values!.map((value): Label => [name, value]);
     ops.work.spend(labels.length * KEYS_PER_STEP);
@@ -128,13 +129,13 @@ function* candidates(reading: Reading, conditions: readonly Condition[]): Task<B
     for (let from: Bytes | undefined = ""; from !== undefined;) {
       const page: Bytes[] = [];
       for (const key of ops.labels.keys(db, label, from, KEYS_PER_STEP)) {
-        reading.hold(NAME_BYTES + key.length);
+        context.hold(NAME_BYTES + key.length);
         keys.add(key);
         page.push(key);
       }
       from = page.length < KEYS_PER_STEP ? undefined : `${page.at(-1)}\0`;
-      if (reading.shouldYield(page.length)) yield;
+      if (context.shouldYield(page.length)) yield;
     }
   }
-  return yield* sorted([...keys], (a, b) => a < b ? -1 : 1, reading);
+  return yield* sorted([...keys], (a, b) => a < b ? -1 : 1, context);
 }

@@ -104,20 +104,20 @@ export function* rebuild(
     }
   }
   for (const run of runsOf(slices(), bytesMax, ({ times }) => times.length * SAMPLE_BYTES)) {
-    yield { part: run.map((samples) => writeCompressed(samples, 0)).join("") };
+    yield { part: run.map((samples) => writeCompressed(samples, /* sizeMin */ 0)).join("") };
   }
 }
 
 export function addPart(series: PagedSeries, reader: Reader): void {
   const chunks: Samples[] = [];
-  let before = series.isEmpty ? -1 : series.lastTime;
+  let previousTime = series.isEmpty ? -1 : series.lastTime;
   let count = 0;
   while (!reader.isAtEnd) {
     const samples = readCompressed(reader)();
     count += samples.times.length;
     reader.need(count * SAMPLE_BYTES);
-    checkTimes(samples.times, before);
-    before = samples.times.at(-1) ?? before;
+    checkTimes(samples.times, previousTime);
+    previousTime = samples.times.at(-1) ?? previousTime;
     chunks.push(samples);
   }
   for (const samples of chunks) series.appendAll(samples);
@@ -139,7 +139,7 @@ export function* writeRdb(contents: SeriesContents): Generator<Bytes> {
   if (chunkCount === 0) yield write({ times: [], values: [] }, chunkBytes);
   let bytes = 0;
   for (const samples of contents.chunks()) {
-    const chunk = write(samples, 0);
+    const chunk = write(samples, /* sizeMin */ 0);
     // This form takes several times the space of the stored one.
     bytes += chunk.length;
     contents.need(bytes);
@@ -211,7 +211,9 @@ function readRuleFields(reader: Reader, version: number, position: number): Rule
   // Whether the format has a flag for an empty bucket. Release 0.4.0 expected it in later formats.
   const hasFlag = (from: number, to: number) =>
     reader.readsAllModuleForms ? version >= from && version < to : version < VERSION.nan;
-  const skipFlag = () => hasFlag(VERSION.policies, VERSION.withoutResets) && unsigned();
+  const skipFlag = () => {
+    if (hasFlag(VERSION.policies, VERSION.withoutResets)) unsigned();
+  };
   bucket.count = 1;
   switch (aggregator) {
     case "min":
@@ -251,11 +253,13 @@ function readRuleFields(reader: Reader, version: number, position: number): Rule
       [bucket.count, bucket.nans] = aggregator === "count" ? [double(), 0] : [0, double()];
       skipFlag();
   }
-  const open = !isOpen ? undefined : hasSamples ? bucket : new Bucket(bucket.start);
+  let open: Bucket | undefined;
+  if (isOpen) open = hasSamples ? bucket : new Bucket(bucket.start);
   return { ...grid, position, destination, aggregator, open, before: undefined };
 }
 
 function readUncompressed(reader: Reader): () => Samples {
+  // The three fields are the first time, the number of samples, and the size of the buffer.
   const [, count] = [0, 1, 2].map(() => readUnsignedField(reader));
   const bytes = readStringField(reader);
   if (count * SAMPLE_BYTES > bytes.length) throw new BadDump();
@@ -281,21 +285,23 @@ function readSamples(reader: Reader): () => Samples {
   return () => samples;
 }
 
-/** Throws BadDump unless the times ascend from after `before`, up to TIME_MAX. */
-function checkTimes(times: readonly number[], before: number): void {
+/** Throws BadDump unless the times ascend from after `previousTime`, up to TIME_MAX. */
+function checkTimes(times: readonly number[], previousTime: number): void {
   for (const time of times) {
-    if (time <= before || time > TIME_MAX) throw new BadDump();
-    before = time;
+    if (time <= previousTime || time > TIME_MAX) throw new BadDump();
+    previousTime = time;
   }
 }
 
 /** Throws BadDump, also for a time beyond TIME_MAX. */
 export function readRdb(reader: Reader, version: number): SeriesContents {
-  const { readsAllModuleForms: readsAll } = reader;
-  if (version > RDB_VERSION || (version < VERSION.withoutResets && !readsAll)) throw new BadDump();
+  const { readsAllModuleForms: readsAllForms } = reader;
+  if (version > RDB_VERSION || (version < VERSION.withoutResets && !readsAllForms)) {
+    throw new BadDump();
+  }
   const unsigned = () => readUnsignedField(reader);
   const text = () => readStringField(reader);
-  const several = <T>(read: (at: number) => T): T[] => {
+  const readList = <T>(read: (at: number) => T): T[] => {
     const items: T[] = [];
     for (let left = unsigned(); left > 0; left--) items.push(read(items.length));
     return items;
@@ -311,8 +317,10 @@ export function readRdb(reader: Reader, version: number): SeriesContents {
     readDoubleField(reader);
     unsigned();
   }
-  const policy = (version >= VERSION.policies && unsigned()) || DEFAULT_SETTINGS.policy;
-  if (policy >= POLICIES.length || (chunkBytes > CHUNK_BYTES_MAX && !readsAll)) throw new BadDump();
+  const policy = (version >= VERSION.policies ? unsigned() : 0) || DEFAULT_SETTINGS.policy;
+  if (policy >= POLICIES.length || (chunkBytes > CHUNK_BYTES_MAX && !readsAllForms)) {
+    throw new BadDump();
+  }
   const source = hasChunks && unsigned() !== 0 ? text() : undefined;
   const settings = {
     retentionMs: Math.min(retentionMs, TIME_MAX),
@@ -322,10 +330,10 @@ export function readRdb(reader: Reader, version: number): SeriesContents {
     ignoredMs: version >= VERSION.ignore ? Math.min(unsigned(), TIME_MAX) : 0,
     ignoredChange: version >= VERSION.ignore ? readDoubleField(reader) || 0 : 0,
   };
-  const labels = several((): Label => [text(), text()]);
-  const rules = several((at) => readRuleFields(reader, version, at));
+  const labels = readList((): Label => [text(), text()]);
+  const rules = readList((at) => readRuleFields(reader, version, at));
   const decoders = hasChunks
-    ? several(() => (settings.isCompressed ? readCompressed : readUncompressed)(reader))
+    ? readList(() => (settings.isCompressed ? readCompressed : readUncompressed)(reader))
     : [readSamples(reader)];
   function* chunks(): Generator<Samples> {
     for (const decode of decoders) yield decode();

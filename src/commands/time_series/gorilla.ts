@@ -16,9 +16,9 @@ import {
 import { BadDump, type Reader } from "../rdb/reader.ts";
 
 /** The width of a delta-of-delta timestamp, by the number of one bits that precede it. */
-const CHANGE_BITS = [0, 5, 8, 11, 15, 32, 64];
+const TIME_BITS = [0, 5, 8, 11, 15, 32, 64];
 /** The longest run of one bits before a delta-of-delta. No zero bit ends this run. */
-const RUN_MAX = CHANGE_BITS.length - 1;
+const RUN_MAX = TIME_BITS.length - 1;
 /**
  * A value is stored as its XOR with the previous value, without the zero bits outside a window. A
  * new window is described by its leading zeros, and by its length minus 1, in this many bits.
@@ -41,11 +41,11 @@ class BitWriter {
   /** Writes the lowest `count` bits of a word, at most 32. */
   write(word: number, count: number): void {
     while (count > 0) {
-      const taken = Math.min(count, 8 - (this.at & 7));
-      this.bytes[this.at >> 3] |= (word & ((1 << taken) - 1)) << (this.at & 7);
-      word >>>= taken;
-      count -= taken;
-      this.at += taken;
+      const bitCount = Math.min(count, 8 - (this.at & 7));
+      this.bytes[this.at >> 3] |= (word & ((1 << bitCount) - 1)) << (this.at & 7);
+      word >>>= bitCount;
+      count -= bitCount;
+      this.at += bitCount;
     }
   }
 
@@ -69,11 +69,11 @@ class BitReader {
     if (this.#at + count > this.#bytes.length * 8) throw new BadDump();
     let word = 0;
     for (let done = 0; done < count;) {
-      const taken = Math.min(count - done, 8 - (this.#at & 7));
-      word |= (this.#bytes.charCodeAt(this.#at >>> 3) >> (this.#at & 7) & ((1 << taken) - 1)) <<
+      const bitCount = Math.min(count - done, 8 - (this.#at & 7));
+      word |= (this.#bytes.charCodeAt(this.#at >>> 3) >> (this.#at & 7) & ((1 << bitCount) - 1)) <<
         done;
-      done += taken;
-      this.#at += taken;
+      done += bitCount;
+      this.#at += bitCount;
     }
     return word >>> 0;
   }
@@ -91,23 +91,23 @@ function bitsOf(value: number): bigint {
  */
 export function writeCompressed({ times, values }: Samples, sizeMin: number): Bytes {
   const out = new BitWriter(Math.max(sizeMin, (times.length + 1) * SAMPLE_BYTES_MAX));
-  let step = 0;
+  let delta = 0;
   // The zero bits before and after the window. At first it is empty.
   let leading = 32;
   let trailing = 32;
-  const first = bitsOf(values[0] ?? 0);
+  const firstValueBits = bitsOf(values[0] ?? 0);
   let high = DOUBLE.getInt32(0);
   let low = DOUBLE.getInt32(4);
   for (let at = 1; at < times.length; at++) {
-    const change = times[at] - times[at - 1] - step;
-    step += change;
-    let size = change === 0 ? 0 : 1;
-    for (; size > 0 && size < RUN_MAX; size++) {
-      const limit = 2 ** (CHANGE_BITS[size] - 1);
-      if (change >= -limit && change < limit) break;
+    const deltaOfDelta = times[at] - times[at - 1] - delta;
+    delta += deltaOfDelta;
+    let ones = deltaOfDelta === 0 ? 0 : 1;
+    for (; ones > 0 && ones < RUN_MAX; ones++) {
+      const limit = 2 ** (TIME_BITS[ones] - 1);
+      if (deltaOfDelta >= -limit && deltaOfDelta < limit) break;
     }
-    out.write((1 << size) - 1, Math.min(size + 1, RUN_MAX));
-    out.writeWide(Math.floor(change / WORD), change % WORD, 0, CHANGE_BITS[size]);
+    out.write((1 << ones) - 1, Math.min(ones + 1, RUN_MAX));
+    out.writeWide(Math.floor(deltaOfDelta / WORD), deltaOfDelta % WORD, 0, TIME_BITS[ones]);
 
     setDouble(DOUBLE, 0, values[at]);
     const highBits = high ^ DOUBLE.getInt32(0);
@@ -118,25 +118,25 @@ export function writeCompressed({ times, values }: Samples, sizeMin: number): By
       out.write(0, 1);
       continue;
     }
-    const before = Math.min(31, Math.clz32(highBits));
-    const after = lowBits === 0 ? 32 + trailingZeros(highBits) : trailingZeros(lowBits);
-    const waste = before - leading + after - trailing;
-    const fitsWindow = before >= leading && after >= trailing &&
+    const zerosBefore = Math.min(31, Math.clz32(highBits));
+    const zerosAfter = lowBits === 0 ? 32 + trailingZeros(highBits) : trailingZeros(lowBits);
+    const waste = zerosBefore - leading + zerosAfter - trailing;
+    const fitsWindow = zerosBefore >= leading && zerosAfter >= trailing &&
       waste <= LEADING_BITS + LENGTH_BITS;
     out.write(1, 1); // The value has changed.
     out.write(fitsWindow ? 0 : 1, 1);
     if (!fitsWindow) {
-      [leading, trailing] = [before, after];
+      [leading, trailing] = [zerosBefore, zerosAfter];
       out.write(leading, LEADING_BITS);
       out.write(63 - leading - trailing, LENGTH_BITS);
     }
     out.writeWide(highBits, lowBits, trailing, 64 - leading);
   }
   const size = Math.max(sizeMin, (Math.floor(out.at / 64) + 1) * 8);
-  const last = bitsOf(values.at(-1) ?? 0);
+  const lastValueBits = bitsOf(values.at(-1) ?? 0);
   const lastTime = times.at(-1) ?? 0;
-  const head = [size, times.length, out.at, first, times[0] ?? 0];
-  return unsignedFields([...head, lastTime, step, last, leading, trailing]) +
+  const head = [size, times.length, out.at, firstValueBits, times[0] ?? 0];
+  return unsignedFields([...head, lastTime, delta, lastValueBits, leading, trailing]) +
     stringFieldHead(size) + fromUint8Array(out.bytes.subarray(0, size));
 }
 
@@ -145,7 +145,7 @@ export function readCompressed(reader: Reader): () => Samples {
   readUnsignedField(reader); // The size of the buffer.
   const count = readUnsignedField(reader);
   readUnsignedField(reader); // The number of used bits.
-  const first = BigInt(readWideField(reader));
+  const firstValueBits = BigInt(readWideField(reader));
   const start = readUnsignedField(reader);
   // The state for appending follows from the samples.
   for (let field = 0; field < 5; field++) readWideField(reader);
@@ -154,26 +154,27 @@ export function readCompressed(reader: Reader): () => Samples {
   if (count > 1 + bytes.length * 4) throw new BadDump();
   return () => {
     reader.need(count * 16);
-    return decode(new BitReader(bytes), count, start, first);
+    return decode(new BitReader(bytes), count, start, firstValueBits);
   };
 }
 
-/** Decodes `count` samples. The first is not among the bits: it has `time` and the bits `first`. */
-function decode(bits: BitReader, count: number, time: number, first: bigint): Samples {
-  DOUBLE.setBigUint64(0, first);
+/** Decodes `count` samples. The first is not in `bits`: it has `time` and `firstValueBits`. */
+function decode(bits: BitReader, count: number, time: number, firstValueBits: bigint): Samples {
+  DOUBLE.setBigUint64(0, firstValueBits);
   const samples: Samples = { times: [], values: [] };
-  let step = 0;
+  let delta = 0;
   // The zero bits before and after the window. At first it is empty.
   let leading = 32;
   let trailing = 32;
   for (let at = 0; at < count; at++) {
     if (at > 0) {
-      let size = 0;
-      while (size < RUN_MAX && bits.read(1) === 1) size++;
-      const width = CHANGE_BITS[size];
-      if (width === 64) step += bits.read(32) + (bits.read(32) | 0) * WORD;
-      else if (width > 0) step += bits.read(width) << (32 - width) >> (32 - width);
-      time += step;
+      let ones = 0;
+      while (ones < RUN_MAX && bits.read(1) === 1) ones++;
+      const width = TIME_BITS[ones];
+      // The number is signed: `| 0` and the two shifts extend its sign.
+      if (width === 64) delta += bits.read(32) + (bits.read(32) | 0) * WORD;
+      else if (width > 0) delta += bits.read(width) << (32 - width) >> (32 - width);
+      time += delta;
     }
     if (at > 0 && bits.read(1) === 1) {
       if (bits.read(1) === 1) {

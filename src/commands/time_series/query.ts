@@ -50,18 +50,19 @@ function parseAggregation(options: Options, boundsAt: number): Aggregation | und
   );
   const durationMs = parseDuration(args[1]);
   const [reported] = options.after("buckettimestamp", 1, options.wrongArity) ?? ["-"];
-  const share = REPORTED.get(optionName(reported)) ?? refuse("unknown BUCKETTIMESTAMP parameter");
+  const fraction = REPORTED_FRACTIONS.get(optionName(reported)) ??
+    refuse("unknown BUCKETTIMESTAMP parameter");
   return {
     aggregators,
     durationMs,
     alignment: parseAlignment(options, boundsAt, durationMs),
-    reportedMs: Math.floor(durationMs * share),
+    reportedMs: Math.floor(durationMs * fraction),
     reportsEmpty: options.has("empty"),
   };
 }
 
 /** Which time of a bucket is reported, as a share of its length. */
-const REPORTED: ReadonlyMap<string, number> = new Map(
+const REPORTED_FRACTIONS: ReadonlyMap<string, number> = new Map(
   Object.entries({ "-": 0, start: 0, "~": 0.5, mid: 0.5, "+": 1, end: 1 }),
 );
 
@@ -98,11 +99,11 @@ export function rangeQuery(isReverse: boolean): Query {
   return (argv) => {
     const options = new Options(argv, 4);
     const range = parseRange(options, 2, isReverse);
-    return function* (reading) {
-      const series = existingSeries(reading, argv[1]);
-      const latest = options.has("latest") ? latestOf(reading, series) : undefined;
-      const rows = yield* new Scanner(reading, series, latest).rows(range);
-      return yield* inProtocol(reading, (protocol) => rowsReply(reading, rows, protocol));
+    return function* (context) {
+      const series = existingSeries(context, argv[1]);
+      const latest = options.has("latest") ? latestOf(context, series) : undefined;
+      const rows = yield* new Scanner(context, series, latest).rows(range);
+      return yield* inProtocol(context, (protocol) => rowsReply(context, rows, protocol));
     };
   };
 }

@@ -22,7 +22,7 @@ const AFTER_LABELS =
 const LABEL_BYTES = 100;
 
 /** A series or a group in a reply. */
-interface Found<T> {
+interface SeriesResult<T> {
   readonly name: Bytes;
   readonly labels: readonly Label[];
   readonly data: T;
@@ -31,9 +31,9 @@ interface Found<T> {
 }
 
 /** The labels that a reply shows: all, or those with these names. */
-type Shown = "all" | readonly Bytes[];
+type LabelSelection = "all" | readonly Bytes[];
 
-function parseShown(options: Options): Shown {
+function parseLabelSelection(options: Options): LabelSelection {
   const start = options.indexOf("selected_labels");
   if (start < 0) return options.has("withlabels") ? "all" : [];
   if (options.has("withlabels")) refuse("cannot accept WITHLABELS and SELECT_LABELS together");
@@ -43,27 +43,27 @@ function parseShown(options: Options): Shown {
 }
 
 function shownLabels(
-  reading: Reading,
+  context: Reading,
   labels: readonly Label[],
-  shown: Shown,
+  selection: LabelSelection,
 ): readonly (readonly [Bytes, Bytes | null])[] {
-  if (shown === "all") return labels;
-  reading.hold(shown.length * LABEL_BYTES);
-  return shown.map((name) => [name, labels.find((label) => label[0] === name)?.[1] ?? null]);
+  if (selection === "all") return labels;
+  context.hold(selection.length * LABEL_BYTES);
+  return selection.map((name) => [name, labels.find((label) => label[0] === name)?.[1] ?? null]);
 }
 
 /** A map by key in RESP3, and in RESP2 an array in which each item begins with its key. */
-function* byKey<T>(
-  reading: Reading,
-  found: readonly Found<T>[],
-  parts: (one: Found<T>, protocol: Protocol) => Task<Reply[]> | Reply[],
+function* replyByKey<T>(
+  context: Reading,
+  results: readonly SeriesResult<T>[],
+  parts: (result: SeriesResult<T>, protocol: Protocol) => Task<Reply[]> | Reply[],
 ): Task<Reply> {
-  return yield* inProtocol(reading, function* (protocol) {
+  return yield* inProtocol(context, function* (protocol) {
     const entries: [Bytes, Reply[]][] = [];
-    for (const one of found) {
-      const made = parts(one, protocol);
-      entries.push([one.name, Array.isArray(made) ? made : yield* made]);
-      if (reading.shouldYield()) yield;
+    for (const result of results) {
+      const partsOrTask = parts(result, protocol);
+      entries.push([result.name, Array.isArray(partsOrTask) ? partsOrTask : yield* partsOrTask]);
+      if (context.shouldYield()) yield;
     }
     return protocol === 3 ? new MapReply(entries) : entries.map(([key, rest]) => [key, ...rest]);
   });
@@ -72,9 +72,9 @@ function* byKey<T>(
 /** TS.QUERYINDEX filter [filter ...] */
 export const queryIndex: Query = (argv) => {
   const conditions = parseFilter(argv.slice(1));
-  return function* (reading) {
+  return function* (context) {
     const keys: Bytes[] = [];
-    yield* eachMatch(reading, conditions, ({ name }) => void keys.push(name));
+    yield* eachMatch(context, conditions, ({ name }) => void keys.push(name));
     return new SetReply(keys);
   };
 };
@@ -84,16 +84,16 @@ export const mget: Query = (argv) => {
   const options = new Options(argv, 1);
   const filterAt = options.indexOf("filter");
   if (filterAt < 0) refuse(options.wrongArity);
-  const shown = parseShown(options);
+  const selection = parseLabelSelection(options);
   const conditions = parseFilter(argv.slice(filterAt + 1));
-  return function* (reading) {
-    const found: Found<Sample | undefined>[] = [];
-    yield* eachMatch(reading, conditions, (series, labels) => {
-      const data = lastOf(reading, series, options.has("latest"));
-      found.push({ name: series.name, labels, data });
+  return function* (context) {
+    const results: SeriesResult<Sample | undefined>[] = [];
+    yield* eachMatch(context, conditions, (series, labels) => {
+      const data = lastOf(context, series, options.has("latest"));
+      results.push({ name: series.name, labels, data });
     });
-    return yield* byKey(reading, found, ({ labels, data }, protocol) => [
-      labelsReply(shownLabels(reading, labels, shown), protocol),
+    return yield* replyByKey(context, results, ({ labels, data }, protocol) => [
+      labelsReply(shownLabels(context, labels, selection), protocol),
       sampleReply(data, protocol),
     ]);
   };
@@ -120,66 +120,70 @@ function parseGrouping(options: Options, at: number, range: Range): Grouping {
 /** TS.MRANGE and TS.MREVRANGE from to [option ...] FILTER filter ... [GROUPBY label REDUCE reducer] */
 export function manyRanges(isReverse: boolean): Query {
   return (argv) => {
-    const all = new Options(argv, 3);
-    const filterAt = all.indexOf("filter");
-    const groupAt = all.indexOf("groupby");
+    const allOptions = new Options(argv, 3);
+    const filterAt = allOptions.indexOf("filter");
+    const groupAt = allOptions.indexOf("groupby");
     const options = new Options(argv, 3, filterAt < 0 ? argv.length : filterAt);
     const range = parseRange(options, 1, isReverse);
     if (filterAt < 0) refuse("missing FILTER argument");
-    const shown = parseShown(options);
+    const selection = parseLabelSelection(options);
     if (groupAt >= 0 && groupAt < filterAt) refuse("GROUPBY should always come after filter");
     const filter = argv.slice(filterAt + 1, groupAt < 0 ? argv.length : groupAt);
     if (filter.length === 0) refuse("missing labels for filter argument");
     const conditions = parseFilter(filter);
-    const grouping = groupAt < 0 ? undefined : parseGrouping(all, groupAt, range);
-    return function* (reading) {
-      let found: Found<Rows>[] = [];
-      yield* eachMatch(reading, conditions, function* (series, labels) {
+    const grouping = groupAt < 0 ? undefined : parseGrouping(allOptions, groupAt, range);
+    return function* (context) {
+      let results: SeriesResult<Rows>[] = [];
+      yield* eachMatch(context, conditions, function* (series, labels) {
         if (grouping !== undefined && !labels.some(([name]) => name === grouping.label)) return;
-        const latest = options.has("latest") ? latestOf(reading, series) : undefined;
-        const data = yield* new Scanner(reading, series, latest).rows(range);
-        found.push({ name: series.name, labels, data });
+        const latest = options.has("latest") ? latestOf(context, series) : undefined;
+        const data = yield* new Scanner(context, series, latest).rows(range);
+        results.push({ name: series.name, labels, data });
       });
-      if (grouping !== undefined) found = yield* grouped(reading, found, grouping, range);
-      return yield* byKey(reading, found, function* ({ labels, data, sources }, protocol) {
+      if (grouping !== undefined) results = yield* reduceGroups(context, results, grouping, range);
+      return yield* replyByKey(context, results, function* ({ labels, data, sources }, protocol) {
         // In RESP3, a group's reducer and sources are separate from its label.
-        const isApart = protocol === 3 && sources !== undefined && shown === "all";
-        const named = shownLabels(reading, isApart ? labels.slice(0, 1) : labels, shown);
-        const rows = yield* rowsReply(reading, data, protocol);
-        if (protocol === 2) return [named, rows];
+        const showsOnlyGroupLabel = protocol === 3 && sources !== undefined && selection === "all";
+        const replyLabels = shownLabels(
+          context,
+          showsOnlyGroupLabel ? labels.slice(0, 1) : labels,
+          selection,
+        );
+        const rows = yield* rowsReply(context, data, protocol);
+        if (protocol === 2) return [replyLabels, rows];
         const details: [Bytes, Reply][] = grouping === undefined
           ? [["aggregators", range.aggregation?.aggregators ?? []]]
           : [["reducers", [grouping.reducer]], ["sources", sources!]];
-        return [new MapReply(named), ...details.map((entry) => new MapReply([entry])), rows];
+        return [new MapReply(replyLabels), ...details.map((entry) => new MapReply([entry])), rows];
       });
     };
   };
 }
 
 /** Reduces the series with the same value of a label to one. */
-function* grouped(
-  reading: Reading,
-  found: readonly Found<Rows>[],
+function* reduceGroups(
+  context: Reading,
+  results: readonly SeriesResult<Rows>[],
   { label, reducer }: Grouping,
   { isReverse, count }: Range,
-): Task<Found<Rows>[]> {
-  const groups = Map.groupBy(found, ({ labels }) => labels.find(([name]) => name === label)![1]);
-  const reduced: Found<Rows>[] = [];
-  for (const value of yield* sorted([...groups.keys()], (a, b) => a < b ? -1 : 1, reading)) {
+): Task<SeriesResult<Rows>[]> {
+  const groups = Map.groupBy(results, ({ labels }) => labels.find(([name]) => name === label)![1]);
+  const reduced: SeriesResult<Rows>[] = [];
+  for (const value of yield* sorted([...groups.keys()], (a, b) => a < b ? -1 : 1, context)) {
     const members = groups.get(value)!;
     const byTime = new Map<number, Bucket>();
     for (const { data: { times, values } } of members) {
       for (const [at, time] of times.entries()) {
         if (!byTime.has(time)) {
-          reading.hold(BUCKET_BYTES);
+          context.hold(BUCKET_BYTES);
           byTime.set(time, new Bucket(time));
         }
         byTime.get(time)!.add(time, values[at]);
-        if (reading.shouldYield()) yield;
+        if (context.shouldYield()) yield;
       }
     }
     const order = isReverse ? -1 : 1;
-    const times = (yield* sorted([...byTime.keys()], (a, b) => (a - b) * order, reading))
+    const times = (yield* sorted([...byTime.keys()], (a, b) => (a - b) * order, context))
       .slice(0, count);
     const values = times.map((time) => {
       const bucket = byTime.get(time)!;

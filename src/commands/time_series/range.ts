@@ -53,15 +53,15 @@ type Visit = (samples: Samples, from: number, to: number) => boolean;
  * holds another series.
  */
 export class Scanner {
-  readonly #reading: Reading;
+  readonly #context: Reading;
   #series: PagedSeries;
   readonly #identity: number;
   readonly #lastTime: number;
   /** With LATEST: the sample from the source's open bucket, which follows the stored samples. */
   readonly #latest: Sample | undefined;
 
-  constructor(reading: Reading, series: PagedSeries, latest?: Sample) {
-    this.#reading = reading;
+  constructor(context: Reading, series: PagedSeries, latest?: Sample) {
+    this.#context = context;
     this.#series = series;
     this.#identity = series.identity;
     this.#lastTime = series.isEmpty ? -1 : series.lastTime;
@@ -86,13 +86,13 @@ export class Scanner {
       if (!visit(chunk, lowerBound(times, low), lowerBound(times, high + 1))) return false;
       if (isReverse) high = start - 1;
       else low = series.chunkAfter(start) ?? Infinity;
-      if (this.#reading.shouldYield(COST.medium + times.length / 32)) yield* this.#pause();
+      if (this.#context.shouldYield(COST.medium + times.length / 32)) yield* this.#pause();
     }
     return isReverse || visitLatest();
   }
 
   *#pause(): Task<void> {
-    const { ops, db } = this.#reading;
+    const { ops, db } = this.#context;
     yield;
     const series = ops.collection(db, this.#series.name, TIME_SERIES);
     if (series?.identity !== this.#identity) throw new Outdated();
@@ -114,8 +114,8 @@ export class Scanner {
   }
 
   /** Visits the samples of a range that pass its filters. */
-  *#filtered({ from, to, isReverse, times, values }: Range, visit: Visit): Task<void> {
-    const passing: Visit = values === undefined ? visit : (samples, from, to) => {
+  *#scanFiltered({ from, to, isReverse, times, values }: Range, visit: Visit): Task<void> {
+    const visitPassing: Visit = values === undefined ? visit : (samples, from, to) => {
       let end = from;
       for (let at = from; at < to; at++) {
         const value = samples.values[at];
@@ -125,21 +125,23 @@ export class Scanner {
       }
       return visit(samples, from, end);
     };
-    if (times === undefined) return void (yield* this.scan(from, to, isReverse, passing));
+    if (times === undefined) return void (yield* this.scan(from, to, isReverse, visitPassing));
     for (const time of isReverse ? times.toReversed() : times) {
-      if (time >= from && time <= to && !(yield* this.scan(time, time, isReverse, passing))) return;
+      if (time >= from && time <= to && !(yield* this.scan(time, time, isReverse, visitPassing))) {
+        return;
+      }
     }
   }
 
   /** The rows of a range. */
   *rows(range: Range): Task<Rows> {
     const { aggregation, isReverse, count } = range;
-    if (aggregation !== undefined) return yield* this.#aggregated(range, aggregation);
+    if (aggregation !== undefined) return yield* this.#aggregatedRows(range, aggregation);
     const rows: Rows = { times: [], values: [], width: 1 };
-    yield* this.#filtered(range, ({ times, values }, from, to) => {
-      const taken = Math.min(to - from, count - rows.times.length);
-      this.#reading.hold(taken * 2 * VALUE_BYTES);
-      for (let step = 0; step < taken; step++) {
+    yield* this.#scanFiltered(range, ({ times, values }, from, to) => {
+      const rowCount = Math.min(to - from, count - rows.times.length);
+      this.#context.hold(rowCount * 2 * VALUE_BYTES);
+      for (let step = 0; step < rowCount; step++) {
         const at = isReverse ? to - 1 - step : from + step;
         rows.times.push(times[at]);
         rows.values.push(values[at]);
@@ -154,15 +156,15 @@ export class Scanner {
     const { durationMs, aggregators, reportsEmpty } = aggregation;
     const buckets: Bucket[] = [];
     const step = range.isReverse ? -1 : 1;
-    let left = range.count;
-    yield* this.#filtered(range, ({ times, values }, from, to) => {
+    let rowsLeft = range.count;
+    yield* this.#scanFiltered(range, ({ times, values }, from, to) => {
       let bucket = buckets.at(-1);
       for (let at = step > 0 ? from : to - 1; at >= from && at < to; at += step) {
         const time = times[at];
         if (bucket === undefined || time < bucket.start || time - bucket.start >= durationMs) {
           const isRow = bucket !== undefined && (reportsEmpty || hasRow(bucket, aggregators));
-          if (isRow && --left === 0) return false;
-          this.#reading.hold(BUCKET_BYTES);
+          if (isRow && --rowsLeft === 0) return false;
+          this.#context.hold(BUCKET_BYTES);
           bucket = new Bucket(bucketStart(aggregation, time));
           buckets.push(bucket);
         }
@@ -173,7 +175,7 @@ export class Scanner {
     return buckets;
   }
 
-  *#aggregated(range: Range, aggregation: Aggregation): Task<Rows> {
+  *#aggregatedRows(range: Range, aggregation: Aggregation): Task<Rows> {
     const { durationMs, aggregators, reportsEmpty, reportedMs } = aggregation;
     const { from, to, isReverse, count } = range;
     const rows: Rows = { times: [], values: [], width: aggregators.length };
@@ -187,20 +189,22 @@ export class Scanner {
     let end = buckets.at(-1)?.start;
     if (reportsEmpty && isWeighted) {
       // An average can be interpolated up to the ends of the range.
-      const outer = [neighbours[0].near, neighbours[buckets.length].far];
+      const hasNearSample = neighbours[0].near !== undefined;
+      const hasFarSample = neighbours[buckets.length].far !== undefined;
       const [near, far] = (isReverse ? [to, from] : [from, to])
         .map((time) => bucketStart(aggregation, time));
-      if (outer[0] !== undefined && (buckets.length > 0 || outer[1] !== undefined)) start = near;
-      if (outer[1] !== undefined && start !== undefined) end = far;
+      if (hasNearSample && (buckets.length > 0 || hasFarSample)) start = near;
+      if (hasFarSample && start !== undefined) end = far;
     }
     if (start === undefined || end === undefined) return rows;
     for (let at = 0; (end - start) * step >= 0 && rows.times.length < count;) {
       const hasSamples: boolean = buckets[at]?.start === start;
       const bucket: Bucket = hasSamples ? buckets[at] : new Bucket(start);
       const near = neighbours[at]?.near;
-      const far = neighbours[hasSamples ? ++at : at]?.far;
+      if (hasSamples) at++;
+      const far = neighbours[at]?.far;
       if (reportsEmpty || hasRow(bucket, aggregators)) {
-        this.#reading.hold((1 + rows.width) * VALUE_BYTES);
+        this.#context.hold((1 + rows.width) * VALUE_BYTES);
         const [before, after] = isReverse ? [far, near] : [near, far];
         const frame = [Math.max(start, from), Math.min(start + durationMs, to)] as const;
         const average = isWeighted ? weightedAverage(bucket, frame, before, after) : 0;
@@ -213,7 +217,7 @@ export class Scanner {
         }
       }
       start = reportsEmpty ? start + step : buckets[at]?.start ?? end + step;
-      if (this.#reading.shouldYield()) yield* this.#pause();
+      if (this.#context.shouldYield()) yield* this.#pause();
     }
     return rows;
   }

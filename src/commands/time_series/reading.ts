@@ -39,7 +39,7 @@ export interface Reading extends Keys, Pick<TaskContext, "shouldYield" | "hold" 
 }
 
 /** Parses a request, and returns its query. */
-export type Query = (argv: readonly Bytes[]) => (reading: Reading) => Task<Reply>;
+export type Query = (argv: readonly Bytes[]) => (context: Reading) => Task<Reply>;
 
 /** The series at a key; undefined if the key is missing or has another type. */
 export function seriesAt(keys: Keys, key: Bytes): PagedSeries | undefined {
@@ -95,7 +95,7 @@ export function queryCommand(
       key: keys && argv[1],
       covers: (key) => keys === undefined || key === argv[1],
       run: (context) =>
-        task(inSlices(context, client.takesBothProtocols ? undefined : client.protocol)),
+        task(slicedContext(context, client.takesBothProtocols ? undefined : client.protocol)),
     });
   });
   const sliced: LocalCommand = inOneShape({
@@ -105,16 +105,16 @@ export function queryCommand(
   return { ...command, inSlices: (...request) => isLong(...request) ? sliced : undefined };
 }
 
-function inSlices(context: TaskContext, protocol: Reading["protocol"]): Reading {
+function slicedContext(context: TaskContext, protocol: Reading["protocol"]): Reading {
   const { ops, db } = context;
-  const living = (record: KeyRecord | undefined) =>
+  const ifUnexpired = (record: KeyRecord | undefined) =>
     record && !isExpiredAt(ops.applied, record.expireAtMs, ops.applied.logTimeMs)
       ? record
       : undefined;
   return {
     ...context,
     protocol,
-    find: (key) => living(ops.find(db, key)),
-    findSilently: (key) => living(ops.findWithoutUse(db, key)),
+    find: (key) => ifUnexpired(ops.find(db, key)),
+    findSilently: (key) => ifUnexpired(ops.findWithoutUse(db, key)),
   };
 }

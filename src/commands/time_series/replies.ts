@@ -13,11 +13,13 @@ function valueReply(value: number, protocol: Protocol): Reply {
   if (protocol === 3) {
     return new DoubleReply(Number.isNaN(value) ? "nan" : formatShortDouble(value));
   }
-  const size = Math.abs(value);
-  if (size === 0) return new Status(Object.is(value, -0) ? "-0" : "0");
-  if (!Number.isFinite(value) || (size >= 1 && size < 2 ** 52)) return new Status(String(value));
-  const [digits, power] = size.toExponential().split("e");
-  const isWhole = size > 1 && digits.length - 2 === Number(power);
+  const magnitude = Math.abs(value);
+  if (magnitude === 0) return new Status(Object.is(value, -0) ? "-0" : "0");
+  if (!Number.isFinite(value) || (magnitude >= 1 && magnitude < 2 ** 52)) {
+    return new Status(String(value));
+  }
+  const [digits, power] = magnitude.toExponential().split("e");
+  const isWhole = magnitude > 1 && digits.length - 2 === Number(power);
   return new Status(isWhole ? String(value) : value.toExponential().replace(/e\+?/, "E"));
 }
 
@@ -25,7 +27,7 @@ export function sampleReply(sample: Sample | undefined, protocol: Protocol): Rep
   return sample === undefined ? [] : [sample.time, valueReply(sample.value, protocol)];
 }
 
-export function* rowsReply(reading: Reading, rows: Rows, protocol: Protocol): Task<Reply> {
+export function* rowsReply(context: Reading, rows: Rows, protocol: Protocol): Task<Reply> {
   const { times, values, width } = rows;
   const replies: Reply[] = [];
   for (let at = 0; at < times.length; at++) {
@@ -34,7 +36,7 @@ export function* rowsReply(reading: Reading, rows: Rows, protocol: Protocol): Ta
       row.push(valueReply(values[at * width + next], protocol));
     }
     replies.push(row);
-    if (reading.shouldYield()) yield;
+    if (context.shouldYield()) yield;
   }
   return replies;
 }

@@ -107,7 +107,11 @@ function updateRules(
   }
 }
 
-function write(context: DataContext, destination: PagedSeries, { time, value }: Sample): void {
+function writeToDestination(
+  context: DataContext,
+  destination: PagedSeries,
+  { time, value }: Sample,
+): void {
   if (time < destination.oldestKept) return;
   destination.upsert(time, value, () => value);
   context.notify("module", "ts.add:dest", destination.name);
@@ -124,19 +128,19 @@ export function compactAppended(context: DataContext, series: PagedSeries, sampl
         const value = aggregator === "twa"
           ? closed.average(isNumber ? sample : undefined, closed.start + durationMs)
           : closed.valueOf(aggregator);
-        write(context, destination, { time: Math.max(0, closed.start), value });
+        writeToDestination(context, destination, { time: Math.max(0, closed.start), value });
       }
       if (closed.count > 0) rule.before = { time: closed.lastTime, value: closed.last };
     }
     const open = closed?.start === start ? closed : new Bucket(start);
     rule.open = open;
     open.add(sample.time, sample.value);
-    if (isNumber && open.count === 1) extend(rule);
+    if (isNumber && open.count === 1) extendOpenBucket(rule);
   });
 }
 
 /** Makes the integral of the open bucket begin at its start. */
-function extend({ open, before, aggregator }: Rule): void {
+function extendOpenBucket({ open, before, aggregator }: Rule): void {
   if (aggregator === "twa" && before !== undefined && open !== undefined && open.count > 0) {
     open.extendBack(before, open.start);
   }
@@ -166,34 +170,34 @@ export function compactAgain(
       }
       to = finish(scanner.nearest(to + 1, /* isBefore */ false))?.time ?? to;
     }
-    const newest = series.isEmpty ? -Infinity : bucketStart(rule, series.lastTime);
-    const wasOpen = rule.open?.start ?? newest;
+    const newestStart = series.isEmpty ? -Infinity : bucketStart(rule, series.lastTime);
+    const oldOpenStart = rule.open?.start ?? newestStart;
     from = bucketStart(rule, from);
     to = bucketStart(rule, Math.min(to, TIME_MAX)) + durationMs - 1;
     const range = { isReverse: false, count: Infinity };
-    if (to >= wasOpen) {
+    if (to >= oldOpenStart) {
       const [open] = series.isEmpty
         ? []
-        : finish(scanner.buckets({ ...range, from: newest, to: TIME_MAX }, grid));
+        : finish(scanner.buckets({ ...range, from: newestStart, to: TIME_MAX }, grid));
       rule.open = open;
       rule.before = open && aggregator === "twa"
-        ? finish(scanner.nearest(newest - 1, /* isBefore */ true))
+        ? finish(scanner.nearest(newestStart - 1, /* isBefore */ true))
         : undefined;
-      extend(rule);
+      extendOpenBucket(rule);
       // A deletion may have opened an earlier bucket again.
-      if (open !== undefined) from = Math.min(from, newest);
+      if (open !== undefined) from = Math.min(from, newestStart);
     }
     // Read beyond the last bucket's end, because otherwise its row would not cover the whole
     // bucket.
     const rows = finish(scanner.rows({ ...range, from, to: to + 1, aggregation: grid }));
-    const kept = rows.times.filter((time) => time <= to && time < Math.max(0, newest));
-    const last = Math.min(to, wasOpen - 1);
-    const isGap = kept.length !== 1 || from + durationMs <= last;
-    if (isGap && last >= 0 && destination.deleteRange(Math.max(0, from), last) > 0) {
+    const closedTimes = rows.times.filter((time) => time <= to && time < Math.max(0, newestStart));
+    const deleteUpTo = Math.min(to, oldOpenStart - 1);
+    const isGap = closedTimes.length !== 1 || from + durationMs <= deleteUpTo;
+    if (isGap && deleteUpTo >= 0 && destination.deleteRange(Math.max(0, from), deleteUpTo) > 0) {
       context.notify("module", "ts.del:dest", destination.name);
     }
-    for (const [at, time] of kept.entries()) {
-      write(context, destination, { time, value: rows.values[at] });
+    for (const [at, time] of closedTimes.entries()) {
+      writeToDestination(context, destination, { time, value: rows.values[at] });
     }
   });
 }
@@ -210,18 +214,19 @@ export function dropRules({ ops, version }: DataContext, db: number, key: Bytes)
 export function renameInRules(context: DataContext, from: Bytes, to: Bytes): void {
   const series = seriesAt(context, to)!;
   // A series that was restored in parts has the rules of its new name.
-  const dropsOthers = context.version >= SINCE.copiesWithoutRules && !from.includes(PARTS_SUFFIX);
+  const dropsInactiveRules = context.version >= SINCE.copiesWithoutRules &&
+    !from.includes(PARTS_SUFFIX);
   for (const { position, destination } of series.rules()) {
     const other = destination === to ? undefined : seriesAt(context, destination);
     if (other?.source === from) other.setSource(to);
-    else if (dropsOthers) series.deleteRule(position, destination);
+    else if (dropsInactiveRules) series.deleteRule(position, destination);
   }
   const key = series.source;
   const source = key === undefined || key === to ? undefined : seriesAt(context, key);
   const rules = source?.rules() ?? [];
   const rule = rules.find(({ destination }) => destination === from);
   if (source === undefined || rule === undefined) {
-    if (dropsOthers && key !== undefined) series.setSource(undefined);
+    if (dropsInactiveRules && key !== undefined) series.setSource(undefined);
     return;
   }
   for (const { position, destination } of rules) {
@@ -255,6 +260,7 @@ export function createRule(context: DataContext, argv: readonly Bytes[]): Reply 
     refuse("the destination key already has a dst rule");
   }
   if (sourceOf(context, destination)) refuse("the destination key already has a src rule");
+  // Delete the rules that are no longer in effect.
   updateRules(context, source, () => {});
   const position = (source.rules().at(-1)?.position ?? 0) + 1;
   const grid = { aggregator, durationMs, alignment };

@@ -35,30 +35,32 @@ function isLong(ops: RedisOperations, db: number, argv: readonly Bytes[]): boole
  * Defines a query by labels. It requires access to all keys, because in a transaction or script it
  * cannot check each key against the user's permissions.
  */
-function byLabel(name: string, arity: number, query: Query): DataCommand {
-  return queryCommand(name, arity, query, () => true, {
+function labelQueryCommand(name: string, arity: number, query: Query): DataCommand {
+  return queryCommand(name, arity, query, /* isLong */ () => true, {
     keys: undefined,
     needsAllKeys: () => true,
     readOnlyToken: false,
   });
 }
 
+// Parts of the commands' syntax, for COMMAND DOCS.
 const POLICY = "<BLOCK|FIRST|LAST|MIN|MAX|SUM>";
 const REDUCERS = "AVG|SUM|MIN|MAX|RANGE|COUNT|STD.P|STD.S|VAR.P|VAR.S|COUNTNAN|COUNTALL";
 const RETENTION = "[RETENTION retentionPeriod#]";
-const CHANGEABLE = `[CHUNK_SIZE size#] [DUPLICATE_POLICY policy:${POLICY}] ` +
+const ALTERABLE_SETTINGS = `[CHUNK_SIZE size#] [DUPLICATE_POLICY policy:${POLICY}] ` +
   "ignore:[IGNORE ignoreMaxTimeDiff# ignoreMaxValDiff%]";
-const SETTINGS = `${RETENTION} [ENCODING enc:<COMPRESSED|UNCOMPRESSED>] ${CHANGEABLE}`;
+const SETTINGS = `${RETENTION} [ENCODING enc:<COMPRESSED|UNCOMPRESSED>] ${ALTERABLE_SETTINGS}`;
 const LABELS = "[LABELS labels:(label value)...]";
-const CHANGE = `[TIMESTAMP timestamp] ${SETTINGS} ${LABELS}`;
+const INCREMENT_OPTIONS = `[TIMESTAMP timestamp] ${SETTINGS} ${LABELS}`;
 const RANGE = "fromTimestamp toTimestamp [LATEST] [FILTER_BY_TS ts#...] " +
   "filter_by_value:[FILTER_BY_VALUE min% max%]";
 const AGGREGATION = "[COUNT count#] aggregation:[[ALIGN align] AGGREGATION aggregators " +
   "bucketDuration# [BUCKETTIMESTAMP bt:<START|MID|END>] [EMPTY]]";
-const SHOWN = "labels:[WITHLABELS|SELECTED_LABELS label...]";
-const RANGES = `${RANGE} ${SHOWN} ${AGGREGATION} FILTER filterExpr... ` +
+const LABEL_SELECTION = "labels:[WITHLABELS|SELECTED_LABELS label...]";
+const MRANGE_SYNTAX = `${RANGE} ${LABEL_SELECTION} ${AGGREGATION} FILTER filterExpr... ` +
   `groupby:[GROUPBY label REDUCE reducer:<${REDUCERS}>]`;
-const RULE = { keys: TWO_KEYS, denyOom: false };
+
+const RULE_TRAITS = { keys: TWO_KEYS, denyOom: false };
 
 /** Time series, as RedisTimeSeries has them. */
 export const timeSeriesType: ModuleType<typeof TIME_SERIES, SeriesContents> = {
@@ -74,7 +76,7 @@ export const timeSeriesType: ModuleType<typeof TIME_SERIES, SeriesContents> = {
     ],
     [
       writes("ts.alter", -2, alter),
-      `key@ ${RETENTION} ${CHANGEABLE} ${LABELS}`,
+      `key@ ${RETENTION} ${ALTERABLE_SETTINGS} ${LABELS}`,
       "Changes the settings or labels of a series.",
     ],
     [
@@ -89,12 +91,12 @@ export const timeSeriesType: ModuleType<typeof TIME_SERIES, SeriesContents> = {
     ],
     [
       writes("ts.incrby", -3, changeBy(1), { rewrite: rewriteChangeBy }),
-      `key@ addend% ${CHANGE}`,
+      `key@ addend% ${INCREMENT_OPTIONS}`,
       "Adds to the newest value.",
     ],
     [
       writes("ts.decrby", -3, changeBy(-1), { rewrite: rewriteChangeBy }),
-      `key@ subtrahend% ${CHANGE}`,
+      `key@ subtrahend% ${INCREMENT_OPTIONS}`,
       "Subtracts from the newest value.",
     ],
     [
@@ -104,13 +106,13 @@ export const timeSeriesType: ModuleType<typeof TIME_SERIES, SeriesContents> = {
       { since: "1.6.0" },
     ],
     [
-      writes("ts.createrule", -5, createRule, RULE),
+      writes("ts.createrule", -5, createRule, RULE_TRAITS),
       `sourceKey@ destKey@ AGGREGATION aggregator:<${REDUCERS}|FIRST|LAST|TWA> ` +
       "bucketDuration# [alignTimestamp#]",
       "Creates a compaction rule.",
     ],
     [
-      writes("ts.deleterule", 3, deleteRule, RULE),
+      writes("ts.deleterule", 3, deleteRule, RULE_TRAITS),
       "sourceKey@ destKey@",
       "Deletes a compaction rule.",
       FAST_IN_MODULE,
@@ -134,23 +136,23 @@ export const timeSeriesType: ModuleType<typeof TIME_SERIES, SeriesContents> = {
       { since: "1.4.0" },
     ],
     [
-      byLabel("ts.mrange", -4, manyRanges(/* isReverse */ false)),
-      RANGES,
+      labelQueryCommand("ts.mrange", -4, manyRanges(/* isReverse */ false)),
+      MRANGE_SYNTAX,
       "Returns a range of each matching series.",
     ],
     [
-      byLabel("ts.mrevrange", -4, manyRanges(/* isReverse */ true)),
-      RANGES,
+      labelQueryCommand("ts.mrevrange", -4, manyRanges(/* isReverse */ true)),
+      MRANGE_SYNTAX,
       "Returns a range of each matching series, newest first.",
       { since: "1.4.0" },
     ],
     [
-      byLabel("ts.mget", -3, mget),
-      `[LATEST] ${SHOWN} FILTER filterExpr...`,
+      labelQueryCommand("ts.mget", -3, mget),
+      `[LATEST] ${LABEL_SELECTION} FILTER filterExpr...`,
       "Returns the newest sample of each matching series.",
     ],
     [
-      byLabel("ts.queryindex", -2, queryIndex),
+      labelQueryCommand("ts.queryindex", -2, queryIndex),
       "filterExpr...",
       "Returns the keys of the matching series.",
     ],
