@@ -226,10 +226,10 @@ export function editDirectives(text: string, values: ReadonlyMap<string, string>
     if (name === undefined || !values.has(name)) return [line];
     const value = unwritten.get(name);
     unwritten.delete(name);
-    return value === undefined ? [] : [`${name} ${written(value)}`];
+    return value === undefined ? [] : [`${name} ${formatDirectiveValue(value)}`];
   });
   if (unwritten.size > 0 && !edited.includes(GENERATED_HEADING)) edited.push("", GENERATED_HEADING);
-  for (const [name, value] of unwritten) edited.push(`${name} ${written(value)}`);
+  for (const [name, value] of unwritten) edited.push(`${name} ${formatDirectiveValue(value)}`);
   return edited.join(newline) + newline;
 }
 
@@ -245,7 +245,7 @@ function nameOf(line: string): string | undefined {
 }
 
 /** Formats a value for a redis.conf, with quotes where needed. */
-export function written(value: string): string {
+export function formatDirectiveValue(value: string): string {
   const args = splitInline(utf8Encode(value))?.map(utf8Decode);
   if (value !== "" && args?.join(" ") === value) return value;
   const escaped = value.replace(/[\\"]/g, "\\$&").replaceAll("\n", "\\n").replaceAll("\r", "\\r")

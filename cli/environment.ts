@@ -2,7 +2,7 @@ import { type Environment, environmentName, variablesOf } from "./flags.ts";
 import { nearest } from "./nearest.ts";
 import { SERVE_FLAGS } from "./serve/flags.ts";
 import { NODE_FLAGS } from "./serve/parameter_flags.ts";
-import { isOfService } from "./service_variables.ts";
+import { isServiceVariable } from "./service_variables.ts";
 
 /** Variables of other commands than `balsa serve`, and of tests. */
 const NON_SERVE_VARIABLE = /^BALSA_(HISTORY|PROXY_.*|STOP_AT_STDIN_END|TEST_.*)$/;
@@ -25,7 +25,9 @@ export function unknownVariables(environment: Environment): UnknownVariable[] {
     if (!upper.startsWith("BALSA_") || NON_SERVE_VARIABLE.test(name) || !value) continue;
     // Where names of variables are case-insensitive, a lower-case name is read too.
     if (names.includes(upper) && environment[upper] !== undefined) continue;
-    if (!isOfService(upper, value)) found.push({ name, meant: nearestVariable(upper, names) });
+    if (!isServiceVariable(upper, value)) {
+      found.push({ name, meant: nearestVariable(upper, names) });
+    }
   }
   return found;
 }

@@ -3,7 +3,7 @@ import type { GivenSettings } from "../src/server/config.ts";
 import { locate, readConfigFile } from "./config_file.ts";
 import { parseTokens } from "./parse_tokens.ts";
 import { readSecret } from "./secret_file.ts";
-import { isOfService } from "./service_variables.ts";
+import { isServiceVariable } from "./service_variables.ts";
 import { HelpRequest } from "./usage_error.ts";
 import { checkedValue, toggle, type ValueKind } from "./value_kinds.ts";
 
@@ -208,7 +208,7 @@ export function variablesOf(table: FlagTable): string[] {
 }
 
 function isSetting(name: string, value = ""): boolean {
-  return value !== "" && !isOfService(name, value);
+  return value !== "" && !isServiceVariable(name, value);
 }
 
 function namesOf(name: string, { aliases = [] }: Flag<unknown>): readonly string[] {

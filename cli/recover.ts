@@ -8,7 +8,7 @@ import { SERVE_FLAGS } from "./serve/flags.ts";
 import { dataDirectoryIn } from "./serve/volume.ts";
 import { keepOwner } from "./keep_owner.ts";
 import { UsageError } from "./usage_error.ts";
-import { confirmed } from "./confirm.ts";
+import { askToContinue } from "./confirm.ts";
 
 const RECOVER_FLAGS = {
   data: SERVE_FLAGS.data,
@@ -42,7 +42,7 @@ export async function recover(args: readonly string[]): Promise<number> {
   try {
     recovery = await Recovery.open(dataDirectoryIn(settings.data), settings["sqlite-driver"]);
     for (const line of consequences(recovery.summary)) console.log(line);
-    if (!settings.yes && process.stdin.isTTY && !await confirmed()) {
+    if (!settings.yes && process.stdin.isTTY && !await askToContinue()) {
       console.log("nothing was changed");
       return 1;
     }

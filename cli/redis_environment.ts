@@ -108,7 +108,7 @@ const UNSUPPORTED_VARIABLES: readonly {
  * Returns warnings for the unsupported variables that restrict nothing. Throws UsageError if the
  * node would be less restricted than a variable asks.
  */
-export function unreadVariables(environment: Environment, config: ServeConfig): string[] {
+export function checkUnsupportedVariables(environment: Environment, config: ServeConfig): string[] {
   return UNSUPPORTED_VARIABLES.flatMap(({ names, value: pattern, isMet, remedy }) =>
     names.flatMap((name) => variablesNamed(environment, name)).flatMap(([variable, value]) => {
       if (!pattern.test(value)) return [];

@@ -6,6 +6,6 @@ const NAME = /_SERVICE_(HOST|PORT(_.*)?)$|_PORT_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|
 const VALUE = /^(tcp|udp|sctp):\/\//;
 
 /** Whether a variable is the address of a service, and not a setting. */
-export function isOfService(name: string, value: string): boolean {
+export function isServiceVariable(name: string, value: string): boolean {
   return NAME.test(name) || (name.endsWith("_PORT") && VALUE.test(value));
 }

@@ -43,7 +43,7 @@ export function choice<const W extends readonly string[]>(...words: W): ValueKin
 }
 
 /** The same kind, with additional names for some values. */
-export function alsoNamed<T>(
+export function withValueAliases<T>(
   kind: ValueKind<T>,
   names: Readonly<Record<string, NoInfer<T>>>,
 ): ValueKind<T> {

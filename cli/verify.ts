@@ -17,7 +17,7 @@ import { UsageError } from "./usage_error.ts";
 import { withSqlite } from "./with_sqlite.ts";
 import type { Listener, ServerAddress } from "./client/server_address.ts";
 import { ShardAdmin } from "./shards/shard_admin.ts";
-import { type Verified, verifyShards } from "./shards/verify_shards.ts";
+import { type VerifyOutcome, verifyShards } from "./shards/verify_shards.ts";
 import { parseClientCommandLine } from "./client_command_line.ts";
 
 const POLL_MS = 100;
@@ -65,7 +65,7 @@ export async function verify(args: readonly string[]): Promise<number> {
   }
 }
 
-function describe(verification: Verification): Verified {
+function describe(verification: Verification): VerifyOutcome {
   const { index, result, members } = verification;
   const lines = members.map(({ id, result, detail }) =>
     `node ${id}: ${result}${detail && `: ${detail}`}`

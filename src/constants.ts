@@ -6,7 +6,7 @@ import { assert } from "./base/assert.ts";
  */
 export const REDIS_VERSION = "8.8.0";
 /** The version that scripts read before version 6 of the state machine. */
-export const REDIS_VERSION_BEFORE = "7.2.0";
+export const LEGACY_REDIS_VERSION = "7.2.0";
 export const BALSA_VERSION = "0.10.0";
 
 /** The ACL user of a connection that has not named one. */
@@ -64,7 +64,7 @@ export const PIECES_WHILE_SHARED_MAX = 1;
 /**
  * Other clients count as idle after this many pieces were applied with no other command between.
  */
-export const PIECES_ALONE_MIN = 16;
+export const PIECES_UNTIL_OTHERS_IDLE = 16;
 /**
  * The maximum size of a pub/sub message with its channel, which other nodes receive as one frame.
  */
@@ -95,7 +95,7 @@ export const REQUEST_TIMEOUT_MS = 10_000;
  * A node counts as unreachable after this long without a message, or after an election timeout if
  * that is longer.
  */
-export const AWAY_MS = 1000;
+export const UNREACHABLE_MS = 1000;
 /** An iteration of the event loop, or a pause of the process, of this length is a stall. */
 export const STALL_MS = 1000;
 /**
@@ -173,7 +173,7 @@ export const IDEMPOTENCY_TTL_MAX_MS = 7 * 24 * 3_600_000;
 /** The time to live if the request has no header for it. */
 export const IDEMPOTENCY_TTL_DEFAULT_MS = 300_000;
 /** The maximum number of expired replies that are deleted after one log entry. */
-export const FORGET_REPLIES_PER_ENTRY = 256;
+export const EXPIRED_REPLIES_PER_ENTRY_MAX = 256;
 
 // --- sessions of proxies -----------------------------------------------------------------------
 /** A session is deleted this long after its last command, by log time. */
@@ -215,13 +215,13 @@ export const TRANSACTION_REPLIES_BYTES_MAX = 256 * 1024 * 1024;
  */
 export const SCRIPT_UNITS_MAX = 500_000_000;
 /** The limit in state machine version 1, and for compiling scripts and loading libraries. */
-export const SCRIPT_UNITS_MAX_BEFORE = 100_000_000;
+export const LEGACY_SCRIPT_UNITS_MAX = 100_000_000;
 /**
  * The limit for Lua's heap. The legacy limit applies before state machine version 5, and to
  * compiling.
  */
 export const SCRIPT_HEAP_BYTES_MAX = 1536 * 1024 * 1024;
-export const SCRIPT_HEAP_BYTES_MAX_BEFORE = 128 * 1024 * 1024;
+export const LEGACY_SCRIPT_HEAP_BYTES_MAX = 128 * 1024 * 1024;
 /** Limit for the scripts of SCRIPT LOAD, and for those of EVAL. Above it, the oldest are evicted. */
 export const SCRIPT_TEXTS_BYTES_MAX = 32 * 1024 * 1024;
 /** Limit for function libraries. Above it, new ones are refused. */

@@ -28,7 +28,7 @@ export function backup(args: readonly string[]): Promise<number> {
     operand: "FILE",
     helpText: HELP,
     flags: BACKUP_FLAGS,
-    allDatabases: "a backup has all databases",
+    noDatabaseReason: "a backup has all databases",
     write: writeBackup,
     report: ({ what, bytes }, path, seconds) =>
       console.log(`data ${what} saved to ${path} (${sizeText(bytes)}, ${seconds} s)`),

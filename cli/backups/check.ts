@@ -10,7 +10,7 @@ import { keyCount, tenantCount } from "../data/tally.ts";
 import { parseClientCommandLine } from "../client_command_line.ts";
 import { UsageError } from "../usage_error.ts";
 import { CHECK_FLAGS } from "./flags.ts";
-import { type BackupSource, type Choice, restoreSource, sourceOf } from "./source.ts";
+import { type BackupSource, type RestoreChoice, restoreSource, sourceOf } from "./source.ts";
 import { withSqlite } from "../with_sqlite.ts";
 import { messageOf } from "../../src/base/errors.ts";
 import { timeText } from "./texts.ts";
@@ -46,7 +46,7 @@ export async function checkBackup(args: readonly string[]): Promise<number> {
 async function checkLocation(
   from: string,
   location: BackupLocation,
-  choice: Choice,
+  choice: RestoreChoice,
 ): Promise<boolean> {
   const { openBackups } = await import("../../src/node/backups/open_store.ts");
   const { noBackupText } = await import("../../src/node/backups/shard_sets.ts");
@@ -99,15 +99,17 @@ interface ClusterToCheck {
 /** Returns at least one item even if nothing matches, so that its restore reports the error. */
 async function selectClusters(
   objects: BackupObjects,
-  { cluster, shard }: Choice,
+  { cluster, shard }: RestoreChoice,
 ): Promise<ClusterToCheck[]> {
   if (shard !== undefined) return [{ cluster, stored: [shard], missing: [] }];
-  const { groupClusters, isNamed } = await import("../../src/node/backups/shard_sets.ts");
+  const { groupClusters, matchesPrefix } = await import(
+    "../../src/node/backups/shard_sets.ts"
+  );
   const { sets, singles } = await groupClusters(objects);
   const clusters = [
     ...singles.filter((id) => id.startsWith(cluster ?? ""))
       .map((id) => ({ cluster: id, stored: [id], missing: [] })),
-    ...sets.filter((set) => isNamed(set, cluster ?? "")).map(({ shards, stored }) => (
+    ...sets.filter((set) => matchesPrefix(set, cluster ?? "")).map(({ shards, stored }) => (
       { cluster: shards[0], stored, missing: shards.filter((id) => !stored.includes(id)) }
     )),
   ];
@@ -115,7 +117,7 @@ async function selectClusters(
 }
 
 /** Restores into a temporary directory, and describes the data. */
-async function tryRestore(source: BackupSource, choice: Choice): Promise<string> {
+async function tryRestore(source: BackupSource, choice: RestoreChoice): Promise<string> {
   const progress = new Progress();
   const directory = mkdtempSync(join(tmpdir(), "balsa-check-"));
   const { countKeys } = await import("../../src/node/restores/saved_keys.ts");

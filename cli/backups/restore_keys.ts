@@ -13,7 +13,7 @@ import { Progress } from "../data/progress.ts";
 import { Restorer } from "../data/restorer.ts";
 import { keyCount, Tally, tenantCount } from "../data/tally.ts";
 import type { Settings } from "../flags.ts";
-import { routed } from "../shards/key_router.ts";
+import { routedPipeline } from "../shards/key_router.ts";
 import type { RESTORE_FLAGS } from "./flags.ts";
 import { restoreIndexes } from "./restore_indexes.ts";
 import { type BackupSource, restoreSource } from "./source.ts";
@@ -46,7 +46,7 @@ export async function restoreKeys(
     const pattern = rawValue("key", settings.key!);
     const target = (await readInfo(client, "raft")).raft_cluster_id;
     const tenant = await enterTenant(client, address.password, settings.tenant);
-    pipeline = await routed(client, address, settings.tenant);
+    pipeline = await routedPipeline(client, address, settings.tenant);
     const restorer = await Restorer.open(pipeline, tally, settings.yes);
     const sender = new KeySender({ pattern, db: settings.db, tenant }, restorer, tally);
 
@@ -57,7 +57,7 @@ export async function restoreKeys(
       progress,
       ({ storage }) => sender.send(storage),
     );
-    const indexes = await restoreIndexes(client, sender.indexes, sender.takesAllKeys);
+    const indexes = await restoreIndexes(client, sender.indexes, sender.matchesAllKeys);
 
     progress.clear();
     const origin = from === target ? "" : ` from cluster ${from}`;
@@ -84,8 +84,8 @@ export async function restoreKeys(
 /** Sends the selected keys of restored data to the cluster. */
 class KeySender {
   /** Whether the pattern matches every key. */
-  readonly takesAllKeys: boolean;
-  /** The search indexes that cover a selected key; with `takesAllKeys`, also the empty ones. */
+  readonly matchesAllKeys: boolean;
+  /** The search indexes that cover a selected key; with `matchesAllKeys`, also the empty ones. */
   readonly indexes: Definition[] = [];
   /** The backup's other tenants, if none was selected. */
   tenantsLeftOut = 0;
@@ -94,7 +94,7 @@ class KeySender {
   readonly #tally: Tally;
 
   constructor(selection: Selection, restorer: Restorer, tally: Tally) {
-    this.takesAllKeys = /^\*+$/.test(selection.pattern);
+    this.matchesAllKeys = /^\*+$/.test(selection.pattern);
     this.#selection = selection;
     this.#restorer = restorer;
     this.#tally = tally;
@@ -110,9 +110,9 @@ class KeySender {
     if (tenant === undefined) this.tenantsLeftOut = storage.metadata.tenants.size;
     const indexes = savedIndexes(storage, tenantId)
       .filter(({ definition }) => db === undefined || definition.db === db);
-    const affectedIndexes = new Set(this.takesAllKeys ? indexes : []);
+    const affectedIndexes = new Set(this.matchesAllKeys ? indexes : []);
     for (const item of savedKeys(storage, pattern, db, tenantId, restorer.wholeBytesMax)) {
-      if (!this.takesAllKeys) {
+      if (!this.matchesAllKeys) {
         for (const index of indexes) {
           if (index.definition.db === item.db && index.covers(item.key)) affectedIndexes.add(index);
         }

@@ -17,15 +17,15 @@ import { ConnectionError, type Pipeline, type RespClient } from "../client/resp_
 import { readInfo } from "../client/retry.ts";
 import { connectTo, type ServerAddress } from "../client/server_address.ts";
 import { enterTenant } from "../client/tenant.ts";
-import { confirmed } from "../confirm.ts";
+import { askToContinue } from "../confirm.ts";
 import { Progress } from "../data/progress.ts";
 import { Restorer } from "../data/restorer.ts";
 import { keyCount, Tally } from "../data/tally.ts";
-import { routed } from "../shards/key_router.ts";
+import { routedPipeline } from "../shards/key_router.ts";
 import { callTenant, listTenants } from "../tenants/admin_client.ts";
 import { credentialLines, issueCredentials } from "../tenants/credentials.ts";
 import { restoreIndexes } from "./restore_indexes.ts";
-import { type BackupSource, type Choice, restoreSource } from "./source.ts";
+import { type BackupSource, type RestoreChoice, restoreSource } from "./source.ts";
 import { timeText } from "./texts.ts";
 
 export interface TenantRestoreOptions {
@@ -62,7 +62,7 @@ export class TenantRestore {
   }
 
   /** Prints the result. Throws if the restore fails. */
-  async run(source: BackupSource, choice: Choice): Promise<void> {
+  async run(source: BackupSource, choice: RestoreChoice): Promise<void> {
     const { name } = this.#options;
     const target = await this.#withConnection((client) => this.#checkTarget(client));
     const directory = mkdtempSync(join(tmpdir(), "balsa-restore-"));
@@ -117,7 +117,7 @@ export class TenantRestore {
       const effect = `replaces tenant ${name} with its ${keyCount(Number(existing.keys))}`;
       if (!process.stdin.isTTY) throw new Error(`this ${effect}: add --yes to confirm`);
       console.error(`This ${effect}.`);
-      if (!await confirmed(process.stderr)) throw new Error("nothing was changed");
+      if (!await askToContinue(process.stderr)) throw new Error("nothing was changed");
     }
     return info.raft_cluster_id;
   }
@@ -179,7 +179,7 @@ export class TenantRestore {
       await callTenant(client, ["ADD", this.#temporaryName, ...limits.map(String)]);
     }
     // An interruption does not cancel TENANT ADD above, so the cleanup always finds the tenant.
-    const loader = await routed(client, this.#options.address, this.#temporaryName);
+    const loader = await routedPipeline(client, this.#options.address, this.#temporaryName);
     this.#loader = loader;
     if (this.#isInterrupted) loader.close();
     const restorer = await Restorer.open(loader, this.#tally, /* replaces */ true);

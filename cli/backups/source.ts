@@ -15,7 +15,7 @@ import { backupUrl, checkedValue } from "../value_kinds.ts";
 import { backupLocation } from "../serve/backup_config.ts";
 
 /** The flags that select the data to restore, such as `--at`. */
-export interface Choice {
+export interface RestoreChoice {
   readonly at: GivenMoment | undefined;
   readonly cluster: string | undefined;
   readonly shard: string | undefined;
@@ -45,7 +45,7 @@ export function sourceOf(from: string, settings: LocationSettings): BackupSource
 }
 
 /** What was restored, from either kind of source. With several shards, the most recent shard. */
-export interface Result extends RestoredMoment {
+export interface RestoreResult extends RestoredMoment {
   /** The directories of a cluster with several shards. */
   readonly shards?: readonly ShardDirectory[];
 }
@@ -54,10 +54,10 @@ export interface Result extends RestoredMoment {
 export async function restoreSource(
   source: BackupSource,
   path: string,
-  choice: Choice,
+  choice: RestoreChoice,
   progress: Progress,
   look?: RestoreOptions["look"],
-): Promise<Result> {
+): Promise<RestoreResult> {
   const { at, shard, cluster = shard, chain, target, "sqlite-driver": driver } = choice;
   if (shard !== undefined && choice.cluster !== undefined) {
     throw new UsageError("--shard: not with --cluster, since a shard's ID is unique");
@@ -70,13 +70,14 @@ export async function restoreSource(
   const cacheBytes = look && KEYS_CACHE_BYTES;
   const isExact = !choice["allow-stale"];
   const common = { path, driver, cluster, target, look, cacheBytes, isExact, logger: LOGGER };
-  const copied = (bytes: number, total: number) => progress.update(bytes / total, sizeText(bytes));
+  const onCopied = (bytes: number, total: number) =>
+    progress.update(bytes / total, sizeText(bytes));
   if ("file" in source) {
     if (at !== undefined) throw new UsageError("--at: a backup file has only one restore point");
     if (chain !== undefined) throw new UsageError("--chain: a file has no chains");
     const { listParts } = await import("../../src/node/backups/shards_file.ts");
     const { restoreFile } = await import("../../src/node/restores/restore_file.ts");
-    const options = { ...common, ...source, progress: copied };
+    const options = { ...common, ...source, progress: onCopied };
     const parts = shard === undefined && await listParts(source);
     if (parts) return await restoreEachShard(shardsInFile(parts, options), common);
     const { info, ...restored } = await restoreFile(options);
@@ -93,8 +94,8 @@ export async function restoreSource(
     objects: await openBackups(source),
     until: at ?? "latest",
     chain,
-    copied,
-    progress: (index, last) => progress.update(index / last, `index ${index}`),
+    onCopied,
+    onReplayed: (index, last) => progress.update(index / last, `index ${index}`),
   };
   const shards = shard === undefined && await shardsInLocation(options);
   return shards
@@ -105,7 +106,7 @@ export async function restoreSource(
 async function restoreEachShard(
   source: ShardSource,
   options: Omit<RestoreOptions, "objects" | "until">,
-): Promise<Result> {
+): Promise<RestoreResult> {
   const { NewDirectory } = await import("../../src/node/restores/new_directory.ts");
   const { restoreShards } = await import("../../src/node/restores/shards/restore_shards.ts");
   const { look, target } = options;
@@ -118,7 +119,7 @@ async function restoreEachShard(
   return { ...latest, from, ...shards.length > 1 && { shards } };
 }
 
-function warnIfSingleShard(result: Result): Result {
+function warnIfSingleShard(result: RestoreResult): RestoreResult {
   if (result.shard !== undefined) {
     print("warning", `these are only the keys of shard ${result.shard}`);
   }

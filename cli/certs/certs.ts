@@ -7,7 +7,7 @@ import { ClusterFolder } from "./cluster_folder.ts";
 import { UsageError } from "../usage_error.ts";
 import * as kinds from "../value_kinds.ts";
 import { CertificateFolder, DAYS_DEFAULT, type Owner } from "./folder.ts";
-import { shortest } from "./x509.ts";
+import { canonicalHost } from "./x509.ts";
 
 const DAYS_MAX = 3650;
 /** The certificate for clients that need one. */
@@ -165,7 +165,7 @@ function withConfiguredHosts(owner: Owner, cluster: ClusterFolder | undefined): 
   if (cluster === undefined || owner.hosts.length === 0) return owner;
   const configuredHosts = cluster.hostsOf(owner.name)
     .map((host) => ownerOf(host.toLowerCase(), `the settings of ${owner.name}`).hosts[0]);
-  return { ...owner, hosts: [...new Set([...owner.hosts, ...configuredHosts.map(shortest)])] };
+  return { ...owner, hosts: [...new Set([...owner.hosts, ...configuredHosts.map(canonicalHost)])] };
 }
 
 /** The owner of a certificate for "NAME,ADDRESS". Throws a UsageError that names `flag`. */

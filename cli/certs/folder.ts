@@ -9,12 +9,12 @@ import { UsageError } from "../usage_error.ts";
 import { readPemFile } from "../../src/runtime/text_file.ts";
 import {
   type Authority,
+  canonicalHost,
   certify,
   importKey,
   makeAuthority,
   makeKeys,
   pem,
-  shortest,
 } from "./x509.ts";
 
 const AUTHORITY = "ca";
@@ -63,7 +63,7 @@ export class CertificateFolder {
       .map((name) => {
         const { subjectAltName = "" } = new X509Certificate(readPemFile(join(this.#path, name)));
         const hosts = [...subjectAltName.matchAll(/(?:DNS|IP Address):([^,\s]+)/g)];
-        return { name: name.slice(0, -4), hosts: hosts.map(([, host]) => shortest(host)) };
+        return { name: name.slice(0, -4), hosts: hosts.map(([, host]) => canonicalHost(host)) };
       });
   }
 

@@ -99,10 +99,12 @@ function nameOf(commonName: string): x509.Name {
 }
 
 function alternativeName(host: string): x509.JsonGeneralName {
-  return isIP(host) === 0 ? { type: "dns", value: host } : { type: "ip", value: shortest(host) };
+  return isIP(host) === 0
+    ? { type: "dns", value: host }
+    : { type: "ip", value: canonicalHost(host) };
 }
 
 /** Normalizes an IPv6 address to its canonical form, because runtimes format it differently. */
-export function shortest(host: string): string {
+export function canonicalHost(host: string): string {
   return isIP(host) === 6 ? new URL(`http://[${host}]`).hostname.slice(1, -1) : host;
 }

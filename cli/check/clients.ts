@@ -203,7 +203,7 @@ export class CheckClients {
     endpoint: Endpoint,
     request: Request,
   ): Promise<boolean | Endpoint> {
-    endpoint.inUse++;
+    endpoint.pendingCommands++;
     try {
       const client = await connections.to(endpoint);
       return await this.#send(client, endpoint, request);
@@ -213,7 +213,7 @@ export class CheckClients {
       endpoint.markSilent();
       return false;
     } finally {
-      endpoint.inUse--;
+      endpoint.pendingCommands--;
     }
   }
 
@@ -223,7 +223,7 @@ export class CheckClients {
     request: Request,
   ): Promise<boolean | Endpoint> {
     const { timeoutMs } = this.#options;
-    if (!client.open) return false;
+    if (!client.isOpen) return false;
     if (!request.isRead && this.#random.below(BALLAST_ONE_IN) === 0) {
       void callWithin(client, ["SET", this.#ballastKey, this.#ballast], timeoutMs);
     }
@@ -231,7 +231,7 @@ export class CheckClients {
     const reply = await callWithin(client, request.argv, timeoutMs);
     const redirect = redirectOf(reply ?? null);
     if (redirect?.isAsk === false) {
-      call.forget();
+      call.discard();
       endpoint.markAnswered();
       return this.#endpointAt(redirect, endpoint);
     }
@@ -239,7 +239,7 @@ export class CheckClients {
     call.end(outcome);
     if (reply === undefined) endpoint.markSilent();
     else endpoint.markAnswered();
-    if (client.malformed !== undefined) this.#recordUnexpectedError(client.malformed);
+    if (client.protocolError !== undefined) this.#recordUnexpectedError(client.protocolError);
     if (outcome.kind === "done") {
       this.#options.onDone?.(request.isRead);
       return true;

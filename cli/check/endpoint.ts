@@ -20,7 +20,7 @@ const SIGN_IN_TIMEOUT_MS = 3000;
 export class Endpoint {
   readonly options: EndpointOptions;
   /** The number of commands that wait for a reply. */
-  inUse = 0;
+  pendingCommands = 0;
   /**
    * Whether the address has never answered, or failed its last request. While this is set, only one
    * client at a time tries it, with a backoff.
@@ -41,7 +41,7 @@ export class Endpoint {
   /** Whether a client should send a request to this address. */
   isUsable(isRead: boolean): boolean {
     const nowMs = performance.now();
-    if (this.#isSuspect && (this.inUse > 0 || nowMs < this.#backoffUntilMs)) return false;
+    if (this.#isSuspect && (this.pendingCommands > 0 || nowMs < this.#backoffUntilMs)) return false;
     return isRead || nowMs >= this.#readOnlyUntilMs;
   }
 

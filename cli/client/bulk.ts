@@ -21,7 +21,7 @@ function scanPages(
   { pattern, count }: { readonly pattern: Bytes; readonly count: number },
   onPage: (keys: readonly Bytes[], client: RespClient) => Promise<Reply | undefined> | undefined,
 ): Promise<boolean> {
-  return session.readAll(async (client) => {
+  return session.readAllShards(async (client) => {
     let cursor: Bytes = "0";
     do {
       const page = await client.call("SCAN", cursor, "MATCH", pattern, "COUNT", `${count}`);

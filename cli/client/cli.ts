@@ -96,7 +96,7 @@ async function runRequested(
     return await bigKeys(session, { pattern: pattern(), count, isByMemory: memkeys });
   }
   if (settings.stat) {
-    await session.noteOneShard("--stat");
+    await session.warnIfOneShardOnly("--stat");
     return await stat(session, interval);
   }
   if (settings.latency) return await latency(session, outputFormat(settings), interval);

@@ -67,7 +67,7 @@ async function complete(session: CliSession, text: string): Promise<[string[], s
   if (typed.includes(" ")) return [[], text];
   let names: unknown;
   try {
-    names = await session.ask("COMMAND", "LIST");
+    names = await session.callSeparately("COMMAND", "LIST");
   } catch {
     return [[], text];
   }

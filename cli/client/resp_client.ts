@@ -36,7 +36,7 @@ export class RespClient {
   readonly #decoder = new ReplyDecoder();
   readonly #pendingReplies: PromiseWithResolvers<Reply>[] = [];
   /** The received text that was not a valid reply. It ends the connection. */
-  malformed: string | undefined;
+  protocolError: string | undefined;
   #failure: ConnectionError | undefined;
   #hasReplied = false;
   readonly #closed = Promise.withResolvers<void>();
@@ -69,7 +69,7 @@ export class RespClient {
 
   async #awaitOpen(address: string, isTls: boolean): Promise<this> {
     const connection = this.#connection;
-    await connection.opened(CONNECT_TIMEOUT_MS);
+    await connection.waitUntilOpen(CONNECT_TIMEOUT_MS);
     if (connection.state === "open") return this;
     const cause = this.#failure?.cause;
     const handshakeHint = connection.state === "handshake"
@@ -83,7 +83,7 @@ export class RespClient {
   }
 
   /** Whether requests can still be sent. */
-  get open(): boolean {
+  get isOpen(): boolean {
     return this.#failure === undefined;
   }
 
@@ -116,7 +116,7 @@ export class RespClient {
   /** Sends raw bytes. Resolves when the socket accepts more, or is closed. */
   async send(bytes: Uint8Array): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure;
-    if (!this.#connection.write(bytes)) await this.#connection.drained(Infinity);
+    if (!this.#connection.write(bytes)) await this.#connection.waitUntilDrained(Infinity);
   }
 
   close(): void {
@@ -128,9 +128,9 @@ export class RespClient {
     try {
       replies = this.#decoder.decode(chunk.toString("latin1"));
     } catch (error) {
-      this.malformed = messageOf(error);
+      this.protocolError = messageOf(error);
       const isHttp = !this.#hasReplied && chunk.toString("latin1", 0, 5) === "HTTP/";
-      this.#fail(isHttp ? `${this.malformed}. ${HTTP_REMEDY}` : this.malformed);
+      this.#fail(isHttp ? `${this.protocolError}. ${HTTP_REMEDY}` : this.protocolError);
       return;
     }
     for (const reply of replies) {

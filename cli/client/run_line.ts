@@ -54,7 +54,7 @@ const INTRODUCTION = `Type a command and its arguments: SET greeting "hello worl
 async function commandHelp(session: CliSession, topic: readonly string[]): Promise<string> {
   if (topic.length === 0) return INTRODUCTION;
   if (topic[0].startsWith("@")) return await groupHelp(session, topic[0].slice(1).toLowerCase());
-  const docs = [...fieldsOf(await session.ask("COMMAND", "DOCS", utf8Encode(topic[0])))];
+  const docs = [...fieldsOf(await session.callSeparately("COMMAND", "DOCS", utf8Encode(topic[0])))];
   const [first] = docs;
   if (first === undefined) return `No help for ${topic[0]}\n`;
   let [name, doc] = first;
@@ -77,7 +77,7 @@ async function commandHelp(session: CliSession, topic: readonly string[]): Promi
 }
 
 async function groupHelp(session: CliSession, group: string): Promise<string> {
-  const docs = [...fieldsOf(await session.ask("COMMAND", "DOCS"))]
+  const docs = [...fieldsOf(await session.callSeparately("COMMAND", "DOCS"))]
     .filter(([, doc]) => fieldOf(doc, "group") === group)
     .sort(([a], [b]) => a < b ? -1 : 1);
   if (docs.length === 0) return `No commands in the group ${group}\n`;

@@ -5,7 +5,7 @@ import { isTenantPassword } from "../../src/commands/tenants/passwords.ts";
 import { ErrorReply, type Reply, Status } from "../../src/resp/reply.ts";
 import { csvReply, jsonReply } from "./data_formats.ts";
 import { formatReply, rawReply } from "./format_reply.ts";
-import { missingDatabase, OUT_OF_RANGE } from "./missing_database.ts";
+import { missingDatabaseText, OUT_OF_RANGE } from "./missing_database.ts";
 import { ConnectionError, type RespClient } from "./resp_client.ts";
 import { authRequest, type Listener, listenerName, openClient } from "./server_address.ts";
 import { broadcast, coversOneShard, userChangeOf } from "./shards/broadcast.ts";
@@ -48,7 +48,7 @@ export class CliSession {
   #inTransaction = false;
   /** Whether the connection has watched keys or queued commands, which a redirection would lose. */
   #isPinned = false;
-  /** The connection for which `noteOneShard` has run. */
+  /** The connection for which `warnIfOneShardOnly` has run. */
   #warnedClient: RespClient | undefined;
   /** The name in the latest TENANT USE, even if that failed. */
   #tenant: Bytes | undefined;
@@ -61,7 +61,7 @@ export class CliSession {
 
   /** The prompt as in redis-cli: `127.0.0.1:6379[1](TX)> `. */
   get promptText(): string {
-    if (!this.#client?.open) return "not connected> ";
+    if (!this.#client?.isOpen) return "not connected> ";
     const db = this.#db === 0 ? "" : `[${this.#db}]`;
     const address = listenerName(this.#options);
     return `${address}${db}${this.#inTransaction ? "(TX)" : ""}> `;
@@ -72,7 +72,7 @@ export class CliSession {
    * ConnectionError.
    */
   async connect(isLogin = false): Promise<RespClient> {
-    if (this.#client?.open) return this.#client;
+    if (this.#client?.isOpen) return this.#client;
     this.#inTransaction = false;
     this.#isPinned = false;
     this.#client = await this.#open(isLogin);
@@ -98,7 +98,7 @@ export class CliSession {
         throw new ConnectionError(`${name} failed: ${reply.text}`);
       }
       const text = reply.text === OUT_OF_RANGE
-        ? missingDatabase(this.#db, this.#isTenant)
+        ? missingDatabaseText(this.#db, this.#isTenant)
         : reply.text;
       warn(`${name} failed: ${text}\n`);
     }
@@ -128,7 +128,7 @@ export class CliSession {
   }
 
   /** Calls `read` for the server, or for each shard. Returns whether all calls returned true. */
-  async readAll(read: (client: RespClient) => Promise<boolean>): Promise<boolean> {
+  async readAllShards(read: (client: RespClient) => Promise<boolean>): Promise<boolean> {
     const client = await this.connect();
     const shards = await this.#shardClients(client);
     if (shards === undefined) return await read(client);
@@ -138,7 +138,7 @@ export class CliSession {
   }
 
   /** In a sharded cluster, warns once per connection that `what` covers only one shard. */
-  async noteOneShard(what: string): Promise<void> {
+  async warnIfOneShardOnly(what: string): Promise<void> {
     const client = await this.connect();
     if (!this.#options.coversShards || this.#inTransaction || client === this.#warnedClient) return;
     this.#warnedClient = client;
@@ -169,7 +169,7 @@ export class CliSession {
 
   /** Sends one command and writes its reply. Returns whether it was not an error. */
   async run(args: readonly Bytes[]): Promise<boolean> {
-    if (coversOneShard(args)) await this.noteOneShard(args[0].toUpperCase());
+    if (coversOneShard(args)) await this.warnIfOneShardOnly(args[0].toUpperCase());
     let client = await this.connect(isLogin(args));
     const userChange = this.#inTransaction ? undefined : userChangeOf(args);
     const shards = userChange && await this.#shardClients(client);
@@ -212,7 +212,7 @@ export class CliSession {
   /**
    * Sends a command on a separate connection, which does not affect a transaction or subscription.
    */
-  async ask(...args: readonly Bytes[]): Promise<Reply> {
+  async callSeparately(...args: readonly Bytes[]): Promise<Reply> {
     const separateClient = await this.#open();
     try {
       return await separateClient.call(...args);

@@ -26,7 +26,7 @@ const BATCH_KEYS_FIRST = 10;
 const TRANSACTION_KEYS = 50;
 
 /** Returns the number of keys in each non-empty database. Throws RefusedError. */
-export async function databases(client: RespClient): Promise<Map<number, number>> {
+export async function keyCountsByDatabase(client: RespClient): Promise<Map<number, number>> {
   const info = textOf(await retryIfBusy(client, [["INFO", "keyspace"]]), "INFO");
   const found = info.matchAll(/^db(\d+):keys=(\d+)/gm);
   return new Map(Array.from(found, ([, db, keys]) => [Number(db), Number(keys)]));

@@ -19,7 +19,7 @@ export class CopyError extends Error {
 }
 
 /** Warns of a defect of the copy if the setting `flag` is on. Otherwise throws CopyError. */
-export function accept<Flag extends string>(
+export function acceptDefect<Flag extends string>(
   settings: Readonly<Record<NoInfer<Flag>, boolean>>,
   flag: Flag,
   defect: string,
@@ -34,7 +34,7 @@ export function acceptShards(
   settings: { readonly "allow-non-atomic": boolean },
 ): void {
   if (shards.filter(({ slots }) => slots.length > 0).length < 2) return;
-  accept(settings, "allow-non-atomic", "the shards are copied at different moments");
+  acceptDefect(settings, "allow-non-atomic", "the shards are copied at different moments");
 }
 
 /**
@@ -56,7 +56,7 @@ export async function awaitWrites(
     const reason = utf8Decode(reply.text);
     const defect =
       `the latest writes may be missing, as no leader confirms this node's data (${reason})`;
-    return accept(settings, "allow-stale", defect);
+    return acceptDefect(settings, "allow-stale", defect);
   }
 }
 

@@ -15,8 +15,8 @@ import { readValue } from "../../src/commands/rdb/read.ts";
 import type { DumpedValue } from "../../src/commands/rdb/value.ts";
 import { ErrorReply, type Reply } from "../../src/resp/reply.ts";
 import { ConnectionError, type Pipeline } from "../client/resp_client.ts";
-import { keyName, LIBRARY, type Tally } from "./tally.ts";
-import { missingDatabase, OUT_OF_RANGE } from "../client/missing_database.ts";
+import { keyName, LIBRARY_TYPE, type Tally } from "./tally.ts";
+import { missingDatabaseText, OUT_OF_RANGE } from "../client/missing_database.ts";
 import { readInfo, RETRIES_MAX, RETRY_MS } from "../client/retry.ts";
 
 /** A library of functions, or a key with its value. */
@@ -224,7 +224,7 @@ export class Restorer implements Destination {
     this.#dbRefusal = reply instanceof ErrorReply ? reply.text : undefined;
     if (this.#dbRefusal !== OUT_OF_RANGE) return;
     const { tenant } = await readInfo(this.#client, "server");
-    this.#dbRefusal = missingDatabase(db, tenant !== undefined);
+    this.#dbRefusal = missingDatabaseText(db, tenant !== undefined);
   }
 
   async #sendBatch(): Promise<void> {
@@ -267,7 +267,7 @@ export class Restorer implements Destination {
     const { text } = reply;
     if (mayRetry && TRANSIENT_ERROR.test(text)) return false;
     if (FATAL_ERROR.test(text)) throw new ConnectionError(`The server refuses: ${text}`);
-    const library = type === LIBRARY ? /Library '?(.+?)'? already exists$/.exec(text) : null;
+    const library = type === LIBRARY_TYPE ? /Library '?(.+?)'? already exists$/.exec(text) : null;
     const existing = library !== null ? `library "${library[1]}"` : name;
     const exists = library !== null || text.startsWith("BUSYKEY");
     if (exists) this.#tally.omit("exists", existing, "exists already");
@@ -284,7 +284,7 @@ function taskOf(item: Restorable, replaces: boolean): Task {
   if (item.kind === "function") {
     const policy = replaces ? "REPLACE" : "APPEND";
     const request = ["FUNCTION", "RESTORE", withFooter(item.content), policy];
-    return { request, name: "a function library", type: LIBRARY };
+    return { request, name: "a function library", type: LIBRARY_TYPE };
   }
   const { key, db, type, content, version, expireAtMs = 0 } = item;
   const request = ["RESTORE", key, String(expireAtMs), withFooter(content, version), "ABSTTL"];
@@ -297,7 +297,7 @@ function decodeValue({ content, version }: RdbKey): DumpedValue | undefined {
 }
 
 /** Checks that values can be decoded, and counts them: for a dry run. */
-export class Checker implements Destination {
+export class DryRunDestination implements Destination {
   readonly #tally: Tally;
 
   constructor(tally: Tally) {
@@ -305,7 +305,7 @@ export class Checker implements Destination {
   }
 
   put(item: Restorable): Promise<void> {
-    if (item.kind === "function") this.#tally.add(LIBRARY);
+    if (item.kind === "function") this.#tally.add(LIBRARY_TYPE);
     else if (decodeValue(item) === undefined) {
       this.#tally.omit("refused", keyName(item.key, item.db), DAMAGED.text);
     } else this.#tally.add(item.type);

@@ -7,7 +7,7 @@ import { UsageError } from "../usage_error.ts";
 import { RefusedError } from "./dumper.ts";
 import type { SAVE_FLAGS } from "./flags.ts";
 import { Progress } from "./progress.ts";
-import { type GrowingFile, writeWhole } from "./write_whole.ts";
+import { type GrowingFile, writeAtomically } from "./write_whole.ts";
 import { parseClientCommandLine } from "../client_command_line.ts";
 
 export type SaveSettings = Settings<typeof SAVE_FLAGS>;
@@ -22,7 +22,7 @@ export interface SaveCommand<Flags extends SaveFlags, Summary> {
   readonly helpText: string;
   readonly flags: Flags;
   /** Why an address may not name a database. */
-  readonly allDatabases: string;
+  readonly noDatabaseReason: string;
   readonly write: (
     client: RespClient,
     file: GrowingFile,
@@ -38,7 +38,7 @@ export async function saveToFile<Flags extends SaveFlags, Summary>(
   command: SaveCommand<Flags, Summary>,
   args: readonly string[],
 ): Promise<number> {
-  const { name, operand, helpText, flags, allDatabases, write, report } = command;
+  const { name, operand, helpText, flags, noDatabaseReason, write, report } = command;
   const { settings, positionals } = await parseClientCommandLine(flags, {
     args,
     mixed: true,
@@ -49,13 +49,13 @@ export async function saveToFile<Flags extends SaveFlags, Summary>(
     throw new UsageError(`${name} takes the name of one file: balsa ${name} ${operand}`);
   }
   const address = serverAddress(settings as SaveSettings);
-  if (address.db !== undefined) throw new UsageError(`--uri: ${allDatabases}`);
+  if (address.db !== undefined) throw new UsageError(`--uri: ${noDatabaseReason}`);
   lowerPriority();
   const progress = new Progress({ isLogged: true });
   let client: RespClient | undefined;
   try {
     client = await connectTo(address);
-    const summary = await writeWhole(path, (file) => write(client!, file, progress, settings));
+    const summary = await writeAtomically(path, (file) => write(client!, file, progress, settings));
     progress.clear();
     report(summary, path, progress.seconds);
     return 0;

@@ -33,7 +33,7 @@ export class Tally {
   /** `type` is that of a key, or `function library`. */
   add(type: string, count = 1): void {
     this.#importedByType.set(type, (this.#importedByType.get(type) ?? 0) + count);
-    if (type !== LIBRARY) this.keys += count;
+    if (type !== LIBRARY_TYPE) this.keys += count;
   }
 
   omit(why: Omission, what: string, reason: string): void {
@@ -48,7 +48,7 @@ export class Tally {
     return this.#omittedCounts.size === 0;
   }
 
-  omitted(why: Omission): number {
+  omittedCount(why: Omission): number {
     return this.#omittedCounts.get(why) ?? 0;
   }
 
@@ -67,7 +67,7 @@ export class Tally {
 }
 
 /** The type under which libraries of functions are counted. */
-export const LIBRARY = "function library";
+export const LIBRARY_TYPE = "function library";
 
 /** `1 key`, `2 keys`. */
 export function keyCount(count: number): string {

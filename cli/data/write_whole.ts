@@ -44,7 +44,7 @@ export class GrowingFile {
 }
 
 /** Writes a temporary file that only its owner can read, and renames it when it is complete and synced. */
-export async function writeWhole<T>(
+export async function writeAtomically<T>(
   path: string,
   write: (file: GrowingFile) => Promise<T>,
 ): Promise<T> {

@@ -7,7 +7,7 @@ import { stopRequested } from "../serve/stop_signals.ts";
 import { addShard } from "../shards/add.ts";
 import { Rebalancer } from "../shards/rebalancer.ts";
 import { shardLines } from "../shards/report.ts";
-import { patiently, ShardAdmin, TransientError } from "../shards/shard_admin.ts";
+import { retryTransient, ShardAdmin, TransientError } from "../shards/shard_admin.ts";
 import { UsageError } from "../usage_error.ts";
 import { DEV_FLAGS } from "./flags.ts";
 import { DevNode, type DevNodeEvents } from "./node.ts";
@@ -98,9 +98,9 @@ class DevCluster {
     const environment: Record<string, string> = { BALSA_CLUSTER_SECRET: plan.clusterSecret };
     if (password !== "") environment.BALSA_PASSWORD = password;
     const events: DevNodeEvents = {
-      log: (node, line) => console.error(`${node.plan.name} | ${line}`),
-      ready: (node) => this.#onNodeReady(node),
-      ended: (node, how) => this.#onNodeEnded(node, how),
+      onLog: (node, line) => console.error(`${node.plan.name} | ${line}`),
+      onReady: (node) => this.#onNodeReady(node),
+      onEnded: (node, how) => this.#onNodeEnded(node, how),
     };
     this.#nodes = plan.nodes.map((each) => new DevNode(each, environment, events));
     this.#unreadyNodes = new Set(this.#nodes);
@@ -213,11 +213,11 @@ async function joinShards(plan: DevPlan, password: string): Promise<void> {
       plan.recordJoined();
     }
     // After a restart, a shard may still count as down.
-    await patiently(async () => {
-      const isUp = (await admin.listed()).every(({ nodes: [leader] }) => leader.isOnline);
+    await retryTransient(async () => {
+      const isUp = (await admin.refreshShards()).every(({ nodes: [leader] }) => leader.isOnline);
       if (!isUp) throw new TransientError("a shard is down: see balsa status");
     }).catch((error) => console.error(`warning: ${error.message}`));
-    await admin.agreed();
+    await admin.awaitAgreement();
     console.log(shardLines(await admin.status()).join("\n"));
   } finally {
     admin.close();

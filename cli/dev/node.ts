@@ -16,10 +16,10 @@ const UNINHERITED_VARIABLES = [
 
 export interface DevNodeEvents {
   /** Called for each line of the node's log. */
-  log(node: DevNode, line: string): void;
-  ready(node: DevNode): void;
+  onLog(node: DevNode, line: string): void;
+  onReady(node: DevNode): void;
   /** Called when the process has ended. `how`: "exit code 1" or "SIGKILL". */
-  ended(node: DevNode, how: string): void;
+  onEnded(node: DevNode, how: string): void;
 }
 
 /**
@@ -57,16 +57,16 @@ export class DevNode {
     const child = spawn(program, [...args, ...this.plan.args], { env, stdio: "pipe" });
     this.#child = child;
     child.stdin.on("error", () => {}); // the process may have ended already
-    onLines(child.stderr, (line) => this.#events.log(this, line));
+    onLines(child.stderr, (line) => this.#events.onLog(this, line));
     onLines(child.stdout, (line) => {
-      if (line === READY_TEXT) this.#events.ready(this);
+      if (line === READY_TEXT) this.#events.onReady(this);
     });
     this.#ended = new Promise((resolve) => {
       const settle = (how: string) => {
         if (this.#child !== child) return;
         this.#child = undefined;
         resolve();
-        this.#events.ended(this, how);
+        this.#events.onEnded(this, how);
       };
       child.on("error", (error) => settle(error.message));
       child.on("close", (code, signal) => settle(signal ?? `exit code ${code}`));

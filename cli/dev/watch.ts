@@ -100,7 +100,7 @@ export class LeaderWatch {
   }
 
   async #readInfo(i: number): Promise<string> {
-    const client = this.#clients[i]?.open ? this.#clients[i] : await this.#connect(i);
+    const client = this.#clients[i]?.isOpen ? this.#clients[i] : await this.#connect(i);
     const reply = await client.call("INFO", "raft");
     return typeof reply === "string" ? reply : "";
   }

@@ -23,11 +23,11 @@ import { connectTo, type ServerAddress, serverAddress } from "../client/server_a
 import { readEachShard } from "../client/shards/each_shard.ts";
 import { dialAs, ShardClients } from "../client/shards/shard_clients.ts";
 import { enterTenant } from "../client/tenant.ts";
-import { databases, dumpDatabase, dumpFunctions } from "../data/dumper.ts";
+import { dumpDatabase, dumpFunctions, keyCountsByDatabase } from "../data/dumper.ts";
 import { EXPORT_FLAGS } from "../data/flags.ts";
 import type { Progress } from "../data/progress.ts";
 import {
-  accept,
+  acceptDefect,
   acceptShards,
   awaitWrites,
   copyChunks,
@@ -60,7 +60,7 @@ export function exportData(args: readonly string[]): Promise<number> {
     operand: "FILE.rdb",
     helpText: HELP,
     flags: EXPORT_FLAGS,
-    allDatabases: "export takes all databases",
+    noDatabaseReason: "export takes all databases",
     write: writeForTarget,
     report,
   }, args);
@@ -127,7 +127,7 @@ async function writeCluster(
   if (joined.omitsLibraries) {
     const defect = "the shards have different functions (see balsa shard sync), and the file has " +
       "only those of one";
-    accept(settings, "allow-non-atomic", defect);
+    acceptDefect(settings, "allow-non-atomic", defect);
   }
   const counts = parts.map(({ counts }) => counts).reduce(addCounts, noCounts());
   return { ...parts[0], counts };
@@ -155,7 +155,7 @@ async function writeData(
     const name = await enterTenant(client, address.password, tenant);
     const requirement = `needs --tenant ${name} with an administrator's password`;
     if (target !== DEFAULT_TARGET) throw new CopyError(`--for ${requirement}`);
-    accept(settings, "allow-non-atomic", `${ONE_BY_ONE}: a consistent copy ${requirement}`);
+    acceptDefect(settings, "allow-non-atomic", `${ONE_BY_ONE}: a consistent copy ${requirement}`);
     return { counts: await writeKeyByKey(client, file, progress), target };
   }
   progress.update(undefined, PREPARING);
@@ -173,7 +173,7 @@ async function writeData(
     // The fallback cannot serve another target, because DUMP encodes for the default target.
     if (target !== DEFAULT_TARGET) throw refusal;
     await enterTenant(client, address.password, tenant);
-    accept(settings, "allow-non-atomic", `${ONE_BY_ONE}: ${refusal.message}`);
+    acceptDefect(settings, "allow-non-atomic", `${ONE_BY_ONE}: ${refusal.message}`);
     const counts = await writeKeyByKey(client, file, progress);
     return { counts, target, tenantsLeftOut };
   }
@@ -239,7 +239,7 @@ async function writeKeyByKey(
     ctime: String(createdAt),
   }));
   await put(writer.functions(await dumpFunctions(client)));
-  const keyCounts = await databases(client);
+  const keyCounts = await keyCountsByDatabase(client);
   const total = [...keyCounts.values()].reduce((sum, size) => sum + size, 0);
   const counts = noCounts();
   for (const db of keyCounts.keys()) {

@@ -17,7 +17,7 @@ import type { Settings } from "../flags.ts";
 import { keepOwner } from "../keep_owner.ts";
 import { UsageError } from "../usage_error.ts";
 import { withSqlite } from "../with_sqlite.ts";
-import { joinSources, ofFiles, openSource, type Source } from "./source.ts";
+import { joinSources, openSource, type Source, sourceOfFiles } from "./source.ts";
 import { Selection, transfer } from "./transfer.ts";
 
 type ImportSettings = Settings<typeof IMPORT_FLAGS>;
@@ -58,14 +58,14 @@ export async function importData(args: readonly string[]): Promise<number> {
   const importer = new Import(settings, address);
   for (const { note } of sources) if (note !== undefined) console.log(`reading ${note}`);
   if (!hasAof && (settings.data === undefined || settings["dry-run"])) {
-    return await importer.read(joinSources(sources), "auto");
+    return await importer.importRdb(joinSources(sources), "auto");
   }
   if (settings.data !== undefined) keepOwner(settings.data);
   const errorPrefix = `cannot import ${positionals.join(", ")}`;
   const load = async (driver: Driver) =>
     await (hasAof
-      ? importer.convert(sources, driver)
-      : importer.read(joinSources(sources), driver));
+      ? importer.importAof(sources, driver)
+      : importer.importRdb(joinSources(sources), driver));
   return await withSqlite(settings["sqlite-driver"], process.argv.slice(2), load, errorPrefix);
 }
 
@@ -102,7 +102,7 @@ export class Import {
   }
 
   /** Imports RDB files. */
-  async read(source: Source, driver: Driver): Promise<number> {
+  async importRdb(source: Source, driver: Driver): Promise<number> {
     const { data, "dry-run": isDryRun } = this.#settings;
     if (data !== undefined && !isDryRun) return await this.#readIntoDirectory(source, data, driver);
     const { importIntoServer } = await import("./into_server.ts");
@@ -125,9 +125,9 @@ export class Import {
   }
 
   async #readIntoDirectory(source: Source, data: string, driver: Driver): Promise<number> {
-    const { makeData } = await import("./new_data.ts");
+    const { createDataDirectory } = await import("./new_data.ts");
     const selection = this.#newSelection();
-    const failure = await makeData(
+    const failure = await createDataDirectory(
       { path: data, driver, databaseCount: selection.databaseCount },
       this.#tally,
       (destination) => transfer(source, selection, destination, this.#progress),
@@ -139,7 +139,7 @@ export class Import {
   }
 
   /** Imports sources of which some are append-only logs. */
-  async convert(sources: readonly Source[], driver: Driver): Promise<number> {
+  async importAof(sources: readonly Source[], driver: Driver): Promise<number> {
     const directory = mkdtempSync(join(this.#startupScratchDir ?? tmpdir(), "balsa-import-"));
     const removeDirectory = () => rmSync(directory, { recursive: true, force: true });
     process.once("exit", removeDirectory);
@@ -152,7 +152,7 @@ export class Import {
             : source,
         );
       }
-      return await this.read(joinSources(dumps), driver);
+      return await this.importRdb(joinSources(dumps), driver);
     } catch (error) {
       if (!(error instanceof RdbFileError)) throw error;
       if (!(error instanceof StaleLogError)) {
@@ -174,19 +174,19 @@ export class Import {
       files: source.files,
       directory,
       driver,
-      progress: (readBytes, commands) => {
+      onProgress: (readBytes, commands) => {
         const share = source.bytes === undefined ? undefined : readBytes / source.bytes;
         this.#progress.update(share, `${commands} commands read`);
       },
-      omitted: (item) => selection.takes(item),
-      refused: (what, reason) => this.#tally.omit("refused", what, reason),
-      cut: (line) => {
+      onOmitted: (item) => selection.admit(item),
+      onRefused: (what, reason) => this.#tally.omit("refused", what, reason),
+      onTruncated: (line) => {
         this.#isLogTruncated = true;
         this.#progress.warn(line);
       },
     });
     if (source.laterDump !== undefined) await refuseStaleLog(source.laterDump, path);
-    return ofFiles([path], /* isLog */ false);
+    return sourceOfFiles([path], /* isLog */ false);
   }
 
   /** Returns the exit code. */
@@ -217,9 +217,9 @@ export class Import {
       return 1;
     }
     if (!this.#settings["dry-run"]) console.log(`${STANDALONE_HINT}.`);
-    const isModuleError = !this.#settings["skip-modules"] && tally.omitted("module") > 0;
+    const isModuleError = !this.#settings["skip-modules"] && tally.omittedCount("module") > 0;
     if (isModuleError) console.error("balsa: --skip-modules leaves them out without error");
-    const hasOmissions = tally.omitted("exists") + tally.omitted("refused") > 0;
+    const hasOmissions = tally.omittedCount("exists") + tally.omittedCount("refused") > 0;
     this.isComplete = !isModuleError && !hasOmissions;
     return this.isComplete && !this.#isLogTruncated ? 0 : 1;
   }
@@ -257,7 +257,7 @@ async function digestOf(path: string, nowMs: number): Promise<number> {
     }
   };
   try {
-    for await (const chunk of ofFiles([path], /* isLog */ false).files[0].chunks) {
+    for await (const chunk of sourceOfFiles([path], /* isLog */ false).files[0].chunks) {
       add(reader.pushBuffer(asBuffer(chunk)));
     }
     add(reader.end());

@@ -1,12 +1,12 @@
 import { ConnectionError, type Pipeline, type RespClient } from "../client/resp_client.ts";
 import { connectTo, type ServerAddress } from "../client/server_address.ts";
 import type { Progress } from "../data/progress.ts";
-import { Checker, Restorer } from "../data/restorer.ts";
+import { DryRunDestination, Restorer } from "../data/restorer.ts";
 import type { Source } from "./source.ts";
 import type { Tally } from "../data/tally.ts";
 import { type Selection, transfer } from "./transfer.ts";
 import { enterTenant } from "../client/tenant.ts";
-import { routed } from "../shards/key_router.ts";
+import { routedPipeline } from "../shards/key_router.ts";
 
 export interface ServerImport {
   readonly source: Source;
@@ -30,9 +30,9 @@ export async function importIntoServer(task: ServerImport): Promise<string | und
   if (client !== undefined) await enterTenant(client, address!.password, task.tenant);
   let pipeline: Pipeline | undefined;
   try {
-    pipeline = client && await routed(client, address!, task.tenant);
+    pipeline = client && await routedPipeline(client, address!, task.tenant);
     const destination = pipeline === undefined
-      ? new Checker(tally)
+      ? new DryRunDestination(tally)
       : await Restorer.open(pipeline, tally, replaces);
     return await transfer(source, selection, destination, progress);
   } catch (error) {

@@ -3,7 +3,7 @@ import { DataLoader } from "../../src/node/imports/data_loader.ts";
 import { LoadedDirectory } from "../../src/node/imports/loaded_directory.ts";
 import type { ServeConfig } from "../../src/server/config.ts";
 import type { Destination, Restorable } from "../data/restorer.ts";
-import { keyName, LIBRARY, type Tally } from "../data/tally.ts";
+import { keyName, LIBRARY_TYPE, type Tally } from "../data/tally.ts";
 
 /** A larger collection is read from the file in parts. */
 const WHOLE_BYTES_MAX = 16 * 2 ** 20;
@@ -42,7 +42,7 @@ class DirectoryDestination implements Destination {
     const replay = new Replay(storage);
     for (const library of this.#libraries) {
       const problem = replay.run(libraryCommand(library));
-      if (problem === undefined) this.#tally.add(LIBRARY);
+      if (problem === undefined) this.#tally.add(LIBRARY_TYPE);
       else this.#tally.omit("refused", "a function library", problem);
     }
     replay.finish();
@@ -50,7 +50,7 @@ class DirectoryDestination implements Destination {
   }
 
   abandon(): void {
-    this.#loader.abandon();
+    this.#loader.close();
   }
 }
 
@@ -64,7 +64,7 @@ export interface NewDataOptions {
  * Creates a data directory with the data that `fill` writes. If `fill` resolves to an error text,
  * returns it and leaves no directory.
  */
-export async function makeData(
+export async function createDataDirectory(
   { path, driver, databaseCount }: NewDataOptions,
   tally: Tally,
   fill: (destination: Destination) => Promise<string | undefined>,

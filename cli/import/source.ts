@@ -52,11 +52,11 @@ export async function openSource(path: string): Promise<Source> {
   if (path.endsWith(".manifest")) return sourceOfManifest(path);
   const start = stats.isFile() ? await contentStart(path) : Buffer.alloc(0);
   refuseArchiveOrBackup(start, path);
-  return ofFiles([path], isAof(fromUint8Array(start)));
+  return sourceOfFiles([path], isAof(fromUint8Array(start)));
 }
 
 /** A source with these files, which may be temporary ones. */
-export function ofFiles(paths: readonly string[], isLog: boolean, note?: string): Source {
+export function sourceOfFiles(paths: readonly string[], isLog: boolean, note?: string): Source {
   let bytes: number | undefined = 0;
   for (const path of paths) {
     const stats = statsOf(path);
@@ -169,15 +169,15 @@ function sourceOfDirectory(path: string): Source {
   if (log === undefined && dump === undefined) {
     throw new UsageError(`${path} has no dump.rdb, appendonly.aof or appendonlydir of Redis`);
   }
-  return ofRedisFiles(log, dump === undefined ? undefined : join(path, dump));
+  return sourceOfRedisFiles(log, dump === undefined ? undefined : join(path, dump));
 }
 
 /** The source for the log and the dump of a redis-server, of which at least one is given. */
-export function ofRedisFiles(log: string | undefined, dump: string | undefined): Source {
-  if (log === undefined) return ofFiles([dump!], /* isLog */ false, dump);
+export function sourceOfRedisFiles(log: string | undefined, dump: string | undefined): Source {
+  if (log === undefined) return sourceOfFiles([dump!], /* isLog */ false, dump);
   const source = log.endsWith(".manifest")
     ? sourceOfManifest(log)
-    : ofFiles([log], /* isLog */ true);
+    : sourceOfFiles([log], /* isLog */ true);
   if (dump === undefined) return { ...source, note: log };
   const note = `${log}, as Redis does with appendonly yes; to import ${dump}, name that file`;
   const changedAtMs = maxOf(source.files.map(({ name }) => statsOf(name).mtimeMs));
@@ -207,7 +207,7 @@ function sourceOfManifest(path: string): Source {
   const files = manifestFiles(path);
   const missing = files.find((file) => !existsSync(file));
   if (missing !== undefined) throw new UsageError(`${path} names ${missing}, which is not there`);
-  return ofFiles(files, /* isLog */ true);
+  return sourceOfFiles(files, /* isLog */ true);
 }
 
 interface ManifestLine {

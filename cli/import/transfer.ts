@@ -8,7 +8,7 @@ import {
   type RdbKey,
 } from "../../src/commands/rdb/file_reader.ts";
 import { DATABASE_COUNT } from "../../src/constants.ts";
-import { missingDatabase } from "../client/missing_database.ts";
+import { missingDatabaseText } from "../client/missing_database.ts";
 import { rawValue } from "../client/raw_arguments.ts";
 import type { Settings } from "../flags.ts";
 import type { IMPORT_FLAGS } from "../data/flags.ts";
@@ -44,17 +44,17 @@ export class Selection {
   }
 
   /** Whether it takes the keys of all databases. */
-  get isAll(): boolean {
+  get selectsAll(): boolean {
     return this.#db === undefined && this.#pattern === undefined;
   }
 
   /** Returns whether an item is to be restored. Counts a selected item that cannot be restored. */
-  takes(item: RdbItem): item is Restorable {
+  admit(item: RdbItem): item is Restorable {
     switch (item.kind) {
       case "aux":
         return false;
       case "function":
-        return this.isAll;
+        return this.selectsAll;
       case "module": {
         const { key, db, name } = item;
         if (!this.#matches(db, key)) return false;
@@ -79,12 +79,12 @@ export class Selection {
     if (!isExpired && db < this.databaseCount) return true;
     if (part !== "last") return false;
     if (isExpired) this.#tally.expired++;
-    else this.#tally.omit("refused", keyName(key, db), missingDatabase(db, this.#isTenant));
+    else this.#tally.omit("refused", keyName(key, db), missingDatabaseText(db, this.#isTenant));
     return false;
   }
 
   #matches(db: number, key: Bytes | undefined): boolean {
-    if (key === undefined) return this.isAll;
+    if (key === undefined) return this.selectsAll;
     return (this.#db === undefined || db === this.#db) &&
       (this.#pattern === undefined || globMatches(this.#pattern, key));
   }
@@ -104,7 +104,7 @@ export async function transfer(
   let keys = 0;
   const restore = async (items: Iterable<RdbItem>) => {
     for (const item of items) {
-      if (!selection.takes(item)) continue;
+      if (!selection.admit(item)) continue;
       if (item.kind === "function") {
         if ((firstFileByLibrary.get(item.content) ?? file) !== file) continue;
         firstFileByLibrary.set(item.content, file);

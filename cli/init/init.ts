@@ -16,10 +16,10 @@ import {
   addressList,
   DEFAULT_PORTS,
   machineOf,
-  nodeIn,
   type PlannedNode,
   planNodes,
   type Ports,
+  readPlannedNode,
 } from "./plan.ts";
 import * as texts from "./texts.ts";
 
@@ -137,7 +137,7 @@ async function addNodes(
   list: string,
   ports: Partial<Ports>,
 ): Promise<void> {
-  const members = cluster.nodes.map(nodeIn);
+  const members = cluster.nodes.map(readPlannedNode);
   const added = planNodes({ list, flag: "--add-node" }, ports, members);
   if (added.length === 0) throw new UsageError("--add-node needs the address of a machine");
   const [templateConfig, environment] = [NODE_FILE, ENVIRONMENT_FILE]
@@ -161,7 +161,7 @@ function addProxy(cluster: ClusterFolder, text: string, ports: Partial<Ports>): 
   if ((ports.https ?? ports.peer) !== undefined) {
     throw new UsageError("--https-port and --peer-port: only for nodes");
   }
-  const nodes = cluster.nodes.map(nodeIn);
+  const nodes = cluster.nodes.map(readPlannedNode);
   const { name, host, port: givenPort = ports.resp } = machineOf(text, "--add-proxy");
   const isFree = (port: number) =>
     port > 0 && port <= 65_535 && !nodes.flatMap(addressesOf).includes(hostPort(host, port));

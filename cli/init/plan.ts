@@ -86,7 +86,7 @@ export function addressList(nodes: readonly PlannedNode[], port: "resp" | "peer"
 }
 
 /** The node of an existing folder, whose settings may have been edited. Throws UsageError. */
-export function nodeIn(folder: string): PlannedNode {
+export function readPlannedNode(folder: string): PlannedNode {
   const file = join(folder, NODE_FILE);
   const { settings } = parseCommandLine(NODE_FLAGS, {
     args: [`--config=${file}`],

@@ -1,7 +1,7 @@
 // What `balsa init` writes and prints.
 import { isIP } from "node:net";
 import { join } from "node:path";
-import { editDirectives, written } from "../directives.ts";
+import { editDirectives, formatDirectiveValue } from "../directives.ts";
 import { isLoopback } from "../peer_address.ts";
 import { CERTIFICATES } from "../certs/cluster_folder.ts";
 import { addressList, type PlannedNode, type Ports } from "./plan.ts";
@@ -51,7 +51,11 @@ tls-peers required
 tls-ca-cert-file ca.pem
 
 # Backups, to the same location on every node. They cannot be read without the key.
-${backupTo === undefined ? "# backup-to s3://BUCKET/PREFIX" : `backup-to ${written(backupTo)}`}
+${
+    backupTo === undefined
+      ? "# backup-to s3://BUCKET/PREFIX"
+      : `backup-to ${formatDirectiveValue(backupTo)}`
+  }
 ${backupTo === undefined ? "# " : ""}backup-key-file ${BACKUP_KEY_FILE}
 `;
 }

@@ -27,7 +27,7 @@ import { READY_TEXT } from "../serve/banner.ts";
 import { allAddresses, boundAddresses } from "../serve/bind.ts";
 import { SERVE_FLAGS } from "../serve/flags.ts";
 import { stopRequested } from "../serve/stop_signals.ts";
-import { isOfService } from "../service_variables.ts";
+import { isServiceVariable } from "../service_variables.ts";
 import { UsageError } from "../usage_error.ts";
 import * as kinds from "../value_kinds.ts";
 
@@ -171,7 +171,8 @@ function unknownVariableWarnings(): string[] {
   );
   return Object.entries(process.env)
     .filter(([name, value]) =>
-      /^BALSA_PROXY_/i.test(name) && value && !known.includes(name) && !isOfService(name, value)
+      /^BALSA_PROXY_/i.test(name) && value && !known.includes(name) &&
+      !isServiceVariable(name, value)
     )
     .map(([name]) => `${name} is not a setting and is ignored (balsa proxy --help lists all)`);
 }
@@ -212,7 +213,7 @@ async function hostsOf(
     otherHosts: {
       hosts: others.map(({ host }) => host),
       isIpv6Only,
-      unavailable: (_host, { message }) =>
+      onUnavailable: (_host, { message }) =>
         logger.warn(`an address of --host is left out: ${message}`),
     },
   };

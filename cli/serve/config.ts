@@ -2,7 +2,7 @@ import { resolve } from "node:path";
 import { isIP } from "node:net";
 import type { ServeConfig, SourceTls, TlsConfig } from "../../src/server/config.ts";
 import { isWildcard } from "../../src/base/wildcard.ts";
-import { memoryBytes, valueBytesMax } from "../../src/runtime/memory.ts";
+import { heapLimitBytes, memoryBytes } from "../../src/runtime/memory.ts";
 import { hostOf, isLoopback, parseAddress, PEER_PORT_OFFSET, PORT_MAX } from "../peer_address.ts";
 import { HTTP_PORT_DEFAULT, type ServeSettings } from "./flags.ts";
 import { givenParameters } from "./parameter_flags.ts";
@@ -33,7 +33,7 @@ export function serveConfig(given: ServeSettings, isLibrary = false): ServeConfi
   const plainHttp = settings["plain-http"] ??
     (port !== "off" || isHttpPortChosen ? "all" : "probes");
   const totalBytes = Math.min(memoryBytes(), (settings["memory-mb"] ?? Infinity) * MIB);
-  const memory = planMemory(totalBytes, valueBytesMax(), {
+  const memory = planMemory(totalBytes, heapLimitBytes(), {
     cacheMb: settings["cache-mb"],
     repliesMb: settings["replies-mb"],
   });

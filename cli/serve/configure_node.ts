@@ -9,9 +9,9 @@ import type { Environment, FlagTable } from "../flags.ts";
 import { hostOf, isLoopback } from "../peer_address.ts";
 import {
   allowsEmptyPassword,
+  checkUnsupportedVariables,
   disabledCommands,
   redisPassword,
-  unreadVariables,
 } from "../redis_environment.ts";
 import { UsageError } from "../usage_error.ts";
 import { allAddresses, boundAddresses } from "./bind.ts";
@@ -26,7 +26,7 @@ import { examineVolume, requireRailwayVolume, type Volume } from "./volume.ts";
 import { settingsWithoutEffect } from "./without_effect.ts";
 
 /** How a node was started. */
-export interface Caller {
+export interface StartContext {
   readonly environment: Environment;
   readonly given?: GivenSettings;
   readonly isRedisServer?: boolean;
@@ -56,7 +56,7 @@ export async function configureNode(
     isLibrary = false,
     isVolume = false,
     redisFile,
-  }: Caller,
+  }: StartContext,
 ): Promise<ConfiguredNode> {
   const file = redisFile === "-" ? undefined : settings.config;
   const parameters = givenParameters(settings);
@@ -133,7 +133,7 @@ export async function configureNode(
     passwordVariable: passwordOrigin.variable,
     warnings: [
       ...passwordOrigin.warnings,
-      ...unreadVariables(environment, config),
+      ...checkUnsupportedVariables(environment, config),
       ...warnings,
       ...hostWarnings(config),
       ...declaredUsers.warnings,

@@ -4,7 +4,7 @@ import type { ServeConfig } from "../../src/server/config.ts";
 import { IMPORT_FLAGS } from "../data/flags.ts";
 import { parseCommandLine } from "../flags.ts";
 import { Import } from "../import/import.ts";
-import { ofRedisFiles } from "../import/source.ts";
+import { sourceOfRedisFiles } from "../import/source.ts";
 import { whileLoading } from "./marker_files.ts";
 import { recordImport } from "./redis_files.ts";
 import { syncDirectory } from "./rewrite_file.ts";
@@ -37,13 +37,13 @@ export async function importAtFirstStart(
     if (config.parameters?.databases) args.push(`--databases=${config.parameters.databases}`);
     const { settings } = parseCommandLine(IMPORT_FLAGS, { args });
     const importer = new Import(settings, /* address */ undefined, workDirectory);
-    const source = ofRedisFiles(files.log, files.dump);
+    const source = sourceOfRedisFiles(files.log, files.dump);
     await whileLoading(
       workDirectory,
       () =>
         source.isAof
-          ? importer.convert([source], sqliteDriver)
-          : importer.read(source, sqliteDriver),
+          ? importer.importAof([source], sqliteDriver)
+          : importer.importRdb(source, sqliteDriver),
     );
     if (importer.failure !== undefined) {
       const file = files.log ?? files.dump;

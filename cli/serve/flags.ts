@@ -293,7 +293,7 @@ export const SERVE_FLAGS = {
     help: "thread for log fsyncs; auto = a worker if they are slow",
   },
   "log-level": {
-    kind: kinds.alsoNamed(kinds.choice("debug", "info", "warn", "error", "none"), {
+    kind: kinds.withValueAliases(kinds.choice("debug", "info", "warn", "error", "none"), {
       verbose: "info",
       notice: "info",
       warning: "warn",
@@ -304,7 +304,7 @@ export const SERVE_FLAGS = {
     aliases: ["loglevel"],
   },
   "log-format": {
-    kind: kinds.alsoNamed(kinds.choice("text", "json"), { legacy: "text", logfmt: "text" }),
+    kind: kinds.withValueAliases(kinds.choice("text", "json"), { legacy: "text", logfmt: "text" }),
     default: "text",
     help: "log format",
   },

@@ -4,7 +4,7 @@ import { CONFIG_PARAMETERS } from "../../src/commands/config/parameters.ts";
 import { readConfigFile } from "../config_file.ts";
 import { variablesOf, withAliases } from "../flags.ts";
 import { parseTokens } from "../parse_tokens.ts";
-import { isOfService } from "../service_variables.ts";
+import { isServiceVariable } from "../service_variables.ts";
 import { UsageError } from "../usage_error.ts";
 import { NODE_FLAGS } from "./parameter_flags.ts";
 import { redisArguments } from "./redis_arguments.ts";
@@ -53,7 +53,7 @@ export function meansRedisServer(args: readonly string[]): boolean {
 /** Whether a variable has another value than the image gives it. */
 function isSetByUser(name: string): boolean {
   const value = process.env[name];
-  if (!value || isOfService(name, value)) return false;
+  if (!value || isServiceVariable(name, value)) return false;
   if (name === "BALSA_DATA") return value !== "/data" && value !== process.cwd();
   return name !== "BALSA_HOST" || value !== "*";
 }

@@ -56,7 +56,7 @@ export const PARAMETER_FLAGS: Readonly<Record<string, Flag<Bytes>>> = Object.fro
 export const NODE_FLAGS = { ...SERVE_FLAGS, ...PARAMETER_FLAGS };
 
 /** The parameters that accept more than one value and have an effect. */
-export const CHANGEABLE: readonly string[] = CONFIG_PARAMETERS
+export const CHANGEABLE_PARAMETERS: readonly string[] = CONFIG_PARAMETERS
   .filter((parameter) => !isFixed(parameter) && !SERVE_FLAG_NAMES.has(parameter.name))
   .filter((parameter) => !ACCEPTED_PARAMETERS.includes(parameter)).map(({ name }) => name);
 

@@ -77,15 +77,15 @@ export function dumpPlace({ path: directory, dataDirectory, files }: Volume): Du
       // A dump that somebody has put here keeps its name until the data change.
       return dump.content === record.dump?.content ? record.index : current;
     },
-    others(path) {
+    findForeignFiles(path) {
       const log = files.log?.endsWith(".manifest") ? dirname(files.log) : files.log;
       const hasLog = log !== undefined && log !== directory && fs.existsSync(log);
       return [...hasLog ? [log] : [], ...isForeignDump(path) ? [path] : []];
     },
-    setAside(paths, logger) {
+    renameForeignFiles(paths, logger) {
       for (const path of paths) renameOutdated(path, unusedName(path), logger);
     },
-    withdraw(path, logger) {
+    renameOutdatedDump(path, logger) {
       if (!fs.existsSync(path)) return;
       renameOutdated(path, isForeignDump(path) ? unusedName(path) : `${path}.outdated`, logger);
     },
@@ -98,7 +98,7 @@ export function dumpPlace({ path: directory, dataDirectory, files }: Volume): Du
       }
       return temporary;
     },
-    written(path, index) {
+    recordWritten(path, index) {
       const record = readRecord(dataDirectory);
       writeRecord(dataDirectory, { ...record, dump: fingerprintOf(path), isDumpOwn: true, index });
       fs.rmSync(`${path}.outdated`, { force: true });

@@ -7,7 +7,7 @@ import { describeUnknown, unknownVariables } from "../environment.ts";
 import { groupedFlagHelp, parseCommandLine } from "../flags.ts";
 import { SERVE_FLAG_GROUPS } from "./flags.ts";
 import { recordVolume } from "./marker_files.ts";
-import { CHANGEABLE, DESCRIBED_PARAMETERS, NODE_FLAGS } from "./parameter_flags.ts";
+import { CHANGEABLE_PARAMETERS, DESCRIBED_PARAMETERS, NODE_FLAGS } from "./parameter_flags.ts";
 import { ACCEPTED_PARAMETERS } from "../../src/commands/config/accepted.ts";
 import { stopRequested } from "./stop_signals.ts";
 import { type ConfiguredNode, configureNode } from "./configure_node.ts";
@@ -123,7 +123,7 @@ async function awsWarnings(): Promise<readonly string[]> {
 export function serveHelp(): string {
   const { General, ...groups } = SERVE_FLAG_GROUPS;
   const described = Object.keys(DESCRIBED_PARAMETERS);
-  const listed = CHANGEABLE.filter((name) => !described.includes(name));
+  const listed = CHANGEABLE_PARAMETERS.filter((name) => !described.includes(name));
   return [
     "Usage: balsa [serve] [FLAGS]",
     "       redis-server [FILE] [FLAGS]",
@@ -178,7 +178,7 @@ async function run(config: ServeConfig, start: StartOptions): Promise<number> {
   if (passwordVariable) logger.info(`using the password from ${passwordVariable}`);
   const supervisor = new Supervisor(config, logger);
   const crash = (error: unknown) => {
-    if (supervisor.takes(error)) return;
+    if (supervisor.handleIfDamage(error)) return;
     logger.error("stopped by an uncaught error", { error: stackOf(error) });
     process.exit(1);
   };

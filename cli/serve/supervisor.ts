@@ -32,7 +32,7 @@ export class Supervisor {
   }
 
   /** Handles an uncaught error if it reports damaged data, which any read can encounter. */
-  takes(error: unknown): boolean {
+  handleIfDamage(error: unknown): boolean {
     if (damageOf(error) === undefined) return false;
     this.#server?.fail(error);
     return true;
@@ -92,9 +92,9 @@ export class Supervisor {
       if (damage === undefined || this.#stopController.signal.aborted) throw error;
       return { config, damage };
     }
-    if (server.joins.length === 0) return undefined;
+    if (server.joinAddresses.length === 0) return undefined;
     if (server.isUnused) {
-      const join = server.joins.join(",");
+      const join = server.joinAddresses.join(",");
       this.#logger.info("resetting the unused node to join a cluster", { join });
     } else {
       this.#logger.warn(
@@ -112,7 +112,7 @@ export class Supervisor {
   async #reportReady(server: RunningServer): Promise<void> {
     if (this.#hasReportedReady) return;
     if (server.whyNotJoined !== undefined) console.log(`balsa is ${server.whyNotJoined}`);
-    while (!await server.answers()) {
+    while (!await server.canServeReads()) {
       await sleep(READY_POLL_MS);
       if (server !== this.#server) return;
     }

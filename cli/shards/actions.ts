@@ -6,7 +6,7 @@ import { confirm } from "./add.ts";
 import { findShard } from "./find_shard.ts";
 import { Rebalancer } from "./rebalancer.ts";
 import { differenceLines, shardLines } from "./report.ts";
-import { patiently, type ShardAdmin } from "./shard_admin.ts";
+import { retryTransient, type ShardAdmin } from "./shard_admin.ts";
 
 const DRY_RUN_NOTICE = "dry run: nothing was changed";
 
@@ -28,7 +28,7 @@ export interface ShardRequest {
 export async function rebalance({ admin, options, print }: ShardRequest): Promise<object> {
   const isDryRun = options["dry-run"];
   const moves = await new Rebalancer(admin, print).run({ isDryRun });
-  const status = await patiently(() => admin.status());
+  const status = await retryTransient(() => admin.status());
   const count = countSlots(moves.flatMap(({ slots }) => slots));
   const moved = `${count} ${count === 1 ? "slot" : "slots"} moved`;
   if (status.shards.length === 1) print("nothing to move: balsa shard add adds a second shard");
@@ -54,11 +54,11 @@ export async function remove(
     : await new Rebalancer(admin, print).run({ leaving: id, isDryRun });
   if (isDryRun) print(`would remove shard ${shortShardId(id)}\n${DRY_RUN_NOTICE}`);
   else {
-    await patiently(async () => {
+    await retryTransient(async () => {
       const isListed = (await admin.status()).shards.some((shard) => shard.id === id);
       if (isListed) await admin.call(["RAFT.SHARD", "REMOVE", id]);
     });
-    await admin.agreed(id);
+    await admin.awaitAgreement(id);
     const nodes = members.map(({ address }) => address).join(", ");
     print(`shard ${shortShardId(id)} is removed: its nodes can be stopped (${nodes})`);
     print(
@@ -106,7 +106,7 @@ export async function fix(request: ShardRequest): Promise<object> {
   }
   const result: Fix = JSON.parse(String(await admin.call(["RAFT.SHARD", "FIX"])));
   const { emptied, kept } = result;
-  await admin.agreed();
+  await admin.awaitAgreement();
   if (emptied.length > 0) print(`${name} now owns ${slotsText(emptied)}, without keys`);
   if (kept.length > 0) print(`${name} keeps ${slotsText(kept)}`);
   if (emptied.length + kept.length === 0) print(`${name} has no slots to claim`);

@@ -2,12 +2,12 @@ import process from "node:process";
 import { utf8Encode } from "../../src/base/bytes.ts";
 import { type ShardId, shortShardId } from "../../src/commands/shards_view.ts";
 import { AnswerError } from "../admin/cluster_client.ts";
-import { confirmed } from "../confirm.ts";
+import { askToContinue } from "../confirm.ts";
 import { parseAddress } from "../peer_address.ts";
 import type { ShardRequest } from "./actions.ts";
 import { findShard, hasAddress, probe } from "./find_shard.ts";
 import { differenceLines } from "./report.ts";
-import { patiently, type ShardAdmin } from "./shard_admin.ts";
+import { retryTransient, type ShardAdmin } from "./shard_admin.ts";
 
 /** The timeout of a replacement. It is long, because a copy first scans all its keys. */
 const REPLACE_TIMEOUT_MS = 600_000;
@@ -31,7 +31,7 @@ export async function add(request: ShardRequest): Promise<object> {
     await confirm(request, FIRST_ADD_NOTICE);
   }
   const id = await addShard(admin, address);
-  await admin.agreed();
+  await admin.awaitAgreement();
   const existing = shards.find((shard) => shard.id === id);
   const name = `shard ${shortShardId(id)} at ${address}`;
   if (existing === undefined) {
@@ -47,7 +47,9 @@ export async function add(request: ShardRequest): Promise<object> {
  */
 export async function addShard(admin: ShardAdmin, address: string): Promise<ShardId> {
   try {
-    return String(await patiently(() => admin.call(["RAFT.SHARD", "ADD", utf8Encode(address)])));
+    return String(
+      await retryTransient(() => admin.call(["RAFT.SHARD", "ADD", utf8Encode(address)])),
+    );
   } catch (error) {
     if (!(error instanceof AnswerError && /belongs to (this )?shard/.test(error.message))) {
       throw error;
@@ -80,7 +82,7 @@ async function replace(request: ShardRequest, addresses: readonly string[]): Pro
   );
   const pairs = lostIds.flatMap((id, at) => [utf8Encode(addresses[at]), "REPLACE", id]);
   const id = await admin.call(["RAFT.SHARD", "ADD", ...pairs], REPLACE_TIMEOUT_MS * lostIds.length);
-  await admin.agreed();
+  await admin.awaitAgreement();
   for (const each of lostIds) print(`shard ${shortShardId(each)} is replaced`);
   differenceLines(await admin.status()).forEach((line) => print(line));
   return { id, replaced: lostIds };
@@ -99,5 +101,5 @@ async function peerAddressOf(admin: ShardAdmin, operand: string): Promise<string
 export async function confirm({ options, print }: ShardRequest, notice: string): Promise<void> {
   if (options.yes || !process.stdin.isTTY) return print(notice);
   console.error(notice);
-  if (!await confirmed(process.stderr)) throw new AnswerError("nothing was changed");
+  if (!await askToContinue(process.stderr)) throw new AnswerError("nothing was changed");
 }

@@ -19,7 +19,7 @@ type Request = readonly Bytes[];
  * The pipeline for a Restorer: `client` itself, or in a sharded cluster a router with its own
  * connections, which enter `tenant`. The caller closes both. Throws ConnectionError.
  */
-export async function routed(
+export async function routedPipeline(
   client: RespClient,
   address: ServerAddress,
   tenant?: string,

@@ -15,7 +15,7 @@ import { Progress } from "../data/progress.ts";
 import { keyCount } from "../data/tally.ts";
 import { type PlannedMove, planRebalance, planRemoval } from "./planner.ts";
 import { moveText } from "./report.ts";
-import { patiently, POLL_MS, type ShardAdmin, TransientError } from "./shard_admin.ts";
+import { POLL_MS, retryTransient, type ShardAdmin, TransientError } from "./shard_admin.ts";
 import { hasEachSlotOnce } from "../client/shards/topology.ts";
 
 /**
@@ -86,7 +86,7 @@ export class Rebalancer {
   /** The shards, once all answer and no move runs. */
   async #awaitIdle(): Promise<readonly ShardStatus[]> {
     for (const announced = new Set<string>();; await sleep(POLL_MS)) {
-      const shards = await patiently(() => this.#healthyShards());
+      const shards = await retryTransient(() => this.#healthyShards());
       const [move] = shards.flatMap(({ moves = [] }) => moves);
       if (move === undefined) return shards;
       if (!announced.has(move.name)) this.#print(`waiting for the move of ${moveText(move)}`);
@@ -120,7 +120,7 @@ export class Rebalancer {
     await Promise.all(shards.map(async ({ id }) => {
       let cursor: Bytes = "0";
       do {
-        const page = await patiently(() =>
+        const page = await retryTransient(() =>
           this.#admin.callShard(id, ["RAFT.SHARD", "SIZES", cursor])
         );
         const [next, sizes] = page as [Bytes, number[]];
@@ -137,7 +137,7 @@ export class Rebalancer {
   }
 
   async #move(move: PlannedMove, onProgress: (bytes: number) => void): Promise<void> {
-    const earlier = await patiently(() =>
+    const earlier = await retryTransient(() =>
       this.#healthyShards().then(() => this.#matchingMigrations(move))
     );
     const ended = earlier.filter((each) => each.phase === "success" || hasFailed(each));
@@ -146,7 +146,7 @@ export class Rebalancer {
         !ended.some((old) => old.name === name)
       );
     for (;; await sleep(POLL_MS)) {
-      const migration = await patiently(async () => {
+      const migration = await retryTransient(async () => {
         const shards = await this.#healthyShards();
         onProgress(shards.find(({ id }) => id === move.source)?.moves?.[0]?.sentBytes ?? 0);
         const existing = await findMigration();
@@ -197,6 +197,6 @@ export class Rebalancer {
       this.#progress.update(undefined, "deleting the moved keys at their source");
       await sleep(POLL_MS);
     }
-    await this.#admin.agreed();
+    await this.#admin.awaitAgreement();
   }
 }

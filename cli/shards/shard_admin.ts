@@ -25,7 +25,7 @@ const NOT_AGREED = "UNKNOWN Some nodes do not know the change yet: see balsa sta
 export class TransientError extends AnswerError {}
 
 /** Runs an idempotent step, and retries it after transient errors for up to `RETRY_PERIOD_MS`. */
-export async function patiently<T>(step: () => Promise<T>): Promise<T> {
+export async function retryTransient<T>(step: () => Promise<T>): Promise<T> {
   for (let untilMs: number | undefined;; await sleep(POLL_MS)) {
     try {
       return await step();
@@ -80,12 +80,12 @@ export class ShardAdmin {
 
   async status(): Promise<ShardsStatus> {
     const json = await this.call(["RAFT.SHARD", "STATUS"]);
-    await this.listed();
+    await this.refreshShards();
     return JSON.parse(utf8Decode(json as Bytes));
   }
 
   /** The shards with their addresses for clients; none if the cluster was never seen sharded. */
-  async listed(): Promise<readonly ListedShard[]> {
+  async refreshShards(): Promise<readonly ListedShard[]> {
     const client = await this.#openClient();
     if (await closeIfLate(client, isSharded(client))) {
       this.#clients.shards = await closeIfLate(client, listShards(client));
@@ -99,7 +99,7 @@ export class ShardAdmin {
   }
 
   /** Waits until all reachable nodes, except those of `removed`, serve and list the same shards. */
-  agreed(removed: ShardId = ""): Promise<void> {
+  awaitAgreement(removed: ShardId = ""): Promise<void> {
     const unreachableNodes = new Set<string>();
     const viewOf = async (node: ListedNode): Promise<string[]> => {
       let client: RespClient | undefined;
@@ -120,8 +120,10 @@ export class ShardAdmin {
         client?.close();
       }
     };
-    return patiently(async () => {
-      const nodes = (await this.listed()).filter(({ name }) => name !== shortShardId(removed))
+    return retryTransient(async () => {
+      const nodes = (await this.refreshShards()).filter(({ name }) =>
+        name !== shortShardId(removed)
+      )
         .flatMap(({ nodes }) => nodes)
         .filter(({ id, port, isOnline }) => isOnline && !unreachableNodes.has(`${id} ${port}`));
       if (new Set((await Promise.all(nodes.map(viewOf))).flat()).size > 1) {
@@ -136,7 +138,7 @@ export class ShardAdmin {
   }
 
   async #openClient(): Promise<RespClient> {
-    if (this.#client.open) return this.#client;
+    if (this.#client.isOpen) return this.#client;
     const nodes = this.#clients.shards.toReversed().flatMap(({ nodes }) => nodes);
     return this.#client = await dialAny(dialAs(this.address), [...nodes, this.address]);
   }

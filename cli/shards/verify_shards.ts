@@ -9,7 +9,7 @@ import type { ShardAdmin } from "./shard_admin.ts";
 import { hasEachSlotOnce } from "../client/shards/topology.ts";
 
 /** A result of `balsa verify`: fields for --json, lines for the terminal. */
-export interface Verified {
+export interface VerifyOutcome {
   readonly fields: Pick<Verification, "result"> & Readonly<Record<string, unknown>>;
   readonly lines: readonly string[];
 }
@@ -17,10 +17,10 @@ export interface Verified {
 /** Verifies each shard at one of its nodes, and that every slot has one owner. */
 export async function verifyShards(
   admin: ShardAdmin,
-  verifyAt: (node: PeerAddress) => Promise<Verified>,
-): Promise<Verified> {
+  verifyAt: (node: PeerAddress) => Promise<VerifyOutcome>,
+): Promise<VerifyOutcome> {
   const { shards } = await admin.status();
-  const listed = await admin.listed();
+  const listed = await admin.refreshShards();
   const verified = await Promise.all(shards.map(async ({ id, slots, moves, error }) => {
     const nodes = listed.find(({ name }) => name === shortShardId(id))?.nodes ?? [];
     const { fields, lines } = error === undefined
@@ -53,8 +53,8 @@ export async function verifyShards(
 
 async function verifyAtAny(
   nodes: readonly PeerAddress[],
-  verifyAt: (node: PeerAddress) => Promise<Verified>,
-): Promise<Verified> {
+  verifyAt: (node: PeerAddress) => Promise<VerifyOutcome>,
+): Promise<VerifyOutcome> {
   let reason = "no address is known";
   for (const node of nodes) {
     try {
@@ -68,7 +68,7 @@ async function verifyAtAny(
   return unverified(reason);
 }
 
-function unverified(error: string): Verified {
+function unverified(error: string): VerifyOutcome {
   return { fields: { result: "incomplete", error }, lines: [`not verified: ${error}`] };
 }
 

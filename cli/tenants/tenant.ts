@@ -7,7 +7,7 @@ import {
 } from "../admin/cluster_client.ts";
 import type { RespClient } from "../client/resp_client.ts";
 import { connectTo, type ServerAddress, serverAddress } from "../client/server_address.ts";
-import { confirmed } from "../confirm.ts";
+import { askToContinue } from "../confirm.ts";
 import { keyCount } from "../data/tally.ts";
 import { flagHelp, type FlagTable, parseCommandLine, switchFlag } from "../flags.ts";
 import { formatTable } from "../format_table.ts";
@@ -206,7 +206,7 @@ async function remove({ client, address, name, options }: Request): Promise<Outc
     console.error(
       `This deletes tenant ${name} with its ${keyCount(Number(keys))}${downShardsNote}.`,
     );
-    if (!await confirmed(process.stderr)) throw new AnswerError("nothing was changed");
+    if (!await askToContinue(process.stderr)) throw new AnswerError("nothing was changed");
   }
   await callTenant(client, ["REMOVE", name]);
   return { fields: { name }, lines: [`tenant ${name} is removed`] };

@@ -1,4 +1,4 @@
-import type { Existing, RestoreState } from "../../src/listeners/console/restore_state.ts";
+import type { ExistingKeyPolicy, RestoreState } from "../../src/listeners/console/restore_state.ts";
 import { useEffect, useState } from "preact/hooks";
 import { type Bytes, encode } from "../bytes.ts";
 import { askUser } from "../dialogs.tsx";
@@ -17,7 +17,7 @@ export interface Choice {
 }
 
 const PATH = "/backups/restore";
-const IF_CHANGED: Readonly<Record<string, Existing>> = {
+const IF_CHANGED: Readonly<Record<string, ExistingKeyPolicy>> = {
   "Keep it, and report the conflict": "unchanged",
   "Replace it anyway": "replace",
 };
@@ -76,7 +76,7 @@ export function Restoring({ choice }: { readonly choice: Choice | undefined }) {
 
 interface ProgressProps {
   readonly state: RestoreState;
-  readonly write: (existing: Existing) => void;
+  readonly write: (existing: ExistingKeyPolicy) => void;
   readonly cancel: () => void;
 }
 

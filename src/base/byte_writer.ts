@@ -47,7 +47,7 @@ export class ByteWriter {
   }
 
   /** Writes a string after its length in 32 bits. */
-  sized(bytes: Bytes): void {
+  lengthPrefixed(bytes: Bytes): void {
     this.uint32(bytes.length);
     this.bytes(bytes);
   }

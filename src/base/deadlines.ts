@@ -92,17 +92,17 @@ export class Deadlines {
   /**
    * Makes all tasks due now. Call it after a rare event that may affect any task, like an election.
    */
-  review(): void {
+  runAllSoon(): void {
     for (const task of this.#tasks) task.dueMs = -Infinity;
     this.#setTimer();
   }
 
   runSoon(task: Task): void {
-    this.move(task, -Infinity);
+    this.reschedule(task, -Infinity);
   }
 
   /** Replaces the deadline of a task. */
-  move(task: Task, dueMs: number): void {
+  reschedule(task: Task, dueMs: number): void {
     const isLater = dueMs > task.dueMs;
     task.dueMs = dueMs;
     const mayMoveTimer = isLater ? !this.#isActivityScheduled : dueMs < this.#timerDueMs;

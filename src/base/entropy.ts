@@ -28,6 +28,6 @@ export function randomFraction(entropy: Entropy): number {
  * Returns a run ID: 48 random bits that identify one start of a process. Unlike a stored counter,
  * it also differs between two processes that run on copies of one data directory.
  */
-export function drawRun(entropy: Entropy): number {
+export function randomRunId(entropy: Entropy): number {
   return Number.parseInt(randomHex(entropy, 6), 16);
 }

@@ -21,7 +21,7 @@ export class InputChunks {
    * Queues a chunk. Returns false instead if the parser has few `unparsedBytes` and should take the
    * chunk now.
    */
-  keeps(chunk: Buffer, unparsedBytes: number): boolean {
+  tryQueue(chunk: Buffer, unparsedBytes: number): boolean {
     if (this.bytes === 0 && unparsedBytes < JOINED_BYTES) return false;
     const joinsLastChunk = this.bytes > 0 && this.#chunks.at(-1)!.length < JOINED_BYTES;
     this.#chunks.push(joinsLastChunk ? joinBuffers([this.#chunks.pop()!, chunk]) : chunk);

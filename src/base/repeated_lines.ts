@@ -13,11 +13,11 @@ const FORGET_AFTER_MS = 60_000;
 const LINES_MAX = 200;
 
 interface LineState {
-  reportedMs: number;
-  seenMs: number;
+  lastLoggedMs: number;
+  lastSeenMs: number;
   pauseMs: number;
   /** How often the line occurred since it was last logged. */
-  unlogged: number;
+  suppressedCount: number;
 }
 
 /**
@@ -48,16 +48,16 @@ export class RepeatedLines {
     const nowMs = this.#clock.monotonicMs();
     const name = `${message} ${key}`;
     const line = this.#lines.get(name);
-    const isNew = line === undefined || nowMs - line.seenMs >= FORGET_AFTER_MS;
-    if (!isNew && nowMs - line.reportedMs < line.pauseMs) {
-      line.unlogged++;
-      line.seenMs = nowMs;
+    const isNew = line === undefined || nowMs - line.lastSeenMs >= FORGET_AFTER_MS;
+    if (!isNew && nowMs - line.lastLoggedMs < line.pauseMs) {
+      line.suppressedCount++;
+      line.lastSeenMs = nowMs;
       return;
     }
     this.#lines.delete(name);
     const pauseMs = isNew ? PAUSE_MS_MIN : Math.min(line.pauseMs * PAUSE_GROWTH, PAUSE_MS_MAX);
-    this.#lines.set(name, { reportedMs: nowMs, seenMs: nowMs, pauseMs, unlogged: 0 });
+    this.#lines.set(name, { lastLoggedMs: nowMs, lastSeenMs: nowMs, pauseMs, suppressedCount: 0 });
     if (this.#lines.size > LINES_MAX) this.#lines.delete(this.#lines.keys().next().value!);
-    this.#logger[level](message, isNew ? fields : { ...fields, times: line.unlogged + 1 });
+    this.#logger[level](message, isNew ? fields : { ...fields, times: line.suppressedCount + 1 });
   }
 }

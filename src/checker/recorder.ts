@@ -1,7 +1,7 @@
 import { checkKey, type Verdict } from "./check.ts";
 import type { State } from "./models.ts";
 import type { Operation, Result } from "./operation.ts";
-import { unfinished } from "./search.ts";
+import { unfinishedWrites } from "./search.ts";
 import type { Outcome, Request } from "./workload.ts";
 
 /** The history of one key. */
@@ -10,13 +10,13 @@ interface KeyHistory {
   /** What the key held before `operations`. */
   start: State;
   /** The read that saw `start`. */
-  before: Operation | undefined;
+  baselineRead: Operation | undefined;
   operations: Operation[];
   calls: number;
   /** The calls in progress, whose outcome is still unknown. */
-  readonly open: Set<Operation>;
+  readonly pendingCalls: Set<Operation>;
   /** The last call, if it was a read that ran while nothing else was in progress. */
-  seen: Operation | undefined;
+  lastIsolatedRead: Operation | undefined;
 }
 
 /** A command in progress. */
@@ -24,7 +24,7 @@ export interface Call {
   /** Records the outcome. Call it once. */
   end(outcome: Outcome): void;
   /** Call instead of `end` if the command was redirected, which does not count as a refusal. */
-  forget(): void;
+  discard(): void;
 }
 
 /** Records what clients see, by key, and checks a key when no more commands on it come. */
@@ -52,13 +52,13 @@ export class Recorder {
   call(request: Request, at?: string): Call {
     const history = this.#historyOf(request);
     const call = ++this.#time;
-    const isAlone = history.open.size === 0;
+    const isAlone = history.pendingCalls.size === 0;
     const callNumber = ++history.calls;
-    history.seen = undefined;
+    history.lastIsolatedRead = undefined;
     const pending = { ...request.operation, call, end: call, at };
-    history.open.add(pending);
+    history.pendingCalls.add(pending);
     const end = (outcome: Outcome): void => {
-      history.open.delete(pending);
+      history.pendingCalls.delete(pending);
       const operation = { ...pending, end: ++this.#time };
       if (outcome.kind === "not done") {
         this.counts.notDone++;
@@ -73,15 +73,17 @@ export class Recorder {
       this.counts[request.isRead ? "reads" : "writes"]++;
       const done = { ...operation, result: outcome.result };
       history.operations.push(done);
-      if (request.isRead && isAlone && history.calls === callNumber) history.seen = done;
+      if (request.isRead && isAlone && history.calls === callNumber) {
+        history.lastIsolatedRead = done;
+      }
     };
-    return { end, forget: () => void history.open.delete(pending) };
+    return { end, discard: () => void history.pendingCalls.delete(pending) };
   }
 
   /** Whether no command on the key is in progress, and `settle` would shorten its history. */
   canSettle(key: string): boolean {
     const history = this.#histories.get(key);
-    return history !== undefined && history.open.size === 0 &&
+    return history !== undefined && history.pendingCalls.size === 0 &&
       history.operations.some(({ result }) => result !== undefined);
   }
 
@@ -91,11 +93,11 @@ export class Recorder {
    */
   settle(key: string): void {
     const history = this.#histories.get(key);
-    if (history?.seen === undefined) return;
+    if (history?.lastIsolatedRead === undefined) return;
     this.#check(history);
-    history.before = history.seen;
-    history.start = stateOf(history.seen.result);
-    history.operations = unfinished(history.operations);
+    history.baselineRead = history.lastIsolatedRead;
+    history.start = stateOf(history.lastIsolatedRead.result);
+    history.operations = unfinishedWrites(history.operations);
   }
 
   /** Checks all remaining histories, including commands in progress, and returns the verdict. */
@@ -104,11 +106,11 @@ export class Recorder {
     return this.#verdict;
   }
 
-  #check({ operations, open, start, before }: KeyHistory): void {
+  #check({ operations, pendingCalls, start, baselineRead }: KeyHistory): void {
     if (operations.length === 0 || this.#verdict.kind === "violation") return;
-    const verdict = checkKey([...operations, ...open], start);
+    const verdict = checkKey([...operations, ...pendingCalls], start);
     if (verdict.kind === "linearizable") return;
-    this.#verdict = verdict.kind === "violation" ? { ...verdict, before } : verdict;
+    this.#verdict = verdict.kind === "violation" ? { ...verdict, before: baselineRead } : verdict;
   }
 
   #historyOf(request: Request): KeyHistory {
@@ -118,11 +120,11 @@ export class Recorder {
     const history: KeyHistory = {
       request,
       start: null,
-      before: undefined,
+      baselineRead: undefined,
       operations: [],
       calls: 0,
-      open: new Set(),
-      seen: undefined,
+      pendingCalls: new Set(),
+      lastIsolatedRead: undefined,
     };
     this.#histories.set(key, history);
     return history;

@@ -7,7 +7,7 @@ interface Span {
   firstEnd: number;
   /** The latest call of those operations, and the latest call of those that saw it. */
   lastCall: number;
-  lastSeen: number;
+  lastSeenCall: number;
 }
 
 /** An operation of the searched key, and the time until which it must be linearized. */
@@ -57,7 +57,7 @@ export class RegisterRules {
     for (const [value, count] of writeCounts) {
       if (count !== 1 || value === null) continue;
       const firstEnd = value === start ? -Infinity : Infinity;
-      this.#spans.set(value, { firstEnd, lastCall: -Infinity, lastSeen: -Infinity });
+      this.#spans.set(value, { firstEnd, lastCall: -Infinity, lastSeenCall: -Infinity });
     }
     for (const { operation, call, end } of nodes) {
       const written = this.#spans.get(writtenBy(operation));
@@ -67,7 +67,7 @@ export class RegisterRules {
         span.firstEnd = Math.min(span.firstEnd, end);
         span.lastCall = Math.max(span.lastCall, call);
       }
-      if (seen !== undefined) seen.lastSeen = Math.max(seen.lastSeen, call);
+      if (seen !== undefined) seen.lastSeenCall = Math.max(seen.lastSeenCall, call);
       this.#countPendingReader(operation, 1);
     }
     const all = nodes.map((_, number) => number);
@@ -125,7 +125,7 @@ export class RegisterRules {
       if ((this.#pendingReaders.get(from) ?? 0) > ownReads) return true;
     }
     if (operation.name === "set" && this.#shouldWait(number, firstEnd)) return true;
-    const lastSeen = from === to ? undefined : this.#spans.get(to)?.lastSeen;
+    const lastSeen = from === to ? undefined : this.#spans.get(to)?.lastSeenCall;
     if (lastSeen === undefined || lastSeen <= firstEnd) return false;
     return this.#nodes.some((other, at) =>
       at !== number && !this.#isLinearized[at] && other.end < lastSeen && !fits(other.operation, to)
@@ -148,7 +148,7 @@ export class RegisterRules {
 
   #isUnseen({ operation: { name, value = "", result } }: Placeable): boolean {
     return name === "set" && result !== undefined &&
-      this.#spans.get(value)?.lastSeen === -Infinity;
+      this.#spans.get(value)?.lastSeenCall === -Infinity;
   }
 
   #countPendingReader(operation: Operation, delta: number): void {

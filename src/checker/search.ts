@@ -33,7 +33,7 @@ interface Choice {
   readonly isUnknownPass: boolean;
 }
 
-export type Found = "linearizable" | "violation" | "undecided";
+export type SearchResult = "linearizable" | "violation" | "undecided";
 
 /**
  * Searches for an order of one key's operations, all of one model, that explains every reply. This
@@ -54,7 +54,7 @@ export function search(
   operations: readonly Operation[],
   start: State = null,
   stepsMax = 5_000_000,
-): Found {
+): SearchResult {
   const nodes = nodesOf(operations);
   if (nodes.length === 0) return "linearizable";
   return new Search(nodes, MODELS[operations[0].model], start).run(stepsMax);
@@ -98,7 +98,7 @@ class Search {
     for (const { operation } of nodes) this.#countPendingReply(operation, 1);
   }
 
-  run(stepsMax: number): Found {
+  run(stepsMax: number): SearchResult {
     if (this.#rules?.isViolated) return "violation";
     let event = this.#head.next;
     let isUnknownPass = false;
@@ -241,7 +241,7 @@ class Search {
  * The writes of unknown outcome that may still take effect. A write is left out if its value was
  * seen, and no other write has that value.
  */
-export function unfinished(operations: readonly Operation[]): Operation[] {
+export function unfinishedWrites(operations: readonly Operation[]): Operation[] {
   const writers = countWriters(operations);
   const seen = firstSeen(operations);
   return operations.filter(({ value = "", result }) => {

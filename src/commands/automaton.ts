@@ -38,7 +38,8 @@ export function isWordChar(char: string | undefined): boolean {
 }
 
 /**
- * A pattern compiled to an NFA. Create its parts, pass the outermost to `build`, then call `isIn`.
+ * A pattern compiled to an NFA. Create its parts, pass the outermost to `build`, then call
+ * `matches`.
  */
 export class Automaton {
   readonly #steps: Step[] = [{ reads: undefined, assertion: undefined, next: [] }];
@@ -91,7 +92,7 @@ export class Automaton {
   }
 
   /** Whether any part of a text matches. `work` is charged for the steps that are visited. */
-  isIn(text: string, work?: WorkMeter): boolean {
+  matches(text: string, work?: WorkMeter): boolean {
     let pending: number[] = [];
     let previousChar: string | undefined;
     for (let at = 0; at <= text.length; at++) {

@@ -185,7 +185,7 @@ type Field = keyof DataCommand | keyof LocalCommand | keyof ContainerCommand;
  * the JavaScript engine would deoptimize that code whenever it met a new shape. `run`, if given,
  * replaces the command's handler.
  */
-export function inOneShape<C extends Command>(command: C, run?: DataCommand["run"]): C {
+export function withUniformShape<C extends Command>(command: C, run?: DataCommand["run"]): C {
   const source: Partial<Record<Field, unknown>> = command;
   const shaped: Record<Field, unknown> = {
     name: source.name,

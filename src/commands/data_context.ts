@@ -7,16 +7,16 @@ import type { Collections, CollectionType, HashOperations } from "../storage/col
 import { type TenantId, tenantOf } from "../storage/databases.ts";
 import { expiredThroughMs, isExpiredAt } from "../storage/expiry_rule.ts";
 import { countExpiredFields, haveAllFieldsExpired } from "../storage/field_expiry.ts";
-import { siblingOf, traitsIn } from "../storage/tenant_traits.ts";
+import { siblingDatabase, traitsOfDatabase } from "../storage/tenant_traits.ts";
 import { type Tenant, TenantsTable } from "../storage/metadata/tenants.ts";
 import { TENANT_UNITS } from "../storage/meters/work_meter.ts";
 import {
   dueMs,
   expiryAt,
   NO_OFFSETS,
-  takeOffset,
   timeOfDayUs,
   type WallOffsets,
+  withNewOffset,
 } from "../storage/wall_offsets.ts";
 import type { Denial } from "./acl/denial.ts";
 import type { DataCommand } from "./command.ts";
@@ -149,7 +149,7 @@ export class DataContext {
    */
   readWallUs: number | undefined;
   /** The offsets that turn log time into the time of day. */
-  wall: WallOffsets = takeOffset(NO_OFFSETS, /* offsetMs */ 0, /* logTimeMs */ 0);
+  wall: WallOffsets = withNewOffset(NO_OFFSETS, /* offsetMs */ 0, /* logTimeMs */ 0);
   /** The random numbers of writes. The seed comes from the entry, so all nodes draw the same. */
   entryPrng: Prng;
   /** The cluster replicates from another server, so its own clients may not change data. */
@@ -270,7 +270,7 @@ export class DataContext {
 
   /** The id of the tenant's database with this number; undefined if there is none. */
   database(number: number): number | undefined {
-    return siblingOf(this.db, number, this.databaseCount);
+    return siblingDatabase(this.db, number, this.databaseCount);
   }
 
   /** Runs a read for a client of this node, within the limits of its tenant. */
@@ -278,7 +278,7 @@ export class DataContext {
     const { tenant } = this;
     if (!tenant.traits.isMetered) return command.run(this, argv);
     if (!tenant.exists) return TENANT_REMOVED;
-    return this.#readWork.read(tenant, this.ops.work, () => runMetered(this, command, argv));
+    return this.#readWork.runRead(tenant, this.ops.work, () => runMetered(this, command, argv));
   }
 
   /**
@@ -287,13 +287,13 @@ export class DataContext {
    * must leave no trace: the context and the work and memory counters are restored, even if it
    * throws.
    */
-  readAside(command: DataCommand, argv: readonly Bytes[], replyBytes: number): Reply {
+  runIsolatedRead(command: DataCommand, argv: readonly Bytes[], replyBytes: number): Reply {
     const { db, isLocal, isInScript, isFull, subscribers, replyBytesLeft, ops: { work } } = this;
     const read = () => this.runRead(command, argv);
     this.isLocal = true;
     this.replyBytesLeft = replyBytes;
     try {
-      return work.aside(() => work.memory.aside(this.memoryBytes, read));
+      return work.unmetered(() => work.memory.withSeparateLimit(this.memoryBytes, read));
     } finally {
       Object.assign(this, { db, isLocal, isInScript, isFull, subscribers, replyBytesLeft });
     }
@@ -358,7 +358,7 @@ export class DataContext {
   }
 
   countEvent(db: number, event: CountedEvent): void {
-    if (traitsIn(db).isMetered) this.countForTenant(tenantOf(db), event);
+    if (traitsOfDatabase(db).isMetered) this.countForTenant(tenantOf(db), event);
   }
 
   /** Sends the keyspace event of a change to these fields of a hash, if there are any. */
@@ -404,56 +404,56 @@ export class DataContext {
    * more from disk. Throws ReplyTooLong above the limit. In writes and scripts, the bytes count
    * toward the command's memory limit instead.
    */
-  take(bytes: number, strings = 1): void {
+  chargeReply(bytes: number, strings = 1): void {
     const { memory, pressure } = this.ops.work;
     if (this.isInScript || memory.isWriting) return memory.hold(bytes + strings * ITEM_BYTES);
     this.replyBytesLeft -= bytes + strings * REPLY_STRING_BYTES;
     if (this.replyBytesLeft < 0) throw new ReplyTooLong();
-    pressure.copies(bytes + strings * REPLY_STRING_BYTES);
+    pressure.reportCopy(bytes + strings * REPLY_STRING_BYTES);
   }
 
   /**
    * Counts a run (consecutive elements of a page) as work, and toward the reply's limit like
-   * `take`. The selected `parts` of each element count as one string. A run that may exceed a limit
-   * is counted element by element.
+   * `chargeReply`. The selected `parts` of each element count as one string. A run that may exceed
+   * a limit is counted element by element.
    */
-  takeRun(run: Run, parts: ElementParts): void {
+  chargeRun(run: Run, parts: ElementParts): void {
     const { work } = this.ops;
     const { count } = run;
     const bytes = run.bytesOf(parts, 0, count);
     const bytesMax = bytes + count * Math.max(ITEM_BYTES, REPLY_STRING_BYTES);
     if (bytesMax <= this.replyBytesLeft && run.fits(work, bytesMax)) {
       run.meter(work, 0, count);
-      return this.take(bytes, count);
+      return this.chargeReply(bytes, count);
     }
     for (let at = 0; at < count; at++) {
       run.meter(work, at);
-      this.take(run.bytesOf(parts, at, at + 1));
+      this.chargeReply(run.bytesOf(parts, at, at + 1));
     }
   }
 
-  /** Like `take`, for a string that counts only if it is long. Returns the string. */
-  takeLong(text: Bytes): Bytes {
-    this.takeIfLong(text.length);
+  /** Like `chargeReply`, for a string that counts only if it is long. Returns the string. */
+  chargeLongText(text: Bytes): Bytes {
+    this.chargeIfLong(text.length);
     return text;
   }
 
-  /** `takeLong` for a string of this length. */
-  takeIfLong(bytes: number): void {
-    if (bytes > UNCOUNTED_BYTES && this.version >= SINCE.groupsByBytes) this.take(bytes);
+  /** `chargeLongText` for a string of this length. */
+  chargeIfLong(bytes: number): void {
+    if (bytes > UNCOUNTED_BYTES && this.version >= SINCE.groupsByBytes) this.chargeReply(bytes);
   }
 
-  /** Like `take`, for a row of a reply that consists of `items` numbers or short strings. */
-  takeRow(items: number): void {
+  /** Like `chargeReply`, for a row of a reply that consists of `items` numbers or short strings. */
+  chargeRow(items: number): void {
     const bytes = estimate("rowItem", this.version);
-    if (bytes > 0) this.take(items * bytes);
+    if (bytes > 0) this.chargeReply(items * bytes);
   }
 
   /**
    * Returns an error if the definitions of a kind, such as users, may not grow by `moreBytes`.
    * `bytes` is their current size, which is the same on every node.
    */
-  refusedGrowth(kind: string, bytes: number, moreBytes: number): ErrorReply | undefined {
+  growthError(kind: string, bytes: number, moreBytes: number): ErrorReply | undefined {
     const bytesMax = REPLICATED_LIMITS.texts(this.memoryBytes);
     if (moreBytes <= 0 || bytes + moreBytes <= bytesMax) return undefined;
     return this.version < SINCE.metadataWithinMemory ? undefined : new ErrorReply(
@@ -470,22 +470,22 @@ export class DataContext {
    * Throws if `bytes` of changes would exceed the command's memory limit. Call it before the first
    * change, so that a rejection leaves nothing to undo: see `changesOnlyKeys` in command.ts.
    */
-  willKeep(bytes: number): void {
+  checkMemoryFor(bytes: number): void {
     if (this.version >= SINCE.refusalBeforeChanges) this.ops.work.memory.need(bytes);
   }
 
   /** Counts the work of a random sample of `size` elements. A negative `count` allows repeats. */
-  willSample(count: number, size: number): void {
+  chargeSample(count: number, size: number): void {
     // A sample of the whole collection needs no draws.
     const draws = count < size ? Math.abs(count) : 0;
     this.ops.work.spendOfTenant(this.db, draws * TENANT_UNITS.draw);
   }
 
-  /** Returns strings for the reply, and counts them. Throws as `take` does. */
-  takeAll(strings: Iterable<Bytes>): Bytes[] {
+  /** Returns strings for the reply, and counts them. Throws as `chargeReply` does. */
+  collectReply(strings: Iterable<Bytes>): Bytes[] {
     const collected: Bytes[] = [];
     for (const text of strings) {
-      this.take(text.length);
+      this.chargeReply(text.length);
       collected.push(text);
     }
     return collected;
@@ -531,7 +531,7 @@ export class DataContext {
    * A fractional part marks the offset under which an expiry was stored (wall_offsets.ts), and a
    * whole number needs no conversion.
    */
-  asOfNow(expireAtMs: number): number {
+  rebaseExpiry(expireAtMs: number): number {
     if (Math.floor(expireAtMs) === expireAtMs) return expireAtMs;
     return this.hasExpired(expireAtMs)
       ? Math.min(expiredThroughMs(this.version, this.nowMs), expireAtMs)
@@ -547,7 +547,7 @@ export class DataContext {
   findInDatabase(db: number, key: Bytes): KeyRecord | undefined {
     if (this.isLocal && !this.noTouch) {
       const use = this.ops.usage.use;
-      if (use.isReported) use.read(key);
+      if (use.isReported) use.recordRead(key);
     }
     const record = this.noTouch ? this.ops.findWithoutUse(db, key) : this.ops.find(db, key);
     return this.#countLookup(db, key, record);

@@ -17,7 +17,7 @@ export type Replicated = Pick<
  */
 export interface EffectsView {
   /** Reports that a command has run in this database. */
-  ran(
+  onCommandRun(
     context: DataContext,
     db: number,
     command: Replicated,
@@ -31,7 +31,7 @@ export interface EffectsView {
    */
   replace(db: number, key: Bytes, commands: readonly (readonly Bytes[])[]): void;
   /** The running command has trimmed this entry from its stream by DELREF or ACKED. */
-  trimmed(id: StreamId): void;
+  onEntryTrimmed(id: StreamId): void;
   /** The stream cannot express a change in this database, so replicas need a full sync. */
   cannotReplicate(db: number, reason: string): void;
   /**
@@ -40,7 +40,7 @@ export interface EffectsView {
    */
   admits(bytes: number): boolean;
   /** Forces a SELECT before the next command, even if its database is already selected. */
-  selectAnew(): void;
+  forceSelect(): void;
   /** Adds a command that changes no data. */
   add(command: readonly Bytes[]): void;
 }
@@ -57,6 +57,6 @@ export function withEffects<R extends Reply | Waiting>(
   context.hasSeenExpired = false;
   const reply = run();
   // The memory is not counted, because not every node builds the replication stream.
-  context.ops.work.memory.uncounted(() => effects.ran(context, db, command, argv, reply));
+  context.ops.work.memory.uncounted(() => effects.onCommandRun(context, db, command, argv, reply));
   return reply;
 }

@@ -13,7 +13,7 @@ export const READS = ["RO", "access"];
 export const OVERWRITES = ["OW", "update"];
 export const CHANGES = ["RW", "update"];
 export const READS_AND_WRITES = ["RW", "access", "update"];
-export const TAKES = ["RW", "access", "delete"];
+export const READS_AND_DELETES = ["RW", "access", "delete"];
 
 /** The keys of a command that reads one key and may store its result at another. */
 export function sourceAndTarget(source: Bytes, target: Bytes | undefined): readonly FoundKey[] {

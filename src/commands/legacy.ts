@@ -16,7 +16,7 @@ import { legacyLrem } from "./lists/legacy.ts";
 import { type Difference, type LegacyRun, refusing, since } from "./since.ts";
 import { legacyAggregateAt } from "./sorted_sets/legacy.ts";
 import { hasLaterOption } from "./streams/legacy.ts";
-import { compares } from "./strings/get_set.ts";
+import { hasComparison } from "./strings/get_set.ts";
 
 /** The commands and subcommands that share one difference, and the function that attaches it. */
 interface DifferenceRow {
@@ -34,7 +34,7 @@ export const DIFFERENCES: readonly DifferenceRow[] = [
   added(SINCE.redis88Json, ["json.numpowby"]),
 
   // Options that were added.
-  addedOption(SINCE.redis8Commands, ["set"], compares),
+  addedOption(SINCE.redis8Commands, ["set"], hasComparison),
   addedOption(SINCE.redis8Commands, ["bitop"], hasLaterOperation),
   addedOption(SINCE.redis8Commands, ["xread", "xreadgroup"], hasLaterOption),
   changed(SINCE.redis88Options, ["zunionstore", "zinterstore"], legacyAggregateAt(2)),

@@ -55,7 +55,7 @@ export interface ModuleType<Name extends ModuleTypeName = ModuleTypeName, Conten
   /** The value's share of MEMORY USAGE. */
   memoryBytes(value: ModuleValues[Name]): number;
   /** Called after RENAME, for values that refer to each other by key. */
-  renamed?(context: DataContext, from: Bytes, to: Bytes): void;
+  onRenamed?(context: DataContext, from: Bytes, to: Bytes): void;
   /** Called after COPY, with the copy. */
-  copied?(context: DataContext, db: number, key: Bytes): void;
+  onCopied?(context: DataContext, db: number, key: Bytes): void;
 }

@@ -31,7 +31,7 @@ export class OptionParser {
   }
 
   /** The number of arguments that are not consumed yet. */
-  get left(): number {
+  get remaining(): number {
     return this.#argv.length - this.#at;
   }
 
@@ -54,7 +54,7 @@ export class OptionParser {
    * `operands` arguments follow. Redis treats an option without its operands as an unknown option.
    */
   accept(name: string, operands = 0): boolean {
-    if (this.name !== name || this.left <= operands) return false;
+    if (this.name !== name || this.remaining <= operands) return false;
     this.skip();
     return true;
   }

@@ -60,7 +60,7 @@ export function rewriteMultiPop(numkeysAt: number): Rewrite {
 }
 
 /** Whether an argument at index `from` or later matches. */
-export function hasWord(argv: readonly Bytes[], from: number, pattern: RegExp): boolean {
+export function hasArgument(argv: readonly Bytes[], from: number, pattern: RegExp): boolean {
   return argv.some((arg, at) => at >= from && pattern.test(arg));
 }
 

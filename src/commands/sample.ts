@@ -10,8 +10,11 @@ import { NOT_NEGATABLE } from "./parse.ts";
 const REPEATS_MAX = 2 ** 24;
 export const TOO_MANY = err("value is out of range");
 
-/** Samples of more than 1/SPARSE of the collection are drawn from a list of all names. */
-export const SPARSE = 3;
+/**
+ * Samples of more than 1/SPARSE_SAMPLE_RATIO of the collection are drawn from a list of all
+ * names.
+ */
+export const SPARSE_SAMPLE_RATIO = 3;
 
 /**
  * Parses the count of HRANDFIELD and the like: any 64-bit integer but the lowest, or Redis's error.
@@ -36,7 +39,7 @@ export function takeSample(
 ): Bytes[] {
   if (count < 0) return draw(-count);
   if (count >= size) return all();
-  if (count * SPARSE <= size) {
+  if (count * SPARSE_SAMPLE_RATIO <= size) {
     const drawn = new Set<Bytes>();
     // Limit the attempts, and fall back to the full list, because most names may have expired.
     for (let drawsLeft = 4 * count + 100; drawn.size < count && drawsLeft > 0;) {

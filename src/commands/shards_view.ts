@@ -63,7 +63,7 @@ export interface Fix {
 export interface ShardsView {
   readonly table: Pick<ShardTable, "state" | "isSharded">;
   /** Whether this cluster serves no keys because it waits to be added as a shard. */
-  readonly isAwaited: boolean;
+  readonly waitsToBeAdded: boolean;
   status(): Promise<ShardsStatus>;
   /** Adds or reconnects the cluster with a node at this peer address. Resolves to its id. */
   add(address: string): Promise<Reply>;

@@ -54,12 +54,12 @@ export function writeParts(sketch: PagedSketch, parts: Iterable<Bytes>, offset =
 }
 
 /** Sends the keyspace event of a change. The event has the name of the command. */
-export function announce(context: DataContext, [name, key]: readonly Bytes[]): void {
+export function notifyChange(context: DataContext, [name, key]: readonly Bytes[]): void {
   if (context.notifier !== undefined) context.notify("module", name.toLowerCase(), key);
 }
 
 /** The ModuleType fields that are the same for all these types. */
-export function inRedisBloom(
+export function redisBloomTraits(
   plural: string,
 ): Pick<ModuleType<SketchType>, "isCopiedByRedis" | "exported" | "memoryBytes"> {
   const note = "Only Balsa, Redis 8 or newer, and servers with RedisBloom load such a file";

@@ -1,7 +1,7 @@
 import type { Bytes } from "../base/bytes.ts";
 import { assert } from "../base/assert.ts";
 import { type ErrorReply, wrongArity } from "../resp/reply.ts";
-import { type Command, inOneShape, type RunnableCommand } from "./command.ts";
+import { type Command, type RunnableCommand, withUniformShape } from "./command.ts";
 import { aclCommand } from "./acl/acl.ts";
 import { bitfieldCommands } from "./bitmaps/bitfield.ts";
 import { bitmapCommands } from "./bitmaps/bitmap.ts";
@@ -147,7 +147,7 @@ const table = new Map<string, Command>();
 for (const group of GROUPS) {
   for (const command of group) {
     assert(!table.has(command.name), `two commands named ${command.name}`);
-    table.set(command.name, inOneShape(withEarlierVersions(command)));
+    table.set(command.name, withUniformShape(withEarlierVersions(command)));
   }
 }
 

@@ -44,7 +44,7 @@ export interface OtherHosts {
   readonly hosts: readonly string[];
   /** Whether "::", here or as the first address, takes no IPv4 clients. */
   readonly isIpv6Only?: boolean;
-  unavailable(host: string, error: ListenError): void;
+  onUnavailable(host: string, error: ListenError): void;
 }
 
 /** A listening port or Unix socket for clients. */
@@ -69,7 +69,7 @@ export async function openClientPort(
       listeners.push(await openAddress({ ...options, ...other, port }, admission));
     } catch (error) {
       if (error instanceof ListenError && error.code !== "EADDRINUSE") {
-        otherHosts!.unavailable(other.host, error);
+        otherHosts!.onUnavailable(other.host, error);
         continue;
       }
       for (const each of listeners) each.close();

@@ -19,10 +19,10 @@ import { PATH_EXAMPLES } from "./http/examples.ts";
 import { fromResponse, targetOf, toRequest } from "./http/fetch_adapter.ts";
 import {
   authenticate,
+  consoleHint,
   cors,
-  errors,
-  headLength,
-  nameConsole,
+  errorHandler,
+  headContentLength,
   nodeHeaders,
   preflight,
   rawRequest,
@@ -73,16 +73,16 @@ export class HttpApp {
   #addPublicRoutes(options: HttpOptions): void {
     const { hono } = this;
     const { executor, responses } = this.#parts;
-    hono.onError(errors(responses));
+    hono.onError(errorHandler(responses));
     if (this.#parts.cors.enabled) hono.use(cors(this.#parts.cors));
-    hono.use(headLength, rawRequest);
+    hono.use(headContentLength, rawRequest);
     if (options.console !== undefined) {
       hono.use("/console/*", options.console.files.serve((path) => this.#methodsByPath.has(path)));
     }
     hono.use(nodeHeaders(responses));
     this.#mount(probeRoutes(executor));
     hono.use(preflight(this.#parts.cors, (path) => this.#methodsOf(path)));
-    if (options.console !== undefined) hono.get("/", nameConsole);
+    if (options.console !== undefined) hono.get("/", consoleHint);
   }
 
   #addAuthenticatedRoutes(options: HttpOptions): void {
@@ -131,18 +131,18 @@ export class HttpApp {
   }
 
   /** Ends the streams that the current users, tenants and passwords do not allow. */
-  usersChanged(): void {
+  onUsersChanged(): void {
     this.#parts.streams.endRevoked();
   }
 
   /** Ends the event streams of a node that is isolated or removed, and refuses new ones. */
-  separated(separation: Separation | undefined): void {
+  onSeparationChanged(separation: Separation | undefined): void {
     this.#isIsolated = isTemporary(separation);
-    this.#parts.streams.separated(separation);
+    this.#parts.streams.onSeparationChanged(separation);
   }
 
   /** Whether to close the connection after this request, so that the client tries another node. */
-  readonly dismisses = ({ headers }: HttpRequest): boolean =>
+  readonly shouldCloseAfter = ({ headers }: HttpRequest): boolean =>
     this.#isIsolated && !asksForStale(headers);
 
   /** Adds routes, and answers other methods for their paths with 405. */
@@ -186,8 +186,8 @@ export class HttpApp {
     const sender = this.#parts.senders.identify(request, target.query);
     if (isRefusal(sender) || !this.#hasApplied(sender.requestOptions.minIndex)) return undefined;
     const response = isJson
-      ? this.#parts.requests.inJson(request, path, sender)
-      : this.#parts.requests.inPath(request, target, sender);
+      ? this.#parts.requests.answerJsonCommands(request, path, sender)
+      : this.#parts.requests.answerPathCommand(request, target, sender);
     if (!(response instanceof Promise)) return this.#withCors(request, response);
     return this.#parts.cors.enabled
       ? response.then((each) => this.#withCors(request, each))

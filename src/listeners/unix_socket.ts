@@ -20,7 +20,7 @@ export async function removeUnusedSocket(path: string): Promise<void> {
 }
 
 /** Sets the socket's permissions. `mode` is octal, and 0 keeps the default. */
-export function allowSocket(path: string, mode: string): void {
+export function setSocketMode(path: string, mode: string): void {
   const bits = Number.parseInt(mode, 8);
   if (bits !== 0) chmodSync(path, bits);
 }

@@ -6,12 +6,12 @@ import {
   allowsPurpose,
   allowsUsage,
   certificatesIn,
+  certificationPath,
   type Expiry,
   expiryOf,
   hasIssued,
   isSelfIssued,
   oneLine,
-  pathOf,
   type Purpose,
 } from "../sockets/certificates.ts";
 import { runtimeDefectOf } from "../sockets/tls.ts";
@@ -41,14 +41,14 @@ const RSA_BITS_MIN = 2048;
 /**
  * Throws if TLS cannot be set up with these files. Not every runtime checks this when loading them.
  */
-export function checkLoads({ cert, key, ca }: TlsMaterial): void {
+export function assertLoadable({ cert, key, ca }: TlsMaterial): void {
   certificatesIn(ca);
   if (!certificatesIn(cert)[0].checkPrivateKey(createPrivateKey(key))) {
     throw new Error("the key is not that of the certificate");
   }
 }
 
-/** Returns the defects of files that pass `checkLoads`. */
+/** Returns the defects of files that pass `assertLoadable`. */
 export function defectsOf(material: TlsMaterial, use: CertificateUse): readonly Defect[] {
   const chain = chainOf(material, use.nowMs);
   const problem = chainProblem(material, chain, use);
@@ -144,7 +144,7 @@ interface Chain {
 function chainOf({ cert, ca }: TlsMaterial, nowMs: number): Chain {
   const [own, ...attached] = certificatesIn(cert);
   const authorities = certificatesIn(ca);
-  const path = pathOf(own, [...authorities, ...attached], nowMs);
+  const path = certificationPath(own, [...authorities, ...attached], nowMs);
   const root = path[path.length - 1];
   const isTrusted = isSelfIssued(root) && authorities.some(({ raw }) => raw.equals(root.raw));
   return { path, isTrusted, attached: attached.length };

@@ -11,7 +11,7 @@ import type { TlsMaterial } from "../sockets/types.ts";
 import type { SourceTls, TlsConfig } from "../server/config.ts";
 import { readPemBlocks } from "../runtime/text_file.ts";
 import {
-  checkLoads,
+  assertLoadable,
   type Defect,
   defectsOf,
   expiriesOf,
@@ -53,7 +53,7 @@ export class CertificateFiles {
     this.#onChange = onChange;
     try {
       this.#material = readMaterial(config);
-      checkLoads(this.#material);
+      assertLoadable(this.#material);
       checkContext(this.#material);
       this.#reviewCertificate();
     } catch (error) {
@@ -149,7 +149,7 @@ export class CertificateFiles {
 
   /** Throws the reason if the files are rejected. */
   #replace(material: TlsMaterial): void {
-    checkLoads(material);
+    assertLoadable(material);
     const newDefects = this.#defectsOf(material, this.#material).filter(({ kind }) =>
       !this.#defects.some((known) => known.kind === kind)
     );

@@ -30,7 +30,7 @@ import type { NodeStorage } from "../server/node_storage.ts";
 import type { LoopOptions } from "../server/options.ts";
 import { NO_MEMORY_FOR_THREAD } from "../storage/errors.ts";
 import { DAMAGE_HISTORY } from "../storage/repair_records.ts";
-import { describe } from "./backups/copies.ts";
+import { describeSnapshot } from "./backups/copies.ts";
 import type { BackupObjects } from "./backups/objects.ts";
 import type { BackupSource } from "./backups/source.ts";
 import { BackupWriter } from "./backups/writer.ts";
@@ -38,7 +38,7 @@ import { HealthMonitor } from "./health/monitor.ts";
 import type { CertificateHealth, ConsolePorts } from "./health/report.ts";
 import type { Outside } from "./outside.ts";
 import { ClusterNode, type ClusterNodeOptions } from "./peers/cluster_node.ts";
-import { numbers } from "./peers/link.ts";
+import { encodeNumbers } from "./peers/link.ts";
 import { PreferredLeader } from "./peers/preferred_leader.ts";
 import { Verifier } from "./verify/verifier.ts";
 
@@ -124,10 +124,10 @@ export class NodeCore {
     // A node with other members stops, so that it can be repaired from them. A node without other
     // members records the damage and keeps running.
     void storage.faults.damageFound.then((error) =>
-      this.cluster.hasOthers ? fatal(error) : this.#verifier?.noteDamage(error)
+      this.cluster.hasOthers ? fatal(error) : this.#verifier?.recordDamage(error)
     );
     const onWake = (lateMs: number) => {
-      this.#loopTime.running(this.deadlines.nowMs);
+      this.#loopTime.recordRunning(this.deadlines.nowMs);
       this.#loopTime.endIteration();
       this.server?.metrics.countDelay(lateMs);
       options.onWake?.(lateMs);
@@ -140,14 +140,14 @@ export class NodeCore {
       storage,
       clock: outside.clock,
       logger,
-      onShrunk: () => this.group?.stateWritten(),
+      onShrunk: () => this.group?.onFlushStep(),
       isTidy: () => this.#housekeeper.isTidy,
     });
     const logBytesMax = options.logBytesMax ?? logBytesOn(disk.totalBytes(directory.path));
     const purger = new LogPurger(storage, logger, logBytesMax);
     this.services = new OptionalServices(logger);
     const withHealth = (status: ClusterStatus) =>
-      this.#health?.complete({ ...status, ...this.verifications }) ?? status;
+      this.#health?.withHealth({ ...status, ...this.verifications }) ?? status;
     const backupHold = () => this.#backupHold();
     this.cluster = new ClusterNode({
       ...options,
@@ -172,12 +172,12 @@ export class NodeCore {
       users: {
         status: () => this.group!.raft.status(),
         snapshotHold: () => Math.min(this.cluster.snapshots.hold(), backupHold()),
-        diskState: () => this.#diskGuard.measured,
+        diskState: () => this.#diskGuard.measuredState,
       },
       fatal,
-      onStep: () => this.group?.stateWritten(),
-      onIdle: () => outside.rest?.(),
-      onStillIdle: () => outside.restAgain?.(),
+      onStep: () => this.group?.onFlushStep(),
+      onIdle: () => outside.onIdle?.(),
+      onStillIdle: () => outside.onStillIdle?.(),
     });
   }
 
@@ -192,7 +192,7 @@ export class NodeCore {
       shrink: (bytes) => storage.ops.cache.shrink(bytes),
     });
     this.budget.open("threads", {
-      bytes: () => THREAD_BYTES * (storage.rdb.threads + storage.scans.threads),
+      bytes: () => THREAD_BYTES * (storage.rdb.threads + storage.scans.threadCount),
       shrink: () => {
         if (storage.rdb.threads > 0) void storage.rdb.stop(NO_MEMORY_FOR_THREAD);
         storage.scans.stopDigests(NO_MEMORY_FOR_THREAD);
@@ -334,7 +334,7 @@ export class NodeCore {
         return { id, version, shards: shards.map(({ id }) => id) };
       },
       findings: () => this.#health?.backupFindings() ?? [],
-      missedBackup: (place) => this.cluster.watch?.missedBackup(place),
+      onBackupMissing: (place) => this.cluster.watch?.onBackupMissing(place),
       log: storage.log,
       applied: () => this.group?.memoryDurability.durableState ?? storage.ops.applied,
       logTimeMs: () => this.group!.time.nowMs(),
@@ -344,8 +344,8 @@ export class NodeCore {
         return this.group!.raft.status().confirmedMs;
       },
       snapshot: async () => {
-        const reader = await this.cluster.snapshots.fresh("backup");
-        return { reader, copy: describe(storage, reader, clock.wallMs()) };
+        const reader = await this.cluster.snapshots.openFresh("backup");
+        return { reader, copy: describeSnapshot(storage, reader, clock.wallMs()) };
       },
     };
     return new BackupWriter({ ...backup, objects: backups, source, clock, entropy, logger });
@@ -357,7 +357,7 @@ export class NodeCore {
    */
   #backupHold(): number {
     const isTooLong = this.#options.storage.log.bytes > LOG_BYTES_HARD_MAX;
-    return isTooLong ? Infinity : this.backup?.hold() ?? Infinity;
+    return isTooLong ? Infinity : this.backup?.logHoldIndex() ?? Infinity;
   }
 
   #makeLoop(options: RunOptions, node: () => NodeView): Loop {
@@ -374,7 +374,7 @@ export class NodeCore {
       ...RAFT_DEFAULTS,
       unappliedBytesMax: config.memory.commandBytes / 2,
       mayHaveForgotten: log.hasUnsynced,
-      noopData: numbers(log.identity.runs[0] ?? 0),
+      noopData: encodeNumbers(log.identity.runs[0] ?? 0),
       random: () => randomFraction(entropy),
       ...this.#options.raft,
     });
@@ -436,7 +436,7 @@ export class NodeCore {
     let lastKeepaliveMs = -Infinity;
     return () => {
       const nowMs = clock.monotonicMs();
-      const iterationMs = loopTime.working(nowMs);
+      const iterationMs = loopTime.recordProgress(nowMs);
       if (iterationMs >= intervalMs && nowMs - lastKeepaliveMs >= intervalMs) {
         lastKeepaliveMs = nowMs;
         // Serving many clients does not count as a stall, because the same load would follow the
@@ -446,7 +446,7 @@ export class NodeCore {
         link.send(raft.signsOfLife(), /* isAmidTurn */ true);
         this.onBusy(stalledMs);
       }
-      this.group?.working();
+      this.group?.syncDuringLongCommand();
       this.#options.onWork?.(iterationMs);
     };
   }

@@ -58,7 +58,7 @@ export class DescriptorBudget {
   }
 
   /** Logs a warning if the limit is too low for the configured value of `maxclients`. */
-  warn(logger: Logger, wantedMaxclients: number): void {
+  warnIfTooLow(logger: Logger, wantedMaxclients: number): void {
     if (wantedMaxclients <= this.maxclients && !this.#isTooLow) return;
     const effect = this.#isTooLow ? "the node may run out of them" : "maxclients is lowered";
     logger.warn(`too few file descriptors: ${effect}. Raise ulimit -n, or LimitNOFILE in systemd`, {

@@ -40,7 +40,7 @@ export class HeavyEntry {
   }
 
   /** Call it during long work, with the time for which the loop has been blocked. */
-  working(blockedMs: number): void {
+  onWork(blockedMs: number): void {
     if (blockedMs > HEAVY_MS && this.#state.work.memory.isWriting) this.#recordCurrentEntry();
   }
 
@@ -60,7 +60,7 @@ export class HeavyEntry {
   }
 
   /** Removes the file once state.db has the entry. */
-  forgetIfFlushed(): void {
+  removeIfFlushed(): void {
     if (this.#index === 0 || this.#state.durable.index < this.#index) return;
     this.#index = 0;
     rmSync(this.#path, { force: true });

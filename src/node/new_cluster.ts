@@ -3,11 +3,11 @@ import { join } from "node:path";
 import process from "node:process";
 import { SYSTEM_CLOCK } from "../base/clock.ts";
 import { newClusterId } from "../base/cluster_id.ts";
-import { drawRun, SYSTEM_ENTROPY } from "../base/entropy.ts";
+import { randomRunId, SYSTEM_ENTROPY } from "../base/entropy.ts";
 import { encodeConfiguration } from "../raft/membership.ts";
 import { type Configuration, EMPTY_CONFIGURATION, type NodeId } from "../raft/types.ts";
 import { uptime } from "../base/uptime.ts";
-import { holdsNothing, RESTORING } from "../storage/data_directory.ts";
+import { isEmptyDirectory, RESTORING } from "../storage/data_directory.ts";
 import { SYSTEM_DISK } from "../storage/disk.ts";
 import { StorageFormatError } from "../storage/errors.ts";
 import type { RaftLog } from "../storage/log/raft_log.ts";
@@ -29,7 +29,7 @@ export async function makeDirectory<T extends { close(): unknown }, R>(
   fill: (opened: T) => Promise<R>,
 ): Promise<R> {
   const isNew = !existsSync(path);
-  if (!isNew && !holdsNothing(path)) {
+  if (!isNew && !isEmptyDirectory(path)) {
     const { clearIfUnused } = await import("./unused_directory.ts");
     if (!await clearIfUnused(path)) {
       throw new StorageFormatError(`${path} is not empty: name a new directory`);
@@ -84,7 +84,7 @@ export function foundCluster(
   // A node of the former cluster may have had the same id. Use a higher incarnation (count of
   // starts), so that the state machine treats that node's commands as those of an earlier run.
   const lastIncarnation = applied.origins.find(({ node }) => node === NODE_ID)?.incarnation ?? 0;
-  const runs = [drawRun(SYSTEM_ENTROPY)];
+  const runs = [randomRunId(SYSTEM_ENTROPY)];
   log.setIdentity({ clusterId, nodeId: NODE_ID, incarnation: lastIncarnation + 1, runs });
   setClock(log, applied);
   const index = log.lastIndex + 1;

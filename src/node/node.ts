@@ -13,9 +13,9 @@ import type { OtherHosts } from "../listeners/client_port.ts";
 import { OutputScheduler } from "../listeners/output_scheduler.ts";
 import type { Proxies } from "../listeners/proxied/proxies.ts";
 import { RespListener } from "../listeners/resp/listener.ts";
-import { allowSocket, removeOldSocket } from "../listeners/unix_socket.ts";
+import { removeOldSocket, setSocketMode } from "../listeners/unix_socket.ts";
 import { err, type ErrorReply } from "../resp/reply.ts";
-import { collectionCount } from "../runtime/garbage.ts";
+import { garbageCollectionCount } from "../runtime/garbage.ts";
 import { runtimeBytes } from "../runtime/memory.ts";
 import { AuditLog } from "../server/clients/audit_log.ts";
 import { hasStarted } from "../server/cluster/readiness.ts";
@@ -25,7 +25,7 @@ import type { Connections } from "../server/connections.ts";
 import { followEncodingLimits } from "../server/encodings.ts";
 import type { RaftGroup } from "../server/group.ts";
 import { Limits } from "../server/limits.ts";
-import { followLogLevel, LOGLEVELS } from "../server/log.ts";
+import { followLogLevel, REDIS_LOG_LEVELS } from "../server/log.ts";
 import type { Loop } from "../server/loop.ts";
 import { OUTPUT_FACTOR } from "../server/memory/budget.ts";
 import { Stalls } from "../server/metrics/stalls.ts";
@@ -92,7 +92,7 @@ export class Node implements RunningServer {
   readonly ready: Promise<void>;
   readonly stopped: Promise<void>;
   /** The addresses of the cluster to join, if the node stopped for RAFT.CLUSTER JOIN. */
-  joins: readonly string[] = [];
+  joinAddresses: readonly string[] = [];
   /** Set by such a stop: whether no client has written to the node, so that it may be reset. */
   isUnused = false;
   readonly #config: ServeConfig;
@@ -171,13 +171,13 @@ export class Node implements RunningServer {
         port: String(config.port === "off" ? 0 : config.port),
         bind: [config.host, ...config.otherHosts?.map(({ host }) => host) ?? []].join(" "),
         dir: utf8Encode(config.dumpPlace?.directory ?? config.dataDirectory),
-        loglevel: LOGLEVELS[config.logLevel],
+        loglevel: REDIS_LOG_LEVELS[config.logLevel],
         ...tlsParameters(config.tls),
       },
       config.parameters,
       this.#descriptors.maxclients,
     );
-    this.#descriptors.warn(logger, config.clientsMax);
+    this.#descriptors.warnIfTooLow(logger, config.clientsMax);
     this.#settings = new Settings({
       config: this.#parameters,
       storage,
@@ -205,7 +205,7 @@ export class Node implements RunningServer {
     this.stopped.catch(() => {});
     const fatal = (error: unknown) => this.fail(error);
     const restartToJoin = (addresses: readonly string[]) => {
-      this.joins = addresses;
+      this.joinAddresses = addresses;
       this.#core.group?.beginStop();
       void this.stop();
     };
@@ -215,14 +215,14 @@ export class Node implements RunningServer {
     const consolePorts = () => config.hasConsole ? this.#httpPorts : undefined;
     const { ops, directory } = storage;
     this.#heavyEntry = new HeavyEntry(directory.path, ops, logger);
-    const onWork = (lastedMs: number) => this.#heavyEntry.working(lastedMs);
+    const onWork = (lastedMs: number) => this.#heavyEntry.onWork(lastedMs);
     const usage = () => {
       const { user, system } = process.cpuUsage();
       const diskMs = ops.misses.blockedMs + storage.log.metrics.blockedMs;
       return { cpuMs: (user + system) / 1000, diskMs };
     };
     const onWake = (lateMs: number) => {
-      this.#stalls.woke(lateMs);
+      this.#stalls.onTimer(lateMs);
       this.#loopDelayMs.observe(lateMs);
       this.#longestLateMs = Math.max(this.#longestLateMs, lateMs);
     };
@@ -244,7 +244,7 @@ export class Node implements RunningServer {
     this.#scheduler.isUrgent = () => this.#core.budget.isShort;
     this.#scheduler.onWrite = (bytes) => {
       this.#core.budget.allocates(OUTPUT_FACTOR * bytes);
-      if (this.#core.server !== undefined) this.#core.server.answers.unread.slices++;
+      if (this.#core.server !== undefined) this.#core.server.answers.unread.sentSlices++;
     };
     this.#descriptors.openAccount(this.#core.budget, new RepeatedLines(logger, clock));
     const { services, budget, cluster: { router: peers } } = this.#core;
@@ -261,13 +261,13 @@ export class Node implements RunningServer {
         "eviction-cycle": () => this.#core.group?.evictionMs ?? 0,
         "requests": () => this.#core.server?.metrics.turnsMs ?? 0,
       },
-      collections: collectionCount,
-      onStall: (cause, durationMs) => this.#diagnostics.stalled(cause, durationMs),
+      collections: garbageCollectionCount,
+      onStall: (cause, durationMs) => this.#diagnostics.recordStall(cause, durationMs),
     });
     const run = async (argv: readonly Bytes[]) => (await executeOn(this.#core)([argv])).replies[0];
     this.#peerCommands = new PeerCommands({ clock, peers, services, run });
     peers.on("figures", (from, [, ...row]) => {
-      services.run(HISTORY_SERVICE, () => this.#history.received(from, row.map(Number)));
+      services.run(HISTORY_SERVICE, () => this.#history.addRow(from, row.map(Number)));
     });
   }
 
@@ -280,7 +280,7 @@ export class Node implements RunningServer {
     return this.#core.cluster.whyNotJoined;
   }
 
-  async answers(): Promise<boolean> {
+  async canServeReads(): Promise<boolean> {
     return hasStarted(await readiness(this.#core));
   }
 
@@ -324,7 +324,7 @@ export class Node implements RunningServer {
     const { tls, sourceTls } = this.#config;
     if (tls !== undefined) this.#certificates = this.#openCertificateFiles(tls);
     if (sourceTls !== undefined) this.#sourceTls = readSourceTls(sourceTls);
-    this.#core.cluster.checkAddresses();
+    this.#core.cluster.enableAddressCheck();
     const { cluster } = this.#core;
     const oneCluster = cluster.keepOneCluster(() => this.#isListening);
     const startLoop = () => {
@@ -413,7 +413,7 @@ export class Node implements RunningServer {
       connections: this.#descriptors.forHttp(),
       limits: this.#limits,
     });
-    this.#http.app.separated(this.#core.server?.admission.separation.separation);
+    this.#http.app.onSeparationChanged(this.#core.server?.admission.separation.separation);
     return this.#http;
   }
 
@@ -422,7 +422,7 @@ export class Node implements RunningServer {
     return {
       hosts: otherHosts.map(({ host }) => host),
       isIpv6Only: this.#config.isIpv6Only,
-      unavailable: (host, { message }) => {
+      onUnavailable: (host, { message }) => {
         const isExpected = otherHosts.some((each) => each.host === host && each.isOptional);
         this.#logger[isExpected ? "info" : "warn"](`skipping a bind address: ${message}`);
       },
@@ -431,7 +431,7 @@ export class Node implements RunningServer {
 
   /** Reports this node's client ports and announced addresses to the other nodes. */
   #announce(): void {
-    this.#core.cluster.clientPorts.listensAt({
+    this.#core.cluster.clientPorts.setOwnPorts({
       port: this.respAddress.port,
       tlsPort: this.#secureResp?.port ?? 0,
       announcement: announcementOf(this.#config, this.#parameters, this.#sentinelResp?.port ?? 0),
@@ -442,7 +442,7 @@ export class Node implements RunningServer {
     if (path === "") return;
     removeOldSocket(path);
     this.#unixResp = await this.#listenResp(/* port */ 0, /* tls */ undefined, { path });
-    allowSocket(path, this.#parameters.text("unixsocketperm"));
+    setSocketMode(path, this.#parameters.text("unixsocketperm"));
   }
 
   #listenResp(
@@ -498,11 +498,11 @@ export class Node implements RunningServer {
   /** Makes /ready fail and hands over leadership, while the node keeps serving for `drainMs`. */
   async #drain(group: RaftGroup, drainMs: number): Promise<void> {
     group.isDraining = true;
-    this.#proxies.review(clock.monotonicMs());
+    this.#proxies.reportChanges(clock.monotonicMs());
     const endMs = clock.monotonicMs() + drainMs;
     const handOver = () => group.leadership.isLeader && this.#core.cluster.handOver(HANDOVER_MS);
     this.#core.backup?.beginStop();
-    this.#core.deadlines.review();
+    this.#core.deadlines.runAllSoon();
     await handOver();
     if (drainMs === 0) return;
     await sleep(clock, Math.max(0, endMs - clock.monotonicMs()));
@@ -515,10 +515,10 @@ export class Node implements RunningServer {
     let fewestSubscribers = Infinity;
     let deadlineMs = Infinity;
     while (channels.peerCount > 0 && clock.monotonicMs() < deadlineMs) {
-      const { subscribers } = this.#proxies;
-      if (subscribers === 0) return;
-      if (subscribers < fewestSubscribers) {
-        fewestSubscribers = subscribers;
+      const { movableSubscribers } = this.#proxies;
+      if (movableSubscribers === 0) return;
+      if (movableSubscribers < fewestSubscribers) {
+        fewestSubscribers = movableSubscribers;
         deadlineMs = clock.monotonicMs() + SUBSCRIBER_MS;
       }
       await sleep(clock, PROMPT_CHECK_MS);
@@ -576,7 +576,7 @@ export class Node implements RunningServer {
     const dumpFailure = await this.#finishDumps();
     const unsyncedCount = this.#hasFailed || group === undefined ? 0 : this.#syncLog(group);
     this.#core.stop();
-    this.isUnused = this.joins.length > 0 && isUnused(this.#storage);
+    this.isUnused = this.joinAddresses.length > 0 && isUnused(this.#storage);
     await this.#storage.close();
     if (unsyncedCount === 0 && dumpFailure === undefined) return;
     if (unsyncedCount === 0) {
@@ -590,7 +590,7 @@ export class Node implements RunningServer {
 
   /** Writes the dump of a stop, as Redis does. Resolves to the reason if that failed. */
   #finishDumps(): Promise<string | undefined> {
-    if (this.#hasFailed || this.#core.group === undefined || this.joins.length > 0) {
+    if (this.#hasFailed || this.#core.group === undefined || this.joinAddresses.length > 0) {
       return Promise.resolve(undefined);
     }
     const flags = this.#parameters.text("shutdown-on-sigterm").toLowerCase().split(" ");
@@ -611,7 +611,7 @@ export class Node implements RunningServer {
    */
   #syncLog(group: RaftGroup): number {
     if (group.syncLog() === 0) return 0;
-    this.#storage.reserve.giveForStop();
+    this.#storage.reserve.releaseForStop();
     return group.syncLog();
   }
 
@@ -619,7 +619,7 @@ export class Node implements RunningServer {
     const { deadlines, services } = this.#core;
     deadlines.add((nowMs) => {
       this.#checkFiles();
-      this.#heavyEntry.forgetIfFlushed();
+      this.#heavyEntry.removeIfFlushed();
       this.#settings.reportNotInForce(nowMs);
       services.run(HISTORY_SERVICE, () => this.#recordHistory(server, group, nowMs));
       return Infinity;
@@ -680,7 +680,7 @@ export class Node implements RunningServer {
         listener.stopAccepting();
         listener.closeAll();
       }
-      return this.#http?.cut();
+      return this.#http?.abort();
     };
     // The listeners may still be opening, because the first entries are applied before that. Close
     // them once they are open.
@@ -697,8 +697,13 @@ export class Node implements RunningServer {
   /** Returns what local commands see of this node. */
   #makeView(loop: Loop): NodeView {
     const { group, connections, server: { admission, metrics } } = loop;
-    connections.access.listeners.add(() => this.#http?.app.usersChanged());
-    watchSeparation(this.#core, loop, this.#logger, (why) => this.#http?.app.separated(why));
+    connections.access.listeners.add(() => this.#http?.app.onUsersChanged());
+    watchSeparation(
+      this.#core,
+      loop,
+      this.#logger,
+      (why) => this.#http?.app.onSeparationChanged(why),
+    );
     if (this.#config.sentinelPort !== undefined) watchRole(loop, this.#core.deadlines);
     const cluster = this.#core.cluster.view(group);
     const name = utf8Encode(this.#config.sentinelName);

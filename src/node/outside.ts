@@ -23,9 +23,9 @@ export interface Outside {
   /** Calls back once all sockets that are ready have been read: see `nextTurn`. */
   schedule(turn: () => void, sliceMs?: number): void;
   /** Called when the node has been idle for 40 seconds, to return memory to the system. */
-  rest?(): void;
-  /** Called every two minutes after `rest` while the node stays idle, to collect garbage. */
-  restAgain?(): void;
+  onIdle?(): void;
+  /** Called every two minutes after `onIdle` while the node stays idle, to collect garbage. */
+  onStillIdle?(): void;
   /** Measures the memory of the process. Absent if the node is embedded in another program. */
   readonly memory?: ProcessMemory;
 }
@@ -37,8 +37,8 @@ export const SYSTEM: Outside = {
   names: SYSTEM_NAMES,
   uptime,
   schedule: nextTurn,
-  rest: giveBackMemory,
-  restAgain: collectIdleGarbage,
+  onIdle: giveBackMemory,
+  onStillIdle: collectIdleGarbage,
   memory: { privateBytes, availableBytes, heapBytes, collect: collectAll },
 };
 

@@ -29,9 +29,10 @@ export function serveProxies(
       endpointsOf(core.clusterView!.status(), "sentinel", viewpoint)
         .map(({ member: { id }, host, port }) => ({ id, host, port })),
     acceptHttp,
-    refusedAsTooOld: (host) => core.cluster.olderPeers.refusedProxy(host),
+    onProxyTooOld: (host) => core.cluster.olderPeers.recordProxyRefusal(host),
   });
-  core.deadlines.add((nowMs) => proxies.review(nowMs));
-  core.onBusy = (stalledMs) => proxies.busy(core.group?.reads.running?.attempt, stalledMs);
+  core.deadlines.add((nowMs) => proxies.reportChanges(nowMs));
+  core.onBusy = (stalledMs) =>
+    proxies.sendBusy(core.group?.reads.runningSession?.attempt, stalledMs);
   return proxies;
 }

@@ -51,7 +51,7 @@ export function watchSeparation(
     }
     if (separation === undefined) return nowMs + leftMs;
     for (const session of [...connections.sessions.values()]) {
-      if (rule.strands(session)) session.dismiss(/* now */ true);
+      if (rule.isStranded(session)) session.dismiss(/* now */ true);
     }
     // Poll while isolated, because no event tells a read replica that its leader is back.
     return group.isIsolated ? nowMs + BACKGROUND_CHECK_MS : Infinity;

@@ -179,7 +179,7 @@ async function isListedAlone(config: ServeConfig): Promise<boolean> {
 export function configToJoin(config: ServeConfig, stopped: RunningServer): ServeConfig {
   if (!stopped.isUnused) return config;
   clearDataDirectory(config.dataDirectory);
-  return { ...config, join: stopped.joins, bootstrapExpect: 0 };
+  return { ...config, join: stopped.joinAddresses, bootstrapExpect: 0 };
 }
 
 /** The configuration for a restart within the process, on the ports that the node has chosen. */

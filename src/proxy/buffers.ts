@@ -14,13 +14,13 @@ const IN_TRANSIT_BYTES = 24 * 1024 * 1024;
 const TURN_IDLE_MS = 500;
 
 /** The memory accounting of one client. */
-export interface Holder {
+export interface MemoryHolder {
   readonly heldBytes: number;
   /** Makes the client call `mayGrow` again. */
   throttle(): void;
 }
 
-export interface BuffersOptions<T extends Holder> {
+export interface BuffersOptions<T extends MemoryHolder> {
   readonly limitBytes: number;
   readonly holders: ReadonlySet<T>;
   readonly onWindow: (bytes: number) => void;
@@ -34,7 +34,7 @@ export interface BuffersOptions<T extends Holder> {
  * share, so that large values still complete. Other data stays queued at the nodes and at the
  * clients.
  */
-export class Buffers<T extends Holder> {
+export class Buffers<T extends MemoryHolder> {
   heldBytes = 0;
   /** The current output window of each stream, which is also each client's share of the memory. */
   windowBytes: number;
@@ -80,7 +80,7 @@ export class Buffers<T extends Holder> {
   }
 
   /** Records a change of a client's `heldBytes`. Call it for every change. */
-  grew(holder: T, bytes: number): void {
+  recordChange(holder: T, bytes: number): void {
     const { holders, limitBytes, drop } = this.#options;
     this.heldBytes += bytes;
     assert(this.heldBytes >= 0, "buffers are uncounted as they were counted");

@@ -26,15 +26,15 @@ const REDIAL_MS = 30_000;
 const SILENT_MS = 20_000;
 const ID_MAX = 2 ** 16 - 1;
 
-export interface BulkPoolOptions extends Pick<BulkEvents, "handle" | "failed"> {
+export interface BulkPoolOptions extends Pick<BulkEvents, "handle" | "onFailed"> {
   readonly shared: FrameOutput;
   /** Secret, because anyone who knows the token can receive replies. */
   readonly token: string;
   connect(): StreamSocket;
   /** Bytes have come from the node. */
-  heard(): void;
+  onData(): void;
   /** A connection could not be opened. */
-  refused(): void;
+  onDialFailed(): void;
 }
 
 /**
@@ -61,15 +61,15 @@ export class BulkPool {
   #lastId = 0;
 
   constructor(options: BulkPoolOptions) {
-    const { shared, handle, failed } = this.#options = options;
+    const { shared, handle, onFailed } = this.#options = options;
     this.connections = new BulkConnections(shared, {
       handle,
-      failed,
-      finished: ({ socket }) => {
+      onFailed,
+      onFinished: ({ socket }) => {
         socket.destroy();
         this.#grow();
       },
-      used: (stream) => {
+      onLongFrame: (stream) => {
         this.#lastUsedMs = this.#nowMs;
         this.#activeStreams.add(stream);
         this.#peakDemand = Math.max(this.#peakDemand, this.#activeStreams.size);
@@ -97,7 +97,7 @@ export class BulkPool {
   }
 
   /** A stream has ended. */
-  forget(stream: number): void {
+  removeStream(stream: number): void {
     this.#activeStreams.delete(stream);
   }
 
@@ -134,7 +134,11 @@ export class BulkPool {
     const { shared, token } = this.#options;
     this.#redialMs = redialMs;
     const isOffered = this.#redialMs === undefined;
-    shared.control({ type: BULK.offer, flags: Number(isOffered), payload: Buffer.from(token) });
+    shared.writeControl({
+      type: BULK.offer,
+      flags: Number(isOffered),
+      payload: Buffer.from(token),
+    });
     this.connections.offer(isOffered);
   }
 
@@ -163,14 +167,14 @@ export class BulkPool {
     socket.on("error", () => this.#onConnectionLost(connection));
     socket.on("close", () => this.#onConnectionLost(connection));
     socket.write(MAGIC, "latin1");
-    output.control({ type: BULK.join, flags: connection.id, payload: Buffer.from(token) });
+    output.writeControl({ type: BULK.join, flags: connection.id, payload: Buffer.from(token) });
   }
 
   #receive(connection: BulkConnection, frames: FrameInput, chunk: Buffer): void {
     if (!this.connections.all.has(connection.id)) return;
     if (connection.phase === "new") {
       if (chunk[0] !== BULK.alive) return this.#onConnectionLost(connection);
-      this.connections.opened(connection);
+      this.connections.markOpen(connection);
       this.#grow();
     }
     this.#heardMs.set(connection, this.#nowMs);
@@ -180,14 +184,16 @@ export class BulkPool {
     }
     // Count these bytes as a sign of life only while the shared connection has announced frames
     // that are still to come. Otherwise they could hide that the shared connection is silent.
-    if (connection.awaited.length > 0) this.#options.heard();
+    if (connection.awaitedSlots.length > 0) this.#options.onData();
   }
 
   #onConnectionLost(connection: BulkConnection): void {
     if (!this.connections.all.delete(connection.id)) return;
     connection.socket.destroy();
-    if (connection.phase !== "new" || connection.awaited.length > 0) return this.#options.failed();
-    if (this.#redialMs === undefined) this.#options.refused();
+    if (connection.phase !== "new" || connection.awaitedSlots.length > 0) {
+      return this.#options.onFailed();
+    }
+    if (this.#redialMs === undefined) this.#options.onDialFailed();
     this.#offer(this.#nowMs + REDIAL_MS);
   }
 }

@@ -49,7 +49,7 @@ export class Client {
   }
 
   /** Writes queued replies while the socket accepts them. With `isLast`, writes all of them. */
-  drained(isLast: boolean = false): void {
+  writeQueued(isLast: boolean = false): void {
     const queue = this.#queue ?? [];
     let count = 0;
     this.stalledMs = 0;
@@ -62,7 +62,7 @@ export class Client {
   }
 
   /** Stops or continues reading. */
-  pause(isPaused: boolean): void {
+  setPaused(isPaused: boolean): void {
     if (isPaused === this.isPaused) return;
     this.isPaused = isPaused;
     if (isPaused) this.socket.pause();
@@ -74,7 +74,7 @@ export class Client {
     if (this.isClosed) return;
     const timer = clock.after(LINGER_MS, () => this.socket.destroy());
     this.socket.on("close", () => timer.cancel());
-    this.drained(/* isLast */ true);
+    this.writeQueued(/* isLast */ true);
     this.socket.end();
   }
 }

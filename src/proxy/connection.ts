@@ -11,7 +11,7 @@ import {
   type Failure,
   failureOfError,
   failureOfReply,
-  NO_NODE,
+  NOT_A_NODE,
   NOT_ACCEPTED,
   TOO_OLD,
   UNANSWERED,
@@ -31,16 +31,16 @@ const STREAM_MAX = 2 ** 30 - 1;
 export interface StreamReader {
   receive(frame: FrameInput): void;
   /** The connection has ended. */
-  lost(): void;
+  onConnectionLost(): void;
 }
 
 export interface ConnectionEvents {
   /** `askedMs`: when the probe was sent that this report answers, if it answers one. */
-  reported(connection: NodeConnection, askedMs: number | undefined): void;
+  onReport(connection: NodeConnection, askedMs: number | undefined): void;
   /** Data has arrived after a probe was unanswered for `silentMs`. */
-  heard(connection: NodeConnection, silentMs: number): void;
+  onSilenceEnded(connection: NodeConnection, silentMs: number): void;
   /** Called before the connection's streams are notified. */
-  closed(connection: NodeConnection, failure: Failure): void;
+  onClosed(connection: NodeConnection, failure: Failure): void;
 }
 
 /**
@@ -63,7 +63,7 @@ export class NodeConnection {
   /** If the last frame was a keepalive: how long the node's event loop has been blocked. Else 0. */
   stalledMs = 0;
   /** If the last frame was a keepalive: the stream whose read command blocks the node. Else 0. */
-  reader = 0;
+  blockingStream = 0;
   /** The bytes of large requests that the node has not answered yet: see link.ts. */
   unansweredBytes = 0;
   readonly #socket: StreamSocket;
@@ -120,9 +120,9 @@ export class NodeConnection {
       token: this.#outside.randomName(),
       connect: () => this.#outside.connect(address),
       handle: (frame) => this.#handle(frame),
-      heard: () => this.#endSilence(),
-      failed: () => this.close({ reason: "a bulk connection has failed" }),
-      refused: () =>
+      onData: () => this.#endSilence(),
+      onFailed: () => this.close({ reason: "a bulk connection has failed" }),
+      onDialFailed: () =>
         this.#outside.logger.warn(
           "cannot open a bulk connection: large values may delay other clients",
           { node: hostPort(address.host, address.port) },
@@ -144,19 +144,19 @@ export class NodeConnection {
   reset(output: StreamOutput): void {
     if (this.#streams.delete(output.stream) && this.#phase === "open") output.abort(TO_NODE.reset);
     else output.clear();
-    this.#bulk?.forget(output.stream);
+    this.#bulk?.removeStream(output.stream);
   }
 
   /** Asks for a report, unless a probe is already pending. */
   probe(withMembers: boolean = false, payload?: Buffer): void {
     if (this.#probeSentMs !== undefined) return;
     this.#probeSentMs = this.#outside.clock.monotonicMs();
-    this.#output.control({ type: TO_NODE.probe, flags: Number(withMembers), payload });
+    this.#output.writeControl({ type: TO_NODE.probe, flags: Number(withMembers), payload });
   }
 
   /** Sets the output window: the unacknowledged bytes that the node may send on each stream. */
   setWindow(bytes: number): void {
-    this.#output.control({ type: TO_NODE.window, numbers: [bytes] });
+    this.#output.writeControl({ type: TO_NODE.window, numbers: [bytes] });
   }
 
   tick(intervalMs: number): void {
@@ -175,8 +175,8 @@ export class NodeConnection {
     this.#output.flush();
     this.#socket.destroy();
     this.#bulk?.close();
-    this.#events.closed(this, failure);
-    for (const reader of this.#streams.values()) reader.lost();
+    this.#events.onClosed(this, failure);
+    for (const reader of this.#streams.values()) reader.onConnectionLost();
     assert(this.#streams.size === 0, "no stream outlives its connection");
   }
 
@@ -195,14 +195,14 @@ export class NodeConnection {
   #endSilence(): void {
     const { silentMs } = this;
     this.quietMs = this.silentMs = 0;
-    if (silentMs > 0) this.#events.heard(this, silentMs);
+    if (silentMs > 0) this.#events.onSilenceEnded(this, silentMs);
   }
 
   #handle(frame: FrameInput): void {
     const { type, stream } = frame;
     // A `busy` frame is a keepalive. Flags of 1 mean that the node cannot repeat it.
     this.#allowedQuietMs = type === TO_PROXY.busy && frame.flags === 1 ? BUSY_MS : 0;
-    this.reader = type === TO_PROXY.busy ? frame.number(0) : 0;
+    this.blockingStream = type === TO_PROXY.busy ? frame.number(0) : 0;
     this.stalledMs = type === TO_PROXY.busy ? frame.number(1) : 0;
     if (type === TO_PROXY.report) this.#handleReport(frame);
     const reader = this.#streams.get(stream);
@@ -214,14 +214,14 @@ export class NodeConnection {
   #handleReport(frame: FrameInput): void {
     const { payload, flags } = frame;
     if (payload.length > 0) this.report = reportOf(payload);
-    if (this.report === undefined) return this.close(NO_NODE);
+    if (this.report === undefined) return this.close(NOT_A_NODE);
     // Each node from 0.9.0 on reports this field.
     if (this.report.idleTimeoutMs === undefined) return this.close(TOO_OLD);
     this.logTimeMs = frame.number(0);
     const answersProbe = flags === 1;
     const askedMs = answersProbe ? this.#probeSentMs : undefined;
     if (answersProbe) this.#probeSentMs = undefined;
-    this.#events.reported(this, askedMs);
+    this.#events.onReport(this, askedMs);
   }
 }
 

@@ -10,10 +10,10 @@ export interface Failure {
   readonly isLasting?: boolean;
 }
 
-export const NOT_YET: Failure = { reason: "it has not answered yet" };
+export const NOT_ANSWERED_YET: Failure = { reason: "it has not answered yet" };
 export const SILENT: Failure = { reason: "it is silent" };
 export const UNANSWERED: Failure = { reason: "it closes connections without an answer" };
-export const NO_NODE: Failure = { reason: "it is not the RESP port of a node", isLasting: true };
+export const NOT_A_NODE: Failure = { reason: "it is not the RESP port of a node", isLasting: true };
 export const NEEDS_TLS: Failure = {
   reason: "it speaks TLS: the proxy needs --tls",
   isLasting: true,
@@ -34,7 +34,7 @@ const TLS_ALERT = 0x15;
 /** The failure of a connection that begins with these bytes instead of a report. */
 export function failureOfReply(reply: Buffer): Failure {
   const [line] = reply.toString("latin1", 0, 200).split("\r");
-  if (!line.startsWith("-")) return reply[0] === TLS_ALERT ? NEEDS_TLS : NO_NODE;
+  if (!line.startsWith("-")) return reply[0] === TLS_ALERT ? NEEDS_TLS : NOT_A_NODE;
   if (/^-(ERR unknown command|NOAUTH)/.test(line)) return TOO_OLD;
   return line === `-${MAXCLIENTS_REACHED}` ? FULL : { reason: line.slice(1) };
 }

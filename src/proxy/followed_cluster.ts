@@ -1,7 +1,7 @@
 import { isRelated } from "../base/cluster_id.ts";
 import type { Logger } from "../base/log.ts";
 import type { Report } from "../listeners/proxied/wire.ts";
-import { NOT_YET } from "./failures.ts";
+import { NOT_ANSWERED_YET } from "./failures.ts";
 import type { Node } from "./node.ts";
 
 /**
@@ -58,7 +58,8 @@ export class FollowedCluster {
     if (this.id === "") {
       if (voters > 1) return true;
       return !nodes.some(({ report, failure }) =>
-        (report?.voters ?? 0) > 1 || (failure === NOT_YET && this.#unservedMs < STARTUP_WAIT_MS)
+        (report?.voters ?? 0) > 1 ||
+        (failure === NOT_ANSWERED_YET && this.#unservedMs < STARTUP_WAIT_MS)
       );
     }
     if (this.#formerIds.has(clusterId)) return false;

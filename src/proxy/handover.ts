@@ -42,7 +42,7 @@ export class Handover implements LinkEvents {
   readonly #former: Link;
   readonly #input: StreamBuffer;
   readonly #answered: number;
-  readonly #bufferedMarks: Parameters<LinkEvents["marked"]>[] = [];
+  readonly #bufferedMarks: Parameters<LinkEvents["onMark"]>[] = [];
 
   /** The client's requests after `answered` wait until the handover ends. */
   constructor(former: Link, next: Link, input: StreamBuffer, answered: number) {
@@ -51,7 +51,7 @@ export class Handover implements LinkEvents {
     this.#input = input;
     this.#answered = answered;
     next.events = this;
-    this.received();
+    this.proceed();
   }
 
   get hasFailed(): boolean {
@@ -61,30 +61,30 @@ export class Handover implements LinkEvents {
   /** Call it when the former attempt has ended. Passes the next attempt's output to `events`. */
   complete(events: LinkEvents): void {
     this.next.events = events;
-    for (const [mark, output, change] of this.#bufferedMarks) events.marked(mark, output, change);
+    for (const [mark, output, change] of this.#bufferedMarks) events.onMark(mark, output, change);
   }
 
-  marked(mark: Mark, output: readonly Buffer[], change: StateChange | undefined): void {
+  onMark(mark: Mark, output: readonly Buffer[], change: StateChange | undefined): void {
     this.#bufferedMarks.push([mark, output.map(detached), change]);
   }
 
-  received(): void {
+  proceed(): void {
     const former = this.#former;
-    this.next.feed(this.#input, this.#answered, this.next.confirmed);
+    this.next.sendInput(this.#input, this.#answered, this.next.confirmed);
     // Require complete delivery only from a node in a planned stop. Only such a node is sure to
     // have a leader, and can catch up with the log.
     if (this.next.isSubscribed && !former.hasSentEnd) former.finish(former.owesHandover);
   }
 
-  closed(): void {
+  closeClient(): void {
     this.next.close();
   }
 
-  left(): void {
+  onLeaveRecorded(): void {
     this.next.close();
   }
 
-  lost(): void {
+  onAttemptEnded(): void {
     this.next.close();
   }
 }

@@ -9,7 +9,7 @@ const NAMES_MAX = 1000;
  * The state of a client's connection, such as its login and subscriptions. The nodes describe the
  * state as requests, which the proxy replays when the client moves to another node.
  */
-export class KeptState {
+export class ConnectionState {
   /** The ID of the proxy session; "" until a node has reported one. */
   id: Bytes = "";
   /** The command that resumes the client's last blocked request on another node. */

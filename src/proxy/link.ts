@@ -1,6 +1,6 @@
 import type { Buffer } from "node:buffer";
 import { assert } from "../base/assert.ts";
-import { type FrameInput, NOTHING } from "../listeners/proxied/frames.ts";
+import { EMPTY_BUFFER, type FrameInput } from "../listeners/proxied/frames.ts";
 import type { StreamOutput } from "../listeners/proxied/output.ts";
 import {
   FLAG,
@@ -37,14 +37,14 @@ export type Ending = "reset" | "refused" | "full" | "failed";
 
 export interface LinkEvents {
   /** The output is complete up to a mark. Its buffers may share memory with other clients' data. */
-  marked(mark: Mark, output: readonly Buffer[], change: StateChange | undefined): void;
+  onMark(mark: Mark, output: readonly Buffer[], change: StateChange | undefined): void;
   /** Called after each frame, to do the work that has become possible. */
-  received(): void;
+  proceed(): void;
   /** The node closes the client's connection. */
-  closed(): void;
+  closeClient(): void;
   /** The log has recorded that the client has left. */
-  left(): void;
-  lost(ending: Ending): void;
+  onLeaveRecorded(): void;
+  onAttemptEnded(ending: Ending): void;
 }
 
 interface AwaitedMark {
@@ -118,7 +118,7 @@ export class Link implements StreamReader {
     this.sent = this.#answered = hello.start;
     this.window = hello.start + WINDOW_BYTES;
     this.confirmed = hello.confirmed;
-    this.#unsentState = state.length > 0 ? state : NOTHING;
+    this.#unsentState = state.length > 0 ? state : EMPTY_BUFFER;
     this.#stream = this.connection.open(this);
     this.#stream.send(TO_NODE.hello, /* flags */ 0, [], payload);
     if (hello.attempt > 0) node.countMove();
@@ -126,7 +126,7 @@ export class Link implements StreamReader {
 
   /** Whether the node is busy with a read from this client. */
   get stallsNode(): boolean {
-    return this.connection.reader === this.#stream.stream;
+    return this.connection.blockingStream === this.#stream.stream;
   }
 
   /** The size of the output that waits for its mark. */
@@ -135,7 +135,7 @@ export class Link implements StreamReader {
   }
 
   /** Whether the client has a part of a reply, which no other node can complete. */
-  get isAmidReply(): boolean {
+  get hasPartialReply(): boolean {
     return this.#output.start > this.#markedOutput;
   }
 
@@ -146,12 +146,12 @@ export class Link implements StreamReader {
   }
 
   /** Sends the state, and then the input up to an offset, as far as the window allows. */
-  feed(input: StreamBuffer, end: number, confirmed: number): void {
+  sendInput(input: StreamBuffer, end: number, confirmed: number): void {
     if (this.#unsentState.length > 0 && this.window > this.sent) {
       const part = this.#unsentState.subarray(0, this.window - this.sent);
       this.#unsentState = part.length < this.#unsentState.length
         ? this.#unsentState.subarray(part.length)
-        : NOTHING;
+        : EMPTY_BUFFER;
       this.send(TO_NODE.data, confirmed, part);
     }
     end = Math.min(end, this.window);
@@ -170,7 +170,12 @@ export class Link implements StreamReader {
   }
 
   /** Sends a frame. `more`: the numbers that this frame type has in addition to those of `data`. */
-  send(type: number, confirmed: number, input: Buffer = NOTHING, more?: readonly number[]): void {
+  send(
+    type: number,
+    confirmed: number,
+    input: Buffer = EMPTY_BUFFER,
+    more?: readonly number[],
+  ): void {
     assert(confirmed >= this.confirmed, "a confirmation is not taken back");
     if (this.events === undefined) return;
     this.confirmed = confirmed;
@@ -190,16 +195,16 @@ export class Link implements StreamReader {
   /** Asks the node to end a subscriber's attempt after the messages so far. */
   finish(isComplete: boolean): void {
     this.hasSentEnd = true;
-    this.send(TO_NODE.finish, this.confirmed, NOTHING, [isComplete ? 0 : 1]);
+    this.send(TO_NODE.finish, this.confirmed, EMPTY_BUFFER, [isComplete ? 0 : 1]);
   }
 
   /** Tells the node up to which place in the log the former attempt has delivered messages. */
   takeOver({ position, ordinal }: LogPlace): void {
-    this.send(TO_NODE.takeOver, this.confirmed, NOTHING, [position, ordinal]);
+    this.send(TO_NODE.takeOver, this.confirmed, EMPTY_BUFFER, [position, ordinal]);
   }
 
   /** Acknowledges the received output, and lets the node send `moreBytes` beyond its window. */
-  take(windowBytes: number, moreBytes: number): void {
+  grantCredit(windowBytes: number, moreBytes: number): void {
     this.#creditedBytes = Math.max(this.#creditedBytes, this.#receivedBytes + moreBytes);
     if (this.#creditedBytes - this.#reportedCreditBytes >= windowBytes / 4) {
       this.send(TO_NODE.data, this.confirmed);
@@ -217,8 +222,8 @@ export class Link implements StreamReader {
     this.connection.reset(this.#stream);
   }
 
-  lost(): void {
-    this.events?.lost("failed");
+  onConnectionLost(): void {
+    this.events?.onAttemptEnded("failed");
   }
 
   receive(frame: FrameInput): void {
@@ -226,13 +231,14 @@ export class Link implements StreamReader {
     this.#receivedBytes += FRAME_BYTES + payload.length;
     if (type === TO_PROXY.data) this.#addOutput(frame.mark, payload, undefined);
     else if (type === TO_PROXY.state) {
-      this.#addOutput(frame.mark, NOTHING, JSON.parse(payload.toString()));
-    } else if (type === TO_PROXY.close) this.events?.closed();
-    else if (type === TO_PROXY.left) this.events?.left();
-    else if (type === TO_PROXY.reset) this.events?.lost("reset");
-    else if (type === TO_PROXY.refused) this.events?.lost(frame.flags === 1 ? "full" : "refused");
-    else if (type === TO_PROXY.subscribed) this.isSubscribed = true;
-    this.events?.received();
+      this.#addOutput(frame.mark, EMPTY_BUFFER, JSON.parse(payload.toString()));
+    } else if (type === TO_PROXY.close) this.events?.closeClient();
+    else if (type === TO_PROXY.left) this.events?.onLeaveRecorded();
+    else if (type === TO_PROXY.reset) this.events?.onAttemptEnded("reset");
+    else if (type === TO_PROXY.refused) {
+      this.events?.onAttemptEnded(frame.flags === 1 ? "full" : "refused");
+    } else if (type === TO_PROXY.subscribed) this.isSubscribed = true;
+    this.events?.proceed();
   }
 
   /** Updates this link's part of the connection's `unansweredBytes`. */
@@ -265,6 +271,6 @@ export class Link implements StreamReader {
   #completeMark(mark: Mark, change: StateChange | undefined): void {
     assert(mark.output >= this.#markedOutput, "marks come in the order of the output");
     this.#markedOutput = mark.output;
-    this.events?.marked(mark, this.#output.take(mark.output), change);
+    this.events?.onMark(mark, this.#output.take(mark.output), change);
   }
 }

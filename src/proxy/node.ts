@@ -4,7 +4,14 @@ import type { Report } from "../listeners/proxied/wire.ts";
 import { hostPort } from "../runtime/addresses.ts";
 import type { HostPort } from "../transport/address.ts";
 import { type ConnectionEvents, NodeConnection } from "./connection.ts";
-import { type Failure, NEEDS_TLS, NOT_ACCEPTED, NOT_YET, SILENT, UNANSWERED } from "./failures.ts";
+import {
+  type Failure,
+  NEEDS_TLS,
+  NOT_ACCEPTED,
+  NOT_ANSWERED_YET,
+  SILENT,
+  UNANSWERED,
+} from "./failures.ts";
 import type { ProxyOutside } from "./outside.ts";
 
 /** The interval of the probes while no request waits. */
@@ -65,7 +72,7 @@ export interface NodeOptions {
   readonly windowBytes: () => number;
   /**
    * Called on each status report or failure. `resumes`: the previous log time was too old
-   * (`isCurrent`), so input may have waited for this report.
+   * (`hasRecentLogTime`), so input may have waited for this report.
    */
   readonly onChange: (node: Node, resumes: boolean) => void;
 }
@@ -77,13 +84,13 @@ export class Node implements ConnectionEvents {
   /** Undefined until the node has answered on the connection. */
   connection: NodeConnection | undefined;
   /** Why the last connection attempt failed, or why the connection in use ended. */
-  failure: Failure | undefined = NOT_YET;
+  failure: Failure | undefined = NOT_ANSWERED_YET;
   /** A value of `RANK`, set by `Nodes`. */
   rank: number = RANK.unused;
   /** When `rank` last changed. */
-  rankMs = 0;
+  rankChangedMs = 0;
   /** When the last report arrived. */
-  reportMs = 0;
+  lastReportMs = 0;
   /** Whether a request has waited for this node since the last tick. */
   isAwaited = false;
   readonly #options: NodeOptions;
@@ -123,7 +130,7 @@ export class Node implements ConnectionEvents {
   }
 
   /** The silence timeout: how long the node may be silent before it counts as failed. */
-  get patienceMs(): number {
+  get silenceTimeoutMs(): number {
     const electionMs = 1.5 * (this.report?.electionTimeoutMs ?? 0);
     return Math.min(
       Math.max(
@@ -140,11 +147,11 @@ export class Node implements ConnectionEvents {
     const { connection } = this;
     if (connection === undefined) return false;
     return connection.silentMs >=
-      Math.max(this.patienceMs, connection.mayBeCongested ? CONGESTED_MS : 0);
+      Math.max(this.silenceTimeoutMs, connection.mayBeCongested ? CONGESTED_MS : 0);
   }
 
   /** Whether the last log time from this node is recent. False after the proxy was suspended. */
-  isCurrent(nowMs: number): boolean {
+  hasRecentLogTime(nowMs: number): boolean {
     return nowMs - this.#answeredProbeMs < LOG_TIME_AGE_MS_MAX;
   }
 
@@ -165,7 +172,7 @@ export class Node implements ConnectionEvents {
     this.#longestDelayMs *= 1 - intervalMs / DELAY_DECAY_MS;
     if (this.#sinceDialMs >= DIAL_MS) this.#trialConnection?.close(SILENT);
     if (connection === undefined) {
-      return this.verify(isNeeded && !this.failure?.isLasting ? 0 : REDIAL_MS);
+      return this.tryNewConnection(isNeeded && !this.failure?.isLasting ? 0 : REDIAL_MS);
     }
     this.#sinceProbeMs += intervalMs;
     if (this.#sinceProbeMs >= PROBE_MS) {
@@ -178,12 +185,12 @@ export class Node implements ConnectionEvents {
     }
     connection.tick(intervalMs);
     // A firewall may have dropped this connection alone, and TCP may retry only much later.
-    if (this.isSilent) this.verify(REDIAL_MS);
-    else this.verify(this.failure ? DIAL_MS : VERIFY_MS);
+    if (this.isSilent) this.tryNewConnection(REDIAL_MS);
+    else this.tryNewConnection(this.failure ? DIAL_MS : VERIFY_MS);
   }
 
   /** Tries a new connection, unless one was tried within `ageMs`. */
-  verify(ageMs: number): void {
+  tryNewConnection(ageMs: number): void {
     if (this.#trialConnection !== undefined || this.#sinceDialMs < ageMs) return;
     const { outside } = this.#options;
     this.#sinceDialMs = 0;
@@ -201,7 +208,7 @@ export class Node implements ConnectionEvents {
     }
   }
 
-  reported(connection: NodeConnection, askedMs: number | undefined): void {
+  onReport(connection: NodeConnection, askedMs: number | undefined): void {
     const { outside: { clock }, windowBytes, onChange } = this.#options;
     const nowMs = clock.monotonicMs();
     const former = this.connection;
@@ -212,8 +219,8 @@ export class Node implements ConnectionEvents {
       this.connection = connection;
       connection.setWindow(windowBytes());
     }
-    const resumes = !this.isCurrent(nowMs);
-    this.reportMs = nowMs;
+    const resumes = !this.hasRecentLogTime(nowMs);
+    this.lastReportMs = nowMs;
     if (askedMs !== undefined) {
       this.#answeredProbeMs = askedMs;
       if (this.#roundTripsMs.push(nowMs - askedMs) > ROUND_TRIPS.kept) this.#roundTripsMs.shift();
@@ -225,13 +232,13 @@ export class Node implements ConnectionEvents {
     if (former !== connection) former?.close(SILENT);
   }
 
-  heard(_connection: NodeConnection, silentMs: number): void {
-    const { patienceMs } = this;
-    this.#longestDelayMs = Math.max(this.#longestDelayMs, Math.min(silentMs, patienceMs));
+  onSilenceEnded(_connection: NodeConnection, silentMs: number): void {
+    const { silenceTimeoutMs } = this;
+    this.#longestDelayMs = Math.max(this.#longestDelayMs, Math.min(silentMs, silenceTimeoutMs));
     if (this.rank === RANK.unused) this.#options.onChange(this, /* resumes */ false);
   }
 
-  closed(connection: NodeConnection, failure: Failure): void {
+  onClosed(connection: NodeConnection, failure: Failure): void {
     if (connection === this.connection) this.connection = undefined;
     else if (connection === this.#trialConnection) this.#trialConnection = undefined;
     else return;

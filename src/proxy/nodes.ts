@@ -2,7 +2,7 @@ import { maxOf } from "../base/arrays.ts";
 import { PROXY_MOVE_MS, SLOW_NODE_MS, STALL_MS } from "../constants.ts";
 import { hostPort } from "../runtime/addresses.ts";
 import type { HostPort } from "../transport/address.ts";
-import { FULL, NOT_YET, SILENT } from "./failures.ts";
+import { FULL, NOT_ANSWERED_YET, SILENT } from "./failures.ts";
 import { FollowedCluster } from "./followed_cluster.ts";
 import { Node, type NodeOptions, RANK } from "./node.ts";
 
@@ -50,7 +50,7 @@ export class Nodes {
   /** Whether clients have waited for any node since the last tick. */
   isNeeded = false;
   /** Whether waiting is pointless, because the nodes fail in a way that needs an operator. */
-  isHopeless = false;
+  needsOperator = false;
   /** The `timeout` parameter of the best node. It keeps its last value while there is no node. */
   idleTimeoutMs = 0;
   all: readonly Node[] = [];
@@ -117,8 +117,8 @@ export class Nodes {
     if (node.serves) return false;
     if (best === undefined) return node.report?.standing === "unsupported";
     if (node.rank === RANK.unused) return best.serves || this.#options.usesIsolated;
-    const settledMs = SETTLED_MS * node.patienceMs / PROXY_MOVE_MS;
-    return best.serves && nowMs - Math.max(best.rankMs, node.rankMs) >= settledMs;
+    const settledMs = SETTLED_MS * node.silenceTimeoutMs / PROXY_MOVE_MS;
+    return best.serves && nowMs - Math.max(best.rankChangedMs, node.rankChangedMs) >= settledMs;
   }
 
   /** Whether a node is stalled, and its clients would be served sooner by the leader. */
@@ -194,13 +194,13 @@ export class Nodes {
       const rank = this.#rankOf(node, term);
       if (rank === node.rank) continue;
       node.rank = rank;
-      node.rankMs = nowMs;
+      node.rankChangedMs = nowMs;
       hasChanged = true;
     }
     // Probe all nodes, because their last reports may predate the cause of the change.
     if (hasChanged) { for (const { connection } of all) connection?.probe(); }
     const best = this.best = this.#chooseBest();
-    this.isHopeless = best === undefined && this.#needsOperator;
+    this.needsOperator = best === undefined && this.#needsOperator;
     if (best !== undefined) this.idleTimeoutMs = best.report!.idleTimeoutMs ?? 0;
     this.#reviewHold(previousBest, nowMs);
     if (best !== previousBest && best !== undefined) {
@@ -230,7 +230,11 @@ export class Nodes {
     if (previousBest === undefined && this.#wasStopping) {
       this.#hold = { untilMs: nowMs + SUBSCRIBERS_FIRST_MS, isElection: false, moves: 0 };
     } else if (hasLostLeader && !this.#options.usesIsolated) {
-      this.#hold = { untilMs: nowMs + 2 * best.patienceMs, isElection: true, moves: EARLY_MOVES };
+      this.#hold = {
+        untilMs: nowMs + 2 * best.silenceTimeoutMs,
+        isElection: true,
+        moves: EARLY_MOVES,
+      };
     }
     this.#wasStopping = best.rank < RANK.serves;
     const { untilMs = 0, isElection } = this.#hold ?? {};
@@ -257,7 +261,7 @@ export class Nodes {
     const lasting = all.filter(({ connection, failure }) => !connection && failure?.isLasting);
     if (lasting.length === 0) return false;
     return lasting.length > all.length / 2 && (lasting.length === all.length || !this.#hasServed) &&
-      !all.some(({ failure }) => failure === NOT_YET);
+      !all.some(({ failure }) => failure === NOT_ANSWERED_YET);
   }
 
   /** `term`: the latest term in which any node serves. */
@@ -285,7 +289,7 @@ export class Nodes {
       if (node.rank === RANK.unused) continue;
       // The failure that cut off the current node may have cut off the proxy too. So switch only to
       // a node that has reported since.
-      if (current?.rank === RANK.waits && node.reportMs <= current.rankMs) continue;
+      if (current?.rank === RANK.waits && node.lastReportMs <= current.rankChangedMs) continue;
       const advantage = best &&
         (scoreOf(node) - scoreOf(best) || this.#costOf(best) - this.#costOf(node));
       if (advantage === undefined || advantage > 0) best = node;

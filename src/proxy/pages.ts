@@ -45,7 +45,7 @@ function responseOf(page: string, sources: PageSources): Bytes {
   if (page === "metrics") {
     return httpResponse("200 OK", "text/plain; version=0.0.4", metricsOf(sources));
   }
-  if (page === "health") { for (const node of nodes.all) node.verify(VERIFIED_MS); }
+  if (page === "health") { for (const node of nodes.all) node.tryNewConnection(VERIFIED_MS); }
   const isStopping = page === "ready" && sources.isDraining;
   if (isStopping || !sources.isReady) {
     const reason = isStopping ? "the proxy stops" : `no node serves (${nodes.reasons})`;

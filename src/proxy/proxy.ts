@@ -2,7 +2,7 @@ import type { Timer } from "../base/clock.ts";
 import { Buffers } from "./buffers.ts";
 import { Handovers } from "./handover.ts";
 import { ownResponse, type PageSources, problemsOf, ProxyCounts } from "./pages.ts";
-import { type AboutClient, Relay, type RelayOptions } from "./relay.ts";
+import { type ClientInfo, Relay, type RelayOptions } from "./relay.ts";
 import { Nodes, type Route } from "./nodes.ts";
 import type { ProxyOutside } from "./outside.ts";
 import type { StreamSocket } from "../sockets/types.ts";
@@ -64,8 +64,8 @@ export class ProxyCore implements PageSources {
         return response;
       },
       buffers,
-      tooLarge: drop,
-      ended: (relay) => this.#relays.delete(relay),
+      onTooLarge: drop,
+      onEnded: (relay) => this.#relays.delete(relay),
     };
     this.#timer = outside.clock.after(0, () => this.#tick());
   }
@@ -95,7 +95,7 @@ export class ProxyCore implements PageSources {
     return this.#options.buffers.heldBytes;
   }
 
-  accept(client: StreamSocket, clientInfo: AboutClient): void {
+  accept(client: StreamSocket, clientInfo: ClientInfo): void {
     this.counts.connections++;
     this.#relays.add(new Relay(client, clientInfo, this.#options));
   }

@@ -13,7 +13,7 @@ const WAITING_COMMANDS =
   /^(b[lr]pop|brpoplpush|blmove|b[lz]mpop|bzpopm(in|ax)|[ps]?(un)?subscribe)$/i;
 
 /** What the relay knows about the requests that it refuses. */
-export interface Circumstances {
+export interface RefusalContext {
   /** The number of input bytes that a node may have received. */
   readonly sentBytes: number;
   /** Why no node serves, for the text of the error. */
@@ -45,7 +45,7 @@ function errorOf(wasSent: boolean, reasons: string): Bytes {
 /** The errors for the complete requests in `input`. */
 export function refuseResp(
   input: Buffer,
-  { sentBytes, reasons, mayWait, flags, isFirstOnly }: Circumstances,
+  { sentBytes, reasons, mayWait, flags, isFirstOnly }: RefusalContext,
 ): Refusals {
   const decoder = new RequestDecoder();
   let text = "";
@@ -107,7 +107,7 @@ export function timeoutMsOf(input: Buffer): number {
 }
 
 /** As `refuseResp`, for the first request of an HTTP client. */
-export function refuseHttp(input: Buffer, { sentBytes, reasons }: Circumstances): Refusals {
+export function refuseHttp(input: Buffer, { sentBytes, reasons }: RefusalContext): Refusals {
   const text = errorResponse("http", errorOf(sentBytes > 0, reasons));
   return { text, count: 1, bytes: input.length, next: "close" };
 }

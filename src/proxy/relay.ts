@@ -31,11 +31,11 @@ import {
 import { MAXCLIENTS_REACHED } from "../resp/errors.ts";
 import { laterOf, LOG_START } from "../base/log_place.ts";
 import type { StreamSocket } from "../sockets/types.ts";
-import type { Buffers, Holder } from "./buffers.ts";
+import type { Buffers, MemoryHolder } from "./buffers.ts";
 import { StreamBuffer } from "./stream_buffer.ts";
 import { Client } from "./client.ts";
 import { Handover, type Handovers } from "./handover.ts";
-import { KeptState } from "./kept_state.ts";
+import { ConnectionState } from "./kept_state.ts";
 import { type Ending, Link, type LinkEvents } from "./link.ts";
 import { type Node, PATIENCE_MS_MAX, RANK } from "./node.ts";
 import type { Nodes } from "./nodes.ts";
@@ -88,7 +88,7 @@ const STALE_READS_MS = 2000;
 const UNTRACKED_MS = 2000;
 const INVALIDATE_ALL = ">2\r\n$10\r\ninvalidate\r\n_\r\n";
 
-export type AboutClient = Pick<Hello, "protocol" | "client" | "port">;
+export type ClientInfo = Pick<Hello, "protocol" | "client" | "port">;
 
 /** What all relays of a proxy share. */
 export interface RelayOptions {
@@ -106,8 +106,8 @@ export interface RelayOptions {
   /** The response if the start of an HTTP request is for the proxy itself. */
   ownResponse(request: Buffer): Bytes | undefined;
   /** The client's input alone exceeds the proxy's memory. */
-  tooLarge(relay: Relay): void;
-  ended(relay: Relay): void;
+  onTooLarge(relay: Relay): void;
+  onEnded(relay: Relay): void;
 }
 
 /**
@@ -115,15 +115,15 @@ export interface RelayOptions {
  * answered, and resends them to another node after a failure. It parses requests only to refuse
  * them.
  */
-export class Relay implements LinkEvents, Holder {
+export class Relay implements LinkEvents, MemoryHolder {
   /** The memory of this client's buffers. */
   heldBytes = 0;
   readonly #options: RelayOptions;
   readonly #client: Client;
-  readonly #clientInfo: AboutClient;
+  readonly #clientInfo: ClientInfo;
   readonly #name: string;
   readonly #input = new StreamBuffer();
-  readonly #state = new KeptState();
+  readonly #state = new ConnectionState();
   #link: Link | undefined;
   #handover: Handover | undefined;
   #attempts = 0;
@@ -184,14 +184,14 @@ export class Relay implements LinkEvents, Holder {
   /** The input up to `end` has timed out, and only its stale reads may still be served. */
   #timedOutInput: { readonly end: number; leftMs: number } | undefined;
 
-  constructor(socket: StreamSocket, clientInfo: AboutClient, options: RelayOptions) {
+  constructor(socket: StreamSocket, clientInfo: ClientInfo, options: RelayOptions) {
     this.#options = options;
     this.#client = new Client(socket);
     this.#clientInfo = clientInfo;
     this.#name = options.outside.randomName();
     socket.on("data", (chunk: Buffer) => this.#receive(chunk));
     socket.on("drain", () => {
-      this.#client.drained();
+      this.#client.writeQueued();
       this.throttle();
     });
     socket.on("end", () => this.#clientEnded());
@@ -229,7 +229,7 @@ export class Relay implements LinkEvents, Holder {
     this.#allAnsweredMs = isWaiting ? 0 : this.#allAnsweredMs + intervalMs;
     this.#mayReconnect = true;
     // A node closes the idle clients that have an attempt there. The proxy closes the others.
-    if (this.#link === undefined && this.#idleShare > 1) return this.closed();
+    if (this.#link === undefined && this.#idleShare > 1) return this.closeClient();
     // Most clients are idle and have no special state. Skip the rest for them.
     const isAtRest = !isWaiting && this.heldBytes === 0 &&
       (this.#flags & ~(FLAG.waits | FLAG.stale)) === 0;
@@ -242,7 +242,7 @@ export class Relay implements LinkEvents, Holder {
     if (isServed) this.#timedOutInput = undefined;
     if (this.#stalledMs > 0 && !isServed) {
       nodes.isNeeded = true;
-      const isDue = this.#stalledMs >= requestTimeoutMs || nodes.isHopeless ||
+      const isDue = this.#stalledMs >= requestTimeoutMs || nodes.needsOperator ||
         (this.#hasTimedOut && (this.#timedOutInput!.leftMs -= intervalMs) <= 0);
       if ((isDue || this.#stalledMs % OUTAGE_MS === 0) && this.#isOverdue(nowMs)) this.drop();
       else if (isDue) this.#refuse();
@@ -254,7 +254,7 @@ export class Relay implements LinkEvents, Holder {
     link.failingMs = mustLeave ? link.failingMs + intervalMs : 0;
     if (link.failingMs > 0 && link.failingMs > this.#patienceWith(link, nowMs)) {
       this.#patienceMs = Math.min(3 * this.#patienceMs + PATIENCE_MS, PATIENCE_MS_MAX);
-      return this.lost("failed");
+      return this.onAttemptEnded("failed");
     }
     if (!isWaiting) return;
     link.node.isAwaited ||= !(this.#flags & FLAG.blocked);
@@ -287,7 +287,7 @@ export class Relay implements LinkEvents, Holder {
   review(): void {
     const isForeign = this.#clusterId !== "" && this.#clusterId !== this.#options.nodes.clusterId;
     if (isForeign) this.#leaveCluster();
-    this.received();
+    this.proceed();
   }
 
   /** Closes the client once its requests are answered. A blocked command is cancelled. */
@@ -298,14 +298,14 @@ export class Relay implements LinkEvents, Holder {
 
   /** Closes the client and drops its buffers. A client that is still reading gets `error` first. */
   drop(error?: Bytes): void {
-    const isReading = error !== undefined && !this.#client.isBehind && !this.#link?.isAmidReply;
+    const isReading = error !== undefined && !this.#client.isBehind && !this.#link?.hasPartialReply;
     if (isReading) this.#client.write(toBuffer(errorResponse(this.#clientInfo.protocol, error)));
     this.#closeAttempts();
-    this.closed();
+    this.closeClient();
     if (!isReading) this.#client.socket.destroy();
   }
 
-  marked(mark: Mark, output: readonly Buffer[], change: StateChange | undefined): void {
+  onMark(mark: Mark, output: readonly Buffer[], change: StateChange | undefined): void {
     if (this.#isClosed) return;
     assert(
       mark.answered <= Math.max(this.#sent, this.#answered),
@@ -332,9 +332,9 @@ export class Relay implements LinkEvents, Holder {
     for (const bytes of output) this.#client.write(bytes);
   }
 
-  received(): void {
+  proceed(): void {
     if (this.#flags & FLAG.needsMajority && this.#hasTimedOut) this.#refuse();
-    if (this.#client.lostBytes > LOST_BYTES_MAX) this.closed();
+    if (this.#client.lostBytes > LOST_BYTES_MAX) this.closeClient();
     if (this.#link !== undefined) this.#followRoute(this.#link);
     this.#pump();
     const link = this.#link;
@@ -344,7 +344,7 @@ export class Relay implements LinkEvents, Holder {
     this.throttle();
   }
 
-  closed(): void {
+  closeClient(): void {
     if (this.#isClosed) return;
     this.#phase = "leaving";
     this.#stalledMs = 0;
@@ -358,17 +358,17 @@ export class Relay implements LinkEvents, Holder {
     this.throttle();
     if (this.#link !== undefined) this.#link.send(TO_NODE.leave, this.#confirmed);
     else if (this.#mustRecordLeave) this.#pump();
-    else this.left();
+    else this.onLeaveRecorded();
   }
 
-  left(): void {
+  onLeaveRecorded(): void {
     assert(this.#phase === "leaving", "only a closed client leaves");
     this.#phase = "over";
     this.#closeAttempts();
-    this.#options.ended(this);
+    this.#options.onEnded(this);
   }
 
-  lost(ending: Ending): void {
+  onAttemptEnded(ending: Ending): void {
     const { nodes, counts, closesSubscribers, requestTimeoutMs } = this.#options;
     const link = this.#link;
     assert(link !== undefined, "only the present attempt can be lost");
@@ -383,20 +383,20 @@ export class Relay implements LinkEvents, Holder {
       if (this.#isSubscribed) counts.movedSubscribers++;
     }
     this.#hasFailed = true;
-    if (this.#phase === "leaving" && !this.#mustRecordLeave) return this.left();
+    if (this.#phase === "leaving" && !this.#mustRecordLeave) return this.onLeaveRecorded();
     if (ending === "full" && !nodes.isReady && this.#sent === 0) {
       return this.drop(MAXCLIENTS_REACHED);
     }
-    if (link.isAmidReply) this.closed();
+    if (link.hasPartialReply) this.closeClient();
     else if (this.#stalledMs >= requestTimeoutMs) this.#refuse();
     const mustClose = this.#hasGivenUp || this.#endType === TO_NODE.finish;
-    if (this.#flags & FLAG.pinned || hasGap || mustClose) this.closed();
-    this.received();
+    if (this.#flags & FLAG.pinned || hasGap || mustClose) this.closeClient();
+    this.proceed();
   }
 
   /** Applies backpressure in both directions, according to the receiver's speed and free memory. */
   throttle(): void {
-    const { buffers, tooLarge } = this.#options;
+    const { buffers, onTooLarge } = this.#options;
     const client = this.#client;
     const link = this.#link;
     const isOpen = !this.#isClosed;
@@ -407,14 +407,18 @@ export class Relay implements LinkEvents, Holder {
     // another client, which needs the turn.
     const awaitsNode = link?.isPaused && link.heldBytes === 0 && inputBytes >= buffers.windowBytes;
     if (awaitsNode) buffers.endTurn(this);
-    client.pause(isOpen && (hasTooMuchUnsent || awaitsNode || !buffers.mayGrow(this, inputBytes)));
+    client.setPaused(
+      isOpen && (hasTooMuchUnsent || awaitsNode || !buffers.mayGrow(this, inputBytes)),
+    );
     if (isOpen && link !== undefined) this.#allowOutput(link);
     const previousBytes = this.heldBytes;
     this.heldBytes = isOpen && this.#link === link
       ? inputBytes + (link?.heldBytes ?? 0) + client.unreadBytes
       : 0;
-    if (this.heldBytes !== previousBytes) buffers.grew(this, this.heldBytes - previousBytes);
-    if (this.#input.length > buffers.limitBytes) tooLarge(this);
+    if (this.heldBytes !== previousBytes) {
+      buffers.recordChange(this, this.heldBytes - previousBytes);
+    }
+    if (this.#input.length > buffers.limitBytes) onTooLarge(this);
   }
 
   /**
@@ -428,7 +432,7 @@ export class Relay implements LinkEvents, Holder {
       !this.#options.nodes.isSlow(link.node);
     this.#untrackedMs = isTracked ? 0 : this.#untrackedMs + intervalMs;
     if (wasDue || this.#untrackedMs < UNTRACKED_MS || this.#phase !== "open") return;
-    if (this.#flags & FLAG.pinned || link?.isAmidReply) this.closed();
+    if (this.#flags & FLAG.pinned || link?.hasPartialReply) this.closeClient();
     else this.#client.write(toBuffer(INVALIDATE_ALL));
   }
 
@@ -442,14 +446,14 @@ export class Relay implements LinkEvents, Holder {
         buffers.heldBytes < buffers.limitBytes / 8);
       if (!mayBeStuck) return;
     }
-    if (!link.isAmidReply && !buffers.mayGrow(this, link.heldBytes)) return;
+    if (!link.hasPartialReply && !buffers.mayGrow(this, link.heldBytes)) return;
     const { windowBytes, fullWindowBytes, isFull } = buffers;
     const hasTurn = buffers.hasTurn(this);
-    link.take(windowBytes, hasTurn && !isFull ? fullWindowBytes - windowBytes : 0);
+    link.grantCredit(windowBytes, hasTurn && !isFull ? fullWindowBytes - windowBytes : 0);
     // Only a write reveals whether a client that has closed its side is still reading.
     const mayBeGone = (client.isClosed || this.#hasGivenUp) && link.heldBytes > LOST_BYTES_MAX;
     // Pass the reply on before its mark. With full buffers, it could never be buffered whole.
-    if (link.isAmidReply || mayBeGone || (hasTurn && isFull)) {
+    if (link.hasPartialReply || mayBeGone || (hasTurn && isFull)) {
       for (const bytes of link.takeUnmarked()) client.write(bytes);
     }
   }
@@ -477,7 +481,7 @@ export class Relay implements LinkEvents, Holder {
     const response = this.#localResponse(chunk);
     if (response !== undefined) {
       this.#client.write(toBuffer(response));
-      return this.closed();
+      return this.closeClient();
     }
     const nowMs = this.#options.outside.clock.monotonicMs();
     if (this.isIdle) this.#waitingSinceMs = nowMs;
@@ -504,7 +508,7 @@ export class Relay implements LinkEvents, Holder {
     // writes on its next connection.
     this.#hasGivenUp = this.#quietMs >= GIVEN_UP_MS;
     const isMoving = this.#link === undefined || this.#hasFailed;
-    if (this.isIdle || (this.#hasGivenUp && isMoving)) this.closed();
+    if (this.isIdle || (this.#hasGivenUp && isMoving)) this.closeClient();
     else this.#pump();
   }
 
@@ -514,7 +518,7 @@ export class Relay implements LinkEvents, Holder {
     if (link === undefined || this.#phase === "leaving" || link.hasSentEnd) return;
     if (link.sent < this.#input.end) {
       const { node, connection } = link;
-      if (!node.isCurrent(nowMs ?? this.#options.outside.clock.monotonicMs())) {
+      if (!node.hasRecentLogTime(nowMs ?? this.#options.outside.clock.monotonicMs())) {
         return connection.probe();
       }
       if (this.#sent <= this.#answered) {
@@ -525,7 +529,7 @@ export class Relay implements LinkEvents, Holder {
       const end = isHeld ? Math.max(this.#sent, this.#answered) : this.#input.end;
       const sendableEnd = Math.min(end, link.window);
       if (sendableEnd > this.#answered) this.#sent = Math.max(this.#sent, sendableEnd);
-      link.feed(this.#input, end, this.#confirmed);
+      link.sendInput(this.#input, end, this.#confirmed);
     }
     if (this.#phase === "ended" && link.sent === this.#input.end) {
       link.hasSentEnd = true;
@@ -550,7 +554,7 @@ export class Relay implements LinkEvents, Holder {
     // At most two attempts begin between two ticks.
     this.#mayReconnect = !this.#hasFailed;
     const link = this.#link = this.#openAttempt(best);
-    if (link === undefined) return void this.closed();
+    if (link === undefined) return void this.closeClient();
     link.events = this;
     if (isLeaving) link.send(TO_NODE.leave, this.#confirmed);
     return link;
@@ -603,7 +607,9 @@ export class Relay implements LinkEvents, Holder {
     const isEmpty = this.#input.length === 0;
     // Close a pinned tracking connection, because new connections on another node could not name it
     // in REDIRECT. This applies even if the route soon returns to this node.
-    if (flags & FLAG.caches && flags & FLAG.pinned && isEmpty && nodes.best) return this.closed();
+    if (flags & FLAG.caches && flags & FLAG.pinned && isEmpty && nodes.best) {
+      return this.closeClient();
+    }
     if (!nodes.shouldLeave(link.node)) return;
     if (flags & (FLAG.stays | FLAG.pinned | FLAG.watches | FLAG.blocked)) return;
     if (isEmpty && !(flags & FLAG.unsettled)) return this.#closeAttempts();
@@ -627,7 +633,7 @@ export class Relay implements LinkEvents, Holder {
     const isSettled = link.sent === this.#answered || this.#flags & FLAG.blocked ||
       (this.#flags & FLAG.waits && link.isMarkCurrent);
     if (!isSettled) return link.askForMark(this.#confirmed);
-    if (closesSubscribers) return this.lost("failed");
+    if (closesSubscribers) return this.onAttemptEnded("failed");
     // Subscribers must not queue at a node that may be cut off, because they would miss messages.
     if (link.owesHandover && handovers.isFull) return;
     this.#mayReconnect = false;
@@ -672,7 +678,7 @@ export class Relay implements LinkEvents, Holder {
     const handover = this.#handover;
     if (handover?.hasFailed !== false || !handover.next.isSubscribed) return false;
     const hasAllOutput = ending === "reset" && former.heldBytes === 0;
-    if (former.isAmidReply || (former.owesHandover && !hasAllOutput)) return false;
+    if (former.hasPartialReply || (former.owesHandover && !hasAllOutput)) return false;
     if (!former.owesHandover) {
       // The former node may have been cut off from the publishers.
       this.#options.counts.moves++;
@@ -683,7 +689,7 @@ export class Relay implements LinkEvents, Holder {
     this.#link = handover.next;
     handover.next.takeOver(this.#delivered);
     handover.complete(this);
-    this.received();
+    this.proceed();
     return true;
   }
 
@@ -699,8 +705,8 @@ export class Relay implements LinkEvents, Holder {
     this.#clusterId = this.#state.id = "";
     this.#position = this.#flags = 0;
     this.#delivered = LOG_START;
-    if (this.#phase === "leaving") this.left();
-    else if (hasState) this.closed();
+    if (this.#phase === "leaving") this.onLeaveRecorded();
+    else if (hasState) this.closeClient();
   }
 
   /** Whether the client waits in a blocking command whose long timeout has passed. */
@@ -713,7 +719,7 @@ export class Relay implements LinkEvents, Holder {
   /** Answers the waiting requests with errors, up to the first blocking command or subscription. */
   #refuse(): void {
     const { nodes, counts, closesSubscribers, consistency } = this.#options;
-    if (this.#phase === "leaving") return this.left();
+    if (this.#phase === "leaving") return this.onLeaveRecorded();
     const isInTransaction = this.#input.start < this.#answered;
     const isStale = this.#flags & FLAG.stale || consistency?.startsWith("stale");
     const timedOut = this.#hasTimedOut
@@ -726,14 +732,14 @@ export class Relay implements LinkEvents, Holder {
       {
         sentBytes: this.#sent - this.#answered,
         reasons: nodes.reasons,
-        mayWait: !isInTransaction && !(nodes.isHopeless && this.#sent === 0),
+        mayWait: !isInTransaction && !(nodes.needsOperator && this.#sent === 0),
         flags: this.#flags,
         isFirstOnly,
       },
     );
     // Close without error replies if requests and replies cannot be matched one to one, or if the
     // connection cannot move.
-    const isUnmatchable = this.#flags & (FLAG.silent | FLAG.pinned) || this.#link?.isAmidReply;
+    const isUnmatchable = this.#flags & (FLAG.silent | FLAG.pinned) || this.#link?.hasPartialReply;
     const mustClose = next === "close" || this.#phase === "ended" || isInTransaction ||
       isUnmatchable ||
       (closesSubscribers && this.#isSubscribed);
@@ -751,9 +757,9 @@ export class Relay implements LinkEvents, Holder {
     // the close.
     const isRetried = this.#clientInfo.protocol === "resp" &&
       (next === "close" || isInTransaction) &&
-      nodes.clusterId !== "" && !nodes.isHopeless;
+      nodes.clusterId !== "" && !nodes.needsOperator;
     if (!isUnmatchable && !isRetried) this.#client.write(toBuffer(text));
-    if (mustClose || count === 0) this.closed();
+    if (mustClose || count === 0) this.closeClient();
   }
 
   #closeAttempts(): void {

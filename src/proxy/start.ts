@@ -16,7 +16,7 @@ import { ConnectionLimit } from "../listeners/connection_limit.ts";
 import type { Nodes } from "./nodes.ts";
 import { messageOf } from "../base/errors.ts";
 import { connectTcp } from "../sockets/tcp.ts";
-import { allowSocket, removeUnusedSocket } from "../listeners/unix_socket.ts";
+import { removeUnusedSocket, setSocketMode } from "../listeners/unix_socket.ts";
 import { connectTls } from "../sockets/tls.ts";
 import { RepeatedLines } from "../base/repeated_lines.ts";
 import { ProxyCore, type ProxySettings } from "./proxy.ts";
@@ -91,7 +91,7 @@ export async function startProxy(config: ProxyConfig, logger: Logger): Promise<R
   core.certificates = tls;
   const stopWatching = tls?.watch(
     logger,
-    () => core.nodes.all.forEach((node) => node.verify(/* ageMs */ 0)),
+    () => core.nodes.all.forEach((node) => node.tryNewConnection(/* ageMs */ 0)),
   );
   const { names, stop: stopResolving } = resolveNodes(config.nodes, core.nodes, logger);
   const clientsMax = clientLimit(config.clientsMax, logger);
@@ -141,7 +141,7 @@ export async function startProxy(config: ProxyConfig, logger: Logger): Promise<R
     if (unixSocket !== undefined) {
       await removeUnusedSocket(unixSocket.path);
       await listen("resp", { port: 0, path: unixSocket.path });
-      allowSocket(unixSocket.path, unixSocket.mode);
+      setSocketMode(unixSocket.path, unixSocket.mode);
     }
     return {
       port: port === undefined ? undefined : await listen("resp", { port }),

@@ -5,7 +5,7 @@
 import { becomeFollower } from "./follower.ts";
 import { becomeLeader } from "./leader.ts";
 import { isSoleVoter, isVoter, voteResult } from "./quorum.ts";
-import { judgeMajority, preVoteRefused } from "./recovery.ts";
+import { judgeMajority, onPreVoteRefused } from "./recovery.ts";
 import type { RaftState } from "./state.ts";
 import type { NodeId, VoteResponse } from "./types.ts";
 
@@ -114,13 +114,13 @@ function decideElection(state: RaftState): boolean {
 export function stepVoteResponse(state: RaftState, message: VoteResponse): void {
   if (message.preVote !== (state.role === "pre_candidate")) return;
   if (state.votes.has(message.from)) return;
-  if (message.preVote && !message.granted) preVoteRefused(state, message.from);
+  if (message.preVote && !message.granted) onPreVoteRefused(state, message.from);
   countVote(state, message.from, message.granted, message.mayHaveForgotten === true);
   decideElection(state);
 }
 
 /** Called after each completed persist, which may have made this node's vote for itself durable. */
-export function ownVotePersisted(state: RaftState): void {
+export function countOwnVoteIfDurable(state: RaftState): void {
   const { log } = state;
   if (state.role !== "candidate" || state.votes.has(state.id)) return;
   if (log.durableTerm !== state.term || log.durableVote !== state.id) return;

@@ -96,10 +96,13 @@ function contradictsCommitted({ log }: RaftState, message: AppendRequest): boole
  * response. If the previous response was lost, the leader sends another append. That append does
  * not advance the commit index, and is therefore answered.
  */
-function isCommitNotice({ answered, term, log }: RaftState, message: AppendRequest): boolean {
+function isCommitNotice(
+  { lastResponse, term, log }: RaftState,
+  message: AppendRequest,
+): boolean {
   const { entries, prevIndex, commit, round, memory } = message;
   return entries.length === 0 && memory === undefined && Math.min(commit, prevIndex) > log.commit &&
-    answered.term === term && answered.index === prevIndex && answered.round >= round;
+    lastResponse.term === term && lastResponse.index === prevIndex && lastResponse.round >= round;
 }
 
 /** The receiver's part of AppendEntries (figure 2). */
@@ -134,7 +137,7 @@ export function stepAppend(state: RaftState, message: AppendRequest): void {
   commitOnFollower(state, Math.min(message.commit, lastNew));
   if (isNotice) return;
   respondAppend(state, message, true, lastNew, 0, 0);
-  state.answered = { term: state.term, index: lastNew, round: message.round };
+  state.lastResponse = { term: state.term, index: lastNew, round: message.round };
   // The rest is for commits in memory: adopt the leader's memory commit index, and send a receipt.
   if (memory === undefined) return;
   log.memoryCommit = Math.max(log.memoryCommit, Math.min(memory.commit, lastNew));
@@ -181,7 +184,7 @@ function appendEntries(
     // So this node must recover as after a crash (protocol.md, R4).
     if (hasLossMark(entries[from])) state.recovery = newRecovery(state.options.random);
     log.truncateFrom(first);
-    state.configurationsTruncated(first);
+    state.truncateConfigurations(first);
     state.takeBackAcknowledgements(first);
   }
   let next = 0;
@@ -189,13 +192,13 @@ function appendEntries(
     const entry = entries[at];
     log.append(entry);
     if (entry.kind !== "configuration") continue;
-    state.configurationAppended(entry.index, configurations[next++] as Configuration);
+    state.addConfiguration(entry.index, configurations[next++] as Configuration);
   }
   return true;
 }
 
 function commitOnFollower(state: RaftState, index: number): void {
-  if (state.log.commitTo(Math.min(index, state.log.lastIndex))) state.forgetConfigurations();
+  if (state.log.commitTo(Math.min(index, state.log.lastIndex))) state.dropOldConfigurations();
 }
 
 /**
@@ -227,7 +230,7 @@ export function stepHeartbeat(state: RaftState, message: HeartbeatRequest): void
     term: state.term,
     round: message.round,
   } as const;
-  state.answered.round = message.round;
+  state.lastResponse.round = message.round;
   if (state.log.durableTerm === state.term) state.sendNow(response);
   else state.sendAfterPersist(response);
 }
@@ -260,7 +263,7 @@ function commitOrInstallSnapshot(state: RaftState, { from, snapshot }: InstallSn
   }
   log.restore(snapshot);
   state.configurations = [{ index, configuration }];
-  state.install = { meta: snapshot, from, handed: false };
+  state.install = { meta: snapshot, from, isHandedOut: false };
   return false;
 }
 

@@ -11,7 +11,13 @@
 import { assert } from "../base/assert.ts";
 import { becomeFollower } from "./follower.ts";
 import { Leadership } from "./leadership.ts";
-import { changed, decodeConfiguration, encodeConfiguration, isJoint, left } from "./membership.ts";
+import {
+  applyChange,
+  decodeConfiguration,
+  encodeConfiguration,
+  isJoint,
+  leaveJoint,
+} from "./membership.ts";
 import type { Progress } from "./progress.ts";
 import { isVoter } from "./quorum.ts";
 import { replicate, sendHeartbeat } from "./replication.ts";
@@ -183,7 +189,7 @@ export function advanceCommit(state: RaftState, leading: Leadership): void {
   }
   log.commitTo(index);
   state.recovery = undefined;
-  state.forgetConfigurations();
+  state.dropOldConfigurations();
   stepDownWhenRemoved(state, leading);
 }
 
@@ -207,7 +213,7 @@ function leaveJointWhenCommitted(state: RaftState, leading: Leadership): void {
   if (log.commit < leading.termStartIndex) return;
   // During a transfer, the target would be missing the new entry and could not win the election.
   if (leading.transferTarget !== 0) return;
-  appendConfiguration(state, leading, left(configuration));
+  appendConfiguration(state, leading, leaveJoint(configuration));
 }
 
 function appendConfiguration(
@@ -218,7 +224,7 @@ function appendConfiguration(
   const data = encodeConfiguration(configuration);
   const entry = state.appendOwn("configuration", data, undefined);
   leading.uncommittedBytes += data.length;
-  state.configurationAppended(entry.index, decodeConfiguration(data));
+  state.addConfiguration(entry.index, decodeConfiguration(data));
   leading.configure(state.configuration, state.log.lastIndex - 1, state.nowMs);
   advanceCommit(state, leading);
   return { ok: true, index: entry.index, term: entry.term };
@@ -260,7 +266,7 @@ export function changeOnLeader(
   if (isJoint(state.configuration) || state.configurationIndex > state.log.applied) {
     return { ok: false, reason: "change_pending" };
   }
-  const configuration = changed(state.configuration, change);
+  const configuration = applyChange(state.configuration, change);
   if (configuration === undefined) return { ok: false, reason: "invalid" };
   return appendConfiguration(state, leading, configuration);
 }
@@ -277,7 +283,7 @@ export function stepAppendResponse(
   if (message.index > log.lastIndex) return;
   if (!message.success) {
     const hint = log.lastIndexOfTerm(message.hintIndex, message.hintTerm);
-    peer.refused(message.index, hint);
+    peer.onRefusal(message.index, hint);
     return;
   }
   const hasAdvanced = peer.advance(message.index);
@@ -349,7 +355,7 @@ export function stepInstallSnapshotResponse(
 }
 
 /** Handles the end of a snapshot transfer, as reported by the caller. */
-export function snapshotReported(
+export function onSnapshotReport(
   state: RaftState,
   leading: Leadership,
   peer: Progress,
@@ -370,7 +376,7 @@ export function snapshotReported(
  * `index`. The leader then sends the learner no entries for `forMs`. A voter's report is ignored,
  * because voters must replicate from the leader.
  */
-export function fedReported(
+export function onFedReport(
   state: RaftState,
   leading: Leadership,
   peer: Progress,

@@ -53,7 +53,7 @@ export class RaftLog {
   /** The last index handed out to be made durable. */
   written: number;
   /** The last index handed out to be applied. */
-  handed: number;
+  handedOut: number;
   applied: number;
   /** While set, no entries are handed out to be applied. */
   isPaused = false;
@@ -84,7 +84,7 @@ export class RaftLog {
     assert(applied >= reader.firstIndex - 1, `applied ${applied} is below the log's first index`);
     assert(applied <= reader.lastIndex, `applied ${applied} is beyond the log's end`);
     this.commit = Math.min(Math.max(options.hardState.commit, applied), reader.lastIndex);
-    this.handed = applied;
+    this.handedOut = applied;
     this.applied = applied;
     this.#persists = new PersistQueue(options.hardState.term, options.hardState.votedFor);
   }
@@ -180,13 +180,13 @@ export class RaftLog {
     this.lastTerm = term;
     this.persisted = Math.min(this.persisted, index - 1);
     this.written = Math.min(this.written, index - 1);
-    this.#persists.truncated(index);
+    this.#persists.onTruncated(index);
   }
 
   #cutTail(fromSlot: number): void {
     for (let slot = fromSlot; slot < this.#tail.length; slot++) {
       const entry = this.#tail[slot];
-      if (entry.local !== undefined && entry.index > this.handed) this.#orphans.push(entry);
+      if (entry.local !== undefined && entry.index > this.handedOut) this.#orphans.push(entry);
     }
     this.#tail.length = fromSlot;
     this.#readToApply = NO_ENTRIES;
@@ -212,7 +212,7 @@ export class RaftLog {
 
   /**
    * Resets the log in memory to a snapshot. The caller then installs the snapshot in the store, and
-   * calls `installed`.
+   * calls `onSnapshotInstalled`.
    */
   restore(meta: SnapshotMeta): void {
     this.#cutTail(this.#head);
@@ -227,13 +227,13 @@ export class RaftLog {
     this.memoryCommit = 0;
     this.persisted = meta.index;
     this.written = meta.index;
-    this.handed = meta.index;
-    this.#persists.truncated(0);
+    this.handedOut = meta.index;
+    this.#persists.onTruncated(0);
     this.#settleOrphans();
   }
 
   /** Called when the store and the state machine have installed the snapshot. */
-  installed(index: number): void {
+  onSnapshotInstalled(index: number): void {
     assert(this.#pendingSnapshot?.index === index, `no snapshot at ${index} was to be installed`);
     assert(this.#reader.firstIndex === index + 1, `the log does not begin after ${index}`);
     this.#pendingSnapshot = undefined;
@@ -250,7 +250,7 @@ export class RaftLog {
   }
 
   appliedTo(index: number): void {
-    assert(index <= this.handed, `entry ${index} was applied before it was handed out`);
+    assert(index <= this.handedOut, `entry ${index} was applied before it was handed out`);
     if (index <= this.applied) return;
     this.applied = index;
     const read = this.#readToApply;
@@ -312,7 +312,7 @@ export class RaftLog {
 
   /** Whether `takeCommitted` has entries to return. */
   get hasCommitted(): boolean {
-    return !this.isPaused && (this.handed < this.durable || this.handed < this.memoryCommit);
+    return !this.isPaused && (this.handedOut < this.durable || this.handedOut < this.memoryCommit);
   }
 
   /**
@@ -322,14 +322,17 @@ export class RaftLog {
    */
   takeCommitted(bytesMax: number): readonly Entry[] {
     const to = Math.max(this.durable, this.memoryCommit);
-    if (this.handed >= to || this.isPaused) return NO_ENTRIES;
+    if (this.handedOut >= to || this.isPaused) return NO_ENTRIES;
     const read = this.#readToApply;
-    const isCached = read.length > 0 && read[0].index === this.handed + 1;
-    const entries = isCached ? read : this.slice(this.handed + 1, to + 1, bytesMax);
-    assert(entries !== undefined && entries.length > 0, `entry ${this.handed + 1} is not stored`);
-    assert(entries[0].index === this.handed + 1, `the log returned entry ${entries[0].index}`);
+    const isCached = read.length > 0 && read[0].index === this.handedOut + 1;
+    const entries = isCached ? read : this.slice(this.handedOut + 1, to + 1, bytesMax);
+    assert(
+      entries !== undefined && entries.length > 0,
+      `entry ${this.handedOut + 1} is not stored`,
+    );
+    assert(entries[0].index === this.handedOut + 1, `the log returned entry ${entries[0].index}`);
     if (entries[0].index < this.#tailFirst) this.#readToApply = entries;
-    this.handed += entries.length;
+    this.handedOut += entries.length;
     return entries;
   }
 

@@ -1,5 +1,6 @@
 // Computes, encodes and decodes cluster configurations. A change of the voters takes two log
-// entries: a joint configuration (`changed`), then the final one (`left`). Other changes take one.
+// entries: a joint configuration (`applyChange`), then the final one (`leaveJoint`). Other changes
+// take one.
 
 import type { ByteWriter } from "../base/byte_writer.ts";
 import { isVoter } from "./quorum.ts";
@@ -71,7 +72,7 @@ function moved(configuration: Configuration, id: NodeId, address: string): Confi
  * The configuration to append for `change`: a joint one when the voters change, otherwise the final
  * one. Undefined when the change is impossible (unknown node, last voter, already a member).
  */
-export function changed(
+export function applyChange(
   configuration: Configuration,
   change: MembershipChange,
 ): Configuration | undefined {
@@ -100,7 +101,7 @@ export function changed(
       };
     case "remove": {
       if (configuration.learners.includes(id)) {
-        return left({ ...configuration, learners: without(configuration.learners, id) });
+        return leaveJoint({ ...configuration, learners: without(configuration.learners, id) });
       }
       const voters = without(configuration.voters, id);
       if (voters.length === configuration.voters.length || voters.length === 0) return undefined;
@@ -116,7 +117,7 @@ export function changed(
  * The configuration after joint consensus has been left (C_new). The addresses of nodes that are no
  * longer members are removed.
  */
-export function left(configuration: Configuration): Configuration {
+export function leaveJoint(configuration: Configuration): Configuration {
   const learners = [...new Set([...configuration.learners, ...configuration.learnersNext])];
   const replicas = configuration.replicas?.filter((id) => learners.includes(id)) ?? [];
   const plain: Configuration = {

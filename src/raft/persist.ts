@@ -48,7 +48,7 @@ export class PersistQueue {
   }
 
   /** Notes that the log was truncated from `index` on. */
-  truncated(index: number): void {
+  onTruncated(index: number): void {
     for (const pending of this.#pending) {
       if (pending.lastIndex >= index) pending.lastIndex = index - 1;
     }

@@ -153,7 +153,7 @@ export class Progress {
    * Records a sent append of `bytes` bytes with entries up to `lastIndex` (next - 1 if it had
    * none).
    */
-  sent(lastIndex: number, bytes = 0): void {
+  recordSent(lastIndex: number, bytes = 0): void {
     this.nudged = false;
     if (this.state === "probe") {
       this.paused = true;
@@ -192,7 +192,7 @@ export class Progress {
    * Handles the refusal of an append after `prevIndex`. `hint` is the last index that can match.
    * Returns false when the answer is stale.
    */
-  refused(prevIndex: number, hint: number): boolean {
+  onRefusal(prevIndex: number, hint: number): boolean {
     if (this.state === "replicate") {
       if (prevIndex <= this.match) return false;
       this.becomeProbe(this.match + 1);

@@ -1,8 +1,8 @@
 import { assert } from "../base/assert.ts";
 import {
+  countOwnVoteIfDurable,
   decidesAlone,
   isPromotable,
-  ownVotePersisted,
   startElection,
   startVote,
   stepVoteResponse,
@@ -23,11 +23,11 @@ import {
   advanceCommit,
   askAllVoters,
   changeOnLeader,
-  fedReported,
   flushLeader,
   nextLeaderTickMs,
+  onFedReport,
+  onSnapshotReport,
   proposeOnLeader,
-  snapshotReported,
   stepAppendResponse,
   stepHeartbeatResponse,
   stepInstallSnapshotResponse,
@@ -96,8 +96,8 @@ export class Raft implements RaftCore {
 
   tick(nowMs: number): void {
     const state = this.#state;
-    if (!state.started) {
-      state.started = true;
+    if (!state.hasTicked) {
+      state.hasTicked = true;
       state.nowMs = nowMs;
       state.firstTickMs = nowMs;
       state.resetTimer();
@@ -105,13 +105,13 @@ export class Raft implements RaftCore {
     const { electionTimeoutMs } = state.options;
     const isStall = nowMs - state.nowMs > electionTimeoutMs;
     state.nowMs = Math.max(state.nowMs, nowMs);
-    if (state.heard) {
-      state.heard = false;
+    if (state.heardSinceTick) {
+      state.heardSinceTick = false;
       state.contactMs = state.nowMs;
       state.timerStartMs = state.nowMs;
     }
-    if (state.restartHold && state.nowMs - state.firstTickMs >= electionTimeoutMs) {
-      state.restartHold = false;
+    if (state.isJustRestarted && state.nowMs - state.firstTickMs >= electionTimeoutMs) {
+      state.isJustRestarted = false;
     }
     if (state.leading !== undefined) tickLeader(state, state.leading, isStall);
     else this.#tickNonLeader(isStall);
@@ -136,7 +136,7 @@ export class Raft implements RaftCore {
     const state = this.#state;
     const { nowMs, role, leading, options: { heartbeatMs } } = state;
     if (leading !== undefined) return nextLeaderTickMs(state, leading);
-    if (state.heard) return nowMs;
+    if (state.heardSinceTick) return nowMs;
     const latestMs = nowMs + TICK_HEARTBEATS_MAX * heartbeatMs;
     if (decidesAlone(state)) return role === "candidate" ? latestMs : nowMs;
     const askAgainMs = role === "follower" ? Infinity : state.votesAskedMs + heartbeatMs;
@@ -263,7 +263,7 @@ export class Raft implements RaftCore {
     const state = this.#state;
     if (state.leading !== undefined) return false;
     if (state.role !== "follower") becomeFollower(state, state.term, from);
-    state.leaderHeard(from);
+    state.onLeaderHeard(from);
     return true;
   }
 
@@ -295,7 +295,7 @@ export class Raft implements RaftCore {
   persisted(token: PersistToken): void {
     const state = this.#state;
     const grew = state.log.completePersist(token);
-    ownVotePersisted(state);
+    countOwnVoteIfDurable(state);
     const { leading } = state;
     if (!grew || leading === undefined) return;
     leading.self.match = state.log.persisted;
@@ -308,7 +308,7 @@ export class Raft implements RaftCore {
 
   pauseApplying(): void {
     const { log } = this.#state;
-    log.handed = log.applied;
+    log.handedOut = log.applied;
     log.isPaused = true;
   }
 
@@ -320,7 +320,7 @@ export class Raft implements RaftCore {
     const state = this.#state;
     const { install } = state;
     assert(install?.meta.index === index, `no snapshot at ${index} was to be installed`);
-    state.log.installed(index);
+    state.log.onSnapshotInstalled(index);
     state.install = undefined;
     respondInstall(state, install.from, index);
   }
@@ -329,7 +329,7 @@ export class Raft implements RaftCore {
     const { leading } = this.#state;
     const peer = leading?.peer(to);
     if (leading === undefined || peer === undefined) return;
-    snapshotReported(this.#state, leading, peer, ok);
+    onSnapshotReport(this.#state, leading, peer, ok);
   }
 
   reportUnreachable(id: NodeId, spreadMs = 0): void {
@@ -338,7 +338,7 @@ export class Raft implements RaftCore {
     if (leading !== undefined && peer?.isPrompt) askAllVoters(this.#state, leading);
     if (peer?.state === "replicate") peer.becomeProbe(peer.match + 1);
     if (this.#state.role === "follower" && id === this.#state.leader) {
-      this.#state.leaderLost(spreadMs);
+      this.#state.onLeaderLost(spreadMs);
     }
   }
 
@@ -371,7 +371,7 @@ export class Raft implements RaftCore {
     const { leading } = this.#state;
     const peer = leading?.peer(id);
     if (leading !== undefined && peer !== undefined) {
-      fedReported(this.#state, leading, peer, index, forMs);
+      onFedReport(this.#state, leading, peer, index, forMs);
     }
   }
 

@@ -26,7 +26,7 @@ export class ReadyMaker {
   take(): Ready | undefined {
     const state = this.#state;
     const { install, log } = state;
-    if (install !== undefined) return install.handed ? undefined : this.#takeInstall();
+    if (install !== undefined) return install.isHandedOut ? undefined : this.#takeInstall();
     const hardState = this.#takeHardState();
     if (
       hardState === undefined && !log.hasUnwritten && !log.hasCommitted &&
@@ -84,7 +84,7 @@ export class ReadyMaker {
   #takeInstall(): Ready {
     const state = this.#state;
     const install = state.install!;
-    install.handed = true;
+    install.isHandedOut = true;
     const hardState = this.#takeHardState();
     return {
       hardState,

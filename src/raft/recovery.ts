@@ -80,7 +80,7 @@ export function judgeMajority(state: RaftState): "complete" | "best" | "pending"
  * majority, the voter may be unable to win. Its refusals then restart the wait only for
  * `recoveryWaitMs`.
  */
-export function preVoteRefused(state: RaftState, voter: NodeId): void {
+export function onPreVoteRefused(state: RaftState, voter: NodeId): void {
   if (state.waitingSinceMs === undefined) return;
   const sinceMs = state.refusedSinceMs.get(voter) ?? state.nowMs;
   state.refusedSinceMs.set(voter, sinceMs);

@@ -58,7 +58,7 @@ function sendAppend(state: RaftState, leading: Leadership, peer: Progress): bool
   peer.memoryCommitSent = log.memoryCommit;
   let bytes = 0;
   for (const { data } of entries) bytes += data.length;
-  peer.sent(prevIndex + entries.length, bytes);
+  peer.recordSent(prevIndex + entries.length, bytes);
   return true;
 }
 

@@ -38,7 +38,7 @@ export interface Install {
   readonly meta: SnapshotMeta;
   readonly from: NodeId;
   /** Whether a Ready has already passed the snapshot to the caller. */
-  handed: boolean;
+  isHandedOut: boolean;
 }
 
 /** The whole state of one node, shared by the functions of all roles. Private to this folder. */
@@ -56,7 +56,7 @@ export class RaftState {
   /** The clock at the last tick. */
   nowMs = 0;
   /** Whether `tick` has been called, so that `nowMs` is valid. */
-  started = false;
+  hasTicked = false;
   /** When the election timer started. */
   timerStartMs = 0;
   /** The random part of the election timeout, in [0, 1); see `timeoutMs`. */
@@ -70,9 +70,9 @@ export class RaftState {
   /** When a leader was last heard from. */
   contactMs = -Infinity;
   /** Whether a leader was heard from since the last tick. The next tick sets `contactMs`. */
-  heard = false;
+  heardSinceTick = false;
   /** Set during the first election timeout after a restart, in which vote requests are ignored. */
-  restartHold: boolean;
+  isJustRestarted: boolean;
   firstTickMs = 0;
 
   /** How long the other voters take to answer: the round trip, their fsync and scheduling delay. */
@@ -120,7 +120,7 @@ export class RaftState {
    * On a follower: the term and index of its last successful append response, and the last
    * ReadIndex round that it has answered.
    */
-  answered: { readonly term: number; readonly index: number; round: number } = {
+  lastResponse: { readonly term: number; readonly index: number; round: number } = {
     term: 0,
     index: 0,
     round: 0,
@@ -147,7 +147,7 @@ export class RaftState {
     this.term = Math.max(options.hardState.term, this.log.lastTerm);
     this.votedFor = this.term === options.hardState.term ? options.hardState.votedFor : 0;
     if (options.mayHaveForgotten) this.recovery = newRecovery(options.random);
-    this.restartHold = options.checkQuorum && this.term > 0;
+    this.isJustRestarted = options.checkQuorum && this.term > 0;
     this.configurations = [{
       index: options.log.firstIndex - 1,
       configuration: options.configuration,
@@ -163,12 +163,12 @@ export class RaftState {
       assert(entries !== undefined && entries.length > 0, `entry ${next} is not stored`);
       for (const entry of entries) {
         if (entry.kind === "configuration") {
-          this.configurationAppended(entry.index, decodeConfiguration(entry.data));
+          this.addConfiguration(entry.index, decodeConfiguration(entry.data));
         }
       }
       next += entries.length;
     }
-    this.forgetConfigurations();
+    this.dropOldConfigurations();
   }
 
   /** The latest configuration in the log, in effect even before it commits (thesis, 4.1). */
@@ -180,19 +180,19 @@ export class RaftState {
     return this.configurations[this.configurations.length - 1].index;
   }
 
-  configurationAppended(index: number, configuration: Configuration): void {
+  addConfiguration(index: number, configuration: Configuration): void {
     this.configurations.push({ index, configuration });
   }
 
   /** Drops the configurations that a truncation removed from the log. */
-  configurationsTruncated(index: number): void {
+  truncateConfigurations(index: number): void {
     while (this.configurations.length > 1 && this.configurationIndex >= index) {
       this.configurations.pop();
     }
   }
 
   /** Drops configurations before the last committed one, as no truncation can restore them. */
-  forgetConfigurations(): void {
+  dropOldConfigurations(): void {
     while (this.configurations.length > 1 && this.configurations[1].index <= this.log.commit) {
       this.configurations.shift();
     }
@@ -264,9 +264,9 @@ export class RaftState {
   }
 
   /** Notes a message from the current leader. */
-  leaderHeard(from: NodeId): void {
+  onLeaderHeard(from: NodeId): void {
     this.leader = from;
-    this.heard = true;
+    this.heardSinceTick = true;
     this.waitingSinceMs = undefined;
     if (this.refusedSinceMs.size > 0) this.refusedSinceMs.clear();
     this.timerStartMs = this.nowMs;
@@ -280,7 +280,7 @@ export class RaftState {
    * the same time, or within `spreadMs`, so they campaign in the order of their ids to avoid a
    * split vote.
    */
-  leaderLost(spreadMs: number): void {
+  onLeaderLost(spreadMs: number): void {
     const { term, timeoutMs } = this.shortLease;
     if (term !== this.term) return;
     const earlierVoters = this.configuration.voters.filter((id) =>
@@ -299,7 +299,8 @@ export class RaftState {
   isSticky(): boolean {
     if (!this.options.checkQuorum) return false;
     if (this.role === "leader") return true;
-    const hasRecentContact = this.heard || this.nowMs - this.contactMs < this.#voteRefusalMs;
-    return this.restartHold || hasRecentContact;
+    const hasRecentContact = this.heardSinceTick ||
+      this.nowMs - this.contactMs < this.#voteRefusalMs;
+    return this.isJustRestarted || hasRecentContact;
   }
 }

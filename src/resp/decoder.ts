@@ -102,7 +102,7 @@ export class RequestDecoder {
 
   /** Adds received bytes. The chunk must not change until `next` has returned undefined. */
   push(chunk: Buffer): void {
-    if (!this.#queuedChunks.keeps(chunk, (this.#buffer?.length ?? 0) - this.#at)) {
+    if (!this.#queuedChunks.tryQueue(chunk, (this.#buffer?.length ?? 0) - this.#at)) {
       this.#append(chunk);
     }
   }

@@ -167,7 +167,7 @@ export function encodedBytes(reply: Reply, protocol: Protocol, bytesMax = Infini
 }
 
 /** Measures a reply, and yields whenever `shouldYield` returns true. */
-export function* measured(
+export function* measureInSlices(
   reply: Reply,
   protocol: Protocol,
   shouldYield: () => boolean,

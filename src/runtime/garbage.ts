@@ -87,7 +87,7 @@ let registry: FinalizationRegistry<undefined> | undefined;
  * The number of garbage collections since the first call. Each is counted shortly after its end. On
  * Deno and Node.js only full GCs count.
  */
-export function collectionCount(): number {
+export function garbageCollectionCount(): number {
   if (registry === undefined) {
     registry = new FinalizationRegistry(() => {
       gcCount++;

@@ -50,7 +50,7 @@ export function collectGarbage(): void {
 }
 
 /** The runtime's heap limit. V8 has one, however large the machine. */
-export function valueBytesMax(): number {
+export function heapLimitBytes(): number {
   if (RUNTIME_NAME === "bun") return Infinity;
   // The reported limit includes up to 192 MB for the young generation, on top of this flag's value.
   const flags = RUNTIME_NAME === "node" ? [process.env.NODE_OPTIONS, ...process.execArgv] : [];
@@ -58,7 +58,7 @@ export function valueBytesMax(): number {
   return Math.min(getHeapStatistics().heap_size_limit, Number(mib) * 2 ** 20 || Infinity);
 }
 
-/** The bytes that count toward `valueBytesMax`, garbage included. */
+/** The bytes that count toward `heapLimitBytes`, garbage included. */
 export function heapBytes(): number {
   return RUNTIME_NAME === "bun" ? 0 : getHeapStatistics().used_heap_size;
 }

@@ -2,11 +2,11 @@ import { assert } from "../base/assert.ts";
 import type { Bytes } from "../base/bytes.ts";
 import { uint32Bytes } from "../base/fixed_integers.ts";
 import {
+  LEGACY_REDIS_VERSION,
+  LEGACY_SCRIPT_UNITS_MAX,
   REDIS_VERSION,
-  REDIS_VERSION_BEFORE,
   SCRIPT_IMAGES_BYTES_MAX,
   SCRIPT_INSTANCE_BYTES_KEPT,
-  SCRIPT_UNITS_MAX_BEFORE,
 } from "../constants.ts";
 import { OldestKeys } from "../base/oldest_keys.ts";
 import {
@@ -69,7 +69,7 @@ export class LuaEngine {
   #largestBytes = 0;
 
   /** `unitsMax`: the limit for compiling. */
-  constructor(unitsMax = SCRIPT_UNITS_MAX_BEFORE) {
+  constructor(unitsMax = LEGACY_SCRIPT_UNITS_MAX) {
     this.#unitsMax = unitsMax;
   }
 
@@ -176,7 +176,7 @@ export class LuaEngine {
     const instance = new LuaInstance();
     instance.lua.set_budget(this.#unitsMax, /* counting */ 0);
     const hasOldApi = source.legacy === "Redis 7.0";
-    const version = hasOldApi ? REDIS_VERSION_BEFORE : REDIS_VERSION;
+    const version = hasOldApi ? LEGACY_REDIS_VERSION : REDIS_VERSION;
     const [major, minor, patch] = version.split(".").map(Number);
     instance.write(version + "\0");
     const status = instance.lua.boot(
@@ -240,7 +240,7 @@ function outcomeOf(instance: LuaInstance, status: number, unitsMax: number): Scr
 }
 
 /** Returns a string preceded by its length in 32 bits, little-endian. */
-export function sized(bytes: Bytes): Bytes {
+export function withLengthPrefix(bytes: Bytes): Bytes {
   return uint32(bytes.length) + bytes;
 }
 
@@ -252,7 +252,7 @@ export function uint32(value: number): Bytes {
 const SMALL_UINT32S = Array.from({ length: 1024 }, (_, value) => uint32Bytes(value));
 
 function errorOutcome(text: Bytes): ScriptOutcome {
-  return { kind: "error", bytes: "-" + sized(text) };
+  return { kind: "error", bytes: "-" + withLengthPrefix(text) };
 }
 
 /**

@@ -2,7 +2,7 @@ import { Buffer } from "node:buffer";
 import { assert, AssertionError } from "../base/assert.ts";
 import { type Bytes, type LatinBuffer, writeBytes } from "../base/bytes.ts";
 import { sliceWord } from "../base/recent_words.ts";
-import { SCRIPT_HEAP_BYTES_MAX_BEFORE } from "../constants.ts";
+import { LEGACY_SCRIPT_HEAP_BYTES_MAX } from "../constants.ts";
 import { luaModule, sha1Hex } from "./lua_module.ts";
 
 /** What a running script needs from the server. */
@@ -32,7 +32,7 @@ export interface ScriptHost {
   mayCall(argv: readonly Bytes[]): boolean | "wrong arity" | undefined;
   /** redis.log. */
   log(level: number, text: Bytes): void;
-  /** Whether the heap may grow to this size. Default: up to SCRIPT_HEAP_BYTES_MAX_BEFORE. */
+  /** Whether the heap may grow to this size. Default: up to LEGACY_SCRIPT_HEAP_BYTES_MAX. */
   mayGrow?(heapBytes: number): boolean;
   /** Called before long arguments of a call are copied, with their size so far. It may throw. */
   willCopy?(bytes: number): void;
@@ -276,7 +276,7 @@ export class LuaInstance {
     try {
       this.onCompilerHeap?.(heapBytes);
       const isAllowed = this.host?.mayGrow?.(heapBytes) ??
-        heapBytes <= SCRIPT_HEAP_BYTES_MAX_BEFORE;
+        heapBytes <= LEGACY_SCRIPT_HEAP_BYTES_MAX;
       if (isAllowed) this.#reportHeapGrowth(heapBytes);
       return isAllowed;
     } catch (error) {

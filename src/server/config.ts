@@ -69,15 +69,15 @@ export interface DumpPlace {
   /** Called before a complete `file` replaces `path`. Returns the file to rename. */
   prepare(file: string, path: string, logger: Logger): Promise<string>;
   /** Records that `path` has the data as of this log index. */
-  written(path: string, index: number): void;
+  recordWritten(path: string, index: number): void;
   /** The log index of the dump, for a node that starts at `current`. Undefined if unknown. */
   savedIndex(path: string, current: number): number | undefined;
   /** The data files in the directory that a redis-server would load, and this node did not write. */
-  others(path: string): string[];
+  findForeignFiles(path: string): string[];
   /** Renames such files. */
-  setAside(paths: readonly string[], logger: Logger): void;
+  renameForeignFiles(paths: readonly string[], logger: Logger): void;
   /** Renames a dump that could not be updated. */
-  withdraw(path: string, logger: Logger): void;
+  renameOutdatedDump(path: string, logger: Logger): void;
 }
 
 /**
@@ -247,13 +247,13 @@ export interface RunningServer {
   /** Resolves when the node has stopped, by SHUTDOWN or stop(); rejects if it failed. */
   readonly stopped: Promise<void>;
   /** If the node stopped in order to join a cluster: that cluster's peer addresses. */
-  readonly joins: readonly string[];
+  readonly joinAddresses: readonly string[];
   /** After a stop to join a cluster: whether the node still held no data, and so can be reset. */
   readonly isUnused: boolean;
   /** Why the node has not joined the cluster that its clients may expect; undefined if it has. */
   readonly whyNotJoined: string | undefined;
   /** Whether the node answers a linearizable read, as GET /ready asks for, also on a full disk. */
-  answers(): Promise<boolean>;
+  canServeReads(): Promise<boolean>;
 }
 
 /** The users of `user` lines or of an ACL file, by name. */

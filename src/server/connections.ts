@@ -121,7 +121,7 @@ export class Connections {
     const accountLimits = this.budget.plan.limits;
 
     // Replies.
-    const revoked = (pending: Pending) => this.access.revoked(pending);
+    const revoked = (pending: Pending) => this.access.refusalIfRevoked(pending);
     const answers = this.answers = new Answers({
       ...options,
       revoked,
@@ -221,7 +221,7 @@ export class Connections {
       access: this.access,
       settings: options.metadata.settings,
       monitor: (...command) => this.monitors.feed(...command),
-      noting: (...read) => this.tracking.noting(...read),
+      noting: (...read) => this.tracking.withReadTracking(...read),
     });
   }
 
@@ -254,7 +254,7 @@ export class Connections {
       calls: new ObservedCalls(answers, this.monitors, stopwatchOf(clock)),
       runLocal: (client, command, argv) =>
         command.run({ client, node: node(client as Session) }, argv) as Reply,
-      askedForCount: (tenant, name) => this.scriptCounts.asked(tenant, name),
+      onSubscriberCountRequest: (tenant, name) => this.scriptCounts.recordQuery(tenant, name),
     };
   }
 
@@ -278,9 +278,9 @@ export class Connections {
   snapshotInstalled(): void {
     this.blocking.snapshotInstalled();
     this.pops.snapshotInstalled();
-    this.transactions.watchers.allTouched();
-    this.tracking.flushed();
-    this.channels.entriesSkipped();
+    this.transactions.watchers.markAllDirty();
+    this.tracking.onFlushed();
+    this.channels.onEntriesSkipped();
   }
 
   /** MONITOR: reports all commands to a session until it is released. */

@@ -12,7 +12,7 @@ export const NOT_STARTED = new ErrorReply("LOADING This node has not joined its 
 export const DISK_FULL = new ErrorReply(
   "MISCONF The disk is full: only reads and deletions are accepted until space is freed.",
 );
-export const NO_SPACE_FOR_IT = new ErrorReply(
+export const NO_SPACE_FOR_COMMAND = new ErrorReply(
   "MISCONF The disk has no space for a command of this size.",
 );
 export const TOO_LARGE = err(`command exceeds the limit of ${COMMAND_BYTES_MAX} bytes`);
@@ -22,10 +22,10 @@ export const OVERLOADED = new ErrorReply(
 export const NO_MEMORY_IN_TIME = new ErrorReply(
   "BUSY This node had too little free memory for this request in time: try again, or add memory",
 );
-export const NOT_DONE = new ErrorReply(
+export const NO_LEADER_IN_TIME = new ErrorReply(
   "CLUSTERDOWN No leader could be reached in time: the command was not carried out",
 );
-export const BEHIND = new ErrorReply(
+export const NOT_APPLIED_IN_TIME = new ErrorReply(
   "CLUSTERDOWN This node could not apply the log in time: the command was not carried out",
 );
 export const BEHIND_FOR_SPACE = new ErrorReply(

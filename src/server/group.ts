@@ -4,7 +4,7 @@ import type { PopDelivery } from "../commands/config/pop_delivery.ts";
 import type { Notifier } from "../commands/data_context.ts";
 import type { ScriptSurroundings } from "../commands/scripting/surroundings.ts";
 import type { DurabilityStatus } from "../commands/server/cluster_view.ts";
-import { AWAY_MS, BACKGROUND_CHECK_MS } from "../constants.ts";
+import { BACKGROUND_CHECK_MS, UNREACHABLE_MS } from "../constants.ts";
 import type {
   Configuration,
   Entry,
@@ -121,12 +121,12 @@ export class RaftGroup {
   /** Called after the first entry of a term is applied. */
   onTermApplied: () => void = () => {};
   /** Returns the `isMemoryPath` that a leader has reported. */
-  reportedPath: (leader: NodeId) => boolean = () => this.raft.status().isMemoryPath;
+  hasReportedMemoryPath: (leader: NodeId) => boolean = () => this.raft.status().isMemoryPath;
   /** The blocked commands of all nodes. */
   readonly waiters: Waiters;
   /** The popped elements of all nodes that await their delivery. */
   readonly held: HeldPops;
-  readonly drops: WaiterDrops;
+  readonly waiterDrops: WaiterDrops;
   /** The Redis server that the cluster follows. */
   readonly source: SourceLink;
   /** The Redis servers that follow this node. */
@@ -181,7 +181,7 @@ export class RaftGroup {
     this.leadership = { isLeader: false, term: raft.status().term, leader: 0 };
     this.#applySlices = new ApplySlices(clock, scheduler, log.lastIndex);
     const digests = this.#digests = new DigestHistory(raft, link);
-    digests.applied(ops.applied);
+    digests.recordOwn(ops.applied);
     const schedule = () => scheduler.schedule();
     this.#applyBatches = new ApplyBatches({
       clock,
@@ -196,10 +196,10 @@ export class RaftGroup {
     this.levels = new DefaultLevels(config, metadata);
     this.memoryDurability = buildMemoryDurability(this, options);
     this.absence = buildAbsence(this, options);
-    loopTime.onPause = (fromMs, nowMs) => this.absence.paused(fromMs, nowMs);
+    loopTime.onPause = (fromMs, nowMs) => this.absence.recordPause(fromMs, nowMs);
     this.quarantines = new Quarantines(
       options.peers,
-      () => this.absence.reported(clock.monotonicMs()),
+      () => this.absence.recordReportedAbsence(clock.monotonicMs()),
     );
     this.diskStall = new DiskStall(this, options);
     const monotonicMs = () => clock.monotonicMs();
@@ -214,7 +214,11 @@ export class RaftGroup {
     const ownBytes = options.commandMemoryBytes;
     const { settings } = metadata;
     this.commandLimit = new CommandLimit({ raft, config, settings, self, ownBytes });
-    this.drops = new WaiterDrops({ raft, writes, identity, schedule }, waiters, metadata.held);
+    this.waiterDrops = new WaiterDrops(
+      { raft, writes, identity, schedule },
+      waiters,
+      metadata.held,
+    );
     this.dataLimits = new DataLimits(ops, config, metadata);
     this.useReports = new UseReports({ ops, link });
     const leaderWork = this.#leaderWork = new LeaderWork(this, options, prng);
@@ -232,7 +236,7 @@ export class RaftGroup {
     this.#raftTask = deadlines.add(() => {
       this.#tickRaft(clock.monotonicMs());
       this.driver.advance();
-      this.memoryDurability.advanced();
+      this.memoryDurability.onRaftAdvanced();
       return this.driver.dueMs;
     });
   }
@@ -243,15 +247,15 @@ export class RaftGroup {
     return {
       committed: (entries) => {
         ops.readTogether(() => {
-          if (!this.coldEntries.pausesAt(entries, 0)) this.#apply(entries);
+          if (!this.coldEntries.pauseIfCold(entries, 0)) this.#apply(entries);
         });
         const isPaused = this.#applySlices.isOver || this.coldEntries.isPaused ||
           this.#applyBatches.isPaused;
         return isPaused ? ops.applied.index : undefined;
       },
       send: (messages) => link.send(messages),
-      readable: (id, index) => reads.confirmed(id, index),
-      unreadable: (id) => reads.failed(id),
+      readable: (id, index) => reads.onIndexConfirmed(id, index),
+      unreadable: (id) => reads.onIndexFailed(id),
       roleChanged: (change) => this.#roleChanged(change),
       snapshotsNeeded: (peers) => snapshots?.needed(peers),
       install: (snapshot) => snapshots?.install(snapshot),
@@ -297,7 +301,7 @@ export class RaftGroup {
   /** Whether the leader would now commit a `memory` write without disks, as far as this node knows. */
   get isMemoryPath(): boolean {
     const { role, leader, isMemoryPath, peers, configuration } = this.raft.status();
-    if (role !== "leader") return leader !== 0 && this.reportedPath(leader);
+    if (role !== "leader") return leader !== 0 && this.hasReportedMemoryPath(leader);
     return isMemoryPath && this.memoryDurability.isAllowed &&
       peers.every(({ id, active }) => active || !configuration.voters.includes(id));
   }
@@ -359,8 +363,8 @@ export class RaftGroup {
   }
 
   /** Returns the reply to a read that has thrown. */
-  readThrew(error: unknown): ErrorReply {
-    return this.#machine.undo.readThrew(error);
+  replyForReadError(error: unknown): ErrorReply {
+    return this.#machine.undo.replyForReadError(error);
   }
 
   /** Whether the replay at startup is waiting for data from the disk. */
@@ -392,7 +396,7 @@ export class RaftGroup {
   /**
    * Call repeatedly during a long command, so that acknowledged writes are still synced on time.
    */
-  working(): void {
+  syncDuringLongCommand(): void {
     if (!this.#options.log.hasUnsynced || !this.driver.hasUnwritten) return;
     this.#scheduler.guard(() => this.driver.keepWriting(this.monotonicMs()));
   }
@@ -407,7 +411,7 @@ export class RaftGroup {
   }
 
   /** Call after a flush step, because commands that waited for the flush may now continue. */
-  stateWritten(): void {
+  onFlushStep(): void {
     if (this.writes.hasUnsent) this.#scheduler.schedule();
   }
 
@@ -417,8 +421,8 @@ export class RaftGroup {
   }
 
   #tickRaft(nowMs: number): void {
-    this.time.running(nowMs);
-    this.loopTime.running(nowMs);
+    this.time.recordRunning(nowMs);
+    this.loopTime.recordRunning(nowMs);
     this.driver.tick(nowMs);
     this.#checkAbsences(nowMs);
   }
@@ -435,7 +439,7 @@ export class RaftGroup {
     const leaderHeardMs = isFollowing ? status.contactMs : -Infinity;
     const contactMs = status.role === "leader" ? nowMs : leaderHeardMs;
     this.absence.check(nowMs, contactMs, status.baseTimeoutMs);
-    this.quarantines.check(nowMs, status, this.loopTime);
+    this.quarantines.quarantineSilent(nowMs, status, this.loopTime);
   }
 
   /**
@@ -448,8 +452,8 @@ export class RaftGroup {
    * 6. Processes the Raft core's output, which applies committed entries and produces replies.
    */
   endTurn(nowMs: number): void {
-    if (this.coldEntries.resumes() || this.#applySlices.isOver) this.raft.resumeApplying();
-    if (this.#applyBatches.resumes()) this.raft.resumeApplying();
+    if (this.coldEntries.tryResume() || this.#applySlices.isOver) this.raft.resumeApplying();
+    if (this.#applyBatches.resumeIfDue()) this.raft.resumeApplying();
     this.#applySlices.beginTurn();
     this.#tickRaft(nowMs);
     this.driver.poll();
@@ -459,11 +463,11 @@ export class RaftGroup {
     const maySend = !this.leadership.isLeader || this.#leaderWork.propose();
     if (maySend && !this.absence.isAway) this.writes.send();
     this.driver.advance();
-    this.memoryDurability.advanced();
-    this.#deadlines.move(this.#raftTask, this.driver.dueMs);
+    this.memoryDurability.onRaftAdvanced();
+    this.#deadlines.reschedule(this.#raftTask, this.driver.dueMs);
     if (this.raft.configuration === this.#reviewedConfiguration) return;
     this.#reviewedConfiguration = this.raft.configuration;
-    this.#deadlines.review();
+    this.#deadlines.runAllSoon();
   }
 
   /**
@@ -472,33 +476,33 @@ export class RaftGroup {
    */
   #apply(entries: readonly Entry[]): void {
     this.#deadlines.noteActivity();
-    this.#options.clients.entriesBegin();
+    this.#options.clients.beforeEntries();
     const appliedBefore = this.ops.applied;
     let bytes = 0;
     this.#applySlices.begin();
     for (let at = 0; at < entries.length; at++) {
-      if (at > 0 && this.coldEntries.pausesAt(entries, at)) break;
+      if (at > 0 && this.coldEntries.pauseIfCold(entries, at)) break;
       const entry = entries[at];
       bytes += entry.data.length;
       this.#machine.apply(entry);
-      this.#digests.applied(this.ops.applied);
-      if (entry.kind === "normal") this.writes.entryApplied();
+      this.#digests.recordOwn(this.ops.applied);
+      if (entry.kind === "normal") this.writes.onEntryApplied();
       else if (entry.kind === "noop") this.#noopApplied();
       if (entry.index === this.#afterEntryHook?.index) this.#afterEntryHook.run();
       if (this.#applySlices.endsAfter(entry.index)) break;
     }
-    this.memoryDurability.applied(
+    this.memoryDurability.onApplied(
       appliedBefore,
       entries[this.ops.applied.index - entries[0].index],
     );
     this.#options.clients.entriesApplied(bytes);
-    if (this.time.applied(this.leadership, this.#machine.exactTimeMs)) this.#scheduler.schedule();
-    this.#appliedWaiters.applied(this.#appliedPosition);
+    if (this.time.onApplied(this.leadership, this.#machine.exactTimeMs)) this.#scheduler.schedule();
+    this.#appliedWaiters.onApplied(this.#appliedPosition);
     this.reads.runConfirmed();
     this.#leaderWork.checkDataLimits();
     // Unsent commands, and a leader's own, may have waited for these entries.
     if (this.writes.hasUnsent || isOutdated(appliedBefore)) this.#scheduler.schedule();
-    this.#applyBatches.applied(this.ops.applied.index - appliedBefore.index, bytes);
+    this.#applyBatches.onApplied(this.ops.applied.index - appliedBefore.index, bytes);
   }
 
   /**
@@ -532,7 +536,7 @@ export class RaftGroup {
     this.source.roleChanged(isLeader);
     this.replicas.roleChanged(isLeader);
     this.#options.logger.info("role changed", { role, term, leader });
-    this.#deadlines.review();
+    this.#deadlines.runAllSoon();
     this.#scheduler.schedule();
   }
 
@@ -541,26 +545,26 @@ export class RaftGroup {
    * continued without this one. A leadership transfer does not count.
    */
   #leadershipLost(nowMs: number): void {
-    if (nowMs - this.#lastTransferMs <= AWAY_MS) return;
+    if (nowMs - this.#lastTransferMs <= UNREACHABLE_MS) return;
     const { workedMs, stall } = this.loopTime;
     // After a stall, the accept queue may have writes that their clients have repeated elsewhere.
-    if (nowMs - Math.min(workedMs, stall.toMs) < AWAY_MS) {
-      this.absence.paused(nowMs - AWAY_MS, nowMs);
-    } else this.absence.reported(nowMs);
+    if (nowMs - Math.min(workedMs, stall.toMs) < UNREACHABLE_MS) {
+      this.absence.recordPause(nowMs - UNREACHABLE_MS, nowMs);
+    } else this.absence.recordReportedAbsence(nowMs);
   }
 
   /** Call when the snapshot that the Raft core requested has replaced the log and the state. */
   snapshotInstalled(index: number): void {
     this.#scheduler.guard(() => {
-      this.#digests.applied(this.ops.applied);
+      this.#digests.recordOwn(this.ops.applied);
       this.#options.clients.snapshotInstalled();
-      this.writes.snapshotInstalled();
-      this.#machine.snapshotInstalled();
+      this.writes.onSnapshotInstalled();
+      this.#machine.onSnapshotInstalled();
       this.driver.snapshotInstalled(index);
-      this.#appliedWaiters.applied(this.#appliedPosition);
+      this.#appliedWaiters.onApplied(this.#appliedPosition);
       this.reads.runConfirmed();
     });
-    this.#deadlines.review();
+    this.#deadlines.runAllSoon();
     this.#scheduler.schedule();
   }
 

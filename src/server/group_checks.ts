@@ -4,7 +4,7 @@ import { expiryLagMs } from "../storage/expiry_rule.ts";
 import { DigestHistory } from "./cluster/digest_check.ts";
 import type { RaftGroup, RaftGroupOptions } from "./group.ts";
 import { LeaderWork } from "./leader_work.ts";
-import { nextForgettingMs, nextMigrationMs } from "./metadata.ts";
+import { nextMetadataExpiryMs, nextMigrationMs } from "./metadata.ts";
 import { AppliedWaiters } from "./reads/applied_waiters.ts";
 
 /** How long a request waits at an isolated node, whose leader may be about to return. */
@@ -34,7 +34,7 @@ export class GroupChecks {
     deadlines.add((nowMs) => this.#checkRequests(nowMs), PROMPT_CHECK_MS);
     deadlines.add((nowMs) => this.#checkData(nowMs), PROMPT_CHECK_MS);
     deadlines.add((nowMs) => this.#exchangeReports(nowMs), BACKGROUND_CHECK_MS);
-    deadlines.add((nowMs) => group.drops.check(nowMs), BACKGROUND_CHECK_MS);
+    deadlines.add((nowMs) => group.waiterDrops.check(nowMs), BACKGROUND_CHECK_MS);
     deadlines.add((nowMs) => group.diskStall.check(nowMs), BACKGROUND_CHECK_MS);
     deadlines.add((nowMs) => group.slowDisk.check(nowMs), BACKGROUND_CHECK_MS);
   }
@@ -45,7 +45,7 @@ export class GroupChecks {
     const { writes, coldWrites, reads } = group;
     const isIdle = writes.isIdle && !coldWrites.isActive && reads.isIdle;
     if (isIdle && appliedWaiters.isEmpty) return Infinity;
-    const overdueMs = group.loopTime.expiredMs(nowMs, requestTimeoutMs);
+    const overdueMs = group.loopTime.nowForTimeoutsMs(nowMs, requestTimeoutMs);
     const timeoutReductionMs = group.isIsolated
       ? Math.max(0, requestTimeoutMs - ISOLATED_TIMEOUT_MS)
       : 0;
@@ -68,13 +68,13 @@ export class GroupChecks {
     const { group, ops, metadata, time, leaderWork, scheduler } = this.#options;
     const { isLeader } = group.leadership;
     group.source.tick(nowMs);
-    group.dataLimits.peak(nowMs);
+    group.dataLimits.updatePeak(nowMs);
     group.coldExpiry.tick(nowMs, () => time.nowMs());
     leaderWork.checkDataLimits();
     const expiryMs = isLeader && group.expiresActively && !metadata.source.isFollowing
       ? Math.min(
         ops.nextExpiryMs() + expiryLagMs(ops.applied.version),
-        nextForgettingMs(metadata),
+        nextMetadataExpiryMs(metadata),
         nextMigrationMs(metadata, ops.applied),
       )
       : Infinity;
@@ -84,11 +84,12 @@ export class GroupChecks {
       return Math.max(dueMs, nowMs + PROMPT_CHECK_MS);
     }
     if (!isLeader || group.isStopping || group.disk.isLogFull) return nowMs + PROMPT_CHECK_MS;
-    const hasExpiryBacklog = expiryMs <= ops.applied.logTimeMs && ops.shards.paused === undefined;
+    const hasExpiryBacklog = expiryMs <= ops.applied.logTimeMs &&
+      ops.shards.pausedMove === undefined;
     // The entries of clients delete expired keys too.
     const isStepDue = time.nowMs() - ops.applied.logTimeMs >= EXPIRY_STEP_MS;
     // The names of deleted keys stay in memory until they are flushed.
-    const awaitsFlush = this.#options.unwritten().isMuch && group.disk.takesData;
+    const awaitsFlush = this.#options.unwritten().needsThrottling && group.disk.acceptsData;
     if (!hasExpiryBacklog || (isStepDue && !awaitsFlush && !group.coldExpiry.isLoading)) {
       group.writes.proposeTick();
       scheduler.schedule();

@@ -8,7 +8,7 @@ import type { OwnMessages } from "./clients/answers.ts";
 import type { RunStep } from "./clients/inner_session.ts";
 import type { Pending, Session } from "./clients/session.ts";
 import type { UnreadReplies } from "./clients/unread_replies.ts";
-import { BEHIND, NO_MEMORY_IN_TIME, NOT_DONE, OVERLOADED } from "./errors.ts";
+import { NO_LEADER_IN_TIME, NO_MEMORY_IN_TIME, NOT_APPLIED_IN_TIME, OVERLOADED } from "./errors.ts";
 import type { Loop } from "./loop.ts";
 import { INPUT_FACTOR } from "./memory/budget.ts";
 import type { LocalPops } from "./features/pops/pop_commands.ts";
@@ -44,10 +44,10 @@ export class GroupClients {
   readonly reply = (pending: Pending, reply: Reply, durationMs: number): void => {
     if (pending.isAbandoned) return;
     const { connections: { answers }, group: { reads }, server: { admission } } = this.#loop;
-    if (reply === NOT_DONE) reply = this.#timeoutError(pending);
+    if (reply === NO_LEADER_IN_TIME) reply = this.#timeoutError(pending);
     pending.session.loggedEnds();
-    admission.share.took(pending, reply, durationMs);
-    if (!reads.waitsAfterLog(pending, reply)) answers.complete(pending, reply, durationMs);
+    admission.share.recordDuration(pending, reply, durationMs);
+    if (!reads.retryIfNoSpace(pending, reply)) answers.complete(pending, reply, durationMs);
   };
 
   /** Answers a command on its way through the log with an error, unless it already has one. */
@@ -55,13 +55,13 @@ export class GroupClients {
     if (pending.isAbandoned) return;
     pending.session.onGiveUp?.();
     this.reply(pending, error, /* durationMs */ 0);
-    this.#loop.server.admission.separation.timedOut(pending);
+    this.#loop.server.admission.separation.onTimeout(pending);
   };
 
   /** Delivers the reply of a read. Returns false if there is no memory for the reply now. */
-  readonly complete = (pending: Pending, reply: Reply, durationMs: number): boolean => {
+  readonly completeRead = (pending: Pending, reply: Reply, durationMs: number): boolean => {
     const { answers, budget } = this.#loop.connections;
-    budget.running.progressed();
+    budget.running.recordProgress();
     return answers.complete(pending, reply, durationMs, /* onNoSpace */ "wait");
   };
 
@@ -75,19 +75,19 @@ export class GroupClients {
   };
 
   /** Answers a read with an error instead of running it. */
-  readonly giveUp = (pending: Pending, error: ErrorReply): void => {
+  readonly giveUpRead = (pending: Pending, error: ErrorReply): void => {
     pending.session.onGiveUp?.();
-    const reply = error === NOT_DONE ? this.#timeoutError(pending) : error;
+    const reply = error === NO_LEADER_IN_TIME ? this.#timeoutError(pending) : error;
     this.#loop.connections.answers.complete(pending, reply, /* durationMs */ 0);
-    this.#loop.server.admission.separation.timedOut(pending);
+    this.#loop.server.admission.separation.onTimeout(pending);
   };
 
   /** Sends a read to the log, because it cannot be answered at its read index. */
-  readonly toLog = (pending: Pending): void => this.#loop.server.toLog(pending);
+  readonly toLog = (pending: Pending): void => this.#loop.server.sendToLog(pending);
 
   /** Records the duration of an expiry pass. */
-  readonly expired = (durationMs: number): void =>
-    this.#loop.connections.answers.expired(durationMs);
+  readonly recordExpiryPass = (durationMs: number): void =>
+    this.#loop.connections.answers.recordExpiryPass(durationMs);
 
   /** Counts bytes received from the Redis server that the cluster follows. */
   readonly countSourceBytes = (bytes: number): void => {
@@ -98,8 +98,8 @@ export class GroupClients {
     this.#loop.tenants.count(tenant, event);
 
   /** A tenant's writes in an entry have spent this many units of work, on every node. */
-  readonly tenantWorked = (tenant: TenantId, units: number): void =>
-    this.#loop.tenants.worked(tenant, units);
+  readonly chargeTenantWork = (tenant: TenantId, units: number): void =>
+    this.#loop.tenants.recordWork(tenant, units);
 
   /** Whether a client's command waits for an eviction. */
   readonly isEvictionAwaited = (): boolean => this.#loop.maxmemory.isEvictionAwaited;
@@ -112,46 +112,46 @@ export class GroupClients {
   /** Whether any client is connected or subscribed, or has sent a request recently. */
   arePresent(): boolean {
     const { connections: { sessions, channels }, server } = this.#loop;
-    return sessions.size > 0 || server.hasRecentRequest || channels.isHeard;
+    return sessions.size > 0 || server.hasRecentRequest || channels.hasSubscribers;
   }
 
   /** The node begins to apply entries. */
-  entriesBegin(): void {
-    this.#loop.server.admission.share.applying();
+  beforeEntries(): void {
+    this.#loop.server.admission.share.beforeEntries();
   }
 
   /** A command has made its changes. `session` is undefined if its client is on another node. */
   commandApplied(session: Session | undefined): void {
     const { throttle, share } = this.#loop.server.admission;
-    throttle.applied(session);
-    share.seen(session);
+    throttle.chargeLastCommand(session);
+    share.recordActivity(session);
   }
 
   /** The node has applied entries with a total size of `bytes`. */
   entriesApplied(bytes: number): void {
-    this.#loop.shards.applied();
+    this.#loop.shards.onApplied();
     this.#loop.server.admission.entriesApplied(bytes);
     this.#loop.maxmemory.retry();
   }
 
   /** A snapshot has replaced the state, so any key may have changed. */
   snapshotInstalled(): void {
-    this.#loop.shards.applied();
+    this.#loop.shards.onApplied();
     this.#loop.server.admission.rules.review();
     this.#loop.connections.snapshotInstalled();
   }
 
   /**
-   * The error for a command that timed out before it ran. `NOT_DONE` blames a missing leader, which
-   * is wrong on a leader that is the only voter or is short of memory.
+   * The error for a command that timed out before it ran. `NO_LEADER_IN_TIME` blames a missing
+   * leader, which is wrong on a leader that is the only voter or is short of memory.
    */
   #timeoutError({ session }: Pending): ErrorReply {
     const { group, connections: { budget } } = this.#loop;
-    if (!group.leadership.isLeader || !session.connection) return NOT_DONE;
+    if (!group.leadership.isLeader || !session.connection) return NO_LEADER_IN_TIME;
     const isAlone = !group.raft.hasOtherVoters;
     // A proxy reacts to CLUSTERDOWN, so keep that error code.
-    if (session.isProxied) return isAlone ? BEHIND : NOT_DONE;
+    if (session.isProxied) return isAlone ? NOT_APPLIED_IN_TIME : NO_LEADER_IN_TIME;
     if (budget.isShort) return NO_MEMORY_IN_TIME;
-    return isAlone ? OVERLOADED : NOT_DONE;
+    return isAlone ? OVERLOADED : NO_LEADER_IN_TIME;
   }
 }

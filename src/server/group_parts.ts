@@ -63,18 +63,19 @@ export function buildWrites(group: RaftGroup, options: RaftGroupOptions, prng: P
     memoryDurability,
     memoryBytes: () => group.commandLimit.bytes,
     turns: new PieceTurns({
-      earlier: () => metadata.pieces.before(identity.nodeId),
+      earlier: () => metadata.pieces.commandsBefore(identity.nodeId),
       bytesMax: () => group.commandLimit.bytes,
     }),
     leadership: () => group.leadership,
     schedule: () => scheduler.schedule(),
     advance: () => group.driver.advance(),
-    withdraws: (pending) => group.absence.withdraws(pending) && group.hasOtherNodes,
+    mustWithdraw: (pending) => group.absence.mustWithdraw(pending) && group.hasOtherNodes,
     isAtLeastOnce: (db) => group.popDelivery(tenantOf(db)) === "at-least-once",
     isLogSlow: () => group.driver.isLogSlow,
-    defersExpiry: (timeMs, segments) => group.coldExpiry.defers(timeMs, segments),
+    defersExpiry: (timeMs, segments) => group.coldExpiry.defersExpiry(timeMs, segments),
     hasSpaceFor: (bytes) => disk.hasSpaceFor(bytes),
-    isThrottled: () => disk.state === "crowded" || (unwritten().reserveBytes < 0 && disk.takesData),
+    isThrottled: () =>
+      disk.state === "crowded" || (unwritten().reserveBytes < 0 && disk.acceptsData),
     stillWaits: (sequence, pending) => clients.blocking.waitsInSnapshot(sequence, pending),
     giveUp: clients.giveUpLogged,
   });
@@ -98,10 +99,10 @@ export function buildSource(group: RaftGroup, options: RaftGroupOptions): Source
     ...options,
     runStep,
     table: metadata.source,
-    received: clients.countSourceBytes,
+    onReceived: clients.countSourceBytes,
     limitBytes: () => group.commandLimit.bytes,
     databaseCount: () => metadata.settings.databaseCount,
-    mustWait: () => unwritten().isMuch && disk.takesData,
+    mustWait: () => unwritten().needsThrottling && disk.acceptsData,
   });
 }
 
@@ -109,9 +110,9 @@ export function buildMachine(group: RaftGroup, options: RaftGroupOptions): State
   const { raft, ops, metadata, waiters, touches, identity, clock, logger, clients } = options;
   const { writes, replicas, dataLimits } = group;
   const effects = new Effects(metadata.stream, replicas.backlog, {
-    idleChanged: () => touches.update(),
-    failed: (error) => replicas.failed(error),
-    onAllocate: (bytes) => ops.work.pressure.grows(bytes),
+    onIdleChanged: () => touches.update(),
+    onFailure: (error) => replicas.onStreamFailure(error),
+    onAllocate: (bytes) => ops.work.pressure.reportAllocation(bytes),
   });
   touches.add(effects);
   return new StateMachine(ops, metadata, waiters, {
@@ -123,14 +124,14 @@ export function buildMachine(group: RaftGroup, options: RaftGroupOptions): State
     notifications: clients.notifications,
     ownMessages: clients.ownMessages,
     reply: clients.reply,
-    expired: clients.expired,
+    recordExpiryPass: clients.recordExpiryPass,
     countForTenant: clients.countForTenant,
-    tenantWorked: clients.tenantWorked,
-    tenantWrites: (tenant) => dataLimits.watch(tenant),
-    deferred: (isOwn) => writes.deferred(isOwn),
+    chargeTenantWork: clients.chargeTenantWork,
+    onTenantWrite: (tenant) => dataLimits.watch(tenant),
+    onDeferred: (isOwn) => writes.onDeferred(isOwn),
     settle: (sequence) => writes.settle(sequence),
-    applied: (session) => {
-      writes.large.otherApplied();
+    onCommandApplied: (session) => {
+      writes.large.onOtherApplied();
       clients.commandApplied(session);
     },
     monotonicMs: stopwatchOf(clock),
@@ -144,15 +145,23 @@ export function buildReads(
   machine: StateMachine,
 ): Reads {
   const { ops, metadata, identity, scheduler, clients } = options;
-  const { blocking, beforeRead, countForTenant, unread, complete, giveUp, toLog } = clients;
+  const {
+    blocking,
+    beforeRead,
+    countForTenant,
+    unread,
+    completeRead,
+    giveUpRead,
+    toLog,
+  } = clients;
   return new Reads({
     ...options,
     prng,
     beforeRead,
     countForTenant,
     unread,
-    complete,
-    giveUp,
+    completeRead,
+    giveUpRead,
     toLog,
     scripting: metadata.scripting,
     incarnation: identity.incarnation,

@@ -52,12 +52,12 @@ export class GroupPeers {
   /** Another node asks this leader for a read index. */
   receiveReadRequest(from: NodeId, id: number, byLease = false): void {
     this.#options.deadlines.noteActivity();
-    this.#group.reads.requested(from, id, byLease);
+    this.#group.reads.onIndexRequested(from, id, byLease);
   }
 
   /** The leader's answer to this node's request for a read index. */
   receiveReadIndex(id: number, index: number, term: number): void {
-    this.#options.scheduler.guard(() => this.#group.reads.indexReceived(id, index, term));
+    this.#options.scheduler.guard(() => this.#group.reads.onIndexReceived(id, index, term));
   }
 
   /** Call when a peer connects. Resends what the previous connection may have lost. */
@@ -67,8 +67,8 @@ export class GroupPeers {
     this.#group.disk.connected(nodeId);
     this.#digests.connected(nodeId);
     this.#group.useReports.connected(nodeId);
-    this.#group.quarantines.connected(nodeId, this.#group.monotonicMs());
-    this.#group.drops.connected(nodeId, incarnation);
+    this.#group.quarantines.onConnected(nodeId, this.#group.monotonicMs());
+    this.#group.waiterDrops.connected(nodeId, incarnation);
     this.#options.scheduler.schedule();
     if (peer.nodeId !== this.#group.leadership.leader) return;
     this.#group.writes.resend();
@@ -88,7 +88,7 @@ export class GroupPeers {
     const carriesCommands = isLeader
       ? !transfer.isInbound && isVoter(raft.configuration, id)
       : id === leader;
-    if (carriesCommands) writes.transferring(transfer);
+    if (carriesCommands) writes.onTransfer(transfer);
   }
 
   /** Call when read index requests to a node, or their answers, may have been lost. */
@@ -97,7 +97,7 @@ export class GroupPeers {
   }
 
   disconnected(id: NodeId): void {
-    this.#group.drops.disconnected(id, this.#group.leadership.isLeader);
+    this.#group.waiterDrops.disconnected(id, this.#group.leadership.isLeader);
     this.#group.versions.disconnected(id);
     this.#group.disk.disconnected(id);
     this.#group.useReports.disconnected(id);

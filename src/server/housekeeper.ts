@@ -79,7 +79,8 @@ export class Housekeeper {
   constructor(options: HousekeeperOptions) {
     this.#options = options;
     const { storage: { ops, metadata }, clock, users, fatal } = options;
-    const mustWait = () => ops.isReplacing || ops.unwritten.isMuch || isShort(users.diskState());
+    const mustWait = () =>
+      ops.isReplacing || ops.unwritten.needsThrottling || isShort(users.diskState());
     this.#initialScan = new InitialScan({ catalog: metadata.search, clock, mustWait, fatal });
   }
 
@@ -186,7 +187,7 @@ export class Housekeeper {
 
   #pace(nowMs: number): keyof typeof PACES {
     const { unwritten } = this.#options.storage.ops;
-    if (unwritten.isMuch) return "backlog";
+    if (unwritten.needsThrottling) return "backlog";
     return this.#isGentle(nowMs) && !unwritten.isPilingUp ? "gentle" : "brisk";
   }
 
@@ -210,7 +211,7 @@ export class Housekeeper {
       // Refill the reserve before other programs take the freed space, unless a failed flush needs
       // it.
       if (diskState === "exhausted" && !ops.diskFull) {
-        while (storage.reserve.restore()) continue;
+        while (storage.reserve.refillPart()) continue;
       }
     }
     const isTidy = purger.isTidy && ops.flushWaitMs() === Infinity;

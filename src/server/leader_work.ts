@@ -37,15 +37,15 @@ export class LeaderWork {
       levels,
       schedule,
       isAwaited: clients.isEvictionAwaited,
-      awaitsFlush: () => options.unwritten().reserveBytes < 0 && group.disk.takesData,
+      awaitsFlush: () => options.unwritten().reserveBytes < 0 && group.disk.acceptsData,
       isFollowing: () => metadata.source.isFollowing,
     }, group.dataLimits);
   }
 
   /** Proposes what is due. Returns false while clients' commands must wait. */
   propose(): boolean {
-    const { drops, versions } = this.#group;
-    if (!versions.propose() || !drops.propose() || !this.#settings.propose()) return false;
+    const { waiterDrops, versions } = this.#group;
+    if (!versions.propose() || !waiterDrops.propose() || !this.#settings.propose()) return false;
     this.#lateKeys.propose();
     this.#evictor.propose();
     return true;
@@ -61,12 +61,12 @@ export class LeaderWork {
 
   /** The size of the data may have changed: evicts keys if it exceeds a limit. */
   checkDataLimits(): void {
-    if (this.#group.dataLimits.watched.size > 0) this.#evictor.checkLimits();
+    if (this.#group.dataLimits.watchedTenants.size > 0) this.#evictor.checkLimits();
   }
 
   roleChanged(isLeader: boolean): void {
-    const { drops, versions } = this.#group;
-    drops.roleChanged(isLeader);
+    const { waiterDrops, versions } = this.#group;
+    waiterDrops.roleChanged(isLeader);
     versions.roleChanged();
     this.#settings.roleChanged(isLeader);
     this.#lateKeys.roleChanged(isLeader);

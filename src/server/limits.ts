@@ -10,8 +10,8 @@ const KEEP_ALIVE_SECONDS_MAX = 32_767;
 const REQUEST_LIMIT_FACTOR = 2;
 
 /** How many arguments of a command are kept, and how many bytes of each. */
-export interface KeptWords {
-  readonly wordsMax: number;
+export interface KeptArguments {
+  readonly argumentsMax: number;
   readonly bytesMax: number;
 }
 
@@ -40,7 +40,7 @@ export class Limits {
   slowLogUs = 0;
   slowLogMax = 0;
   /** What an entry of the slow log keeps of a command. */
-  slowLogWords: KeptWords = { wordsMax: 0, bytesMax: 0 };
+  slowLogArguments: KeptArguments = { argumentsMax: 0, bytesMax: 0 };
   largeRequests: SizeLogLimits = { bytes: -1, entriesMax: 0 };
   largeReplies: SizeLogLimits = this.largeRequests;
   /** Anything that took at least this long is an event of LATENCY; Infinity: nothing. */
@@ -56,7 +56,7 @@ export class Limits {
   clientBytesMax = 0;
   /** Limits for the output that clients leave unread. */
   normalOutput: OutputLimit = { hardBytes: 0, softBytes: 0, softSeconds: 0 };
-  listenerOutput: OutputLimit = this.normalOutput;
+  pubsubOutput: OutputLimit = this.normalOutput;
   replicaOutput: OutputLimit = this.normalOutput;
   /** Whether INFO and LATENCY report how long commands take. */
   tracksLatency = true;
@@ -88,8 +88,8 @@ export class Limits {
     this.requestBytesMax = Math.min(memoryBound, protocolBound);
     this.slowLogUs = config.number("slowlog-log-slower-than");
     this.slowLogMax = config.number("slowlog-max-len");
-    this.slowLogWords = {
-      wordsMax: config.number("slowlog-entry-max-argc"),
+    this.slowLogArguments = {
+      argumentsMax: config.number("slowlog-entry-max-argc"),
       bytesMax: config.number("slowlog-entry-max-string-len"),
     };
     this.largeRequests = {
@@ -104,7 +104,7 @@ export class Limits {
     this.searchResultsMax = config.number("search-max-search-results");
     const outputs = parseOutputLimits(config.text("client-output-buffer-limit"));
     this.normalOutput = outputs.get("normal") ?? this.normalOutput;
-    this.listenerOutput = outputs.get("pubsub") ?? this.listenerOutput;
+    this.pubsubOutput = outputs.get("pubsub") ?? this.pubsubOutput;
     this.replicaOutput = outputs.get("slave") ?? this.replicaOutput;
     this.tracksLatency = config.flag("latency-tracking");
     const percentiles = config.text("latency-tracking-info-percentiles");

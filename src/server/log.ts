@@ -103,7 +103,7 @@ function escapeControlCharacters(text: string): string {
 }
 
 /** Redis's names for the levels. */
-export const LOGLEVELS: Readonly<Record<LogLevel, string>> = {
+export const REDIS_LOG_LEVELS: Readonly<Record<LogLevel, string>> = {
   debug: "debug",
   info: "notice",
   warn: "warning",
@@ -123,7 +123,7 @@ const LEVEL_BY_REDIS_NAME: Readonly<Record<string, LogLevel>> = {
 /** Makes the log follow the parameter `loglevel`. The log is at level `startLevel` now. */
 export function followLogLevel(config: ConfigStore, startLevel: LogLevel, logger: Logger): void {
   const follow = () => logger.setLevel?.(LEVEL_BY_REDIS_NAME[config.text("loglevel")]);
-  if (config.text("loglevel") !== LOGLEVELS[startLevel]) follow();
+  if (config.text("loglevel") !== REDIS_LOG_LEVELS[startLevel]) follow();
   config.onChange((name) => {
     if (name === "loglevel") follow();
   });

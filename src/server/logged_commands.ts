@@ -2,7 +2,7 @@ import { REPLACE_USERS, USERS_NAME } from "../commands/acl/replace.ts";
 import { SET_TOKEN_KEY, TOKEN_KEY_NAME } from "../commands/acl/rest_token.ts";
 import type { DataCommand } from "../commands/command.ts";
 import { CHANGE_SETTINGS, SETTINGS_NAME } from "../commands/config/change.ts";
-import { CHANGE_TENANT, TENANT_NAME } from "../commands/tenant_admin/change.ts";
+import { CHANGE_TENANT, CHANGE_TENANT_NAME } from "../commands/tenant_admin/change.ts";
 import { err, ErrorReply } from "../resp/reply.ts";
 import { resolveWaiting } from "./features/blocked_clients/waiting_commands.ts";
 import { RAISE, RAISE_NAME } from "./cluster/state_versions.ts";
@@ -12,7 +12,7 @@ import { STREAM, STREAM_NAME } from "./features/replication/stream_command.ts";
 import { SHARD_NAME, SHARD_STEP } from "./features/shards/shard_command.ts";
 import { RETIME, RETIME_NAME } from "./writes/late_keys.ts";
 import { DELETE_MOVED, MOVED_NAME } from "./writes/moved_key.ts";
-import { AS_NAME, COUNTS_NAME, FULL_NAME, resolveScript } from "./entries/run_as.ts";
+import { AS_NAME, COUNTS_NAME, FULL_NAME, resolveWrapped } from "./entries/run_as.ts";
 import { EXEC_NAME, resolveTransaction } from "./writes/transaction_entry.ts";
 
 const NOT_A_DATA_COMMAND = err("not a data command");
@@ -29,7 +29,7 @@ export function resolveLogged(argv: readonly string[]): DataCommand | ErrorReply
     if (argv[0] === SETTINGS_NAME) return CHANGE_SETTINGS;
     if (argv[0] === USERS_NAME) return REPLACE_USERS;
     if (argv[0] === TOKEN_KEY_NAME) return SET_TOKEN_KEY;
-    if (argv[0] === TENANT_NAME) return CHANGE_TENANT;
+    if (argv[0] === CHANGE_TENANT_NAME) return CHANGE_TENANT;
     if (argv[0] === SHARD_NAME) return SHARD_STEP;
     if (argv[0] === SOURCE_NAME) return SOURCE;
     if (argv[0] === STREAM_NAME) return STREAM;
@@ -37,7 +37,7 @@ export function resolveLogged(argv: readonly string[]): DataCommand | ErrorReply
       return resolveWaiting(argv[0]) ?? NOT_A_DATA_COMMAND;
     }
   }
-  const command = resolveScript(argv);
+  const command = resolveWrapped(argv);
   if (command instanceof ErrorReply) return command;
   return command.path === "local" ? NOT_A_DATA_COMMAND : command;
 }

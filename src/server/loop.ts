@@ -39,8 +39,8 @@ export class Loop {
     assert(identity !== undefined, "a node that runs has an identity");
     this.#clock = clock;
     const scheduler = new TurnScheduler(options, {
-      group: () => this.#runGroup(),
-      clients: () => this.#serveClients(),
+      runGroup: () => this.#runGroup(),
+      serveClients: () => this.#serveClients(),
     });
     const replay = new ReplayState();
     const touches = new Touches(metadata.changes.recorder, replay);
@@ -115,13 +115,13 @@ export class Loop {
       resultsMax: () => limits.searchResultsMax,
       submit,
       memoryBytes,
-      threw: (error) => group.readThrew(error),
+      onError: (error) => group.replyForReadError(error),
     });
     openAccounts(options, connections, { group, waiters, longReads: this.longReads });
     config.follow("notify-keyspace-events", (value) => connections.events.configure(value));
     config.onChange(() => {
       rulesChanged();
-      deadlines.review();
+      deadlines.runAllSoon();
     });
   }
 

@@ -86,7 +86,7 @@ export function sideTablesOf(metadata: Metadata): SideTable[] {
  * When an idle cluster should next expire a stored reply or a proxy session's held elements;
  * Infinity if never.
  */
-export function nextForgettingMs({ idempotency, proxySessions }: Metadata): number {
+export function nextMetadataExpiryMs({ idempotency, proxySessions }: Metadata): number {
   return Math.min(idempotency.nextExpiryMs() + REPLY_DELETION_DELAY_MS, proxySessions.putBackMs);
 }
 

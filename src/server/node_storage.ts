@@ -1,6 +1,6 @@
 import { assert } from "../base/assert.ts";
 import { type Clock, stopwatchOf, SYSTEM_CLOCK } from "../base/clock.ts";
-import { drawRun, type Entropy, randomUint32, SYSTEM_ENTROPY } from "../base/entropy.ts";
+import { type Entropy, randomRunId, randomUint32, SYSTEM_ENTROPY } from "../base/entropy.ts";
 import type { Logger } from "../base/log.ts";
 import { SpillFile } from "../storage/cache/spill_file.ts";
 import { updateViews } from "../storage/flush/schema.ts";
@@ -13,7 +13,7 @@ import { StorageFaults } from "../storage/faults.ts";
 import { isDiskFull, syncFileInBackground } from "../storage/files.ts";
 import { type Checkpointer, WorkerCheckpointer } from "../storage/flush/checkpointer.ts";
 import { STATE_PAGE_CACHE_BYTES } from "../storage/flush/schema.ts";
-import { beforeClose, checkpoint } from "../storage/flush/checkpoint.ts";
+import { checkpoint, ignoringDiskErrors } from "../storage/flush/checkpoint.ts";
 import type { FlushLimits } from "../storage/flush/schedule.ts";
 import { SqlRedisOperations } from "../storage/keys/sql_operations.ts";
 import type { WorkLimits } from "../storage/keys/state_store.ts";
@@ -43,7 +43,7 @@ import {
   type StateFileOptions,
 } from "../storage/snapshots/state_file.ts";
 import type { SnapshotInfo } from "../storage/snapshots/snapshot.ts";
-import { SnapshotStore, wholeSnapshots } from "../storage/snapshots/store.ts";
+import { completeSnapshots, SnapshotStore } from "../storage/snapshots/store.ts";
 import type { SqlDatabase, SqliteDriver } from "../storage/sqlite/types.ts";
 import { makeMetadata, type Metadata, sideTablesOf } from "./metadata.ts";
 import { logBytesOn } from "./cluster/log_purger.ts";
@@ -155,7 +155,7 @@ function withReserve<T>(reserve: DiskReserve, write: () => T): T {
       return write();
     } catch (error) {
       const isFull = isDiskFull(error) || isDiskFull((error as Error).cause);
-      if (!isFull || !reserve.give("node")) throw error;
+      if (!isFull || !reserve.release("node")) throw error;
     }
   }
 }
@@ -244,7 +244,7 @@ function tryOpen(
       });
     metadata.search.attach(ops);
     if (identity !== undefined) {
-      const runs = [drawRun(outside.entropy), ...identity.runs].slice(0, RUNS_KEPT);
+      const runs = [randomRunId(outside.entropy), ...identity.runs].slice(0, RUNS_KEPT);
       log.setIdentity({ ...identity, incarnation: identity.incarnation + 1, runs });
     }
     const parts = { log, snapshots, ops, metadata, reserve, faults };
@@ -252,7 +252,7 @@ function tryOpen(
   } catch (error) {
     const openedState = state;
     if (openedState !== undefined) {
-      beforeClose(() => checkpoint(openedState, "closing", rawOutside.disk));
+      ignoringDiskErrors(() => checkpoint(openedState, "closing", rawOutside.disk));
     }
     openedState?.close();
     log?.abandon();
@@ -280,7 +280,7 @@ function checkFiles(files: Inspection, directory: DataDirectory): boolean {
     disk.makeDirectory(directory.snapshotsPath);
     const isAtLogStart = ({ index, term }: SnapshotInfo): boolean =>
       index === log?.snapshot.index && term === log.snapshot.term;
-    if (!wholeSnapshots(disk, directory.snapshotsPath).some(isAtLogStart)) throw error;
+    if (!completeSnapshots(disk, directory.snapshotsPath).some(isAtLogStart)) throw error;
     return true;
   }
 }
@@ -298,7 +298,7 @@ function assemble(
   const task = { statePath, driver: driver.name };
   // Announce only half of a thread's memory. The other half may use the margin, because the budget
   // terminates a thread that takes too much of it.
-  const admitsThread = () => ops.work.pressure.grows(THREAD_BYTES / 2);
+  const admitsThread = () => ops.work.pressure.reportAllocation(THREAD_BYTES / 2);
   const scans = new StateScans({ ops, log, clock, task, admitsThread, run: outside.scanState });
   const rdb = new RdbFiles({
     ops,

@@ -193,9 +193,9 @@ export class ServerNodeView implements NodeView {
     const { group, connections, metrics, infoSources } = this.#options;
     metrics.reset();
     this.slowLog.resetCounts();
-    connections.clientMemory.evicted = 0;
-    metrics.keysBefore = group.keyMetrics;
-    metrics.freedBefore = infoSources().cache().freedObjects;
+    connections.clientMemory.evictedCount = 0;
+    metrics.keyMetricsAtReset = group.keyMetrics;
+    metrics.freedAtReset = infoSources().cache().freedObjects;
   }
 
   latencies(): ReadonlyMap<string, LatencyView> {
@@ -234,7 +234,10 @@ export class ServerNodeView implements NodeView {
     wanted: number,
     timeoutMs: number,
   ): Promise<number | ErrorReply> {
-    const options = { ...this.#options, countFollowers: this.#options.group.replicas.counter() };
+    const options = {
+      ...this.#options,
+      countFollowers: this.#options.group.replicas.acknowledgementCounter(),
+    };
     return waitForReplicas(options, client as Session, wanted, timeoutMs);
   }
 

@@ -26,9 +26,9 @@ export function openAccounts(
     unread.canWait && unread.bytes > unread.bytesMax / 8 ? LEVEL.high : LEVEL.alone;
   pressure.onAllocate = (bytes) =>
     budget.allocates(bytes, pressure.readBytes === undefined ? LEVEL.critical : readLevel());
-  scripting.onAllocate = (bytes) => pressure.grows(bytes);
+  scripting.onAllocate = (bytes) => pressure.reportAllocation(bytes);
   changes.entryBytesMax = budget.plan.commandBytes / 2;
-  changes.recorder.onAllocate = (bytes) => pressure.grows(bytes);
+  changes.recorder.onAllocate = (bytes) => pressure.reportAllocation(bytes);
   unread.isProcessFull = () => budget.hasReached(LEVEL.alone);
   budget.commandBytes = () => group.commandLimit.bytes;
   budget.onEvicted = () => clientMemory.countEvicted();

@@ -17,7 +17,7 @@ import { InnerSession, type Submit } from "./clients/inner_session.ts";
 import { makePending, type Pending, type Session } from "./clients/session.ts";
 import type { Watchers } from "./clients/watches.ts";
 import type { Connections } from "./connections.ts";
-import { runsScript, withoutUser, withUser } from "./entries/run_as.ts";
+import { runsScript, withoutWrappers, withUser } from "./entries/run_as.ts";
 import type { RaftGroup } from "./group.ts";
 import type { Metrics } from "./metrics/metrics.ts";
 import { asLogged, asReader, asReadOfScript } from "./reads/script_reads.ts";
@@ -106,7 +106,7 @@ export class Server {
    * on other nodes. With `isComplete`, it also waits for silent nodes, and for the messages of all
    * committed entries.
    */
-  async messagesArrived(tenant: TenantId, isComplete: boolean): Promise<void> {
+  async whenMessagesArrived(tenant: TenantId, isComplete: boolean): Promise<void> {
     const { channels, logins } = this.#connections;
     await Promise.all([
       channels.exchanged({ outwaitsSilence: isComplete }),
@@ -133,8 +133,8 @@ export class Server {
    * Call when a session ends. Drops the backlog's reference to the session, which on Deno would
    * keep the session's unsent output in memory.
    */
-  ended(session: Session): void {
-    this.admission.sessionOrder.review(session);
+  onSessionEnded(session: Session): void {
+    this.admission.sessionOrder.updateBacklog(session);
   }
 
   /**
@@ -146,14 +146,16 @@ export class Server {
    * already checked the request by its name must pass false.
    */
   execute(session: Session, sent: readonly Bytes[], takesNewNames = false): boolean {
-    this.answers.step();
+    this.answers.countStep();
     const { renamedCommands } = this.#options;
     const request = renamedCommands === undefined ? sent : withOriginalName(renamedCommands, sent);
-    if (request === undefined || (!takesNewNames && this.access.disabled(sent))) {
-      return this.answers.unresolved(session, sent, unknownCommand(sent));
+    if (request === undefined || (!takesNewNames && this.access.refusalIfDisabled(sent))) {
+      return this.answers.rejectUnresolved(session, sent, unknownCommand(sent));
     }
     const command = resolve(request);
-    if (command instanceof ErrorReply) return this.answers.unresolved(session, request, command);
+    if (command instanceof ErrorReply) {
+      return this.answers.rejectUnresolved(session, request, command);
+    }
     const prepared = command.path === "write"
       ? command.prepare?.(request, this.#options.node(), session)
       : undefined;
@@ -180,7 +182,7 @@ export class Server {
   /** As `execute`, for a command that is not in the table of commands. */
   executeInternal(session: Session, command: RunnableCommand, argv: readonly Bytes[]): boolean {
     try {
-      this.#group.loopTime.running(this.answers.turnMs());
+      this.#group.loopTime.recordRunning(this.answers.turnMs());
       this.#options.deadlines.noteActivity();
       if (command.path === "read" && command.inSlices !== undefined) {
         command = this.#inSlices(session, command, argv);
@@ -190,8 +192,10 @@ export class Server {
         : requestOf(session, ...this.access.asUser(session, command, argv));
       const verdict = this.#rules.check(request, "arrival");
       const isTaken = verdict === "run" ? this.#dispatch(request) : this.#decline(request, verdict);
-      if (!isTaken) this.admission.reservations.waits(session);
-      else if (session.waitingSinceMs !== undefined) this.admission.reservations.proceeded(session);
+      if (!isTaken) this.admission.reservations.onRequestWaits(session);
+      else if (session.waitingSinceMs !== undefined) {
+        this.admission.reservations.onRequestBegun(session);
+      }
       return isTaken;
     } catch (error) {
       // Damage must stop the node. Stale reads run synchronously, and a listener that caught the
@@ -243,7 +247,7 @@ export class Server {
       else if (command.onlyReads) request = { ...sent, command: asReader(command, argv) };
     }
     let isTaken: boolean;
-    if (session.transaction !== undefined) isTaken = transactions.take(request);
+    if (session.transaction !== undefined) isTaken = transactions.handleInMulti(request);
     else if (command.path !== "local") isTaken = this.submit(request as ClientRequest<DataCommand>);
     else if (command.name === "watch") isTaken = transactions.watch(session, argv);
     else isTaken = this.answers.runLocal(session, command, argv);
@@ -257,8 +261,8 @@ export class Server {
    */
   #asScript(sent: ClientRequest): ClientRequest {
     const { session } = sent;
-    const request = this.admission.replicaLimit.restricted(sent) ??
-      this.#options.features.maxmemory.restricted(sent) ?? sent;
+    const request = this.admission.replicaLimit.asReadOnlyScript(sent) ??
+      this.#options.features.maxmemory.markIfFull(sent) ?? sent;
     const read = session.transaction === undefined
       ? asReadOfScript(this.#group.scripting, request)
       : undefined;
@@ -270,8 +274,8 @@ export class Server {
   #withCounts(
     { session, command, argv }: ClientRequest,
   ): readonly [DataCommand, readonly Bytes[]] | undefined {
-    if (command.path !== "write" || !runsScript(command, withoutUser(argv))) return undefined;
-    return this.#connections.scriptCounts.added(session, command, argv);
+    if (command.path !== "write" || !runsScript(command, withoutWrappers(argv))) return undefined;
+    return this.#connections.scriptCounts.withCountsAdded(session, command, argv);
   }
 
   /**
@@ -286,11 +290,11 @@ export class Server {
     deadlines.noteActivity();
     const isNodesOwn = request.command.isStep && session.connection === undefined;
     if (!isNodesOwn) this.#lastRequestMs = deadlines.nowMs;
-    this.admission.share.seen(session);
+    this.admission.share.recordActivity(session);
 
     // A write that seems to change nothing is tried as a read.
     const mayTry = request.command.noopReply !== undefined && attempt?.mayTry !== false;
-    const noopRead = mayTry ? this.#group.reads.noops.tried(request) : undefined;
+    const noopRead = mayTry ? this.#group.reads.noops.tryAsRead(request) : undefined;
     let command = noopRead?.read ?? request.command;
     const isLogged = command.path === "write" || session.pendingLog > 0 ||
       attempt?.logsReads === true;
@@ -299,13 +303,13 @@ export class Server {
 
     this.answers.begin(session, command, argv);
     if (session.tracking !== undefined) {
-      command = this.#connections.tracking.noting(session, command);
+      command = this.#connections.tracking.withReadTracking(session, command);
     }
     const pending = makePending(request, command, this.answers.turnMs(), requestTimeoutMs);
-    if (command.waiting?.mayWait(argv)) this.#connections.blocking.begins(pending);
-    if (isLogged) this.toLog(pending);
+    if (command.waiting?.mayWait(argv)) this.#connections.blocking.beginBlockable(pending);
+    if (isLogged) this.sendToLog(pending);
     else {
-      pending.look = noopRead?.look;
+      pending.noopCheck = noopRead?.noopCheck;
       this.#startRead(pending);
     }
     return true;
@@ -325,14 +329,16 @@ export class Server {
   }
 
   /** Sends a command that has begun to the log. */
-  toLog(pending: Pending): void {
+  sendToLog(pending: Pending): void {
     const { idleWorkers } = this.#connections.blocking;
     pending.session.loggedBegins(/* isRead */ pending.command.path === "read");
     if (pending.command.waiting !== undefined) pending = this.#withUser(pending);
     if (pending.command.path === "read") pending = asLogged(pending, this.answers.unread);
-    pending.session.attempt?.logs(pending);
+    pending.session.attempt?.onLogged(pending);
     // A worker that would only block again on its empty queue may wait for the next entry.
-    if (!idleWorkers.isIdle) return idleWorkers.take(pending, (later) => this.#queueWrite(later));
+    if (!idleWorkers.isIdle) {
+      return idleWorkers.sendOrDefer(pending, (later) => this.#queueWrite(later));
+    }
     this.#queueWrite(pending);
   }
 
@@ -340,10 +346,10 @@ export class Server {
   #queueWrite(pending: Pending): void {
     const { writes, coldWrites } = this.#group;
     const { command, bytes } = pending;
-    if (coldWrites.isNeeded) coldWrites.take(pending);
+    if (coldWrites.isNeeded) coldWrites.sendWhenLoaded(pending);
     else writes.take(pending);
     if (writes.large.isLarge(bytes) && command.path === "write" && !command.isStep) {
-      this.admission.reservations.largeBegins(pending);
+      this.admission.reservations.onLargeWrite(pending);
     }
     this.#options.scheduler.schedule();
   }
@@ -360,7 +366,7 @@ export class Server {
   resumeReads(session: Session): void {
     if (session.deferredReads.length === 0) return;
     this.#options.deadlines.noteActivity();
-    this.#group.reads.addAgain(session, this.monotonicMs() + this.#options.requestTimeoutMs);
+    this.#group.reads.retryDeferred(session, this.monotonicMs() + this.#options.requestTimeoutMs);
     this.#options.scheduler.schedule();
   }
 }

@@ -19,7 +19,7 @@ import {
 import type { Disk } from "../storage/disk_interface.ts";
 import { writeFileDurably } from "../storage/files.ts";
 import { hashPassword } from "../storage/metadata/users.ts";
-import { SETTINGS, settingVersion, USERS, userVersion } from "./clients/versions.ts";
+import { SETTINGS_DB, settingVersion, USERS_DB, userVersion } from "./clients/versions.ts";
 import type { GivenSettings } from "./config.ts";
 import type { RaftGroup } from "./group.ts";
 import type { NodeStorage } from "./node_storage.ts";
@@ -90,7 +90,7 @@ export class Settings {
     });
     this.#nodeSettings = new NodeSettings(disk, directory.path, logger);
     for (const [name, value] of this.#nodeSettings.values) config.adopt(name, value);
-    metadata.settings.changed = (name) => {
+    metadata.settings.onChange = (name) => {
       if (name === undefined) return this.#adoptAll();
       // Ignore per-node parameters. Earlier releases replicated the announced addresses.
       if (config.isOfNode(name)) return;
@@ -275,8 +275,8 @@ export class Settings {
     }
     const isPassword = parameter.name === PASSWORD;
     const watched = isPassword
-      ? { db: USERS, key: DEFAULT_USER_NAME }
-      : { db: SETTINGS, key: parameter.name };
+      ? { db: USERS_DB, key: DEFAULT_USER_NAME }
+      : { db: SETTINGS_DB, key: parameter.name };
     const write = { db: 0, argv: [SETTINGS_NAME, ...loggedArguments(changes[0])] };
     const args = encodeTransaction("write", [{ ...watched, version }], [write]);
     const reply = await group.runStep(EXEC_STEP, args);

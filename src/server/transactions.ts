@@ -9,9 +9,9 @@ import { isTenantPassword } from "../commands/tenants/passwords.ts";
 import type { SettingsTable } from "../storage/metadata/settings.ts";
 import {
   type DataCommand,
-  inOneShape,
   type LocalCommand,
   type RunnableCommand,
+  withUniformShape,
 } from "../commands/command.ts";
 import type { DataContext } from "../commands/data_context.ts";
 import type { NodeView } from "../commands/local_context.ts";
@@ -26,10 +26,10 @@ import {
 } from "../resp/reply.ts";
 import { memoryBytes } from "../resp/reply_slices.ts";
 import { readWithin } from "./clients/unread_replies.ts";
-import { SLOT } from "./clients/versions.ts";
+import { SLOT_DB } from "./clients/versions.ts";
 import type { Answers } from "./clients/answers.ts";
 import { TOO_LARGE } from "./errors.ts";
-import { isUndecided } from "./reads/reads.ts";
+import { hasUndecidedExpiry } from "./reads/reads.ts";
 import type { Session } from "./clients/session.ts";
 import type { Touches } from "./clients/touches.ts";
 import {
@@ -63,7 +63,7 @@ export interface TransactionsOptions {
   readonly fatal: (error: unknown) => void;
   readonly access: Pick<AccessControl, "refusalAtExec" | "asUser">;
   /** Wraps a read so that it records its keys for client-side caching. */
-  readonly noting: Tracking["noting"];
+  readonly noting: Tracking["withReadTracking"];
   /** Reports a command to clients that monitor. */
   readonly monitor: Monitors["feed"];
 }
@@ -91,7 +91,7 @@ export class Transactions {
    * Handles a command after MULTI: queues it, refuses it, or runs it (as for EXEC and DISCARD).
    * Returns false if it must wait for the session's commands in progress.
    */
-  take({ session, command, argv, bytes }: ClientRequest): boolean {
+  handleInMulti({ session, command, argv, bytes }: ClientRequest): boolean {
     const { answers } = this.#options;
     if (command.path === "local") {
       if (command.name === "exec") return this.#exec(session, command, argv);
@@ -117,7 +117,7 @@ export class Transactions {
       return answers.reject(session, command, SEARCH_AND_WRITE);
     }
     transaction.push({ command: queued, argv, db: session.db }, bytes, this.#options.settings);
-    answers.give(session, QUEUED);
+    answers.sendReply(session, QUEUED);
     return true;
   }
 
@@ -135,14 +135,14 @@ export class Transactions {
         () => command.run({ client, node }, argv) as Reply,
       );
     };
-    return inOneShape<DataCommand>({ ...command, path: "read", run });
+    return withUniformShape<DataCommand>({ ...command, path: "read", run });
   }
 
   /** WATCH key [key …]: a read that notes the versions of the keys. */
   watch(session: Session, argv: readonly Bytes[]): boolean {
     const run = (context: DataContext) => {
       const keys = argv.slice(1).map((key) => watchedKey(context, context.db, key));
-      if (!isUndecided(context, session) && !session.closed) {
+      if (!hasUndecidedExpiry(context, session) && !session.closed) {
         session.watches ??= new Watches(this.watchers);
         session.watches.add(keys);
       }
@@ -189,7 +189,7 @@ export class Transactions {
     // An EXEC without a slot has passed no shard check, and the cluster may get a second shard
     // before it runs.
     const isUnrouted = path === "read" && slot === undefined;
-    const exec = inOneShape<DataCommand>({
+    const exec = withUniformShape<DataCommand>({
       name: "exec",
       arity: 1,
       path,
@@ -200,23 +200,23 @@ export class Transactions {
     });
     const conditions = slot === undefined
       ? watched
-      : [...watched, { db: SLOT, key: `${slot}`, version: 0 }];
-    session.attempt?.executes(queue);
+      : [...watched, { db: SLOT_DB, key: `${slot}`, version: 0 }];
+    session.attempt?.onExec(queue);
     if (!submit(session, exec, encodeTransaction(path, conditions, writes))) return false;
     session.endTransaction();
-    run.submitted();
+    run.onSubmitted();
     return true;
   }
 
   /**
-   * Answers an EXEC that a proxy already ran through another node. `storedReply`: the reply that the
-   * proxy session has kept. Only the local commands run again, because they change the session.
+   * Answers an EXEC that a proxy already ran through another node. `storedReply`: the reply that
+   * the proxy session has kept. Only the local commands run again, because they change the session.
    */
-  repeat(session: Session, storedReply: Reply): void {
+  answerRepeatedExec(session: Session, storedReply: Reply): void {
     const commands = session.transaction?.commands ?? [];
     if (!Array.isArray(storedReply) || storedReply.length !== commands.length) {
       session.endTransaction();
-      return this.#options.answers.give(session, storedReply);
+      return this.#options.answers.sendReply(session, storedReply);
     }
     const queue = commands.map((each, at): QueuedCommand => {
       if (each.command.path !== "local") return answeredWith(each, storedReply[at]);
@@ -311,7 +311,7 @@ class TransactionRun {
   }
 
   /** If the EXEC may change the session, makes later commands wait until it is done. */
-  submitted(): void {
+  onSubmitted(): void {
     // A refused EXEC is already answered, and leaves its session idle.
     if (!this.needsSession || this.#isDone || this.#session.idle) return;
     this.#holdSession();
@@ -339,7 +339,7 @@ class TransactionRun {
         const isCounted = each.command.path === "write" || work === undefined;
         const reply = isCounted
           ? this.#runOne(context, each, written)
-          : work.aside(() => this.#runOne(context, each, written));
+          : work.unmetered(() => this.#runOne(context, each, written));
         replies.push(reply);
         this.#protocols.push(this.#session.protocol);
       }
@@ -387,7 +387,7 @@ class TransactionRun {
     const { answers, fatal } = this.#options;
     Promise.all(replies).then((settled) => {
       this.#markDone();
-      answers.give(this.#session, this.#replyOf(settled, written));
+      answers.sendReply(this.#session, this.#replyOf(settled, written));
       this.#session.subscription?.confirmed();
     }).catch(fatal);
     const placeholders = replies.map((reply) => reply instanceof Promise ? null : reply);
@@ -422,11 +422,11 @@ class TransactionRun {
     const reply = command.run({ client: this.#session, node: node(this.#session) }, argv);
     monitor(this.#session, command, argv);
     const audited = (value: Reply) => {
-      answers.audit?.ran(this.#session, command, argv, value);
+      answers.audit?.recordCommand(this.#session, command, argv, value);
       return value;
     };
     if (reply instanceof Promise) return reply.then(audited);
-    answers.ran(this.#session, command, argv, startMs, reply);
+    answers.recordExecCommand(this.#session, command, argv, startMs, reply);
     return audited(reply);
   }
 
@@ -451,8 +451,8 @@ class TransactionRun {
       : written.run(context, runnable, argv);
     context.callObserver?.release();
     context.isLocal = isLocal;
-    this.#options.answers.audit?.ran(this.#session, command, argv, reply, db);
-    this.#lastCommandEndedMs = this.#options.answers.ran(
+    this.#options.answers.audit?.recordCommand(this.#session, command, argv, reply, db);
+    this.#lastCommandEndedMs = this.#options.answers.recordExecCommand(
       this.#session,
       command,
       argv,

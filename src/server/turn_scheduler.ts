@@ -5,9 +5,9 @@ type Options = Pick<LoopOptions, "schedule" | "isStopped" | "fatal">;
 /** The two parts of the work at the end of a turn, in their order. */
 export interface TurnWork {
   /** The work of the Raft group. */
-  group(): void;
+  runGroup(): void;
   /** Sends the output of clients. It runs in every turn. */
-  clients(): void;
+  serveClients(): void;
 }
 
 /**
@@ -59,10 +59,10 @@ export class TurnScheduler {
       if (this.#isGroupDue) {
         this.#isGroupDue = false;
         this.#isGroupRunning = true;
-        this.#work.group();
+        this.#work.runGroup();
         this.#isGroupRunning = false;
       }
-      this.#work.clients();
+      this.#work.serveClients();
     } catch (error) {
       this.#isGroupRunning = false;
       this.#options.fatal(error);

@@ -47,12 +47,12 @@ function hasLogThread({ rules, machine }: SimNode): boolean {
 /**
  * Makes the first voter unavailable, so that clients fail over. Returns false after a violation.
  */
-export async function leaveNode(
+export async function failOverFromNode(
   options: AcceptanceOptions,
   kind: AbsenceKind,
   nodes: readonly SimNode[],
 ): Promise<boolean> {
-  const { world, random, within, pass, stuck } = options;
+  const { world, random, within, pass, reportStuck } = options;
   const [node] = nodes;
   const timeoutMs = Math.max(TIMEOUT_MS, 2 * world.baseTimeoutMs);
   const clients = [0, 1].map(() => new ImpatientClient({ world, random, nodes, timeoutMs }));
@@ -61,7 +61,7 @@ export async function leaveNode(
     const targets = clients.map(({ acknowledged }) => acknowledged + 3);
     const haveProgressed = () =>
       clients.every(({ acknowledged }, at) => acknowledged >= targets[at]);
-    if (!await within(LIMIT_MS, haveProgressed)) stuck("clients go on at another node", kind);
+    if (!await within(LIMIT_MS, haveProgressed)) reportStuck("clients go on at another node", kind);
   };
   await expectProgress();
   const endAbsence = beginAbsence(options, kind, node);
@@ -73,7 +73,7 @@ export async function leaveNode(
     // A write that cannot wait, such as the record of a peer's restart, freezes the node instead.
     const isFrozen = () => node.process?.isBlocked === true;
     if (!await within(LIMIT_MS, () => hasSteppedDown() || isFrozen())) {
-      stuck("a node with a hung disk gives way", node.name);
+      reportStuck("a node with a hung disk gives way", node.name);
     } else if (hasSteppedDown()) world.count("stalled disks noticed");
   }
   endAbsence();

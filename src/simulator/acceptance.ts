@@ -8,7 +8,7 @@ import type { SimNode } from "./nodes/node.ts";
 import type { Workload } from "./clients/workload.ts";
 import { outvoteLostWrite } from "./verification.ts";
 import type { World } from "./world.ts";
-import { type AbsenceKind, ABSENCES, leaveNode } from "./absences.ts";
+import { type AbsenceKind, ABSENCES, failOverFromNode } from "./absences.ts";
 import { failBehindProxy } from "./proxy_faults.ts";
 
 /** What the checks at the end of a run need of the simulation. */
@@ -25,7 +25,7 @@ export interface AcceptanceOptions {
   /** Whether all members run the newest version, and have applied all committed entries. */
   readonly isConverged: () => boolean;
   /** Reports a violation of liveness. Returns false, the result of a failed step. */
-  readonly stuck: (invariant: string, detail: string) => false;
+  readonly reportStuck: (invariant: string, detail: string) => false;
 }
 
 const ELECTION_STEPS = [
@@ -71,7 +71,7 @@ export class Acceptance {
 
   /** Runs the steps, until one fails. */
   async run(): Promise<void> {
-    const { world, within, isConverged, stuck } = this.#options;
+    const { world, within, isConverged, reportStuck } = this.#options;
     // First let the messages arrive that are still delayed on slow links.
     const quietMs = world.scheduler.nowMs + SLOW_TIMEOUTS * world.electionTimeoutMs;
     await within(LIMIT_MS, () => world.scheduler.nowMs >= quietMs);
@@ -96,7 +96,9 @@ export class Acceptance {
     if (this.#selects("removed member", 0.5) && !await this.#removeVoter()) return;
     const election = ELECTION_STEPS.find((step) => this.#selects(step, 0.1));
     if (election !== undefined && !await this.#testElection(election)) return;
-    if (!await within(LIMIT_MS, isConverged)) stuck("all nodes converge", "they do not again");
+    if (!await within(LIMIT_MS, isConverged)) {
+      reportStuck("all nodes converge", "they do not again");
+    }
   }
 
   /** Whether to run a step. `share` is the share of the seeds that run it. */
@@ -120,7 +122,7 @@ export class Acceptance {
     const voters = this.#runningVoters;
     if (voters.length < 3) return true;
     const nodes = [...new Set([this.#anyVoter()!, ...voters])];
-    return await leaveNode(this.#options, kind, nodes) && await this.#awaitStableVoters();
+    return await failOverFromNode(this.#options, kind, nodes) && await this.#awaitStableVoters();
   }
 
   async #failBehindProxy(): Promise<boolean> {
@@ -143,7 +145,7 @@ export class Acceptance {
 
   /** Just after a minority has failed, the removal of a voter that is still needed is refused. */
   async #removeWithoutMajority(): Promise<boolean> {
-    const { world, random, stuck } = this.#options;
+    const { world, random, reportStuck } = this.#options;
     await this.#converge();
     const voters = this.#voters;
     const leader = this.#leader;
@@ -163,7 +165,7 @@ export class Acceptance {
     const { answer } = await this.#request({ kind: "remove", id }, askedNode);
     const { configuration } = leader.group?.raft.status() ?? {};
     if (answer.ok || configuration?.voters.includes(id) === false) {
-      return stuck(
+      return reportStuck(
         "a change of voters keeps a reachable majority",
         `node ${id} without nodes ${down}`,
       );
@@ -205,7 +207,7 @@ export class Acceptance {
 
   /** New nodes become voters, removed nodes do not vote any more, and all reach one another. */
   async #awaitStableVoters(): Promise<boolean> {
-    const { world, within, stuck } = this.#options;
+    const { world, within, reportStuck } = this.#options;
     const areVotersPresent = () =>
       this.#voters.length > 0 && world.oracle.configuration!.learners.every(this.#staysLearner) &&
       this.#voters.every((id) => this.#nodeOf(id) !== undefined);
@@ -216,7 +218,7 @@ export class Acceptance {
     const invariant = areVotersPresent()
       ? "all nodes reach one another"
       : "exactly the present nodes vote";
-    return stuck(invariant, `voters ${voters}, learners ${learners}`);
+    return reportStuck(invariant, `voters ${voters}, learners ${learners}`);
   }
 
   /** Whether a learner is not going to become a voter. */
@@ -240,15 +242,17 @@ export class Acceptance {
 
   /** A voter that is asked to lead becomes the leader, while reads continue. */
   async #handOver(): Promise<boolean> {
-    const { random, within, stuck } = this.#options;
+    const { random, within, reportStuck } = this.#options;
     const id = random.pick(this.#voters);
     const reads = this.#readFrom(this.#voters);
     const { answer, attempts } = await this.#request({ kind: "transfer", id });
-    if (!answer.ok) return stuck("leadership is handed over", `to node ${id}: ${answer.error}`);
+    if (!answer.ok) {
+      return reportStuck("leadership is handed over", `to node ${id}: ${answer.error}`);
+    }
     const isAnswered = await within(LIMIT_MS, () => reads.open === 0);
     if (isAnswered && (attempts > 1 || reads.refused === "")) return true;
     const what = isAnswered ? reads.refused : `${reads.open} wait`;
-    return stuck("reads continue during a leadership transfer", what);
+    return reportStuck("reads continue during a leadership transfer", what);
   }
 
   /** A voter that is missing the latest writes becomes the leader once it has caught up. */
@@ -269,14 +273,14 @@ export class Acceptance {
     others: readonly number[],
     when: string,
   ): Promise<boolean> {
-    const { world, workload, random, stuck } = this.#options;
+    const { world, workload, random, reportStuck } = this.#options;
     for (let left = 1 + random.below(4); left > 0; left--) {
-      SimClient.once(world, workload, leader, workload.targeted("write", "linearizable"));
+      SimClient.sendOnce(world, workload, leader, workload.targeted("write", "linearizable"));
     }
     const id = random.pick(others);
     const { answer } = await this.#request({ kind: "transfer", id }, leader);
     if (answer.ok) return true;
-    return stuck(`leadership is handed over ${when}`, `to node ${id}: ${answer.error}`);
+    return reportStuck(`leadership is handed over ${when}`, `to node ${id}: ${answer.error}`);
   }
 
   /**
@@ -306,7 +310,7 @@ export class Acceptance {
 
   /** Reads on other nodes wait until there is another leader. */
   async #loseLeader(): Promise<boolean> {
-    const { world, random, within, requestTimeoutMs, stuck } = this.#options;
+    const { world, random, within, requestTimeoutMs, reportStuck } = this.#options;
     const leader = this.#leader;
     const others = this.#voters.filter((id) => id !== leader?.id);
     // Between regions, an election timeout is at least three round trips.
@@ -320,7 +324,7 @@ export class Acceptance {
     );
     const isAnswered = await within(LIMIT_MS, () => reads.open === 0);
     if (isAnswered && reads.refused === "") return true;
-    return stuck(
+    return reportStuck(
       "reads continue after an election",
       isAnswered ? reads.refused : `${reads.open} wait`,
     );
@@ -349,7 +353,7 @@ export class Acceptance {
 
   #read(node: SimNode, done: (text: string) => void): void {
     const { world, workload } = this.#options;
-    SimClient.once(world, workload, node, workload.targeted("read", "linearizable"), done);
+    SimClient.sendOnce(world, workload, node, workload.targeted("read", "linearizable"), done);
   }
 
   /**
@@ -357,19 +361,19 @@ export class Acceptance {
    * the queue and for the time that it asked for.
    */
   async #stayBlocked(): Promise<boolean> {
-    const { world, workload, random, within, stuck } = this.#options;
+    const { world, workload, random, within, reportStuck } = this.#options;
     const { scheduler, network, oracle } = world;
     const node = this.#anyVoter();
     if (node === undefined) return true;
     for (let left = 2 + random.below(6); left > 0; left--) {
-      const wait = () => SimClient.once(world, workload, node, workload.waited("wait", 0));
+      const wait = () => SimClient.sendOnce(world, workload, node, workload.waitOrPush("wait", 0));
       scheduler.after(random.next() * WAITS_MS, wait);
     }
     for (let atMs = WAITS_MS; atMs < WAITS_OVER_MS; atMs += random.next() * WAITS_OVER_MS) {
       scheduler.after(atMs, () => {
         // Some time out while their requests are in progress.
         for (const { name } of world.nodes) {
-          if (name !== node.name) network.slow(node.name, name, random.next() * SLOW_MS_MAX);
+          if (name !== node.name) network.addLatency(node.name, name, random.next() * SLOW_MS_MAX);
         }
         node.resetConnections();
       });
@@ -380,7 +384,7 @@ export class Acceptance {
     // Messages in progress, and all messages after them, come late.
     await within(SLOW_MS_MAX, () => scheduler.nowMs >= overMs + SLOW_MS_MAX);
     if (await within(LIMIT_MS, () => oracle.reference.waiting.length === 0)) return true;
-    return stuck(
+    return reportStuck(
       "no client is blocked beyond its timeout",
       JSON.stringify(oracle.reference.waiting),
     );
@@ -388,7 +392,7 @@ export class Acceptance {
 
   /** A machine that lost its data joins again and leads. Its former id is no longer a member. */
   async #replaceNode(): Promise<boolean> {
-    const { world, random, within, stuck } = this.#options;
+    const { world, random, within, reportStuck } = this.#options;
     const voters = this.#voters;
     const node = this.#anyVoter();
     if (voters.length < 3 || node === undefined || node === this.#leader) return true;
@@ -416,7 +420,7 @@ export class Acceptance {
     };
     // The timer must not heal the cuts of a later step.
     if (!await within(LIMIT_MS, () => !isCut && doesVote())) {
-      return stuck(
+      return reportStuck(
         "a node that lost its data becomes a voter again",
         `${node.name} as node ${node.id}`,
       );
@@ -424,7 +428,7 @@ export class Acceptance {
     if (random.next() < 0.7) {
       const { answer } = await this.#request({ kind: "transfer", id: node.id }, this.#leader);
       if (!answer.ok) {
-        return stuck(
+        return reportStuck(
           "leadership can be transferred to a new node",
           `node ${node.id}: ${answer.error}`,
         );
@@ -440,7 +444,7 @@ export class Acceptance {
 
   /** A new node becomes a voter, even if the log is compacted and it needs a snapshot. */
   async #addVoter(): Promise<boolean> {
-    const { world, random, addNode, within, stuck } = this.#options;
+    const { world, random, addNode, within, reportStuck } = this.#options;
     if (random.next() < 0.7) {
       for (const { group, core, process } of world.nodes) {
         if (group === undefined) continue;
@@ -464,12 +468,12 @@ export class Acceptance {
     const isVoter = await within(LIMIT_MS, () => this.#voters.includes(node.id));
     rules.loseShare = 0;
     if (isVoter) return true;
-    return stuck("a joining node becomes a voter", `${node.name} as node ${node.id}`);
+    return reportStuck("a joining node becomes a voter", `${node.name} as node ${node.id}`);
   }
 
   /** A removed node is no longer a member, whichever it is, and the others continue. */
   async #removeVoter(): Promise<boolean> {
-    const { world, random, within, stuck } = this.#options;
+    const { world, random, within, reportStuck } = this.#options;
     const voters = this.#voters;
     if (voters.length < 2) return true;
     const id = random.pick(voters);
@@ -477,15 +481,15 @@ export class Acceptance {
     const { answer } = await this.#request({ kind: "remove", id });
     // If the answer to an attempt was lost, the next attempt finds the node removed.
     if (!answer.ok && world.oracle.configuration!.addresses[id] !== undefined) {
-      return stuck("a removed node leaves the cluster", `node ${id}: ${answer.error}`);
+      return reportStuck("a removed node leaves the cluster", `node ${id}: ${answer.error}`);
     }
     const node = await this.#awaitAnyVoter();
     if (node === undefined) {
-      return stuck("a removed node leaves the cluster", "the members are not settled");
+      return reportStuck("a removed node leaves the cluster", "the members are not settled");
     }
     const { reference } = world.oracle;
     if (!await within(LIMIT_MS, () => reference.waiting.every((each) => each.node !== id))) {
-      return stuck("no disconnected client stays blocked", JSON.stringify(reference.waiting));
+      return reportStuck("no disconnected client stays blocked", JSON.stringify(reference.waiting));
     }
     let isServed = false;
     const read = () => {
@@ -494,7 +498,7 @@ export class Acceptance {
     };
     read();
     if (await within(LIMIT_MS, () => isServed)) return true;
-    return stuck("the cluster continues without a removed node", node.name);
+    return reportStuck("the cluster continues without a removed node", node.name);
   }
 
   /** Blocks some clients of that node. */
@@ -503,7 +507,7 @@ export class Acceptance {
     const node = this.#nodeOf(id);
     if (node === undefined) return;
     for (let left = 3; left > 0; left--) {
-      SimClient.once(world, workload, node, workload.waited("wait", 1));
+      SimClient.sendOnce(world, workload, node, workload.waitOrPush("wait", 1));
     }
     await within(LIMIT_MS, () => world.oracle.reference.waiting.length === 3);
   }

@@ -2,7 +2,7 @@ import type { SimNode } from "./nodes/node.ts";
 import type { World } from "./world.ts";
 
 /** The current addresses of all machines but one. */
-export function othersOf(world: World, node: SimNode): string[] {
+export function otherAddresses(world: World, node: SimNode): string[] {
   return world.nodesExcept(node).map(({ address }) => address);
 }
 
@@ -17,7 +17,7 @@ export function isAddressKnown(world: World, { lastId, address, isRetired }: Sim
  * Restarts machines at new addresses. Each start is given the latest addresses of the others.
  * Returns false, and does nothing, if the cluster could not recover from the move.
  */
-export function move(
+export function moveToNewAddresses(
   world: World,
   movers: readonly SimNode[],
   crash: (node: SimNode) => void,

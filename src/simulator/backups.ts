@@ -2,16 +2,16 @@ import { Prng } from "../base/prng.ts";
 import { installCopy } from "../node/restores/new_directory.ts";
 import type { BackupObjects } from "../node/backups/objects.ts";
 import { Replay } from "../node/restores/replay.ts";
-import { type Plan, plans } from "../node/restores/selection.ts";
+import { type Plan, restorePlans } from "../node/restores/selection.ts";
 import type { BackupConfig } from "../server/config.ts";
 import { openNodeStorage } from "../server/node_storage.ts";
 import type { SqliteDriver } from "../storage/sqlite/types.ts";
-import { latestIndex, unrestorable } from "./invariants/backups.ts";
+import { findUnrestorable, latestIndex } from "./invariants/backups.ts";
 import { keyedObjects, MemoryStore } from "./nodes/backup_store.ts";
 import { MemoryMachine, RealMachine } from "./nodes/machine.ts";
 import { plantDefect, type SimNode } from "./nodes/node.ts";
 import { Process } from "./process.ts";
-import { wrongKey } from "./oracle/keys.ts";
+import { findWrongKey } from "./oracle/keys.ts";
 import type { World } from "./world.ts";
 import { NO_LOG } from "./observe.ts";
 import type { AcceptanceOptions } from "./acceptance.ts";
@@ -83,7 +83,7 @@ export class SimBackups {
   }
 
   /** The objects as a process accesses them. A sent request arrives even if the process dies. */
-  of(process: Process): BackupObjects {
+  objectsFor(process: Process): BackupObjects {
     const store = this.#store.through((run) =>
       this.#request(process, () => this.#watchNewChains(process, run))
     );
@@ -139,9 +139,9 @@ export class SimBackups {
     const leader = this.#leader();
     const isInformed = (leader?.group?.leadership.term ?? 0) > this.#disturbedTerm;
     const status = isInformed ? leader?.core?.backup?.status : undefined;
-    oracle.outlives("the backup", leader?.core?.backup?.status.index ?? 0);
+    oracle.checkLastingEffect("the backup", leader?.core?.backup?.status.index ?? 0);
     const objects = keyedObjects(this.#store.copy(), ENCRYPTION_KEYS);
-    const problem = await unrestorable(objects);
+    const problem = await findUnrestorable(objects);
     if (problem !== undefined) oracle.violate("a listed backup can be restored", problem);
     if (status?.failures !== 0) return;
     const latest = await latestIndex(objects);
@@ -212,15 +212,15 @@ export class SimBackups {
     const { scheduler, oracle, nodes } = this.#world;
     const random = this.#random;
     const entropy = { bytes: (count: number) => new Uint8Array(count).fill(random.below(256)) };
-    const options = { host: "restored", real: driver, random, entropy, die: () => {} };
+    const options = { host: "restored", realDriver: driver, random, entropy, die: () => {} };
     const machine = this.#isOnFiles ? new RealMachine(options) : new MemoryMachine(options);
     const process = new Process({
       host: "restored",
       scheduler,
       clockRules: { rate: 1, wallOffsetMs: 0 },
       random: () => random.next(),
-      entered: () => {},
-      threw: (_, error) => oracle.violate("a backup can be restored", String(error)),
+      onEnter: () => {},
+      onError: (_, error) => oracle.violate("a backup can be restored", String(error)),
       mix: () => {},
     });
     const storage = openNodeStorage(machine.driver, {
@@ -232,7 +232,7 @@ export class SimBackups {
     // The same release restores the backup, so the same commands throw.
     plantDefect(storage);
     const objects = keyedObjects(this.#store.copy(), ENCRYPTION_KEYS);
-    const { value: latest } = await plans(objects, { until: "latest" }).next();
+    const { value: latest } = await restorePlans(objects, { until: "latest" }).next();
     const { archive, snapshot, log, span } = latest as Plan;
     if (span.last < appliedIndex) return `it ends at ${span.last}, not at ${appliedIndex}`;
     const until = { index: snapshot.index + random.below(span.last - snapshot.index + 1) };
@@ -243,8 +243,8 @@ export class SimBackups {
       if (!replay.apply(segment, until)) break;
     }
     const { index, digest } = storage.ops.applied;
-    oracle.applied(0, index, digest);
-    const key = wrongKey(oracle.reference, storage);
+    oracle.checkDigest(0, index, digest);
+    const key = findWrongKey(oracle.reference, storage);
     await storage.close();
     machine.wipe();
     if (index !== until.index) return `it ends at ${index}, not at ${until.index}`;

@@ -32,7 +32,7 @@ export class Elections {
 
   /** When the leader is killed, a voter starts an election as soon as the lease has ended. */
   async failOverFast(): Promise<boolean> {
-    const { world, within, stuck } = this.#options;
+    const { world, within, reportStuck } = this.#options;
     if (!world.areClocksFair || world.time.distanceMs > 0) return true;
     const leader = this.#leader;
     const term = this.#term;
@@ -45,7 +45,7 @@ export class Elections {
     const hasCandidate = () => others.some(({ group }) => group?.role !== "follower");
     // A short lease ends after 0.55 election timeouts (node_rules.ts).
     if (await within(0.6 * world.electionTimeoutMs + NOTICED_MS, hasCandidate)) return true;
-    return stuck("a closed connection to the leader starts an election", leader.name);
+    return reportStuck("a closed connection to the leader starts an election", leader.name);
   }
 
   /**
@@ -53,7 +53,7 @@ export class Elections {
    * and the former leader restarts on its slow disk.
    */
   async electOnSlowDisks(): Promise<boolean> {
-    const { world, random, within, stuck } = this.#options;
+    const { world, random, within, reportStuck } = this.#options;
     const leader = this.#leader;
     if (leader === undefined || this.#voters.some(({ machine }) => machine.isReal)) return true;
     const slowMsMax = world.electionTimeoutMs * (2 + 3 * random.next());
@@ -66,16 +66,16 @@ export class Elections {
     const isElected = await within(ELECTION_MS, hasLeader);
     for (const { machine } of this.#voters) machine.rules.slowMsMax = 0;
     if (!isElected || this.#term - termBefore > TERMS_MAX) {
-      return stuck("a leader is elected on slow disks", `${this.#term - termBefore} terms`);
+      return reportStuck("a leader is elected on slow disks", `${this.#term - termBefore} terms`);
     }
     const isBack = () => leader.server !== undefined && leader.process?.isBehind === false;
     if (await within(RESTART_OPERATIONS_MAX * slowMsMax, isBack)) return true;
-    return stuck("a node restarts on a slow disk", leader.name);
+    return reportStuck("a node restarts on a slow disk", leader.name);
   }
 
   /** All processes pause repeatedly for more than an election timeout: the leader stays. */
   async keepLeaderWhileStarved(): Promise<boolean> {
-    const { world: { scheduler, electionTimeoutMs }, world, random, stuck } = this.#options;
+    const { world: { scheduler, electionTimeoutMs }, world, random, reportStuck } = this.#options;
     world.note("all processors are overloaded");
     world.count("starved processors");
     const endMs = scheduler.nowMs + ADAPTED_MS + STARVED_MS;
@@ -91,12 +91,12 @@ export class Elections {
     const hadLeader = this.#leader?.group?.leadership.term === termBefore;
     await this.#options.pass(STARVED_MS);
     if (this.#term - termBefore <= (hadLeader ? 0 : TERMS_MAX)) return true;
-    return stuck("a starved cluster keeps its leader", `${this.#term - termBefore} terms`);
+    return reportStuck("a starved cluster keeps its leader", `${this.#term - termBefore} terms`);
   }
 
   /** Links are full and commands are long, for many election timeouts: no election follows. */
   async keepLeaderWhileBusy(): Promise<boolean> {
-    const { world: { network, electionTimeoutMs }, world, random, stuck } = this.#options;
+    const { world: { network, electionTimeoutMs }, world, random, reportStuck } = this.#options;
     await this.#options.pass(MEASURING_MS);
     if (this.#leader === undefined) return true;
     world.count("busy links and processors");
@@ -122,7 +122,7 @@ export class Elections {
     }
     network.thinLinks = undefined;
     if (this.#term === termBefore) return true;
-    return stuck("a busy cluster keeps its leader", `${this.#term - termBefore} terms`);
+    return reportStuck("a busy cluster keeps its leader", `${this.#term - termBefore} terms`);
   }
 
   get #leader(): SimNode | undefined {

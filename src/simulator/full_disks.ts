@@ -17,7 +17,7 @@ const READ_MS = 1500;
  * space. Returns false if this fails.
  */
 export async function fillDisks(
-  { world, workload, within, stuck }: AcceptanceOptions,
+  { world, workload, within, reportStuck }: AcceptanceOptions,
   voters: readonly SimNode[],
 ): Promise<boolean> {
   const { scheduler } = world;
@@ -34,7 +34,7 @@ export async function fillDisks(
     const endMs = scheduler.nowMs + SETTLE_MS;
     await within(SETTLE_MS, () => scheduler.nowMs >= endMs);
     if (term() - termBefore <= TERMS_MAX) return true;
-    return stuck(
+    return reportStuck(
       "the leader stays while all disks are full",
       `${when}: ${term() - termBefore} terms`,
     );
@@ -46,9 +46,9 @@ export async function fillDisks(
     // Unless a majority commits a write, the node is not behind, and there is nothing to test.
     if (!await within(LIMIT_MS, () => isWritten)) return true;
     const read = workload.targeted("read", "linearizable");
-    SimClient.once(world, workload, node, read, () => isAnswered = true);
+    SimClient.sendOnce(world, workload, node, read, () => isAnswered = true);
     if (await within(READ_MS, () => isAnswered)) return true;
-    return stuck("a node with a full disk answers or refuses reads at once", node.name);
+    return reportStuck("a node with a full disk answers or refuses reads at once", node.name);
   };
 
   world.note(`${firstLeader.name} leads, and its disk fills`);
@@ -56,7 +56,7 @@ export async function fillDisks(
   firstLeader.machine.rules.fullShare = 1;
   const hasHandedOver = () => leader() !== undefined && !firstLeader.group?.leadership.isLeader;
   if (!await within(LIMIT_MS, hasHandedOver)) {
-    return stuck("a leader with a full disk hands over", firstLeader.name);
+    return reportStuck("a leader with a full disk hands over", firstLeader.name);
   }
   if (!await keepsLeader("one is full")) return false;
   if (!await answersRead(firstLeader)) return false;
@@ -74,7 +74,7 @@ export async function fillDisks(
   };
   for (const node of voters) probe(node);
   if (await within(LIMIT_MS, () => waiting.size === 0)) return true;
-  return stuck(
+  return reportStuck(
     "all nodes accept writes once there is free space",
     [...waiting].map(({ name }) => name).join(),
   );

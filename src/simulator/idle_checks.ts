@@ -47,7 +47,7 @@ const LOG_BYTES_QUERY =
   "SELECT coalesce(sum(length(data)), 0) AS bytes FROM log WHERE last BETWEEN ? AND ?";
 
 /** Describes work that a node has left undone after an idle period; undefined if there is none. */
-export function unfinished(node: SimNode): string | undefined {
+export function unfinishedWork(node: SimNode): string | undefined {
   const { storage, machine, rules } = node;
   if (node.group === undefined || storage === undefined) return "it does not run";
   const { ops, log, snapshots, disk } = storage;
@@ -55,7 +55,7 @@ export function unfinished(node: SimNode): string | undefined {
   if (!storage.metadata.held.isEmpty) return "popped elements are still held";
   if (durable.index !== applied.index) return `${durable.index} of ${applied.index} is written`;
   if (memory.dirtyBytes !== 0) return `${memory.dirtyBytes} bytes wait to be written`;
-  if (ops.unwritten.isMuch) return "it takes no more changes";
+  if (ops.unwritten.needsThrottling) return "it takes no more changes";
   const late = lateKey(ops);
   if (late !== undefined) return `${late} should have expired`;
   const error = clockError(node);
@@ -83,7 +83,7 @@ export function unfinished(node: SimNode): string | undefined {
 }
 
 /** Makes a node reclaim the space of its log. Returns the number of purged rows that are left. */
-export function purgedRows({ storage, machine }: SimNode): number {
+export function reclaimAndCountPurgedRows({ storage, machine }: SimNode): number {
   if (storage === undefined || !(machine instanceof MemoryMachine)) return 0;
   const { log } = storage;
   while (log.reclaim());

@@ -172,7 +172,7 @@ async function endReplicaStream(options: LossOptions): Promise<void> {
  */
 async function requestDiskDurability(options: LossOptions): Promise<void> {
   const { world, workload, within } = options;
-  for (const operations of workload.askingForDisks(FREE_DBS[0], "linearizable").reverse()) {
+  for (const operations of workload.requestsRequiringDisks(FREE_DBS[0], "linearizable").reverse()) {
     await writeUntilDone(options);
     await within(SETTLE_MS, () => isConverged(options));
     const leader = world.latestLeader;

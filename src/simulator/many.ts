@@ -3,7 +3,7 @@ import process from "node:process";
 import { createInterface } from "node:readline";
 import { selfCommand } from "../runtime/self_command.ts";
 import { loadSqlite } from "../storage/sqlite/load.ts";
-import { addResult, addTotals, failure, noTotals, type Totals } from "./report.ts";
+import { addResult, addTotals, failureReport, noTotals, type Totals } from "./report.ts";
 import { simulate, type SimulationOptions, type SimulationResult } from "./simulation.ts";
 
 export interface ManyOptions {
@@ -47,7 +47,7 @@ export async function runSeeds(options: ManyOptions): Promise<ManyResult> {
     if (result.violation !== undefined) {
       // Runs the seed again, with each message in the trace.
       const tracedResult = await simulate({ seed, ticks, nodes, shards, real, isTraced: true });
-      return { totals, failure: failure(tracedResult, options) };
+      return { totals, failure: failureReport(tracedResult, options) };
     }
     progress(totals);
   }

@@ -39,7 +39,7 @@ export class MemoryInvariants {
       const status = raft.status();
       const proposed = propose(data, local, inMemory);
       if (!proposed.ok || !inMemory) return proposed;
-      oracle.proposedInMemory(status, raft.entries(proposed.index, Infinity, 0)![0]);
+      oracle.onProposedInMemory(status, raft.entries(proposed.index, Infinity, 0)![0]);
       return proposed;
     });
     after(raft, "step", (message) => {
@@ -66,7 +66,7 @@ export class MemoryInvariants {
     const { id, group: { raft }, oracle, unsyncedMsMax } = this.#options;
     for (const entry of message.entries) {
       const ownEntry = raft.entries(entry.index, entry.index + 1, 0)?.[0];
-      if (ownEntry?.term === entry.term) oracle.memory.received(id, entry);
+      if (ownEntry?.term === entry.term) oracle.memory.onReceived(id, entry);
     }
     const isDiskBehind = (this.#writes[0]?.sinceMs ?? Infinity) < this.#nowMs - unsyncedMsMax;
     if (isDiskBehind) return;
@@ -86,7 +86,7 @@ export class MemoryInvariants {
       const [noop] = raft.entries(status.lastIndex, Infinity, 0) ?? [];
       if (noop?.term !== status.term) {
         oracle.violate("a leader begins with an entry of its term", `term ${status.term}`);
-      } else if (hasLossMark(noop)) oracle.electedWithLossMark(status, hasWaited);
+      } else if (hasLossMark(noop)) oracle.onElectedWithLossMark(status, hasWaited);
     }
     if (status.leader !== 0) {
       this.#leaderSeenMs = Math.max(status.contactMs, this.#leaderSeenMs ?? -Infinity);
@@ -103,13 +103,13 @@ export class MemoryInvariants {
   #checkState(): void {
     const { id, group, storage: { ops, metadata }, oracle } = this.#options;
     const status = group.raft.status();
-    oracle.check(status);
-    oracle.outlives(`state.db on node ${id}`, ops.durable.index);
+    oracle.checkStatus(status);
+    oracle.checkLastingEffect(`state.db on node ${id}`, ops.durable.index);
     if (!isVoter(status.configuration, id)) {
-      oracle.outlives(`a node without a vote on node ${id}`, ops.applied.index);
+      oracle.checkLastingEffect(`a node without a vote on node ${id}`, ops.applied.index);
     }
     if (metadata.stream.isFollowed) {
-      oracle.outlives(`the stream of Redis replicas on node ${id}`, ops.applied.index);
+      oracle.checkLastingEffect(`the stream of Redis replicas on node ${id}`, ops.applied.index);
     }
   }
 }

@@ -6,8 +6,8 @@ import { damageLog, damageRecord, damageState } from "./nodes/damage.ts";
 import { Scenarios } from "./scenarios.ts";
 import { copyFiles, type FileCopies, restoreFiles } from "./nodes/file_copies.ts";
 import { type MemoryMachine, RealMachine } from "./nodes/machine.ts";
-import { SETTLES, type SimNode } from "./nodes/node.ts";
-import { isAddressKnown, move, othersOf } from "./addresses.ts";
+import { FIRST_IDENTITY_EVENT, type SimNode } from "./nodes/node.ts";
+import { isAddressKnown, moveToNewAddresses, otherAddresses } from "./addresses.ts";
 import { simulateReplicas } from "./replica_stream.ts";
 import { ExpendableNodes } from "./expendable_nodes.ts";
 import type { Workload } from "./clients/workload.ts";
@@ -44,7 +44,7 @@ const CRASH_EVENTS: ReadonlySet<string> = new Set([
   "snapshot made",
   "snapshot installed",
   "log purged",
-  SETTLES,
+  FIRST_IDENTITY_EVENT,
 ]);
 
 /** The faults that continue after a majority has lost an entry. */
@@ -148,7 +148,7 @@ export class Nemesis {
   }
 
   /** Whether each fault of a fixed selection has been injected. */
-  get hasMadeSelected(): boolean {
+  get hasInjectedSelection(): boolean {
     const world = this.#world;
     return Object.keys(this.#faults).every((kind) =>
       !world.selects(kind) || world.coverage.has(kind)
@@ -250,23 +250,27 @@ export class Nemesis {
     "wipe unseen": () => this.#wipeUnseen(),
     "stale leader": () => this.#scenarios.oldLeader(),
     "short terms": () => this.#scenarios.shortTerms(),
-    "emptied": () => this.#scenarios.emptied(),
+    "emptied": () => this.#scenarios.repeatedFlushes(),
     "cut off": () => this.#scenarios.cutOff(),
     "left behind": () => this.#scenarios.leftBehind(),
-    "come and gone": () => this.#scenarios.comeAndGone(),
-    "repeated": () => this.#scenarios.repeated(),
+    "come and gone": () => this.#scenarios.createAndDeleteWatchedKey(),
+    "repeated": () => this.#scenarios.repeatIdempotentRequest(),
     "waiters": () => this.#scenarios.waiters(),
     "new leader": () => this.#scenarios.newLeader(),
-    "tracked": () => this.#scenarios.tracked(),
+    "tracked": () => this.#scenarios.changeTrackedKeys(),
     "lagging": () => this.#scenarios.lagging(this.#world.leader ?? this.#anyNode()),
-    "forgotten by a minority": () => this.#scenarios.forgotten("minority"),
+    "forgotten by a minority": () => this.#scenarios.crashBeforeSync("minority"),
     "forgotten one after the other": () => this.#scenarios.successiveCrashes(),
-    "forgotten by a majority": () => this.#scenarios.forgotten("majority"),
+    "forgotten by a majority": () => this.#scenarios.crashBeforeSync("majority"),
     "damage": () => this.#damage(this.#victim()),
     "verify": () => this.#request({ kind: "verify" }),
     "move": () => {
       const movers = this.#random.next() < 0.5 ? this.#world.nodes : [this.#anyNode()];
-      return move(this.#world, movers, (node) => this.#crash(node, /* isPowerLost */ false));
+      return moveToNewAddresses(
+        this.#world,
+        movers,
+        (node) => this.#crash(node, /* isPowerLost */ false),
+      );
     },
   };
 
@@ -306,7 +310,7 @@ export class Nemesis {
       node.isRetired = false;
       this.#rejoin(node);
     } else {
-      if (node.hasIdentity) node.join = othersOf(this.#world, node);
+      if (node.hasIdentity) node.join = otherAddresses(this.#world, node);
       node.start();
     }
     // Data that the last process did not sync may still be lost.
@@ -334,7 +338,7 @@ export class Nemesis {
       this.#world.count("disk full by a snapshot");
     }
     // The steps that install a received snapshot are few and rare, so crash there more often.
-    const isRare = event === "snapshot received" || event === SETTLES;
+    const isRare = event === "snapshot received" || event === FIRST_IDENTITY_EVENT;
     const share = isRare ? 0.15 + this.#aimedShare : this.#aimedShare;
     if (this.#random.next() >= share) return;
     this.#aimedNodes.add(node);
@@ -433,8 +437,8 @@ export class Nemesis {
   #slowLink(node: SimNode): boolean {
     const other = this.#anyNode();
     const addedMs = this.#random.next() * 150;
-    this.#world.network.slow(node.name, other.name, addedMs);
-    if (this.#random.next() < 0.5) this.#world.network.slow(other.name, node.name, addedMs);
+    this.#world.network.addLatency(node.name, other.name, addedMs);
+    if (this.#random.next() < 0.5) this.#world.network.addLatency(other.name, node.name, addedMs);
     return node !== other;
   }
 
@@ -496,7 +500,7 @@ export class Nemesis {
     const leader = this.#world.leader ?? this.#anyNode();
     const chance = this.#random.next();
     // The leader is lost before any node hears of the change, or when some have.
-    if (chance < AMID_CHANGE_SHARE) this.#scenarios.unheard(leader);
+    if (chance < AMID_CHANGE_SHARE) this.#scenarios.isolateLeader(leader);
     else if (chance < 2 * AMID_CHANGE_SHARE) this.#scenarios.amidChange(leader);
     if (!this.#request({ kind: "remove", id }, leader)) return false;
     this.#after(6000, () => {
@@ -549,7 +553,7 @@ export class Nemesis {
 
   #rejoin(node: SimNode): void {
     node.wipe();
-    node.join = othersOf(this.#world, node);
+    node.join = otherAddresses(this.#world, node);
     if (this.#world.isHealed) node.start();
     else this.#startNew(node);
   }

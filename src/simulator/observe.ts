@@ -17,13 +17,13 @@ import { DurableInvariants } from "./invariants/durable.ts";
 import { watchFiles } from "./file_checks.ts";
 import { around, before } from "./hooks.ts";
 import { FollowerInvariants } from "./invariants/followers.ts";
-import { wrongChange } from "./oracle/keys.ts";
+import { findWrongChange } from "./oracle/keys.ts";
 import { LeaderInvariants } from "./invariants/leaders.ts";
 import { ProposalInvariants } from "./invariants/proposals.ts";
 import { configurationText } from "./invariants/raft_invariants.ts";
 import { ReadInvariants } from "./invariants/reads.ts";
 import type { Oracle } from "./oracle/oracle.ts";
-import { noteBlocked, unread, unserved } from "./oracle/waiting.ts";
+import { findUnservedWaiter, findUnservedXread, recordBlockedXread } from "./oracle/waiting.ts";
 import type { SimNode } from "./nodes/node.ts";
 import type { World } from "./world.ts";
 import { justifiesRollback } from "./invariants/rollbacks.ts";
@@ -38,7 +38,7 @@ export const NO_LOG = { debug() {}, info() {}, warn() {}, error() {} };
 /**
  * Connects a node's parts to the oracle and the invariants. Returns the view for local commands.
  */
-export function watch(
+export function watchNode(
   id: number,
   { group, connections, tenants }: Loop,
   { cluster }: NodeCore,
@@ -92,20 +92,22 @@ export function watch(
     // The node's present work may have taken long already, on a slow disk.
     onTimestamp: (logTimeMs) => {
       noteGuessedTime();
-      world.time.dated(group.leadership.term, logTimeMs, node.process!.sendMs);
+      world.time.checkTimestamp(group.leadership.term, logTimeMs, node.process!.sendMs);
     },
     newestVersionOf: (other) => world.newestVersions.get(other) ?? 0,
   });
   function noteGuessedTime(): void {
-    const { time: { reported }, leadership: { isLeader, term } } = group;
-    if (isLeader && reported !== undefined) world.time.inherited(term, reported.guessedIn);
+    const { time: { timeForPeers }, leadership: { isLeader, term } } = group;
+    if (isLeader && timeForPeers !== undefined) {
+      world.time.onGuessInherited(term, timeForPeers.guessedIn);
+    }
   }
-  before(group.time, "applied", ({ term }) => {
+  before(group.time, "onApplied", ({ term }) => {
     if (storage.ops.applied.term === term) noteGuessedTime();
   });
   around(connections.blocking, "read", (read, context, pending, command) => {
     const reply = read(context, pending, command);
-    noteBlocked(storage, pending);
+    recordBlockedXread(storage, pending);
     return reply;
   });
 
@@ -113,7 +115,7 @@ export function watch(
   new DurableInvariants(common);
   watchMembers(group, world);
   return {
-    acl: { ...ACL, randomHex: (digits) => String(world.nextSession()).padStart(digits, "0") },
+    acl: { ...ACL, randomHex: (digits) => String(world.nextSessionId()).padStart(digits, "0") },
     databaseCount: DATABASE_COUNT,
     tenants: tenants as NodeView["tenants"],
     configSet: (pairs) => settings.set(group, pairs),
@@ -135,7 +137,7 @@ export function watch(
 
 /** Makes the oracle check the core's status wherever the status may have changed unobserved. */
 function watchRaft({ raft }: RaftGroup, link: PeerLink, world: World): void {
-  const check = () => world.oracle.check(raft.status());
+  const check = () => world.oracle.checkStatus(raft.status());
   // Check before and after each call. The check of a commit needs the members at that time, which
   // the next call may change, and the committing node, which may crash in its next write.
   around(raft, "ready", (ready) => {
@@ -150,8 +152,8 @@ function watchRaft({ raft }: RaftGroup, link: PeerLink, world: World): void {
     // Check first, because heartbeats may be sent between two checks, even by a node that has just
     // won alone.
     check();
-    world.oracle.sending(messages);
-    if (world.trace.isFull) { for (const message of messages) world.noteMessage(message); }
+    world.oracle.checkMessages(messages);
+    if (world.trace.keepsAllLines) { for (const message of messages) world.noteMessage(message); }
   });
 }
 
@@ -162,7 +164,7 @@ function watchTimeline(node: SimNode, { raft, ops }: RaftGroup, oracle: Oracle):
     if (!oracle.hasLost) return result;
     const entries = result?.committed ?? [];
     const timeline = oracle.timelines.follow(ops.applied, entries);
-    if (entries.length > 0) node.applying = timeline;
+    if (entries.length > 0) node.applyingTimeline = timeline;
     const durable = Math.min(raft.status().durableCommit, ops.applied.index + entries.length);
     if (timeline.has(ops.applied)) timeline.durable = Math.max(timeline.durable, durable);
     return result;
@@ -174,7 +176,7 @@ function checkForward(node: SimNode, to: number, term: number, { nodes, oracle }
   const leader = nodes.find(({ id }) => id === to);
   if (leader?.group?.ops.applied.term !== term || !oracle.timelines.areDisksIntact) return;
   const { index } = node.storage!.ops.applied;
-  if (index <= node.timeline.sharedWith(leader.timeline)) return;
+  if (index <= node.timeline.lastSharedIndex(leader.timeline)) return;
   const what = `${node.name} has applied entry ${index}, which ${leader.name} lacks`;
   oracle.violateAfterLoss("a node with lost writes forwards nothing", what);
 }
@@ -184,7 +186,7 @@ function watchMembers(group: RaftGroup, world: World): void {
   const { oracle } = world;
   around(group, "changeMembership", (change, wanted) => {
     const status = group.raft.status();
-    oracle.check(status);
+    oracle.checkStatus(status);
     if (wanted.kind === "remove" && !world.mayRemove(wanted.id)) {
       // This refusal says nothing about who is a member, and the request is not repeated.
       return { ok: false, reason: "window_full" } as const;
@@ -193,7 +195,7 @@ function watchMembers(group: RaftGroup, world: World): void {
     const changed = change(wanted);
     if (wanted.kind === "promote" && changed.ok) {
       if (wasReplica) oracle.violate("a replica is never promoted", `node ${wanted.id}`);
-      oracle.promoted(wanted.id, changed.index);
+      oracle.onPromoted(wanted.id, changed.index);
     }
     return changed;
   });
@@ -204,8 +206,8 @@ function watchLog(id: number, { log, ops }: NodeStorage, oracle: Oracle): void {
   // The entries that the log's thread is appending, until the oracle knows that the write ended.
   let inProgress: { readonly recordAppended: () => void; readonly lastIndex: number } | undefined;
   around(log, "append", (append, entries, hardState, written, inBackground) => {
-    oracle.appending(id, entries, hardState);
-    const recordAppended = () => oracle.appended(id, entries, hardState);
+    oracle.beforeAppend(id, entries, hardState);
+    const recordAppended = () => oracle.afterAppend(id, entries, hardState);
     const onEnded = (outcome: AppendOutcome) => {
       if (outcome === "durable") inProgress?.recordAppended();
       inProgress = undefined;
@@ -227,21 +229,21 @@ function watchLog(id: number, { log, ops }: NodeStorage, oracle: Oracle): void {
   };
   around(log, "compact", (compact, meta) => {
     settle();
-    oracle.purged(id, meta.index, ops.durable.index, ops.applied.index);
+    oracle.onPurged(id, meta.index, ops.durable.index, ops.applied.index);
     const members = oracle.shadow(id).configurationAt(meta.index);
     if (members !== undefined && members !== configurationText(meta.configuration)) {
       oracle.violate("a purge records the members of its index", `node ${id} at ${meta.index}`);
     }
-    oracle.moving(id, (shadow) => shadow.compact(meta));
+    oracle.beforeLogStartChange(id, (shadow) => shadow.compact(meta));
     compact(meta);
-    oracle.moved(id, (shadow) => shadow.compact(meta));
+    oracle.afterLogStartChange(id, (shadow) => shadow.compact(meta));
   });
   around(log, "reset", (reset, meta) => {
     oracle.counts.snapshots++;
     settle();
-    oracle.moving(id, (shadow) => shadow.reset(meta));
+    oracle.beforeLogStartChange(id, (shadow) => shadow.reset(meta));
     reset(meta);
-    oracle.moved(id, (shadow) => shadow.reset(meta));
+    oracle.afterLogStartChange(id, (shadow) => shadow.reset(meta));
   });
 }
 
@@ -265,9 +267,9 @@ function watchState(
   const { oracle } = world;
   const { ops } = storage;
   const countedBytes = watchMemory(ops.work.memory);
-  around(ops.work.pressure, "copies", (copies, bytes) => {
+  around(ops.work.pressure, "reportCopy", (reportCopy, bytes) => {
     try {
-      copies(bytes);
+      reportCopy(bytes);
     } catch (error) {
       world.count("reads stopped for memory");
       throw error;
@@ -286,13 +288,17 @@ function watchState(
   around(ops, "setApplied", (setApplied, state) => {
     const last = ops.applied;
     setApplied(state);
-    const timeline = node.applying?.has(last) ? node.applying : oracle.timelines.of(state);
-    world.positions.applied(node, timeline, ops.changeCount > changeCount);
-    if (accessChange) oracle.on(timeline, () => oracle.outlives(accessChange, state.index));
+    const timeline = node.applyingTimeline?.has(last)
+      ? node.applyingTimeline
+      : oracle.timelines.timelineOf(state);
+    world.positions.onApplied(node, timeline, ops.changeCount > changeCount);
+    if (accessChange) {
+      oracle.withTimeline(timeline, () => oracle.checkLastingEffect(accessChange, state.index));
+    }
     accessChange = "";
     if (oracle.hasLost) {
-      return oracle.on(timeline, () => {
-        oracle.applied(id, state.index, state.digest);
+      return oracle.withTimeline(timeline, () => {
+        oracle.checkDigest(id, state.index, state.digest);
         checkChanges(state.index);
       });
     }
@@ -301,12 +307,12 @@ function watchState(
       oracle.violate("log time never goes back", detail);
     }
     checkCountedMemory(state.index);
-    oracle.applied(id, state.index, state.digest);
-    oracle.metadata.applied(id, state.index, storage);
-    oracle.free.applied(id, state.index, storage);
+    oracle.checkDigest(id, state.index, state.digest);
+    oracle.metadata.checkApplied(id, state.index, storage);
+    oracle.free.checkApplied(id, state.index, storage);
     const [entry] = storage.metadata.changes.read(state.index - 1);
     if (entry?.index === state.index) {
-      world.changed(node, entry.index, entry.changes);
+      world.notifyTrackers(node, entry.index, entry.changes);
       if (entry.changes.some(({ command }) => command === "evict")) world.count("keys evicted");
     }
     checkBlockedCommands(state.index);
@@ -327,14 +333,15 @@ function watchState(
     // on.
     const isNew = index > newestIndex;
     newestIndex = Math.max(newestIndex, index);
-    const waiting = unserved(storage) ?? (isNew ? unread(storage, sessions) : undefined);
+    const waiting = findUnservedWaiter(storage) ??
+      (isNew ? findUnservedXread(storage, sessions) : undefined);
     if (waiting === undefined) return;
     const detail = `node ${id} at ${index}: ${waiting}`;
     oracle.violate("a command that can be served is not blocked", detail);
   }
 
   function checkChanges(index: number): void {
-    const key = wrongChange(oracle.reference, storage);
+    const key = findWrongChange(oracle.reference, storage);
     if (key === undefined) return;
     oracle.violate(
       "a key is as the log says",

@@ -29,8 +29,8 @@ export interface ProcessOptions {
   /**
    * Called before each event runs in the process, so that the world checks the process afterwards.
    */
-  readonly entered: (process: Process) => void;
-  readonly threw: (process: Process, error: unknown) => void;
+  readonly onEnter: (process: Process) => void;
+  readonly onError: (process: Process, error: unknown) => void;
   /** Adds a value to the hash of the run's trace, which shows whether a run is deterministic. */
   readonly mix: (value: number) => void;
 }
@@ -156,7 +156,7 @@ export class Process {
   die(isSilent: boolean): void {
     this.isAlive = false;
     this.#queuedEvents.length = this.#queuedTimers.length = 0;
-    for (const socket of [...this.sockets]) socket.died(isSilent);
+    for (const socket of [...this.sockets]) socket.onProcessDeath(isSilent);
     this.sockets.clear();
   }
 
@@ -168,11 +168,11 @@ export class Process {
 
   #run(run: () => void): void {
     this.lastActiveMs = this.#options.scheduler.nowMs;
-    this.#options.entered(this);
+    this.#options.onEnter(this);
     try {
       run();
     } catch (error) {
-      this.#options.threw(this, error);
+      this.#options.onError(this, error);
     }
   }
 

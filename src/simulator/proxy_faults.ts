@@ -21,7 +21,7 @@ export async function failBehindProxy(
   options: AcceptanceOptions,
   voters: readonly SimNode[],
 ): Promise<boolean> {
-  const { world, random, within, pass, stuck } = options;
+  const { world, random, within, pass, reportStuck } = options;
   const proxy = new SimProxy(world, random, voters);
   const { core, progress } = proxy;
   for (const key of ["counter:a", "counter:b"]) proxy.addClient(counting(key));
@@ -35,7 +35,7 @@ export async function failBehindProxy(
     if (
       await within(limitMs, () => progress.every((count, at) => count > progressBefore[at] + 1))
     ) return;
-    stuck(
+    reportStuck(
       "clients of a proxy go on",
       `${when}: from ${progressBefore} to ${progress}; ${core.nodes.reasons}`,
     );
@@ -63,7 +63,7 @@ export async function failBehindProxy(
   if (core.counts.moves > 0) world.count("connections moved by a proxy");
   proxy.closeClients();
   if (!await within(LIMIT_MS, () => core.clients === 0)) {
-    stuck("the sessions of a proxy end", `${core.clients} are left`);
+    reportStuck("the sessions of a proxy end", `${core.clients} are left`);
   }
   core.stop();
   return world.oracle.violation === undefined;

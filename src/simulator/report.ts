@@ -56,7 +56,7 @@ export function summary({ seeds, ticks, counts, coverage }: Totals): string {
 }
 
 /** The report of a violation: how to see it again, what it is, and what came before. */
-export function failure(
+export function failureReport(
   result: SimulationResult,
   { ticks, nodes, shards }: Pick<SimulationOptions, "ticks" | "nodes" | "shards">,
 ): string {

@@ -140,7 +140,7 @@ export class Scenarios {
     };
     stall(4 * electionTimeoutMs);
     later(4 * electionTimeoutMs, () => stall(0));
-    SimClient.once(world, workload, leader, workload.probe(), () => later(0, strike));
+    SimClient.sendOnce(world, workload, leader, workload.probe(), () => later(0, strike));
     return true;
   }
 
@@ -148,7 +148,7 @@ export class Scenarios {
    * Nodes crash right after a write was acknowledged, before they have synced it. The other nodes
    * are partitioned, or have slow disks, so that the nodes without the write may elect a leader.
    */
-  forgotten(by: "minority" | "majority"): boolean {
+  crashBeforeSync(by: "minority" | "majority"): boolean {
     const byMajority = by === "majority";
     const { world, workload, random, later, crash } = this.#options;
     const { electionTimeoutMs } = world;
@@ -173,7 +173,7 @@ export class Scenarios {
       const timeouts = byMajority ? RECOVERY_TIMEOUTS * (0.5 + 4 * random.next()) : 6;
       later(timeouts * electionTimeoutMs, () => world.network.heal());
     };
-    SimClient.once(
+    SimClient.sendOnce(
       world,
       workload,
       leader,
@@ -188,7 +188,7 @@ export class Scenarios {
     const { electionTimeoutMs } = world;
     world.note(`scenario: ${leader.name} is to be cut off`);
     for (const { name } of world.nodesExcept(leader)) {
-      world.network.slow(leader.name, name, 4 * electionTimeoutMs);
+      world.network.addLatency(leader.name, name, 4 * electionTimeoutMs);
     }
     leader.machine.rules.stallMs = 20 * electionTimeoutMs;
     for (let left = 1 + random.below(4); left > 0; left--) {
@@ -234,7 +234,7 @@ export class Scenarios {
     }
     const other = random.pick(world.nodes);
     if (other !== awayNode) {
-      const send = SimClient.stream(world, workload, other, "linearizable");
+      const send = SimClient.openPipeline(world, workload, other, "linearizable");
       this.#options.later(100, () => {
         send(workload.targeted("write", "linearizable"));
         send(workload.targeted("replicas", "linearizable"));
@@ -258,7 +258,7 @@ export class Scenarios {
   }
 
   /** A database is emptied repeatedly, while its former data are still being written. */
-  emptied(): boolean {
+  repeatedFlushes(): boolean {
     const { world, random } = this.#options;
     const node = random.pick(world.nodes);
     const forMs = 100 + random.next() * 400;
@@ -270,12 +270,12 @@ export class Scenarios {
   }
 
   /** A watched key is created and deleted again before the transaction begins. */
-  comeAndGone(): boolean {
+  createAndDeleteWatchedKey(): boolean {
     const { world, workload, random, later } = this.#options;
-    const { watch, changes, transaction } = workload.comeAndGone();
+    const { watch, changes, transaction } = workload.watchWithUndoneChange();
     const anyNode = () => random.pick(world.nodes);
-    const send = SimClient.stream(world, workload, anyNode(), "linearizable");
-    const change = SimClient.stream(world, workload, anyNode(), "linearizable");
+    const send = SimClient.openPipeline(world, workload, anyNode(), "linearizable");
+    const change = SimClient.openPipeline(world, workload, anyNode(), "linearizable");
     send(watch);
     later(20 + random.next() * 50, () => changes.forEach(change));
     later(100 + random.next() * 100, () => transaction.forEach(send));
@@ -283,13 +283,13 @@ export class Scenarios {
   }
 
   /** A request with an idempotency key is repeated continually, until its stored reply expires. */
-  repeated(): boolean {
+  repeatIdempotentRequest(): boolean {
     const { world, workload, random, later } = this.#options;
-    const operation = workload.repeated(30 + random.below(200));
+    const operation = workload.expiringIdempotent(30 + random.below(200));
     for (let atMs = 0; atMs < 500; atMs += 3 + random.next() * 20) {
       later(
         atMs,
-        () => SimClient.once(world, workload, random.pick(world.nodes), { ...operation }),
+        () => SimClient.sendOnce(world, workload, random.pick(world.nodes), { ...operation }),
       );
     }
     return true;
@@ -318,7 +318,9 @@ export class Scenarios {
       }
       // When the node is back, its requests come late: by then, a timeout may have passed.
       const slowMs = random.next() < 0.4 ? random.next() * 400 : 0;
-      for (const { name } of world.nodesExcept(lost)) world.network.slow(lost.name, name, slowMs);
+      for (const { name } of world.nodesExcept(lost)) {
+        world.network.addLatency(lost.name, name, slowMs);
+      }
       // The other end notices a broken connection at once, and a cut only after seconds.
       if (random.next() < 0.7) lost.resetConnections();
       else world.isolate(lost);
@@ -338,7 +340,7 @@ export class Scenarios {
     const next = random.pick(world.nodes);
     if (leader === undefined || next === leader || next.id === 0) return false;
     const level = areClocksFair ? "lease" : "linearizable";
-    const send = SimClient.stream(world, workload, next, level);
+    const send = SimClient.openPipeline(world, workload, next, level);
     later(random.next() * 20, () => {
       leader.process?.enter(() => leader.group?.transferLeader(next.id));
     });
@@ -365,7 +367,7 @@ export class Scenarios {
     for (const node of nodes) {
       if (lagging.includes(node)) continue;
       for (let left = 3; left > 0; left--) {
-        const send = SimClient.stream(world, workload, node, "linearizable");
+        const send = SimClient.openPipeline(world, workload, node, "linearizable");
         later(random.next() * 200, () => {
           send(workload.targeted("write", "linearizable"));
           send(workload.targeted("replicas", "linearizable"));
@@ -377,13 +379,13 @@ export class Scenarios {
   }
 
   /** Clients of one node cache the same keys, which change: each client must be notified. */
-  tracked(): boolean {
+  changeTrackedKeys(): boolean {
     const { world, workload, random, later } = this.#options;
     const { areClocksFair } = world;
     const node = random.pick(world.nodes);
     const level = areClocksFair ? "lease" : "linearizable";
     for (let left = 2 + random.below(2); left > 0; left--) {
-      const send = SimClient.stream(world, workload, node, level, /* isTracking */ true);
+      const send = SimClient.openPipeline(world, workload, node, level, /* isTracking */ true);
       for (let atMs = 0; atMs < 500; atMs += 5 + random.next() * 50) {
         later(atMs, () => send(workload.targeted("read", level)));
         if (random.next() < 0.5) later(atMs, () => this.#writeElsewhere(node));
@@ -405,7 +407,7 @@ export class Scenarios {
   }
 
   /** Partitions the leader, so that nothing that it accepts from now on is committed. */
-  unheard(leader: SimNode): void {
+  isolateLeader(leader: SimNode): void {
     const { world, random, later } = this.#options;
     const { electionTimeoutMs } = world;
     world.note(`scenario: ${leader.name} is unheard`);
@@ -425,7 +427,7 @@ export class Scenarios {
     const leader = this.#anyLeader();
     if (leader === undefined || leader === lost) return;
     const addedMs = 150 + random.next() * 300;
-    for (const { name } of world.nodes) world.network.slow(leader.name, name, addedMs);
+    for (const { name } of world.nodes) world.network.addLatency(leader.name, name, addedMs);
     for (let atMs = 0; atMs < 50; atMs += 8) {
       later(atMs, () => this.#send(leader, "write", "linearizable"));
     }
@@ -454,7 +456,7 @@ export class Scenarios {
 
   #popOrPush(node: SimNode, kind: "wait" | "push"): void {
     const { world, workload } = this.#options;
-    SimClient.once(world, workload, node, workload.waited(kind));
+    SimClient.sendOnce(world, workload, node, workload.waitOrPush(kind));
   }
 
   #anyLeader(): SimNode | undefined {
@@ -490,7 +492,7 @@ export class Scenarios {
     } else if (way === "hands over late") {
       // The successor hears of the transfer after it has been aborted.
       const to = random.pick(others);
-      network.slow(leader.name, to.name, world.electionTimeoutMs * (1 + random.next()));
+      network.addLatency(leader.name, to.name, world.electionTimeoutMs * (1 + random.next()));
       leader.process?.enter(() => {
         if (to.id !== 0) leader.group?.transferLeader(to.id);
       });
@@ -540,7 +542,7 @@ export class Scenarios {
   #delayAnswers(leader: SimNode, addedMs: number): void {
     const { world } = this.#options;
     for (const { name } of world.nodesExcept(leader)) {
-      world.network.slow(name, leader.name, addedMs);
+      world.network.addLatency(name, leader.name, addedMs);
     }
   }
 
@@ -570,6 +572,6 @@ export class Scenarios {
 
   #send(node: SimNode, kind: TargetedKind, level: Session["consistency"]): void {
     const { world, workload } = this.#options;
-    SimClient.once(world, workload, node, workload.targeted(kind, level, /* mayPoll */ true));
+    SimClient.sendOnce(world, workload, node, workload.targeted(kind, level, /* mayPoll */ true));
   }
 }

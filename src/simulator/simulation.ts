@@ -1,7 +1,7 @@
 import { Prng } from "../base/prng.ts";
 import { loadCatalog } from "../commands/acl/catalog.ts";
 import { commands } from "../commands/table.ts";
-import { nextForgettingMs } from "../server/metadata.ts";
+import { nextMetadataExpiryMs } from "../server/metadata.ts";
 import { STATE_VERSION_NEWEST } from "../state_versions.ts";
 import { Acceptance, type AcceptanceOptions } from "./acceptance.ts";
 import { SimBackups } from "./backups.ts";
@@ -11,14 +11,14 @@ import { Nemesis } from "./nemesis.ts";
 import { type NodeRules, nodeRules } from "./invariants/node_rules.ts";
 import type { Waiter } from "./oracle/reference_waiters.ts";
 import { DRIFT_MAX } from "./process.ts";
-import { purgedRows, unfinished } from "./idle_checks.ts";
+import { reclaimAndCountPurgedRows, unfinishedWork } from "./idle_checks.ts";
 import type { SimulationOptions, SimulationResult } from "./options.ts";
 import { RequestDeadlines } from "./request_deadlines.ts";
 import { Scheduler } from "./scheduler.ts";
 import { type ClientRules, SimClient } from "./clients/client.ts";
 import { Sequences } from "./clients/sequences.ts";
 import { drawNetRules, SimNetwork } from "./nodes/net.ts";
-import { listOrName } from "./nodes/names.ts";
+import { chooseJoinAddresses } from "./nodes/names.ts";
 import { PEER_PORT, SimNode } from "./nodes/node.ts";
 import { simulateShards } from "./shards/shard_simulation.ts";
 import { Trace } from "./trace.ts";
@@ -175,7 +175,7 @@ class Simulation {
   async #completeSelection(): Promise<void> {
     const isFounded = () => this.#oracle.commit > 0;
     if (!isFounded()) await this.#runUntil(isFounded, CONVERGE_MS);
-    const isComplete = () => this.#nemesis!.hasMadeSelected;
+    const isComplete = () => this.#nemesis!.hasInjectedSelection;
     if (!isComplete()) await this.#within(SELECTION_MS, isComplete);
   }
 
@@ -227,7 +227,7 @@ class Simulation {
     const all = Array.from({ length: count }, (_, i) => `n${i + 1}:${PEER_PORT}`);
     // A single founder gets no join settings, or it would found another cluster when its disk is
     // lost.
-    const join = listOrName(all, this.#options, this.#world);
+    const join = chooseJoinAddresses(all, this.#options, this.#world);
     const [addresses, expected] = count === 1 ? [[], 0] : [join, count];
     for (let i = 0; i < count; i++) this.#addNode(isFounding ? addresses : [], expected);
     if (!isFounding) this.#world.founders = this.#world.nodes.slice();
@@ -281,7 +281,7 @@ class Simulation {
     if (nowMs >= this.#options.ticks) return;
     const leader = this.#world.leader;
     if (leader !== undefined && nowMs >= this.#world.quietUntilMs) {
-      SimClient.once(this.#world, this.#workload, leader, this.#workload.administration());
+      SimClient.sendOnce(this.#world, this.#workload, leader, this.#workload.administration());
     }
     const hasSeveral = (leader?.storage?.metadata.tenants.size ?? 0) > 1;
     const delayMs = 10 + random.below(hasSeveral ? 500 : 20);
@@ -302,7 +302,7 @@ class Simulation {
       number: this.#world.nodes.length + 1,
       seed: random.nextUint32(),
       world: this.#world,
-      real: this.#options.real,
+      realDriver: this.#options.real,
       isOnFiles: this.#isOnFiles,
       rules: this.#rules,
       join,
@@ -331,7 +331,7 @@ class Simulation {
   }
 
   /** `dbs`: each of the client's connections uses one of these. */
-  #addClient(dbs: readonly number[], depthMin = 1, isOfTenants = false): void {
+  #addClient(dbs: readonly number[], depthMin = 1, usesTenants = false): void {
     const random = new Prng(this.#random.nextUint32());
     const consistencies: ClientRules["consistencies"] = this.#world.areClocksFair
       ? ["linearizable", "lease", "lease", "stale"]
@@ -339,10 +339,10 @@ class Simulation {
     this.#clients.push(
       new SimClient(this.#world, this.#workload, random, {
         thinkMsMax: 20 + random.below(150),
-        depthMax: random.next() < 0.6 ? depthMin : depthMin + random.below(6),
+        pipelineDepthMax: random.next() < 0.6 ? depthMin : depthMin + random.below(6),
         consistencies,
         dbs,
-        isOfTenants,
+        usesTenants,
       }),
     );
   }
@@ -386,7 +386,7 @@ class Simulation {
       return this.#reportStuck("all nodes converge", this.#describeNodes());
     }
     const options = this.#acceptanceOptions();
-    const missing = () => this.#world.subscribers.missing((node) => this.#isMember(node));
+    const missing = () => this.#world.subscribers.describeMissing((node) => this.#isMember(node));
     if (missing() !== undefined && !await options.within(CONVERGE_MS, () => !missing())) {
       return this.#oracle.violate("no message is lost silently", missing() ?? "");
     }
@@ -422,7 +422,7 @@ class Simulation {
   /** All nodes must finish their background work, and their data must match the reference. */
   async #checkIdle(options: AcceptanceOptions): Promise<void> {
     const members = () => this.#world.nodes.filter((node) => this.#isMember(node));
-    const isIdle = () => members().every((node) => unfinished(node) === undefined);
+    const isIdle = () => members().every((node) => unfinishedWork(node) === undefined);
     // The log is not purged while the backup lacks its entries.
     const settleMs = SETTLE_MS + (this.#world.backups?.heal() ?? 0);
     const limitMs = this.#scheduler.nowMs + settleMs;
@@ -433,7 +433,7 @@ class Simulation {
     this.#checkPurged(members());
     this.#world.isStateChecked = () => true;
     for (const node of members()) {
-      const problem = unfinished(node);
+      const problem = unfinishedWork(node);
       if (!isReached && problem !== undefined) {
         this.#reportStuck("nodes become idle", `${node.name}: ${problem}`);
       }
@@ -446,7 +446,7 @@ class Simulation {
   /** A node that needs the space must be able to delete all that was purged. */
   #checkPurged(members: readonly SimNode[]): void {
     for (const node of members) {
-      const rows = purgedRows(node);
+      const rows = reclaimAndCountPurgedRows(node);
       if (rows === 0) continue;
       return this.#reportStuck("what is purged is deleted", `${node.name} has ${rows} rows of it`);
     }
@@ -478,7 +478,7 @@ class Simulation {
       within: (ms, isReached) => this.#within(ms, isReached),
       pass: (ms) => this.#within(ms, () => false),
       isConverged: () => this.#isConverged(),
-      stuck: (invariant, detail) => {
+      reportStuck: (invariant, detail) => {
         this.#reportStuck(invariant, detail);
         return false;
       },
@@ -534,7 +534,7 @@ class Simulation {
       this.#world.nodes.some((each) =>
         each.id === node && this.#isMember(each) &&
         each.storage?.log.identity?.incarnation === incarnation
-      ) && [...this.#world.unanswered].some((each) => each.isLive && each.waitsAs === name);
+      ) && [...this.#world.unanswered].some((each) => each.isLive && each.waitName === name);
     if (!await this.#runUntil(() => reference.waiting.every(isConnected), limitMs)) {
       this.#reportStuck("no disconnected client stays blocked", JSON.stringify(reference.waiting));
       return false;
@@ -548,7 +548,7 @@ class Simulation {
       const leader = this.#world.leader;
       // Push only for a blocked client. A slow cluster would never catch up with constant pushes.
       if (leader !== undefined && !isServed()) {
-        SimClient.once(this.#world, this.#workload, leader, this.#workload.waited("push"));
+        SimClient.sendOnce(this.#world, this.#workload, leader, this.#workload.waitOrPush("push"));
       }
       this.#scheduler.after(100 + 6 * this.#rules.regionMs, push);
     };
@@ -579,7 +579,7 @@ class Simulation {
     const { storage, group } = this.#world.leader ?? {};
     if (storage === undefined || group === undefined) return false;
     const nowMs = group.time.nowMs();
-    return storage.ops.nextExpiryMs() > nowMs && nextForgettingMs(storage.metadata) > nowMs;
+    return storage.ops.nextExpiryMs() > nowMs && nextMetadataExpiryMs(storage.metadata) > nowMs;
   }
 
   #isMember(node: SimNode): boolean {

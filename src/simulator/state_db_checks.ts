@@ -46,7 +46,7 @@ function statementOf(state: SqlDatabase, text: string): SqlStatement {
 }
 
 /** The first error in a state.db, a misplaced row or a wrong count; undefined: none. */
-export function disorder(state: SqlDatabase): string | undefined {
+export function findInconsistency(state: SqlDatabase): string | undefined {
   for (const [what, query] of INCONSISTENCIES) {
     const row = statementOf(state, `${query} LIMIT 1`).get();
     if (row !== undefined) return `${what} ${row.found}`;

@@ -6,12 +6,12 @@ export class Trace {
   hash = 0x811c9dc5;
   /** All lines, if they are kept. */
   readonly lines: string[] = [];
-  readonly isFull: boolean;
+  readonly keepsAllLines: boolean;
   #recentLines: string[] = [];
 
   /** `keepsAllLines`: keeps every line, also those of single messages. */
   constructor(keepsAllLines: boolean) {
-    this.isFull = keepsAllLines;
+    this.keepsAllLines = keepsAllLines;
   }
 
   note(timeMs: number, text: string): void {
@@ -19,7 +19,7 @@ export class Trace {
     for (let i = 0; i < line.length; i++) {
       this.hash = Math.imul(this.hash ^ line.charCodeAt(i), 0x01000193) >>> 0;
     }
-    if (this.isFull) this.lines.push(line);
+    if (this.keepsAllLines) this.lines.push(line);
     this.#recentLines.push(line);
     if (this.#recentLines.length > KEPT_LINES * 2) {
       this.#recentLines = this.#recentLines.slice(-KEPT_LINES);

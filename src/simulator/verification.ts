@@ -12,7 +12,7 @@ const ATTEMPTS_MAX = 6;
 
 /** Verifies a healed cluster until all running members are intact and equal. */
 export async function verifyUntilSound(options: AcceptanceOptions): Promise<boolean> {
-  const { world, within, pass, isConverged, stuck } = options;
+  const { world, within, pass, isConverged, reportStuck } = options;
   let lastVerification: Verification | undefined;
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
     // A repair whose request is lost waits for its timeout, which is longer than all attempts.
@@ -24,13 +24,16 @@ export async function verifyUntilSound(options: AcceptanceOptions): Promise<bool
     lastVerification = await verify(options);
     const suspects = lastVerification?.members.filter(({ result }) => result !== "ok");
     if (suspects?.some(({ id, result }) => result !== "unverified" && !damagedIds.includes(id))) {
-      return stuck("a verification blames only damaged nodes", JSON.stringify(lastVerification));
+      return reportStuck(
+        "a verification blames only damaged nodes",
+        JSON.stringify(lastVerification),
+      );
     }
     const isGone = (id: number): boolean => world.nodes.every(({ lastId }) => lastId !== id);
     if (suspects?.every(({ id }) => isGone(id))) return true;
     await pass(STOP_MS);
   }
-  return stuck("a damaged node is repaired", JSON.stringify(lastVerification));
+  return reportStuck("a damaged node is repaired", JSON.stringify(lastVerification));
 }
 
 /** One of at least three voters has lost a write. It must be outvoted, also if it leads. */
@@ -38,7 +41,7 @@ export async function outvoteLostWrite(
   options: AcceptanceOptions,
   node: SimNode,
 ): Promise<boolean> {
-  const { world, random, stuck } = options;
+  const { world, random, reportStuck } = options;
   const { machine, process, storage } = node;
   if (!(machine instanceof MemoryMachine) || process?.isBehind) return true;
   process!.enter(() => storage!.ops.reload());
@@ -46,7 +49,7 @@ export async function outvoteLostWrite(
   node.isDamaged = node.hasLostWrite = true;
   world.count("lost write of a key");
   if (!await verifyUntilSound(options)) return false;
-  if (node.hasLostWrite) stuck("a verification finds a lost write", node.name);
+  if (node.hasLostWrite) reportStuck("a verification finds a lost write", node.name);
   return !node.hasLostWrite;
 }
 

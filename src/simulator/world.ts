@@ -6,8 +6,8 @@ import type { NodeStorage } from "../server/node_storage.ts";
 import type { Session } from "../server/clients/session.ts";
 import type { Change } from "../storage/metadata/changes.ts";
 import type { SimBackups } from "./backups.ts";
-import { disorder } from "./state_db_checks.ts";
-import { wrongKey } from "./oracle/keys.ts";
+import { findInconsistency } from "./state_db_checks.ts";
+import { findWrongKey } from "./oracle/keys.ts";
 import { MemoryMachine } from "./nodes/machine.ts";
 import type { SimulationOptions } from "./options.ts";
 import type { Scheduler } from "./scheduler.ts";
@@ -32,14 +32,14 @@ export interface OpenSession
   /** The unanswered requests, oldest first. */
   readonly operations: readonly Operation[];
   /** The name of the blocked command, if there is one. */
-  readonly waitsAs: string | undefined;
+  readonly waitName: string | undefined;
 }
 
 /** The connection of a client that is notified of changes. */
 interface Tracker {
   readonly isLive: boolean;
   readonly node: SimNode;
-  changed(index: number, changes: readonly Change[]): void;
+  onKeysChanged(index: number, changes: readonly Change[]): void;
 }
 
 /** One whole simulated cluster: the state that the simulator's parts share. */
@@ -183,15 +183,15 @@ export class World {
   }
 
   /** A line of a node's log. Some lines count as coverage. */
-  logged(node: SimNode, message: string): void {
+  onLogLine(node: SimNode, message: string): void {
     if (!COUNTED_LOG_LINES.has(message)) return;
     this.count(message);
     if (message === "snapshot installed") node.snapshotsInstalled++;
-    if (message === TIME_UNKNOWN) this.time.unknown(node.group!.leadership.term);
+    if (message === TIME_UNKNOWN) this.time.onTimeGuessed(node.group!.leadership.term);
     this.onEvent(node, message);
   }
 
-  nextSession(): number {
+  nextSessionId(): number {
     return ++this.#lastSessionId;
   }
 
@@ -201,17 +201,17 @@ export class World {
   }
 
   /** A node has applied an entry that has changed something. */
-  changed(node: SimNode, index: number, changes: readonly Change[]): void {
+  notifyTrackers(node: SimNode, index: number, changes: readonly Change[]): void {
     for (const tracker of this.trackers) {
       if (!tracker.isLive) this.trackers.delete(tracker);
-      else if (tracker.node === node) tracker.changed(index, changes);
+      else if (tracker.node === node) tracker.onKeysChanged(index, changes);
     }
   }
 
   /** Queues the check of a reply until the oracle has seen everything else from the same event. */
   checkLater(check: () => void): void {
     const { timeline } = this.oracle;
-    this.#queuedChecks.push(() => this.oracle.on(timeline, check));
+    this.#queuedChecks.push(() => this.oracle.withTimeline(timeline, check));
   }
 
   /** Checks all nodes on which something has happened. */
@@ -220,7 +220,7 @@ export class World {
       const { group, process } = node;
       if (group !== undefined) {
         const status = group.raft.status();
-        this.oracle.check(status);
+        this.oracle.checkStatus(status);
         const { version } = group.ops.applied;
         if (version > node.newestVersion) {
           this.oracle.violate("nodes know the version of the log", `${node.name}: ${version}`);
@@ -260,23 +260,23 @@ export class World {
     const { storage } = node;
     if (storage === undefined || node.hasLostWrite || !this.isStateChecked()) return;
     if (!this.oracle.hasLost) {
-      this.oracle.metadata.found(node.id, storage);
-      this.oracle.free.found(node.id, storage);
+      this.oracle.metadata.checkAll(node.id, storage);
+      this.oracle.free.checkAllKeys(node.id, storage);
     }
-    this.oracle.on(node.timeline, () => this.#checkKeys(node, storage, when));
+    this.oracle.withTimeline(node.timeline, () => this.#checkKeys(node, storage, when));
   }
 
   #checkKeys(node: SimNode, storage: NodeStorage, when: string): void {
     const { ops } = storage;
     const state = node.machine instanceof MemoryMachine ? node.machine.state : undefined;
     const isSound = state !== undefined && !ops.flusher.isActive && !node.isDamaged;
-    const inconsistency = isSound ? disorder(state) : undefined;
+    const inconsistency = isSound ? findInconsistency(state) : undefined;
     if (inconsistency !== undefined) {
       this.oracle.violate("state.db is in order", `${node.name}, ${when}: ${inconsistency}`);
     }
     const { index, digest } = ops.applied;
-    this.oracle.applied(node.id, index, digest);
-    const key = wrongKey(this.oracle.reference, storage);
+    this.oracle.checkDigest(node.id, index, digest);
+    const key = findWrongKey(this.oracle.reference, storage);
     if (key === undefined) return;
     const detail = `${node.name} (node ${node.id}), ${when}: ${key} differs at index ${index}`;
     this.oracle.violate("state machine safety", detail);

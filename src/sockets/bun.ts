@@ -63,11 +63,11 @@ class BunConnection implements StreamSocket {
   #isClosed = false;
 
   /** Attaches the connected socket, and sends what was written before. */
-  opened(socket: BunSocket): this {
+  attach(socket: BunSocket): this {
     socket.data = this;
     this.#socket = socket;
     if (this.#isClosed) socket.close();
-    else if (this.writableLength > 0) this.drained();
+    else if (this.writableLength > 0) this.onDrain();
     else if (this.#isEnding) this.#endSide();
     return this;
   }
@@ -132,7 +132,7 @@ class BunConnection implements StreamSocket {
   }
 
   /** The socket accepts more data. */
-  drained(): void {
+  onDrain(): void {
     if (this.writableLength === 0) return;
     while (this.#unsentChunks.length > 0) {
       const [bytes] = this.#unsentChunks;
@@ -162,18 +162,18 @@ class BunConnection implements StreamSocket {
   }
 
   /** The other end has closed its side. */
-  ended(): void {
+  onEnd(): void {
     this.#hasPeerEnded = true;
     this.#emit("end");
     // Both sides are closed.
     if (this.#isEnding && this.writableLength === 0) this.destroy();
   }
 
-  failed(error: unknown): void {
+  onError(error: unknown): void {
     this.#emit("error", error);
   }
 
-  closed(): void {
+  onClose(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#unsentChunks = [];
@@ -182,7 +182,7 @@ class BunConnection implements StreamSocket {
   }
 
   destroy(): void {
-    if (this.#socket === undefined) this.closed();
+    if (this.#socket === undefined) this.onClose();
     else if (!this.#isClosed) this.#socket.close();
   }
 
@@ -201,8 +201,8 @@ class BunConnection implements StreamSocket {
 
 const HANDLERS = {
   data: ({ data }: BunSocket, chunk: Buffer) => data.onData(chunk),
-  drain: ({ data }: BunSocket) => data.drained(),
-  end: ({ data }: BunSocket) => data.ended(),
+  drain: ({ data }: BunSocket) => data.onDrain(),
+  end: ({ data }: BunSocket) => data.onEnd(),
 };
 
 function setTcpOptions(socket: BunSocket, keepAliveMs: number): void {
@@ -217,15 +217,15 @@ function setTcpOptions(socket: BunSocket, keepAliveMs: number): void {
 export function connectWithBun(host: string, port: number, keepAliveMs: number): StreamSocket {
   const connection = new BunConnection();
   const fail = (error: unknown): void => {
-    connection.failed(error);
-    connection.closed();
+    connection.onError(error);
+    connection.onClose();
   };
   const dial = (hostname: string): void => {
     const open = (socket: BunSocket): void => {
       setTcpOptions(socket, keepAliveMs);
-      connection.opened(socket);
+      connection.attach(socket);
     };
-    const socket = { ...HANDLERS, open, close: () => connection.closed() };
+    const socket = { ...HANDLERS, open, close: () => connection.onClose() };
     bun().connect({ hostname, port, socket }).catch(fail);
   };
   const probe = connectWithNode(host, port, keepAliveMs).on("error", fail);
@@ -254,7 +254,7 @@ class BunServer implements SocketListener {
 
   constructor(options: ListenOptions, accept: (socket: StreamSocket) => void) {
     const { host, port, path, keepAliveMs, allowHalfOpen, catchesExceptions } = options;
-    const reportError = ({ data }: BunSocket, error: unknown): void => data?.failed(error);
+    const reportError = ({ data }: BunSocket, error: unknown): void => data?.onError(error);
     this.#listener = bun().listen({
       ...(path === undefined
         ? { hostname: host, port, ipv6Only: options.ipv6Only === true }
@@ -265,7 +265,7 @@ class BunServer implements SocketListener {
         open: (socket: BunSocket) => {
           if (path === undefined) setTcpOptions(socket, keepAliveMs);
           this.#connectionCount++;
-          accept(new BunConnection().opened(socket));
+          accept(new BunConnection().attach(socket));
         },
         error: catchesExceptions ? reportError : undefined,
         close: ({ data }: BunSocket) => this.#onConnectionClosed(data),
@@ -275,7 +275,7 @@ class BunServer implements SocketListener {
   }
 
   #onConnectionClosed(connection: BunConnection): void {
-    connection.closed();
+    connection.onClose();
     this.#connectionCount--;
     this.#reportIfClosed();
   }

@@ -67,7 +67,7 @@ export function certificatesIn(pem: Buffer | undefined): X509Certificate[] {
 }
 
 /** A certificate, its issuer, and so on, as far as `candidates` has them. `nowMs` is Unix time. */
-export function pathOf(
+export function certificationPath(
   own: X509Certificate,
   candidates: readonly X509Certificate[],
   nowMs: number,

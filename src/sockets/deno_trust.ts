@@ -11,16 +11,17 @@ import { X509Certificate } from "node:crypto";
 import type { Socket } from "node:net";
 import {
   allowsPurpose,
+  certificationPath,
   hasIssued,
   hasVersion3,
   oneLine,
-  pathOf,
   type Purpose,
 } from "./certificates.ts";
-import { bits, contentOf, partsOf, sequence, TAG } from "./der.ts";
+import { contentOf, encodeBitString, encodeSequence, partsOf, TAG } from "./der.ts";
 
 /** What follows "the certificate" in a message about one that Deno cannot verify. */
-export const OLD_VERSION: string = "has X.509 version 1, which Deno cannot verify: issue it with " +
+export const OLD_VERSION_REASON: string =
+  "has X.509 version 1, which Deno cannot verify: issue it with " +
   "an extension (openssl x509 -req -extfile FILE, or balsa certs), or run Balsa on Bun";
 /** How many certificates of a chain are searched for issuers. Each may cost a signature check. */
 const ISSUERS_MAX = 10;
@@ -30,7 +31,7 @@ interface Handle {
 }
 
 /** Returns why the certificate that the other side has shown is refused; undefined if it is not. */
-export function distrustOf(
+export function distrustReason(
   socket: Socket,
   authorities: readonly X509Certificate[],
   purpose: Purpose,
@@ -52,11 +53,11 @@ function chainDefect(
   authorities: readonly X509Certificate[],
   purpose: Purpose,
 ): string | undefined {
-  if (!hasVersion3(own)) return OLD_VERSION;
+  if (!hasVersion3(own)) return OLD_VERSION_REASON;
   const nowMs = Date.now();
   const { fingerprint256 } = own;
   if (authorities.some((each) => each.fingerprint256 === fingerprint256)) return undefined;
-  for (const each of pathOf(own, attached.filter(({ ca }) => ca), nowMs)) {
+  for (const each of certificationPath(own, attached.filter(({ ca }) => ca), nowMs)) {
     if (nowMs > Date.parse(each.validTo)) return "has expired";
     if (nowMs < Date.parse(each.validFrom)) return "is not valid yet";
     if (!allowsPurpose(each, purpose)) return `lacks ${purpose} in its extendedKeyUsage`;
@@ -72,6 +73,10 @@ function chainDefect(
 function isCanonical(certificate: Uint8Array): boolean {
   const [signed, , signature] = partsOf(certificate);
   const algorithm = partsOf(signed).find(([tag]) => tag === TAG.sequence)!;
-  const canonical = sequence([signed, algorithm, bits(contentOf(signature).subarray(1))]);
+  const canonical = encodeSequence([
+    signed,
+    algorithm,
+    encodeBitString(contentOf(signature).subarray(1)),
+  ]);
   return Buffer.compare(canonical, certificate) === 0;
 }

@@ -37,12 +37,12 @@ function contentAt(
 }
 
 /** A SEQUENCE of values. */
-export function sequence(parts: readonly Uint8Array[]): Uint8Array {
+export function encodeSequence(parts: readonly Uint8Array[]): Uint8Array {
   return encodeValue(TAG.sequence, Buffer.concat(parts));
 }
 
 /** A BIT STRING of whole bytes. Its first byte counts the unused bits. */
-export function bits(bytes: Uint8Array): Uint8Array {
+export function encodeBitString(bytes: Uint8Array): Uint8Array {
   return encodeValue(TAG.bits, Buffer.concat([Uint8Array.of(0), bytes]));
 }
 

@@ -69,6 +69,6 @@ export const lookup: LookupFunction = (host, { all }, done) => {
 };
 
 /** Waits for the DNS lookup of a new connection. The connection reports any failure itself. */
-export async function lookedUp(host: string): Promise<void> {
+export async function waitForLookup(host: string): Promise<void> {
   if (host !== "" && isIP(host) === 0) await LOOKUPS.addresses(host).catch(() => {});
 }

@@ -7,9 +7,9 @@ import process from "node:process";
 import { setImmediate } from "node:timers";
 import tls, { type ConnectionOptions, type SecureContextOptions, type TLSSocket } from "node:tls";
 import { RUNTIME_NAME } from "../runtime/runtime.ts";
-import { certificatesIn, hasVersion3, pathOf } from "./certificates.ts";
+import { certificatesIn, certificationPath, hasVersion3 } from "./certificates.ts";
 import { addBackpressure, DeferredTlsSocket } from "./deno_tls.ts";
-import { distrustOf, OLD_VERSION } from "./deno_trust.ts";
+import { distrustReason, OLD_VERSION_REASON } from "./deno_trust.ts";
 import { lookup } from "./lookups.ts";
 import { connectWithNode, tcpOptions } from "./node.ts";
 import type { DialedSocket, StreamSocket, TlsClientOptions, TlsMaterial } from "./types.ts";
@@ -44,7 +44,7 @@ function handshake(dial: TlsDial, tcp?: Socket): TLSSocket {
     servername,
     rejectUnauthorized: verifies !== "nothing",
     checkServerIdentity(name, certificate) {
-      const reason = IS_DENO && ca && distrustOf(socket, cachedCertificates(ca), "serverAuth");
+      const reason = IS_DENO && ca && distrustReason(socket, cachedCertificates(ca), "serverAuth");
       if (reason) return new Error(reason);
       dial.onCertificate?.(certificate.fingerprint256);
       return verifies === "name" ? tls.checkServerIdentity(name, certificate) : undefined;
@@ -55,7 +55,7 @@ function handshake(dial: TlsDial, tcp?: Socket): TLSSocket {
 }
 
 /** Receives a connection whose TLS handshake is complete. */
-export type Secured = (socket: StreamSocket) => void;
+export type SecuredCallback = (socket: StreamSocket) => void;
 
 /** What a TLS server does with its connections. */
 export interface TlsServerOptions {
@@ -67,7 +67,7 @@ export interface TlsServerOptions {
    * enforce a timeout, because the option `handshakeTimeout` only reports an error, and not on
    * every runtime.
    */
-  begin(socket: Socket): Secured | undefined;
+  begin(socket: Socket): SecuredCallback | undefined;
   /** A handshake has failed, or the client is refused. Its connection is closed next. */
   failed(socket: StreamSocket, reason: string): void;
 }
@@ -81,7 +81,7 @@ export class TlsServer {
    * The callback of each handshake in progress. The key is the addresses of both ends, because no
    * runtime exposes the TCP socket of a TLS socket.
    */
-  readonly #handshakes = new Map<string, Secured>();
+  readonly #handshakes = new Map<string, SecuredCallback>();
 
   constructor(material: TlsMaterial, options: TlsServerOptions) {
     this.#material = material;
@@ -153,7 +153,9 @@ export class TlsServer {
     if (!socket.authorized && Object.keys(socket.getPeerCertificate() ?? {}).length === 0) {
       return authClients === "yes" ? "the client has sent no certificate" : undefined;
     }
-    const reason = IS_DENO ? distrustOf(socket, cachedCertificates(ca!), "clientAuth") : undefined;
+    const reason = IS_DENO
+      ? distrustReason(socket, cachedCertificates(ca!), "clientAuth")
+      : undefined;
     return reason ?? (socket.authorized ? undefined : verificationFailure(socket));
   }
 
@@ -181,7 +183,7 @@ export function runtimeDefectOf(material: TlsMaterial, isForPeers: boolean): str
   if (!IS_DENO) return undefined;
   const { cert, ca, authClients } = material;
   if (isForPeers && !hasVersion3(cachedCertificates(cert)[0])) {
-    return `the certificate ${OLD_VERSION}`;
+    return `the certificate ${OLD_VERSION_REASON}`;
   }
   if (ca === undefined || (authClients === "no" && !isForPeers)) return undefined;
   const bytes = [cert, ca].flatMap(cachedCertificates).reduce(
@@ -203,7 +205,11 @@ function serverContext(material: TlsMaterial): SecureContextOptions {
   const { cert, ca, authClients } = material;
   if (!IS_DENO || ca === undefined || authClients !== "no") return contextOptions(material);
   // Deno 2.9.6 appends all CAs to the chain. Other runtimes append the missing issuers.
-  const issuers = pathOf(cachedCertificates(cert).at(-1)!, cachedCertificates(ca), Date.now())
+  const issuers = certificationPath(
+    cachedCertificates(cert).at(-1)!,
+    cachedCertificates(ca),
+    Date.now(),
+  )
     .slice(1);
   return { ...contextOptions(material), ca: issuers.map(String) };
 }

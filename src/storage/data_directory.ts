@@ -16,7 +16,7 @@ import { toBuffer } from "../base/bytes.ts";
 import { errnoOf } from "../base/errors.ts";
 import { isOutdated, STATE_VERSION_NEWEST, STATE_VERSION_PREVIOUS } from "../state_versions.ts";
 import { SYSTEM_DISK } from "./disk.ts";
-import { writeWhole } from "./files.ts";
+import { writeAndSync } from "./files.ts";
 import { readLogWitness } from "./log/witness.ts";
 import { isOfKnownRelease, MEMBERSHIP } from "./repair_records.ts";
 import { type SqlDatabase, type SqliteDriver, SqliteError } from "./sqlite/types.ts";
@@ -87,7 +87,7 @@ export function clearDataDirectory(path: string): void {
 }
 
 /** Whether a directory is empty, apart from ignored files. */
-export function holdsNothing(path: string): boolean {
+export function isEmptyDirectory(path: string): boolean {
   return readdirSync(path).every((name) => IGNORED.test(name));
 }
 
@@ -245,7 +245,7 @@ function writeMarker(realPath: string, version: number): void {
   const format = Math.min(version, FORMAT);
   if (hasValidMarker(realPath) && markedVersion(realPath)! >= format) return;
   const temporary = join(realPath, `${MARKER}.${process.pid}.tmp`);
-  writeWhole(SYSTEM_DISK, temporary, toBuffer(`balsa data directory, format ${format}\n`));
+  writeAndSync(SYSTEM_DISK, temporary, toBuffer(`balsa data directory, format ${format}\n`));
   SYSTEM_DISK.rename(temporary, join(realPath, MARKER));
   SYSTEM_DISK.syncDirectory(realPath);
 }

@@ -63,7 +63,7 @@ export async function syncFileInBackground(disk: Disk, path: string): Promise<vo
 }
 
 /** Writes a whole file. Its data are durable when this returns, but its name may not be. */
-export function writeWhole(disk: Disk, path: string, content: Uint8Array): void {
+export function writeAndSync(disk: Disk, path: string, content: Uint8Array): void {
   withFile(disk, path, "w", (fd) => {
     writeAll(disk, fd, content, 0);
     disk.sync(fd);
@@ -73,7 +73,7 @@ export function writeWhole(disk: Disk, path: string, content: Uint8Array): void 
 /** Replaces a file atomically. The new file is durable when this returns. */
 export function writeFileDurably(disk: Disk, path: string, content: Uint8Array): void {
   const temporary = `${path}.tmp`;
-  writeWhole(disk, temporary, content);
+  writeAndSync(disk, temporary, content);
   disk.rename(temporary, path);
   disk.syncDirectory(dirname(path));
 }

@@ -25,7 +25,7 @@ interface HasKey {
 }
 
 /** Returns the limit `bytes`, or Infinity in state machine versions without these limits. */
-export function limitAt(version: number, bytes: number): number {
+export function byteLimitAt(version: number, bytes: number): number {
   return version < SINCE.groupsByBytes ? Infinity : bytes;
 }
 
@@ -36,7 +36,7 @@ export function nameBytes(group: readonly HasKey[]): number {
 }
 
 /** Whether a group has reached `count` or GROUP_BYTES, so that more may follow. */
-export function isFull(group: readonly HasKey[], count: number): boolean {
+export function isGroupFull(group: readonly HasKey[], count: number): boolean {
   return group.length >= count || nameBytes(group) >= GROUP_BYTES;
 }
 

@@ -102,7 +102,7 @@ export class DiskReserve {
    * Releases space for a write of about `bytes`. If this use has too little left, returns false and
    * releases nothing, because a smaller write may need the space.
    */
-  give(use: ReserveUse, bytes = 0): boolean {
+  release(use: ReserveUse, bytes = 0): boolean {
     // The use "node" may take the parts of any use, starting with the least important.
     const from = use === "node" ? USES.findLast((each) => this.#partsLeft[each] > 0) : use;
     const parts = Math.floor(bytes / this.#partBytes) + 1;
@@ -117,14 +117,14 @@ export class DiskReserve {
    * At shutdown, releases the parts of "append" and "flush", so that acknowledged entries can be
    * written. The parts of "node" stay, because the next start needs them.
    */
-  giveForStop(): void {
+  releaseForStop(): void {
     this.isSpent = true;
     this.#partsLeft.append = this.#partsLeft.flush = 0;
     this.#truncate();
   }
 
   /** Fills another part. Returns false when none is missing or the disk has no space for it. */
-  restore(): boolean {
+  refillPart(): boolean {
     if (this.#parts === PARTS) return false;
     try {
       this.#appendPart();

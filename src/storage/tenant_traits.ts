@@ -46,7 +46,7 @@ export function traitsOf(tenant: TenantId): TenantTraits {
 }
 
 /** The traits of the tenant that a database belongs to. */
-export function traitsIn(db: number): TenantTraits {
+export function traitsOfDatabase(db: number): TenantTraits {
   return traitsOf(tenantOf(db));
 }
 
@@ -54,7 +54,11 @@ export function traitsIn(db: number): TenantTraits {
  * The database with this number of the tenant that `db` belongs to; undefined if there is none.
  * `configured`: the cluster's parameter `databases`.
  */
-export function siblingOf(db: number, number: number, configured: number): number | undefined {
+export function siblingDatabase(
+  db: number,
+  number: number,
+  configured: number,
+): number | undefined {
   const tenant = tenantOf(db);
   const count = traitsOf(tenant).databaseCount(configured);
   return number >= 0 && number < count ? databaseId(tenant, number) : undefined;

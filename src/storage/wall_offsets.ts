@@ -56,7 +56,7 @@ const TAGS = OFFSETS_KEPT + 1;
 const EXACT_MS_MAX = 2 ** 42;
 
 /** Returns the offsets after a new `offsetMs` takes effect at `logTimeMs`. */
-export function takeOffset(
+export function withNewOffset(
   offsets: WallOffsets,
   offsetMs: number,
   logTimeMs: number,

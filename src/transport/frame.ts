@@ -80,7 +80,7 @@ export interface Frame {
   readonly type: number;
   readonly payload: Buffer;
   /** Whether the payload has its own memory, and so stays valid after the next `push`. */
-  readonly isOwn?: boolean;
+  readonly ownsPayload?: boolean;
 }
 
 /** The bytes are not a valid frame, or the frame exceeds the limit. */
@@ -210,6 +210,6 @@ function toFrame(bytes: Buffer, start: number, end: number, ownsPayload: boolean
   return {
     type: bytes[start + 4],
     payload: bytes.subarray(start + HEADER_BYTES, end),
-    isOwn: ownsPayload,
+    ownsPayload,
   };
 }

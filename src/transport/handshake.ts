@@ -229,7 +229,7 @@ export class WrongSecrets {
   }
 
   /** Calls `report`, unless the dialer proves a secret soon. */
-  refused(dialer: PeerIdentity, report: () => void): void {
+  onRefused(dialer: PeerIdentity, report: () => void): void {
     const key = keyOf(dialer);
     if (this.#timers.has(key)) return;
     if (this.#timers.size >= DIALERS_MAX) return report();
@@ -241,7 +241,7 @@ export class WrongSecrets {
   }
 
   /** Cancels the report for a peer that has proven a secret. */
-  proven(peer: PeerIdentity): void {
+  onProven(peer: PeerIdentity): void {
     const key = keyOf(peer);
     this.#timers.get(key)?.cancel();
     this.#timers.delete(key);

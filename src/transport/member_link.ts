@@ -37,7 +37,7 @@ const EMPTY_PAYLOAD = new Uint8Array(0);
 export class MemberLink {
   readonly messages: PeerConnection;
   /** Whether this node has dialed a control connection that has not ended. */
-  hasDialed = false;
+  hasDialedControl = false;
   #control: PeerConnection | undefined;
   readonly #clock: Clock;
   readonly #onTransfer: (transfer: Transfer) => void;

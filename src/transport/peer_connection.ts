@@ -41,7 +41,7 @@ export interface ConnectionOptions {
   readonly entropy: Entropy;
   readonly local: () => PeerIdentity;
   /** The secrets of which a peer that dials must prove one. */
-  readonly accepts: (remote: PeerIdentity, purpose: Purpose) => readonly string[];
+  readonly acceptedSecrets: (remote: PeerIdentity, purpose: Purpose) => readonly string[];
   readonly payloadBytesMax: number;
   /** Whether peers without TLS are refused. */
   readonly isTlsRequired: boolean;
@@ -49,10 +49,10 @@ export interface ConnectionOptions {
   readonly refuse: (remote: PeerIdentity, purpose: Purpose) => string | undefined;
   /** Called when a peer is refused because its release is too old. Its identity is not proven. */
   readonly tooOld?: (connection: PeerConnection) => void;
-  readonly established: (connection: PeerConnection) => void;
-  readonly frame: (connection: PeerConnection, frame: Frame) => void;
+  readonly onEstablished: (connection: PeerConnection) => void;
+  readonly onFrame: (connection: PeerConnection, frame: Frame) => void;
   /** `reason` is "" if the connection ended normally. */
-  readonly closed: (connection: PeerConnection, reason: string) => void;
+  readonly onClosed: (connection: PeerConnection, reason: string) => void;
 }
 
 /** The maximum payload during the handshake, which bounds the memory of an unauthenticated peer. */
@@ -212,7 +212,7 @@ export class PeerConnection {
     this.#state = "closed";
     this.#handshakeTimer.cancel();
     this.#socket.destroy();
-    this.#options.closed(this, reason);
+    this.#options.onClosed(this, reason);
   }
 
   #write(type: number, payload: Uint8Array): void {
@@ -234,7 +234,7 @@ export class PeerConnection {
       this.#reader.push(chunk);
       for (let frame = this.#reader.next(); frame !== undefined; frame = this.#reader.next()) {
         if (this.#state === "welcomed") this.#establish();
-        if (this.#state === "established") this.#options.frame(this, frame);
+        if (this.#state === "established") this.#options.onFrame(this, frame);
         else this.#handshake(frame);
         if (this.#state === "closed") return;
       }
@@ -288,7 +288,7 @@ export class PeerConnection {
   #onProof(payload: Buffer): void {
     const toNodeId = this.#toNodeId;
     const givenProof = parseProof(payload).proof;
-    const secret = this.#options.accepts(this.remote, this.purpose).find((each) =>
+    const secret = this.#options.acceptedSecrets(this.remote, this.purpose).find((each) =>
       sameProof(givenProof, dialerProof(each, this.#transcript))
     );
     if (secret === undefined) throw new HandshakeError(WRONG_SECRET);
@@ -333,7 +333,7 @@ export class PeerConnection {
     this.#handshakeTimer.cancel();
     this.#state = "established";
     if (this.purpose === "control") sendImmediately(this.#socket);
-    this.#options.established(this);
+    this.#options.onEstablished(this);
   }
 
   #refuse(reason: string): void {

@@ -28,8 +28,8 @@ export interface PeersOptions {
   readonly port: number;
   readonly secrets: {
     /** The secrets that this node tries, in order, when it dials. */
-    offered(): readonly string[];
-    readonly accepted: ConnectionOptions["accepts"];
+    secretsToOffer(): readonly string[];
+    readonly acceptedSecrets: ConnectionOptions["acceptedSecrets"];
   };
   readonly payloadBytesMax: number;
   readonly logger: Logger;
@@ -40,8 +40,8 @@ export interface PeersOptions {
   /** Whether an unknown node may be a member that this node has not heard of yet. */
   readonly mayBeNew: (nodeId: number) => boolean;
   /** A message connection to `remote` is established. */
-  readonly connected: (remote: PeerIdentity) => void;
-  readonly disconnected: (nodeId: number) => void;
+  readonly onConnected: (remote: PeerIdentity) => void;
+  readonly onDisconnected: (nodeId: number) => void;
   /** Called repeatedly during a large transfer from or to a member. */
   readonly transferring?: (nodeId: number, transfer: Transfer) => void;
   /** The control connection to a connected member has ended, so urgent frames may be lost. */
@@ -51,15 +51,15 @@ export interface PeersOptions {
   /** A node of another cluster, or of none, has refused this node at a member's address. */
   readonly stranger?: (address: string) => void;
   /** Returns the payload for the next ping, which may be empty. */
-  readonly word: () => Uint8Array;
+  readonly pingPayload: () => Uint8Array;
   /** A ping with a payload has arrived. */
-  readonly heard: (from: number, payload: Buffer) => void;
+  readonly onPing: (from: number, payload: Buffer) => void;
   /** A frame has arrived on a message connection. */
-  readonly message: (from: number, frame: Frame) => void;
+  readonly onMessage: (from: number, frame: Frame) => void;
   /** A payload of this size is about to be sent to a member. */
   readonly sending?: (bytes: number) => void;
   /** A peer has opened a connection for requests or a snapshot. The handler gets its frames. */
-  readonly accepted: (connection: PeerConnection) => FrameHandler;
+  readonly onAccepted: (connection: PeerConnection) => FrameHandler;
 }
 
 /** Receives the frames of one connection, and the notice of its end. */
@@ -180,7 +180,7 @@ export class Peers {
   }
 
   /** The members without a message connection. */
-  missing(): number[] {
+  disconnectedIds(): number[] {
     return [...this.#members.values()].flatMap(({ id, link }) => link ? [] : id);
   }
 
@@ -190,7 +190,7 @@ export class Peers {
   }
 
   /** Another node has reached a member at `address`. If not connected, this node dials it there. */
-  found(id: number, address: string): void {
+  onMemberFound(id: number, address: string): void {
     const member = this.#members.get(id);
     if (member === undefined || member.link !== undefined) return;
     if (address === member.address || address === member.foundAt) return;
@@ -199,7 +199,7 @@ export class Peers {
   }
 
   /** The identities of the members with a message connection, from their handshakes. */
-  connected(): PeerIdentity[] {
+  connectedPeers(): PeerIdentity[] {
     return [...this.#members.values()].flatMap(({ link }) => link?.messages.remote ?? []);
   }
 
@@ -212,7 +212,7 @@ export class Peers {
   /**
    * Call it repeatedly during a long event loop iteration. Sends keepalives if pings are overdue.
    */
-  working(): void {
+  keepAliveIfOverdue(): void {
     if (this.#options.clock.monotonicMs() - this.#lastPingAtMs < 1.5 * PING_INTERVAL_MS) return;
     for (const { link } of this.#members.values()) link?.pingImmediately();
   }
@@ -233,11 +233,11 @@ export class Peers {
           local: () => ({ ...this.#options.local(), clusterId: "", nodeId: 0 }),
           refuse: () => undefined,
         },
-        established: (connection) => {
+        onEstablished: (connection) => {
           this.#handlers.set(connection, handler);
           resolve(connection);
         },
-        closed: (connection, reason) => {
+        onClosed: (connection, reason) => {
           this.#connections.delete(connection);
           if (this.#handlers.delete(connection)) handler.closed(reason);
           else reject(new Error(reason === "" ? "the connection was closed" : reason));
@@ -298,7 +298,7 @@ export class Peers {
     try {
       this.#dial(address, { nodeId: member.id, purpose: "messages" }, {
         ...this.#connectionOptions(),
-        closed: (connection, reason) => {
+        onClosed: (connection, reason) => {
           this.#onClosed(connection, reason);
           this.#onDialFailed(member, address, reason);
         },
@@ -332,19 +332,19 @@ export class Peers {
     to: { readonly nodeId: number; readonly purpose: Purpose },
     options: ConnectionOptions,
     isPlaintext = false,
-    secrets = this.#options.secrets.offered(),
+    secrets = this.#options.secrets.secretsToOffer(),
   ): void {
     const { net } = this.#options;
     const socket = net.connect(splitAddress(address), isPlaintext);
     // A node without any secret still dials, so that the refusal tells it what is missing.
     const [secret = randomHex(this.#options.entropy, NONCE_BYTES), ...otherSecrets] = secrets;
-    const closed = (connection: PeerConnection, reason: string) => {
+    const onClosed = (connection: PeerConnection, reason: string) => {
       const isTlsFailure = connection.mayHaveFailedByTls(reason);
       const why = isTlsFailure && reason === "" ? TLS_ENDED : reason;
       const triesNextSecret = otherSecrets.length > 0 && reason.includes(WRONG_SECRET);
       const retriesInPlaintext = isTlsFailure && net.tls === "optional";
       if (this.#isStopped || !(triesNextSecret || retriesInPlaintext)) {
-        return options.closed(connection, why);
+        return options.onClosed(connection, why);
       }
       this.#connections.delete(connection);
       if (retriesInPlaintext) {
@@ -359,7 +359,7 @@ export class Peers {
       );
     };
     this.#connections.add(
-      PeerConnection.dial(socket, { ...to, address }, { ...options, secret, closed }),
+      PeerConnection.dial(socket, { ...to, address }, { ...options, secret, onClosed }),
     );
   }
 
@@ -388,16 +388,16 @@ export class Peers {
       entropy,
       local,
       tooOld,
-      accepts: (remote, purpose) => secrets.accepted(remote, purpose),
+      acceptedSecrets: (remote, purpose) => secrets.acceptedSecrets(remote, purpose),
       payloadBytesMax,
       isTlsRequired: net.tls === "required",
       refuse: (remote, purpose) => {
-        this.#wrongSecrets.proven(remote);
+        this.#wrongSecrets.onProven(remote);
         return this.#refusalReason(remote, purpose);
       },
-      established: (connection) => this.#onEstablished(connection),
-      frame: (connection, frame) => this.#onFrame(connection, frame),
-      closed: (connection, reason) => this.#onClosed(connection, reason),
+      onEstablished: (connection) => this.#onEstablished(connection),
+      onFrame: (connection, frame) => this.#onFrame(connection, frame),
+      onClosed: (connection, reason) => this.#onClosed(connection, reason),
     };
   }
 
@@ -425,8 +425,8 @@ export class Peers {
   #onEstablished(connection: PeerConnection): void {
     if (connection.purpose === "control") return this.#attachControl(connection);
     if (connection.purpose !== "messages") {
-      const handler = this.#options.accepted(connection);
-      // `accepted` may have closed the connection: its handler then gets no more calls.
+      const handler = this.#options.onAccepted(connection);
+      // `onAccepted` may have closed the connection: its handler then gets no more calls.
       if (connection.isEstablished) this.#handlers.set(connection, handler);
       return;
     }
@@ -449,7 +449,9 @@ export class Peers {
       former.close("");
       // A different run ID means that the former process is gone. With the same run ID, the process
       // continues over the new connection.
-      if (existing.remote.runs[0] !== connection.remote.runs[0]) this.#options.disconnected(nodeId);
+      if (existing.remote.runs[0] !== connection.remote.runs[0]) {
+        this.#options.onDisconnected(nodeId);
+      }
     }
     const { clock, transferring } = this.#options;
     const link = member.link = new MemberLink(
@@ -461,8 +463,8 @@ export class Peers {
     member.retryMs = DIAL_RETRY_MS_MIN;
     member.timer?.cancel();
     this.#options.logger.info("connected", { node: nodeId, address });
-    connection.send(FRAME.ping, this.#options.word());
-    this.#options.connected(connection.remote);
+    connection.send(FRAME.ping, this.#options.pingPayload());
+    this.#options.onConnected(connection.remote);
     this.#dialControl(link);
   }
 
@@ -472,16 +474,16 @@ export class Peers {
    */
   #dialControl(link: MemberLink): void {
     const { remote: { nodeId }, dialedAddress, isSecure, isEstablished } = link.messages;
-    if (dialedAddress === undefined || !isEstablished || link.hasDialed) return;
-    link.hasDialed = true;
+    if (dialedAddress === undefined || !isEstablished || link.hasDialedControl) return;
+    link.hasDialedControl = true;
     this.#dial(dialedAddress, { nodeId, purpose: "control" }, {
       ...this.#connectionOptions(),
-      established: (connection) => {
+      onEstablished: (connection) => {
         if (link.messages.isEstablished) this.#attachControl(connection);
         else connection.close("");
       },
-      closed: (connection, reason) => {
-        link.hasDialed = false;
+      onClosed: (connection, reason) => {
+        link.hasDialedControl = false;
         this.#onClosed(connection, reason);
         if (reason === "" || !link.messages.isEstablished) return;
         this.#repeatedLines.log("info", "no control connection", { node: nodeId, reason });
@@ -522,8 +524,10 @@ export class Peers {
   #onFrame(connection: PeerConnection, frame: Frame): void {
     const handler = this.#handlers.get(connection);
     if (handler !== undefined) return handler.frame(frame);
-    if (frame.type !== FRAME.ping) this.#options.message(connection.remote.nodeId, frame);
-    else if (frame.payload.length > 0) this.#options.heard(connection.remote.nodeId, frame.payload);
+    if (frame.type !== FRAME.ping) this.#options.onMessage(connection.remote.nodeId, frame);
+    else if (frame.payload.length > 0) {
+      this.#options.onPing(connection.remote.nodeId, frame.payload);
+    }
   }
 
   #onClosed(connection: PeerConnection, reason: string): void {
@@ -539,11 +543,11 @@ export class Peers {
       member.link.close("");
       member.link = undefined;
       this.#options.logger.info("disconnected", { node: nodeId, reason });
-      this.#options.disconnected(nodeId);
+      this.#options.onDisconnected(nodeId);
       this.#scheduleDial(member, DIAL_RETRY_MS_MIN);
     } else if (!connection.dialed && reason !== "") {
       const report = () => this.#reportRefused(connection.remoteAddress, nodeId, reason);
-      if (reason === WRONG_SECRET) this.#wrongSecrets.refused(connection.remote, report);
+      if (reason === WRONG_SECRET) this.#wrongSecrets.onRefused(connection.remote, report);
       else report();
     }
   }
@@ -572,7 +576,7 @@ export class Peers {
   }
 
   #pingAll(): void {
-    const payload = this.#options.word();
+    const payload = this.#options.pingPayload();
     for (const { link } of this.#members.values()) {
       if (link === undefined) continue;
       link.ping(payload);

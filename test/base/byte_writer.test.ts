@@ -7,7 +7,7 @@ test("ByteWriter writes big-endian numbers and strings of any length, and grows"
   out.uint8(0xfe);
   out.uint32(2 ** 32 - 2);
   out.double(1);
-  out.sized("a\xff");
+  out.lengthPrefixed("a\xff");
   out.bytes(long);
   out.array(new Uint8Array([1, 2]));
   const expected = `\xfe\xff\xff\xff\xfe\x3f\xf0\0\0\0\0\0\0\0\0\0\x02a\xff${long}\x01\x02`;

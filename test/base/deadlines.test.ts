@@ -64,7 +64,7 @@ test("a deadline that each heartbeat postpones causes no wake-up", () => {
   deadlines.start();
   for (let atMs = 80; atMs <= 400; atMs += 80) {
     runUntil(atMs);
-    deadlines.move(task, atMs + 120);
+    deadlines.reschedule(task, atMs + 120);
   }
   runUntil(600);
   expect(wakes).toEqual([0, 520]);
@@ -75,7 +75,7 @@ test("frequent reviews do not postpone each other", () => {
   deadlines.start();
   for (let atMs = 5; atMs < 7; atMs += 0.25) {
     runUntil(atMs);
-    deadlines.review();
+    deadlines.runAllSoon();
   }
   expect(times).toEqual([0, 6]);
 });
@@ -97,7 +97,7 @@ test("no task runs after one has thrown", () => {
   });
   const times = addRecorder();
   deadlines.start();
-  deadlines.review();
+  deadlines.runAllSoon();
   runUntil(5000);
   expect([errors.length, times]).toEqual([1, []]);
 });

@@ -83,7 +83,7 @@ export async function benchBackupFiles(scale: number): Promise<string> {
       keep: [{ count: 1, periodMs: HOUR_MS }],
       logTimeMs: snapshots.at(-SNAPSHOTS / DAYS)!.logTimeMs! + HOUR_MS,
       wallOffsetMs: 0,
-      check() {},
+      throwIfDeposed() {},
     }));
   console.log(`${(await Array.fromAsync(listSegments(objects.store, chain))).length} files remain`);
 

@@ -10,7 +10,7 @@ import { join } from "node:path";
 import process from "node:process";
 import { loadCatalog } from "../../src/commands/acl/catalog.ts";
 import { commands } from "../../src/commands/table.ts";
-import { TENANT_NAME } from "../../src/commands/tenant_admin/change.ts";
+import { CHANGE_TENANT_NAME } from "../../src/commands/tenant_admin/change.ts";
 import { ErrorReply, type Reply } from "../../src/resp/reply.ts";
 import { Waiters } from "../../src/server/features/blocked_clients/waiters.ts";
 import { RAISE_NAME } from "../../src/server/cluster/state_versions.ts";
@@ -43,9 +43,9 @@ const machine = new StateMachine(ops, metadata, new Waiters(() => {}, metadata.w
   notifications: noNotifications(),
   settle: () => request[0][0] === "\0" ? undefined : pendingOf(new FakeSession(), request),
   reply: (_pending, reply) => outcome.reply = reply,
-  expired: () => {},
-  applied: () => {},
-  tenantWorked: (_tenant, units) => outcome.units = units,
+  recordExpiryPass: () => {},
+  onCommandApplied: () => {},
+  chargeTenantWork: (_tenant, units) => outcome.units = units,
   monotonicMs: () => 0,
 }, { log, logger: console });
 
@@ -70,7 +70,7 @@ function apply(db: number, argv: readonly string[]): { units: number; ms: number
 }
 
 apply(0, [RAISE_NAME, String(STATE_VERSION_NEWEST)]);
-apply(0, [TENANT_NAME, "add", "bench", "hash", "max-work", "60000"]);
+apply(0, [CHANGE_TENANT_NAME, "add", "bench", "hash", "max-work", "60000"]);
 const db = databaseId(1, 0);
 const lua = (text: string, ...args: string[]) =>
   apply(db, ["EVAL", `local r = redis.call ${text}`, "0", ...args]);

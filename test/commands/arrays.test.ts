@@ -29,7 +29,7 @@ test("a sparse array takes space only for its elements", () => {
 test("a pattern cannot take exponential time or memory", () => {
   const { ask, ops } = open();
   ask(["ARSET", "a", 0, "a".repeat(2000)]);
-  ops.work.left = 100_000;
+  ops.work.unitsLeft = 100_000;
   expect(ask("ARGREP a - + RE ^(a|aa)*(a*)*b")).toEqual([]);
   expect(ask("ARGREP a - + RE ((a{255}){255}){255}")).toInclude("invalid regular expression");
 });

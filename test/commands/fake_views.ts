@@ -142,7 +142,7 @@ export class FakeCluster implements ClusterView {
   }
   isIsolated = false;
 
-  leaderFound(): undefined {
+  waitForLeader(): undefined {
     return undefined;
   }
   request(request: ClusterRequest): Promise<ClusterAnswer> {
@@ -157,7 +157,7 @@ export class FakeCluster implements ClusterView {
   clearLostWrites(): Promise<number> {
     return Promise.resolve(0);
   }
-  holders(): Promise<number> {
+  countHolders(): Promise<number> {
     return Promise.resolve(0);
   }
   snapshot(): ReturnType<ClusterView["snapshot"]> {

@@ -45,7 +45,9 @@ test("only the client's node warns of the placeholder, and only once", () => {
   context.scripting!.outlets = { publish() {}, log: (_level, text) => void lines.push(text) };
   run(`return ${IDLE}`);
   expect(lines).toEqual([]);
-  context.callObserver = { begins() {}, ran() {} } as Partial<CallObserver> as CallObserver;
+  context.callObserver = { onCallStart() {}, onCallEnd() {} } as Partial<
+    CallObserver
+  > as CallObserver;
   run(`return ${IDLE}`);
   run(`return ${IDLE}`);
   expect(lines).toEqual([expect.stringContaining("OBJECT IDLETIME is unknown")]);

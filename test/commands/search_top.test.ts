@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { Prng } from "../../src/base/prng.ts";
-import { Top } from "../../src/commands/search/query/top.ts";
+import { TopItems } from "../../src/commands/search/query/top.ts";
 
 interface Item {
   readonly id: number;
@@ -14,7 +14,7 @@ test("Top returns the first items, or reports that deletions have used up the sp
   const outcomes = new Set<boolean>();
   for (let round = 0; round < 500; round++) {
     const count = 1 + prng.below(20);
-    const top = new Top(count, prng.below(10), inOrder);
+    const top = new TopItems(count, prng.below(10), inOrder);
     const items = new Map<number, Item>();
     const deletes = round % 2 === 0;
     for (let step = 0; step < 200; step++) {
@@ -25,7 +25,7 @@ test("Top returns the first items, or reports that deletions have used up the sp
       top.add(item);
       items.set(item.id, item);
     }
-    const first = top.first();
+    const first = top.topItems();
     outcomes.add(first === undefined);
     if (deletes && first === undefined) continue;
     expect(first).toEqual([...items.values()].sort(inOrder).slice(0, count));

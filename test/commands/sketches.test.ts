@@ -192,7 +192,7 @@ test("CF.COMPACT visits only the parts of a filter that have entries", () => {
   ask(["CF.INSERT", "k", "ITEMS", ...items]);
   expect(ask("MEMORY USAGE k")).toBeGreaterThan(1e8);
   for (const item of items.slice(3)) ask(`CF.DEL k ${item}`);
-  ops.work.left = 100_000;
+  ops.work.unitsLeft = 100_000;
   expect([ask("CF.COMPACT k"), ask("CF.MEXISTS k 0 1 2")]).toEqual(["OK", [1, 1, 1]]);
   expect(ask("MEMORY USAGE k")).toBeLessThan(10_000);
 });

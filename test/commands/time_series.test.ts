@@ -252,7 +252,7 @@ test("a sensor takes under 4 bytes a sample in state.db, and a range reads only 
   const pages = sql.prepare("SELECT sum(length(data)) AS bytes, count(*) AS count FROM page")
     .get()!;
   expect(Number(pages.count) * 4096 / samples).toBeLessThan(1.2);
-  ops.work.left = 1000;
+  ops.work.unitsLeft = 1000;
   expect(ask("TS.RANGE s 100000000 100009000")).toHaveLength(10);
   expect(ops.memory.heldBytes).toBeLessThan(Number(pages.bytes) / 5);
   expect({ ...sql.prepare("SELECT * FROM time_series").get() }).toEqual({

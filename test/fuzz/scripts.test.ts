@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import fc from "fast-check";
 import type { Bytes } from "../../src/base/bytes.ts";
 import { SCRIPT_UNITS_MAX } from "../../src/constants.ts";
-import { LuaEngine, sized } from "../../src/scripting/lua_engine.ts";
+import { LuaEngine, withLengthPrefix } from "../../src/scripting/lua_engine.ts";
 import type { ScriptHost } from "../../src/scripting/lua_instance.ts";
 import { holds } from "./fuzz.ts";
 
@@ -12,7 +12,7 @@ const RUNS = Math.ceil(Number(process.env.BALSA_FUZZ_RUNS ?? 400) / 40);
 const host: ScriptHost = {
   unitsMax: SCRIPT_UNITS_MAX,
   countsAll: true,
-  call: (argv) => "$" + sized("v".repeat(Number(argv[0]))),
+  call: (argv) => "$" + withLengthPrefix("v".repeat(Number(argv[0]))),
   numberText: String,
   mayCall: () => true,
   log: () => {},

@@ -12,7 +12,7 @@ test("a queue keeps its order, and completes a partly sent event at any cut", ()
     const queue = new EventQueue(messages);
     for (const parts of EVENTS) parts.forEach((part) => queue.push(part));
     const sent = queue.take(cut);
-    queue.keepBegun();
+    queue.dropUnsentEvents();
     queue.push("end");
     const whole = TEXT.slice(0, Math.ceil(cut / EVENT_CHARS) * EVENT_CHARS);
     expect(sent + queue.take(Infinity)).toBe(`${whole}end`);

@@ -41,7 +41,7 @@ function makeQueue(socket: SlowSocket, scheduler = new OutputScheduler(), hasSpa
 
 function pushLong(queue: OutputQueue, protocol: Protocol = 2): number {
   const bytes = encodedBytes(LONG, protocol);
-  queue.pushReply(unread.take(LONG, bytes), protocol, bytes);
+  queue.pushReply(unread.holdReply(LONG, bytes), protocol, bytes);
   return bytes;
 }
 

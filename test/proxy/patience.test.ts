@@ -44,7 +44,12 @@ function start(ports = [1]) {
         ...port === node.waiting && { standing: "waits" },
       }));
     const report = () =>
-      output.control({ type: TO_PROXY.report, flags: 1, numbers: [nowMs()], payload: payload() });
+      output.writeControl({
+        type: TO_PROXY.report,
+        flags: 1,
+        numbers: [nowMs()],
+        payload: payload(),
+      });
     let bytes = 0;
     if (port === node.dead) return near;
     node.outputs.push(output);
@@ -109,7 +114,7 @@ test("the proxy probes quickly only while a non-blocking request is pending", ()
   expect(probesIn10s()).toBe(5);
   client.write("BLPOP q 0\r\n");
   expect(probesIn10s()).toBeGreaterThan(40);
-  node.outputs[0].control({ stream: 1, type: TO_PROXY.data, flags: FLAG.blocked });
+  node.outputs[0].writeControl({ stream: 1, type: TO_PROXY.data, flags: FLAG.blocked });
   expect(probesIn10s()).toBeLessThan(8);
 });
 
@@ -127,7 +132,7 @@ test("a node that can announce a long command only once has more time, but not f
   const { node, client, run } = start();
   node.delayMs = 60_000;
   client.write("GET k\r\n");
-  node.outputs[0].control({ type: TO_PROXY.busy, flags: 1 });
+  node.outputs[0].writeControl({ type: TO_PROXY.busy, flags: 1 });
   expect([run(14_000), run(3000)]).toEqual([true, false]);
 });
 
@@ -135,14 +140,14 @@ test("a late reply for an abandoned stream reaches no other client", () => {
   const { node, client, open, run } = start();
   const reply = (stream: number, text: string) => {
     const [numbers, payload] = [[text.length, 7, 7], Buffer.from(text)];
-    node.outputs[0].control({ stream, type: TO_PROXY.data, numbers, payload });
+    node.outputs[0].writeControl({ stream, type: TO_PROXY.data, numbers, payload });
     run(200);
   };
   client.write("GET a\r\n");
   run(200);
   client.destroy();
   run(200);
-  node.outputs[0].control({ stream: 1, type: TO_PROXY.reset });
+  node.outputs[0].writeControl({ stream: 1, type: TO_PROXY.reset });
   run(200);
   let text = "";
   const next = open();
@@ -159,7 +164,7 @@ test("a receiver of invalidations is closed as soon as new connections go to ano
   client.write("SUB\r\n");
   run(200);
   const flags = FLAG.caches | FLAG.pinned | FLAG.stays | FLAG.subscribed;
-  node.outputs[0].control({ stream: 1, type: TO_PROXY.data, flags, numbers: [0, 5, 5] });
+  node.outputs[0].writeControl({ stream: 1, type: TO_PROXY.data, flags, numbers: [0, 5, 5] });
   run(200);
   expect(client.isClosed).toBe(false);
   // While a request waits, the proxy probes at each tick.
@@ -220,7 +225,7 @@ test("the node's timeout closes idle clients that are attached to no node", () =
       .flatMap(([name, { isClosed }]) => isClosed ? [name] : []);
   const mark = (stream: number, flags: number, answered: number) => {
     const numbers = [0, answered, answered];
-    node.outputs[0].control({ stream, type: TO_PROXY.data, flags, numbers });
+    node.outputs[0].writeControl({ stream, type: TO_PROXY.data, flags, numbers });
   };
   for (const each of [idle, subscriber, blocked]) {
     each.write("BLPOP q 0\r\n");

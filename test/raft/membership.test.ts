@@ -1,11 +1,11 @@
 import { describe, expect, test } from "bun:test";
 import { Prng } from "../../src/base/prng.ts";
 import {
-  changed,
+  applyChange,
   decodeConfiguration,
   encodeConfiguration,
   isJoint,
-  left,
+  leaveJoint,
   memberIds,
 } from "../../src/raft/membership.ts";
 import { type Configuration, EMPTY_CONFIGURATION } from "../../src/raft/types.ts";
@@ -21,20 +21,20 @@ const THREE: Configuration = {
 
 describe("changed", () => {
   test("a learner is added in one step, with its address", () => {
-    const next = changed(THREE, { kind: "add_learner", id: 9, address: "e" })!;
+    const next = applyChange(THREE, { kind: "add_learner", id: 9, address: "e" })!;
     expect(next.learners).toEqual([4, 9]);
     expect(next.addresses[9]).toBe("e");
     expect(isJoint(next)).toBe(false);
   });
 
   test("a replica stays a learner permanently, also after encoding", () => {
-    const next = changed(THREE, { kind: "add_replica", id: 9, address: "e" })!;
+    const next = applyChange(THREE, { kind: "add_replica", id: 9, address: "e" })!;
     expect(next).toMatchObject({ learners: [4, 9], replicas: [9] });
     expect(decodeConfiguration(encodeConfiguration(next))).toEqual(next);
-    expect(changed(next, { kind: "promote", id: 9 })).toBeUndefined();
-    const joint = changed(next, { kind: "promote", id: 4 })!;
-    expect(left(joint)).toMatchObject({ voters: [1, 2, 3, 4], learners: [9], replicas: [9] });
-    expect(changed(next, { kind: "remove", id: 9 })).toEqual(THREE);
+    expect(applyChange(next, { kind: "promote", id: 9 })).toBeUndefined();
+    const joint = applyChange(next, { kind: "promote", id: 4 })!;
+    expect(leaveJoint(joint)).toMatchObject({ voters: [1, 2, 3, 4], learners: [9], replicas: [9] });
+    expect(applyChange(next, { kind: "remove", id: 9 })).toEqual(THREE);
   });
 
   test("bytes in which a voter is a replica are refused", () => {
@@ -43,16 +43,16 @@ describe("changed", () => {
   });
 
   test("a promotion goes through a joint configuration", () => {
-    const joint = changed(THREE, { kind: "promote", id: 4 })!;
+    const joint = applyChange(THREE, { kind: "promote", id: 4 })!;
     expect(joint).toMatchObject({ voters: [1, 2, 3, 4], votersOutgoing: [1, 2, 3], learners: [] });
-    expect(left(joint)).toEqual({ ...THREE, voters: [1, 2, 3, 4], learners: [] });
+    expect(leaveJoint(joint)).toEqual({ ...THREE, voters: [1, 2, 3, 4], learners: [] });
   });
 
   test("a removed voter keeps its address until the joint configuration is left", () => {
-    const joint = changed(THREE, { kind: "remove", id: 2 })!;
+    const joint = applyChange(THREE, { kind: "remove", id: 2 })!;
     expect(joint).toMatchObject({ voters: [1, 3], votersOutgoing: [1, 2, 3] });
     expect(joint.addresses[2]).toBe("b");
-    expect(left(joint)).toEqual({
+    expect(leaveJoint(joint)).toEqual({
       ...THREE,
       voters: [1, 3],
       addresses: { 1: "a", 3: "c", 4: "d" },
@@ -60,40 +60,40 @@ describe("changed", () => {
   });
 
   test("a learner is removed in one step", () => {
-    const next = changed(THREE, { kind: "remove", id: 4 });
+    const next = applyChange(THREE, { kind: "remove", id: 4 });
     expect(next).toEqual({ ...THREE, learners: [], addresses: { 1: "a", 2: "b", 3: "c" } });
   });
 
   test("outgoing voters named in learnersNext become learners", () => {
     const joint = { ...THREE, voters: [1, 2], votersOutgoing: [1, 2, 3], learnersNext: [3] };
-    expect(left(joint)).toEqual({ ...THREE, voters: [1, 2], learners: [3, 4] });
+    expect(leaveJoint(joint)).toEqual({ ...THREE, voters: [1, 2], learners: [3, 4] });
   });
 
   test("a member that moves to another's address becomes its only owner", () => {
-    const next = changed(THREE, { kind: "set_address", id: 2, address: "c" })!;
+    const next = applyChange(THREE, { kind: "set_address", id: 2, address: "c" })!;
     expect(next).toEqual({ ...THREE, addresses: { 1: "a", 2: "c", 3: "", 4: "d" } });
-    expect(changed(next, { kind: "set_address", id: 3, address: "b" })!.addresses)
+    expect(applyChange(next, { kind: "set_address", id: 3, address: "b" })!.addresses)
       .toEqual({ 1: "a", 2: "c", 3: "b", 4: "d" });
     expect(decodeConfiguration(encodeConfiguration(next))).toEqual(next);
     // An older member at the same address moves with it.
     const twice = { ...THREE, addresses: { ...THREE.addresses, 4: "b" } };
-    expect(changed(twice, { kind: "set_address", id: 4, address: "e" })!.addresses)
+    expect(applyChange(twice, { kind: "set_address", id: 4, address: "e" })!.addresses)
       .toEqual({ 1: "a", 2: "e", 3: "c", 4: "e" });
   });
 
   test("invalid changes are refused", () => {
     const one: Configuration = { ...THREE, voters: [1], learners: [] };
-    expect(changed(one, { kind: "remove", id: 1 })).toBeUndefined();
-    expect(changed(THREE, { kind: "remove", id: 8 })).toBeUndefined();
-    expect(changed(THREE, { kind: "promote", id: 1 })).toBeUndefined();
-    expect(changed(THREE, { kind: "promote", id: 8 })).toBeUndefined();
-    expect(changed(THREE, { kind: "add_learner", id: 1, address: "x" })).toBeUndefined();
-    expect(changed(THREE, { kind: "add_learner", id: 4, address: "x" })).toBeUndefined();
-    expect(changed(THREE, { kind: "add_learner", id: 0, address: "x" })).toBeUndefined();
-    expect(changed(THREE, { kind: "add_learner", id: 1.5, address: "x" })).toBeUndefined();
-    expect(changed(THREE, { kind: "set_address", id: 8, address: "x" })).toBeUndefined();
-    const joint = changed(THREE, { kind: "promote", id: 4 })!;
-    expect(changed(joint, { kind: "remove", id: 1 })).toBeUndefined();
+    expect(applyChange(one, { kind: "remove", id: 1 })).toBeUndefined();
+    expect(applyChange(THREE, { kind: "remove", id: 8 })).toBeUndefined();
+    expect(applyChange(THREE, { kind: "promote", id: 1 })).toBeUndefined();
+    expect(applyChange(THREE, { kind: "promote", id: 8 })).toBeUndefined();
+    expect(applyChange(THREE, { kind: "add_learner", id: 1, address: "x" })).toBeUndefined();
+    expect(applyChange(THREE, { kind: "add_learner", id: 4, address: "x" })).toBeUndefined();
+    expect(applyChange(THREE, { kind: "add_learner", id: 0, address: "x" })).toBeUndefined();
+    expect(applyChange(THREE, { kind: "add_learner", id: 1.5, address: "x" })).toBeUndefined();
+    expect(applyChange(THREE, { kind: "set_address", id: 8, address: "x" })).toBeUndefined();
+    const joint = applyChange(THREE, { kind: "promote", id: 4 })!;
+    expect(applyChange(joint, { kind: "remove", id: 1 })).toBeUndefined();
   });
 });
 

@@ -2,7 +2,10 @@ import { afterAll, expect } from "bun:test";
 import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { EXACT_MS, RECORDED_MS } from "../../src/server/cluster/log_clock.ts";
+import {
+  CLOCK_PRECISION_MS,
+  CLOCK_RECORD_TOLERANCE_MS,
+} from "../../src/server/cluster/log_clock.ts";
 import { testWith } from "../machine.ts";
 import {
   balsaCommand,
@@ -30,7 +33,7 @@ const EARLIER = ARCHIVES.filter((name) => ![...ONLY_READ, ...LATEST].includes(na
  * How far a restart may move such a point: the errors of the stored clock, of the offset in the
  * log and of the system's uptime. An expiry that is stored as a time of day never moves.
  */
-const RESTART_SHIFT_MS = RECORDED_MS + EXACT_MS + 10;
+const RESTART_SHIFT_MS = CLOCK_RECORD_TOLERANCE_MS + CLOCK_PRECISION_MS + 10;
 
 afterAll(cleanupAll);
 

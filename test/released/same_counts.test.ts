@@ -46,6 +46,13 @@ async function openState(root: string, version: number, cacheBytes: number) {
   const { context } = new LocalRunner(START_MS, ops);
   context.version = version;
   const { work } = ops;
+  // The field had another name in earlier releases.
+  if ("left" in work) {
+    Object.defineProperty(work, "unitsLeft", {
+      get: () => work.left,
+      set: (units: number) => void (work.left = units),
+    });
+  }
 
   /** Runs a command, and returns all that other nodes must agree on. */
   function attempt(argv: readonly Bytes[], { units, bytes, isLogged }: Limits) {
@@ -56,11 +63,11 @@ async function openState(root: string, version: number, cacheBytes: number) {
     context.replyBytesLeft = bytes;
     work.memory.beginEntry(version, Infinity);
     work.memory.begin(bytes, isLogged || command.path === "write");
-    work.calibrate(work.left = units);
+    work.calibrate(work.unitsLeft = units);
     work.changes = 0;
     const counts = () => {
       const { kept, held, peak } = work.memory;
-      return { left: work.left, kept, held, peak, changes: work.changes };
+      return { left: work.unitsLeft, kept, held, peak, changes: work.changes };
     };
     try {
       const reply = runCommand(context, command, argv);
@@ -77,7 +84,7 @@ async function openState(root: string, version: number, cacheBytes: number) {
       return { ...counts(), stoppedBy: (error as Error).constructor.name };
     } finally {
       work.memory.end();
-      work.left = Infinity;
+      work.unitsLeft = Infinity;
       work.isCalibrated = false;
     }
   }

@@ -17,7 +17,12 @@ import {
   TransactionReply,
   VerbatimReply,
 } from "../../src/resp/reply.ts";
-import { encodedBytes, measured, memoryBytes, ReplySlices } from "../../src/resp/reply_slices.ts";
+import {
+  encodedBytes,
+  measureInSlices,
+  memoryBytes,
+  ReplySlices,
+} from "../../src/resp/reply_slices.ts";
 
 const LEAVES: readonly Reply[] = [
   "",
@@ -127,7 +132,7 @@ test("measured pauses between items, and its reply has the same bytes", () => {
   for (let round = 0; round < 200; round++) {
     const reply = [1, randomReply(prng, 3)];
     const protocol = round % 2 === 0 ? 2 : 3;
-    const task = measured(reply, protocol, () => true);
+    const task = measureInSlices(reply, protocol, () => true);
     let [step, pauses] = [task.next(), 0];
     for (; !step.done; step = task.next()) pauses++;
     expect(pauses).toBeGreaterThanOrEqual(3);

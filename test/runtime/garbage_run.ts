@@ -3,7 +3,7 @@
 import { readdirSync, readFileSync } from "node:fs";
 import process from "node:process";
 import { setTimeout } from "node:timers/promises";
-import { collectionCount, limitGarbage } from "../../src/runtime/garbage.ts";
+import { garbageCollectionCount, limitGarbage } from "../../src/runtime/garbage.ts";
 
 const MB = 1024 * 1024;
 /** A round makes about 2 MB, which live for 8 rounds. */
@@ -23,7 +23,7 @@ function isBusy(id: string): boolean {
 
 const live = Array.from({ length: 200 }, () => new Uint8Array(MB));
 limitGarbage();
-collectionCount();
+garbageCollectionCount();
 const recent: object[] = [];
 let [dropped, collected, mostKept] = [0, 0, 0];
 const registry = new FinalizationRegistry(() => collected++);
@@ -35,4 +35,4 @@ for (let round = 0; round < ROUNDS; round++) {
   do await setTimeout(5); while (readdirSync(THREADS).some(isBusy));
   mostKept = Math.max(mostKept, dropped - collected);
 }
-console.log(JSON.stringify({ mostKept, collections: collectionCount(), live: live.length }));
+console.log(JSON.stringify({ mostKept, collections: garbageCollectionCount(), live: live.length }));

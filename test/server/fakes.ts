@@ -108,7 +108,7 @@ export function fakeTime(
     logger: { debug() {}, info() {}, warn() {}, error() {} },
     uptime: () => undefined,
   });
-  if (isKnown) time.heard({ logTimeMs: clock.wallMs(), guessedIn: 0 }, true, true);
+  if (isKnown) time.onPeerTime({ logTimeMs: clock.wallMs(), guessedIn: 0 }, true, true);
   return time;
 }
 
@@ -165,24 +165,24 @@ export function pendingOf(
     isWithdrawn: false,
     isPutBack: false,
     ticket: undefined,
-    look: undefined,
+    noopCheck: undefined,
   };
 }
 
 /** A node without blocked clients. */
-export const NOBODY_POPS = { node: 0, incarnation: 0, replies() {}, ended() {} };
+export const NOBODY_POPS = { node: 0, incarnation: 0, beforeReply() {}, onHoldEnded() {} };
 
 export const NOBODY_WAITS: LocalBlocking = {
   node: 1,
   incarnation: 1,
   hasReadyReads: false,
-  served() {},
-  cancelled() {},
-  retried() {},
-  dropped() {},
-  rewaited() {},
-  waits() {},
-  answered() {},
+  onServed() {},
+  onCancelled() {},
+  onRetried() {},
+  onDropped() {},
+  onBlockedAgain() {},
+  onBlocked() {},
+  onAnswered() {},
   read: () => undefined,
   serveReads() {},
 };

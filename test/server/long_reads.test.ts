@@ -53,7 +53,7 @@ async function sliced({ ops }: StoredRunner, line: string, between = () => {}): 
     requestTimeoutMs: Infinity,
     resultsMax: () => 100,
     memoryBytes: () => Infinity,
-    threw: (error) => {
+    onError: (error) => {
       throw error;
     },
     fatal: (error) => {

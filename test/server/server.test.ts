@@ -118,7 +118,7 @@ beforeEach(() => {
       tick: () => {},
       spareBytes: Infinity,
       loggedBytes: 0,
-      takes: () => true,
+      canWriteEntry: () => true,
       requestShrink: () => {},
     },
     node: () => ({
@@ -241,7 +241,7 @@ test("the rule of a feature is active only while the feature is in use", () => {
 
 test("a client that writes faster than state.db is flushed waits for the flush", () => {
   cache.dirtyBytes = 95_000;
-  server.admission.throttle.applied(session);
+  server.admission.throttle.chargeLastCommand(session);
   session.receive(Buffer.from("SET k v\r\nGET k\r\n"));
   run();
   expect([session.pendingLog, server.admission.throttle.heldCount]).toEqual([0, 1]);

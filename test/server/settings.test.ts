@@ -65,7 +65,7 @@ test("a replaced state brings its own settings, and removes the earlier ones", (
   settings.set("timeout", "soon");
   expect([config.text("maxmemory"), config.text("timeout")]).toEqual(["5", "0"]);
   settings.delete("maxmemory");
-  settings.changed();
+  settings.onChange();
   expect(config.text("maxmemory")).toBe("0");
   end();
 });

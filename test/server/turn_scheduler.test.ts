@@ -18,8 +18,8 @@ function partsAfter(
     fatal: expect.unreachable,
   };
   const scheduler = new TurnScheduler(options as never, {
-    group: part("group"),
-    clients: part("clients"),
+    runGroup: part("group"),
+    serveClients: part("clients"),
   });
   begin(scheduler);
   for (const turn of turns) turn();

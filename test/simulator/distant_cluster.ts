@@ -68,7 +68,13 @@ export class DistantCluster {
       requestTimeoutMs: 10_000,
       ...changes,
     };
-    const shared = { world, rules, real: await loadSqlite(), isOnFiles: false, replica: false };
+    const shared = {
+      world,
+      rules,
+      realDriver: await loadSqlite(),
+      isOnFiles: false,
+      replica: false,
+    };
     world.founders = [1, 2, 3].map((number) =>
       new SimNode({ ...shared, number, seed: number, join: [], bootstrapExpect: 3 })
     );
@@ -140,7 +146,7 @@ export class DistantCluster {
     if (route === "leader") socket.distanceMs = socket.peer.distanceMs = TRIP_MS / 2;
     process!.enter(() => {
       const session = new RespSession(server!, socket.peer, {
-        id: this.#world.nextSession(),
+        id: this.#world.nextSessionId(),
         nowMs: server!.monotonicMs(),
         remoteAddress: "client",
         localAddress: name,

@@ -9,14 +9,14 @@ import { MemoryMachine } from "../../src/simulator/nodes/machine.ts";
 import { Process } from "../../src/simulator/process.ts";
 import { Scheduler } from "../../src/simulator/scheduler.ts";
 
-const real = await loadSqlite();
+const realDriver = await loadSqlite();
 
 /** A machine of the simulator without a cluster. */
 function machineOf(seed: number): { machine: MemoryMachine; boot(): void } {
   const random = new Prng(seed);
   const machine = new MemoryMachine({
     host: "n1",
-    real,
+    realDriver,
     random,
     entropy: { bytes: (count) => new Uint8Array(count).map(() => random.below(256)) },
     die: () => {
@@ -30,8 +30,8 @@ function machineOf(seed: number): { machine: MemoryMachine; boot(): void } {
         scheduler: new Scheduler(),
         clockRules: { rate: 1, wallOffsetMs: 0 },
         random: () => random.next(),
-        entered: () => {},
-        threw: (_, error) => {
+        onEnter: () => {},
+        onError: (_, error) => {
           throw error;
         },
         mix: () => {},
@@ -50,7 +50,7 @@ function placeOf(seed: number): LogPlace {
     options: { disk: machine.disk, writer: "inline" },
     remove: () => machine.wipe(),
     crash: () => {
-      machine.crashed(true);
+      machine.onCrash(true);
       boot();
     },
   };
@@ -102,7 +102,7 @@ describe("a log on the twin of SQLite, whose power fails", () => {
         expect(String(error)).toContain("the power failed");
       }
       machine.rules.crashIn = Infinity;
-      machine.crashed(true);
+      machine.onCrash(true);
       boot();
       expect(views.slice(done, done + 2)).toContainEqual(view(open(machine)));
       machine.wipe();
@@ -122,7 +122,7 @@ describe("a log on the twin of SQLite, whose power fails", () => {
       disk.syncDirectory("/n1");
       const insert = state.prepare("INSERT INTO t VALUES (?)");
       for (let i = 0; i < 5; i++) insert.run(i);
-      machine.crashed(true);
+      machine.onCrash(true);
       boot();
       const again = openRaftLog(driver, "/n1/log.db", { disk, writer: "inline" });
       expect((again.entries(1, 6, Infinity) ?? []).map(plain)).toEqual(entriesOf(1, 5).map(plain));

@@ -94,9 +94,9 @@ export class Client {
       const nowMs = performance.now();
       if (!connection || mayBeClosed?.()) return;
       if (onMessage && this.#run.journal.permits("closed listeners", nowMs)) return;
-      const what = connection.malformed === undefined
+      const what = connection.protocolError === undefined
         ? `closed a ${onMessage ? "listener" : "client"}`
-        : `sent a malformed reply (${connection.malformed})`;
+        : `sent a malformed reply (${connection.protocolError})`;
       reportTimeout(this.#run, this.machine, `${what} after ${this.#lastCommand}`, nowMs);
     });
     return opening;

@@ -11,7 +11,7 @@ import { damageOf } from "../../src/storage/errors.ts";
 import { checkpoint } from "../../src/storage/flush/checkpoint.ts";
 import { forkOf } from "../../src/storage/log/history.ts";
 import { NO_EXPIRY } from "../../src/storage/redis_operations.ts";
-import { publish, temporaryPath } from "../../src/storage/snapshots/snapshot.ts";
+import { publishSnapshot, temporaryPath } from "../../src/storage/snapshots/snapshot.ts";
 import { loadSqlite } from "../../src/storage/sqlite/load.ts";
 import { temporaryDirectory } from "./log/fixture.ts";
 import { hashFile } from "./snapshots/hash_file.ts";
@@ -294,7 +294,7 @@ test("a start installs the snapshot at which the log begins, also beside a newer
     const file = temporaryPath(snapshotsPath);
     cpSync(leader.directory.statePath, file);
     const info = { index: leader.log.lastIndex, term: 1, configuration: "00", ...hashFile(file) };
-    return publish(snapshotsPath, file, info, SYSTEM_DISK);
+    return publishSnapshot(snapshotsPath, file, info, SYSTEM_DISK);
   });
   follower.log.reset({ index: wanted.index, term: 1, configuration });
   await Promise.all([leader.close(), follower.close()]);

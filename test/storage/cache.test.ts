@@ -9,7 +9,7 @@ function filledCache(limitBytes: number, names: readonly string[], isDirty: bool
     cache.trim();
     const record = cache.add(hashOf(name, 1), 0, 0, name, 0);
     record.usedAtS = cache.nowS;
-    if (isDirty) cache.change(record);
+    if (isDirty) cache.markDirty(record);
   }
   return cache;
 }

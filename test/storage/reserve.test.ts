@@ -30,42 +30,42 @@ function diskWith(room: { writes: number }): Disk {
 test("the reserve is filled in parts, and found again by the next run", () => {
   const disk = diskWith({ writes: Infinity });
   const reserve = new DiskReserve(disk, directory);
-  while (reserve.restore());
+  while (reserve.refillPart());
   expect([reserve.missingBytes, sizeOf()]).toEqual([0, WHOLE_BYTES]);
   expect(new DiskReserve(disk, directory).missingBytes).toBe(0);
 });
 
 test("appends get a quarter of the reserve, state.db more, and the node itself the rest", () => {
   const reserve = new DiskReserve(diskWith({ writes: Infinity }), directory);
-  expect(reserve.give("node")).toBe(false);
-  while (reserve.restore());
+  expect(reserve.release("node")).toBe(false);
+  while (reserve.refillPart());
   const left: number[] = [];
   for (const use of ["append", "flush", "node"] as const) {
-    while (reserve.give(use));
+    while (reserve.release(use));
     left.push(sizeOf() / WHOLE_BYTES);
   }
   expect(left).toEqual([3 / 4, 1 / 4, 0]);
   expect(reserve.isSpent).toBe(true);
-  while (reserve.restore());
+  while (reserve.refillPart());
   expect([reserve.isSpent, sizeOf()]).toEqual([false, WHOLE_BYTES]);
 });
 
 test("without space for another part it stays as it is", () => {
   const room = { writes: 3 };
   const reserve = new DiskReserve(diskWith(room), directory);
-  while (reserve.restore());
+  while (reserve.refillPart());
   expect(sizeOf()).toBe(WHOLE_BYTES * 3 / 64);
   room.writes = Infinity;
-  while (reserve.restore());
+  while (reserve.refillPart());
   expect(sizeOf()).toBe(WHOLE_BYTES);
 });
 
 test("a write that needs more than is left gets nothing", () => {
   const reserve = new DiskReserve(diskWith({ writes: Infinity }), directory);
-  while (reserve.restore());
-  expect(reserve.give("flush", WHOLE_BYTES / 2)).toBe(false);
+  while (reserve.refillPart());
+  expect(reserve.release("flush", WHOLE_BYTES / 2)).toBe(false);
   expect(sizeOf()).toBe(WHOLE_BYTES);
-  expect(reserve.give("flush", WHOLE_BYTES / 4)).toBe(true);
+  expect(reserve.release("flush", WHOLE_BYTES / 4)).toBe(true);
   expect(sizeOf()).toBe(WHOLE_BYTES * 47 / 64);
 });
 

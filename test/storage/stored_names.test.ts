@@ -10,6 +10,6 @@ test("one long command fills the filter of names, although no load of the slow d
     misses.read({ tree: "keys", from: [0], count: 1 }, () => [{ id: 1, key: "a" }]);
   const hash = (name: string) => hashOf(name, 1);
   const names = new StoredNames({ misses, page } as never, { slot: 0, keys: 1 }, hash);
-  for (let lookups = 0; lookups < 1000; lookups++) names.missed();
+  for (let lookups = 0; lookups < 1000; lookups++) names.recordMiss();
   expect([names.mayHave(hash("a")), names.mayHave(hash("b"))]).toEqual([true, false]);
 });

@@ -21,13 +21,13 @@ test("a peer is heard as soon as something of a frame has come, however long the
     local: () => {
       throw new Error("nobody asks");
     },
-    accepts: () => ["secret"],
+    acceptedSecrets: () => ["secret"],
     payloadBytesMax: 1024,
     isTlsRequired: false,
     refuse: () => undefined,
-    established() {},
-    frame() {},
-    closed() {},
+    onEstablished() {},
+    onFrame() {},
+    onClosed() {},
   });
   const frame = Buffer.from(encodeFrame(FRAME.hello, new Uint8Array(1000)));
   for (const part of [frame.subarray(0, 3), frame.subarray(3, 500)]) {

@@ -41,13 +41,13 @@ function handshake(change: Change): { connections: PeerConnection[]; reasons: st
     ...SYSTEM,
     local: () => identityOf(id),
     secret: "secret",
-    accepts: () => ["secret"],
+    acceptedSecrets: () => ["secret"],
     payloadBytesMax: 4096,
     isTlsRequired: false,
     refuse: () => undefined,
-    established() {},
-    frame() {},
-    closed: (_: PeerConnection, reason: string) => void reasons.push(reason),
+    onEstablished() {},
+    onFrame() {},
+    onClosed: (_: PeerConnection, reason: string) => void reasons.push(reason),
   });
   const connections = [
     PeerConnection.dial(socketOf(1), { nodeId: 2, purpose: "messages" }, optionsOf(1)),

@@ -30,18 +30,21 @@ export class TestNode {
       ...outside,
       host: "127.0.0.1",
       port,
-      secrets: { offered: () => secret.split(","), accepted: () => secret.split(",") },
+      secrets: {
+        secretsToOffer: () => secret.split(","),
+        acceptedSecrets: () => secret.split(","),
+      },
       payloadBytesMax: 1024 * 1024,
       logger,
       local: () => this.identity,
       refuse: (remote) => remote.clusterId === this.clusterId ? undefined : "another cluster",
       mayBeNew: () => false,
-      connected: () => this.connects++,
-      disconnected: (nodeId) => this.left.push(nodeId),
-      word: () => new Uint8Array(0),
-      heard: () => {},
-      message: (from, { payload }) => this.heard.push({ from, text: payload.toString() }),
-      accepted: () => ({ frame: () => {}, closed: () => {} }),
+      onConnected: () => this.connects++,
+      onDisconnected: (nodeId) => this.left.push(nodeId),
+      pingPayload: () => new Uint8Array(0),
+      onPing: () => {},
+      onMessage: (from, { payload }) => this.heard.push({ from, text: payload.toString() }),
+      onAccepted: () => ({ frame: () => {}, closed: () => {} }),
     });
     nodes.push(this);
   }

@@ -1,4 +1,4 @@
-import { lookedUp } from "../../../src/sockets/lookups.ts";
+import { waitForLookup } from "../../../src/sockets/lookups.ts";
 import { answerWithin, ConnectionError, type RespClient } from "../resp_client.ts";
 import { connectTo, type Listener, type ServerAddress } from "../server_address.ts";
 import { enterTenant } from "../tenant.ts";
@@ -27,7 +27,7 @@ export async function dialAny(dial: Dial, nodes: readonly Listener[]): Promise<R
     const opening = dial(node);
     try {
       // The timeout begins after the DNS lookup.
-      await Promise.race([lookedUp(node.host), opening]);
+      await Promise.race([waitForLookup(node.host), opening]);
       return await answerWithin(LOGIN_TIMEOUT_MS, opening);
     } catch (error) {
       if (!(error instanceof ConnectionError)) throw error;

@@ -26,7 +26,7 @@ export type Catalog = ReadonlyMap<Bytes, CatalogCommand>;
 let catalog: Catalog | undefined;
 
 /** The catalog; undefined before it is loaded. */
-export function catalogNow(): Catalog | undefined {
+export function loadedCatalog(): Catalog | undefined {
   return catalog;
 }
 

@@ -21,7 +21,7 @@ import type { DataContext } from "../data_context.ts";
 import { type DataRun, writeCommand } from "../define.ts";
 import { errQuoting, quoted } from "../help.ts";
 import type { NodeView } from "../local_context.ts";
-import { SMALL_BYTES } from "../../storage/meters/memory_meter.ts";
+import { SMALL_VALUE_BYTES } from "../../storage/meters/memory_meter.ts";
 import { estimate } from "../../storage/meters/estimates.ts";
 
 /** ACL SETUSER and ACL DELUSER. They go through the log, so every node has the same users. */
@@ -103,8 +103,10 @@ function applySetUser(
     (existing === undefined || existing.hasNodePassword) && !rules.some(changesPasswords);
   const growth = users.growth(name, user);
   // A small change to an existing user may revoke a permission, so it may exceed the limit.
-  const usedBytes = existing !== undefined && growth <= SMALL_BYTES ? users.bytes / 2 : users.bytes;
-  const refusal = context.refusedGrowth("users", usedBytes, growth);
+  const usedBytes = existing !== undefined && growth <= SMALL_VALUE_BYTES
+    ? users.bytes / 2
+    : users.bytes;
+  const refusal = context.growthError("users", usedBytes, growth);
   if (refusal !== undefined) return refusal;
   users.set(name, hasNodePassword ? { ...user, hasNodePassword } : user);
   return OK;

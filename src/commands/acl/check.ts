@@ -62,7 +62,7 @@ function isMoreSpecific(denial: Denial, other: Denial): boolean {
 }
 
 /** Whether a selector lets the user run the command and read all keys of `db`. */
-export function readsAllKeys(
+export function mayRunOnAllKeys(
   catalog: Catalog,
   user: User,
   command: RunnableCommand,
@@ -76,7 +76,7 @@ export function readsAllKeys(
 }
 
 /** Whether a selector lets the user run the command, and write every key with this prefix. */
-export function writesPrefix(
+export function mayWritePrefix(
   catalog: Catalog,
   { selectors }: User,
   { command, argv, db }: { command: RunnableCommand; argv: readonly Bytes[]; db: number },

@@ -11,11 +11,11 @@ import {
   arrayAt,
   arrayToEdit,
   ascending,
-  backwards,
-  before,
   INDEX_MAX,
+  indexesBackwards,
   indexReply,
   parseIndex,
+  previousIndex,
   remainder,
 } from "./indexes.ts";
 
@@ -103,7 +103,7 @@ export function arseek(context: DataContext, argv: readonly Bytes[]): Reply {
   const index = parseIndex(argv[2], UINT64_MAX);
   const array = arrayAt(context, argv[1]);
   if (array === undefined) return 0;
-  array.setInsertedAt(index === 0 ? undefined : before(index));
+  array.setInsertedAt(index === 0 ? undefined : previousIndex(index));
   context.notify("array", "arseek", argv[1]);
   return 1;
 }
@@ -141,8 +141,8 @@ export function arring(context: DataContext, argv: readonly Bytes[]): Reply {
 function newestOf(context: DataContext, array: PagedArray, countMax: Uint64): Bytes[] {
   const { length, insertedAt } = array;
   const values: Bytes[] = [];
-  const newest = insertedAt === undefined ? before(length) : remainder(insertedAt, length);
-  for (const index of backwards(newest, length)) {
+  const newest = insertedAt === undefined ? previousIndex(length) : remainder(insertedAt, length);
+  for (const index of indexesBackwards(newest, length)) {
     const value = values.length < countMax && values.length < length ? array.get(index) : undefined;
     if (value === undefined) break;
     context.hold(ITEM_BYTES + value.length);

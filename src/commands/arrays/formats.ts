@@ -1,7 +1,7 @@
 /** The form of an array in the RDB files and dumps of Redis 8.8. */
 
 import type { Bytes } from "../../base/bytes.ts";
-import { signed } from "../../base/fixed_integers.ts";
+import { signedLittleEndian } from "../../base/fixed_integers.ts";
 import { parseInt64, type Uint64 } from "../../base/int64.ts";
 import type { Element } from "../../storage/arrays/array.ts";
 import { ITEM_BYTES } from "../../storage/meters/memory_meter.ts";
@@ -46,7 +46,7 @@ export function inlineDouble(text: Bytes): number | undefined {
 function writeElement(text: Bytes): Bytes {
   const integer = parseInt64(text);
   if (integer !== undefined && integer >= -INTEGER_LIMIT && integer < INTEGER_LIMIT) {
-    return writeLength(INTEGER) + signed(BigInt(integer), 8);
+    return writeLength(INTEGER) + signedLittleEndian(BigInt(integer), 8);
   }
   const double = inlineDouble(text);
   if (double !== undefined) return writeLength(DOUBLE) + writeDouble(double);

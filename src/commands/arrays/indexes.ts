@@ -25,7 +25,7 @@ export function indexReply({ version }: DataContext, index: Uint64): Reply {
   return version < SINCE.bigArrayIndexes ? String(index) : new BigNumberReply(String(index));
 }
 
-export function before(index: Uint64): Uint64 {
+export function previousIndex(index: Uint64): Uint64 {
   return typeof index === "number" ? index - 1 : toUint64(index - 1n);
 }
 
@@ -49,6 +49,6 @@ export function arrayToEdit(context: DataContext, key: Bytes): PagedArray {
 }
 
 /** Yields the indexes in descending order from `from`, and wraps from 0 to the last index. */
-export function* backwards(from: Uint64, length: Uint64): Generator<Uint64> {
-  for (let index = from;; index = before(index === 0 ? length : index)) yield index;
+export function* indexesBackwards(from: Uint64, length: Uint64): Generator<Uint64> {
+  for (let index = from;; index = previousIndex(index === 0 ? length : index)) yield index;
 }

@@ -23,11 +23,11 @@ import { nextIndex } from "./change.ts";
 import {
   arrayAt,
   ascending,
-  backwards,
-  before,
   INDEX_MAX,
+  indexesBackwards,
   indexReply,
   parseIndex,
+  previousIndex,
 } from "./indexes.ts";
 import { Regex } from "./regex.ts";
 
@@ -35,7 +35,7 @@ const RANGE_ITEMS_MAX = 1_000_000;
 
 function valueAt(context: DataContext, array: PagedArray | undefined, index: Uint64): Reply {
   const value = array?.get(index) ?? null;
-  context.take(value?.length ?? 0);
+  context.chargeReply(value?.length ?? 0);
   return value;
 }
 
@@ -66,11 +66,11 @@ export function argetrange(context: DataContext, argv: readonly Bytes[]): Reply 
     typeof index === "number" ? index - Number(low) : Number(index - BigInt(low));
   const count = offsetOf(high) + 1;
   if (count > RANGE_ITEMS_MAX) fail(`range exceeds maximum of ${RANGE_ITEMS_MAX} items`);
-  context.take(count * 8);
+  context.chargeReply(count * 8);
   context.ops.work.spend(count / 8);
   const values = new Array<Reply>(count).fill(null);
   for (const [index, value] of array?.elements(low, high) ?? []) {
-    context.take(value.length);
+    context.chargeReply(value.length);
     values[offsetOf(index)] = value;
   }
   return start > end ? values.reverse() : values;
@@ -90,7 +90,7 @@ export function arscan(context: DataContext, argv: readonly Bytes[]): Reply {
   const limit = argv.length === 6 ? parseLimit(argv[5]) : Infinity;
   const found: Reply[] = [];
   for (const [index, value] of arrayAt(context, argv[1])?.elements(start, end) ?? []) {
-    context.take(value.length + 32);
+    context.chargeReply(value.length + 32);
     found.push([indexReply(context, index), value]);
     if (found.length === limit) break;
   }
@@ -114,7 +114,7 @@ export function arlastitems(context: DataContext, argv: readonly Bytes[]): Reply
   if (array === undefined) return [];
   const { length, insertedAt, size } = array;
   const values: Reply[] = [];
-  for (const index of backwards(insertedAt ?? before(length), length)) {
+  for (const index of indexesBackwards(insertedAt ?? previousIndex(length), length)) {
     values.push(valueAt(context, array, index));
     if (values.length === Math.min(count, size)) break;
   }
@@ -199,7 +199,7 @@ function testOf(kind: string, text: Bytes, ignoresCase: boolean, work: WorkMeter
   if (kind === "re") {
     if (text === "") fail("regular expression is empty");
     const regex = new Regex(text, ignoresCase, work);
-    return (value) => regex.isIn(value);
+    return (value) => regex.matches(value);
   }
   const wanted = ignoresCase ? lowerAscii(text) : text;
   if (kind === "exact") return (_, folded) => folded === wanted;
@@ -237,7 +237,7 @@ export function argrep(context: DataContext, argv: readonly Bytes[]): Reply {
       if (text.length > REGEX_BYTES_MAX) {
         fail(`regular expression is too long, maximum is ${REGEX_BYTES_MAX} bytes`);
       }
-      context.take(text.length * REGEX_MEMORY_PER_BYTE);
+      context.chargeReply(text.length * REGEX_MEMORY_PER_BYTE);
     } else return SYNTAX_ERROR;
   }
   if (predicates.length === 0) return SYNTAX_ERROR;
@@ -245,14 +245,14 @@ export function argrep(context: DataContext, argv: readonly Bytes[]): Reply {
   const tests = predicates.map(([kind, text]) => testOf(kind, text, ignoresCase, work));
   const array = arrayAt(context, argv[1]);
   if (array === undefined) return [];
-  const [start, end] = bounds.map((bound) => bound === "+" ? before(array.length) : bound);
+  const [start, end] = bounds.map((bound) => bound === "+" ? previousIndex(array.length) : bound);
   const found: Reply[] = [];
   for (const [index, value] of array.elements(start, end)) {
     work.visitBytes(tests.length * (16 + value.length));
     const folded = ignoresCase ? lowerAscii(value) : value;
     const passes = (test: Test) => test(value, folded);
     if (!(needsAll ? tests.every(passes) : tests.some(passes))) continue;
-    context.take(withValues ? value.length + 32 : 0);
+    context.chargeReply(withValues ? value.length + 32 : 0);
     const position = indexReply(context, index);
     found.push(withValues ? [position, value] : position);
     if (found.length === limit) break;

@@ -74,8 +74,8 @@ export class Regex {
   }
 
   /** Whether any part of the text matches. */
-  isIn(text: Bytes): boolean {
-    return this.#automaton.isIn(text, this.#work);
+  matches(text: Bytes): boolean {
+    return this.#automaton.matches(text, this.#work);
   }
 
   /** Consumes the text that a pattern matches at the current position. */

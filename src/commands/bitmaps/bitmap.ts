@@ -231,7 +231,7 @@ function bitop(context: DataContext, argv: readonly Bytes[]): Reply {
     sources.push(source);
   }
   const result = combine(sources, operation);
-  context.willKeep(result.length);
+  context.checkMemoryFor(result.length);
   if (result.length > 0) {
     const oldType = context.typeToOverwrite(argv[2]);
     context.ops.set(context.db, argv[2], result, NO_EXPIRY, "raw");

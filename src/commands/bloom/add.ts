@@ -6,7 +6,7 @@ import type { DataContext } from "../data_context.ts";
 import { parseDouble } from "../numbers/double.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import { writes } from "../type_commands.ts";
-import { existingFilter, missingFilter, NOT_FOUND } from "./filters.ts";
+import { existingFilter, filterToCreate, NOT_FOUND } from "./filters.ts";
 import { type AddResult, BloomItems } from "./items.ts";
 import { type BloomOptions, newHeader } from "./sizing.ts";
 
@@ -45,7 +45,7 @@ function create(
 ): BloomOperations | ErrorReply {
   const header = newHeader({ ...options, errorRate: Math.min(options.errorRate, ERROR_RATE_MAX) });
   if (header === undefined) return err("Insufficient memory to create filter");
-  const stored = missingFilter(context, key);
+  const stored = filterToCreate(context, key);
   stored.create(header);
   return stored;
 }

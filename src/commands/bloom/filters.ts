@@ -14,7 +14,7 @@ export function existingFilter(context: DataContext, key: Bytes): BloomOperation
 }
 
 /** A handle for a key that `existingFilter` has not found. */
-export function missingFilter(context: DataContext, key: Bytes): BloomOperations {
+export function filterToCreate(context: DataContext, key: Bytes): BloomOperations {
   const stored = context.edit(key, BLOOM_TYPE);
   assert(!(stored instanceof ErrorReply), "a missing key has no other type");
   return stored;

@@ -19,8 +19,8 @@ import {
 import { BadDump, Reader } from "../rdb/reader.ts";
 import { writeDouble } from "../rdb/writer.ts";
 import { reads, writes } from "../type_commands.ts";
-import { existingFilter, missingFilter, NOT_FOUND } from "./filters.ts";
-import { FILTERS_MAX, isValid, totalOf } from "./sizing.ts";
+import { existingFilter, filterToCreate, NOT_FOUND } from "./filters.ts";
+import { FILTERS_MAX, isValidHeader, totalOf } from "./sizing.ts";
 
 /** A filter's contents, detached from its key. */
 export interface BloomContents {
@@ -91,7 +91,7 @@ export function writeHeaderChunk(header: BloomHeader): Bytes {
 /** Reads what `writeHeaderChunk` writes; undefined if it is invalid. */
 export function readHeaderChunk(chunk: Bytes): BloomHeader | undefined {
   const reader = new Reader(chunk);
-  const int = () => reader.little(4);
+  const int = () => reader.littleEndian(4);
   const long = () => int() + int() * 2 ** 32;
   try {
     const items = long();
@@ -123,7 +123,7 @@ function readFilters(count: number, read: () => SubFilter): SubFilter[] {
 }
 
 function checkHeader(header: BloomHeader, items: number): BloomHeader {
-  if (!isValid(header) || totalOf(header, "items") !== items) throw new BadDump();
+  if (!isValidHeader(header) || totalOf(header, "items") !== items) throw new BadDump();
   return header;
 }
 
@@ -160,7 +160,7 @@ function scandump(context: DataContext, argv: readonly Bytes[]): Reply {
   const limit = arrayEnd(header, start);
   if (limit === undefined) return [0, ""];
   const end = Math.min(limit, start + CHUNK_BYTES_MAX);
-  context.take(end - start);
+  context.chargeReply(end - start);
   return [end + 1, [...stored.read(start, end)].join("")];
 }
 
@@ -172,7 +172,7 @@ function loadchunk(context: DataContext, [, key, iteratorText, chunk]: readonly 
   if (stored === NOT_FOUND && iterator === 1) {
     const header = readHeaderChunk(chunk);
     if (header === undefined) return BAD_DATA;
-    missingFilter(context, key).create(header);
+    filterToCreate(context, key).create(header);
     return OK;
   }
   if (stored instanceof ErrorReply) return stored;

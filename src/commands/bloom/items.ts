@@ -1,7 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { BloomHeader, BloomOperations, SubFilter } from "../../storage/bloom/filter.ts";
 import { type Hash64, murmurHash64 } from "../hyperloglogs/murmur_hash.ts";
-import { expanded, isScaling, totalOf } from "./sizing.ts";
+import { isScaling, totalOf, withNextFilter } from "./sizing.ts";
 
 /** The halves of the seed of an item's first hash. That hash is the seed of the second. */
 const SEED_HIGH = 0xc6a4a793;
@@ -38,7 +38,7 @@ export class BloomItems {
     const { items, capacity } = header.filters[header.filters.length - 1];
     if (items >= capacity) {
       if (!isScaling(header)) return "full";
-      header = expanded(header);
+      header = withNextFilter(header);
       if (header === undefined) return "too large";
     }
     const index = header.filters.length - 1;

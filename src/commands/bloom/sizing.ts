@@ -53,7 +53,7 @@ export function newHeader(options: BloomOptions): BloomHeader | undefined {
 }
 
 /** The header with the next sub-filter; undefined if the filter cannot grow further. */
-export function expanded(header: BloomHeader): BloomHeader | undefined {
+export function withNextFilter(header: BloomHeader): BloomHeader | undefined {
   const { capacity, errorRate } = header.filters[header.filters.length - 1];
   return withFilter(header, capacity * header.expansion, errorRate / 2);
 }
@@ -77,11 +77,11 @@ function withFilter(
   const hashes = Math.ceil(LN_2 * bitsPerItem);
   const filter = { capacity, errorRate, bitsPerItem, hashes, bytes, log2Bits, items: 0 };
   const grown = { ...header, filters: [...header.filters, filter] };
-  return isValid(grown) ? grown : undefined;
+  return isValidHeader(grown) ? grown : undefined;
 }
 
 /** Whether a header is consistent, and within the limits. */
-export function isValid(header: BloomHeader): boolean {
+export function isValidHeader(header: BloomHeader): boolean {
   const { flags, expansion, filters } = header;
   const hasKnownFlags = flags < 16 && (flags & ~(EXACT_SIZE | NON_SCALING)) === HASH_64;
   if (!hasKnownFlags || !(expansion < 2 ** 32)) return false;

@@ -12,7 +12,7 @@ import {
   SYNTAX_ERROR,
   wrongArity,
 } from "../../resp/reply.ts";
-import { siblingOf } from "../../storage/tenant_traits.ts";
+import { siblingDatabase } from "../../storage/tenant_traits.ts";
 import { isTenantPassword } from "../tenants/passwords.ts";
 import { clientCommand, INVALID_CLIENT_NAME, isClientAttribute } from "./client.ts";
 import type { Command } from "../command.ts";
@@ -165,7 +165,7 @@ function redactHello(argv: readonly Bytes[]): readonly Bytes[] {
 function select({ client, node }: LocalContext, argv: readonly Bytes[]): Reply {
   const index = parseInt32(argv[1]);
   if (index instanceof ErrorReply) return index;
-  const db = siblingOf(client.db, index, node.databaseCount);
+  const db = siblingDatabase(client.db, index, node.databaseCount);
   if (db === undefined) return DB_OUT_OF_RANGE;
   client.db = db;
   return OK;

@@ -28,12 +28,12 @@ import {
 import { BadDump } from "../rdb/reader.ts";
 import { usedChunks } from "../rdb/runs.ts";
 import {
-  announce,
   DEPTH_MAX,
-  inRedisBloom,
   integerIn,
   murmurHash32,
   newSketch,
+  notifyChange,
+  redisBloomTraits,
   refuse,
   sketchAt,
   UINT32_MAX,
@@ -75,7 +75,7 @@ function init(context: DataContext, argv: readonly Bytes[], parseSize: () => num
     refuse(`CMS: a sketch may have at most 16 GiB (4 bytes a counter) and a depth of ${DEPTH_MAX}`);
   }
   newSketch(context, argv[1], TYPE).create(header, bytesOf(header));
-  announce(context, argv);
+  notifyChange(context, argv);
   return OK;
 }
 
@@ -134,7 +134,7 @@ function incrby(context: DataContext, argv: readonly Bytes[]): Reply {
     return least === UINT32_MAX ? OVERFLOW : least;
   });
   sketch.save(header);
-  announce(context, argv);
+  notifyChange(context, argv);
   return replies;
 }
 
@@ -190,10 +190,10 @@ function merge(context: DataContext, argv: readonly Bytes[]): Reply {
     context.ops.work.spend(sums.length);
     return sums.map(uint32Bytes).join("");
   });
-  context.willKeep(offsets.length * SKETCH_PART_BYTES);
+  context.checkMemoryFor(offsets.length * SKETCH_PART_BYTES);
   for (const [at, offset] of offsets.entries()) target.write(offset, parts[at]);
   target.save([width, depth, total]);
-  announce(context, argv);
+  notifyChange(context, argv);
   return OK;
 }
 
@@ -234,7 +234,7 @@ export const countMinType: ModuleType<typeof TYPE, Contents> = {
     ],
     [reads("cms.info", 2, info), "key@", "Returns the size and the total count.", FAST_IN_MODULE],
   ], "2.0.0"),
-  ...inRedisBloom("Count-min sketches"),
+  ...redisBloomTraits("Count-min sketches"),
   summaryCommand: "CMS.INFO",
   rdbVersion: 0,
   dump: (sketch) => ({

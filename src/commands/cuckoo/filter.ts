@@ -63,7 +63,7 @@ export function shapeOf(numbers: readonly number[]): Shape {
 }
 
 /** Rounds up to a power of two. */
-export function powerOfTwoFrom(value: number): number {
+export function ceilPowerOfTwo(value: number): number {
   let power = 1;
   while (power < value) power *= 2;
   return power;
@@ -78,12 +78,12 @@ export function offsetsOf({ filters, buckets, bucketSize, expansion }: Shape): n
   return offsets;
 }
 
-export function isValid(shape: Shape): boolean {
+export function isValidShape(shape: Shape): boolean {
   const { filters, buckets, bucketSize, iterations, expansion } = shape;
   return numbersOf(shape).every(Number.isSafeInteger) && filters >= 1 && filters <= FILTERS_MAX &&
-    buckets === powerOfTwoFrom(buckets) && bucketSize >= 1 && bucketSize <= 255 &&
+    buckets === ceilPowerOfTwo(buckets) && bucketSize >= 1 && bucketSize <= 255 &&
     iterations >= 1 && iterations < 2 ** 16 && expansion < 2 ** 16 &&
-    (expansion === 0 ? filters === 1 : expansion === powerOfTwoFrom(expansion)) &&
+    (expansion === 0 ? filters === 1 : expansion === ceilPowerOfTwo(expansion)) &&
     offsetsOf(shape)[filters] <= SKETCH_BYTES_MAX;
 }
 
@@ -142,7 +142,7 @@ export class CuckooFilter {
     const entry = this.#entryOf(item);
     if (!this.#replaceNewest(entry, EMPTY, entry.fingerprint) && !this.#displace(entry)) {
       const grown = { ...shape, filters: shape.filters + 1 };
-      if (!isValid(grown)) return false;
+      if (!isValidShape(grown)) return false;
       this.offsets = offsetsOf(grown);
       this.#replace(shape.filters++, entry, EMPTY, entry.fingerprint);
     }

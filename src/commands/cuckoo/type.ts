@@ -24,21 +24,21 @@ import {
 import { BadDump, Reader } from "../rdb/reader.ts";
 import { usedChunks } from "../rdb/runs.ts";
 import {
-  announce,
-  inRedisBloom,
   integerIn,
   newSketch,
+  notifyChange,
+  redisBloomTraits,
   refuse,
   sketchAt,
   writeParts,
 } from "../sketches.ts";
 import { commandsOfType, FAST_IN_MODULE, namedValues, reads, writes } from "../type_commands.ts";
 import {
+  ceilPowerOfTwo,
   CuckooFilter,
-  isValid,
+  isValidShape,
   numbersOf,
   offsetsOf,
-  powerOfTwoFrom,
   type Shape,
   shapeOf,
 } from "./filter.ts";
@@ -85,12 +85,12 @@ function create(context: DataContext, key: Bytes, settings: typeof DEFAULTS): Pa
   const { capacity, bucketSize, iterations, expansion } = settings;
   return createIn(newSketch(context, key, TYPE), {
     filters: 1,
-    buckets: powerOfTwoFrom(Math.floor(capacity / bucketSize)),
+    buckets: ceilPowerOfTwo(Math.floor(capacity / bucketSize)),
     items: 0,
     deletions: 0,
     bucketSize,
     iterations,
-    expansion: expansion === 0 ? 0 : powerOfTwoFrom(expansion),
+    expansion: expansion === 0 ? 0 : ceilPowerOfTwo(expansion),
   });
 }
 
@@ -113,7 +113,7 @@ function reserve(context: DataContext, argv: readonly Bytes[]): Reply {
   }
   if (sketchAt(context, argv[1], TYPE) !== undefined) refuse(EXISTS);
   create(context, argv[1], { capacity, bucketSize, iterations, expansion });
-  announce(context, argv);
+  notifyChange(context, argv);
   return OK;
 }
 
@@ -138,7 +138,7 @@ function addItems(
   });
   if (results.includes(1)) {
     filter.save();
-    announce(context, argv);
+    notifyChange(context, argv);
   }
   return results;
 }
@@ -158,7 +158,7 @@ function insertOption({ version }: DataContext, arg: Bytes): string | undefined 
   return ["capacity", "nocreate", "items"].find(([letter]) => letter === arg[0]?.toLowerCase());
 }
 
-/** CF.INSERT_SYNTAX and CF.INSERTNX key [CAPACITY capacity] [NOCREATE] ITEMS item [item ...] */
+/** CF.INSERT and CF.INSERTNX key [CAPACITY capacity] [NOCREATE] ITEMS item [item ...] */
 function insert(isUnique: boolean): DataRun {
   return (context, argv) => {
     const arityError = wrongArity(argv[0].toLowerCase());
@@ -195,7 +195,7 @@ function del(context: DataContext, argv: readonly Bytes[]): Reply {
   const filter = findFilter(context, argv[1]) ?? refuse("Not found");
   if (!filter.delete(argv[2], context.version)) return new BooleanReply(false);
   filter.save();
-  announce(context, argv);
+  notifyChange(context, argv);
   return new BooleanReply(true);
 }
 
@@ -204,7 +204,7 @@ function compact(context: DataContext, argv: readonly Bytes[]): Reply {
   const filter = findFilter(context, argv[1]) ?? refuse("Cuckoo filter was not found");
   filter.compact(/* isThorough */ true, context.version);
   filter.save();
-  announce(context, argv);
+  notifyChange(context, argv);
   return OK;
 }
 
@@ -241,8 +241,8 @@ function headerChunk(shape: Shape): Bytes {
 /** The inverse of `headerChunk`. */
 function readHeaderChunk(chunk: Bytes): Shape {
   const reader = new Reader(chunk);
-  const long = () => reader.little(4) + reader.little(4) * 2 ** 32;
-  const short = () => reader.little(2);
+  const long = () => reader.littleEndian(4) + reader.littleEndian(4) * 2 ** 32;
+  const short = () => reader.littleEndian(2);
   const counts = { items: long(), buckets: long(), deletions: long(), filters: long() };
   return { ...counts, bucketSize: short(), iterations: short(), expansion: short() };
 }
@@ -255,7 +255,7 @@ function scandump(context: DataContext, argv: readonly Bytes[]): Reply {
   if (shape.items === 0 || limit === undefined) return [0, null];
   if (iterator === 0) return [1, headerChunk(shape)];
   const length = Math.min(limit - iterator + 1, CHUNK_BYTES_MAX);
-  context.take(length);
+  context.chargeReply(length);
   return [iterator + length, sketch.read(iterator - 1, length)];
 }
 
@@ -267,7 +267,7 @@ function loadchunk(context: DataContext, argv: readonly Bytes[]): Reply {
     if (sketchAt(context, key, TYPE) !== undefined) refuse(EXISTS);
     if (chunk.length !== HEADER_CHUNK_BYTES) refuse("Invalid header");
     const shape = readHeaderChunk(chunk);
-    if (!isValid(shape)) refuse("Couldn't create filter!");
+    if (!isValidShape(shape)) refuse("Couldn't create filter!");
     createIn(newSketch(context, key, TYPE), shape);
   } else {
     const filter = existingFilter(context, key);
@@ -276,7 +276,7 @@ function loadchunk(context: DataContext, argv: readonly Bytes[]): Reply {
     filter.sketch.write(start, chunk);
     filter.save();
   }
-  announce(context, argv);
+  notifyChange(context, argv);
   return OK;
 }
 
@@ -287,7 +287,7 @@ function read(reader: Reader, version: number): Contents {
   const { bucketSize, iterations, expansion } = DEFAULTS;
   // The defaults count only where `numbers` ends early.
   const shape = shapeOf([...numbers, /* deletions */ 0, bucketSize, iterations, expansion]);
-  if ((version !== RDB_VERSION && !isOldFormat) || !isValid(shape)) throw new BadDump();
+  if ((version !== RDB_VERSION && !isOldFormat) || !isValidShape(shape)) throw new BadDump();
   const filters = offsetsOf(shape).slice(1).map((end, at, ends) => {
     const buckets = isOldFormat ? shape.buckets : readUnsignedField(reader);
     const bytes = readStringField(reader);
@@ -355,7 +355,7 @@ export const cuckooType: ModuleType<typeof TYPE, Contents> = {
       "Restores a chunk from CF.SCANDUMP.",
     ],
   ]),
-  ...inRedisBloom("Cuckoo filters"),
+  ...redisBloomTraits("Cuckoo filters"),
   summaryCommand: "CF.INFO",
   rdbVersion: RDB_VERSION,
   dump(sketch) {

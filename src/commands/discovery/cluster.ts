@@ -286,7 +286,7 @@ function keysInSlot(context: DataContext, argv: readonly Bytes[]): Reply {
   if (count === 0 || !context.ops.shards.owns(slot)) return found;
   for (const key of context.ops.keys(context.db)) {
     if (keySlot(key) !== slot || context.findSilently(key) === undefined) continue;
-    context.take(key.length);
+    context.chargeReply(key.length);
     found.push(key);
     if (found.length === count) break;
   }

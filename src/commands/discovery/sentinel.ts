@@ -22,7 +22,7 @@ const DOWN_AFTER_MS = 1000;
  */
 function withLeader(run: LocalRun): LocalRun {
   return (context, argv) => {
-    const leaderFound = context.node.cluster.leaderFound();
+    const leaderFound = context.node.cluster.waitForLeader();
     return leaderFound === undefined
       ? run(context, argv)
       : leaderFound.then(() => run(context, argv));

@@ -37,19 +37,19 @@ export function ownEpoch({ node }: LocalContext): number {
 
 /** The shards with a known address, this node's first. */
 export function listShards(context: LocalContext): readonly ListedShard[] {
-  const { table: { isSharded, state }, isAwaited } = context.node.shards;
+  const { table: { isSharded, state }, waitsToBeAdded } = context.node.shards;
   const { clusterId, term, applied } = context.node.cluster.status();
   const slotEpochSum = slotEpochs(state);
   const endpoints = ownEndpoints(context);
   let slots: readonly SlotRange[] = [];
-  if (!isAwaited) slots = isSharded ? slotsOf(state.runs, state.self) : [[0, SLOTS - 1]];
+  if (!waitsToBeAdded) slots = isSharded ? slotsOf(state.runs, state.self) : [[0, SLOTS - 1]];
   const own: ListedShard = {
     id: isSharded ? state.self : clusterId,
     slots,
     endpoints,
     epoch: term + slotEpochSum,
     applied,
-    isUp: !isAwaited && endpoints[0]?.member.isLeader,
+    isUp: !waitsToBeAdded && endpoints[0]?.member.isLeader,
   };
   const others = state.roster.shards.filter(({ id }) => id !== state.self).map(({ id }) => ({
     id,

@@ -23,7 +23,7 @@ function geoadd(context: DataContext, argv: readonly Bytes[]): Reply {
     else if (parser.accept("ch")) options.ch = true;
     else break;
   }
-  const { at: first, left: count } = parser;
+  const { at: first, remaining: count } = parser;
   if (count % 3 !== 0 || (options.nx && options.xx)) return SYNTAX_ERROR;
   const scores: number[] = [];
   for (let i = first; i < argv.length; i += 3) {

@@ -17,7 +17,7 @@ import {
 import { type FoundKey, sourceAndTarget } from "../found_key.ts";
 import { OptionParser } from "../option_parser.ts";
 import { optionName, parseInt32, parseOffset } from "../parse.ts";
-import { type Commands, hasWord } from "../rewrite.ts";
+import { type Commands, hasArgument } from "../rewrite.ts";
 import { partialSort } from "../sort/partial_sort.ts";
 import { storeSortedSet } from "../sorted_sets/store.ts";
 import { parseBox, parsePosition, parseRadius, type ShapeSize } from "./arguments.ts";
@@ -337,7 +337,7 @@ function pointsInside(
         const position = positionOf(score);
         if (isInside(position)) {
           const distance = new Distance(center, position);
-          points.push({ name: context.takeLong(run.name(at)), score, position, distance });
+          points.push({ name: context.chargeLongText(run.name(at)), score, position, distance });
         }
         if (limit > 0 && points.length >= limit) return points;
         ops.work.memory.need(points.length * pointBytes);
@@ -378,7 +378,7 @@ function pointReply(
   if (withDist) reply.push(formatDistance(distance.meters / unitMeters));
   if (withHash) reply.push(Math.trunc(score));
   if (withCoord) reply.push(positionReply(position, context.version));
-  context.takeRow(reply.length);
+  context.chargeRow(reply.length);
   return reply;
 }
 
@@ -420,7 +420,7 @@ const BY_MEMBER_RO: CommandForm = { fixed: "member", stores: undefined };
  * digits of distances, and in their choice among equally near members.
  */
 function rewriteSearch(argv: readonly Bytes[]): Commands | undefined {
-  return hasWord(argv, 2, /^(count|storedist|bypolygon)$/i) ? undefined : [argv];
+  return hasArgument(argv, 2, /^(count|storedist|bypolygon)$/i) ? undefined : [argv];
 }
 
 const MAY_STORE: DataTraits = {

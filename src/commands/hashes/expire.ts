@@ -31,7 +31,7 @@ export const FIELDS_POSITIVE = err("Number of fields must be a positive integer"
 export const FIELDS_MISMATCH = err(
   "The `numfields` parameter must match the number of arguments",
 );
-export const WRONG_NUMBER = err("wrong number of arguments");
+export const WRONG_ARGUMENT_COUNT = err("wrong number of arguments");
 export const MISSING_FIELDS = err("missing FIELDS argument");
 export const REPEATED_FIELDS = err("FIELDS keyword specified multiple times");
 const SEVERAL_CONDITIONS = err("Multiple condition flags specified");
@@ -63,7 +63,7 @@ export function parseFields(
 }
 
 /** Parses the expiry of a field and returns it as a log time in milliseconds, or an error. */
-export function fieldExpiry(
+export function parseFieldExpiry(
   context: DataContext,
   text: Bytes,
   unit: ExpiryUnit,
@@ -98,10 +98,10 @@ function parseExpire(argv: readonly Bytes[]): ExpireRequest | ErrorReply {
     if (CONDITIONS.has(parser.name)) conditions.add(parser.takeName());
     else if (parser.accept("fields")) {
       if (fields !== undefined) return REPEATED_FIELDS;
-      if (parser.left < 2) return FIELDS_INCOMPLETE;
+      if (parser.remaining < 2) return FIELDS_INCOMPLETE;
       const count = parseInt32(parser.take());
       if (count instanceof ErrorReply || count < 1) return FIELDS_ABOVE_ZERO;
-      if (count > parser.left) return WRONG_NUMBER;
+      if (count > parser.remaining) return WRONG_ARGUMENT_COUNT;
       fields = parser.takeMany(count);
     } else return unknownArgument(parser.word);
   }
@@ -114,7 +114,7 @@ function hexpire(unit: ExpiryUnit, command: string) {
   return (context: DataContext, argv: readonly Bytes[]): Reply => {
     const existing = context.read(argv[1], "hash");
     if (existing instanceof ErrorReply) return existing;
-    const expireAtMs = fieldExpiry(context, argv[2], unit, command);
+    const expireAtMs = parseFieldExpiry(context, argv[2], unit, command);
     if (expireAtMs instanceof ErrorReply) return expireAtMs;
     const request = parseExpire(argv);
     if (request instanceof ErrorReply) return request;

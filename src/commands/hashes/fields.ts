@@ -94,7 +94,7 @@ function hmget(context: DataContext, argv: readonly Bytes[]): Reply {
   if (hash instanceof ErrorReply) return hash;
   return argv.slice(2).map((name) => {
     const field = findField(context, hash, name);
-    return field === undefined ? null : context.takeLong(field.value);
+    return field === undefined ? null : context.chargeLongText(field.value);
   });
 }
 

@@ -7,12 +7,12 @@ import { FIRST_KEY, writeCommand } from "../define.ts";
 import { EXPIRY_UNITS } from "../keys/expiry_time.ts";
 import {
   CHANGES_EXPIRIES,
-  fieldExpiry,
   MISSING_FIELDS,
+  parseFieldExpiry,
   parseFields,
   REPEATED_FIELDS,
   unknownArgument,
-  WRONG_NUMBER,
+  WRONG_ARGUMENT_COUNT,
 } from "./expire.ts";
 import { findField } from "./living_field.ts";
 import { OptionParser } from "../option_parser.ts";
@@ -39,7 +39,7 @@ function hgetdel(context: DataContext, argv: readonly Bytes[]): Reply {
   const values = fields.map((name) => {
     const field = findField(context, hash, name);
     if (field === undefined) return null;
-    const value = context.takeLong(field.value);
+    const value = context.chargeLongText(field.value);
     hash.remove(name);
     removed.push(name);
     return value;
@@ -98,7 +98,7 @@ export function parseOptions(
         continue;
       }
       if (parser.isDone) return MISSING_TIME;
-      const expireAtMs = fieldExpiry(context, parser.take(), unit, command);
+      const expireAtMs = parseFieldExpiry(context, parser.take(), unit, command);
       if (expireAtMs instanceof ErrorReply) return expireAtMs;
       options.expireAtMs = expireAtMs;
     } else if (isSetEx && (name === "fnx" || name === "fxx")) {
@@ -113,7 +113,7 @@ export function parseOptions(
       const count = parseOffset(parser.take());
       if (count === undefined || count < 1 || count >= 2 ** 31) return BAD_COUNT;
       const argumentCount = count * (isSetEx ? 2 : 1);
-      if (argumentCount > parser.left) return WRONG_NUMBER;
+      if (argumentCount > parser.remaining) return WRONG_ARGUMENT_COUNT;
       options.fields = parser.takeMany(argumentCount);
     } else return unknownArgument(word);
   }
@@ -135,7 +135,7 @@ function hgetex(context: DataContext, argv: readonly Bytes[]): Reply {
   const values = fields.map((name) => {
     const field = findField(context, hash, name);
     if (field === undefined) return null;
-    const value = context.takeLong(field.value);
+    const value = context.chargeLongText(field.value);
     if (expireAtMs === undefined && (!persists || field.expireAtMs === NO_EXPIRY)) return value;
     if (isPast) hash.remove(name);
     else hash.set(name, value, expireAtMs ?? NO_EXPIRY);

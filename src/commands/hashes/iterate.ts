@@ -41,13 +41,13 @@ function hrandfield(context: DataContext, argv: readonly Bytes[]): Reply {
   const drawOne = () =>
     livingNames?.[context.prng.below(livingNames.length)] ?? randomField(context, hash);
   if (count === undefined) return drawOne();
-  const draw = (length: number) => Array.from({ length }, () => context.takeLong(drawOne()));
-  context.willSample(count, size);
+  const draw = (length: number) => Array.from({ length }, () => context.chargeLongText(drawOne()));
+  context.chargeSample(count, size);
   const names = takeSample(count, size, allNames, draw);
   if (!withValues) return names;
   return new PairsReply(names.map((name) => {
     const field = hash.get(name);
-    return [name, field === undefined ? null : context.takeLong(field.value)];
+    return [name, field === undefined ? null : context.chargeLongText(field.value)];
   }));
 }
 
@@ -80,7 +80,7 @@ function hscan(context: DataContext, argv: readonly Bytes[]): Reply {
     pattern: options.pattern,
     isLiving: livingTest(context, hash),
     addValue: options.namesOnly ? undefined : (writer, run, at) => {
-      context.takeIfLong(run.valueLength(at));
+      context.chargeIfLong(run.valueLength(at));
       writer.add(run.bytes, run.valueStarts[at], run.valueEnds[at]);
     },
   });
@@ -94,7 +94,7 @@ function allFields(context: DataContext, hash: HashOperations): Iterable<Run> {
   for (const run of hash.runs(/* units */ 1)) {
     for (let at = 0; at < run.count; at++) {
       run.meter(context.ops.work, at);
-      context.takeIfLong(run.nameLength(at));
+      context.chargeIfLong(run.nameLength(at));
     }
   }
   return hash.runs();

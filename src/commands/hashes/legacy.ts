@@ -16,7 +16,7 @@ import {
   parseFields,
   REPEATED_FIELDS,
   unknownArgument,
-  WRONG_NUMBER,
+  WRONG_ARGUMENT_COUNT,
 } from "./expire.ts";
 import { BAD_COUNT, MISSING_TIME, parseOptions } from "./get_and_expire.ts";
 
@@ -69,12 +69,12 @@ function syntaxError(
   isSetEx: boolean,
 ): { readonly at: number; readonly error: ErrorReply } | undefined {
   const flags = isSetEx ? ["keepttl", "fnx", "fxx"] : ["persist"];
-  const mismatch = isSetEx ? WRONG_NUMBER : FIELDS_MISMATCH;
+  const mismatch = isSetEx ? WRONG_ARGUMENT_COUNT : FIELDS_MISMATCH;
   let hasFields = false;
   for (let at = 2; at < argv.length; at++) {
     const name = optionName(argv[at]);
     if (EXPIRY_UNITS.has(name)) {
-      if (++at === argv.length) return { at, error: WRONG_NUMBER };
+      if (++at === argv.length) return { at, error: WRONG_ARGUMENT_COUNT };
     } else if (name === "fields") {
       if (hasFields) return { at, error: REPEATED_FIELDS };
       const count = parseOffset(argv[at + 1] ?? "") ?? 0;

@@ -41,7 +41,7 @@ export function livingFields(
   let count = 0;
   for (const run of hash.runs(/* units */ 1)) {
     if (isLiving === undefined) {
-      context.takeRun(run, chargedParts);
+      context.chargeRun(run, chargedParts);
       addFields(writer, run, parts, 0, run.count);
       count += run.count;
       continue;
@@ -50,7 +50,7 @@ export function livingFields(
     for (let at = 0; at < run.count; at++) {
       run.meter(context.ops.work, at);
       if (!isLiving(run, at)) continue;
-      context.take(run.bytesOf(chargedParts, at, at + 1));
+      context.chargeReply(run.bytesOf(chargedParts, at, at + 1));
       addFields(writer, run, parts, at, at + 1);
       count++;
     }

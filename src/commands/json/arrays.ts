@@ -10,16 +10,16 @@ import type { DataContext } from "../data_context.ts";
 import { parseOffset } from "../parse.ts";
 import { changeMatches, type ValueChange } from "./change_matches.ts";
 import {
-  answering,
+  catchErrors,
   checkDepth,
-  eachReply,
   jsonRead,
   jsonWrite,
   NO_PATH,
-  pathOf,
+  parsePathArg,
+  parseValueArg,
   readDocument,
+  replyForMatches,
   selectIn,
-  valueOf,
   wrongType,
 } from "./documents.ts";
 import { lastStep } from "./paths/path.ts";
@@ -40,7 +40,7 @@ function fromStart(index: number, length: number): number {
 
 /** The parts that all changes of arrays share. */
 const ARRAY_CHANGE = {
-  none: NO_ARRAY,
+  noMatchError: NO_ARRAY,
   addedBytes: 0,
   accepts: (value: JsonValue) => Array.isArray(value),
 } as const satisfies Partial<ValueChange>;
@@ -86,8 +86,8 @@ function splice(
 /** JSON.ARRAPPEND key path value [value ...] */
 function arrappend(context: DataContext, argv: readonly Bytes[]): Reply {
   if (argv.length < 4) return wrongArity("json.arrappend");
-  const path = pathOf(context, argv[2]);
-  const values = argv.slice(3).map((text) => valueOf(context, text));
+  const path = parsePathArg(context, argv[2]);
+  const values = argv.slice(3).map((text) => parseValueArg(context, text));
   const change = insertion("json.arrappend", values, (length) => length);
   return changeMatches(context, argv[1], path, change);
 }
@@ -95,9 +95,9 @@ function arrappend(context: DataContext, argv: readonly Bytes[]): Reply {
 /** JSON.ARRINSERT key path index value [value ...] */
 function arrinsert(context: DataContext, argv: readonly Bytes[]): Reply {
   if (argv.length < 5) return wrongArity("json.arrinsert");
-  const path = pathOf(context, argv[2]);
+  const path = parsePathArg(context, argv[2]);
   const index = parseIntegerArg(argv[3]);
-  const values = argv.slice(4).map((text) => valueOf(context, text));
+  const values = argv.slice(4).map((text) => parseValueArg(context, text));
   const change = insertion("json.arrinsert", values, (length) => fromStart(index, length));
   return changeMatches(context, argv[1], path, change);
 }
@@ -105,7 +105,7 @@ function arrinsert(context: DataContext, argv: readonly Bytes[]): Reply {
 /** JSON.ARRPOP key [path [index]] */
 function arrpop(context: DataContext, argv: readonly Bytes[]): Reply {
   const index = parseOffset(argv[3] ?? "") ?? -1;
-  return changeMatches(context, argv[1], pathOf(context, argv[2]), {
+  return changeMatches(context, argv[1], parsePathArg(context, argv[2]), {
     ...ARRAY_CHANGE,
     event: "json.arrpop",
     isChange: (value) => (value as JsonValue[]).length > 0,
@@ -124,7 +124,7 @@ function arrpop(context: DataContext, argv: readonly Bytes[]): Reply {
  * The no-op check of JSON.ARRPOP, for one empty array. A path that needs a search goes to the log.
  */
 function arrpopNoop(context: DataContext, argv: readonly Bytes[]): Reply | undefined {
-  const path = pathOf(context, argv[2]);
+  const path = parsePathArg(context, argv[2]);
   if (path.segments.length > 0 && lastStep(path) === undefined) return undefined;
   const root = readDocument(context, argv[1])?.root;
   const [match] = root === undefined ? [] : selectIn(context, root, path);
@@ -134,7 +134,7 @@ function arrpopNoop(context: DataContext, argv: readonly Bytes[]): Reply | undef
 
 /** JSON.ARRTRIM key path start stop. The element at `stop` stays. */
 function arrtrim(context: DataContext, argv: readonly Bytes[]): Reply {
-  const path = pathOf(context, argv[2]);
+  const path = parsePathArg(context, argv[2]);
   const start = parseIntegerArg(argv[3]);
   const stop = parseIntegerArg(argv[4]);
   return changeMatches(context, argv[1], path, {
@@ -160,8 +160,8 @@ function arrtrim(context: DataContext, argv: readonly Bytes[]): Reply {
  */
 function arrindex(context: DataContext, argv: readonly Bytes[]): Reply {
   if (argv.length > 6) return wrongArity("json.arrindex");
-  const path = pathOf(context, argv[2]);
-  const sought = valueOf(context, argv[3]);
+  const path = parsePathArg(context, argv[2]);
+  const sought = parseValueArg(context, argv[3]);
   const start = parseIntegerArg(argv[4] ?? "0");
   const stop = parseIntegerArg(argv[5] ?? "0");
   const root = readDocument(context, argv[1])?.root;
@@ -174,14 +174,14 @@ function arrindex(context: DataContext, argv: readonly Bytes[]): Reply {
     for (let at = from; at < to; at++) if (areEqual(value[at], sought)) return at;
     return -1;
   };
-  return eachReply(selectIn(context, root, path), path, NO_PATH, indexIn);
+  return replyForMatches(selectIn(context, root, path), path, NO_PATH, indexIn);
 }
 
 /** The JSON commands on arrays. */
 export const jsonArrayCommands: readonly Command[] = [
   jsonWrite("json.arrappend", -3, arrappend, { denyOom: true }),
   jsonWrite("json.arrinsert", -4, arrinsert, { denyOom: true }),
-  jsonWrite("json.arrpop", -2, arrpop, { noopReply: answering(arrpopNoop) }),
+  jsonWrite("json.arrpop", -2, arrpop, { noopReply: catchErrors(arrpopNoop) }),
   jsonWrite("json.arrtrim", 5, arrtrim),
   jsonRead("json.arrindex", -4, arrindex),
 ];

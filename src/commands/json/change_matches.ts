@@ -4,7 +4,7 @@ import type { JsonLocation } from "../../storage/json/change.ts";
 import type { JsonOperations } from "../../storage/json/document.ts";
 import type { JsonValue } from "../../storage/json/value.ts";
 import type { DataContext } from "../data_context.ts";
-import { announce, checkSize, editDocument, selectIn } from "./documents.ts";
+import { checkSize, editDocument, notifyChange, selectIn } from "./documents.ts";
 import type { JsonPath } from "./paths/path.ts";
 import { changeEach } from "./paths/locations.ts";
 import type { Match } from "./paths/select.ts";
@@ -13,7 +13,7 @@ import type { Match } from "./paths/select.ts";
 export interface ValueChange {
   readonly event: Bytes;
   /** The error for a legacy path without a value of the type. */
-  readonly none: ErrorReply;
+  readonly noMatchError: ErrorReply;
   /** An upper bound for the bytes of memory that the change adds to each value. */
   readonly addedBytes: number;
   readonly accepts: (value: JsonValue) => boolean;
@@ -43,8 +43,10 @@ export function changeMatches(
   change.check?.(accepted);
   const isChanged = accepted.some(({ value }) => isChange(value));
   const replies = changeEach(accepted, (value, location) => change.run(json, value, location));
-  if (isChanged) announce(context, change.event, key);
-  if (path.isLegacy) return replies.length === 0 ? change.none : replies[replies.length - 1];
+  if (isChanged) notifyChange(context, change.event, key);
+  if (path.isLegacy) {
+    return replies.length === 0 ? change.noMatchError : replies[replies.length - 1];
+  }
   let next = 0;
   return matches.map(({ value }) => accepts(value) ? replies[next++] : null);
 }

@@ -1,13 +1,13 @@
 import { type Bytes, countChars, isUtf8 } from "../../base/bytes.ts";
 import { SINCE } from "../../state_versions.ts";
-import { SMALL_BYTES } from "../../storage/meters/memory_meter.ts";
+import { SMALL_VALUE_BYTES } from "../../storage/meters/memory_meter.ts";
 import { err, ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { JsonLocation } from "../../storage/json/change.ts";
 import type { JsonOperations } from "../../storage/json/document.ts";
 import {
+  estimateParsedBytes,
   JSON_DEPTH_MAX,
   JsonSyntaxError,
-  parsedBytes,
   parseJson,
 } from "../../storage/json/parse.ts";
 import { depthOf, isContainer, isInteger, type JsonValue } from "../../storage/json/value.ts";
@@ -50,7 +50,7 @@ export function jsonRead(
   run: DataRun,
   traits: DataTraits = {},
 ): DataCommand {
-  return readCommand(name, arity, answering(run), { keys: FIRST_KEY, ...traits });
+  return readCommand(name, arity, catchErrors(run), { keys: FIRST_KEY, ...traits });
 }
 
 /** Defines a write to the document at the first key. */
@@ -60,11 +60,11 @@ export function jsonWrite(
   run: DataRun,
   traits: DataTraits = {},
 ): DataCommand {
-  return writeCommand(name, arity, answering(run), { ...CHANGES_KEY, ...traits });
+  return writeCommand(name, arity, catchErrors(run), { ...CHANGES_KEY, ...traits });
 }
 
 /** Wraps a handler so that a CommandError or PathError becomes an error reply. */
-export function answering<Result>(
+export function catchErrors<Result>(
   run: (context: DataContext, argv: readonly Bytes[]) => Result,
 ): (context: DataContext, argv: readonly Bytes[]) => Result | ErrorReply {
   return (context, argv) => {
@@ -102,18 +102,18 @@ export function rootToReplaceIn(
 /** Returns the document of a key for changes. */
 export function editDocument(context: DataContext, key: Bytes): JsonOperations {
   if (readDocument(context, key) === undefined) fail(NO_KEY);
-  return newDocument(context, key);
+  return editOrCreateDocument(context, key);
 }
 
 /** Like `editDocument`, but the key may be new. */
-export function newDocument(context: DataContext, key: Bytes): JsonOperations {
+export function editOrCreateDocument(context: DataContext, key: Bytes): JsonOperations {
   const found = context.edit(key, JSON_TYPE);
   return found instanceof ErrorReply ? fail(WRONG_TYPE) : found;
 }
 
 /** Parses a JSON value in an argument. */
-export function valueOf(context: DataContext, text: Bytes): JsonValue {
-  if (text.length > SMALL_BYTES) context.ops.work.memory.need(parsedBytes(text));
+export function parseValueArg(context: DataContext, text: Bytes): JsonValue {
+  if (text.length > SMALL_VALUE_BYTES) context.ops.work.memory.need(estimateParsedBytes(text));
   context.ops.work.charge(text.length / 4);
   if (!isUtf8(text)) fail(NOT_UTF8);
   try {
@@ -125,9 +125,9 @@ export function valueOf(context: DataContext, text: Bytes): JsonValue {
 }
 
 /** Parses a path. Without one, it is the legacy root. */
-export function pathOf({ ops, version }: DataContext, text: Bytes = "."): JsonPath {
+export function parsePathArg({ ops, version }: DataContext, text: Bytes = "."): JsonPath {
   if (!isUtf8(text)) fail(NOT_UTF8);
-  if (text.length > SMALL_BYTES) {
+  if (text.length > SMALL_VALUE_BYTES) {
     ops.work.memory.hold(estimate("jsonPathPart", version) * countChars(text, ".,[&|\\"));
   }
   return parsePath(text, version);
@@ -143,7 +143,7 @@ export function selectIn(context: DataContext, root: JsonValue, path: JsonPath):
  * Builds the reply of a read from its matches: an array of replies for a JSONPath, or the reply of
  * the first match for a legacy path. `missing` is the reply for a legacy path without matches.
  */
-export function eachReply(
+export function replyForMatches(
   matches: readonly Match[],
   path: JsonPath,
   missing: Reply,
@@ -187,6 +187,6 @@ export function setAt(json: JsonOperations, location: JsonLocation, value: JsonV
 }
 
 /** Sends the event of a changed document. */
-export function announce(context: DataContext, event: Bytes, key: Bytes): void {
+export function notifyChange(context: DataContext, event: Bytes, key: Bytes): void {
   context.notify("module", event, key);
 }

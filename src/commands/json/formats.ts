@@ -4,9 +4,9 @@ import { type Bytes, toBuffer } from "../../base/bytes.ts";
 import {
   COUNTED_CONTAINER_BYTES,
   COUNTED_VALUE_BYTES,
+  estimateParsedBytes,
   JSON_DEPTH_MAX,
   JsonSyntaxError,
-  parsedBytes,
   parseJson,
 } from "../../storage/json/parse.ts";
 import { doubleValue, JsonObject, type JsonValue } from "../../storage/json/value.ts";
@@ -30,7 +30,7 @@ export function readRdb(reader: Reader, version: number): JsonValue {
   if (version !== VERSION.cbor) throw new BadDump();
   const bytes = readStringField(reader);
   const budget = new MemoryBudget(reader);
-  budget.take(bytes.length);
+  budget.charge(bytes.length);
   try {
     return readCbor(new Reader(bytes), budget, /* depth */ 0);
   } catch (error) {
@@ -41,7 +41,7 @@ export function readRdb(reader: Reader, version: number): JsonValue {
 
 function readText(reader: Reader): JsonValue {
   const text = readStringField(reader);
-  reader.need(parsedBytes(text));
+  reader.need(estimateParsedBytes(text));
   try {
     return parseJson(text);
   } catch (error) {
@@ -49,7 +49,7 @@ function readText(reader: Reader): JsonValue {
   }
 }
 
-/** Counts the memory of a document as it grows, as `parsedBytes` does for a text. */
+/** Counts the memory of a document as it grows, as `estimateParsedBytes` does for a text. */
 class MemoryBudget {
   readonly #reader: Reader;
   #bytes = 0;
@@ -59,15 +59,15 @@ class MemoryBudget {
   }
 
   /** Throws TooMuchMemory. */
-  take(bytes: number): void {
+  charge(bytes: number): void {
     this.#bytes += bytes;
     this.#reader.need(this.#bytes);
   }
 
   /** Counts an array or object that is inside `depth` others. */
-  enter(depth: number): void {
+  enterContainer(depth: number): void {
     if (depth >= JSON_DEPTH_MAX) throw new BadDump();
-    this.take(COUNTED_CONTAINER_BYTES);
+    this.charge(COUNTED_CONTAINER_BYTES);
   }
 }
 
@@ -94,7 +94,7 @@ const NODE = {
 
 /** Reads a value in the format of RedisJSON 1. It is inside `depth` arrays and objects. */
 function readNode(reader: Reader, budget: MemoryBudget, depth: number): JsonValue {
-  budget.take(COUNTED_VALUE_BYTES);
+  budget.charge(COUNTED_VALUE_BYTES);
   switch (readUnsignedField(reader)) {
     case NODE.null:
       return null;
@@ -107,7 +107,7 @@ function readNode(reader: Reader, budget: MemoryBudget, depth: number): JsonValu
     case NODE.boolean:
       return readStringField(reader) === "1";
     case NODE.array: {
-      budget.enter(depth);
+      budget.enterContainer(depth);
       const items: JsonValue[] = [];
       for (let left = readUnsignedField(reader); left > 0; left--) {
         items.push(readNode(reader, budget, depth + 1));
@@ -115,7 +115,7 @@ function readNode(reader: Reader, budget: MemoryBudget, depth: number): JsonValu
       return items;
     }
     case NODE.object: {
-      budget.enter(depth);
+      budget.enterContainer(depth);
       const object = new JsonObject();
       for (let left = readUnsignedField(reader); left > 0; left--) {
         if (readUnsignedField(reader) !== NODE.member) throw new BadDump();
@@ -183,7 +183,7 @@ function argumentOf(reader: Reader, first: number): number | bigint {
   const size = first & 31;
   // A small number is in the first byte. 24 to 27 mean that it follows in 1, 2, 4 or 8 bytes.
   if (size < 24) return size;
-  if (size < 27) return reader.big(2 ** (size - 24));
+  if (size < 27) return reader.bigEndian(2 ** (size - 24));
   if (size > 27) throw new BadDump();
   return reader.wide();
 }
@@ -196,7 +196,7 @@ function readCborString(reader: Reader, major: number): Bytes {
 
 /** Reads a value in CBOR. The upper 3 bits of its first byte are the major type. */
 function readCbor(reader: Reader, budget: MemoryBudget, depth: number): JsonValue {
-  budget.take(COUNTED_VALUE_BYTES);
+  budget.charge(COUNTED_VALUE_BYTES);
   const first = reader.byte();
   const literal = LITERALS.get(first);
   if (literal !== undefined) return literal;
@@ -212,13 +212,13 @@ function readCbor(reader: Reader, budget: MemoryBudget, depth: number): JsonValu
     case MAJOR.text:
       return reader.take(Number(argument));
     case MAJOR.array: {
-      budget.enter(depth);
+      budget.enterContainer(depth);
       const items: JsonValue[] = [];
       while (items.length < argument) items.push(readCbor(reader, budget, depth + 1));
       return items;
     }
     case MAJOR.map: {
-      budget.enter(depth);
+      budget.enterContainer(depth);
       const object = new JsonObject();
       for (let left = Number(argument); left > 0; left--) {
         object.set(readCborString(reader, MAJOR.text), readCbor(reader, budget, depth + 1));
@@ -226,11 +226,11 @@ function readCbor(reader: Reader, budget: MemoryBudget, depth: number): JsonValu
       return object;
     }
     case MAJOR.tag: {
-      budget.enter(depth);
+      budget.enterContainer(depth);
       const packing = TYPED_ARRAYS.get(Number(argument));
       const bytes = readCborString(reader, MAJOR.bytes);
       if (packing === undefined || bytes.length % packing.bytes !== 0) throw new BadDump();
-      budget.take(bytes.length / packing.bytes * COUNTED_VALUE_BYTES);
+      budget.charge(bytes.length / packing.bytes * COUNTED_VALUE_BYTES);
       return packing.decode(bytes);
     }
     default:

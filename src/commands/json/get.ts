@@ -14,12 +14,12 @@ import type { DataContext } from "../data_context.ts";
 import { shortDoubleReply } from "../numbers/double.ts";
 import { OptionParser } from "../option_parser.ts";
 import {
-  eachReply,
   JSON_TYPE,
   jsonRead,
   NO_PATH,
-  pathOf,
+  parsePathArg,
   readDocument,
+  replyForMatches,
   selectIn,
 } from "./documents.ts";
 import type { JsonPath } from "./paths/path.ts";
@@ -54,7 +54,7 @@ function parseGet(argv: readonly Bytes[]): GetOptions {
 /** JSON.GET key [INDENT indent] [NEWLINE newline] [SPACE space] [path ...] */
 function get(context: DataContext, argv: readonly Bytes[]): Reply {
   const { layout, paths } = parseGet(argv);
-  const parsed = paths.map((path) => pathOf(context, path));
+  const parsed = paths.map((path) => parsePathArg(context, path));
   const root = readDocument(context, argv[1])?.root;
   if (root === undefined) return null;
   const isLegacy = parsed.every((path) => path.isLegacy);
@@ -119,7 +119,7 @@ function checkValuesFit(
 
 /** JSON.MGET key [key ...] path */
 function mget(context: DataContext, argv: readonly Bytes[]): Reply {
-  const path = pathOf(context, argv[argv.length - 1]);
+  const path = parsePathArg(context, argv[argv.length - 1]);
   return argv.slice(1, -1).map((key) => {
     const found = context.read(key, JSON_TYPE);
     if (found === undefined || found instanceof ErrorReply) return null;
@@ -128,19 +128,19 @@ function mget(context: DataContext, argv: readonly Bytes[]): Reply {
     const value = valueOf(matches, path.isLegacy);
     if (value === undefined) return null;
     const text = chargeText(context, writeJson(value));
-    context.take(text.length);
+    context.chargeReply(text.length);
     return text;
   });
 }
 
 /** JSON.RESP key [path] */
 function resp(context: DataContext, argv: readonly Bytes[]): Reply {
-  const path = pathOf(context, argv[2]);
+  const path = parsePathArg(context, argv[2]);
   const root = readDocument(context, argv[1])?.root;
   if (root === undefined) return null;
   const matches = matchesAt(context, root, path, path.isLegacy);
   if (matches.length > 1) checkValuesFit(context, matches);
-  return eachReply(matches, path, NO_PATH, respOf);
+  return replyForMatches(matches, path, NO_PATH, respOf);
 }
 
 /** A value as a reply: arrays begin with `[`, and objects with `{`. */

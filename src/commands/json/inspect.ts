@@ -7,12 +7,12 @@ import { type DataRun } from "../define.ts";
 import { optionName } from "../parse.ts";
 import { NO_ARRAY } from "./arrays.ts";
 import {
-  eachReply,
   jsonRead,
   NO_KEY,
   NO_PATH,
-  pathOf,
+  parsePathArg,
   readDocument,
+  replyForMatches,
   selectIn,
   typeName,
   wrongType,
@@ -23,7 +23,7 @@ const NOT_OBJECT = err("Path does not exist or not an object");
 /** How a read-only command such as JSON.ARRLEN answers, and its errors, which follow RedisJSON. */
 interface Inspection {
   /** The reply to a value; undefined if it has another type. */
-  readonly of: (value: JsonValue) => Reply | undefined;
+  readonly inspect: (value: JsonValue) => Reply | undefined;
   /** The error for a JSONPath when the key does not exist. */
   readonly noKey: ErrorReply;
   /** The reply to a legacy path without a match. */
@@ -33,23 +33,23 @@ interface Inspection {
 }
 
 /** A command that inspects values of one type. */
-function inspectCommand({ of, noKey, noPath, wrongType }: Inspection): DataRun {
+function inspectCommand({ inspect, noKey, noPath, wrongType }: Inspection): DataRun {
   return (context, argv) => {
-    const path = pathOf(context, argv[2]);
+    const path = parsePathArg(context, argv[2]);
     const root = readDocument(context, argv[1])?.root;
     if (root === undefined) return path.isLegacy ? null : noKey;
     const replyTo = (value: JsonValue) => {
-      const reply = of(value);
+      const reply = inspect(value);
       if (reply !== undefined) return reply;
       return path.isLegacy ? wrongType(value) : null;
     };
-    return eachReply(selectIn(context, root, path), path, noPath, replyTo);
+    return replyForMatches(selectIn(context, root, path), path, noPath, replyTo);
   };
 }
 
 /** JSON.ARRLEN key [path] */
 const arrlen = inspectCommand({
-  of: (value) => Array.isArray(value) ? value.length : undefined,
+  inspect: (value) => Array.isArray(value) ? value.length : undefined,
   noKey: NO_KEY,
   noPath: NO_PATH,
   wrongType: () => NO_ARRAY,
@@ -57,7 +57,7 @@ const arrlen = inspectCommand({
 
 /** JSON.STRLEN key [path] */
 const strlen = inspectCommand({
-  of: (value) => typeof value === "string" ? value.length : undefined,
+  inspect: (value) => typeof value === "string" ? value.length : undefined,
   noKey: NO_KEY,
   noPath: NO_PATH,
   wrongType: (value) => wrongType("string", value),
@@ -65,7 +65,7 @@ const strlen = inspectCommand({
 
 /** JSON.OBJLEN key [path] */
 const objlen = inspectCommand({
-  of: (value) => value instanceof JsonObject ? value.size : undefined,
+  inspect: (value) => value instanceof JsonObject ? value.size : undefined,
   noKey: NO_PATH,
   noPath: null,
   wrongType: (value) => wrongType("object", value),
@@ -73,7 +73,7 @@ const objlen = inspectCommand({
 
 /** JSON.OBJKEYS key [path] */
 const objkeys = inspectCommand({
-  of: (value) => value instanceof JsonObject ? [...value.names] : undefined,
+  inspect: (value) => value instanceof JsonObject ? [...value.names] : undefined,
   noKey: NO_KEY,
   noPath: null,
   wrongType: () => NOT_OBJECT,
@@ -81,11 +81,11 @@ const objkeys = inspectCommand({
 
 /** JSON.TYPE key [path]. In RESP3 the reply is in an array. */
 function type(context: DataContext, argv: readonly Bytes[]): Reply {
-  const path = pathOf(context, argv[2]);
+  const path = parsePathArg(context, argv[2]);
   const root = readDocument(context, argv[1])?.root;
   const reply = root === undefined
     ? null
-    : eachReply(selectIn(context, root, path), path, null, typeName);
+    : replyForMatches(selectIn(context, root, path), path, null, typeName);
   return new ByProtocolReply(reply, [reply]);
 }
 
@@ -100,10 +100,10 @@ function debug(context: DataContext, argv: readonly Bytes[]): Reply {
   if (name === "help") return HELP;
   if (name !== "memory") return err("unknown subcommand - try `JSON.DEBUG HELP`");
   if (argv.length < 3) return wrongArity("json.debug");
-  const path = pathOf(context, argv[3]);
+  const path = parsePathArg(context, argv[3]);
   const root = readDocument(context, argv[2])?.root;
   if (root === undefined) return path.isLegacy ? 0 : [];
-  return eachReply(selectIn(context, root, path), path, NO_PATH, (value) => {
+  return replyForMatches(selectIn(context, root, path), path, NO_PATH, (value) => {
     const bytes = heldBytesOf(value);
     context.ops.work.charge(bytes / 256);
     return bytes;

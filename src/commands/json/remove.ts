@@ -5,31 +5,31 @@ import { isContainer, JsonObject, type JsonValue, numberOf } from "../../storage
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import {
-  announce,
   editDocument,
+  editOrCreateDocument,
   jsonWrite,
-  newDocument,
-  pathOf,
+  notifyChange,
+  parsePathArg,
   rootToReplaceIn,
   selectIn,
   setAt,
 } from "./documents.ts";
-import { outermost, valueAt } from "./paths/locations.ts";
+import { outermostLocations, valueAt } from "./paths/locations.ts";
 
 /**
  * JSON.DEL key [path], also JSON.FORGET. Removing the last value of the root array or object
  * deletes the key.
  */
 function del(context: DataContext, argv: readonly Bytes[]): Reply {
-  const path = pathOf(context, argv[2]);
+  const path = parsePathArg(context, argv[2]);
   const root = rootToReplaceIn(context, argv[1], path);
   if (root === undefined) return 0;
-  const locations = outermost(selectIn(context, root, path));
+  const locations = outermostLocations(selectIn(context, root, path));
   if (locations.length === 0) return 0;
   if (locations[0].length === 0 || removeAndCheckEmpty(context, argv[1], locations)) {
     context.ops.del(context.db, argv[1]);
   }
-  announce(context, "json.del", argv[1]);
+  notifyChange(context, "json.del", argv[1]);
   return locations.length;
 }
 
@@ -39,7 +39,7 @@ function removeAndCheckEmpty(
   key: Bytes,
   locations: readonly JsonLocation[],
 ): boolean {
-  const json = newDocument(context, key);
+  const json = editOrCreateDocument(context, key);
   for (const location of locations) json.change({ kind: "remove", location });
   return sizeOf(json.root as JsonValue[] | JsonObject) === 0;
 }
@@ -51,12 +51,12 @@ function sizeOf(value: JsonValue[] | JsonObject): number {
 /** JSON.CLEAR key [path]: empties arrays and objects, and sets numbers to 0. */
 function clear(context: DataContext, argv: readonly Bytes[]): Reply {
   if (argv.length > 3) return wrongArity("json.clear");
-  const path = pathOf(context, argv[2]);
+  const path = parsePathArg(context, argv[2]);
   const json = editDocument(context, argv[1]);
   const matches = selectIn(context, json.root as JsonValue, path).filter(({ value }) =>
     isContainer(value) ? sizeOf(value) > 0 : Number(numberOf(value) ?? 0) !== 0
   );
-  const locations = outermost(matches);
+  const locations = outermostLocations(matches);
   for (const location of locations) {
     const value = valueAt(json.root as JsonValue, location);
     let cleared: JsonValue = 0;
@@ -64,7 +64,7 @@ function clear(context: DataContext, argv: readonly Bytes[]): Reply {
     else if (value instanceof JsonObject) cleared = new JsonObject();
     setAt(json, location, cleared);
   }
-  if (locations.length > 0) announce(context, "json.clear", argv[1]);
+  if (locations.length > 0) notifyChange(context, "json.clear", argv[1]);
   return locations.length;
 }
 

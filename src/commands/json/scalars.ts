@@ -16,13 +16,13 @@ import { shortDoubleReply } from "../numbers/double.ts";
 import { power } from "../numbers/exact_math.ts";
 import { changeMatches } from "./change_matches.ts";
 import {
-  announce,
   editDocument,
   jsonWrite,
-  pathOf,
+  notifyChange,
+  parsePathArg,
+  parseValueArg,
   selectIn,
   setAt,
-  valueOf,
   wrongType,
 } from "./documents.ts";
 import { changeEach } from "./paths/locations.ts";
@@ -111,8 +111,8 @@ function isSigned(value: number | bigint): boolean {
 /** JSON.NUMINCRBY|JSON.NUMMULTBY|JSON.NUMPOWBY key path number */
 function arithmeticCommand(name: string, operation: Operation): DataCommand {
   return jsonWrite(name, 4, (context, argv) => {
-    const path = pathOf(context, argv[2]);
-    const operand = valueOf(context, argv[3]);
+    const path = parsePathArg(context, argv[2]);
+    const operand = parseValueArg(context, argv[3]);
     if (numberOf(operand) === undefined) return BAD_NUMBER;
     const json = editDocument(context, argv[1]);
     const matches = selectIn(context, json.root as JsonValue, path);
@@ -125,7 +125,7 @@ function arithmeticCommand(name: string, operation: Operation): DataCommand {
     const numbers = matches.filter((_, at) => results[at] !== null);
     const values = results.filter((result) => result !== null);
     changeEach(numbers, (_, location, at) => setAt(json, location, values[at]));
-    if (numbers.length > 0) announce(context, name, argv[1]);
+    if (numbers.length > 0) notifyChange(context, name, argv[1]);
     return numbersReply(results, path.isLegacy);
   });
 }
@@ -145,12 +145,12 @@ function numberReply(value: JsonValue): Reply {
 
 /** JSON.STRAPPEND key [path] value */
 function strappend(context: DataContext, argv: readonly Bytes[]): Reply {
-  const path = pathOf(context, argv.length > 3 ? argv[2] : undefined);
-  const text = valueOf(context, argv[argv.length > 3 ? 3 : 2]);
+  const path = parsePathArg(context, argv.length > 3 ? argv[2] : undefined);
+  const text = parseValueArg(context, argv[argv.length > 3 ? 3 : 2]);
   if (typeof text !== "string") return wrongType("string", text);
   return changeMatches(context, argv[1], path, {
     event: "json.strappend",
-    none: NO_STRING,
+    noMatchError: NO_STRING,
     addedBytes: heldBytesOf(text),
     accepts: (value) => typeof value === "string",
     run: (json, value, location) => {
@@ -164,10 +164,10 @@ function strappend(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** JSON.TOGGLE key path */
 function toggle(context: DataContext, argv: readonly Bytes[]): Reply {
-  const path = pathOf(context, argv[2]);
+  const path = parsePathArg(context, argv[2]);
   return changeMatches(context, argv[1], path, {
     event: "json.toggle",
-    none: NO_BOOLEAN,
+    noMatchError: NO_BOOLEAN,
     addedBytes: 0,
     accepts: (value) => typeof value === "boolean",
     run: (json, value, location) => {

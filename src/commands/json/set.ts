@@ -9,20 +9,20 @@ import { CommandError, fail } from "../command_error.ts";
 import type { DataContext } from "../data_context.ts";
 import { OptionParser } from "../option_parser.ts";
 import {
-  announce,
   checkDepth,
   checkSize,
+  editOrCreateDocument,
   jsonWrite,
-  newDocument,
   NOT_AT_ROOT,
-  pathOf,
+  notifyChange,
+  parsePathArg,
+  parseValueArg,
   readDocument,
   rootToReplaceIn,
   selectIn,
   setAt,
-  valueOf,
 } from "./documents.ts";
-import { outermost, valueAt } from "./paths/locations.ts";
+import { outermostLocations, valueAt } from "./paths/locations.ts";
 import { type JsonPath, lastStep } from "./paths/path.ts";
 import { locationOf } from "./paths/select.ts";
 
@@ -39,7 +39,7 @@ interface Assignment {
 }
 
 function assignmentOf(context: DataContext, [key, path, text]: readonly Bytes[]): Assignment {
-  return { key, path: pathOf(context, path), value: valueOf(context, text), text };
+  return { key, path: parsePathArg(context, path), value: parseValueArg(context, text), text };
 }
 
 /** The locations that exist, or else the one that can be added. */
@@ -62,7 +62,7 @@ function targetsOf(
   const matches = selectIn(context, root, path);
   if (matches.length > 0) {
     return {
-      existing: includesNested ? matches.map(locationOf) : outermost(matches),
+      existing: includesNested ? matches.map(locationOf) : outermostLocations(matches),
       added: undefined,
     };
   }
@@ -77,7 +77,7 @@ function targetsOf(
 /** Creates or replaces the document. */
 function assignRoot(context: DataContext, { key, value, text }: Assignment): void {
   checkSize(context, heldBytesOf(value));
-  newDocument(context, key).assign(value, text);
+  editOrCreateDocument(context, key).assign(value, text);
 }
 
 /** Puts a value below the root. Returns false if no location was found. */
@@ -134,9 +134,9 @@ function set(context: DataContext, argv: readonly Bytes[]): Reply {
       if (exists !== (condition === "xx")) return null;
     }
     const targets = targetsOf(context, root, path);
-    if (!put(context, newDocument(context, key), targets, value)) return null;
+    if (!put(context, editOrCreateDocument(context, key), targets, value)) return null;
   }
-  announce(context, "json.set", key);
+  notifyChange(context, "json.set", key);
   return OK;
 }
 
@@ -166,7 +166,7 @@ function mset(context: DataContext, argv: readonly Bytes[]): Reply {
   }
   let isAllSet = true;
   for (const assignment of assignments) {
-    if (putOrSkip(context, assignment)) announce(context, "json.mset", assignment.key);
+    if (putOrSkip(context, assignment)) notifyChange(context, "json.mset", assignment.key);
     else isAllSet = false;
   }
   return isAllSet || context.version >= SINCE.redis88Json ? OK : null;
@@ -180,7 +180,7 @@ function putOrSkip(context: DataContext, assignment: Assignment): boolean {
       assignRoot(context, assignment);
       return true;
     }
-    const json = newDocument(context, key);
+    const json = editOrCreateDocument(context, key);
     return put(context, json, targetsOf(context, json.root as JsonValue, path), value);
   } catch (error) {
     if (error instanceof CommandError) return false;
@@ -198,7 +198,7 @@ function merge(context: DataContext, argv: readonly Bytes[]): Reply {
     assignRoot(context, assignment);
   } else {
     const targets = targetsOf(context, root, path, /* includesNested */ true);
-    const json = newDocument(context, key);
+    const json = editOrCreateDocument(context, key);
     if (targets.existing.length === 0) {
       if (!put(context, json, targets, value)) return null;
     } else {
@@ -211,7 +211,7 @@ function merge(context: DataContext, argv: readonly Bytes[]): Reply {
       }
     }
   }
-  announce(context, "json.merge", key);
+  notifyChange(context, "json.merge", key);
   return OK;
 }
 

@@ -96,7 +96,7 @@ function renameKey(context: DataContext, from: Bytes, to: Bytes): void {
   const { ops, db } = context;
   const type = moduleType(ops.findWithoutUse(db, from)!.type);
   ops.rename(db, from, db, to);
-  type?.renamed?.(context, from, to);
+  type?.onRenamed?.(context, from, to);
   context.notify("generic", "rename_from", from);
   context.notify("generic", "rename_to", to);
   context.notifyOverwritten(to, oldType);
@@ -121,7 +121,7 @@ function copy(context: DataContext, argv: readonly Bytes[]): Reply {
   if (!replace && context.findInDatabase(toDb, argv[2]) !== undefined) return 0;
   const oldType = context.typeToOverwrite(argv[2], toDb);
   context.ops.copy(context.db, argv[1], toDb, argv[2]);
-  type?.copied?.(context, toDb, argv[2]);
+  type?.onCopied?.(context, toDb, argv[2]);
   context.notify("generic", "copy_to", argv[2], toDb);
   context.notifyOverwritten(argv[2], oldType, toDb);
   return 1;

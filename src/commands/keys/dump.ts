@@ -26,7 +26,7 @@ import { readValue } from "../rdb/read.ts";
 import { isAmbiguous } from "../rdb/stream_write.ts";
 import { DEFAULT_TARGET, type DumpedField, type DumpedValue } from "../rdb/value.ts";
 import { valueParts, versionOf, type WrittenValue } from "../rdb/write.ts";
-import { legacyHasRightFooter, legacyRestored } from "./legacy.ts";
+import { legacyDecodePayload, legacyHasRightFooter } from "./legacy.ts";
 
 const BUSY_KEY = new ErrorReply("BUSYKEY Target key name already exists.");
 const NEGATIVE_TTL = err("Invalid TTL value, must be >= 0");
@@ -108,7 +108,7 @@ function restore(context: DataContext, argv: readonly Bytes[]): Reply {
   if (ttl === undefined) return NOT_INTEGER;
   if (ttl < 0) return NEGATIVE_TTL;
   if (!hasRightFooter(context, payload)) return WRONG_FOOTER;
-  const value = restored(context, payload);
+  const value = decodePayload(context, payload);
   if (value === undefined) return BAD_DATA;
   const unit = { seconds: false, relative: !options.absolute };
   const expireAtMs = ttl === 0 ? NO_EXPIRY : expiryTimeMs(ttl, unit, context) ?? NO_EXPIRY;
@@ -197,8 +197,11 @@ export function hasRightFooter(context: DataContext, payload: Bytes): boolean {
 }
 
 /** Decodes a payload with a valid footer; undefined when the value is invalid. */
-export function restored({ version, ops }: DataContext, payload: Bytes): DumpedValue | undefined {
-  if (version < SINCE.laterDumpFormats) return legacyRestored(payload, version);
+export function decodePayload(
+  { version, ops }: DataContext,
+  payload: Bytes,
+): DumpedValue | undefined {
+  if (version < SINCE.laterDumpFormats) return legacyDecodePayload(payload, version);
   const maker = dumpVersionOf(payload) >= VALKEY_VERSION_MIN ? "valkey" : "redis";
   const value = readValue(payload.slice(0, -FOOTER_BYTES), maker, ops.work, version);
   const isTooLate = ({ expireAtMs }: DumpedField) =>

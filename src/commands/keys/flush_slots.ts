@@ -28,11 +28,11 @@ function sflush(context: DataContext, argv: readonly Bytes[]): Reply {
     const keys: Bytes[] = [];
     for (const key of context.ops.keys(context.db)) {
       // Count the names, because those of deleted keys stay in memory until the next flush.
-      if (flushMask[keySlot(key)] === 1) keys.push(context.takeLong(key));
+      if (flushMask[keySlot(key)] === 1) keys.push(context.chargeLongText(key));
     }
     const remove = () => keys.forEach((key) => context.ops.del(context.db, key));
     if (context.version < SINCE.chargedForWhatItHolds) remove();
-    else context.ops.work.memory.freeing(remove);
+    else context.ops.work.memory.withoutLimit(remove);
   }
   context.held?.flush((db, key) => db === context.db && flushMask[keySlot(key)] === 1);
   return rangesOf(flushMask);

@@ -86,7 +86,7 @@ export function legacyKeys(context: DataContext, pattern: Bytes | undefined, uni
   for (const key of context.ops.keys(context.db)) {
     context.ops.work.spend(units);
     if (pattern !== undefined && !globMatches(pattern, key, context.ops.work)) continue;
-    context.take(key.length);
+    context.chargeReply(key.length);
     matching.push(key);
   }
   if (context.ops.sizeWithExpiry(context.db) === 0) return matching;
@@ -140,7 +140,7 @@ export function legacyHasRightFooter(context: DataContext, payload: Bytes): bool
 }
 
 /** `restored` of the first release, which knew fewer types of values. */
-export function legacyRestored(payload: Bytes, version: number): DumpedValue | undefined {
+export function legacyDecodePayload(payload: Bytes, version: number): DumpedValue | undefined {
   if (LATER_TYPES.has(payload.charCodeAt(0))) return undefined;
   return readValue(payload.slice(0, -FOOTER_BYTES), "redis", /* work */ undefined, version);
 }

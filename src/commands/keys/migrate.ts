@@ -3,7 +3,7 @@ import { parseInt64 } from "../../base/int64.ts";
 import { err, ErrorReply, NOT_INTEGER, type Reply, SYNTAX_ERROR } from "../../resp/reply.ts";
 import type { Command } from "../command.ts";
 import { localCommand } from "../define_local.ts";
-import { TAKES } from "../found_key.ts";
+import { READS_AND_DELETES } from "../found_key.ts";
 import type { LocalContext, MigrateRequest } from "../local_context.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import { redactRange } from "../redact.ts";
@@ -97,5 +97,5 @@ export const migrateCommand: Command = localCommand("migrate", -6, migrate, {
   inMulti: "refused",
   redact,
   keys: { first: 3, last: 3, step: 1 },
-  keysAndFlags: (argv) => migratedKeys(argv).map((key) => ({ key, flags: TAKES })),
+  keysAndFlags: (argv) => migratedKeys(argv).map((key) => ({ key, flags: READS_AND_DELETES })),
 });

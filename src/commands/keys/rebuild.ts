@@ -28,7 +28,7 @@ import type { DumpedField, DumpedValue } from "../rdb/value.ts";
 import { needsNewerVersion, versionOf, writeValue } from "../rdb/write.ts";
 import { notReplicated } from "../rewrite.ts";
 import { since } from "../since.ts";
-import { BAD_DATA, dumpedFields, restored } from "./dump.ts";
+import { BAD_DATA, decodePayload, dumpedFields } from "./dump.ts";
 
 /** A DumpedValue whose elements are read as they are needed. */
 export type LazyValue =
@@ -199,7 +199,7 @@ function addToModuleValue(
 
 /** `data` is the dump of a hash, or of some nodes or pending entries of the stream at `key`. */
 function addElements(context: DataContext, key: Bytes, data: Bytes): Reply {
-  const value = restored(context, data);
+  const value = decodePayload(context, data);
   if (value?.type === "hash") {
     const hash = context.edit(key, "hash");
     if (hash instanceof ErrorReply) return hash;

@@ -53,12 +53,12 @@ function keysByName(context: DataContext, pattern: Bytes, prefix: Bytes, part: B
   const to = nameAfter(prefix);
   const size = ops.size(db);
   for (const group of ops.allNames(db, { from: prefix, to, part, count: NAMES_PER_PAGE })) {
-    ops.work.list(db, Math.min(NAMES_PER_PAGE, size), size);
+    ops.work.countListedKeys(db, Math.min(NAMES_PER_PAGE, size), size);
     let count = 0;
     for (const key of group) {
-      if (++count > NAMES_PER_PAGE) ops.work.list(db, 1, size);
+      if (++count > NAMES_PER_PAGE) ops.work.countListedKeys(db, 1, size);
       if (!globMatches(pattern, key.key, ops.work) || !context.isListed(db, key)) continue;
-      context.take(key.key.length);
+      context.chargeReply(key.key.length);
       matching.push(key.key);
     }
   }
@@ -76,7 +76,7 @@ function keysById(context: DataContext, pattern: Bytes | undefined): Reply {
     for (const key of found) {
       if (pattern !== undefined && !globMatches(pattern, key.key, ops.work)) continue;
       if (!context.isListed(db, key)) continue;
-      context.take(key.key.length);
+      context.chargeReply(key.key.length);
       matching.push(key.key);
     }
     before = next;

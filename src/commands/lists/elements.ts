@@ -168,7 +168,7 @@ function lrange(context: DataContext, argv: readonly Bytes[]): Reply {
   const isLong = stop - start >= METERED_AHEAD_MAX;
   const writer = new BulkWriter();
   for (const run of isLong ? list.runs(start, stop - start + 1) : list.rangeRuns(start, stop)) {
-    if (isLong) context.takeRun(run, "values");
+    if (isLong) context.chargeRun(run, "values");
     writer.addAll(run.bytes, run.valueStarts, run.valueEnds, run.count);
   }
   return writer.finish("array", Math.max(0, stop - start + 1));
@@ -220,7 +220,7 @@ export function storeList(
   values: readonly Bytes[],
   existed: boolean,
 ): void {
-  context.willKeep(values.reduce((bytes, value) => bytes + ITEM_BYTES + value.length, 0));
+  context.checkMemoryFor(values.reduce((bytes, value) => bytes + ITEM_BYTES + value.length, 0));
   context.replace(key, existed, () => context.ops.edit(context.db, key, "list").append(values));
 }
 

@@ -61,7 +61,7 @@ function indexesOf(
   let matchesToSkip = Math.abs(rank) - 1;
   for (const offset of list.offsetsOf(value, reverse, maxLength || Infinity)) {
     if (matchesToSkip-- > 0) continue;
-    context.takeRow(0);
+    context.chargeRow(0);
     found.push(reverse ? last - offset : offset);
     if (found.length === count) break;
   }

@@ -110,7 +110,7 @@ export function formatDouble(value: number): Bytes {
   // At most five digits before the point and ten after it: the shortest text is exact.
   if (magnitude < 1e5 && Number.isInteger(value * 2 ** 10)) return String(value);
   if (magnitude >= 1e-3 && magnitude < 1e15 && !mayTie(value)) {
-    return withoutZeros(value.toPrecision(17));
+    return withoutTrailingZeros(value.toPrecision(17));
   }
   if (value === Infinity) return "inf";
   if (value === -Infinity) return "-inf";
@@ -197,7 +197,7 @@ function mayTie(value: number): boolean {
 }
 
 /** Removes the trailing zeros of a fraction that has at least one nonzero digit. */
-export function withoutZeros(text: string): string {
+export function withoutTrailingZeros(text: string): string {
   let end = text.length;
   while (text.charCodeAt(end - 1) === ZERO_CODE) end--;
   return text.slice(0, end);

@@ -1,5 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { withoutZeros } from "./double.ts";
+import { withoutTrailingZeros } from "./double.ts";
 import { type LongDouble, toLongDouble } from "./long_double.ts";
 
 const DECIMALS = 17;
@@ -18,7 +18,7 @@ export function formatHumanDouble(value: number): Bytes {
   // `toFixed` is exact too, but rounds ties up. Only multiples of 2^-18 can be ties.
   const canUseToFixed = Number.isFinite(value) && Math.abs(value) >= 1 &&
     !Number.isInteger(value * 2 ** (DECIMALS + 1));
-  if (canUseToFixed) return withoutZeros(value.toFixed(DECIMALS));
+  if (canUseToFixed) return withoutTrailingZeros(value.toFixed(DECIMALS));
   return formatLongDouble(toLongDouble(value));
 }
 

@@ -29,7 +29,7 @@ function subscribe(replyKind: Bytes, space: ChannelSpace): LocalRun {
         return new PushReply([replyKind, name, subscriptionCount(subscription, space)]);
       }),
     );
-    const announced = subscription.announced();
+    const announced = subscription.whenAnnounced();
     return announced === undefined ? reply : announced.then(() => reply);
   };
 }

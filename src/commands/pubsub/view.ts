@@ -17,7 +17,7 @@ export interface SubscriptionView {
   /**
    * Settles when other nodes know the new subscriptions; undefined when there are no other nodes.
    */
-  announced(): Promise<void> | undefined;
+  whenAnnounced(): Promise<void> | undefined;
 }
 
 /** Subscribers as PUBSUB reports them. */

@@ -43,7 +43,7 @@ class AofReader {
   }
 
   /** The number of buffered bytes after the last whole command. */
-  get cutBytes(): number {
+  get incompleteBytes(): number {
     return this.#bufferedBytes;
   }
 
@@ -145,7 +145,9 @@ export class AofFileReader {
    */
   *end(): Generator<RdbItem | AofCommand, number | undefined> {
     if (this.#commandReader === undefined) yield* this.#rdbReader?.end() ?? [];
-    return (this.#commandReader?.cutBytes ?? 0) > 0 ? this.#commandReader?.offset : undefined;
+    return (this.#commandReader?.incompleteBytes ?? 0) > 0
+      ? this.#commandReader?.offset
+      : undefined;
   }
 }
 

@@ -1,6 +1,6 @@
 import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
-import { signed } from "../../base/fixed_integers.ts";
+import { signedLittleEndian } from "../../base/fixed_integers.ts";
 import { Crc64 } from "./crc64.ts";
 import { OPCODE } from "./value.ts";
 
@@ -36,7 +36,7 @@ export class RdbFileWriter {
     if (db !== this.#db) prefix += opcode(OPCODE.selectDb) + writeLength(db);
     this.#db = db;
     if (expireAtMs !== undefined) {
-      prefix += opcode(OPCODE.expiryMs) + signed(BigInt(expireAtMs), 8);
+      prefix += opcode(OPCODE.expiryMs) + signedLittleEndian(BigInt(expireAtMs), 8);
     }
     return this.#addToChecksum(prefix + value[0] + writeString(key) + value.slice(1));
   }

@@ -39,9 +39,9 @@ export function withFooter(
   const parts = [content, littleEndian(version, 2)].flat();
   // The checksum makes each part a flat string, and the result is another copy.
   const bytes = parts.reduce((sum, { length }) => sum + length, 0);
-  work?.pressure.copies(bytes);
+  work?.pressure.reportCopy(bytes);
   const checksum = crc64(parts, work);
-  work?.pressure.copies(bytes);
+  work?.pressure.reportCopy(bytes);
   return [...parts, checksum].join("");
 }
 

@@ -72,7 +72,7 @@ class ListpackWriter {
   }
 
   /** Returns the listpack, and begins the next one. */
-  take(): Bytes {
+  finish(): Bytes {
     const size = this.#at + 1;
     this.#view.setUint32(0, size, true);
     this.#view.setUint16(4, Math.min(this.#count, COUNT_UNKNOWN), true);
@@ -152,5 +152,5 @@ export function writeListpack(items: readonly (Bytes | Int64)[]): Bytes {
     if (typeof item === "string") out.string(item);
     else out.integer(item);
   }
-  return out.take();
+  return out.finish();
 }

@@ -1,5 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { littleEndian, signed } from "../../base/fixed_integers.ts";
+import { littleEndian, signedLittleEndian } from "../../base/fixed_integers.ts";
 import { parseInt64 } from "../../base/int64.ts";
 import { backLengthBytes } from "../../storage/listpack_size.ts";
 import { isAmbiguousSize } from "./back_length.ts";
@@ -25,8 +25,8 @@ const ZIPLIST_INTEGER_BYTES: Readonly<Partial<Record<number, number>>> = {
 /** Reads the elements of a listpack. `readsShortForm`: see back_length.ts. */
 export function readListpack(packed: Bytes, readsShortForm = true): Bytes[] {
   const reader = new Reader(packed);
-  if (reader.little(4) !== packed.length) throw new BadDump();
-  const count = reader.little(2);
+  if (reader.littleEndian(4) !== packed.length) throw new BadDump();
+  const count = reader.littleEndian(2);
   const items: Bytes[] = [];
   for (let first = reader.byte(); first !== END; first = reader.byte()) {
     const start = reader.position;
@@ -54,7 +54,7 @@ function readListpackElement(reader: Reader, first: number): Bytes {
     return String(value < 0x1000 ? value : value - 0x2000);
   }
   if (first < 0xf0) return reader.take((first & 0x0f) * 256 + reader.byte());
-  if (first === 0xf0) return reader.take(reader.little(4));
+  if (first === 0xf0) return reader.take(reader.littleEndian(4));
   const size = [2, 3, 4, 8][first - 0xf1];
   if (size === undefined) throw new BadDump();
   return String(reader.signed(size));
@@ -63,13 +63,13 @@ function readListpackElement(reader: Reader, first: number): Bytes {
 /** Reads the elements of a ziplist, the format before Redis 7.0. */
 export function readZiplist(packed: Bytes): Bytes[] {
   const reader = new Reader(packed);
-  if (reader.little(4) !== packed.length) throw new BadDump();
-  reader.little(4); // The offset of the last element.
-  const count = reader.little(2);
+  if (reader.littleEndian(4) !== packed.length) throw new BadDump();
+  reader.littleEndian(4); // The offset of the last element.
+  const count = reader.littleEndian(2);
   const items: Bytes[] = [];
   // Each element begins with the length of the one before it.
   for (let previousLength = reader.byte(); previousLength !== END; previousLength = reader.byte()) {
-    if (previousLength === LONG_LENGTH) reader.little(4);
+    if (previousLength === LONG_LENGTH) reader.littleEndian(4);
     items.push(readZiplistElement(reader, reader.byte()));
   }
   if (count !== COUNT_UNKNOWN && count !== items.length) throw new BadDump();
@@ -83,7 +83,7 @@ export function readZiplist(packed: Bytes): Bytes[] {
 function readZiplistElement(reader: Reader, first: number): Bytes {
   if (first < 0x40) return reader.take(first);
   if (first < 0x80) return reader.take((first & 0x3f) * 256 + reader.byte());
-  if (first < 0xc0) return reader.take(reader.big(4));
+  if (first < 0xc0) return reader.take(reader.bigEndian(4));
   if (first >= 0xf1 && first <= 0xfd) return String(first - 0xf1);
   const size = ZIPLIST_INTEGER_BYTES[first];
   if (size === undefined) throw new BadDump();
@@ -96,9 +96,9 @@ export function readZipmap(packed: Bytes): Bytes[] {
   reader.byte(); // The number of fields.
   const items: Bytes[] = [];
   for (let first = reader.byte(); first !== END; first = reader.byte()) {
-    items.push(reader.take(first === LONG_LENGTH ? reader.little(4) : first));
+    items.push(reader.take(first === LONG_LENGTH ? reader.littleEndian(4) : first));
     const valueFirst = reader.byte();
-    const length = valueFirst === LONG_LENGTH ? reader.little(4) : valueFirst;
+    const length = valueFirst === LONG_LENGTH ? reader.littleEndian(4) : valueFirst;
     const unused = reader.byte();
     items.push(reader.take(length));
     reader.take(unused);
@@ -109,8 +109,8 @@ export function readZipmap(packed: Bytes): Bytes[] {
 /** Reads the members of an intset. */
 export function readIntset(packed: Bytes): Bytes[] {
   const reader = new Reader(packed);
-  const size = reader.little(4);
-  const count = reader.little(4);
+  const size = reader.littleEndian(4);
+  const count = reader.littleEndian(4);
   if (![2, 4, 8].includes(size) || packed.length !== 8 + size * count) throw new BadDump();
   return Array.from({ length: count }, () => String(reader.signed(size)));
 }
@@ -126,6 +126,6 @@ export function writeIntset(items: readonly Bytes[]): Bytes | undefined {
   numbers.sort((a, b) => a < b ? -1 : 1);
   const fits = (bits: number) => numbers.every((n) => BigInt.asIntN(bits, n) === n);
   const size = [2, 4].find((bytes) => fits(8 * bytes)) ?? 8;
-  const parts = numbers.map((number) => signed(number, size));
+  const parts = numbers.map((number) => signedLittleEndian(number, size));
   return littleEndian(size, 4) + littleEndian(numbers.length, 4) + parts.join("");
 }

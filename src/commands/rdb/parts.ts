@@ -42,7 +42,7 @@ function elementsOfNode(node: Bytes, type: number): number {
   if (isListpack && reader.length() !== PACKED_NODE) return 0;
   const packed = reader.string();
   const at = isListpack ? LISTPACK_COUNT_AT : ZIPLIST_COUNT_AT;
-  return packed.length < at + 2 ? 0 : new Reader(packed, at).little(2);
+  return packed.length < at + 2 ? 0 : new Reader(packed, at).littleEndian(2);
 }
 
 /** The command that adds the elements of a part to a key; undefined for other values. */

@@ -76,14 +76,14 @@ function readTyped(reader: Reader, type: number, stateVersion: number): DumpedVa
     case RDB_TYPE.list:
       return { type: "list", items: readStrings(reader, /* perElement */ 1) };
     case RDB_TYPE.listZiplist:
-      return { type: "list", items: reader.unpacked(readZiplist) };
+      return { type: "list", items: reader.readPacked(readZiplist) };
     case RDB_TYPE.listQuicklist:
     case RDB_TYPE.listQuicklist2:
       return { type: "list", items: readQuicklist(reader, type === RDB_TYPE.listQuicklist2) };
     case RDB_TYPE.set:
       return { type: "set", items: readStrings(reader, /* perElement */ 1) };
     case RDB_TYPE.setIntset:
-      return { type: "set", items: reader.unpacked(readIntset) };
+      return { type: "set", items: reader.readPacked(readIntset) };
     case RDB_TYPE.setListpack:
       return { type: "set", items: nextListpack(reader) };
     case RDB_TYPE.zset:
@@ -91,15 +91,15 @@ function readTyped(reader: Reader, type: number, stateVersion: number): DumpedVa
     case RDB_TYPE.zset2:
       return readSortedSet(reader, () => reader.double());
     case RDB_TYPE.zsetZiplist:
-      return sortedSetOf(reader.unpacked(readZiplist));
+      return sortedSetOf(reader.readPacked(readZiplist));
     case RDB_TYPE.zsetListpack:
       return sortedSetOf(nextListpack(reader));
     case RDB_TYPE.hash:
       return hashOf(readStrings(reader, /* perElement */ 2));
     case RDB_TYPE.hashZipmap:
-      return hashOf(reader.unpacked(readZipmap));
+      return hashOf(reader.readPacked(readZipmap));
     case RDB_TYPE.hashZiplist:
-      return hashOf(reader.unpacked(readZiplist));
+      return hashOf(reader.readPacked(readZiplist));
     case RDB_TYPE.hashListpack:
       return hashOf(nextListpack(reader));
     case RDB_TYPE.hashWithTimes:
@@ -139,7 +139,7 @@ function readModuleValue(
 }
 
 function nextListpack(reader: Reader): Bytes[] {
-  return reader.unpacked((packed) => readListpack(packed, reader.readsShortForm));
+  return reader.readPacked((packed) => readListpack(packed, reader.readsShortForm));
 }
 
 /** Reads a count, then `perElement` strings per counted element. */
@@ -202,7 +202,7 @@ function inPairs<T>(items: readonly Bytes[], make: (first: Bytes, second: Bytes)
 
 /** Reads the time when the first field of a hash expires, in Unix milliseconds. */
 function readEarliestExpiry(reader: Reader): number {
-  return reader.little(6) + reader.little(2) * 2 ** 48;
+  return reader.littleEndian(6) + reader.littleEndian(2) * 2 ** 48;
 }
 
 /**

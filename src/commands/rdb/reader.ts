@@ -62,7 +62,7 @@ export class Reader {
   }
 
   /** Reads a string and unpacks its items, within the memory of the running command. */
-  unpacked(unpack: (packed: Bytes) => Bytes[]): Bytes[] {
+  readPacked(unpack: (packed: Bytes) => Bytes[]): Bytes[] {
     const packed = this.string();
     this.need(packed.length * UNPACKED_FACTOR);
     const items = unpack(packed);
@@ -103,14 +103,14 @@ export class Reader {
   }
 
   /** Reads a little-endian unsigned integer of up to 6 bytes. */
-  little(count: number): number {
+  littleEndian(count: number): number {
     let value = 0;
     for (let i = 0; i < count; i++) value += this.byte() * 2 ** (8 * i);
     return value;
   }
 
   /** Reads a big-endian unsigned integer of up to 6 bytes. */
-  big(count: number): number {
+  bigEndian(count: number): number {
     let value = 0;
     for (let i = 0; i < count; i++) value = value * 256 + this.byte();
     return value;
@@ -146,7 +146,7 @@ export class Reader {
 
   /** Reads a big-endian unsigned integer of 8 bytes. */
   wide(): Uint64 {
-    return toUint64(BigInt(this.big(4)) * 2n ** 32n + BigInt(this.big(4)));
+    return toUint64(BigInt(this.bigEndian(4)) * 2n ** 32n + BigInt(this.bigEndian(4)));
   }
 
   /** Reads a string in any encoding. */
@@ -157,11 +157,11 @@ export class Reader {
     if (first >> 6 !== 3) return this.take(this.#lengthFrom(first));
     switch (first & 0x3f) {
       case INT8:
-        return String(this.little(1) << 24 >> 24);
+        return String(this.littleEndian(1) << 24 >> 24);
       case INT16:
-        return String(this.little(2) << 16 >> 16);
+        return String(this.littleEndian(2) << 16 >> 16);
       case INT32:
-        return String(this.little(4) | 0);
+        return String(this.littleEndian(4) | 0);
       case COMPRESSED: {
         const size = this.length();
         const fullSize = this.length();
@@ -201,10 +201,10 @@ export class Reader {
   #lengthFrom(first: number): number {
     if (first < 0x40) return first;
     if (first < 0x80) return (first & 0x3f) * 256 + this.byte();
-    if (first === 0x80) return this.big(4);
+    if (first === 0x80) return this.bigEndian(4);
     if (first !== 0x81) throw new BadDump();
-    const high = this.big(4);
-    const low = this.big(4);
+    const high = this.bigEndian(4);
+    const low = this.bigEndian(4);
     return high * 2 ** 32 + low;
   }
 }

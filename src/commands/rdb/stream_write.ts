@@ -1,6 +1,6 @@
 import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
-import { signed } from "../../base/fixed_integers.ts";
+import { signedLittleEndian } from "../../base/fixed_integers.ts";
 import type { Int64, Uint64 } from "../../base/int64.ts";
 import type { WorkMeter } from "../../storage/meters/work_meter.ts";
 import { ID_ZERO, type StreamId } from "../../storage/streams/id.ts";
@@ -117,7 +117,7 @@ export function* streamParts(contents: StreamSource, work?: WorkMeter): Generato
     nodeEntries.push(entry);
     length++;
     if (nodeEntries.length < nodes[at].live) continue;
-    work?.pressure.copies(2 * nodes[at].bytes);
+    work?.pressure.reportCopy(2 * nodes[at].bytes);
     yield writeString(rawId(nodes[at])) + writeString(writeNode(nodes[at], nodeEntries, form));
     at++;
     nodeEntries = [];
@@ -173,7 +173,7 @@ function writeNode(node: StreamNode, entries: readonly StreamEntry[], form: Back
     // The number of listpack elements of this entry, so that Redis can iterate backwards.
     out.integer(hasSameFields ? words.length / 2 + 3 : words.length + 4);
   }
-  return out.take();
+  return out.finish();
 }
 
 function difference(a: Uint64, b: Uint64): Int64 {
@@ -245,5 +245,5 @@ function rawId({ ms, seq }: StreamId): Bytes {
 }
 
 function writeTime(timeMs: number): Bytes {
-  return signed(BigInt(timeMs), 8);
+  return signedLittleEndian(BigInt(timeMs), 8);
 }

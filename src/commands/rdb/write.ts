@@ -175,7 +175,7 @@ function writeList(
   const out = beginListpack();
   let bytes = 0;
   const endNode = () => {
-    if (bytes > 0) nodes.push(writeLength(PACKED_NODE) + writeString(out.take()));
+    if (bytes > 0) nodes.push(writeLength(PACKED_NODE) + writeString(out.finish()));
     bytes = 0;
   };
   for (const item of items) {
@@ -188,7 +188,7 @@ function writeList(
     const itemBytes = item.length + LIST_ITEM_BYTES;
     if (bytes + itemBytes > NODE_BYTES_MAX) endNode();
     bytes += itemBytes;
-    work?.pressure.copies(2 * item.length);
+    work?.pressure.reportCopy(2 * item.length);
     work?.step();
     out.string(item);
   }

@@ -1,14 +1,14 @@
 import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import {
+  LEGACY_SCRIPT_HEAP_BYTES_MAX,
   SCRIPT_HEAP_BYTES_MAX,
-  SCRIPT_HEAP_BYTES_MAX_BEFORE,
   SCRIPT_UNITS_MAX,
 } from "../../constants.ts";
 import { DB_OUT_OF_RANGE, err, ErrorReply, OK, PONG, type Reply } from "../../resp/reply.ts";
 import type { ScriptHost } from "../../scripting/lua_instance.ts";
 import { SINCE } from "../../state_versions.ts";
-import { catalogNow, isLaterSubcommand } from "../acl/catalog.ts";
+import { isLaterSubcommand, loadedCatalog } from "../acl/catalog.ts";
 import { denialOf } from "../acl/check.ts";
 import { type Denial, scriptDenialReply } from "../acl/denial.ts";
 import {
@@ -54,7 +54,9 @@ export interface CommandTable {
 const UNKNOWN_COMMAND = err("Unknown Redis command called from script");
 const WRONG_ARITY = err("Wrong number of args calling Redis command from script");
 const NOT_ALLOWED = err("This Redis command is not allowed from script");
-export const READ_ONLY = err("Write commands are not allowed from read-only scripts.");
+export const WRITE_IN_READ_ONLY_SCRIPT = err(
+  "Write commands are not allowed from read-only scripts.",
+);
 
 /** A local command as scripts may call it: its result must be the same on every node. */
 type LocalCall = (calls: ScriptCalls, argv: readonly Bytes[]) => Reply;
@@ -145,7 +147,7 @@ export class ScriptCalls implements ScriptHost {
    */
   observedErrors: Set<Bytes> | undefined;
   /** The placeholder that OBJECT IDLETIME has returned, if any. */
-  idleTime: Reply | undefined;
+  idleTimePlaceholder: Reply | undefined;
   readonly #code: Bytes;
 
   constructor(
@@ -209,7 +211,7 @@ export class ScriptCalls implements ScriptHost {
     this.#memory.setScriptBytes(heapBytes * HEAP_SHARE);
     this.#context.ops.work.pressure.relieve();
     const isLimited = this.version >= SINCE.commandMemoryLimit;
-    return heapBytes <= (isLimited ? SCRIPT_HEAP_BYTES_MAX : SCRIPT_HEAP_BYTES_MAX_BEFORE);
+    return heapBytes <= (isLimited ? SCRIPT_HEAP_BYTES_MAX : LEGACY_SCRIPT_HEAP_BYTES_MAX);
   }
 
   willCopy(bytes: number): void {
@@ -217,7 +219,7 @@ export class ScriptCalls implements ScriptHost {
   }
 
   /** Stops counting Lua's heap when the script has ended, and counts its result instead. */
-  ended(resultBytes: number): void {
+  recordEnd(resultBytes: number): void {
     this.#memory.setScriptBytes(0);
     this.#memory.hold(resultBytes * HEAP_SHARE);
   }
@@ -258,7 +260,7 @@ export class ScriptCalls implements ScriptHost {
   #denial(command: RunnableCommand, argv: readonly Bytes[]): Denial | undefined {
     const { scriptUser } = this.#context;
     if (scriptUser === undefined) return undefined;
-    const catalog = catalogNow();
+    const catalog = loadedCatalog();
     assert(catalog !== undefined, "the rules of users are loaded before anything runs");
     const { db, databaseCount } = this.#context;
     return denialOf(catalog, scriptUser.user, command, argv, db, databaseCount, this.version);
@@ -329,18 +331,18 @@ export class ScriptCalls implements ScriptHost {
     const refusal = this.#refusal(command, argv);
     if (refusal !== undefined) {
       if (callObserver !== undefined) {
-        callObserver.refused(command, refusal);
+        callObserver.onCallRefused(command, refusal);
         this.#recordObservedError(refusal);
       }
       return refusal;
     }
     const runnable = command as RunnableCommand;
     if (callObserver === undefined) return this.#runAllowed(runnable, argv);
-    callObserver.begins();
+    callObserver.onCallStart();
     this.#context.isOwnScriptRead = runnable.path === "read";
     const reply = this.#runAllowed(runnable, argv);
     this.#context.isOwnScriptRead = false;
-    callObserver.ran(runnable, argv, this.#context.db, reply);
+    callObserver.onCallEnd(runnable, argv, this.#context.db, reply);
     if (reply instanceof ErrorReply) this.#recordObservedError(reply);
     return reply;
   }
@@ -363,7 +365,7 @@ export class ScriptCalls implements ScriptHost {
       this.#context.scriptUser?.refused?.(denial);
       return scriptDenialReply(denial, this.#context.scriptUser!.name, this.version);
     }
-    if (this.#isReadOnly && countsAsWrite(command)) return READ_ONLY;
+    if (this.#isReadOnly && countsAsWrite(command)) return WRITE_IN_READ_ONLY_SCRIPT;
     if (this.#exceedsToken(command, argv)) {
       return new ErrorReply(
         `NOPERM A read-only token has no permissions to run the '${command.name}' command`,
@@ -401,7 +403,7 @@ export class ScriptCalls implements ScriptHost {
     if (!isIdleTimeInLog) return reply;
     const { subscribers, ops, db } = this.#context;
     return loggedIdleTime(subscribers?.idleTimes, ops, db, argv[2]) ??
-      (this.idleTime ??= idleTimePlaceholder(this.#code));
+      (this.idleTimePlaceholder ??= idleTimePlaceholder(this.#code));
   }
 }
 

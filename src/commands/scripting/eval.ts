@@ -46,7 +46,9 @@ import type { ScriptOrigin } from "../../storage/metadata/scripts.ts";
 const NO_SCRIPT = new ErrorReply("NOSCRIPT No matching script. Please use EVAL.");
 export const NOT_BUSY = new ErrorReply("NOTBUSY No scripts in execution right now.");
 const NEGATIVE_KEYS = err("Number of keys can't be negative");
-export const WRITES = err("Can not execute a script with write flag using *_ro command.");
+export const WRITE_FLAG_IN_READ = err(
+  "Can not execute a script with write flag using *_ro command.",
+);
 const NO_CLUSTER = err("Can not run script on cluster, 'no-cluster' flag is set.");
 const NO_DEBUGGER = err("there is no debugger for scripts");
 
@@ -73,7 +75,7 @@ export function surroundingsOf(context: DataContext): ScriptSurroundings {
 function replyOf(
   outcome: ScriptOutcome,
   name: Bytes,
-  { observedErrors: calledErrors, unitsMax, version, idleTime }: ScriptCalls,
+  { observedErrors: calledErrors, unitsMax, version, idleTimePlaceholder }: ScriptCalls,
   tenant: Tenant,
 ): Reply {
   const { kind, bytes } = outcome;
@@ -92,7 +94,9 @@ function replyOf(
   }
   if (line === undefined) return errQuoting(`Error running script ${name}, ${message}`);
   const reason = message === "" && version >= SINCE.redis88Scripts ? "ERR unknown error" : message;
-  const text = oneLine(reason + where + (idleTime === undefined ? "" : adviceAfter(reason)));
+  const text = oneLine(
+    reason + where + (idleTimePlaceholder === undefined ? "" : adviceAfter(reason)),
+  );
   return calledErrors?.has(message) ? new CalledErrorReply(text) : new ErrorReply(text);
 }
 
@@ -135,7 +139,7 @@ function findByText(
   if (isNew) {
     const error = compileError(context, atVersion(source, context.version));
     if (error !== undefined) return error;
-    if (isRead) surroundings.keepToRead(context.tenantId, sha1, text);
+    if (isRead) surroundings.cacheLocally(context.tenantId, sha1, text);
     else {
       const tracksOrigin = context.version >= SINCE.keptScripts;
       surroundings.table.add(context.tenantId, sha1, text, tracksOrigin ? origin : "loaded");
@@ -148,7 +152,9 @@ function findByText(
 function textOf(context: DataContext, sha1: Bytes, isRead: boolean): Bytes | undefined {
   const surroundings = surroundingsOf(context);
   const { tenantId } = context;
-  return isRead ? surroundings.findToRead(tenantId, sha1) : surroundings.table.find(tenantId, sha1);
+  return isRead
+    ? surroundings.findIncludingLocal(tenantId, sha1)
+    : surroundings.table.find(tenantId, sha1);
 }
 
 /** Returns the cached script with this SHA-1, or NOSCRIPT. */
@@ -163,7 +169,7 @@ function findBySha1(context: DataContext, name: Bytes, isRead: boolean): FoundSc
 }
 
 /** A script or function to run. */
-export interface Runnable {
+export interface RunnableScript {
   readonly source: LuaSource;
   /** Whether the script is forbidden to write. */
   readonly isReadOnly: boolean;
@@ -181,7 +187,7 @@ export function runLua(
   context: DataContext,
   argv: readonly Bytes[],
   keyCount: number,
-  { source, isReadOnly, slots, name, isFunction }: Runnable,
+  { source, isReadOnly, slots, name, isFunction }: RunnableScript,
   commands: CommandTable,
 ): Reply {
   const surroundings = surroundingsOf(context);
@@ -206,9 +212,9 @@ export function runLua(
   );
   context.isInScript = false;
   context.db = db;
-  calls.ended(outcome.bytes.length);
+  calls.recordEnd(outcome.bytes.length);
   chargeRun(context, outcome);
-  if (calls.idleTime !== undefined && context.callObserver !== undefined) {
+  if (calls.idleTimePlaceholder !== undefined && context.callObserver !== undefined) {
     surroundings.warnOnce(`script ${name.slice(0, 100)}: ${IDLE_TIME_ADVICE}`);
   }
   return replyOf(outcome, name, calls, context.tenant);
@@ -223,7 +229,7 @@ function runScript(
   isRead: boolean,
   commands: CommandTable,
 ): Reply {
-  if (isRead && head.hasShebang && !head.isReadOnly) return WRITES;
+  if (isRead && head.hasShebang && !head.isReadOnly) return WRITE_FLAG_IN_READ;
   const isReadOnly = isRead || head.isReadOnly;
   return runLua(
     context,

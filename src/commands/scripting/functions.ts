@@ -20,7 +20,7 @@ import { OptionParser } from "../option_parser.ts";
 import { optionName } from "../parse.ts";
 import { BadDump, Reader } from "../rdb/reader.ts";
 import { writeString } from "../rdb/writer.ts";
-import { keyCountOf, NOT_BUSY, runLua, surroundingsOf, WRITES } from "./eval.ts";
+import { keyCountOf, NOT_BUSY, runLua, surroundingsOf, WRITE_FLAG_IN_READ } from "./eval.ts";
 import type { CommandTable } from "./calls.ts";
 import { verbatim } from "../rewrite.ts";
 import { chargeLoad, compileMeterOf } from "./metering.ts";
@@ -145,7 +145,7 @@ function fcallHandler(isRead: boolean, commands: CommandTable): DataRun {
     const [library, { name, flags }] = found;
     const isReadOnly = flags.includes("no-writes");
     // FCALL runs as a read if the function has the flag no-writes.
-    if ((isRead || context.isLocal) && !isReadOnly) return WRITES;
+    if ((isRead || context.isLocal) && !isReadOnly) return WRITE_FLAG_IN_READ;
     const { source } = library;
     const script = { source, isReadOnly, slots: slotRuleOf(flags), name, isFunction: true };
     return runLua(context, argv, keyCount, script, commands);

@@ -53,7 +53,7 @@ export function introspect(
   if (command.name === "info") return replicatedInfo(context, argv.slice(1).map(optionName));
   return answerFromCounts(context.subscribers, command.name, argv, {
     work,
-    asked: (name) => outlets.askedForCount?.(context.tenantId, name),
+    asked: (name) => outlets.onSubscriberCountRequest?.(context.tenantId, name),
   });
 }
 

@@ -13,7 +13,7 @@ import type { WorkMeter } from "../../storage/meters/work_meter.ts";
 import { errQuoting } from "../help.ts";
 import { compile } from "./metering.ts";
 import { decodeFromScript, decodeStrings, decodeTagged } from "./values.ts";
-import { atVersion, FLAGS, hasLongHead, LONG_HEAD } from "./source.ts";
+import { atVersion, hasLongHead, LONG_HEAD, SCRIPT_FLAGS } from "./source.ts";
 
 /** A function that a library has registered. */
 export interface LibraryFunction {
@@ -106,7 +106,9 @@ function decodeFunctions(bytes: Bytes, meter?: WorkMeter): LibraryFunction[] | E
     followsName = tag === "*";
   }
   if (functions.length === 0) return err("No functions registered");
-  for (const each of functions) each.flags = FLAGS.filter((flag) => each.flags.includes(flag));
+  for (const each of functions) {
+    each.flags = SCRIPT_FLAGS.filter((flag) => each.flags.includes(flag));
+  }
   return functions;
 }
 
@@ -171,7 +173,7 @@ class LibrarySet {
    * Returns an error if a library outside `replaced` already has one of the new library's
    * functions.
    */
-  collision(library: Library, replaced?: readonly Library[]): ErrorReply | undefined {
+  collisionError(library: Library, replaced?: readonly Library[]): ErrorReply | undefined {
     for (const { name } of library.functions) {
       const owner = this.findFunction(name)?.[0];
       if (owner !== undefined && !replaced?.includes(owner)) {
@@ -244,7 +246,7 @@ export class Libraries {
     if (library instanceof ErrorReply) return library;
     const old = set.byName.get(library.name);
     const removed = old === undefined ? [] : [old];
-    const error = set.collision(library, removed) ??
+    const error = set.collisionError(library, removed) ??
       this.#sizeLimitError([library], removed, charges);
     if (error !== undefined) return error;
     if (old !== undefined) this.#remove(old);
@@ -264,7 +266,7 @@ export class Libraries {
       const isTaken = (name: Bytes) => added.byName.has(name);
       const library = compileLibrary(this.#engine(), code, isTaken, version, charges);
       if (library instanceof ErrorReply) return library;
-      const error = added.collision(library);
+      const error = added.collisionError(library);
       if (error !== undefined) return error;
       added.add(library);
     }
@@ -274,7 +276,7 @@ export class Libraries {
     if (policy === "append" && old.length > 0) return err(`Library ${old[0].name} already exists`);
     const removed = policy === "flush" ? this.all : old;
     for (const library of libraries) {
-      const error = set.collision(library, removed);
+      const error = set.collisionError(library, removed);
       if (error !== undefined) return error;
     }
     const error = this.#sizeLimitError(libraries, removed, charges);

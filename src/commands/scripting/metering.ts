@@ -5,7 +5,7 @@
  * metered tenant count toward its `max-work`.
  */
 
-import { SCRIPT_UNITS_MAX, SCRIPT_UNITS_MAX_BEFORE } from "../../constants.ts";
+import { LEGACY_SCRIPT_UNITS_MAX, SCRIPT_UNITS_MAX } from "../../constants.ts";
 import type { LuaEngine, LuaSource, ScriptOutcome } from "../../scripting/lua_engine.ts";
 import { SINCE } from "../../state_versions.ts";
 import { estimate } from "../../storage/meters/estimates.ts";
@@ -17,9 +17,9 @@ const LUA_UNITS = 16;
 
 /** The work limit for the next run of a script, in Lua's units. */
 export function scriptUnitsMax({ version, tenant, ops }: DataContext): number {
-  if (version < SINCE.workLimits) return SCRIPT_UNITS_MAX_BEFORE;
+  if (version < SINCE.workLimits) return LEGACY_SCRIPT_UNITS_MAX;
   if (!tenant.traits.isMetered) return SCRIPT_UNITS_MAX;
-  return Math.min(SCRIPT_UNITS_MAX, Math.floor(ops.work.left * LUA_UNITS));
+  return Math.min(SCRIPT_UNITS_MAX, Math.floor(ops.work.unitsLeft * LUA_UNITS));
 }
 
 /** Charges a run to the tenant. It never throws, because a stopped script's writes are kept. */
@@ -28,12 +28,12 @@ export function chargeRun(
   { units }: ScriptOutcome,
 ): void {
   if (!tenant.traits.isMetered) return;
-  work.left = Math.max(0, work.left - Math.max(0, units ?? SCRIPT_UNITS_MAX) / LUA_UNITS);
+  work.unitsLeft = Math.max(0, work.unitsLeft - Math.max(0, units ?? SCRIPT_UNITS_MAX) / LUA_UNITS);
 }
 
 /** Counts the loading of a library. Throws TooMuchWork. */
 export function chargeLoad({ tenant, ops }: DataContext, { units }: ScriptOutcome): void {
-  if (tenant.traits.isMetered) ops.work.spend((units ?? SCRIPT_UNITS_MAX_BEFORE) / LUA_UNITS);
+  if (tenant.traits.isMetered) ops.work.spend((units ?? LEGACY_SCRIPT_UNITS_MAX) / LUA_UNITS);
 }
 
 /**

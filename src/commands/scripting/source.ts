@@ -20,14 +20,14 @@ export interface ScriptHead {
   /** The flag no-writes: the script does not write. */
   readonly isReadOnly: boolean;
   /** The flag allow-oom: the script also runs when there is no space for more data. */
-  readonly allowsFull: boolean;
+  readonly allowsOom: boolean;
   readonly slots: SlotRule;
   /** The length of the first line in bytes, without its line end. */
   readonly length: number;
 }
 
 /** The flags of scripts and functions, in the order in which FUNCTION LIST shows them. */
-export const FLAGS: readonly Bytes[] = [
+export const SCRIPT_FLAGS: readonly Bytes[] = [
   "no-writes",
   "allow-oom",
   "allow-stale",
@@ -54,7 +54,7 @@ export function hasLongHead(text: Bytes): boolean {
 const NO_SHEBANG: ScriptHead = {
   hasShebang: false,
   isReadOnly: false,
-  allowsFull: false,
+  allowsOom: false,
   slots: "any",
   length: 0,
 };
@@ -75,14 +75,16 @@ export function parseHead(text: Bytes): ScriptHead | ErrorReply {
     if (!option.startsWith("flags=")) return errQuoting(`Unknown lua shebang option: ${option}`);
     if (option === "flags=") continue;
     for (const flag of option.slice("flags=".length).split(",")) {
-      if (!FLAGS.includes(flag)) return errQuoting(`Unexpected flag in script shebang: ${flag}`);
+      if (!SCRIPT_FLAGS.includes(flag)) {
+        return errQuoting(`Unexpected flag in script shebang: ${flag}`);
+      }
       givenFlags.push(flag);
     }
   }
   return {
     hasShebang: true,
     isReadOnly: givenFlags.includes("no-writes"),
-    allowsFull: givenFlags.includes("allow-oom"),
+    allowsOom: givenFlags.includes("allow-oom"),
     slots: slotRuleOf(givenFlags),
     length,
   };

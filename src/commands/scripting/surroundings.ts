@@ -14,11 +14,11 @@ export interface CallObserver {
   /** The client whose command is running. */
   caller: ClientView | undefined;
   /** Called before a command runs. */
-  begins(): void;
+  onCallStart(): void;
   /** Called after a command ran. `db` is the script's selected database at that time. */
-  ran(command: RunnableCommand, argv: readonly Bytes[], db: number, reply: Reply): void;
+  onCallEnd(command: RunnableCommand, argv: readonly Bytes[], db: number, reply: Reply): void;
   /** Called when a command was refused. `command` is undefined if there is no such command. */
-  refused(command: Command | undefined, reply: ErrorReply): void;
+  onCallRefused(command: Command | undefined, reply: ErrorReply): void;
   /** Ends buffering: the calls so far are final, so a buffering observer passes them on. */
   release(): void;
 }
@@ -53,7 +53,7 @@ export interface ScriptOutlets {
   /** Runs a command that describes this node, for a script that runs as a read. */
   runLocal?(client: ClientView, command: LocalCommand, argv: readonly Bytes[]): Reply;
   /** A script in the log has asked for the subscribers of a channel. */
-  askedForCount?(tenant: TenantId, name: Bytes): void;
+  onSubscriberCountRequest?(tenant: TenantId, name: Bytes): void;
   /** Undefined when nobody observes the calls. */
   readonly calls?: CallOutlet;
 }
@@ -88,7 +88,7 @@ export class ScriptSurroundings {
   constructor(table: ScriptsTable, libraryTable: RowsTable) {
     this.table = table;
     this.#libraryTable = libraryTable;
-    libraryTable.loaded = () => this.#libraries.clear();
+    libraryTable.onLoaded = () => this.#libraries.clear();
   }
 
   /** Logs a warning about a script once per node, up to WARNINGS_MAX different warnings. */
@@ -155,13 +155,15 @@ export class ScriptSurroundings {
   }
 
   /** Returns the text of a script that the cluster knows, or that ran on this node by EVAL_RO. */
-  findToRead(tenant: TenantId, sha1: Bytes): Bytes | undefined {
+  findIncludingLocal(tenant: TenantId, sha1: Bytes): Bytes | undefined {
     return this.table.find(tenant, sha1) ?? this.#localScripts.get(scopedName(tenant, sha1));
   }
 
   /** Caches a script of EVAL_RO on this node only, and evicts the oldest ones above the limit. */
-  keepToRead(tenant: TenantId, sha1: Bytes, text: Bytes): void {
-    if (this.findToRead(tenant, sha1) !== undefined || text.length > SCRIPT_TEXTS_BYTES_MAX) return;
+  cacheLocally(tenant: TenantId, sha1: Bytes, text: Bytes): void {
+    if (
+      this.findIncludingLocal(tenant, sha1) !== undefined || text.length > SCRIPT_TEXTS_BYTES_MAX
+    ) return;
     this.#localScripts.set(scopedName(tenant, sha1), text);
     this.#localScriptBytes += text.length;
     for (const [oldest, { length }] of this.#localScripts) {

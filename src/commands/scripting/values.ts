@@ -21,7 +21,7 @@ import {
   VerbatimReply,
 } from "../../resp/reply.ts";
 import { flattened } from "../../resp/contents.ts";
-import { sized, uint32 } from "../../scripting/lua_engine.ts";
+import { uint32, withLengthPrefix } from "../../scripting/lua_engine.ts";
 import { STATE_VERSION_NEWEST } from "../../state_versions.ts";
 import { replyText } from "../numbers/double.ts";
 import { oneLine } from "../help.ts";
@@ -41,12 +41,12 @@ function encodeNumber(tag: string, value: number): Bytes {
  * redis.io/docs/interact/programmability/lua-api.
  */
 export function encodeForScript(reply: Reply, protocol: 2 | 3): Bytes {
-  if (typeof reply === "string") return "$" + sized(reply);
+  if (typeof reply === "string") return "$" + withLengthPrefix(reply);
   if (typeof reply === "number") return encodeNumber("i", reply);
   if (reply === null || reply instanceof NilArray) return protocol === 2 ? "0" : "_";
   if (typeof reply === "bigint") return encodeNumber("i", Number(reply));
-  if (reply instanceof Status) return "+" + sized(reply.text);
-  if (reply instanceof ErrorReply) return "-" + sized(reply.text);
+  if (reply instanceof Status) return "+" + withLengthPrefix(reply.text);
+  if (reply instanceof ErrorReply) return "-" + withLengthPrefix(reply.text);
   if (Array.isArray(reply)) return encodeItems("*", reply, protocol);
   if (reply instanceof BulkArray) {
     const hasDoubles = protocol === 3 && reply.shape === "scored";
@@ -104,10 +104,10 @@ function encodeResp2(reply: Reply): Bytes {
   if (reply instanceof SetReply) return encodeItems("*", reply.items, 2);
   if (reply instanceof PairsReply) return encodeItems("*", flattened(reply.pairs), 2);
   if (reply instanceof KeyedReply) return encodeItems("*", reply.entries, 2);
-  if (reply instanceof DoubleReply) return "$" + sized(reply.text);
+  if (reply instanceof DoubleReply) return "$" + withLengthPrefix(reply.text);
   if (reply instanceof BooleanReply) return encodeNumber("i", Number(reply.value));
-  if (reply instanceof VerbatimReply) return "$" + sized(reply.text);
-  if (reply instanceof BigNumberReply) return "$" + sized(reply.digits);
+  if (reply instanceof VerbatimReply) return "$" + withLengthPrefix(reply.text);
+  if (reply instanceof BigNumberReply) return "$" + withLengthPrefix(reply.digits);
   throw new TypeError("Cannot give a script a reply of this kind");
 }
 
@@ -123,8 +123,8 @@ function encodeResp3(reply: Reply): Bytes {
   if (reply instanceof PairsReply) return encodeItems("*", reply.pairs, 3);
   if (reply instanceof DoubleReply) return encodeNumber(",", doubleOf(reply.text));
   if (reply instanceof BooleanReply) return reply.value ? "t" : "f";
-  if (reply instanceof VerbatimReply) return "=" + reply.format + sized(reply.text);
-  if (reply instanceof BigNumberReply) return "(" + sized(reply.digits);
+  if (reply instanceof VerbatimReply) return "=" + reply.format + withLengthPrefix(reply.text);
+  if (reply instanceof BigNumberReply) return "(" + withLengthPrefix(reply.digits);
   throw new TypeError("Cannot give a script a reply of this kind");
 }
 

@@ -10,7 +10,7 @@ export function withoutCode(text: Bytes): ErrorReply {
 }
 
 /** Quotes a client's argument for an error message. */
-export function shown(arg: Bytes): Bytes {
+export function quoteArgument(arg: Bytes): Bytes {
   return `'${quoted(arg, 128)}'`;
 }
 
@@ -63,7 +63,7 @@ export class Arguments {
     let range = "";
     if (max < Infinity) range = ` from ${min} to ${max}`;
     else if (min > -Infinity) range = ` of ${min} or more`;
-    fail(`Bad arguments for ${option}: ${shown(text)} is not a number${range}`);
+    fail(`Bad arguments for ${option}: ${quoteArgument(text)} is not a number${range}`);
   }
 
   integer(option: string, min = 0, max = Infinity): number {
@@ -78,7 +78,7 @@ export class Arguments {
     const found = choices.find((choice) => choice === keyword);
     if (found !== undefined) return found;
     fail(
-      `Bad arguments for ${option}: ${shown(keyword)} is not supported; use ${
+      `Bad arguments for ${option}: ${quoteArgument(keyword)} is not supported; use ${
         choices.join(" or ")
       }`,
     );
@@ -111,7 +111,7 @@ export class Arguments {
   }
 
   /** The error for the next argument, which the command does not know. */
-  unknown(): CommandError {
-    return new CommandError(`Unknown argument ${shown(this.#argv[this.#at] ?? "")}`);
+  unknownArgumentError(): CommandError {
+    return new CommandError(`Unknown argument ${quoteArgument(this.#argv[this.#at] ?? "")}`);
   }
 }

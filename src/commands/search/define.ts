@@ -10,9 +10,9 @@ import { Arguments } from "./arguments.ts";
 import type { SearchCatalog } from "./index/catalog.ts";
 import { parseDefinition, withFields } from "./index/parse_schema.ts";
 import type { Definition } from "./index/schema.ts";
-import { countedBytes, type SearchIndex } from "./index/search_index.ts";
+import { definitionBytesOf, type SearchIndex } from "./index/search_index.ts";
 import { UNKNOWN_INDEX } from "./lookup.ts";
-import { SMALL_BYTES } from "../../storage/meters/memory_meter.ts";
+import { SMALL_VALUE_BYTES } from "../../storage/meters/memory_meter.ts";
 import { jsonLength } from "../../base/json_size.ts";
 
 /** The maximum number of indexes of one tenant, in all its databases. */
@@ -57,13 +57,13 @@ export function definitionArguments({ version }: DataContext, argv: readonly Byt
  */
 function requireWithinLimits(context: DataContext, definition: Definition): Definition {
   checkSize(jsonLength(definition));
-  const bytes = countedBytes(definition);
+  const bytes = definitionBytesOf(definition);
   // Small definitions are limited only in number, so that one tenant cannot use up the space that
   // other tenants need.
-  if (bytes <= SMALL_BYTES) return definition;
+  if (bytes <= SMALL_VALUE_BYTES) return definition;
   const catalog = catalogOf(context);
   const oldBytes = catalog.find(definition.db, definition.name)?.definitionBytes ?? 0;
-  const refusal = context.refusedGrowth("indexes", catalog.definitionBytes, bytes - oldBytes);
+  const refusal = context.growthError("indexes", catalog.definitionBytes, bytes - oldBytes);
   if (refusal !== undefined) fail(refusal);
   return definition;
 }
@@ -108,7 +108,7 @@ export function ftDropindex(context: DataContext, argv: readonly Bytes[]): Reply
   const index = requireIndex(context, argv[1]);
   const args = new Arguments(argv, 2);
   const deletesKeys = args.accept("DD");
-  if (!args.isEnd) throw args.unknown();
+  if (!args.isEnd) throw args.unknownArgumentError();
   return drop(context, index, deletesKeys);
 }
 
@@ -119,7 +119,7 @@ export function ftDrop(context: DataContext, argv: readonly Bytes[]): Reply {
   const keepsKeys = args.accept("KEEPDOCS");
   // redis-py sends an empty argument in place of KEEPDOCS.
   if (!keepsKeys) args.accept("");
-  if (!args.isEnd) throw args.unknown();
+  if (!args.isEnd) throw args.unknownArgumentError();
   return drop(context, index, !keepsKeys);
 }
 
@@ -138,7 +138,7 @@ function deleteKeys(context: DataContext, index: SearchIndex): void {
   for (const key of ops.keys(db)) {
     ops.work.spend(KEY_CHECK_UNITS);
     if (!index.covers(key) || context.findWithoutUse(key)?.type !== type) continue;
-    context.take(key.length);
+    context.chargeReply(key.length);
     keys.push(key);
   }
   for (const key of keys) {

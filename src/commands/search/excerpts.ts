@@ -27,7 +27,7 @@ interface Fragment {
 }
 
 /** Returns the text of a property as the reply shows it. */
-export type Excerpt = (candidate: Candidate, property: Bytes, text: Bytes) => Bytes;
+export type ExcerptFormatter = (candidate: Candidate, property: Bytes, text: Bytes) => Bytes;
 
 /** The options HIGHLIGHT and SUMMARIZE of FT.SEARCH. */
 export class Excerpts {
@@ -66,7 +66,11 @@ export class Excerpts {
    * Returns the function that highlights and summarizes texts for this query, or undefined if
    * neither option was given. `hold` counts the bytes that are added to a text. Throws CommandError.
    */
-  of(index: SearchIndex, query: Query, hold: (bytes: number) => void): Excerpt | undefined {
+  formatterFor(
+    index: SearchIndex,
+    query: Query,
+    hold: (bytes: number) => void,
+  ): ExcerptFormatter | undefined {
     if (this.#highlightFields === undefined && this.#summarizeFields === undefined) {
       return undefined;
     }
@@ -161,7 +165,7 @@ function wordsIn(
     if (isMatch === undefined) {
       const word = foldCase(withoutEscapes(written));
       isMatch = !candidate.index.stopWords.has(word) &&
-        fieldQueries.some((query) => candidate.isWord(query, field, word));
+        fieldQueries.some((query) => candidate.matchesWord(query, field, word));
       isMatchByWord.set(written, isMatch);
     }
     return { start, end: start + written.length, isMatch };

@@ -11,15 +11,15 @@ import { Aggregation, type Match, type Matches } from "./aggregate/aggregation.t
 import { Pipeline } from "./aggregate/pipeline.ts";
 import { limitStep } from "./aggregate/steps.ts";
 import { type Row, rowReply } from "./aggregate/values.ts";
-import { Arguments, shown, unsupported } from "./arguments.ts";
+import { Arguments, quoteArgument, unsupported } from "./arguments.ts";
 import type { SearchIndex } from "./index/search_index.ts";
 import { readIndex } from "./lookup.ts";
 import { scorerOf, search } from "./query/execute.ts";
 import type { Candidate } from "./query/match.ts";
 import { checkNearestCount, parseQuery, probeOf } from "./query/parse_query.ts";
-import { ALL, joined, type Query, type VectorTerm } from "./query/query.ts";
+import { ALL, joinQueries, type Query, type VectorTerm } from "./query/query.ts";
 import { type ScorerName, SCORERS } from "./query/score.ts";
-import { mapped, sorted } from "./sliced.ts";
+import { mapInSlices, sortInSlices } from "./sliced.ts";
 import { COST, type Task, type TaskContext } from "./task.ts";
 
 const ROWS_DEFAULT = 10;
@@ -59,7 +59,7 @@ class HybridClauses {
       if (args.accept("SCORER")) this.scorer = args.oneOf("SCORER", SCORERS);
       else if (args.accept("YIELD_SCORE_AS")) this.scoreNames[0] = args.text("YIELD_SCORE_AS");
       else if (args.isEnd) fail("FT.HYBRID needs VSIM after SEARCH");
-      else throw args.unknown();
+      else throw args.unknownArgumentError();
     }
     this.field = args.property("VSIM");
     this.vector = args.text("VSIM");
@@ -84,7 +84,7 @@ class HybridClauses {
       else if (["EF_RUNTIME", "EPSILON", "SHARD_K_RATIO"].includes(args.peek())) {
         // These tuning options of RediSearch are checked and ignored.
         args.number(args.keyword(""), 0);
-      } else throw args.unknown();
+      } else throw args.unknownArgumentError();
     }
     if (value === undefined) fail(`Missing required argument ${required}`);
     if (required === "K") this.count = value;
@@ -98,7 +98,7 @@ class HybridClauses {
     const args = /^\d+$/.test(outer.peek()) ? new Arguments(outer.list("FILTER")) : outer;
     this.filter = args.text("FILTER");
     while (args.accept("POLICY") || args.accept("BATCH_SIZE")) args.text("FILTER");
-    if (args !== outer && !args.isEnd) throw args.unknown();
+    if (args !== outer && !args.isEnd) throw args.unknownArgumentError();
   }
 
   #parseCombine(outer: Arguments): void {
@@ -111,7 +111,7 @@ class HybridClauses {
         this.constant = args.number("CONSTANT", 0);
       } else if (this.isLinear && args.accept("ALPHA")) this.weights[0] = args.number("ALPHA");
       else if (this.isLinear && args.accept("BETA")) this.weights[1] = args.number("BETA");
-      else throw args.unknown();
+      else throw args.unknownArgumentError();
     }
     if (outer.accept("YIELD_SCORE_AS")) this.combinedName = outer.text("YIELD_SCORE_AS");
   }
@@ -125,14 +125,14 @@ export function ftHybrid(local: LocalContext, argv: readonly Bytes[]): Reply | P
   if (pipeline.cursor !== undefined) throw unsupported("WITHCURSOR in FT.HYBRID");
   if (!pipeline.hasLimit) pipeline.steps.push(limitStep(0, ROWS_DEFAULT));
   if (!pipeline.hasLoad) {
-    for (const name of ["__key", clauses.combinedName]) pipeline.loaded.set(name, name);
+    for (const name of ["__key", clauses.combinedName]) pipeline.loadedProperties.set(name, name);
   }
   const startMs = local.node.monotonicMs();
   return readIndex(local, argv[1], function* (context, index) {
     const matches = new FusedMatches(context, index, clauses, pipeline);
     const aggregation = new Aggregation(context, index, matches, pipeline);
     const rows = yield* aggregation.read(context, Infinity);
-    const results = yield* mapped(rows, rowReply, context);
+    const results = yield* mapInSlices(rows, rowReply, context);
     const values = {
       total_results: aggregation.total ?? matches.total,
       results,
@@ -140,12 +140,12 @@ export function ftHybrid(local: LocalContext, argv: readonly Bytes[]): Reply | P
       execution_time: new DoubleReply(String(local.node.monotonicMs() - startMs)),
     };
     return new ByProtocolReply(Object.entries<Reply>(values).flat(), namedValues(values));
-  }, { timeoutMs: pipeline.timeoutMs, namesFields: true });
+  }, { timeoutMs: pipeline.timeoutMs, waitsForOwnFields: true });
 }
 
 /** The best matches of both searches, in the order of their combined score. */
 class FusedMatches implements Matches {
-  readonly names: readonly Bytes[];
+  readonly computedProperties: readonly Bytes[];
   total = 0;
   readonly #index: SearchIndex;
   readonly #clauses: HybridClauses;
@@ -170,7 +170,7 @@ class FusedMatches implements Matches {
     const field = index.vectorField(clauses.field);
     const name = /^\$(\w+)$/.exec(clauses.vector)?.[1];
     const blob = name === undefined ? clauses.vector : options.params.get(name);
-    if (blob === undefined) fail(`No such parameter ${shown(name!)}`);
+    if (blob === undefined) fail(`No such parameter ${quoteArgument(name!)}`);
     const windowCount = Math.min(clauses.window, index.progress.documents);
     checkNearestCount(Math.max(clauses.count, windowCount), context.resultsMax);
     this.#index = index;
@@ -179,8 +179,11 @@ class FusedMatches implements Matches {
     this.#filter = clauses.filter === undefined ? ALL : parse(clauses.filter);
     this.#vectorTerm = { field, probe: probeOf(field, blob), as: undefined };
     this.#showsScore = clauses.combinedName !== "__score" ||
-      [...pipeline.loaded.values()].includes("__score");
-    this.names = [...clauses.scoreNames.filter((each) => each !== undefined), clauses.combinedName];
+      [...pipeline.loadedProperties.values()].includes("__score");
+    this.computedProperties = [
+      ...clauses.scoreNames.filter((each) => each !== undefined),
+      clauses.combinedName,
+    ];
   }
 
   *find(context: TaskContext): Task<Iterable<Match>> {
@@ -200,7 +203,7 @@ class FusedMatches implements Matches {
     }
     this.total = matchesById.size;
     const all = [...matchesById.values()];
-    const best = yield* sorted(all, (a, b) => b.score - a.score || a.id - b.id, context);
+    const best = yield* sortInSlices(all, (a, b) => b.score - a.score || a.id - b.id, context);
     return best.map(({ id, row }) => ({ id, rowOf: () => row }));
   }
 
@@ -218,7 +221,7 @@ class FusedMatches implements Matches {
     const count = radius === undefined ? Math.min(this.#clauses.count, window) : window;
     const query = radius === undefined
       ? this.#filter
-      : joined("and", [{ kind: "near", radius, ...term }, this.#filter]);
+      : joinQueries("and", [{ kind: "near", radius, ...term }, this.#filter]);
     const load = (candidate: Candidate): Ranked => {
       const distance = candidate.distance(term);
       return [candidate.id, term.field.metric === "L2" ? 1 / (1 + distance) : 1 - distance / 2];

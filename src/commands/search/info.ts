@@ -27,7 +27,7 @@ export function ftList(local: LocalContext): Reply | Promise<Reply> {
   const { client: { db }, node: { search } } = local;
   return readCatalog(
     local,
-    () => new SetReply(search.catalog.of(db).map(({ definition }) => definition.name)),
+    () => new SetReply(search.catalog.inDatabase(db).map(({ definition }) => definition.name)),
   );
 }
 

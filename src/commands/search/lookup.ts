@@ -26,7 +26,7 @@ export interface ReadOptions {
    * Whether the read itself calls `untilIndexed` for the fields that it uses. It may then start
    * while the scan after FT.ALTER is still indexing the added fields.
    */
-  readonly namesFields?: boolean;
+  readonly waitsForOwnFields?: boolean;
 }
 
 /** Runs a read of an index, once this node has indexed the keys that existed before it. */
@@ -34,7 +34,7 @@ export function readIndex(
   { client, node: { search } }: LocalContext,
   name: Bytes,
   read: IndexRead,
-  { timeoutMs, namesFields = false }: ReadOptions = {},
+  { timeoutMs, waitsForOwnFields: waitsForOwnFields = false }: ReadOptions = {},
 ): Reply | Promise<Reply> {
   const { db } = client;
   return search.run(client, {
@@ -50,7 +50,7 @@ export function readIndex(
               "and create it again",
           );
         }
-        const mayReadDuringScan = namesFields && index.progress.completeFields !== undefined;
+        const mayReadDuringScan = waitsForOwnFields && index.progress.completeFields !== undefined;
         if (mayReadDuringScan || !index.isScanning) return yield* read(context, index);
         yield "idle";
       }

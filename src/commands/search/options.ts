@@ -1,7 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { stemmerOf } from "../../base/stemmer.ts";
 import { fail } from "../command_error.ts";
-import { type Arguments, shown } from "./arguments.ts";
+import { type Arguments, quoteArgument } from "./arguments.ts";
 import type { SearchIndex } from "./index/search_index.ts";
 import { parseLanguage } from "./index/text.ts";
 import type { QueryOptions } from "./query/parse_query.ts";
@@ -41,7 +41,7 @@ export class CommonOptions {
   #addParams(values: readonly Bytes[]): void {
     if (values.length % 2 !== 0) fail("PARAMS takes pairs of a name and a value");
     for (let at = 0; at < values.length; at += 2) {
-      if (this.#params.has(values[at])) fail(`Duplicate parameter ${shown(values[at])}`);
+      if (this.#params.has(values[at])) fail(`Duplicate parameter ${quoteArgument(values[at])}`);
       this.#params.set(values[at], values[at + 1]);
     }
   }

@@ -4,8 +4,8 @@ import { DoubleReply, MapReply, type Reply, SetReply, Status } from "../../resp/
 import { fail } from "../command_error.ts";
 import type { LocalContext } from "../local_context.ts";
 import { numberText } from "./aggregate/values.ts";
-import { Arguments, shown, unsupported } from "./arguments.ts";
-import { type Excerpt, Excerpts } from "./excerpts.ts";
+import { Arguments, quoteArgument, unsupported } from "./arguments.ts";
+import { type ExcerptFormatter, Excerpts } from "./excerpts.ts";
 import { postingsWithPrefix, termList } from "./index/layout.ts";
 import type { SearchIndex } from "./index/search_index.ts";
 import { readIndex, untilIndexed } from "./lookup.ts";
@@ -21,7 +21,13 @@ import {
 } from "./query/execute.ts";
 import type { Candidate } from "./query/match.ts";
 import { parseQuery } from "./query/parse_query.ts";
-import { ifIndexed, joined, type Query, type Selection, type VectorTerm } from "./query/query.ts";
+import {
+  ifIndexed,
+  joinQueries,
+  type Query,
+  type Selection,
+  type VectorTerm,
+} from "./query/query.ts";
 import { termsIn } from "./query/scan.ts";
 import { ATTRIBUTES, type ResultParts, resultsReply } from "./results.ts";
 import { COST, Outdated, type Task, type TaskContext } from "./task.ts";
@@ -42,7 +48,7 @@ class SearchOptions extends CommonOptions {
   readonly excerpts = new Excerpts();
   sortBy: { readonly name: Bytes; readonly isDescending: boolean } | undefined;
   /** The properties of RETURN, each with its name in the reply. */
-  returned: (readonly [property: Bytes, as: Bytes])[] | undefined;
+  returnedProperties: (readonly [property: Bytes, as: Bytes])[] | undefined;
   inFields: readonly Bytes[] | undefined;
   /** The conditions of FILTER, GEOFILTER and INKEYS. */
   readonly filters: ((index: SearchIndex) => Query)[] = [];
@@ -68,12 +74,12 @@ class SearchOptions extends CommonOptions {
     } else if (args.accept("SORTBY")) {
       this.sortBy = { name: args.property("SORTBY"), isDescending: args.direction() < 0 };
     } else if (args.accept("RETURN")) {
-      this.returned = [];
+      this.returnedProperties = [];
       for (const list = new Arguments(args.list("RETURN")); !list.isEnd;) {
         const property = list.text("RETURN");
-        this.returned.push([property, list.alias() ?? property]);
+        this.returnedProperties.push([property, list.alias() ?? property]);
       }
-      if (this.returned.length === 0) this.hasContent = false;
+      if (this.returnedProperties.length === 0) this.hasContent = false;
     } else if (args.accept("INKEYS")) {
       const keys = new Set(args.list("INKEYS"));
       this.filters.push(() => ({ kind: "keys", keys }));
@@ -83,7 +89,9 @@ class SearchOptions extends CommonOptions {
     } else if (args.accept("GEOFILTER")) {
       const [name, ...circle] = operands("GEOFILTER", 5);
       this.filters.push((index) => ifIndexed(geoQuery(index.field(name), circle)));
-    } else throw UNSUPPORTED.includes(args.peek()) ? unsupported(args.peek()) : args.unknown();
+    } else {throw UNSUPPORTED.includes(args.peek())
+        ? unsupported(args.peek())
+        : args.unknownArgumentError();}
   }
 }
 
@@ -106,7 +114,7 @@ export function ftSearch(local: LocalContext, argv: readonly Bytes[]): Reply | P
     const scorer = yield* scorerOf(context, index, selection, options.scorer);
     const found = yield* search(context, index, { ...request, scorer });
     return yield* resultsReply(context, local.client, found, (row) => partsOf(row, options));
-  }, { timeoutMs: options.timeoutMs, namesFields: true });
+  }, { timeoutMs: options.timeoutMs, waitsForOwnFields: true });
 }
 
 function selectionOf(
@@ -117,7 +125,7 @@ function selectionOf(
 ): Selection {
   const fields = options.inFields?.map((name) => {
     const field = index.field(name);
-    if (field.type !== "TEXT") fail(`INFIELDS: ${shown(name)} is not a TEXT field`);
+    if (field.type !== "TEXT") fail(`INFIELDS: ${quoteArgument(name)} is not a TEXT field`);
     return field;
   });
   const { query, nearest } = parseQuery(index, text, {
@@ -125,7 +133,7 @@ function selectionOf(
     fields,
   });
   const filters = options.filters.map((filter) => filter(index));
-  return { query: joined("and", [query, ...filters]), nearest };
+  return { query: joinQueries("and", [query, ...filters]), nearest };
 }
 
 function requestOf(
@@ -147,7 +155,7 @@ function requestOf(
   const distances = distancesOf(selection);
   const sortDistanceTerm = sortBy && distances.get(sortBy.name);
   if (sortBy !== undefined && sortDistanceTerm === undefined && !index.findField(sortBy.name)) {
-    fail(`Property ${shown(sortBy.name)} not loaded nor in schema`);
+    fail(`Property ${quoteArgument(sortBy.name)} not loaded nor in schema`);
   }
   const sort = sortBy && {
     isDescending: sortBy.isDescending,
@@ -155,9 +163,9 @@ function requestOf(
       sortDistanceTerm ? candidate.distance(sortDistanceTerm) : sortKeyOf(candidate, sortBy.name),
   };
   // As in RediSearch, the distances and the property of SORTBY come first.
-  const first = options.returned ??
+  const first = options.returnedProperties ??
     [...distances.keys(), ...sortBy ? [sortBy.name] : []].map((name) => [name, name] as const);
-  const excerpt = options.excerpts.of(index, selection.query, context.hold);
+  const excerpt = options.excerpts.formatterFor(index, selection.query, context.hold);
   const properties = { distances, first, excerpt };
   const load = (candidate: Candidate, score: number): Row => {
     const { key } = candidate;
@@ -174,14 +182,14 @@ interface Properties {
   readonly distances: ReadonlyMap<Bytes, VectorTerm>;
   /** The properties that each row begins with, and their names in the reply. */
   readonly first: readonly (readonly [property: Bytes, as: Bytes])[];
-  readonly excerpt: Excerpt | undefined;
+  readonly excerpt: ExcerptFormatter | undefined;
 }
 
 function contentOf(
   context: TaskContext,
   candidate: Candidate,
   { distances, first, excerpt }: Properties,
-  { returned, dialect }: SearchOptions,
+  { returnedProperties, dialect }: SearchOptions,
 ): Row["content"] {
   const { index } = candidate;
   const source = index.source(candidate.key)!;
@@ -206,7 +214,7 @@ function contentOf(
     addedNames.add(name);
     add(property, name, text);
   }
-  if (returned !== undefined) return content;
+  if (returnedProperties !== undefined) return content;
   for (const [name, value] of source.entries()) {
     if (!addedNames.has(name)) add(name, name, propertyText(index, [value], dialect)!);
   }
@@ -235,12 +243,12 @@ function partsOf({ key, score, sortKey, content }: Row, options: SearchOptions):
 export function ftTagvals(local: LocalContext, argv: readonly Bytes[]): Reply | Promise<Reply> {
   return readIndex(local, argv[1], function* (context, index): Task<Reply> {
     const field = index.field(argv[2]);
-    if (field.type !== "TAG") fail(`${shown(field.name)} is not a TAG field`);
+    if (field.type !== "TAG") fail(`${quoteArgument(field.name)} is not a TAG field`);
     yield* untilIndexed(index, [field]);
     const tags: Bytes[] = [];
     for (const term of termsIn(index.tree, postingsWithPrefix(termList(field), ""))) {
       const query: Query = { kind: "tag", field, pattern: { kind: "exact", term } };
-      if (context.seesAll || (yield* countMatches(context, index, query)) > 0) {
+      if (context.seesAllKeys || (yield* countMatches(context, index, query)) > 0) {
         context.hold(term.length + REPLY_STRING_BYTES);
         tags.push(term);
       }
@@ -248,5 +256,5 @@ export function ftTagvals(local: LocalContext, argv: readonly Bytes[]): Reply | 
       if (index.isClosed) throw new Outdated();
     }
     return new SetReply(tags);
-  }, { namesFields: true });
+  }, { waitsForOwnFields: true });
 }

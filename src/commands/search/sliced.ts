@@ -3,16 +3,16 @@
 import { COST, type TaskContext } from "./task.ts";
 
 /** The part of a task's context that tells when its time slice has ended. */
-export type Slice = Pick<TaskContext, "shouldYield">;
+export type TimeSlice = Pick<TaskContext, "shouldYield">;
 
 /** The number of items that are sorted without a pause. */
 const RUN_ITEMS = 256;
 
 /** Like `map`, for a function that takes a few microseconds. */
-export function* mapped<T, U>(
+export function* mapInSlices<T, U>(
   items: readonly T[],
   convert: (item: T) => U,
-  slice: Slice,
+  slice: TimeSlice,
 ): Generator<undefined, U[]> {
   const results: U[] = [];
   for (const item of items) {
@@ -23,17 +23,17 @@ export function* mapped<T, U>(
 }
 
 /** A stable merge sort, in place. */
-export function* sorted<T>(
+export function* sortInSlices<T>(
   items: T[],
   compare: (a: T, b: T) => number,
-  slice: Slice,
+  slice: TimeSlice,
 ): Generator<undefined, T[]> {
   if (items.length <= RUN_ITEMS) {
     if (slice.shouldYield(items.length)) yield;
     return items.sort(compare);
   }
-  const left = yield* sorted(items.slice(0, items.length >> 1), compare, slice);
-  const right = yield* sorted(items.slice(items.length >> 1), compare, slice);
+  const left = yield* sortInSlices(items.slice(0, items.length >> 1), compare, slice);
+  const right = yield* sortInSlices(items.slice(items.length >> 1), compare, slice);
   let leftAt = 0;
   let rightAt = 0;
   for (let at = 0; at < items.length; at++) {

@@ -25,7 +25,7 @@ export interface TaskContext {
   /**
    * Whether the client may read all keys and none has expired, so that `isVisible` is not needed.
    */
-  readonly seesAll: boolean;
+  readonly seesAllKeys: boolean;
   /** Whether the client may read an existing key, and it has not expired. */
   isVisible(key: Bytes): boolean;
   /**
@@ -55,7 +55,7 @@ export interface LongRead {
 export class Outdated extends Error {}
 
 /** Checks that a temporary allocation of `bytes` fits the limit. Throws CommandError. */
-export function need(context: Pick<TaskContext, "hold">, bytes: number): void {
+export function checkMemoryFits(context: Pick<TaskContext, "hold">, bytes: number): void {
   context.hold(bytes);
   context.hold(-bytes);
 }

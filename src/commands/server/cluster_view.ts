@@ -213,7 +213,7 @@ export interface ClusterView {
    * Undefined if this node is connected to a leader, or isolated. Otherwise a promise that resolves
    * when the node is connected to a leader, or after a short timeout.
    */
-  leaderFound(): Promise<void> | undefined;
+  waitForLeader(): Promise<void> | undefined;
   /**
    * Sends the request to the current leader. Answers when the change is committed, or with the
    * reason for a refusal. Never rejects. The answer's `id` is the affected node.
@@ -227,7 +227,7 @@ export interface ClusterView {
   /**
    * Asks the leader how many other nodes have the log up to an index that this node has applied.
    */
-  holders(index: number): Promise<number>;
+  countHolders(index: number): Promise<number>;
   /**
    * Lets a cluster that has stopped as a second cluster serve again. Returns the ID of the cluster
    * that it had stopped for; undefined if it has not stopped.

@@ -72,7 +72,7 @@ function get({ node }: LocalContext): Reply {
     ["all-commands-all-slots-us", Math.round(report.totalUs)],
     ["net-bytes-all-commands-all-slots", report.totalBytes],
     ["collection-start-time-unix-ms", Math.floor(report.startedAtMs)],
-    ["collection-duration-ms", Math.floor(report.tookMs)],
+    ["collection-duration-ms", Math.floor(report.elapsedMs)],
   ];
   if (hasCpu) {
     fields.push(["total-cpu-time-user-ms", Math.floor(report.userMs)]);

@@ -18,7 +18,7 @@ export interface HotKeysReport extends HotKeysOptions {
   readonly isActive: boolean;
   /** Unix time. */
   readonly startedAtMs: number;
-  readonly tookMs: number;
+  readonly elapsedMs: number;
   readonly totalUs: number;
   readonly totalBytes: number;
   /** Processor time of the whole node. */

@@ -154,7 +154,7 @@ function smembers(context: DataContext, argv: readonly Bytes[]): Reply {
   if (set instanceof ErrorReply) return set;
   const writer = new BulkWriter();
   for (const run of set.runs(1)) {
-    context.takeRun(run, "names");
+    context.chargeRun(run, "names");
     writer.addAll(run.bytes, run.nameStarts, run.nameEnds, run.count);
   }
   return setInReplyOrder(writer.finish("set", set.size));
@@ -184,18 +184,18 @@ function popRandomMembers(
   count: number,
 ): readonly Bytes[] {
   if (count >= set.size) {
-    const members = inReplyOrder(context.takeAll(set.members()));
+    const members = inReplyOrder(context.collectReply(set.members()));
     context.ops.del(context.db, key);
     return members;
   }
   // Each member counts as a change and as a part of the reply.
-  context.willKeep(2 * count * ITEM_BYTES);
+  context.checkMemoryFor(2 * count * ITEM_BYTES);
   const random = () => context.prng.next();
   const popped: Bytes[] = [];
   while (popped.length < count) {
     const member = set.random(random);
     set.remove(member);
-    context.take(member.length);
+    context.chargeReply(member.length);
     popped.push(member);
   }
   return popped;
@@ -212,7 +212,7 @@ function srandmember(context: DataContext, argv: readonly Bytes[]): Reply {
   const random = () => context.prng.next();
   if (count === undefined) return set.random(random);
   if (-count > REPETITIONS_MAX) return TOO_MANY;
-  context.willSample(count, set.size);
+  context.chargeSample(count, set.size);
   return count >= 0
     ? sampleDistinct(context, set, count)
     : sampleWithRepetition(context, set, -count);
@@ -220,7 +220,7 @@ function srandmember(context: DataContext, argv: readonly Bytes[]): Reply {
 
 function sampleWithRepetition(context: DataContext, set: SetOperations, length: number): Bytes[] {
   const random = () => context.prng.next();
-  return Array.from({ length }, () => context.takeLong(set.random(random)));
+  return Array.from({ length }, () => context.chargeLongText(set.random(random)));
 }
 
 function parseSampleSize(text: Bytes): number | ErrorReply {
@@ -234,7 +234,7 @@ function parseSampleSize(text: Bytes): number | ErrorReply {
 function sampleDistinct(context: DataContext, set: SetOperations, count: number): readonly Bytes[] {
   // For more than a third of the set, a partial shuffle is cheaper than repeated draws.
   if (count * 3 > set.size) {
-    const members = Array.from(set.members(), (member) => context.takeLong(member));
+    const members = Array.from(set.members(), (member) => context.chargeLongText(member));
     if (count >= set.size) return inReplyOrder(members);
     for (let i = 0; i < count; i++) {
       const other = i + Math.floor(context.prng.next() * (members.length - i));

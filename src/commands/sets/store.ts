@@ -51,7 +51,7 @@ export function storeCombination(
     ? changesByLookups(destinationInput, inputs, request)
     : undefined;
   if (lookedUpChanges !== undefined) return storeChanges(context, destination, lookedUpChanges);
-  context.willKeep(storedBytesMin(inputs, combination));
+  context.checkMemoryFor(storedBytesMin(inputs, combination));
   const members = combine(inputs, combination, { score });
   const changes = mayEditInPlace
     ? changesByComparison(destinationInput, members, context.ops.work)
@@ -67,7 +67,7 @@ export function storeMembers(
   { key, type, event }: Destination,
   members: MemberBatch,
 ): number {
-  context.willKeep(storedBytes(members));
+  context.checkMemoryFor(storedBytes(members));
   const oldType = context.find(key)?.type;
   context.replace(key, oldType !== undefined, () => {
     if (members.length > 0) context.ops.edit(context.db, key, type).assign(members);
@@ -89,7 +89,7 @@ function storeChanges(
   { written, removed }: Changes,
 ): number {
   const { ops, db } = context;
-  context.willKeep(
+  context.checkMemoryFor(
     written.concat(removed).reduce((sum, { name }) => sum + ITEM_BYTES + name.length, 0),
   );
   ops.work.spend(removed.length * STORED_UNITS);

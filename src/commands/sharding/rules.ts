@@ -3,7 +3,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import { keySlot } from "../../base/slots.ts";
 import { err, ErrorReply } from "../../resp/reply.ts";
 import type { ShardTable } from "../../storage/metadata/shards.ts";
-import { catalogNow } from "../acl/catalog.ts";
+import { loadedCatalog } from "../acl/catalog.ts";
 import type { RunnableCommand } from "../command.ts";
 import { statusesOf } from "../command_docs/metadata.ts";
 import { findKeys, mayHaveKeys } from "../command_keys.ts";
@@ -95,7 +95,7 @@ function makeRouter(command: RunnableCommand): Router {
     return (argv) =>
       /^(object|digest-value)$/i.test(argv[1]) ? routeOfKeys(argv.slice(2)) : undefined;
   }
-  const catalog = catalogNow();
+  const catalog = loadedCatalog();
   assert(catalog !== undefined, "the key specifications are loaded before anything runs");
   const metadata = catalog.get(name)?.metadata;
   if (metadata === undefined || !mayHaveKeys(metadata)) {

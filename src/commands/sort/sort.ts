@@ -26,7 +26,7 @@ import { storeList } from "../lists/elements.ts";
 import { parseDigits, parseDouble } from "../numbers/double.ts";
 import { OptionParser } from "../option_parser.ts";
 import { cString, parseOffset } from "../parse.ts";
-import { type Commands, hasWord } from "../rewrite.ts";
+import { type Commands, hasArgument } from "../rewrite.ts";
 import { membersOf } from "../sets/members.ts";
 
 /** Smaller doubles have reduced precision, and C's strtod reports them as out of range. */
@@ -295,7 +295,7 @@ function sortElements(
 function getPatternValue(context: DataContext, pattern: Bytes, element: Bytes): Bytes | null {
   context.ops.work.spend(LOOKUP_UNITS);
   const value = lookUp(context, pattern, element);
-  if (value !== null) context.take(value.length);
+  if (value !== null) context.chargeReply(value.length);
   return value;
 }
 
@@ -351,7 +351,7 @@ function sortKeys(argv: readonly Bytes[]): readonly FoundKey[] {
 
 /** Not replicated verbatim with BY and ALPHA, where equal weights have no defined order. */
 function rewriteSort(argv: readonly Bytes[]): Commands | undefined {
-  return hasWord(argv, 2, /^by$/i) && hasWord(argv, 2, /^alpha$/i) ? undefined : [argv];
+  return hasArgument(argv, 2, /^by$/i) && hasArgument(argv, 2, /^alpha$/i) ? undefined : [argv];
 }
 
 /** The commands SORT and SORT_RO. */

@@ -33,8 +33,8 @@ import {
   type Aggregate,
   AGGREGATES,
   aggregatesByCount,
-  bySize,
   numberOrZero,
+  sortedBySize,
   type Source,
 } from "./sources.ts";
 import { storeSortedSet } from "./store.ts";
@@ -83,7 +83,7 @@ function combineHandler(form: CommandForm): DataRun {
       return storeSortedSet(context, argv[1], members, form.name);
     }
     if (form.result === "count" && context.version >= SINCE.chargedForWhatItHolds) {
-      const smallestFirst = bySize(sources).map(({ input }) => input);
+      const smallestFirst = sortedBySize(sources).map(({ input }) => input);
       return countCombined(smallestFirst, form.operation, options.limit || Infinity);
     }
     const plan = planOf(form.operation, sources, options);
@@ -110,7 +110,7 @@ function replyByScore(context: DataContext, members: MemberBatch, withScores: bo
   const order = members.orderBy(scores, context.ops.work);
   for (let i = 0; i < order.length; i++) {
     const at = order[i];
-    context.take(members.nameLength(at));
+    context.chargeReply(members.nameLength(at));
     writer.add(members.source(at), members.start(at), members.end(at));
     if (withScores) writer.addScore(scores[at], format);
   }
@@ -136,7 +136,7 @@ function planOf(
   sources: readonly Source[],
   { aggregate, ignoresScores }: Options,
 ): { readonly inputs: readonly CombinedInput[]; readonly score: ScoreRule } {
-  const sorted = operation === "diff" ? sources : bySize(sources);
+  const sorted = operation === "diff" ? sources : sortedBySize(sources);
   const weighted = (input: number, score: number) =>
     sorted[input].weight * (ignoresScores ? 1 : score);
   const score: ScoreRule = {

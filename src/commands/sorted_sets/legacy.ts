@@ -4,7 +4,7 @@ import type { MemberBatch } from "../../storage/collections/member_batch.ts";
 import type { ScoredMember, SortedSetOperations } from "../../storage/collections/types.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import type { LegacyRun } from "../since.ts";
-import { type Aggregate, bySize, numberOrZero, type Source } from "./sources.ts";
+import { type Aggregate, numberOrZero, sortedBySize, type Source } from "./sources.ts";
 
 /**
  * The legacy handler that rejects AGGREGATE COUNT like any unknown option. `countAt` is the
@@ -30,7 +30,7 @@ export function legacyCombine(
   aggregate: Aggregate,
 ): ScoredMember[] {
   const scores = new Map<Bytes, number>();
-  const [first, ...others] = combination === "diff" ? sources : bySize(sources);
+  const [first, ...others] = combination === "diff" ? sources : sortedBySize(sources);
   for (const { name, score } of membersOf(first)) {
     let total: number | undefined = score;
     if (combination !== "diff") total = numberOrZero(first.weight * score);

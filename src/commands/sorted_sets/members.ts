@@ -64,15 +64,15 @@ interface AddRequest {
   readonly options: AddOptions;
   readonly scores: readonly number[];
   /** The index of the first score; its member follows, then the next score. */
-  readonly first: number;
+  readonly firstScoreAt: number;
 }
 
 /** ZADD key [NX|XX] [GT|LT] [CH] [INCR] score member [score member ...] */
 function zadd(context: DataContext, argv: readonly Bytes[]): Reply {
   const request = parseAdd(context, argv);
   if (request instanceof ErrorReply) return request;
-  const { options, scores, first } = request;
-  return addMembers(context, argv[1], options, scores, (at) => argv[first + 2 * at + 1]);
+  const { options, scores, firstScoreAt } = request;
+  return addMembers(context, argv[1], options, scores, (at) => argv[firstScoreAt + 2 * at + 1]);
 }
 
 /** The no-op check of ZADD: all the members exist, and would keep their scores. */
@@ -83,10 +83,10 @@ function zaddNoop(context: DataContext, argv: readonly Bytes[]): Reply | undefin
   if (zset.score(argv[argv.length - 1]) === undefined) return undefined;
   const request = parseAdd(context, argv);
   if (request instanceof ErrorReply) return request;
-  const { options, scores, first } = request;
+  const { options, scores, firstScoreAt } = request;
   if (options.incr) return undefined;
   for (const [at, score] of scores.entries()) {
-    const oldScore = zset.score(argv[first + 2 * at + 1]);
+    const oldScore = zset.score(argv[firstScoreAt + 2 * at + 1]);
     if (oldScore === undefined) return undefined;
     if (score !== oldScore && allowsScore(options, oldScore, score)) return undefined;
   }
@@ -95,28 +95,28 @@ function zaddNoop(context: DataContext, argv: readonly Bytes[]): Reply | undefin
 
 function parseAdd({ ops }: DataContext, argv: readonly Bytes[]): AddRequest | ErrorReply {
   let options = NO_OPTIONS;
-  let first = 2;
-  for (; first < argv.length; first++) {
+  let firstScoreAt = 2;
+  for (; firstScoreAt < argv.length; firstScoreAt++) {
     // Most scores begin with a digit, a sign or a point, which sort before all letters.
-    if (argv[first].charCodeAt(0) <= DIGIT_9) break;
-    const name = optionName(argv[first]) as AddOption;
+    if (argv[firstScoreAt].charCodeAt(0) <= DIGIT_9) break;
+    const name = optionName(argv[firstScoreAt]) as AddOption;
     if (!ADD_OPTIONS.includes(name)) break;
     options = { ...options, [name]: true };
   }
-  const count = argv.length - first;
+  const count = argv.length - firstScoreAt;
   if (count === 0 || count % 2 !== 0) return SYNTAX_ERROR;
   const { nx, xx, gt, lt, incr } = options;
   if (nx && xx) return NX_AND_XX;
   if ((gt && nx) || (lt && nx) || (gt && lt)) return GT_LT_NX;
   if (incr && count > 2) return ONE_INCREMENT;
   const scores: number[] = [];
-  for (let i = first; i < argv.length; i += 2) {
+  for (let i = firstScoreAt; i < argv.length; i += 2) {
     ops.work.step();
     const score = parseDouble(argv[i]);
     if (score === undefined) return NOT_FLOAT;
     scores.push(score);
   }
-  return { options, scores, first };
+  return { options, scores, firstScoreAt };
 }
 
 /** ZINCRBY key increment member */

@@ -59,7 +59,7 @@ function popMembers(
   );
   const remove = () => members.forEach(({ name }) => zset.remove(name));
   if (context.version < SINCE.chargedForWhatItHolds) remove();
-  else context.ops.work.memory.freeing(remove);
+  else context.ops.work.memory.withoutLimit(remove);
   if (popped.length > 0) notifyRemoved(context, key, `zpop${end}`, zset);
   return popped;
 }

@@ -27,7 +27,7 @@ function zrandmember(context: DataContext, argv: readonly Bytes[]): Reply {
   if (zset instanceof ErrorReply) return zset;
   if (zset === undefined || count === 0) return [];
   if (count < -REPEATED_MAX) return TOO_MANY;
-  context.willSample(Number(count), zset.size);
+  context.chargeSample(Number(count), zset.size);
   const members = count < 0
     ? randomMembers(context, zset, -Number(count))
     : distinctMembers(context, zset, Number(count));

@@ -87,7 +87,7 @@ export function membersReply(
   const writer = new BulkWriter();
   let count = 0;
   for (const run of runs) {
-    context.takeRun(run, "names");
+    context.chargeRun(run, "names");
     if (withScores) addScored(writer, run, format);
     else writer.addAll(run.bytes, run.nameStarts, run.nameEnds, run.count);
     count += run.count;
@@ -217,7 +217,7 @@ function zremrange(kind: RangeKind): DataCommand {
     const { work } = context.ops;
     const count = context.version < SINCE.chargedForWhatItHolds
       ? legacyRemove(zset, batchOf(select(zset, work), work))
-      : work.memory.freeing(() => removeRuns(context, argv[1], zset, select(zset, work)));
+      : work.memory.withoutLimit(() => removeRuns(context, argv[1], zset, select(zset, work)));
     if (count > 0) notifyRemoved(context, argv[1], event, zset);
     return count;
   };

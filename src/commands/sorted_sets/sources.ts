@@ -1,7 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { CombinedInput } from "../../storage/collections/types.ts";
 import { parseOffset } from "../parse.ts";
-import { hasWord } from "../rewrite.ts";
+import { hasArgument } from "../rewrite.ts";
 
 /** A key to combine with others: a sorted set, or a set whose members all have the score 1. */
 export interface Source {
@@ -23,12 +23,12 @@ export function numberOrZero(value: number): number {
 }
 
 /** Sorts the sources by size, as Redis does. The order affects the rounding of sums. */
-export function bySize(sources: readonly Source[]): Source[] {
+export function sortedBySize(sources: readonly Source[]): Source[] {
   return [...sources].sort((a, b) => a.input.size - b.input.size);
 }
 
 /** Whether a ZUNIONSTORE or ZINTERSTORE request has AGGREGATE COUNT. */
 export function aggregatesByCount(argv: readonly Bytes[]): boolean {
   const count = parseOffset(argv[2]) ?? 0;
-  return count > 0 && hasWord(argv, 3 + count, /^count$/i);
+  return count > 0 && hasArgument(argv, 3 + count, /^count$/i);
 }

@@ -16,10 +16,10 @@ import { FIRST_KEY, writeCommand } from "../define.ts";
 import { errQuoting, quoted } from "../help.ts";
 import { OptionParser } from "../option_parser.ts";
 import { parseAtLeast, parseOffset } from "../parse.ts";
-import { oneMore } from "./counters.ts";
-import { parseId, parseRangeStart, takenEntry } from "./id.ts";
+import { nextDeliveryCount } from "./counters.ts";
+import { meteredEntryReply, parseId, parseRangeStart } from "./id.ts";
 import { noKeyOrGroup } from "./pending.ts";
-import { mustNote, noteAttempt, seeConsumer } from "./read_group.ts";
+import { mustRecordAttempt, recordAttempt, touchConsumer } from "./read_group.ts";
 import type { Commands } from "../rewrite.ts";
 import { claimCommands, leadingIds, setIdCommand, withIds } from "./rewrites.ts";
 
@@ -51,7 +51,7 @@ interface Claim {
    */
   readonly deliveries: Int64 | undefined;
   /** Whether this claim has already updated or created the consumer. */
-  isSeen: boolean;
+  hasSeenConsumer: boolean;
 }
 
 /** Returns the stream and the group of a claim. */
@@ -91,13 +91,21 @@ function xclaim(context: DataContext, argv: readonly Bytes[]): Reply {
   const request = parseClaim(context, argv);
   if (request instanceof ErrorReply) return request;
   const { minIdleMs, ids, options } = request;
-  noteAttempt(context, argv[1], argv[2], argv[3]);
+  recordAttempt(context, argv[1], argv[2], argv[3]);
   const { stream, group } = found;
   if (compareIds(options.lastId, group.lastId) > 0) {
     group.setPosition(options.lastId, group.entriesRead);
   }
   const [, key, , consumer] = argv;
-  const claim: Claim = { context, key, ...found, consumer, minIdleMs, ...options, isSeen: false };
+  const claim: Claim = {
+    context,
+    key,
+    ...found,
+    consumer,
+    minIdleMs,
+    ...options,
+    hasSeenConsumer: false,
+  };
   const claimed: Reply[] = [];
   for (const id of ids) {
     const pending = group.pending(id);
@@ -120,7 +128,7 @@ function xclaimNoop(context: DataContext, argv: readonly Bytes[]): Reply | undef
   if (request instanceof ErrorReply) return request;
   const { stream, group } = found;
   const { minIdleMs, ids, options } = request;
-  if (mustNote(context, group, argv[3])) return undefined;
+  if (mustRecordAttempt(context, group, argv[3])) return undefined;
   if (compareIds(options.lastId, group.lastId) > 0) return undefined;
   const wouldChange = (id: StreamId): boolean => {
     const pending = group.pending(id);
@@ -193,15 +201,15 @@ function claimEntry(
 ): Reply | undefined {
   const { context, key, stream, group, consumer, deliveredAtMs, justId } = claim;
   if (pending !== undefined && !isClaimable(context, pending, claim.minIdleMs)) return undefined;
-  if (!claim.isSeen) seeConsumer(context, key, group, consumer, /* isActive */ true);
-  claim.isSeen = true;
+  if (!claim.hasSeenConsumer) touchConsumer(context, key, group, consumer, /* isActive */ true);
+  claim.hasSeenConsumer = true;
   const oldDeliveries = pending?.deliveries ?? 1;
   const deliveries = claim.deliveries ??
-    (justId ? oldDeliveries : oneMore(oldDeliveries, context.version));
+    (justId ? oldDeliveries : nextDeliveryCount(oldDeliveries, context.version));
   group.setPending({ ...idOf(id), consumer, deliveredAtMs, deliveries });
   if (justId) return idText(id);
   const [entry] = stream.range(id, id);
-  return takenEntry(context, entry);
+  return meteredEntryReply(context, entry);
 }
 
 interface AutoClaimRequest {
@@ -236,11 +244,19 @@ function xautoclaim(context: DataContext, argv: readonly Bytes[]): Reply {
   let { count } = request;
   const found = findGroup(context, argv, "edit");
   if (found instanceof ErrorReply) return found;
-  noteAttempt(context, argv[1], argv[2], argv[3]);
+  recordAttempt(context, argv[1], argv[2], argv[3]);
   const { stream, group } = found;
   const [, key, , consumer] = argv;
   const options = { justId, deliveredAtMs: context.nowMs, deliveries: undefined };
-  const claim: Claim = { context, key, ...found, consumer, minIdleMs, ...options, isSeen: false };
+  const claim: Claim = {
+    context,
+    key,
+    ...found,
+    consumer,
+    minIdleMs,
+    ...options,
+    hasSeenConsumer: false,
+  };
   const claimed: Reply[] = [];
   const deleted: Reply[] = [];
   let attemptsLeft = count * ATTEMPTS_PER_ENTRY;
@@ -270,7 +286,7 @@ function xautoclaimNoop(context: DataContext, argv: readonly Bytes[]): Reply | u
   const found = findGroup(context, argv, "read");
   if (found instanceof ErrorReply) return found;
   const { stream, group } = found;
-  if (mustNote(context, group, argv[3])) return undefined;
+  if (mustRecordAttempt(context, group, argv[3])) return undefined;
   let attemptsLeft = request.count * ATTEMPTS_PER_ENTRY;
   if (Math.min(attemptsLeft, group.pendingCount) > NOOP_ATTEMPTS_MAX) return undefined;
   for (const pending of group.pendingFrom(request.start)) {

@@ -60,7 +60,7 @@ export function estimatedReadCount(stream: StreamState, id: StreamId): Int64 {
  * Returns a group's `entries-read` after it advances from `position` to the entry `id`. `oldCount`
  * is the previous count.
  */
-export function countRead(
+export function advanceReadCount(
   stream: StreamOperations,
   position: StreamId,
   id: StreamId,
@@ -93,7 +93,7 @@ export function lagOf(
 }
 
 /** Increments a delivery count, unless XNACK FATAL has set it to the maximum. */
-export function oneMore(deliveries: Uint64, version: number): Uint64 {
+export function nextDeliveryCount(deliveries: Uint64, version: number): Uint64 {
   return version >= SINCE.redis8Commands && deliveries === INT64_MAX
     ? deliveries
     : addUint64(deliveries, 1);
@@ -106,7 +106,7 @@ function difference(a: Int64, b: Int64): Int64 {
   return sum ?? signedOf(BigInt(a) - BigInt(b));
 }
 
-/** `countRead` of Redis 7.0. */
+/** `advanceReadCount` of Redis 7.0. */
 function legacyCountRead(stream: StreamState, id: StreamId, oldCount: Int64): Int64 {
   if (oldCount !== READ_UNKNOWN && !legacyHasDeletedAfter(stream, id)) {
     return addInt64(oldCount, 1) ?? READ_UNKNOWN;

@@ -29,11 +29,18 @@ import type { DataContext } from "../data_context.ts";
 import { CHANGES_KEY, FIRST_KEY, readCommand, writeCommand } from "../define.ts";
 import { OptionParser } from "../option_parser.ts";
 import { parseOffset } from "../parse.ts";
-import { following, type NewId, parseId, parseIds, parseRangeEnd, parseRangeStart } from "./id.ts";
+import {
+  type NewId,
+  nextIdWrapping,
+  parseId,
+  parseIds,
+  parseRangeEnd,
+  parseRangeStart,
+} from "./id.ts";
 import { EntriesReply } from "./entries_reply.ts";
 import { trimWithReferences } from "./references.ts";
-import { knownEntry, setInitialLimits, withIid } from "./produced.ts";
-import { type AddOrTrim, parseAddOrTrim } from "./trim.ts";
+import { findAndCountDuplicate, requestIdOf, setInitialLimits } from "./produced.ts";
+import { type AddOrTrimOptions, parseAddOrTrim } from "./trim.ts";
 import { type Changes, type Commands } from "../rewrite.ts";
 import { withIds } from "./rewrites.ts";
 
@@ -71,7 +78,7 @@ function xadd(context: DataContext, argv: readonly Bytes[]): Reply {
   if (options.noMakeStream && context.find(key) === undefined) return null;
   const stream = context.edit(key, "stream");
   if (stream instanceof ErrorReply) return stream;
-  const produced = options.produced && withIid(options.produced, words, context.version);
+  const produced = options.produced && requestIdOf(options.produced, words, context.version);
   if (produced !== undefined && context.isFromSource && context.version >= SINCE.exactReplication) {
     // The replication source has already deduplicated: it sends a new entry with a new ID, and a
     // duplicate request without one.
@@ -82,7 +89,7 @@ function xadd(context: DataContext, argv: readonly Bytes[]): Reply {
       return null;
     }
   } else {
-    const duplicateId = produced && knownEntry(stream, produced, context.wallMs);
+    const duplicateId = produced && findAndCountDuplicate(stream, produced, context.wallMs);
     if (duplicateId !== undefined) return idText(duplicateId);
   }
   const { lastId } = stream;
@@ -104,7 +111,7 @@ function xadd(context: DataContext, argv: readonly Bytes[]): Reply {
 function applyTrim(
   { effects, ops }: DataContext,
   stream: StreamOperations,
-  { trim, references }: AddOrTrim,
+  { trim, references }: AddOrTrimOptions,
 ): number {
   if (trim === undefined) return 0;
   return references === "delref" || references === "acked"
@@ -122,7 +129,7 @@ function newId(
   const { ms, seq } = requestedId;
   if (seq !== undefined) return { ms, seq };
   if (ms !== lastId.ms) return { ms, seq: 0 };
-  return lastId.seq === UINT64_MAX ? undefined : following(lastId);
+  return lastId.seq === UINT64_MAX ? undefined : nextIdWrapping(lastId);
 }
 
 /** XLEN key */
@@ -299,7 +306,7 @@ function rewriteTrim(
 function trimCommands(
   context: DataContext,
   key: Bytes,
-  { trim, references }: AddOrTrim,
+  { trim, references }: AddOrTrimOptions,
   trimmed: readonly StreamId[],
 ): Commands | undefined {
   if (trim === undefined) return [];

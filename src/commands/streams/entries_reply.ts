@@ -15,7 +15,7 @@ export class EntriesReply {
     this.#context = context;
   }
 
-  /** Adds an entry, and counts it with `DataContext.take`. Returns its size in RESP2. */
+  /** Adds an entry, and counts it with `DataContext.chargeReply`. Returns its size in RESP2. */
   add(entry: StreamEntry | EntryInPlace): number {
     const writer = this.#writer;
     const bytesBefore = writer.bytes;
@@ -30,13 +30,13 @@ export class EntriesReply {
   }
 
   #addWords({ words }: StreamEntry): void {
-    this.#context.take(words.reduce((bytes, word) => bytes + word.length, 0));
+    this.#context.chargeReply(words.reduce((bytes, word) => bytes + word.length, 0));
     this.#writer.beginArray(words.length);
     for (const word of words) this.#writer.addText(word);
   }
 
   #addWordsInPlace({ bytes, wordCount, wordBytes, bounds }: EntryInPlace): void {
-    this.#context.take(wordBytes);
+    this.#context.chargeReply(wordBytes);
     this.#writer.beginArray(wordCount);
     for (let at = 0; at < 2 * wordCount; at += 2) {
       this.#writer.add(bytes, bounds[at], bounds[at + 1]);

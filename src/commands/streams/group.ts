@@ -127,7 +127,7 @@ function createConsumer(context: DataContext, argv: readonly Bytes[]): Reply {
   const found = editGroup(context, argv);
   if (found instanceof ErrorReply) return found;
   if (found.group.consumer(argv[4]) !== undefined) return 0;
-  found.group.see(argv[4], context.nowMs);
+  found.group.touchConsumer(argv[4], context.nowMs);
   context.notify("stream", "xgroup-createconsumer", argv[2]);
   return 1;
 }
@@ -180,12 +180,12 @@ function editGroup(
   const stream = editStream(context, key);
   if (stream instanceof ErrorReply) return stream;
   const group = stream.group(name);
-  if (group === undefined) return noGroupOf(key, name);
+  if (group === undefined) return noGroupError(key, name);
   return { stream, group };
 }
 
 /** Redis's error for a missing group. */
-export function noGroupOf(key: Bytes, name: Bytes): ErrorReply {
+export function noGroupError(key: Bytes, name: Bytes): ErrorReply {
   return noGroup(`No such consumer group '${quoted(name)}' for key name '${quoted(key)}'`);
 }
 

@@ -79,16 +79,16 @@ export function entryReply(entry: StreamEntry): Reply {
   return [idText(entry), entry.words];
 }
 
-/** An entry as a reply of a read, counted by `DataContext.take`. */
-export function takenEntry(context: DataContext, entry: StreamEntry): Reply {
+/** An entry as a reply of a read, counted by `DataContext.chargeReply`. */
+export function meteredEntryReply(context: DataContext, entry: StreamEntry): Reply {
   let bytes = 0;
   for (const word of entry.words) bytes += word.length;
-  context.take(bytes);
+  context.chargeReply(bytes);
   return entryReply(entry);
 }
 
 /** The next ID. As in Redis, the highest ID is followed by the lowest. */
-export function following(id: StreamId): StreamId {
+export function nextIdWrapping(id: StreamId): StreamId {
   return idAfter(id) ?? ID_ZERO;
 }
 

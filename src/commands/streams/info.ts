@@ -19,7 +19,7 @@ import { container, localCommand } from "../define_local.ts";
 import { helpReply, unknownSubcommandOrArity } from "../help.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import { lagOf, signedOf } from "./counters.ts";
-import { noGroupOf } from "./group.ts";
+import { noGroupError } from "./group.ts";
 import { entryReply } from "./id.ts";
 
 const HELP_LINES = [
@@ -95,8 +95,8 @@ function fullInfo(
   context: DataContext,
 ): readonly (readonly [Reply, Reply])[] {
   const entries = firstReplies(stream.range(ID_ZERO, ID_MAX), count, (entry) => {
-    context.takeRow(2);
-    if (context.version >= SINCE.countedCopies) context.takeAll(entry.words);
+    context.chargeRow(2);
+    if (context.version >= SINCE.countedCopies) context.collectReply(entry.words);
     return entryReply(entry);
   });
   const groups = stream.groups().map((group) => fullGroup(stream, group, count, context));
@@ -110,12 +110,12 @@ function fullGroup(
   context: DataContext,
 ): Reply {
   const { wall: { offsetMs: wallOffsetMs }, version } = context;
-  context.takeRow(MAP_ITEMS);
+  context.chargeRow(MAP_ITEMS);
   const pending = firstReplies(group.pendingFrom(ID_ZERO), count, (each) => {
-    context.takeRow(4);
+    context.chargeRow(4);
     return [
       idText(each),
-      context.takeLong(each.consumer ?? ""),
+      context.chargeLongText(each.consumer ?? ""),
       ...deliveryFields(each, wallOffsetMs),
     ];
   });
@@ -140,13 +140,13 @@ function fullConsumer(
 ): Reply {
   const wallOffsetMs = context.wall.offsetMs;
   const { seenAtMs, activeAtMs } = consumer;
-  context.takeRow(MAP_ITEMS);
+  context.chargeRow(MAP_ITEMS);
   const pending = firstReplies(group.pendingFrom(ID_ZERO, consumer.name), count, (each) => {
-    context.takeRow(3);
+    context.chargeRow(3);
     return [idText(each), ...deliveryFields(each, wallOffsetMs)];
   });
   return new MapReply([
-    ["name", context.takeLong(consumer.name)],
+    ["name", context.chargeLongText(consumer.name)],
     ["seen-time", seenAtMs + wallOffsetMs],
     ["active-time", activeAtMs === NEVER_ACTIVE ? NEVER_ACTIVE : activeAtMs + wallOffsetMs],
     ["pel-count", consumer.pendingCount],
@@ -187,7 +187,7 @@ function groupsInfo(context: DataContext, argv: readonly Bytes[]): Reply {
   if (stream === undefined) return NO_SUCH_KEY;
   if (stream instanceof ErrorReply) return stream;
   const groups = stream.groups();
-  context.takeRow(groups.length * MAP_ITEMS);
+  context.chargeRow(groups.length * MAP_ITEMS);
   return groups.map((group) =>
     new MapReply([
       ["name", group.name],
@@ -204,10 +204,10 @@ function consumersInfo(context: DataContext, argv: readonly Bytes[]): Reply {
   if (stream === undefined) return NO_SUCH_KEY;
   if (stream instanceof ErrorReply) return stream;
   const group = stream.group(argv[3]);
-  if (group === undefined) return noGroupOf(argv[2], argv[3]);
+  if (group === undefined) return noGroupError(argv[2], argv[3]);
   const elapsedSince = (atMs: number) => Math.max(0, context.nowMs - atMs);
   const consumers = group.consumers();
-  context.takeRow(consumers.length * MAP_ITEMS);
+  context.chargeRow(consumers.length * MAP_ITEMS);
   return consumers.map(({ name, pendingCount, seenAtMs, activeAtMs }) =>
     new MapReply([
       ["name", name],

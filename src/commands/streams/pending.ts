@@ -105,10 +105,10 @@ function listPending(context: DataContext, group: StreamGroup, range: PendingRan
     const elapsedMs = nowMs - entry.deliveredAtMs;
     if (idleMs !== 0 && elapsedMs < idleMs && entry.consumer !== undefined) continue;
     const idle = entry.consumer === undefined ? -1 : Math.max(0, elapsedMs);
-    context.takeRow(4);
+    context.chargeRow(4);
     rows.push([
       idText(entry),
-      context.takeLong(entry.consumer ?? ""),
+      context.chargeLongText(entry.consumer ?? ""),
       idle,
       signedOf(entry.deliveries),
     ]);

@@ -1,5 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { littleEndian, signed } from "../../base/fixed_integers.ts";
+import { littleEndian, signedLittleEndian } from "../../base/fixed_integers.ts";
 import {
   err,
   ErrorReply,
@@ -20,7 +20,7 @@ import { parseOffset } from "../parse.ts";
 import { xxh128 } from "../../base/xxh3.ts";
 import { SINCE } from "../../state_versions.ts";
 import { parseId } from "./id.ts";
-import type { Produced } from "./trim.ts";
+import type { IdempotencyOption } from "./trim.ts";
 import { notReplicated } from "../rewrite.ts";
 import { legacyDigestOf } from "./legacy.ts";
 
@@ -51,8 +51,8 @@ interface RequestId {
  * Returns the idempotency key of a request. With IDMPAUTO, the iid is a digest of the fields and
  * values that ignores their order.
  */
-export function withIid(
-  { producer, iid }: Produced,
+export function requestIdOf(
+  { producer, iid }: IdempotencyOption,
   fieldsAndValues: readonly Bytes[],
   version: number,
 ): RequestId {
@@ -79,11 +79,12 @@ function digestOf(fieldsAndValues: readonly Bytes[]): Bytes {
     xor.high ^= high;
   }
   const rotated = (value: bigint) => (value << 1n) | (value >> 63n);
-  return signed(sum.low ^ rotated(xor.high), 8) + signed(sum.high ^ rotated(xor.low), 8);
+  return signedLittleEndian(sum.low ^ rotated(xor.high), 8) +
+    signedLittleEndian(sum.high ^ rotated(xor.low), 8);
 }
 
 /** Returns the entry that an earlier request with this id has added, and counts the duplicate. */
-export function knownEntry(
+export function findAndCountDuplicate(
   { produced }: StreamOperations,
   { producer, iid, formerIid }: RequestId,
   wallMs: number,

@@ -22,8 +22,8 @@ import { Waiting } from "../waiting_part.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { EntriesReply } from "./entries_reply.ts";
-import { following, parseId } from "./id.ts";
-import { hasBlockOption, parseRead, UNBALANCED, UNBALANCED_BEFORE } from "./read_arguments.ts";
+import { nextIdWrapping, parseId } from "./id.ts";
+import { hasBlockOption, LEGACY_UNBALANCED, parseRead, UNBALANCED } from "./read_arguments.ts";
 import { ReplyBounds } from "./reply_bounds.ts";
 
 const GROUP_ID_IN_XREAD = err(
@@ -31,7 +31,7 @@ const GROUP_ID_IN_XREAD = err(
     "option.",
 );
 /** Before version 6: the maximum number of entries for a blocked client that gave no COUNT. */
-export const WAITING_COUNT = 1000;
+export const LEGACY_BLOCKED_COUNT = 1000;
 
 /**
  * XREAD [COUNT count] [MAXCOUNT count] [MAXSIZE bytes] [BLOCK milliseconds] STREAMS key [key ...]
@@ -39,7 +39,7 @@ export const WAITING_COUNT = 1000;
  */
 function xread(context: DataContext, argv: readonly Bytes[]): Reply | Waiting {
   const request = parseRead(argv, /* ofGroup */ false);
-  if (request === UNBALANCED && context.version < SINCE.redis88Arguments) return UNBALANCED_BEFORE;
+  if (request === UNBALANCED && context.version < SINCE.redis88Arguments) return LEGACY_UNBALANCED;
   if (request instanceof ErrorReply) return request;
   const { keys, keysAt, blockMs } = request;
   const isWoken = context.wokenBy !== undefined;
@@ -56,7 +56,7 @@ function xread(context: DataContext, argv: readonly Bytes[]): Reply | Waiting {
     ids.push(id);
   }
   const readsOnlyWokenKey = isWoken && context.version < SINCE.wakeOnAllKeys;
-  const count = request.count === 0 && readsOnlyWokenKey ? WAITING_COUNT : request.count;
+  const count = request.count === 0 && readsOnlyWokenKey ? LEGACY_BLOCKED_COUNT : request.count;
   const bounds = new ReplyBounds(request.countMax, request.bytesMax);
   for (const [at, key] of keys.entries()) {
     if (bounds.isReached) break;
@@ -64,7 +64,7 @@ function xread(context: DataContext, argv: readonly Bytes[]): Reply | Waiting {
     const stream = context.read(key, "stream");
     if (stream === undefined || stream instanceof ErrorReply) continue;
     if (stream.lastEntryId === undefined || compareIds(stream.lastEntryId, ids[at]) <= 0) continue;
-    bounds.begin(key);
+    bounds.beginStream(key);
     const entries = entriesAfter(context, stream, ids[at], count, bounds);
     if (entries.length > 0) found.push([key, entries]);
     if (readsOnlyWokenKey) break;
@@ -94,12 +94,12 @@ function entriesAfter(
   bounds: ReplyBounds,
 ): BulkArray {
   const entries = new EntriesReply(context);
-  stream.visitRange(following(id), ID_MAX, /* reverse */ false, (entry) => {
+  stream.visitRange(nextIdWrapping(id), ID_MAX, /* reverse */ false, (entry) => {
     if (bounds.isReached) return false;
     bounds.addEncoded(entries.add(entry));
     return entries.length !== count;
   });
-  bounds.end(entries.length);
+  bounds.endStream(entries.length);
   return entries.finish();
 }
 

@@ -8,7 +8,7 @@ export const UNBALANCED = err(
   "Unbalanced 'xread' list of streams: for each stream key an ID, '+', or '$' must be specified.",
 );
 /** The same error before version 6. It is kept because a script may have returned or stored it. */
-export const UNBALANCED_BEFORE = err(
+export const LEGACY_UNBALANCED = err(
   "Unbalanced 'xread' list of streams: for each stream key an ID or '$' must be specified.",
 );
 const UNBALANCED_OF_GROUP = err(
@@ -96,7 +96,7 @@ function parseUncached(argv: readonly Bytes[], ofGroup: boolean): ReadRequest | 
     } else return SYNTAX_ERROR;
   }
   const keysAt = parser.at;
-  if (parser.left % 2 !== 0) return ofGroup ? UNBALANCED_OF_GROUP : UNBALANCED;
+  if (parser.remaining % 2 !== 0) return ofGroup ? UNBALANCED_OF_GROUP : UNBALANCED;
   if (ofGroup && group === undefined) return NO_GROUP_OPTION;
   if (replyLimits.maxcount < count) return MAXCOUNT_BELOW_COUNT;
   const idsAt = keysAt + (argv.length - keysAt) / 2;

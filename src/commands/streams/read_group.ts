@@ -20,9 +20,9 @@ import { noGroup, quoted } from "../help.ts";
 import { blockingCommand } from "../waiting.ts";
 import { Waiting } from "../waiting_part.ts";
 import type { Command } from "../command.ts";
-import { countRead, oneMore, signedOf } from "./counters.ts";
-import { entryReply, following, parseId } from "./id.ts";
-import { blockMsOf, conditionOf, readMayWait, WAITING_COUNT } from "./read.ts";
+import { advanceReadCount, nextDeliveryCount, signedOf } from "./counters.ts";
+import { entryReply, nextIdWrapping, parseId } from "./id.ts";
+import { blockMsOf, conditionOf, LEGACY_BLOCKED_COUNT, readMayWait } from "./read.ts";
 import { hasBlockOption, parseRead, type ReadRequest } from "./read_arguments.ts";
 import type { Commands } from "../rewrite.ts";
 import { headerBytes, ReplyBounds } from "./reply_bounds.ts";
@@ -65,7 +65,7 @@ function xreadgroup(context: DataContext, argv: readonly Bytes[]): Reply | Waiti
   const bounds = new ReplyBounds(request.countMax, request.bytesMax);
   for (const { key, id } of sources) {
     if (!bounds.isReached && wokenBy === undefined) {
-      noteAttempt(context, key, request.group, request.consumer);
+      recordAttempt(context, key, request.group, request.consumer);
     }
     const entries = readSource(context, request, key, id, request.count, bounds);
     if (entries !== undefined) found.push([key, entries]);
@@ -108,7 +108,7 @@ function xreadgroupNoop(context: DataContext, argv: readonly Bytes[]): Reply | u
     if (id instanceof ErrorReply) return id;
     const stream = context.read(key, "stream") as StreamOperations;
     const group = stream.group(request.group)!;
-    if (mustNote(context, group, consumer)) return undefined;
+    if (mustRecordAttempt(context, group, consumer)) return undefined;
     if (isMaxId(id)) {
       const { lastEntryId } = stream;
       if (lastEntryId !== undefined && compareIds(lastEntryId, group.lastId) > 0) return undefined;
@@ -117,7 +117,7 @@ function xreadgroupNoop(context: DataContext, argv: readonly Bytes[]): Reply | u
         : idleEntries(context, stream, request.group, claimMs, /* count */ 1);
       if (idle.length > 0) return undefined;
     } else {
-      const [pending] = group.pendingFrom(following(id), consumer);
+      const [pending] = group.pendingFrom(nextIdWrapping(id), consumer);
       if (pending !== undefined) return undefined;
       histories.push([key, []]);
     }
@@ -181,15 +181,17 @@ export function readSource(
   const hasNew = readStream.lastEntryId !== undefined &&
     compareIds(readStream.lastEntryId, position) > 0;
   if (readsNew && !hasNew && idle.length === 0) return undefined;
-  bounds.begin(key);
+  bounds.beginStream(key);
   if (bounds.isReached) return undefined;
   const stream = context.edit(key, "stream");
   const group = stream instanceof ErrorReply ? undefined : stream.group(groupName);
   if (stream instanceof ErrorReply || group === undefined) return undefined;
   // A consumer counts as active when entries become pending for it.
   const getsPending = context.version < SINCE.redis88Streams || !noAck || idle.length > 0;
-  seeConsumer(context, key, group, consumer, readsNew && getsPending);
-  if (!readsNew) return readHistory(context, stream, group, consumer, following(id), count, bounds);
+  touchConsumer(context, key, group, consumer, readsNew && getsPending);
+  if (!readsNew) {
+    return readHistory(context, stream, group, consumer, nextIdWrapping(id), count, bounds);
+  }
   const claimed: Reply[] = [];
   for (const pending of idle) {
     if (bounds.isReached) break;
@@ -207,7 +209,7 @@ export function readSource(
       for (const word of entry.words) context.hold(ITEM_BYTES + word.length);
       return true;
     });
-  bounds.end(claimed.length + entries.length);
+  bounds.endStream(claimed.length + entries.length);
   if (!noAck && entries.length > 0) {
     const legacyChargedCount = context.version < SINCE.chargedForWhatItHolds
       ? group.pendingCount
@@ -266,7 +268,7 @@ function claim(
   bounds: ReplyBounds,
 ): Reply {
   const [entry] = stream.range(pending, pending);
-  const deliveries = oneMore(pending.deliveries, version);
+  const deliveries = nextDeliveryCount(pending.deliveries, version);
   group.setPending({ ...pending, consumer, deliveredAtMs: nowMs, deliveries });
   const idleMs = pending.consumer === undefined ? wallMs : nowMs - pending.deliveredAtMs;
   const shownIdleMs = Math.max(0, Math.floor(idleMs));
@@ -279,7 +281,7 @@ function claim(
  * Whether a read or claim that finds nothing must still write, to create the consumer or to update
  * its seen time.
  */
-export function mustNote(
+export function mustRecordAttempt(
   { nowMs, version }: DataContext,
   group: StreamGroup,
   consumer: Bytes,
@@ -293,7 +295,7 @@ export function mustNote(
  * Records that a consumer has tried to read or claim. As in Redis 7.2, this creates the consumer
  * even if the command returns nothing.
  */
-export function noteAttempt(
+export function recordAttempt(
   context: DataContext,
   key: Bytes,
   groupName: Bytes,
@@ -301,24 +303,24 @@ export function noteAttempt(
 ): void {
   const readStream = context.read(key, "stream");
   const existingGroup = readStream instanceof ErrorReply ? undefined : readStream?.group(groupName);
-  if (existingGroup === undefined || !mustNote(context, existingGroup, consumer)) return;
+  if (existingGroup === undefined || !mustRecordAttempt(context, existingGroup, consumer)) return;
   const stream = context.edit(key, "stream");
   const group = stream instanceof ErrorReply ? undefined : stream.group(groupName);
-  if (group !== undefined) seeConsumer(context, key, group, consumer, /* isActive */ false);
+  if (group !== undefined) touchConsumer(context, key, group, consumer, /* isActive */ false);
 }
 
 /**
  * Updates the consumer's seen time, and with `isActive` also its active time. Creates the consumer
  * if it does not exist.
  */
-export function seeConsumer(
+export function touchConsumer(
   context: DataContext,
   key: Bytes,
   group: StreamGroup,
   consumer: Bytes,
   isActive: boolean,
 ): void {
-  const isNew = group.see(consumer, context.nowMs, isActive ? context.nowMs : undefined);
+  const isNew = group.touchConsumer(consumer, context.nowMs, isActive ? context.nowMs : undefined);
   if (isNew) context.notify("stream", "xgroup-createconsumer", key);
 }
 
@@ -335,9 +337,15 @@ function takeNewEntries(
 ): StreamEntry[] {
   const entries: StreamEntry[] = [];
   let { entriesRead } = group;
-  for (const entry of stream.range(following(group.lastId), ID_MAX)) {
+  for (const entry of stream.range(nextIdWrapping(group.lastId), ID_MAX)) {
     if (!mayTake(entry)) break;
-    entriesRead = countRead(stream, entries.at(-1) ?? group.lastId, entry, entriesRead, version);
+    entriesRead = advanceReadCount(
+      stream,
+      entries.at(-1) ?? group.lastId,
+      entry,
+      entriesRead,
+      version,
+    );
     entries.push(entry);
     if (entries.length === count) break;
   }
@@ -363,14 +371,14 @@ function readHistory(
     bounds.add(entry ?? { ...delivery, words: [] });
     for (const word of entry?.words ?? []) context.hold(ITEM_BYTES + word.length);
     // Count the consumer's name each time, because each pending entry has its own copy.
-    context.takeLong(consumer);
+    context.chargeLongText(consumer);
     pending.push({ delivery, entry });
     if (pending.length === count) break;
   }
-  bounds.end(pending.length);
+  bounds.endStream(pending.length);
   return pending.map(({ delivery, entry }) => {
     if (entry === undefined) return [idText(delivery), NIL_ARRAY];
-    const deliveries = oneMore(delivery.deliveries, context.version);
+    const deliveries = nextDeliveryCount(delivery.deliveries, context.version);
     group.setPending({ ...delivery, deliveredAtMs: context.nowMs, deliveries });
     return entryReply(entry);
   });
@@ -436,7 +444,7 @@ function legacyServeWoken(
   if (stream === undefined || stream instanceof ErrorReply) return KEY_GONE;
   if (stream.group(request.group) === undefined) return GROUP_GONE;
   const bounds = new ReplyBounds(request.countMax, request.bytesMax);
-  const count = request.count || WAITING_COUNT;
+  const count = request.count || LEGACY_BLOCKED_COUNT;
   const entries = readSource(context, request, key, ID_MAX, count, bounds);
   return entries && new KeyedReply([[key, entries]]);
 }

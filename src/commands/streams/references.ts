@@ -6,7 +6,7 @@ import {
   ID_MAX,
   ID_ZERO,
   idAfter,
-  lesser,
+  minId,
   type StreamId,
 } from "../../storage/streams/id.ts";
 import type { StreamNode } from "../../storage/streams/nodes.ts";
@@ -131,7 +131,7 @@ export function parseDeletion(
     if (parser.accept("ids", 1)) {
       const count = parseOffset(parser.take());
       if (count === undefined || count < 1) return NOT_POSITIVE;
-      if (count > parser.left) return TOO_FEW_IDS;
+      if (count > parser.remaining) return TOO_FEW_IDS;
       ids = parser.takeMany(count);
     } else {
       if (references !== undefined) return SYNTAX_ERROR;
@@ -155,7 +155,7 @@ export function trimWithReferences(
 ): number {
   const { maxDeletedId } = stream;
   const groups = stream.groups();
-  const readByAll = groups.reduce((least, { lastId }) => lesser(least, lastId), ID_MAX);
+  const readByAll = groups.reduce((least, { lastId }) => minId(least, lastId), ID_MAX);
   const isDone = (next: StreamId) =>
     "lengthMax" in request
       ? stream.length <= request.lengthMax
@@ -172,7 +172,7 @@ export function trimWithReferences(
       if (references === "delref") acknowledgeAll(groups, entry);
       else if (isNeeded(groups, entry)) continue;
       stream.remove(entry);
-      effects?.trimmed(entry);
+      effects?.onEntryTrimmed(entry);
       count++;
     }
     // All entries after one that a group has not read are needed too.

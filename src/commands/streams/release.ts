@@ -75,7 +75,7 @@ function parseRelease(argv: readonly Bytes[]): ReleaseOptions | ErrorReply {
     if (parser.accept("ids", 1)) {
       const count = parseInt64(parser.take());
       if (count === undefined || count < 1 || count > NUMIDS_MAX) return NUMIDS_NOT_POSITIVE;
-      if (count > parser.left) return TOO_FEW_IDS;
+      if (count > parser.remaining) return TOO_FEW_IDS;
       idArgs = parser.takeMany(Number(count));
     } else if (parser.accept("retrycount", 1)) {
       deliveries = parseInt64(parser.take());

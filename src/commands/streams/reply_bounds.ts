@@ -27,7 +27,7 @@ export class ReplyBounds {
   }
 
   /** Counts the name of a stream whose entries follow. */
-  begin(key: Bytes): void {
+  beginStream(key: Bytes): void {
     if (this.#bytesMax !== Infinity) this.#bytes += PAIR_HEADER_BYTES + bulkBytes(key);
   }
 
@@ -47,7 +47,7 @@ export class ReplyBounds {
   }
 
   /** Counts the array header that precedes the entries of a stream. */
-  end(entryCount: number): void {
+  endStream(entryCount: number): void {
     if (this.#bytesMax !== Infinity) this.#bytes += headerBytes(entryCount);
   }
 }

@@ -35,13 +35,13 @@ export const NODE_LIMITS_OPTION = "NODELIMITS";
 const NODES_PER_TRIM = 100;
 
 /** The options of XADD and XTRIM. */
-export interface AddOrTrim {
+export interface AddOrTrimOptions {
   readonly trim: TrimRequest | undefined;
   readonly references: References | undefined;
   readonly limits: NodeLimits;
   readonly noMakeStream: boolean;
   /** The option IDMP or IDMPAUTO, which makes XADD idempotent. */
-  readonly produced: Produced | undefined;
+  readonly produced: IdempotencyOption | undefined;
   /** The ID of the new entry; undefined for "*". */
   readonly id: NewId | undefined;
   /** The index of the ID; argv.length when there is none. */
@@ -49,7 +49,7 @@ export interface AddOrTrim {
 }
 
 /** The id that a producer has given a request of XADD. */
-export interface Produced {
+export interface IdempotencyOption {
   readonly producer: Bytes;
   /** Undefined for IDMPAUTO: the fields and values are the id. */
   readonly iid: Bytes | undefined;
@@ -68,8 +68,8 @@ export function parseAddOrTrim(
   isAdd: boolean,
   version: number,
   isFromSource = false,
-): AddOrTrim | ErrorReply {
-  let produced: Produced | undefined;
+): AddOrTrimOptions | ErrorReply {
+  let produced: IdempotencyOption | undefined;
   let references: References | undefined;
   let strategy: Strategy | undefined;
   let isApproximate = false;
@@ -131,7 +131,7 @@ export function parseAddOrTrim(
 }
 
 /** Parses the operands of IDMP or IDMPAUTO. The caller has checked that they are present. */
-function parseProduced(name: string, parser: OptionParser): Produced | ErrorReply {
+function parseProduced(name: string, parser: OptionParser): IdempotencyOption | ErrorReply {
   const producer = parser.take();
   if (producer === "") {
     return err(`syntax error, ${name.toUpperCase()} requires a non-empty producer ID`);

@@ -108,7 +108,7 @@ function meetsCondition(
 }
 
 /** Whether SET has a comparison, such as IFEQ. */
-export function compares(argv: readonly Bytes[]): boolean {
+export function hasComparison(argv: readonly Bytes[]): boolean {
   for (let index = 3; index + 1 < argv.length; index++) {
     if (comparisonOf(optionName(argv[index])) === undefined) continue;
     const options = parseOptions(argv, 3, /* getex */ false);
@@ -331,7 +331,7 @@ function mget(context: DataContext, argv: readonly Bytes[]): Reply {
   for (let index = 1; index < argv.length; index++) {
     const key = argv[index];
     const record = context.find(key);
-    if (record !== undefined) context.take(lengthOf(record));
+    if (record !== undefined) context.chargeReply(lengthOf(record));
     if (record?.long !== undefined) {
       assembled ??= new Map();
       if (!assembled.has(key)) assembled.set(key, record.value);

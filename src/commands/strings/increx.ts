@@ -99,7 +99,7 @@ interface Options {
   expiry: Bytes;
   persists: boolean;
   /** ENX: the expiry is set only if the key has none. */
-  isForNone: boolean;
+  onlyIfNoExpiry: boolean;
 }
 
 function parseOptions(argv: readonly Bytes[]): Options | ErrorReply {
@@ -112,15 +112,15 @@ function parseOptions(argv: readonly Bytes[]): Options | ErrorReply {
     unit: undefined,
     expiry: "",
     persists: false,
-    isForNone: false,
+    onlyIfNoExpiry: false,
   };
   for (const parser = new OptionParser(argv, 2); !parser.isDone;) {
     const { name } = parser;
     const hasExpiryOption = options.unit !== undefined || options.persists;
     if (!options.saturates && parser.accept("saturate")) options.saturates = true;
-    else if (!options.isForNone && !options.persists && parser.accept("enx")) {
-      options.isForNone = true;
-    } else if (!hasExpiryOption && !options.isForNone && parser.accept("persist")) {
+    else if (!options.onlyIfNoExpiry && !options.persists && parser.accept("enx")) {
+      options.onlyIfNoExpiry = true;
+    } else if (!hasExpiryOption && !options.onlyIfNoExpiry && parser.accept("persist")) {
       options.persists = true;
     } else if (
       options.by === undefined && (parser.accept("byint", 1) || parser.accept("byfloat", 1))
@@ -173,7 +173,7 @@ function add<T>(
 ): Reply {
   const bounds = boundsOf(options, arithmetic);
   if (bounds instanceof ErrorReply) return bounds;
-  if (options.isForNone && options.unit === undefined) return NO_EXPIRATION;
+  if (options.onlyIfNoExpiry && options.unit === undefined) return NO_EXPIRATION;
   const expireAtMs = options.unit && parseExpiry(options.expiry, options.unit, context, "increx");
   if (expireAtMs instanceof ErrorReply) return expireAtMs;
   const record = context.find(key);
@@ -223,12 +223,12 @@ function store(
   key: Bytes,
   record: KeyRecord | undefined,
   value: Bytes,
-  { persists, isForNone }: Options,
+  { persists, onlyIfNoExpiry }: Options,
   expireAtMs: number | undefined,
   event: Bytes,
 ): void {
   const oldExpireAtMs = record?.expireAtMs ?? NO_EXPIRY;
-  const setsExpiry = expireAtMs !== undefined && (!isForNone || oldExpireAtMs === NO_EXPIRY);
+  const setsExpiry = expireAtMs !== undefined && (!onlyIfNoExpiry || oldExpireAtMs === NO_EXPIRY);
   if (setsExpiry && context.isPast(expireAtMs)) {
     if (context.ops.del(context.db, key)) context.notify("generic", "del", key);
     context.countExpired();

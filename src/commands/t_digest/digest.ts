@@ -1,6 +1,6 @@
 import { fromUint8Array, toBuffer } from "../../base/bytes.ts";
 import type { PagedTDigest } from "../../storage/sketches/sketch.ts";
-import { type Centroid, compressed, type Distribution, totalWeight } from "./estimates.ts";
+import { type Centroid, compressCentroids, type Distribution, totalWeight } from "./estimates.ts";
 
 export const CENTROID_BYTES = 16;
 /**
@@ -94,7 +94,7 @@ export class Digest {
       this.#write(this.mergedCount + this.unmergedCount, batch);
       this.unmergedCount += batch.length;
       this.unmergedWeight += totalWeight(batch);
-      for (const { mean } of batch) this.include(mean, mean);
+      for (const { mean } of batch) this.widenRange(mean, mean);
     }
   }
 
@@ -114,7 +114,7 @@ export class Digest {
   }
 
   /** Widens the range of the observations. */
-  include(min: number, max: number): void {
+  widenRange(min: number, max: number): void {
     if (min < this.min) this.min = min;
     if (max > this.max) this.max = max;
   }
@@ -143,7 +143,7 @@ export class Digest {
     const all = this.#read(0, count);
     if (this.unmergedCount === 0) return all;
     const compression = Math.min(this.compression, EFFECTIVE_COMPRESSION_MAX);
-    return compressed(work.sorted(all, (a, b) => a.mean - b.mean), compression);
+    return compressCentroids(work.sorted(all, (a, b) => a.mean - b.mean), compression);
   }
 
   #read(position: number, count: number): Centroid[] {

@@ -26,7 +26,7 @@ export function totalWeight(centroids: readonly Centroid[]): number {
  * Merges adjacent centroids, which must be in ascending order. A centroid at quantile q may have a
  * weight proportional to q(1 - q), so the tails keep the most detail.
  */
-export function compressed(sorted: readonly Centroid[], compression: number): Centroid[] {
+export function compressCentroids(sorted: readonly Centroid[], compression: number): Centroid[] {
   const total = totalWeight(sorted);
   const scale = total <= 1 ? Infinity : compression / (2 * Math.PI * total * naturalLog(total));
   const merged: Centroid[] = [];
@@ -90,7 +90,10 @@ export function quantile({ centroids, total, min, max }: Distribution, fraction:
 }
 
 /** The fraction of the observations below a value, plus half of those equal to it. */
-export function cumulative({ centroids, total, min, max }: Distribution, value: number): number {
+export function cumulativeFraction(
+  { centroids, total, min, max }: Distribution,
+  value: number,
+): number {
   const first = centroids[0];
   const last = centroids.at(-1)!;
   if (value < min) return 0;

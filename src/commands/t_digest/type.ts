@@ -12,7 +12,7 @@ import { optionName, parseOffset } from "../parse.ts";
 import { doubleField, readDoubleField, readUnsignedField, unsignedFields } from "../rdb/module.ts";
 import { BadDump, type Reader } from "../rdb/reader.ts";
 import { runsOf } from "../rdb/runs.ts";
-import { announce, inRedisBloom, newSketch, sketchAt } from "../sketches.ts";
+import { newSketch, notifyChange, redisBloomTraits, sketchAt } from "../sketches.ts";
 import { commandsOfType, FAST_IN_MODULE, namedValues, reads, writes } from "../type_commands.ts";
 import {
   capacityOf,
@@ -24,8 +24,8 @@ import {
 } from "./digest.ts";
 import {
   type Centroid,
-  compressed,
-  cumulative,
+  compressCentroids,
+  cumulativeFraction,
   type Distribution,
   quantile,
   totalWeight,
@@ -78,13 +78,13 @@ function create(context: DataContext, argv: readonly Bytes[]): Reply {
   if (argv.length === 4 && optionName(argv[2]) !== "compression") refuse("wrong keyword");
   const compression = argv.length === 4 ? parseCompression(context, argv[3]) : DEFAULT_COMPRESSION;
   Digest.create(newSketch(context, argv[1], TYPE), compression);
-  announce(context, argv);
+  notifyChange(context, argv);
   return OK;
 }
 
 function saveAndAnnounce(context: DataContext, argv: readonly Bytes[], digest: Digest): Reply {
   digest.save();
-  announce(context, argv);
+  notifyChange(context, argv);
   return OK;
 }
 
@@ -146,7 +146,7 @@ function merge(context: DataContext, argv: readonly Bytes[]): Reply {
   digest.compression = compression;
   for (const { centroids, min, max } of parts) {
     digest.add(centroids);
-    digest.include(min, max);
+    digest.widenRange(min, max);
   }
   return saveAndAnnounce(context, argv, digest);
 }
@@ -174,7 +174,7 @@ const quantiles = estimateHandler((text) => {
 
 const cdf = estimateHandler(
   (text) => numberOf(text, "cdf"),
-  (distribution, value) => double(cumulative(distribution, value)),
+  (distribution, value) => double(cumulativeFraction(distribution, value)),
 );
 
 function rankHandler(isReverse: boolean): DataRun {
@@ -182,7 +182,7 @@ function rankHandler(isReverse: boolean): DataRun {
     const { min, max, total } = distribution;
     if (value < min) return isReverse ? total : -1;
     if (value > max) return isReverse ? -1 : total;
-    const below = cumulative(distribution, value) * total;
+    const below = cumulativeFraction(distribution, value) * total;
     // Adding 0 turns -0 into 0.
     return isReverse ? total - Math.round(below) : Math.ceil(below - 0.5) + 0;
   }, /* ifEmpty */ -2);
@@ -260,7 +260,9 @@ function read(reader: Reader, version: number): Contents {
   if (unmergedCount === 1) centroids = [{ mean: min, weight: 1 }];
   if (readsAll && !areValidCentroids(centroids)) centroids = repairCentroids(centroids, min, max);
   if (!areValidCentroids(centroids)) throw new BadDump();
-  if (count > capacityOf(compression)) centroids = compressed(centroids, EFFECTIVE_COMPRESSION_MAX);
+  if (count > capacityOf(compression)) {
+    centroids = compressCentroids(centroids, EFFECTIVE_COMPRESSION_MAX);
+  }
   return { compression, min, max, compressions, centroids };
 }
 
@@ -354,7 +356,7 @@ export const tDigestType: ModuleType<typeof TYPE, Contents> = {
       FAST_IN_MODULE,
     ],
   ], "2.4.0"),
-  ...inRedisBloom("T-digests"),
+  ...redisBloomTraits("T-digests"),
   summaryCommand: "TDIGEST.INFO",
   rdbVersion: 0,
   dump(sketch) {
@@ -367,7 +369,7 @@ export const tDigestType: ModuleType<typeof TYPE, Contents> = {
   fill(sketch, { compression, min, max, compressions, centroids }) {
     const digest = Digest.create(sketch, compression);
     digest.assign(centroids, compressions);
-    digest.include(min, max);
+    digest.widenRange(min, max);
     digest.save();
   },
   read,

@@ -12,9 +12,9 @@ import { DEFAULT_LIMITS } from "../tenants/limits.ts";
 import { resetsLevel } from "./parameters.ts";
 
 /** The name of the log command that changes a tenant. No client can send it. */
-export const TENANT_NAME = "\0tenant";
+export const CHANGE_TENANT_NAME = "\0tenant";
 /** The setting that holds the most recently assigned tenant id. */
-export const LAST_ID = "\0last-tenant";
+export const LAST_TENANT_ID_SETTING = "\0last-tenant";
 /** The maximum number of passwords that a tenant may have at a time. */
 const CREDENTIALS_MAX = 16;
 
@@ -23,7 +23,7 @@ type Step = (context: DataContext, tenant: TenantDefinition, args: readonly Byte
 /** The steps that change an existing tenant. */
 const STEPS: Readonly<Record<string, Step>> = { set, rotate, revoke, remove, replace };
 
-/** `TENANT_NAME step tenant arg …`. `tenant` is a name, or `#` and an id. */
+/** `CHANGE_TENANT_NAME step tenant arg …`. `tenant` is a name, or `#` and an id. */
 export const CHANGE_TENANT: DataCommand = since(SINCE.tenants, {
   name: "tenant",
   arity: -3,
@@ -55,9 +55,9 @@ function add(context: DataContext, name: Bytes, [hash, ...pairs]: readonly Bytes
   if (tenants.size >= TENANTS_MAX) {
     return err(`A cluster has at most ${TENANTS_MAX} tenants: remove one first`);
   }
-  const id = Number(settings.find(LAST_ID) ?? 0) + 1;
+  const id = Number(settings.find(LAST_TENANT_ID_SETTING) ?? 0) + 1;
   if (id > TENANT_IDS_MAX) return err(`A cluster can add at most ${TENANT_IDS_MAX} tenants in all`);
-  settings.set(LAST_ID, String(id));
+  settings.set(LAST_TENANT_ID_SETTING, String(id));
   const credentials = [{ hash, isReadOnly: false }];
   return set(context, { id, name, credentials, limits: DEFAULT_LIMITS, settings: {} }, pairs);
 }

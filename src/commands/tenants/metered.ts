@@ -59,11 +59,13 @@ export function runMetered(
 ): Reply {
   const { work } = context.ops;
   if (command.runsScript || command.name === "exec") return command.run(context, argv);
-  if (work.left <= 0) throw new TooMuchWork("The commands before this one have done all the work");
+  if (work.unitsLeft <= 0) {
+    throw new TooMuchWork("The commands before this one have done all the work");
+  }
   if (onlyFrees(command)) return runFreeing(context, command, argv);
   let bytes = 0;
   for (let at = 0; at < argv.length; at++) bytes += argv[at].length;
-  work.broughtBytes += movesValues(command) ? Infinity : bytes;
+  work.addedBytes += movesValues(command) ? Infinity : bytes;
   const { listedKeys } = work;
   const reply = command.run(context, argv);
   // Listed keys are counted already.
@@ -71,7 +73,7 @@ export function runMetered(
     ? 0
     : encodedBytes(reply, 2) / REPLY_BYTES_PER_UNIT + countItems(reply) * REPLY_ITEM_UNITS;
   const units = argv.length * ARGUMENT_UNITS + bytes / ARGUMENT_BYTES_PER_UNIT + replyUnits;
-  settle(work, work.owed + Math.max(0, units - FREE_BASE_UNITS));
+  settle(work, work.owedUnits + Math.max(0, units - FREE_BASE_UNITS));
   return reply;
 }
 
@@ -80,22 +82,22 @@ export function runMetered(
  */
 function runFreeing(context: DataContext, command: DataCommand, argv: readonly Bytes[]): Reply {
   const { work } = context.ops;
-  const { left, changes, unitsMax, owedMax } = work;
-  work.left = unitsMax;
-  work.owedMax = unitsMax;
+  const { unitsLeft, changes, unitsMax, owedUnitsMax } = work;
+  work.unitsLeft = unitsMax;
+  work.owedUnitsMax = unitsMax;
   const reply = command.run(context, argv);
-  const units = unitsMax - work.left + work.owed + argv.length * ARGUMENT_UNITS;
+  const units = unitsMax - work.unitsLeft + work.owedUnits + argv.length * ARGUMENT_UNITS;
   const removedCount = Math.max(work.changes - changes, typeof reply === "number" ? reply : 0);
-  work.left = left;
-  work.owedMax = owedMax;
+  work.unitsLeft = unitsLeft;
+  work.owedUnitsMax = owedUnitsMax;
   settle(work, Math.max(0, units - (work.changes > changes ? removedCount * REMOVAL_UNITS : 0)));
   return reply;
 }
 
 /** Deducts `units` from the remaining work without throwing, and clears the deferred charges. */
 function settle(work: WorkMeter, units: number): void {
-  work.left = Math.max(0, work.left - units);
-  work.owed = 0;
+  work.unitsLeft = Math.max(0, work.unitsLeft - units);
+  work.owedUnits = 0;
 }
 
 /** Whether a command may store much more data than its arguments contain, as COPY and RENAME do. */

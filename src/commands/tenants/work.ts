@@ -8,7 +8,7 @@ import { limitError } from "./limits.ts";
 export const UNITS_PER_MS = 10_000;
 
 /** The units that one command of a tenant may spend; Infinity if it has no `max-work`. */
-export function unitsOf({ limits }: Tenant): number {
+export function workLimitOf({ limits }: Tenant): number {
   return limits["max-work"] * UNITS_PER_MS;
 }
 
@@ -24,15 +24,15 @@ export function tooMuchWork(tenant: Tenant): ErrorReply {
  * command may take.
  */
 export class TenantWork {
-  readonly spent: Map<TenantId, number> = new Map();
+  readonly spentUnits: Map<TenantId, number> = new Map();
 
   beginBatch(): void {
-    if (this.spent.size > 0) this.spent.clear();
+    if (this.spentUnits.size > 0) this.spentUnits.clear();
   }
 
   /** The error for the tenant's next command, if that command must not run. */
   refusal(tenant: Tenant): ErrorReply | undefined {
-    if ((this.spent.get(tenant.id) ?? 0) <= unitsOf(tenant)) return undefined;
+    if ((this.spentUnits.get(tenant.id) ?? 0) <= workLimitOf(tenant)) return undefined;
     const text = "BUSY The command was not carried out, as those sent with it took too long";
     return limitError(text, tenant, "max-work");
   }
@@ -40,24 +40,27 @@ export class TenantWork {
   /** Charges the work of a command. Without `units`, it charges the tenant's whole limit. */
   charge(tenant: Tenant, units = Infinity): void {
     if (units === 0) return;
-    this.spent.set(tenant.id, (this.spent.get(tenant.id) ?? 0) + Math.min(units, unitsOf(tenant)));
+    this.spentUnits.set(
+      tenant.id,
+      (this.spentUnits.get(tenant.id) ?? 0) + Math.min(units, workLimitOf(tenant)),
+    );
   }
 
   /** Runs a read within the limit. */
-  read<T>(tenant: Tenant, work: WorkMeter, run: () => T): T | ErrorReply {
+  runRead<T>(tenant: Tenant, work: WorkMeter, run: () => T): T | ErrorReply {
     const refusal = this.refusal(tenant);
     if (refusal !== undefined) return refusal;
-    const { left, isCalibrated } = work;
-    work.calibrate(unitsOf(tenant));
-    work.left = unitsOf(tenant);
+    const { unitsLeft, isCalibrated } = work;
+    work.calibrate(workLimitOf(tenant));
+    work.unitsLeft = workLimitOf(tenant);
     try {
       return run();
     } catch (error) {
       if (error instanceof TooMuchWork) return tooMuchWork(tenant);
       throw error;
     } finally {
-      this.charge(tenant, unitsOf(tenant) - work.left);
-      work.left = left;
+      this.charge(tenant, workLimitOf(tenant) - work.unitsLeft);
+      work.unitsLeft = unitsLeft;
       work.isCalibrated = isCalibrated;
     }
   }

@@ -61,7 +61,7 @@ export class Options {
   /**
    * The `count` arguments after a keyword; undefined if it is absent. Throws if there are fewer.
    */
-  after(
+  argumentsAfter(
     name: string,
     count: number,
     missingError: Bytes | ErrorReply,
@@ -75,7 +75,7 @@ export class Options {
 
   /** The integer after a keyword; undefined without it. */
   integer(name: string, invalidError: Bytes): number | undefined {
-    const args = this.after(name, 1, invalidError);
+    const args = this.argumentsAfter(name, 1, invalidError);
     return args && (parseOffset(args[0]) ?? refuse(invalidError));
   }
 
@@ -122,7 +122,7 @@ export function parseBounds(from: Bytes, to: Bytes): [from: number, to: number] 
 
 /** The number of the policy after a keyword; undefined without it. */
 export function parsePolicy(options: Options, keyword: string): number | undefined {
-  const args = options.after(keyword, 1, "Couldn't parse DUPLICATE_POLICY");
+  const args = options.argumentsAfter(keyword, 1, "Couldn't parse DUPLICATE_POLICY");
   if (args === undefined) return undefined;
   const policy = POLICIES.indexOf(optionName(args[0]) as Policy);
   return policy > 0 ? policy : refuse("Unknown DUPLICATE_POLICY");
@@ -146,14 +146,14 @@ export function parseSettings(options: Options): Partial<SeriesSettings> {
     }
     settings.chunkBytes = chunkBytes;
   }
-  const encoding = options.after("encoding", 1, options.wrongArity)?.map(optionName)[0];
+  const encoding = options.argumentsAfter("encoding", 1, options.wrongArity)?.map(optionName)[0];
   if (encoding !== undefined && encoding !== "compressed" && encoding !== "uncompressed") {
     refuse("unknown ENCODING parameter");
   }
   if (options.has("uncompressed")) settings.isCompressed = false;
   const policy = parsePolicy(options, "duplicate_policy");
   if (policy !== undefined) settings.policy = policy;
-  const ignore = options.after("ignore", 2, "Couldn't parse IGNORE");
+  const ignore = options.argumentsAfter("ignore", 2, "Couldn't parse IGNORE");
   if (ignore !== undefined) {
     const ms = parseOffset(ignore[0]);
     const change = parseDouble(ignore[1]);

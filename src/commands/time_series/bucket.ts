@@ -54,11 +54,12 @@ export function interpolate(before: Sample, after: Sample, time: number): number
 export class Bucket {
   start: number;
   /**
-   * The number of samples that are not NaN. Except for `nans`, all fields cover only these samples.
+   * The number of samples that are not NaN. Except for `nanCount`, all fields cover only these
+   * samples.
    */
   count = 0;
   /** The number of NaN samples. */
-  nans = 0;
+  nanCount = 0;
   sum = 0;
   min = Infinity;
   max = -Infinity;
@@ -85,7 +86,7 @@ export class Bucket {
   /** Adds a sample, which must be later than all others or earlier than all others. */
   add(time: number, value: number): void {
     if (Number.isNaN(value)) {
-      this.nans++;
+      this.nanCount++;
       return;
     }
     if (this.count++ === 0) {
@@ -116,7 +117,7 @@ export class Bucket {
   }
 
   /** The time-weighted average, up to `time` if there is a sample after the bucket. */
-  average(after: Sample | undefined, time: number): number {
+  timeWeightedAverage(after: Sample | undefined, time: number): number {
     let { area, lastTime } = this;
     if (after !== undefined) {
       const value = interpolate({ time: lastTime, value: this.last }, after, time);
@@ -128,15 +129,15 @@ export class Bucket {
 
   /** Whether the bucket has a sample that the aggregator counts. */
   hasSamplesFor(aggregator: Aggregator): boolean {
-    if (aggregator === "countnan") return this.nans > 0;
-    return this.count + (aggregator === "countall" ? this.nans : 0) > 0;
+    if (aggregator === "countnan") return this.nanCount > 0;
+    return this.count + (aggregator === "countall" ? this.nanCount : 0) > 0;
   }
 
   valueOf(aggregator: Aggregator): number {
     const { count } = this;
     if (aggregator === "count") return count;
-    if (aggregator === "countnan") return this.nans;
-    if (aggregator === "countall") return count + this.nans;
+    if (aggregator === "countnan") return this.nanCount;
+    if (aggregator === "countall") return count + this.nanCount;
     if (aggregator === "sum") return this.sum;
     if (count === 0) return NaN;
     switch (aggregator) {
@@ -145,7 +146,7 @@ export class Bucket {
       case "range":
         return this.max - this.min;
       case "twa":
-        return this.average(undefined, 0);
+        return this.timeWeightedAverage(undefined, 0);
       case "var.p":
       case "var.s":
         return this.#variance(aggregator === "var.s");
@@ -168,7 +169,7 @@ export class Bucket {
     return [
       this.start,
       this.count,
-      this.nans,
+      this.nanCount,
       this.sum,
       this.min,
       this.max,
@@ -183,12 +184,12 @@ export class Bucket {
     ];
   }
 
-  static of(numbers: readonly number[]): Bucket {
+  static fromNumbers(numbers: readonly number[]): Bucket {
     const bucket = new Bucket(numbers[0]);
     [
       ,
       bucket.count,
-      bucket.nans,
+      bucket.nanCount,
       bucket.sum,
       bucket.min,
       bucket.max,

@@ -23,7 +23,7 @@ import {
 } from "./arguments.ts";
 import { bucketStart } from "./bucket.ts";
 import { existingSeries, OTHER_TYPE } from "./reading.ts";
-import { compactAgain, compactAppended, rulesOf } from "./rules.ts";
+import { compactAppended, recompact, rulesOf } from "./rules.ts";
 
 const NOT_SERIES = tsError("the key is not a TSDB key");
 const INVALID_VALUE = tsError("invalid value");
@@ -86,7 +86,7 @@ function addSample(
   policy = series.settings.policy,
 ): number | ErrorReply {
   const { lastTime, isEmpty, settings } = series;
-  if (time < series.oldestKept) return TOO_OLD;
+  if (time < series.oldestKeptTime) return TOO_OLD;
   const mayIgnore = policy === LAST_POLICY &&
     (settings.policy === LAST_POLICY || context.version >= SINCE.moduleArguments);
   const isIgnored = mayIgnore && !isEmpty && time >= lastTime &&
@@ -103,7 +103,7 @@ function addSample(
   ) {
     return BLOCKED;
   }
-  if (series.hasRules) compactAgain(context, series, [time, time]);
+  if (series.hasRules) recompact(context, series, [time, time]);
   return time;
 }
 
@@ -146,7 +146,7 @@ export function madd(context: DataContext, argv: readonly Bytes[]): Reply {
   for (let at = 1; at < argv.length; at = 1 + 3 * replies.length) {
     const series = context.read(argv[at], TIME_SERIES);
     if (series === undefined || series instanceof ErrorReply) addRun(undefined, at);
-    else series.together(() => addRun(series, at));
+    else series.batch(() => addRun(series, at));
   }
   return replies;
 }
@@ -161,7 +161,7 @@ export function changeBy(sign: 1 | -1): (context: DataContext, argv: readonly By
     const amount = parseValue(argv[2]) ?? (isLenient ? parseDouble(argv[2]) : undefined) ?? NaN;
     if (Number.isNaN(amount)) return tsError("invalid increase/decrease value");
     const options = new Options(argv, 3);
-    const [text] = options.after("timestamp", 1, "invalid timestamp") ?? ["*"];
+    const [text] = options.argumentsAfter("timestamp", 1, "invalid timestamp") ?? ["*"];
     const time = parseTime(text, context.wallMs);
     if (typeof time !== "number") return time;
     const series = existing ?? createSeries(context, argv[1], options);
@@ -181,9 +181,9 @@ export function changeBy(sign: 1 | -1): (context: DataContext, argv: readonly By
 export function del(context: DataContext, argv: readonly Bytes[]): Reply {
   const [from, to] = parseBounds(argv[2], argv[3]);
   const series = existingSeries(context, argv[1]);
-  const { oldestKept } = series;
-  const reachesExpiredBucket = oldestKept > 0 &&
-    rulesOf(context, series).some((rule) => bucketStart(rule, from) < oldestKept);
+  const { oldestKeptTime } = series;
+  const reachesExpiredBucket = oldestKeptTime > 0 &&
+    rulesOf(context, series).some((rule) => bucketStart(rule, from) < oldestKeptTime);
   if (reachesExpiredBucket) {
     refuse(
       "When a series has compactions, deleting samples or compaction buckets beyond the series " +
@@ -191,7 +191,7 @@ export function del(context: DataContext, argv: readonly Bytes[]): Reply {
     );
   }
   const deleted = series.deleteRange(from, to);
-  if (deleted > 0 && series.hasRules) compactAgain(context, series, [from, to]);
+  if (deleted > 0 && series.hasRules) recompact(context, series, [from, to]);
   context.notify("module", "ts.del", argv[1]);
   return deleted;
 }

@@ -3,10 +3,10 @@
 import { type Bytes, countChars } from "../../base/bytes.ts";
 import { ErrorReply } from "../../resp/reply.ts";
 import type { Label, PagedSeries } from "../../storage/time_series/series.ts";
-import { sorted } from "../search/sliced.ts";
+import { sortInSlices } from "../search/sliced.ts";
 import { COST, Outdated, type Task } from "../search/task.ts";
 import { refuse } from "./arguments.ts";
-import { type Reading, seriesAt } from "./reading.ts";
+import { type QueryContext, seriesAt } from "./reading.ts";
 import { estimate } from "../../storage/meters/estimates.ts";
 
 const NOT_READABLE = new ErrorReply(
@@ -29,7 +29,7 @@ interface Condition {
 }
 
 /** A parsed filter. A query calls it to get the conditions, which may count memory. */
-export type Filter = (context: Reading) => readonly Condition[];
+export type Filter = (context: QueryContext) => readonly Condition[];
 
 /** Parses a filter. A long filter is parsed lazily, once the query can count its memory. */
 export function parseFilter(args: readonly Bytes[]): Filter {
@@ -79,13 +79,13 @@ function matches(labels: readonly Label[], conditions: readonly Condition[]): bo
  * Calls `visit` for each matching series, in the order of their keys. A series that is renamed
  * before it is visited comes last.
  */
-export function* eachMatch(
-  context: Reading,
+export function* forEachMatch(
+  context: QueryContext,
   filter: Filter,
   visit: (series: PagedSeries, labels: readonly Label[]) => Task<void> | void,
 ): Task<void> {
   const conditions = filter(context);
-  const { renames } = context.ops.labels;
+  const { renameQueues } = context.ops.labels;
   const renamedKeys: Bytes[] = [];
   const visited = new Set<Bytes | number>();
   function* visitAll(keys: readonly Bytes[]): Task<void> {
@@ -106,17 +106,17 @@ export function* eachMatch(
       if (task !== undefined) yield* task;
     }
   }
-  renames.set(renamedKeys, context.db);
+  renameQueues.set(renamedKeys, context.db);
   try {
     yield* visitAll(yield* candidates(context, conditions));
     yield* visitAll(renamedKeys);
   } finally {
-    renames.delete(renamedKeys);
+    renameQueues.delete(renamedKeys);
   }
 }
 
 /** The keys that the label index has for the most selective condition. */
-function* candidates(context: Reading, conditions: readonly Condition[]): Task<Bytes[]> {
+function* candidates(context: QueryContext, conditions: readonly Condition[]): Task<Bytes[]> {
   const { ops, db } = context;
   const choices = conditions.filter(isMatcher).map(({ name, values }) => {
     const labels = values!.map((value): Label => [name, value]);
@@ -137,5 +137,5 @@ function* candidates(context: Reading, conditions: readonly Condition[]): Task<B
       if (context.shouldYield(page.length)) yield;
     }
   }
-  return yield* sorted([...keys], (a, b) => a < b ? -1 : 1, context);
+  return yield* sortInSlices([...keys], (a, b) => a < b ? -1 : 1, context);
 }

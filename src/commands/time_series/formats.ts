@@ -20,7 +20,7 @@ import { writeDouble } from "../rdb/writer.ts";
 import { CHUNK_BYTES_MAX, DEFAULT_SETTINGS, POLICIES, TIME_MAX } from "./arguments.ts";
 import { AGGREGATORS, Bucket, bucketStart, type Sample } from "./bucket.ts";
 import { readCompressed, writeCompressed } from "./gorilla.ts";
-import { readRule, type Rule, storedRule } from "./rules.ts";
+import { readRule, type Rule, toStoredRule } from "./rules.ts";
 
 /** The versions of the format, by what they introduced. Redis 8.0 writes 8, and Redis 8.6 writes 9. */
 const VERSION = {
@@ -84,7 +84,7 @@ export function contentsOf(series: PagedSeries): SeriesContents {
 export function fill(series: PagedSeries, contents: SeriesContents): void {
   series.create(contents.settings, contents.labels);
   if (contents.source !== undefined) series.setSource(contents.source);
-  for (const rule of contents.rules) series.putRule(storedRule(rule));
+  for (const rule of contents.rules) series.putRule(toStoredRule(rule));
   for (const samples of contents.chunks()) series.appendAll(samples);
 }
 
@@ -250,7 +250,7 @@ function readRuleFields(reader: Reader, version: number, position: number): Rule
       skipFlag();
       break;
     default:
-      [bucket.count, bucket.nans] = aggregator === "count" ? [double(), 0] : [0, double()];
+      [bucket.count, bucket.nanCount] = aggregator === "count" ? [double(), 0] : [0, double()];
       skipFlag();
   }
   let open: Bucket | undefined;
@@ -267,7 +267,7 @@ function readUncompressed(reader: Reader): () => Samples {
     const data = new Reader(bytes);
     const samples: Samples = { times: [], values: [] };
     for (let left = count; left > 0; left--) {
-      samples.times.push(data.little(4) + data.little(4) * 2 ** 32);
+      samples.times.push(data.littleEndian(4) + data.littleEndian(4) * 2 ** 32);
       samples.values.push(data.double());
     }
     return samples;

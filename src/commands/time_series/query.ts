@@ -11,7 +11,7 @@ import { namedValues } from "../type_commands.ts";
 import { Options, parseBound, parseBounds, POLICIES, refuse } from "./arguments.ts";
 import { parseAggregator, type Sample } from "./bucket.ts";
 import { type Aggregation, type Range, Scanner } from "./range.ts";
-import { existingSeries, type Keys, type Query } from "./reading.ts";
+import { existingSeries, type KeyLookup, type Query } from "./reading.ts";
 import { inBothProtocols, inProtocol, labelsReply, rowsReply, sampleReply } from "./replies.ts";
 import { latestOf, parseDuration, rulesOf, sourceOf } from "./rules.ts";
 
@@ -23,12 +23,12 @@ const CHUNK_REPLY_BYTES = 600;
 export function parseRange(options: Options, at: number, isReverse: boolean): Range {
   const { argv } = options;
   const [from, to] = parseBounds(argv[at], argv[at + 1]);
-  options.after("count", 1, "COUNT argument is missing");
+  options.argumentsAfter("count", 1, "COUNT argument is missing");
   const count = options.integer("count", "Couldn't parse COUNT") ?? Infinity;
   if (count <= 0) refuse("Invalid COUNT value");
   const aggregation = parseAggregation(options, at);
   const limits = options
-    .after("filter_by_value", 2, "FILTER_BY_VALUE one or more arguments are missing");
+    .argumentsAfter("filter_by_value", 2, "FILTER_BY_VALUE one or more arguments are missing");
   const values = limits && [
     parseDouble(limits[0]) ?? refuse("Couldn't parse MIN"),
     parseDouble(limits[1]) ?? refuse("Couldn't parse MAX"),
@@ -37,7 +37,7 @@ export function parseRange(options: Options, at: number, isReverse: boolean): Ra
 }
 
 function parseAggregation(options: Options, boundsAt: number): Aggregation | undefined {
-  const args = options.after("aggregation", 2, "Couldn't parse AGGREGATION");
+  const args = options.argumentsAfter("aggregation", 2, "Couldn't parse AGGREGATION");
   if (args === undefined) {
     if (options.has("align")) refuse("ALIGN parameter can only be used with AGGREGATION");
     return undefined;
@@ -49,14 +49,14 @@ function parseAggregation(options: Options, boundsAt: number): Aggregation | und
       refuse(name === "" ? "Empty aggregation type in list" : "Unknown aggregation type")
   );
   const durationMs = parseDuration(args[1]);
-  const [reported] = options.after("buckettimestamp", 1, options.wrongArity) ?? ["-"];
+  const [reported] = options.argumentsAfter("buckettimestamp", 1, options.wrongArity) ?? ["-"];
   const fraction = REPORTED_FRACTIONS.get(optionName(reported)) ??
     refuse("unknown BUCKETTIMESTAMP parameter");
   return {
     aggregators,
     durationMs,
     alignment: parseAlignment(options, boundsAt, durationMs),
-    reportedMs: Math.floor(durationMs * fraction),
+    reportOffsetMs: Math.floor(durationMs * fraction),
     reportsEmpty: options.has("empty"),
   };
 }
@@ -67,7 +67,7 @@ const REPORTED_FRACTIONS: ReadonlyMap<string, number> = new Map(
 );
 
 function parseAlignment(options: Options, boundsAt: number, durationMs: number): number {
-  let [text] = options.after("align", 1, options.wrongArity) ?? ["0"];
+  let [text] = options.argumentsAfter("align", 1, options.wrongArity) ?? ["0"];
   const name = optionName(text);
   if (name === "-" || name === "start") {
     text = options.argv[boundsAt];
@@ -109,7 +109,11 @@ export function rangeQuery(isReverse: boolean): Query {
 }
 
 /** The newest sample. With `isLatest` it may be that of the source's open bucket. */
-export function lastOf(keys: Keys, series: PagedSeries, isLatest: boolean): Sample | undefined {
+export function lastSampleOf(
+  keys: KeyLookup,
+  series: PagedSeries,
+  isLatest: boolean,
+): Sample | undefined {
   const latest = isLatest ? latestOf(keys, series) : undefined;
   return latest ??
     (series.isEmpty ? undefined : { time: series.lastTime, value: series.lastValue });
@@ -120,7 +124,7 @@ export function get(context: DataContext, argv: readonly Bytes[]): Reply {
   if (argv.length > 3) return wrongArity("ts.get");
   const series = existingSeries(context, argv[1]);
   if (argv.length === 3 && optionName(argv[2]) !== "latest") refuse("wrong 3rd argument");
-  const sample = lastOf(context, series, argv.length === 3);
+  const sample = lastSampleOf(context, series, argv.length === 3);
   return inBothProtocols((protocol) => sampleReply(sample, protocol));
 }
 
@@ -156,10 +160,10 @@ export function info(context: DataContext, argv: readonly Bytes[]): Reply {
 }
 
 function firstTimeOf(series: PagedSeries): number {
-  const start = series.chunkFor(series.oldestKept);
-  if (start === undefined || start >= series.oldestKept) return start ?? 0;
+  const start = series.chunkFor(series.oldestKeptTime);
+  if (start === undefined || start >= series.oldestKeptTime) return start ?? 0;
   const { times } = series.chunk(start);
-  return times[lowerBound(times, series.oldestKept)] ?? series.chunkAfter(start)!;
+  return times[lowerBound(times, series.oldestKeptTime)] ?? series.chunkAfter(start)!;
 }
 
 function chunksOf(context: DataContext, series: PagedSeries): Reply[] {
@@ -169,7 +173,7 @@ function chunksOf(context: DataContext, series: PagedSeries): Reply[] {
     samples: number,
     size: number,
   ) => {
-    context.take(CHUNK_REPLY_BYTES);
+    context.chargeReply(CHUNK_REPLY_BYTES);
     const bytesPerSample = shortDoubleReply(size / (samples || 1));
     return namedValues({ startTimestamp, endTimestamp, samples, size, bytesPerSample });
   };

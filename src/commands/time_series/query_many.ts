@@ -4,14 +4,14 @@ import type { Bytes } from "../../base/bytes.ts";
 import { MapReply, type Reply, SetReply } from "../../resp/reply.ts";
 import type { Label } from "../../storage/time_series/series.ts";
 import { optionName } from "../parse.ts";
-import { sorted } from "../search/sliced.ts";
+import { sortInSlices } from "../search/sliced.ts";
 import type { Task } from "../search/task.ts";
 import { Options, refuse } from "./arguments.ts";
 import { type Aggregator, Bucket, parseAggregator, type Sample } from "./bucket.ts";
-import { eachMatch, parseFilter } from "./filter.ts";
-import { lastOf, parseRange } from "./query.ts";
+import { forEachMatch, parseFilter } from "./filter.ts";
+import { lastSampleOf, parseRange } from "./query.ts";
 import { BUCKET_BYTES, type Range, type Rows, Scanner } from "./range.ts";
-import type { Query, Reading } from "./reading.ts";
+import type { Query, QueryContext } from "./reading.ts";
 import { inProtocol, labelsReply, type Protocol, rowsReply, sampleReply } from "./replies.ts";
 import { latestOf } from "./rules.ts";
 
@@ -43,7 +43,7 @@ function parseLabelSelection(options: Options): LabelSelection {
 }
 
 function shownLabels(
-  context: Reading,
+  context: QueryContext,
   labels: readonly Label[],
   selection: LabelSelection,
 ): readonly (readonly [Bytes, Bytes | null])[] {
@@ -54,7 +54,7 @@ function shownLabels(
 
 /** A map by key in RESP3, and in RESP2 an array in which each item begins with its key. */
 function* replyByKey<T>(
-  context: Reading,
+  context: QueryContext,
   results: readonly SeriesResult<T>[],
   parts: (result: SeriesResult<T>, protocol: Protocol) => Task<Reply[]> | Reply[],
 ): Task<Reply> {
@@ -74,7 +74,7 @@ export const queryIndex: Query = (argv) => {
   const conditions = parseFilter(argv.slice(1));
   return function* (context) {
     const keys: Bytes[] = [];
-    yield* eachMatch(context, conditions, ({ name }) => void keys.push(name));
+    yield* forEachMatch(context, conditions, ({ name }) => void keys.push(name));
     return new SetReply(keys);
   };
 };
@@ -88,8 +88,8 @@ export const mget: Query = (argv) => {
   const conditions = parseFilter(argv.slice(filterAt + 1));
   return function* (context) {
     const results: SeriesResult<Sample | undefined>[] = [];
-    yield* eachMatch(context, conditions, (series, labels) => {
-      const data = lastOf(context, series, options.has("latest"));
+    yield* forEachMatch(context, conditions, (series, labels) => {
+      const data = lastSampleOf(context, series, options.has("latest"));
       results.push({ name: series.name, labels, data });
     });
     return yield* replyByKey(context, results, ({ labels, data }, protocol) => [
@@ -134,7 +134,7 @@ export function manyRanges(isReverse: boolean): Query {
     const grouping = groupAt < 0 ? undefined : parseGrouping(allOptions, groupAt, range);
     return function* (context) {
       let results: SeriesResult<Rows>[] = [];
-      yield* eachMatch(context, conditions, function* (series, labels) {
+      yield* forEachMatch(context, conditions, function* (series, labels) {
         if (grouping !== undefined && !labels.some(([name]) => name === grouping.label)) return;
         const latest = options.has("latest") ? latestOf(context, series) : undefined;
         const data = yield* new Scanner(context, series, latest).rows(range);
@@ -162,14 +162,14 @@ export function manyRanges(isReverse: boolean): Query {
 
 /** Reduces the series with the same value of a label to one. */
 function* reduceGroups(
-  context: Reading,
+  context: QueryContext,
   results: readonly SeriesResult<Rows>[],
   { label, reducer }: Grouping,
   { isReverse, count }: Range,
 ): Task<SeriesResult<Rows>[]> {
   const groups = Map.groupBy(results, ({ labels }) => labels.find(([name]) => name === label)![1]);
   const reduced: SeriesResult<Rows>[] = [];
-  for (const value of yield* sorted([...groups.keys()], (a, b) => a < b ? -1 : 1, context)) {
+  for (const value of yield* sortInSlices([...groups.keys()], (a, b) => a < b ? -1 : 1, context)) {
     const members = groups.get(value)!;
     const byTime = new Map<number, Bucket>();
     for (const { data: { times, values } } of members) {
@@ -183,7 +183,7 @@ function* reduceGroups(
       }
     }
     const order = isReverse ? -1 : 1;
-    const times = (yield* sorted([...byTime.keys()], (a, b) => (a - b) * order, context))
+    const times = (yield* sortInSlices([...byTime.keys()], (a, b) => (a - b) * order, context))
       .slice(0, count);
     const values = times.map((time) => {
       const bucket = byTime.get(time)!;

@@ -13,7 +13,7 @@ import {
   interpolate,
   type Sample,
 } from "./bucket.ts";
-import type { Reading } from "./reading.ts";
+import type { QueryContext } from "./reading.ts";
 
 /** The approximate memory of a bucket. */
 export const BUCKET_BYTES = 200;
@@ -23,7 +23,7 @@ const VALUE_BYTES = 120;
 export interface Aggregation extends Grid {
   readonly aggregators: readonly Aggregator[];
   /** The offset from a bucket's start at which the bucket is reported. */
-  readonly reportedMs: number;
+  readonly reportOffsetMs: number;
   readonly reportsEmpty: boolean;
 }
 
@@ -53,14 +53,14 @@ type Visit = (samples: Samples, from: number, to: number) => boolean;
  * holds another series.
  */
 export class Scanner {
-  readonly #context: Reading;
+  readonly #context: QueryContext;
   #series: PagedSeries;
   readonly #identity: number;
   readonly #lastTime: number;
   /** With LATEST: the sample from the source's open bucket, which follows the stored samples. */
   readonly #latest: Sample | undefined;
 
-  constructor(context: Reading, series: PagedSeries, latest?: Sample) {
+  constructor(context: QueryContext, series: PagedSeries, latest?: Sample) {
     this.#context = context;
     this.#series = series;
     this.#identity = series.identity;
@@ -75,7 +75,7 @@ export class Scanner {
       latest === undefined || latest.time < from || latest.time > to ||
       visit({ times: [latest.time], values: [latest.value] }, 0, 1);
     if (isReverse && !visitLatest()) return false;
-    let low = Math.max(from, this.#series.oldestKept);
+    let low = Math.max(from, this.#series.oldestKeptTime);
     let high = Math.min(to, this.#lastTime);
     while (low <= high) {
       const series = this.#series;
@@ -176,7 +176,7 @@ export class Scanner {
   }
 
   *#aggregatedRows(range: Range, aggregation: Aggregation): Task<Rows> {
-    const { durationMs, aggregators, reportsEmpty, reportedMs } = aggregation;
+    const { durationMs, aggregators, reportsEmpty, reportOffsetMs } = aggregation;
     const { from, to, isReverse, count } = range;
     const rows: Rows = { times: [], values: [], width: aggregators.length };
     if (from > to) return rows;
@@ -208,7 +208,7 @@ export class Scanner {
         const [before, after] = isReverse ? [far, near] : [near, far];
         const frame = [Math.max(start, from), Math.min(start + durationMs, to)] as const;
         const average = isWeighted ? weightedAverage(bucket, frame, before, after) : 0;
-        rows.times.push(Math.max(0, start) + reportedMs);
+        rows.times.push(Math.max(0, start) + reportOffsetMs);
         for (const aggregator of aggregators) {
           if (aggregator === "twa") rows.values.push(average);
           else if (aggregator !== "last" || bucket.count > 0) {
@@ -274,7 +274,7 @@ function weightedAverage(
 ): number {
   if (bucket.count > 0) {
     if (before !== undefined) bucket.extendBack(before, from);
-    return bucket.average(after, to);
+    return bucket.timeWeightedAverage(after, to);
   }
   if (before === undefined || after === undefined) return NaN;
   return (interpolate(before, after, from) + interpolate(before, after, to)) / 2;

@@ -6,7 +6,7 @@ import { err, type Reply, WRONG_TYPE } from "../../resp/reply.ts";
 import { isExpiredAt } from "../../storage/expiry_rule.ts";
 import type { KeyRecord, RedisOperations } from "../../storage/redis_operations.ts";
 import { type PagedSeries, TIME_SERIES } from "../../storage/time_series/series.ts";
-import { type DataCommand, inOneShape, type LocalCommand } from "../command.ts";
+import { type DataCommand, type LocalCommand, withUniformShape } from "../command.ts";
 import { catchingErrors } from "../command_error.ts";
 import type { DataContext } from "../data_context.ts";
 import { type DataRun, type DataTraits } from "../define.ts";
@@ -24,14 +24,15 @@ export const OTHER_TYPE = err(WRONG_TYPE.text);
 const HELD_BYTES_PER_UNIT = 64;
 
 /** Finds keys that have not expired. */
-export interface Keys {
+export interface KeyLookup {
   readonly ops: RedisOperations;
   readonly db: number;
   findSilently(key: Bytes): KeyRecord | undefined;
 }
 
 /** The context of a query. It hides whether the query runs in time slices or without yielding. */
-export interface Reading extends Keys, Pick<TaskContext, "shouldYield" | "hold" | "isVisible"> {
+export interface QueryContext
+  extends KeyLookup, Pick<TaskContext, "shouldYield" | "hold" | "isVisible"> {
   /** As `findSilently`, for the key that a request names. */
   find(key: Bytes): KeyRecord | undefined;
   /** Undefined if the reply must suit both protocols. */
@@ -39,21 +40,24 @@ export interface Reading extends Keys, Pick<TaskContext, "shouldYield" | "hold" 
 }
 
 /** Parses a request, and returns its query. */
-export type Query = (argv: readonly Bytes[]) => (context: Reading) => Task<Reply>;
+export type Query = (argv: readonly Bytes[]) => (context: QueryContext) => Task<Reply>;
 
 /** The series at a key; undefined if the key is missing or has another type. */
-export function seriesAt(keys: Keys, key: Bytes): PagedSeries | undefined {
+export function seriesAt(keys: KeyLookup, key: Bytes): PagedSeries | undefined {
   return keys.findSilently(key) && keys.ops.collection(keys.db, key, TIME_SERIES);
 }
 
 /** The series that a request names. Refuses a missing key or another type. */
-export function existingSeries(keys: Keys & Pick<Reading, "find">, key: Bytes): PagedSeries {
+export function existingSeries(
+  keys: KeyLookup & Pick<QueryContext, "find">,
+  key: Bytes,
+): PagedSeries {
   if (keys.find(key) === undefined) refuse(NO_KEY);
   return keys.ops.collection(keys.db, key, TIME_SERIES) ?? refuse(OTHER_TYPE);
 }
 
 /** A query context that never yields. `hold` counts its memory. */
-export function inOneStep(context: DataContext, hold: (bytes: number) => void): Reading {
+export function unslicedContext(context: DataContext, hold: (bytes: number) => void): QueryContext {
   return {
     ops: context.ops,
     db: context.db,
@@ -69,8 +73,8 @@ export function inOneStep(context: DataContext, hold: (bytes: number) => void): 
   };
 }
 
-/** Runs a task whose context is from `inOneStep`, and returns its result. */
-export function finish<T>(task: Task<T>): T {
+/** Runs a task whose context is from `unslicedContext`, and returns its result. */
+export function runToCompletion<T>(task: Task<T>): T {
   const step = task.next();
   assert(step.done === true, "a query in one step does not pause");
   return step.value;
@@ -85,7 +89,7 @@ export function queryCommand(
   traits: DataTraits = {},
 ): DataCommand {
   const runWhole: DataRun = (context, argv) =>
-    finish(query(argv)(inOneStep(context, (bytes) => context.take(bytes))));
+    runToCompletion(query(argv)(unslicedContext(context, (bytes) => context.chargeReply(bytes))));
   const command = reads(name, arity, runWhole, traits);
   const { keys, readOnlyToken = true } = command;
   const run: LocalRun = catchingErrors(({ client, node }, argv) => {
@@ -98,14 +102,14 @@ export function queryCommand(
         task(slicedContext(context, client.takesBothProtocols ? undefined : client.protocol)),
     });
   });
-  const sliced: LocalCommand = inOneShape({
+  const sliced: LocalCommand = withUniformShape({
     ...localCommand(name, arity, run, { keys, readOnlyToken }),
     slicesOf: command,
   });
   return { ...command, inSlices: (...request) => isLong(...request) ? sliced : undefined };
 }
 
-function slicedContext(context: TaskContext, protocol: Reading["protocol"]): Reading {
+function slicedContext(context: TaskContext, protocol: QueryContext["protocol"]): QueryContext {
   const { ops, db } = context;
   const ifUnexpired = (record: KeyRecord | undefined) =>
     record && !isExpiredAt(ops.applied, record.expireAtMs, ops.applied.logTimeMs)

@@ -4,7 +4,7 @@ import { formatShortDouble } from "../numbers/double.ts";
 import type { Task } from "../search/task.ts";
 import type { Sample } from "./bucket.ts";
 import type { Rows } from "./range.ts";
-import type { Reading } from "./reading.ts";
+import type { QueryContext } from "./reading.ts";
 
 export type Protocol = 2 | 3;
 
@@ -27,7 +27,7 @@ export function sampleReply(sample: Sample | undefined, protocol: Protocol): Rep
   return sample === undefined ? [] : [sample.time, valueReply(sample.value, protocol)];
 }
 
-export function* rowsReply(context: Reading, rows: Rows, protocol: Protocol): Task<Reply> {
+export function* rowsReply(context: QueryContext, rows: Rows, protocol: Protocol): Task<Reply> {
   const { times, values, width } = rows;
   const replies: Reply[] = [];
   for (let at = 0; at < times.length; at++) {
@@ -50,7 +50,7 @@ export function labelsReply(
 
 /** The reply in the protocol of the client, or in both if that is not known. */
 export function* inProtocol(
-  { protocol }: Reading,
+  { protocol }: QueryContext,
   build: (protocol: Protocol) => Task<Reply>,
 ): Task<Reply> {
   if (protocol !== undefined) return yield* build(protocol);

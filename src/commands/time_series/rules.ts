@@ -27,7 +27,13 @@ import {
   type Sample,
 } from "./bucket.ts";
 import { type Aggregation, Scanner } from "./range.ts";
-import { existingSeries, finish, inOneStep, type Keys, seriesAt } from "./reading.ts";
+import {
+  existingSeries,
+  type KeyLookup,
+  runToCompletion,
+  seriesAt,
+  unslicedContext,
+} from "./reading.ts";
 
 export interface Rule extends Grid {
   readonly position: number;
@@ -47,12 +53,12 @@ export function readRule({ position, destination, numbers }: StoredRule): Rule {
     aggregator: AGGREGATORS[aggregator] as Aggregator,
     durationMs,
     alignment,
-    open: numbers.length > 5 ? Bucket.of(numbers.slice(5)) : undefined,
+    open: numbers.length > 5 ? Bucket.fromNumbers(numbers.slice(5)) : undefined,
     before: time < 0 ? undefined : { time, value },
   };
 }
 
-export function storedRule(rule: Rule): StoredRule {
+export function toStoredRule(rule: Rule): StoredRule {
   const { position, destination, aggregator, durationMs, alignment, open, before } = rule;
   const { time, value } = before ?? { time: -1, value: 0 };
   const numbers = [AGGREGATORS.indexOf(aggregator), durationMs, alignment, time, value];
@@ -60,7 +66,7 @@ export function storedRule(rule: Rule): StoredRule {
 }
 
 /** The destination of a rule that is in effect. */
-function destinationOf(keys: Keys, source: PagedSeries, key: Bytes): PagedSeries | undefined {
+function destinationOf(keys: KeyLookup, source: PagedSeries, key: Bytes): PagedSeries | undefined {
   const { shards } = keys.ops;
   if (shards.isSharded && !shards.owns(keySlot(key))) return undefined;
   const destination = key === source.name ? undefined : seriesAt(keys, key);
@@ -68,13 +74,13 @@ function destinationOf(keys: Keys, source: PagedSeries, key: Bytes): PagedSeries
 }
 
 /** The rules of a series that are in effect. */
-export function rulesOf(keys: Keys, series: PagedSeries): Rule[] {
+export function rulesOf(keys: KeyLookup, series: PagedSeries): Rule[] {
   return series.rules().filter(({ destination }) => destinationOf(keys, series, destination))
     .map(readRule);
 }
 
 /** The series with the rule that writes to this one, and that rule. */
-export function sourceOf(keys: Keys, series: PagedSeries): [PagedSeries, Rule] | undefined {
+export function sourceOf(keys: KeyLookup, series: PagedSeries): [PagedSeries, Rule] | undefined {
   const { source: key, name } = series;
   const source = key === undefined || key === name ? undefined : seriesAt(keys, key);
   const rule = source?.rules().find(({ destination }) => destination === name);
@@ -82,7 +88,7 @@ export function sourceOf(keys: Keys, series: PagedSeries): [PagedSeries, Rule] |
 }
 
 /** The sample that the open bucket of its source would add to a series now. */
-export function latestOf(keys: Keys, series: PagedSeries): Sample | undefined {
+export function latestOf(keys: KeyLookup, series: PagedSeries): Sample | undefined {
   const { open, aggregator } = sourceOf(keys, series)?.[1] ?? {};
   if (aggregator === undefined || !open?.hasSamplesFor(aggregator)) return undefined;
   return { time: Math.max(0, open.start), value: open.valueOf(aggregator) };
@@ -102,7 +108,7 @@ function updateRules(
       context.ops.find(context.db, stored.destination);
       const rule = readRule(stored);
       update(rule, destination);
-      series.putRule(storedRule(rule));
+      series.putRule(toStoredRule(rule));
     }
   }
 }
@@ -112,7 +118,7 @@ function writeToDestination(
   destination: PagedSeries,
   { time, value }: Sample,
 ): void {
-  if (time < destination.oldestKept) return;
+  if (time < destination.oldestKeptTime) return;
   destination.upsert(time, value, () => value);
   context.notify("module", "ts.add:dest", destination.name);
 }
@@ -126,7 +132,7 @@ export function compactAppended(context: DataContext, series: PagedSeries, sampl
     if (closed !== undefined && closed.start !== start) {
       if (closed.hasSamplesFor(aggregator)) {
         const value = aggregator === "twa"
-          ? closed.average(isNumber ? sample : undefined, closed.start + durationMs)
+          ? closed.timeWeightedAverage(isNumber ? sample : undefined, closed.start + durationMs)
           : closed.valueOf(aggregator);
         writeToDestination(context, destination, { time: Math.max(0, closed.start), value });
       }
@@ -147,28 +153,28 @@ function extendOpenBucket({ open, before, aggregator }: Rule): void {
 }
 
 /** Recomputes the affected buckets after the samples in the time range `changed` have changed. */
-export function compactAgain(
+export function recompact(
   context: DataContext,
   series: PagedSeries,
   changed: readonly [from: number, to: number],
 ): void {
-  const scanner = new Scanner(inOneStep(context, (bytes) => context.hold(bytes)), series);
+  const scanner = new Scanner(unslicedContext(context, (bytes) => context.hold(bytes)), series);
   updateRules(context, series, (rule, destination) => {
     const { aggregator, durationMs } = rule;
     const grid: Aggregation = {
       ...rule,
       aggregators: [aggregator],
-      reportedMs: 0,
+      reportOffsetMs: 0,
       reportsEmpty: false,
     };
     let [from, to] = changed;
     if (aggregator === "twa") {
       // The interpolation to the neighbouring samples has changed too.
-      const before = finish(scanner.nearest(from - 1, /* isBefore */ true));
-      if (before !== undefined && bucketStart(rule, before.time) >= series.oldestKept) {
+      const before = runToCompletion(scanner.nearest(from - 1, /* isBefore */ true));
+      if (before !== undefined && bucketStart(rule, before.time) >= series.oldestKeptTime) {
         from = before.time;
       }
-      to = finish(scanner.nearest(to + 1, /* isBefore */ false))?.time ?? to;
+      to = runToCompletion(scanner.nearest(to + 1, /* isBefore */ false))?.time ?? to;
     }
     const newestStart = series.isEmpty ? -Infinity : bucketStart(rule, series.lastTime);
     const oldOpenStart = rule.open?.start ?? newestStart;
@@ -178,10 +184,10 @@ export function compactAgain(
     if (to >= oldOpenStart) {
       const [open] = series.isEmpty
         ? []
-        : finish(scanner.buckets({ ...range, from: newestStart, to: TIME_MAX }, grid));
+        : runToCompletion(scanner.buckets({ ...range, from: newestStart, to: TIME_MAX }, grid));
       rule.open = open;
       rule.before = open && aggregator === "twa"
-        ? finish(scanner.nearest(newestStart - 1, /* isBefore */ true))
+        ? runToCompletion(scanner.nearest(newestStart - 1, /* isBefore */ true))
         : undefined;
       extendOpenBucket(rule);
       // A deletion may have opened an earlier bucket again.
@@ -189,7 +195,7 @@ export function compactAgain(
     }
     // Read beyond the last bucket's end, because otherwise its row would not cover the whole
     // bucket.
-    const rows = finish(scanner.rows({ ...range, from, to: to + 1, aggregation: grid }));
+    const rows = runToCompletion(scanner.rows({ ...range, from, to: to + 1, aggregation: grid }));
     const closedTimes = rows.times.filter((time) => time <= to && time < Math.max(0, newestStart));
     const deleteUpTo = Math.min(to, oldOpenStart - 1);
     const isGap = closedTimes.length !== 1 || from + durationMs <= deleteUpTo;
@@ -265,7 +271,7 @@ export function createRule(context: DataContext, argv: readonly Bytes[]): Reply 
   const position = (source.rules().at(-1)?.position ?? 0) + 1;
   const grid = { aggregator, durationMs, alignment };
   source.putRule(
-    storedRule({ ...grid, position, destination: to, open: undefined, before: undefined }),
+    toStoredRule({ ...grid, position, destination: to, open: undefined, before: undefined }),
   );
   destination.setSource(from);
   context.notify("module", "ts.createrule:src", from);

@@ -173,6 +173,6 @@ export const timeSeriesType: ModuleType<typeof TIME_SERIES, SeriesContents> = {
   rebuild,
   addPart,
   memoryBytes: (series) => series.elementBytes,
-  renamed: renameInRules,
-  copied: dropRules,
+  onRenamed: renameInRules,
+  onCopied: dropRules,
 };

@@ -88,7 +88,7 @@ export class HeavyKeeper {
     if (estimate < this.#countAt(0)) return undefined;
     const position = sketch.positionOf(item);
     const expelled = position === undefined ? sketch.itemAt(0)?.item : undefined;
-    if (expelled !== undefined) sketch.forget(expelled);
+    if (expelled !== undefined) sketch.removeItem(expelled);
     if (position === undefined) this.#addedBytes += 2 * (item.length - (expelled?.length ?? 0));
     this.#siftDown(position ?? 0, { item, count: estimate });
     return expelled;

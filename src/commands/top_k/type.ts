@@ -21,11 +21,11 @@ import {
 import { BadDump, type Reader } from "../rdb/reader.ts";
 import { type RebuildStep, runsOf, usedChunks } from "../rdb/runs.ts";
 import {
-  announce,
   DEPTH_MAX,
-  inRedisBloom,
   integerIn,
   newSketch,
+  notifyChange,
+  redisBloomTraits,
   refuse,
   sketchAt,
   UINT32_MAX,
@@ -91,7 +91,7 @@ function reserve(context: DataContext, argv: readonly Bytes[]): Reply {
     refuse(`TopK: a sketch may have at most 16 GiB (8 bytes a bucket) and a depth of ${DEPTH_MAX}`);
   }
   newSketch(context, key, TYPE).create(header, sketchBytes(header));
-  announce(context, argv);
+  notifyChange(context, argv);
   return OK;
 }
 
@@ -107,7 +107,7 @@ function addHandler(argsPerItem: 1 | 2): (context: DataContext, argv: readonly B
       else replies.push(keeper.add(argv[at], amount, context.prng) ?? null);
     }
     keeper.save();
-    announce(context, argv);
+    notifyChange(context, argv);
     return replies;
   };
 }
@@ -132,7 +132,7 @@ function list(context: DataContext, argv: readonly Bytes[]): Reply {
   if (option !== "withcount" && !isAbbreviated) refuse("WITHCOUNT keyword expected");
   const items: RankedItem[] = [];
   for (const [, ranked] of existingKeeper(context, argv[1]).sketch.items()) {
-    context.take(ranked.item.length);
+    context.chargeReply(ranked.item.length);
     if (ranked.count > 0) items.push(ranked);
   }
   return context.ops.work.sorted(items, (a, b) => b.count - a.count)
@@ -257,7 +257,7 @@ export const topKType: ModuleType<typeof TYPE, Contents> = {
     [reads("topk.list", -2, list), "key@ [WITHCOUNT]", "Returns the top k items."],
     [reads("topk.info", 2, info), "key@", "Returns the settings of a sketch.", FAST_IN_MODULE],
   ], "2.0.0"),
-  ...inRedisBloom("Top-k sketches"),
+  ...redisBloomTraits("Top-k sketches"),
   summaryCommand: "TOPK.INFO",
   rdbVersion: 0,
   dump: (sketch) => ({

@@ -12,7 +12,7 @@ import { encodedBytes } from "../../resp/reply_slices.ts";
 import { SINCE } from "../../state_versions.ts";
 import {
   fingerprint,
-  type Remembered,
+  type FingerprintedReply,
   type StoredReply,
 } from "../../storage/metadata/idempotency.ts";
 import type { Command, RunnableCommand } from "../command.ts";
@@ -23,7 +23,7 @@ import { errQuoting } from "../help.ts";
 import { parseOffset } from "../parse.ts";
 import { routeOf } from "../sharding/rules.ts";
 import { traitsOf } from "../../storage/tenant_traits.ts";
-import { SMALL_BYTES } from "../../storage/meters/memory_meter.ts";
+import { SMALL_VALUE_BYTES } from "../../storage/meters/memory_meter.ts";
 
 /** Finds the command for an argument list, or returns an error. */
 type Resolve = (argv: readonly Bytes[]) => RunnableCommand | ErrorReply;
@@ -69,7 +69,7 @@ function run(resolve: Resolve, context: DataContext, argv: readonly Bytes[]): Re
     if (!earlierReply.fingerprint.startsWith(commandFingerprint)) return OTHER_COMMAND;
     const wasTooLong = earlierReply.reply === NOT_KEPT &&
       context.version >= SINCE.forgottenReplyUnknown;
-    context.ops.work.pressure.grows(earlierReply.reply.length);
+    context.ops.work.pressure.reportAllocation(earlierReply.reply.length);
     return wasTooLong ? unknownOutcome(NOT_KEPT_TEXT) : unpackReply(earlierReply.reply);
   }
   if (context.version >= SINCE.repliesAsData) {
@@ -85,7 +85,7 @@ function run(resolve: Resolve, context: DataContext, argv: readonly Bytes[]): Re
   const route = context.version >= SINCE.shards ? routeOf(command, inner) : undefined;
   const slot = typeof route === "number" ? route : undefined;
   context.ops.shards.noteChange(context.ops.applied.index + 1, slot);
-  if (context.version >= SINCE.repliesAsData && packedReply.length > SMALL_BYTES) {
+  if (context.version >= SINCE.repliesAsData && packedReply.length > SMALL_VALUE_BYTES) {
     context.ops.work.memory.keep(packedReply.length);
   }
   storeReply(context, {
@@ -108,11 +108,11 @@ const ENCODED_BYTES_MAX = 4 * REMEMBERED_REPLY_BYTES_MAX;
 function packForStorage({ ops }: DataContext, reply: Reply): Bytes {
   if (encodedBytes(reply, 2, ENCODED_BYTES_MAX) > ENCODED_BYTES_MAX) return NOT_KEPT;
   const packed = packReply(reply);
-  ops.work.pressure.grows(packed.length);
+  ops.work.pressure.reportAllocation(packed.length);
   return packed.length > REMEMBERED_REPLY_BYTES_MAX ? NOT_KEPT : packed;
 }
 
-function findReply(context: DataContext, key: Bytes): Remembered | undefined {
+function findReply(context: DataContext, key: Bytes): FingerprintedReply | undefined {
   const { ops, idempotency, version, logTimeMs, tenantId } = context;
   const stored = version >= SINCE.repliesAsData ? ops.replies.find(tenantId, key) : undefined;
   if (stored !== undefined && stored.dueAtMs > logTimeMs) return stored;

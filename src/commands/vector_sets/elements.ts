@@ -11,19 +11,19 @@ import { sampleCount, takeSample } from "../sample.ts";
 import { Arguments } from "../search/arguments.ts";
 import { namedValues, reads, writes } from "../type_commands.ts";
 import {
-  fitted,
-  integerOf,
+  fitToSet,
   lengthMismatch,
+  parseIntegerArg,
+  parseVectorArg,
   PROJECTION_SIZE_MAX,
   VECTOR_SET,
-  vectorOf,
 } from "./parse.ts";
 import {
+  dequantize,
   Q8,
   QUANTIZATION_NAMES,
   QUANTIZATION_OPTIONS,
   quantize,
-  restored,
   toRaw,
 } from "./quantize.ts";
 
@@ -35,9 +35,9 @@ const FALSE = new BooleanReply(false);
 function vadd(context: DataContext, argv: readonly Bytes[]): Reply {
   const args = new Arguments(argv, 2);
   const reducedDimensions = args.accept("REDUCE")
-    ? integerOf(args, "invalid vector specification")
+    ? parseIntegerArg(args, "invalid vector specification")
     : 0;
-  const vector = vectorOf(args);
+  const vector = parseVectorArg(args);
   if (reducedDimensions > vector.length) fail("invalid vector specification");
   if (reducedDimensions * vector.length > PROJECTION_SIZE_MAX) {
     fail(`REDUCE times the input dimension may be at most ${PROJECTION_SIZE_MAX}`);
@@ -50,8 +50,8 @@ function vadd(context: DataContext, argv: readonly Bytes[]): Reply {
   while (!args.isEnd) {
     const option = args.keyword("");
     if (QUANTIZATION_OPTIONS.includes(option)) quantization = QUANTIZATION_OPTIONS.indexOf(option);
-    else if (option === "EF" && !args.isEnd) integerOf(args, "invalid EF", 1, 1_000_000);
-    else if (option === "M" && !args.isEnd) links = integerOf(args, "invalid M", 4, 4096);
+    else if (option === "EF" && !args.isEnd) parseIntegerArg(args, "invalid EF", 1, 1_000_000);
+    else if (option === "M" && !args.isEnd) links = parseIntegerArg(args, "invalid M", 4, 4096);
     else if (option === "SETATTR" && !args.isEnd) attribute = args.text("");
     else if (option !== "CAS") return err("invalid option after element");
   }
@@ -68,7 +68,7 @@ function vadd(context: DataContext, argv: readonly Bytes[]): Reply {
   checkHeader(header, requestedHeader);
   if (reducedDimensions === 0 && header.inputDimensions !== 0) throw lengthMismatch(vector, header);
   context.ops.work.spend(header.dimensions * header.inputDimensions / 8);
-  const stored = quantize(fitted(vector, header), quantization);
+  const stored = quantize(fitToSet(vector, header), quantization);
   if (set.size === 0) set.create(header);
   const isNew = set.set(name, stored);
   if (attribute !== undefined) set.setAttribute(name, attribute);
@@ -113,7 +113,7 @@ function vemb(set: PagedVectorSet, [, , name, option, extraArg]: readonly Bytes[
   const header = set.header();
   const vector = set.vector(id);
   const { quantization } = header;
-  if (option === undefined) return Array.from(restored(vector, quantization), shortDoubleReply);
+  if (option === undefined) return Array.from(dequantize(vector, quantization), shortDoubleReply);
   const numbers = quantization === Q8 ? [vector.norm, vector.range] : [vector.norm];
   return [
     new Status(QUANTIZATION_NAMES[quantization]),
@@ -149,14 +149,14 @@ function vrandmember(context: DataContext, argv: readonly Bytes[]): Reply {
   return onExistingSet(count === undefined ? null : [], (set) => {
     const drawOne = () => {
       const name = set.nameAt(context.prng.below(set.size));
-      context.take(name.length);
+      context.chargeReply(name.length);
       return name;
     };
-    context.willSample(count ?? 1, set.size);
+    context.chargeSample(count ?? 1, set.size);
     const draw = (length: number) => Array.from({ length }, drawOne);
     return count === undefined
       ? drawOne()
-      : takeSample(count, set.size, () => context.takeAll(set.names()), draw);
+      : takeSample(count, set.size, () => context.collectReply(set.names()), draw);
   })(context, argv);
 }
 
@@ -178,7 +178,7 @@ function vrange(context: DataContext, argv: readonly Bytes[]): Reply {
     const names: Bytes[] = [];
     for (const name of set.names(from)) {
       if (names.length === count || (to !== undefined && name >= to)) break;
-      context.take(name.length);
+      context.chargeReply(name.length);
       names.push(name);
     }
     return names;

@@ -1,13 +1,13 @@
 import { withoutEscapes } from "../../base/byte_text.ts";
 import type { Bytes } from "../../base/bytes.ts";
-import { JsonSyntaxError, parsedBytes, parseJson } from "../../storage/json/parse.ts";
+import { estimateParsedBytes, JsonSyntaxError, parseJson } from "../../storage/json/parse.ts";
 import { JsonObject, type JsonValue, numberOf } from "../../storage/json/value.ts";
 import { CommandError, fail } from "../command_error.ts";
 import { quoted } from "../help.ts";
 import { isTrue, toNumber, type Value } from "../search/aggregate/values.ts";
 import { parseOperators } from "../search/operators.ts";
 import { QueryReader, QUOTED } from "../search/query/query_reader.ts";
-import { need, type TaskContext } from "../search/task.ts";
+import { checkMemoryFits, type TaskContext } from "../search/task.ts";
 import { QUERY_BYTES_MAX } from "../search/query/parse_query.ts";
 
 /** Returns undefined if a field that the expression names is missing from the attributes. */
@@ -69,7 +69,9 @@ export function parseFilter(text: Bytes): Filter {
     context.hold(PARSED_FACTOR * text.length);
     const test = parsed ?? parseTest(text);
     return (_, attribute) => {
-      if (attribute.length > UNCOUNTED_BYTES) need(context, parsedBytes(attribute));
+      if (attribute.length > UNCOUNTED_BYTES) {
+        checkMemoryFits(context, estimateParsedBytes(attribute));
+      }
       return test(attribute);
     };
   };

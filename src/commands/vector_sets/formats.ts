@@ -12,7 +12,7 @@ import {
 } from "../rdb/module.ts";
 import { BadDump, type Reader } from "../rdb/reader.ts";
 import { PROJECTION_SIZE_MAX } from "./parse.ts";
-import { fromRaw, projection, QUANTIZATION_NAMES, rawBytes, toRaw } from "./quantize.ts";
+import { fromRaw, projectionEntry, QUANTIZATION_NAMES, rawBytes, toRaw } from "./quantize.ts";
 
 export type SetElement = readonly [name: Bytes, vector: SetVector, attribute: Bytes];
 
@@ -95,7 +95,7 @@ function checkProjection(
 ): void {
   const isHadamard = matrix.length === 4 * dimensions * columns &&
     floatsOf(matrix).every((each, at) =>
-      each === projection(Math.floor(at / columns), at % columns, columns)
+      each === projectionEntry(Math.floor(at / columns), at % columns, columns)
     );
   if (!isHadamard) throw new BadDump("a vector set has the random projection of an earlier Redis");
 }

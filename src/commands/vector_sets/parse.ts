@@ -6,7 +6,7 @@ import type { VectorSetHeader } from "../../storage/vectors/vector_set.ts";
 import { CommandError, fail } from "../command_error.ts";
 import { parseDouble } from "../numbers/double.ts";
 import { type Arguments } from "../search/arguments.ts";
-import { projected } from "./quantize.ts";
+import { applyProjection } from "./quantize.ts";
 
 export const VECTOR_SET = "vectorset";
 
@@ -14,18 +14,18 @@ export const VECTOR_SET = "vectorset";
 export const PROJECTION_SIZE_MAX = 2 ** 22;
 
 /** Consumes an integer from `min` to `max`. Throws CommandError with Redis's text `error`. */
-export function integerOf(args: Arguments, error: Bytes, min = 1, max = Infinity): number {
+export function parseIntegerArg(args: Arguments, error: Bytes, min = 1, max = Infinity): number {
   const number = args.isEnd ? undefined : parseInt64(args.text(""));
   if (number === undefined || number < min || number > max) fail(error);
   return Number(number);
 }
 
 /** Consumes `FP32 blob` or `VALUES count value …`. Throws CommandError. */
-export function vectorOf(args: Arguments): Float32Array {
+export function parseVectorArg(args: Arguments): Float32Array {
   const error = "invalid vector specification";
   let vector: Float32Array | undefined;
   if (args.accept("VALUES")) {
-    const length = integerOf(args, error, 1, DIMENSIONS_MAX);
+    const length = parseIntegerArg(args, error, 1, DIMENSIONS_MAX);
     vector = Float32Array.from(
       { length },
       () => args.isEnd ? NaN : parseDouble(args.text("")) ?? NaN,
@@ -50,7 +50,7 @@ export function lengthMismatch(
 }
 
 /** Checks the length of a client's vector, and projects it. Throws CommandError. */
-export function fitted(vector: Float32Array, header: VectorSetHeader): Float32Array {
+export function fitToSet(vector: Float32Array, header: VectorSetHeader): Float32Array {
   const { dimensions, inputDimensions } = header;
   if (inputDimensions === 0 && vector.length !== dimensions) throw lengthMismatch(vector, header);
   if (inputDimensions !== 0 && vector.length !== inputDimensions) {
@@ -58,7 +58,7 @@ export function fitted(vector: Float32Array, header: VectorSetHeader): Float32Ar
       `Input dimension mismatch for projection - got ${vector.length} but projection expects ${inputDimensions}`,
     );
   }
-  const result = projected(vector, header);
+  const result = applyProjection(vector, header);
   if (!Number.isFinite(normOf(result))) fail("invalid vector specification");
   return result;
 }

@@ -41,7 +41,7 @@ function fromSteps(steps: Int8Array, range: number): Float32Array {
 }
 
 /** The vector that VEMB returns. */
-export function restored({ direction, norm }: SetVector, quantization: number): Float32Array {
+export function dequantize({ direction, norm }: SetVector, quantization: number): Float32Array {
   return quantization === BIN ? direction : direction.map((each) => each * norm);
 }
 
@@ -73,20 +73,20 @@ export function fromRaw(raw: Bytes, range: number, header: VectorSetHeader): Flo
 }
 
 /** The projection of REDUCE: the first rows of a Hadamard matrix, as in Redis 8.8. */
-export function projection(row: number, column: number, inputDimensions: number): number {
+export function projectionEntry(row: number, column: number, inputDimensions: number): number {
   let parity = row & column;
   for (let shift = 16; shift > 0; shift >>= 1) parity ^= parity >> shift;
   return (parity & 1 ? -1 : 1) * fround(1 / fround(Math.sqrt(inputDimensions)));
 }
 
 /** Applies the projection of a set, if it has one. */
-export function projected(vector: Float32Array, header: VectorSetHeader): Float32Array {
+export function applyProjection(vector: Float32Array, header: VectorSetHeader): Float32Array {
   const { dimensions: length, inputDimensions } = header;
   if (inputDimensions === 0) return vector;
   return Float32Array.from({ length }, (_, row) => {
     let sum = 0;
     for (let at = 0; at < vector.length; at++) {
-      sum = fround(sum + fround(vector[at] * projection(row, at, inputDimensions)));
+      sum = fround(sum + fround(vector[at] * projectionEntry(row, at, inputDimensions)));
     }
     return sum;
   });

@@ -12,11 +12,11 @@ import { Arguments } from "../search/arguments.ts";
 import { indexRead } from "../search/commands.ts";
 import { RESULTS_MAX } from "../search/query/parse_query.ts";
 import { scanNearest, type Scanner, takeAll } from "../search/query/scan.ts";
-import { Top } from "../search/query/top.ts";
-import { mapped } from "../search/sliced.ts";
+import { TopItems } from "../search/query/top.ts";
+import { mapInSlices } from "../search/sliced.ts";
 import { Outdated, type Task, type TaskContext } from "../search/task.ts";
 import { type Filter, parseFilter } from "./filter.ts";
-import { fitted, integerOf, VECTOR_SET, vectorOf } from "./parse.ts";
+import { fitToSet, parseIntegerArg, parseVectorArg, VECTOR_SET } from "./parse.ts";
 import { quantize } from "./quantize.ts";
 
 /** The minimum number of elements for approximate search. Below it, exact search is fast enough. */
@@ -58,7 +58,7 @@ function* findNearest(
   const probe = new Probe(direction, "COSINE");
   const { owner, version } = set.record!;
   const byDistance = (a: Neighbor, b: Neighbor) => a.distance - b.distance || a.id - b.id;
-  let top = new Top(count + spare, 0, byDistance);
+  let top = new TopItems(count + spare, 0, byDistance);
   const readNeighbor = (id: number, limit: number): Neighbor | undefined => {
     const distance = set.distance(id, probe);
     if (distance === undefined || distance > limit) return undefined;
@@ -90,17 +90,17 @@ function* findNearest(
     distanceMax: distanceBound,
   });
   if (set.record!.version !== version) {
-    const candidates = top.first()!;
+    const candidates = top.topItems()!;
     const mayHaveOthers = top.bound !== undefined;
-    top = new Top(count, 0, byDistance);
+    top = new TopItems(count, 0, byDistance);
     yield* takeAll(scanner, candidates.map(({ id }) => id), /* isStale */ true);
-    const lostCount = candidates.length - top.first()!.length;
-    if (mayHaveOthers && top.first()!.length < count) {
+    const lostCount = candidates.length - top.topItems()!.length;
+    if (mayHaveOthers && top.topItems()!.length < count) {
       context.hold(4 * lostCount * NEIGHBOR_BYTES);
       return yield* findNearest(context, key, set, request, 4 * lostCount);
     }
   }
-  const found = top.first()!.slice(0, count);
+  const found = top.topItems()!.slice(0, count);
   let bytes = 0;
   for (const { name, attribute } of found) bytes += name.length + attribute.length;
   context.hold(bytes + found.length * NEIGHBOR_BYTES);
@@ -140,13 +140,13 @@ function directionOf(set: PagedVectorSet, origin: Bytes | Float32Array): Float32
   }
   // A vector of the reduced length, as VEMB returns it, is not projected again.
   const isReduced = origin.length === header.dimensions && origin.length !== header.inputDimensions;
-  return quantize(isReduced ? origin : fitted(origin, header), header.quantization).direction;
+  return quantize(isReduced ? origin : fitToSet(origin, header), header.quantization).direction;
 }
 
 /** VSIM key ELE element | FP32 blob | VALUES count value … [option …] */
 function vsim(local: LocalContext, argv: readonly Bytes[]): Reply | Promise<Reply> {
   const args = new Arguments(argv, 2);
-  const origin = args.accept("ELE") ? args.text("ELE") : vectorOf(args);
+  const origin = args.accept("ELE") ? args.text("ELE") : parseVectorArg(args);
   let count = 10;
   let distanceMax = Infinity;
   let isExact = false;
@@ -160,9 +160,9 @@ function vsim(local: LocalContext, argv: readonly Bytes[]): Reply | Promise<Repl
     else if (option === "TRUTH") isExact = true;
     else if (option === "NOTHREAD") continue;
     else if (args.isEnd) fail("syntax error in VSIM command");
-    else if (option === "COUNT") count = integerOf(args, "invalid COUNT");
-    else if (option === "EF") integerOf(args, "invalid EF", 1, 1_000_000);
-    else if (option === "FILTER-EF") integerOf(args, "invalid FILTER-EF", 0);
+    else if (option === "COUNT") count = parseIntegerArg(args, "invalid COUNT");
+    else if (option === "EF") parseIntegerArg(args, "invalid EF", 1, 1_000_000);
+    else if (option === "FILTER-EF") parseIntegerArg(args, "invalid FILTER-EF", 0);
     else if (option === "FILTER") filter = parseFilter(args.text(""));
     else if (option === "EPSILON") {
       distanceMax = 2 * (parseDouble(args.text("")) ?? 0);
@@ -177,7 +177,7 @@ function vsim(local: LocalContext, argv: readonly Bytes[]): Reply | Promise<Repl
     const found = yield* findNearest(context, argv[1], set, request);
     if (!withScores && !withAttributes) return found.map(({ name }) => name);
     const flat: Reply[] = [];
-    const entries = yield* mapped(found, (each): [Reply, Reply] => {
+    const entries = yield* mapInSlices(found, (each): [Reply, Reply] => {
       const details = withScores ? [scoreOf(each)] : [];
       if (withAttributes) details.push(each.attribute || null);
       flat.push(each.name);

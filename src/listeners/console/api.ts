@@ -6,7 +6,7 @@ import { VERSION_NAME } from "../../server/clients/versions.ts";
 import { isDiagnostic, type PeerCommands } from "../../server/features/monitoring/peer_commands.ts";
 import { senderTenant } from "../http/auth.ts";
 import { type HttpContext, type HttpEnv, orRefuse, Refused, send } from "../http/context.ts";
-import { jsonOf } from "../http/json.ts";
+import { tryParseJson } from "../http/json.ts";
 import type { Sender } from "../http/senders.ts";
 import { reportOf } from "../http/tenant_routes.ts";
 import {
@@ -115,7 +115,7 @@ export function consoleApiRoutes(options: ConsoleApiOptions): Hono<HttpEnv> {
       const services = orRefuse(options.services ?? NO_CONSOLE);
       const body = orRefuse(await bodies.read(c.get("incoming").body));
       c.set("sender", orRefuse(senders.renew(c.get("sender"))));
-      const result = v.safeParse(schema, jsonOf(body), { abortEarly: true });
+      const result = v.safeParse(schema, tryParseJson(body), { abortEarly: true });
       if (!result.success) throw new Refused(MALFORMED);
       return await run(c, result.output, services);
     });
@@ -154,10 +154,10 @@ export function consoleApiRoutes(options: ConsoleApiOptions): Hono<HttpEnv> {
     return c.json(await api.withAllShards(session));
   });
   post("/nodes", NodesSchema, async (c, { command }, { peers }) => {
-    return sendResp2(c, await api.onAllNodes(command, c.get("sender"), peers()));
+    return sendResp2(c, await api.runOnAllNodes(command, c.get("sender"), peers()));
   });
   post("/earlier-values", EarlierValuesSchema, (c, request, { earlierValues }) => {
-    return c.json(orRefuse(api.earlier(request, c.get("sender"), earlierValues)));
+    return c.json(orRefuse(api.findEarlierValues(request, c.get("sender"), earlierValues)));
   });
   return app;
 }
@@ -177,7 +177,7 @@ class ConsoleApi {
     const tenant = senderTenant(access);
     return {
       db,
-      refusal: (argv) => senders.check(sender, argv, { db }),
+      refusal: (argv) => senders.checkAndAudit(sender, argv, { db }),
       execute: (commands, how) =>
         executor.execute(commands, { ...how, client, tenant, durability }),
     };
@@ -242,12 +242,12 @@ class ConsoleApi {
   }
 
   /** Returns each member's ID and its reply, or nil if it gave none. */
-  async onAllNodes(
+  async runOnAllNodes(
     command: Argv,
     sender: Sender,
     peers: Pick<PeerCommands, "runOnAll"> | undefined,
   ): Promise<Reply> {
-    const refused = this.#options.senders.check(sender, command);
+    const refused = this.#options.senders.checkAndAudit(sender, command);
     if (refused !== undefined) return refused;
     const status = this.#options.executor.cluster();
     if (status === undefined || peers === undefined) throw new Refused(NO_CLUSTER);
@@ -256,13 +256,13 @@ class ConsoleApi {
     return ids.map((id, i) => [id, replies[i] ?? null]);
   }
 
-  earlier(
+  findEarlierValues(
     request: EarlierValuesRequest,
     sender: Sender,
     values: EarlierValues | undefined,
   ): EarlierValuesState | HttpRefusal {
     const { db } = sender.requestOptions;
-    return this.#options.senders.check(sender, ["dump", request.key], { db }) ??
+    return this.#options.senders.checkAndAudit(sender, ["dump", request.key], { db }) ??
       values?.find(request, db) ?? NO_BACKUPS;
   }
 }

@@ -1,6 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, type Reply, unknownOutcome } from "../../resp/reply.ts";
-import { USERS } from "../../server/clients/versions.ts";
+import { USERS_DB } from "../../server/clients/versions.ts";
 import { runIfUnchanged } from "../http/transaction.ts";
 import type { ConfigureRequest } from "./api_types.ts";
 import type { EditOptions } from "./edit.ts";
@@ -30,7 +30,7 @@ export async function configure(
   const refused = refusal(command) ?? (tokenCommand && refusal(tokenCommand));
   if (refused !== undefined) return refused;
   if (isSetting) return await configuration.setIfUnchanged(name, rest[0], version);
-  const watched = [{ db: USERS, key: name, version }];
+  const watched = [{ db: USERS_DB, key: name, version }];
   const replies = await runIfUnchanged(execute, [command], { db, watched });
   if (replies === null || replies instanceof ErrorReply) return replies;
   if (tokenCommand === undefined || replies[0] instanceof ErrorReply) return replies[0];

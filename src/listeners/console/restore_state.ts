@@ -22,7 +22,7 @@ export interface KeyRestores {
   /** Begins to look for keys, and changes nothing. */
   find(choice: KeyChoice, access: () => Access): HttpProblem | undefined;
   /** Writes the keys that were found. */
-  write(id: string, existing: Existing, access: () => Access): HttpProblem | undefined;
+  write(id: string, existing: ExistingKeyPolicy, access: () => Access): HttpProblem | undefined;
   /** Ends a restore. Keys that are written stay. */
   cancel(id: string): HttpProblem | undefined;
 }
@@ -37,7 +37,7 @@ export interface FoundKey {
 }
 
 /** Which existing keys are replaced: none, all, or those unchanged since the search. */
-export type Existing = "keep" | "replace" | "unchanged";
+export type ExistingKeyPolicy = "keep" | "replace" | "unchanged";
 
 /** The progress of a key restore, as GET /backups/restore reports it. Times are in ISO 8601. */
 export interface RestoreState {
@@ -64,7 +64,7 @@ export interface RestoreState {
     readonly first: readonly FoundKey[];
   };
   /** What happens to existing keys. */
-  readonly existing?: Existing;
+  readonly existing?: ExistingKeyPolicy;
   readonly written?: {
     readonly keys: number;
     readonly kept: number;

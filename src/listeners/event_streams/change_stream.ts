@@ -123,7 +123,7 @@ export class ChangeStream implements EventSource {
     return droppedEvent("too slow: nothing was read for a while");
   }
 
-  ending(reason: string): string {
+  finalEvents(reason: string): string {
     return this.next() + lastEvent("end", reason);
   }
 

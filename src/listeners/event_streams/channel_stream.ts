@@ -55,7 +55,7 @@ export function channelStream(
       }
       subscription.confirmed();
     };
-    const announced = subscription.announced();
+    const announced = subscription.whenAnnounced();
     if (announced === undefined) confirm();
     else announced.then(confirm);
     return () => subscription.close();

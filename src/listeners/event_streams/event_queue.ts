@@ -34,7 +34,7 @@ export class EventQueue {
   }
 
   /** Removes all but the rest of a partly sent event. */
-  keepBegun(): void {
+  dropUnsentEvents(): void {
     const kept: SharedMessage[] = [];
     let isInPartialEvent = this.#isInEvent;
     for (const block of this.#blocks.splice(0)) {
@@ -53,7 +53,7 @@ export class EventQueue {
 
   clear(): void {
     this.#isInEvent = false;
-    this.keepBegun();
+    this.dropUnsentEvents();
     this.chars = this.#firstEventOffset = 0;
   }
 

@@ -30,7 +30,7 @@ export interface EventSource {
   /** Returns the last event for a client that did not read for too long. */
   dropAsTooSlow(): string;
   /** Returns the available events, and the last one, for a stream that the server ends. */
-  ending(reason: string): string;
+  finalEvents(reason: string): string;
   /** The stream has ended, on either side. */
   close(): void;
 }
@@ -40,8 +40,8 @@ export type SourceMaker = (wake: () => void, queue: EventQueue) => EventSource;
 
 /** The callbacks to the owner of a stream. */
 interface StreamOwner {
-  readonly sent: (bytes: number) => void;
-  readonly closed: (stream: EventStream, isDropped: boolean) => void;
+  readonly onSent: (bytes: number) => void;
+  readonly onClosed: (stream: EventStream, isDropped: boolean) => void;
 }
 
 /**
@@ -113,7 +113,7 @@ export class EventStream implements BodyStream, MessageReader {
   wake(): void {
     if (this.#resolveNext === undefined) this.#isBehind = true;
     else this.#send("");
-    this.#messages.added();
+    this.#messages.onQueued();
   }
 
   /**
@@ -133,11 +133,11 @@ export class EventStream implements BodyStream, MessageReader {
 
   /** Ends the stream with the available events and one that gives the reason. */
   finish(reason: string): void {
-    if (!this.#isClosed) this.#end(this.#source.ending(reason));
+    if (!this.#isClosed) this.#end(this.#source.finalEvents(reason));
   }
 
   #dropAsTooSlow(): void {
-    this.#queue.keepBegun();
+    this.#queue.dropUnsentEvents();
     this.#end(this.#source.dropAsTooSlow());
   }
 
@@ -174,7 +174,7 @@ export class EventStream implements BodyStream, MessageReader {
     this.#silentBeats = 0;
     this.#messages.onAllocate(2 * text.length);
     const bytes = utf8Encode(text);
-    this.#owner.sent(bytes.length);
+    this.#owner.onSent(bytes.length);
     return bytes;
   }
 
@@ -182,6 +182,6 @@ export class EventStream implements BodyStream, MessageReader {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#source.close();
-    this.#owner.closed(this, this.#source.isDropped);
+    this.#owner.onClosed(this, this.#source.isDropped);
   }
 }

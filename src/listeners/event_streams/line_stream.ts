@@ -1,5 +1,8 @@
 import { type EventSource, lastEvent } from "./event_stream.ts";
-import { APART_BYTES_MIN, type SharedMessages } from "../../server/memory/shared_messages.ts";
+import {
+  SEPARATE_PAYLOAD_BYTES_MIN,
+  type SharedMessages,
+} from "../../server/memory/shared_messages.ts";
 import { EVENT_END, type EventQueue } from "./event_queue.ts";
 
 const TOO_SLOW = "too slow: unread events were dropped";
@@ -42,10 +45,10 @@ export class LineStream implements EventSource {
     if (this.isOver) return;
     const { queue, waitingCharsMax, wake } = this.#options;
     if (queue.chars > 0 && queue.chars + data.length > waitingCharsMax()) {
-      queue.keepBegun();
+      queue.dropUnsentEvents();
       return this.drop(TOO_SLOW);
     }
-    if (data.length < APART_BYTES_MIN) queue.push(`data: ${head}${data}${EVENT_END}`);
+    if (data.length < SEPARATE_PAYLOAD_BYTES_MIN) queue.push(`data: ${head}${data}${EVENT_END}`);
     else for (const part of [`data: ${head}`, data, EVENT_END]) queue.push(part);
     wake();
   }
@@ -68,7 +71,7 @@ export class LineStream implements EventSource {
     return this.#lastText || this.#closeAsDropped(TOO_SLOW);
   }
 
-  ending(reason: string): string {
+  finalEvents(reason: string): string {
     return this.#lastText + this.#errorEvent(reason) +
       lastEvent("end", reason);
   }

@@ -10,7 +10,7 @@ import {
   tenantOf,
 } from "../../server/features/tenants/ids.ts";
 import { pathArguments, percentDecode } from "../http/arguments.ts";
-import { type Access, isReader, senderTenant } from "../http/auth.ts";
+import { type Access, hasReadOnlyAccess, senderTenant } from "../http/auth.ts";
 import { type HttpContext, type HttpEnv, orRefuse, Refused, send } from "../http/context.ts";
 import { EVENT_STREAM_TYPE } from "../http/fetch_adapter.ts";
 import { noPermission } from "../http/permissions.ts";
@@ -62,7 +62,7 @@ function streamChanges(c: HttpContext, options: EventRoutesOptions): Response {
   const { incoming: { headers }, target: { query }, sender } = c.var;
   const { id: tenant, replacedAt } = senderTenant(sender.access);
   const readableBy = (access: Access): "all" | ReadonlySet<number> => {
-    if (access === "none" || isReader(access)) return new Set();
+    if (access === "none" || hasReadOnlyAccess(access)) return new Set();
     return typeof access === "string" ? "all" : executor.users.readableDatabases(access);
   };
   const readable = readableBy(sender.access);
@@ -101,7 +101,7 @@ function subscribe(c: HttpContext, options: EventRoutesOptions): Response {
   }
   const space = name === "subscribe" ? "channel" : "pattern";
   // Keyspace events name keys. A pattern may match them among other channels, so they are filtered.
-  const hides = isReader(access) ? isKeyspaceChannel : undefined;
+  const hides = hasReadOnlyAccess(access) ? isKeyspaceChannel : undefined;
   if (hides !== undefined && argv.slice(1).some(hides)) throw new Refused(NO_KEYSPACE_EVENTS);
   const makeSource: SourceMaker = (wake, queue) =>
     channelStream(pubsub, space, argv.slice(1), { wake, queue, waitingCharsMax, messages, hides });

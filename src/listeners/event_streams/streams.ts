@@ -66,8 +66,8 @@ export class EventStreams {
       return problem;
     }
     const stream = new EventStream(makeSource, messages, {
-      sent: (bytes) => this.#counts.bytesOut += bytes,
-      closed: (closedStream, isDropped) => {
+      onSent: (bytes) => this.#counts.bytesOut += bytes,
+      onClosed: (closedStream, isDropped) => {
         this.#remove(closedStream, isDropped);
         this.#adjustTenantCount(tenant.id, -1);
         releaseTenantSlot();
@@ -106,7 +106,7 @@ export class EventStreams {
    * Called when this node is cut off or removed from its cluster, and with undefined when that
    * ends. Ends the streams that would get no more events, and refuses such streams meanwhile.
    */
-  separated(separation: Separation | undefined): void {
+  onSeparationChanged(separation: Separation | undefined): void {
     this.#separation = separation;
     for (const [stream, client] of [...this.#streams]) {
       const refusal = this.#separationReason(client);

@@ -43,15 +43,15 @@ const METRICS_LOGIN: Login = { access: "read", user: "(metrics-token)", token: "
 /** The ACL users, for HTTP requests. */
 export interface HttpUsers {
   /** The permissions of requests without a token, on a node that has no tokens configured. */
-  anonymous(origin: HttpOrigin): Access;
+  anonymousAccess(origin: HttpOrigin): Access;
   /** If a request needs a token only because it is not from loopback: the error, with a remedy. */
   whyProtected(origin: HttpOrigin): ErrorReply | undefined;
   /** The permissions for a user's or tenant's token; "none" for an unknown token. */
-  ofToken(token: Bytes, origin: HttpOrigin): Access;
+  accessOfToken(token: Bytes, origin: HttpOrigin): Access;
   /** The error if `rename-command` has renamed or disabled the command. */
-  disabled(argv: readonly Bytes[]): ErrorReply | undefined;
+  disabledCommandError(argv: readonly Bytes[]): ErrorReply | undefined;
   /** Reports whether this node's users are current; undefined while this node is in no cluster. */
-  readonly logins?: Pick<Logins, "areRecent" | "catchUp" | "beforeRefusal">;
+  readonly logins?: Pick<Logins, "areUsersRecent" | "catchUp" | "beforeRefusal">;
   /** The strongest kind of change that any of the commands makes through the leader. */
   changeOf(
     commands: readonly (readonly Bytes[])[],
@@ -69,7 +69,7 @@ export function senderTenant(access: Access): ClientTenant {
 }
 
 /** Whether the sender has `--readonly-token`, or a tenant's read-only token. */
-export function isReader(access: Access): boolean {
+export function hasReadOnlyAccess(access: Access): boolean {
   return access === "read" || senderTenant(access).credential?.isReadOnly === true;
 }
 
@@ -107,8 +107,8 @@ export class Authorizer {
   }
 
   /** The permissions of requests without a token. */
-  anonymous(origin: HttpOrigin): Access {
-    return this.#fullTokens.length === 0 ? this.#users.anonymous(origin) : "none";
+  anonymousAccess(origin: HttpOrigin): Access {
+    return this.#fullTokens.length === 0 ? this.#users.anonymousAccess(origin) : "none";
   }
 
   loginOf(header: string | null, queryToken: Bytes | undefined, origin: HttpOrigin): Login {
@@ -116,7 +116,7 @@ export class Authorizer {
       ? this.#loginOfHeader(header, origin)
       : this.#loginOfToken(queryToken, origin);
     if (login && (login.access !== "none" || hasTenantToken(header, queryToken))) return login;
-    const access = this.anonymous(origin);
+    const access = this.anonymousAccess(origin);
     return login && access === "none" ? login : { access, user: DEFAULT_USER_NAME, token: "none" };
   }
 
@@ -136,7 +136,7 @@ export class Authorizer {
     if (matchesAny(candidate, this.#readonlyTokens)) return READONLY_LOGIN;
     if (matchesAny(candidate, this.#metricsTokens)) return METRICS_LOGIN;
     const user = parseRestToken(candidate)?.user ?? DEFAULT_USER_NAME;
-    return { access: this.#users.ofToken(candidate, origin), user, token: "stored" };
+    return { access: this.#users.accessOfToken(candidate, origin), user, token: "stored" };
   }
 }
 

@@ -31,7 +31,7 @@ export function backupRoutes({ executor, senders, responses, counts }: HttpParts
         throw new Refused(staleCopyProblem(read));
       }
       const sender = orRefuse(senders.renew(c.get("sender")));
-      orRefuse(senders.check(sender, BACKUP_COMMAND));
+      orRefuse(senders.checkAndAudit(sender, BACKUP_COMMAND));
       const copies = orRefuse(executor.copies ?? NOT_STARTED);
       const copy = await copies.open(format);
       if (!copy.ok) throw new Refused(new HttpProblem(503, `ERR no backup: ${copy.error}`));

@@ -119,7 +119,7 @@ export class BatchSession extends Session {
     const isLong = this.#heldBytes + bytes >
       (this.#server.budget.isShort ? LONG_OUTPUT_BYTES : OUTPUT_CHUNK_BYTES);
     const refusal = isLong && onNoSpace
-      ? unread.insteadOf(reply, bytes, onNoSpace, this.#heldBytes)
+      ? unread.errorIfNoSpace(reply, bytes, onNoSpace, this.#heldBytes)
       : undefined;
     if (refusal === NO_SPACE_NOW && onNoSpace === "wait") return false;
     this.#bytesSincePause += bytes;
@@ -188,7 +188,7 @@ export class BatchSession extends Session {
   #execute(argv: readonly Bytes[]): boolean {
     if (this.#redirection !== undefined) {
       if (!this.idle) return false;
-      this.#server.answers.give(this, this.#redirection);
+      this.#server.answers.sendReply(this, this.#redirection);
       return true;
     }
     return this.#readsVersions && argv[0] === VERSION_NAME
@@ -209,7 +209,7 @@ export class BatchSession extends Session {
     // Release the replies now. The response that contains them charges their memory again before
     // anything else runs.
     this.#heldReplies.release();
-    this.#server.ended(this);
+    this.#server.onSessionEnded(this);
     this.#resolve?.({ replies: this.#replies, position: this.#position });
     // Drop the references, because parts of the server retain their latest session until the next.
     this.#commands = [];

@@ -36,14 +36,20 @@ export function jsonCommandRoutes(requests: CommandRequests, hasConsole: boolean
       await next();
     })
     .on("POST", [...JSON_PATHS], async (c) => {
-      return send(c, await requests.inJson(c.get("incoming"), c.req.path, c.get("sender")));
+      return send(
+        c,
+        await requests.answerJsonCommands(c.get("incoming"), c.req.path, c.get("sender")),
+      );
     });
 }
 
 /** `/command/argument/…`: every path that has no other route. */
 export function pathCommandRoutes(requests: CommandRequests): Hono<HttpEnv> {
   return new Hono<HttpEnv>().on([...PATH_METHODS], "*", async (c) => {
-    return send(c, await requests.inPath(c.get("incoming"), c.get("target"), c.get("sender")));
+    return send(
+      c,
+      await requests.answerPathCommand(c.get("incoming"), c.get("target"), c.get("sender")),
+    );
   });
 }
 
@@ -56,7 +62,7 @@ export class CommandRequests {
   }
 
   /** Answers `/command/argument/…`. The body is the next argument, followed by the query. */
-  inPath(request: HttpRequest, target: RequestTarget, sender: Sender): Answer {
+  answerPathCommand(request: HttpRequest, target: RequestTarget, sender: Sender): Answer {
     const { commands, responses } = this.#options;
     const argv = pathArguments(target.path);
     if (argv instanceof HttpProblem) return responses.refusal(argv);
@@ -67,7 +73,7 @@ export class CommandRequests {
     if (slashesProblem !== undefined) return responses.refusal(slashesProblem);
     if (request.method !== "POST" && request.method !== "PUT") {
       pushAll(argv, queryArgs);
-      return commands.one(argv, sender, withPathExamples);
+      return commands.runOne(argv, sender, withPathExamples);
     }
     return this.#withBody(request, sender, argv, (body, currentSender) => {
       const problem = body.length === 0 ? emptyBodyProblem(request, argv, queryArgs) : undefined;
@@ -75,19 +81,19 @@ export class CommandRequests {
       if (body.length > 0) argv.push(fromUint8Array(body));
       freeMemory(body);
       pushAll(argv, queryArgs);
-      return commands.one(argv, currentSender, withPathExamples);
+      return commands.runOne(argv, currentSender, withPathExamples);
     });
   }
 
   /** Answers a request for one of JSON_PATHS. */
-  inJson(request: HttpRequest, path: string, sender: Sender): Answer {
+  answerJsonCommands(request: HttpRequest, path: string, sender: Sender): Answer {
     const { commands, responses } = this.#options;
     return this.#withBody(request, sender, undefined, (body, currentSender) => {
       if (path === "/") {
         const argv = parseCommand(body);
         return argv instanceof HttpProblem
           ? responses.refusal(argv)
-          : commands.one(argv, currentSender);
+          : commands.runOne(argv, currentSender);
       }
       const pipeline = parsePipeline(body);
       if (pipeline instanceof HttpProblem) return responses.refusal(pipeline);
@@ -116,7 +122,7 @@ export class CommandRequests {
     const declared = request.body.length === "chunked" ? 0 : request.body.length;
     const onProgress: BodyProgress = (received, beforeBytes) => {
       if (connection === undefined || client.hasReadOnlyToken) return;
-      executor.reservations?.arrives({
+      executor.reservations?.onPartialRequest({
         connection,
         tenant: senderTenant(access).id,
         bytes: Math.max(declared, received.length),

@@ -19,7 +19,7 @@ export class HttpCommands {
   }
 
   /** Runs one command. `explain` may add to its error. */
-  one(
+  runOne(
     argv: readonly Bytes[],
     sender: Sender,
     explain?: (reply: Reply, argv: readonly Bytes[]) => Reply,
@@ -40,7 +40,7 @@ export class HttpCommands {
   }
 
   /** Runs one command for a route that makes its own response. */
-  async run(argv: readonly Bytes[], sender: Sender): Promise<Reply> {
+  async runForReply(argv: readonly Bytes[], sender: Sender): Promise<Reply> {
     return this.#refusal(argv, sender) ??
       (await this.#senders.execute(sender, [argv], executeOptions(sender))).replies[0];
   }
@@ -108,7 +108,7 @@ export class HttpCommands {
    */
   #refusal(argv: readonly Bytes[], sender: Sender): ErrorReply | undefined {
     return refusedOverHttp(argv) ??
-      (sender.client.hasReadOnlyToken ? this.#senders.check(sender, argv) : undefined);
+      (sender.client.hasReadOnlyToken ? this.#senders.checkAndAudit(sender, argv) : undefined);
   }
 }
 

@@ -37,7 +37,7 @@ export interface HttpShared {
    */
   readonly mayBuffer?: () => boolean;
   /** Whether the connection closes after the response to this request. */
-  readonly dismisses?: (request: HttpRequest) => boolean;
+  readonly shouldCloseAfter?: (request: HttpRequest) => boolean;
 }
 
 /**
@@ -49,7 +49,7 @@ export interface HttpShared {
  * - `reader`: the client to read its output.
  * - `end`: the client to close its side, after the server has closed its own.
  */
-export type Waiting = "request" | "head" | "answer" | "reader" | "end";
+export type WaitState = "request" | "head" | "answer" | "reader" | "end";
 
 /** A client of the HTTP listener. Its requests are answered one after the other. */
 export class HttpConnection implements ClientConnection {
@@ -98,7 +98,7 @@ export class HttpConnection implements ClientConnection {
     this.#reader = new RequestReader((awaitsContinue) => {
       if (awaitsContinue) {
         socket.write("HTTP/1.1 100 Continue\r\n\r\n");
-        this.#proxied?.continued();
+        this.#proxied?.onContinueSent();
       }
       this.#resumeReading();
     });
@@ -122,7 +122,7 @@ export class HttpConnection implements ClientConnection {
     return Math.max(requestBytes, this.#reader.heldBytes) + readableLength + writableLength;
   }
 
-  get waitsFor(): Waiting {
+  get waitsFor(): WaitState {
     if (this.#isClosed) return "end";
     if (this.#output.isBehind || this.#isClosing) return "reader";
     if (this.#request !== undefined) return "answer";
@@ -142,7 +142,7 @@ export class HttpConnection implements ClientConnection {
   }
 
   /** The client has closed its side. Its requests are still answered, but streams end. */
-  endReceived(): void {
+  onInputEnd(): void {
     this.#inputEnded = true;
     this.onEnd?.();
     this.#reader.end();
@@ -151,22 +151,22 @@ export class HttpConnection implements ClientConnection {
   }
 
   /** The socket has sent the written data. */
-  drained(): void {
+  onDrain(): void {
     this.idleChecks = 0;
-    this.#output.drained();
+    this.#output.onDrain();
   }
 
   /** The socket has also sent the end of the server's side. */
-  finished(): void {
+  onFinish(): void {
     this.idleChecks = 0;
     this.#isClosed = true;
   }
 
   /** The socket is closed. */
-  gone(): void {
+  onClose(): void {
     this.#isClosing = this.#inputEnded = true;
     this.onEnd?.();
-    this.#pops?.closed(this.#responseCount + (this.#output.awaitsOnlySocket ? 1 : 0));
+    this.#pops?.onClosed(this.#responseCount + (this.#output.awaitsOnlySocket ? 1 : 0));
     this.#reader.clear();
     this.#output.cancel();
   }
@@ -177,7 +177,7 @@ export class HttpConnection implements ClientConnection {
   }
 
   /** Closes the connection immediately. */
-  cut(): void {
+  abort(): void {
     if (this.#socket instanceof Tunnel && this.#shared.isStopping()) this.#socket.move();
     else this.#socket.destroy();
   }
@@ -186,7 +186,7 @@ export class HttpConnection implements ClientConnection {
   drop(): void {
     this.#isClosing = true;
     this.#reader.clear();
-    this.cut();
+    this.abort();
   }
 
   /** Answers the received requests as far as possible. */
@@ -227,7 +227,7 @@ export class HttpConnection implements ClientConnection {
     const form = { isHead: false, isHttp10: false, staysOpen: false };
     this.#isLastResponse = true;
     this.#output.send(response, this.#shared.date(), form, () => {
-      this.#proxied?.responded(/* unreadBytes */ 0, /* isLast */ true);
+      this.#proxied?.onResponseEnd(/* unreadBytes */ 0, /* isLast */ true);
       this.#end();
     });
   }
@@ -241,7 +241,7 @@ export class HttpConnection implements ClientConnection {
     // HTTP/1.0 has no chunked encoding, so the end of the connection marks the end of the body.
     const isUnframed = isHttp10 && typeof response.body === "object";
     const mustClose = this.#proxied === undefined
-      ? this.#shared.isStopping() || this.#shared.dismisses?.(request)
+      ? this.#shared.isStopping() || this.#shared.shouldCloseAfter?.(request)
       : this.#isProxyStopping || this.#reader.isInBody;
     const staysOpen = keepsAlive && !isUnframed && !mustClose && this.#reader.skipBody();
     this.#isLastResponse = !staysOpen;
@@ -250,8 +250,8 @@ export class HttpConnection implements ClientConnection {
     this.idleChecks = 0;
     const form = { isHead: method === "HEAD", isHttp10, staysOpen };
     if (form.isHead || response.status !== 200) this.#pops?.replyLost();
-    else this.#pops?.queued(this.#responseCount + 1);
-    this.#proxied?.responds(response, this.#reader.heldBytes);
+    else this.#pops?.onQueued(this.#responseCount + 1);
+    this.#proxied?.onResponseStart(response, this.#reader.heldBytes);
     this.#output.send(response, this.#shared.date(), form, this.#onSent);
     if (this.#isPaused) this.throttle();
   }
@@ -266,7 +266,7 @@ export class HttpConnection implements ClientConnection {
   #onResponseSent(): void {
     this.#responseCount++;
     this.#receivedBytes = 0;
-    this.#proxied?.responded(this.#reader.heldBytes, this.#isLastResponse);
+    this.#proxied?.onResponseEnd(this.#reader.heldBytes, this.#isLastResponse);
     this.#request = undefined;
     this.idleChecks = 0;
     if (this.#isLastResponse || this.#isProxyStopping || this.#shared.isStopping()) this.#end();
@@ -334,19 +334,19 @@ class ProxiedRequests {
   };
 
   /** Sets a mark after a `100 Continue`. A move may repeat that response, which clients accept. */
-  continued(): void {
+  onContinueSent(): void {
     this.#mark(this.#requestOffset, /* flags */ 0);
   }
 
   /** A response begins. The proxy buffers it until it is complete, except for events and files. */
-  responds({ body }: HttpResponse, unreadBytes: number): void {
+  onResponseStart({ body }: HttpResponse, unreadBytes: number): void {
     if (typeof body !== "object" || (this.#begunCommands > 0 && !body.isEndless)) return;
     this.#tunnel.isStreaming = true;
     this.#mark(this.#tunnel.received - unreadBytes, FLAG.pinned);
   }
 
   /** A response is complete. `unreadBytes`: the received input that belongs to later requests. */
-  responded(unreadBytes: number, isLast: boolean): void {
+  onResponseEnd(unreadBytes: number, isLast: boolean): void {
     const tunnel = this.#tunnel;
     tunnel.isStreaming = false;
     this.#requestOffset = tunnel.attempt.confirmable = tunnel.received - unreadBytes;

@@ -183,7 +183,7 @@ export const JSON_ITEMS_MAX = 1024 * 1024;
 const DEPTH_MAX = 16;
 
 /** Parses a body; undefined if it is not JSON or exceeds the bounds. */
-export function jsonOf(body: Uint8Array): unknown {
+export function tryParseJson(body: Uint8Array): unknown {
   try {
     // On Deno, `decodeText` would take three times the memory.
     const text = asBuffer(asValidUtf8(body)).toString();

@@ -18,7 +18,7 @@ export const rawRequest: Middleware = async (c, next) => {
 };
 
 /** Gives the response to HEAD the length that it has for GET. */
-export const headLength: Middleware = async (c, next) => {
+export const headContentLength: Middleware = async (c, next) => {
   await next();
   if (c.req.method !== "HEAD" || c.res.body === null || isStreamed(c.res)) return;
   const { byteLength } = await c.res.clone().arrayBuffer();
@@ -55,13 +55,15 @@ export function nodeHeaders(responses: HttpResponses): Middleware {
 /** Refuses unknown senders, and waits for the log index that the request asks for. */
 export function authenticate(
   senders: Senders,
-  executor: Pick<HttpExecutor, "reached" | "timelines">,
+  executor: Pick<HttpExecutor, "waitForPosition" | "timelines">,
 ): Middleware {
   return async (c, next) => {
     let sender = orRefuse(await senders.identifyLatest(c.get("incoming"), c.get("target").query));
     const { minIndex } = sender.requestOptions;
     if (minIndex > 0) {
-      if (!await executor.reached(minIndex)) throw new Refused(indexNotReachedProblem(minIndex));
+      if (!await executor.waitForPosition(minIndex)) {
+        throw new Refused(indexNotReachedProblem(minIndex));
+      }
       // Reject a lost position only for Balsa-Min-Index. An SDK sends its sync token with every
       // request, and could not recover from a refusal.
       const requiredIndex = Number(c.req.header("balsa-min-index") ?? 0);
@@ -76,14 +78,14 @@ export function authenticate(
 }
 
 /** Tells a visitor without a token where to sign in. */
-export const nameConsole: Middleware = async (c, next) => {
+export const consoleHint: Middleware = async (c, next) => {
   await next();
   if (!(c.error instanceof Refused) || c.res.status !== 401) return;
   c.res = c.json({ error: `${c.error.refusal.text}. The web console is at /console` }, 401);
 };
 
 /** Answers a refusal with its status, and any other error with 500. */
-export function errors(responses: HttpResponses): ErrorHandler<HttpEnv> {
+export function errorHandler(responses: HttpResponses): ErrorHandler<HttpEnv> {
   return (error, c) =>
     send(c, responses.refusal(error instanceof Refused ? error.refusal : INTERNAL_ERROR));
 }

@@ -7,7 +7,7 @@ import { OutputQueue } from "../output_queue.ts";
 import type { StreamSocket } from "../../sockets/types.ts";
 
 /** How a response is written. */
-export interface AnswerForm {
+export interface ResponseForm {
   /** Whether to leave out the body, for a HEAD request. */
   readonly isHead: boolean;
   /** Whether the client uses HTTP/1.0, which has no chunked encoding. */
@@ -53,7 +53,7 @@ export class HttpOutput {
   }
 
   /** Sends a response. `onSent` is called when all but a small remainder has been sent. */
-  send(response: HttpResponse, date: string, form: AnswerForm, onSent: () => void): void {
+  send(response: HttpResponse, date: string, form: ResponseForm, onSent: () => void): void {
     const { body } = response;
     this.#onSent = onSent;
     let framing = `Date: ${date}\r\n`;
@@ -76,7 +76,7 @@ export class HttpOutput {
   }
 
   /** The socket has sent the written data. */
-  drained(): void {
+  onDrain(): void {
     this.#queue.pump();
     this.#writeMore();
   }

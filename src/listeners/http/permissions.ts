@@ -7,7 +7,7 @@ import { ErrorReply } from "../../resp/reply.ts";
 export const TOKEN_REVOKED: ErrorReply = new ErrorReply("WRONGPASS invalid or missing auth token");
 
 /** Returns the error for a command that a read-only token may not use; undefined if it may. */
-export function refusedToReaders(argv: readonly Bytes[]): ErrorReply | undefined {
+export function readOnlyTokenRefusal(argv: readonly Bytes[]): ErrorReply | undefined {
   const command = resolve(argv);
   // The command is invalid, and every client gets the same error for it later.
   if (command instanceof ErrorReply) return undefined;

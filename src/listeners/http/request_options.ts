@@ -36,7 +36,7 @@ export interface RequestOptions {
 export class ParsedHeaders {
   readonly authorization: Bytes | null;
   /** Why the request is refused on a server that asks for no token. */
-  readonly foreign: HttpProblem | undefined;
+  readonly foreignProblem: HttpProblem | undefined;
   readonly requestOptions: RequestOptions | HttpProblem;
   /** The header Balsa-Database. */
   readonly database: Bytes | null;
@@ -50,8 +50,8 @@ export class ParsedHeaders {
     defaultConsistency: Consistency | undefined,
   ) {
     this.authorization = headers.get("authorization");
-    this.foreign = foreign;
-    this.requestOptions = optionsOf(headers, clusterId, defaultConsistency);
+    this.foreignProblem = foreign;
+    this.requestOptions = parseRequestOptions(headers, clusterId, defaultConsistency);
     this.database = headers.get("balsa-database");
     this.clusterId = clusterId;
     this.defaultConsistency = defaultConsistency;
@@ -62,7 +62,7 @@ export class ParsedHeaders {
  * Parses the headers. `clusterId` identifies the sync tokens of this cluster. `defaultConsistency`
  * is the consistency of requests that ask for none.
  */
-export function optionsOf(
+export function parseRequestOptions(
   headers: HttpRequest["headers"],
   clusterId: string,
   defaultConsistency?: Consistency,

@@ -3,11 +3,11 @@ import type { Bytes } from "../../base/bytes.ts";
 import { pathArguments } from "./arguments.ts";
 import { senderTenant } from "./auth.ts";
 import { type HttpEnv, orRefuse, Refused } from "./context.ts";
-import type { Scope, Senders } from "./senders.ts";
+import type { CheckScope, Senders } from "./senders.ts";
 import { type HttpExecutor, NOT_FOR_TENANTS } from "./types.ts";
 
 /** The permissions that a route requires. */
-export interface RouteAccess extends Pick<Scope, "forReaders"> {
+export interface RouteAccess extends Pick<CheckScope, "forReaders"> {
   /**
    * The command that the sender must be able to run, or:
    * - "public": the route needs no token;
@@ -16,7 +16,7 @@ export interface RouteAccess extends Pick<Scope, "forReaders"> {
    */
   readonly command: readonly Bytes[] | "public" | "in path" | "each";
   /** A further command that must be enabled. The route checks it for each key or database. */
-  readonly also?: Bytes;
+  readonly alsoEnabled?: Bytes;
   /** Whether the route accepts a tenant's token, and confines it to its tenant. */
   readonly forTenants?: true;
 }
@@ -26,7 +26,7 @@ export const BACKUP_COMMAND: readonly Bytes[] = ["raft.backup"];
 const COMMANDS: RouteAccess = { command: "each", forTenants: true };
 const INFO: RouteAccess = { command: ["info"], forReaders: true };
 const BACKUP: RouteAccess = { command: BACKUP_COMMAND };
-const TENANT: RouteAccess = { command: "each", also: "tenant" };
+const TENANT: RouteAccess = { command: "each", alsoEnabled: "tenant" };
 
 /** By path. A route without an entry cannot be mounted. */
 export const ROUTE_ACCESS: Readonly<Record<string, RouteAccess>> = {
@@ -43,13 +43,13 @@ export const ROUTE_ACCESS: Readonly<Record<string, RouteAccess>> = {
   "/backup": BACKUP,
   "/backups": BACKUP,
   "/backups/restore": BACKUP,
-  "/backups/restore/write": { ...BACKUP, also: "restore" },
+  "/backups/restore/write": { ...BACKUP, alsoEnabled: "restore" },
   "/backups/restore/cancel": BACKUP,
   "/tenants": TENANT,
   "/tenants/:name": TENANT,
   "/tenants/:name/rotate": TENANT,
   "/tenants/:name/revoke": TENANT,
-  "/changes": { ...COMMANDS, also: "scan" },
+  "/changes": { ...COMMANDS, alsoEnabled: "scan" },
   "/subscribe/:channels": { command: "in path", forReaders: true, forTenants: true },
   "/monitor": { command: ["monitor"], forTenants: true },
   "/console/api/commands": COMMANDS,
@@ -58,7 +58,7 @@ export const ROUTE_ACCESS: Readonly<Record<string, RouteAccess>> = {
   "/console/api/session": COMMANDS,
   "/console/api/configure": { command: "each" },
   "/console/api/nodes": { command: "each" },
-  "/console/api/earlier-values": { ...BACKUP, also: "dump" },
+  "/console/api/earlier-values": { ...BACKUP, alsoEnabled: "dump" },
 };
 
 /** The middleware that checks what a route declares. Throws for a route without a declaration. */
@@ -70,17 +70,17 @@ export function guardOf(
   if (!Object.hasOwn(ROUTE_ACCESS, path)) {
     throw new Error(`Cannot mount ${path}: it is not in ROUTE_ACCESS`);
   }
-  const { command, also, forReaders, forTenants } = ROUTE_ACCESS[path];
+  const { command, alsoEnabled, forReaders, forTenants } = ROUTE_ACCESS[path];
   return async (c, next) => {
     if (command === "public") return await next();
     const { sender, target } = c.var;
     if (!forTenants && !senderTenant(sender.access).traits.administersNode) {
       throw new Refused(NOT_FOR_TENANTS);
     }
-    if (also !== undefined) orRefuse(users.disabled([also]));
+    if (alsoEnabled !== undefined) orRefuse(users.disabledCommandError([alsoEnabled]));
     if (command !== "each") {
       const argv = command === "in path" ? orRefuse(pathArguments(target.path)) : command;
-      orRefuse(senders.check(sender, argv, { forReaders }));
+      orRefuse(senders.checkAndAudit(sender, argv, { forReaders }));
     }
     await next();
   };

@@ -6,15 +6,15 @@ import {
   type Access,
   type Authorizer,
   defaultDatabase,
+  hasReadOnlyAccess,
   hasTenantToken,
   type HttpClient,
-  isReader,
   type Login,
   senderTenant,
 } from "./auth.ts";
 import { type CorsPolicy, pageHost } from "./cors.ts";
 import { type HttpOrigin, originOf, TrustedProxies } from "./origins.ts";
-import { noPermission, refusedToReaders, TOKEN_REVOKED } from "./permissions.ts";
+import { noPermission, readOnlyTokenRefusal, TOKEN_REVOKED } from "./permissions.ts";
 import type { HttpRequest } from "./protocol/request_body.ts";
 import {
   parseDatabase,
@@ -44,7 +44,7 @@ export interface Sender {
 }
 
 /** How a command is checked. */
-export interface Scope {
+export interface CheckScope {
   /** The id of its database; 0 if absent. */
   readonly db?: number;
   /** Whether a read-only token may use this route, though not the command itself. */
@@ -96,8 +96,10 @@ export class Senders {
     if (!tenant.traits.hasUsers) {
       // After TENANT REPLACE the token is still valid, but for other databases.
       accessNow = () => tenant.isValid ? access : "none";
-    } else if (parsed.foreign !== undefined && this.#authorizer.anonymous(origin) !== "none") {
-      return parsed.foreign;
+    } else if (
+      parsed.foreignProblem !== undefined && this.#authorizer.anonymousAccess(origin) !== "none"
+    ) {
+      return parsed.foreignProblem;
     }
     let { requestOptions } = parsed;
     if (requestOptions instanceof HttpProblem) return requestOptions;
@@ -108,7 +110,7 @@ export class Senders {
     if (typeof dbNumber !== "number") return dbNumber;
     const db = databaseId(tenant.id, dbNumber);
     if (db !== requestOptions.db) requestOptions = { ...requestOptions, db };
-    const client = { origin, user, hasReadOnlyToken: isReader(access) };
+    const client = { origin, user, hasReadOnlyToken: hasReadOnlyAccess(access) };
     return this.#selectRefusal(access, db) ??
       { requestOptions, client, token, access, accessNow, connection };
   }
@@ -179,7 +181,7 @@ export class Senders {
    * Whether the sender's login needs no recheck: its token is a flag's, or the users are current.
    */
   #isConfirmed({ token }: Sender): boolean {
-    return token === "flag" || this.#executor.users.logins?.areRecent() !== false;
+    return token === "flag" || this.#executor.users.logins?.areUsersRecent() !== false;
   }
 
   /** The error if the sender's token is no longer valid, which is logged as a failed login. */
@@ -205,20 +207,20 @@ export class Senders {
   refusal(
     access: Access,
     argv: readonly Bytes[],
-    { db = 0, forReaders }: Scope = {},
+    { db = 0, forReaders }: CheckScope = {},
   ): ErrorReply | undefined {
     if (access === "none") return noPermission(argv[0]);
     const { users } = this.#executor;
-    return users.disabled(argv) ??
-      (isReader(access) && !forReaders ? refusedToReaders(argv) : undefined) ??
+    return users.disabledCommandError(argv) ??
+      (hasReadOnlyAccess(access) && !forReaders ? readOnlyTokenRefusal(argv) : undefined) ??
       (typeof access === "string" ? undefined : users.refusal(access, argv, db));
   }
 
   /** As `refusal`, for an actual attempt by a sender: a missing permission is logged. */
-  check(
+  checkAndAudit(
     { access, client }: Sender,
     argv: readonly Bytes[],
-    scope: Scope = {},
+    scope: CheckScope = {},
   ): ErrorReply | undefined {
     const refusal = this.refusal(access, argv, scope);
     if (refusal?.text.startsWith("NOPERM")) {
@@ -242,7 +244,7 @@ export class Senders {
     // level.
     const attempt = connection?.attempt;
     const defaultConsistency = attempt ? attempt.consistency : this.#executor.defaultConsistency();
-    const cached = headers.derived;
+    const cached = headers.handlerCache;
     if (
       cached instanceof ParsedHeaders && cached.clusterId === clusterId &&
       cached.defaultConsistency === defaultConsistency
@@ -250,7 +252,12 @@ export class Senders {
       return cached;
     }
     const foreign = this.#foreignProblem(headers);
-    return headers.derived = new ParsedHeaders(headers, foreign, clusterId, defaultConsistency);
+    return headers.handlerCache = new ParsedHeaders(
+      headers,
+      foreign,
+      clusterId,
+      defaultConsistency,
+    );
   }
 
   /** Why a server that asks for no token refuses the request: for its origin or its host name. */

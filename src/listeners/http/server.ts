@@ -12,13 +12,13 @@ import type { StreamSocket, TlsMaterial } from "../../sockets/types.ts";
 import { type ConnectionLimits, noConnectionLimits } from "../connection_limit.ts";
 import { OpenConnections } from "../open_connections.ts";
 import { OutputScheduler } from "../output_scheduler.ts";
-import { HttpConnection, type HttpHandler, type HttpShared, type Waiting } from "./connection.ts";
+import { HttpConnection, type HttpHandler, type HttpShared, type WaitState } from "./connection.ts";
 import { errorJson } from "./reply.ts";
 import type { Logger } from "../../base/log.ts";
 import { dropLargest, type MemoryBudget } from "../../server/memory/budget.ts";
 
 /** The time limit for each state of a connection, in milliseconds. */
-export type HttpTimeouts = Readonly<Record<Exclude<Waiting, "answer">, number>>;
+export type HttpTimeouts = Readonly<Record<Exclude<WaitState, "answer">, number>>;
 
 export interface HttpServerOptions {
   readonly host: string;
@@ -26,7 +26,7 @@ export interface HttpServerOptions {
   /** 0: any free port. */
   readonly port: number;
   readonly answer: HttpHandler;
-  readonly dismisses?: HttpShared["dismisses"];
+  readonly shouldCloseAfter?: HttpShared["shouldCloseAfter"];
   /** The scheduler for long output, shared with the RESP listener. */
   readonly scheduler?: OutputScheduler;
   readonly timeouts?: Partial<HttpTimeouts>;
@@ -78,7 +78,7 @@ export class HttpServer {
       date: () => this.#dateHeader(),
       scheduler: options.scheduler ?? new OutputScheduler(),
       isStopping: () => this.#isStopping,
-      dismisses: options.dismisses,
+      shouldCloseAfter: options.shouldCloseAfter,
       mayBuffer: () => options.budget?.mayBuffer === true,
     };
     this.#checkMs = minOf(Object.values(this.#timeouts).map((ms) => ms / 4), CHECK_MS_MAX);
@@ -141,14 +141,14 @@ export class HttpServer {
     for (const connection of this.#connections) connection.endIfIdle();
     const finished = Promise.race(graceEnded === undefined ? [closed] : [closed, graceEnded()]);
     await within(SYSTEM_CLOCK, STOP_GRACE_MS, finished, () => {}).catch(() => {});
-    this.cutAll();
+    this.abortAll();
     await closed;
     this.#connections.stop();
   }
 
   /** Closes all connections immediately. */
-  cutAll(): void {
-    for (const connection of this.#connections) connection.cut();
+  abortAll(): void {
+    for (const connection of this.#connections) connection.abort();
   }
 
   accept(socket: StreamSocket): void {
@@ -158,14 +158,14 @@ export class HttpServer {
       connection.receive(chunk);
       if (!connection.hasEnded) this.#mayHaveBuffers.add(connection);
     });
-    socket.on("drain", () => connection.drained());
-    socket.on("end", () => connection.endReceived());
-    socket.on("finish", () => connection.finished());
-    socket.on("error", () => connection.cut());
+    socket.on("drain", () => connection.onDrain());
+    socket.on("end", () => connection.onInputEnd());
+    socket.on("finish", () => connection.onFinish());
+    socket.on("error", () => connection.abort());
     socket.on("close", () => {
       this.#connections.delete(connection);
       this.#mayHaveBuffers.delete(connection);
-      connection.gone();
+      connection.onClose();
       if (this.#connections.size === 0) this.#onEmpty?.();
     });
     this.#connections.add(connection);
@@ -219,6 +219,6 @@ export class HttpServer {
     if (connection.idleChecks * this.#checkMs <= this.#timeouts[waitsFor]) return;
     if (waitsFor === "request") connection.endIfIdle();
     else if (waitsFor === "head") connection.refuse(408, "the request's head came too slowly");
-    else connection.cut();
+    else connection.abort();
   }
 }

@@ -6,7 +6,7 @@ import { ErrorReply, type MapReply, type Reply } from "../../resp/reply.ts";
 import type { HttpParts } from "../http_parts.ts";
 import { pathArguments } from "./arguments.ts";
 import { type HttpContext, type HttpEnv, orRefuse, Refused } from "./context.ts";
-import { jsonOf } from "./json.ts";
+import { tryParseJson } from "./json.ts";
 import type { TenantCredentials, TenantReport } from "./tenant_types.ts";
 import { HttpProblem } from "./types.ts";
 
@@ -30,7 +30,7 @@ export function tenantRouteOf(path: string): string | undefined {
 export function tenantRoutes({ executor, commands, senders, bodies }: HttpParts): Hono<HttpEnv> {
   async function runTenantCommand(c: HttpContext, args: readonly Bytes[]): Promise<Reply> {
     const sender = orRefuse(senders.renew(c.get("sender")));
-    const reply = await commands.run(["TENANT", ...args], sender);
+    const reply = await commands.runForReply(["TENANT", ...args], sender);
     if (reply instanceof ErrorReply) throw new Refused(withStatus(reply));
     return reply;
   }
@@ -42,7 +42,7 @@ export function tenantRoutes({ executor, commands, senders, bodies }: HttpParts)
     example: string,
   ): Promise<v.InferOutput<Schema>> {
     const body = orRefuse(await bodies.read(c.get("incoming").body));
-    const json = body.length === 0 ? {} : jsonOf(body);
+    const json = body.length === 0 ? {} : tryParseJson(body);
     const result = v.safeParse(schema, json, { abortEarly: true });
     if (result.success && !Array.isArray(json)) return result.output;
     throw new Refused(new HttpProblem(400, `ERR the body must be JSON such as ${example}`));

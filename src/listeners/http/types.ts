@@ -92,7 +92,7 @@ export interface HttpExecutor {
   defaultConsistency(): Consistency | undefined;
   readonly timelines: Positions;
   /** Waits until this node has passed a client's position. Resolves to false if that takes too long. */
-  reached(position: number): Promise<boolean>;
+  waitForPosition(position: number): Promise<boolean>;
   /** Whether this node can serve requests now, or the reason why not. */
   readiness(): Promise<Readiness>;
   /** The state of the cluster as this node knows it; undefined while it is in no cluster. */
@@ -113,7 +113,7 @@ export interface HttpExecutor {
   /** The replies that clients have not read yet; undefined while this node is in no cluster. */
   readonly unread: UnreadReplies | undefined;
   /** Keeps the place of large writes; undefined while this node is in no cluster. */
-  readonly reservations?: Pick<KeyReservations, "arrives">;
+  readonly reservations?: Pick<KeyReservations, "onPartialRequest">;
   /** A tenant's Pub/Sub channels; undefined while this node is in no cluster. */
   pubsub(tenant: TenantId): PubSub | undefined;
   /** The MONITOR feed of this node; undefined while it is in no cluster. */

@@ -32,10 +32,10 @@ export class BulkConnection {
   stream = 0;
   /** The sequence number of that write, to find the least recently used connection. */
   lastWrite = 0;
-  /** Frames that arrived before their reference. This list or `awaited` is always empty. */
-  readonly early: Buffer[] = [];
+  /** Frames that arrived before their reference. This list or `awaitedSlots` is always empty. */
+  readonly earlyFrames: Buffer[] = [];
   /** References that arrived before their frame. */
-  readonly awaited: Slot[] = [];
+  readonly awaitedSlots: Slot[] = [];
   earlyBytes = 0;
 
   constructor(id: number, socket: StreamSocket, output: FrameOutput) {
@@ -51,11 +51,11 @@ export interface BulkEvents {
   /**
    * The other side has ended a connection, and all its frames have arrived. It has been removed.
    */
-  finished(connection: BulkConnection): void;
+  onFinished(connection: BulkConnection): void;
   /** Frames are lost, so the shared connection must close. */
-  failed(): void;
+  onFailed(): void;
   /** A stream sends or receives a long frame. */
-  used?(stream: number): void;
+  onLongFrame?(stream: number): void;
 }
 
 /** The bulk connections that belong to one shared connection, at either end. */
@@ -88,7 +88,7 @@ export class BulkConnections implements BulkOutput {
   }
 
   /** Marks a connection in `all` as open, once both sides know it. */
-  opened(connection: BulkConnection): void {
+  markOpen(connection: BulkConnection): void {
     connection.phase = "open";
     connection.socket.on("drain", () => this.#resumeBlockedStreams());
     this.#onConnectionsChanged();
@@ -97,7 +97,7 @@ export class BulkConnections implements BulkOutput {
   /** Tells the other side that this side has stopped writing to a connection. */
   end(connection: BulkConnection): void {
     if (connection.phase === "open") connection.phase = "ending";
-    this.#shared.control({ type: BULK.end, flags: connection.id });
+    this.#shared.writeControl({ type: BULK.end, flags: connection.id });
     this.#onConnectionsChanged();
   }
 
@@ -107,7 +107,7 @@ export class BulkConnections implements BulkOutput {
     for (const { socket } of all) socket.destroy();
   }
 
-  takes(stream: StreamOutput): boolean {
+  canWrite(stream: StreamOutput): boolean {
     const connection = this.#connectionOf(stream.stream);
     const isFull = connection?.socket.writableNeedDrain ??
       (this.#isOffered && this.#sharedBytes >= SHARED_BYTES_MAX);
@@ -118,14 +118,14 @@ export class BulkConnections implements BulkOutput {
   write(frame: Frame): void {
     const { stream } = frame;
     const connection = this.#connectionOf(stream);
-    this.#events.used?.(stream);
+    this.#events.onLongFrame?.(stream);
     if (connection === undefined) {
       this.#sharedBytes += frame.payload.length;
       return this.#shared.write(frame);
     }
     connection.stream = stream;
     connection.lastWrite = ++this.#writeCount;
-    this.#shared.control({ stream, type: BULK.reference, flags: connection.id });
+    this.#shared.writeControl({ stream, type: BULK.reference, flags: connection.id });
     connection.output.write(frame);
     connection.output.flush();
   }
@@ -135,13 +135,13 @@ export class BulkConnections implements BulkOutput {
     const { type, stream } = frame;
     if (type !== BULK.reference && type !== BULK.end) {
       if (stream === 0) return false;
-      if (frame.payload.length > SHORT_BYTES) this.#events.used?.(stream);
+      if (frame.payload.length > SHORT_BYTES) this.#events.onLongFrame?.(stream);
       if (!this.#slots.has(stream)) return false;
       this.#fill(this.#addSlot(stream), Buffer.from(frame.encoded));
       return true;
     }
     const connection = this.all.get(frame.flags);
-    if (connection === undefined) this.#events.failed();
+    if (connection === undefined) this.#events.onFailed();
     else if (type === BULK.reference) this.#onReference(connection, stream);
     else {
       connection.phase = "ended";
@@ -152,12 +152,12 @@ export class BulkConnections implements BulkOutput {
 
   /** Receives a stream's frame from a bulk connection. */
   receive(connection: BulkConnection, { encoded }: FrameInput): void {
-    const slot = connection.awaited.shift();
+    const slot = connection.awaitedSlots.shift();
     if (slot !== undefined) {
       this.#fill(slot, encoded);
       return this.#finishIfDone(connection);
     }
-    connection.early.push(encoded);
+    connection.earlyFrames.push(encoded);
     connection.earlyBytes += encoded.length;
     if (connection.earlyBytes > EARLY_BYTES_MAX) connection.socket.pause();
   }
@@ -181,14 +181,14 @@ export class BulkConnections implements BulkOutput {
   #resumeBlockedStreams(): void {
     const blocked = [...this.#blockedStreams];
     this.#blockedStreams.clear();
-    for (const stream of blocked) stream.took(0);
+    for (const stream of blocked) stream.onAcknowledged(0);
   }
 
   #onReference(connection: BulkConnection, stream: number): void {
     const slot = this.#addSlot(stream);
-    const bytes = connection.early.shift();
-    this.#events.used?.(stream);
-    if (bytes === undefined) return void connection.awaited.push(slot);
+    const bytes = connection.earlyFrames.shift();
+    this.#events.onLongFrame?.(stream);
+    if (bytes === undefined) return void connection.awaitedSlots.push(slot);
     const wasPaused = connection.earlyBytes > EARLY_BYTES_MAX;
     connection.earlyBytes -= bytes.length;
     this.#fill(slot, bytes);
@@ -221,8 +221,8 @@ export class BulkConnections implements BulkOutput {
   }
 
   #finishIfDone(connection: BulkConnection): void {
-    if (connection.phase !== "ended" || connection.awaited.length > 0) return;
-    if (this.all.delete(connection.id)) this.#events.finished(connection);
+    if (connection.phase !== "ended" || connection.awaitedSlots.length > 0) return;
+    if (this.all.delete(connection.id)) this.#events.onFinished(connection);
   }
 }
 

@@ -41,7 +41,7 @@ export interface ProxyConnectionOptions {
   readonly defer: (run: () => void) => void;
   acceptResp(tunnel: Tunnel): void;
   /** Called when handling a client's input has thrown. That client has been closed. */
-  failed(error: unknown): void;
+  onClientError(error: unknown): void;
 }
 
 /**
@@ -124,18 +124,18 @@ export class ProxyConnection {
     if (payload === undefined && !isAnswer) return;
     this.#lastReportJson = json;
     const flags = Number(isAnswer);
-    this.#output.control({ type: TO_PROXY.report, flags, numbers: [logTimeMs], payload });
+    this.#output.writeControl({ type: TO_PROXY.report, flags, numbers: [logTimeMs], payload });
   }
 
   /** Sends a keepalive during a long command. The flag says that the node cannot send another. */
-  busy(reader: AttemptView | undefined, stalledMs: number): void {
+  sendBusy(reader: AttemptView | undefined, stalledMs: number): void {
     if (this.name === undefined || this.#socket.writableLength > 0) return;
     let stream = 0;
     if (reader !== undefined) {
       for (const [id, { attempt }] of this.tunnels) if (attempt === reader) stream = id;
     }
     const flags = Number(!this.#sendsImmediately);
-    this.#output.control({ type: TO_PROXY.busy, flags, numbers: [stream, stalledMs] });
+    this.#output.writeControl({ type: TO_PROXY.busy, flags, numbers: [stream, stalledMs] });
     this.#output.flush();
   }
 
@@ -168,8 +168,8 @@ export class ProxyConnection {
     this.#token = payload.toString("latin1", 0, NAME_BYTES_MAX);
     this.#bulk ??= new BulkConnections(this.#output, {
       handle: (frame) => this.#handle(frame),
-      finished: (connection) => this.#bulk!.end(connection),
-      failed: () => this.destroy(),
+      onFinished: (connection) => this.#bulk!.end(connection),
+      onFailed: () => this.destroy(),
     });
     this.#bulk.offer(flags === 1);
   }
@@ -182,9 +182,9 @@ export class ProxyConnection {
     if (bulk.all.has(id) || bulk.all.size >= BULK_CONNECTIONS_MAX) return this.destroy();
     const own = new BulkConnection(id, this.#socket, this.#output);
     this.#asBulk = { shared, own };
-    this.#output.control({ type: BULK.alive });
+    this.#output.writeControl({ type: BULK.alive });
     bulk.all.set(id, own);
-    bulk.opened(own);
+    bulk.markOpen(own);
   }
 
   #enforceDelayedLimit(): void {
@@ -201,13 +201,13 @@ export class ProxyConnection {
     if (nowMs - this.#lastKeepaliveMs < KEEPALIVE_MS) return;
     this.#lastKeepaliveMs = nowMs;
     for (const { socket, output } of this.#bulk?.all.values() ?? []) {
-      if (socket.writableLength === 0) output.control({ type: BULK.alive });
+      if (socket.writableLength === 0) output.writeControl({ type: BULK.alive });
     }
   }
 
   #resizeWindow(windowBytes: number): void {
     this.#output.windowBytes = windowBytes;
-    for (const { output } of this.tunnels.values()) output.took(0);
+    for (const { output } of this.tunnels.values()) output.onAcknowledged(0);
   }
 
   /** Passes a frame to its tunnel. A frame for an unknown stream raced with that stream's end. */
@@ -217,7 +217,7 @@ export class ProxyConnection {
       tunnel?.receive(frame);
     } catch (error) {
       tunnel!.destroy();
-      this.#options.failed(error);
+      this.#options.onClientError(error);
     }
   }
 
@@ -227,7 +227,7 @@ export class ProxyConnection {
     const status = proxies.node.standing();
     const isDown = hello.clusterId !== status.clusterId || status.standing === "down" ||
       status.standing === "unsupported" || proxies.isClosing;
-    if (this.#phase === "unused") proxies.replaceBy(this);
+    if (this.#phase === "unused") proxies.closeEarlierConnections(this);
     const isFull = limit.reaches(hello.sent > 0 ? MOVED_CLIENTS_FACTOR : 1);
     if (!isDown && !isFull) {
       server.metrics.connectionsReceived++;
@@ -235,7 +235,7 @@ export class ProxyConnection {
     }
     if (!isDown) server.metrics.connectionsRejected++;
     this.report(status);
-    this.#output.control({ stream, type: TO_PROXY.refused, flags: Number(!isDown) });
+    this.#output.writeControl({ stream, type: TO_PROXY.refused, flags: Number(!isDown) });
   }
 
   #accept(stream: number, hello: Hello): void {
@@ -252,12 +252,12 @@ export class ProxyConnection {
       server,
       clock,
       output: new StreamOutput(this.#output, stream),
-      ends: { ...addresses, remoteAddress, remotePort },
+      addresses: { ...addresses, remoteAddress, remotePort },
       release: () => {
         this.tunnels.delete(stream);
         proxies.freePort(remoteAddress, remotePort);
         for (const listener of onRelease) listener();
-        if (this.#phase !== "closed") this.#output.control({ stream, type: TO_PROXY.reset });
+        if (this.#phase !== "closed") this.#output.writeControl({ stream, type: TO_PROXY.reset });
       },
     });
     this.#phase = "used";

@@ -15,8 +15,8 @@ const NUMBERS_AT = 12;
 export const HEADER_BYTES_MAX: number = NUMBERS_AT + 8 * 8;
 /** The estimated memory overhead of a chunk. */
 const CHUNK_OVERHEAD_BYTES = 256;
-export const NOTHING: Buffer = Buffer.alloc(0);
-const NO_VIEW = viewOf(NOTHING);
+export const EMPTY_BUFFER: Buffer = Buffer.alloc(0);
+const NO_VIEW = viewOf(EMPTY_BUFFER);
 
 export interface Frame {
   readonly stream: number;
@@ -52,7 +52,7 @@ export class FrameInput {
   /** Whether `next` has met a payload above the limit. No further frame can be read. */
   isTooLong = false;
   readonly #payloadBytesMax: number;
-  #buffer: Buffer = NOTHING;
+  #buffer: Buffer = EMPTY_BUFFER;
   #view = NO_VIEW;
   /** The offset in `#buffer` at which the current frame begins. */
   #frameAt = 0;
@@ -80,14 +80,14 @@ export class FrameInput {
 
   /** Drops all input. */
   clear(): void {
-    this.#setBuffer(NOTHING);
+    this.#setBuffer(EMPTY_BUFFER);
     this.#chunksBytes = this.#chunks.length = 0;
   }
 
   /** Advances to the next frame. Returns false if that frame is incomplete or too long. */
   next(): boolean {
     if (this.#frameEnd === this.#buffer.length) {
-      this.#setBuffer(this.#chunks.shift() ?? NOTHING);
+      this.#setBuffer(this.#chunks.shift() ?? EMPTY_BUFFER);
       this.#chunksBytes -= this.#buffer.length;
     }
     if (!this.#makeContiguous(NUMBERS_AT)) return false;
@@ -117,7 +117,7 @@ export class FrameInput {
   /** A view of the received chunk. Keeping it keeps the whole chunk in memory. */
   get payload(): Buffer {
     return this.#payloadAt === this.#frameEnd
-      ? NOTHING
+      ? EMPTY_BUFFER
       : this.#buffer.subarray(this.#payloadAt, this.#frameEnd);
   }
 
@@ -154,7 +154,7 @@ export class FrameInput {
 
   #setBuffer(buffer: Buffer): void {
     this.#buffer = buffer;
-    this.#view = buffer === NOTHING ? NO_VIEW : viewOf(buffer);
+    this.#view = buffer === EMPTY_BUFFER ? NO_VIEW : viewOf(buffer);
     this.#frameEnd = 0;
   }
 

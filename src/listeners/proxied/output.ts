@@ -9,7 +9,7 @@ import { assert } from "../../base/assert.ts";
 import { freeMemory, viewOf } from "../../base/bytes.ts";
 import type { StreamSocket } from "../../sockets/types.ts";
 import { writeCopy } from "../socket_writes.ts";
-import { encodeHeader, type Frame, HEADER_BYTES_MAX, NOTHING } from "./frames.ts";
+import { EMPTY_BUFFER, encodeHeader, type Frame, HEADER_BYTES_MAX } from "./frames.ts";
 import { FRAME_BYTES } from "./wire.ts";
 
 /** The size of the buffer in which frames are collected for one socket write. */
@@ -47,8 +47,11 @@ export interface FrameOutputOptions {
 
 /** Other connections for long frames: see bulk.ts. */
 export interface BulkOutput {
-  /** Whether a stream may write a long frame. If not, the stream's `took` is called when it may. */
-  takes(stream: StreamOutput): boolean;
+  /**
+   * Whether a stream may write a long frame. If not, the stream's `onAcknowledged` is called when
+   * it may.
+   */
+  canWrite(stream: StreamOutput): boolean;
   write(frame: Frame): void;
 }
 
@@ -60,7 +63,7 @@ export class FrameOutput {
   /** The size of the control frames written since the socket became full. */
   excessBytes = 0;
   /** The streams that wait for the socket, in round-robin order. */
-  readonly waiting: Set<StreamOutput> = new Set();
+  readonly waitingStreams: Set<StreamOutput> = new Set();
   bulk: BulkOutput | undefined;
   readonly #socket: StreamSocket;
   #batch: Batch | undefined;
@@ -78,14 +81,16 @@ export class FrameOutput {
   }
 
   /** Whether a payload of this size may be written without waiting in the round-robin. */
-  takes(bytes: number): boolean {
-    if (!this.#socket.writableNeedDrain) return bytes <= SHORT_BYTES || this.waiting.size === 0;
+  canWrite(bytes: number): boolean {
+    if (!this.#socket.writableNeedDrain) {
+      return bytes <= SHORT_BYTES || this.waitingStreams.size === 0;
+    }
     return bytes <= SHORT_BYTES && this.#socket.writableLength < UNSENT_BYTES_MAX;
   }
 
   /** Writes a frame that bypasses flow control and the round-robin. */
-  control(frame: Partial<Frame> & Pick<Frame, "type">): void {
-    const { stream = 0, type, flags = 0, numbers = NO_NUMBERS, payload = NOTHING } = frame;
+  writeControl(frame: Partial<Frame> & Pick<Frame, "type">): void {
+    const { stream = 0, type, flags = 0, numbers = NO_NUMBERS, payload = EMPTY_BUFFER } = frame;
     if (this.#socket.writableNeedDrain) this.excessBytes += FRAME_BYTES + payload.length;
     this.write({ stream, type, flags, numbers, payload });
   }
@@ -122,9 +127,9 @@ export class FrameOutput {
     if (this.#isPumping) return;
     this.#isPumping = true;
     try {
-      for (const stream of this.waiting) {
+      for (const stream of this.waitingStreams) {
         if (this.#socket.writableNeedDrain) break;
-        this.waiting.delete(stream);
+        this.waitingStreams.delete(stream);
         stream.takeTurn();
       }
     } finally {
@@ -168,11 +173,12 @@ export class StreamOutput {
     type: number,
     flags: number = 0,
     numbers: readonly number[] = NO_NUMBERS,
-    payload: Buffer = NOTHING,
+    payload: Buffer = EMPTY_BUFFER,
   ): void {
     let frame: Frame | undefined = { stream: this.stream, type, flags, numbers, payload };
     while (
-      this.#queue === undefined && this.#connection.takes(payload.length) && this.#mayWrite(frame)
+      this.#queue === undefined && this.#connection.canWrite(payload.length) &&
+      this.#mayWrite(frame)
     ) {
       frame = this.#writeSlice(frame);
       if (frame === undefined) return;
@@ -180,26 +186,26 @@ export class StreamOutput {
     const copy = Buffer.from(frame.payload);
     (this.#queue ??= []).push({ ...frame, payload: copy, copy });
     this.queuedBytes += FRAME_BYTES + frame.payload.length;
-    if (this.#mayWrite(this.#queue[0])) this.#connection.waiting.add(this);
+    if (this.#mayWrite(this.#queue[0])) this.#connection.waitingStreams.add(this);
   }
 
   /** Drops the queued frames, and sends a frame of this type instead. */
   abort(type: number): void {
     this.clear();
-    this.#connection.control({ stream: this.stream, type });
+    this.#connection.writeControl({ stream: this.stream, type });
   }
 
   clear(): void {
     this.#queue = undefined;
     this.queuedBytes = 0;
-    this.#connection.waiting.delete(this);
+    this.#connection.waitingStreams.delete(this);
   }
 
   /** Call it when the other side has acknowledged `bytes` in total, or the window has changed. */
-  took(bytes: number): void {
+  onAcknowledged(bytes: number): void {
     if (bytes > this.#acknowledgedBytes) this.#acknowledgedBytes = bytes;
     if (this.#queue === undefined) return;
-    this.#connection.waiting.add(this);
+    this.#connection.waitingStreams.add(this);
     this.#connection.pump();
   }
 
@@ -220,7 +226,7 @@ export class StreamOutput {
     }
     queue.splice(0, count);
     if (queue.length > 0) {
-      if (this.#mayWrite(queue[0])) this.#connection.waiting.add(this);
+      if (this.#mayWrite(queue[0])) this.#connection.waitingStreams.add(this);
       return;
     }
     assert(this.queuedBytes === 0, "frames are uncounted as they were counted");
@@ -235,7 +241,7 @@ export class StreamOutput {
   #mayWrite({ payload }: Frame): boolean {
     const { bulk } = this.#connection;
     return this.#windowLeftBytes > 0 &&
-      (bulk === undefined || payload.length <= SHORT_BYTES || bulk.takes(this));
+      (bulk === undefined || payload.length <= SHORT_BYTES || bulk.canWrite(this));
   }
 
   /** Returns the rest of the frame, if there is one. */

@@ -11,7 +11,7 @@ const PORT_MAX = 65_535;
 /** What a node offers to proxies. */
 export interface ProxiedNode {
   /** Reports a proxy at this host that was refused for its old release. */
-  refusedAsTooOld?(host: string): void;
+  onProxyTooOld?(host: string): void;
   standing(): NodeStanding;
   members(viewpoint: Viewpoint): Report["members"];
   /** Serves HTTP in a tunnel. */
@@ -32,7 +32,7 @@ export class Proxies {
   }
 
   /** The number of subscribers that their proxies can move without a gap. */
-  get subscribers(): number {
+  get movableSubscribers(): number {
     return [...this.connections]
       .flatMap(({ tunnels }) => [...tunnels.values()])
       .filter(({ progress: { flags } }) => flags & FLAG.subscribed && !(flags & FLAG.pinned))
@@ -43,7 +43,7 @@ export class Proxies {
    * Sends the node's status to each proxy if it has changed. Returns when to call this again;
    * Infinity if the status need not be polled.
    */
-  review(nowMs: number): number {
+  reportChanges(nowMs: number): number {
     let status: NodeStanding | undefined;
     for (const each of this.connections) {
       if (each.name === undefined) continue;
@@ -58,12 +58,12 @@ export class Proxies {
    * Sends a keepalive during a long event loop iteration, so that proxies do not consider the node
    * frozen. `reader`: the proxied client whose read command is blocking the loop, if any.
    */
-  busy(reader: AttemptView | undefined, stalledMs: number): void {
-    for (const each of this.connections) each.busy(reader, stalledMs);
+  sendBusy(reader: AttemptView | undefined, stalledMs: number): void {
+    for (const each of this.connections) each.sendBusy(reader, stalledMs);
   }
 
   /** Closes the earlier connections of the same proxy, because their close may never arrive. */
-  replaceBy(current: ProxyConnection): void {
+  closeEarlierConnections(current: ProxyConnection): void {
     for (const each of this.connections) {
       if (each === current || !current.name) return;
       if (each.name === current.name) each.destroy();

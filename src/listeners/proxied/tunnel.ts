@@ -37,7 +37,10 @@ export interface TunnelOptions {
   readonly server: Server;
   readonly clock: Pick<Clock, "after">;
   readonly output: StreamOutput;
-  readonly ends: Pick<StreamSocket, "remoteAddress" | "remotePort" | "localAddress" | "localPort">;
+  readonly addresses: Pick<
+    StreamSocket,
+    "remoteAddress" | "remotePort" | "localAddress" | "localPort"
+  >;
   /** Ends the stream. Called once. */
   readonly release: () => void;
 }
@@ -93,13 +96,13 @@ export class Tunnel implements StreamSocket {
   #timer: Timer | undefined;
 
   constructor(hello: Hello, options: TunnelOptions) {
-    const { server, output, ends } = this.#options = options;
+    const { server, output, addresses } = this.#options = options;
     this.hello = hello;
     this.output = output;
-    this.remoteAddress = ends.remoteAddress;
-    this.remotePort = ends.remotePort;
-    this.localAddress = ends.localAddress;
-    this.localPort = ends.localPort;
+    this.remoteAddress = addresses.remoteAddress;
+    this.remotePort = addresses.remotePort;
+    this.localAddress = addresses.localAddress;
+    this.localPort = addresses.localPort;
     const { start, answered, kept, flags, sinceMs, id } = hello;
     this.received = start;
     this.#windowEnd = start + WINDOW_BYTES;
@@ -134,7 +137,7 @@ export class Tunnel implements StreamSocket {
     const { type, payload } = frame;
     if (type === TO_NODE.reset) return this.release();
     if (type === TO_NODE.leave) return this.#leave(frame.number(0));
-    this.output.took(/* taken */ frame.number(2));
+    this.output.onAcknowledged(/* taken */ frame.number(2));
     if (this.isClosed) return;
     if (type === TO_NODE.end) return this.#emit("end");
     if (type === TO_NODE.finish) return this.onFinish(/* isComplete */ frame.number(3) !== 1);
@@ -192,7 +195,7 @@ export class Tunnel implements StreamSocket {
   }
 
   /** Tells the proxy that every message from now on is delivered. */
-  subscribed(): void {
+  sendSubscribed(): void {
     if (!this.isClosed) this.output.send(TO_PROXY.subscribed);
   }
 

@@ -68,14 +68,14 @@ export class ConnectionState {
   }
 
   /** Returns the change for the proxy, after a state-changing command has ended. */
-  changed(name: string, argv: readonly Bytes[], hasFailed: boolean): StateChange {
+  describeChange(name: string, argv: readonly Bytes[], hasFailed: boolean): StateChange {
     const { subscription, replyMode, monitor, tracking } = this.#session;
     const after: Bytes[][] = [];
     if (monitor !== undefined) after.push(["MONITOR"]);
     if (tracking?.isCaching) after.push(["CLIENT", "CACHING", tracking.optin ? "YES" : "NO"]);
     if (replyMode !== "on") after.push(["CLIENT", "REPLY", replyMode]);
     const change = {
-      before: this.settings(this.#session.dbNumber),
+      before: this.settingsRequests(this.#session.dbNumber),
       after: after.map(encodeRequest).join(""),
     };
     const isSubscribing = name.endsWith("subscribe");
@@ -107,7 +107,7 @@ export class ConnectionState {
   }
 
   /** The requests before the subscriptions. A later SELECT may have run already. */
-  settings(dbNumber: number): Bytes {
+  settingsRequests(dbNumber: number): Bytes {
     const session = this.#session;
     const { name, protocol, libName, libVersion, tracking, chosenLevels: levels } = session;
     const requests = [...this.#loginRequests];

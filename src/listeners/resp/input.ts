@@ -16,7 +16,7 @@ const READ_AHEAD_BYTES = 128 * 1024;
 export class Input {
   readonly decoder: RequestDecoder = new RequestDecoder();
   /** A request that must wait for earlier ones. */
-  held: readonly Bytes[] | undefined;
+  heldRequest: readonly Bytes[] | undefined;
   /** The decoder has no complete request. */
   isExhausted = true;
   /** No more requests are accepted, and the connection closes after the pending replies. */
@@ -46,7 +46,7 @@ export class Input {
 
   /** Keeps a request that cannot begin yet. */
   hold(argv: readonly Bytes[]): void {
-    this.held = argv;
+    this.heldRequest = argv;
     if (this.#queueEntry === undefined && !this.#awaitsMemory) return;
     this.decoder.compact();
     this.#charge();
@@ -54,7 +54,7 @@ export class Input {
 
   clear(): void {
     this.decoder.clear();
-    this.held = undefined;
+    this.heldRequest = undefined;
     this.leaveQueue();
   }
 
@@ -62,7 +62,7 @@ export class Input {
     if (this.#queueEntry === undefined) return;
     const { arriving } = this.#server.budget;
     arriving.release(this.#queueEntry);
-    arriving.progressed();
+    arriving.recordProgress();
     this.#queueEntry = undefined;
     // The bytes now count towards the client's own memory again.
     this.#session.onActivity?.();
@@ -75,7 +75,8 @@ export class Input {
     // Leave the queue while the request waits for its own client, so that it blocks no other
     // client.
     if (
-      this.#queueEntry !== undefined && (session.outputBlocked || (session.blocked && this.held))
+      this.#queueEntry !== undefined &&
+      (session.outputBlocked || (session.blocked && this.heldRequest))
     ) {
       this.leaveQueue();
     }
@@ -87,7 +88,7 @@ export class Input {
   }
 
   get #bytes(): number {
-    const heldBytes = this.held?.reduce((sum, { length }) => sum + length, 0) ?? 0;
+    const heldBytes = this.heldRequest?.reduce((sum, { length }) => sum + length, 0) ?? 0;
     return heldBytes + this.decoder.memoryBytes + (this.#socket.readableLength ?? 0) +
       this.#transactionBytes;
   }
@@ -105,7 +106,7 @@ export class Input {
 
   /** Whether a request waits for memory. A blocked client is still read, to notice a disconnect. */
   get #awaitsMemory(): boolean {
-    return this.held !== undefined && this.#server.budget.running.hasWaiters &&
+    return this.heldRequest !== undefined && this.#server.budget.running.hasWaiters &&
       !this.#session.blocked && this.#bytes >= QUEUED_BYTES_MIN;
   }
 
@@ -117,7 +118,9 @@ export class Input {
     if (session.outputBlocked) {
       return budget.mayBuffer && this.decoder.heldBytes < this.#limits.queryBufferBytesMax;
     }
-    return this.held === undefined ? this.#charge() : admission.departedClients.readsAhead(session);
+    return this.heldRequest === undefined
+      ? this.#charge()
+      : admission.departedClients.readsAhead(session);
   }
 
   /** Charges the buffered bytes to the memory queue. Returns whether the buffer may grow. */
@@ -125,12 +128,12 @@ export class Input {
     if (this.isClosing) return true;
     this.#queueEntry ??= {
       proceed: (hasSpace) => hasSpace ? this.throttle() : this.#evict(),
-      movedBytes: () => this.held === undefined ? this.#session.traffic.bytesIn : undefined,
+      movedBytes: () => this.heldRequest === undefined ? this.#session.traffic.bytesIn : undefined,
     };
     const { arriving } = this.#server.budget;
     const { readableLength } = this.#socket;
     const bytes = this.#bytes + (readableLength === 0 ? READ_AHEAD_BYTES : 0);
-    if (this.held !== undefined) return arriving.hold(this.#queueEntry, bytes);
+    if (this.heldRequest !== undefined) return arriving.hold(this.#queueEntry, bytes);
     // The next requests may arrive with the end of this one.
     const aheadBytes = this.#session.isProxied
       ? WINDOW_BYTES

@@ -180,7 +180,7 @@ function accept(
     if (proxy !== undefined) return proxy.receive(chunk);
     if (session.traffic.reads > 0 || options.proxies === undefined) return session.receive(chunk);
     if (beginsWith(chunk, MAGIC_TOO_OLD)) {
-      options.proxies.node.refusedAsTooOld?.(socket.remoteAddress ?? "this machine");
+      options.proxies.node.onProxyTooOld?.(socket.remoteAddress ?? "this machine");
       return void socket.destroy();
     }
     if (!beginsWith(chunk, MAGIC)) return session.receive(chunk);
@@ -193,7 +193,7 @@ function accept(
       limit: options.connections.served,
       defer: (run) => queueMicrotask(run),
       acceptResp,
-      failed: (error) =>
+      onClientError: (error) =>
         options.logger.error("a client of a proxy is closed", { error: messageOf(error) }),
     });
     proxies.add(proxy);
@@ -231,8 +231,8 @@ export function register(
   socket: StreamSocket,
 ): () => void {
   const unregister = (): void => {
-    session.gone();
-    server.ended(session);
+    session.onClose();
+    server.onSessionEnded(session);
     server.access.disconnected(session);
     sessions.delete(session);
     server.sessions.delete(session.id);
@@ -240,8 +240,8 @@ export function register(
   sessions.add(session);
   server.sessions.set(session.id, session);
   server.access.connected(session);
-  socket.on("drain", () => session.drained());
-  socket.on("end", () => session.endReceived());
+  socket.on("drain", () => session.onDrain());
+  socket.on("end", () => session.onInputEnd());
   socket.on("error", () => session.close(/* now */ true));
   socket.on("close", unregister);
   return unregister;

@@ -16,7 +16,7 @@ export class ModeProbe {
   }
 
   /** Call it with each request of the connection. */
-  see(argv: readonly Bytes[]): void {
+  observe(argv: readonly Bytes[]): void {
     const previousStep = this.#lastStep;
     if (previousStep === "nothing" && argv[0].length !== SENTINEL_LENGTH) return;
     this.#lastStep = "nothing";

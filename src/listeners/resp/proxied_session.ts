@@ -208,7 +208,7 @@ export class ProxiedSession extends RespSession {
   async #finishAfterMessages(isComplete: boolean): Promise<void> {
     if (this.type === "pubsub") {
       this.#awaitsMessages = true;
-      await this.#server.messagesArrived(this.tenantId, isComplete);
+      await this.#server.whenMessagesArrived(this.tenantId, isComplete);
       this.#awaitsMessages = false;
     }
     this.finish();
@@ -228,7 +228,7 @@ export class ProxiedSession extends RespSession {
       for (const message of attempt.messagesAfter(start, this)) moved.receive(message);
     }
     this.#server.answers.touch(this);
-    this.#tunnel.subscribed();
+    this.#tunnel.sendSubscribed();
   }
 
   /**
@@ -238,7 +238,7 @@ export class ProxiedSession extends RespSession {
   #deliveredPlace(): LogPlace | undefined {
     if (this.type !== "pubsub") return undefined;
     const { delivered } = this.subscription!;
-    if (this.#movedSubscriber !== undefined) return this.#movedSubscriber.deliveredWith(delivered);
+    if (this.#movedSubscriber !== undefined) return this.#movedSubscriber.deliveredUpTo(delivered);
     return laterOf(delivered, this.#subscribedAt);
   }
 
@@ -264,7 +264,7 @@ export class ProxiedSession extends RespSession {
     if (this.#joinedRequests.length === 0) return first;
     const subscriptions = [first.subscriptions ?? []];
     for (const { name, argv } of this.#joinedRequests.splice(0)) {
-      const change = this.#state.changed(name, argv, /* hasFailed */ false);
+      const change = this.#state.describeChange(name, argv, /* hasFailed */ false);
       if (change.isComplete) return change;
       subscriptions.push(change.subscriptions ?? []);
     }
@@ -283,7 +283,7 @@ export class ProxiedSession extends RespSession {
       this.#changingRequest = undefined;
       this.#state.noteEnded(name, argv, hasFailed);
       if (!this.#isRestoring) {
-        this.#mark(this.#withJoinedChanges(this.#state.changed(name, argv, hasFailed)));
+        this.#mark(this.#withJoinedChanges(this.#state.describeChange(name, argv, hasFailed)));
       }
     }
     const { answered, flags } = this.#tunnel.hello;
@@ -307,7 +307,7 @@ export class ProxiedSession extends RespSession {
       const { changes } = this.#lastAnswered;
       this.#lastAnswered = this.#begunRequests.splice(0, count)[count - 1];
       if (changes !== this.#lastAnswered.changes || this.#sentTimeline !== attempt.memoryTimeline) {
-        change ??= { before: this.#state.settings(this.#lastAnswered.dbNumber) };
+        change ??= { before: this.#state.settingsRequests(this.#lastAnswered.dbNumber) };
       }
     }
     const { end: answered, kept, flags } = this.#lastAnswered;

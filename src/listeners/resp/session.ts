@@ -29,7 +29,10 @@ import { NO_SPACE_NOW, type OnNoSpace } from "../../server/clients/unread_replie
 import type { Limits } from "../../server/limits.ts";
 import { INPUT_FACTOR } from "../../server/memory/budget.ts";
 import { STALL, StallTimer } from "../../server/memory/byte_queue.ts";
-import { APART_BYTES_MIN, type MessageReader } from "../../server/memory/shared_messages.ts";
+import {
+  type MessageReader,
+  SEPARATE_PAYLOAD_BYTES_MIN,
+} from "../../server/memory/shared_messages.ts";
 import type { Server } from "../../server/server.ts";
 import type { StreamSocket } from "../../sockets/types.ts";
 import { OutputQueue } from "../output_queue.ts";
@@ -176,7 +179,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     const beforeBytes = input.decoder.heldBytes + (this.transaction?.memoryBytes ?? 0);
     input.decoder.push(chunk);
     this.#server.metrics.recentInputBytes.add(input.decoder.heldBytes);
-    this.#server.clientMemory.grew(chunk.length);
+    this.#server.clientMemory.recordGrowth(chunk.length);
     this.#server.budget.receives(INPUT_FACTOR * chunk.length);
     input.isExhausted = false;
     if (wasBlocked && !this.outputBlocked) this.#server.resumeReads(this);
@@ -193,7 +196,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
   #reportIncompleteRequest(beforeBytes: number): void {
     const { decoder: { incomplete, heldBytes } } = this.#input;
     const { commands = [], memoryBytes = 0 } = this.transaction ?? {};
-    this.#server.admission.reservations.arrives({
+    this.#server.admission.reservations.onPartialRequest({
       connection: this,
       tenant: this.tenantId,
       bytes: memoryBytes + incomplete.bytes,
@@ -205,7 +208,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
   }
 
   /** The client has closed its side. Requests that it sent before are still answered. */
-  endReceived(): void {
+  onInputEnd(): void {
     this.inputEnded = true;
     // A blocked client can't be served any more.
     if (this.blocked !== undefined) return this.close(/* now */ true);
@@ -213,7 +216,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
   }
 
   /** The socket has sent all written data. */
-  drained(): void {
+  onDrain(): void {
     if (this.closed) return;
     this.#queue.writeMessages();
     this.#queue.pump();
@@ -229,8 +232,8 @@ export class RespSession extends Session implements ClientConnection, MessageRea
   }
 
   /** The socket is closed. */
-  gone(): void {
-    this.#server.answers.step();
+  onClose(): void {
+    this.#server.answers.countStep();
     this.closed = true;
     this.#input.isClosing = true;
     this.#dropOutput();
@@ -241,7 +244,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
   }
 
   #dropOutput(): void {
-    this.#pops?.closed(this.traffic.bytesOut - this.#queue.bytes);
+    this.#pops?.onClosed(this.traffic.bytesOut - this.#queue.bytes);
     this.#pops = undefined;
     this.#turnOutput.clear();
     this.#queue.clear();
@@ -261,7 +264,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     if (mustChargeNow || !this.#turnOutput.add(reply, this.protocol)) {
       return this.#deliverLong(reply, onNoSpace);
     }
-    this.#pops?.queued(this.outputBytes);
+    this.#pops?.onQueued(this.outputBytes);
     if (this.#turnOutput.bytes > OUTPUT_CHUNK_BYTES) this.#sendTurnOutput();
     return true;
   }
@@ -296,7 +299,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     metrics.bytesOut += bytes;
     this.traffic.bytesOut += bytes;
     this.#checkOutput(bytes, allocatedBytes);
-    budget.messages.added();
+    budget.messages.onQueued();
     return true;
   }
 
@@ -304,7 +307,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
   #deliverLong(reply: Reply, onNoSpace: OnNoSpace | undefined): boolean {
     const { metrics, answers } = this.#server;
     const heldBytes = memoryBytes(reply);
-    const refusal = onNoSpace && answers.unread.insteadOf(reply, heldBytes, onNoSpace);
+    const refusal = onNoSpace && answers.unread.errorIfNoSpace(reply, heldBytes, onNoSpace);
     if (refusal === NO_SPACE_NOW && onNoSpace === "wait") return false;
     if (refusal !== undefined) {
       metrics.countRejected(undefined, refusal);
@@ -320,8 +323,8 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     // Queue a push as plain output, so that it counts against the output buffer limit. Only long
     // replies that the client has requested are exempt from that limit.
     if (reply instanceof PushReply) this.#queue.push(encodeReply(reply, this.protocol));
-    else this.#queue.pushReply(answers.unread.take(reply, heldBytes), this.protocol, bytes);
-    this.#pops?.queued(this.traffic.bytesOut);
+    else this.#queue.pushReply(answers.unread.holdReply(reply, heldBytes), this.protocol, bytes);
+    this.#pops?.onQueued(this.traffic.bytesOut);
     this.#checkOutput(bytes);
     return true;
   }
@@ -355,8 +358,8 @@ export class RespSession extends Session implements ClientConnection, MessageRea
   }
 
   override waitingRequests(): readonly (readonly Bytes[])[] {
-    const { held, decoder } = this.#input;
-    return held === undefined ? [] : [held, ...decoder.peek(PEEKED_BYTES)];
+    const { heldRequest, decoder } = this.#input;
+    return heldRequest === undefined ? [] : [heldRequest, ...decoder.peek(PEEKED_BYTES)];
   }
 
   override resume(): void {
@@ -395,12 +398,12 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     while (!input.isClosing && !this.outputBlocked) {
       // The limits for the next request depend on an AUTH that is in progress.
       if (!this.authenticated && this.localRunning) break;
-      const argv = input.held ?? this.#decodeNext();
+      const argv = input.heldRequest ?? this.#decodeNext();
       if (argv === undefined) break;
       if (isHttp(argv[0])) return this.close(/* now */ true);
-      input.held = undefined;
+      input.heldRequest = undefined;
       const isTaken = this.isSentinel && !isSentinelCommand(argv[0])
-        ? this.#server.answers.unresolved(this, argv, unknownCommand(argv))
+        ? this.#server.answers.rejectUnresolved(this, argv, unknownCommand(argv))
         : this.execute(argv);
       if (!isTaken) {
         input.hold(argv);
@@ -409,7 +412,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
       if (this.transaction === undefined) input.leaveQueue();
       input.decoder.authenticated = this.authenticated;
     }
-    if (this.#protocolError !== undefined && input.held === undefined && this.idle) {
+    if (this.#protocolError !== undefined && input.heldRequest === undefined && this.idle) {
       this.deliver(new ErrorReply(PROTOCOL_ERROR_PREFIX + this.#protocolError));
       this.#protocolError = undefined;
       this.close();
@@ -423,7 +426,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
   #endIfDone(): void {
     const input = this.#input;
     // A request that has not begun does not run after `close`.
-    if (this.closed || !this.idle || (input.held !== undefined && !input.isClosing)) return;
+    if (this.closed || !this.idle || (input.heldRequest !== undefined && !input.isClosing)) return;
     const isLastInput = this.inputEnded || this.isFinishing;
     input.isClosing ||= isLastInput && input.isExhausted && this.#protocolError === undefined;
     if (!input.isClosing) return;
@@ -447,13 +450,13 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     try {
       const argv = this.#input.decoder.next();
       this.#input.isExhausted = argv === undefined;
-      if (argv !== undefined) this.#modeProbe.see(argv);
+      if (argv !== undefined) this.#modeProbe.observe(argv);
       return argv;
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error;
       this.#protocolError = error.message;
       if (error.message !== TOO_BIG) return undefined;
-      this.#server.metrics.largeRequests++;
+      this.#server.metrics.oversizedRequests++;
       if (this.#limits.isRequestBoundByMemory) {
         this.#protocolError += " for the memory of this node: see 'command-memory-limit'";
       }
@@ -488,13 +491,13 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     this.#server.metrics.recentOutputBytes.add(bytes);
     const nonReplyBytes = bytes - this.#queue.replyBytes;
     if (nonReplyBytes > limitBytes || bytes > this.#hardOutputBytes) this.#closeForUnreadOutput();
-    else this.#server.clientMemory.grew(addedBytes);
+    else this.#server.clientMemory.recordGrowth(addedBytes);
   }
 
   get #outputLimit(): OutputLimit {
     if (this.type === "slave") return this.#limits.replicaOutput;
     const isListening = this.type === "pubsub" || this.monitor !== undefined;
-    return isListening ? this.#limits.listenerOutput : this.#limits.normalOutput;
+    return isListening ? this.#limits.pubsubOutput : this.#limits.normalOutput;
   }
 
   get #hardOutputBytes(): number {
@@ -529,7 +532,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
   /** Drops the rest of a pipeline, so that its client can finish writing, and read the reason. */
   #endPipeline(): void {
     this.#logger?.warn(`closed a client: ${PIPELINE_TOO_LONG}`, { client: this.remoteAddress });
-    this.#server.metrics.largeRequests++;
+    this.#server.metrics.oversizedRequests++;
     this.#protocolError = PIPELINE_TOO_LONG;
     // Start below zero, so that the client may send the rest of its pipeline without being cut off.
     this.#discardedBytes = -this.#limits.queryBufferBytesMax;
@@ -546,7 +549,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
 
   /** Drops the output and closes the connection, because the client left too much unread. */
   #closeForUnreadOutput(): void {
-    if (!this.#isAborted) this.#server.metrics.largeOutputs++;
+    if (!this.#isAborted) this.#server.metrics.oversizedOutputs++;
     this.close(/* now */ true);
   }
 }
@@ -596,7 +599,7 @@ function messageParts(push: Message, protocol: Protocol): readonly Bytes[] {
 
 function encodePushParts(push: PushReply, protocol: Protocol): Bytes[] {
   const payload = push.items.at(-1);
-  if (typeof payload !== "string" || payload.length < APART_BYTES_MIN) {
+  if (typeof payload !== "string" || payload.length < SEPARATE_PAYLOAD_BYTES_MIN) {
     return [encodeReply(push, protocol)];
   }
   const empty = encodeReply(new PushReply(push.items.with(-1, "")), protocol);

@@ -10,9 +10,9 @@ export const STALE_MS = 60_000;
  */
 export class Absences {
   /** The directories of the snapshots that are known to have had a descriptor. */
-  readonly finished = new Set<string>();
+  readonly finishedSnapshots = new Set<string>();
   /** The directories of this leader's failed uploads. Their descriptors are known to be absent. */
-  readonly failed = new Set<string>();
+  readonly failedUploads = new Set<string>();
   /** For each directory, the start of the first pruning that missed an object there. */
   #missingSinceMs = new Map<string, number>();
   /** Like `#missingSinceMs`, for the directories that the current pruning has asked about. */
@@ -29,10 +29,10 @@ export class Absences {
     return hasUnconfirmed ? this.#pruningStartMs + STALE_MS : Infinity;
   }
 
-  pruningBegins(nowMs: number): void {
+  onPruningStart(nowMs: number): void {
     this.#pruningStartMs = nowMs;
     this.#missingInThisPruning = new Map();
-    this.#failedAtPruningStart = [...this.failed];
+    this.#failedAtPruningStart = [...this.failedUploads];
   }
 
   /**
@@ -40,7 +40,7 @@ export class Absences {
    * is certain: the upload is known to have failed, or the object has been missing for STALE_MS.
    */
   confirm(directory: string): boolean {
-    if (this.failed.has(directory)) return true;
+    if (this.failedUploads.has(directory)) return true;
     const sinceMs = this.#missingSinceMs.get(directory) ?? this.#pruningStartMs;
     this.#missingInThisPruning.set(directory, sinceMs);
     return this.#hasOutlastedStaleness(sinceMs);
@@ -49,9 +49,9 @@ export class Absences {
   /**
    * Drops the absences that this pruning did not see again, and the failed uploads that it covered.
    */
-  pruningSucceeded(): void {
+  onPruningSuccess(): void {
     this.#missingSinceMs = this.#missingInThisPruning;
-    for (const directory of this.#failedAtPruningStart) this.failed.delete(directory);
+    for (const directory of this.#failedAtPruningStart) this.failedUploads.delete(directory);
   }
 
   #hasOutlastedStaleness(sinceMs: number): boolean {

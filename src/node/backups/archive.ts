@@ -86,14 +86,14 @@ export class Archive {
 
   /** The last point that the log reaches from a snapshot. */
   async end(log: StoredLog, from: Point): Promise<Point> {
-    const index = log.reach(from.index);
+    const index = log.lastReachableIndex(from.index);
     const last = index === from.index ? undefined : log.endingAt(index);
     const endMs = last === undefined ? 0 : last.endMs ?? await this.#readEndMs(log, from, index);
     const snapshotsInRange = this.snapshots.filter((each) =>
       each.index >= from.index && each.index <= index
     );
     const timeMs = snapshotsInRange.reduce((ms, each) => Math.max(ms, each.timeMs), endMs);
-    return { index, timeMs: Math.max(timeMs, log.idleMs(index)) };
+    return { index, timeMs: Math.max(timeMs, log.idleUntilMs(index)) };
   }
 
   /** What can be restored, oldest first. `log` must be the whole log. */
@@ -144,8 +144,8 @@ export class Archive {
     open: (object: SealedObject) => Promise<R>,
   ): AsyncGenerator<R> {
     const size = ({ bytes }: StoredObject) => bytes;
-    const fetched = inOrder(items, ({ name }) => this.#objects.fetch(name), size);
-    return inOrder(fetched, open, () => PREFETCH_BYTES_MAX);
+    const fetched = prefetchInOrder(items, ({ name }) => this.#objects.fetch(name), size);
+    return prefetchInOrder(fetched, open, () => PREFETCH_BYTES_MAX);
   }
 }
 
@@ -178,7 +178,7 @@ function truncateSegment(segment: Segment, last: number): Segment {
 }
 
 /** Starts several items ahead, limited by their sizes, and yields the results in order. */
-export async function* inOrder<T, R>(
+export async function* prefetchInOrder<T, R>(
   items: Iterable<T> | AsyncIterable<T>,
   begin: (item: T) => Promise<R>,
   bytesOf: (item: T) => number,

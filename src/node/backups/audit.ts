@@ -60,7 +60,7 @@ export async function audit(
   if (log.author !== undefined && compareAuthors(log.author, author) > 0) {
     return unusable(chain, OTHER_HISTORY);
   }
-  if (log.reach(snapshot.index) < log.last) return unusable(chain, LOST_LOG);
+  if (log.lastReachableIndex(snapshot.index) < log.last) return unusable(chain, LOST_LOG);
   return { kind: "sound", chain, snapshot, log };
 }
 
@@ -68,7 +68,7 @@ export async function audit(
  * Decides whether a new leader may append to a chain: it must have the chain's key, and the chain's
  * last entries must be those of its own log. Returns where the chain ends.
  */
-export async function continuation(
+export async function findContinuation(
   objects: BackupObjects,
   { chain, snapshot, log }: Audit & { readonly kind: "sound" },
   ownLog: LogReader,
@@ -85,7 +85,7 @@ export async function continuation(
     for (const { name, last } of segments.toReversed()) {
       const sealed = await objects.fetch(name);
       const entries = (await objects.segment(sealed)).entries.filter(({ index }) => index <= last);
-      if (!await objects.isSealedAlike(sealed)) return unusable(chain, OTHER_KEY);
+      if (!await objects.isSealedWithCurrentKey(sealed)) return unusable(chain, OTHER_KEY);
       const compared = entries.slice(-COMPARED_ENTRIES);
       if (compared.some((entry) => differs(entry, ownLog))) return unusable(chain, OTHER_HISTORY);
       // An entry with commands has a microsecond timestamp and a random seed, so a match proves the
@@ -101,11 +101,12 @@ export async function continuation(
 }
 
 /** Checks that this leader's chain is the newest, and contains everything that it has written. */
-export function intact(found: Audit, ownChain: Chain, position: number): Audit {
+export function checkOwnChain(found: Audit, ownChain: Chain, position: number): Audit {
   if (found.kind === "unusable") return found;
   const { chain, log, snapshot } = found;
   if (chain.number > ownChain.number) return unusable(chain, OTHER_HISTORY);
-  const hasAll = chain.number === ownChain.number && log.reach(snapshot.index) >= position;
+  const hasAll = chain.number === ownChain.number &&
+    log.lastReachableIndex(snapshot.index) >= position;
   return hasAll ? found : unusable(chain, LOST_LOG);
 }
 

@@ -8,7 +8,7 @@ export interface ChainOptions {
   readonly region: string;
   readonly timeoutMs: number;
   /** Receives the reason why the chain has skipped a source. */
-  passed(reason: string): void;
+  onSourceSkipped(reason: string): void;
 }
 
 type Identity = Awaited<ReturnType<ReturnType<typeof defaultProvider>>>;
@@ -17,13 +17,13 @@ type Identity = Awaited<ReturnType<ReturnType<typeof defaultProvider>>>;
 const SKIPPED_SOURCE_PREFIX = "@smithy/property-provider -> ";
 
 /** The credentials of the source that the SDK chooses by the variables of this process. */
-export function ofChain(options: ChainOptions): Promise<Identity> {
+export function identityFromChain(options: ChainOptions): Promise<Identity> {
   const { name, configPath, credentialsPath } = options.profile;
   const { AWS_DEFAULT_PROFILE, AWS_ACCESS_KEY_ID, AWS_ROLE_SESSION_NAME } = process.env;
   const sts = () => import("@aws-sdk/nested-clients/sts");
   const debug = (line: unknown) => {
     if (typeof line === "string" && line.startsWith(SKIPPED_SOURCE_PREFIX)) {
-      options.passed(line.slice(SKIPPED_SOURCE_PREFIX.length));
+      options.onSourceSkipped(line.slice(SKIPPED_SOURCE_PREFIX.length));
     }
   };
   return defaultProvider({

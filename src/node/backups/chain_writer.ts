@@ -5,7 +5,7 @@ import { messageOf } from "../../base/errors.ts";
 import type { Logger } from "../../base/log.ts";
 import type { BackupConfig } from "../../server/config.ts";
 import type { Point } from "./archive.ts";
-import { audit, COMPARED_ENTRIES, intact, type Unusable } from "./audit.ts";
+import { audit, checkOwnChain, COMPARED_ENTRIES, type Unusable } from "./audit.ts";
 import {
   type Author,
   descriptorName,
@@ -64,10 +64,10 @@ export interface ChainOptions
 export interface ChainOwner {
   readonly author: Author;
   /** Counts a failure, and returns when to try again. */
-  retryMs(): number;
+  recordFailure(): number;
   /** Asks for the next segment now, because a snapshot waits for it. */
   hurryLog(): void;
-  readonly pruner: Pick<Pruner, "uploadBegins" | "snapshotFinished">;
+  readonly pruner: Pick<Pruner, "onUploadStart" | "onSnapshotFinished">;
 }
 
 /**
@@ -153,7 +153,7 @@ export class ChainWriter {
   }
 
   /** Retries a failed first snapshot immediately, because nothing can be restored without it. */
-  hurry(): void {
+  retryFirstSnapshotNow(): void {
     if (this.snapshot === undefined) this.#dueMs.snapshot = 0;
   }
 
@@ -181,7 +181,7 @@ export class ChainWriter {
     const { objects, source } = this.#options;
     const { snapshot, shipper: { chain, position } } = this;
     const list = async (location: BackupObjects) =>
-      intact(await audit(location, source.cluster(), this.#owner.author), chain, position);
+      checkOwnChain(await audit(location, source.cluster(), this.#owner.author), chain, position);
     let found = await list(objects);
     // One wrong listing must not end a chain.
     if (found.kind === "unusable") found = await list(objects.listedTwice());
@@ -226,7 +226,7 @@ export class ChainWriter {
       if (this.#isClosed) return;
       this.error = `a snapshot failed: ${messageOf(error)}`;
       this.neededIndex = this.shipper.position - COMPARED_ENTRIES;
-      this.#dueMs.snapshot = this.#owner.retryMs();
+      this.#dueMs.snapshot = this.#owner.recordFailure();
       warn("backup failed, retrying", this.error);
     }
   }
@@ -242,7 +242,7 @@ export class ChainWriter {
     const logTimeMs = snapshot.copy.logTimeMs || source.logTimeMs();
     const timedCopy = { ...snapshot.copy, timeMs, logTimeMs };
     const directory = snapshotDirectory(this.shipper.chain, timedCopy, randomHex(entropy, 4));
-    this.#owner.pruner.uploadBegins(directory);
+    this.#owner.pruner.onUploadStart(directory);
     const stored = await this.#uploadParts(snapshot, directory).finally(() =>
       snapshot.reader.close()
     );
@@ -255,7 +255,7 @@ export class ChainWriter {
     }
     this.#descriptor = await this.#publish({ ...stored, roster: source.roster?.() }, directory);
     this.#hasPublished = true;
-    this.#owner.pruner.snapshotFinished(directory);
+    this.#owner.pruner.onSnapshotFinished(directory);
     if (this.snapshot === undefined) this.#scheduleAudit(/* objectCount */ 0);
     this.snapshot = { index, timeMs };
     logger.info("snapshot backed up", { index });

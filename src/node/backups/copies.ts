@@ -22,7 +22,7 @@ export interface CopiesOptions {
   readonly storage: NodeStorage;
   readonly logger: Logger;
   /** Makes a snapshot with all that is applied by now and synced, and opens it. */
-  readonly fresh: () => Promise<SnapshotReader>;
+  readonly openFreshSnapshot: () => Promise<SnapshotReader>;
   readonly clock: Clock;
 }
 
@@ -75,9 +75,9 @@ export class Copies implements CopiesView {
   }
 
   async #openBackup(): Promise<CopyView> {
-    const { storage, fresh, clock } = this.#options;
-    const reader = await fresh();
-    const info = describe(storage, reader, clock.wallMs());
+    const { storage, openFreshSnapshot, clock } = this.#options;
+    const reader = await openFreshSnapshot();
+    const info = describeSnapshot(storage, reader, clock.wallMs());
     const header = encodeCopyHeader(info);
     const id = this.#add({ header, reader, snapshot: reader });
     return { id, bytes: header.length + info.bytes, index: info.index };
@@ -149,7 +149,7 @@ export class Copies implements CopiesView {
 }
 
 /** Describes a snapshot of this node. A state without a time gets that of the wall clock. */
-export function describe(
+export function describeSnapshot(
   storage: NodeStorage,
   { info, applied }: SnapshotReader,
   wallMs: number,

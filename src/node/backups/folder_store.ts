@@ -29,7 +29,7 @@ export class FolderStore implements BackupStore {
     this.place = place;
     this.#mount = mount;
     // A problem of the directory is reported by the first write.
-    mount?.look().catch(() => {});
+    mount?.checkMarker().catch(() => {});
   }
 
   async put(name: string, bytes: Uint8Array): Promise<void> {

@@ -39,7 +39,7 @@ export class LocationCheck {
   }
 
   /** Calls `isThere` if a check is due, which it is immediately when `subject` changes. */
-  run(subject: string, isThere: () => Promise<boolean>): void {
+  runIfDue(subject: string, isThere: () => Promise<boolean>): void {
     const nowMs = this.#clock.monotonicMs();
     if (this.#checkStartMs !== Infinity || (subject === this.#subject && nowMs < this.#dueMs)) {
       return;

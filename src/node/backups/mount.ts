@@ -37,7 +37,7 @@ export class Mount {
    * Returns whether the directory has the marker. If so, records the directory's identity, because
    * this node may have to write there later.
    */
-  async look(): Promise<boolean> {
+  async checkMarker(): Promise<boolean> {
     const identity = await this.#currentIdentity();
     const isMarked = await unlessMissing(stat(join(this.#path, MARKER))) !== undefined;
     if (isMarked && await this.#readRecord() !== identity) {
@@ -49,7 +49,7 @@ export class Mount {
 
   /** Rejects if an unmarked directory has replaced the marked one. Returns whether it is marked. */
   async check(): Promise<boolean> {
-    if (await this.look()) return true;
+    if (await this.checkMarker()) return true;
     const recorded = await this.#readRecord();
     // Accept the directory if no marker was ever seen at this path, or if it is the same directory
     // as before.
@@ -74,7 +74,7 @@ export class Mount {
     }
     await mkdir(this.#path, { recursive: true, mode: 0o700 });
     await writeFile(join(this.#path, MARKER), MARKER_TEXT, { mode: 0o600 });
-    await this.look();
+    await this.checkMarker();
   }
 
   /** The mount point above the directory at which a planned file system is missing, if any. */

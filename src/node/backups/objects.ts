@@ -115,7 +115,7 @@ export class BackupObjects {
   }
 
   /** Whether an object is encrypted as a new one would be: with the current key, or with none. */
-  isSealedAlike({ bytes }: SealedObject): Promise<boolean> {
+  isSealedWithCurrentKey({ bytes }: SealedObject): Promise<boolean> {
     return this.#sealer.isCurrent(bytes);
   }
 

@@ -40,5 +40,5 @@ async function openStore(
   }
   const at = await s3Location(location, process.env);
   const credentials = () => loadCredentials(at.region);
-  return new S3Store({ place: url, at, credentials, clock: SYSTEM_CLOCK });
+  return new S3Store({ place: url, location: at, credentials, clock: SYSTEM_CLOCK });
 }

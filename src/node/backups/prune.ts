@@ -26,7 +26,7 @@ export interface PruneOptions {
   /** How far the time of day is ahead of log time. */
   readonly wallOffsetMs: number;
   /** Throws if this node is no longer the leader. */
-  readonly check: () => void;
+  readonly throwIfDeposed: () => void;
 }
 
 interface ListedSnapshot extends SnapshotRef {
@@ -48,9 +48,18 @@ interface ListedSnapshot extends SnapshotRef {
  * single one: see README.md.
  */
 export async function prune(options: PruneOptions): Promise<SnapshotRef | undefined> {
-  const { store, chain: ownChain, term, uploads, absences, keep, logTimeMs, check } = options;
+  const {
+    store,
+    chain: ownChain,
+    term,
+    uploads,
+    absences,
+    keep,
+    logTimeMs,
+    throwIfDeposed,
+  } = options;
   const remove = async (name: string) => {
-    check();
+    throwIfDeposed();
     await store.remove(name);
   };
   const chains = (await listChains(store, ownChain.cluster)).filter((c) =>
@@ -58,7 +67,7 @@ export async function prune(options: PruneOptions): Promise<SnapshotRef | undefi
   );
   const allSnapshots = await findSnapshots(chains, options);
   const complete = allSnapshots.filter(({ isComplete, isAgreed }) => isComplete && isAgreed);
-  const { snapshots, base } = kept(complete, keep, logTimeMs);
+  const { snapshots, base } = snapshotsToKeep(complete, keep, logTimeMs);
   // `base` is the oldest snapshot from which the log is kept. Older data is deleted because `base`
   // replaces it, so read its descriptor instead of trusting the listings.
   if (base !== undefined && await store.get(base.descriptor!) === undefined) {
@@ -66,27 +75,29 @@ export async function prune(options: PruneOptions): Promise<SnapshotRef | undefi
   }
   // A finished snapshot whose listing is missing a part is kept for as long as a complete one,
   // because the listing may be wrong.
-  const finished = allSnapshots.filter(({ directory }) => absences.finished.has(directory));
-  const spared = new Set([...snapshots, ...kept(finished, keep, logTimeMs).snapshots]);
+  const finished = allSnapshots.filter(({ directory }) =>
+    absences.finishedSnapshots.has(directory)
+  );
+  const spared = new Set([...snapshots, ...snapshotsToKeep(finished, keep, logTimeMs).snapshots]);
   const baseAt = base === undefined ? 0 : allSnapshots.indexOf(base);
   for (const [at, each] of allSnapshots.entries()) {
     if (uploads.has(each.directory) || !each.isAgreed) continue;
     // A finished snapshot is garbage if it is older than `base` and no rule keeps it. An unfinished
     // one is garbage once its descriptor is certainly absent, unless a later leader may be
     // uploading it.
-    const isGarbage = absences.finished.has(each.directory)
+    const isGarbage = absences.finishedSnapshots.has(each.directory)
       ? at < baseAt && !spared.has(each)
       : (at < baseAt || each.term <= term) && absences.confirm(each.directory);
     if (!isGarbage) continue;
     if (each.descriptor !== undefined) await remove(each.descriptor);
     for (const { name } of each.parts) await remove(name);
-    absences.finished.delete(each.directory);
+    absences.finishedSnapshots.delete(each.directory);
   }
   const firstKeptIndex = (chain: Chain): number => {
     if (chain === base?.chain) return base.index;
     if (chain.number < (base?.chain.number ?? 0)) return Infinity;
     const directory = chainDirectory(chain);
-    const hasSnapshot = [...absences.finished].some((each) => each.startsWith(directory));
+    const hasSnapshot = [...absences.finishedSnapshots].some((each) => each.startsWith(directory));
     if (hasSnapshot || chain.number === 0) return 0;
     // A log without a snapshot restores nothing, and takes the space that a snapshot needs.
     if (chain.number === ownChain.number) return options.neededIndex;
@@ -119,7 +130,7 @@ async function findSnapshots(
     const first = await listSnapshots(store, chain);
     const second = await listSnapshots(store, chain);
     for (const { directory, descriptor } of [...first, ...second]) {
-      if (descriptor !== undefined) absences.finished.add(directory);
+      if (descriptor !== undefined) absences.finishedSnapshots.add(directory);
     }
     const seenAgain = new Set(second.map((each) => JSON.stringify(each)));
     for (const each of first) {
@@ -141,7 +152,7 @@ async function findSnapshots(
  * log after `base`. Each further rule keeps the first snapshot of each of its periods. All times
  * are log time, so that a jump of the wall clock cannot delete backups.
  */
-export function kept<T extends { readonly logTimeMs: number }>(
+export function snapshotsToKeep<T extends { readonly logTimeMs: number }>(
   snapshots: readonly T[],
   [fullRule, ...periodRules]: readonly KeepRule[],
   nowMs: number,

@@ -45,36 +45,36 @@ export class Pruner {
     this.#dueMs = nowMs + PRUNE_MS;
     this.#overlappingUploads.clear();
     if (this.#currentUpload !== undefined) this.#overlappingUploads.add(this.#currentUpload);
-    this.#absences.pruningBegins(nowMs);
+    this.#absences.onPruningStart(nowMs);
     void this.#prune(scope);
   }
 
   /** Makes a pruning due. */
-  hurry(): void {
+  makeDue(): void {
     this.#dueMs = 0;
   }
 
-  uploadBegins(directory: string): void {
+  onUploadStart(directory: string): void {
     this.#currentUpload = directory;
     this.#overlappingUploads.add(this.#currentUpload);
   }
 
   /** Records that a snapshot has its descriptor, whatever later listings show. */
-  snapshotFinished(directory: string): void {
-    this.#absences.finished.add(directory);
+  onSnapshotFinished(directory: string): void {
+    this.#absences.finishedSnapshots.add(directory);
   }
 
   /**
    * Makes a pruning due, because a finished upload may replace older snapshots, and a failed one
    * leaves its parts behind.
    */
-  uploadEnded(): void {
-    const { finished, failed } = this.#absences;
-    if (this.#currentUpload !== undefined && !finished.has(this.#currentUpload)) {
-      failed.add(this.#currentUpload);
+  onUploadEnd(): void {
+    const { finishedSnapshots, failedUploads } = this.#absences;
+    if (this.#currentUpload !== undefined && !finishedSnapshots.has(this.#currentUpload)) {
+      failedUploads.add(this.#currentUpload);
     }
     this.#currentUpload = undefined;
-    this.hurry();
+    this.makeDue();
   }
 
   /** Makes a pruning in progress stop deleting. */
@@ -94,12 +94,12 @@ export class Pruner {
         keep,
         logTimeMs: source.logTimeMs(),
         wallOffsetMs: source.applied().wall.offsetMs,
-        check: () => {
+        throwIfDeposed: () => {
           if (this.#phase === "ended") throw new Error("the term has ended");
         },
       });
       this.snapshotBytes = newest?.parts.reduce((sum, { bytes }) => sum + bytes, 0) ?? 0;
-      this.#absences.pruningSucceeded();
+      this.#absences.onPruningSuccess();
       this.#dueMs = Math.min(this.#dueMs, this.#absences.dueMs);
       this.#retryMs = STALE_MS;
     } catch (error) {

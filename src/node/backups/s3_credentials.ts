@@ -65,7 +65,7 @@ export class CredentialCache {
   }
 
   /** Drops credentials that the server has refused, so that the next `get` loads new ones. */
-  refused(credentials: S3Credentials): void {
+  invalidate(credentials: S3Credentials): void {
     if (this.#current === credentials) this.#current = undefined;
   }
 
@@ -94,10 +94,15 @@ export async function loadCredentials(region: string): Promise<S3Credentials> {
   const { AWS_ACCESS_KEY_ID: id, AWS_SECRET_ACCESS_KEY: secret } = environment;
   if (environment.AWS_PROFILE || !id) await assertMetadataAllowed(environment, profile);
   const reasons: string[] = [];
-  const passed = (reason: string) => {
+  const onSourceSkipped = (reason: string) => {
     if (!UNSET_SOURCE.test(reason)) reasons.push(reason);
   };
-  const found = await fromChain({ profile, region, timeoutMs: TIMEOUT_MS, passed });
+  const found = await fromChain({
+    profile,
+    region,
+    timeoutMs: TIMEOUT_MS,
+    onSourceSkipped,
+  });
   if (found !== undefined) return found;
   // Handle two cases that the SDK does not: keys in the environment with a profile that has no
   // credentials, and a container endpoint that the SDK refuses.
@@ -128,9 +133,9 @@ function staticCredentials(
  * added here, because the SDK has none for `credential_process`.
  */
 async function fromChain(options: ChainOptions): Promise<S3Credentials | undefined> {
-  const { ofChain } = await import("./aws_providers.ts");
+  const { identityFromChain } = await import("./aws_providers.ts");
   try {
-    const identity = await within(SYSTEM_CLOCK, TIMEOUT_MS, ofChain(options), () => {
+    const identity = await within(SYSTEM_CLOCK, TIMEOUT_MS, identityFromChain(options), () => {
       throw new Error("timeout");
     });
     const { accessKeyId, secretAccessKey, sessionToken, expiration } = identity;

@@ -39,7 +39,7 @@ const UPLOAD_BYTES_PER_MS = 100;
 
 export interface S3StoreOptions {
   readonly place: string;
-  readonly at: S3Location;
+  readonly location: S3Location;
   /** Called again from time to time, as credentials expire or are replaced. */
   readonly credentials: () => Promise<S3Credentials>;
   readonly clock: Clock;
@@ -111,7 +111,7 @@ export class S3Store implements BackupStore {
   }
 
   async *list(directory: string, after = ""): AsyncGenerator<StoredObject> {
-    const { prefix } = this.#options.at;
+    const { prefix } = this.#options.location;
     const query = { prefix: prefix + directory, ...after && { "start-after": prefix + after } };
     for await (const page of this.#pages(query)) {
       for (const { name: key, bytes } of page.objects) {
@@ -122,7 +122,7 @@ export class S3Store implements BackupStore {
   }
 
   async directories(start: string): Promise<string[]> {
-    const { prefix } = this.#options.at;
+    const { prefix } = this.#options.location;
     const found = new Set<string>();
     for await (const page of this.#pages({ prefix: prefix + start, delimiter: "/" })) {
       for (const path of [...page.commonPrefixes, ...page.objects.map(({ name }) => name)]) {
@@ -135,7 +135,7 @@ export class S3Store implements BackupStore {
 
   watchVersioning(onVersioned: () => void): void {
     this.#onVersioned = onVersioned;
-    const url = `${this.#options.at.bucketUrl}?versioning`;
+    const url = `${this.#options.location.bucketUrl}?versioning`;
     // If the server refuses this request, the response to the first DELETE reveals versioning.
     this.#send({ method: "GET", url, read: isVersioningEnabled, isOptional: true })
       .then((isEnabled) => isEnabled && this.#reportVersioned(), () => {});
@@ -156,7 +156,7 @@ export class S3Store implements BackupStore {
     const read = (body: Uint8Array) =>
       listingPage(body, { prefix: parameters.prefix, usedTokens, lastKey });
     for (;;) {
-      const url = `${this.#options.at.bucketUrl}?${String(query).replaceAll("+", "%20")}`;
+      const url = `${this.#options.location.bucketUrl}?${String(query).replaceAll("+", "%20")}`;
       const page = await this.#send({ method: "GET", url, read });
       yield page;
       if (page.nextToken === undefined) return;
@@ -167,7 +167,7 @@ export class S3Store implements BackupStore {
   }
 
   #urlOf(name: string): string {
-    const { bucketUrl, prefix } = this.#options.at;
+    const { bucketUrl, prefix } = this.#options.location;
     return bucketUrl + (prefix + name).split("/").map(encodeURIComponent).join("/");
   }
 
@@ -209,7 +209,7 @@ export class S3Store implements BackupStore {
   /** Throws S3Error if another attempt is useless. */
   async #attempt<T>(request: S3Request<T>, attempt: number): Promise<T> {
     const { method, url, body } = request;
-    const { region } = this.#options.at;
+    const { region } = this.#options.location;
     const credentials = await this.#credentials.get().catch((error: Error) => {
       throw new S3Error(error.message, /* status */ 0);
     });
@@ -251,7 +251,7 @@ export class S3Store implements BackupStore {
     }
     const isExpired = /\b(ExpiredToken|InvalidToken|TokenRefreshRequired):/.test(reason);
     if (status === 403 && request.isOptional) throw new S3Error(reason, status);
-    if (status === 403 || isExpired) this.#credentials.refused(credentials);
+    if (status === 403 || isExpired) this.#credentials.invalidate(credentials);
     // Retry once with renewed credentials if the refused ones may have expired.
     const mayRenew = attempt === 1 && (isExpired || (status === 403 && "expiresMs" in credentials));
     if (mayRenew || isTransient(status, reason)) throw new Error(reason);

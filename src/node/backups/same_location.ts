@@ -40,7 +40,7 @@ export class SameLocation {
   follow(term: number, reportedSample: string | undefined): void {
     const sample = this.#sample = reportedSample ?? this.#sample;
     if (sample === undefined) return;
-    this.#leaderCheck.run(`${term} ${reportedSample}`, async () => {
+    this.#leaderCheck.runIfDue(`${term} ${reportedSample}`, async () => {
       // Prefer the sample that was found before, because some shares show new files late.
       const preferredSample = this.#lastFound?.term === term ? this.#lastFound.sample : sample;
       for (const name of new Set([preferredSample, sample])) {
@@ -62,7 +62,7 @@ export class SameLocation {
       this.#missingShards = [];
       return;
     }
-    this.#shardsCheck.run(`${term} ${others}`, async () => {
+    this.#shardsCheck.runIfDue(`${term} ${others}`, async () => {
       const stored = new Set((await listChains(this.#store)).map(({ cluster }) => cluster));
       this.#missingShards = others.filter((id) => !stored.has(id));
       return this.#missingShards.length === 0;
@@ -70,7 +70,7 @@ export class SameLocation {
   }
 
   /** How many of the other voters have recently reported this finding. */
-  count(finding: Finding): number {
+  countVotersWith(finding: Finding): number {
     return this.#source.findings?.().filter((each) => each === finding).length ?? 0;
   }
 }

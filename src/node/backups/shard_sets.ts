@@ -52,7 +52,7 @@ export async function groupClusters(location: BackupObjects): Promise<LocatedClu
 }
 
 /** Whether the id of a set, or of one of its shards, begins with `prefix`. */
-export function isNamed({ id, shards, stored }: ShardSet, prefix: string): boolean {
+export function matchesPrefix({ id, shards, stored }: ShardSet, prefix: string): boolean {
   return [id, ...shards, ...stored].some((each) => each.startsWith(prefix));
 }
 

@@ -15,7 +15,7 @@ export interface BackupSource {
   /** What the other voters with the same `--backup-to` have recently reported. */
   findings?(): readonly Finding[];
   /** Called before the leader begins a chain at a `place` without a snapshot of this cluster. */
-  missedBackup?(place: string): void;
+  onBackupMissing?(place: string): void;
   readonly log: LogReader;
   applied(): Pick<AppliedState, "index" | "term" | "version" | "digest" | "logTimeMs" | "wall">;
   /** Log time now, in milliseconds. */

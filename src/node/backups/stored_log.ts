@@ -70,7 +70,7 @@ export class StoredLog {
   }
 
   /** The last index that the log reaches without a gap from the state at `index`. */
-  reach(index: number): number {
+  lastReachableIndex(index: number): number {
     for (const { first, last } of this.#runs) if (first <= index + 1 && last > index) index = last;
     return index;
   }
@@ -81,7 +81,7 @@ export class StoredLog {
   }
 
   /** Until when no entry after this index was written, in Unix milliseconds; 0: not known. */
-  idleMs(index: number): number {
+  idleUntilMs(index: number): number {
     return this.#idleMs.get(index) ?? 0;
   }
 

@@ -2,7 +2,7 @@ import { randomHex } from "../../base/entropy.ts";
 import { messageOf } from "../../base/errors.ts";
 import type { BackupStatus } from "../../commands/server/cluster_view.ts";
 import type { Point } from "./archive.ts";
-import { audit, COMPARED_ENTRIES, continuation, isMissing, type Unusable } from "./audit.ts";
+import { audit, COMPARED_ENTRIES, findContinuation, isMissing, type Unusable } from "./audit.ts";
 import {
   Abandoned,
   type ChainOptions,
@@ -157,7 +157,7 @@ export class TermWriter implements ChainOwner {
     }
     this.#upload ??= chain?.startDueSnapshot(nowMs)?.finally(() => {
       this.#upload = undefined;
-      this.pruner.uploadEnded();
+      this.pruner.onUploadEnd();
     });
     const scope = nowMs >= this.pruner.dueMs ? this.#pruneScope : undefined;
     if (scope !== undefined) this.pruner.tick(nowMs, scope);
@@ -168,7 +168,7 @@ export class TermWriter implements ChainOwner {
   hurry(): void {
     this.#isHurried = true;
     this.failures = 0;
-    this.#chain?.hurry();
+    this.#chain?.retryFirstSnapshotNow();
   }
 
   end(): void {
@@ -176,7 +176,7 @@ export class TermWriter implements ChainOwner {
     this.pruner.end();
   }
 
-  retryMs(): number {
+  recordFailure(): number {
     const { clock, logEveryMs } = this.#options;
     const waitMs = Math.min(logEveryMs, 1000) * 2 ** Math.min(++this.failures, 10);
     return clock.monotonicMs() + Math.min(RETRY_MS_MAX, waitMs);
@@ -209,7 +209,7 @@ export class TermWriter implements ChainOwner {
   get #isBackupElsewhere(): boolean {
     const state = this.#state;
     return state.kind === "unusable" && state.number === undefined &&
-      this.#location.count("found") > this.#location.count("missing");
+      this.#location.countVotersWith("found") > this.#location.countVotersWith("missing");
   }
 
   get #isEnded(): boolean {
@@ -258,7 +258,7 @@ export class TermWriter implements ChainOwner {
       await work;
       if (round.error !== undefined) {
         logger.info("backup resumed", {});
-        this.pruner.hurry();
+        this.pruner.makeDue();
       }
       round.error = undefined;
       if (this.#chain?.error === undefined) this.failures = 0;
@@ -272,9 +272,9 @@ export class TermWriter implements ChainOwner {
       round.error = messageOf(error);
       this.#behindSince = "failure";
       round.untilIndex = 0;
-      round.dueMs = this.retryMs();
+      round.dueMs = this.recordFailure();
       // Prune after any failure, because stores report a lack of space in many different ways.
-      this.pruner.hurry();
+      this.pruner.makeDue();
       warn("backup failed, retrying", round.error);
     } finally {
       round.isRunning = false;
@@ -287,12 +287,12 @@ export class TermWriter implements ChainOwner {
     const found = await audit(objects.listedTwice(), source.cluster(), this.author);
     this.#throwIfEnded();
     if (found.kind === "unusable") return this.#enterState(found);
-    const end = await continuation(objects, found, source.log);
+    const end = await findContinuation(objects, found, source.log);
     this.#throwIfEnded();
     if ("kind" in end) return this.#enterState(end);
     const { chain, snapshot, log: { objectCount } } = found;
     const shipper = new Shipper(objects, source, { chain, author: this.author, end });
-    this.pruner.snapshotFinished(snapshot.directory);
+    this.pruner.onSnapshotFinished(snapshot.directory);
     const start = { kind: "stored", snapshot, objectCount } as const;
     this.#enterState(new ChainWriter(this.#options, this, shipper, start));
   }
@@ -300,7 +300,7 @@ export class TermWriter implements ChainOwner {
   /** Starts a new chain. */
   async #beginChain({ reason, number }: Unusable): Promise<void> {
     const { objects, source, clock, logger, logEveryMs, snapshotEveryMs } = this.#options;
-    if (isMissing(reason)) source.missedBackup?.(objects.store.place);
+    if (isMissing(reason)) source.onBackupMissing?.(objects.store.place);
     const opened = await source.snapshot();
     if (this.#isEnded) return opened.reader.close();
     // A long log, or a log on a nearly full disk, is compacted regardless of what the backup needs.

@@ -1,4 +1,4 @@
-import { Archive, inOrder } from "./archive.ts";
+import { Archive, prefetchInOrder } from "./archive.ts";
 import type { Chain } from "./layout.ts";
 import { type BackupObjects, DamagedObject, MissingObject } from "./objects.ts";
 import { KeyError } from "./sealer.ts";
@@ -40,7 +40,7 @@ export async function verify(
     let bytes = 0;
     const checkObjects = async (listed: readonly StoredObject[]) => {
       const read = async (each: StoredObject) => ({ each, damage: await damageOf(objects, each) });
-      for await (const { each, damage } of inOrder(listed, read, ({ bytes }) => bytes)) {
+      for await (const { each, damage } of prefetchInOrder(listed, read, ({ bytes }) => bytes)) {
         if (damage !== undefined) findings.errors.push(damage);
         bytes += each.bytes;
         onProgress(bytes, total);
@@ -48,7 +48,10 @@ export async function verify(
     };
     for (const [at, { index, parts }] of archive.snapshots.entries()) {
       await checkObjects(parts);
-      const last = Math.min(log.reach(index), archive.snapshots[at + 1]?.index ?? Infinity);
+      const last = Math.min(
+        log.lastReachableIndex(index),
+        archive.snapshots[at + 1]?.index ?? Infinity,
+      );
       await checkObjects(await log.segments({ first: index + 1, last }));
     }
   }

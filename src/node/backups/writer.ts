@@ -83,9 +83,11 @@ export class BackupWriter {
     this.#adoptRestorableIndex(writer);
     const isNew = clock.monotonicMs() < this.#termStartMs + TAKEOVER_MS;
     // The leader sees its own location, so it wins a tie among the other voters.
-    const foundMargin = this.#location.count("found") - this.#location.count("missing");
+    const foundMargin = this.#location.countVotersWith("found") -
+      this.#location.countVotersWith("missing");
     const problem = writer.problem ?? (foundMargin < 0 ? NOT_SHARED : undefined);
-    const isUnconfirmed = problem === undefined && foundMargin < this.#location.count("unchecked");
+    const isUnconfirmed = problem === undefined &&
+      foundMargin < this.#location.countVotersWith("unchecked");
     if (isNew && (writer.isTakingOver || isUnconfirmed)) {
       return { place, intervalMs, ageMs: this.#ageMs };
     }
@@ -112,17 +114,17 @@ export class BackupWriter {
    * The index after which the backup still needs the Raft log. The needed part includes the
    * backup's last entry, because a new leader compares that entry with its own log.
    */
-  hold(): number {
+  logHoldIndex(): number {
     return Math.max(0, (this.#termWriter?.position ?? this.#restorableIndex ?? 0) - 1);
   }
 
   /** Looks for the sample that the leader of `term`, another node, has reported. */
-  leaderSampled(term: number, sample: string | undefined): void {
+  onLeaderSample(term: number, sample: string | undefined): void {
     this.#location.follow(term, sample);
   }
 
   /** Records the index up to which the leader, another node, has backed up the log. */
-  leaderReported(index: number): void {
+  onLeaderReport(index: number): void {
     // 0 may also mean that the leader cannot read the location.
     if (this.#termWriter !== undefined || (index === 0 && this.#restorableIndex !== undefined)) {
       return;

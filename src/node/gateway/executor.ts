@@ -52,7 +52,7 @@ export function makeHttpExecutor(
     },
     defaultConsistency: () => core.server?.defaultConsistency,
     timelines: changes.timelines,
-    reached: (position) => core.group?.whenReached(position) ?? Promise.resolve(false),
+    waitForPosition: (position) => core.group?.whenReached(position) ?? Promise.resolve(false),
     readiness: () => readiness(core),
     cluster: () => core.clusterView?.status(),
     shards: () => core.shards?.status(),
@@ -166,7 +166,7 @@ function makeHttpAudit(core: Pick<NodeCore, "server">): HttpAudit {
   return {
     loginFailed(client) {
       const entry = { reason: "auth", object: "AUTH", username: client.user } as const;
-      core.server?.access.note(sessionOf(client), entry);
+      core.server?.access.logRefusal(sessionOf(client), entry);
     },
     denied(client, sender, argv, db) {
       const command = resolve(argv);
@@ -179,7 +179,7 @@ function makeHttpAudit(core: Pick<NodeCore, "server">): HttpAudit {
       });
       const refusal = access.refusal(session, command, argv, db);
       const denial = refusal instanceof Denied ? refusal.denial : undefined;
-      access.note(
+      access.logRefusal(
         session,
         denial ?? { reason: "command", object: command.name, username: tenant.name || client.user },
       );

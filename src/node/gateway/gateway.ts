@@ -51,7 +51,7 @@ export interface HttpGatewayOptions {
   readonly peers: ConsoleServices["peers"];
   readonly settings: Settings;
   readonly connections: ConnectionLimits;
-  readonly limits: Pick<Limits, "listenerOutput">;
+  readonly limits: Pick<Limits, "pubsubOutput">;
 }
 
 /** A port for HTTP, or for HTTPS with a certificate. */
@@ -91,7 +91,7 @@ export class HttpGateway {
       hostNames: [host, advertise.replace(/:\d+$/, ""), hostname(), ...httpHostNames],
       bodyBytesMax: Math.min(HTTP_BODY_BYTES_MAX, config.commandMemoryBytes ?? Infinity),
       budget,
-      subscriberBytesMax: () => options.limits.listenerOutput.hardBytes,
+      subscriberBytesMax: () => options.limits.pubsubOutput.hardBytes,
       scheduler,
       restores,
       console: config.hasConsole && hasPort
@@ -108,8 +108,8 @@ export class HttpGateway {
     const { config: { host, isHttpForProbes }, core, otherHosts, scheduler, connections } =
       this.#options;
     const answer = isHttpForProbes && tls === undefined ? this.app.answerProbe : this.app.answer;
-    const dismisses: HttpApp["dismisses"] = (request) =>
-      core.group?.isDraining || this.app.dismisses(request);
+    const shouldCloseAfter: HttpApp["shouldCloseAfter"] = (request) =>
+      core.group?.isDraining || this.app.shouldCloseAfter(request);
     this.#servers.push(
       await HttpServer.listen({
         host,
@@ -120,7 +120,7 @@ export class HttpGateway {
         scheduler,
         connections,
         answer,
-        dismisses,
+        shouldCloseAfter,
         budget: core.budget,
       }),
     );
@@ -157,9 +157,9 @@ export class HttpGateway {
   }
 
   /** Like `stop`, but closes all connections without waiting for their responses. */
-  async cut(): Promise<void> {
+  async abort(): Promise<void> {
     const closed = this.#servers.map((server) => server.stop());
-    for (const server of this.#servers) server.cutAll();
+    for (const server of this.#servers) server.abortAll();
     void this.app.stop();
     await Promise.all([...closed, ...this.#backupReaders.map((reader) => reader?.stop())]);
   }

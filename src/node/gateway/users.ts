@@ -59,16 +59,16 @@ export function makeHttpUsers(
       if (calls.some(changesUsers)) return "users";
       return calls.some((call) => core.connections?.logins.changesCluster(call)) ? "data" : "none";
     },
-    disabled: (argv) => access()?.disabled(argv),
+    disabledCommandError: (argv) => access()?.refusalIfDisabled(argv),
     whyProtected(origin) {
-      const error = access()?.unauthenticated(origin);
+      const error = access()?.unauthenticatedError(origin);
       return error === NOT_AUTHENTICATED ? undefined : error;
     },
-    anonymous(origin) {
+    anonymousAccess(origin) {
       const isRequired = access()?.needsPassword(origin) ?? nodePassword !== "";
       return isRequired ? "none" : accessOf(DEFAULT_USER_NAME);
     },
-    ofToken(token, origin) {
+    accessOfToken(token, origin) {
       const control = access();
       if (isTenantPassword(token)) {
         const tenant = core.tenants?.withPassword(token);
@@ -106,7 +106,7 @@ export function senderRefusal(
   argv: readonly Bytes[],
   db: number,
 ): ErrorReply | undefined {
-  const command = access?.disabled(argv) ?? resolve(argv);
+  const command = access?.refusalIfDisabled(argv) ?? resolve(argv);
   if (command instanceof ErrorReply) return command;
   if (user === undefined) return tenant.refusal(command, argv);
   return access?.refusal({ user, restriction: access.restrictionOf(user) }, command, argv, db);

@@ -81,7 +81,7 @@ export class HealthMonitor {
     this.#checkpoints = new BlockedCheckpoints({
       ops,
       log,
-      isReadingState: () => maker.isActive || scans.threads > 0 || rdb.threads > 0,
+      isReadingState: () => maker.isActive || scans.threadCount > 0 || rdb.threads > 0,
       freeBytes: () => core.freeBytes,
       logger,
     });
@@ -89,7 +89,8 @@ export class HealthMonitor {
     core.cluster.router.on("health", (from, [, json = ""]) => {
       services.run(SERVICE, () => this.#receive(from, json));
     });
-    group.reportedPath = (leader) => this.#recentReport(leader)?.facts.isMemoryPath === true;
+    group.hasReportedMemoryPath = (leader) =>
+      this.#recentReport(leader)?.facts.isMemoryPath === true;
     this.#reportTask = deadlines.add((nowMs) => {
       services.run(SERVICE, () => this.#sendReportIfDue(nowMs));
       return Infinity;
@@ -105,7 +106,7 @@ export class HealthMonitor {
    * leader's verdict while it has a recent one, so that all nodes show the same. Otherwise the node
    * evaluates its own observations.
    */
-  complete(bareStatus: ClusterStatus): ClusterStatus {
+  withHealth(bareStatus: ClusterStatus): ClusterStatus {
     const members = bareStatus.members.map((member) => {
       const isSelf = member.id === bareStatus.nodeId;
       const reported = this.#reports.get(member.id)?.facts;
@@ -129,7 +130,9 @@ export class HealthMonitor {
     return { ...withBackup, problems: problemsOf(this.#gatherInput(withBackup)) };
   }
 
-  /** Returns the backup status that `complete` would add, without evaluating the other problems. */
+  /**
+   * Returns the backup status that `withHealth` would add, without evaluating the other problems.
+   */
   backupHealth(): BackupHealth {
     const { loop: { group, shards }, core: { backup } } = this.#options;
     const verdict = this.#leaderVerdict(group.raft.status());
@@ -254,15 +257,15 @@ export class HealthMonitor {
     // before it has read the backup location.
     const isBackupIndexKnown = index !== undefined && index + ageMs > 0;
     if (report.verdict !== undefined && from === group.leadership.leader) {
-      if (isBackupIndexKnown) backup?.leaderReported(index);
-      backup?.leaderSampled(report.verdict.term, report.verdict.backupSample);
+      if (isBackupIndexKnown) backup?.onLeaderReport(index);
+      backup?.onLeaderSample(report.verdict.term, report.verdict.backupSample);
     }
     const { applied, digest, commandMemoryBytes, isDiskStalled } = report.facts;
-    group.diskStall.reported(from, applied);
-    group.slowDisk.reported(from, applied, group.monotonicMs());
-    if (isDiskStalled) group.drops.stalled.add(from);
-    else group.drops.stalled.delete(from);
-    if (commandMemoryBytes !== undefined) group.commandLimit.reported(from, commandMemoryBytes);
+    group.diskStall.recordPeerIndex(from, applied);
+    group.slowDisk.recordPeerIndex(from, applied, group.monotonicMs());
+    if (isDiskStalled) group.waiterDrops.stalledNodes.add(from);
+    else group.waiterDrops.stalledNodes.delete(from);
+    if (commandMemoryBytes !== undefined) group.commandLimit.recordReport(from, commandMemoryBytes);
     if (group.digestDiffers(applied, digest)) this.#divergedAt.set(from, applied);
     else if (applied >= (this.#divergedAt.get(from) ?? Infinity)) this.#divergedAt.delete(from);
   }
@@ -326,8 +329,8 @@ export class HealthMonitor {
     const { peers, contactMs } = group.raft.status();
     const nowMs = group.monotonicMs();
     const healthOf = (id: NodeId): MemberHealth => {
-      if (id === status.nodeId) return { own: this.#ownHealth() };
-      const own = this.#recentReport(id)?.facts;
+      if (id === status.nodeId) return { facts: this.#ownHealth() };
+      const facts = this.#recentReport(id)?.facts;
       // Only the leader has `peers`.
       const peer = peers.find((each) => each.id === id);
       // During a long command a node sends no reports, and only its leader or its followers get its
@@ -335,11 +338,11 @@ export class HealthMonitor {
       const heardMs = peer?.heardMs ??
         Math.max(this.#reports.get(id)?.receivedMs ?? nowMs, contactMs);
       return {
-        own,
+        facts,
         isSilent: group.loopTime.listenedMs(heardMs, nowMs) > SILENT_MS_MAX &&
           !group.slowPeers.isStalled(id),
         slowCause: group.slowPeers.causeOf(id),
-        isLagging: (own?.applied ?? peer?.match ?? Infinity) < this.#commitIndexes.previous,
+        isLagging: (facts?.applied ?? peer?.match ?? Infinity) < this.#commitIndexes.previous,
         divergedAt: this.#divergedAt.get(id),
       };
     };
@@ -348,7 +351,7 @@ export class HealthMonitor {
       nowMs: group.wallMs(),
       status,
       members: new Map(status.members.map(({ id }) => [id, healthOf(id)])),
-      isDiskFull: !disk.takesData,
+      isDiskFull: !disk.acceptsData,
       source: isFollowing
         ? { address, link: state.link, problem: utf8Decode(state.problem) }
         : undefined,

@@ -103,7 +103,7 @@ const SLOW_MEMBERS = {
 /** What is known about a member beyond its `MemberView`. */
 export interface MemberHealth {
   /** The member's own report; absent without a recent one. */
-  readonly own?: NodeHealth;
+  readonly facts?: NodeHealth;
   /** The member is connected, but has sent nothing for some seconds. */
   readonly isSilent?: boolean;
   /** Why its event loop has been stalled for seconds. */
@@ -256,7 +256,7 @@ function* memberProblems(input: HealthInput): Problems {
   if (isRemoved(input)) return;
   for (const member of input.status.members) {
     const { id, isConnected } = member;
-    const { own, isLagging, divergedAt, slowCause } = input.members.get(id) ?? {};
+    const { facts, isLagging, divergedAt, slowCause } = input.members.get(id) ?? {};
     if (divergedAt !== undefined) {
       yield problem(
         "digest_mismatch",
@@ -265,7 +265,7 @@ function* memberProblems(input: HealthInput): Problems {
         id,
       );
     }
-    if (own?.isDiskStalled) {
+    if (facts?.isDiskStalled) {
       yield problem(
         "disk_stalled",
         `the disk of ${nameOf(member)} does not respond: its clients are sent to other nodes`,
@@ -281,7 +281,7 @@ function* memberProblems(input: HealthInput): Problems {
         `Start it, or repair the network.${ifLost}`,
         id,
       );
-    } else if (slowCause !== undefined || own?.isDiskSlow) {
+    } else if (slowCause !== undefined || facts?.isDiskSlow) {
       const { code, symptom, remedy } = SLOW_MEMBERS[slowCause ?? "disk"];
       yield problem(code, `${nameOf(member)} is slow: ${symptom}`, remedy, id);
     } else if (recentReports(input).some(([, { slowPeers }]) => slowPeers?.includes(id))) {
@@ -460,7 +460,7 @@ function* diskProblems(input: HealthInput): Problems {
     yield problem("cluster_disk_full", message, remedy);
   }
   for (const member of input.status.members) {
-    const { lowSpace, snapshotSpace, blockedSnapshot } = input.members.get(member.id)?.own ?? {};
+    const { lowSpace, snapshotSpace, blockedSnapshot } = input.members.get(member.id)?.facts ?? {};
     const describeSpace = ({ freeBytes }: { readonly freeBytes: number }) =>
       `${nameOf(member)} has ${sizeText(freeBytes)} of free disk space`;
     if (blockedSnapshot !== undefined) {
@@ -508,7 +508,7 @@ function snapshotRemedy(input: HealthInput, blocked: MemberView): string {
   const voters = votersOf(input);
   const others = voters.filter((voter) =>
     voter.id !== blocked.id && !isDown(voter, input) && !voter.isDiskFull &&
-    input.members.get(voter.id)?.own?.blockedSnapshot === undefined
+    input.members.get(voter.id)?.facts?.blockedSnapshot === undefined
   );
   return "Delete other files there, or enlarge the volume. " +
     (others.length * 2 > voters.length
@@ -539,7 +539,7 @@ function* backupLocationProblems(input: HealthInput): Problems {
   }
   // Different flags of shards are reported already.
   if (input.shardProblems?.some(({ code }) => code === "shard_backup_missing")) return;
-  for (const id of input.members.get(leader)?.own?.shardsNotBackedUp ?? []) {
+  for (const id of input.members.get(leader)?.facts?.shardsNotBackedUp ?? []) {
     yield problem(
       "backup_lacks_shard",
       `${backup.place} has no backup of shard ${shortShardId(id)}, and cannot restore the cluster`,
@@ -552,7 +552,7 @@ function* backupProblems(input: HealthInput): Problems {
   const { leader, backup } = input.status;
   // A read replica never leads, so it never writes the backup.
   const candidates = recentReports(input).filter(([{ role }]) => role !== "replica");
-  const expectedPlace = input.members.get(leader)?.own?.backupPlace ??
+  const expectedPlace = input.members.get(leader)?.facts?.backupPlace ??
     recentReports(input).find(([, own]) => own.backupPlace !== undefined)?.[1].backupPlace;
   for (const [member, { backupPlace }] of candidates) {
     if (backupPlace === expectedPlace) continue;
@@ -712,8 +712,8 @@ function* missingReportProblems(input: HealthInput): Problems {
     return;
   }
   for (const member of members) {
-    const { own, slowCause } = input.members.get(member.id) ?? {};
-    if (isDown(member, input) || own !== undefined || slowCause !== undefined) continue;
+    const { facts, slowCause } = input.members.get(member.id) ?? {};
+    if (isDown(member, input) || facts !== undefined || slowCause !== undefined) continue;
     yield problem(
       "health_unknown",
       `${nameOf(member)} sends no health report: it may have problems`,
@@ -730,7 +730,7 @@ function* missingReportProblems(input: HealthInput): Problems {
 /** The members with a recent report. */
 function recentReports({ status, members }: HealthInput): (readonly [MemberView, NodeHealth])[] {
   return status.members.flatMap((member) => {
-    const own = members.get(member.id)?.own;
+    const own = members.get(member.id)?.facts;
     return own === undefined ? [] : [[member, own] as const];
   });
 }

@@ -23,13 +23,13 @@ export interface ConvertAofOptions {
   /** An existing directory for the result and for temporary files. */
   readonly directory: string;
   readonly driver: SqliteDriverName | "auto";
-  readonly progress: (readBytes: number, commands: number) => void;
+  readonly onProgress: (readBytes: number, commands: number) => void;
   /** Called with each item of module data, which is skipped. */
-  readonly omitted: (item: Extract<RdbItem, { kind: "module" }>) => void;
+  readonly onOmitted: (item: Extract<RdbItem, { kind: "module" }>) => void;
   /** Called with commands and keys that cannot be imported, and the reason. */
-  readonly refused: (what: string, reason: string) => void;
+  readonly onRefused: (what: string, reason: string) => void;
   /** Called with a description of what is missing at the end of a truncated file. */
-  readonly cut: (line: string) => void;
+  readonly onTruncated: (line: string) => void;
 }
 
 /**
@@ -67,8 +67,8 @@ function targetIn(newDirectory: NewDirectory): LoadingTarget {
     driver,
     disk,
     statePath,
-    take: ({ index, term, configuration }) =>
-      newDirectory.take(statePath, {
+    install: ({ index, term, configuration }) =>
+      newDirectory.install(statePath, {
         index,
         term,
         configuration: toBuffer(configuration).toString("hex"),
@@ -100,7 +100,7 @@ class AofLoader {
   }
 
   async run(): Promise<void> {
-    const { files, progress, cut } = this.#options;
+    const { files, onProgress, onTruncated } = this.#options;
     let readBytes = 0;
     try {
       for (const [at, { name, chunks }] of files.entries()) {
@@ -109,7 +109,7 @@ class AofLoader {
           const items = withFileNameInErrors(name, reader.push(fromUint8Array(chunk)));
           for (const item of items) await this.#handleItem(item, name);
           readBytes += chunk.length;
-          progress(readBytes, this.#commandCount);
+          onProgress(readBytes, this.#commandCount);
         }
         const end = withFileNameInErrors(name, reader.end());
         let next = end.next();
@@ -118,15 +118,17 @@ class AofLoader {
         if (next.value === undefined) continue;
         const where = `${name} is cut off: its last whole command ends at byte ${next.value}`;
         if (at < files.length - 1) throw new RdbFileError(where);
-        cut(where);
+        onTruncated(where);
       }
     } catch (error) {
-      this.#loader.abandon();
+      this.#loader.close();
       throw error;
     }
     const replay = await this.#startReplayOnce();
-    if (replay.unfinished > 0) {
-      cut(`a MULTI has no EXEC: what follows it is left out (commands: ${replay.unfinished})`);
+    if (replay.queuedCommandCount > 0) {
+      onTruncated(
+        `a MULTI has no EXEC: what follows it is left out (commands: ${replay.queuedCommandCount})`,
+      );
     }
     replay.finish();
   }
@@ -138,11 +140,11 @@ class AofLoader {
         this.#commandCount++;
         const problem = replay.run(item.argv);
         const what = `command ${this.#commandCount} of ${name}, ${item.argv[0]}`;
-        if (problem !== undefined) this.#options.refused(what, problem);
+        if (problem !== undefined) this.#options.onRefused(what, problem);
         return;
       }
       case "module":
-        return this.#options.omitted(item);
+        return this.#options.onOmitted(item);
       case "aux":
         return;
     }
@@ -151,7 +153,7 @@ class AofLoader {
     }
     if (item.kind === "function") return void this.#libraryCommands.push(libraryCommand(item));
     const problem = this.#loader.add(item);
-    if (problem !== undefined) this.#options.refused(`a key of ${name}`, problem);
+    if (problem !== undefined) this.#options.onRefused(`a key of ${name}`, problem);
   }
 
   /**

@@ -14,7 +14,7 @@ import { fromUint8Array } from "../../base/bytes.ts";
 import { STATE_VERSION_NEWEST } from "../../state_versions.ts";
 import type { Disk } from "../../storage/disk_interface.ts";
 import { type AppliedState, NO_EXPIRY } from "../../storage/redis_operations.ts";
-import { expiryAt, NO_OFFSETS, takeOffset } from "../../storage/wall_offsets.ts";
+import { expiryAt, NO_OFFSETS, withNewOffset } from "../../storage/wall_offsets.ts";
 import { DATABASES_IN_EFFECT, SettingsTable } from "../../storage/metadata/settings.ts";
 
 /** The log position of the loaded data. The log begins after it. */
@@ -30,7 +30,7 @@ export interface LoadingTarget {
   /** The path at which it is written. */
   readonly statePath: string;
   /** Installs the complete file. */
-  take(state: LoadedState): Promise<void>;
+  install(state: LoadedState): Promise<void>;
 }
 
 /** Keys are written when they take this much memory. */
@@ -66,7 +66,7 @@ export class DataLoader {
       ...POSITION,
       logTimeMs: nowMs,
       version: STATE_VERSION_NEWEST,
-      wall: takeOffset(NO_OFFSETS, 0, nowMs),
+      wall: withNewOffset(NO_OFFSETS, 0, nowMs),
       configuration: fromUint8Array(encodeConfiguration(EMPTY_CONFIGURATION)),
     };
     this.#sql = target.driver.open(target.statePath, {
@@ -141,12 +141,12 @@ export class DataLoader {
     this.#ops.setApplied(this.#applied);
     this.#ops.flushAll();
     while (this.#ops.flushStep(Infinity));
-    this.abandon();
-    await this.#target.take(this.#applied);
+    this.close();
+    await this.#target.install(this.#applied);
   }
 
   /** Closes the file. The file is unusable unless `finish` has completed it. */
-  abandon(): void {
+  close(): void {
     if (!this.#isClosed) this.#sql.close();
     this.#isClosed = true;
   }

@@ -40,7 +40,7 @@ export class LoadedDirectory implements LoadingTarget {
   }
 
   /** Starts the log after the index of the complete state.db, which is synced meanwhile. */
-  async take(state: LoadedState): Promise<void> {
+  async install(state: LoadedState): Promise<void> {
     this.#directory.mark(state.version);
     const file = this.disk.open(this.statePath, "r+");
     const stateSynced = this.disk.syncInBackground(file).finally(() => this.disk.close(file));

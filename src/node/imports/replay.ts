@@ -33,7 +33,7 @@ export class Replay {
   }
 
   /** Commands after a MULTI without its EXEC, which have not run. */
-  get unfinished(): number {
+  get queuedCommandCount(): number {
     return this.#transaction?.length ?? 0;
   }
 

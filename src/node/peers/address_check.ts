@@ -35,7 +35,7 @@ export class AddressCheck {
   }
 
   /** The connected members that are not reachable at their address. */
-  get wrong(): WrongAddress[] {
+  get wrongAddresses(): WrongAddress[] {
     return [...this.#checks]
       .filter(([, { isReached, failures }]) => !isReached && failures >= FAILURES_MIN)
       .map(([node, { address, reason }]) => ({ node, address, reason }));
@@ -46,20 +46,20 @@ export class AddressCheck {
     return this.#checks.get(node)?.isReached === true;
   }
 
-  connected(nodeId: NodeId, address: string): void {
-    this.disconnected(nodeId);
+  onConnected(nodeId: NodeId, address: string): void {
+    this.onDisconnected(nodeId);
     const check = { address, isReached: false, failures: 0, reason: "" };
     this.#checks.set(nodeId, check);
     void this.#probe(nodeId, check);
   }
 
-  disconnected(node: NodeId): void {
+  onDisconnected(node: NodeId): void {
     this.#checks.get(node)?.retry?.cancel();
     this.#checks.delete(node);
   }
 
   stop(): void {
-    for (const node of this.#checks.keys()) this.disconnected(node);
+    for (const node of this.#checks.keys()) this.onDisconnected(node);
   }
 
   /**
@@ -68,11 +68,11 @@ export class AddressCheck {
    */
   async #probe(node: NodeId, check: Check): Promise<void> {
     await this.#requests.ask(check.address, { kind: "standing" }, {
-      met: (id) => {
+      onHandshake: (id) => {
         check.isReached = id === node;
         check.reason = `${id === 0 ? "a node without a cluster" : `node ${id}`} answers there`;
       },
-      failed: (reason) => check.reason = reason,
+      onFailure: (reason) => check.reason = reason,
     });
     if (check.isReached || this.#checks.get(node) !== check) return;
     check.failures++;

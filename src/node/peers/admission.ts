@@ -65,7 +65,7 @@ export class PeerAdmission {
   }
 
   /** Why a node may not connect; undefined if it may. */
-  refuse(remote: PeerIdentity, purpose: Purpose): string | undefined {
+  refusal(remote: PeerIdentity, purpose: Purpose): string | undefined {
     const own = this.identity();
     if (purpose === "shard") return this.#options.shardLinks.isServing ? undefined : IN_NO_CLUSTER;
     if (purpose === "request") {
@@ -79,27 +79,28 @@ export class PeerAdmission {
       return "it has this node's identity: its data directory is a copy of this one's";
     }
     const { olderPeers, storage: { ops }, forks, memory, guard } = this.#options;
-    olderPeers.upgraded(`node ${remote.nodeId}`);
+    olderPeers.recordUpgrade(`node ${remote.nodeId}`);
     // A majority of upgraded nodes would raise the version, and could then not go back.
     if (isOutdated(ops.applied) && olderPeers.hasMember) {
       const names = olderPeers.names.join(" and ");
       return `the data are not upgraded while ${names} runs an old release`;
     }
-    const incompatibility = this.#whyTooOld(remote) ?? forks.refusal(remote.nodeId, remote.history);
+    const incompatibility = this.#whyTooOld(remote) ??
+      forks.compareHistory(remote.nodeId, remote.history);
     if (incompatibility !== undefined) return incompatibility;
     const origin = ops.applied.origins.find(({ node }) => node === remote.nodeId);
     const reason = memory.refusal(remote, origin?.incarnation ?? 0);
-    if (reason === undefined) guard(() => memory.met(remote));
+    if (reason === undefined) guard(() => memory.recordRun(remote));
     return reason;
   }
 
   /** Records a member or a shard that the handshake has refused for its old release. */
-  refusedAsTooOld({ remote, purpose, remoteAddress }: PeerConnection): void {
+  recordTooOld({ remote, purpose, remoteAddress }: PeerConnection): void {
     const { olderPeers, isMember, storage: { log, ops } } = this.#options;
     if (remote.clusterId === log.identity?.clusterId && isMember(remote.nodeId)) {
-      olderPeers.refused(`node ${remote.nodeId}`, /* isMember */ true);
+      olderPeers.recordRefusal(`node ${remote.nodeId}`, /* isMember */ true);
     } else if (purpose === "shard" && ops.shards.isSharded) {
-      olderPeers.refused(`a shard at ${remoteAddress.replace(/:\d+$/, "")}`);
+      olderPeers.recordRefusal(`a shard at ${remoteAddress.replace(/:\d+$/, "")}`);
     }
   }
 

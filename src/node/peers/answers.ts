@@ -16,7 +16,7 @@ const STOPPED_ERROR =
 export interface RequestAnswersOptions {
   readonly requests: PeerRequests;
   readonly peers: () => Peers;
-  readonly founding: () => Pick<Founding, "standing" | "heard">;
+  readonly founding: () => Pick<Founding, "standing" | "recordCaller">;
   readonly watch: () => Pick<SecondClusterWatch, "answer" | "stop"> | undefined;
 }
 
@@ -46,7 +46,7 @@ export class RequestAnswers {
     if (request.kind === "whereabouts") return this.#whereabouts();
     const watch = this.#options.watch();
     if (request.kind === "compare") {
-      this.#options.founding().heard(request.profile);
+      this.#options.founding().recordCaller(request.profile);
       return watch?.answer(request.profile) ?? {};
     }
     // An empty node must join the cluster that serves, although --join may name both.
@@ -81,7 +81,7 @@ export class RequestAnswers {
   }
 
   #whereabouts(): Whereabouts {
-    const peers = this.#options.peers().connected();
+    const peers = this.#options.peers().connectedPeers();
     return { ok: true, members: peers.map(({ nodeId, address }) => ({ id: nodeId, address })) };
   }
 }

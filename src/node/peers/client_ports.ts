@@ -6,7 +6,7 @@ import type { NodePorts } from "../../server/options.ts";
 import { FRAME } from "../../transport/frame.ts";
 import { parseJson } from "../../transport/json.ts";
 import type { Peers } from "../../transport/peers.ts";
-import { NUMBER_BYTES, numbers } from "./link.ts";
+import { encodeNumbers, NUMBER_BYTES } from "./link.ts";
 
 /**
  * The size of the two ports at the start of a frame. The rest of the frame is the node's
@@ -44,17 +44,17 @@ export class ClientPorts {
   }
 
   /** Sets the RESP ports of this node, and reports them to the other nodes. */
-  listensAt(ports: NodePorts): void {
+  setOwnPorts(ports: NodePorts): void {
     this.#own = ports;
-    this.noteOwn();
-    for (const peer of this.#peers().connected()) this.sendTo(peer.nodeId);
+    this.registerOwnPorts();
+    for (const peer of this.#peers().connectedPeers()) this.sendTo(peer.nodeId);
   }
 
   /**
    * Adds this node's own ports to `byNode`, once the node both listens and has an id. The two may
    * happen in either order.
    */
-  noteOwn(): void {
+  registerOwnPorts(): void {
     const { identity } = this.#log;
     if (identity !== undefined && this.#own !== undefined) {
       this.byNode.set(identity.nodeId, this.#own);
@@ -65,11 +65,15 @@ export class ClientPorts {
     if (this.#own === undefined) return;
     const { port, tlsPort, announcement = {} } = this.#own;
     const json = Buffer.from(JSON.stringify(announcement));
-    this.#peers().send(nodeId, FRAME.clientPort, Buffer.concat([numbers(port, tlsPort), json]));
+    this.#peers().send(
+      nodeId,
+      FRAME.clientPort,
+      Buffer.concat([encodeNumbers(port, tlsPort), json]),
+    );
   }
 
   /** Records the ports in a frame from a peer. Ignores the frame if the ports are invalid. */
-  heard(peer: NodeId, payload: Buffer): void {
+  receive(peer: NodeId, payload: Buffer): void {
     const numberAt = (offset: number) =>
       offset + NUMBER_BYTES <= payload.length ? payload.readDoubleBE(offset) : 0;
     const port = numberAt(0);

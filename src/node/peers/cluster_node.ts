@@ -131,9 +131,14 @@ export class ClusterNode {
     const { snapshots } = this;
     const from = config.feedFrom ?? "";
     this.#feed = new Feed({ from, log: storage.log, snapshots, deadlines, peers, logger });
-    this.#copies = new Copies({ storage, logger, fresh: () => snapshots.synced(), clock });
+    this.#copies = new Copies({
+      storage,
+      logger,
+      openFreshSnapshot: () => snapshots.openSynced(),
+      clock,
+    });
     this.router = new PeerRouter(peers, this.#repeatedLines);
-    this.link = new ClusterLink((message) => this.#peerMemory.heard(message));
+    this.link = new ClusterLink((message) => this.#peerMemory.recordMessage(message));
     const requests = new PeerRequests(peers, clock, logger);
     this.#requests = requests;
     this.shardLinks = new PeerShardLinks({
@@ -178,12 +183,15 @@ export class ClusterNode {
     this.#peers = this.#makePeers(config.peerPort);
     this.#addRoutes();
     const nodeId = () => this.#admission.identity().nodeId;
-    this.#secrets.share(this.router, { entropy: outside.entropy, nodeId, guard });
+    this.#secrets.exchangeKeys(this.router, { entropy: outside.entropy, nodeId, guard });
   }
 
   /** Registers the messages that this node exchanges even before its Raft group runs. */
   #addRoutes(): void {
-    this.router.onFrame(FRAME.clientPort, (from, payload) => this.clientPorts.heard(from, payload));
+    this.router.onFrame(
+      FRAME.clientPort,
+      (from, payload) => this.clientPorts.receive(from, payload),
+    );
     this.router.onFrame(FRAME.records, (_from, payload) => {
       this.#writeOrFail(() => this.#peerMemory.learn(payload, this.#members.others));
     });
@@ -196,13 +204,13 @@ export class ClusterNode {
           this.#peers.send(peer.nodeId, FRAME.records, this.#peerMemory.encode());
         }
         this.clientPorts.sendTo(peer.nodeId);
-        this.#options.deadlines.review();
+        this.#options.deadlines.runAllSoon();
       },
       disconnected: (nodeId) => {
         this.#isPeerLost = true;
-        this.#peerTimes.disconnected(nodeId);
-        this.#addressCheck?.disconnected(nodeId);
-        this.#options.deadlines.review();
+        this.#peerTimes.onDisconnected(nodeId);
+        this.#addressCheck?.onDisconnected(nodeId);
+        this.#options.deadlines.runAllSoon();
       },
     });
   }
@@ -247,13 +255,13 @@ export class ClusterNode {
    * Enables the check that nodes are reachable at their advertised addresses. Call it before
    * `listen`.
    */
-  checkAddresses(): void {
+  enableAddressCheck(): void {
     this.#addressCheck = new AddressCheck(this.#requests, this.#options.outside.clock);
   }
 
   /** The connected members that are not reachable at their address. */
   get wrongAddresses(): WrongAddress[] {
-    return this.#addressCheck?.wrong ?? [];
+    return this.#addressCheck?.wrongAddresses ?? [];
   }
 
   /**
@@ -271,7 +279,7 @@ export class ClusterNode {
       founding: () => this.#ensureFounding(),
       isConnected: (node) => this.#peers.isConnected(node),
       guard: (write) => this.#writeOrFail(write),
-      onChange: () => this.#options.deadlines.review(),
+      onChange: () => this.#options.deadlines.runAllSoon(),
       // A node cannot restart while it starts. The watch calls again at its next comparison.
       join: (addresses) => isListening() && this.#options.restartToJoin(addresses),
     });
@@ -291,7 +299,7 @@ export class ClusterNode {
   attach(group: RaftGroup): void {
     const { outside: { clock }, logger, deadlines } = this.#options;
     this.#group = group;
-    this.clientPorts.noteOwn();
+    this.clientPorts.registerOwnPorts();
     this.snapshots.attach(group);
     this.#peerTimes.attach(this.#peers, this.router, group);
     const cluster = this.view(group);
@@ -300,12 +308,12 @@ export class ClusterNode {
     this.link.attach(this.#peers, this.router, group);
     this.#feed.attach(this.router, group);
     this.#otherVoters = new OtherVoters({ group, peers: this.router, clock, logger });
-    const snapshot = () => this.snapshots.fresh();
+    const snapshot = () => this.snapshots.openFresh();
     this.#donor = new Donor({ raft: group.raft, peers: this.#peers, snapshot, clock, logger });
     this.#answers.running = { group, cluster, donor: this.#donor };
     deadlines.add((nowMs) => this.#checkMembers(nowMs), BACKGROUND_CHECK_MS);
     deadlines.add((nowMs) => this.#checkSnapshots(nowMs), PROMPT_CHECK_MS);
-    this.#members.follow();
+    this.#members.followConfiguration();
   }
 
   /**
@@ -343,12 +351,12 @@ export class ClusterNode {
 
   /** Does the periodic work on membership and peers. Returns the next deadline. */
   #checkMembers(nowMs: number): number {
-    this.#members.follow();
+    this.#members.followConfiguration();
     this.#warnIfNotJoined(nowMs);
     this.#forks.announce();
     if (this.#isPeerLost) {
       this.#isPeerLost = false;
-      this.#writeOrFail(() => this.#peerMemory.lost());
+      this.#writeOrFail(() => this.#peerMemory.onPeerLost());
       for (const id of this.#members.others) {
         this.#peers.send(id, FRAME.records, this.#peerMemory.encode());
       }
@@ -371,7 +379,7 @@ export class ClusterNode {
 
   /** Waits, before a planned stop, for lagging voters that the others need for a majority. */
   async awaitOtherVoters(timeoutMs: number): Promise<void> {
-    await this.#otherVoters?.caughtUp(timeoutMs);
+    await this.#otherVoters?.waitUntilCaughtUp(timeoutMs);
   }
 
   /** Lets another voter, if there is one, take over before this leader stops. */
@@ -417,27 +425,27 @@ export class ClusterNode {
       payloadBytesMax: FRAME_PAYLOAD_BYTES_MAX,
       logger,
       local: () => this.#admission.identity(),
-      tooOld: (connection) => this.#admission.refusedAsTooOld(connection),
-      refuse: (remote, purpose) => this.#admission.refuse(remote, purpose),
+      tooOld: (connection) => this.#admission.recordTooOld(connection),
+      refuse: (remote, purpose) => this.#admission.refusal(remote, purpose),
       mayBeNew: (nodeId) => this.#admission.mayBeNew(nodeId),
-      connected: (peer) => {
-        this.#members.accepted(this.#admission.identity().nodeId);
-        this.#addressCheck?.connected(peer.nodeId, peer.address);
+      onConnected: (peer) => {
+        this.#members.onAccepted(this.#admission.identity().nodeId);
+        this.#addressCheck?.onConnected(peer.nodeId, peer.address);
         this.router.connected(peer);
       },
-      disconnected: (nodeId) => this.router.disconnected(nodeId),
+      onDisconnected: (nodeId) => this.router.disconnected(nodeId),
       transferring: (nodeId, transfer) => this.router.transferring(nodeId, transfer),
       interrupted: (nodeId) => this.router.interrupted(nodeId),
-      removed: () => this.#members.refused(),
-      stranger: (address) => this.watch?.metStranger(address),
-      word: () => this.#peerTimes.word(),
-      heard: (from, word) => this.#peerTimes.heard(from, word),
+      removed: () => this.#members.onRefusedAsRemoved(),
+      stranger: (address) => this.watch?.onStranger(address),
+      pingPayload: () => this.#peerTimes.pingPayload(),
+      onPing: (from, word) => this.#peerTimes.receivePing(from, word),
       sending: (bytes) => budget.allocates(OUTPUT_FACTOR * bytes),
-      message: (from, frame) => {
+      onMessage: (from, frame) => {
         budget.allocates(INPUT_FACTOR * frame.payload.length);
         this.router.receive(from, frame);
       },
-      accepted: (connection) => this.#accept(connection),
+      onAccepted: (connection) => this.#accept(connection),
     });
   }
 

@@ -13,7 +13,7 @@ import { splitAddress } from "../../transport/address.ts";
 import { FRAME } from "../../transport/frame.ts";
 import type { Peers } from "../../transport/peers.ts";
 import type { Snapshots } from "../snapshot_transfer/snapshots.ts";
-import { NUMBER_BYTES, numbers } from "./link.ts";
+import { encodeNumbers, NUMBER_BYTES } from "./link.ts";
 import type { PeerRouter } from "./router.ts";
 
 type Group = Pick<
@@ -137,7 +137,7 @@ export class Feed {
     if (payload.length === NUMBER_BYTES) {
       const after = payload.readDoubleBE(0);
       this.#waitingReplicas.set(from, { after, sinceMs: nowMs });
-      this.#options.snapshots.catchUps.reached(from, after, nowMs);
+      this.#options.snapshots.catchUps.recordProgress(from, after, nowMs);
       return;
     }
     if (from !== this.#feeder) return;
@@ -261,7 +261,7 @@ export class Feed {
   /** Tells another node, which may be the leader, that this node needs no entries for `forMs`. */
   #report(to: NodeId, forMs: number, { raft }: Group): void {
     const { commit, persistedIndex } = raft.status();
-    const args = numbers(Math.min(commit, persistedIndex), forMs);
+    const args = encodeNumbers(Math.min(commit, persistedIndex), forMs);
     this.#options.peers().send(to, FRAME.fed, args, "urgent");
   }
 
@@ -271,7 +271,7 @@ export class Feed {
    */
   #findFeeder({ clientPorts, leadership }: Group): NodeId {
     const { from, peers } = this.#options;
-    const found = peers().connected().find(({ nodeId, address }) => {
+    const found = peers().connectedPeers().find(({ nodeId, address }) => {
       if (nodeId === leadership.leader) return false;
       const port = clientPorts.get(nodeId)?.port;
       return address === from ||
@@ -290,7 +290,7 @@ export class Feed {
       persistedIndex < this.#commitAtLastRequest;
     if (this.#isRequestPending) return;
     this.#commitAtLastRequest = commit;
-    this.#options.peers().send(this.#feeder, FRAME.feed, numbers(commit));
+    this.#options.peers().send(this.#feeder, FRAME.feed, encodeNumbers(commit));
   }
 
   /** Makes this replica fall back to the leader for FALLBACK_MS. */

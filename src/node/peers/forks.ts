@@ -51,7 +51,9 @@ export class Forks {
     peers.on(MESSAGE, (from, [, json]) => {
       const wasKnown = this.#forkIndexes.has(from);
       // Answer a new conflict, because the sender's entries may be newer than its last comparison.
-      if (this.refusal(from, parseJson(HistorySchema, json ?? "")) !== undefined && !wasKnown) {
+      if (
+        this.compareHistory(from, parseJson(HistorySchema, json ?? "")) !== undefined && !wasKnown
+      ) {
         send(from);
       }
     });
@@ -76,7 +78,7 @@ export class Forks {
    * Compares another member's history with this node's. Returns the reason for refusing that member
    * if they conflict. Stops this node if a majority of the voters conflicts with it.
    */
-  refusal(node: NodeId, history: History | undefined): string | undefined {
+  compareHistory(node: NodeId, history: History | undefined): string | undefined {
     const index = history && forkOf(this.history, history);
     if (index === undefined) {
       this.#forkIndexes.delete(node);

@@ -3,16 +3,16 @@ import { createHash } from "node:crypto";
 import { join } from "node:path";
 import * as v from "valibot";
 import { type Clock, sleep } from "../../base/clock.ts";
-import { drawRun, type Entropy, randomHex } from "../../base/entropy.ts";
+import { type Entropy, randomHex, randomRunId } from "../../base/entropy.ts";
 import type { Logger } from "../../base/log.ts";
 import { RepeatedLines } from "../../base/repeated_lines.ts";
 import { type Configuration, EMPTY_CONFIGURATION } from "../../raft/types.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
 import { writeFileDurably } from "../../storage/files.ts";
 import { AddressSchema, Hex32Schema } from "../../transport/json.ts";
-import { isAwaited, type Profile } from "../second_cluster/rules.ts";
+import { isMissedBy, type Profile } from "../second_cluster/rules.ts";
 import { type Candidate, type Founder, FoundingPact } from "./founding_pact.ts";
-import { type JoinTargets, nodesBehind } from "./join_targets.ts";
+import { type JoinTargets, maxNodeCount } from "./join_targets.ts";
 import type { PeerRequests } from "./requests.ts";
 
 const FounderSchema = v.strictObject({ bootId: Hex32Schema, address: AddressSchema });
@@ -169,7 +169,7 @@ export class Founding {
 
   /** Whether the founders are discovered by DNS, instead of from a list that all nodes share. */
   get #isByPact(): boolean {
-    return this.#options.targets.isByName || this.#record.promised !== undefined;
+    return this.#options.targets.usesDns || this.#record.promised !== undefined;
   }
 
   /** Whether this node has founded a cluster of one. */
@@ -184,10 +184,10 @@ export class Founding {
   }
 
   /** Takes note of a member of a cluster that has contacted this node. */
-  heard(caller: Profile): void {
+  recordCaller(caller: Profile): void {
     const { address, join, isFutureShard, storage } = this.#options;
     if (storage.log.identity !== undefined || isFutureShard || caller.stop !== undefined) return;
-    if (isAwaited({ members: [address], join: [...join] }, caller)) {
+    if (isMissedBy({ members: [address], join: [...join] }, caller)) {
       this.#callers.add(caller.address);
     }
   }
@@ -255,7 +255,7 @@ export class Founding {
   /** Asks each target once. Returns true once this node has an identity. */
   async #runRound(): Promise<boolean> {
     const { targets } = this.#options;
-    if (targets.isByName) await targets.refresh();
+    if (targets.usesDns) await targets.refresh();
     const promisedAddresses = (this.#record.promised ?? []).map(({ address }) => address);
     const locations = [...new Set([...targets.known, ...promisedAddresses, ...this.#callers])];
     const answers = await Promise.all(locations.map((location) => this.#askStanding(location)));
@@ -342,7 +342,7 @@ export class Founding {
     const step = this.#pact.next({
       own: { ...own, seen: [], promised },
       others: [...others.values()],
-      nodes: Math.max(nodesBehind(bootIdByAddress), this.#seenNodes.size),
+      nodeCount: Math.max(maxNodeCount(bootIdByAddress), this.#seenNodes.size),
       quietMs: targets.quietMs,
       nowMs: clock.monotonicMs(),
     });
@@ -367,7 +367,7 @@ export class Founding {
 
   async #askStanding(target: string): Promise<Standing | undefined> {
     const answer = await this.#options.requests.ask(target, { kind: "standing" }, {
-      failed: (reason) => this.#obstacles.set(target, withHint(reason)),
+      onFailure: (reason) => this.#obstacles.set(target, withHint(reason)),
     });
     const parsed = v.safeParse(StandingSchema, answer);
     if (!parsed.success) return undefined;
@@ -458,7 +458,12 @@ export class Founding {
   #storeIdentity(clusterId: string, nodeId: number, configuration: Configuration): void {
     const { log } = this.#options.storage;
     log.reset({ index: 0, term: 0, configuration });
-    log.setIdentity({ clusterId, nodeId, incarnation: 1, runs: [drawRun(this.#options.entropy)] });
+    log.setIdentity({
+      clusterId,
+      nodeId,
+      incarnation: 1,
+      runs: [randomRunId(this.#options.entropy)],
+    });
   }
 
   /** The settings that must be equal on all nodes that found a cluster together. */

@@ -13,12 +13,12 @@ export interface Candidate extends Founder {
 }
 
 /** What a node has observed in one round of requests. */
-export interface Sight {
+export interface Observation {
   readonly own: Candidate;
   /** The other candidates that answered in this round. */
   readonly others: readonly Candidate[];
   /** An upper bound on the number of nodes behind the DNS records. */
-  readonly nodes: number;
+  readonly nodeCount: number;
   /** The time since DNS last returned a new address. */
   readonly quietMs: number;
   readonly nowMs: number;
@@ -57,7 +57,7 @@ export class FoundingPact {
   }
 
   /** Decides the next step. A node that another node's promise includes makes the same promise. */
-  next(sight: Sight): Step {
+  next(sight: Observation): Step {
     const { own, others } = sight;
     if (own.promised.length > 0) return keepPromise(own, others);
     const invitation = others.find(({ promised }) => includes(promised, own.bootId));
@@ -65,7 +65,7 @@ export class FoundingPact {
     return this.#propose(sight);
   }
 
-  #propose({ own, others, nodes, quietMs, nowMs }: Sight): Step {
+  #propose({ own, others, nodeCount, quietMs, nowMs }: Observation): Step {
     const all = [own, ...others].sort((a, b) => a.bootId < b.bootId ? -1 : 1);
     const seen = all.map(({ bootId }) => bootId).join();
     const isAgreed = others.every((other) => other.seen.join() === seen);
@@ -75,9 +75,9 @@ export class FoundingPact {
     }
     const expected = this.#expectedCount;
     if (all.length < expected) return wait(`${all.length} of ${expected} nodes are there`);
-    if (nodes >= 2 * expected) {
+    if (nodeCount >= 2 * expected) {
       return wait(
-        `DNS names ${nodes} nodes: --bootstrap-expect ${expected} must be more than half of them`,
+        `DNS names ${nodeCount} nodes: --bootstrap-expect ${expected} must be more than half of them`,
       );
     }
     if (Math.min(quietMs, nowMs - this.#agreedSinceMs) < AGREED_MS || this.#agreedIds === "") {

@@ -50,7 +50,7 @@ export class JoinTargets {
     this.#lastNewAddressMs = clock.monotonicMs();
   }
 
-  get isByName(): boolean {
+  get usesDns(): boolean {
     return this.#dnsTargets.length > 0;
   }
 
@@ -66,7 +66,7 @@ export class JoinTargets {
 
   /** Queries DNS, with one query at a time. Never rejects. */
   refresh(): Promise<void> {
-    if (!this.isByName) return Promise.resolve();
+    if (!this.usesDns) return Promise.resolve();
     this.#pendingRefresh ??= Promise.all(this.#dnsTargets.map((target) => this.#resolve(target)))
       .then(() => {
         this.#pendingRefresh = undefined;
@@ -81,7 +81,7 @@ export class JoinTargets {
    */
   async listsOnly(address: string): Promise<boolean> {
     const { known } = this;
-    if (!this.isByName || this.problems.size > 0 || known.length === 0) return false;
+    if (!this.usesDns || this.problems.size > 0 || known.length === 0) return false;
     if (known.every((location) => location === address)) return true;
     const { host, port } = splitAddress(address);
     if (isIP(host) !== 0) return false;
@@ -128,7 +128,7 @@ export class JoinTargets {
  * the boot id of the node that answered there, if any. Each address without an answer counts as one
  * node. A node may have an address of each IP family, so the families are counted separately.
  */
-export function nodesBehind(nodes: ReadonlyMap<string, string | undefined>): number {
+export function maxNodeCount(nodes: ReadonlyMap<string, string | undefined>): number {
   const families = new Map<number, Set<string>>();
   for (const [location, id] of nodes) {
     const family = isIP(splitAddress(location).host);

@@ -11,7 +11,7 @@ import type { PeerRouter } from "./router.ts";
 /** The receiver of the Raft group's messages from other nodes. */
 type Group = Pick<RaftGroup, "peers" | "disk" | "useReports">;
 
-/** Size of a number that `numbers` encodes. */
+/** Size of a number that `encodeNumbers` encodes. */
 export const NUMBER_BYTES = 8;
 const HASH_BYTES = 4;
 
@@ -57,12 +57,12 @@ export class ClusterLink implements PeerLink {
       group.peers.receiveDigest(from, payload.readDoubleBE(0), payload.readDoubleBE(NUMBER_BYTES));
     });
     router.onFrame(FRAME.freeSpace, (from, payload) => {
-      group.disk.received(from, payload.readDoubleBE(0));
+      group.disk.receiveReport(from, payload.readDoubleBE(0));
     });
     router.onFrame(FRAME.reads, (_from, payload) => {
       const length = Math.floor(payload.length / HASH_BYTES);
       const hashes = Array.from({ length }, (_, i) => payload.readUInt32BE(i * HASH_BYTES));
-      group.useReports.received(hashes);
+      group.useReports.receiveReport(hashes);
     });
     router.watch({
       connected: (peer) => group.peers.connected(peer),
@@ -77,7 +77,7 @@ export class ClusterLink implements PeerLink {
    * which must be written immediately.
    */
   send(messages: readonly Message[], isAmidTurn = false): void {
-    if (isAmidTurn) this.#peers?.working();
+    if (isAmidTurn) this.#peers?.keepAliveIfOverdue();
     for (const message of messages) {
       if (!this.#peers?.isConnected(message.to)) continue;
       const usualPriority = message.type === "append" ? "ordered" : "urgent";
@@ -96,20 +96,20 @@ export class ClusterLink implements PeerLink {
   }
 
   requestReadIndex(leader: NodeId, id: number, byLease = false): boolean {
-    const payload = byLease ? numbers(id, 1) : numbers(id);
+    const payload = byLease ? encodeNumbers(id, 1) : encodeNumbers(id);
     return this.#peers?.send(leader, FRAME.readRequest, payload, "urgent") ?? false;
   }
 
   answerReadIndex(to: NodeId, id: number, index: number, term = 0): void {
-    this.#peers?.send(to, FRAME.readPoint, numbers(id, index, term), "urgent");
+    this.#peers?.send(to, FRAME.readPoint, encodeNumbers(id, index, term), "urgent");
   }
 
   announceDigest(to: NodeId, index: number, digest: number): void {
-    this.#peers?.send(to, FRAME.digest, numbers(index, digest));
+    this.#peers?.send(to, FRAME.digest, encodeNumbers(index, digest));
   }
 
   reportSpace(to: NodeId, report: number): void {
-    this.#peers?.send(to, FRAME.freeSpace, numbers(report));
+    this.#peers?.send(to, FRAME.freeSpace, encodeNumbers(report));
   }
 
   reportReads(to: NodeId, hashes: Uint32Array): void {
@@ -120,7 +120,7 @@ export class ClusterLink implements PeerLink {
 }
 
 /** Encodes numbers for a frame, each as an f64. */
-export function numbers(...values: number[]): Buffer {
+export function encodeNumbers(...values: number[]): Buffer {
   const buffer = Buffer.allocUnsafe(values.length * NUMBER_BYTES);
   for (const [i, value] of values.entries()) buffer.writeDoubleBE(value, i * NUMBER_BYTES);
   return buffer;

@@ -60,7 +60,7 @@ export class Members {
   }
 
   /** A member has accepted a connection with this node, whose id is `self`. */
-  accepted(self: NodeId): void {
+  onAccepted(self: NodeId): void {
     // A peer may have refused this node for a removal that was never committed.
     this.#isRefusedAsRemoved = false;
     if (this.#configuration?.addresses[self]) {
@@ -69,7 +69,7 @@ export class Members {
   }
 
   /** A member has refused this node as removed. */
-  refused(): void {
+  onRefusedAsRemoved(): void {
     this.#isRefusedAsRemoved = true;
     this.#options.config.onMembership?.(/* isMember */ false);
   }
@@ -91,7 +91,7 @@ export class Members {
   }
 
   /** Connects to the current members, and makes a new address of this node known. */
-  follow(): void {
+  followConfiguration(): void {
     const group = this.#options.group();
     if (group === undefined) return;
     const { config, repeated, memory, guard } = this.#options;
@@ -119,7 +119,7 @@ export class Members {
     const isAdmittedLater = (id: number) => id > JOINED_ID_BASE + lastIndex;
     this.#options.peers().setMembers(members, (id) => isAdmittedLater(id) || id === leavingLeader);
     this.others = new Set(members.keys());
-    guard(() => memory.keep(this.others));
+    guard(() => memory.retainOnly(this.others));
     if (self in addresses) {
       this.#recordMembership({
         clusterId: group.identity.clusterId,

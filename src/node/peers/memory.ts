@@ -77,7 +77,7 @@ export class PeerMemory {
   }
 
   /** Durably records the current run of an accepted node, before any of its messages is handled. */
-  met({ nodeId, incarnation, runs }: PeerIdentity): void {
+  recordRun({ nodeId, incarnation, runs }: PeerIdentity): void {
     const records = this.#loadedRecords();
     const known = records.get(nodeId);
     const run = runs[0] ?? 0;
@@ -90,7 +90,7 @@ export class PeerMemory {
    * Updates the sender's term and acknowledged index from a Raft message. A message reveals only
    * what is durable on its sender.
    */
-  heard(message: Message): void {
+  recordMessage(message: Message): void {
     const { type, from, term } = message;
     // A pre-vote names a term that may never begin.
     if ((type === "vote" || type === "vote_response") && message.preVote) return;
@@ -109,7 +109,7 @@ export class PeerMemory {
   }
 
   /** Persists the records when a node disconnects, because it may be away for a long time. */
-  lost(): void {
+  onPeerLost(): void {
     this.#log.betweenAppends(this.#writeIfDirty);
   }
 
@@ -138,7 +138,7 @@ export class PeerMemory {
   }
 
   /** Drops the records of all non-members. The id of a removed node is never used again. */
-  keep(members: ReadonlySet<NodeId>): void {
+  retainOnly(members: ReadonlySet<NodeId>): void {
     const records = this.#loadedRecords();
     const gone = [...records.keys()].filter((id) => !members.has(id));
     for (const id of gone) records.delete(id);

@@ -18,20 +18,20 @@ export class OlderPeers {
   }
 
   /** Records a refusal. Returns true if it is the first recent one of that peer. */
-  refused(name: string, isMember = false): boolean {
+  recordRefusal(name: string, isMember = false): boolean {
     const isNew = !this.#recentRefusals.has(name);
     if (isNew && !isMember && this.#refusals.size >= PEERS_MAX) return false;
     this.#refusals.set(name, { atMs: this.#clock.monotonicMs(), isMember });
     return isNew;
   }
 
-  refusedProxy(host: string): void {
-    if (!this.refused(`a proxy at ${host}`)) return;
+  recordProxyRefusal(host: string): void {
+    if (!this.recordRefusal(`a proxy at ${host}`)) return;
     this.#logger.warn("proxy refused", { host, reason: "its release is too old: upgrade it" });
   }
 
   /** Call when a peer connects with a release that is new enough. */
-  upgraded(name: string): void {
+  recordUpgrade(name: string): void {
     this.#refusals.delete(name);
   }
 

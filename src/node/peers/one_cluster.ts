@@ -14,7 +14,11 @@ import { listChains } from "../backups/layout.ts";
 import type { BackupObjects } from "../backups/objects.ts";
 import { findLostCluster, lostClusterText } from "../second_cluster/lost_cluster.ts";
 import type { ClusterRecord, Stop } from "../second_cluster/record.ts";
-import { type Observed, SecondClusterWatch, type WatchOptions } from "../second_cluster/watch.ts";
+import {
+  type ObservedProfile,
+  SecondClusterWatch,
+  type WatchOptions,
+} from "../second_cluster/watch.ts";
 import { type Founding, StandingSchema } from "./founding.ts";
 import type { JoinTargets } from "./join_targets.ts";
 import type { PeerRequests } from "./requests.ts";
@@ -147,7 +151,7 @@ export class OneCluster {
     };
   }
 
-  #observe({ identity: { clusterId, nodeId }, raft, leadership }: RaftGroup): Observed {
+  #observe({ identity: { clusterId, nodeId }, raft, leadership }: RaftGroup): ObservedProfile {
     const { config, storage, clock, founding, isConnected } = this.#options;
     const { configuration } = raft;
     const others = memberIds(configuration).filter((id) => id !== nodeId);

@@ -48,7 +48,7 @@ export class OtherVoters {
    * index at the round's start. The wait ends after a round of at most CAUGHT_UP_MS, after
    * `timeoutMs`, or when too few voters make progress.
    */
-  async caughtUp(timeoutMs: number): Promise<void> {
+  async waitUntilCaughtUp(timeoutMs: number): Promise<void> {
     const { group, clock, logger } = this.#options;
     const startMs = clock.monotonicMs();
     let round = { goal: group.raft.durableIndex, beganMs: startMs };

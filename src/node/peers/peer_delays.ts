@@ -4,7 +4,7 @@ import type { NodeId } from "../../raft/types.ts";
 import type { RaftGroup } from "../../server/group.ts";
 import { FRAME } from "../../transport/frame.ts";
 import type { Peers } from "../../transport/peers.ts";
-import { NUMBER_BYTES, numbers } from "./link.ts";
+import { encodeNumbers, NUMBER_BYTES } from "./link.ts";
 
 type Group = Pick<
   RaftGroup,
@@ -71,10 +71,10 @@ export class PeerDelays {
     const roundTripsMs = measured.map((id) => this.#roundTripMs(id));
     const hasMajority = measured.length > voters.length / 2;
     const lease = raft.shortenLease(hasMajority ? majorityDelayMs(roundTripsMs, voters) : Infinity);
-    const report = numbers(lag.ms, lease?.term ?? 0, lease?.timeoutMs ?? 0);
-    for (const { nodeId } of peers.connected()) {
+    const report = encodeNumbers(lag.ms, lease?.term ?? 0, lease?.timeoutMs ?? 0);
+    for (const { nodeId } of peers.connectedPeers()) {
       if (!voters.includes(nodeId)) continue;
-      peers.send(nodeId, FRAME.echo, numbers(group.monotonicMs()), "urgent");
+      peers.send(nodeId, FRAME.echo, encodeNumbers(group.monotonicMs()), "urgent");
       peers.send(nodeId, FRAME.timing, report, "urgent");
     }
     raft.farthestMs = maxOf(roundTripsMs);
@@ -86,7 +86,7 @@ export class PeerDelays {
     if (payload.length !== NUMBER_BYTES) return;
     const sentMs = payload.readDoubleBE(0);
     if (sentMs > 0) {
-      peers.send(from, FRAME.echo, numbers(-sentMs), "urgent");
+      peers.send(from, FRAME.echo, encodeNumbers(-sentMs), "urgent");
       return;
     }
     // In a response, `sentMs` is negated.
@@ -108,7 +108,7 @@ export class PeerDelays {
     group.raft.learnShortLease({ term, timeoutMs });
   }
 
-  disconnected(peer: NodeId): void {
+  onDisconnected(peer: NodeId): void {
     this.#samples.delete(peer);
     this.#peerLagsMs.delete(peer);
     this.#areAllMeasured = false;

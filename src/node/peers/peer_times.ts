@@ -5,7 +5,7 @@ import type { NodeId } from "../../raft/types.ts";
 import type { RaftGroup } from "../../server/group.ts";
 import { FRAME } from "../../transport/frame.ts";
 import type { Peers } from "../../transport/peers.ts";
-import { NUMBER_BYTES, numbers } from "./link.ts";
+import { encodeNumbers, NUMBER_BYTES } from "./link.ts";
 import { PeerDelays } from "./peer_delays.ts";
 import type { PeerRouter } from "./router.ts";
 
@@ -51,13 +51,15 @@ export class PeerTimes {
   }
 
   /** The payload of a ping: a ReportedTime, or nothing while log time is not known. */
-  word(): Uint8Array {
-    const reported = this.#group?.time.reported;
-    return reported === undefined ? EMPTY_PAYLOAD : numbers(reported.logTimeMs, reported.guessedIn);
+  pingPayload(): Uint8Array {
+    const reported = this.#group?.time.timeForPeers;
+    return reported === undefined
+      ? EMPTY_PAYLOAD
+      : encodeNumbers(reported.logTimeMs, reported.guessedIn);
   }
 
   /** Records the log time in the payload of a peer's ping. */
-  heard(from: NodeId, payload: Buffer): void {
+  receivePing(from: NodeId, payload: Buffer): void {
     if (payload.length < 2 * NUMBER_BYTES) return;
     this.#peerLogTimes.set(from, {
       aheadMs: payload.readDoubleBE(0) - this.#clock.monotonicMs(),
@@ -66,8 +68,8 @@ export class PeerTimes {
     this.#forwardLogTime(from);
   }
 
-  disconnected(peer: NodeId): void {
-    this.#delays.disconnected(peer);
+  onDisconnected(peer: NodeId): void {
+    this.#delays.onDisconnected(peer);
     this.#peerLogTimes.delete(peer);
   }
 
@@ -86,10 +88,10 @@ export class PeerTimes {
       }
     }
     this.#leader = leader;
-    const isLogTimeKnown = this.#group.time.reported !== undefined;
+    const isLogTimeKnown = this.#group.time.timeForPeers !== undefined;
     if (isLogTimeKnown && !this.#wasLogTimeKnown) {
-      for (const { nodeId } of this.#peers!.connected()) {
-        this.#peers!.send(nodeId, FRAME.ping, this.word());
+      for (const { nodeId } of this.#peers!.connectedPeers()) {
+        this.#peers!.send(nodeId, FRAME.ping, this.pingPayload());
       }
     }
     this.#wasLogTimeKnown = isLogTimeKnown;
@@ -102,6 +104,6 @@ export class PeerTimes {
     const { aheadMs, guessedIn } = this.#peerLogTimes.get(peer)!;
     const { leader } = this.#group.leadership;
     const logTimeMs = aheadMs + this.#clock.monotonicMs();
-    this.#group.time.heard({ logTimeMs, guessedIn }, peer === leader, leader !== 0);
+    this.#group.time.onPeerTime({ logTimeMs, guessedIn }, peer === leader, leader !== 0);
   }
 }

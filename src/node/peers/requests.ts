@@ -17,9 +17,9 @@ export interface AskOptions {
   /** Whether a member of another cluster may answer too. */
   readonly isAnonymous?: boolean;
   /** Called with the reason why there is no answer. */
-  readonly failed?: (reason: string) => void;
+  readonly onFailure?: (reason: string) => void;
   /** Called with the id of the node that listens at the address; 0 if it is in no cluster yet. */
-  readonly met?: (nodeId: number) => void;
+  readonly onHandshake?: (nodeId: number) => void;
 }
 
 /** Requests between nodes, as JSON, each on its own connection. */
@@ -58,12 +58,16 @@ export class PeerRequests {
     } catch (error) {
       const reason = messageOf(error);
       this.#logger.debug("no answer", { address, reason });
-      options.failed?.(reason);
+      options.onFailure?.(reason);
       return undefined;
     }
   }
 
-  #exchange(address: string, request: unknown, { met, isAnonymous }: AskOptions): Promise<unknown> {
+  #exchange(
+    address: string,
+    request: unknown,
+    { onHandshake, isAnonymous }: AskOptions,
+  ): Promise<unknown> {
     return new Promise((resolve, reject) => {
       let connection: PeerConnection | undefined;
       const timer = this.#clock.after(ANSWER_TIMEOUT_MS, () => {
@@ -85,7 +89,7 @@ export class PeerRequests {
       const to = { nodeId: 0, purpose: "request", isAnonymous } as const;
       this.#peers().open(address, to, handler).then((opened) => {
         connection = opened;
-        met?.(opened.remote.nodeId);
+        onHandshake?.(opened.remote.nodeId);
         opened.send(FRAME.request, encodeJson(request));
       }, (error) => {
         timer.cancel();

@@ -20,7 +20,7 @@ export type FrameRoute = (from: NodeId, payload: Buffer, isOwn?: boolean) => voi
 
 /** Dispatches all frames and connection events of other members to their receivers. */
 export class PeerRouter implements PeerMessages {
-  readonly #peers: () => Pick<Peers, "send" | "connected">;
+  readonly #peers: () => Pick<Peers, "send" | "connectedPeers">;
   readonly #repeatedLines: Pick<RepeatedLines, "log">;
   /** By frame type. */
   readonly #routes: FrameRoute[][] = [];
@@ -28,7 +28,7 @@ export class PeerRouter implements PeerMessages {
   readonly #listeners: PeerListener[] = [];
 
   constructor(
-    peers: () => Pick<Peers, "send" | "connected">,
+    peers: () => Pick<Peers, "send" | "connectedPeers">,
     repeatedLines: Pick<RepeatedLines, "log">,
   ) {
     this.#peers = peers;
@@ -51,7 +51,7 @@ export class PeerRouter implements PeerMessages {
 
   watch(listener: PeerListener): void {
     this.#listeners.push(listener);
-    for (const peer of this.#peers().connected()) listener.connected(peer);
+    for (const peer of this.#peers().connectedPeers()) listener.connected(peer);
   }
 
   send(to: NodeId, args: readonly Bytes[], priority?: "urgent" | "immediate"): boolean {
@@ -59,15 +59,15 @@ export class PeerRouter implements PeerMessages {
   }
 
   broadcast(args: readonly Bytes[], priority?: "urgent" | "immediate"): void {
-    for (const { nodeId } of this.#peers().connected()) this.send(nodeId, args, priority);
+    for (const { nodeId } of this.#peers().connectedPeers()) this.send(nodeId, args, priority);
   }
 
   /** Dispatches a frame from a member. An invalid frame is logged, and throws nothing. */
-  receive(from: NodeId, { type, payload, isOwn }: Frame): void {
+  receive(from: NodeId, { type, payload, ownsPayload }: Frame): void {
     const routes = this.#routes[type];
     if (routes === undefined) return;
     try {
-      for (let i = 0; i < routes.length; i++) routes[i](from, payload, isOwn);
+      for (let i = 0; i < routes.length; i++) routes[i](from, payload, ownsPayload);
     } catch (error) {
       const isInvalid = error instanceof DecodeError || error instanceof BatchFormatError ||
         error instanceof RangeError;

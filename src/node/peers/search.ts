@@ -43,7 +43,7 @@ export class MemberSearch {
 
   /** Does what is due. Returns the next deadline, on the monotonic clock. */
   tick(nowMs: number): number {
-    if (this.#options.peers().missing().length === 0) {
+    if (this.#options.peers().disconnectedIds().length === 0) {
       this.#nextSearchMs = Infinity;
       this.#pauseMs = PAUSE_MS_MIN;
     } else if (this.#nextSearchMs === Infinity) {
@@ -61,11 +61,11 @@ export class MemberSearch {
     this.#pendingAddresses.add(location);
     const { peers, requests } = this.#options;
     // The handshake reveals the identity of the node at that location.
-    const met = (id: number) => peers().found(id, location);
-    const answer = await requests.ask(location, { kind: "whereabouts" }, { met });
+    const onHandshake = (id: number) => peers().onMemberFound(id, location);
+    const answer = await requests.ask(location, { kind: "whereabouts" }, { onHandshake });
     this.#pendingAddresses.delete(location);
     const parsed = v.safeParse(WhereaboutsSchema, answer);
     if (!parsed.success) return;
-    for (const member of parsed.output.members) peers().found(member.id, member.address);
+    for (const member of parsed.output.members) peers().onMemberFound(member.id, member.address);
   }
 }

@@ -1,7 +1,7 @@
 import { utf8Encode } from "../../base/bytes.ts";
 import { type Entropy, randomHex } from "../../base/entropy.ts";
-import { catalogNow } from "../../commands/acl/catalog.ts";
-import { denialOf, isUnrestricted, readsAllKeys } from "../../commands/acl/check.ts";
+import { loadedCatalog } from "../../commands/acl/catalog.ts";
+import { denialOf, isUnrestricted, mayRunOnAllKeys } from "../../commands/acl/check.ts";
 import { defaultUser } from "../../commands/acl/user.ts";
 import type { RunnableCommand } from "../../commands/command.ts";
 import { resolve } from "../../commands/table.ts";
@@ -54,19 +54,19 @@ export class PeerSecrets {
   }
 
   /** The secrets that this node tries, in order, when it dials. */
-  offered(): readonly string[] {
+  secretsToOffer(): readonly string[] {
     const { config, mayBeOld } = this.#options;
     // The startup password may be newer than the users of a node that has been down.
     return this.#secrets(mayBeOld(), config.password === "" ? [] : [hashOf(config.password)]);
   }
 
   /** The secrets of which a node that dials must prove one. */
-  accepted(remote: PeerIdentity, purpose: Purpose): readonly string[] {
+  acceptedSecrets(remote: PeerIdentity, purpose: Purpose): readonly string[] {
     return this.#secrets(this.#options.mayBeOld(remote, purpose), []);
   }
 
   /** Exchanges the keys with each member that connects. `guard` runs a write. */
-  share(
+  exchangeKeys(
     peers: Pick<PeerMessages, "on" | "watch" | "send" | "broadcast">,
     { entropy, nodeId, guard }: {
       readonly entropy: Entropy;
@@ -140,10 +140,10 @@ function startupUsers({ password, declaredUsers }: ServeConfig): readonly User[]
 function mayAddNodes(user: User): boolean {
   if (!user.isOn) return false;
   if (isUnrestricted(user)) return true;
-  const catalog = catalogNow();
+  const catalog = loadedCatalog();
   if (catalog === undefined) return false;
   const add = ["raft.node", "add", "0", ""];
   const scan = ["scan", "0"];
   return denialOf(catalog, user, resolve(add) as RunnableCommand, add, 0, 1) === undefined &&
-    readsAllKeys(catalog, user, resolve(scan) as RunnableCommand, scan, 0);
+    mayRunOnAllKeys(catalog, user, resolve(scan) as RunnableCommand, scan, 0);
 }

@@ -19,18 +19,22 @@ export const STATE_FILES = /^state\.db/;
 export const MEMBER_FILES = /^((state|log(-\d+)?)\.db|founding\.json$|applying$|witness$)/;
 
 /** Deletes the files of the last repair. */
-export function clearAside(disk: Disk, directory: string): void {
+export function clearDamagedFolder(disk: Disk, directory: string): void {
   const folder = join(directory, DAMAGED_FOLDER);
   disk.makeDirectory(folder);
   for (const name of disk.list(folder)) disk.remove(join(folder, name));
 }
 
 /** Moves files aside, or deletes them if free space is low. Returns their folder if they are kept. */
-export function setAside(disk: Disk, directory: string, pattern: RegExp): string | undefined {
+export function moveToDamagedFolder(
+  disk: Disk,
+  directory: string,
+  pattern: RegExp,
+): string | undefined {
   const folder = join(directory, DAMAGED_FOLDER);
   const names = disk.list(directory).filter((name) => pattern.test(name));
   if (names.length === 0) return undefined;
-  clearAside(disk, directory);
+  clearDamagedFolder(disk, directory);
   const isKept = missingBytes(disk, directory, pattern, FREE_SPACE_FACTOR) === 0;
   // Sort the names to move a database before its -wal file. A database that a crash left behind
   // without its -wal file would look intact, but miss commits.

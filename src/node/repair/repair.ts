@@ -43,12 +43,12 @@ import { SnapshotIntake } from "../snapshot_transfer/intake.ts";
 import { metaOf } from "../snapshot_transfer/snapshots.ts";
 import { VERIFY_RECORD } from "../verify/verifier.ts";
 import {
-  clearAside,
+  clearDamagedFolder,
   keepFiles,
   lostWritesFolder,
   MEMBER_FILES,
   missingBytes,
-  setAside,
+  moveToDamagedFolder,
   STATE_FILES,
 } from "./aside.ts";
 
@@ -221,7 +221,7 @@ class Repair {
     crashPoint("repair_decided");
     const folder = lost && lostWritesFolder(path, lost);
     if (folder !== undefined) keepFiles(disk, path, folder);
-    const keptIn = folder ?? setAside(disk, path, MEMBER_FILES);
+    const keptIn = folder ?? moveToDamagedFolder(disk, path, MEMBER_FILES);
     crashPoint("repair_set_aside");
     while (!MEMBERSHIP.write(disk, path, { ...membership, nodeId: 0 })) await this.#pauseAndWarn();
     return keptIn;
@@ -263,7 +263,7 @@ class Repair {
     const logOptions = { disk, reserve, witness, salt: logSalt, isChecked: true };
     const log = this.#log = openRaftLog(driver, directory.logPath, logOptions);
     const store = new SnapshotStore(directory.snapshotsPath, disk);
-    store.forget();
+    store.discard();
     const fatal = (error: unknown): void => void (this.#failure ??= error);
     const intake = this.#intake = new SnapshotIntake({ store, clock, logger, fatal });
     await this.#listen();
@@ -279,7 +279,7 @@ class Repair {
     if (log.term(snapshot.index) === snapshot.term) log.compact(snapshot);
     else log.reset(snapshot);
     crashPoint("repair_decided");
-    const keptIn = setAside(disk, directory.path, STATE_FILES);
+    const keptIn = moveToDamagedFolder(disk, directory.path, STATE_FILES);
     crashPoint("repair_set_aside");
     store.install(directory.statePath);
     return keptIn;
@@ -296,9 +296,9 @@ class Repair {
       if (isReceived()) return;
       // If the snapshot does not fit beside the damaged state.db, delete that file, but only if a
       // majority works without this node.
-      if (this.#intake?.refused !== undefined && await this.#hasMajority()) {
-        setAside(disk, directory.path, STATE_FILES);
-        clearAside(disk, directory.path);
+      if (this.#intake?.refusedOffer !== undefined && await this.#hasMajority()) {
+        moveToDamagedFolder(disk, directory.path, STATE_FILES);
+        clearDamagedFolder(disk, directory.path);
       }
     }
     await this.#pauseAndWarn();
@@ -318,10 +318,12 @@ class Repair {
   }
 
   async #ask(address: string, request: object): Promise<boolean> {
-    const failed = (reason: string): void => void this.#refusals.set(address, reason);
-    const answer = await this.#requests.ask(address, request, { failed });
+    const onFailure = (reason: string): void => void this.#refusals.set(address, reason);
+    const answer = await this.#requests.ask(address, request, { onFailure });
     if (!v.is(AnswerSchema, answer)) return false;
-    if (!answer.ok) failed(answer.error.startsWith("Invalid") ? "upgrade it first" : answer.error);
+    if (!answer.ok) {
+      onFailure(answer.error.startsWith("Invalid") ? "upgrade it first" : answer.error);
+    }
     return answer.ok;
   }
 
@@ -397,16 +399,16 @@ class Repair {
         if (clusterId !== membership.clusterId) return OTHER_CLUSTER;
         return purpose === "messages" ? REPAIRING : undefined;
       },
-      accepted: (connection) =>
+      onAccepted: (connection) =>
         connection.purpose === "snapshot"
           ? this.#intake!.accept(connection)
           : answerRequests(connection, () => Promise.resolve({ ok: false, error: REPAIRING })),
       mayBeNew: () => false,
-      word: () => new Uint8Array(),
-      connected: ignore,
-      disconnected: ignore,
-      heard: ignore,
-      message: ignore,
+      pingPayload: () => new Uint8Array(),
+      onConnected: ignore,
+      onDisconnected: ignore,
+      onPing: ignore,
+      onMessage: ignore,
     });
   }
 }

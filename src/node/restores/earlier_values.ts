@@ -10,7 +10,7 @@ import type {
   EarlierValuesState,
 } from "../../listeners/console/api_types.ts";
 import { HttpProblem } from "../../listeners/http/types.ts";
-import { DIRECTORY, type KeyRestorerOptions, taskOf } from "./key_restorer.ts";
+import { DIRECTORY_PREFIX, type KeyRestorerOptions, taskOf } from "./key_restorer.ts";
 import { ReaderProcess } from "./reader_process.ts";
 
 const SERVICE = "earlier values";
@@ -77,7 +77,7 @@ export class EarlierValuesReader implements EarlierValues {
   async #run(search: Search): Promise<void> {
     const { program, data, clusterId, shardOf } = this.#options;
     const { db, request: { key, spanMs } } = search;
-    const path = join(data, DIRECTORY + randomHex(SYSTEM_ENTROPY, 4));
+    const path = join(data, DIRECTORY_PREFIX + randomHex(SYSTEM_ENTROPY, 4));
     const sinceMs = SYSTEM_CLOCK.wallMs() - spanMs;
     try {
       mkdirSync(path, { mode: 0o700 });

@@ -8,7 +8,7 @@ import { messageOf } from "../../base/errors.ts";
 import type { Logger } from "../../base/log.ts";
 import type { OptionalServices } from "../../base/optional_services.ts";
 import type {
-  Existing,
+  ExistingKeyPolicy,
   KeyChoice,
   KeyRestores,
   RestoreState,
@@ -24,7 +24,7 @@ import type { RestoreTask } from "./task.ts";
 
 const SERVICE = "key restores";
 /** The prefix of the directories for the restored data. */
-export const DIRECTORY = "restored-keys-";
+export const DIRECTORY_PREFIX = "restored-keys-";
 /** This file exists while keys are written. */
 const MARKER_FILE = "writing.json";
 /** The restored data are deleted if the user does not confirm the restore within this time. */
@@ -86,7 +86,7 @@ export class KeyRestorer implements KeyRestores {
     const { data, clusterId } = this.#options;
     void services.runAsync(SERVICE, () =>
       this.#run({
-        ...taskOf(this.#options, join(data, DIRECTORY + id)),
+        ...taskOf(this.#options, join(data, DIRECTORY_PREFIX + id)),
         selection: { until, cluster, chain, target: clusterId() },
         pattern: key,
         // JSON has no infinity.
@@ -96,13 +96,13 @@ export class KeyRestorer implements KeyRestores {
     return undefined;
   }
 
-  write(id: string, existing: Existing, access: () => Access): HttpProblem | undefined {
+  write(id: string, existing: ExistingKeyPolicy, access: () => Access): HttpProblem | undefined {
     if (this.#state.id !== id || this.#state.phase !== "found") return NOT_FOUND;
     this.#access = access;
     const written = { keys: 0, kept: 0, refused: 0 };
     this.#update({ phase: "writing", existing, written, problems: [] });
     this.#markWriting();
-    this.#reader?.order("write");
+    this.#reader?.sendOrder("write");
     return undefined;
   }
 
@@ -171,9 +171,9 @@ export class KeyRestorer implements KeyRestores {
         return this.#update({ share: Number(values[0]) });
       case "names": {
         const foundSoFar = state.found ?? NOTHING_FOUND;
-        const { found, versions } = await this.#writer.look(foundSoFar, values, this.#access());
+        const { found, versions } = await this.#writer.lookUp(foundSoFar, values, this.#access());
         if (isCurrent()) this.#update({ share: 1, found });
-        return this.#reader?.order("next", versions);
+        return this.#reader?.sendOrder("next", versions);
       }
       case "found": {
         const [index, timeMs, expired] = values.map(Number);
@@ -202,7 +202,7 @@ export class KeyRestorer implements KeyRestores {
           problems: [...state.problems ?? [], ...result.problems].slice(0, PROBLEMS_MAX),
         });
         if (result.failure !== undefined) return this.#end("failed", result.failure);
-        return this.#reader?.order("next", result.answer);
+        return this.#reader?.sendOrder("next", result.answer);
       }
       case "end":
         return this.#end("done");
@@ -220,7 +220,7 @@ export class KeyRestorer implements KeyRestores {
   /** Records that keys are being written, in case this node crashes meanwhile. */
   #markWriting(): void {
     const { data, logger } = this.#options;
-    const path = join(data, DIRECTORY + this.#state.id, MARKER_FILE);
+    const path = join(data, DIRECTORY_PREFIX + this.#state.id, MARKER_FILE);
     try {
       writeFileSync(path, JSON.stringify(this.#state), { mode: 0o600 });
     } catch (error) {
@@ -235,7 +235,7 @@ export class KeyRestorer implements KeyRestores {
   #removeLeftovers(): RestoreState {
     const { data } = this.#options;
     let state: RestoreState = { id: "", phase: "none" };
-    for (const name of readdirSync(data).filter((each) => each.startsWith(DIRECTORY))) {
+    for (const name of readdirSync(data).filter((each) => each.startsWith(DIRECTORY_PREFIX))) {
       try {
         const savedState: RestoreState = JSON.parse(
           readFileSync(join(data, name, MARKER_FILE), "utf8"),

@@ -42,7 +42,7 @@ export class KeyVersions implements ReplayObserver {
     this.#sinceMs = sinceMs;
   }
 
-  begins(entry: Entry, storage: NodeStorage): void {
+  beforeEntry(entry: Entry, storage: NodeStorage): void {
     this.#startIfOwned(storage);
     const timeMs = entryTimeMs(entry) ?? this.#entry.timeMs;
     const pendingChange = this.#pendingChange;
@@ -143,10 +143,10 @@ function describe(
   db: number,
   key: Bytes,
 ): Omit<KeyVersion, "index" | "timeMs" | "changes"> {
-  const run = ([name, ...more]: readonly Bytes[]) => saved.reply(db, [name, key, ...more]);
+  const run = ([name, ...more]: readonly Bytes[]) => saved.runRead(db, [name, key, ...more]);
   const type = saved.typeOf(db, key);
   if (type === "none") return { type, length: 0, expireAtMs: -1, preview: [] };
-  const isSmall = Number(saved.reply(db, ["MEMORY", "USAGE", key])) <= 4 * PAYLOAD_BYTES_MAX;
+  const isSmall = Number(saved.runRead(db, ["MEMORY", "USAGE", key])) <= 4 * PAYLOAD_BYTES_MAX;
   const dump = isSmall ? run(["DUMP"]) : null;
   const payload = typeof dump === "string" && dump.length <= PAYLOAD_BYTES_MAX ? dump : undefined;
   const common = { type, expireAtMs: Number(run(["PEXPIRETIME"])), payload };

@@ -1,13 +1,13 @@
 import { type Bytes, utf8Decode } from "../../base/bytes.ts";
 import { sleep, SYSTEM_CLOCK } from "../../base/clock.ts";
 import { isTooMuchMemory } from "../../commands/memory_limit.ts";
-import type { Existing, RestoreState } from "../../listeners/console/restore_state.ts";
+import type { ExistingKeyPolicy, RestoreState } from "../../listeners/console/restore_state.ts";
 import type { Access, HttpUsers } from "../../listeners/http/auth.ts";
 import { runIfUnchanged } from "../../listeners/http/transaction.ts";
 import type { HttpExecutor } from "../../listeners/http/types.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import { VERSION_NAME } from "../../server/clients/versions.ts";
-import { temporaryOf } from "./task.ts";
+import { temporaryKeyOf } from "./task.ts";
 
 /** This many keys are shown before they are written. */
 const SHOWN_KEYS = 20;
@@ -40,14 +40,14 @@ interface KeyToRestore {
   /** Its position in the message. */
   readonly position: number;
   /** Whether the key already existed at the preview, and the command does not replace it. */
-  readonly wasTaken?: boolean;
+  readonly existedAtPreview?: boolean;
   readonly command: readonly Bytes[];
   /** The version that the key must have; undefined: the command runs unconditionally. */
   readonly version: number | undefined;
 }
 
 /** The result of writing some keys. */
-export interface Written {
+export interface WriteResult {
   readonly keys: number;
   readonly kept: number;
   readonly refused: number;
@@ -58,7 +58,7 @@ export interface Written {
   readonly answer: readonly number[];
 }
 
-const NOTHING_WRITTEN: Written = {
+const NOTHING_WRITTEN: WriteResult = {
   keys: 0,
   kept: 0,
   refused: 0,
@@ -81,7 +81,7 @@ export class KeyWriter {
    * Adds keys to those that were found, and reads their versions. `values`: a database, then each
    * key and its type. Throws if the cluster does not answer.
    */
-  async look(
+  async lookUp(
     found: Found,
     [database, ...values]: readonly Bytes[],
     access: Access,
@@ -115,14 +115,14 @@ export class KeyWriter {
 
   /**
    * Writes keys. `values`: a database, then each key with its expiry, its RESTORE payload, and its
-   * version from `look`.
+   * version from `lookUp`.
    */
   async write(
     [database, ...values]: readonly Bytes[],
-    existing: Existing,
+    existing: ExistingKeyPolicy,
     access: Access,
     isActive: () => boolean,
-  ): Promise<Written> {
+  ): Promise<WriteResult> {
     const db = Number(database);
     const problems: string[] = [];
     const allowed: KeyToRestore[] = [];
@@ -140,7 +140,7 @@ export class KeyWriter {
       if (existing === "replace" || version !== undefined) command.push("REPLACE");
       if (this.#mayWrite(access, db, key)) {
         const wasTaken = existing === "keep" && previewVersion !== "0";
-        allowed.push({ key, position: at / 4, wasTaken, command, version });
+        allowed.push({ key, position: at / 4, existedAtPreview: wasTaken, command, version });
       } else refuse(key, "this user may not write it");
     }
     const user = typeof access === "string" ? undefined : access.user;
@@ -148,7 +148,7 @@ export class KeyWriter {
       allowed,
       (remaining) => this.#restore(remaining, db, user),
       isActive,
-      ({ wasTaken }) => !wasTaken,
+      ({ existedAtPreview: wasTaken }) => !wasTaken,
     );
     let kept = 0;
     const tooLarge: number[] = [];
@@ -169,12 +169,12 @@ export class KeyWriter {
   /** Carries out a step of a value that is restored in parts: see task.ts. */
   async writePart(
     [database, key, previewVersion, step, ...args]: readonly Bytes[],
-    existing: Existing,
+    existing: ExistingKeyPolicy,
     access: Access,
     isActive: () => boolean,
-  ): Promise<Written> {
+  ): Promise<WriteResult> {
     const db = Number(database);
-    const temporary = temporaryOf(key);
+    const temporary = temporaryKeyOf(key);
     const version = existing === "unchanged" && previewVersion !== "0"
       ? Number(previewVersion)
       : undefined;

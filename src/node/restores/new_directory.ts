@@ -4,11 +4,11 @@ import { DataContext } from "../../commands/data_context.ts";
 import { decodeConfiguration } from "../../raft/membership.ts";
 import { type NodeStorage, openNodeStorage } from "../../server/node_storage.ts";
 import { putBack } from "../../server/features/pops/pop_commands.ts";
-import { dropLoaded } from "../../server/features/replication/source_command.ts";
+import { clearStagingDatabases } from "../../server/features/replication/source_command.ts";
 import { COPY_STEPS } from "../../server/features/shards/copy_steps.ts";
 import { STATE_VERSION_NEWEST } from "../../state_versions.ts";
 import { syncFile } from "../../storage/files.ts";
-import { publish, type SnapshotInfo } from "../../storage/snapshots/snapshot.ts";
+import { publishSnapshot, type SnapshotInfo } from "../../storage/snapshots/snapshot.ts";
 import { SnapshotReceiver } from "../../storage/snapshots/receiver.ts";
 import { loadSqlite } from "../../storage/sqlite/load.ts";
 import type { SqliteDriver, SqliteDriverName } from "../../storage/sqlite/types.ts";
@@ -115,11 +115,11 @@ export class NewDirectory {
   }
 
   /** Installs the complete state.db at this path, which is in the snapshot directory. */
-  async take(path: string, metadata: Omit<SnapshotInfo, "bytes">): Promise<void> {
+  async install(path: string, metadata: Omit<SnapshotInfo, "bytes">): Promise<void> {
     const { disk, snapshots } = this.storage;
     syncFile(disk, path);
     const info = { ...metadata, bytes: disk.size(path) ?? 0 };
-    await replaceData(this.storage, publish(snapshots.directory, path, info, disk));
+    await replaceData(this.storage, publishSnapshot(snapshots.directory, path, info, disk));
   }
 
   /** Gives the directory its identity, and the cluster its only member. */
@@ -137,8 +137,8 @@ export class NewDirectory {
   #leaveFormerCluster(): void {
     const { ops, metadata: { source, settings, stream } } = this.storage;
     // Stop REPLICAOF, because the source's data would replace the restored data.
-    if (source.isFollowing) source.leave();
-    dropLoaded({ ops });
+    if (source.isFollowing) source.stopFollowing();
+    clearStagingDatabases({ ops });
     if (stream.state.isOn) {
       stream.update({ run: stream.state.run + 1, isOn: false, offset: 0, db: -1, syncs: 0 });
     }
@@ -162,8 +162,8 @@ export class NewDirectory {
     const skipped = Math.ceil((ageMs + CLOCK_ERROR_MS) * ENTRIES_PER_MS_MAX);
     ops.setApplied({ ...ops.applied, index: index + skipped });
     ops.flushAll();
-    metadata.changes.forget(index + skipped);
-    await endLog(this.storage);
+    metadata.changes.trimUpTo(index + skipped);
+    await resetLogToApplied(this.storage);
   }
 }
 
@@ -206,7 +206,7 @@ async function replaceData(storage: NodeStorage, info: SnapshotInfo): Promise<vo
 }
 
 /** Starts the log after the last applied entry, which must be in state.db. */
-export async function endLog(storage: NodeStorage): Promise<void> {
+export async function resetLogToApplied(storage: NodeStorage): Promise<void> {
   const { ops, log } = storage;
   const { index, term, configuration } = ops.applied;
   if (index === log.snapshot.index) return;

@@ -24,7 +24,7 @@ import { SavedKeys, type SavedName } from "./saved_keys.ts";
 import { KeyVersions } from "./key_versions.ts";
 import { restoreShards } from "./shards/restore_shards.ts";
 import { shardsInLocation } from "./shards/sources.ts";
-import { type RestoreOrder, type RestoreTask, temporaryOf } from "./task.ts";
+import { type RestoreOrder, type RestoreTask, temporaryKeyOf } from "./task.ts";
 
 /** The limit on the number of values in one message. */
 const BATCH_KEYS = 500;
@@ -49,7 +49,7 @@ export async function readForNode(): Promise<number> {
     process.exit(1);
   });
   try {
-    const task: RestoreTask = JSON.parse(await orders.next());
+    const task: RestoreTask = JSON.parse(await orders.nextLine());
     path = task.path;
     await restore(task, orders);
     send("end");
@@ -57,7 +57,7 @@ export async function readForNode(): Promise<number> {
     send("failed", utf8Encode(messageOf(error)));
   }
   // The node ends this process once it has read the last message.
-  await orders.next();
+  await orders.nextLine();
   return 0;
 }
 
@@ -73,12 +73,12 @@ async function restore(task: RestoreTask, orders: Orders): Promise<void> {
     driver,
     cacheBytes: KEYS_CACHE_BYTES,
     logger: LOGGER,
-    needs: (bytes) => checkSpace(path, bytes),
-    copied: (bytes, total) => {
+    checkSpace: (bytes) => checkSpace(path, bytes),
+    onCopied: (bytes, total) => {
       copiedShare = bytes / Math.max(1, total) / 2;
       send("reading", String(copiedShare));
     },
-    progress: (index, last) => {
+    onReplayed: (index, last) => {
       checkSpace(path, /* neededBytes */ 0);
       send("reading", String(Math.max(copiedShare, 0.5 + index / last / 2)));
     },
@@ -106,7 +106,7 @@ async function sendVersions(
 ): Promise<void> {
   const observer = new KeyVersions(task.db ?? 0, task.pattern, options.sinceMs!);
   const look: Fill = async ({ storage }) => {
-    await orders.after("versions", JSON.stringify(observer.finish(storage)));
+    await orders.sendAndWait("versions", JSON.stringify(observer.finish(storage)));
   };
   await restoreMoment({ ...options, observer, look });
 }
@@ -135,7 +135,7 @@ async function sendKeys(
     const timeMs = logTimeMs + wall.offsetMs;
     if (timeMs > latest.timeMs) latest = { index, timeMs };
   });
-  await orders.after("found", ...[latest.index, latest.timeMs, found.expired].map(String));
+  await orders.sendAndWait("found", ...[latest.index, latest.timeMs, found.expired].map(String));
   const versions = found.versions.values();
   await forEachShard(({ storage }) => sendValues(storage, { ...task, orders }, versions));
 }
@@ -161,7 +161,7 @@ async function sendNames(
       await new Promise((resolve) => setImmediate(resolve));
       continue;
     }
-    const versions = await orders.after("names", String(unexpired[0].db), ...names);
+    const versions = await orders.sendAndWait("names", String(unexpired[0].db), ...names);
     let next = 0;
     found.versions.push(page.map((name) => name === unexpired[next] ? versions[next++] : 0));
   }
@@ -181,18 +181,18 @@ async function sendValues(
       const { key, value, expireAtMs = 0 } = saved.readLarge(page[at]);
       const head = ["part", String(page[at].db), key, String(versions[at] ?? 0)];
       // An answer with a number means that the node wants no further steps of this key.
-      if ((await orders.after(...head, "begin")).length > 0) return;
-      for (const command of rebuild(temporaryOf(key), value, partBytes)) {
-        if ((await orders.after(...head, "add", ...command)).length > 0) return;
+      if ((await orders.sendAndWait(...head, "begin")).length > 0) return;
+      for (const command of rebuild(temporaryKeyOf(key), value, partBytes)) {
+        if ((await orders.sendAndWait(...head, "add", ...command)).length > 0) return;
       }
-      await orders.after(...head, "end", String(expireAtMs));
+      await orders.sendAndWait(...head, "end", String(expireAtMs));
     };
     let batch: Bytes[] = [];
     let positions: number[] = [];
     let bytes = 0;
     const flush = async () => {
       const tooLarge = batch.length > 0
-        ? await orders.after("values", String(page[0].db), ...batch)
+        ? await orders.sendAndWait("values", String(page[0].db), ...batch)
         : [];
       for (const at of tooLarge) await sendLarge(positions[at]);
       // Empty the cache, because the values that were read are not needed again.
@@ -233,7 +233,7 @@ class Orders {
     process.stdin.on("end", onEnd).on("error", onEnd);
   }
 
-  async next(): Promise<string> {
+  async nextLine(): Promise<string> {
     for (;;) {
       const end = this.#text.indexOf("\n");
       if (end >= 0) {
@@ -249,10 +249,10 @@ class Orders {
    * Sends a message, and waits until the node has handled it. Returns the numbers in the node's
    * answer.
    */
-  async after(...message: readonly Bytes[]): Promise<number[]> {
+  async sendAndWait(...message: readonly Bytes[]): Promise<number[]> {
     const wanted: RestoreOrder = message[0] === "found" ? "write" : "next";
     send(...message);
-    const [order, ...numbers] = (await this.next()).split(" ");
+    const [order, ...numbers] = (await this.nextLine()).split(" ");
     if (order !== wanted) throw new Error(`the node said ${order} and not ${wanted}`);
     return numbers.map(Number);
   }

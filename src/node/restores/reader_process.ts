@@ -50,7 +50,7 @@ export class ReaderProcess {
     throw new Error(`the process that reads the backup has failed: ${await this.#exitReason}`);
   }
 
-  order(order: RestoreOrder, numbers: readonly number[] = []): void {
+  sendOrder(order: RestoreOrder, numbers: readonly number[] = []): void {
     this.#writeLine([order, ...numbers].join(" "));
   }
 

@@ -22,7 +22,7 @@ export type Moment = GivenMoment | "latest";
 
 /** Called with each entry before it is applied, and with the keys that it changes. */
 export interface ReplayObserver extends TouchListener {
-  begins(entry: Entry, storage: NodeStorage): void;
+  beforeEntry(entry: Entry, storage: NodeStorage): void;
 }
 
 /** Applies the log of a backup to restored data, by the state machine of the server. */
@@ -96,7 +96,7 @@ export class Replay {
 
   /** Applies the next entry. */
   applyEntry(entry: Entry): void {
-    this.#observer?.begins(entry, this.#storage);
+    this.#observer?.beforeEntry(entry, this.#storage);
     this.#unflushedEntries.push(entry);
     this.#unflushedBytes += entry.data.length;
     this.#machine.apply(entry);
@@ -125,20 +125,20 @@ const DISCARD_REPLIES: Omit<LocalReplies, "notifications"> = {
     node: 0,
     incarnation: 0,
     hasReadyReads: false,
-    waits() {},
-    answered() {},
+    onBlocked() {},
+    onAnswered() {},
     read: () => undefined,
     serveReads() {},
-    served() {},
-    cancelled() {},
-    retried() {},
-    dropped() {},
-    rewaited() {},
+    onServed() {},
+    onCancelled() {},
+    onRetried() {},
+    onDropped() {},
+    onBlockedAgain() {},
   },
-  pops: { node: 0, incarnation: 0, replies() {}, ended() {} },
+  pops: { node: 0, incarnation: 0, beforeReply() {}, onHoldEnded() {} },
   monotonicMs: () => 0,
   settle: () => undefined,
   reply() {},
-  expired() {},
-  applied() {},
+  recordExpiryPass() {},
+  onCommandApplied() {},
 };

@@ -4,10 +4,10 @@ import type { SqliteDriverName } from "../../storage/sqlite/types.ts";
 import type { Snapshot } from "../backups/archive.ts";
 import { BackupError } from "../backups/copy_file.ts";
 import { wholeMs } from "../backups/layout.ts";
-import { endLog, installCopy, NewDirectory } from "./new_directory.ts";
+import { installCopy, NewDirectory, resetLogToApplied } from "./new_directory.ts";
 import { type BackupObjects, DamagedObject } from "../backups/objects.ts";
 import { Replay, type ReplayObserver } from "./replay.ts";
-import { abandonedWarning, type Plan, plans, type Selection } from "./selection.ts";
+import { abandonedWarning, type Plan, restorePlans, type Selection } from "./selection.ts";
 
 /** The cache size for a key restore. It is small because a node is running on the same machine. */
 export const KEYS_CACHE_BYTES = 8 * 1024 * 1024;
@@ -25,11 +25,11 @@ export interface RestoreOptions extends Selection {
   /** Memory for values; has a default. */
   readonly cacheBytes?: number;
   /** Called with the size of the data before they are copied. It may throw. */
-  readonly needs?: (bytes: number) => void;
+  readonly checkSpace?: (bytes: number) => void;
   /** Called with the number of bytes of the snapshot that are copied. */
-  readonly copied?: (bytes: number, total: number) => void;
+  readonly onCopied?: (bytes: number, total: number) => void;
   /** Called with the index that is reached, and the last index of the backup. */
-  readonly progress?: (index: number, last: number) => void;
+  readonly onReplayed?: (index: number, last: number) => void;
   readonly observer?: ReplayObserver;
   /** Inspects the data before the directory is closed. */
   readonly look?: (directory: NewDirectory) => Promise<void>;
@@ -64,7 +64,7 @@ export async function restoreMoment(options: RestoreOptions): Promise<RestoredMo
   const warning = await abandonedWarning(objects.store, options);
   if (warning !== undefined) options.logger.warn(warning, {});
   let failure: SnapshotError | undefined;
-  for await (const plan of plans(objects, options)) {
+  for await (const plan of restorePlans(objects, options)) {
     const problem = failure?.message ?? plan.problem;
     if (problem !== undefined) {
       options.logger.warn(`${problem}: the snapshot at index ${plan.snapshot.index} is used`, {});
@@ -87,13 +87,13 @@ async function restorePlan(plan: Plan, options: RestoreOptions): Promise<Restore
     const { storage } = directory;
     const { copy } = snapshot.stored;
     directory.origin = archive.chain.cluster;
-    options.needs?.(copy.bytes);
+    options.checkSpace?.(copy.bytes);
     await installCopy(storage, copy, withProgress(archive.parts(snapshot), snapshot, options))
       .catch((error) => {
         throw error instanceof BackupError ? new SnapshotError(error.message) : error;
       });
     await replayLog(directory, plan, options);
-    await endLog(storage);
+    await resetLogToApplied(storage);
     const { index, logTimeMs, wall } = storage.ops.applied;
     reached = { index, timeMs: wholeMs(logTimeMs + wall.offsetMs), shard: directory.shard };
     directory.putBackHeld();
@@ -105,7 +105,7 @@ async function restorePlan(plan: Plan, options: RestoreOptions): Promise<Restore
 async function replayLog(
   { storage }: NewDirectory,
   { archive, log, span }: Plan,
-  { until, logger, cacheBytes, progress, observer }: RestoreOptions,
+  { until, logger, cacheBytes, onReplayed, observer }: RestoreOptions,
 ): Promise<void> {
   const { ops } = storage;
   const replay = await Replay.start(storage, logger, cacheBytes);
@@ -119,7 +119,7 @@ async function replayLog(
         collectGarbage();
         uncollectedBytes = 0;
       }
-      progress?.(ops.applied.index, span.last);
+      onReplayed?.(ops.applied.index, span.last);
     }
   } catch (error) {
     if (!(error instanceof DamagedObject)) throw error;
@@ -132,12 +132,12 @@ async function replayLog(
 async function* withProgress(
   parts: AsyncIterable<Uint8Array>,
   { stored }: Snapshot,
-  { copied }: RestoreOptions,
+  { onCopied }: RestoreOptions,
 ): AsyncGenerator<Uint8Array> {
   let bytes = 0;
   for await (const part of parts) {
     yield part;
     bytes += part.length;
-    copied?.(bytes, stored.copy.bytes);
+    onCopied?.(bytes, stored.copy.bytes);
   }
 }

@@ -17,7 +17,7 @@ export interface RestoreFileOptions extends BackupFile {
   readonly progress?: (bytes: number, total: number) => void;
 }
 
-export interface Restored {
+export interface RestoredFile {
   readonly info: CopyInfo;
   /** The id of the new cluster. */
   readonly clusterId: string;
@@ -29,7 +29,7 @@ export interface Restored {
  * Makes a data directory from a backup in one file. Throws BackupError, StorageFormatError, or an
  * error of the system.
  */
-export async function restoreFile(options: RestoreFileOptions): Promise<Restored> {
+export async function restoreFile(options: RestoreFileOptions): Promise<RestoredFile> {
   const { path, driver, progress, look } = options;
   const source = readBackupFile(options, await shardByteRange(options));
   let start = new Uint8Array();

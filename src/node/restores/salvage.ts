@@ -3,7 +3,7 @@ import { join } from "node:path";
 import type { Bytes } from "../../base/bytes.ts";
 import { errnoOf } from "../../base/errors.ts";
 import type { Logger } from "../../base/log.ts";
-import { LAST_ID } from "../../commands/tenant_admin/change.ts";
+import { LAST_TENANT_ID_SETTING } from "../../commands/tenant_admin/change.ts";
 import { DEFAULT_LIMITS } from "../../commands/tenants/limits.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
 import { convertState } from "../../storage/conversion/convert.ts";
@@ -24,7 +24,7 @@ import {
 import { loadSqlite } from "../../storage/sqlite/load.ts";
 import type { SqlDatabase, SqliteDriver, SqliteDriverName } from "../../storage/sqlite/types.ts";
 import { openStoppedNode } from "../verify/directory.ts";
-import { endLog, NewDirectory } from "./new_directory.ts";
+import { NewDirectory, resetLogToApplied } from "./new_directory.ts";
 import { Replay, type ReplayObserver } from "./replay.ts";
 import { countKeys } from "./saved_keys.ts";
 
@@ -111,7 +111,7 @@ async function salvageInto(
   try {
     const storedState = state && unlessDamaged(() => readAppliedState(state));
     let lastReplayableIndex = 0;
-    for (const { index } of log.after({ index: 0, term: 0 })) lastReplayableIndex = index;
+    for (const { index } of log.entriesAfter({ index: 0, term: 0 })) lastReplayableIndex = index;
     // A log that was never compacted has all the data.
     const isLogEnough = lastReplayableIndex > 0 && lastReplayableIndex >= (storedState?.index ?? 0);
     const losses = isLogEnough ? { keys: [], others: [] } : copyState(state, storage, driver);
@@ -129,9 +129,9 @@ async function salvageInto(
     const replay = await Replay.start(storage, logger);
     const doubted = new Map<string, { db: number; key: Bytes }>();
     if (defects.isAhead && !isLogEnough) replay.observe(changedKeysObserver(doubted));
-    for (const entry of log.after(ops.applied)) replay.applyEntry(entry);
+    for (const entry of log.entriesAfter(ops.applied)) replay.applyEntry(entry);
     replay.flush();
-    await endLog(storage);
+    await resetLogToApplied(storage);
     const { index, logTimeMs, wall } = ops.applied;
     const time = new Date(logTimeMs + wall.offsetMs).toISOString();
     if (log.lastIndex > index) {
@@ -158,7 +158,7 @@ async function salvageInto(
 function changedKeysObserver(keys: Map<string, { db: number; key: Bytes }>): ReplayObserver {
   return {
     isIdle: false,
-    begins() {},
+    beforeEntry() {},
     touched(kind, db, key) {
       if (kind === "set" && !isInternal(db)) keys.set(`${db} ${key}`, { db, key });
     },
@@ -209,7 +209,9 @@ function restoreAccess({ ops, metadata }: NodeStorage, losses: StateLosses): voi
   // Raise the last tenant id, because a new tenant that reused an id would share that tenant's
   // data.
   for (const { id } of tenants.all) {
-    if (id > Number(settings.find(LAST_ID) ?? 0)) settings.set(LAST_ID, String(id));
+    if (id > Number(settings.find(LAST_TENANT_ID_SETTING) ?? 0)) {
+      settings.set(LAST_TENANT_ID_SETTING, String(id));
+    }
   }
 }
 

@@ -109,7 +109,7 @@ export class SavedKeys {
 
   /** Describes a key, and selects the key's database as a side effect. */
   #selectAndDescribe({ db, key, type }: SavedName): Omit<LargeKey, "kind" | "value"> {
-    const timeMs = Number(this.reply(db, ["PEXPIRETIME", key]));
+    const timeMs = Number(this.runRead(db, ["PEXPIRETIME", key]));
     return { db: databaseNumber(db), key, type, expireAtMs: timeMs > 0 ? timeMs : undefined };
   }
 
@@ -119,7 +119,7 @@ export class SavedKeys {
   }
 
   /** Runs a command that reads. */
-  reply(db: number, argv: readonly Bytes[]): Reply {
+  runRead(db: number, argv: readonly Bytes[]): Reply {
     const command = resolve(argv);
     assert(!(command instanceof ErrorReply) && command.path === "read", "a command that reads");
     this.#context.db = db;

@@ -52,7 +52,7 @@ export class NotInBackup extends BackupError {
   }
 }
 
-export function severalClusters(ids: readonly string[]): BackupError {
+export function ambiguousClusterError(ids: readonly string[]): BackupError {
   return new BackupError(
     `there are backups of ${ids.length} clusters: name one with --cluster ` +
       `(${ids.map((id) => id.slice(0, 8)).join(", ")}); balsa backups shows their times`,
@@ -60,7 +60,10 @@ export function severalClusters(ids: readonly string[]): BackupError {
 }
 
 /** The ways to reach a restore point, fastest first. Throws BackupError if there is none. */
-export async function* plans(objects: BackupObjects, selection: Selection): AsyncGenerator<Plan> {
+export async function* restorePlans(
+  objects: BackupObjects,
+  selection: Selection,
+): AsyncGenerator<Plan> {
   const { until, sinceMs } = selection;
   const chains = await selectChains(objects.store, selection);
   let keyError: KeyError | undefined;
@@ -113,7 +116,7 @@ export async function selectChains(
     const whose = cluster === "" ? "" : ` of a cluster ${cluster}`;
     throw new NoSuchCluster(`there is no backup${whose} in ${store.place}`);
   }
-  if (clusters.length > 1) throw severalClusters(clusters);
+  if (clusters.length > 1) throw ambiguousClusterError(clusters);
   if (chain === undefined) return chains;
   if (chain === "abandoned") {
     for (let at = chains.length - 2; at >= 0; at--) {
@@ -159,7 +162,7 @@ async function planFrom(
   { archive, snapshot, log }: Pick<Plan, "archive" | "snapshot" | "log">,
   until: Moment,
 ): Promise<Plan | undefined> {
-  let last = log.reach(snapshot.index);
+  let last = log.lastReachableIndex(snapshot.index);
   if (until === "latest") {
     const hasLaterSnapshot = [...archive.snapshots, ...archive.broken].some(({ index }) =>
       index > last

@@ -44,6 +44,6 @@ export interface RestoreTask {
 export type RestoreOrder = "next" | "write";
 
 /** The key under which the parts of a large value are assembled. */
-export function temporaryOf(key: Bytes): Bytes {
+export function temporaryKeyOf(key: Bytes): Bytes {
   return inSlotOf(key, key + PARTS_SUFFIX);
 }

@@ -20,7 +20,7 @@ export type Stop = v.InferOutput<typeof StopSchema>;
  * What the members of a cluster tell each other. It is not in the log, because a cluster without a
  * majority must be able to stop too.
  */
-export const SharedSchema = v.object({
+export const SharedStateSchema = v.object({
   /** Unix time. 0 for a cluster of 0.9.0 or earlier; absent on a node that has just joined. */
   foundedMs: v.optional(v.number()),
   /**
@@ -34,7 +34,7 @@ export const SharedSchema = v.object({
   /** The IDs of the clusters for which an operator has overruled a stop. */
   unrelated: v.array(v.string()),
 });
-export type Shared = v.InferOutput<typeof SharedSchema>;
+export type SharedState = v.InferOutput<typeof SharedStateSchema>;
 
 /** How a node got its cluster. An import counts as a restore. */
 export const OriginSchema = v.picklist(["empty", "restore", "recovery"]);
@@ -50,13 +50,13 @@ export interface ClusterRecord {
   readonly isBackupUnchecked?: boolean;
   /** Whether `emptyPlace` has lost this cluster's backup, and has not been read since. */
   readonly isBackupReplaced?: boolean;
-  readonly shared: Shared;
+  readonly shared: SharedState;
 }
 
 export const CLUSTER_RECORD: RecordFile<ClusterRecord> = new RecordFile("clusters.json");
 
 /** Combines what two members know. An overruled stop never returns. */
-export function merge(own: Shared, other: Shared): Shared {
+export function mergeSharedState(own: SharedState, other: SharedState): SharedState {
   const unrelated = [...new Set([...own.unrelated, ...other.unrelated])].sort();
   const times = [own.foundedMs, other.foundedMs].filter((ms) => ms !== undefined);
   return {

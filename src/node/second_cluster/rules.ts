@@ -3,13 +3,13 @@
 
 import * as v from "valibot";
 import { isRelated } from "../../base/cluster_id.ts";
-import { OriginSchema, type Reason, ReasonSchema, SharedSchema } from "./record.ts";
+import { OriginSchema, type Reason, ReasonSchema, SharedStateSchema } from "./record.ts";
 
 const strings = v.array(v.string());
 
 /** What a node tells a node of another cluster, which has proven the secret. */
 export const ProfileSchema = v.object({
-  ...SharedSchema.entries,
+  ...SharedStateSchema.entries,
   clusterId: v.string(),
   origin: OriginSchema,
   address: v.string(),
@@ -66,7 +66,7 @@ const RULES: readonly (readonly [Reason, Rule])[] = [
     "address",
     (a, b) =>
       a.isFounder && (a.foundedMs ?? -1) >= (b.foundedMs ?? Infinity) && !areShards(a, b) &&
-      (b.hasLeader || a.isUnused) && isAwaited(a, b),
+      (b.hasLeader || a.isUnused) && isMissedBy(a, b),
   ],
   ["name", (a, b) => findEachOther(a, b) && isYounger(a, b) && b.hasLeader && !areShards(a, b)],
 ];
@@ -95,7 +95,7 @@ export function judge(one: Profile, other: Profile): Verdict | undefined {
  * Whether `cluster` misses a member at each address of `nodes`, and their --join does not show that
  * they were meant for another cluster.
  */
-export function isAwaited(nodes: Pick<Profile, "members" | "join">, cluster: Profile): boolean {
+export function isMissedBy(nodes: Pick<Profile, "members" | "join">, cluster: Profile): boolean {
   const otherTargets = nodes.join.filter((target) => !nodes.members.includes(target));
   return cluster.isSettled && nodes.members.every((address) => cluster.missing.includes(address)) &&
     (otherTargets.length === 0 ||

@@ -10,10 +10,10 @@ import {
   CLUSTER_RECORD,
   type ClusterRecord,
   describeStop,
-  merge,
+  mergeSharedState,
   type Reason,
-  type Shared,
-  SharedSchema,
+  type SharedState,
+  SharedStateSchema,
   type Stop,
 } from "./record.ts";
 import { judge, type Profile, ProfileSchema } from "./rules.ts";
@@ -27,17 +27,17 @@ const ANSWER_TTL_MS = 3 * PAUSE_MS_MAX;
 const START_WAIT_MS = 2000;
 /** A share that is mounted later than this after the founding does not stop the cluster. */
 const LATE_MOUNT_MS = 24 * 3_600_000;
-/** The message in which members exchange `Shared`. */
+/** The message in which members exchange `SharedState`. */
 const MESSAGE = "clusters";
 
 /** The part of a profile that the node supplies. */
-export type Observed = Omit<Profile, keyof Shared | "origin" | "found" | "stopped">;
+export type ObservedProfile = Omit<Profile, keyof SharedState | "origin" | "found" | "stopped">;
 
 export interface WatchOptions {
   readonly storage: Pick<NodeStorage, "disk" | "directory">;
   /** The record to begin with, if the data directory has none for this cluster. */
   readonly initial: ClusterRecord;
-  readonly observe: () => Observed;
+  readonly observe: () => ObservedProfile;
   /** Resolves --join to addresses. */
   readonly locate: () => Promise<readonly string[]>;
   /** Sends a profile to an address. Resolves to the answer; undefined if there is none. */
@@ -86,7 +86,7 @@ export class SecondClusterWatch {
     this.#record = stored?.clusterId === initial.clusterId ? stored : initial;
     this.#store();
     peers.on(MESSAGE, (_from, [, json]) => {
-      const shared = parseJson(SharedSchema, utf8Decode(json ?? ""));
+      const shared = parseJson(SharedStateSchema, utf8Decode(json ?? ""));
       if (shared !== undefined) this.#mergeShared(shared);
     });
     peers.watch({
@@ -126,7 +126,7 @@ export class SecondClusterWatch {
   }
 
   /** A node that is no member has answered at a member's address. */
-  metStranger(address: string): void {
+  onStranger(address: string): void {
     void this.#ask(address);
   }
 
@@ -134,7 +134,7 @@ export class SecondClusterWatch {
    * The leader finds no snapshot of this cluster at `place`. A share with the backups of a lost
    * predecessor may have been mounted over the empty directory with which this cluster began.
    */
-  missedBackup(place: string): void {
+  onBackupMissing(place: string): void {
     const { emptyPlace, foundedMs = 0, unrelated } = this.#record.shared;
     const { clock, observe } = this.#options;
     if (place !== emptyPlace || clock.wallMs() - foundedMs > LATE_MOUNT_MS) return;
@@ -194,7 +194,7 @@ export class SecondClusterWatch {
     };
     await this.#waitBriefly(askAll());
     this.#record = { ...this.#record, former: undefined };
-    let replaces: Shared["replaces"];
+    let replaces: SharedState["replaces"];
     if (hasTakenAddress) replaces = "address";
     else if (join.length > 0) replaces = "join";
     if (!isPredecessorServing) this.#mergeShared({ replaces, unrelated: [] });
@@ -281,7 +281,7 @@ export class SecondClusterWatch {
       // A cluster that still ran when this one was founded is not its predecessor.
       const endedBeforeMs = before.isBackupUnchecked ? undefined : before.shared.foundedMs;
       const stop = await this.#options.findLost(endedBeforeMs);
-      // The next round reads again, because `missedBackup` may have been called meanwhile.
+      // The next round reads again, because `onBackupMissing` may have been called meanwhile.
       if (this.#isClosed || this.#record !== before) return;
       this.#record = { ...before, isBackupUnchecked: undefined, isBackupReplaced: undefined };
       this.#mergeShared({ stop, unrelated: [] });
@@ -293,11 +293,13 @@ export class SecondClusterWatch {
     }
   }
 
-  #mergeShared(update: Shared): void {
+  #mergeShared(update: SharedState): void {
     const before = this.#record.shared;
-    const shared = merge(before, update);
-    // `merge(before, before)` normalizes the order of the fields for the comparison.
-    if (this.#isClosed || JSON.stringify(shared) === JSON.stringify(merge(before, before))) return;
+    const shared = mergeSharedState(before, update);
+    // `mergeSharedState(before, before)` normalizes the order of the fields for the comparison.
+    if (
+      this.#isClosed || JSON.stringify(shared) === JSON.stringify(mergeSharedState(before, before))
+    ) return;
     this.#record = { ...this.#record, shared };
     this.#store();
     this.#options.peers.broadcast(this.#message, "urgent");

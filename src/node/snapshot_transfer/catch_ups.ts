@@ -68,7 +68,7 @@ export class CatchUps {
   }
 
   /** Records that a peer had the log up to `index` when it was last heard from. */
-  reached(id: NodeId, index: number, heardMs: number): void {
+  recordProgress(id: NodeId, index: number, heardMs: number): void {
     const peer = this.#peers.get(id);
     if (peer === undefined) return;
     peer.heardMs = Math.max(peer.heardMs, heardMs);

@@ -6,7 +6,7 @@ import { diskMarginBytes } from "../../server/disk/disk_guard.ts";
 import { crashPoint } from "../../storage/crash_point.ts";
 import type { SnapshotInfo } from "../../storage/snapshots/snapshot.ts";
 import { isDiskFull } from "../../storage/files.ts";
-import { removeParts, SnapshotReceiver } from "../../storage/snapshots/receiver.ts";
+import { removePartFiles, SnapshotReceiver } from "../../storage/snapshots/receiver.ts";
 import type { SnapshotStore } from "../../storage/snapshots/store.ts";
 import { FRAME, type Frame } from "../../transport/frame.ts";
 import { encodeJson } from "../../transport/json.ts";
@@ -30,7 +30,7 @@ export interface IntakeOptions {
  */
 export class SnapshotIntake {
   /** The last offer, if it was refused for lack of space: its index, and the space it needs. */
-  refused: { readonly index: number; readonly neededBytes: number } | undefined;
+  refusedOffer: { readonly index: number; readonly neededBytes: number } | undefined;
   readonly #options: IntakeOptions;
   #connection: PeerConnection | undefined;
   #receiver: SnapshotReceiver | undefined;
@@ -82,7 +82,7 @@ export class SnapshotIntake {
     const { store } = this.#options;
     this.#receiver?.close();
     this.#receiver = undefined;
-    removeParts(store.disk, store.directory);
+    removePartFiles(store.disk, store.directory);
   }
 
   stop(): void {
@@ -128,7 +128,7 @@ export class SnapshotIntake {
   async #handleOffer(connection: PeerConnection, info: SnapshotInfo): Promise<void> {
     const { store, clock, logger } = this.#options;
     if (store.current?.sha256 === info.sha256 && store.holds(info)) {
-      this.refused = undefined;
+      this.refusedOffer = undefined;
       return sendState(connection, { offset: info.bytes, isDone: true });
     }
     if (this.#receiver?.info.sha256 !== info.sha256) {
@@ -142,13 +142,13 @@ export class SnapshotIntake {
     const neededBytes = bytes - offset + diskMarginBytes(store.disk, store.directory);
     const freeBytes = store.disk.freeBytes(store.directory);
     if (freeBytes < neededBytes) {
-      if (this.refused === undefined) {
+      if (this.refusedOffer === undefined) {
         logger.warn("too little free disk space for a snapshot", { freeBytes, neededBytes });
       }
-      this.refused = { index, neededBytes };
+      this.refusedOffer = { index, neededBytes };
       return sendState(connection, { offset, error: "no space on the disk for the snapshot" });
     }
-    this.refused = undefined;
+    this.refusedOffer = undefined;
     logger.info("receiving a snapshot", { index, bytes, offset, from: connection.remote.nodeId });
     if (offset === bytes) await this.#finish(connection, this.#receiver);
     else sendState(connection, { offset });

@@ -147,7 +147,7 @@ export class Snapshots implements SnapshotService {
     if (group === undefined) return;
     if (!this.catchUps.isEmpty) {
       for (const { id, match, heardMs } of group.raft.status().peers) {
-        this.catchUps.reached(id, match, heardMs);
+        this.catchUps.recordProgress(id, match, heardMs);
       }
       this.catchUps.tick(nowMs, (id) => this.#transfers.has(id));
     }
@@ -170,18 +170,18 @@ export class Snapshots implements SnapshotService {
     const { snapshotIdleMs = SNAPSHOT_IDLE_MS } = this.#options;
     if (nowMs - this.#lastUsedMs < snapshotIdleMs) return;
     this.#lastUsedMs = nowMs;
-    this.#options.storage.snapshots.forget();
+    this.#options.storage.snapshots.discard();
     this.#intake.discard();
   }
 
   #findMissingSpace(): MissingSpace | undefined {
-    const { refused } = this.#intake;
+    const { refusedOffer } = this.#intake;
     const { ops, disk, directory } = this.#options.storage;
     // The refused snapshot may no longer be needed, because another leader may have sent the
     // entries from its log.
-    if (refused === undefined || ops.applied.index >= refused.index) return undefined;
+    if (refusedOffer === undefined || ops.applied.index >= refusedOffer.index) return undefined;
     const freeBytes = disk.freeBytes(directory.path);
-    const { neededBytes } = refused;
+    const { neededBytes } = refusedOffer;
     return freeBytes < neededBytes ? { freeBytes, neededBytes } : undefined;
   }
 
@@ -206,16 +206,16 @@ export class Snapshots implements SnapshotService {
   }
 
   /** Opens a snapshot with all that this node has applied by now. The log stays as it is. */
-  async fresh(use: SnapshotUse = "peer"): Promise<SnapshotReader> {
+  async openFresh(use: SnapshotUse = "peer"): Promise<SnapshotReader> {
     if (use === "backup") await this.#awaitExpiry();
     return await this.#open(await this.#flush(), use);
   }
 
   /**
-   * As `fresh` for a backup, but omits entries that were committed in memory if no majority syncs
-   * them in time.
+   * As `openFresh` for a backup, but omits entries that were committed in memory if no majority
+   * syncs them in time.
    */
-  async synced(): Promise<SnapshotReader> {
+  async openSynced(): Promise<SnapshotReader> {
     await this.#awaitExpiry();
     const { storage: { ops }, clock, logger } = this.#options;
     const group = this.#group!;
@@ -400,7 +400,7 @@ export class Snapshots implements SnapshotService {
     // Transfers read files that are about to change.
     for (const { sender } of this.#transfers.values()) sender?.stop();
     await this.#intake.pause();
-    await this.#source.giveUp("this node installs a newer one");
+    await this.#source.abortAll("this node installs a newer one");
     while (this.#group!.driver.hasUnwritten) {
       if (this.#isStopped) return;
       await sleep(clock, WRITE_WAIT_MS);
@@ -455,7 +455,7 @@ export class Snapshots implements SnapshotService {
       }
       transfer.index = Infinity;
       if (transfer.isFed) return;
-      await this.#pause(peer, Math.max(retryMs, this.#source.makingMs * RETRY_PAUSE_FACTOR));
+      await this.#pause(peer, Math.max(retryMs, this.#source.lastDurationMs * RETRY_PAUSE_FACTOR));
       if (this.#isLeader) this.#group!.snapshotSent(peer, undefined);
     } finally {
       transfer.isOver = true;

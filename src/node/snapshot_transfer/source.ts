@@ -40,7 +40,7 @@ export class SnapshotSource {
    */
   hold = Infinity;
   /** How long it took to make the last snapshot, in milliseconds. */
-  makingMs = 0;
+  lastDurationMs = 0;
   readonly #options: SnapshotSourceOptions;
   #pendingSnapshot: Promise<unknown> | undefined;
   /** The value of `#stateBytes` before the first of the open snapshots. */
@@ -76,7 +76,7 @@ export class SnapshotSource {
   }
 
   /** Closes all snapshots. Resolves when nothing reads state.db for them any more. */
-  async giveUp(reason: string): Promise<void> {
+  async abortAll(reason: string): Promise<void> {
     const { maker } = this.#options.storage;
     maker.giveUp(reason);
     await this.#pendingSnapshot;
@@ -121,10 +121,10 @@ export class SnapshotSource {
     const startMs = clock.monotonicMs();
     const configuration = Buffer.from(encodeConfiguration(log.snapshot.configuration));
     const reader = await maker.make(configuration.toString("hex"), use);
-    this.makingMs = Math.round(clock.monotonicMs() - startMs);
+    this.lastDurationMs = Math.round(clock.monotonicMs() - startMs);
     onMade();
     const { index, bytes } = reader.info;
-    logger.info("snapshot made", { index, bytes, ms: this.makingMs });
+    logger.info("snapshot made", { index, bytes, ms: this.lastDurationMs });
     return reader;
   }
 }

@@ -1,7 +1,7 @@
 import { type Clock, sleep } from "../../base/clock.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
 import { damageOf, LogCorruptError } from "../../storage/errors.ts";
-import { readingFile } from "../../storage/log/database.ts";
+import { withCorruptionErrors } from "../../storage/log/database.ts";
 import { databasePath, DATABASES_MAX } from "../../storage/log/rotation.ts";
 import { findWalDamage, suspectsWalDamage } from "../../storage/sqlite/wal_damage.ts";
 import { ScanControl } from "../../storage/verify/task.ts";
@@ -112,7 +112,7 @@ export class LocalScan {
       next = Math.max(next, log.firstIndex);
       if (next > index) break;
       const { last, dataBytes } = log.verifyRow(next);
-      ops.work.pressure.grows(dataBytes);
+      ops.work.pressure.reportAllocation(dataBytes);
       next = last + 1;
       bytes += Math.max(dataBytes, LOG_ROW_BYTES);
       if (bytes < LOG_STEP_BYTES) continue;
@@ -127,7 +127,7 @@ export class LocalScan {
       if (this.#control.isStopped) throw new Error("the scan was stopped");
       if (!isSuspect) continue;
       log.settle();
-      const offset = readingFile(path, () => findWalDamage(disk, path));
+      const offset = withCorruptionErrors(path, () => findWalDamage(disk, path));
       if (offset === undefined) continue;
       throw new LogCorruptError(`${path}-wal`, `offset ${offset}`, "it is damaged");
     }

@@ -133,7 +133,7 @@ export class Verifier {
   }
 
   /** A snapshot or an export has found damage, and there is no other member to repair it from. */
-  noteDamage({ message }: Error): void {
+  recordDamage({ message }: Error): void {
     this.#options.logger.error(message);
     this.#save({ ...this.#record, finding: message });
   }

@@ -64,7 +64,7 @@ export class Admission {
     const { raft, ops, scripting, disk, reads, writes, coldWrites } = group;
     const common = { ...options, raft, ops, scripting, disk, writes, waiting };
     this.pause = new ClientPause(scripting, waiting, () => {
-      coldWrites.pause(this.pause.isActive);
+      coldWrites.setPaused(this.pause.isActive);
       rulesChanged();
     });
     this.departedClients = new DepartedClients({
@@ -87,13 +87,13 @@ export class Admission {
     });
     this.share = new FairShare(common);
     this.pacing = answers.pacing = new Pacing(common);
-    this.throttle = new WriteThrottle({ ...common, takesData: () => disk.takesData });
+    this.throttle = new WriteThrottle({ ...common, takesData: () => disk.acceptsData });
     this.sessionOrder = new SessionOrder(reads);
     this.requestMemory = new RequestMemory({
       ...common,
       budget,
       unread: answers.unread,
-      shortReads: reads.short,
+      shortReads: reads.shortReads,
       outbox: writes.outbox,
     });
 
@@ -146,8 +146,8 @@ export class Admission {
 
   /** The node has applied entries of this size. */
   entriesApplied(bytes: number): void {
-    this.share.applied(bytes);
-    this.#options.connections.budget.running.progressed();
+    this.share.afterEntries(bytes);
+    this.#options.connections.budget.running.recordProgress();
     this.reservations.review();
     this.rules.review();
   }

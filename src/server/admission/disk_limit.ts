@@ -1,7 +1,7 @@
 import type { RunnableCommand } from "../../commands/command.ts";
 import type { DiskSpace } from "../disk/disk_space.ts";
 import { SMALL_ENTRY_BYTES } from "../cluster/raft_driver.ts";
-import { DISK_FULL, NO_SPACE_FOR_IT } from "../errors.ts";
+import { DISK_FULL, NO_SPACE_FOR_COMMAND } from "../errors.ts";
 import { addsData, isQueued } from "./request_effects.ts";
 import { SHRINK_WAIT_MS } from "../disk/disk_guard.ts";
 import type { Writes } from "../writes/writes.ts";
@@ -47,7 +47,7 @@ export class DiskLimit implements Rule {
         disk.requestShrink();
         return waiting.add(WAIT_FOR_SPACE, session, nowMs + PROMPT_CHECK_MS);
       }
-      verdict = NO_SPACE_FOR_IT;
+      verdict = NO_SPACE_FOR_COMMAND;
     }
     waiting.remove(WAIT_FOR_SPACE, session);
     return verdict;
@@ -58,7 +58,7 @@ export class DiskLimit implements Rule {
     // A script may add data or free space, so it is refused only when the disk is exhausted.
     if (disk.state === "exhausted") return isWritingScript(request.command) || addsData(request);
     // Until then, a node with little free space still accepts data if the cluster does.
-    return !disk.takesData && addsData(request);
+    return !disk.acceptsData && addsData(request);
   }
 
   #fits(request: ClientRequest): boolean {

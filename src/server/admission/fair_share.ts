@@ -4,7 +4,7 @@ import { isTooMuchMemory, NO_MEMORY_NOW } from "../../commands/memory_limit.ts";
 import { SESSION_LOG_BYTES_MAX } from "../../constants.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { Pending, Session } from "../clients/session.ts";
-import { TOO_MUCH } from "../writes/undo.ts";
+import { WORK_LIMIT_EXCEEDED } from "../writes/undo.ts";
 import type { ClientRequest } from "../clients/request.ts";
 import { Wait, type WaitQueue } from "../clients/wait_queue.ts";
 import type { Rule, Stage, Verdict } from "./rule.ts";
@@ -71,7 +71,7 @@ export class FairShare implements Rule {
   }
 
   /** Call when a command arrives or is applied. `session`: its session, if that is on this node. */
-  seen(session: Session | undefined): void {
+  recordActivity(session: Session | undefined): void {
     if (session === this.#lastSession) return;
     if (this.#lastSession !== null) this.#sharedUntilMs = this.#options.deadlines.nowMs + SHARED_MS;
     this.#lastSession = session;
@@ -81,17 +81,17 @@ export class FairShare implements Rule {
   check({ session }: Pick<ClientRequest, "session">): Verdict {
     const isShareUsedUp = session.unansweredBytes >= this.#bytesMax && this.#isShared;
     // Resume at half of the share, so that the next entry is written while the last is applied.
-    session.waitForLess(isShareUsedUp ? this.#bytesMax / 2 : 0);
+    session.resumeBelow(isShareUsedUp ? this.#bytesMax / 2 : 0);
     return isShareUsedUp ? SHARE_TAKEN : "run";
   }
 
   /** Call before applying entries. */
-  applying(): void {
+  beforeEntries(): void {
     this.#applyingSinceMs = this.#stopwatchMs();
   }
 
   /** Call after applying entries of `bytes` in total. Adapts the share to their duration. */
-  applied(bytes: number): void {
+  afterEntries(bytes: number): void {
     const durationMs = this.#applyingMs;
     if (durationMs < SHARE_MS && bytes < this.#bytesMax / 2) return;
     const fittingBytes = durationMs > 0 ? bytes * SHARE_MS / durationMs : Infinity;
@@ -100,7 +100,7 @@ export class FairShare implements Rule {
   }
 
   /** A command of this node's client took `durationMs` to apply. */
-  took(
+  recordDuration(
     { session, argv }: Pick<Pending, "session" | "argv">,
     reply: Reply,
     durationMs: number,
@@ -159,5 +159,5 @@ export class WritePauses implements Rule {
 }
 
 function isLimitError(reply: ErrorReply): boolean {
-  return reply === TOO_MUCH || reply === NO_MEMORY_NOW || isTooMuchMemory(reply);
+  return reply === WORK_LIMIT_EXCEEDED || reply === NO_MEMORY_NOW || isTooMuchMemory(reply);
 }

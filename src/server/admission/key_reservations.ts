@@ -1,6 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { Clock } from "../../base/clock.ts";
-import { AWAY_MS } from "../../constants.ts";
+import { UNREACHABLE_MS } from "../../constants.ts";
 import type { NodeId } from "../../raft/types.ts";
 import type { TenantId } from "../../storage/databases.ts";
 import type { ClientRequest } from "../clients/request.ts";
@@ -24,7 +24,7 @@ const RENEW_MS = 250;
  * A reservation lapses if its node has not listed it for this long. That node was then away, so it
  * withdraws the writes of clients that have left (protocol.md, A3).
  */
-const LAPSE_MS = AWAY_MS + 2 * RENEW_MS;
+const LAPSE_MS = UNREACHABLE_MS + 2 * RENEW_MS;
 /** A longer message waits for the link's backlog, so that it delays no heartbeat. */
 const URGENT_BYTES_MAX = 16 * 1024;
 /**
@@ -140,7 +140,7 @@ export class KeyReservations implements Rule, PeerListener {
    * Call when more of an incomplete request has been read. Its client may have sent all of it long
    * ago, since a node reads only a part in each iteration.
    */
-  arrives(arrival: Arrival): void {
+  onPartialRequest(arrival: Arrival): void {
     const { connection, tenant, bytes, beforeBytes, afterBytes } = arrival;
     const steps = (count: number) => Math.ceil(count / ARRIVING_STEP_BYTES);
     if (steps(beforeBytes) === steps(afterBytes) || !this.#options.large.isLarge(bytes)) return;
@@ -157,12 +157,12 @@ export class KeyReservations implements Rule, PeerListener {
   }
 
   /** Call when a request of the session must wait, for any reason. */
-  waits(session: Session): void {
+  onRequestWaits(session: Session): void {
     session.waitingSinceMs = this.#arrivedMs(session) ?? this.#nextArrivalMs();
   }
 
   /** Call when a large write begins. */
-  largeBegins(large: Pending): void {
+  onLargeWrite(large: Pending): void {
     const { session } = large;
     if (this.#ownBySession.get(session)?.hasLeft) return;
     const arrivedMs = this.#arrivedMs(session) ?? this.#nextArrivalMs();
@@ -196,7 +196,7 @@ export class KeyReservations implements Rule, PeerListener {
       coldWrites.at(0)?.startMs ?? nowMs,
       session.waitingSinceMs ?? nowMs,
     );
-    session.hasLeftEarly = nowMs - arrivedMs < AWAY_MS;
+    session.hasLeftEarly = nowMs - arrivedMs < UNREACHABLE_MS;
     this.#reserve(session, keys, { arrivedMs, hasLeft: true, large });
   }
 
@@ -230,7 +230,7 @@ export class KeyReservations implements Rule, PeerListener {
   }
 
   /** Call when a request of the session has begun. */
-  proceeded(session: Session): void {
+  onRequestBegun(session: Session): void {
     session.waitingSinceMs = undefined;
     const own = this.#ownBySession.get(session);
     if (own?.isOverdue === false) own.seenMs = this.#options.clock.monotonicMs();

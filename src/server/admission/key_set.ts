@@ -1,10 +1,10 @@
 import { type Bytes, fromUint8Array, toBuffer } from "../../base/bytes.ts";
 import { hashOf } from "../../base/name_hash.ts";
-import { catalogNow } from "../../commands/acl/catalog.ts";
+import { loadedCatalog } from "../../commands/acl/catalog.ts";
 import { findKeys } from "../../commands/command_keys.ts";
 import { findCommand, resolve } from "../../commands/table.ts";
 import { ErrorReply } from "../../resp/reply.ts";
-import { withoutUser } from "../entries/run_as.ts";
+import { withoutWrappers } from "../entries/run_as.ts";
 import { decodeTransaction, EXEC_NAME } from "../writes/transaction_entry.ts";
 
 /** A set of more keys stands for all keys, which bounds its memory and its message. */
@@ -40,7 +40,7 @@ export class KeySet {
       argv[0] === EXEC_NAME ? decodeTransaction(argv).writes.map((each) => each.argv) : [argv]
     );
     for (const request of commands) {
-      let argv = withoutUser(request);
+      let argv = withoutWrappers(request);
       let command = resolve(argv);
       if (!(command instanceof ErrorReply) && command.name === "idempotent") {
         // The wrapped command follows the name and two arguments.
@@ -48,7 +48,7 @@ export class KeySet {
         command = resolve(argv);
       }
       if (command instanceof ErrorReply || command.path !== "write") continue;
-      const metadata = catalogNow()?.get(command.name)?.metadata;
+      const metadata = loadedCatalog()?.get(command.name)?.metadata;
       const found = metadata === undefined ? [] : findKeys(command, metadata, argv);
       if (found.length === 0 || hashes.length + found.length > KEYS_MAX) {
         return new KeySet(/* all keys */ undefined, /* hasScript */ false);

@@ -2,7 +2,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import type { RunnableCommand } from "../../commands/command.ts";
 import type { RaftCore } from "../../raft/types.ts";
 import type { Session } from "../clients/session.ts";
-import { runsScript, withoutUser } from "../entries/run_as.ts";
+import { runsScript, withoutWrappers } from "../entries/run_as.ts";
 import type { ClientRequest } from "../clients/request.ts";
 import { Wait, type WaitQueue } from "../clients/wait_queue.ts";
 import type { Rule, Verdict } from "./rule.ts";
@@ -142,7 +142,7 @@ function scriptNameOf(command: RunnableCommand, request: readonly Bytes[]): Byte
   if (command.path === "local" || (!command.runsScript && command.name !== "idempotent")) {
     return undefined;
   }
-  const argv = withoutUser(request);
+  const argv = withoutWrappers(request);
   if (!runsScript(command, argv)) return undefined;
   // Inside IDEMPOTENT, the script comes three arguments later.
   const text = argv[command.runsScript ? 1 : 4] ?? "";

@@ -2,7 +2,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import { assert } from "../../base/assert.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import type { DataContext } from "../../commands/data_context.ts";
-import { READ_ONLY } from "../../commands/scripting/calls.ts";
+import { WRITE_IN_READ_ONLY_SCRIPT } from "../../commands/scripting/calls.ts";
 import type { ScriptSurroundings } from "../../commands/scripting/surroundings.ts";
 import type { NodeId } from "../../raft/types.ts";
 import { resolve } from "../../commands/table.ts";
@@ -65,7 +65,7 @@ export class ReplicaLimit implements Rule {
    * While there are too few nodes, converts a script without flags to a read-only one, because it
    * is not known in advance whether the script writes.
    */
-  restricted(request: ClientRequest): ClientRequest | undefined {
+  asReadOnlyScript(request: ClientRequest): ClientRequest | undefined {
     if (!this.isUnmet || !this.#isPlainScript(request)) return undefined;
     const { session, command, argv } = request;
     const args = [`${command.name}_ro`, ...argv.slice(1)];
@@ -85,6 +85,10 @@ export class ReplicaLimit implements Rule {
 /** Runs a script read-only. A write fails with NOREPLICAS instead of the error of EVAL_RO. */
 function runAsRead(read: DataCommand, context: DataContext, argv: readonly Bytes[]): Reply {
   const reply = read.run(context, argv);
-  if (!(reply instanceof ErrorReply) || !reply.text.startsWith(READ_ONLY.text)) return reply;
-  return new ErrorReply(TOO_FEW_REPLICAS.text + reply.text.slice(READ_ONLY.text.length));
+  if (!(reply instanceof ErrorReply) || !reply.text.startsWith(WRITE_IN_READ_ONLY_SCRIPT.text)) {
+    return reply;
+  }
+  return new ErrorReply(
+    TOO_FEW_REPLICAS.text + reply.text.slice(WRITE_IN_READ_ONLY_SCRIPT.text.length),
+  );
 }

@@ -41,7 +41,7 @@ const LONG_REPLY = new Wait(
 export interface RequestMemoryOptions {
   readonly budget: MemoryBudget;
   readonly unread: Answers["unread"];
-  readonly shortReads: Pick<ShortReads, "longBytes">;
+  readonly shortReads: Pick<ShortReads, "estimateLongReply">;
   /** Has the node's writes that are not yet applied. */
   readonly outbox: Pick<Writes["outbox"], "bytes">;
   readonly requestTimeoutMs: number;
@@ -109,8 +109,11 @@ export class RequestMemory implements Rule {
   /** Estimates the long replies of a request, because a read in the log cannot wait for memory. */
   #longReplyBytes({ session: { db, transaction }, command, argv }: ClientRequest): number {
     const { shortReads } = this.#options;
-    return transaction?.commands.reduce((sum, each) => sum + shortReads.longBytes(each), 0) ??
-      (command.path === "read" ? shortReads.longBytes({ command, argv, db }) : 0);
+    return transaction?.commands.reduce(
+      (sum, each) => sum + shortReads.estimateLongReply(each),
+      0,
+    ) ??
+      (command.path === "read" ? shortReads.estimateLongReply({ command, argv, db }) : 0);
   }
 
   /** Whether memory for a logged read's reply could be reserved now, without risk to others. */

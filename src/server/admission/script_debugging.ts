@@ -4,7 +4,7 @@
 
 import { optionName } from "../../commands/parse.ts";
 import { err } from "../../resp/reply.ts";
-import { runsScript, withoutUser } from "../entries/run_as.ts";
+import { runsScript, withoutWrappers } from "../entries/run_as.ts";
 import type { Rule } from "./rule.ts";
 
 const NOT_RUN = err(
@@ -24,6 +24,6 @@ export const SCRIPT_DEBUGGING: Rule = {
       else if (mode === "no") session.wantsDebugger = false;
     }
     if (!session.wantsDebugger || command.path !== "write") return "run";
-    return runsScript(command, withoutUser(argv)) ? NOT_RUN : "run";
+    return runsScript(command, withoutWrappers(argv)) ? NOT_RUN : "run";
   },
 };

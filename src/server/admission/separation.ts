@@ -1,6 +1,6 @@
 import type { DataCommand } from "../../commands/command.ts";
 import { ErrorReply } from "../../resp/reply.ts";
-import { withoutUser } from "../entries/run_as.ts";
+import { withoutWrappers } from "../entries/run_as.ts";
 import type { ClientRequest } from "../clients/request.ts";
 import type { Session } from "../clients/session.ts";
 import type { Rule, Verdict } from "./rule.ts";
@@ -53,7 +53,7 @@ export class SeparationRule implements Rule {
     const needsOtherNodes = command.path === "local"
       ? LISTENING_COMMANDS.test(name) || (name === "monitor" && !isTemporary(separation)) ||
         (name.endsWith("publish") && separation !== "shard_removed")
-      : command.waiting?.mayWait(withoutUser(argv));
+      : command.waiting?.mayWait(withoutWrappers(argv));
     const isOutdated = separation === "node_removed" ||
       (separation === "second_cluster" && !isBackupBarrier(request));
     const isRefused = needsOtherNodes || (isOutdated && usesData(request));
@@ -72,9 +72,9 @@ export class SeparationRule implements Rule {
    * close, like one that is already blocked, because Celery's worker reconnects after a close but
    * exits after an error.
    */
-  timedOut({ session, command, argv }: ClientRequest<DataCommand>): void {
+  onTimeout({ session, command, argv }: ClientRequest<DataCommand>): void {
     if (!this.#shouldDisconnect(session)) return;
-    session.dismiss(/* now */ command.waiting?.mayWait(withoutUser(argv)) === true);
+    session.dismiss(/* now */ command.waiting?.mayWait(withoutWrappers(argv)) === true);
   }
 
   #shouldDisconnect(session: Session): boolean {
@@ -82,7 +82,7 @@ export class SeparationRule implements Rule {
   }
 
   /** Whether the session waits for messages or data that it cannot get here. */
-  strands(session: Session): boolean {
+  isStranded(session: Session): boolean {
     const isWaiting = session.type !== "normal" || session.tracking !== undefined ||
       session.blocked !== undefined;
     if (isTemporary(this.separation)) return isWaiting && !session.hasChosenStale;
@@ -92,7 +92,7 @@ export class SeparationRule implements Rule {
 
 /** Whether this is a read by which a backup or an export waits for earlier writes. */
 function isBackupBarrier({ command: { name }, argv }: ClientRequest): boolean {
-  const args = withoutUser(argv);
+  const args = withoutWrappers(argv);
   return name === "dbsize" || (name === "exists" && args.length === 2 && args[1] === "");
 }
 

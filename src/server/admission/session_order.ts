@@ -48,7 +48,7 @@ export class SessionOrder implements Rule {
   }
 
   /** Returns a session's part of the backlog, and stops tracking the session if it has none. */
-  review(session: Session): number {
+  updateBacklog(session: Session): number {
     // Deferred reads do not count, so that a client that reads no replies delays only itself.
     const count = session.pendingLog + session.pendingReads - session.deferredReads.length;
     if (count >= BACKLOG_STEP) return count;
@@ -61,7 +61,7 @@ export class SessionOrder implements Rule {
     this.#longPipelines.add(session);
     let total = 0;
     for (const each of this.#longPipelines) {
-      total += this.review(each);
+      total += this.updateBacklog(each);
       if (total >= BACKLOG_MAX) return true;
     }
     return false;
@@ -72,10 +72,10 @@ export class SessionOrder implements Rule {
  * Moves a session's waiting reads to the log ahead of its next logged command. If they cannot move,
  * that command waits for them.
  */
-export function earlierReadsRule(reads: Pick<Reads, "logWaiting">): Rule {
+export function earlierReadsRule(reads: Pick<Reads, "moveWaitingToLog">): Rule {
   return {
     stages: ["log"],
     check: ({ session }) =>
-      session.pendingReads === 0 || reads.logWaiting(session) ? "run" : EARLIER_READS,
+      session.pendingReads === 0 || reads.moveWaitingToLog(session) ? "run" : EARLIER_READS,
   };
 }

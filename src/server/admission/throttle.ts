@@ -50,7 +50,7 @@ export class WriteThrottle implements Rule {
   }
 
   /** Charges an applied command's unflushed changes to its session, if that is on this node. */
-  applied(session: Session | undefined): void {
+  chargeLastCommand(session: Session | undefined): void {
     const unwritten = this.#options.unwritten();
     const bytes = unwritten.endCommand();
     if (session !== undefined && bytes > 0) session.unwritten.add(bytes, unwritten);
@@ -64,7 +64,7 @@ export class WriteThrottle implements Rule {
     const unwritten = this.#options.unwritten();
     const mustWait = copiesData(request.command, request.argv) && this.#isLargeCopy(request)
       ? !this.#tryBeginCopy(session, unwritten)
-      : unwritten.isMuch && (exceedsShare(session, unwritten) || isBulkWrite(request));
+      : unwritten.needsThrottling && (exceedsShare(session, unwritten) || isBulkWrite(request));
     return mustWait ? this.#options.waiting.add(WAIT_FOR_FLUSH, session) : "run";
   }
 
@@ -72,7 +72,7 @@ export class WriteThrottle implements Rule {
   tick(nowMs: number): number {
     if (this.heldCount === 0) return Infinity;
     const { unwritten, takesData, waiting } = this.#options;
-    const mustWait = (unwritten().isMuch || this.#isCopying) && takesData();
+    const mustWait = (unwritten().needsThrottling || this.#isCopying) && takesData();
     if (!mustWait) waiting.release(WAIT_FOR_FLUSH);
     return nowMs + PROMPT_CHECK_MS;
   }
@@ -84,7 +84,7 @@ export class WriteThrottle implements Rule {
 
   /** Large copies run one at a time, because several together could take unbounded memory. */
   #tryBeginCopy(session: Session, unwritten: UnwrittenData): boolean {
-    if (unwritten.isMuch || this.#isCopying || !session.idle) return false;
+    if (unwritten.needsThrottling || this.#isCopying || !session.idle) return false;
     this.#copyingSession = session;
     return true;
   }

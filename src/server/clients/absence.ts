@@ -1,5 +1,5 @@
 import type { ClientConnection, Pending } from "./session.ts";
-import { AWAY_MS, ISOLATED_MS, ISOLATED_TIMEOUTS } from "../../constants.ts";
+import { ISOLATED_MS, ISOLATED_TIMEOUTS, UNREACHABLE_MS } from "../../constants.ts";
 import { type Clock, sleep, type Timer } from "../../base/clock.ts";
 import type { LoopTime } from "../cluster/loop_time.ts";
 import type { Logger } from "../../base/log.ts";
@@ -34,7 +34,7 @@ type ReturnState = "returning" | "reported";
 
 export interface AbsenceOptions {
   readonly clock: Clock;
-  readonly loopTime: Pick<LoopTime, "ranMs" | "workedMs" | "running">;
+  readonly loopTime: Pick<LoopTime, "ranMs" | "workedMs" | "recordRunning">;
   readonly logger: Logger;
   /** Called when `isAway`, `isRecent` or a result of `presenceOf` may have changed. */
   readonly onChange: () => void;
@@ -110,7 +110,7 @@ export class Absence {
   }
 
   /** Call after the loop was paused since `fromMs`, so that clients may have left unnoticed. */
-  paused(fromMs: number, nowMs: number): void {
+  recordPause(fromMs: number, nowMs: number): void {
     this.#acceptDrainedStep = this.#step + ACCEPT_STEPS;
     this.#acceptedUntilMs = Infinity;
     this.#beginReturn(fromMs, nowMs);
@@ -122,7 +122,7 @@ export class Absence {
    * commands to.
    */
   check(nowMs: number, contactMs: number, baseTimeoutMs: number): void {
-    const limitMs = Math.max(AWAY_MS, baseTimeoutMs);
+    const limitMs = Math.max(UNREACHABLE_MS, baseTimeoutMs);
     // A node cannot hear its leader during a long command.
     const workedMs = this.#state === "away" ? -Infinity : this.#options.loopTime.workedMs;
     const lastMs = Math.max(this.#lastPresentMs ?? nowMs, workedMs);
@@ -134,9 +134,9 @@ export class Absence {
   }
 
   /** Call when other nodes have continued without this one. */
-  reported(nowMs: number): void {
+  recordReportedAbsence(nowMs: number): void {
     if (this.#state === "away") return;
-    this.#beginReturn(nowMs - AWAY_MS, nowMs, this.isNoticed ? "returning" : "reported");
+    this.#beginReturn(nowMs - UNREACHABLE_MS, nowMs, this.isNoticed ? "returning" : "reported");
   }
 
   /** Whether a connection that was accepted at this time may be from before the return. */
@@ -170,18 +170,18 @@ export class Absence {
   /** Like `presenceOf`, for a request that bypasses admission. Waits for the decision. */
   async hasLeft(connection: ClientConnection): Promise<boolean> {
     const { clock, loopTime } = this.#options;
-    loopTime.running(clock.monotonicMs());
+    loopTime.recordRunning(clock.monotonicMs());
     while (this.presenceOf(connection) === "undecided") await sleep(clock, STEP_MS);
     return this.presenceOf(connection) === "left";
   }
 
   /** Whether a command must be withdrawn, because it is so late that its client may have left. */
-  withdraws({ session: { connection, hasLeftEarly }, startMs, isAbandoned }: Pending): boolean {
+  mustWithdraw({ session: { connection, hasLeftEarly }, startMs, isAbandoned }: Pending): boolean {
     const { ranMs, workedMs } = this.#options.loopTime;
     // A command can also be late without an absence: it may have waited for a disk, or a leader may
     // have dropped its batch.
     const isLate = startMs < this.#returnedMs ||
-      (!hasLeftEarly && ranMs - Math.max(startMs, workedMs) >= AWAY_MS);
+      (!hasLeftEarly && ranMs - Math.max(startMs, workedMs) >= UNREACHABLE_MS);
     if (!isLate || connection === undefined || isAbandoned) return false;
     return connection.hasEnded ||
       (this.wasLong && this.#returnedMs - startMs >= this.#longAbsenceMs);
@@ -213,7 +213,7 @@ export class Absence {
   #takeStep(): void {
     const { clock, loopTime, logger, onChange, onReturn } = this.#options;
     const nowMs = clock.monotonicMs();
-    loopTime.running(nowMs);
+    loopTime.recordRunning(nowMs);
     this.#timer = undefined;
     const step = ++this.#step;
     if (step === this.#acceptDrainedStep) this.#acceptedUntilMs = nowMs;

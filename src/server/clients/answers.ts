@@ -7,7 +7,7 @@ import { Moved } from "../../commands/sharding/rules.ts";
 import { findCommand } from "../../commands/table.ts";
 import { TENANT_REMOVED } from "../../commands/tenants/limits.ts";
 import { ErrorReply, type PushReply, type Reply, SequenceReply } from "../../resp/reply.ts";
-import { withoutUser } from "../entries/run_as.ts";
+import { withoutWrappers } from "../entries/run_as.ts";
 import { POP_UNDONE, WITHDRAWN } from "../errors.ts";
 import { Metrics } from "../metrics/metrics.ts";
 import type { AuditLog } from "./audit_log.ts";
@@ -17,8 +17,8 @@ import { type OnNoSpace, UnreadReplies } from "./unread_replies.ts";
 /** How many calls of `turnMs` share one reading of the clock. */
 const CALLS_PER_CLOCK_READ = 16;
 /**
- * The calls of `step` between two calls of `working`. With new clients, this many steps take about
- * ten milliseconds.
+ * The calls of `countStep` between two calls of `working`. With new clients, this many steps take
+ * about ten milliseconds.
  */
 const STEPS_PER_KEEPALIVE = 64;
 
@@ -97,7 +97,7 @@ export class Answers {
    * Counts a request, a flush or a closed connection. Thousands of these in one iteration take as
    * long as a long command, so the node must send keepalives meanwhile.
    */
-  step(): void {
+  countStep(): void {
     if (++this.#stepsInTurn % STEPS_PER_KEEPALIVE === 0) this.#options.working();
   }
 
@@ -118,15 +118,15 @@ export class Answers {
     session.lastActiveMs = this.#options.clock.monotonicMs();
     this.metrics.countRejected(command, reply);
     session.tenant.rejected(session, command, reply);
-    session.attempt?.check(reply);
+    session.attempt?.endIfUnavailable(reply);
     const refusal = refusalReply(session, command, reply);
-    session.attempt?.answered(refusal);
-    this.give(session, refusal);
+    session.attempt?.onAnswered(refusal);
+    this.sendReply(session, refusal);
     return true;
   }
 
   /** Refuses an unknown command, or one with a wrong number of arguments. */
-  unresolved(session: Session, argv: readonly Bytes[], error: ErrorReply): boolean {
+  rejectUnresolved(session: Session, argv: readonly Bytes[], error: ErrorReply): boolean {
     const command = findCommand(argv[0]);
     return this.reject(session, command?.path === "container" ? undefined : command, error);
   }
@@ -134,7 +134,7 @@ export class Answers {
   /**
    * Delivers a reply after those of the commands in progress, unless CLIENT REPLY suppresses it.
    */
-  give(session: Session, reply: Reply): void {
+  sendReply(session: Session, reply: Reply): void {
     const silent = session.replyMode !== "on";
     if (session.replyMode === "skip") session.replyMode = "on";
     this.touch(session);
@@ -193,8 +193,8 @@ export class Answers {
     const finish = (value: Reply, latencyMs: number) => {
       this.metrics.countCall(command, durationMs, value, latencyMs);
       this.#report(session, command, argv, durationMs, value);
-      this.audit?.ran(session, command, argv, value);
-      if (!command.runsInTurn) session.attempt?.answered(value);
+      this.audit?.recordCommand(session, command, argv, value);
+      if (!command.runsInTurn) session.attempt?.onAnswered(value);
       this.touch(session);
       // The command may have left work for the Raft group, as CONFIG SET does. PING and the other
       // commands that ignore earlier ones concern only their own session.
@@ -211,7 +211,7 @@ export class Answers {
     reply.then((value) => {
       session.localEnds();
       session.lastActiveMs = this.nowMs;
-      if (value instanceof ErrorReply) session.attempt?.check(value);
+      if (value instanceof ErrorReply) session.attempt?.endIfUnavailable(value);
       if (value instanceof Moved) value = this.#options.redirect(session, value);
       finish(value, clock.monotonicMs() - startMs);
       session.subscription?.confirmed();
@@ -219,7 +219,7 @@ export class Answers {
   }
 
   /** Notes that a command of an EXEC ran since `startMs`. Returns the monotonic clock. */
-  ran(
+  recordExecCommand(
     session: Session,
     command: RunnableCommand,
     argv: readonly Bytes[],
@@ -234,7 +234,7 @@ export class Answers {
   }
 
   /** Notes that a script of a session called a command. */
-  calledByScript(
+  recordScriptCall(
     session: Session,
     command: RunnableCommand,
     argv: readonly Bytes[],
@@ -247,7 +247,7 @@ export class Answers {
   }
 
   /** Notes an expiry pass. */
-  expired(durationMs: number): void {
+  recordExpiryPass(durationMs: number): void {
     this.metrics.expiryMs += durationMs;
     this.#options.observer?.expired(durationMs);
   }
@@ -285,13 +285,13 @@ export class Answers {
     if (pending.restriction !== session.restriction && pending.command.path === "read") {
       reply = this.#options.revoked(pending) ?? reply;
     }
-    if (reply instanceof ErrorReply) session.attempt?.check(reply);
+    if (reply instanceof ErrorReply) session.attempt?.endIfUnavailable(reply);
     if (pending.isPutBack) reply = POP_UNDONE;
     if (reply instanceof Moved) reply = this.#options.redirect(session, reply);
     const wantsReply = !pending.silent && !session.localRunning;
     if (wantsReply && session.deliver(reply, onNoSpace) === false) return false;
-    session.attempt?.answered(reply, pending);
-    const readyReplies = session.answered();
+    session.attempt?.onAnswered(reply, pending);
+    const readyReplies = session.recordAnswer();
     for (let i = 0; i < readyReplies.length; i++) {
       const next = readyReplies[i];
       if (typeof next === "function") next(reply === WITHDRAWN ? WITHDRAWN : undefined);
@@ -308,9 +308,9 @@ export class Answers {
     }
     const latencyMs = Math.max(0, this.turnMs() - pending.startMs);
     this.metrics.countCall(command, durationMs, reply, latencyMs);
-    this.#report(session, command, withoutUser(pending.argv), durationMs, reply);
+    this.#report(session, command, withoutWrappers(pending.argv), durationMs, reply);
     if (command.path === "write") {
-      this.audit?.ran(session, command, pending.argv, reply, pending.db);
+      this.audit?.recordCommand(session, command, pending.argv, reply, pending.db);
     }
     return true;
   }
@@ -336,7 +336,7 @@ export class Answers {
   /** Marks a session, so that `flush` sends its output at the end of this turn. */
   touch(session: Session): void {
     if (session.touched) return;
-    this.step();
+    this.countStep();
     session.touched = true;
     session.onActivity?.();
     this.#touchedSessions.push(session);
@@ -350,7 +350,7 @@ export class Answers {
     if (touched.length === 0) return;
     this.#touchedSessions = [];
     for (const session of touched) {
-      this.step();
+      this.countStep();
       session.touched = false;
       session.flush();
     }

@@ -6,7 +6,7 @@ import type { RunnableCommand } from "../../commands/command.ts";
 import { resolve } from "../../commands/table.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import { databaseNumber } from "../../storage/databases.ts";
-import { withoutUser } from "../entries/run_as.ts";
+import { withoutWrappers } from "../entries/run_as.ts";
 import type { Session } from "./session.ts";
 
 /** How the audit log records a command. */
@@ -111,7 +111,7 @@ export class AuditLog {
   }
 
   /** Records a finished command, if it is an audited one. `db` is the id of its database. */
-  ran(
+  recordCommand(
     session: Session,
     command: RunnableCommand,
     argv: readonly Bytes[],
@@ -120,10 +120,10 @@ export class AuditLog {
   ): void {
     const { name } = command;
     if (name === "idempotent") {
-      const args = withoutUser(argv).slice(3);
+      const args = withoutWrappers(argv).slice(3);
       const inner = resolve(args);
       if (inner instanceof ErrorReply || inner.name === name) return;
-      return this.ran(session, inner, args, reply, db);
+      return this.recordCommand(session, inner, args, reply, db);
     }
     const audited = AUDITED_COMMANDS.get(name);
     // A session without an address is internal. It runs the steps of a command that is audited
@@ -143,7 +143,7 @@ export class AuditLog {
     }
     this.record(audited.event, actor, {
       ...fields,
-      target: audited.target(withoutUser(argv)).join(",") || undefined,
+      target: audited.target(withoutWrappers(argv)).join(",") || undefined,
       db: name === "flushdb" || name === "sflush" ? databaseNumber(db) : undefined,
     });
   }
@@ -158,7 +158,7 @@ export class AuditLog {
   }
 
   /** Records a permission denial, without the name of the key or channel. */
-  denied(session: Session, reason: string, object: Bytes): void {
+  recordDenial(session: Session, reason: string, object: Bytes): void {
     const command = reason === "command" ? object.replace("|", " ").toUpperCase() : undefined;
     this.#recordRepeatable("info", "permission denied", actorOf(session), { reason, command });
   }

@@ -22,7 +22,7 @@ const DEFERRED_READ_BYTES = 200;
  */
 export class ClientMemory {
   /** The number of clients that were disconnected to free memory. */
-  evicted = 0;
+  evictedCount = 0;
   readonly #sessions: Map<number, Session>;
   readonly #logLines: Pick<RepeatedLines, "log">;
   #maxBytes = 0;
@@ -38,7 +38,7 @@ export class ClientMemory {
   }
 
   countEvicted(): void {
-    this.evicted++;
+    this.evictedCount++;
     this.#logLines.log(
       "warn",
       "closed a client for memory: add memory, or send less at a time",
@@ -72,7 +72,7 @@ export class ClientMemory {
   }
 
   /** A client's buffers have grown. Measures immediately if the limit may be exceeded. */
-  grew(bytes: number): void {
+  recordGrowth(bytes: number): void {
     if (this.#maxBytes === 0) return;
     this.#grownBytes += bytes;
     if (this.#usedBytes + this.#grownBytes <= this.#maxBytes) return;
@@ -129,7 +129,7 @@ export function heldBytesOf(session: Session): number {
     bytes += DEFERRED_READ_BYTES + read.bytes + read.argv.length * ARGUMENT_OVERHEAD_BYTES;
   }
   for (const prefix of tracking?.prefixes ?? []) bytes += TRACKED_PREFIX_BYTES + prefix.length;
-  return bytes + session.laterBytes;
+  return bytes + session.delayedCommandBytes;
 }
 
 /** The memory of a blocked command: its arguments, its row or condition, and the ids of its keys. */

@@ -37,7 +37,7 @@ export class InProgress<T> {
   /** Encoded size of this client's commands in the log, counted since the log last had none. */
   #logBytes = 0;
   #unansweredBytes = 0;
-  /** See `waitForLess`. */
+  /** See `resumeBelow`. */
   #resumeBytes = 0;
   #hasLarge = false;
   #deferredReads: T[] = [];
@@ -64,7 +64,7 @@ export class InProgress<T> {
   }
 
   /** Makes a waiting command retry as soon as fewer bytes than this are unanswered. */
-  waitForLess(bytes: number): void {
+  resumeBelow(bytes: number): void {
     this.#resumeBytes = bytes;
   }
 
@@ -84,7 +84,7 @@ export class InProgress<T> {
   }
 
   /** The size of the local commands that wait for earlier replies. */
-  get laterBytes(): number {
+  get delayedCommandBytes(): number {
     return this.#delayedBytes;
   }
 
@@ -128,7 +128,7 @@ export class InProgress<T> {
   }
 
   /** A command in progress has got its reply. Returns the replies that come next. */
-  answered(): readonly Delayed[] {
+  recordAnswer(): readonly Delayed[] {
     this.#answeredCount++;
     if (this.#delayed.length === 0 || this.#delayed[0].after > this.#answeredCount) return NONE;
     const firstNotDue = this.#delayed.findIndex(({ after }) => after > this.#answeredCount);
@@ -160,7 +160,7 @@ export class InProgress<T> {
   }
 
   /** Counts the size of a command that has begun. */
-  loggedTakes(bytes: number, isLarge: boolean): void {
+  addLoggedBytes(bytes: number, isLarge: boolean): void {
     this.#logBytes += bytes;
     this.#unansweredBytes += bytes;
     this.#hasLarge ||= isLarge;

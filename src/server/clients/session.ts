@@ -58,23 +58,23 @@ export interface AttemptView {
   /** Whether an earlier attempt has sent the current request. */
   readonly isRepeated: boolean;
   /** Whether a write must wait, because an earlier request could see it if the proxy repeats it. */
-  holdsWrite(): boolean;
+  mustDelayWrite(): boolean;
   /** A request has its reply. Without `pending`, it is the latest request. */
-  answered(reply: Reply, pending?: Pending): void;
+  onAnswered(reply: Reply, pending?: Pending): void;
   /** The current request is an EXEC of these commands. */
-  executes(queue: readonly QueuedCommand[]): void;
+  onExec(queue: readonly QueuedCommand[]): void;
   /** The ticket of the current request, by which the state machine recognizes a repetition. */
   ticket(): Ticket;
   /** A command goes to the log. */
-  logs(pending: Pending): void;
+  onLogged(pending: Pending): void;
   /** A logged read runs again later, so the log does not have its reply. */
-  runsAgain(pending: Pending): void;
+  onReadRerun(pending: Pending): void;
   /** The command's popped elements are held until the proxy confirms its reply. */
-  holds(pending: Pending): void;
+  onElementsHeld(pending: Pending): void;
   /** Ends the attempt if an error means that another node should run the command. */
-  check(reply: ErrorReply): void;
+  endIfUnavailable(reply: ErrorReply): void;
   /** The current command blocks. Returns for how long it has waited since its first attempt. */
-  blocks(): number;
+  onBlocked(): number;
   /** The level that the proxy sets for clients that choose none. */
   readonly consistency: Consistency | undefined;
 }
@@ -425,12 +425,12 @@ export interface SessionOptions {
 }
 
 /** Why a client is unblocked. After `close` it gets no reply, and its connection closes. */
-export type Ending = "timeout" | "error" | "gone" | "close";
+export type UnblockReason = "timeout" | "error" | "gone" | "close";
 
 /** What a session has while its client is blocked. */
 export interface Blocked {
   /** Unblocks the client. Resolves to false if it was served before. */
-  end(kind: Ending): Promise<boolean>;
+  end(kind: UnblockReason): Promise<boolean>;
 }
 
 /** A data command in progress, whose session waits for the reply. */
@@ -462,14 +462,14 @@ export interface Pending extends ClientRequest<DataCommand> {
   /** Only for a client behind a proxy: identifies the request, so that a repetition is detected. */
   ticket: Ticket | undefined;
   /** Only for a write that is tried as a read: the result of its first check. */
-  look: Look | undefined;
+  noopCheck: NoopCheck | undefined;
 }
 
 /**
  * The result of checking that a write changes nothing (../reads/noops.ts): its reply, the applied
  * index at the check, and when its key expires.
  */
-export interface Look {
+export interface NoopCheck {
   readonly reply: Reply;
   readonly index: number;
   readonly expireAtMs: number;
@@ -501,7 +501,7 @@ export function makePending(
     isWithdrawn: false,
     isPutBack: false,
     ticket: session.attempt?.ticket(),
-    look: undefined,
+    noopCheck: undefined,
   };
 }
 

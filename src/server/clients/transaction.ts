@@ -3,7 +3,7 @@ import type { RunnableCommand } from "../../commands/command.ts";
 import type { Budget } from "../../commands/local_context.ts";
 import { parseInt32 } from "../../commands/parse.ts";
 import { COMMAND_BYTES_MAX } from "../../constants.ts";
-import { siblingOf } from "../../storage/tenant_traits.ts";
+import { siblingDatabase } from "../../storage/tenant_traits.ts";
 import type { SettingsTable } from "../../storage/metadata/settings.ts";
 import { ITEM_BYTES } from "../../storage/meters/memory_meter.ts";
 import { ARGUMENT_OVERHEAD_BYTES } from "../../resp/decoder.ts";
@@ -23,7 +23,9 @@ export function selectedBy(
   settings: Databases,
 ): number | undefined {
   const number = command.name === "select" ? parseInt32(argv[1]) : undefined;
-  return typeof number === "number" ? siblingOf(db, number, settings.databaseCount) : undefined;
+  return typeof number === "number"
+    ? siblingDatabase(db, number, settings.databaseCount)
+    : undefined;
 }
 
 /** The size limit of a queue, because EXEC turns the queue into one command. */

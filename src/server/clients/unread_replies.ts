@@ -55,7 +55,7 @@ export class UnreadReplies {
   /** Whether reads that can wait should leave the remaining space to logged reads, which cannot. */
   isReserved: () => boolean = () => false;
   /** Counts the slices that sockets have taken, which shows that clients are reading. */
-  slices = 0;
+  sentSlices = 0;
   /** Whether the running read waits, and does not fail, if it is stopped for lack of space. */
   canWait = false;
   #bytes = 0;
@@ -81,7 +81,7 @@ export class UnreadReplies {
   }
 
   /** Holds a reply of this size (`memoryBytes`). It counts once for all its clients. */
-  take(reply: Reply, bytes: number): HeldReply {
+  holdReply(reply: Reply, bytes: number): HeldReply {
     const shared = this.#held.get(reply) ?? { reply, holders: 0 };
     if (shared.holders++ === 0) {
       this.#held.set(reply, shared);
@@ -100,7 +100,7 @@ export class UnreadReplies {
    * Returns the error to send instead of a reply that does not fit, or undefined if it fits. Checks
    * the process's free memory as well as `bytesMax`. `ownBytes`: as for `refusalOf`.
    */
-  insteadOf(
+  errorIfNoSpace(
     reply: Reply,
     bytes: number,
     onNoSpace: OnNoSpace,
@@ -136,7 +136,7 @@ export class UnreadReplies {
    * Converts the exception of a read that ran out of space while building its reply to an error
    * reply. Rethrows any other exception.
    */
-  refusalFor(error: unknown, ownBytes = 0): ErrorReply {
+  refusalForError(error: unknown, ownBytes = 0): ErrorReply {
     if (error instanceof ShortOfMemory) return NO_SPACE_NOW;
     if (error instanceof ReplyTooLong) return this.#noSpaceError(0, ownBytes);
     throw error;
@@ -171,7 +171,7 @@ export class HeldReplies {
       this.#unread.hold(bytes);
       return reply;
     }
-    const held = this.#unread.take(reply, bytes);
+    const held = this.#unread.holdReply(reply, bytes);
     this.#longReplies.push(held);
     return held.reply;
   }
@@ -196,9 +196,9 @@ export function readWithin(
   ownBytes = 0,
 ): Reply {
   try {
-    return context.readAside(command, argv, unread.freeBytes);
+    return context.runIsolatedRead(command, argv, unread.freeBytes);
   } catch (error) {
     if (error instanceof TooMuchMemory) return tooMuchMemory(context.memoryBytes);
-    return unread.refusalFor(error, ownBytes);
+    return unread.refusalForError(error, ownBytes);
   }
 }

@@ -7,21 +7,21 @@ import { fingerprint } from "../../storage/metadata/idempotency.ts";
 import type { User } from "../../storage/metadata/users.ts";
 
 /** Pseudo-databases in a watched key: the name is an ACL user, or a cluster-wide setting. */
-export const USERS = -1;
-export const SETTINGS = -2;
+export const USERS_DB = -1;
+export const SETTINGS_DB = -2;
 /** A pseudo-database: the name is the hash slot of an EXEC, whose reads are not in the log. */
-export const SLOT = -3;
+export const SLOT_DB = -3;
 
 /** The version that an EXEC compares. 0: there is no such key, user or stored setting. */
 export function versionOf(context: DataContext, db: number, name: Bytes): number {
   const { shards } = context.ops;
-  if (db === SLOT) return 0;
+  if (db === SLOT_DB) return 0;
   // A key of another shard never matches, because that shard may have changed it.
   if (db >= 0 && shards.isSharded && !shards.owns(keySlot(name))) return -1;
   if (db >= 0) return context.findInDatabase(db, name)?.version ?? 0;
   const { users, settings } = context;
   assert(users !== undefined && settings !== undefined, "it runs where the state is changed");
-  return db === USERS ? userVersion(users.find(name)) : settingVersion(settings.find(name));
+  return db === USERS_DB ? userVersion(users.find(name)) : settingVersion(settings.find(name));
 }
 
 /** A hash of the user's flags, passwords and rules. Logs store it, so the formula is frozen. */

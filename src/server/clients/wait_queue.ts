@@ -88,7 +88,7 @@ export class WaitQueue {
     const waiting = this.#find(wait);
     if (waiting === undefined || retryMs >= waiting.retryMs) return;
     waiting.retryMs = retryMs;
-    if (retryMs < this.#task.dueMs) this.#deadlines.move(this.#task, retryMs);
+    if (retryMs < this.#task.dueMs) this.#deadlines.reschedule(this.#task, retryMs);
   }
 
   /** Ends the wait of all sessions. They try again at the end of the turn. */

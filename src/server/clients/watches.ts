@@ -20,7 +20,7 @@ export class Watchers implements TouchListener {
   /** The watches that the current command has made dirty. */
   #dirtiedWatches: Watches[] = [];
 
-  /** `idleChanged` is called when the first key is watched, and when none is any more. */
+  /** `onIdleChanged` is called when the first key is watched, and when none is any more. */
   constructor(idleChanged: () => void) {
     this.#idleChanged = idleChanged;
   }
@@ -48,7 +48,7 @@ export class Watchers implements TouchListener {
   }
 
   /** Call before and after each command, so that `retract` reverts only that command's changes. */
-  begins(): void {
+  atCommandBoundary(): void {
     if (this.#dirtiedWatches.length > 0) this.#dirtiedWatches = [];
   }
 
@@ -59,7 +59,7 @@ export class Watchers implements TouchListener {
   }
 
   /** Only for Watches: a watched key has changed. */
-  dirtied(watches: Watches): void {
+  recordDirtied(watches: Watches): void {
     this.#dirtiedWatches.push(watches);
   }
 
@@ -67,7 +67,7 @@ export class Watchers implements TouchListener {
    * Dirties the watches on keys that may change unobserved: all keys after a snapshot, or the keys
    * that have left the shard.
    */
-  allTouched(isAffected: (key: Bytes) => boolean = () => true): void {
+  markAllDirty(isAffected: (key: Bytes) => boolean = () => true): void {
     for (const [name, watchesOfKey] of this.#byKey) {
       if (!isAffected(name.slice(name.indexOf(":") + 1))) continue;
       for (const watches of watchesOfKey) watches.isDirty = true;
@@ -81,7 +81,7 @@ export class Watchers implements TouchListener {
   }
 
   /** Only for Watches. */
-  enter(db: number, key: Bytes, watches: Watches): void {
+  register(db: number, key: Bytes, watches: Watches): void {
     const name = qualifiedName(db, key);
     const watchesOfKey = this.#byKey.get(name);
     if (watchesOfKey !== undefined) {
@@ -93,7 +93,7 @@ export class Watchers implements TouchListener {
   }
 
   /** Only for Watches. */
-  leave(db: number, key: Bytes, watches: Watches): void {
+  unregister(db: number, key: Bytes, watches: Watches): void {
     const name = qualifiedName(db, key);
     const watchesOfKey = this.#byKey.get(name);
     watchesOfKey?.delete(watches);
@@ -136,12 +136,12 @@ export class Watches {
       if (this.#keys.has(name)) continue;
       this.#keys.set(name, watched);
       this.bytes += LISTED_NAME_BYTES + 3 * name.length;
-      this.#watchers.enter(watched.db, watched.key, this);
+      this.#watchers.register(watched.db, watched.key, this);
     }
   }
 
   clear(): void {
-    for (const { db, key } of this.#keys.values()) this.#watchers.leave(db, key, this);
+    for (const { db, key } of this.#keys.values()) this.#watchers.unregister(db, key, this);
     this.#keys.clear();
     this.bytes = 0;
     this.isDirty = false;
@@ -160,7 +160,7 @@ export class Watches {
   }
 
   #markDirty(): void {
-    if (!this.isDirty) this.#watchers.dirtied(this);
+    if (!this.isDirty) this.#watchers.recordDirtied(this);
     this.isDirty = true;
   }
 }

@@ -25,7 +25,7 @@ export class Admissions {
   }
 
   /** Records an admission, and drops the records of earlier terms and removed nodes. */
-  note(request: ClusterRequest, admission: Admission, status: RaftStatus): void {
+  record(request: ClusterRequest, admission: Admission, status: RaftStatus): void {
     const nonce = nonceOf(request);
     if (nonce === undefined) return;
     for (const [knownNonce, known] of this.#byNonce) {

@@ -55,13 +55,13 @@ export class DigestHistory {
   }
 
   /** Records this node's digest. Throws DivergenceError if a majority has a different one. */
-  applied({ index, digest }: Pick<AppliedState, "index" | "digest">): void {
+  recordOwn({ index, digest }: Pick<AppliedState, "index" | "digest">): void {
     this.#indexes[index % HISTORY_LENGTH] = index;
     this.#digests[index % HISTORY_LENGTH] = digest;
     if (this.#comparisons.has(index)) this.#compare(index);
   }
 
-  /** Takes the digest of another node. Throws as `applied` does. */
+  /** Takes the digest of another node. Throws as `recordOwn` does. */
   receive(from: NodeId, index: number, digest: number): void {
     const comparisons = this.#comparisons;
     const digests = comparisons.get(index) ?? new Map<NodeId, number>();

@@ -5,7 +5,7 @@ import { SINCE } from "../../state_versions.ts";
 import type { RaftLog } from "../../storage/log/raft_log.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
 import { isDiskFull } from "../../storage/files.ts";
-import { takeOffset, timeOfDayUs, type WallOffsets } from "../../storage/wall_offsets.ts";
+import { timeOfDayUs, type WallOffsets, withNewOffset } from "../../storage/wall_offsets.ts";
 import type { Leadership } from "./role.ts";
 
 export interface LogClockOptions {
@@ -24,7 +24,7 @@ export interface ReportedTime {
 }
 
 /** The precision to which the clocks of two nodes agree. Smaller differences are ignored. */
-export const EXACT_MS = 20;
+export const CLOCK_PRECISION_MS = 20;
 /** How long the wall clock must differ before the log adopts it, as it may soon be corrected. */
 const ADOPT_WALL_CLOCK_MS = 2000;
 /**
@@ -40,7 +40,7 @@ const BACKLOG_MS = 2000;
  * The clock record is rewritten only if it is wrong by more than this. A restart may therefore
  * change log time by this much.
  */
-export const RECORDED_MS = 50;
+export const CLOCK_RECORD_TOLERANCE_MS = 50;
 /** If the leader's wall clock indicates a longer downtime than this, that clock is wrong. */
 const DOWNTIME_MS_MAX = 400 * 24 * 3_600_000;
 
@@ -51,7 +51,7 @@ const DOWNTIME_MS_MAX = 400 * 24 * 3_600_000;
  * The estimate is the monotonic clock plus an offset, `#aheadMs`. The offset comes from:
  * - the clock record in the log, if only the process has restarted. The record relates log time to
  *   the machine's uptime.
- * - the reports of peers (`heard`), of which the leader's is authoritative.
+ * - the reports of peers (`onPeerTime`), of which the leader's is authoritative.
  * - the timestamps of applied entries, which are a lower bound.
  * - the leader's wall clock, as a last resort when no node knows log time. The term of this guess
  *   is reported with the time, so that the most recent guess wins.
@@ -87,7 +87,7 @@ export class LogClock {
   #lastLedTerm = 0;
   /** How far the wall clock is ahead of the monotonic clock. */
   #wallAheadMs = NaN;
-  /** When `running` was last called. */
+  /** When `recordRunning` was last called. */
   #tickedMs = Infinity;
   /** When the process last resumed after a pause. */
   #resumedMs = -Infinity;
@@ -161,7 +161,7 @@ export class LogClock {
   }
 
   /** Log time for the peers; undefined while this node does not know it. */
-  get reported(): ReportedTime | undefined {
+  get timeForPeers(): ReportedTime | undefined {
     if (!this.#isKnown || this.#options.ops.applied.version < SINCE.elapsedLogTime) {
       return undefined;
     }
@@ -173,10 +173,14 @@ export class LogClock {
    * the leader's report. Without a leader, it also accepts a more recent guess, or a report that
    * was less delayed than the one it adopted.
    */
-  heard({ logTimeMs, guessedIn }: ReportedTime, isFromLeader: boolean, hasLeader: boolean): void {
+  onPeerTime(
+    { logTimeMs, guessedIn }: ReportedTime,
+    isFromLeader: boolean,
+    hasLeader: boolean,
+  ): void {
     const aheadMs = logTimeMs - this.#estimateMs();
     const isLessDelayed = this.#isFromFollower && guessedIn === this.#guessedInTerm &&
-      aheadMs > EXACT_MS;
+      aheadMs > CLOCK_PRECISION_MS;
     const isBetter = isFromLeader ||
       (!hasLeader && (guessedIn > this.#guessedInTerm || isLessDelayed));
     if (this.#isKnown && !isBetter) return;
@@ -193,7 +197,7 @@ export class LogClock {
    * Call after applying entries. `exactMs`: the timestamp of the last one. Returns true when this
    * leader first applies an entry of its own term, after which it knows log time.
    */
-  applied({ isLeader, leader, term: ownTerm }: Leadership, exactMs = 0): boolean {
+  onApplied({ isLeader, leader, term: ownTerm }: Leadership, exactMs = 0): boolean {
     const { logTimeMs, version, term } = this.#options.ops.applied;
     const isOwn = isLeader && term === ownTerm;
     if (!isLeader && leader !== 0) this.#isOffsetInherited = false;
@@ -209,7 +213,7 @@ export class LogClock {
   }
 
   /** Detects pauses of the process. A node with peers must call this several times a second. */
-  running(monotonicMs: number): void {
+  recordRunning(monotonicMs: number): void {
     if (monotonicMs - this.#tickedMs > JUMP_MS) this.#resumedMs = monotonicMs;
     this.#tickedMs = monotonicMs;
   }
@@ -227,7 +231,7 @@ export class LogClock {
     const { clock, ops } = this.#options;
     const monotonicMs = clock.monotonicMs();
     const wallMs = clock.wallMs();
-    this.running(monotonicMs);
+    this.recordRunning(monotonicMs);
     this.#detectJump(wallMs - monotonicMs);
     const { version, wall } = ops.applied;
     if (version < SINCE.elapsedLogTime) return false;
@@ -261,7 +265,7 @@ export class LogClock {
     const wallMs = this.#options.clock.wallMs();
     const nowMs = Math.max(logTimeMs, wallMs);
     this.#setTo(nowMs);
-    this.#leaderWallOffsets = takeOffset(wall, wallMs - nowMs, nowMs);
+    this.#leaderWallOffsets = withNewOffset(wall, wallMs - nowMs, nowMs);
   }
 
   #estimateMs(): number {
@@ -317,7 +321,8 @@ export class LogClock {
     const aheadMs = Math.round(this.#estimateMs() - uptime.ms);
     const record = log.clockRecord;
     const guessedIn = this.#guessedInTerm;
-    const isSame = record?.boot === boot && Math.abs(record.aheadMs - aheadMs) <= RECORDED_MS;
+    const isSame = record?.boot === boot &&
+      Math.abs(record.aheadMs - aheadMs) <= CLOCK_RECORD_TOLERANCE_MS;
     if (isSame && (record.guessedIn ?? 0) === guessedIn) return;
     try {
       log.setClockRecord({ boot, aheadMs, guessedIn });
@@ -334,7 +339,7 @@ export class LogClock {
   #followWall(monotonicMs: number, nowMs: number, offsetMs: number): void {
     const isInherited = this.#isOffsetInherited;
     this.#isOffsetInherited = false;
-    if (Math.abs(offsetMs - this.offsetMs()) <= EXACT_MS) {
+    if (Math.abs(offsetMs - this.offsetMs()) <= CLOCK_PRECISION_MS) {
       this.#differsSinceMs = Infinity;
     } else if (!isInherited && this.#differsSinceMs === Infinity) {
       this.#differsSinceMs = monotonicMs;
@@ -342,7 +347,7 @@ export class LogClock {
       const byMs = offsetMs - this.offsetMs();
       this.#options.logger.info("time of day follows the wall clock", { byMs });
       this.#differsSinceMs = Infinity;
-      this.#leaderWallOffsets = takeOffset(this.#options.ops.applied.wall, offsetMs, nowMs);
+      this.#leaderWallOffsets = withNewOffset(this.#options.ops.applied.wall, offsetMs, nowMs);
     }
   }
 }

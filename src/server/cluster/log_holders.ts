@@ -10,7 +10,7 @@ type Group = Pick<RaftGroup, "leadership" | "ops" | "raft">;
  * Replicas do not count, because no write relies on them. The leader knows each peer's position. A
  * follower knows only that a majority of the voters has each durably committed entry.
  */
-export function holdersHere(group: Group, index: number): number {
+export function countKnownHolders(group: Group, index: number): number {
   const { peers, id, configuration, durableCommit } = group.raft.status();
   if (group.leadership.isLeader) {
     return peers.filter((peer) => peer.match >= index && !isReplica(configuration, peer.id)).length;

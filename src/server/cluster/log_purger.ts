@@ -159,7 +159,7 @@ export class LogPurger {
     if (index !== this.#lastFlush.index) this.#lastFlush = { index, endBytes: log.endBytes };
     // The running flush covers these entries. Another would write the same pages again.
     if (ops.unwritten.isFlushing) return;
-    const bytesMax = (ops.isUnfinished ? this.#hardMaxBytes : this.#softMaxBytes) / 2;
+    const bytesMax = (ops.hasPartialCommand ? this.#hardMaxBytes : this.#softMaxBytes) / 2;
     if (log.endBytes - this.#lastFlush.endBytes > bytesMax) ops.schedule.isUrgent = true;
   }
 

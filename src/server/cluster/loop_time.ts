@@ -1,5 +1,5 @@
 import type { Deadlines } from "../../base/deadlines.ts";
-import { AWAY_MS, PROMPT_CHECK_MS, RAFT_DEFAULTS, STALL_MS } from "../../constants.ts";
+import { PROMPT_CHECK_MS, RAFT_DEFAULTS, STALL_MS, UNREACHABLE_MS } from "../../constants.ts";
 
 /**
  * The first part of a long iteration or pause that still counts as listening. A delay this short is
@@ -19,9 +19,9 @@ export type Usage = Readonly<Record<"cpuMs" | "diskMs", number>>;
  * Measures the delays of the event loop, so that this node does not blame a peer, a disk or a
  * request for time in which the node itself was not running (README.md, "Slow nodes").
  *
- * The loop reports its progress through `running`, `working` and `endIteration`. A _delay_ is an
- * iteration, or a late wake-up, that lasts longer than PROMPT_MS. A _stall_ is a delay of STALL_MS
- * or more.
+ * The loop reports its progress through `recordRunning`, `recordProgress` and `endIteration`. A
+ * _delay_ is an iteration, or a late wake-up, that lasts longer than PROMPT_MS. A _stall_ is a
+ * delay of STALL_MS or more.
  *
  * Invariants:
  * - All times are on the monotonic clock, and `ranMs` never decreases.
@@ -40,7 +40,7 @@ export class LoopTime {
   servedMs = -Infinity;
   /** The latest iteration or pause that has lasted `STALL_MS`. */
   stall = { fromMs: -Infinity, toMs: -Infinity };
-  /** Called when the process resumes after a pause of `AWAY_MS` or more. */
+  /** Called when the process resumes after a pause of `UNREACHABLE_MS` or more. */
   onPause: (fromMs: number, nowMs: number) => void = () => {};
   readonly #deadlines: Pick<Deadlines, "plannedMs">;
   readonly #usage: () => Usage | undefined;
@@ -57,20 +57,20 @@ export class LoopTime {
   }
 
   /** Notes that the loop is running. Call it at each timer and turn, and before each admission. */
-  running(nowMs: number): void {
+  recordRunning(nowMs: number): void {
     const { ranMs } = this;
     if (nowMs <= ranMs) return;
     const dueMs = this.#dueMs;
     this.ranMs = nowMs;
-    this.lag.paused(Math.max(PROMPT_CHECK_MS, nowMs - dueMs), nowMs);
+    this.lag.recordPause(Math.max(PROMPT_CHECK_MS, nowMs - dueMs), nowMs);
     if (nowMs - dueMs > PROMPT_MS) this.#recordDelay(this.#iterationStartMs ?? dueMs, nowMs);
-    if (nowMs - dueMs >= AWAY_MS) this.onPause(ranMs, nowMs);
+    if (nowMs - dueMs >= UNREACHABLE_MS) this.onPause(ranMs, nowMs);
   }
 
   /** Notes progress within an iteration. Returns how long that iteration has lasted. */
-  working(nowMs: number): number {
+  recordProgress(nowMs: number): number {
     const startMs = this.#iterationStartMs ??= Math.min(nowMs, this.#dueMs);
-    this.running(nowMs);
+    this.recordRunning(nowMs);
     if (nowMs - startMs <= PROMPT_MS) return nowMs - startMs;
     this.workedMs = nowMs;
     this.#recordDelay(startMs, nowMs);
@@ -113,7 +113,7 @@ export class LoopTime {
    * stays at the stall's start for as long as the stall lasted, but at most for `timeoutMs`, so
    * that requests do not time out only because the loop was busy.
    */
-  expiredMs(nowMs: number, timeoutMs: number): number {
+  nowForTimeoutsMs(nowMs: number, timeoutMs: number): number {
     const { fromMs, toMs } = this.stall;
     return nowMs < toMs + Math.min(toMs - fromMs, timeoutMs) ? fromMs : nowMs;
   }
@@ -168,7 +168,7 @@ export class Lag {
   }
 
   /** Records a pause of the event loop, and starts a new period if one is due. */
-  paused(durationMs: number, nowMs: number): void {
+  recordPause(durationMs: number, nowMs: number): void {
     if (nowMs - this.#periodStartMs >= PERIOD_MS) {
       this.#periodStartMs = nowMs;
       this.#previous = this.#current;
@@ -178,7 +178,7 @@ export class Lag {
   }
 
   /** Records how long the disk took for a write of the log, which ran from `startMs` to `endMs`. */
-  wrote(durationMs: number, startMs: number, endMs: number): void {
+  recordWrite(durationMs: number, startMs: number, endMs: number): void {
     this.#recordDelay(Math.min(durationMs, WRITE_MS_MAX), startMs, endMs);
   }
 

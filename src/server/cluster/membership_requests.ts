@@ -20,7 +20,7 @@ import type { Identity } from "../../storage/log/types.ts";
 import type { RaftGroup } from "../group.ts";
 import { Admissions } from "./admissions.ts";
 import { missingVoters, noMajorityText } from "./reachable_majority.ts";
-import { holdersHere } from "./log_holders.ts";
+import { countKnownHolders } from "./log_holders.ts";
 import type { Reply } from "../../resp/reply.ts";
 import { writeAuditLine } from "../../base/audit_line.ts";
 
@@ -133,7 +133,7 @@ export class Cluster implements ClusterView {
         clientPort: group.clientPorts.get(id)?.port,
         clientTlsPort: group.clientPorts.get(id)?.tlsPort,
         announcement: group.clientPorts.get(id)?.announcement,
-        knows: group.versions.knownBy(id),
+        knows: group.versions.newestVersionOf(id),
         ...group.versions.isHeldBy(id) && { holdsUpgrade: true },
         isDiskFull: id === identity.nodeId ? group.disk.isFull : group.disk.isShort(id),
       };
@@ -159,7 +159,7 @@ export class Cluster implements ClusterView {
     return this.#options.group.isIsolated;
   }
 
-  leaderFound(): Promise<void> | undefined {
+  waitForLeader(): Promise<void> | undefined {
     return this.#isLeaderReachable || this.isIsolated ? undefined : this.#waitForLeader();
   }
 
@@ -203,10 +203,10 @@ export class Cluster implements ClusterView {
   }
 
   /** The number of other nodes that have synced the log up to `index`. May ask the leader. */
-  async holders(index: number): Promise<number> {
+  async countHolders(index: number): Promise<number> {
     const { group } = this.#options;
     const { isLeader, leader } = group.leadership;
-    const knownCount = holdersHere(group, index);
+    const knownCount = countKnownHolders(group, index);
     const { configuration, durableCommit } = group.raft.status();
     const address = configuration.addresses[leader];
     // Ask only about entries that are committed on disks. A later leader may have replaced an entry
@@ -421,7 +421,7 @@ export class Cluster implements ClusterView {
       // The count is relative to the asking node. It excludes that node, which has applied the
       // entry, and includes this leader, but only if the leader has synced the entry.
       const missing = status.persistedIndex < request.id ? 1 : 0;
-      return { ok: true, id: Math.max(0, holdersHere(group, request.id) - missing) };
+      return { ok: true, id: Math.max(0, countKnownHolders(group, request.id) - missing) };
     }
     if (request.kind === "prefer") {
       const error = this.#transferRefusal(request.id, status);
@@ -450,7 +450,7 @@ export class Cluster implements ClusterView {
     if (!proposed.ok) {
       return { ok: false, error: refusalText(proposed.reason, request, status.configuration) };
     }
-    if (admission === undefined) this.#admissions.note(request, { ...proposed, id }, status);
+    if (admission === undefined) this.#admissions.record(request, { ...proposed, id }, status);
     if (admission === undefined && (request.kind === "join" || request.kind === "set_address")) {
       this.#audit(change.kind, id, request.address);
     }

@@ -36,7 +36,7 @@ export class MemoryDurability {
   #durableWaiters: { readonly index: number; readonly run: () => void }[] = [];
   /** Whether a `memory` entry was proposed or received since the last tick. */
   #isUsed = false;
-  /** The time of the last tick that followed a call of `use`. */
+  /** The time of the last tick that followed a call of `beforeMemoryEntry`. */
   #usedMs = -Infinity;
 
   constructor(options: MemoryDurabilityOptions) {
@@ -70,7 +70,7 @@ export class MemoryDurability {
   }
 
   /** Call before a `memory` entry is proposed or received. Sets the sync record's mark. */
-  use(): void {
+  beforeMemoryEntry(): void {
     this.#isUsed = true;
     this.#options.log.setHasUnsynced(true);
     this.#updateCountsUnsynced();
@@ -82,13 +82,13 @@ export class MemoryDurability {
    */
   step(message: Message): void {
     const { raft, log } = this.#options;
-    if (message.type === "append" && message.memory !== undefined) this.use();
+    if (message.type === "append" && message.memory !== undefined) this.beforeMemoryEntry();
     raft.step(message);
     if (raft.mayHaveForgotten) log.setHasUnsynced(true);
   }
 
   /** Call after applying entries. `before`: the state before them. `last`: the last of them. */
-  applied(before: Readonly<AppliedState>, last: Entry): void {
+  onApplied(before: Readonly<AppliedState>, last: Entry): void {
     const { raft, ops } = this.#options;
     if (last.index > raft.durableIndex) {
       if (this.#states.length === 0) this.#states.push(before);
@@ -98,7 +98,7 @@ export class MemoryDurability {
   }
 
   /** Call after the Raft core has advanced, because more entries may now be durable. */
-  advanced(): void {
+  onRaftAdvanced(): void {
     const states = this.#states;
     if (states.length === 0) return;
     const { raft: { durableIndex }, onDurable } = this.#options;

@@ -90,7 +90,7 @@ export class RaftDriver {
   readonly #loopTime: Pick<LoopTime, "lag" | "listenedMs">;
   readonly #log: RaftLog;
   readonly #events: RaftEvents;
-  readonly #localDisk: Pick<LocalDisk, "takes">;
+  readonly #localDisk: Pick<LocalDisk, "canWriteEntry">;
   /** The work that is not durable yet, in order. */
   readonly #unwritten: PersistWork[] = [];
   /** The number of items at the start of `#unwritten` that the log is writing. */
@@ -120,7 +120,7 @@ export class RaftDriver {
     events: RaftEvents,
     clock: Pick<Clock, "monotonicMs">,
     loopTime: Pick<LoopTime, "lag" | "listenedMs">,
-    localDisk: Pick<LocalDisk, "takes"> = { takes: () => true },
+    localDisk: Pick<LocalDisk, "canWriteEntry"> = { canWriteEntry: () => true },
   ) {
     this.#clock = clock;
     this.#loopTime = loopTime;
@@ -254,7 +254,7 @@ export class RaftDriver {
       const index = pausedAt ?? ready.committed[ready.committed.length - 1].index;
       this.raft.applied(index);
       if (pausedAt !== undefined) this.raft.pauseApplying();
-      this.#log.applied(index);
+      this.#log.onApplied(index);
       crashPoint("apply_after");
     }
     const { readStates, readsFailed } = ready;
@@ -337,7 +337,7 @@ export class RaftDriver {
     // the log cannot be compacted.
     let bytes = 0;
     for (let i = 0; i < entries.length; i++) bytes += entries[i].data.length;
-    if (bytes > SMALL_ENTRY_BYTES && !this.#mayFillDisk && !this.#localDisk.takes(bytes)) {
+    if (bytes > SMALL_ENTRY_BYTES && !this.#mayFillDisk && !this.#localDisk.canWriteEntry(bytes)) {
       this.#markDiskFull();
       return false;
     }
@@ -377,7 +377,7 @@ export class RaftDriver {
 
   /** Call when the current write is durable. Tells the core, and sends the waiting messages. */
   #onWritten(durationMs: number, nowMs: number): void {
-    this.#loopTime.lag.wrote(durationMs, this.#writingSinceMs, nowMs);
+    this.#loopTime.lag.recordWrite(durationMs, this.#writingSinceMs, nowMs);
     const written = this.#unwritten.splice(0, this.#writingCount);
     this.#writingCount = 0;
     this.#isDiskFull = false;

@@ -1,4 +1,4 @@
-import { changed } from "../../raft/membership.ts";
+import { applyChange } from "../../raft/membership.ts";
 import type { MembershipChange, NodeId, RaftStatus } from "../../raft/types.ts";
 
 /**
@@ -12,7 +12,7 @@ export function missingVoters(
   change: MembershipChange,
   sinceRound: number,
 ): readonly NodeId[] {
-  const next = changed(configuration, change);
+  const next = applyChange(configuration, change);
   // Raft refuses an impossible change itself, and learners do not count for a majority.
   if (next === undefined || next.votersOutgoing.length === 0) return [];
   const isMissing = (id: NodeId) =>

@@ -16,7 +16,7 @@ interface GroupParts {
   readonly leadership: Leadership;
   readonly ops: Pick<RedisOperations, "applied">;
   readonly raft: Pick<RaftCore, "status">;
-  readonly disk: Pick<DiskSpace, "isFull" | "takesData">;
+  readonly disk: Pick<DiskSpace, "isFull" | "acceptsData">;
   readonly diskStall: Pick<DiskStall, "isStalled">;
 }
 
@@ -48,6 +48,6 @@ function whyNotReady(group: GroupParts, { isStopping, hasPendingSettings }: Phas
   if (group.leadership.leader === 0) return awaitsVoters ? AWAITS_VOTERS : "no leader";
   // Do not compare with the commit index: under load, a healthy node is often briefly behind.
   if (isOutdated(group.ops.applied)) return APPLYING;
-  if (group.disk.isFull || !group.disk.takesData) return NO_SPACE;
+  if (group.disk.isFull || !group.disk.acceptsData) return NO_SPACE;
   return hasPendingSettings ? APPLYING : "";
 }

@@ -79,7 +79,7 @@ export class StateVersions {
   }
 
   /** The newest version that a member supports; undefined while it is not connected. */
-  knownBy(node: NodeId): number | undefined {
+  newestVersionOf(node: NodeId): number | undefined {
     return this.#members.get(node)?.knows;
   }
 
@@ -119,6 +119,8 @@ export class StateVersions {
   #acceptedByAll(): number {
     const members = memberIds(this.#options.raft.status().configuration);
     assert(members.length > 0, "a leader is a member, or was one");
-    return minOf(members.map((id) => (this.knownBy(id) ?? 0) - (this.isHeldBy(id) ? 1 : 0)));
+    return minOf(
+      members.map((id) => (this.newestVersionOf(id) ?? 0) - (this.isHeldBy(id) ? 1 : 0)),
+    );
   }
 }

@@ -58,7 +58,7 @@ export interface LocalDisk {
   /** The total number of bytes ever appended to the log. */
   readonly loggedBytes: number;
   /** Whether an entry of this size can be written and then flushed, ignoring the margin. */
-  takes(bytes: number): boolean;
+  canWriteEntry(bytes: number): boolean;
   /** Asks the node to shrink its files soon, because a command waits for space. */
   requestShrink(): void;
   /** Measures the free space if that is due; `nowMs` on a monotonic clock. */
@@ -110,7 +110,7 @@ export class DiskGuard implements LocalDisk {
   }
 
   /** The state according to the last measurement alone, ignoring a failed flush. */
-  get measured(): DiskState {
+  get measuredState(): DiskState {
     return this.#diskState;
   }
 
@@ -124,7 +124,7 @@ export class DiskGuard implements LocalDisk {
     return this.#options.storage.log.endBytes;
   }
 
-  takes(bytes: number): boolean {
+  canWriteEntry(bytes: number): boolean {
     const spare = this.#netFreeBytes - this.#loggedSinceCheckBytes * WRITES_OF_A_COMMAND;
     // Allow the use of the reserve. Other processes may have filled the disk since the entry was
     // accepted, and deletions are queued behind the entry.
@@ -179,7 +179,7 @@ export class DiskGuard implements LocalDisk {
     const isShrinkRequested = this.#isShrinkRequested;
     this.#isShrinkRequested = false;
     if (free > this.#marginBytes + reserve.missingBytes) {
-      for (let part = 0; part < PARTS_PER_CHECK; part++) if (!reserve.restore()) break;
+      for (let part = 0; part < PARTS_PER_CHECK; part++) if (!reserve.refillPart()) break;
     }
     const freeMargins = free / this.#marginBytes;
     // An exhausted quota does not show in the free space, only in failed writes, which spend the

@@ -28,7 +28,7 @@ const HANDOVER_RETRY_MS = 2000;
 export interface DiskSpaceOptions {
   readonly raft: RaftCore;
   readonly link: PeerLink;
-  readonly deadlines: Pick<Deadlines, "review">;
+  readonly deadlines: Pick<Deadlines, "runAllSoon">;
   readonly logger: Logger;
   readonly localDisk: LocalDisk;
   /** Whether the last append to the log failed for lack of space. */
@@ -93,7 +93,7 @@ export class DiskSpace {
   }
 
   /** Whether the cluster has free space for more data, as far as this node knows. */
-  get takesData(): boolean {
+  get acceptsData(): boolean {
     return ((this.#flagsByNode.get(this.#leader) ?? this.#ownFlags) & REFUSES_DATA) === 0;
   }
 
@@ -112,14 +112,14 @@ export class DiskSpace {
     this.#freeSpace.disconnected(node);
   }
 
-  received(from: NodeId, report: number): void {
+  receiveReport(from: NodeId, report: number): void {
     if (!this.#flagsByNode.has(from)) return;
     // Health reports and the leader's decision depend on these flags.
     if (this.#flagsByNode.get(from) !== report % FREE_SPACE_FACTOR) {
-      this.#options.deadlines.review();
+      this.#options.deadlines.runAllSoon();
     }
     this.#flagsByNode.set(from, report % FREE_SPACE_FACTOR);
-    this.#freeSpace.received(from, Math.floor(report / FREE_SPACE_FACTOR));
+    this.#freeSpace.receiveReport(from, Math.floor(report / FREE_SPACE_FACTOR));
   }
 
   /** Call before admitting a request, because an idle node checks its disk only once a second. */
@@ -184,14 +184,14 @@ export class DiskSpace {
         this.#bestWithFreeSpace(peers, voters) === undefined;
       if (!hasMajorityWithSpace || mustLeadWhileFull) this.#ownFlags |= REFUSES_DATA;
     }
-    if (this.#ownFlags !== previousFlags) this.#options.deadlines.review();
+    if (this.#ownFlags !== previousFlags) this.#options.deadlines.runAllSoon();
     const hasChanged = this.#ownFlags !== previousFlags || this.#freeSpace.hasChanged;
     const { loggedBytes } = this.#options.localDisk;
     const isOld = nowMs - this.#reportedMs >= REPEAT_MS && loggedBytes !== this.#reportedAtBytes;
     if (!hasChanged && !isOld) return;
     this.#reportedAtBytes = loggedBytes;
     this.#reportedMs = nowMs;
-    this.#freeSpace.reported();
+    this.#freeSpace.markReported();
     for (const node of this.#flagsByNode.keys()) link.reportSpace(node, this.#report);
   }
 

@@ -34,7 +34,7 @@ export class DiskStall {
   }
 
   /** Another node has stored and applied the entries up to this one. */
-  reported(node: NodeId, index: number): void {
+  recordPeerIndex(node: NodeId, index: number): void {
     if (!isVoter(this.#group.raft.configuration, node)) return;
     this.#othersIndex = Math.max(this.#othersIndex, index);
   }
@@ -46,7 +46,7 @@ export class DiskStall {
     const awaitsRead = coldEntries.isPaused && this.#othersIndex > durableIndex;
     const awaitsWrite = driver.isWriting &&
       Math.max(durableCommit, this.#othersIndex) > persistedIndex;
-    const progress = awaitsRead ? durableIndex + coldEntries.loads : persistedIndex;
+    const progress = awaitsRead ? durableIndex + coldEntries.finishedLoads : persistedIndex;
     if (!awaitsRead && !awaitsWrite) this.#waitingSinceMs = Infinity;
     else if (progress !== this.#progress || this.#waitingSinceMs === Infinity) {
       this.#waitingSinceMs = nowMs;
@@ -59,7 +59,7 @@ export class DiskStall {
       this.isStalled = isStalled;
       if (isStalled) logger.error("the disk does not respond: clients are sent to other nodes");
       else logger.info("the disk responds again");
-      deadlines.review();
+      deadlines.runAllSoon();
     }
     if (this.isStalled && role === "leader") this.#group.transferLeader(/* any voter */ 0);
     return this.#waitingSinceMs === Infinity ? Infinity : nowMs + CHECK_MS;

@@ -39,7 +39,7 @@ export class ClusterFreeSpace {
   }
 
   /** A node has reported its free space. */
-  received(from: NodeId, units: number): void {
+  receiveReport(from: NodeId, units: number): void {
     const bytes = units > UNITS_MAX ? Infinity : (units - 1) * UNIT_BYTES;
     this.#reports.set(from, { bytes, loggedBytes: this.#localDisk.loggedBytes });
   }
@@ -79,7 +79,7 @@ export class ClusterFreeSpace {
     return Math.abs(this.units - this.#reportedUnits) > this.#reportedUnits * CHANGE_SHARE;
   }
 
-  reported(): void {
+  markReported(): void {
     this.#reportedUnits = this.units;
   }
 

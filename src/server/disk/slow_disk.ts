@@ -40,7 +40,7 @@ export class SlowDisk {
   }
 
   /** Another node has stored and applied the entries up to `index`. */
-  reported(node: NodeId, index: number, atMs: number): void {
+  recordPeerIndex(node: NodeId, index: number, atMs: number): void {
     const { raft, role, durableIndex } = this.#group;
     if (index <= Math.max(durableIndex, this.#unreachedPositions.at(-1)?.index ?? 0)) return;
     if ((role !== "leader" && !this.isSlow) || this.#unreachedPositions.length === POSITIONS_MAX) {

@@ -5,7 +5,7 @@ import { readWord, word } from "../../base/fixed_integers.ts";
 import { joinedIn, partsOf, pushJoined } from "../../base/joined_bytes.ts";
 import { sliceWord } from "../../base/recent_words.ts";
 import { isInternal, WIDE_DATABASE } from "../../storage/databases.ts";
-import { NO_WORDS, PROXY_SESSION_ID_BYTES, type Ticket } from "./ticket.ts";
+import { NO_ARGUMENTS, PROXY_SESSION_ID_BYTES, type Ticket } from "./ticket.ts";
 
 /** One command of a log entry. */
 export interface BatchCommand {
@@ -110,7 +110,7 @@ function writeSegment(out: ByteWriter, segment: Segment): void {
     out.uint8(Math.min(db, WIDE_DATABASE));
     if (db >= WIDE_DATABASE) out.uint32(db);
     out.uint32(ticket === undefined ? argv.length : argv.length + HAS_TICKET);
-    for (let i = 0; i < argv.length; i++) out.sized(argv[i]);
+    for (let i = 0; i < argv.length; i++) out.lengthPrefixed(argv[i]);
     if (ticket !== undefined) writeTicket(out, ticket);
   }
 }
@@ -124,9 +124,9 @@ function writeTicket(out: ByteWriter, ticket: Ticket): void {
   out.double(ticket.sentMs);
   const { others, notes } = ticket;
   out.uint32(others.length + (notes.length > 0 ? HAS_NOTES : 0));
-  for (const each of others) out.sized(each);
+  for (const each of others) out.lengthPrefixed(each);
   if (notes.length > 0) out.uint32(notes.length);
-  for (const each of notes) out.sized(each);
+  for (const each of notes) out.lengthPrefixed(each);
 }
 
 /** The encoded size of a ticket. */
@@ -143,7 +143,7 @@ function readTicket(reader: Reader): Ticket {
   const sentMs = reader.double();
   const count = reader.uint32();
   const others = readArguments(reader, count % HAS_NOTES);
-  const notes = count < HAS_NOTES ? NO_WORDS : readArguments(reader, reader.uint32());
+  const notes = count < HAS_NOTES ? NO_ARGUMENTS : readArguments(reader, reader.uint32());
   return { id, attempt, number, previous, confirmed, sentMs, others, notes };
 }
 

@@ -7,8 +7,8 @@ import type { DataContext } from "../../commands/data_context.ts";
 import { findCommand, resolve } from "../../commands/table.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { User } from "../../storage/metadata/users.ts";
-import { catalogNow } from "../../commands/acl/catalog.ts";
-import { writesPrefix } from "../../commands/acl/check.ts";
+import { loadedCatalog } from "../../commands/acl/catalog.ts";
+import { mayWritePrefix } from "../../commands/acl/check.ts";
 
 /**
  * `AS_NAME, user, argument …`: a logged command that every node checks against the user's rules. It
@@ -41,11 +41,11 @@ export function checksUser(command: RunnableCommand, argv: readonly Bytes[]): bo
 }
 
 /** Strips the wrappers above from logged arguments, and returns the client's own request. */
-export function withoutUser(argv: readonly Bytes[]): readonly Bytes[] {
+export function withoutWrappers(argv: readonly Bytes[]): readonly Bytes[] {
   // Each prefix begins with a zero byte.
   if (argv.length === 0 || argv[0].charCodeAt(0) !== 0) return argv;
-  if (argv[0] === COUNTS_NAME) return withoutUser(argv.slice(2));
-  if (argv[0] === FULL_NAME) return withoutUser(argv.slice(1));
+  if (argv[0] === COUNTS_NAME) return withoutWrappers(argv.slice(2));
+  if (argv[0] === FULL_NAME) return withoutWrappers(argv.slice(1));
   return argv[0] === AS_NAME ? argv.slice(2) : argv;
 }
 
@@ -60,7 +60,7 @@ export function splitUser(args: readonly Bytes[]): { user?: Bytes; argv: readonl
 }
 
 /** Wraps a script so that its calls may not add data. */
-export function asFull(
+export function asAboveMaxmemory(
   command: DataCommand,
   argv: readonly Bytes[],
 ): readonly [DataCommand, readonly Bytes[]] {
@@ -97,14 +97,14 @@ function runningWithCounts(command: DataCommand): DataCommand {
 }
 
 /** Resolves the arguments of a logged command, with or without the wrappers above. */
-export function resolveScript(args: readonly Bytes[]): RunnableCommand | ErrorReply {
+export function resolveWrapped(args: readonly Bytes[]): RunnableCommand | ErrorReply {
   if (args[0] === AS_NAME) return resolveWithUser(args);
   if (args[0] === COUNTS_NAME) {
-    const command = resolveScript(args.slice(2));
+    const command = resolveWrapped(args.slice(2));
     return command instanceof ErrorReply ? command : runningWithCounts(command as DataCommand);
   }
   if (args[0] !== FULL_NAME) return resolve(args);
-  const command = resolveScript(args.slice(1));
+  const command = resolveWrapped(args.slice(1));
   return command instanceof ErrorReply ? command : runningAboveMaxmemory(command as DataCommand);
 }
 
@@ -162,7 +162,8 @@ function runWithScriptUser(
 ): Reply {
   context.scriptUser = {
     ...sender,
-    writesPrefix: (request, prefix) => writesPrefix(catalogNow()!, sender.user, request, prefix),
+    writesPrefix: (request, prefix) =>
+      mayWritePrefix(loadedCatalog()!, sender.user, request, prefix),
   };
   try {
     return command.run(context, argv);

@@ -1,7 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 
 export const PROXY_SESSION_ID_BYTES = 16;
-export const NO_WORDS: readonly Bytes[] = [];
+export const NO_ARGUMENTS: readonly Bytes[] = [];
 
 /**
  * Identifies a logged command within its proxy session, so that the command runs only once, and in

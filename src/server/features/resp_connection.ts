@@ -1,6 +1,6 @@
 import type { Buffer } from "node:buffer";
 import { connect } from "node:net";
-import { lookedUp } from "../../sockets/lookups.ts";
+import { waitForLookup } from "../../sockets/lookups.ts";
 import { connectWithNode } from "../../sockets/node.ts";
 import { connectTls } from "../../sockets/tls.ts";
 import type { DialedSocket, TlsClientOptions } from "../../sockets/types.ts";
@@ -36,7 +36,7 @@ export class RespConnection {
     this.#events = events;
     const tls = "path" in address ? undefined : address.tls;
     const socket = this.socket = this.#socket = dial(address);
-    this.#lookup = "path" in address ? undefined : lookedUp(address.host);
+    this.#lookup = "path" in address ? undefined : waitForLookup(address.host);
     const enterState = (state: "handshake" | "open") => {
       if (this.#state === "closed" || this.#state === "open") return;
       this.#state = state;
@@ -64,26 +64,26 @@ export class RespConnection {
   }
 
   /**
-   * Waits until the connection is open, like `until`. As in Redis, the timeout excludes the DNS
+   * Waits until the connection is open, like `waitUntil`. As in Redis, the timeout excludes the DNS
    * lookup.
    */
-  async opened(timeoutMs: number): Promise<boolean> {
+  async waitUntilOpen(timeoutMs: number): Promise<boolean> {
     await this.#lookup;
-    return await this.until(() => this.#state === "open", timeoutMs);
+    return await this.waitUntil(() => this.#state === "open", timeoutMs);
   }
 
-  /** Sends bytes. Returns false if more should wait for `drained`. */
+  /** Sends bytes. Returns false if more should wait for `waitUntilDrained`. */
   write(bytes: Uint8Array): boolean {
     return this.#state !== "closed" && this.#socket.write(bytes);
   }
 
-  /** Waits until the socket accepts more, as `until` does. */
-  drained(timeoutMs: number): Promise<boolean> {
-    return this.until(() => !this.#socket.writableNeedDrain, timeoutMs);
+  /** Waits until the socket accepts more, as `waitUntil` does. */
+  waitUntilDrained(timeoutMs: number): Promise<boolean> {
+    return this.waitUntil(() => !this.#socket.writableNeedDrain, timeoutMs);
   }
 
   /** Waits until a condition holds or the connection is closed. Returns false at the timeout. */
-  until(condition: () => boolean, timeoutMs: number): Promise<boolean> {
+  waitUntil(condition: () => boolean, timeoutMs: number): Promise<boolean> {
     const isOver = () => this.#state === "closed" || condition();
     if (isOver()) return Promise.resolve(true);
     return new Promise((resolve) => {

@@ -90,7 +90,7 @@ export class MemoryBudget {
   readonly running: ByteQueue;
   readonly messages: SharedMessages = new SharedMessages();
   /** The number of forced GCs. */
-  collections = 0;
+  gcCount = 0;
   /** Whether the pressure was high at the last measurement. */
   isShort = false;
   /** The cluster's `command-memory-limit`. */
@@ -176,7 +176,7 @@ export class MemoryBudget {
 
   /** Whether the pressure has stayed at or above this level since the last GC. */
   hasReached(level: number): boolean {
-    return this.isShort && this.#sinceGc.freeBytes < this.gauge.at(level);
+    return this.isShort && this.#sinceGc.freeBytes < this.gauge.freeBytesAt(level);
   }
 
   /**
@@ -186,14 +186,14 @@ export class MemoryBudget {
   allocates(bytes: number, level: number = LEVEL.critical): boolean {
     this.#untilMeasuredBytes -= bytes;
     return this.#untilMeasuredBytes > 0 ||
-      this.#measure(bytes) - bytes >= this.gauge.at(level);
+      this.#measure(bytes) - bytes >= this.gauge.freeBytesAt(level);
   }
 
   /** Like `allocates`, for use between commands, where accounts can be shrunk immediately. */
   receives(bytes: number, level: number = LEVEL.critical): boolean {
     const fits = this.allocates(bytes, level);
     this.relieve();
-    return fits || this.gauge.read() - bytes >= this.gauge.at(level);
+    return fits || this.gauge.measureFreeBytes() - bytes >= this.gauge.freeBytesAt(level);
   }
 
   /** Detects growth that no owner has announced. Call it between commands. */
@@ -210,7 +210,7 @@ export class MemoryBudget {
     if (wantedBytes === undefined) return;
     this.#wantedBytes = undefined;
     // Use the peak since the GC, because later allocations may already be garbage.
-    const freeBytes = Math.max(gauge.read(), this.#sinceGc.freeBytes);
+    const freeBytes = Math.max(gauge.measureFreeBytes(), this.#sinceGc.freeBytes);
     // Free more than the shortfall. Otherwise the next GC would start immediately.
     const spareBytes = GARBAGE_SHARE.margin * gauge.marginBytes;
     let freedBytes = this.#releasedBytes;
@@ -219,13 +219,13 @@ export class MemoryBudget {
       // the others disconnects clients, which is not justified for an allocation that can be
       // refused.
       const aheadBytes = level === LEVEL.high ? wantedBytes + spareBytes : 0;
-      const missingBytes = gauge.at(level) + aheadBytes - freeBytes - freedBytes;
+      const missingBytes = gauge.freeBytesAt(level) + aheadBytes - freeBytes - freedBytes;
       if (missingBytes > 0) {
         freedBytes += this.#shrinkAccount(name, missingBytes + spareBytes, keeps);
       }
     }
-    this.isShort = freeBytes + freedBytes < gauge.at(LEVEL.high);
-    const isUrgent = freeBytes - wantedBytes < gauge.at(LEVEL.critical);
+    this.isShort = freeBytes + freedBytes < gauge.freeBytesAt(LEVEL.high);
+    const isUrgent = freeBytes - wantedBytes < gauge.freeBytesAt(LEVEL.critical);
     if (isUrgent && freedBytes > spareBytes / 2) this.#forceGc(wantedBytes);
   }
 
@@ -233,8 +233,8 @@ export class MemoryBudget {
   #measure(comingBytes: number): number {
     const { gauge } = this;
     const sinceGc = this.#sinceGc;
-    let freeBytes = gauge.read();
-    const highBytes = gauge.at(LEVEL.high);
+    let freeBytes = gauge.measureFreeBytes();
+    const highBytes = gauge.freeBytesAt(LEVEL.high);
     const garbageBytesMin = GARBAGE_SHARE.margin * gauge.marginBytes;
     if (comingBytes > 0 || !this.mayBuffer) this.#measurements++;
     sinceGc.freeBytes = Math.max(sinceGc.freeBytes, freeBytes);
@@ -242,7 +242,7 @@ export class MemoryBudget {
       const isWorthwhile = sinceGc.freeBytes - freeBytes + this.#releasedBytes + comingBytes >=
         Math.max(
           garbageBytesMin,
-          GARBAGE_SHARE.free * (sinceGc.freeBytes - gauge.at(LEVEL.ceiling)),
+          GARBAGE_SHARE.free * (sinceGc.freeBytes - gauge.freeBytesAt(LEVEL.ceiling)),
         );
       if (isWorthwhile || this.#clock.monotonicMs() >= sinceGc.untilMs) {
         this.#wantedBytes = comingBytes;
@@ -282,9 +282,9 @@ export class MemoryBudget {
   #forceGc(comingBytes: number): number {
     const { gauge } = this;
     const startMs = this.#clock.monotonicMs();
-    this.#process?.collect(gauge.capacityBytes - gauge.at(LEVEL.critical) - comingBytes);
-    this.collections++;
-    const freeBytes = gauge.read();
+    this.#process?.collect(gauge.capacityBytes - gauge.freeBytesAt(LEVEL.critical) - comingBytes);
+    this.gcCount++;
+    const freeBytes = gauge.measureFreeBytes();
     const endMs = this.#clock.monotonicMs();
     const untilMs = endMs + PAUSE_FACTOR * (endMs - startMs);
     this.#sinceGc = { freeBytes, outputBytes: this.#outputBytes, untilMs };
@@ -302,7 +302,9 @@ export class MemoryBudget {
     this.#heldBytes = HELD_ACCOUNTS.reduce((sum, name) => sum + this.#bytesOf(name), 0);
     // Half of a large command's reserve is for its arguments, which stay in memory while it runs.
     let excessBytes = this.#heldBytes + gauge.reservedBytes() / 2 - heldBytes;
-    if (gauge.read() > gauge.at(LEVEL.ceiling) + COMMAND_FACTOR * commandBytes) return;
+    if (
+      gauge.measureFreeBytes() > gauge.freeBytesAt(LEVEL.ceiling) + COMMAND_FACTOR * commandBytes
+    ) return;
     for (const { name, level, keeps } of SHRINK_ORDER) {
       // A larger `level` is a lower pressure, so this skips the last resorts.
       if (level > LEVEL.last && HELD_ACCOUNTS.includes(name)) {

@@ -152,7 +152,7 @@ export class ByteQueue {
   }
 
   /** Restarts the timeouts of the waiters. */
-  progressed(): void {
+  recordProgress(): void {
     this.#progressMs = this.#nowMs;
   }
 
@@ -240,7 +240,7 @@ export class ByteQueue {
   #checkStall(entry: HolderEntry): void {
     const movedBytes = entry.holder.movedBytes?.();
     const stalledMs = entry.timer.read(movedBytes, this.#clientMs);
-    if (stalledMs === 0 && movedBytes !== undefined) this.progressed();
+    if (stalledMs === 0 && movedBytes !== undefined) this.recordProgress();
     if (stalledMs < STALL.reservationMs) return;
     if (entry === this.#exempt) this.#exemptStalledMs = this.#clientMs;
     entry.stalledAt = movedBytes;

@@ -68,13 +68,13 @@ export class MemoryGauge {
   }
 
   /** The free bytes at which a level begins. */
-  at(level: number): number {
+  freeBytesAt(level: number): number {
     const { marginBytes } = this;
     return Math.max(level * marginBytes, LEVEL.ceiling * marginBytes + this.reservedBytes());
   }
 
   /** The free bytes now. The last eighth of V8's heap counts as the margin. */
-  read(): number {
+  measureFreeBytes(): number {
     if (this.#process === undefined) return this.capacityBytes;
     const { totalBytes, heapBytes } = this.#plan;
     const bytes = this.#process.privateBytes();

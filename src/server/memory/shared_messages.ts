@@ -7,7 +7,7 @@ const HOLDER_BYTES = 16;
  * From this size on, a payload is stored separately from its header, so that subscribers of
  * different patterns share the payload.
  */
-export const APART_BYTES_MIN = 1024;
+export const SEPARATE_PAYLOAD_BYTES_MIN = 1024;
 
 /** An encoded message, or a part of one, that waits for some subscribers. */
 export interface SharedMessage {
@@ -29,7 +29,7 @@ export class SharedMessages {
   bytes = 0;
   /** Announces the copies that a subscriber makes of a message. Returns whether they fit. */
   onAllocate: (bytes: number) => boolean = () => true;
-  /** The limit that `added` applies. */
+  /** The limit that `onQueued` applies. */
   bytesMax: () => number = () => Infinity;
   /** Subscribers add and remove themselves. */
   readonly readers: Set<MessageReader> = new Set();
@@ -60,7 +60,7 @@ export class SharedMessages {
    * Call after a subscriber has queued a message. The limit is enforced here, because a single
    * command may publish millions of messages.
    */
-  added(): void {
+  onQueued(): void {
     this.onAllocate(HOLDER_BYTES);
     const bytesMax = this.bytesMax();
     if (this.bytes > bytesMax) this.shrink(bytesMax);

@@ -384,7 +384,7 @@ const STORAGE_FAMILIES: readonly MetricFamily[] = [
   gauge(
     "cluster_disk_full",
     "1 while too few voters have free disk space, and data are refused everywhere.",
-    ({ group }) => group.disk.takesData ? 0 : 1,
+    ({ group }) => group.disk.acceptsData ? 0 : 1,
   ),
 ];
 
@@ -493,7 +493,7 @@ const PROCESS_FAMILIES: readonly MetricFamily[] = [
   counter(
     "memory_collections_total",
     "Garbage collections that were forced near the memory limit.",
-    ({ server }) => server.budget.collections,
+    ({ server }) => server.budget.gcCount,
   ),
   counter("cpu_seconds_total", "Processor time of the process.", () => {
     const { user, system } = process.cpuUsage();

@@ -55,8 +55,8 @@ export class Metrics {
   readonly recentInputBytes = new RecentMax(RECENT_MS);
   readonly recentOutputBytes = new RecentMax(RECENT_MS);
   /** Clients that were disconnected for an oversized request, or for too much unread output. */
-  largeRequests = 0;
-  largeOutputs = 0;
+  oversizedRequests = 0;
+  oversizedOutputs = 0;
   /** How often a publisher had to wait for another node or shard. */
   delayedPublishes = 0;
   /** Subscribers that were disconnected, as messages for them may have been lost. */
@@ -82,8 +82,8 @@ export class Metrics {
   /** The part of `bytesOut` that went to Redis replicas of this node. */
   replicaBytesOut = 0;
   /** The count of freed large collections, and the key metrics, at the last CONFIG RESETSTAT. */
-  freedBefore = 0;
-  keysBefore: KeyMetrics | undefined;
+  freedAtReset = 0;
+  keyMetricsAtReset: KeyMetrics | undefined;
   /** Commands per second, over the last second or so. */
   operationsPerSecond = 0;
   /** Bytes from and to RESP clients per second, over the same time. */
@@ -202,7 +202,7 @@ export class Metrics {
     this.errorReplies = 0;
     this.bytesIn = 0;
     this.bytesOut = 0;
-    this.largeRequests = this.largeOutputs = 0;
+    this.oversizedRequests = this.oversizedOutputs = 0;
     this.delayedPublishes = this.missedSubscribers = 0;
     this.recentInputBytes.reset();
     this.recentOutputBytes.reset();

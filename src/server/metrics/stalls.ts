@@ -44,7 +44,7 @@ export class Stalls {
   }
 
   /** Call it at each timer, with its delay. */
-  woke(lateMs: number): void {
+  onTimer(lateMs: number): void {
     const gcCount = this.#options.collections();
     if (this.#lastStall !== undefined) {
       const { cause, ms, gcsBefore } = this.#lastStall;

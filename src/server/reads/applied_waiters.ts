@@ -16,13 +16,13 @@ export class AppliedWaiters {
     return this.#waiters.length === 0;
   }
 
-  /** Resolves to true once `applied` is called for the index, or to false at the deadline. */
+  /** Resolves to true once `onApplied` is called for the index, or to false at the deadline. */
   wait(index: number, deadlineMs: number): Promise<boolean> {
     return new Promise((resolve) => this.#waiters.push({ index, deadlineMs, resolve }));
   }
 
   /** Resolves the waits for all positions up to `index`, which this node has now applied. */
-  applied(index: number): void {
+  onApplied(index: number): void {
     this.#settle((waiter) => waiter.index <= index, /* isReached */ true);
   }
 

@@ -34,7 +34,7 @@ export interface ColdReadsOptions {
   readonly schedule: () => void;
   /** Starts loading the keys and elements that a read's arguments name. */
   readonly loadData: (attempt: Attempt, pending: Pending) => void;
-  readonly giveUp: (pending: Pending, reply: ErrorReply) => void;
+  readonly giveUpRead: (pending: Pending, reply: ErrorReply) => void;
 }
 
 /**
@@ -67,7 +67,7 @@ export class ColdReads {
    * Queues a read if an earlier read of its session waits, and starts loading its data. Returns
    * whether the read was queued.
    */
-  follows(pending: Pending): boolean {
+  queueIfBehind(pending: Pending): boolean {
     const waiting = this.isEmpty ? undefined : this.#waiting.get(pending.session);
     if (waiting === undefined) return false;
     waiting.reads.push(pending);
@@ -135,7 +135,7 @@ export class ColdReads {
       this.#end(session, waiting);
       for (const pending of reads) {
         session.readEnds();
-        if (!isGone) this.#options.giveUp(pending, DISK_READ_TIMEOUT);
+        if (!isGone) this.#options.giveUpRead(pending, DISK_READ_TIMEOUT);
       }
     }
   }

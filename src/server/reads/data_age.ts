@@ -9,17 +9,17 @@ export class DataAge {
   /** The data include all writes acknowledged before this time, on the monotonic clock. */
   #currentAtMs = -Infinity;
   /** Whether to request a new read index, even if no read waits for one. */
-  isToRenew = false;
+  needsRenewal = false;
 
   /** Call when the node has applied the read index that it requested at `askedMs`. */
-  reached(askedMs: number): void {
+  onReadIndexApplied(askedMs: number): void {
     this.#currentAtMs = Math.max(this.#currentAtMs, askedMs);
   }
 
   /** Whether the data are at most `maxMs` old. Requests a renewal at half of that age. */
   isWithin(maxMs: number, nowMs: number): boolean {
     const ageMs = nowMs - this.#currentAtMs;
-    if (ageMs > maxMs / 2) this.isToRenew = true;
+    if (ageMs > maxMs / 2) this.needsRenewal = true;
     return ageMs <= maxMs;
   }
 

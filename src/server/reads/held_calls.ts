@@ -31,11 +31,11 @@ export class HeldCalls implements CallObserver {
     this.#timer = new CallTimer(nowMs);
   }
 
-  begins(): void {
+  onCallStart(): void {
     this.#timer.start();
   }
 
-  ran(command: RunnableCommand, argv: readonly Bytes[], db: number, reply: Reply): void {
+  onCallEnd(command: RunnableCommand, argv: readonly Bytes[], db: number, reply: Reply): void {
     const durationMs = this.#timer.lap();
     // The reply may be large, and only errors matter.
     const errorReply = reply instanceof ErrorReply ? reply : null;
@@ -43,8 +43,8 @@ export class HeldCalls implements CallObserver {
     this.#hold((outlet) => outlet.report(command, argv, db, durationMs, errorReply));
   }
 
-  refused(command: Command | undefined, reply: ErrorReply): void {
-    this.#hold((outlet) => outlet.refused(command, reply));
+  onCallRefused(command: Command | undefined, reply: ErrorReply): void {
+    this.#hold((outlet) => outlet.onCallRefused(command, reply));
   }
 
   #hold(report: (outlet: CallOutlet) => void): void {

@@ -1,13 +1,13 @@
 import { Prng } from "../../base/prng.ts";
 import type { Bytes } from "../../base/bytes.ts";
-import { type DataCommand, inOneShape } from "../../commands/command.ts";
+import { type DataCommand, withUniformShape } from "../../commands/command.ts";
 import { DataContext } from "../../commands/data_context.ts";
 import { err, type Reply } from "../../resp/reply.ts";
 import { isExpiredAt } from "../../storage/expiry_rule.ts";
 import type { SourceTable } from "../../storage/metadata/source.ts";
 import { Attempt } from "../../storage/misses/cache_misses.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
-import type { Look } from "../clients/session.ts";
+import type { NoopCheck } from "../clients/session.ts";
 import { isStale } from "../../commands/levels.ts";
 import type { ClientRequest } from "../clients/request.ts";
 
@@ -27,14 +27,14 @@ const CHECKED_ONCE: ReadonlySet<string> = new Set(["sadd", "srem", "zadd", "zrem
  * The result of a write that was tried as a read and would change something: it goes to the log
  * instead.
  */
-export const CHANGES = err("this write changes something");
+export const NOT_A_NOOP = err("this write changes something");
 
 /** A write that has passed its first check. */
 export interface TriedWrite {
   /** The read that runs the second check. */
   readonly read: DataCommand;
   /** For a command in CHECKED_ONCE: the first result, with which the read may skip its check. */
-  readonly look: Look | undefined;
+  readonly noopCheck: NoopCheck | undefined;
 }
 
 /**
@@ -45,7 +45,7 @@ export interface TriedWrite {
  * A tried write is checked twice with its command's `noopReply`:
  * - On arrival, against this node's current data, so that a write that changes something goes to
  *   the log without delay.
- * - At a read index, like any linearizable read. This check gives the reply, or `CHANGES` if the
+ * - At a read index, like any linearizable read. This check gives the reply, or `NOT_A_NOOP` if the
  *   write must go to the log after all.
  */
 export class Noops {
@@ -62,48 +62,50 @@ export class Noops {
   }
 
   /** Runs the first check. Returns undefined if the write must go to the log. */
-  tried(request: ClientRequest<DataCommand>): TriedWrite | undefined {
+  tryAsRead(request: ClientRequest<DataCommand>): TriedWrite | undefined {
     const { session, command } = request;
     // While the client has an earlier command in the log, the current data do not show what this
     // write will find.
     if (command.noopReply === undefined || session.pendingLog > 0) return undefined;
-    const reply = isStale(session.consistency) ? CHANGES : this.#firstCheck(request);
-    if (reply === CHANGES) return undefined;
+    const reply = isStale(session.consistency) ? NOT_A_NOOP : this.#firstCheck(request);
+    if (reply === NOT_A_NOOP) return undefined;
     let read = this.#readsByWrite.get(command);
     if (read === undefined) {
-      read = inOneShape(this.#asRead(command));
+      read = withUniformShape(this.#asRead(command));
       this.#readsByWrite.set(command, read);
     }
-    const look = CHECKED_ONCE.has(command.name)
+    const noopCheck = CHECKED_ONCE.has(command.name)
       ? { reply, index: this.#ops.applied.index, expireAtMs: this.#context.seenExpireAtMs }
       : undefined;
-    return { read, look };
+    return { read, noopCheck };
   }
 
   /** Whether the result of a first check still holds at the time of the given context. */
-  isCurrent({ index, expireAtMs }: Look, context: DataContext): boolean {
+  isCurrent({ index, expireAtMs }: NoopCheck, context: DataContext): boolean {
     return index === this.#ops.applied.index && !isExpiredAt(context, expireAtMs, context.nowMs) &&
       !this.#source.isFollowing;
   }
 
-  /** The reply of a write that would leave the current local data unchanged, or else `CHANGES`. */
+  /**
+   * The reply of a write that would leave the current local data unchanged, or else `NOT_A_NOOP`.
+   */
   #firstCheck({ session: { db }, command, argv, bytes }: ClientRequest<DataCommand>): Reply {
     const { applied, misses } = this.#ops;
-    if (argv.length > TRIED_ARGUMENTS_MAX) return CHANGES;
+    if (argv.length > TRIED_ARGUMENTS_MAX) return NOT_A_NOOP;
     const context = this.#context;
     context.beginEntry(applied);
     context.beginCommand(db);
     try {
-      let reply: Reply = CHANGES;
+      let reply: Reply = NOT_A_NOOP;
       // On a slow disk, a cache miss sends the write to the log.
       if (!misses.isSlow) reply = this.#noopReplyOf(command, context, argv);
       else {new Attempt(misses, /* isUrgent */ true).run(() =>
           reply = this.#noopReplyOf(command, context, argv)
         );}
-      return bytes > TRIED_BYTES_MAX ? CHANGES : reply;
+      return bytes > TRIED_BYTES_MAX ? NOT_A_NOOP : reply;
     } catch {
       // The state machine will get the same error, and handles it: see undo.ts.
-      return CHANGES;
+      return NOT_A_NOOP;
     }
   }
 
@@ -117,7 +119,7 @@ export class Noops {
       waiting: undefined,
       run: (context, argv) => {
         // The log refuses writes while the cluster follows another server.
-        if (this.#source.isFollowing) return CHANGES;
+        if (this.#source.isFollowing) return NOT_A_NOOP;
         // Run the check as a write would run, so that its lookups count as neither keyspace hits
         // nor misses.
         context.isLocal = false;
@@ -134,6 +136,6 @@ export class Noops {
     context.hasSeenExpired = false;
     const reply = command.noopReply!(context, argv);
     // An expired key must be deleted through the log, so the write is not a no-op.
-    return reply === undefined || context.hasSeenExpired ? CHANGES : reply;
+    return reply === undefined || context.hasSeenExpired ? NOT_A_NOOP : reply;
   }
 }

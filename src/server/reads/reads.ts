@@ -12,7 +12,7 @@ import { NOT_LOADED } from "../../storage/misses/cache_misses.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
 import { type Clock, stopwatchOf } from "../../base/clock.ts";
 import type { Leadership } from "../cluster/role.ts";
-import { BEHIND, BEHIND_FOR_SPACE, NOT_DONE } from "../errors.ts";
+import { BEHIND_FOR_SPACE, NO_LEADER_IN_TIME, NOT_APPLIED_IN_TIME } from "../errors.ts";
 import { prefetchKeys } from "../entries/key_prefetch.ts";
 import type { GroupClients } from "../group_clients.ts";
 import type { Metadata } from "../metadata.ts";
@@ -24,8 +24,8 @@ import { ColdReads, type ColdReadsOptions } from "./cold_reads.ts";
 import { DataAge } from "./data_age.ts";
 import { ShortReads } from "./short_reads.ts";
 import { isNoSpaceError, WaitingReads } from "./waiting_reads.ts";
-import { CHANGES, Noops } from "./noops.ts";
-import { isReadNoMore } from "./script_reads.ts";
+import { Noops, NOT_A_NOOP } from "./noops.ts";
+import { mayWriteAfterAll } from "./script_reads.ts";
 import type { Pending, Session } from "../clients/session.ts";
 import { NO_SPACE_NOW, type UnreadReplies } from "../clients/unread_replies.ts";
 import type { Undo } from "../writes/undo.ts";
@@ -34,7 +34,7 @@ import { memoryBytes } from "../../resp/reply_slices.ts";
 
 export interface ReadsOptions
   extends
-    Pick<GroupClients, "complete" | "giveUp" | "toLog">,
+    Pick<GroupClients, "completeRead" | "giveUpRead" | "toLog">,
     Partial<Pick<GroupClients, "beforeRead">> {
   /** The limit for the memory of a command, in bytes. */
   readonly memoryBytes: () => number;
@@ -66,7 +66,7 @@ export interface ReadsOptions
   readonly loadData: ColdReadsOptions["loadData"];
   readonly schedule: () => void;
   /** Handles a read that threw. */
-  readonly undo: () => Pick<Undo, "readThrew" | "renew">;
+  readonly undo: () => Pick<Undo, "replyForReadError" | "reloadIfNeeded">;
 }
 
 /** The size of each incarnation's range of round IDs. All IDs stay below 2^53, and so are exact. */
@@ -138,14 +138,14 @@ interface ConfirmedRound {
  */
 export class Reads {
   /** The session whose read is running. */
-  running: Session | undefined;
+  runningSession: Session | undefined;
   readonly #options: ReadsOptions;
   readonly #context: DataContext;
   readonly #timer: CallTimer;
   readonly #calls: HeldCalls;
   readonly #waitingReads: WaitingReads;
   readonly #coldReads: ColdReads;
-  readonly short: ShortReads;
+  readonly shortReads: ShortReads;
   readonly noops: Noops;
   #gathered: Pending[] = [];
   readonly #rounds = new Map<number, Round>();
@@ -173,13 +173,13 @@ export class Reads {
     this.#context.countForTenant = options.countForTenant;
     this.#calls = new HeldCalls(scripting, stopwatchOf(options.clock));
     this.noops = new Noops(options.ops, options.metadata.source);
-    this.short = new ShortReads(options.ops, tenants);
+    this.shortReads = new ShortReads(options.ops, tenants);
     this.#coldReads = new ColdReads(options);
     this.#waitingReads = new WaitingReads({
       unread: options.unread,
-      giveUp: options.giveUp,
+      giveUp: options.giveUpRead,
       proceed: (session, deadlineMs) => {
-        this.addAgain(session, deadlineMs);
+        this.retryDeferred(session, deadlineMs);
         options.schedule();
       },
     });
@@ -216,7 +216,7 @@ export class Reads {
    * is the case if some of the reads are past the wait for a read index, or if their replies may be
    * long.
    */
-  logWaiting(session: Session): boolean {
+  moveWaitingToLog(session: Session): boolean {
     if (isStale(session.consistency)) return false;
     const lists = [...this.#rounds.values()].map(({ reads }) => reads).concat([this.#gathered]);
     const sessionReads = lastReadsOf(session, lists);
@@ -225,7 +225,7 @@ export class Reads {
       const { raft, leadership } = this.#options;
       // A single voter confirms a read index at no cost, so the write can wait for it.
       if (leadership().isLeader && !raft.hasOtherVoters && !session.isProxied) return false;
-      if (!this.short.areShort(sessionReads)) return false;
+      if (!this.shortReads.areShort(sessionReads)) return false;
     }
     removeReads(sessionReads, lists);
     for (const pending of sessionReads) {
@@ -240,7 +240,7 @@ export class Reads {
    * fairness), ahead of all other reads. They do not time out before `deadlineMs`, because the
    * cluster did not cause their delay so far.
    */
-  addAgain(session: Session, deadlineMs: number): void {
+  retryDeferred(session: Session, deadlineMs: number): void {
     const reads = session.takeDeferred();
     session.readsKeptUntilMs = deadlineMs;
     const [first] = this.#rounds.values();
@@ -253,17 +253,17 @@ export class Reads {
    * Queues a logged read for a retry if there was no memory for its reply. Returns false if it
    * needs no retry, or if a retry could see a later write of its client.
    */
-  waitsAfterLog(pending: Pending, reply: Reply): boolean {
+  retryIfNoSpace(pending: Pending, reply: Reply): boolean {
     const waits = pending.command.path === "read" && pending.session.idle && isNoSpaceError(reply);
     if (!waits) return false;
-    pending.session.attempt?.runsAgain(pending);
+    pending.session.attempt?.onReadRerun(pending);
     this.#waitingReads.add(pending, /* bytes */ 0);
     return true;
   }
 
   /** Starts a round: requests a read index for the gathered reads, if there is a leader. */
   start(): void {
-    if (this.#gathered.length === 0 && !this.#age.isToRenew) return;
+    if (this.#gathered.length === 0 && !this.#age.needsRenewal) return;
     if (this.#rounds.size >= ROUNDS_MAX) return;
     // Normally only one round is in flight. Reads that arrive meanwhile share the next round, which
     // saves work on all nodes. Reads do not wait for a round that only renews the age of the data.
@@ -276,14 +276,14 @@ export class Reads {
     const { isLeader, leader } = leadership();
     if (!isLeader && leader === 0) return;
     if (!isLeader && !this.#askByLease(leader, nowMs)) return;
-    if (this.#gathered.length === 0 && !this.#age.isToRenew) return;
+    if (this.#gathered.length === 0 && !this.#age.needsRenewal) return;
     const id = this.#nextRoundId++;
     const reads = this.#gathered;
-    // `readIndex` returns undefined if it accepts the request. The answer arrives in `confirmed`
-    // or, from another node, in `indexReceived`.
+    // `readIndex` returns undefined if it accepts the request. The answer arrives in
+    // `onIndexConfirmed` or, from another node, in `onIndexReceived`.
     if (isLeader ? raft.readIndex(id) === undefined : link.requestReadIndex(leader, id)) {
       this.#gathered = [];
-      this.#age.isToRenew = false;
+      this.#age.needsRenewal = false;
       const askedOf = isLeader ? 0 : leader;
       this.#rounds.set(id, { reads, askedOf, askedMs: nowMs, byLease: false });
     }
@@ -301,15 +301,15 @@ export class Reads {
   }
 
   /** This node's Raft core has confirmed a read index. */
-  confirmed(id: number, index: number): void {
+  onIndexConfirmed(id: number, index: number): void {
     const peerRound = this.#peerRounds.get(id);
-    if (peerRound === undefined) return this.indexReceived(id, index);
+    if (peerRound === undefined) return this.onIndexReceived(id, index);
     this.#peerRounds.delete(id);
     this.#options.link.answerReadIndex(peerRound.from, peerRound.id, index, peerRound.term);
   }
 
   /** This node's Raft core can no longer confirm a requested read index. */
-  failed(id: number): void {
+  onIndexFailed(id: number): void {
     const peerRound = this.#peerRounds.get(id);
     if (peerRound === undefined) return this.#retryRound(id);
     this.#peerRounds.delete(id);
@@ -321,7 +321,7 @@ export class Reads {
    * all earlier rounds, because it was requested after their reads arrived. An `index` of -1 means
    * that the round must be retried.
    */
-  indexReceived(id: number, index: number, term = 0): void {
+  onIndexReceived(id: number, index: number, term = 0): void {
     const askedRound = this.#rounds.get(id);
     if (askedRound === undefined) return;
     if (index < 0) return this.#retryRound(id);
@@ -355,7 +355,7 @@ export class Reads {
   }
 
   /** Handles a follower's request for a read index. The answer -1 makes the follower retry. */
-  requested(from: NodeId, id: number, byLease = false): void {
+  onIndexRequested(from: NodeId, id: number, byLease = false): void {
     const { raft, link, leadership, schedule } = this.#options;
     if (!leadership().isLeader) return link.answerReadIndex(from, id, -1);
     if (byLease && this.hasLease()) {
@@ -392,7 +392,7 @@ export class Reads {
     const { index, term } = this.#options.ops.applied;
     while (this.#confirmedRounds.length > 0 && isReached(this.#confirmedRounds[0], index, term)) {
       const { reads, askedMs } = this.#confirmedRounds.shift()!;
-      if (askedMs !== undefined) this.#age.reached(askedMs);
+      if (askedMs !== undefined) this.#age.onReadIndexApplied(askedMs);
       this.#run(reads);
     }
   }
@@ -416,7 +416,7 @@ export class Reads {
     const maxMs = ageMaxMs(consistency);
     if (maxMs !== undefined) {
       const isRecent = this.#age.isWithin(maxMs, clock.monotonicMs());
-      if (this.#age.isToRenew) schedule();
+      if (this.#age.needsRenewal) schedule();
       return isRecent;
     }
     return this.hasLease();
@@ -448,16 +448,16 @@ export class Reads {
     this.#waitingReads.tick(nowMs);
     this.#coldReads.abandonOverdue(nowMs);
     for (const round of this.#confirmedRounds) {
-      round.reads = this.#dropOverdue(round.reads, nowMs, BEHIND);
+      round.reads = this.#dropOverdue(round.reads, nowMs, NOT_APPLIED_IN_TIME);
     }
     for (const [id, round] of this.#rounds) {
-      round.reads = this.#dropOverdue(round.reads, nowMs, NOT_DONE);
+      round.reads = this.#dropOverdue(round.reads, nowMs, NO_LEADER_IN_TIME);
       // Keep a round without reads for a while, because its answer still bounds the age of the
       // data.
       const isLost = nowMs - round.askedMs >= STALE_WAIT_MS;
       if (round.reads.length === 0 && isLost) this.#rounds.delete(id);
     }
-    this.#gathered = this.#dropOverdue(this.#gathered, nowMs, NOT_DONE);
+    this.#gathered = this.#dropOverdue(this.#gathered, nowMs, NO_LEADER_IN_TIME);
     if (this.#gathered.length > 0) this.#options.schedule();
   }
 
@@ -473,7 +473,7 @@ export class Reads {
         pending.session.readEnds();
         const maxMs = ageMaxMs(session.consistency);
         const refusal = maxMs === undefined ? reply : this.#age.refusal(maxMs, nowMs);
-        this.#options.giveUp(pending, refusal);
+        this.#options.giveUpRead(pending, refusal);
       }
       return false;
     });
@@ -509,7 +509,7 @@ export class Reads {
 
   /**
    * Runs one read on the local data, within the memory limits, and turns an exception into an error
-   * reply. Returns undefined if the read blocks, and `CHANGES` if a tried write must be logged.
+   * reply. Returns undefined if the read blocks, and `NOT_A_NOOP` if a tried write must be logged.
    * Throws only NOT_LOADED (a cache miss on a slow disk) and errors that stop the node.
    */
   #answer(pending: Pending, command: DataCommand): Reply | undefined {
@@ -522,10 +522,10 @@ export class Reads {
     // A no-op write of `disk` durability goes to the log while applied entries are not yet durable,
     // because its reply must not depend on entries that may be lost.
     const isTried = command.tries !== undefined && !pending.inMemory;
-    if (isTried && context.ops.applied.index > this.#options.raft.durableIndex) return CHANGES;
+    if (isTried && context.ops.applied.index > this.#options.raft.durableIndex) return NOT_A_NOOP;
     // A tried write may reuse the result of its first check (noops.ts).
-    const { look } = pending;
-    if (look !== undefined && this.noops.isCurrent(look, context)) return look.reply;
+    const { noopCheck } = pending;
+    if (noopCheck !== undefined && this.noops.isCurrent(noopCheck, context)) return noopCheck.reply;
     const { unread, readWaiting, undo } = this.#options;
     context.replyBytesLeft = unread.freeBytes;
     this.#calls.caller = pending.session;
@@ -541,7 +541,9 @@ export class Reads {
       pending.session.onGiveUp?.();
       if (error instanceof ShortOfMemory) return NO_SPACE_NOW;
       if (error instanceof TooMuchMemory) return tooMuchMemory(memoryBytes);
-      return error instanceof ReplyTooLong ? unread.refusalFor(error) : undo().readThrew(error);
+      return error instanceof ReplyTooLong
+        ? unread.refusalForError(error)
+        : undo().replyForReadError(error);
     } finally {
       memory.end();
     }
@@ -564,7 +566,7 @@ export class Reads {
   #resumeLater(session: Session): void {
     if (session.deferredReads.length === 0) return;
     const [{ startMs, deadlineMs }] = session.deferredReads;
-    this.addAgain(session, this.#options.clock.monotonicMs() + deadlineMs - startMs);
+    this.retryDeferred(session, this.#options.clock.monotonicMs() + deadlineMs - startMs);
     this.#options.schedule();
   }
 
@@ -588,7 +590,7 @@ export class Reads {
    * - It is answered.
    */
   #runEach(reads: readonly Pending[]): void {
-    const { time, ops, complete, toLog, unread } = this.#options;
+    const { time, ops, completeRead, toLog, unread } = this.#options;
     const context = this.#context;
     const exactNowMs = time.exactNowMs();
     context.beginEntry(ops.applied, Math.floor(exactNowMs));
@@ -608,13 +610,13 @@ export class Reads {
         session.readEnds();
         continue;
       }
-      if (this.#coldReads.follows(pending)) continue;
+      if (this.#coldReads.queueIfBehind(pending)) continue;
       if (pausedSessions?.has(session) && session.deferredReads.length === 0) {
         session.defer(pending);
         continue;
       }
       if (this.#deferIfBlocked(pending)) continue;
-      this.running = session;
+      this.runningSession = session;
       context.beginCommand(pending.db, /* isLocal */ true, session, this.#calls);
       const command = pending.command;
       let reply: Reply | undefined = null;
@@ -626,7 +628,8 @@ export class Reads {
       }
       session.readEnds();
       if (
-        session.pendingLog > 0 || isUndecided(context, session) || isReadNoMore(command, reply)
+        session.pendingLog > 0 || hasUndecidedExpiry(context, session) ||
+        mayWriteAfterAll(command, reply)
       ) {
         this.#calls.drop();
         toLog(pending);
@@ -640,19 +643,19 @@ export class Reads {
         this.#waitingReads.add(pending, context.replyBytesLeft < 0 ? unread.freeBytes + 1 : 0);
         continue;
       }
-      if (!complete(pending, reply, durationMs)) {
+      if (!completeRead(pending, reply, durationMs)) {
         this.#waitingReads.add(pending, memoryBytes(reply));
         continue;
       }
-      this.#waitingReads.answered(pending);
+      this.#waitingReads.onAnswered(pending);
       spentMs += durationMs;
       if (spentMs >= SLICE_MS && session.pendingReads > 0) {
         (pausedSessions ??= new Set()).add(session);
       }
     }
-    this.running = undefined;
+    this.runningSession = undefined;
     for (const session of pausedSessions ?? []) this.#resumeLater(session);
-    this.#options.undo().renew();
+    this.#options.undo().reloadIfNeeded();
   }
 }
 
@@ -697,6 +700,6 @@ function isReached(round: ConfirmedRound, index: number, term: number): boolean 
  * Whether a read found a key that has expired by the clock, but not yet by log time. Such a read
  * must run in the log, which orders it with the expiry. Stale reads are exempt.
  */
-export function isUndecided({ dueSeen }: DataContext, session: Session): boolean {
+export function hasUndecidedExpiry({ dueSeen }: DataContext, session: Session): boolean {
   return dueSeen && !isStale(session.consistency);
 }

@@ -1,17 +1,21 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { assert } from "../../base/assert.ts";
-import { type DataCommand, inOneShape, type RunnableCommand } from "../../commands/command.ts";
+import {
+  type DataCommand,
+  type RunnableCommand,
+  withUniformShape,
+} from "../../commands/command.ts";
 import { hasLongHead, parseHead, type ScriptHead } from "../../commands/scripting/source.ts";
 import type { ScriptSurroundings } from "../../commands/scripting/surroundings.ts";
-import { WRITES } from "../../commands/scripting/eval.ts";
+import { WRITE_FLAG_IN_READ } from "../../commands/scripting/eval.ts";
 import { resolve } from "../../commands/table.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import { nameOfScript } from "../../scripting/lua_module.ts";
 import { readWithin, type UnreadReplies } from "../clients/unread_replies.ts";
-import { AS_NAME, withoutUser } from "../entries/run_as.ts";
+import { AS_NAME, withoutWrappers } from "../entries/run_as.ts";
 import type { Call } from "../clients/request.ts";
 import type { Pending } from "../clients/session.ts";
-import { CHANGES } from "./noops.ts";
+import { NOT_A_NOOP } from "./noops.ts";
 
 /**
  * Reclassifies a write command as a read if this request only reads, as SORT without STORE does.
@@ -67,8 +71,8 @@ function asReadOnlyArgv(
  * Whether the reply of a command that ran as a read shows that it may write after all. This happens
  * to a tried no-op write, and to an FCALL whose library was replaced meanwhile.
  */
-export function isReadNoMore({ name }: RunnableCommand, reply: Reply | undefined): boolean {
-  return reply === CHANGES || (reply === WRITES && name === "fcall");
+export function mayWriteAfterAll({ name }: RunnableCommand, reply: Reply | undefined): boolean {
+  return reply === NOT_A_NOOP || (reply === WRITE_FLAG_IN_READ && name === "fcall");
 }
 
 /**
@@ -89,7 +93,7 @@ function withReplyLimit({ command, session }: Pending, unread: UnreadReplies): P
   const run: DataCommand["run"] = (context, argv) => {
     const { canWait } = unread;
     // The read may wait for memory only if it is its client's last command in the log, because a
-    // retry must not see a later write (`Reads.waitsAfterLog`).
+    // retry must not see a later write (`Reads.retryIfNoSpace`).
     unread.canWait ||= session.pendingLog === 1;
     try {
       return readWithin(unread, context, command, argv);
@@ -97,7 +101,7 @@ function withReplyLimit({ command, session }: Pending, unread: UnreadReplies): P
       unread.canWait = canWait;
     }
   };
-  return inOneShape(command, run);
+  return withUniformShape(command, run);
 }
 
 /** Whether a request runs a script without a shebang, which therefore declares no flags. */
@@ -105,7 +109,7 @@ export function isScriptWithoutFlags(
   scripting: ScriptSurroundings,
   { session, command, argv: request }: Call,
 ): boolean {
-  const args = withoutUser(request);
+  const args = withoutWrappers(request);
   const [name, script] = command.name === "idempotent"
     ? [args[3]?.toLowerCase(), args[4]]
     : [command.name, args[1]];
@@ -127,19 +131,19 @@ export function promisesToRead(scripting: ScriptSurroundings, call: Call): boole
  */
 export function needsSpace(scripting: ScriptSurroundings, call: Call): boolean {
   const flags = flagsOf(scripting, call);
-  return flags !== undefined && !flags.isReadOnly && !flags.allowsFull;
+  return flags !== undefined && !flags.isReadOnly && !flags.allowsOom;
 }
 
 /** The flags of a request's function, or of its script if that has a shebang. */
 function flagsOf(
   scripting: ScriptSurroundings,
   { session, command: { name }, argv: request }: Call,
-): Pick<ScriptHead, "isReadOnly" | "allowsFull"> | undefined {
-  const argv = withoutUser(request);
+): Pick<ScriptHead, "isReadOnly" | "allowsOom"> | undefined {
+  const argv = withoutWrappers(request);
   if (name === "fcall") {
     const flags = scripting.librariesOf(session.tenantId).find(argv[1])?.[1].flags;
     if (flags === undefined) return undefined;
-    return { isReadOnly: flags.includes("no-writes"), allowsFull: flags.includes("allow-oom") };
+    return { isReadOnly: flags.includes("no-writes"), allowsOom: flags.includes("allow-oom") };
   }
   if (name !== "evalsha" && name !== "eval") return undefined;
   const text = name === "eval"

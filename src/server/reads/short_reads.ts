@@ -63,7 +63,7 @@ export class ShortReads {
   }
 
   /** Estimates the memory of a long reply. Returns 0 for a short one, or on a slow cache miss. */
-  longBytes(read: QueuedCommand): number {
+  estimateLongReply(read: QueuedCommand): number {
     if (!WHOLE_KEY_READS.has(read.command.name)) return 0;
     let bytes = 0;
     this.#tryMeasure(() => {
@@ -104,6 +104,6 @@ export class ShortReads {
     if (command.name === "keys") return Infinity;
     const context = this.#context;
     context.beginCommand(db, /* isLocal */ true, { noTouch: true, deepestFirst: false });
-    return memoryBytes(context.readAside(command, argv, bytesMax));
+    return memoryBytes(context.runIsolatedRead(command, argv, bytesMax));
   }
 }

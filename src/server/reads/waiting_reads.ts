@@ -28,7 +28,7 @@ export class WaitingReads {
   readonly #waiting = new Map<Pending, Waiter>();
   /** The number of waiting reads that were answered since the last tick. */
   #answeredCount = 0;
-  /** `unread.slices` at the last tick. A change shows that clients are reading their replies. */
+  /** `unread.sentSlices` at the last tick. A change shows that clients are reading replies. */
   #lastSentSlices = 0;
   /** The ticks since the last answer. */
   #idleTicks = 0;
@@ -54,7 +54,7 @@ export class WaitingReads {
   }
 
   /** A read has got its reply. */
-  answered(pending: Pending): void {
+  onAnswered(pending: Pending): void {
     if (this.#waiting.size > 0 && this.#waiting.delete(pending)) this.#answeredCount++;
   }
 
@@ -66,8 +66,8 @@ export class WaitingReads {
   tick(nowMs: number): void {
     const { unread, proceed, giveUp } = this.#options;
     const hasAnswered = this.#answeredCount > 0;
-    const isSending = this.#lastSentSlices !== unread.slices;
-    this.#lastSentSlices = unread.slices;
+    const isSending = this.#lastSentSlices !== unread.sentSlices;
+    this.#lastSentSlices = unread.sentSlices;
     this.#idleTicks = hasAnswered ? 0 : this.#idleTicks + 1;
     // Other memory may have become free, so reads are also tried after 1, 4, 16, … ticks.
     const isDue = hasAnswered || Math.log2(this.#idleTicks) % 2 === 0;

@@ -83,7 +83,7 @@ export class ApplyBatches {
   }
 
   /** Call after applying `count` entries of `bytes` in total. May start a pause. */
-  applied(count: number, bytes: number): void {
+  onApplied(count: number, bytes: number): void {
     const { clock, isAwaited, schedule } = this.#options;
     if (this.isPaused || isAwaited()) return;
     const nowMs = clock.monotonicMs();
@@ -97,7 +97,7 @@ export class ApplyBatches {
   }
 
   /** Ends the pause if it is over or an entry is awaited, and returns whether it did. */
-  resumes(): boolean {
+  resumeIfDue(): boolean {
     if (!this.isPaused || (this.#timer !== undefined && !this.#options.isAwaited())) return false;
     this.#timer?.cancel();
     this.isPaused = false;

@@ -10,8 +10,8 @@ import { WaitingCommands } from "../features/blocked_clients/waiting_commands.ts
 import type { Pending, Session } from "../clients/session.ts";
 import { digestReply } from "../cluster/digest.ts";
 import type { BatchCommand, Origin, Run, Segment } from "../entries/batch.ts";
-import { withoutUser } from "../entries/run_as.ts";
-import { NOT_DONE, WITHDRAWN } from "../errors.ts";
+import { withoutWrappers } from "../entries/run_as.ts";
+import { NO_LEADER_IN_TIME, WITHDRAWN } from "../errors.ts";
 import { resolveLogged } from "../logged_commands.ts";
 import type { Metadata } from "../metadata.ts";
 import { CallTimer } from "../metrics/metrics.ts";
@@ -81,7 +81,9 @@ export class CommandRunner {
     // Nothing runs for a chunk that completes no command, or for the empty command that replaces a
     // cancelled one.
     if (logged === undefined || logged.argv.length === 0) {
-      if (pending !== undefined) this.#giveUp(pending, pending.isWithdrawn ? WITHDRAWN : NOT_DONE);
+      if (pending !== undefined) {
+        this.#giveUp(pending, pending.isWithdrawn ? WITHDRAWN : NO_LEADER_IN_TIME);
+      }
       return;
     }
     if (logged !== segment.commands[at]) {
@@ -96,7 +98,7 @@ export class CommandRunner {
       if (pending !== undefined) this.#giveUp(pending, proxySession);
       return;
     }
-    const failure = refusals.before(logged, earlierFailure);
+    const failure = refusals.beforeRun(logged, earlierFailure);
     const isForClient = failure === undefined && !steps.mustRunWithoutClient(progress);
     const client = isForClient ? pending : undefined;
     let command = client?.command ?? resolveLogged(logged.argv);
@@ -116,12 +118,12 @@ export class CommandRunner {
       steps.end(progress);
       if (proxySession !== undefined) {
         const origin = originOf(segment, sequence);
-        const isHeld = proxySessions.ran(proxySession, command, logged, origin, reply);
-        if (isHeld) client?.session.attempt?.holds(client);
+        const isHeld = proxySessions.afterCommand(proxySession, command, logged, origin, reply);
+        if (isHeld) client?.session.attempt?.onElementsHeld(client);
       } else if (reply !== undefined && command.putBack !== undefined) {
         // Hold the elements that a pop has removed, so that they can be put back (pops/README.md).
-        const pop = { db: logged.db, argv: withoutUser(logged.argv) };
-        pops.popped(command, pop, originOf(segment, sequence), reply, client);
+        const pop = { db: logged.db, argv: withoutWrappers(logged.argv) };
+        pops.onPopped(command, pop, originOf(segment, sequence), reply, client);
       }
       if (reply !== undefined && command.path === "write") this.#addToDigest(progress, reply);
       this.#reportChanges(progress, command, logged.argv, client?.session);
@@ -164,7 +166,7 @@ export class CommandRunner {
       if (ops.work.isCalibrated) metadata.search.chargeWrite();
       return reply;
     } catch (error) {
-      return refusals.early(error, argv, touchCount);
+      return refusals.refuseOrRethrow(error, argv, touchCount);
     }
   }
 
@@ -183,14 +185,14 @@ export class CommandRunner {
     try {
       reply = waiting.run(command, origin, logged);
     } catch (error) {
-      reply = refusals.early(error, logged.argv, touchCount);
+      reply = refusals.refuseOrRethrow(error, logged.argv, touchCount);
     }
     steps.end(progress);
     if (reply instanceof Waiting) {
-      if (client !== undefined) blocking.waits(origin.sequence, client, reply);
+      if (client !== undefined) blocking.onBlocked(origin.sequence, client, reply);
       return undefined;
     }
-    if (client !== undefined && !client.isAbandoned) blocking.answered(client);
+    if (client !== undefined && !client.isAbandoned) blocking.onAnswered(client);
     return reply;
   }
 
@@ -216,14 +218,14 @@ export class CommandRunner {
     session: Session | undefined,
   ): void {
     const { ops, metadata, local, wakeups } = this.#parts;
-    local.applied(session);
+    local.onCommandApplied(session);
     wakeups.endRefused(progress, argv[0]);
     // A slot move adds keys without any command of their tenants, so recheck the tenants' limits.
     if (argv[0] === SHARD_NAME && this.#shardState !== ops.shards.state) {
       this.#shardState = ops.shards.state;
-      for (const { id } of metadata.tenants.all) local.tenantWrites?.(id);
+      for (const { id } of metadata.tenants.all) local.onTenantWrite?.(id);
     }
-    const innerName = name === "idempotent" ? withoutUser(argv)[3].toLowerCase() : name;
+    const innerName = name === "idempotent" ? withoutWrappers(argv)[3].toLowerCase() : name;
     metadata.changes.recorder.endCommand(innerName);
   }
 

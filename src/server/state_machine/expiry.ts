@@ -6,10 +6,10 @@ import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 import { EXPIRED_KEYS_MAX } from "../entries/expiry_limit.ts";
 import { expireHidden } from "../features/shards/target_steps.ts";
 import { holdsReplies, tenantOf } from "../../storage/databases.ts";
-import { GROUP_BYTES, limitAt } from "../../storage/groups.ts";
+import { byteLimitAt, GROUP_BYTES } from "../../storage/groups.ts";
 
 /** The numbers of keys and of hash fields that were deleted. */
-export interface Expired {
+export interface ExpiredCounts {
   readonly keys: number;
   readonly fields: number;
 }
@@ -22,7 +22,7 @@ export function deleteExpired(
   context: DataContext,
   recorder: ChangeRecorder,
   limit: number,
-): Expired {
+): ExpiredCounts {
   const { ops } = context;
   const throughMs = expiredThroughMs(context.version, context.logTimeMs);
   // A replica does not expire keys, because its source sends the deletions.
@@ -30,7 +30,7 @@ export function deleteExpired(
   let keys = 0;
   let fields = 0;
   let deletionsLeft = limit;
-  let fieldBytesLeft = limitAt(context.version, GROUP_BYTES);
+  let fieldBytesLeft = byteLimitAt(context.version, GROUP_BYTES);
   for (const { db, key } of ops.expired(throughMs, limit)) {
     const record = ops.find(db, key);
     if (holdsReplies(db)) {
@@ -48,7 +48,7 @@ export function deleteExpired(
       fieldBytesLeft -= bytes;
     } else if (!context.hasExpired(record.expireAtMs)) {
       // The wall clock was set back, so the key's absolute expiry time has not come yet.
-      ops.setExpiry(db, key, context.asOfNow(record.expireAtMs));
+      ops.setExpiry(db, key, context.rebaseExpiry(record.expireAtMs));
       context.effects?.replace(db, key, []);
       deletionsLeft--;
     } else {
@@ -70,7 +70,7 @@ export function deleteExpiredBeforeWrite(
   context: DataContext,
   recorder: ChangeRecorder,
   names: readonly Bytes[],
-): Expired {
+): ExpiredCounts {
   const { ops, db, logTimeMs } = context;
   let keys = 0;
   let fields = 0;
@@ -121,7 +121,7 @@ function deleteExpiredFields(
   for (const name of due) {
     const { value, expireAtMs } = hash.get(name)!;
     if (!context.hasExpired(expireAtMs)) {
-      hash.set(name, value, context.asOfNow(expireAtMs));
+      hash.set(name, value, context.rebaseExpiry(expireAtMs));
       continue;
     }
     hash.remove(name);

@@ -1,7 +1,7 @@
 // What the state machine does for data of earlier releases.
 
 import type { DataContext } from "../../commands/data_context.ts";
-import { FORGET_REPLIES_PER_ENTRY, PIECE_BYTES } from "../../constants.ts";
+import { EXPIRED_REPLIES_PER_ENTRY_MAX, PIECE_BYTES } from "../../constants.ts";
 import { SINCE } from "../../state_versions.ts";
 
 /**
@@ -12,9 +12,13 @@ export function drainLegacyReplies(
   { ops, idempotency, version }: DataContext,
   logTimeMs: number,
 ): void {
-  idempotency!.expire(logTimeMs, FORGET_REPLIES_PER_ENTRY);
+  idempotency!.expire(logTimeMs, EXPIRED_REPLIES_PER_ENTRY_MAX);
   if (version < SINCE.repliesAsData) return;
-  for (let count = 0, bytes = 0; count < FORGET_REPLIES_PER_ENTRY && bytes < PIECE_BYTES; count++) {
+  for (
+    let count = 0, bytes = 0;
+    count < EXPIRED_REPLIES_PER_ENTRY_MAX && bytes < PIECE_BYTES;
+    count++
+  ) {
     const row = idempotency!.takeFirst();
     if (row === undefined) return;
     ops.replies.put(row);

@@ -28,14 +28,14 @@ export interface LocalReplies extends Pick<GroupClients, "reply">, Pick<Writes, 
    * The entry used up its memory allowance before the end of a segment. `isOwn`: this node must
    * resend the rest.
    */
-  deferred?(isOwn: boolean): void;
+  onDeferred?(isOwn: boolean): void;
   /** An expiry pass took this long. */
-  expired(durationMs: number): void;
+  recordExpiryPass(durationMs: number): void;
   /** A command has made its changes. `session`: its session, if that is on this node. */
-  applied(session?: Session): void;
+  onCommandApplied(session?: Session): void;
   readonly countForTenant?: DataContext["countForTenant"];
   /** A command of a tenant is applied, so its data may grow. */
-  tenantWrites?(tenant: TenantId): void;
+  onTenantWrite?(tenant: TenantId): void;
   /** Reports the work units of a tenant's writes in an entry, which are equal on every node. */
-  tenantWorked?(tenant: TenantId, units: number): void;
+  chargeTenantWork?(tenant: TenantId, units: number): void;
 }

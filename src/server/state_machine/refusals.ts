@@ -4,7 +4,7 @@ import { onlyFrees } from "../../commands/tenants/metered.ts";
 import { ErrorReply } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
 import { tenantOf } from "../../storage/databases.ts";
-import { traitsIn } from "../../storage/tenant_traits.ts";
+import { traitsOfDatabase } from "../../storage/tenant_traits.ts";
 import { resolveWaiting } from "../features/blocked_clients/waiting_commands.ts";
 import type { BatchCommand } from "../entries/batch.ts";
 import { resolveLogged } from "../logged_commands.ts";
@@ -20,17 +20,17 @@ export class Refusals {
   }
 
   /** The error for a command that must not run. `failure`: the error from an earlier attempt. */
-  before(logged: BatchCommand, failure: ErrorReply | undefined): ErrorReply | undefined {
+  beforeRun(logged: BatchCommand, failure: ErrorReply | undefined): ErrorReply | undefined {
     const { ops, metadata, pops } = this.#parts;
-    if (traitsIn(logged.db).isMetered) failure = this.#failureInTenant(logged, failure);
+    if (traitsOfDatabase(logged.db).isMetered) failure = this.#failureInTenant(logged, failure);
     failure ??= shardRefusal(ops.shards, logged.argv);
     if (!metadata.held.isEmpty) failure ??= pops.refusal(logged);
     return failure;
   }
 
   /**
-   * Like `before`, for a metered tenant: refuses a write if the tenant was removed, or has used up
-   * its work limit. Commands that only free data are exempt from the limit.
+   * Like `beforeRun`, for a metered tenant: refuses a write if the tenant was removed, or has used
+   * up its work limit. Commands that only free data are exempt from the limit.
    */
   #failureInTenant(
     { db, argv }: BatchCommand,
@@ -38,7 +38,7 @@ export class Refusals {
   ): ErrorReply | undefined {
     const { metadata, context, local, limit } = this.#parts;
     const tenant = metadata.tenants.of(tenantOf(db));
-    if (tenant.exists) local.tenantWrites?.(tenant.id);
+    if (tenant.exists) local.onTenantWrite?.(tenant.id);
     const refusal = failure ?? (tenant.exists ? limit.tenants.refusal(tenant) : TENANT_REMOVED);
     if (refusal === undefined) return undefined;
     // Reads have a limit of their own, and the steps of blocked commands always run.
@@ -56,7 +56,7 @@ export class Refusals {
    * needs no undo. Otherwise rethrows. `touchesBefore`: the count of key changes before the
    * command.
    */
-  early(error: unknown, argv: readonly Bytes[], touchesBefore: number): ErrorReply {
+  refuseOrRethrow(error: unknown, argv: readonly Bytes[], touchesBefore: number): ErrorReply {
     const { metadata, context, limit } = this.#parts;
     const refusal = limit.refusalFor(error);
     if (refusal === undefined) throw error;

@@ -16,20 +16,20 @@ import {
   NOTHING_APPLIED,
   type StateStorage,
 } from "../../storage/redis_operations.ts";
-import { takeOffset } from "../../storage/wall_offsets.ts";
+import { withNewOffset } from "../../storage/wall_offsets.ts";
 import type { Waiters } from "../features/blocked_clients/waiters.ts";
 import { WaitingCommands } from "../features/blocked_clients/waiting_commands.ts";
 import { applyNoop } from "../cluster/lost_writes.ts";
 import { type Batch, decodeBatch, type Segment } from "../entries/batch.ts";
 import { prefetchKeys } from "../entries/key_prefetch.ts";
-import { withoutUser } from "../entries/run_as.ts";
+import { withoutWrappers } from "../entries/run_as.ts";
 import type { Metadata } from "../metadata.ts";
 import { CallTimer } from "../metrics/metrics.ts";
 import { PopCommands, type PopCounts } from "../features/pops/pop_commands.ts";
 import { Pieces } from "../writes/pieces.ts";
-import { type Applying, Undo, type UndoOptions } from "../writes/undo.ts";
+import { type EntryApplier, Undo, type UndoOptions } from "../writes/undo.ts";
 import { CommandRunner } from "./command_runner.ts";
-import { deleteExpired, deleteExpiredBeforeWrite, type Expired } from "./expiry.ts";
+import { deleteExpired, deleteExpiredBeforeWrite, type ExpiredCounts } from "./expiry.ts";
 import { expiryLimit } from "../entries/expiry_limit.ts";
 import { drainLegacyReplies } from "./legacy.ts";
 import type { LocalReplies } from "./local_replies.ts";
@@ -63,7 +63,7 @@ export interface LogPosition {
  *   earlier incarnation are skipped (protocol.md, T3).
  * - A command that throws has no effect: it is undone, and its entry is applied again (see `Undo`).
  */
-export class StateMachine implements Applying {
+export class StateMachine implements EntryApplier {
   readonly undo: Undo;
   readonly replay: ReplayState;
   readonly #ops: StateStorage;
@@ -164,13 +164,15 @@ export class StateMachine implements Applying {
         isDone = true;
       } catch (error) {
         this.#local.ownMessages?.end();
-        this.#steps.threw(this.#progress, error);
+        this.#steps.undoRunning(this.#progress, error);
       }
     }
     this.#local.notifications.isHolding = false;
-    const { spent } = this.#limit.tenants;
-    if (spent.size > 0) spent.forEach((units, tenant) => this.#local.tenantWorked?.(tenant, units));
-    this.undo.renew();
+    const { spentUnits } = this.#limit.tenants;
+    if (spentUnits.size > 0) {
+      spentUnits.forEach((units, tenant) => this.#local.chargeTenantWork?.(tenant, units));
+    }
+    this.undo.reloadIfNeeded();
     // Flush if needed. A node that catches up applies entries faster than it flushes, and each
     // entry may change much data.
     this.#ops.flushBeyond(fits ? this.#context.memoryBytes : 0);
@@ -181,7 +183,7 @@ export class StateMachine implements Applying {
    * first. Returns false if the process still has too little.
    */
   announce(entryBytes: number): boolean {
-    return this.#ops.work.pressure.grows(INPUT_FACTOR * entryBytes);
+    return this.#ops.work.pressure.reportAllocation(INPUT_FACTOR * entryBytes);
   }
 
   /**
@@ -222,7 +224,7 @@ export class StateMachine implements Applying {
     if (hasUsableTime) state.logTimeMs = Math.max(state.logTimeMs, Math.floor(timeMs));
     this.#context.exactNowMs = hasUsableTime ? timeMs : state.logTimeMs;
     if (wallAheadMs !== undefined) {
-      state.wall = takeOffset(state.wall, wallAheadMs, state.logTimeMs);
+      state.wall = withNewOffset(state.wall, wallAheadMs, state.logTimeMs);
     }
   }
 
@@ -244,13 +246,13 @@ export class StateMachine implements Applying {
     // Suspend expiry while a slot move pauses writes. It would keep changing the keys that the move
     // is about to release.
     const isExpiryDue = this.#ops.nextExpiryMs() <= throughMs &&
-      this.#ops.shards.paused === undefined;
+      this.#ops.shards.pausedMove === undefined;
     if (isExpiryDue && this.#steps.next(progress) === undefined) {
       this.#steps.begin(progress);
       const startMs = this.#local.monotonicMs();
       const limit = expiryLimit(this.#context, batch);
       this.#countExpired(deleteExpired(this.#context, recorder, limit));
-      this.#local.expired(this.#local.monotonicMs() - startMs);
+      this.#local.recordExpiryPass(this.#local.monotonicMs() - startMs);
       this.#steps.end(progress);
     }
     const isBehind = isExpiryDue && this.#ops.nextExpiryMs() <= throughMs &&
@@ -267,11 +269,11 @@ export class StateMachine implements Applying {
     // A replica does not expire keys, because its source sends the deletions.
     if (this.#context.isReplica) return;
     const { recorder } = this.#metadata.changes;
-    const keys = keysOf(command, withoutUser(argv));
+    const keys = keysOf(command, withoutWrappers(argv));
     this.#countExpired(deleteExpiredBeforeWrite(this.#context, recorder, keys));
   };
 
-  #countExpired({ keys, fields }: Expired): void {
+  #countExpired({ keys, fields }: ExpiredCounts): void {
     if (this.replay.isActive) return;
     this.expiredKeys += keys;
     this.expiredFields += fields;
@@ -288,7 +290,7 @@ export class StateMachine implements Applying {
     const lastOrigin = origins.find((origin) => origin.node === node);
     if (lastOrigin !== undefined && lastOrigin.incarnation > incarnation) return;
     const isSameRun = lastOrigin !== undefined && lastOrigin.incarnation === incarnation;
-    if (!isSameRun) this.#pieces.restarted(node);
+    if (!isSameRun) this.#pieces.onRestarted(node);
     const appliedSequence = isSameRun ? lastOrigin.sequence : 0;
     const lastSequence = firstSequence + commands.length - 1;
     // Skip duplicates, and segments after a gap. Their node resends the missing commands and the
@@ -301,7 +303,7 @@ export class StateMachine implements Applying {
       prefetchKeys(this.#ops, commands, at);
       this.#commands.apply(progress, segment, at, isOwn);
     }
-    if (at < commands.length && !this.replay.isActive) this.#local.deferred?.(isOwn);
+    if (at < commands.length && !this.replay.isActive) this.#local.onDeferred?.(isOwn);
     const updated = origins.filter((origin) => origin !== lastOrigin);
     updated.push({ node, incarnation, sequence: firstSequence + at - 1 });
     progress.state.origins = updated;
@@ -317,7 +319,7 @@ export class StateMachine implements Applying {
 
   #applyConfiguration(state: AppliedState, { data }: Entry): void {
     state.configuration = fromUint8Array(data);
-    this.#pieces.keep(new Set(memberIds(decodeConfiguration(data))));
+    this.#pieces.dropNonMembers(new Set(memberIds(decodeConfiguration(data))));
   }
 
   #endEntry(state: AppliedState, entry: Entry): void {
@@ -328,11 +330,11 @@ export class StateMachine implements Applying {
     // A command may have raised the version.
     state.version = this.#context.version;
     this.#ops.setApplied(state);
-    if (this.undo.hasFailedSteps) this.undo.applied();
+    if (this.undo.hasFailedSteps) this.undo.onEntryApplied();
   }
 
   /** Serves this node's blocked reads after a snapshot is installed, as it may have their data. */
-  snapshotInstalled(): void {
+  onSnapshotInstalled(): void {
     this.#context.beginEntry(this.#ops.applied);
     this.#wakeups.serveReads();
   }

@@ -5,7 +5,7 @@ import { SINCE } from "../../state_versions.ts";
 import type { AppliedState } from "../../storage/redis_operations.ts";
 import type { Notifications } from "../features/pubsub/notifications.ts";
 import type { Pending } from "../clients/session.ts";
-import { FAILED, LEGACY_FAILED, TOO_MUCH, Undo } from "../writes/undo.ts";
+import { FAILED, LEGACY_FAILED, Undo, WORK_LIMIT_EXCEEDED } from "../writes/undo.ts";
 import { WorkLimit } from "./work_limit.ts";
 
 /** The progress of one attempt to apply an entry. An undo discards it, and starts a new attempt. */
@@ -61,10 +61,10 @@ export class Steps {
    */
   next(progress: EntryProgress): ErrorReply | undefined {
     progress.step++;
-    if (this.#limit.isUsedUp) return TOO_MUCH;
+    if (this.#limit.isUsedUp) return WORK_LIMIT_EXCEEDED;
     if (!this.#undo.hasFailedSteps) return undefined;
     const failure = this.#undo.failureOf(progress.state.index, progress.step);
-    if (failure === TOO_MUCH) this.#limit.skip();
+    if (failure === WORK_LIMIT_EXCEEDED) this.#limit.chargeSkippedWrite();
     if (failure === FAILED && this.#context.version < SINCE.serverBugReply) return LEGACY_FAILED;
     return failure;
   }
@@ -87,12 +87,12 @@ export class Steps {
    * Undoes the running step, so that the entry can be applied again. Rethrows `error` if no step is
    * running.
    */
-  threw(progress: EntryProgress, error: unknown): void {
+  undoRunning(progress: EntryProgress, error: unknown): void {
     // An exception between steps is specific to this node, so it cannot become a reply.
     if (!progress.isRunning) throw error;
     progress.isRunning = false;
     const { state: { index }, step, client: pending } = progress;
-    this.#undo.threw({ index, step, pending }, error, this.#limit.refusalFor(error));
+    this.#undo.undoStep({ index, step, pending }, error, this.#limit.refusalFor(error));
   }
 
   /** The request that this step had in an earlier attempt, if it threw then. */

@@ -1,8 +1,8 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
-import type { Attempt, Waiters } from "../features/blocked_clients/waiters.ts";
+import type { RunGuarded, Waiters } from "../features/blocked_clients/waiters.ts";
 import {
-  NO_MASTER_ANY_MORE,
+  NO_LONGER_MASTER,
   REWAIT_NAME,
   WaitingCommands,
 } from "../features/blocked_clients/waiting_commands.ts";
@@ -73,13 +73,13 @@ export class Wakeups {
   }
 
   /** Runs a blocked read outside the entry's memory limit, and turns an exception into a reply. */
-  readonly #attemptRead: Attempt = (run) => {
+  readonly #attemptRead: RunGuarded = (run) => {
     const { ops, context, undo } = this.#parts;
     try {
-      return ops.work.memory.aside(Infinity, run);
+      return ops.work.memory.withSeparateLimit(Infinity, run);
     } catch (error) {
       context.beginCommand(/* db */ 0, /* isLocal */ true);
-      return error instanceof ShortOfMemory ? NO_SPACE_NOW : undo.readThrew(error);
+      return error instanceof ShortOfMemory ? NO_SPACE_NOW : undo.replyForReadError(error);
     }
   };
 
@@ -95,7 +95,7 @@ export class Wakeups {
 
   #endAll(progress: EntryProgress): void {
     this.#parts.waiting.end(
-      () => NO_MASTER_ANY_MORE,
+      () => NO_LONGER_MASTER,
       (reply) => this.#addToDigest(progress, reply),
     );
   }

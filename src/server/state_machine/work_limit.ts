@@ -1,6 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { NO_MEMORY_NOW, tooMuchMemory } from "../../commands/memory_limit.ts";
-import { TenantWork, tooMuchWork, unitsOf } from "../../commands/tenants/work.ts";
+import { TenantWork, tooMuchWork, workLimitOf } from "../../commands/tenants/work.ts";
 import { ENTRY_COMMANDS_MAX } from "../../constants.ts";
 import type { ErrorReply } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
@@ -8,7 +8,7 @@ import { type Tenant, THE_DEFAULT_TENANT } from "../../storage/metadata/tenants.
 import {
   ITEM_BYTES,
   NameTooLong,
-  SMALL_BYTES,
+  SMALL_VALUE_BYTES,
   TooMuchMemory,
 } from "../../storage/meters/memory_meter.ts";
 import { TooMuchWork, type WorkMeter } from "../../storage/meters/work_meter.ts";
@@ -84,14 +84,14 @@ export class WorkLimit {
 
   /** Sets the work and memory limits for a write that is about to run. */
   begin(argv: readonly Bytes[] = [], tenant: Tenant = THE_DEFAULT_TENANT): void {
-    const units = unitsOf(tenant);
+    const units = workLimitOf(tenant);
     this.#tenant = tenant;
     this.#hasMaxWork = units !== Infinity;
     this.#work.beginWrite();
     if (this.#entryUnitsLeft !== Infinity) {
       this.#setAllowedUnits(Math.min(this.#nextWriteUnits, units));
     }
-    let ownBytes = 2 * SMALL_BYTES;
+    let ownBytes = 2 * SMALL_VALUE_BYTES;
     for (let at = 0; at < argv.length; at++) ownBytes += ITEM_BYTES + argv[at].length;
     this.#ownBytes = ownBytes;
     this.#work.pressure.relieve();
@@ -118,7 +118,7 @@ export class WorkLimit {
     if (memory.isWriting) this.#keptBytes += Math.max(0, memory.kept - this.#ownBytes);
     memory.end();
     if (this.#allowedUnits === Infinity) return;
-    const units = this.#allowedUnits - this.#work.left;
+    const units = this.#allowedUnits - this.#work.unitsLeft;
     // Cap the charge, because a command may be stopped for requesting far more than it has spent.
     this.#entryUnitsLeft -= Math.min(units, this.#allowedUnits);
     if (this.#hasMaxWork) this.tenants.charge(this.#tenant, units);
@@ -130,7 +130,7 @@ export class WorkLimit {
    * Charges the entry for a write that does not run again, because it exceeded the work limit in an
    * earlier attempt.
    */
-  skip(): void {
+  chargeSkippedWrite(): void {
     this.#entryUnitsLeft -= this.#nextWriteUnits;
   }
 
@@ -141,7 +141,7 @@ export class WorkLimit {
 
   #setAllowedUnits(units: number): void {
     this.#allowedUnits = units;
-    this.#work.left = units;
+    this.#work.unitsLeft = units;
     if (this.#isCalibrated && this.#hasMaxWork) this.#work.calibrate(units);
     else this.#work.isCalibrated = false;
   }

@@ -49,7 +49,7 @@ export class CommandLimit {
   }
 
   /** Records how much memory another node can afford for one command. */
-  reported(node: NodeId, bytes: number): void {
+  recordReport(node: NodeId, bytes: number): void {
     this.#reportedBytes.set(node, bytes);
     this.review();
   }

@@ -29,7 +29,7 @@ export class ForwardNotices {
   }
 
   /** On the leader: reports a dropped batch. The node resends its commands after a delay. */
-  dropped(node: NodeId): void {
+  reportDropped(node: NodeId): void {
     this.#peers.send(node, [DROPPED], "urgent");
   }
 

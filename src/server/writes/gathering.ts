@@ -44,19 +44,19 @@ export class Gathering {
   }
 
   /** Updates a client's score when the client has sent a write. */
-  took(habit: WriteHabit, nowMs: number): void {
+  onWrite(habit: WriteHabit, nowMs: number): void {
     const isPrompt = nowMs - habit.answeredMs <= PROMPT_MS;
     habit.score = isPrompt ? Math.min(SCORE_MAX, habit.score + 1) : habit.score >> 1;
   }
 
   /** Records the time of the reply when a client's write is applied. */
-  answered(habit: WriteHabit): void {
+  onAnswered(habit: WriteHabit): void {
     habit.answeredMs = this.#answeredMs ??= this.#clock.monotonicMs();
     if (habit.score >= EXPECTED_SCORE) this.#loopingClients++;
   }
 
   /** Call after applying an entry with commands of this node. `unsentCount`: those queued. */
-  applied(nowMs: number, unsentCount: number): void {
+  onEntryApplied(nowMs: number, unsentCount: number): void {
     this.#untilMs = nowMs + GATHER_MS;
     this.#expectedCommands = this.#loopingClients + unsentCount;
     this.isExpecting = this.#loopingClients > 0;
@@ -65,7 +65,7 @@ export class Gathering {
   }
 
   /** Whether unsent commands should wait for more. If so, `schedule` is called after the wait. */
-  waits(unsentCount: number): boolean {
+  waitForMore(unsentCount: number): boolean {
     if (unsentCount >= this.#expectedCommands || this.#clock.monotonicMs() >= this.#untilMs) {
       return false;
     }

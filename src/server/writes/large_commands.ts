@@ -1,12 +1,12 @@
 import {
-  PIECES_ALONE_MIN,
   PIECES_IN_PROGRESS_MAX,
+  PIECES_UNTIL_OTHERS_IDLE,
   PIECES_WHILE_SHARED_MAX,
 } from "../../constants.ts";
 import type { ErrorReply } from "../../resp/reply.ts";
 import type { CommandProgress } from "../../storage/metadata/pieces.ts";
 import type { Pending, Session } from "../clients/session.ts";
-import { NOT_DONE } from "../errors.ts";
+import { NO_LEADER_IN_TIME } from "../errors.ts";
 import { type Outbox, TenantBytes } from "./outbox.ts";
 import { LargeCommand } from "./pieces.ts";
 
@@ -20,10 +20,10 @@ export class LargeCommands {
   readonly byTenant: TenantBytes = new TenantBytes();
   #queue: LargeCommand[] = [];
   /**
-   * The number of chunks applied since the last other command. From PIECES_ALONE_MIN on, other
-   * clients count as idle, and more chunks may be in flight.
+   * The number of chunks applied since the last other command. From PIECES_UNTIL_OTHERS_IDLE on,
+   * other clients count as idle, and more chunks may be in flight.
    */
-  #consecutivePieces = PIECES_ALONE_MIN;
+  #consecutivePieces = PIECES_UNTIL_OTHERS_IDLE;
   readonly #outbox: Outbox;
   readonly #pieceBytes: number;
   readonly #mustWait: (bytes: number) => boolean;
@@ -63,13 +63,13 @@ export class LargeCommands {
   }
 
   /** Extends the deadlines of all queued commands, because the queue is making progress. */
-  pieceApplied(nowMs: number): void {
+  onPieceApplied(nowMs: number): void {
     for (const large of this.#queue) large.extendDeadline(nowMs);
     this.#consecutivePieces++;
   }
 
   /** Call when a command other than a chunk is applied, from any client of the cluster. */
-  otherApplied(): void {
+  onOtherApplied(): void {
     this.#consecutivePieces = 0;
   }
 
@@ -87,9 +87,9 @@ export class LargeCommands {
    * several chunks may be in flight even while other clients write.
    */
   feed(isOnlyVoter = false): void {
-    const isAlone = isOnlyVoter || this.#consecutivePieces >= PIECES_ALONE_MIN;
+    const isAlone = isOnlyVoter || this.#consecutivePieces >= PIECES_UNTIL_OTHERS_IDLE;
     const piecesMax = isAlone ? PIECES_IN_PROGRESS_MAX : PIECES_WHILE_SHARED_MAX;
-    while (this.#queue.length > 0 && this.#outbox.pieces < piecesMax && !this.#awaitsTurn) {
+    while (this.#queue.length > 0 && this.#outbox.pieceCount < piecesMax && !this.#awaitsTurn) {
       const piece = this.#queue[0].next();
       this.#outbox.push(piece);
       if (piece.piece!.isLast) {
@@ -99,8 +99,9 @@ export class LargeCommands {
   }
 
   /**
-   * Fails overdue commands with NOT_DONE, which is safe because a command cannot run without its
-   * last chunk. `waitingSessions`: the sessions with an earlier command that is not yet overdue.
+   * Fails overdue commands with NO_LEADER_IN_TIME, which is safe because a command cannot run
+   * without its last chunk. `waitingSessions`: the sessions with an earlier command that is not yet
+   * overdue.
    */
   abandonOverdue(
     nowMs: number,
@@ -115,7 +116,7 @@ export class LargeCommands {
       if (waitingSessions.has(pending.session)) return true;
       this.byTenant.add(pending.db, -bytes);
       if (large.hasBegun) this.#outbox.push(large.giveUp());
-      giveUp(pending, NOT_DONE);
+      giveUp(pending, NO_LEADER_IN_TIME);
       pending.isAbandoned = true;
       return false;
     });

@@ -7,7 +7,7 @@ import { isInternal } from "../../storage/databases.ts";
 import { NO_EXPIRY, type RedisOperations } from "../../storage/redis_operations.ts";
 import { dueMs, type WallOffsets } from "../../storage/wall_offsets.ts";
 import type { Writes } from "./writes.ts";
-import { limitAt } from "../../storage/groups.ts";
+import { byteLimitAt } from "../../storage/groups.ts";
 import { ITEM_BYTES } from "../../storage/meters/memory_meter.ts";
 
 /** `RETIME_NAME, database, key …`: recomputes absolute expiries by the current wall clock. */
@@ -20,7 +20,7 @@ export const RETIME: DataCommand = {
   path: "write",
   refusedOnReplica: false,
   run(context, [, db, ...keys]) {
-    let bytesLeft = limitAt(context.version, context.memoryBytes / 2);
+    let bytesLeft = byteLimitAt(context.version, context.memoryBytes / 2);
     for (const key of keys) bytesLeft -= retime(context, Number(db), key, bytesLeft);
     return keys.length;
   },
@@ -34,7 +34,7 @@ function retime(context: DataContext, db: number, key: Bytes, bytesMax: number):
   const { ops } = context;
   const record = ops.findWithoutUse(db, key);
   if (record === undefined) return 0;
-  const expireAtMs = context.asOfNow(record.expireAtMs);
+  const expireAtMs = context.rebaseExpiry(record.expireAtMs);
   if (expireAtMs !== record.expireAtMs) ops.setExpiry(db, key, expireAtMs);
   if (record.type !== "hash") return 0;
   const hash = ops.edit(db, key, "hash");
@@ -43,7 +43,7 @@ function retime(context: DataContext, db: number, key: Bytes, bytesMax: number):
   let bytes = 0;
   for (const [name, field] of hash.entries()) {
     if (bytes >= bytesMax) break;
-    const atMs = context.asOfNow(field.expireAtMs);
+    const atMs = context.rebaseExpiry(field.expireAtMs);
     if (atMs === field.expireAtMs) continue;
     changes.push([name, field.value, atMs]);
     bytes += ITEM_BYTES + name.length + field.value.length;

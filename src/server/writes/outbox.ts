@@ -35,7 +35,7 @@ export class Outbox {
   /** The encoded size of the held commands, in total and for each tenant. */
   readonly byTenant: TenantBytes = new TenantBytes();
   /** The number of held chunks of large commands. */
-  pieces = 0;
+  pieceCount = 0;
 
   get bytes(): number {
     return this.byTenant.total;
@@ -65,7 +65,7 @@ export class Outbox {
   push(pending: Pending): void {
     this.#items.push(pending);
     this.byTenant.add(pending.db, pending.bytes);
-    if (pending.piece !== undefined) this.pieces++;
+    if (pending.piece !== undefined) this.pieceCount++;
   }
 
   /**
@@ -125,7 +125,7 @@ export class Outbox {
     while (this.#headSequence <= sequence) {
       pending = this.#at(this.#head);
       this.byTenant.add(pending.db, -pending.bytes);
-      if (pending.piece !== undefined) this.pieces--;
+      if (pending.piece !== undefined) this.pieceCount--;
       this.#items[this.#head++] = undefined;
       this.#headSequence++;
     }

@@ -120,12 +120,12 @@ export class Pieces {
   }
 
   /** Drops the chunks of a node that has restarted, because the rest will never arrive. */
-  restarted(node: number): void {
+  onRestarted(node: number): void {
     this.#table.drop(node);
   }
 
   /** Drops the chunks of all nodes that are no longer members. */
-  keep(members: ReadonlySet<number>): void {
+  dropNonMembers(members: ReadonlySet<number>): void {
     for (const node of this.#table.nodes) if (!members.has(node)) this.#table.drop(node);
   }
 }

@@ -1,6 +1,6 @@
 import type { PeerMessages } from "../peer_link.ts";
 import type { NodeId, RaftStatus } from "../../raft/types.ts";
-import { AWAY_MS } from "../../constants.ts";
+import { UNREACHABLE_MS } from "../../constants.ts";
 import type { LoopTime } from "../cluster/loop_time.ts";
 import type { Bytes } from "../../base/bytes.ts";
 
@@ -58,7 +58,7 @@ export class Quarantines {
   /**
    * Call when a peer connects. Repeats an unconfirmed quarantine, whose message may have been lost.
    */
-  connected(nodeId: NodeId, heardMs: number): void {
+  onConnected(nodeId: NodeId, heardMs: number): void {
     const follower = this.#followers.get(nodeId);
     if (follower === undefined) {
       const counts = { quarantine: 0, refusedBy: 0, refusals: 0 };
@@ -69,7 +69,7 @@ export class Quarantines {
   }
 
   /** Quarantines the nodes that are silent. Only a leader has `peers`. */
-  check(nowMs: number, { peers, baseTimeoutMs }: Status, loopTime: LoopTime): void {
+  quarantineSilent(nowMs: number, { peers, baseTimeoutMs }: Status, loopTime: LoopTime): void {
     for (const { id, heardMs } of peers) {
       const follower = this.#followers.get(id);
       if (follower === undefined) continue;
@@ -79,7 +79,7 @@ export class Quarantines {
       }
       // Back off exponentially: on a slow link, each resend of a batch may itself cause the
       // silence.
-      const limitMs = Math.max(AWAY_MS, baseTimeoutMs) * 2 ** follower.refusals;
+      const limitMs = Math.max(UNREACHABLE_MS, baseTimeoutMs) * 2 ** follower.refusals;
       if (follower.isSilent || loopTime.listenedMs(follower.heardMs, nowMs) < limitMs) continue;
       follower.isSilent = true;
       follower.quarantine = ++this.#lastNumber;

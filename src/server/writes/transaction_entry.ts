@@ -10,7 +10,7 @@ import { encodedBytes } from "../../resp/reply_slices.ts";
 import { SINCE } from "../../state_versions.ts";
 import { areUnchanged, type WatchedKey } from "../clients/watches.ts";
 import type { BatchCommand } from "../entries/batch.ts";
-import { resolveScript } from "../entries/run_as.ts";
+import { resolveWrapped } from "../entries/run_as.ts";
 
 /** Names an EXEC in the log. No client can send a command of this name. */
 export const EXEC_NAME = "\0exec";
@@ -67,7 +67,7 @@ export function runWrites(
   const replies = new WrittenReplies();
   betweenWrites?.(replies.all);
   for (const { db, argv } of writes) {
-    const command = argv[0] === SETTINGS_NAME ? CHANGE_SETTINGS : resolveScript(argv);
+    const command = argv[0] === SETTINGS_NAME ? CHANGE_SETTINGS : resolveWrapped(argv);
     assert(!(command instanceof ErrorReply) && command.path === "write", "a command that writes");
     context.db = db;
     replies.run(context, command, argv);

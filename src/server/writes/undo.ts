@@ -25,7 +25,7 @@ export const REPLY_LOST: ErrorReply = unknownOutcome(
 );
 
 /** The reply to a command that exceeded the work limit. */
-export const TOO_MUCH: ErrorReply = err(
+export const WORK_LIMIT_EXCEEDED: ErrorReply = err(
   "The command was stopped, as it takes too long: nothing of it was written",
 );
 
@@ -55,7 +55,7 @@ export interface UndoOptions {
 }
 
 /** The part of `StateMachine` that `Undo` needs to replay the log. */
-export interface Applying {
+export interface EntryApplier {
   /** Applies the next entry. Throws what a command throws. */
   applyOnce(entry: Entry): void;
   /** Announces that entries of this size will be read, which may trigger a garbage collection. */
@@ -118,7 +118,7 @@ export class Undo {
   failures = 0;
   readonly #ops: StateStorage;
   readonly #options: UndoOptions;
-  readonly #applier: Applying;
+  readonly #applier: EntryApplier;
   readonly #replay: ReplayState;
   /**
    * The failed steps, by the index of their entry. Invariant: an entry stays here until state.db
@@ -133,7 +133,7 @@ export class Undo {
   /** Whether a read has thrown since the cache was last reloaded. */
   #needsReload = false;
 
-  constructor(ops: StateStorage, options: UndoOptions, applier: Applying) {
+  constructor(ops: StateStorage, options: UndoOptions, applier: EntryApplier) {
     this.#ops = ops;
     this.#options = options;
     this.#applier = applier;
@@ -144,7 +144,7 @@ export class Undo {
    * Undoes a step that threw. The caller must then apply the entry again. Rethrows errors that are
    * not bugs, such as I/O errors. `refusal`: the reply to a step that exceeded a limit.
    */
-  threw(step: Step, error: unknown, refusal = refusalOf(error)): void {
+  undoStep(step: Step, error: unknown, refusal = refusalOf(error)): void {
     // An exception during a replay is fatal: the step succeeded before, and its clients have their
     // replies.
     if (this.#replay.isActive) throw error;
@@ -188,7 +188,7 @@ export class Undo {
   }
 
   /** Call after an entry is applied. Ends the undo, and forgets failures that state.db covers. */
-  applied(): void {
+  onEntryApplied(): void {
     if (this.#replay.phase === "entries") return;
     this.#lastThrown = undefined;
     this.#replay.end();
@@ -200,7 +200,7 @@ export class Undo {
   }
 
   /** Returns the reply to a local read that threw. Rethrows errors that are not bugs. */
-  readThrew(error: unknown): ErrorReply {
+  replyForReadError(error: unknown): ErrorReply {
     if (!isDefect(error)) throw error;
     this.#reportBug("a read threw: it was answered with an error", error);
     this.#needsReload = true;
@@ -208,7 +208,7 @@ export class Undo {
   }
 
   /** Reloads the cache if a read threw, because the read may have left a value partly loaded. */
-  renew(): void {
+  reloadIfNeeded(): void {
     if (!this.#needsReload || this.#replay.phase === "entries") return;
     this.#needsReload = false;
     this.applyAgain();
@@ -287,7 +287,7 @@ export class Undo {
 
 function refusalOf(error: unknown): ErrorReply | undefined {
   if (error instanceof Aborted) return error.reply;
-  return error instanceof TooMuchWork ? TOO_MUCH : undefined;
+  return error instanceof TooMuchWork ? WORK_LIMIT_EXCEEDED : undefined;
 }
 
 /**

@@ -25,7 +25,7 @@ import {
   type Segment,
   segmentBytes,
 } from "../entries/batch.ts";
-import { NOT_DONE, OUTCOME_UNKNOWN, OVERLOADED } from "../errors.ts";
+import { NO_LEADER_IN_TIME, OUTCOME_UNKNOWN, OVERLOADED } from "../errors.ts";
 import type { LogClock } from "../cluster/log_clock.ts";
 import { type RaftDriver, SMALL_ENTRY_BYTES } from "../cluster/raft_driver.ts";
 import { LargeCommands, type PieceTurns } from "./large_commands.ts";
@@ -39,7 +39,7 @@ import { Gathering } from "./gathering.ts";
 export interface WritesOptions extends Pick<RaftDriver, "advance"> {
   /** Whether fsyncs of the log are slow. */
   readonly isLogSlow: () => boolean;
-  readonly memoryDurability: Pick<MemoryDurability, "use">;
+  readonly memoryDurability: Pick<MemoryDurability, "beforeMemoryEntry">;
   readonly raft: RaftCore;
   readonly ops: RedisOperations;
   readonly clock: Clock;
@@ -66,7 +66,7 @@ export interface WritesOptions extends Pick<RaftDriver, "advance"> {
    * Whether a command must be withdrawn (cancelled before it runs), because its client may have
    * disconnected while this node was paused or partitioned. See clients/absence.ts.
    */
-  readonly withdraws: (pending: Pending) => boolean;
+  readonly mustWithdraw: (pending: Pending) => boolean;
   /** Whether a command that a snapshot covers is still blocked in the snapshot's state. */
   readonly stillWaits: (sequence: number, pending: Pending) => boolean;
   /**
@@ -171,7 +171,7 @@ export class Writes {
   #backlogMs = -Infinity;
   /** Like `#backlogMs`, but only for outbound backlogs. */
   #forwardingMs = -Infinity;
-  /** The applied index that `transferring` last saw, and when it first saw that index. */
+  /** The applied index that `onTransfer` last saw, and when it first saw that index. */
   #lastSeenApplied = { index: 0, atMs: -Infinity };
   /** When a command of this node was last applied. */
   #settledMs = -Infinity;
@@ -179,7 +179,7 @@ export class Writes {
   #deferredMs = -Infinity;
   /** Whether commands that a full entry has skipped still await their resend. */
   #mustResend = false;
-  /** When `transferring` last looked for commands to withdraw. */
+  /** When `onTransfer` last looked for commands to withdraw. */
   #withdrawCheckedMs = -Infinity;
   /** The term in which the outbox's commands were sent. A new term requires a resend. */
   #term = 0;
@@ -252,14 +252,14 @@ export class Writes {
   /** Queues a command of a client of this node. */
   take(pending: Pending): void {
     const { session, bytes } = pending;
-    pending.isWithdrawn ||= this.#options.withdraws(pending);
+    pending.isWithdrawn ||= this.#options.mustWithdraw(pending);
     if (pending.command.putBack !== undefined && this.#socketRead === "none") {
       const { raft, isAtLeastOnce } = this.#options;
       if (!raft.hasOtherVoters && isAtLeastOnce?.(pending.db)) this.#socketRead = "due";
     }
-    this.#gathering.took(session.writeHabit, pending.startMs);
+    this.#gathering.onWrite(session.writeHabit, pending.startMs);
     // A connection's later commands queue behind its large command, even logged reads.
-    session.loggedTakes(bytes, this.large.isLarge(bytes));
+    session.addLoggedBytes(bytes, this.large.isLarge(bytes));
     if (!session.largeInProgress) return this.#push(pending);
     this.large.push(pending);
   }
@@ -269,7 +269,7 @@ export class Writes {
     const held = [...this.outbox.held()].map(({ pending }) => pending.piece?.whole ?? pending);
     let count = 0;
     for (const pending of held.concat(this.large.commands)) {
-      if (pending.isWithdrawn || !this.#options.withdraws(pending)) continue;
+      if (pending.isWithdrawn || !this.#options.mustWithdraw(pending)) continue;
       pending.isWithdrawn = true;
       count++;
     }
@@ -285,7 +285,7 @@ export class Writes {
   }
 
   /** Call when a full entry has skipped commands. `isOwn`: they came from this node. */
-  deferred(isOwn: boolean): void {
+  onDeferred(isOwn: boolean): void {
     // Forwarded commands go first next time. Otherwise a pipeline at the leader would fill each
     // entry.
     this.#prefersForwarded = true;
@@ -296,7 +296,7 @@ export class Writes {
   }
 
   /** Call during a bulk transfer on the link to the leader or, on the leader, to a voter. */
-  transferring({ isInbound, backlogMs }: Transfer): void {
+  onTransfer({ isInbound, backlogMs }: Transfer): void {
     const { clock, leadership, notices, identity } = this.#options;
     const nowMs = clock.monotonicMs();
     if (this.#isInBacklog(nowMs, isInbound, backlogMs)) {
@@ -425,7 +425,7 @@ export class Writes {
   }
 
   /** Drops the queued commands of an unreachable node, which resends them when it reconnects. */
-  peerGone(id: NodeId): void {
+  onPeerGone(id: NodeId): void {
     for (const { segment, bytes } of this.#forwarded) {
       if (segment.node === id) this.#forwardedBytes -= bytes.length;
     }
@@ -434,7 +434,7 @@ export class Writes {
   }
 
   /** Call after applying a `normal` entry. Ends the waits for it, and records the progress. */
-  entryApplied(): void {
+  onEntryApplied(): void {
     this.#tickProposed = false;
     this.#scheduleCommitNotice();
     if (this.#awaitsEntry) this.#options.schedule();
@@ -442,7 +442,7 @@ export class Writes {
     if (!this.#hasSettled) return;
     this.#hasSettled = false;
     this.#progressMs = this.#lastAppliedMs = this.#settledMs = this.#options.clock.monotonicMs();
-    this.#gathering.applied(this.#progressMs, this.outbox.unsentLength);
+    this.#gathering.onEntryApplied(this.#progressMs, this.outbox.unsentLength);
   }
 
   /**
@@ -452,10 +452,10 @@ export class Writes {
   settle(sequence: number): Pending | undefined {
     this.#hasSettled = true;
     const pending = this.outbox.settle(sequence);
-    if (pending !== undefined) this.#gathering.answered(pending.session.writeHabit);
+    if (pending !== undefined) this.#gathering.onAnswered(pending.session.writeHabit);
     if (pending?.piece === undefined) return pending;
     const { whole, isLast, timeoutMs } = pending.piece;
-    this.large.pieceApplied(this.#options.clock.monotonicMs());
+    this.large.onPieceApplied(this.#options.clock.monotonicMs());
     whole.deadlineMs = this.#options.clock.monotonicMs() + timeoutMs;
     this.#options.schedule();
     return isLast ? whole : undefined;
@@ -481,13 +481,13 @@ export class Writes {
     const { incarnation, firstSequence, commands } = segment;
     const next = this.#expectedSequenceOf(segment);
     // There is a gap: earlier commands were dropped. Later ones must not overtake them.
-    if (next !== undefined && firstSequence > next) return notices.dropped(from);
+    if (next !== undefined && firstSequence > next) return notices.reportDropped(from);
     const hasNoSpace = this.#forwardedBytes + bytes.length >
         Math.min(UNCOMMITTED_BYTES_MAX, WINDOWS_MAX * this.#windowBytes) ||
       (bytes.length > SMALL_ENTRY_BYTES && !hasSpaceFor(this.waitingBytes + bytes.length));
     if (hasNoSpace) {
       this.#expectedSequences.set(from, { incarnation, next: firstSequence });
-      return notices.dropped(from);
+      return notices.reportDropped(from);
     }
     const end = firstSequence + commands.length;
     this.#expectedSequences.set(from, { incarnation, next: Math.max(next ?? 0, end) });
@@ -511,7 +511,7 @@ export class Writes {
   }
 
   /** Fails the commands that an installed snapshot covers, because their replies are lost. */
-  snapshotInstalled(): void {
+  onSnapshotInstalled(): void {
     const { identity, ops, giveUp, stillWaits } = this.#options;
     const own = ops.applied.origins.find(({ node }) => node === identity.nodeId);
     if (own === undefined || own.incarnation !== identity.incarnation) return;
@@ -549,7 +549,7 @@ export class Writes {
     this.large.abandonOverdue(nowMs, waitingSessions, this.#options.giveUp);
     // Poll while no chunk is in flight, because no entry will end the wait for another node's
     // stalled command.
-    if (!this.large.isEmpty && this.outbox.pieces === 0) this.#options.schedule();
+    if (!this.large.isEmpty && this.outbox.pieceCount === 0) this.#options.schedule();
   }
 
   /**
@@ -564,7 +564,7 @@ export class Writes {
         // Ordinary commands are in deadline order, but chunks are not: they enter the outbox later,
         // and progress extends their deadline.
         if (item.piece !== undefined) waitingSessions.add(pending.session);
-        else if (this.outbox.pieces === 0) break;
+        else if (this.outbox.pieceCount === 0) break;
         continue;
       }
       if (pending.isAbandoned || waitingSessions.has(pending.session)) continue;
@@ -596,7 +596,7 @@ export class Writes {
    */
   #notDoneError(): ErrorReply {
     const { leadership, isThrottled } = this.#options;
-    return leadership().isLeader && isThrottled() ? OVERLOADED : NOT_DONE;
+    return leadership().isLeader && isThrottled() ? OVERLOADED : NO_LEADER_IN_TIME;
   }
 
   /**
@@ -656,7 +656,7 @@ export class Writes {
         return true;
       }
     }
-    return this.#gathering.waits(this.outbox.unsentLength);
+    return this.#gathering.waitForMore(this.outbox.unsentLength);
   }
 
   /** Dequeues as many forwarded segments as fit into an entry together with `own`. */
@@ -699,7 +699,7 @@ export class Writes {
   ): boolean {
     const { raft, ops, time, prng, identity } = this.#options;
     // This may block for an fsync, so take the timestamp afterwards.
-    if (inMemory) this.#options.memoryDurability.use();
+    if (inMemory) this.#options.memoryDurability.beforeMemoryEntry();
     const timeMs = time.exactNowMs();
     const wallAheadMs = time.offsetMs();
     const seed = prng.nextUint32();

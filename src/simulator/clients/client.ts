@@ -7,12 +7,12 @@ import { SimSession } from "./session.ts";
 
 export interface ClientRules {
   readonly thinkMsMax: number;
-  readonly depthMax: number;
+  readonly pipelineDepthMax: number;
   readonly consistencies: readonly Session["consistency"][];
   /** Each connection uses one of these databases. */
   readonly dbs: readonly number[];
   /** Whether each connection belongs to one of the tenants that its node knows. */
-  readonly isOfTenants: boolean;
+  readonly usesTenants: boolean;
 }
 
 /** Where `memory` durability is in use, this share of the connections chooses no levels. */
@@ -64,7 +64,7 @@ export class SimClient {
   }
 
   /** Sends one request on its own connection, and waits for the reply without a timeout. */
-  static once(
+  static sendOnce(
     world: World,
     workload: Workload,
     node: SimNode,
@@ -83,7 +83,7 @@ export class SimClient {
    * Opens a connection on which requests are sent, in a pipeline. With `isTracking`, it caches what
    * it reads.
    */
-  static stream(
+  static openPipeline(
     world: World,
     workload: Workload,
     node: SimNode,
@@ -93,7 +93,7 @@ export class SimClient {
     if (node.server === undefined) return () => {};
     const session = new SimSession(world, workload, node);
     session.consistency = consistency;
-    if (isTracking) session.track();
+    if (isTracking) session.enableTracking();
     return (operation) => session.process.enter(() => session.send([operation]));
   }
 
@@ -138,7 +138,7 @@ export class SimClient {
 
   #step(): void {
     const session = this.#currentSession();
-    if (session === undefined || session.operations.length >= this.#rules.depthMax) return;
+    if (session === undefined || session.operations.length >= this.#rules.pipelineDepthMax) return;
     const operations = this.#transactionRest.length > 0
       ? this.#transactionRest.splice(0)
       : this.#drawOperations(session);
@@ -166,7 +166,7 @@ export class SimClient {
 
   /** Draws as many requests or transactions as fit into the pipeline, or fewer. */
   #drawOperations({ operations: unanswered, db, consistency }: SimSession): Operation[] {
-    const length = 1 + this.#random.below(this.#rules.depthMax - unanswered.length);
+    const length = 1 + this.#random.below(this.#rules.pipelineDepthMax - unanswered.length);
     const operations = Array.from({ length }, () => this.#workload.next(db, consistency)).flat();
     // Send MULTI later, so that watched keys may change before the transaction begins.
     const at = operations.findIndex(({ argv }) => argv[0] === "MULTI");
@@ -177,9 +177,9 @@ export class SimClient {
   #connect(): SimSession | undefined {
     const node = this.#random.pick(this.#world.nodes);
     if (node.server === undefined) return undefined;
-    const { consistencies, dbs, isOfTenants } = this.#rules;
+    const { consistencies, dbs, usesTenants } = this.#rules;
     const tenants = [...node.storage!.metadata.tenants.all];
-    if (isOfTenants && tenants.length === 0) return undefined;
+    if (usesTenants && tenants.length === 0) return undefined;
     const hasDefaults = this.#world.memoryShare > 0 && this.#random.next() < DEFAULTS_SHARE;
     const session = new SimSession(this.#world, this.#workload, node, hasDefaults);
     if (hasDefaults) this.#world.count("connections with default levels");
@@ -188,14 +188,16 @@ export class SimClient {
       session.consistency = this.#random.pick(consistencies);
     }
     session.db = dbs.length === 1 ? dbs[0] : this.#random.pick(dbs);
-    if (isOfTenants) {
+    if (usesTenants) {
       const { id, name, credentials } = this.#random.pick(tenants);
       session.enter(
         node.core!.tenants!.withLogin({ tenant: id, name, credential: credentials[0] }),
       );
       this.#world.count("connections of tenants");
     }
-    if (session.consistency !== "stale" && this.#random.next() < TRACKING_SHARE) session.track();
+    if (session.consistency !== "stale" && this.#random.next() < TRACKING_SHARE) {
+      session.enableTracking();
+    }
     // Half of the stale connections limit the age of their reads, to between 10 and 500 ms.
     const isAgeLimited = session.consistency === "stale" && session.id % 2 === 0;
     if (isAgeLimited) session.consistency = `stale ${10 * (1 + session.id % 50)}ms`;

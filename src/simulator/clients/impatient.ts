@@ -36,7 +36,7 @@ export class ImpatientClient {
 
   constructor(options: ImpatientOptions) {
     this.#options = options;
-    this.#key = `order${options.world.nextSession()}`;
+    this.#key = `order${options.world.nextSessionId()}`;
     this.#send();
   }
 
@@ -90,7 +90,7 @@ class Connection extends Session implements ClientConnection {
 
   constructor(world: World, node: SimNode) {
     super({
-      id: world.nextSession(),
+      id: world.nextSessionId(),
       nowMs: node.process!.clock.monotonicMs(),
       remoteAddress: "client",
       localAddress: node.name,

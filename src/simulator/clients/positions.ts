@@ -31,7 +31,7 @@ export class PositionClients {
   }
 
   /** A node has applied an entry of this timeline. Its position and versions must be new. */
-  applied({ storage }: SimNode, timeline: Timeline, hasChangedKeys: boolean): void {
+  onApplied({ storage }: SimNode, timeline: Timeline, hasChangedKeys: boolean): void {
     const { index, term } = storage!.ops.applied;
     const position = storage!.metadata.settings.timelines.positionOf(index);
     const known = this.#byPosition.get(position);
@@ -61,7 +61,7 @@ export class PositionClients {
   /** Clients return with the positions around each loss. */
   visitAfterLosses(node: SimNode): void {
     const isNearLoss = ({ index, timeline }: IssuedPosition) =>
-      Math.abs(index - timeline.sharedWith(node.timeline)) < RECENT_POSITIONS;
+      Math.abs(index - timeline.lastSharedIndex(node.timeline)) < RECENT_POSITIONS;
     for (const issued of this.#issued.filter(isNearLoss)) this.#returnWith(issued, node);
   }
 
@@ -78,7 +78,7 @@ export class PositionClients {
    */
   #fateOf({ index, timeline }: IssuedPosition, node: SimNode): "kept" | "lost" | "unknown" {
     const { timelines } = this.#world.oracle;
-    const lastSharedIndex = node.timeline.sharedWith(timeline);
+    const lastSharedIndex = node.timeline.lastSharedIndex(timeline);
     const isOnlyCopy = node.timeline !== timelines.latest;
     const isReported = (from: number) =>
       node.group!.lostWrites.all.some((lost) => lost.folder !== undefined && lost.from <= from);
@@ -142,7 +142,7 @@ export class PositionClients {
       const isRefused = storage!.metadata.settings.timelines.indexOf(issued.position) === undefined;
       const fate = this.#fateOf(issued, node);
       const hasEntry = storage!.ops.applied.index >= issued.index &&
-        node.timeline.sharedWith(issued.timeline) >= issued.index;
+        node.timeline.lastSharedIndex(issued.timeline) >= issued.index;
       this.#world.count("positions waited for");
       const isRight = isRefused ? fate !== "kept" : hasEntry;
       if (isRight || !this.#world.oracle.timelines.areNumbersUnique) return;

@@ -59,7 +59,7 @@ export class SimProxy {
       },
       logger: NO_LOG,
       defer: (run) => scheduler.after(random.next(), run),
-      randomName: () => `proxied${world.nextSession()}`,
+      randomName: () => `proxied${world.nextSessionId()}`,
       connect: ({ host }) => this.#connect(nodes.find(({ name }) => name === host)!),
     }, {
       requestTimeoutMs: REQUEST_TIMEOUT_MS,
@@ -139,12 +139,12 @@ export class SimProxy {
       viewpoint: {},
       limit: noConnectionLimits().served,
       defer: (run) => process!.clock.after(0, run),
-      failed(error) {
+      onClientError(error) {
         throw error;
       },
       acceptResp: (tunnel) => {
         const options = {
-          id: this.#world.nextSession(),
+          id: this.#world.nextSessionId(),
           nowMs: server.monotonicMs(),
           remoteAddress: "proxy",
           localAddress: name,

@@ -65,7 +65,7 @@ export class Sequences {
 
   /** A watched key is set and deleted before EXEC, or set while EXEC is sent. The oracle checks. */
   async #changeWatchedKey(change: "undone" | "concurrent"): Promise<boolean> {
-    const { watch, changes, transaction } = this.#options.workload.comeAndGone();
+    const { watch, changes, transaction } = this.#options.workload.watchWithUndoneChange();
     const watcher = this.#connect(0);
     const writer = this.#connect(0);
     const ask = async (send: typeof watcher, operations: readonly Operation[]) => {
@@ -95,7 +95,7 @@ export class Sequences {
   }
 
   async #waitUntil(invariant: string, isReached: () => boolean): Promise<boolean> {
-    const { within, stuck } = this.#options;
+    const { within, reportStuck } = this.#options;
     const isStillLeader = () => {
       const { isLeader = false, term } = this.#leader.group?.leadership ?? {};
       return isLeader && term === this.#term;
@@ -103,7 +103,7 @@ export class Sequences {
     if (await within(REPLY_TIMEOUT_MS, () => !isStillLeader() || isReached())) {
       return isStillLeader();
     }
-    return stuck(invariant, "a request is not answered");
+    return reportStuck(invariant, "a request is not answered");
   }
 
   #connect(db: number) {

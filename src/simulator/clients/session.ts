@@ -90,7 +90,7 @@ export class SimSession extends Session implements ClientConnection {
     const process = node.process!;
     super({
       levels: hasDefaults ? node.server!.levels : undefined,
-      id: world.nextSession(),
+      id: world.nextSessionId(),
       nowMs: process.clock.monotonicMs(),
       remoteAddress: "client",
       localAddress: node.name,
@@ -131,7 +131,7 @@ export class SimSession extends Session implements ClientConnection {
   }
 
   /** The name by which the reference knows the oldest request, if that is a BLPOP. */
-  get waitsAs(): string | undefined {
+  get waitName(): string | undefined {
     const argv = this.operations[0]?.argv ?? [];
     return argv[0] === "BLPOP" ? waitName(argv) : undefined;
   }
@@ -157,7 +157,7 @@ export class SimSession extends Session implements ClientConnection {
     const notice = () =>
       this.process.enter(() => {
         this.closed = true;
-        this.#pops?.closed(this.#repliesWritten);
+        this.#pops?.onClosed(this.#repliesWritten);
         this.release();
       });
     if (lateMs === 0) notice();
@@ -174,7 +174,7 @@ export class SimSession extends Session implements ClientConnection {
   }
 
   /** The client caches what it reads, and is notified when that changes. */
-  track(): void {
+  enableTracking(): void {
     const rules = { bcast: false, optin: false, optout: false, noloop: false };
     this.node.core?.connections?.tracking.enable(this, { ...rules, redirect: 0, prefixes: [] });
     this.protocol = 3;
@@ -184,7 +184,7 @@ export class SimSession extends Session implements ClientConnection {
   /**
    * The node has applied an entry: the client must be notified of the cached keys that it changed.
    */
-  changed(index: number, changes: readonly Change[]): void {
+  onKeysChanged(index: number, changes: readonly Change[]): void {
     for (const { kind, db, key } of changes) {
       if (kind === "swap" || tenantOf(db) !== this.tenantId) continue;
       for (const each of kind === "flush" ? this.#cache.keys() : [key]) {
@@ -229,8 +229,8 @@ export class SimSession extends Session implements ClientConnection {
   }
 
   deliver(reply: Reply): void {
-    if (!this.closed) this.#pops?.queued(++this.#repliesQueued);
-    this.#world.oracle.on(this.node.timeline, () => this.#receive(reply));
+    if (!this.closed) this.#pops?.onQueued(++this.#repliesQueued);
+    this.#world.oracle.withTimeline(this.node.timeline, () => this.#receive(reply));
   }
 
   /** Checks what needs the node's state at this moment, and queues the other checks of a reply. */
@@ -255,7 +255,7 @@ export class SimSession extends Session implements ClientConnection {
       if (isError) return this.close();
       this.#recordWatches(operation);
     }
-    const hasRun = !isError && !operation.isPart;
+    const hasRun = !isError && !operation.isTransactionPart;
     const appliedIndex = this.node.group?.ops.applied.index ?? Infinity;
     if (hasRun) this.#workload.checkReadIndex(operation, appliedIndex);
     if (this.tracking !== undefined) this.#cacheReads(operation, reply);
@@ -286,22 +286,22 @@ export class SimSession extends Session implements ClientConnection {
       this.#staleFloor = Math.max(this.#staleFloor, at);
       if (operation.asksForDisks && text.startsWith("[") && !text.includes("-")) {
         this.#world.count("transactions that need disks");
-        this.#workload.mustBeDurable(operation, Math.max(operation.takenAt + 1, entryIndex));
+        this.#workload.checkDurable(operation, Math.max(operation.takenAt + 1, entryIndex));
       }
       if (operation.needsDisks) {
-        this.#workload.mustBeDurable(operation, Math.max(at, isLogged ? entryIndex : 0));
+        this.#workload.checkDurable(operation, Math.max(at, isLogged ? entryIndex : 0));
       }
       this.onReply(text);
     });
   }
 
   /** Tells the reference which element a reply has popped, if any, and returns that element. */
-  #recordPop({ argv, db, isPart }: Operation, reply: Reply): Bytes | undefined {
-    const element = isPart || isFree(db) ? undefined : poppedBy(argv, replyText(reply));
+  #recordPop({ argv, db, isTransactionPart }: Operation, reply: Reply): Bytes | undefined {
+    const element = isTransactionPart || isFree(db) ? undefined : poppedBy(argv, replyText(reply));
     if (element === undefined) return undefined;
     const { pops } = this.#world.oracle.reference;
     const index = this.node.group?.position.index ?? 0;
-    const recordReceipt = () => pops.received(element, this.#nodeRun, index);
+    const recordReceipt = () => pops.recordReceived(element, this.#nodeRun, index);
     // A client that closes just as its reply is written loses the element.
     if (this.#isGone) this.#unwrittenPops.push(recordReceipt);
     else recordReceipt();
@@ -309,8 +309,8 @@ export class SimSession extends Session implements ClientConnection {
   }
 
   /** Caches the values that a GET or a transaction has read. */
-  #cacheReads({ argv, isPart, reads = [] }: Operation, reply: Reply): void {
-    if (argv[0] === "GET" && !isPart && !(reply instanceof ErrorReply)) {
+  #cacheReads({ argv, isTransactionPart, reads = [] }: Operation, reply: Reply): void {
+    if (argv[0] === "GET" && !isTransactionPart && !(reply instanceof ErrorReply)) {
       this.#cacheValue(argv[1], replyText(reply));
     }
     if (reply instanceof TransactionReply) {
@@ -327,8 +327,8 @@ export class SimSession extends Session implements ClientConnection {
   #checkWatches(exec: Operation, text: string, watchedSince: ReadonlyMap<Bytes, Position>): void {
     // A node that installed a snapshot has not seen what has changed.
     if (this.node.snapshotsInstalled !== this.#snapshotsAtWatch) return;
-    if (text === "nil") this.#workload.mustHaveChanged(exec, watchedSince);
-    if (text.startsWith("[")) this.#workload.mustBeUnchanged(exec, watchedSince);
+    if (text === "nil") this.#workload.checkAbortedExec(exec, watchedSince);
+    if (text.startsWith("[")) this.#workload.checkCompletedExec(exec, watchedSince);
   }
 
   /** Records the watched keys immediately, because EXEC may be applied in the same event. */
@@ -365,7 +365,7 @@ export class SimSession extends Session implements ClientConnection {
 
   close(): void {
     this.closed = true;
-    this.#pops?.closed(this.#repliesWritten);
+    this.#pops?.onClosed(this.#repliesWritten);
     this.onClose();
   }
 

@@ -24,7 +24,7 @@ class Connection extends Session {
 
   constructor(world: World, node: SimNode, onReply: (reply: Reply) => void) {
     const addresses = { remoteAddress: "client", localAddress: node.name };
-    super({ id: world.nextSession(), nowMs: 0, ...addresses, passwordRequired: () => false });
+    super({ id: world.nextSessionId(), nowMs: 0, ...addresses, passwordRequired: () => false });
     this.node = node;
     this.process = node.process!;
     this.#onReply = onReply;
@@ -85,7 +85,7 @@ export class Subscribers {
   }
 
   /** Describes messages of connected publishers that a subscriber is missing; undefined if none. */
-  missing(isMember: (node: SimNode) => boolean): string | undefined {
+  describeMissing(isMember: (node: SimNode) => boolean): string | undefined {
     const isChecked = ({ isLive, node }: Connection) => isLive && isMember(node);
     for (const { node, received } of [...this.#subscribers.values()].filter(isChecked)) {
       for (const [publisher, last] of received) {

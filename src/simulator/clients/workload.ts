@@ -21,7 +21,7 @@ import { DRIFT_MAX } from "../process.ts";
 import type { Oracle } from "../oracle/oracle.ts";
 import type { Timeline } from "../oracle/timelines.ts";
 import {
-  briefCommand,
+  briefIdempotentCommand,
   chanceSequence,
   idempotentCommand,
   readCommand,
@@ -37,7 +37,7 @@ import {
 } from "../workload/commands.ts";
 import { drawFocus, freeCommand, freeTransaction } from "../workload/free_databases.ts";
 import { diskRequests } from "../workload/keys.ts";
-import { administrationCommand, sweepingCommand } from "../workload/tenants.ts";
+import { administrationCommand, isolationProbe } from "../workload/tenants.ts";
 import { NO_SPACE_NOW } from "../../server/clients/unread_replies.ts";
 
 /** One request of a client. */
@@ -64,7 +64,7 @@ export interface Operation {
   /** Whether it is a write that requires disks at any durability level. */
   readonly asksForDisks?: boolean;
   /** Whether it is a part of a transaction, whose EXEC reports the outcome. */
-  readonly isPart?: boolean;
+  readonly isTransactionPart?: boolean;
   /** The keys that a transaction reads before it writes, if it does. */
   readonly reads?: readonly Bytes[];
 }
@@ -142,7 +142,7 @@ export class Workload {
       if (chance < 0.465) return chanceSequence(token).map((argv) => operation(argv, token));
       if (chance < 0.5) return this.#transaction(token, consistency);
       if (chance < 0.57) return [this.#idempotent(token, consistency)];
-    } else if (chance < 0.53) return [operation(briefCommand(random, token), token)];
+    } else if (chance < 0.53) return [operation(briefIdempotentCommand(random, token), token)];
     return [operation(writeCommand(random, token, db, this.#valueBytesMax), token)];
   }
 
@@ -151,13 +151,13 @@ export class Workload {
     const number = databaseNumber(db);
     const isTenantDb = db !== number;
     const operation = (argv: readonly Bytes[]) => operationOf(argv, db, "", consistency);
-    if (isTenantDb && random.next() < 0.04) return [operation(sweepingCommand(random))];
+    if (isTenantDb && random.next() < 0.04) return [operation(isolationProbe(random))];
     if (!isTenantDb && random.next() < 0.03) {
-      return random.pick(this.askingForDisks(db, consistency));
+      return random.pick(this.requestsRequiringDisks(db, consistency));
     }
     if (random.next() < 0.06) {
       return freeTransaction(random, number, this.#focus)
-        .map((argv): Operation => ({ ...operation(argv), isPart: argv[0] !== "EXEC" }));
+        .map((argv): Operation => ({ ...operation(argv), isTransactionPart: argv[0] !== "EXEC" }));
     }
     return [operation(freeCommand(random, number, this.#focus))];
   }
@@ -176,7 +176,7 @@ export class Workload {
     const commands = [...watch, ["MULTI"], ...reads.map((key) => ["GET", key]), ...writes];
     const parts = commands.map((argv): Operation => ({
       ...operationOf(argv, 0, token, consistency),
-      isPart: true,
+      isTransactionPart: true,
     }));
     if (this.#random.next() < 0.1) {
       return [...parts, operationOf(["DISCARD"], 0, token, consistency)];
@@ -200,12 +200,12 @@ export class Workload {
    * One list of requests for each way to require disks, in a free database (one that the reference
    * does not model).
    */
-  askingForDisks(db: number, consistency: Session["consistency"]): Operation[][] {
+  requestsRequiringDisks(db: number, consistency: Session["consistency"]): Operation[][] {
     const operation = (argv: readonly Bytes[]) => operationOf(argv, db, "", consistency);
     const ways = diskRequests(`d${this.#nextId++}`).map((requests) =>
       requests.map((argv, at): Operation => {
-        const isPart = at < requests.length - 1;
-        return { ...operation(argv), isPart, asksForDisks: !isPart };
+        const isTransactionPart = at < requests.length - 1;
+        return { ...operation(argv), isTransactionPart, asksForDisks: !isTransactionPart };
       })
     );
     return [...ways, [operation(["SET", "n0", "0"]), operation(["WAITAOF", "1", "0", "0"])]];
@@ -243,7 +243,7 @@ export class Workload {
   }
 
   /** A WATCH, changes that undo each other, and a transaction. */
-  comeAndGone(): { watch: Operation; changes: Operation[]; transaction: Operation[] } {
+  watchWithUndoneChange(): { watch: Operation; changes: Operation[]; transaction: Operation[] } {
     const first = this.#newToken();
     const second = this.#newToken();
     const key = `w${first.slice(1)}`;
@@ -251,7 +251,7 @@ export class Workload {
       operationOf(argv, 0, token, "linearizable");
     const part = (argv: readonly Bytes[]): Operation => ({
       ...operation(argv, second),
-      isPart: true,
+      isTransactionPart: true,
     });
     return {
       watch: part(["WATCH", key]),
@@ -261,14 +261,14 @@ export class Workload {
   }
 
   /** An idempotent request that runs again if it is repeated after `lifeMs`. */
-  repeated(lifeMs: number): Operation {
+  expiringIdempotent(lifeMs: number): Operation {
     const name = `brief-n${this.#nextId++}`;
     const argv = ["IDEMPOTENT", name, String(lifeMs), "APPEND", "l1", "b,"];
     return operationOf(argv, 0, "", "linearizable");
   }
 
   /** A blocking pop on a list with many blocked clients, or a push for one of them. */
-  waited(kind: "wait" | "push", longShare = 0.4): Operation {
+  waitOrPush(kind: "wait" | "push", longShare = 0.4): Operation {
     const token = this.#newToken();
     const argv = kind === "push"
       ? ["RPUSH", waitedKey(this.#random), token]
@@ -278,7 +278,7 @@ export class Workload {
 
   /** Records what was known when a request was sent, which bounds its reply. */
   recordSent(operation: Operation, nowMs: number): void {
-    this.#oracle.reference.pops.sent(operation.token, nowMs);
+    this.#oracle.reference.pops.recordSent(operation.token, nowMs);
     const commitOn = this.#oracle.timelines.latest;
     const position = this.#knownPosition;
     const positionOn = this.#knownTimeline;
@@ -306,14 +306,14 @@ export class Workload {
    */
   #translate(at: Position, source: Timeline): Position {
     const { timeline, timelines } = this.#oracle;
-    const shared = endOf(timeline.sharedWith(source));
+    const shared = endOf(timeline.lastSharedIndex(source));
     return at > shared && timelines.isLater(source, timeline) ? Infinity : Math.min(at, shared);
   }
 
   /** A client has seen the effect of a position. */
   #recordSeen(at: Position): void {
     const { timeline, timelines } = this.#oracle;
-    const shared = endOf(timeline.sharedWith(this.#knownTimeline));
+    const shared = endOf(timeline.lastSharedIndex(this.#knownTimeline));
     if (timelines.isLater(timeline, this.#knownTimeline)) {
       this.#knownPosition = Math.max(Math.min(this.#knownPosition, shared), at);
       this.#knownTimeline = timeline;
@@ -334,7 +334,7 @@ export class Workload {
     at: Position,
   ): void {
     const { reference } = this.#oracle;
-    reference.watches(db, key, version, at);
+    reference.recordWatch(db, key, version, at);
     if (consistency === "stale") return;
     const missed = reference.versions(db, key).find((each) => each.at > at && each.at <= floor);
     if (missed === undefined) return;
@@ -343,7 +343,7 @@ export class Workload {
   }
 
   /** Checks an EXEC that was aborted: one of the watched keys must have changed. */
-  mustHaveChanged({ db, token }: Operation, watchedSince: ReadonlyMap<Bytes, Position>): void {
+  checkAbortedExec({ db, token }: Operation, watchedSince: ReadonlyMap<Bytes, Position>): void {
     const { reference } = this.#oracle;
     for (const [key, since] of watchedSince) {
       if (reference.versions(db, key).some(({ at }) => at > since)) return;
@@ -358,7 +358,7 @@ export class Workload {
    * Checks an EXEC that ran: its node must have seen no change of a watched key, even a reverted
    * one.
    */
-  mustBeUnchanged(
+  checkCompletedExec(
     { db, token, takenAt }: Operation,
     watchedSince: ReadonlyMap<Bytes, Position>,
   ): void {
@@ -377,7 +377,7 @@ export class Workload {
   }
 
   /** Checks that a reply to a `disk` client, from position `at`, is committed on disks. */
-  mustBeDurable({ argv, reads = [] }: Operation, at: Position): void {
+  checkDurable({ argv, reads = [] }: Operation, at: Position): void {
     const { durable } = this.#oracle;
     if (READS.test(argv[0]) || reads.length > 1 || at <= endOf(durable)) return;
     const what = `${argv.join(" ")} is answered from ${at}, and disks have committed ${durable}`;
@@ -387,7 +387,7 @@ export class Workload {
   /** Checks a reply to WAIT: how many other nodes hold what this node has applied. */
   checkWait(node: NodeId, index: number, reply: string): void {
     const count = Number(reply.slice(1));
-    const holders = this.#oracle.holders(index, node);
+    const holders = this.#oracle.countHolders(index, node);
     if (index === 0 || count <= holders || !this.#oracle.timelines.areDisksIntact) return;
     const what = `node ${node} says ${count} others hold ${index}, which ${holders} do`;
     this.#oracle.violate("WAIT counts those that hold it", what);
@@ -409,13 +409,13 @@ export class Workload {
   /** Checks a reply. Returns the first position that it may come from. */
   checkReply(operation: Operation, reply: string, staleFloor: number): number {
     const { counts } = this;
-    if (operation.isPart || isFree(operation.db)) return 0;
+    if (operation.isTransactionPart || isFree(operation.db)) return 0;
     const { argv, token } = operation;
     const [name] = argv;
     const { reference } = this.#oracle;
     if (name === "WAIT" || name === "WAITAOF" || name === "CONFIG") return 0;
     if (name === "DISCARD") {
-      reference.neverDone(token);
+      reference.recordRefusal(token);
       return 0;
     }
     if (UNKNOWN.test(reply)) {
@@ -427,14 +427,14 @@ export class Workload {
       counts.refused++;
       // An idempotent request may be repeated, and then be done.
       if (isRead || name === "IDEMPOTENT") return 0;
-      reference.neverDone(name === "BLPOP" ? waitName(argv) : token);
+      reference.recordRefusal(name === "BLPOP" ? waitName(argv) : token);
       return 0;
     }
     if (name === "SRANDMEMBER") return 0;
     if (isRead) return this.#checkRead(operation, reply, staleFloor);
     if (name === "EXEC" && reply === "nil") {
       // A watched key has changed.
-      reference.neverDone(token);
+      reference.recordRefusal(token);
       return 0;
     }
     const { reads = [] } = operation;
@@ -467,7 +467,7 @@ export class Workload {
    * Checks an idempotent request. Whenever it first ran, its reply must be logged after `floor`.
    */
   #checkIdempotent({ argv, floor }: Operation, reply: string): number {
-    const answers = this.#oracle.reference.once.get(argv[1]) ?? [];
+    const answers = this.#oracle.reference.idempotentOutcomes.get(argv[1]) ?? [];
     const found = answers.find((each) => each.at > floor && each.reply === reply);
     if (found === undefined || found.at > endOf(this.#oracle.commit)) {
       const what = `${argv.join(" ")} was answered ${reply}, and by the log ` +

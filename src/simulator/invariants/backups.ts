@@ -2,19 +2,22 @@
 import { BackupError } from "../../node/backups/copy_file.ts";
 import type { BackupObjects } from "../../node/backups/objects.ts";
 import { listBackups } from "../../node/backups/overview.ts";
-import { type Plan, plans, type Selection } from "../../node/restores/selection.ts";
+import { type Plan, restorePlans, type Selection } from "../../node/restores/selection.ts";
 import type { Entry } from "../../raft/types.ts";
 
 /** What a restore would install, and the entries that it could apply. */
-export interface Read {
+export interface BackupContents {
   readonly plan: Plan;
   readonly parts: readonly Uint8Array[];
   readonly entries: readonly Entry[];
 }
 
 /** Reads all objects of a restore. Throws BackupError if it would fail. */
-export async function readBackup(objects: BackupObjects, selection: Selection): Promise<Read> {
-  const plan = (await plans(objects, selection).next()).value as Plan;
+export async function readBackup(
+  objects: BackupObjects,
+  selection: Selection,
+): Promise<BackupContents> {
+  const plan = (await restorePlans(objects, selection).next()).value as Plan;
   const { archive, snapshot, log, span } = plan;
   const parts: Uint8Array[] = [];
   for await (const part of archive.parts(snapshot)) parts.push(part);
@@ -42,7 +45,7 @@ export async function listedMoments(objects: BackupObjects): Promise<Selection[]
 }
 
 /** Returns why something that is listed cannot be restored; undefined if all can. */
-export async function unrestorable(objects: BackupObjects): Promise<string | undefined> {
+export async function findUnrestorable(objects: BackupObjects): Promise<string | undefined> {
   for (const selection of await listedMoments(objects)) {
     try {
       await readBackup(objects, selection);

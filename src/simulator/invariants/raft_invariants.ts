@@ -4,7 +4,7 @@ import type { ShadowLog } from "./shadow_log.ts";
 import type { Violation } from "../violation.ts";
 
 /** What the invariants are checked against. */
-export interface Known {
+export interface ClusterView {
   readonly shadow: (id: NodeId) => ShadowLog;
   /** The leader of a term, as far as observed. */
   readonly leaderOf: (term: number) => NodeId | undefined;
@@ -35,12 +35,12 @@ interface LastSent {
  * rare combination of events, so these checks find a bug much sooner.
  */
 export class Invariants {
-  readonly #cluster: Known;
+  readonly #cluster: ClusterView;
   /** "leader/follower": how far that leader has sent its log, in its latest term. */
   readonly #lastSent = new Map<string, LastSent>();
   readonly #leaderCommits = new Map<NodeId, { term: number; commit: number }>();
 
-  constructor(cluster: Known) {
+  constructor(cluster: ClusterView) {
     this.#cluster = cluster;
   }
 

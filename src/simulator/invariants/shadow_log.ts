@@ -24,7 +24,7 @@ export class ShadowLog {
     return this.#terms[index - this.snapshotIndex - 1];
   }
 
-  sumAt(index: number): number | undefined {
+  checksumAt(index: number): number | undefined {
     return this.#checksums[index - this.snapshotIndex - 1];
   }
 
@@ -45,10 +45,10 @@ export class ShadowLog {
     this.#terms.length = keptCount;
     this.#checksums.length = keptCount;
     const first = entries[0].index;
-    while (this.lastChange >= first) this.#configurations.pop();
+    while (this.configurationIndex >= first) this.#configurations.pop();
     for (const entry of entries) {
       this.#terms.push(entry.term);
-      this.#checksums.push(sumOf(entry));
+      this.#checksums.push(entryChecksum(entry));
       if (entry.kind !== "configuration") continue;
       const text = String.fromCharCode(...entry.data);
       this.#configurations.push({ index: entry.index, text });
@@ -93,7 +93,7 @@ export class ShadowLog {
   }
 
   /** The index of the latest members; -1 if they are not known. */
-  get lastChange(): number {
+  get configurationIndex(): number {
     return this.#configurations[this.#configurations.length - 1]?.index ?? -1;
   }
 
@@ -109,6 +109,6 @@ export class ShadowLog {
   }
 }
 
-export function sumOf(entry: Entry): number {
+export function entryChecksum(entry: Entry): number {
   return crc32(entry.data, entry.kind.length);
 }

@@ -43,7 +43,7 @@ export class TimeInvariants {
   /**
    * The leader of `term` had to guess how long all machines were down, so the check starts afresh.
    */
-  unknown(term: number): void {
+  onTimeGuessed(term: number): void {
     if (term < this.#termMin) return;
     this.#termMin = this.#guessedIn = term;
     this.#start = undefined;
@@ -56,14 +56,14 @@ export class TimeInvariants {
    * since used another guess, and all machines that knew it are down, this leader cannot detect
    * that.
    */
-  inherited(term: number, guessedIn: number): void {
+  onGuessInherited(term: number, guessedIn: number): void {
     if (term < this.#termMin || guessedIn === this.#guessedIn) return;
-    this.unknown(term);
+    this.onTimeGuessed(term);
     this.#guessedIn = guessedIn;
   }
 
   /** The leader of `term` timestamps an entry, at the true time `atMs`. */
-  dated(term: number, logTimeMs: number, atMs: number): void {
+  checkTimestamp(term: number, logTimeMs: number, atMs: number): void {
     if (term < this.#termMin) return;
     this.#start ??= { logTimeMs, atMs };
     const start = this.#start;

@@ -2,7 +2,7 @@ import type { HardState, NodeId, RaftStatus } from "../../raft/types.ts";
 import type { ShadowLog } from "./shadow_log.ts";
 
 /** What is wrong with the term and vote that a node is about to write to its disk. */
-export function wrongVote(
+export function hardStateProblem(
   { term, votedFor }: ShadowLog,
   next: HardState | undefined,
 ): string | undefined {
@@ -13,7 +13,7 @@ export function wrongVote(
 }
 
 /** Why a leader that is new in its term was not elected, by the votes on the disks. */
-export function unelected(
+export function electionProblem(
   { id, term, configuration }: RaftStatus,
   shadow: (id: NodeId) => ShadowLog,
 ): string | undefined {

@@ -68,8 +68,8 @@ export class SimDisk implements Disk {
   }
 
   /** The process died: what it wrote stays. */
-  killed(): void {
-    for (const inode of new Set(this.names.values())) inode.database?.killed();
+  onProcessDeath(): void {
+    for (const inode of new Set(this.names.values())) inode.database?.onProcessDeath();
     this.#closeAll();
   }
 
@@ -253,7 +253,7 @@ export class SimDisk implements Disk {
   }
 
   /** A connection to a database is opened (1) or closed (-1). */
-  connected(path: string, delta: 1 | -1): void {
+  countConnection(path: string, delta: 1 | -1): void {
     this.#connections.set(path, (this.#connections.get(path) ?? 0) + delta);
   }
 

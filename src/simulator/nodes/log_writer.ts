@@ -1,5 +1,5 @@
 import { assert } from "../../base/assert.ts";
-import { type LogDatabase, unlessFull } from "../../storage/log/database.ts";
+import { ignoringFullDisk, type LogDatabase } from "../../storage/log/database.ts";
 import type { LogJob, LogWriter } from "../../storage/log/types.ts";
 import type { Process } from "../process.ts";
 
@@ -53,7 +53,7 @@ export class SimLogWriter implements LogWriter {
     });
   }
 
-  tookMs(): number | undefined {
+  finishedJobMs(): number | undefined {
     if (this.#job !== undefined) return undefined;
     if (this.#failure !== undefined) throw this.#failure;
     return 1;
@@ -75,7 +75,7 @@ export class SimLogWriter implements LogWriter {
   #run(job: LogJob): void {
     this.#job = undefined;
     try {
-      unlessFull(() => job.empties?.empty());
+      ignoringFullDisk(() => job.empties?.empty());
       this.#database!.append(job.rows);
     } catch (error) {
       this.#failure = error;

@@ -53,7 +53,7 @@ export interface Machine {
   /** What `openNodeStorage` needs for a process of this machine. */
   storageOptions(process: Process): Pick<NodeStorageOptions, "path" | "outside">;
   /** The process is dead. With `isPowerLost`, unsynced data are lost. */
-  crashed(isPowerLost: boolean): void;
+  onCrash(isPowerLost: boolean): void;
   /** Replaces the disk with an empty one. */
   wipe(): void;
   /** Whether its disk consists of real files. */
@@ -64,7 +64,7 @@ export interface Machine {
 
 export interface MachineOptions {
   readonly host: string;
-  readonly real: SqliteDriver;
+  readonly realDriver: SqliteDriver;
   readonly random: Prng;
   readonly entropy: Entropy;
   /** Kills the machine now, or only its process. */
@@ -100,7 +100,7 @@ export class MemoryMachine implements Machine, DiskFaults {
   constructor(options: MachineOptions) {
     this.#options = options;
     this.disk = new SimDisk(this);
-    this.driver = simDriver(options.real, this);
+    this.driver = simDriver(options.realDriver, this);
   }
 
   storageOptions(process: Process): Pick<NodeStorageOptions, "path" | "outside"> {
@@ -127,9 +127,9 @@ export class MemoryMachine implements Machine, DiskFaults {
       stateFile: ({ path }) => simStateFile(this, path, process.clock),
       scanState: async ({ statePath, withDigest, control }) => {
         // Another connection sees nothing of a transaction in progress.
-        const isInTransaction = () => this.disk.names.get(statePath)?.database?.isInside;
+        const isInTransaction = () => this.disk.names.get(statePath)?.database?.isInTransaction;
         do await sleep(process.clock, 1); while (isInTransaction());
-        new ScanControl(control).advance(0);
+        new ScanControl(control).reportProgress(0);
         const result = scanState(this.state!, { withDigest });
         await sleep(process.clock, this.random() * 30);
         return result;
@@ -174,11 +174,11 @@ export class MemoryMachine implements Machine, DiskFaults {
     if (this.generation !== generation || !this.#process?.isAlive) throw new ProcessDied();
   }
 
-  crashed(isPowerLost: boolean): void {
+  onCrash(isPowerLost: boolean): void {
     this.generation++;
     this.#process = undefined;
     if (isPowerLost) this.disk.losePower();
-    else this.disk.killed();
+    else this.disk.onProcessDeath();
   }
 
   wipe(): void {
@@ -254,9 +254,9 @@ export class RealMachine implements Machine {
     this.#options = options;
     this.#path = this.#makeDirectory();
     this.driver = {
-      ...options.real,
+      ...options.realDriver,
       open: (path, openOptions) => {
-        const database = options.real.open(path, openOptions);
+        const database = options.realDriver.open(path, openOptions);
         this.#openDatabases.add(database);
         return database;
       },
@@ -297,7 +297,7 @@ export class RealMachine implements Machine {
   }
 
   /** Copies the files to another directory as they are, which is the state that a kill leaves. */
-  crashed(): void {
+  onCrash(): void {
     if (this.#isFresh) return;
     const next = this.#makeDirectory();
     cpSync(this.#path, next, { recursive: true });

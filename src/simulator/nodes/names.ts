@@ -18,7 +18,7 @@ export const NO_NAMES: Names = {
  * Returns how the founders of a cluster find each other: by their addresses, or by a DNS name, for
  * which it sets up the simulated DNS.
  */
-export function listOrName(
+export function chooseJoinAddresses(
   addresses: readonly string[],
   { seed, ticks }: { readonly seed: number; readonly ticks: number },
   world: World,

@@ -93,7 +93,7 @@ export class SimNetwork {
   }
 
   /** The network as one process sees it. */
-  of(process: Process): Net {
+  viewOf(process: Process): Net {
     return {
       connect: (to) => this.#connect(process, to),
       listen: (at, accept) => Promise.resolve(this.#listen(process, at, accept)),
@@ -116,7 +116,7 @@ export class SimNetwork {
   }
 
   /** Adds to the latency of one direction. */
-  slow(from: string, to: string, addedMs: number): void {
+  addLatency(from: string, to: string, addedMs: number): void {
     this.#addedLatencyMs.set(`${from}>${to}`, addedMs);
   }
 
@@ -149,7 +149,7 @@ export class SimNetwork {
   }
 
   /** Sometimes returns the previous process's first commands, to replay with those of a new one. */
-  echoOf(by: Process, to: string, bytes: Uint8Array): Uint8Array | undefined {
+  drawEcho(by: Process, to: string, bytes: Uint8Array): Uint8Array | undefined {
     const direction = `${by.host}>${to}`;
     const previous = this.#firstForwards.get(direction);
     if (previous?.by === by) return undefined;
@@ -204,7 +204,7 @@ export class SimNetwork {
       acceptor.other = dialer;
       dialer.other = acceptor;
       listener.process.enter(() => listener.accept(acceptor));
-      dialer.connected();
+      dialer.onConnected();
     });
     return dialer;
   }
@@ -278,7 +278,7 @@ export class SimSocket implements PeerSocket {
   }
 
   /** The other end is connected: sends what was written before. */
-  connected(): void {
+  onConnected(): void {
     const early = this.#beforeConnect;
     this.#beforeConnect = [];
     for (const bytes of early) this.#send(bytes);
@@ -327,7 +327,7 @@ export class SimSocket implements PeerSocket {
   }
 
   /** The process is dead. With `isSilent`, its machine is too, and closes no connection. */
-  died(isSilent: boolean): void {
+  onProcessDeath(isSilent: boolean): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
     if (!isSilent) this.#reportEnd();
@@ -368,7 +368,7 @@ export class SimSocket implements PeerSocket {
       }
       const earliestMs = Math.max(this.#orderedArrivalMs, arrivalMs);
       if (bytes[FRAME_TYPE_AT] === FRAME.forward) {
-        const echo = net.echoOf(this.#process, this.remoteAddress, bytes);
+        const echo = net.drawEcho(this.#process, this.remoteAddress, bytes);
         if (echo !== undefined) {
           this.#deliver(echo, earliestMs + random.next() * ECHO_MS_MAX, /* isCounted */ false);
         }

@@ -20,7 +20,7 @@ import { type MachineOptions, MemoryMachine, RealMachine } from "./machine.ts";
 import type { NodeRules } from "../invariants/node_rules.ts";
 import { type ClockRules, Process, ProcessDied } from "../process.ts";
 import { ShadowLog } from "../invariants/shadow_log.ts";
-import { watch } from "../observe.ts";
+import { watchNode } from "../observe.ts";
 import { DEFECT_KEY } from "../workload/commands.ts";
 import type { Timeline } from "../oracle/timelines.ts";
 import type { World } from "../world.ts";
@@ -33,7 +33,7 @@ export interface SimNodeOptions {
   readonly number: number;
   readonly seed: number;
   readonly world: World;
-  readonly real: SqliteDriver;
+  readonly realDriver: SqliteDriver;
   readonly isOnFiles: boolean;
   readonly rules: NodeRules;
   readonly join: readonly string[];
@@ -43,7 +43,7 @@ export interface SimNodeOptions {
 
 export const PEER_PORT = 1;
 /** The event when a node first writes its identity. */
-export const SETTLES = "settles";
+export const FIRST_IDENTITY_EVENT = "settles";
 /** A connection must survive a shorter silence: it gets three pings, one every two seconds. */
 const SILENCE_MS_MIN = 2000;
 /** Time for work in progress when a process is asked to stop. */
@@ -83,7 +83,7 @@ export class SimNode {
   /** How often a snapshot has replaced its state. */
   snapshotsInstalled = 0;
   /** After a loss: the timeline of the entries that it has last been given to apply. */
-  applying: Timeline | undefined;
+  applyingTimeline: Timeline | undefined;
   join: readonly string[];
   readonly #options: SimNodeOptions;
   readonly #random: Prng;
@@ -100,7 +100,7 @@ export class SimNode {
   #hasReplayed = false;
 
   constructor(options: SimNodeOptions) {
-    const { number, seed, world, real: realDriver, isOnFiles } = options;
+    const { number, seed, world, realDriver, isOnFiles } = options;
     this.#options = options;
     this.name = `n${number}`;
     this.join = options.join;
@@ -108,7 +108,7 @@ export class SimNode {
     this.#entropy = new Prng(seed);
     const machineOptions: MachineOptions = {
       host: this.name,
-      real: realDriver,
+      realDriver,
       random: this.#random,
       entropy: { bytes: (count: number) => this.#randomBytes(count) },
       die: (isPowerLost: boolean) => this.crash(isPowerLost, "amid a write"),
@@ -160,7 +160,9 @@ export class SimNode {
     const applied = this.storage?.ops.applied;
     if (applied === undefined) return timelines.latest;
     const isAmidEntry = (this.core?.group?.position.index ?? 0) > applied.index;
-    return isAmidEntry && this.applying?.has(applied) ? this.applying : timelines.of(applied);
+    return isAmidEntry && this.applyingTimeline?.has(applied)
+      ? this.applyingTimeline
+      : timelines.timelineOf(applied);
   }
 
   /** Starts a process. */
@@ -172,8 +174,8 @@ export class SimNode {
       scheduler: world.scheduler,
       clockRules: this.clockRules,
       random: () => this.#random.next(),
-      entered: () => world.touch(this),
-      threw: (from, error) => this.#onError(from, error),
+      onEnter: () => world.touch(this),
+      onError: (from, error) => this.#onError(from, error),
       mix: (value) => world.trace.mix(value),
     });
     this.process = process;
@@ -195,13 +197,13 @@ export class SimNode {
     if (process === undefined || !process.isAlive) return;
     const { world } = this.#options;
     world.note(`${this.name} ${isPowerLost ? "loses power" : "is killed"}: ${why}`);
-    const unsyncedEntries = this.core?.group === undefined ? 0 : world.oracle.crashed(this.id);
+    const unsyncedEntries = this.core?.group === undefined ? 0 : world.oracle.onCrash(this.id);
     if (unsyncedEntries > 0) world.count("entries forgotten");
     if (unsyncedEntries > 0 && why === CLEAN_STOP && !this.machine.wasFull) {
       world.oracle.violateAfterLoss("a clean stop loses nothing", this.name);
     }
     process.die(/* isSilent */ isPowerLost && this.#random.next() < 0.5);
-    this.machine.crashed(isPowerLost);
+    this.machine.onCrash(isPowerLost);
     if (isPowerLost) {
       this.#boots++;
       this.#bootedMs = world.scheduler.nowMs;
@@ -240,7 +242,7 @@ export class SimNode {
       this.#isClosing = true;
       group.syncLog();
       // The sync may commit entries, and the node is not checked again once it has stopped.
-      this.#options.world.oracle.check(group.raft.status());
+      this.#options.world.oracle.checkStatus(group.raft.status());
       core.stop();
       storage.close()
         .then(() => {
@@ -275,7 +277,7 @@ export class SimNode {
       outside: {
         ...outside!,
         clock: process.clock,
-        net: world.network.of(process),
+        net: world.network.viewOf(process),
         names: world.names,
       },
     }).then(() => {
@@ -326,7 +328,7 @@ export class SimNode {
       outside: {
         clock: process.clock,
         entropy: { bytes: (count) => this.#randomBytes(count) },
-        net: world.network.of(process),
+        net: world.network.viewOf(process),
         names: world.names,
         schedule: (turn) => {
           process.clock.after(0, turn);
@@ -341,7 +343,7 @@ export class SimNode {
       snapshotIdleMs: rules.snapshotIdleMs,
       pieceBytes: rules.pieceBytes,
       stateVersion: this.newestVersion,
-      backups: world.backups?.of(process),
+      backups: world.backups?.objectsFor(process),
     });
     this.core = core;
     world.giveIdentity(this, storage);
@@ -357,10 +359,10 @@ export class SimNode {
   #watchFirstIdentity({ log }: NodeStorage): void {
     const { world } = this.#options;
     before(log, "reset", () => {
-      if (log.lastIndex === 0) world.onEvent(this, SETTLES);
+      if (log.lastIndex === 0) world.onEvent(this, FIRST_IDENTITY_EVENT);
     });
     before(log, "setIdentity", () => {
-      if (log.identity === undefined) world.onEvent(this, SETTLES);
+      if (log.identity === undefined) world.onEvent(this, FIRST_IDENTITY_EVENT);
     });
   }
 
@@ -370,17 +372,17 @@ export class SimNode {
     const { world } = this.#options;
     const { nodeId } = storage.log.identity;
     if (!this.ids.includes(nodeId)) this.ids.push(nodeId);
-    if (nodeId > JOINED_ID_BASE) world.oracle.joined(nodeId);
+    if (nodeId > JOINED_ID_BASE) world.oracle.onJoined(nodeId);
     world.newestVersions.set(nodeId, this.newestVersion);
-    world.oracle.opened(
+    world.oracle.onLogOpened(
       nodeId,
       shadowOf(storage),
       this.#hasRepaired ? storage.log.snapshot : undefined,
     );
     this.#hasRepaired = false;
     const { index } = storage.ops.applied;
-    world.oracle.restarted(nodeId, index, 0);
-    world.oracle.outlives(`state.db of ${this.name}`, index);
+    world.oracle.onRestart(nodeId, index, 0);
+    world.oracle.checkLastingEffect(`state.db of ${this.name}`, index);
     world.checkState(this, "found at a start");
     const config = new ConfigStore({
       "repl-backlog-size": "16384",
@@ -389,7 +391,7 @@ export class SimNode {
     core.run({
       config,
       limits: new Limits(config),
-      view: (loop) => watch(nodeId, loop, core, storage, config, world),
+      view: (loop) => watchNode(nodeId, loop, core, storage, config, world),
     });
     world.note(`${this.name} runs as node ${nodeId}, applied ${index}`);
   }
@@ -469,13 +471,13 @@ export class SimNode {
   #logger(): Logger {
     const { world } = this.#options;
     const note: Logger["info"] = (message, fields) => {
-      world.logged(this, message);
-      if (typeof fields?.thrown === "string" && !fields.thrown.includes(PLANTED)) {
+      world.onLogLine(this, message);
+      if (typeof fields?.thrown === "string" && !fields.thrown.includes(PLANTED_ERROR)) {
         world.oracle.violate("no command throws", `${this.name}: ${fields.thrown}`);
       }
       if (message === "disconnected") this.#checkDisconnect(fields?.node, fields?.reason);
       if (message === "replaced by a new node at its address") this.#checkReplaced(fields?.node);
-      if (world.trace.isFull) {
+      if (world.trace.keepsAllLines) {
         // Engines build stacks differently from run to run.
         const shown = JSON.stringify(
           fields ?? {},
@@ -488,12 +490,12 @@ export class SimNode {
   }
 }
 
-export const PLANTED = "a planted defect";
+export const PLANTED_ERROR = "a planted defect";
 
 /** Makes commands that write a certain key throw, after a part of their work. */
 export function plantDefect({ metadata }: NodeStorage): void {
   before(metadata.changes.recorder, "touch", (_kind, _db, key) => {
-    if (key === DEFECT_KEY) throw new TypeError(PLANTED);
+    if (key === DEFECT_KEY) throw new TypeError(PLANTED_ERROR);
   });
 }
 

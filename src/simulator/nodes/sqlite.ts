@@ -49,10 +49,10 @@ export class MemoryDatabase {
   readonly faults: DiskFaults;
   readonly #statements = new Map<string, SqlStatement>();
   /** Commits wait in an outer transaction until they are synced. */
-  isNormal = false;
+  defersSync = false;
   #hasOuterTransaction = false;
   /** Whether a transaction is in progress. */
-  isInside = false;
+  isInTransaction = false;
   /** Whether a sync came during the present transaction. The commits before it count as synced. */
   #isSyncPending = false;
   #commits = 0;
@@ -73,12 +73,12 @@ export class MemoryDatabase {
   }
 
   begin(): void {
-    if (this.isNormal && !this.#hasOuterTransaction) {
+    if (this.defersSync && !this.#hasOuterTransaction) {
       this.#run("BEGIN");
       this.#hasOuterTransaction = true;
     }
-    this.#run(this.isNormal ? "SAVEPOINT inside" : "BEGIN IMMEDIATE");
-    this.isInside = true;
+    this.#run(this.defersSync ? "SAVEPOINT inside" : "BEGIN IMMEDIATE");
+    this.isInTransaction = true;
   }
 
   commit(): void {
@@ -88,13 +88,13 @@ export class MemoryDatabase {
   }
 
   rollback(): void {
-    if (!this.isInside) throw new SqliteError("no transaction is active", "SQLITE_ERROR");
+    if (!this.isInTransaction) throw new SqliteError("no transaction is active", "SQLITE_ERROR");
     this.#rollback();
   }
 
   /** Runs one statement that changes data and is its own transaction. */
   autocommit<T>(run: () => T): T {
-    if (this.isInside) return run();
+    if (this.isInTransaction) return run();
     this.#injectFault("commit");
     this.begin();
     let result: T;
@@ -112,7 +112,7 @@ export class MemoryDatabase {
   /** Makes everything committed durable. */
   sync(): void {
     if (!this.#hasOuterTransaction) return;
-    if (this.isInside) {
+    if (this.isInTransaction) {
       this.#isSyncPending = true;
       return;
     }
@@ -121,14 +121,14 @@ export class MemoryDatabase {
   }
 
   losePower(): void {
-    if (this.isInside) this.#rollback();
+    if (this.isInTransaction) this.#rollback();
     if (this.#isSyncPending) this.sync();
     if (this.#hasOuterTransaction) this.#run("ROLLBACK");
     this.#hasOuterTransaction = this.#isSyncPending = false;
   }
 
-  killed(): void {
-    if (this.isInside) this.#rollback();
+  onProcessDeath(): void {
+    if (this.isInTransaction) this.#rollback();
     this.sync();
   }
 
@@ -143,20 +143,20 @@ export class MemoryDatabase {
   }
 
   #endTransaction(): void {
-    this.#run(this.isNormal ? "RELEASE inside" : "COMMIT");
-    this.isInside = false;
+    this.#run(this.defersSync ? "RELEASE inside" : "COMMIT");
+    this.isInTransaction = false;
     const isFirst = this.#commits++ === 0;
     if (isFirst || this.#isSyncPending || this.faults.random() < WRITEBACK_SHARE) this.sync();
   }
 
   #rollback(): void {
-    if (this.isNormal) {
+    if (this.defersSync) {
       this.#run("ROLLBACK TO inside");
       this.#run("RELEASE inside");
     } else {
       this.#run("ROLLBACK");
     }
-    this.isInside = false;
+    this.isInTransaction = false;
   }
 
   #run(sql: string): void {
@@ -185,8 +185,8 @@ class Connection implements SqlDatabase {
     this.#machine = machine;
     this.#generation = machine.generation;
     this.#isReader = options.readOnly === true;
-    if (!this.#isReader) database.isNormal = options.synchronous === "normal";
-    machine.disk.connected(path, 1);
+    if (!this.#isReader) database.defersSync = options.synchronous === "normal";
+    machine.disk.countConnection(path, 1);
   }
 
   exec(sql: string): void {
@@ -239,8 +239,8 @@ class Connection implements SqlDatabase {
   close(): void {
     if (this.#machine.generation !== this.#generation || this.#isClosed) return;
     this.#isClosed = true;
-    this.#machine.disk.connected(this.path, -1);
-    if (!this.#isReader) this.#database.killed();
+    this.#machine.disk.countConnection(this.path, -1);
+    if (!this.#isReader) this.#database.onProcessDeath();
   }
 
   /** Statements that are simulated instead of run by SQLite. */

@@ -16,12 +16,12 @@ export function simStateFile(machine: SqliteMachine, path: string, clock: Clock)
   return {
     async openImage() {
       // Another connection sees nothing of a transaction in progress.
-      while (disk.names.get(path)?.database?.isInside) await sleep(clock, 1);
+      while (disk.names.get(path)?.database?.isInTransaction) await sleep(clock, 1);
       machine.checkAlive(generation);
       const { raw } = disk.names.get(path)!.database!;
       const bytes = dump(raw, faults.random() < 0.2 ? PADDING_BYTES : 0);
       let isClosed = false;
-      disk.connected(path, 1);
+      disk.countConnection(path, 1);
       return {
         applied: readAppliedState(raw),
         bytes: bytes.length,
@@ -32,7 +32,7 @@ export function simStateFile(machine: SqliteMachine, path: string, clock: Clock)
         },
         close() {
           isClosed = true;
-          if (machine.generation === generation) disk.connected(path, -1);
+          if (machine.generation === generation) disk.countConnection(path, -1);
         },
       };
     },

@@ -3,7 +3,7 @@ import { databaseId, databaseNumber, DEFAULT_TENANT, tenantOf } from "../../stor
 import { FREE_KEYS } from "../workload/free_databases.ts";
 import { keyText } from "./key_text.ts";
 import type { Violate } from "../violation.ts";
-import { valueOf } from "./maps.ts";
+import { getOrCreate } from "./maps.ts";
 
 /**
  * The _free_ databases get arbitrary commands. The reference does not model them, so the nodes are
@@ -40,7 +40,7 @@ export class FreeOracle {
   }
 
   /** A node has just applied an entry. */
-  applied(id: number, index: number, storage: NodeStorage): void {
+  checkApplied(id: number, index: number, storage: NodeStorage): void {
     const [entry] = storage.metadata.changes.read(index - 1);
     if (entry?.index !== index) return;
     const names = new Set<string>();
@@ -64,7 +64,7 @@ export class FreeOracle {
   }
 
   /** Checks a node as it was found at a start, while it runs, or at the end. */
-  found(id: number, storage: NodeStorage): void {
+  checkAllKeys(id: number, storage: NodeStorage): void {
     const { index } = storage.ops.applied;
     for (const [name, versions] of this.#versions) {
       const version = versions.findLast(({ at }) => at <= index);
@@ -73,7 +73,7 @@ export class FreeOracle {
   }
 
   #versionAt(name: string, index: number): KeyVersion {
-    const versions = valueOf(this.#versions, name, () => []);
+    const versions = getOrCreate(this.#versions, name, () => []);
     const last = versions.findLast(({ at }) => at <= index);
     if (last?.at === index) return last;
     const version = { at: index, text: undefined };

@@ -9,7 +9,7 @@ import { CHANCE_KEY } from "../workload/commands.ts";
  * Returns a "db/key" on a node that differs from the reference, "some keys" if the counts differ,
  * and undefined if all match.
  */
-export function wrongKey(reference: Reference, { ops }: NodeStorage): string | undefined {
+export function findWrongKey(reference: Reference, { ops }: NodeStorage): string | undefined {
   const expected = reference.stateAfter(ops.applied.index);
   for (const db of [0, 1]) expected.delete(`${db}/${CHANCE_KEY}`);
   let count = 0;
@@ -33,7 +33,7 @@ export function wrongKey(reference: Reference, { ops }: NodeStorage): string | u
  * Checks only the keys that the last applied entry has changed: their types, strings, sizes and
  * expiry. So each change is checked before the next one overwrites it.
  */
-export function wrongChange(reference: Reference, { ops }: NodeStorage): string | undefined {
+export function findWrongChange(reference: Reference, { ops }: NodeStorage): string | undefined {
   const { index } = ops.applied;
   for (const name of reference.takeChanged(index)) {
     const db = Number(name[0]);

@@ -1,5 +1,5 @@
 /** The value of a key in a map. If there is none, it is created and stored first. */
-export function valueOf<Key, Value>(
+export function getOrCreate<Key, Value>(
   map: Map<Key, Value>,
   key: Key,
   create: () => NoInfer<Value>,

@@ -1,6 +1,6 @@
 import type { Entry, NodeId, RaftStatus } from "../../raft/types.ts";
 import type { ShadowLog } from "../invariants/shadow_log.ts";
-import { valueOf } from "./maps.ts";
+import { getOrCreate } from "./maps.ts";
 
 /** An entry that its leader has allowed to be committed in memory. */
 interface MemoryEntry {
@@ -15,14 +15,14 @@ export class MemoryOracle {
   /** By node and index: the `memory` entries that the node has received since its start. */
   readonly #entriesByNode = new Map<NodeId, Map<number, MemoryEntry>>();
 
-  proposed(id: NodeId, entry: Entry, voters: readonly NodeId[]): void {
+  onProposed(id: NodeId, entry: Entry, voters: readonly NodeId[]): void {
     this.#entries.set(keyOf(entry), { entry, voters, received: new Set() });
-    this.received(id, entry);
+    this.onReceived(id, entry);
   }
 
   /** Records that a node's log now has this entry, of any durability. */
-  received(id: NodeId, entry: Entry): void {
-    const held = valueOf(this.#entriesByNode, id, () => new Map());
+  onReceived(id: NodeId, entry: Entry): void {
+    const held = getOrCreate(this.#entriesByNode, id, () => new Map());
     const proposed = this.#entries.get(keyOf(entry));
     proposed?.received.add(id);
     if (proposed === undefined) held.delete(entry.index);
@@ -30,17 +30,17 @@ export class MemoryOracle {
   }
 
   /** The entry of this durability that a node has at an index. */
-  held(id: NodeId, index: number): Entry | undefined {
+  entryAt(id: NodeId, index: number): Entry | undefined {
     return this.#entriesByNode.get(id)?.get(index)?.entry;
   }
 
   /** Whether a node has an entry of this durability at an index, but of another term. */
-  differs(id: NodeId, index: number, term: number): boolean {
-    return (this.held(id, index)?.term ?? term) !== term;
+  hasOtherTerm(id: NodeId, index: number, term: number): boolean {
+    return (this.entryAt(id, index)?.term ?? term) !== term;
   }
 
   /** Why a node must not commit the entry at `index` before the disks of a majority have it. */
-  whyEarly(
+  earlyCommitProblem(
     { id, configuration, configurationIndex, durableCommit }: RaftStatus,
     index: number,
   ): string | undefined {
@@ -63,7 +63,7 @@ export class MemoryOracle {
   }
 
   /** Call when a process has ended. Returns how many entries after `durable` it has lost. */
-  crashed(id: NodeId, disk: ShadowLog, durable: number): number {
+  onCrash(id: NodeId, disk: ShadowLog, durable: number): number {
     const lost = [...this.#entriesByNode.get(id)?.values() ?? []].filter((
       { entry: { index, term } },
     ) =>

@@ -2,7 +2,7 @@ import type { NodeStorage } from "../../server/node_storage.ts";
 import type { EntryChanges } from "../../storage/metadata/changes.ts";
 import type { Reference } from "./reference.ts";
 import { CHANCE_KEY } from "../workload/commands.ts";
-import { foreignChange, removedOwner } from "./tenants.ts";
+import { findForeignChange, findRemovedTenantWithData } from "./tenants.ts";
 import type { Violate } from "../violation.ts";
 
 /**
@@ -23,14 +23,14 @@ export class MetadataOracle {
   }
 
   /** A node has just applied an entry. */
-  applied(id: number, index: number, storage: NodeStorage): void {
+  checkApplied(id: number, index: number, storage: NodeStorage): void {
     this.#compareMetadata(id, index, storage);
     const { metadata } = storage;
     const [entry] = metadata.changes.read(index - 1);
     if (entry?.index !== index) return this.compareChanges(id, { index, changes: [] });
     this.compareChanges(id, entry);
     const { senders, putBacks } = this.#reference;
-    const foreign = foreignChange(
+    const foreign = findForeignChange(
       entry.changes,
       senders.get(index) ?? new Set(),
       putBacks.has(index),
@@ -46,7 +46,7 @@ export class MetadataOracle {
   }
 
   /** Checks a node as it was found at a start, or at the end. */
-  found(id: number, storage: NodeStorage): void {
+  checkAll(id: number, storage: NodeStorage): void {
     const { metadata, ops } = storage;
     const { index } = ops.applied;
     this.#compareMetadata(id, index, storage);
@@ -75,7 +75,7 @@ export class MetadataOracle {
     const mayHaveChanged = this.#reference.changedBy(index);
     for (const key of mayHaveChanged) {
       if (reported.has(key) || reported.has(Number(key[0]))) continue;
-      if (!this.#reference.differs(key, index)) continue;
+      if (!this.#reference.isChangedBy(key, index)) continue;
       if (this.#reference.mayDeleteExpired(key, index)) continue;
       this.#violate(
         "the change feed lists exactly the changed keys",
@@ -94,7 +94,7 @@ export class MetadataOracle {
   }
 
   #compareMetadata(id: number, index: number, storage: NodeStorage): void {
-    const removed = removedOwner(storage);
+    const removed = findRemovedTenantWithData(storage);
     if (removed !== undefined) {
       this.#violate("a removed tenant has no data", `node ${id} at ${index}: tenant ${removed}`);
     }

@@ -13,18 +13,18 @@ import { MetadataOracle } from "./metadata.ts";
 import { configurationText, Invariants } from "../invariants/raft_invariants.ts";
 import { FreeOracle } from "./free_databases.ts";
 import type { Reference } from "./reference.ts";
-import { ShadowLog, sumOf } from "../invariants/shadow_log.ts";
-import { unelected, wrongVote } from "../invariants/votes.ts";
+import { entryChecksum, ShadowLog } from "../invariants/shadow_log.ts";
+import { electionProblem, hardStateProblem } from "../invariants/votes.ts";
 import { type Timeline, Timelines } from "./timelines.ts";
 import { MemoryOracle } from "./memory.ts";
 import type { Violation } from "../violation.ts";
-import { valueOf } from "./maps.ts";
+import { getOrCreate } from "./maps.ts";
 
 interface CommittedEntry {
   readonly term: number;
   readonly sum: number;
   /** The term in which it was committed: the leaders of later terms have it. */
-  readonly by: number;
+  readonly committedInTerm: number;
 }
 
 /** The highest values that one node has reached. None may decrease. */
@@ -62,7 +62,7 @@ export class Oracle {
   /**
    * Whether a leader is missing entries that may be committed, or a majority was rolled back.
    * Raft's proof then no longer applies. Replies and data are still checked against the timeline of
-   * their node: see `on`.
+   * their node: see `withTimeline`.
    */
   hasLost = false;
   /** By index: the memory that the first node to apply an entry has counted for it. */
@@ -91,7 +91,9 @@ export class Oracle {
     isReplica: (id) => this.configuration !== undefined && isReplica(this.configuration, id),
   });
 
-  /** Records a violation. After a loss, it is ignored unless the check runs within `on`. */
+  /**
+   * Records a violation. After a loss, it is ignored unless the check runs within `withTimeline`.
+   */
   violate(invariant: string, detail: string): void {
     if (!this.hasLost || this.#checkedTimeline !== undefined) {
       this.violateAfterLoss(invariant, detail);
@@ -99,7 +101,7 @@ export class Oracle {
   }
 
   /** Runs checks against one timeline. Their violations count after a loss, too. */
-  on<T>(timeline: Timeline, check: () => T): T {
+  withTimeline<T>(timeline: Timeline, check: () => T): T {
     const outer = this.#checkedTimeline;
     this.#checkedTimeline = timeline;
     try {
@@ -136,21 +138,21 @@ export class Oracle {
    * backup. The effect reflects the entries up to `index`, which must all be on the disks of a
    * majority (protocol.md, C6).
    */
-  outlives(what: string, index: number): void {
+  checkLastingEffect(what: string, index: number): void {
     if (index <= this.durable) return;
     const detail = `${what} is at ${index}, and disks have committed ${this.durable}`;
     this.violate("nothing lasting is ahead of a majority's disks", detail);
   }
 
   /** A leader with this status has appended an entry of `memory` durability. */
-  proposedInMemory({ id, lastTerm, configuration }: RaftStatus, entry: Entry): void {
+  onProposedInMemory({ id, lastTerm, configuration }: RaftStatus, entry: Entry): void {
     this.#checkEntry(id, lastTerm, entry);
-    this.memory.proposed(id, entry, configuration.voters);
+    this.memory.onProposed(id, entry, configuration.voters);
   }
 
   /** Call when a node's process has ended. Returns how many entries it has lost. */
-  crashed(id: NodeId): number {
-    return this.memory.crashed(id, this.shadow(id), this.durable);
+  onCrash(id: NodeId): number {
+    return this.memory.onCrash(id, this.shadow(id), this.durable);
   }
 
   /**
@@ -158,12 +160,13 @@ export class Oracle {
    * it may be missing `memory` writes. `hasWaited`: it has been without a leader for as long as a
    * majority must wait for the other voters (protocol.md, V5).
    */
-  electedWithLossMark({ id, configuration }: RaftStatus, hasWaited: boolean): void {
+  onElectedWithLossMark({ id, configuration }: RaftStatus, hasWaited: boolean): void {
     const missing = this.memory.missingFrom(this.shadow(id), this.durable);
     for (const { index, term } of missing) {
       if (hasWaited) break;
       const holder = configuration.voters.find((voter) =>
-        this.shadow(voter).termAt(index) === term || this.memory.held(voter, index)?.term === term
+        this.shadow(voter).termAt(index) === term ||
+        this.memory.entryAt(voter, index)?.term === term
       );
       if (holder === undefined || this.committed[index - 1]?.term !== term) continue;
       const what = `node ${id} leads without entry ${index}, which node ${holder} has`;
@@ -182,18 +185,18 @@ export class Oracle {
   }
 
   shadow(id: NodeId): ShadowLog {
-    return valueOf(this.shadows, id, () => new ShadowLog());
+    return getOrCreate(this.shadows, id, () => new ShadowLog());
   }
 
   // --- what a node's log store does ------------------------------------------------------------
 
   /** A write of the log begins. */
-  appending(id: NodeId, entries: readonly Entry[], hardState: HardState | undefined): void {
+  beforeAppend(id: NodeId, entries: readonly Entry[], hardState: HardState | undefined): void {
     this.#pendingWrites.set(id, (shadow) => shadow.append(entries, hardState));
     // Checked before the write: a crash during it may leave the entries on the disk.
     const shadow = this.shadow(id);
-    this.outlives(`the commit index that node ${id} stores`, hardState?.commit ?? 0);
-    const voteProblem = wrongVote(shadow, hardState);
+    this.checkLastingEffect(`the commit index that node ${id} stores`, hardState?.commit ?? 0);
+    const voteProblem = hardStateProblem(shadow, hardState);
     if (voteProblem !== undefined) this.violate("one vote a term", `node ${id}: ${voteProblem}`);
     for (const [i, entry] of entries.entries()) {
       const termBefore = i === 0 ? shadow.termAt(entry.index - 1) : entries[i - 1].term;
@@ -202,7 +205,7 @@ export class Oracle {
   }
 
   /** A write of the log has been synced. */
-  appended(id: NodeId, entries: readonly Entry[], hardState: HardState | undefined): void {
+  afterAppend(id: NodeId, entries: readonly Entry[], hardState: HardState | undefined): void {
     const shadow = this.shadow(id);
     for (const entry of entries) {
       const { index, term } = entry;
@@ -219,17 +222,17 @@ export class Oracle {
   }
 
   /** Begins a change of the log's start: `compact` or `reset`. */
-  moving(id: NodeId, change: (shadow: ShadowLog) => void): void {
+  beforeLogStartChange(id: NodeId, change: (shadow: ShadowLog) => void): void {
     this.#pendingWrites.set(id, change);
   }
 
-  moved(id: NodeId, change: (shadow: ShadowLog) => void): void {
+  afterLogStartChange(id: NodeId, change: (shadow: ShadowLog) => void): void {
     change(this.shadow(id));
     this.#pendingWrites.delete(id);
   }
 
   /** The number of disks that hold a committed entry, not counting the disk of `except`. */
-  holders(index: number, except: NodeId): number {
+  countHolders(index: number, except: NodeId): number {
     const term = this.timeline.entries[index - 1]?.term;
     const others = [...this.shadows].filter(([id]) => id !== except).map(([, shadow]) => shadow);
     return others.filter((each) => each.snapshotIndex > index || each.termAt(index) === term)
@@ -237,7 +240,7 @@ export class Oracle {
   }
 
   /** Checks a node's log as it was found at a start. */
-  opened(id: NodeId, log: ShadowLog, repairedBy?: SnapshotMeta): void {
+  onLogOpened(id: NodeId, log: ShadowLog, repairedBy?: SnapshotMeta): void {
     const shadow = this.shadow(id);
     const pending = this.#pendingWrites.get(id);
     this.#pendingWrites.delete(id);
@@ -262,7 +265,7 @@ export class Oracle {
     // A majority that has started from older directories may use a term again.
     if (this.hasLost && !this.timelines.areDisksIntact) return;
     const { index, term } = entry;
-    const sum = sumOf(entry);
+    const sum = entryChecksum(entry);
     const key = index * TERM_LIMIT + term;
     const known = this.#entries.get(key);
     if (known === undefined) {
@@ -276,7 +279,10 @@ export class Oracle {
     const kept = (this.#configurationIndexes.get(id) ?? []).filter((at) => at < entries[0].index);
     for (const { index, kind } of entries) if (kind === "configuration") kept.push(index);
     this.#configurationIndexes.set(id, kept.slice(-8));
-    if (!this.hasLost && this.shadow(id).lastChange > Math.max(this.commit, entries[0].index - 1)) {
+    if (
+      !this.hasLost &&
+      this.shadow(id).configurationIndex > Math.max(this.commit, entries[0].index - 1)
+    ) {
       this.#checkUncommitted(id);
     }
   }
@@ -287,18 +293,21 @@ export class Oracle {
     const added = this.shadow(id);
     const members = decodeConfigurationText(added.configuration!);
     for (const [other, shadow] of this.shadows) {
-      if (shadow.lastChange <= commit || shadow.configuration === added.configuration) continue;
+      if (shadow.configurationIndex <= commit || shadow.configuration === added.configuration) {
+        continue;
+      }
       // A node that is missing committed entries cannot be elected.
       if (commit > 0 && shadow.termAt(commit) !== this.committed[commit - 1].term) continue;
       if (quorumsMeet(members, decodeConfigurationText(shadow.configuration!))) continue;
-      const what = `entry ${added.lastChange} of node ${id}, ${shadow.lastChange} of ${other}`;
+      const what =
+        `entry ${added.configurationIndex} of node ${id}, ${shadow.configurationIndex} of ${other}`;
       this.violate("uncommitted quorums meet", what);
     }
   }
 
   // --- what a node says ------------------------------------------------------------------------
 
-  sending(messages: readonly Message[]): void {
+  checkMessages(messages: readonly Message[]): void {
     if (this.hasLost) return;
     for (const message of messages) {
       const broken = this.#invariants.checkMessage(message);
@@ -355,10 +364,14 @@ export class Oracle {
   }
 
   /** Checks the status of a node after something happened on it. */
-  check(status: RaftStatus): void {
+  checkStatus(status: RaftStatus): void {
     const { id, term, commit, applied, lastIndex } = status;
     if (this.hasLost) return this.#followMembers(status);
-    const reached = valueOf(this.#highWaterMarks, id, () => ({ term: 0, commit: 0, applied: 0 }));
+    const reached = getOrCreate(
+      this.#highWaterMarks,
+      id,
+      () => ({ term: 0, commit: 0, applied: 0 }),
+    );
     if (term < reached.term || commit < reached.commit || applied < reached.applied) {
       const previous = `${reached.term}/${reached.commit}/${reached.applied}`;
       this.violate("nothing goes back", `node ${id}: ${previous} -> ${term}/${commit}/${applied}`);
@@ -387,7 +400,7 @@ export class Oracle {
   }
 
   /** A node's process ended: what it had only in memory may be lost. */
-  restarted(id: NodeId, applied: number, commit: number): void {
+  onRestart(id: NodeId, applied: number, commit: number): void {
     const reached = this.#highWaterMarks.get(id);
     if (reached === undefined) return;
     reached.applied = applied;
@@ -426,14 +439,14 @@ export class Oracle {
     const { id, term } = status;
     this.#leaders.set(term, id);
     this.counts.elections++;
-    const problem = unelected(status, (voter) => this.shadow(voter));
+    const problem = electionProblem(status, (voter) => this.shadow(voter));
     if (problem !== undefined) this.violate("a quorum votes for a leader", problem);
     const shadow = this.shadow(id);
     for (let index = shadow.snapshotIndex + 1; index <= this.commit; index++) {
       const known = this.committed[index - 1];
       // Skip entries that were committed in this term or a later one: a node may win an old term
       // late, and then has no followers.
-      if (known.by >= term || shadow.termAt(index) === known.term) continue;
+      if (known.committedInTerm >= term || shadow.termAt(index) === known.term) continue;
       const what = `node ${id} leads term ${term} without entry ${index}`;
       this.violate("leader completeness", what);
       return;
@@ -446,10 +459,10 @@ export class Oracle {
     for (let index = Math.max(from, shadow.snapshotIndex) + 1; index <= applied; index++) {
       const known = this.committed[index - 1];
       const isCommittedEntry = known?.term === shadow.termAt(index) &&
-        known?.sum === shadow.sumAt(index);
+        known?.sum === shadow.checksumAt(index);
       if (
         isCommittedEntry ||
-        (index <= this.#lastInMemory && !this.memory.differs(id, index, known.term))
+        (index <= this.#lastInMemory && !this.memory.hasOtherTerm(id, index, known.term))
       ) {
         continue;
       }
@@ -470,12 +483,12 @@ export class Oracle {
       // The entry is on no disk, so nobody can have committed it.
       const what = `entry ${index} is on no disk: ${this.#describeLogs()}`;
       this.violate("committed means durable on a quorum", what);
-      this.committed.push({ term: 0, sum: 0, by: status.term });
+      this.committed.push({ term: 0, sum: 0, committedInTerm: status.term });
       return;
     }
     const { entry, sum } = known;
     this.configuration ??= status.configuration;
-    this.committed.push({ term, sum, by: status.term });
+    this.committed.push({ term, sum, committedInTerm: status.term });
     this.#checkQuorum(status, index, term);
     if (entry.kind === "configuration") this.#changeMembers(entry);
     this.timeline.append(entry);
@@ -484,13 +497,17 @@ export class Oracle {
   /** Records the next entry that is committed in memory. All voters must have received it. */
   #commitInMemory(status: RaftStatus): void {
     const index = this.committed.length + 1;
-    const entry = this.memory.held(status.id, index);
-    const problem = this.memory.whyEarly(status, index);
+    const entry = this.memory.entryAt(status.id, index);
+    const problem = this.memory.earlyCommitProblem(status, index);
     if (problem !== undefined) {
       const what = `node ${status.id} commits entry ${index}, although ${problem}`;
       this.violate("committed in memory means received by all voters", what);
     }
-    this.committed.push({ term: entry?.term ?? 0, sum: entry ? sumOf(entry) : 0, by: status.term });
+    this.committed.push({
+      term: entry?.term ?? 0,
+      sum: entry ? entryChecksum(entry) : 0,
+      committedInTerm: status.term,
+    });
     this.counts.commitsInMemory++;
     this.#lastInMemory = index;
     if (entry !== undefined) this.timeline.append(entry);
@@ -555,7 +572,7 @@ export class Oracle {
   }
 
   /** A node has applied an entry, and its state has this digest now. */
-  applied(id: NodeId, index: number, digest: number): void {
+  checkDigest(id: NodeId, index: number, digest: number): void {
     const { digests } = this.timeline;
     digests[index] ??= digest;
     if (digests[index] !== digest) {
@@ -564,13 +581,13 @@ export class Oracle {
   }
 
   /** A machine takes an id as its own: the cluster must have admitted it. */
-  joined(id: NodeId): void {
+  onJoined(id: NodeId): void {
     if (this.configuration?.addresses[id] !== undefined || this.#addressOf.has(id)) return;
     this.violate("a joined node is a member", `node ${id} is in no committed configuration`);
   }
 
   /** A learner becomes a voter, by the entry at this index. */
-  promoted(id: NodeId, index: number): void {
+  onPromoted(id: NodeId, index: number): void {
     const { lastIndex } = this.shadow(id);
     if (lastIndex >= index - LAG_MAX) return;
     const what = `node ${id} has entries up to ${lastIndex}, and votes from ${index} on`;
@@ -578,7 +595,7 @@ export class Oracle {
   }
 
   /** Checks a compaction up to `index`. `durable`: the index that state.db certainly holds. */
-  purged(id: NodeId, index: number, durable: number, applied: number): void {
+  onPurged(id: NodeId, index: number, durable: number, applied: number): void {
     this.counts.purges++;
     if (index <= durable && durable <= applied) return;
     const what = `node ${id} purges up to ${index}, durable ${durable}, applied ${applied}`;
@@ -612,7 +629,7 @@ function isSame(a: ShadowLog, b: ShadowLog): boolean {
   if (a.term !== b.term || a.votedFor !== b.votedFor) return false;
   for (let index = a.snapshotIndex + 1; index <= a.lastIndex; index++) {
     if (a.termAt(index) !== b.termAt(index)) return false;
-    if (a.sumAt(index) !== b.sumAt(index)) return false;
+    if (a.checksumAt(index) !== b.checksumAt(index)) return false;
   }
   return true;
 }

@@ -6,9 +6,9 @@ import { decodeArguments, decodeBatch, type Segment } from "../../server/entries
 import { PIECE_NAME } from "../../server/writes/pieces.ts";
 import { type TenantId, tenantOf } from "../../storage/databases.ts";
 import { isFree } from "./free_databases.ts";
-import { change, elementsOf } from "./reference_collections.ts";
-import { changeKey, type ReferenceKeys } from "./reference_keys.ts";
-import { calledBy, DEFECT_KEY } from "../workload/commands.ts";
+import { elementsOf, runCollectionCommand } from "./reference_collections.ts";
+import { type ReferenceKeys, runKeyCommand } from "./reference_keys.ts";
+import { DEFECT_KEY, unwrapScriptCall } from "../workload/commands.ts";
 import {
   isDroppedBy,
   type Origin,
@@ -16,9 +16,9 @@ import {
   type Waiter,
   waitName,
 } from "./reference_waiters.ts";
-import { type Held, ReferencePops } from "./reference_pops.ts";
+import { type HeldPop, ReferencePops } from "./reference_pops.ts";
 import type { Violate } from "../violation.ts";
-import { valueOf } from "./maps.ts";
+import { getOrCreate } from "./maps.ts";
 
 /** The position of a command in the log: the entry's index, plus its number there as a fraction. */
 export type Position = number;
@@ -69,7 +69,7 @@ export class Reference {
   /** By token: see `tokenOf`. */
   readonly outcomes = new Map<string, Outcome>();
   /** Idempotency key -> the outcome of each request with it. */
-  readonly once = new Map<Bytes, Outcome[]>();
+  readonly idempotentOutcomes = new Map<Bytes, Outcome[]>();
   /** Index -> the tenants that have commands in its entry. */
   readonly senders = new Map<number, Set<TenantId>>();
   /** The indexes of the entries that may put back elements of any tenant. */
@@ -87,8 +87,8 @@ export class Reference {
   readonly #changedKeys = new Map<number, Set<string>>();
   /** "db/key version" -> what a client that watches the key found there. */
   readonly #watchedVersions = new Map<string, Version>();
-  /** By index: the calls of `watches` at that entry, to be repeated in another timeline. */
-  readonly #watchCalls = new Map<number, Parameters<Reference["watches"]>[]>();
+  /** By index: the calls of `recordWatch` at that entry, to be repeated in another timeline. */
+  readonly #watchCalls = new Map<number, Parameters<Reference["recordWatch"]>[]>();
   /** Idempotency key -> the reply, and until when it is remembered. */
   readonly #idempotentReplies = new Map<Bytes, IdempotentReply>();
   /** By node: the indexes of the entries with a chunk of one of its large commands, in order. */
@@ -133,8 +133,8 @@ export class Reference {
   /**
    * Inherits the clients' reports from a parent reference that shares the entries up to `index`.
    */
-  continues(parent: Reference, index: number): void {
-    this.pops.continues(parent.pops, index);
+  inheritFrom(parent: Reference, index: number): void {
+    this.pops.inheritFrom(parent.pops, index);
     for (const token of parent.#refusedTokens) this.#refusedTokens.add(token);
     for (const [at, calls] of parent.#watchCalls) {
       if (at <= index) this.#watchCalls.set(at, [...calls]);
@@ -176,7 +176,7 @@ export class Reference {
       sender.sequence = sequence;
       this.#position += 1 / COMMANDS_MAX;
       const isChunk = argv[0] === PIECE_NAME;
-      if (isChunk) valueOf(this.chunkIndexes, node, () => []).push(index);
+      if (isChunk) getOrCreate(this.chunkIndexes, node, () => []).push(index);
       const whole = isChunk ? this.#addChunk(sender, argv) : argv;
       if (whole.length > 0) this.#run({ node, incarnation, sequence }, db, whole);
     }
@@ -203,7 +203,7 @@ export class Reference {
   }
 
   /** A client got the reply that this command was not done, and never will be. */
-  neverDone(token: string): void {
+  recordRefusal(token: string): void {
     this.#refusedTokens.add(token);
     if (this.outcomes.has(token)) {
       this.#violate("a refused command has no effect", `${token} was done`);
@@ -248,7 +248,7 @@ export class Reference {
   }
 
   /** Whether an entry has changed a key. */
-  differs(key: string, index: number): boolean {
+  isChangedBy(key: string, index: number): boolean {
     const versions = this.#versions.get(key) ?? [];
     const before = versionAt(versions, endOf(index - 1));
     const after = versionAt(versions, endOf(index));
@@ -257,9 +257,9 @@ export class Reference {
   }
 
   /** A client watches a key, which had this version (0: it did not exist) at a position. */
-  watches(db: number, key: Bytes, version: number, at: Position): void {
+  recordWatch(db: number, key: Bytes, version: number, at: Position): void {
     const index = Math.floor(at);
-    valueOf(this.#watchCalls, index, () => []).push([db, key, version, at]);
+    getOrCreate(this.#watchCalls, index, () => []).push([db, key, version, at]);
     this.#watch(db, key, version, at);
   }
 
@@ -287,17 +287,17 @@ export class Reference {
   /** Runs one whole command of the log. The names of internal commands begin with "\0". */
   #run(origin: Origin, db: number, logged: readonly Bytes[]): void {
     const index = Math.floor(this.#position);
-    valueOf(this.senders, index, () => new Set<TenantId>()).add(tenantOf(db));
+    getOrCreate(this.senders, index, () => new Set<TenantId>()).add(tenantOf(db));
     if (logged[0] === "\0drop" || logged[0] === "\0putback") this.putBacks.add(index);
     if (isFree(db)) return;
     // The command throws, and is undone.
     if (logged.includes(DEFECT_KEY)) return;
     // A command that may block is logged with its user.
-    const argv = calledBy(logged[0] === "\0as" ? logged.slice(2) : logged);
+    const argv = unwrapScriptCall(logged[0] === "\0as" ? logged.slice(2) : logged);
     this.#cause = { ...origin, isRewait: argv[0] === "\0rewait" };
-    this.pops.follow(argv);
+    this.pops.trackSettings(argv);
     if (argv[0] === "\0release" || argv[0] === "\0putback") {
-      return this.#putBack(this.pops.end(origin, argv));
+      return this.#putBack(this.pops.endHolds(origin, argv));
     }
     if (this.#waiters.run(origin, db, argv)) {
       if (argv[0] === "\0drop") {
@@ -323,7 +323,7 @@ export class Reference {
     if (reply[0] !== "$") return reply;
     const { node, incarnation, sequence } = origin;
     const cause = this.#cause;
-    this.pops.popped({
+    this.pops.recordPop({
       node,
       incarnation,
       sequence,
@@ -339,7 +339,7 @@ export class Reference {
   }
 
   /** Returns held elements to their lists, unless those have expired or have another type. */
-  #putBack(undone: readonly Held[]): void {
+  #putBack(undone: readonly HeldPop[]): void {
     const returned = undone.filter((held) => {
       const { db, key, element, push, expireAtMs = NO_EXPIRY } = held;
       this.#forgetPop(held);
@@ -354,13 +354,13 @@ export class Reference {
   }
 
   /** Forgets a pop, so its element may be popped again. With `at-most-once`, it never happened. */
-  #forgetPop({ element, name, isAtLeastOnce }: Held): void {
+  #forgetPop({ element, name, isAtLeastOnce }: HeldPop): void {
     const token = `pop ${element}`;
     const outcome = this.outcomes.get(token);
     this.outcomes.delete(token);
     this.#blockedPops.delete(element);
     if (!isAtLeastOnce) this.outcomes.delete(name!);
-    else if (outcome !== undefined) valueOf(this.#undonePops, token, () => []).push(outcome);
+    else if (outcome !== undefined) getOrCreate(this.#undonePops, token, () => []).push(outcome);
   }
 
   /**
@@ -424,7 +424,7 @@ export class Reference {
     const command = `${db} ${argv.join(" ")}`;
     const before = this.#idempotentReplies.get(name);
     const known = before !== undefined && before.dueAtMs > this.#logTimeMs ? before : undefined;
-    const outcomes = valueOf(this.once, name, () => []);
+    const outcomes = getOrCreate(this.idempotentOutcomes, name, () => []);
     if (known !== undefined) {
       outcomes.push({
         at: this.#position,
@@ -493,7 +493,7 @@ export class Reference {
       for (let i = 1; i < argv.length; i += 2) this.#put(`${db}/${argv[i]}`, argv[i + 1]);
       return "+OK";
     }
-    const changed = change(this.#get(key), argv);
+    const changed = runCollectionCommand(this.#get(key), argv);
     if (changed !== undefined) {
       this.#put(key, changed.value, this.#expiring.get(key));
       return changed.reply;
@@ -505,7 +505,7 @@ export class Reference {
       }
       return "+OK";
     }
-    return changeKey(this.#keys, db, argv);
+    return runKeyCommand(this.#keys, db, argv);
   }
 
   #set(key: string, argv: readonly Bytes[]): string {
@@ -538,9 +538,9 @@ export class Reference {
   }
 
   #put(key: string, value: Bytes | undefined, expireAtMs = NO_EXPIRY): void {
-    const versions = valueOf(this.#versions, key, () => []);
+    const versions = getOrCreate(this.#versions, key, () => []);
     const at = this.#position;
-    valueOf(this.#changedKeys, Math.floor(at), () => new Set<string>()).add(key);
+    getOrCreate(this.#changedKeys, Math.floor(at), () => new Set<string>()).add(key);
     if (versions.at(-1)?.at === at) versions.pop();
     versions.push({ at, value, expireAtMs });
     if (value !== undefined && expireAtMs !== NO_EXPIRY) this.#expiring.set(key, expireAtMs);

@@ -7,7 +7,7 @@ import type { Bytes } from "../../base/bytes.ts";
 type Elements = Bytes[];
 
 /** The new value (undefined if nothing is left), and the reply. */
-export interface Changed {
+export interface CommandResult {
   readonly value: Bytes | undefined;
   readonly reply: string;
 }
@@ -88,7 +88,10 @@ const COMMANDS: Readonly<Record<string, readonly [letter: string, change: Collec
 };
 
 /** Runs a command on a collection; undefined if it is not a collection command. */
-export function change(value: Bytes | undefined, argv: readonly Bytes[]): Changed | undefined {
+export function runCollectionCommand(
+  value: Bytes | undefined,
+  argv: readonly Bytes[],
+): CommandResult | undefined {
   const command = COMMANDS[argv[0].toLowerCase()];
   if (command === undefined) return undefined;
   const [letter, run] = command;

@@ -9,7 +9,7 @@ export interface ReferenceKeys {
 }
 
 /** Commands on keys of any type, in a second implementation; undefined for other commands. */
-export function changeKey(
+export function runKeyCommand(
   keys: ReferenceKeys,
   db: number,
   argv: readonly Bytes[],

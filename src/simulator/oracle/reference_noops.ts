@@ -1,5 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { change } from "./reference_collections.ts";
+import { runCollectionCommand } from "./reference_collections.ts";
 import type { Version } from "./reference.ts";
 
 /** A reply that says that there was nothing to change. */
@@ -31,6 +31,6 @@ export function noopReply(
     case "PERSIST":
       return exists && found[0]?.expireAtMs !== Infinity ? undefined : ":0";
     default:
-      return change(found[0]?.value, argv)?.reply;
+      return runCollectionCommand(found[0]?.value, argv)?.reply;
   }
 }

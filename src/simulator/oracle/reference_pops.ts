@@ -16,7 +16,7 @@ export interface Pop extends Origin {
 }
 
 /** A pop that may be undone. */
-export interface Held extends Pop {
+export interface HeldPop extends Pop {
   readonly isAtLeastOnce: boolean;
 }
 
@@ -28,7 +28,7 @@ export class ReferencePops {
   readonly counts = { held: 0, putBack: 0 };
   /** When a run of a node last did anything, by true time. */
   lastActiveMs: (run: string) => number = () => Infinity;
-  #held: Held[] = [];
+  #held: HeldPop[] = [];
   readonly #settings = new Map<Bytes, Bytes>();
   /** By element: when its push was sent, and the runs whose clients have received it. */
   readonly #sentMs = new Map<Bytes, number>();
@@ -42,18 +42,18 @@ export class ReferencePops {
     this.#violate = violate;
   }
 
-  get held(): readonly Held[] {
+  get held(): readonly HeldPop[] {
     return this.#held;
   }
 
   /** Notes the settings that decide what is held. */
-  follow([name, ...args]: readonly Bytes[]): void {
+  trackSettings([name, ...args]: readonly Bytes[]): void {
     if (name !== "\0settings") return;
     for (let at = 0; at < args.length; at += 2) this.#settings.set(args[at], args[at + 1]);
   }
 
   /** A client's pop has run. `cause`: the command in whose step it did. */
-  popped(pop: Pop, cause: Origin): void {
+  recordPop(pop: Pop, cause: Origin): void {
     const mode = this.#settings.get("pop-delivery") ?? this.#settings.get("\0pop-delivery");
     const isAtLeastOnce = mode === "at-least-once";
     if (!isAtLeastOnce && runOf(pop) === runOf(cause)) return this.#checkFinalPop(pop);
@@ -62,7 +62,7 @@ export class ReferencePops {
   }
 
   /** Runs a command that ends holds. Returns the pops to undo, latest first. */
-  end(origin: Origin, [name, ...args]: readonly Bytes[]): Held[] {
+  endHolds(origin: Origin, [name, ...args]: readonly Bytes[]): HeldPop[] {
     const ended = this.#remove((held) =>
       runOf(held) === runOf(origin) && args.includes(String(held.sequence))
     );
@@ -77,24 +77,24 @@ export class ReferencePops {
   }
 
   /** Ends the holds of dropped nodes or a flushed database. Returns them, latest first. */
-  drop(isDropped: (held: Held) => boolean): Held[] {
+  drop(isDropped: (held: HeldPop) => boolean): HeldPop[] {
     return this.#recordUndone(this.#remove(isDropped));
   }
 
   /** A client sends a request that may push this element. */
-  sent(element: Bytes, nowMs: number): void {
+  recordSent(element: Bytes, nowMs: number): void {
     if (!this.#sentMs.has(element)) this.#sentMs.set(element, nowMs);
   }
 
   /** Inherits the replies of another timeline, up to the last entry that the two share. */
-  continues(parent: ReferencePops, index: number): void {
+  inheritFrom(parent: ReferencePops, index: number): void {
     for (const reply of parent.#replies) {
-      if (reply.index <= index) this.received(reply.element, reply.run, reply.index);
+      if (reply.index <= index) this.recordReceived(reply.element, reply.run, reply.index);
     }
   }
 
   /** A client of a run has the reply to its pop, when its node is at `index`. */
-  received(element: Bytes, run: string, index: number): void {
+  recordReceived(element: Bytes, run: string, index: number): void {
     this.#replies.push({ element, run, index });
     this.#receivers.set(element, [...this.#receivers.get(element) ?? [], run]);
   }
@@ -105,7 +105,7 @@ export class ReferencePops {
     if (length > 1 + (this.#repeats.get(element) ?? 0)) {
       this.#violate("at-most-once delivers no element twice", `${element}: ${length} times`);
     }
-    const isEarly = (held: Held) =>
+    const isEarly = (held: HeldPop) =>
       held.element === element && runOf(held) === run && !held.isAtLeastOnce;
     if (!this.#held.some(isEarly) || this.#repeats.has(element)) return;
     this.#violate("at-most-once replies after the release", `${run} still holds ${element}`);
@@ -119,7 +119,7 @@ export class ReferencePops {
     this.#violate("no element is lost to a silent node", what);
   }
 
-  #recordUndone(ended: Held[]): Held[] {
+  #recordUndone(ended: HeldPop[]): HeldPop[] {
     for (const { element, isAtLeastOnce } of ended) {
       this.counts.putBack++;
       if (isAtLeastOnce) this.#repeats.set(element, (this.#repeats.get(element) ?? 0) + 1);
@@ -127,7 +127,7 @@ export class ReferencePops {
     return ended.reverse();
   }
 
-  #remove(matches: (held: Held) => boolean): Held[] {
+  #remove(matches: (held: HeldPop) => boolean): HeldPop[] {
     const removed = this.#held.filter(matches);
     this.#held = this.#held.filter((held) => !matches(held));
     return removed;

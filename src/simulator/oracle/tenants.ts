@@ -8,7 +8,7 @@ const EXTERNAL_CAUSES: readonly string[] = ["", "evict", "tenant"];
 const PUT_BACK_CAUSES: readonly string[] = ["lpush", "rpush", "zadd", "waiting"];
 
 /** A change in a tenant that has no command in the entry. */
-export function foreignChange(
+export function findForeignChange(
   changes: readonly Change[],
   senders: ReadonlySet<TenantId>,
   mayPutBack: boolean,
@@ -20,7 +20,7 @@ export function foreignChange(
 }
 
 /** A tenant that was removed and still has keys, scripts, functions or held elements. */
-export function removedOwner({ metadata, ops }: NodeStorage): TenantId | undefined {
+export function findRemovedTenantWithData({ metadata, ops }: NodeStorage): TenantId | undefined {
   const { scripts, libraries, tenants } = metadata;
   return [
     ...ops.databases().filter((db) => ops.size(db) > 0).map(tenantOf),

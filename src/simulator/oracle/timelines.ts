@@ -1,7 +1,7 @@
 import type { Entry } from "../../raft/types.ts";
 import { SINCE } from "../../state_versions.ts";
 import type { AppliedState } from "../../storage/redis_operations.ts";
-import { sumOf } from "../invariants/shadow_log.ts";
+import { entryChecksum } from "../invariants/shadow_log.ts";
 import { Reference } from "./reference.ts";
 import type { Violate } from "../violation.ts";
 
@@ -38,14 +38,14 @@ export class Timeline {
   }
 
   /** The last entry that this timeline shares with another; Infinity with itself. */
-  sharedWith(other: Timeline): number {
+  lastSharedIndex(other: Timeline): number {
     if (other === this) return Infinity;
     const own = this.#origin;
     const theirs = other.#origin;
     if (own !== undefined && (theirs === undefined || own.index >= theirs.index)) {
-      return Math.min(own.index, own.parent.sharedWith(other));
+      return Math.min(own.index, own.parent.lastSharedIndex(other));
     }
-    return Math.min(theirs!.index, this.sharedWith(theirs!.parent));
+    return Math.min(theirs!.index, this.lastSharedIndex(theirs!.parent));
   }
 }
 
@@ -82,17 +82,17 @@ export class Timelines {
   }
 
   /** The latest timeline that has a state. */
-  of(state: Readonly<AppliedState>): Timeline {
+  timelineOf(state: Readonly<AppliedState>): Timeline {
     if (this.all.length === 1) return this.all[0];
     return this.#latestOf(this.all.filter((timeline) => timeline.has(state))) ?? this.latest;
   }
 
   /** A node in `state` is about to apply entries. Returns their timeline, which may be new. */
   follow(state: Readonly<AppliedState>, entries: readonly Entry[]): Timeline {
-    let timeline = this.of(state);
+    let timeline = this.timelineOf(state);
     for (const entry of entries) {
       const hasEntry = (each: Timeline) =>
-        each.sharedWith(timeline) >= entry.index - 1 &&
+        each.lastSharedIndex(timeline) >= entry.index - 1 &&
         isSameEntry(each.entries[entry.index - 1], entry);
       const known = this.#latestOf(this.all.filter(hasEntry));
       if (known !== undefined) timeline = known;
@@ -113,7 +113,7 @@ export class Timelines {
    */
   missingFrom(timeline: Timeline): { readonly applied: number[]; readonly durable: number[] } {
     const others = this.all.filter((other) => other !== timeline);
-    const firstMissing = (other: Timeline) => other.sharedWith(timeline) + 1;
+    const firstMissing = (other: Timeline) => other.lastSharedIndex(timeline) + 1;
     return {
       applied: others.filter((other) => other.digests.length > firstMissing(other)).map(
         firstMissing,
@@ -128,7 +128,7 @@ export class Timelines {
 
   #fork(parent: Timeline, index: number): Timeline {
     const timeline = new Timeline(new Reference(this.#violate), { parent, index });
-    timeline.reference.continues(parent.reference, index);
+    timeline.reference.inheritFrom(parent.reference, index);
     for (const entry of parent.entries.slice(0, index)) timeline.append(entry);
     Object.assign(timeline.digests, parent.digests.slice(0, index + 1));
     timeline.durable = Math.min(parent.durable, index);
@@ -138,5 +138,5 @@ export class Timelines {
 }
 
 function isSameEntry(a: Entry | undefined, b: Entry): boolean {
-  return a?.term === b.term && sumOf(a) === sumOf(b);
+  return a?.term === b.term && entryChecksum(a) === entryChecksum(b);
 }

@@ -36,7 +36,7 @@ interface BlockedCommand {
 }
 
 /** A command that is blocked after an entry although its data is there; undefined: none. */
-export function unserved({ ops, metadata }: NodeStorage): string | undefined {
+export function findUnservedWaiter({ ops, metadata }: NodeStorage): string | undefined {
   const { rows } = metadata.waiters;
   if (rows.length === 0) return undefined;
   const { index, logTimeMs } = ops.applied;
@@ -96,7 +96,7 @@ const lastIdAtBlock = new WeakMap<object, StreamId>();
 const NO_ENTRY: StreamId = { ms: 0, seq: 0 };
 
 /** Notes what `$` stands for in an XREAD that has just been blocked. */
-export function noteBlocked({ ops }: NodeStorage, { session, db, argv }: Pending): void {
+export function recordBlockedXread({ ops }: NodeStorage, { session, db, argv }: Pending): void {
   if (session.blocked === undefined || argv[0] !== "XREAD") return;
   const key = argv[argv.length - 2];
   const exists = ops.findWithoutUse(db, key) !== undefined;
@@ -105,7 +105,7 @@ export function noteBlocked({ ops }: NodeStorage, { session, db, argv }: Pending
 }
 
 /** An XREAD that is blocked on this node although an entry has come since; undefined: none. */
-export function unread(
+export function findUnservedXread(
   { ops }: NodeStorage,
   sessions: Iterable<OpenSession>,
 ): string | undefined {

@@ -37,7 +37,7 @@ export class ShardInvariants {
   }
 
   /** All nodes of a shard are about to start from older directories. */
-  wentBack(id: ShardId): void {
+  onRollback(id: ShardId): void {
     this.#hasRolledBack = true;
     this.latest.set(id, { ...this.latest.get(id)!, index: 0 });
     for (const position of this.#digests.keys()) {
@@ -140,7 +140,7 @@ export class ShardInvariants {
   }
 
   /** What a cluster without faults still has to do; undefined if it is at rest. */
-  get unsettled(): string | undefined {
+  get unfinishedWork(): string | undefined {
     const states = [...this.latest.values()].map(({ state }) => state).filter(({ self }) =>
       self !== ""
     );

@@ -100,7 +100,7 @@ export class Recoveries {
       for (const target of [other, shard]) await this.#move(RETURNED_KEY, target);
     }
     for (const [at, machine] of shard.entries()) machine.stopAndRestore(copies[at]);
-    this.#invariants.wentBack(shard[0].shardId);
+    this.#invariants.onRollback(shard[0].shardId);
     const isCutOff = world.random.next() < 0.5;
     this.#separate(shard, isCutOff);
     for (const machine of shard) machine.start();
@@ -129,7 +129,7 @@ export class Recoveries {
     for (const machine of shard) {
       for (const other of this.#groups.filter((group) => group !== shard).flat()) {
         if (isCutOff) network.partition([machine], [other]);
-        else network.slow(other.name, machine.name, random.below(150));
+        else network.addLatency(other.name, machine.name, random.below(150));
       }
     }
     scheduler.after(4000 + random.below(2000), () => network.heal());

@@ -71,7 +71,7 @@ export class ShardClient {
   constructor(world: ShardWorld, options: ShardClientOptions) {
     this.#world = world;
     this.#options = options;
-    const sql = world.real.open("memory", { synchronous: "normal", memory: true });
+    const sql = world.realDriver.open("memory", { synchronous: "normal", memory: true });
     this.#store = new SqlRedisOperations(sql, { cacheBytes: 64 * 1024 * 1024, now: () => 0 });
     this.#store.setApplied({ ...this.#store.applied, version: STATE_VERSION_NEWEST });
     this.#reference = new DataContext(this.#store, new Prng(1));

@@ -16,7 +16,7 @@ import type { ShardId } from "../../storage/metadata/shard_state.ts";
 import { simConfig } from "../nodes/config.ts";
 import { MemoryMachine } from "../nodes/machine.ts";
 import { NO_NAMES } from "../nodes/names.ts";
-import { PEER_PORT, plantDefect, PLANTED } from "../nodes/node.ts";
+import { PEER_PORT, plantDefect, PLANTED_ERROR } from "../nodes/node.ts";
 import { SimPageLoader } from "../nodes/page_loader.ts";
 import { Process, ProcessDied } from "../process.ts";
 import type { ShardWorld } from "./shard_world.ts";
@@ -59,7 +59,13 @@ export class ShardMachine {
     };
     this.#entropy = entropy;
     const die = (isPowerLost: boolean) => this.crash(isPowerLost);
-    this.#machine = new MemoryMachine({ host: this.name, real: world.real, random, entropy, die });
+    this.#machine = new MemoryMachine({
+      host: this.name,
+      realDriver: world.realDriver,
+      random,
+      entropy,
+      die,
+    });
   }
 
   start(): void {
@@ -70,8 +76,8 @@ export class ShardMachine {
       scheduler: world.scheduler,
       clockRules: { rate: 1, wallOffsetMs: this.#options.wallOffsetMs },
       random: () => world.random.next(),
-      entered: () => world.touched.add(this),
-      threw: (from, error) => this.#onError(from, error),
+      onEnter: () => world.touched.add(this),
+      onError: (from, error) => this.#onError(from, error),
       mix: (value) => world.trace.mix(value),
     });
     this.process = process;
@@ -82,7 +88,7 @@ export class ShardMachine {
     if (!this.process?.isAlive) return;
     this.#world.note(`${this.name} ${isPowerLost ? "loses power" : "is killed"}`);
     this.process.die(isPowerLost);
-    this.#machine.crashed(isPowerLost);
+    this.#machine.onCrash(isPowerLost);
     this.core = undefined;
     for (const resolve of this.#unanswered) resolve(NO_ANSWER);
     this.#unanswered.clear();
@@ -129,7 +135,9 @@ export class ShardMachine {
   send(db: number, ...commands: (readonly Bytes[])[]): Promise<Reply> {
     return this.ask(async ({ server }) => {
       const session = new InnerSession((client, _, argv) => server!.execute(client, argv), db, 0);
-      if (this.#world.hasMemory && this.#options.nodeCount > 1) session.durability = "memory";
+      if (this.#world.usesMemoryDurability && this.#options.nodeCount > 1) {
+        session.durability = "memory";
+      }
       const replies = await session.run(commands.map((argv) => [SHARD_STEP, argv]));
       const { group } = this.core ?? {};
       if (group && group.durableIndex < group.ops.applied.index) {
@@ -164,7 +172,7 @@ export class ShardMachine {
       outside: {
         clock,
         entropy: this.#entropy,
-        net: world.network.of(process),
+        net: world.network.viewOf(process),
         names: NO_NAMES,
         schedule: (turn) => void clock.after(0, turn),
         uptime: () => ({ boot: "1", ms: process.sendMs }),
@@ -172,7 +180,7 @@ export class ShardMachine {
       fatal: (error) => this.#onError(process, error),
     });
     await core.cluster.listen();
-    core.cluster.clientPorts.listensAt({ port: PEER_PORT + 1, tlsPort: 0 });
+    core.cluster.clientPorts.setOwnPorts({ port: PEER_PORT + 1, tlsPort: 0 });
     const config = new ConfigStore();
     core.run({ config, limits: new Limits(config), view: () => ({} as NodeView) });
     this.core = core;
@@ -220,7 +228,7 @@ export class ShardMachine {
     const world = this.#world;
     const note: Logger["info"] = (message, fields) => {
       const { thrown, ...others } = fields ?? {};
-      if (typeof thrown === "string" && !thrown.includes(PLANTED)) {
+      if (typeof thrown === "string" && !thrown.includes(PLANTED_ERROR)) {
         world.violate("no command throws", `${this.name}: ${thrown}`);
       }
       if (/slot|undone|snapshot installed/.test(message)) world.count(message);

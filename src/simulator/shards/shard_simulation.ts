@@ -121,7 +121,7 @@ class ShardSimulation {
     );
     for (const group of world.groups) this.invariants.checkKeys(world.leaderOf(group));
     // The recoveries crash whole shards right after a write.
-    world.hasMemory = false;
+    world.usesMemoryDurability = false;
     await this.#measureIdleAndPublish();
     const recoveries = new Recoveries(world, this.invariants, () => this.#settle());
     await this.#finishInTime("a shard returns to its address", () => recoveries.foreignCluster());
@@ -138,7 +138,7 @@ class ShardSimulation {
     const world = this.#world;
     const timeout = world.scheduler.after(
       SETTLE_MS,
-      () => world.violate(invariant, `${this.invariants.unsettled}`),
+      () => world.violate(invariant, `${this.invariants.unfinishedWork}`),
     );
     await work();
     timeout.run = undefined;
@@ -156,7 +156,7 @@ class ShardSimulation {
   async #settle(): Promise<void> {
     const world = this.#world;
     const isSettled = () =>
-      this.invariants.unsettled === undefined && world.groups.flat().every(({ core }) => core);
+      this.invariants.unfinishedWork === undefined && world.groups.flat().every(({ core }) => core);
     do await world.sleep(200); while (!isSettled());
   }
 
@@ -329,7 +329,7 @@ class ShardSimulation {
         receive: () => received[at]++,
       });
       subscription.add("channel", "news");
-      void subscription.announced()?.then(() => subscription.confirmed());
+      void subscription.whenAnnounced()?.then(() => subscription.confirmed());
     }
     await world.sleep(2000);
     const before = traffic();

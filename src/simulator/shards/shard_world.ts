@@ -15,7 +15,7 @@ export class ShardWorld {
   readonly random: Prng;
   readonly network: SimNetwork;
   readonly trace: Trace;
-  readonly real: SqliteDriver;
+  readonly realDriver: SqliteDriver;
   readonly rules: NodeRules;
   readonly groups: ShardMachine[][] = [];
   /** The machines on which something has happened since the last check. */
@@ -26,7 +26,7 @@ export class ShardWorld {
   onStep: (machine: ShardMachine) => void = () => {};
 
   /** Whether the clients of shards with several voters have `memory` durability. */
-  hasMemory: boolean;
+  usesMemoryDurability: boolean;
   readonly hasSlowReads: boolean;
   /** Whether the random faults have ended. */
   isHealed = false;
@@ -34,7 +34,7 @@ export class ShardWorld {
   constructor({ seed, real, isTraced = false }: SimulationOptions) {
     const random = new Prng(Math.imul(seed, 0x9e3779b1) ^ 0x27d4eb2f);
     this.random = random;
-    this.hasMemory = seed % 2 === 0;
+    this.usesMemoryDurability = seed % 2 === 0;
     this.hasSlowReads = hasSlowReads(seed);
     const rules = nodeRules(random, 150 + random.below(150));
     this.rules = {
@@ -57,7 +57,7 @@ export class ShardWorld {
     };
     this.network = new SimNetwork(this.scheduler, new Prng(random.nextUint32()), netRules);
     this.trace = new Trace(isTraced);
-    this.real = real;
+    this.realDriver = real;
   }
 
   /** The leader of a group, or else any of its machines. */

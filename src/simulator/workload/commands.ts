@@ -98,7 +98,7 @@ function scriptCommand([name, key, ...args]: readonly Bytes[]): Bytes[] {
 }
 
 /** The command that a script of `scriptCommand` calls; any other command as it is. */
-export function calledBy(argv: readonly Bytes[]): readonly Bytes[] {
+export function unwrapScriptCall(argv: readonly Bytes[]): readonly Bytes[] {
   return argv[0] === "EVAL" && argv[1] === CALL_SCRIPT
     ? [argv[4], argv[3], ...argv.slice(5)]
     : argv;
@@ -127,7 +127,7 @@ export function transactionWrites(random: Prng, token: string): Bytes[][] {
 }
 
 /** An idempotent write whose key expires soon. In another database it counts as another command. */
-export function briefCommand(random: Prng, token: string): Bytes[] {
+export function briefIdempotentCommand(random: Prng, token: string): Bytes[] {
   // A unique argument makes it differ from the previous command with this idempotency key.
   const element = random.next() < 0.2 ? `${token},` : "b,";
   const name = `brief-${random.below(2)}`;
@@ -136,7 +136,7 @@ export function briefCommand(random: Prng, token: string): Bytes[] {
 
 /** An idempotent write that may be repeated. Its key lasts for the whole run, or expires soon. */
 export function idempotentCommand(random: Prng, token: string): Bytes[] {
-  if (random.next() < 0.5) return briefCommand(random, token);
+  if (random.next() < 0.5) return briefIdempotentCommand(random, token);
   const argv = random.next() < 0.5 ? ["RPUSH", "q1", token] : ["APPEND", "l0", `${token},`];
   return ["IDEMPOTENT", `once-${token}`, String(IDEMPOTENCY_TTL_MS), ...argv];
 }

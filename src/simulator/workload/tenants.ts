@@ -34,6 +34,6 @@ const ISOLATION_PROBES: readonly (readonly Bytes[])[] = [
   ["FUNCTION", "FLUSH"],
 ];
 
-export function sweepingCommand(random: Prng): readonly Bytes[] {
+export function isolationProbe(random: Prng): readonly Bytes[] {
   return random.pick(ISOLATION_PROBES);
 }

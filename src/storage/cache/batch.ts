@@ -51,7 +51,7 @@ export class RecordBatches {
       this.#openBatch !== undefined &&
       this.#openBatch.used + capacity > this.#openBatch.bytes.length
     ) {
-      this.close();
+      this.closeBatch();
     }
     const segment = this.#openBatch ??= this.#newBatch(capacity);
     const copy = new CacheRecord(segment, segment.used);
@@ -72,7 +72,7 @@ export class RecordBatches {
   }
 
   /** Ends the open batch, so that `take` returns it. */
-  close(): void {
+  closeBatch(): void {
     if (this.#openBatch !== undefined) {
       this.#fullBatches.push(this.#openBatch.bytes.buffer as ArrayBuffer);
     }

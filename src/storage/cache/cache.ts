@@ -35,7 +35,7 @@ const REGROWTH_SHARE = 1 / 32;
  * The initial value of the access clock, about 48 days. It does not start at 0 because RESTORE can
  * set an idle time that is longer than the uptime of the process.
  */
-export const START_S = 2 ** 22;
+export const ACCESS_CLOCK_START_S = 2 ** 22;
 
 export interface CacheOptions {
   /** The memory for records and their index. Changes that are not flushed yet may exceed it. */
@@ -83,7 +83,7 @@ export class Cache {
   /** Increases whenever a record is moved or removed, which invalidates other pointers to it. */
   moves = 0;
   /** A monotonic clock in seconds, for access times. */
-  nowS = START_S;
+  nowS = ACCESS_CLOCK_START_S;
   /**
    * The generation of new changes. `freeze` adds 2, because the odd number in between marks the
    * frozen records that the running flush has already copied.
@@ -232,7 +232,7 @@ export class Cache {
   }
 
   /** Marks a record dirty. Call it before the change. Returns false if it was already dirty. */
-  change(record: CacheRecord): boolean {
+  markDirty(record: CacheRecord): boolean {
     if (record.generation === this.generation) return false;
     this.#copyIfFrozen(record);
     this.#updateCounters(record, -1);
@@ -435,7 +435,7 @@ export class Cache {
     const record = this.#slabs.oldest as CacheRecord;
     const { capacity } = record;
     if (!record.has(FREE)) this.#evictOrMove(record, evictsAll);
-    if (this.#slabs.passed(capacity) && this.#segmentsToPass > 0) this.#segmentsToPass--;
+    if (this.#slabs.advanceHand(capacity) && this.#segmentsToPass > 0) this.#segmentsToPass--;
     return capacity;
   }
 
@@ -526,12 +526,12 @@ export class Cache {
       freeze.at += record.capacity;
       if (!record.has(FREE)) this.#copyIfFrozen(record);
     }
-    if (segments.length === 0) batches.close();
+    if (segments.length === 0) batches.closeBatch();
     return batches.take();
   }
 
   /** Call this when the flush has committed. The frozen records become clean. */
-  committed(): void {
+  onFlushCommitted(): void {
     this.#freeze = undefined;
     this.#cleanBelow = this.generation;
     this.frozenBytes = this.#frozenSpillableBytes = 0;
@@ -540,7 +540,7 @@ export class Cache {
   }
 
   /** Call this when the flush has failed. The next flush writes the records' latest contents. */
-  failed(): void {
+  onFlushFailed(): void {
     this.#freeze = undefined;
   }
 

@@ -302,6 +302,6 @@ export class CacheRecord {
 }
 
 /** A record outside of any cache, with space for a value of this size. */
-export function recordFor(bytes: number): CacheRecord {
+export function detachedRecord(bytes: number): CacheRecord {
   return new CacheRecord(new Segment(new ArrayBuffer(aligned(HEADER_BYTES + bytes))), 0);
 }

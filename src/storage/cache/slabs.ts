@@ -74,7 +74,8 @@ export class Slabs {
   }
 
   /**
-   * The oldest record, which may be free. The caller must move or remove it, then call `passed`.
+   * The oldest record, which may be free. The caller must move or remove it, then call
+   * `advanceHand`.
    */
   get oldest(): CacheRecord | undefined {
     const segment = this.queue[0];
@@ -84,7 +85,7 @@ export class Slabs {
   }
 
   /** Advances the hand past the oldest record. Returns whether that released its segment. */
-  passed(capacity: number): boolean {
+  advanceHand(capacity: number): boolean {
     const segment = this.queue[0];
     this.#hand += capacity;
     this.usedBytes -= capacity;

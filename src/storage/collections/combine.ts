@@ -156,8 +156,8 @@ class Evaluation {
   }
 
   /**
-   * Adds a run to a union. `insertionOffset` is added to its insertion numbers. Returns false at the
-   * limit.
+   * Adds a run to a union. `insertionOffset` is added to its insertion numbers. Returns false at
+   * the limit.
    */
   #uniteRun(
     run: Run,

@@ -5,7 +5,7 @@ import { encodingLimits } from "./encoding_limits.ts";
 import { BY_NAME, keyOfName } from "./layout.ts";
 import { NamedCollection, type NamedElement } from "./named_collection.ts";
 import type { HashField, HashOperations, NamedField } from "./types.ts";
-import { GROUP_BYTES, limitAt } from "../groups.ts";
+import { byteLimitAt, GROUP_BYTES } from "../groups.ts";
 
 /** The section of the fields' expiries. It has the same keys and names as the section BY_NAME. */
 export const FIELD_EXPIRIES = 1;
@@ -46,20 +46,23 @@ export class PagedHash extends NamedCollection implements HashOperations {
     const insertion = isNew ? this.putNew(name, value) : cursor.leaf.tag(cursor.index);
     if (!isNew) cursor.put(insertion, value);
     this.#setExpiry(name, insertion, expireAtMs);
-    this.elementChanged(Number(isNew), name.length + value.length - oldBytes);
+    this.recordElementChange(Number(isNew), name.length + value.length - oldBytes);
     return isNew;
   }
 
   setAll(fields: readonly NamedField[]): void {
-    const batch = this.batchToBuild(fields, ({ name }) => name);
+    const batch = this.bulkLoadBatch(fields, ({ name }) => name);
     if (batch === undefined) {
       return fields.forEach(({ name, value, expireAtMs }) => this.set(name, value, expireAtMs));
     }
     const values = fields.map(({ value }) => value);
-    this.countBuilt(batch, values.reduce((bytes, { length }) => bytes + length, batch.nameBytes));
+    this.chargeBulkLoad(
+      batch,
+      values.reduce((bytes, { length }) => bytes + length, batch.nameBytes),
+    );
     this.buildByName(batch, undefined, values);
     if (fields.some(({ name, value }) => exceedsListpack(fields.length, name, value))) {
-      this.outgrow("hashtable");
+      this.upgradeEncoding("hashtable");
     }
     for (const [at, { name, expireAtMs }] of fields.entries()) {
       if (expireAtMs === NO_EXPIRY) continue;
@@ -75,7 +78,7 @@ export class PagedHash extends NamedCollection implements HashOperations {
     const bytes = name.length + leaf.valueLength(index);
     this.removeName(name);
     this.#setExpiry(name, insertion, NO_EXPIRY);
-    this.elementChanged(-1, -bytes);
+    this.recordElementChange(-1, -bytes);
     return true;
   }
 
@@ -96,19 +99,19 @@ export class PagedHash extends NamedCollection implements HashOperations {
 
   entries(): Iterable<readonly [Bytes, HashField]> {
     const hasExpiries = this.nextExpiryMs !== NO_EXPIRY;
-    return this.listed(({ name, value }) => {
+    return this.mapElements(({ name, value }) => {
       return [name, { value, expireAtMs: hasExpiries ? this.expiryOf(name) : NO_EXPIRY }];
     }, /* units */ 1);
   }
 
   pairs(): Iterable<readonly [Bytes, Bytes]> {
-    return this.listed(({ name, value }) => [name, value], /* units */ 1);
+    return this.mapElements(({ name, value }) => [name, value], /* units */ 1);
   }
 
   expired(timeMs: number, limit: number): readonly Bytes[] {
     const names: Bytes[] = [];
     const walk = this.walkFrom(BY_EXPIRY);
-    let bytesLeft = limitAt(this.context.stateVersion, GROUP_BYTES);
+    let bytesLeft = byteLimitAt(this.context.stateVersion, GROUP_BYTES);
     while (names.length < limit && bytesLeft > 0 && walk.next() && walk.key <= timeMs) {
       names.push(unpackNumbers(walk.name, 1).rest);
       bytesLeft -= walk.name.length;

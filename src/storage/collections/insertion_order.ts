@@ -61,12 +61,12 @@ function nameAt(value: PagedValue, { insertions, keys }: InsertionOrder, at: num
  * Records a new element. If the same log entry has removed the element, it has moved without a scan
  * seeing it disappear, so scans in progress must restart.
  */
-export function noteAdded(value: PagedValue, key: number, name: Bytes, insertion: number): void {
+export function recordAdded(value: PagedValue, key: number, name: Bytes, insertion: number): void {
   const record = value.edit();
-  const { removed } = value.context;
-  if (removed.get(record.owner)?.has(name)) {
+  const { removedNames } = value.context;
+  if (removedNames.get(record.owner)?.has(name)) {
     record.cursorEpoch++;
-    removed.delete(record.owner);
+    removedNames.delete(record.owner);
   }
   const order = record.attachment?.value as InsertionOrder | undefined;
   if (order === undefined) return;
@@ -77,11 +77,11 @@ export function noteAdded(value: PagedValue, key: number, name: Bytes, insertion
 }
 
 /** Records a removed element. The next new element follows the greatest remaining number. */
-export function noteRemoved(value: PagedValue, name: Bytes, insertion: number): void {
+export function recordRemoved(value: PagedValue, name: Bytes, insertion: number): void {
   const { owner, lastInsertion, attachment } = value.edit();
-  const { removed, stateVersion } = value.context;
+  const { removedNames, stateVersion } = value.context;
   if (stateVersion >= SINCE.stableCursors) {
-    removed.set(owner, (removed.get(owner) ?? new Set<Bytes>()).add(name));
+    removedNames.set(owner, (removedNames.get(owner) ?? new Set<Bytes>()).add(name));
   }
   const order = attachment?.value as InsertionOrder | undefined;
   if (order !== undefined) {

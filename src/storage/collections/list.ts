@@ -67,7 +67,7 @@ export class PagedList extends PagedValue implements ListOperations {
     const count = Math.max(0, stop - start + 1);
     this.work.spend(count / 2);
     this.#chargeIndexAccess(start);
-    return this.#read(start, count, /* reverse */ false, this.willCollect(count));
+    return this.#read(start, count, /* reverse */ false, this.chargeForCollecting(count));
   }
 
   /** `heldBytes` is the memory that the command has already been charged for the elements. */
@@ -81,7 +81,7 @@ export class PagedList extends PagedValue implements ListOperations {
         bytesLeft -= run.valueLength(at);
         if (bytesLeft < 0) memory.need(copies * -bytesLeft);
       }
-      if (run.count === 1) pressure.grows(run.valueLength(0));
+      if (run.count === 1) pressure.reportAllocation(run.valueLength(0));
       yield run;
     }
   }
@@ -194,7 +194,7 @@ export class PagedList extends PagedValue implements ListOperations {
   }
 
   take(end: ListEnd, count: number): Bytes[] {
-    const heldBytes = this.willCollect(count);
+    const heldBytes = this.chargeForCollecting(count);
     const start = end === "head" ? 0 : this.size - 1;
     const taken = valuesIn(this.#read(start, count, end === "tail", heldBytes));
     // Pop the last element separately: that deletes the key and does not increase the version.

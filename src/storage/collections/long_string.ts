@@ -45,7 +45,7 @@ export class PagedString extends PagedValue {
     if (start >= stop) return "";
     // Reading makes half as many copies as writing does.
     this.work.memory.need((stop - start) / 2);
-    this.work.pressure.copies((stop - start) * 1.5);
+    this.work.pressure.reportCopy((stop - start) * 1.5);
     const out = uninitializedBuffer(stop - start);
     let done = start;
     const walk = this.walkFrom(STRING_PARTS, Math.floor(start / PART_BYTES));

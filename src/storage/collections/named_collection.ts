@@ -3,7 +3,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import { orderByKeys } from "../../base/key_order.ts";
 import { SINCE } from "../../state_versions.ts";
 import { assertStored } from "../errors.ts";
-import { GROUP_BYTES, limitAt, SCAN_BYTES } from "../groups.ts";
+import { byteLimitAt, GROUP_BYTES, SCAN_BYTES } from "../groups.ts";
 import { FREE_NAME_BYTES, ITEM_BYTES } from "../meters/memory_meter.ts";
 import { STORED_UNITS } from "../meters/work_meter.ts";
 import type { EntryValue } from "../pages/page.ts";
@@ -12,9 +12,9 @@ import { RUN, Run } from "../pages/run.ts";
 import { ELEMENT_BYTES, type PageRequest } from "../types.ts";
 import {
   nameByInsertion,
-  noteAdded,
-  noteRemoved,
   pageByInsertion,
+  recordAdded,
+  recordRemoved,
   scanByInsertion,
 } from "./insertion_order.ts";
 import { BY_NAME, keyOfName } from "./layout.ts";
@@ -81,7 +81,7 @@ export abstract class NamedCollection extends PagedValue {
     insertion ??= record.lastInsertion + 1;
     record.lastInsertion = Math.max(record.lastInsertion, insertion);
     this.cursor.put(insertion, value);
-    if (this.#isByInsertion) noteAdded(this, keyOfName(name), name, insertion);
+    if (this.#isByInsertion) recordAdded(this, keyOfName(name), name, insertion);
     return insertion;
   }
 
@@ -89,11 +89,11 @@ export abstract class NamedCollection extends PagedValue {
   protected removeName(name: Bytes): void {
     const insertion = this.cursor.leaf.tag(this.cursor.index);
     this.removeFound();
-    if (this.#isByInsertion) noteRemoved(this, name, insertion);
+    if (this.#isByInsertion) recordRemoved(this, name, insertion);
   }
 
   /** Reports that an element was added (1), changed (0) or removed (-1). */
-  protected elementChanged(added: number, stringBytes: number): void {
+  protected recordElementChange(added: number, stringBytes: number): void {
     // A removal from a large collection changes only pages, which the cache can spill.
     const isUncharged = added < 0 && this.size > INSERTION_ORDER_MAX &&
       this.context.stateVersion >= SINCE.uncountedValues;
@@ -102,7 +102,7 @@ export abstract class NamedCollection extends PagedValue {
   }
 
   /** Sets the encoding for large values. It stays if the value shrinks, as in Redis. */
-  protected outgrow(encoding: Bytes): void {
+  protected upgradeEncoding(encoding: Bytes): void {
     this.edit().encoding = encoding;
   }
 
@@ -161,7 +161,7 @@ export abstract class NamedCollection extends PagedValue {
    * Like `runs`, but yields each element as converted by `make`. Do not change the collection
    * during the iteration.
    */
-  protected listed<T>(make: (element: NamedElement) => T, units = 0): Iterable<T> {
+  protected mapElements<T>(make: (element: NamedElement) => T, units = 0): Iterable<T> {
     if (this.size > INSERTION_ORDER_MAX && !this.#isByInsertion) {
       return this.#walkElements(make, units);
     }
@@ -206,7 +206,7 @@ export abstract class NamedCollection extends PagedValue {
   #measurePage(last: number, count: number): { length: number; next: number } {
     const { cursor } = this;
     const hasValues = this.type === "hash";
-    let bytesLeft = limitAt(this.context.stateVersion, SCAN_BYTES);
+    let bytesLeft = byteLimitAt(this.context.stateVersion, SCAN_BYTES);
     let length = 0;
     let next = 0;
     while (length <= last) {
@@ -230,8 +230,8 @@ export abstract class NamedCollection extends PagedValue {
   /** In version 1 of the state machine, the elements of a copy get consecutive numbers. */
   override copyTo(other: this): void {
     if (this.context.stateVersion >= SINCE.copiesKeepPositions) return super.copyTo(other);
-    for (const element of this.listed((each) => each)) other.addCopy(element, this);
-    other.outgrow(this.record?.encoding as Bytes);
+    for (const element of this.mapElements((each) => each)) other.addCopy(element, this);
+    other.upgradeEncoding(this.record?.encoding as Bytes);
   }
 
   /** Adds an element of another collection of this type. */
@@ -250,7 +250,7 @@ export abstract class NamedCollection extends PagedValue {
     this.work.spend(length * STORED_UNITS);
     const keepsInsertions = this.context.stateVersion >= SINCE.copiesKeepPositions;
     if (this.#canBulkLoad(length, result.nameBytesMax)) {
-      this.countBuilt(result, result.nameBytes, /* keepsNames */ true);
+      this.chargeBulkLoad(result, result.nameBytes, /* keepsNames */ true);
       return build();
     }
     const order = keepsInsertions ? undefined : orderByKeys(insertions, length);
@@ -271,7 +271,7 @@ export abstract class NamedCollection extends PagedValue {
   }
 
   /** Converts distinct elements to a batch in insertion order, if they can be bulk-loaded. */
-  protected batchToBuild<T>(
+  protected bulkLoadBatch<T>(
     elements: readonly T[],
     nameOf: (element: T) => Bytes,
     scoreOf: (element: T) => number = () => 1,
@@ -298,7 +298,7 @@ export abstract class NamedCollection extends PagedValue {
    * single insertions would. `stringBytes` is their total size. With `keepsNames`, the names are
    * charged as memory too.
    */
-  protected countBuilt(batch: MemberBatch, stringBytes: number, keepsNames = false): void {
+  protected chargeBulkLoad(batch: MemberBatch, stringBytes: number, keepsNames = false): void {
     const { length } = batch;
     const { host, key, work: { memory } } = this;
     for (let at = 0; at < length; at++) {

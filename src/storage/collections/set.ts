@@ -29,15 +29,15 @@ export class PagedSet extends NamedCollection implements SetOperations {
     const { encoding, size } = this.edit();
     const outgrowsIntset = encoding === "intset" &&
       (size >= encodingLimits.setIntegers || parseInt64(name) === undefined);
-    if (outgrowsIntset) this.outgrow("hashtable");
-    this.elementChanged(1, name.length);
+    if (outgrowsIntset) this.upgradeEncoding("hashtable");
+    this.recordElementChange(1, name.length);
     return true;
   }
 
   addAll(members: readonly Bytes[]): void {
-    const batch = this.batchToBuild(members, (name) => name);
+    const batch = this.bulkLoadBatch(members, (name) => name);
     if (batch === undefined) return members.forEach((name) => this.add(name));
-    this.countBuilt(batch, batch.nameBytes);
+    this.chargeBulkLoad(batch, batch.nameBytes);
     this.#build(batch);
   }
 
@@ -50,18 +50,18 @@ export class PagedSet extends NamedCollection implements SetOperations {
     this.buildByName(members);
     const areFewIntegers = members.length <= encodingLimits.setIntegers &&
       areIntegers(members);
-    if (!areFewIntegers) this.outgrow("hashtable");
+    if (!areFewIntegers) this.upgradeEncoding("hashtable");
   }
 
   remove(name: Bytes): boolean {
     if (!this.seekName(name)) return false;
     this.removeName(name);
-    this.elementChanged(-1, -name.length);
+    this.recordElementChange(-1, -name.length);
     return true;
   }
 
   members(): Iterable<Bytes> {
-    return this.listed(({ name }) => name, /* units */ 1);
+    return this.mapElements(({ name }) => name, /* units */ 1);
   }
 
   finder(): MemberFinder {

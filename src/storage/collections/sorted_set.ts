@@ -38,22 +38,22 @@ export class PagedSortedSet extends NamedCollection implements SortedSetOperatio
     if (oldScore === undefined) {
       if (this.record === undefined) this.seekToEdit(BY_NAME, keyOfName(name), name);
       this.putNew(name, score, insertion);
-      if (exceedsListpack(this.size + 1, name.length)) this.outgrow("skiplist");
+      if (exceedsListpack(this.size + 1, name.length)) this.upgradeEncoding("skiplist");
     } else {
       this.edit();
       this.cursor.put(this.cursor.leaf.tag(this.cursor.index), score);
       this.delete(BY_SCORE, oldScore, name);
     }
     this.put(BY_SCORE, score, name, 0, "");
-    if (oldScore === undefined) this.elementChanged(1, name.length);
-    else this.elementChanged(0, 0);
+    if (oldScore === undefined) this.recordElementChange(1, name.length);
+    else this.recordElementChange(0, 0);
     return oldScore === undefined;
   }
 
   setAll(members: readonly ScoredMember[]): void {
-    const batch = this.batchToBuild(members, ({ name }) => name, ({ score }) => score);
+    const batch = this.bulkLoadBatch(members, ({ name }) => name, ({ score }) => score);
     if (batch === undefined) return members.forEach(({ name, score }) => this.set(name, score));
-    this.countBuilt(batch, batch.nameBytes);
+    this.chargeBulkLoad(batch, batch.nameBytes);
     this.#build(batch);
   }
 
@@ -78,7 +78,7 @@ export class PagedSortedSet extends NamedCollection implements SortedSetOperatio
       numbers: undefined,
       texts: undefined,
     });
-    if (exceedsListpack(members.length, members.nameBytesMax)) this.outgrow("skiplist");
+    if (exceedsListpack(members.length, members.nameBytesMax)) this.upgradeEncoding("skiplist");
   }
 
   remove(name: Bytes): boolean {
@@ -86,7 +86,7 @@ export class PagedSortedSet extends NamedCollection implements SortedSetOperatio
     if (score === undefined) return false;
     this.removeName(name);
     this.delete(BY_SCORE, score, name);
-    this.elementChanged(-1, -name.length);
+    this.recordElementChange(-1, -name.length);
     return true;
   }
 
@@ -104,7 +104,7 @@ export class PagedSortedSet extends NamedCollection implements SortedSetOperatio
       for (const { key, name } of removed.sort((a, b) => a.key - b.key)) {
         assertStored(this.seek(BY_NAME, key, name), "a sorted set has each member in both orders");
         this.removeName(name);
-        this.elementChanged(-1, -name.length);
+        this.recordElementChange(-1, -name.length);
       }
       count -= removed.length;
     }

@@ -1,6 +1,6 @@
 import { type Clock, SYSTEM_CLOCK } from "../../base/clock.ts";
 import type { Logger } from "../../base/log.ts";
-import { DETAILS_BYTES, recordFor, TREE } from "../cache/record.ts";
+import { detachedRecord, DETAILS_BYTES, TREE } from "../cache/record.ts";
 import { assertStored } from "../errors.ts";
 import { isDiskFull } from "../files.ts";
 import { detailsFromSql, detailsToSql, setDetails } from "../flush/details.ts";
@@ -83,7 +83,7 @@ class Conversion {
   readonly #rows: OldRows;
   readonly #builder: TreeBuilder;
   readonly #stepBytes: number;
-  readonly #record = recordFor(DETAILS_BYTES);
+  readonly #record = detachedRecord(DETAILS_BYTES);
   /** The id of the last converted key. */
   #lastId: number;
   /** The totals of the next key, if that key is partly converted. */
@@ -134,7 +134,11 @@ class Conversion {
       const row = rows.query("SELECT * FROM old_purge_owner LIMIT 1").get();
       if (row === undefined) return true;
       if (
-        !rows.take(typeAndOwner(row), (_table, _row, bytes) => this.#spend(bytes), isBudgetSpent)
+        !rows.consumeRows(
+          typeAndOwner(row),
+          (_table, _row, bytes) => this.#spend(bytes),
+          isBudgetSpent,
+        )
       ) break;
       rows.query("DELETE FROM old_purge_owner WHERE owner = ?").run(row.owner);
       this.#spend(0);
@@ -168,7 +172,7 @@ class Conversion {
       this.progress.rowsRead++;
     };
     const isEnough = (): boolean => Math.max(readBytes, reader.bytes) >= this.#stepBytes;
-    const isFullyRead = packed !== "" || this.#rows.take({ type, owner }, read, isEnough);
+    const isFullyRead = packed !== "" || this.#rows.consumeRows({ type, owner }, read, isEnough);
     if (packed !== "") {
       packedRows(type, old.size, packed).forEach((row) => read(type as OldTable, row, 0));
     }

@@ -59,7 +59,7 @@ export class OldRows {
    * Passes the rows of an owner to `use` and deletes them, in batches, until `isEnough`. Returns
    * whether none is left.
    */
-  take(
+  consumeRows(
     { type, owner }: { readonly type: KeyType; readonly owner: number },
     use: (table: OldTable, row: SqlRow, bytes: number) => void,
     isEnough: () => boolean,

@@ -1,6 +1,6 @@
 import { pushAll } from "../../base/arrays.ts";
 import { type Bytes, toBuffer } from "../../base/bytes.ts";
-import { CacheRecord, recordFor } from "../cache/record.ts";
+import { CacheRecord, detachedRecord } from "../cache/record.ts";
 import {
   entrySize,
   type EntryValue,
@@ -43,7 +43,7 @@ export class TreeBuilder {
   readonly #deleteRun: SqlStatement;
   readonly #insertPage: SqlStatement;
   readonly #page = new PackedPage();
-  readonly #record = recordFor(PAGE_BYTES);
+  readonly #record = detachedRecord(PAGE_BYTES);
   #lastId: number;
 
   constructor(sql: SqlDatabase) {
@@ -129,7 +129,7 @@ export class TreeBuilder {
   }
 
   #recordWithCapacity(bytes: number): CacheRecord {
-    return bytes <= PAGE_BYTES ? this.#record : recordFor(bytes);
+    return bytes <= PAGE_BYTES ? this.#record : detachedRecord(bytes);
   }
 
   #encode(entries: readonly Entry[], level: number): Uint8Array {

@@ -228,7 +228,7 @@ export class ValueReader {
     const prefix = prefixOf(producer);
     const place = Number(row.place);
     this.#add(layout.PRODUCED, 0, prefix + iid, place, packWide([row.ms, row.seq]));
-    this.#add(layout.PRODUCED_IN_TURN, 0, prefix + packNumbers([place]), 0, iid);
+    this.#add(layout.PRODUCED_IN_ORDER, 0, prefix + packNumbers([place]), 0, iid);
     if (!isFirst) return;
     const newest = this.#rows.query(`SELECT max(place) AS n ${fromProducer}`).get(
       this.#owner,

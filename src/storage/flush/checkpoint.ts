@@ -133,7 +133,7 @@ export function walBytes(sql: SqlDatabase): number {
 }
 
 /** Runs the checkpoint before a close, and ignores disk errors: the -wal file then stays. */
-export function beforeClose(closing: () => void): void {
+export function ignoringDiskErrors(closing: () => void): void {
   try {
     closing();
   } catch (error) {

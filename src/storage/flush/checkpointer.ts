@@ -177,9 +177,9 @@ export class WorkerCheckpointer implements Checkpointer {
 
   /** Ends the worker until it is needed again. */
   #stopIdle(): void {
-    if (this.isBusy || this.flushWriter.isActive) return this.#idleTimer.used();
+    if (this.isBusy || this.flushWriter.isActive) return this.#idleTimer.recordUse();
     const closed = this.#closeWorker();
-    this.flushWriter.forget();
+    this.flushWriter.onWorkerStopped();
     this.#idleClosed = this.#idleClosed.then(() => closed);
   }
 
@@ -206,8 +206,10 @@ export class WorkerCheckpointer implements Checkpointer {
     // Whether the worker was sent enough since the last checkpoint to need paced syncing.
     const needsPacedSync =
       this.flushWriter.sentBytes - this.#sentBytesAtCheckpoint >= PACED_BYTES_MIN;
-    if (needsPacedSync) this.#pacedSync.during(() => this.isBusy || this.flushWriter.pending > 0);
-    this.#idleTimer.used();
+    if (needsPacedSync) {
+      this.#pacedSync.syncWhile(() => this.isBusy || this.flushWriter.pending > 0);
+    }
+    this.#idleTimer.recordUse();
     return this.#worker ??= this.#startWorker();
   }
 
@@ -263,7 +265,7 @@ class PacedSync {
   }
 
   /** Syncs until `isWriting` returns false. */
-  during(isWriting: () => boolean): void {
+  syncWhile(isWriting: () => boolean): void {
     // Linux only: Windows cannot sync a read-only descriptor, and on macOS fsync does not flush the
     // drive's cache.
     if (this.#running !== undefined || this.#isClosed || process.platform !== "linux") return;

@@ -41,10 +41,10 @@ export interface FrozenState {
   readonly purges: readonly number[];
   readonly ownerPurges: ReadonlySet<number>;
   /**
-   * Calls `run` with each read that the next entry would need after `committed`, to prefetch it.
+   * Calls `run` with each read that the next entry would need after `onCommitted`, to prefetch it.
    */
-  readNext(run: (read: () => void) => void): void;
-  committed(): void;
+  prefetchNext(run: (read: () => void) => void): void;
+  onCommitted(): void;
 }
 
 /** Whether a record belongs to one of `spaces`, and is not a page of a deleted value. */
@@ -215,7 +215,7 @@ export class StateFlusher {
   /** Rolls the flush back. The next flush includes its changes. */
   giveUp(): void {
     this.#rollback();
-    this.#cache.failed();
+    this.#cache.onFlushFailed();
     this.hasFailed = true;
   }
 
@@ -250,8 +250,8 @@ export class StateFlusher {
   /** Prefetches the rows that `purge` deletes next. Returns whether they are loaded. */
   #prefetchPurge(): boolean {
     const [slot] = this.purges;
-    const seek = this.#tables.pages.purged(PURGED_PER_LOAD) ??
-      (slot === undefined ? undefined : this.#tables.purged(slot, PURGED_PER_LOAD));
+    const seek = this.#tables.pages.nextPurgeSeek(PURGED_PER_LOAD) ??
+      (slot === undefined ? undefined : this.#tables.nextPurgeSeek(slot, PURGED_PER_LOAD));
     return seek === undefined || this.#reads.run((attempt) => attempt?.load(seek));
   }
 
@@ -277,7 +277,7 @@ export class StateFlusher {
    * Call this regularly. `isDiskLow` says whether disk space is low. Returns true if the files'
    * unused space should be returned to the file system now, because no other work is due.
    */
-  economize(isDiskLow: boolean): boolean {
+  updateDiskSpace(isDiskLow: boolean): boolean {
     this.#tables.isDiskLow = isDiskLow;
     if (!isDiskLow || this.#frozen !== undefined || this.hasGarbage) return false;
     this.isSparse = this.#tables.isSparse;
@@ -310,7 +310,7 @@ export class StateFlusher {
     if (!transaction.isCommitted()) return false;
     // Unless the caller blocks, first prefetch the pages that the next entry will need.
     const isReady = deadlineMs === Infinity ||
-      this.#reads.run((attempt) => attempt && frozen.readNext((read) => attempt.run(read)));
+      this.#reads.run((attempt) => attempt && frozen.prefetchNext((read) => attempt.run(read)));
     if (!isReady) return false;
     this.#onCommitted(frozen);
     return true;
@@ -339,9 +339,9 @@ export class StateFlusher {
   #onCommitted(frozen: FrozenState): void {
     this.#frozen = this.#transaction = undefined;
     this.durable = frozen.applied;
-    this.#cache.committed();
-    frozen.committed();
-    for (const table of this.#sideTables) table.committed();
+    this.#cache.onFlushCommitted();
+    frozen.onCommitted();
+    for (const table of this.#sideTables) table.onFlushCommitted();
     for (const slot of frozen.purges) this.purges.add(slot);
     if (frozen.ownerPurges.size > 0) this.#hasOwnerPurges = true;
     this.isSparse = this.#tables.isSparse;

@@ -61,7 +61,7 @@ export class KeyQuery {
   }
 
   /** How many of `count` rows are worth prefetching from a slow disk for the next group. */
-  likely(count: number): number {
+  prefetchCount(count: number): number {
     return Math.min(count, this.#rowsMax);
   }
 

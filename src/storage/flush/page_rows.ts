@@ -49,12 +49,12 @@ export class PageRows implements StoredPages {
 
   readAhead(id: number, neighbor: (distance: number) => number | undefined): void {
     // `attempt` is the running read that may be suspended for a slow disk (../misses/README.md).
-    const attempt = this.#misses.current;
+    const attempt = this.#misses.currentAttempt;
     if (attempt === undefined || attempt.load(pageSeek(id))) return;
     for (const step of [1, -1]) {
       const previous = neighbor(-step);
       if (previous === undefined || !attempt.hasLoaded(pageSeek(previous))) continue;
-      const count = AHEAD_FACTOR * attempt.size;
+      const count = AHEAD_FACTOR * attempt.loadCount;
       for (let ahead = 1; ahead <= count; ahead++) {
         const next = neighbor(step * ahead);
         if (next === undefined) break;
@@ -64,7 +64,7 @@ export class PageRows implements StoredPages {
   }
 
   /** The pages that the next `purge` deletes; undefined if there are none. */
-  purged(limit: number): Seek | undefined {
+  nextPurgeSeek(limit: number): Seek | undefined {
     const [row] = this.#purges.select("LIMIT 1");
     return row && { tree: "page_by_owner", from: [Number(row.owner)], count: limit };
   }

@@ -44,11 +44,11 @@ export class FlushRetry {
   /**
    * Handles the error of a failed flush of about `bytes`. Rethrows an error that is not transient.
    */
-  failed(error: unknown, bytes: number, nowMs: number): void {
+  onFailure(error: unknown, bytes: number, nowMs: number): void {
     const retryMs = error instanceof SqliteError ? RETRY_MS.get(error.code) : undefined;
     if (retryMs === undefined) throw error;
     this.#errorCode = (error as SqliteError).code;
-    this.#hasReserveSpace = this.isDiskFull && this.reserve?.give("flush", bytes) === true;
+    this.#hasReserveSpace = this.isDiskFull && this.reserve?.release("flush", bytes) === true;
     this.#nextTryMs = nowMs + (this.#hasReserveSpace ? 0 : retryMs);
   }
 
@@ -69,7 +69,7 @@ export class FlushRetry {
   }
 
   /** Clears the error. Call it when a flush has succeeded. */
-  passed(): void {
+  onSuccess(): void {
     this.#errorCode = "";
     this.#nextTryMs = -Infinity;
   }

@@ -30,11 +30,11 @@ export class FlushRunner {
   }
 
   /** Stores the long strings that are sent ahead of their batch. */
-  takeStrings(strings: readonly string[]): void {
+  receiveStrings(strings: readonly string[]): void {
     this.#strings = strings;
   }
 
-  take(batch: FlushBatch): void {
+  receiveBatch(batch: FlushBatch): void {
     const strings = this.#strings;
     this.#strings = [];
     this.run(batch, { data: batch.data, records: batch.records, strings });
@@ -81,9 +81,13 @@ export class FlushRunner {
   }
 
   #writePart(part: FlushPart): void {
-    this.#records ??= new RecordWriter(this.#sql, () => this.#outcome.progress());
+    this.#records ??= new RecordWriter(this.#sql, () => this.#outcome.recordProgress());
     if (part.records !== undefined) this.#records.add(part.records);
-    for (const reader = new RecordingReader(part); !reader.isAtEnd; this.#outcome.progress()) {
+    for (
+      const reader = new RecordingReader(part);
+      !reader.isAtEnd;
+      this.#outcome.recordProgress()
+    ) {
       this.#statements[reader.statement()].run(...reader.params());
     }
     freeMemory(new Uint8Array(part.data));

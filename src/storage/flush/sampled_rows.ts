@@ -50,7 +50,7 @@ export class SampledRows {
     const id = Math.min(before, SLOT_STRIDE - 1);
     return this.#misses
       .read(
-        rowsFrom(slot, id, -this.#pageQuery.likely(limit)),
+        rowsFrom(slot, id, -this.#pageQuery.prefetchCount(limit)),
         () => this.#pageQuery.group(slot, 0, slot, id, limit),
       )
       .map((row) => sampleOf(this.#keys.verifyHead(row)));

@@ -98,7 +98,7 @@ export class FlushSchedule {
   }
 
   /** Notes that applying this many entries took `ms`. */
-  applied(entries: number, ms: number): void {
+  recordApplied(entries: number, ms: number): void {
     this.#replayMs += ms + entries * ENTRY_READ_MS;
   }
 
@@ -130,7 +130,7 @@ export class FlushSchedule {
   }
 
   /** Notes that a flush with all present changes has started. */
-  started(): void {
+  onFlushStarted(): void {
     this.isUrgent = false;
     this.#firstChangeMs = undefined;
     this.#replayMs = 0;

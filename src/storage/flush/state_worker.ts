@@ -39,8 +39,8 @@ async function run(port: MessagePort, { path, driver, memory }: StateWorkerData)
   port.off("message", bufferMessage);
   const onMessage = (message: unknown) => {
     if (message === "checkpoint") return port.postMessage(tryCheckpoint(sql, "passive"));
-    if (Array.isArray(message)) return runner.takeStrings(message);
-    if (message !== "close") return runner.take(message as FlushBatch);
+    if (Array.isArray(message)) return runner.receiveStrings(message);
+    if (message !== "close") return runner.receiveBatch(message as FlushBatch);
     runner.rollback();
     tryCheckpoint(sql, "closing");
     sql.close();

@@ -4,7 +4,7 @@ import { CheckedTable, HEAD_COLUMNS } from "../checksums/checked_table.ts";
 import { keyChecksum, keyHead } from "../checksums/checksum.ts";
 import { PERMANENT_DATABASES } from "../databases.ts";
 import { assertStored } from "../errors.ts";
-import { isFull, SHORT_NAME_BYTES } from "../groups.ts";
+import { isGroupFull, SHORT_NAME_BYTES } from "../groups.ts";
 import { CacheMisses } from "../misses/cache_misses.ts";
 import { rowIdOf, rowsFrom, type Seek } from "../misses/types.ts";
 import type { AppliedState, OriginState, ScannedKey } from "../redis_operations.ts";
@@ -128,7 +128,7 @@ export class StateTables implements KeySource {
   #pageBytes: number | undefined;
 
   /** The keys by descending id. Clear it when a flush is committed. */
-  readonly down: ReadAhead = new ReadAhead((slot, before, limit) =>
+  readonly descendingScan: ReadAhead = new ReadAhead((slot, before, limit) =>
     this.#readDown(slot, before, limit)
   );
 
@@ -239,7 +239,7 @@ export class StateTables implements KeySource {
   page(slot: number, after: number, last: number, limit: number): { id: number; key: Bytes }[] {
     const count = Math.max(0, Math.min(limit, last - after));
     const rows = this.misses.read(
-      rowsFrom(slot, after, this.#page.likely(count) + 1),
+      rowsFrom(slot, after, this.#page.prefetchCount(count) + 1),
       () => this.#page.group(slot, after, count),
     );
     return this.#toScannedRows(rows, slot, last);
@@ -248,13 +248,13 @@ export class StateTables implements KeySource {
   /** Up to `limit` keys that expire after a position (time, id), earliest first. */
   expiries(slot: number, afterMs: number, afterId: number, limit: number): StoredExpiry[] {
     const from = [slot, afterMs, rowIdOf(slot, afterId + 1)];
-    const count = this.#expiriesAt.likely(this.#expiriesAfter.likely(limit));
+    const count = this.#expiriesAt.prefetchCount(this.#expiriesAfter.prefetchCount(limit));
     return this.misses.read({ tree: "keys_by_due", from, count }, () => {
       const sameTime = this.#toExpiries(
         this.#expiriesAt.group(slot, afterMs, slot, afterId, limit),
         slot,
       );
-      if (isFull(sameTime, limit)) return sameTime;
+      if (isGroupFull(sameTime, limit)) return sameTime;
       const later = this.#expiriesAfter.group(slot, afterMs, limit - sameTime.length);
       return sameTime.concat(this.#toExpiries(later, slot));
     });
@@ -275,7 +275,7 @@ export class StateTables implements KeySource {
   #readDown(slot: number, before: number, limit: number): ScannedRow[] {
     const count = Math.min(limit, before);
     const rows = this.misses.read(
-      rowsFrom(slot, before, -this.#pageDown.likely(count)),
+      rowsFrom(slot, before, -this.#pageDown.prefetchCount(count)),
       () => this.#pageDown.group(slot, before, count),
     );
     return this.#toScannedRows(rows, slot, before);
@@ -384,7 +384,7 @@ export class StateTables implements KeySource {
   }
 
   /** The rows that the next `purge` deletes. */
-  purged(slot: number, limit: number): Seek {
+  nextPurgeSeek(slot: number, limit: number): Seek {
     return { ...rowsFrom(slot, 0, limit), isDeletion: true };
   }
 
@@ -500,7 +500,7 @@ class ReadAhead {
     this.#slot = slot;
     this.#before = before;
     this.#at = 0;
-    this.#isEnd = !isFull(this.#rows, count);
+    this.#isEnd = !isGroupFull(this.#rows, count);
     return this.#rows.slice(0, limit);
   }
 

@@ -97,11 +97,11 @@ export class RemoteTransaction implements FlushTransaction {
 
   write(writeRows: () => boolean): boolean {
     const recorder = this.#recorder;
-    recorder.isOn = true;
+    recorder.isRecording = true;
     try {
       this.#isComplete = writeRows();
     } finally {
-      recorder.isOn = false;
+      recorder.isRecording = false;
     }
     this.#send(undefined);
     return this.#isComplete;

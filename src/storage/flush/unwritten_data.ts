@@ -45,7 +45,7 @@ export class UnwrittenData {
   }
 
   /** Whether changes come faster than they are written, so that heavy writers must wait. */
-  get isMuch(): boolean {
+  get needsThrottling(): boolean {
     return this.#unflushedBytes > this.#cacheBytes * THROTTLE_SHARE;
   }
 
@@ -72,7 +72,7 @@ export class UnwrittenData {
   }
 
   /** Notes that a flush with all present changes has begun. */
-  frozen(): void {
+  onFlushStarted(): void {
     this.#dirtyBytes = this.#cache.spilledBytes;
     this.#largestCommandBytes = 0;
   }

@@ -67,7 +67,7 @@ export class WorkerFlushWriter implements FlushWriter {
   }
 
   get pending(): number {
-    return (this.#batchesSent - this.#outcome.done) | 0;
+    return (this.#batchesSent - this.#outcome.doneCount) | 0;
   }
 
   /** Whether the worker has batches to run or an open transaction. */
@@ -76,7 +76,7 @@ export class WorkerFlushWriter implements FlushWriter {
   }
 
   /** Call this when the worker is stopped, because the next worker knows no statements. */
-  forget(): void {
+  onWorkerStopped(): void {
     this.#textsKnown = 0;
   }
 

@@ -89,7 +89,7 @@ export class PagedJson extends PagedValue implements JsonOperations {
     const text = writeChange(change);
     parsed.heldBytes += applyChange(parsed.root, change);
     this.work.spend(CHANGE_UNITS);
-    this.work.pressure.grows(CHANGE_BYTES + text.length);
+    this.work.pressure.reportAllocation(CHANGE_BYTES + text.length);
     parsed.changeBytes += SLOT_BYTES + text.length;
     const mustErase = parsed.textBytes <= JSON_PART_BYTES && mayErase(change) &&
       this.context.stateVersion >= SINCE.erasedJson;
@@ -151,8 +151,8 @@ export class PagedJson extends PagedValue implements JsonOperations {
   #parse(): ParsedDocument {
     const { cache } = this.context;
     // If memory is short, drop other parsed documents. Refuse the read only if there are none.
-    if (cache.derivedBytes === 0) this.work.pressure.copies(this.heldBytes);
-    else if (!this.work.pressure.grows(this.heldBytes)) cache.dropDerived();
+    if (cache.derivedBytes === 0) this.work.pressure.reportCopy(this.heldBytes);
+    else if (!this.work.pressure.reportAllocation(this.heldBytes)) cache.dropDerived();
     const parts: Bytes[] = [];
     for (const walk = this.walk(JSON_TEXT, 0); walk.next();) parts.push(walk.value);
     const text = parts.join("");

@@ -287,7 +287,7 @@ export const COUNTED_CONTAINER_BYTES = 64;
  * The memory charged before a text is parsed. A tree of short values takes many times the size of
  * its text.
  */
-export function parsedBytes(text: Bytes): number {
+export function estimateParsedBytes(text: Bytes): number {
   let bytes = text.length;
   for (let at = 0, isInString = false; at < text.length; at++) {
     const char = text[at];

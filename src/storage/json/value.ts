@@ -39,20 +39,20 @@ export class JsonObject {
   }
 
   /** The index of a member, or -1. */
-  locationOf(name: Bytes): number {
+  indexOf(name: Bytes): number {
     if (this.names.length <= SCANNED_NAMES_MAX) return this.names.indexOf(name);
     this.#indexByName ??= new Map(this.names.map((each, at) => [each, at]));
     return this.#indexByName.get(name) ?? -1;
   }
 
   get(name: Bytes): JsonValue | undefined {
-    const at = this.locationOf(name);
+    const at = this.indexOf(name);
     return at < 0 ? undefined : this.values[at];
   }
 
   /** Replaces the value of a member, or adds the member at the end. */
   set(name: Bytes, value: JsonValue): void {
-    const at = this.locationOf(name);
+    const at = this.indexOf(name);
     if (at >= 0) {
       this.values[at] = value;
       return;
@@ -63,7 +63,7 @@ export class JsonObject {
   }
 
   remove(name: Bytes): void {
-    const at = this.locationOf(name);
+    const at = this.indexOf(name);
     if (at < 0) return;
     const lastName = this.names.pop() as Bytes;
     const lastValue = this.values.pop() as JsonValue;

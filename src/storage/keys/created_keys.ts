@@ -59,7 +59,7 @@ export class CreatedKeys {
   }
 
   /** Lets a deleted key keep its id if the same entry creates it again. */
-  reserve(name: Bytes, id: number): void {
+  reserveId(name: Bytes, id: number): void {
     this.#reservedIds.set(name, id);
   }
 
@@ -77,7 +77,7 @@ export class CreatedKeys {
   }
 
   /** Called when the flush is committed. */
-  committed(): void {
+  onFlushCommitted(): void {
     this.#hashes = this.#hashes.slice(this.#frozenLastId - this.storedLastId);
     this.storedLastId = this.#frozenLastId;
     this.#frozenDeletedIds.clear();

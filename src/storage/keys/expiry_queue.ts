@@ -42,7 +42,7 @@ export class ExpiryQueue {
   }
 
   /** A lower bound on all keys' positions, without a lookup. Undefined if the heap is empty. */
-  get bound(): ExpiryPosition | undefined {
+  get lowerBound(): ExpiryPosition | undefined {
     return this.#size === 0 ? undefined : { dueAtMs: this.#entries[0], id: this.#entries[1] };
   }
 

@@ -1,6 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { StoredExpiry } from "../flush/tables.ts";
-import { isFull, nameBytes } from "../groups.ts";
+import { isGroupFull, nameBytes } from "../groups.ts";
 import type { NameReader } from "./kept_names.ts";
 import type { KeyspaceContext } from "./keyspace.ts";
 
@@ -100,12 +100,12 @@ export class ExpiryWindow implements NameReader {
     if (this.#nextReadFrom === undefined) return false;
     const { dueAtMs, id } = this.#nextReadFrom;
     const newRows = this.#context.tables.expiries(this.#slot, dueAtMs, id - 1, ROWS_PER_READ);
-    const last = isFull(newRows, ROWS_PER_READ) ? newRows.at(-1) : undefined;
+    const last = isGroupFull(newRows, ROWS_PER_READ) ? newRows.at(-1) : undefined;
     this.#nextReadFrom = last && { dueAtMs: last.dueAtMs, id: last.id + 1 };
     if (newRows.length === 0) return false;
     this.#rows = this.#rows.slice(this.#head).concat(newRows);
     this.#head = 0;
-    this.#context.keptNames.note(this, nameBytes(this.#rows));
+    this.#context.keptNames.recordBytes(this, nameBytes(this.#rows));
     return true;
   }
 }

@@ -5,19 +5,19 @@ import type { Keyspace } from "./keyspace.ts";
 import type { OpenState } from "./open_state.ts";
 
 /** The name of a tree of time series labels is this prefix followed by the database's id. */
-export const LABEL_TREE = "labels ";
+export const LABEL_TREE_PREFIX = "labels ";
 
 /** Is notified of everything that can change the contents of an index. */
 export interface KeyObserver {
   /** A key is about to change, or has changed. */
-  changed(db: number, key: Bytes): void;
-  flushed(db: number): void;
+  onKeyChanged(db: number, key: Bytes): void;
+  onDatabaseEmptied(db: number): void;
   /** Two databases have exchanged their keys. */
-  swapped(dbA: number, dbB: number): void;
+  onDatabasesSwapped(dbA: number, dbB: number): void;
   /** The commands of a log entry have run. Changes of indexes are flushed with that entry. */
   endEntry(): void;
   /** Another state.db was opened: all trees are invalid. */
-  reopened(): void;
+  onReopened(): void;
 }
 
 /**
@@ -50,9 +50,9 @@ export class IndexStore {
     const keyspace = this.#keyspace;
     let cursor = 0;
     do {
-      const page = keyspace.pages.up(cursor, /* limit */ 1024);
+      const page = keyspace.pages.oldestFirst(cursor, /* limit */ 1024);
       for (const name of page.keys) {
-        if (!name.startsWith(LABEL_TREE)) trees.push(new IndexTree(keyspace, name));
+        if (!name.startsWith(LABEL_TREE_PREFIX)) trees.push(new IndexTree(keyspace, name));
       }
       cursor = page.cursor;
     } while (cursor !== 0);
@@ -77,7 +77,7 @@ export class IndexStore {
   }
 
   /** Call this after a change of a tree between two log entries, so that it is flushed. */
-  changedBetweenEntries(): void {
+  recordChangeBetweenEntries(): void {
     this.#state().isChanged = true;
   }
 }

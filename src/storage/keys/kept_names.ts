@@ -17,7 +17,7 @@ export class KeptNames {
   #totalBytes = 0;
 
   /** Records the size of a reader's names. Over the limit, other readers must drop theirs. */
-  note(reader: NameReader, bytes: number): void {
+  recordBytes(reader: NameReader, bytes: number): void {
     this.#remove(reader);
     if (bytes <= UNCOUNTED_BYTES) return;
     for (const other of this.#bytesByReader.keys()) {

@@ -4,7 +4,7 @@ import type { ShardTable } from "../metadata/shards.ts";
 import type { ScannedKey } from "../redis_operations.ts";
 import type { FoldersRequest, NamePage, NameRange, NamesRequest } from "../types.ts";
 import { type CachedKeys, type CreatedKeys, scannedKey } from "./created_keys.ts";
-import { GROUP_BYTES, isFull, SCAN_BYTES, SHORT_NAME_BYTES } from "../groups.ts";
+import { GROUP_BYTES, isGroupFull, SCAN_BYTES, SHORT_NAME_BYTES } from "../groups.ts";
 
 /** The number of rows in one read when searching for the next folder. */
 const ROWS_PER_READ = 32;
@@ -115,7 +115,7 @@ export class KeyNames {
     for (const kind of NAME_KINDS) {
       const rows = this.#rows.matching(this.#slot, kind, { from, to: end }, part, limit);
       if (rows.length === limit) end = rows[limit - 1].key;
-      else if (isFull(rows, limit)) end = `${rows[rows.length - 1].key}\0`;
+      else if (isGroupFull(rows, limit)) end = `${rows[rows.length - 1].key}\0`;
       for (const row of rows) {
         if (!this.#isCurrentRow(row)) continue;
         const record = this.#cachedKeys.peek(row.key);
@@ -181,7 +181,7 @@ export class KeyNames {
         if (next === undefined) return undefined;
         from = next;
       }
-      if (!isFull(rows, ROWS_PER_READ)) return undefined;
+      if (!isGroupFull(rows, ROWS_PER_READ)) return undefined;
     }
     return undefined;
   }

@@ -4,7 +4,7 @@ import type { StateTables } from "../flush/tables.ts";
 import type { ScannedKey, ScanPage } from "../redis_operations.ts";
 import type { IdRange, KeyType, Page, PageRequest, SearchRequest } from "../types.ts";
 import { type CachedKeys, type CreatedKeys, scannedKey } from "./created_keys.ts";
-import { isFull, limitAt, SCAN_BYTES } from "../groups.ts";
+import { byteLimitAt, isGroupFull, SCAN_BYTES } from "../groups.ts";
 import type { KeyspaceContext } from "./keyspace.ts";
 
 /** The number of rows per read after many rows turned out to be deleted. */
@@ -41,11 +41,11 @@ export class KeyPages {
 
   /** A page ends when its names reach this size, regardless of where the reads of rows end. */
   get #bytesMax(): number {
-    return limitAt(this.#context.stateVersion, SCAN_BYTES);
+    return byteLimitAt(this.#context.stateVersion, SCAN_BYTES);
   }
 
   /** A page from the newest key to the oldest. */
-  down({ before, count, gapsMax }: PageRequest): Page<ScannedKey> {
+  newestFirst({ before, count, gapsMax }: PageRequest): Page<ScannedKey> {
     const { lastId, storedLastId } = this.#created;
     const found: ScannedKey[] = [];
     let bytesLeft = this.#bytesMax;
@@ -61,7 +61,7 @@ export class KeyPages {
     let gaps = 0;
     let limit = Math.min(count - found.length + 1, ROWS_MAX);
     for (let from = Math.min(before, storedLastId + 1);;) {
-      const rows = this.#tables.down.page(this.#slot, from, limit);
+      const rows = this.#tables.descendingScan.page(this.#slot, from, limit);
       for (const row of rows) {
         const record = this.#cachedKeys.peek(row.key);
         if (record !== undefined && record.id !== row.id) {
@@ -74,7 +74,7 @@ export class KeyPages {
         bytesLeft -= row.key.length;
         next = row.id;
       }
-      if (!isFull(rows, limit)) return { next: 0, found };
+      if (!isGroupFull(rows, limit)) return { next: 0, found };
       from = rows[rows.length - 1].id;
       limit = Math.min(Math.max(count - found.length + 1, ROWS_PER_LATER_READ), ROWS_MAX);
     }
@@ -126,14 +126,14 @@ export class KeyPages {
         bytesLeft -= row.key.length;
         if (found.length === count || bytesLeft <= 0) return { next: row.id, found };
       }
-      end = isFull(rows, limit) ? rows[rows.length - 1].id : from;
+      end = isGroupFull(rows, limit) ? rows[rows.length - 1].id : from;
     }
     return { next: from > 1 ? from : 0, found };
   }
 
   /** Call this after a flush has changed the rows. */
-  committed(): void {
-    this.#tables.down.clear();
+  onFlushCommitted(): void {
+    this.#tables.descendingScan.clear();
   }
 
   /** The types and sizes of up to `limit` keys, the newest first. */
@@ -167,7 +167,7 @@ export class KeyPages {
    * Up to `limit` keys with an id above `after`, ascending. The returned cursor is the `after` of
    * the next page, or 0 at the end. It checks at most `limit` ids, so a page may have few keys.
    */
-  up(after: number, limit: number): ScanPage {
+  oldestFirst(after: number, limit: number): ScanPage {
     const { lastId, storedLastId } = this.#created;
     const keys: Bytes[] = [];
     let keysLeft = limit;
@@ -175,7 +175,7 @@ export class KeyPages {
     let bytesLeft = this.#bytesMax;
     while (from < storedLastId) {
       const rows = this.#tables.page(this.#slot, from, storedLastId, keysLeft);
-      from = isFull(rows, keysLeft) ? rows[rows.length - 1].id : storedLastId;
+      from = isGroupFull(rows, keysLeft) ? rows[rows.length - 1].id : storedLastId;
       for (const { id, key } of rows) {
         const record = this.#cachedKeys.peek(key);
         if (record === undefined || record.id === id) keys.push(key);

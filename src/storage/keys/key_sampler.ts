@@ -7,7 +7,7 @@ import { NO_EXPIRY } from "../redis_operations.ts";
 import type { NameReader } from "./kept_names.ts";
 import { USES_OF_NEW_KEY } from "./key_use.ts";
 import type { Keyspace } from "./keyspace.ts";
-import { isFull, nameBytes } from "../groups.ts";
+import { isGroupFull, nameBytes } from "../groups.ts";
 import { randomId } from "./random_key.ts";
 
 /** A candidate for eviction, with this node's access statistics for it. */
@@ -18,7 +18,7 @@ export interface KeySample {
   /** The seconds since its last use, as far as this node knows. */
   readonly idleS: number;
   /** Whether this node knows of any use since its start. */
-  readonly isKnown: boolean;
+  readonly hasKnownUse: boolean;
   /** Redis's logarithmic counter of its uses, with its decay. */
   readonly uses: number;
   /** What its deletion frees, as maxmemory counts it. */
@@ -79,7 +79,7 @@ export class KeySampler implements NameReader {
   }
 
   /** Refreshes a sample. Returns undefined if the cache shows that the key changed or is gone. */
-  again(sample: KeySample): KeySample | undefined {
+  refresh(sample: KeySample): KeySample | undefined {
     const record = this.#keyspace.peek(sample.key);
     if (record === undefined) return sample;
     return record.id === 0 || record.version !== sample.version
@@ -89,8 +89,8 @@ export class KeySampler implements NameReader {
 
   #drawAny(random: () => number): KeySample | undefined {
     const keyspace = this.#keyspace;
-    if (random() * keyspace.keys < keyspace.resident) return this.#drawCached(random);
-    if (!isFull(this.#rows, ROWS_PER_READ)) this.#readRows();
+    if (random() * keyspace.keys < keyspace.residentKeys) return this.#drawCached(random);
+    if (!isGroupFull(this.#rows, ROWS_PER_READ)) this.#readRows();
     const row = takeRandom(this.#rows, random);
     // It may have been read, changed or deleted since.
     return row === undefined || keyspace.peek(row.key) !== undefined
@@ -108,20 +108,20 @@ export class KeySampler implements NameReader {
     }
     // Nearly all records are pages or belong to other databases: take a key by its id.
     const before = randomId(this.#keyspace, random).id + 1;
-    const [found] = pages.down({ before, count: 1, gapsMax: SEARCHED_MAX }).found;
+    const [found] = pages.newestFirst({ before, count: 1, gapsMax: SEARCHED_MAX }).found;
     return found && this.#find(found.key);
   }
 
   #readRows(): void {
     const { slot } = this.#keyspace;
     const rows = this.#tables.samples.page(slot, this.#beforeId, ROWS_PER_READ);
-    this.#beforeId = isFull(rows, ROWS_PER_READ) ? rows[rows.length - 1].id : Infinity;
+    this.#beforeId = isGroupFull(rows, ROWS_PER_READ) ? rows[rows.length - 1].id : Infinity;
     pushAll(this.#rows, rows.filter(({ key }) => this.#keyspace.peek(key) === undefined));
     this.#recordNameBytes();
   }
 
   #recordNameBytes(): void {
-    this.#keyspace.context.keptNames.note(
+    this.#keyspace.context.keptNames.recordBytes(
       this,
       nameBytes(this.#rows) + nameBytes(this.#expiringRows),
     );
@@ -133,14 +133,14 @@ export class KeySampler implements NameReader {
   }
 
   #drawExpiring(random: () => number): KeySample | undefined {
-    if (!isFull(this.#expiringRows, ROWS_PER_READ)) {
+    if (!isGroupFull(this.#expiringRows, ROWS_PER_READ)) {
       const rows = this.#tables.expiries(
         this.#keyspace.slot,
         this.#afterMs,
         this.#afterId,
         ROWS_PER_READ,
       );
-      const last = isFull(rows, ROWS_PER_READ) ? rows.at(-1) : undefined;
+      const last = isGroupFull(rows, ROWS_PER_READ) ? rows.at(-1) : undefined;
       this.#afterMs = last?.dueAtMs ?? -Infinity;
       this.#afterId = last?.id ?? 0;
       pushAll(this.#expiringRows, rows);
@@ -184,7 +184,7 @@ export class KeySampler implements NameReader {
       version: key.version,
       expireAtMs: key.expireAtMs,
       idleS,
-      isKnown: usedAtS > 0,
+      hasKnownUse: usedAtS > 0,
       uses: use.decayed(uses, idleS),
       bytes: key.dataBytes,
     };

@@ -68,8 +68,8 @@ export class KeyUsage {
   }
 
   /** Records that clients of other nodes have read the keys with these hashes. */
-  heard(hashes: Iterable<number>): void {
-    this.use.heard(hashes, this.#state().cache.nowS);
+  recordRemoteReads(hashes: Iterable<number>): void {
+    this.use.recordRemoteReads(hashes, this.#state().cache.nowS);
   }
 
   /** Sets a key's idle time and access counter, for RESTORE. */
@@ -136,7 +136,7 @@ class AverageTtl {
     const times: number[] = [];
     for (let run = 0; run < RUNS && keyspace.expiring > EARLIEST_MAX; run++) {
       const before = randomId(keyspace, random).id + 1;
-      const { found } = keyspace.pages.down({ before, count: RUN_KEYS, gapsMax: GAPS_MAX });
+      const { found } = keyspace.pages.newestFirst({ before, count: RUN_KEYS, gapsMax: GAPS_MAX });
       for (const { expireAtMs } of found) if (expireAtMs !== NO_EXPIRY) times.push(expireAtMs);
     }
     if (times.length > 0) return times;

@@ -63,7 +63,7 @@ export class KeyUse {
   }
 
   /** The counter after one more use, `idleS` seconds after the last one. */
-  counted(uses: number, idleS: number): number {
+  afterUse(uses: number, idleS: number): number {
     const decayedUses = this.decayed(uses, idleS);
     if (decayedUses >= USES_MAX) return USES_MAX;
     const excessUses = Math.max(0, decayedUses - USES_OF_NEW_KEY);
@@ -92,7 +92,7 @@ export class KeyUse {
   }
 
   /** Records a read by a client of this node. Many reads are reservoir-sampled. */
-  read(key: Bytes): void {
+  recordRead(key: Bytes): void {
     const count = this.#readCount++;
     const at = count < REPORTED_READS_MAX ? count : this.#prng.below(count + 1);
     if (at < REPORTED_READS_MAX) this.#reads[at] = hashOf(key, 0);
@@ -106,12 +106,12 @@ export class KeyUse {
   }
 
   /** Records that clients of another node have just read these keys. */
-  heard(hashes: Iterable<number>, nowS: number): void {
+  recordRemoteReads(hashes: Iterable<number>, nowS: number): void {
     if (!this.isKept) return;
     for (const hash of hashes) {
       const at = this.#entryCount === 0 ? -1 : this.#indexFor(hash);
       const lastUse = at >= 0 && this.#table[at] === hash ? this.#useAt(at, nowS) : undefined;
-      const uses = this.counted(
+      const uses = this.afterUse(
         lastUse?.uses ?? USES_OF_NEW_KEY,
         nowS - (lastUse?.usedAtS ?? nowS),
       );

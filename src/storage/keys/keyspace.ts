@@ -77,7 +77,7 @@ export class Keyspace implements ValueHost, CachedKeys {
   /** The size of all keys, as maxmemory counts it. */
   dataBytes: number;
   /** The number of existing keys with a record. If it equals `keys`, no lookup needs SQL. */
-  resident = 0;
+  residentKeys = 0;
   /** Whether SQL may have rows of this slot, or will when the current flush commits. */
   hasRows: boolean;
   readonly created: CreatedKeys;
@@ -162,7 +162,7 @@ export class Keyspace implements ValueHost, CachedKeys {
       return record;
     }
     // Reload a clean key from SQL, because the spill file is removed after the flush.
-    this.evicted(record);
+    this.onEvict(record);
     this.#cache.remove(record);
     return this.recordOf(key);
   }
@@ -175,7 +175,7 @@ export class Keyspace implements ValueHost, CachedKeys {
     const record = this.recordOf(key);
     if (record === undefined) return undefined;
     if (ledger.use.isCounted) {
-      record.uses = ledger.use.counted(record.uses, nowS - Math.abs(record.usedAtS));
+      record.uses = ledger.use.afterUse(record.uses, nowS - Math.abs(record.usedAtS));
     }
     record.usedAtS = nowS;
     return record;
@@ -189,19 +189,21 @@ export class Keyspace implements ValueHost, CachedKeys {
 
   /** Reads the key of the last `peek` from SQL, if it may be there. */
   #load(key: Bytes): CacheRecord | undefined {
-    if (this.resident === this.keys || !this.#storedNames.mayHave(this.#lastHash)) return undefined;
+    if (this.residentKeys === this.keys || !this.#storedNames.mayHave(this.#lastHash)) {
+      return undefined;
+    }
     const { tables, ledger } = this.context;
     const row = tables.find(this.slot, key);
     ledger.misses++;
     if (row === undefined) {
-      this.#storedNames.missed();
+      this.#storedNames.recordMiss();
       return this.#addAbsentRecord(key, /* valueBytes */ 0);
     }
     const { value, details } = row;
     const isTree = details !== undefined && details.owner !== 0;
     const isInline = isTree || value.length <= INLINE_BYTES_MAX;
     if (!isInline) {
-      this.context.work.pressure.grows(2 * value.length);
+      this.context.work.pressure.reportAllocation(2 * value.length);
       this.context.work.step(value.length >> 10);
     }
     const record = this.#addAbsentRecord(
@@ -226,7 +228,7 @@ export class Keyspace implements ValueHost, CachedKeys {
     }
     const lastUse = ledger.use.isKept ? ledger.use.recall(key, this.#cache.nowS) : undefined;
     if (lastUse !== undefined) Object.assign(record, lastUse);
-    this.resident++;
+    this.residentKeys++;
     return record;
   }
 
@@ -240,10 +242,10 @@ export class Keyspace implements ValueHost, CachedKeys {
   }
 
   /** Called before the record of an existing key is evicted. */
-  evicted(record: CacheRecord): void {
+  onEvict(record: CacheRecord): void {
     const { use } = this.context.ledger;
     if (use.isKept) use.keep(record.name, Math.abs(record.usedAtS), record.uses);
-    this.resident--;
+    this.residentKeys--;
     this.#storedNames.add(record.hash);
   }
 
@@ -293,13 +295,13 @@ export class Keyspace implements ValueHost, CachedKeys {
     this.context.willChange?.(this.db, record, /* isReplaced */ true);
     // The time for which `#expiries` already has an entry for this key, if it has one.
     let queuedAtMs = NO_EXPIRY;
-    const wasDirty = !cache.change(record);
+    const wasDirty = !cache.markDirty(record);
     if (record.has(ABSENT)) {
       this.context.work.memory.checkNewKey(key);
       record.id = this.created.add(key, record.hash);
       record.uses = USES_OF_NEW_KEY;
       this.keys++;
-      this.resident++;
+      this.residentKeys++;
     } else {
       if (wasDirty) queuedAtMs = record.dueAtMs;
       this.#release(record, true);
@@ -336,7 +338,7 @@ export class Keyspace implements ValueHost, CachedKeys {
     if (!purgesPages) return;
     const { ledger } = this.context;
     if (record.size > LAZY_ELEMENTS_MIN && record.type !== "string") ledger.freedObjects++;
-    if (hasChildren(record)) ledger.purges.add(record.owner);
+    if (hasChildren(record)) ledger.ownersToPurge.add(record.owner);
   }
 
   /** Deletes a key. Returns false when it does not exist. */
@@ -344,12 +346,12 @@ export class Keyspace implements ValueHost, CachedKeys {
     const record = this.recordOf(key);
     if (record === undefined) return false;
     this.context.willChange?.(this.db, record, /* isReplaced */ true);
-    this.#cache.change(record);
+    this.#cache.markDirty(record);
     this.#release(record, purgesPages);
     this.keys--;
-    this.resident--;
+    this.residentKeys--;
     this.created.remove(record.id);
-    if (this.context.stateVersion >= SINCE.stableCursors) this.created.reserve(key, record.id);
+    if (this.context.stateVersion >= SINCE.stableCursors) this.created.reserveId(key, record.id);
     this.context.keyspaces.noteChange(this);
     record.id = 0;
     this.#cache.delete(record);
@@ -406,7 +408,7 @@ export class Keyspace implements ValueHost, CachedKeys {
   /** Makes an existing key dirty. */
   #markDirty(record: CacheRecord): void {
     this.context.willChange?.(this.db, record, /* isReplaced */ false);
-    if (!this.#cache.change(record) || record.dueAtMs === NO_EXPIRY) return;
+    if (!this.#cache.markDirty(record) || record.dueAtMs === NO_EXPIRY) return;
     this.#expiries.push(record.dueAtMs, record.id, record.hash);
   }
 
@@ -487,18 +489,21 @@ export class Keyspace implements ValueHost, CachedKeys {
     [this.#expiries, this.#frozenExpiries] = [this.#frozenExpiries, this.#expiries];
   }
 
-  /** Prefetches the rows that `nextExpiryMs` needs after `committed`. SQL has the flush by now. */
-  readNextExpiry(): void {
+  /**
+   * Prefetches the rows that `nextExpiryMs` needs after `onFlushCommitted`. SQL has the flush by
+   * now.
+   */
+  prefetchNextExpiry(): void {
     if (this.due === 0) return;
     const isDirty = (key: Bytes) => this.peek(key)?.generation === this.#cache.generation;
-    void this.#storedExpiries.afterFlush(this.#frozenExpiries.bound, isDirty).top;
+    void this.#storedExpiries.afterFlush(this.#frozenExpiries.lowerBound, isDirty).top;
   }
 
   /** Called when the flush is committed. */
-  committed(): void {
-    this.created.committed();
-    this.pages.committed();
-    this.#storedExpiries = this.#storedExpiries.afterFlush(this.#frozenExpiries.bound);
+  onFlushCommitted(): void {
+    this.created.onFlushCommitted();
+    this.pages.onFlushCommitted();
+    this.#storedExpiries = this.#storedExpiries.afterFlush(this.#frozenExpiries.lowerBound);
     this.#frozenExpiries = new ExpiryQueue(this.#findById);
   }
 }

@@ -6,7 +6,7 @@ import { EMPTY_DATABASE, type StoredDatabase, type StoredExpiry } from "../flush
 import { type KeyName, NO_EXPIRY } from "../redis_operations.ts";
 import { SLOT_COUNT } from "../row_ids.ts";
 import { Keyspace, type KeyspaceContext } from "./keyspace.ts";
-import { firstGroup, GROUP_BYTES, limitAt } from "../groups.ts";
+import { byteLimitAt, firstGroup, GROUP_BYTES } from "../groups.ts";
 
 type Totals = Readonly<Record<"keys" | "bytes", number>>;
 
@@ -189,7 +189,7 @@ export class Keyspaces {
   /** A group of keys due by `timeMs`: the earliest first, then by database and creation. */
   expired(timeMs: number, limit: number): readonly KeyName[] {
     if (this.nextExpiryMs() > timeMs) return [];
-    const bytesMax = limitAt(this.#context.stateVersion, GROUP_BYTES);
+    const bytesMax = byteLimitAt(this.#context.stateVersion, GROUP_BYTES);
     let due: (StoredExpiry & KeyName)[] = [];
     const earliestGroup = () => {
       due.sort((a, b) => a.dueAtMs - b.dueAtMs || a.db - b.db || a.id - b.id);
@@ -210,7 +210,7 @@ export class Keyspaces {
   }
 
   /** Called when a flush begins. Returns the databases' part of the frozen state. */
-  freeze(): Pick<FrozenState, "databases" | "spaces" | "purges" | "readNext" | "committed"> {
+  freeze(): Pick<FrozenState, "databases" | "spaces" | "purges" | "prefetchNext" | "onCommitted"> {
     const databases = new Map<number, StoredDatabase | undefined>();
     const frozen = [...this.#byDatabase.values()];
     for (const [db, keyspace] of this.#byDatabase) {
@@ -221,11 +221,11 @@ export class Keyspaces {
       if (fields.some((field) => row[field] !== stored[field])) databases.set(db, row);
     }
     for (const db of this.#storedRows.keys()) if (!this.find(db)) databases.set(db, undefined);
-    const readNext = (run: (read: () => void) => void) => {
-      for (const keyspace of frozen) run(() => keyspace.readNextExpiry());
+    const prefetchNext = (run: (read: () => void) => void) => {
+      for (const keyspace of frozen) run(() => keyspace.prefetchNextExpiry());
     };
-    const committed = () => {
-      for (const keyspace of frozen) keyspace.committed();
+    const onCommitted = () => {
+      for (const keyspace of frozen) keyspace.onFlushCommitted();
       for (const [db, row] of databases) {
         if (row === undefined) this.#storedRows.delete(db);
         else this.#storedRows.set(db, row);
@@ -233,6 +233,12 @@ export class Keyspaces {
     };
     const purges = this.#slotsToPurge;
     this.#slotsToPurge = [];
-    return { databases, spaces: new Set(this.bySpace.keys()), purges, readNext, committed };
+    return {
+      databases,
+      spaces: new Set(this.bySpace.keys()),
+      purges,
+      prefetchNext,
+      onCommitted,
+    };
   }
 }

@@ -1,6 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { INDEX_DATABASE } from "../databases.ts";
-import { IndexTree, LABEL_TREE } from "./index_store.ts";
+import { IndexTree, LABEL_TREE_PREFIX } from "./index_store.ts";
 import type { Keyspace } from "./keyspace.ts";
 import type { Keyspaces } from "./keyspaces.ts";
 import { type Label, PagedSeries, TIME_SERIES } from "../time_series/series.ts";
@@ -19,7 +19,7 @@ export class LabelIndex {
   /** The keys whose labels the running entry may have changed. */
   readonly #changedKeys = new Map<Keyspace, Set<Bytes>>();
   /** The queue of each running query, with its database. It receives renamed series' new names. */
-  readonly renames: Map<Bytes[], number> = new Map();
+  readonly renameQueues: Map<Bytes[], number> = new Map();
 
   constructor(keyspaces: () => Keyspaces) {
     this.#keyspaces = keyspaces;
@@ -34,7 +34,7 @@ export class LabelIndex {
 
   renamed(keyspace: Keyspace, key: Bytes): void {
     this.changed(keyspace, key);
-    for (const [queue, db] of this.renames) if (db === keyspace.db) queue.push(key);
+    for (const [queue, db] of this.renameQueues) if (db === keyspace.db) queue.push(key);
   }
 
   endEntry(): void {
@@ -43,26 +43,26 @@ export class LabelIndex {
     this.#changedKeys.clear();
   }
 
-  flushed(db: number): void {
-    this.#trees.remove(LABEL_TREE + db);
+  dropTree(db: number): void {
+    this.#trees.remove(LABEL_TREE_PREFIX + db);
   }
 
-  swapped(dbA: number, dbB: number): void {
+  swapTrees(dbA: number, dbB: number): void {
     const trees = this.#trees;
-    const a = LABEL_TREE + dbA;
-    const b = LABEL_TREE + dbB;
+    const a = LABEL_TREE_PREFIX + dbA;
+    const b = LABEL_TREE_PREFIX + dbB;
     // The bare prefix serves as a temporary name.
-    for (const [from, to] of [[a, LABEL_TREE], [b, a], [LABEL_TREE, b]]) {
+    for (const [from, to] of [[a, LABEL_TREE_PREFIX], [b, a], [LABEL_TREE_PREFIX, b]]) {
       if (trees.recordOf(from) !== undefined) trees.renameTree(from, to, () => {});
     }
   }
 
   /** Builds the tree of a database again from all its keys, at the end of the entry. */
   rebuild(db: number): void {
-    this.flushed(db);
+    this.dropTree(db);
     const keyspace = this.#keyspaces().get(db);
     for (let before = Infinity; before > 0;) {
-      const page = keyspace.pages.down({ before, count: 1024, gapsMax: Infinity });
+      const page = keyspace.pages.newestFirst({ before, count: 1024, gapsMax: Infinity });
       for (const { key, type } of page.found) if (type === TIME_SERIES) this.changed(keyspace, key);
       before = page.next;
     }
@@ -97,7 +97,7 @@ export class LabelIndex {
   }
 
   #tree(db: number): IndexTree {
-    return new IndexTree(this.#trees, LABEL_TREE + db);
+    return new IndexTree(this.#trees, LABEL_TREE_PREFIX + db);
   }
 
   #update(db: number, key: Bytes): void {
@@ -114,7 +114,7 @@ export class LabelIndex {
     else tree.delete(BY_KEY, 0, key);
     const hasEntries = tree.seekRank(0);
     if (hasEntries) tree.changed(/* elements */ 0, /* bytes */ 0);
-    else this.flushed(db);
+    else this.dropTree(db);
   }
 }
 

@@ -8,7 +8,7 @@ export class Ledger {
   /** The latest version that was given to a change. It also numbers the owners of trees. */
   version: number;
   /** The owner ids of the trees deleted since the last flush began, whose pages must be purged. */
-  purges = new Set<number>();
+  ownersToPurge = new Set<number>();
   /** The size of the strings and elements that were added since the last freeze. */
   addedBytes = 0;
   /** The number of lookups of keys. */

@@ -53,7 +53,7 @@ export class OpenState implements KeyspaceContext {
   readonly pages: PageStore;
   readonly cursor: TreeCursor;
   readonly work: WorkMeter;
-  readonly removed = new Map<number, Set<Bytes>>();
+  readonly removedNames = new Map<number, Set<Bytes>>();
   readonly unwritten: UnwrittenData;
   readonly flusher: StateFlusher;
   readonly schedule: FlushSchedule;
@@ -72,7 +72,7 @@ export class OpenState implements KeyspaceContext {
   constructor(sql: SqlDatabase, options: OpenStateOptions, former?: OpenState) {
     const { flushWriter: writer, cacheBytes, spill, sideTables } = this.#options = options;
     const remote = writer && { writer, recorder: RecordedDatabase.of(sql) };
-    const onAllocate = (bytes: number) => options.work.pressure.grows(bytes);
+    const onAllocate = (bytes: number) => options.work.pressure.reportAllocation(bytes);
     if (remote !== undefined) {
       sql = remote.recorder;
       remote.recorder.onAllocate = onAllocate;
@@ -88,8 +88,8 @@ export class OpenState implements KeyspaceContext {
       derivedBytesMax: options.documentBytes,
       spill,
       onAllocate,
-      isLive: (record) => isLive(record, this.keyspaces.bySpace, this.ledger.purges),
-      onEvict: (record) => this.keyspaces.bySpace.get(record.space)?.evicted(record),
+      isLive: (record) => isLive(record, this.keyspaces.bySpace, this.ledger.ownersToPurge),
+      onEvict: (record) => this.keyspaces.bySpace.get(record.space)?.onEvict(record),
     });
     if (former !== undefined) this.cache.nowS = former.cache.nowS;
     this.pages = new PageStore(this.cache, this.tables.pages);
@@ -112,13 +112,13 @@ export class OpenState implements KeyspaceContext {
     const { shards } = this;
     if (shards.isSharded) {
       if (kind !== "flush" && shards.hides(key)) return;
-      if (shards.paused !== undefined) {
+      if (shards.pausedMove !== undefined) {
         shards.noteChange(this.applied.index + 1, kind === "flush" ? undefined : keySlot(key));
       }
     }
     this.#options.changes?.touch(kind, db, key);
     this.#chargeChange(db);
-    if (kind === "set" || kind === "del") this.#options.indexes.observer?.changed(db, key);
+    if (kind === "set" || kind === "del") this.#options.indexes.observer?.onKeyChanged(db, key);
   }
 
   countChange({ db }: Keyspace, key: Bytes): void {
@@ -147,12 +147,12 @@ export class OpenState implements KeyspaceContext {
     this.isChanged = true;
     this.applied = { ...state };
     this.keyspaces.endEntry();
-    if (this.removed.size > 0) this.removed.clear();
+    if (this.removedNames.size > 0) this.removedNames.clear();
   }
 
   /** Whether only some chunks of a large command have arrived. */
-  get isUnfinished(): boolean {
-    return this.#options.sideTables.some((table) => table.isUnfinished === true);
+  get hasPartialCommand(): boolean {
+    return this.#options.sideTables.some((table) => table.hasPartialCommand === true);
   }
 
   get pending(): PendingChanges {
@@ -165,7 +165,7 @@ export class OpenState implements KeyspaceContext {
       dirtyCount,
       addedBytes: this.ledger.addedBytes,
       feedBytes,
-      isUnfinished: this.isUnfinished,
+      isUnfinished: this.hasPartialCommand,
       isDiskLow: this.tables.isDiskLow,
     };
   }
@@ -178,12 +178,12 @@ export class OpenState implements KeyspaceContext {
       applied: this.applied,
       version: this.ledger.version,
       ...this.keyspaces.freeze(),
-      ownerPurges: this.ledger.purges,
+      ownerPurges: this.ledger.ownersToPurge,
     });
-    this.ledger.purges = new Set();
+    this.ledger.ownersToPurge = new Set();
     this.ledger.addedBytes = 0;
     this.isChanged = false;
-    this.schedule.started();
-    this.unwritten.frozen();
+    this.schedule.onFlushStarted();
+    this.unwritten.onFlushStarted();
   }
 }

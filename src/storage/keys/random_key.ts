@@ -27,7 +27,7 @@ export function randomKeyOf(
     const prng = new Prng(random * 2 ** 32);
     for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
       const { id, examinedKeys } = randomId(keyspace, () => prng.next());
-      ops.work.list(db, Math.ceil(examinedKeys / IDS_PER_KEY), size);
+      ops.work.countListedKeys(db, Math.ceil(examinedKeys / IDS_PER_KEY), size);
       const [found] = ops.page(db, { before: id + 1, count: 1, gapsMax: Infinity }).found;
       if (found !== undefined) return found.key;
     }

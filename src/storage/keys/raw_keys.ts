@@ -42,7 +42,7 @@ export interface RawObserver {
     isWhole: boolean,
   ): void;
   willEdit(db: number, key: Bytes, from: Position, to: Position): void;
-  emptied(db: number): void;
+  onDatabaseEmptied(db: number): void;
 }
 
 /**
@@ -71,7 +71,7 @@ export class RawKeys {
   }
 
   page(db: number, request: PageRequest): Page<ScannedKey> {
-    return this.#state().keyspaces.get(db).pages.down(request);
+    return this.#state().keyspaces.get(db).pages.newestFirst(request);
   }
 
   find(db: number, key: Bytes): RawKey | undefined {
@@ -117,7 +117,7 @@ export class RawKeys {
   }
 
   /** Sets everything of a tree except its entries, and gives the key a new version. */
-  describeTree(
+  setTreeAttributes(
     db: number,
     key: Bytes,
     counters: TreeCounters,

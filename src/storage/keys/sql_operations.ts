@@ -255,7 +255,7 @@ export class SqlRedisOperations extends StateStore implements StateStorage {
     do {
       const page = this.scan(db, cursor, KEYS_PER_PAGE);
       for (const key of page.keys) {
-        this.work.list(db, 1, size);
+        this.work.countListedKeys(db, 1, size);
         yield key;
       }
       cursor = page.cursor;
@@ -263,14 +263,14 @@ export class SqlRedisOperations extends StateStore implements StateStorage {
   }
 
   scan(db: number, cursor: number, count: number): ScanPage {
-    const page = this.state.keyspaces.get(db).pages.up(cursor, count);
+    const page = this.state.keyspaces.get(db).pages.oldestFirst(cursor, count);
     if (!this.shards.hasHidden) return page;
     return { ...page, keys: page.keys.filter((key) => !this.shards.hides(key)) };
   }
 
   page(db: number, request: PageRequest): Page<ScannedKey> {
     const size = this.size(db);
-    this.work.list(db, Math.min(request.count, size), size);
+    this.work.countListedKeys(db, Math.min(request.count, size), size);
     const page = this.raw.page(db, request);
     if (!this.shards.hasHidden) return page;
     return { ...page, found: page.found.filter(({ key }) => !this.shards.hides(key)) };
@@ -291,7 +291,7 @@ export class SqlRedisOperations extends StateStore implements StateStorage {
     const examinedKeys = ids
       ? ids.findLastIndex((id) => id >= next) + 1
       : (before - next) * density;
-    if (this.work.isCalibrated) this.work.list(db, examinedKeys, keys);
+    if (this.work.isCalibrated) this.work.countListedKeys(db, examinedKeys, keys);
     else this.work.spend(Math.ceil(examinedKeys));
     return { next, found: found.filter(({ key }) => !this.shards.hides(key)) };
   }
@@ -327,11 +327,11 @@ export class SqlRedisOperations extends StateStore implements StateStorage {
   deleteAll(db: number): void {
     const keyspace = this.state.keyspaces.find(db);
     if (keyspace !== undefined && keyspace.keys > 0) this.state.changed("flush", keyspace, "");
-    this.shards.emptied(db);
-    this.raw.observer?.emptied(db);
+    this.shards.onDatabaseEmptied(db);
+    this.raw.observer?.onDatabaseEmptied(db);
     this.state.keyspaces.empty(db);
-    this.labels.flushed(db);
-    this.indexes.observer?.flushed(db);
+    this.labels.dropTree(db);
+    this.indexes.observer?.onDatabaseEmptied(db);
   }
 
   deleteTenant(tenant: TenantId): void {
@@ -347,8 +347,8 @@ export class SqlRedisOperations extends StateStore implements StateStorage {
     if (!isInternal(dbB)) this.state.changed("swap", keyspace, String(dbB));
     else this.state.changed("flush", keyspace, "");
     this.state.keyspaces.swap(dbA, dbB);
-    this.labels.swapped(dbA, dbB);
-    this.indexes.observer?.swapped(dbA, dbB);
+    this.labels.swapTrees(dbA, dbB);
+    this.indexes.observer?.onDatabasesSwapped(dbA, dbB);
   }
 
   // --- expiry --------------------------------------------------------------------------------

@@ -1,8 +1,8 @@
 import { COMMAND_UNITS_MAX } from "../../constants.ts";
 import type { BlockedCheckpoint } from "../blocked_checkpoints.ts";
-import { type Cache, START_S } from "../cache/cache.ts";
+import { ACCESS_CLOCK_START_S, type Cache } from "../cache/cache.ts";
 import type { SpillFile } from "../cache/spill_file.ts";
-import { beforeClose } from "../flush/checkpoint.ts";
+import { ignoringDiskErrors } from "../flush/checkpoint.ts";
 import {
   CHECKPOINT_WAIT_MS,
   type Checkpointer,
@@ -116,7 +116,7 @@ export class StateStore {
 
   /** Starts from state.db, with no data in memory. */
   #open(sql: SqlDatabase, former?: OpenState): OpenState {
-    this.retry.passed();
+    this.retry.onSuccess();
     const { hashSeed = 0, sideTables = [] } = this.#options;
     const { flushWriter } = this.#checkpointer;
     return new OpenState(sql, {
@@ -136,7 +136,7 @@ export class StateStore {
   #reopen(sql: SqlDatabase): void {
     this.state = this.#open(sql, this.state);
     this.raw.observe(this.raw.observer);
-    this.indexes.observer?.reopened();
+    this.indexes.observer?.onReopened();
   }
 
   /** Whether `replace` is in progress, so that nothing may change. */
@@ -184,7 +184,7 @@ export class StateStore {
     const startMs = this.#options.now();
     this.flusher.readTogether(run);
     const entries = this.applied.index - index;
-    if (entries > 0) this.schedule.applied(entries, this.#options.now() - startMs);
+    if (entries > 0) this.schedule.recordApplied(entries, this.#options.now() - startMs);
   }
 
   flushBeyond(bytes: number): void {
@@ -221,7 +221,7 @@ export class StateStore {
     if (this.flusher.isActive) return this.flusher.isWaiting ? CHECKPOINT_WAIT_MS : 0;
     // A transaction would make the -wal file grow during a checkpoint, so it starts only if there
     // are too many changes to wait.
-    if (this.#checkpointer.isBusy && !this.unwritten.isMuch) return CHECKPOINT_WAIT_MS;
+    if (this.#checkpointer.isBusy && !this.unwritten.needsThrottling) return CHECKPOINT_WAIT_MS;
     const { hasGarbage, needsChecksums, isSparse } = this.flusher;
     // Avoid shrinking on a slow disk: moving pages blocks on reads, and new data reuse free pages.
     const shrinks = isSparse && (!this.misses.isSlow || this.state.tables.isDiskLow);
@@ -251,7 +251,7 @@ export class StateStore {
       const isDone = this.flusher.step(deadlineMs);
       if (isDone && this.retry.mayCheckpoint(this.state.tables)) this.#checkpointer.afterCommit();
       // A write on another thread may still fail.
-      if (!this.flusher.isRemote) this.retry.passed();
+      if (!this.flusher.isRemote) this.retry.onSuccess();
     } catch (error) {
       this.#onFlushError(error);
     }
@@ -260,7 +260,9 @@ export class StateStore {
 
   /** Call this regularly. If disk space is low (`isShort`), it truncates the files. */
   economize(isShort: boolean): void {
-    if (!this.flusher.economize(isShort) || !this.retry.mayCheckpoint(this.state.tables)) return;
+    if (!this.flusher.updateDiskSpace(isShort) || !this.retry.mayCheckpoint(this.state.tables)) {
+      return;
+    }
     this.#checkpointer.run("truncate");
   }
 
@@ -284,7 +286,7 @@ export class StateStore {
 
   /** Sets the clock for the times when keys are used. `nowMs` is from a monotonic clock. */
   setClock(nowMs: number): void {
-    this.state.cache.setClock(START_S + Math.floor(nowMs / 1000));
+    this.state.cache.setClock(ACCESS_CLOCK_START_S + Math.floor(nowMs / 1000));
     this.misses.tick(nowMs);
   }
 
@@ -325,7 +327,7 @@ export class StateStore {
 
   /** Schedules a retry after a transient error, and rethrows any other. */
   #onFlushError(error: unknown): void {
-    this.retry.failed(error, this.memory.dirtyBytes, this.#options.now());
+    this.retry.onFailure(error, this.memory.dirtyBytes, this.#options.now());
   }
 
   goBack(): void {
@@ -381,7 +383,7 @@ export class StateStore {
     if (!this.#isReplacing) {
       if (flushes) this.#flushUnlessFull();
       else this.flusher.abandon();
-      beforeClose(() => this.#checkpointer.run("closing"));
+      ignoringDiskErrors(() => this.#checkpointer.run("closing"));
     }
     this.#options.spill?.clear();
     this.state.tables.sql.close();
@@ -407,8 +409,8 @@ export class StateStore {
   }
 
   /** Whether a large command has partly arrived. A flush would have to write its chunks too. */
-  get isUnfinished(): boolean {
-    return this.state.isUnfinished;
+  get hasPartialCommand(): boolean {
+    return this.state.hasPartialCommand;
   }
 
   /** The time until a flush must start, in milliseconds. */

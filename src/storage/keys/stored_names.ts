@@ -1,6 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { StateTables } from "../flush/tables.ts";
-import { isFull } from "../groups.ts";
+import { isGroupFull } from "../groups.ts";
 import { BackgroundReads } from "../misses/background_reads.ts";
 import { SLOT_STRIDE } from "../row_ids.ts";
 
@@ -69,9 +69,9 @@ export class StoredNames {
   }
 
   /** Records that an SQL lookup found no key. */
-  missed(): void {
+  recordMiss(): void {
     if (this.#isComplete) return;
-    if (this.#tables.misses.current === undefined) this.#blockingMissCount++;
+    if (this.#tables.misses.currentAttempt === undefined) this.#blockingMissCount++;
     if (++this.#missCount < LOOKUPS_PER_PAGE) return;
     // Fall back to a blocking read, because no background read ends during a long script or
     // command.
@@ -93,7 +93,7 @@ export class StoredNames {
     );
     for (const { key } of rows) this.#filter.add(this.#hashOf(key));
     this.#afterId = rows.at(-1)?.id ?? 0;
-    this.#isComplete = !isFull(rows, NAMES_PER_PAGE);
+    this.#isComplete = !isGroupFull(rows, NAMES_PER_PAGE);
   }
 }
 

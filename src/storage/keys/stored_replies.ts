@@ -55,7 +55,7 @@ export class StoredReplies {
   keysAfter(tenant: TenantId, after: number, count: number): ScanPage | undefined {
     const keyspace = this.#keyspace(tenant);
     if (keyspace === undefined || keyspace.created.lastId <= after) return undefined;
-    const { keys, cursor } = keyspace.pages.up(after, count);
+    const { keys, cursor } = keyspace.pages.oldestFirst(after, count);
     return { keys, cursor: cursor || keyspace.created.lastId };
   }
 

@@ -39,7 +39,7 @@ export class BackgroundAppends {
    * the disk reserve.
    */
   isWanted(inBackground = false): boolean {
-    if (this.#commits.isFull) return false;
+    if (this.#commits.isDiskFull) return false;
     // Entries that are already acknowledged must not wait for the worker to start.
     if (inBackground) return this.writer.prepare?.() ?? true;
     return this.#isAlwaysUsed || this.#commits.isSlow;
@@ -59,7 +59,7 @@ export class BackgroundAppends {
   }
 
   /** See `RaftLog.betweenAppends`. */
-  between(write: () => void): void {
+  runBetweenAppends(write: () => void): void {
     if (this.#pending === undefined) write();
     else this.#deferredWrites.add(write);
   }
@@ -78,7 +78,7 @@ export class BackgroundAppends {
     report();
   }
 
-  readonly #endedAppendMs = (): number | undefined => this.writer.tookMs();
+  readonly #endedAppendMs = (): number | undefined => this.writer.finishedJobMs();
 
   /** If the pending append has ended, finishes it and sets `#reportOutcome`. Does not block. */
   #finishIfEnded(): void {
@@ -89,16 +89,16 @@ export class BackgroundAppends {
       if (ms === undefined) return;
       this.#pending = undefined;
       this.#reportOutcome = () => written("durable");
-      this.#commits.observe(ms, rowBytes);
+      this.#commits.recordCommit(ms, rowBytes);
       this.#commits.guard(finish);
     } catch (error) {
       this.#pending = undefined;
       if (!isDiskFull(error)) {
         // The node must stop, even if a caller of `settle` catches the error.
-        this.#reportOutcome = () => this.#commits.check();
+        this.#reportOutcome = () => this.#commits.throwIfFailed();
         throw error;
       }
-      this.#commits.isFull = true;
+      this.#commits.isDiskFull = true;
       this.#reportOutcome = () => written("full");
     }
   }

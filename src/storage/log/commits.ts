@@ -34,7 +34,7 @@ export class LogCommits {
   /** Whether the last few dozen commits were slow enough to move appends to the worker. */
   isSlow = false;
   /** Whether the last commit found the disk full. */
-  isFull = false;
+  isDiskFull = false;
   /** The error after which this log cannot be used. */
   failure: Error | undefined;
   readonly #reserve: DiskReserve | undefined;
@@ -56,15 +56,15 @@ export class LogCommits {
     try {
       this.guard(write);
     } catch (error) {
-      if (!isDiskFull(error) || !this.#reserve?.give(use, bytes)) throw error;
+      if (!isDiskFull(error) || !this.#reserve?.release(use, bytes)) throw error;
       return this.run(write, use, bytes, rowBytes);
     }
-    this.observe(performance.now() - startMs, rowBytes);
+    this.recordCommit(performance.now() - startMs, rowBytes);
   }
 
   /** Runs any access to the log's files. Any error except a full disk is fatal. */
   guard<T>(access: () => T): T {
-    this.check();
+    this.throwIfFailed();
     const wasGuarding = this.#isGuarding;
     const startMs = performance.now();
     this.#isGuarding = true;
@@ -85,19 +85,19 @@ export class LogCommits {
   }
 
   /** Throws after a fatal error. */
-  check(): void {
+  throwIfFailed(): void {
     const cause = this.failure;
     if (cause === undefined) return;
     throw new Error(`The log cannot be used any more: ${cause.message}`, { cause });
   }
 
   /** Notes that a commit of `rowBytes` took `ms`. */
-  observe(ms: number, rowBytes = 0): void {
+  recordCommit(ms: number, rowBytes = 0): void {
     this.metrics.fsyncs++;
     this.metrics.fsyncMs.observe(ms);
     this.metrics.fsyncMsTotal += ms;
     if (ms > this.metrics.fsyncMsMax) this.metrics.fsyncMsMax = ms;
-    this.isFull = false;
+    this.isDiskFull = false;
     const waitMs = Math.max(0, Math.min(ms - rowBytes / BYTES_PER_MS, COMMIT_MS_MAX));
     this.#meanMs += MEAN_WEIGHT * (waitMs - this.#meanMs);
     this.isSlow = this.#meanMs > (this.isSlow ? FAST_MS : SLOW_MS);

@@ -67,7 +67,7 @@ export class LogDatabase {
   constructor(driver: SqliteDriver, path: string, { access, newSalt }: LogDatabaseOptions) {
     this.path = path;
     this.#isShareable = access === "shareable";
-    const sql = this.#sql = readingFile(
+    const sql = this.#sql = withCorruptionErrors(
       path,
       () =>
         access === "readOnly"
@@ -114,7 +114,7 @@ export class LogDatabase {
 
   /** Throws LogCorruptError for damage that could hide a row, such as the last one or the vote. */
   verifyStructure(): void {
-    readingFile(this.path, () => {
+    withCorruptionErrors(this.path, () => {
       checkStructure(this.#sql, "quick_check");
       for (const { key } of this.#statement("SELECT key FROM meta").all()) this.meta.verify(key);
     });
@@ -170,7 +170,8 @@ export class LogDatabase {
    * full disk the pages stay where they are, and a later checkpoint copies them.
    */
   checkpoint(mode: "PASSIVE" | "TRUNCATE" = "PASSIVE"): void {
-    const run = () => unlessFull(() => this.#statement(`PRAGMA wal_checkpoint(${mode})`).get());
+    const run = () =>
+      ignoringFullDisk(() => this.#statement(`PRAGMA wal_checkpoint(${mode})`).get());
     // TRUNCATE would stop the event loop while it waits for another program's reader.
     if (mode === "TRUNCATE") withoutWaiting(this.#sql, run);
     else run();
@@ -223,7 +224,7 @@ export class LogDatabase {
 const DAMAGE_CODES: readonly string[] = ["SQLITE_CORRUPT", "SQLITE_NOTADB", "SQLITE_ERROR"];
 
 /** Runs `read`. Turns SQLite's errors for a damaged file into a LogCorruptError. */
-export function readingFile<T>(path: string, read: () => T): T {
+export function withCorruptionErrors<T>(path: string, read: () => T): T {
   try {
     return read();
   } catch (error) {
@@ -237,12 +238,12 @@ function asCorruptionError(path: string, error: unknown): unknown {
 }
 
 /** Whether the error means that the process cannot open another file. */
-export function cannotOpen(error: unknown): boolean {
+export function isOutOfDescriptors(error: unknown): boolean {
   return ["SQLITE_CANTOPEN", "EMFILE", "ENFILE"].includes(String(errnoOf(error)));
 }
 
 /** Runs an optional write, and ignores a full disk. */
-export function unlessFull(write: () => void): void {
+export function ignoringFullDisk(write: () => void): void {
   try {
     write();
   } catch (error) {

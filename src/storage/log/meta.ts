@@ -30,7 +30,7 @@ CREATE TABLE meta(
 `;
 
 /** A database that takes no more appends. Its live entries follow the previous database's. */
-export interface Sealed {
+export interface SealedDatabase {
   /** The number in its file name. */
   readonly database: number;
   /** The index of its last entry. Any rows after it were truncated. */
@@ -51,7 +51,7 @@ interface MetaValues {
    * and `sealed` lists the earlier databases that still have entries. The database with the highest
    * `number` is the active one, and only the active database has current values for the keys below.
    */
-  readonly turn: { readonly number: number; readonly sealed: readonly Sealed[] };
+  readonly turn: { readonly number: number; readonly sealed: readonly SealedDatabase[] };
   readonly identity: Identity;
   readonly peers: PeerRecords;
   readonly clock: ClockRecord;

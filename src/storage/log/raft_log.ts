@@ -8,7 +8,7 @@ import type { DiskReserve } from "../reserve.ts";
 import type { SqliteDriver } from "../sqlite/types.ts";
 import { BackgroundAppends } from "./background_appends.ts";
 import { LogCommits } from "./commits.ts";
-import { readingFile, unlessFull } from "./database.ts";
+import { ignoringFullDisk, withCorruptionErrors } from "./database.ts";
 import { EntryCache } from "./entry_cache.ts";
 import type { LogMeta } from "./meta.ts";
 import { LogRotation } from "./rotation.ts";
@@ -133,7 +133,7 @@ export class RaftLog implements LogReader {
     this.#syncRecordFile = options.witness;
     try {
       this.#snapshot = this.#meta.snapshot;
-      readingFile(this.#rotation.active.path, () => this.#load());
+      withCorruptionErrors(this.#rotation.active.path, () => this.#load());
     } catch (error) {
       this.#rotation.close();
       throw error;
@@ -249,7 +249,7 @@ export class RaftLog implements LogReader {
   }
 
   /** The entries up to `index` are applied, so only the last few need to stay in memory. */
-  applied(index: number): void {
+  onApplied(index: number): void {
     this.#cache.trim(APPLIED_CACHE_BYTES, index);
   }
 
@@ -286,7 +286,7 @@ export class RaftLog implements LogReader {
 
   /** Reads and verifies the row of a live entry. Throws LogCorruptError, which is not fatal. */
   verifyRow(index: number): Pick<LogRow, "last" | "dataBytes"> {
-    return this.#rotation.holding(index);
+    return this.#rotation.rowContaining(index);
   }
 
   /**
@@ -306,7 +306,7 @@ export class RaftLog implements LogReader {
     written?: (outcome: AppendOutcome) => void,
     inBackground = false,
   ): boolean {
-    this.#commits.check();
+    this.#commits.throwIfFailed();
     this.settle();
     const { term, votedFor, commit } = this.#hardState;
     let state = hardState ?? this.#hardState;
@@ -354,7 +354,7 @@ export class RaftLog implements LogReader {
    */
   betweenAppends(write: () => void): void {
     if (this.#background === undefined) write();
-    else this.#background.between(write);
+    else this.#background.runBetweenAppends(write);
   }
 
   /** Starts the thread for background appends, or keeps it alive for some more seconds. */
@@ -364,7 +364,7 @@ export class RaftLog implements LogReader {
 
   /** Removes entries up to `meta.index`, which a durable state or snapshot contains. */
   compact(meta: SnapshotMeta): void {
-    this.#commits.check();
+    this.#commits.throwIfFailed();
     this.settle();
     if (meta.index <= this.#snapshot.index) return;
     assert(meta.index <= this.#lastIndex, "the log is compacted within its bounds");
@@ -382,7 +382,7 @@ export class RaftLog implements LogReader {
     this.#snapshot = meta;
     const commit = Math.max(this.#hardState.commit, meta.index);
     this.#hardState = { ...this.#hardState, commit };
-    this.#rotation.compacted(meta.index);
+    this.#rotation.onCompacted(meta.index);
     this.#startBytes = firstLiveRow === undefined
       ? this.#endBytes
       : firstLiveRow.endBytes - firstLiveRow.dataBytes;
@@ -406,7 +406,7 @@ export class RaftLog implements LogReader {
 
   /** Replaces the whole log with the position of an installed snapshot. */
   reset(meta: SnapshotMeta): void {
-    this.#commits.check();
+    this.#commits.throwIfFailed();
     this.settle();
     const term = Math.max(this.#hardState.term, meta.term);
     const votedFor = term === this.#hardState.term ? this.#hardState.votedFor : 0;
@@ -452,7 +452,7 @@ export class RaftLog implements LogReader {
     try {
       if (this.#commits.failure !== undefined) return;
       // All acknowledged entries are already durable. The commit index is only a hint.
-      unlessFull(() =>
+      ignoringFullDisk(() =>
         this.#commit(() => this.#meta.write("hard_state", this.#withClampedCommit(this.#hardState)))
       );
     } finally {
@@ -499,13 +499,13 @@ export class RaftLog implements LogReader {
     }
     this.#hardState = meta.read("hard_state") ?? this.#hardState;
     const lastRow = rows.atOrBefore(Number.MAX_SAFE_INTEGER) ??
-      (lastSealedIndex === undefined ? undefined : this.#rotation.holding(lastSealedIndex));
+      (lastSealedIndex === undefined ? undefined : this.#rotation.rowContaining(lastSealedIndex));
     this.#lastIndex = this.#snapshot.index;
     this.#lastTerm = this.#snapshot.term;
     this.#endBytes = lastRow?.endBytes ?? 0;
     this.#startBytes = this.#endBytes;
     if (lastRow !== undefined && lastRow.last > this.#snapshot.index) {
-      const firstLiveRow = this.#rotation.holding(this.firstIndex);
+      const firstLiveRow = this.#rotation.rowContaining(this.firstIndex);
       this.#lastIndex = lastRow.last;
       this.#lastTerm = lastRow.lastTerm;
       this.#startBytes = firstLiveRow.endBytes - firstLiveRow.dataBytes;
@@ -531,7 +531,7 @@ export class RaftLog implements LogReader {
   /** Reads rows backwards from the last one, which verifies them. */
   #verifyEnd({ first, dataBytes: bytes }: LogRow): void {
     for (let rows = 1; first > this.firstIndex && rows < OPEN_VERIFY_ROWS; rows++) {
-      const row = this.#rotation.holding(first - 1);
+      const row = this.#rotation.rowContaining(first - 1);
       bytes += row.dataBytes;
       if (bytes > OPEN_VERIFY_BYTES) break;
       first = row.first;
@@ -569,7 +569,7 @@ export class RaftLog implements LogReader {
         this.#hardState = state;
         this.#syncRecordFile?.write(this.#syncRecord());
       };
-      const job = { rows, checkpoints, ...this.#rotation.preparation() };
+      const job = { rows, checkpoints, ...this.#rotation.takePreparation() };
       background.begin(active, job, { rowBytes, finish, written });
       return false;
     }
@@ -622,7 +622,7 @@ export class RaftLog implements LogReader {
   #readRow(index: number): LogRow {
     const cached = this.#lastReadRow;
     if (cached !== undefined && cached.first <= index && index <= cached.last) return cached;
-    this.#lastReadRow = this.#commits.guard(() => this.#rotation.holding(index));
+    this.#lastReadRow = this.#commits.guard(() => this.#rotation.rowContaining(index));
     return this.#lastReadRow;
   }
 }

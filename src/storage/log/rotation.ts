@@ -8,8 +8,13 @@ import type { DiskReserve } from "../reserve.ts";
 import type { SqliteDriver } from "../sqlite/types.ts";
 import { findWalDamage } from "../sqlite/wal_damage.ts";
 import type { LogCommits } from "./commits.ts";
-import { cannotOpen, LogDatabase, readingFile, unlessFull } from "./database.ts";
-import { LOG_FORMAT_VERSION, type Sealed } from "./meta.ts";
+import {
+  ignoringFullDisk,
+  isOutOfDescriptors,
+  LogDatabase,
+  withCorruptionErrors,
+} from "./database.ts";
+import { LOG_FORMAT_VERSION, type SealedDatabase } from "./meta.ts";
 import type { LogRow } from "./rows.ts";
 import type { Preparation } from "./types.ts";
 
@@ -74,7 +79,7 @@ export class LogRotation {
   /** All databases, by number. */
   readonly #databases: LogDatabase[] = [];
   /** The other databases that have live entries, oldest first. */
-  #sealed: readonly Sealed[] = [];
+  #sealed: readonly SealedDatabase[] = [];
   /** The unused database that a LogWriter was asked to empty. */
   #prepared: LogDatabase | undefined;
   /** Whether a LogWriter was asked to create the next database. */
@@ -96,7 +101,7 @@ export class LogRotation {
     // Check the -wal files before opening, because SQLite deletes one when it closes the database.
     for (let number = 0; number < DATABASES_MAX && !isChecked; number++) {
       const file = databasePath(path, number);
-      const offset = readingFile(file, () => findWalDamage(disk, file));
+      const offset = withCorruptionErrors(file, () => findWalDamage(disk, file));
       if (offset === undefined) continue;
       const problem = "it is damaged (use sqlite3 only on a copy: it would drop the later writes)";
       throw new LogCorruptError(`${file}-wal`, `offset ${offset}`, problem);
@@ -109,7 +114,7 @@ export class LogRotation {
       this.active = this.#open(0, salt);
       this.#databases.push(this.active);
       if (isNew) disk.syncDirectory(dirname(path));
-      readingFile(path, () => this.#load());
+      withCorruptionErrors(path, () => this.#load());
     } catch (error) {
       this.close();
       throw error;
@@ -122,10 +127,10 @@ export class LogRotation {
   }
 
   /** The row with the live entry `index`. Throws LogCorruptError when there is none. */
-  holding(index: number): LogRow {
+  rowContaining(index: number): LogRow {
     const sealed = this.#sealed.find(({ last }) => index <= last);
     const { path, rows } = sealed === undefined ? this.active : this.#databases[sealed.database];
-    return readingFile(path, () => rows.holding(index));
+    return withCorruptionErrors(path, () => rows.rowContaining(index));
   }
 
   /**
@@ -157,7 +162,7 @@ export class LogRotation {
   }
 
   /** Notes that the entries up to `index` are durably compacted. */
-  compacted(index: number): void {
+  onCompacted(index: number): void {
     this.#sealed = withLiveEntries(this.#sealed, index);
   }
 
@@ -182,10 +187,10 @@ export class LogRotation {
    * When the active database is nearly full, returns a job for the LogWriter's thread: to create or
    * to empty the next database. Both take many fsyncs, which the switch would otherwise wait for.
    */
-  preparation(): Preparation | undefined {
+  takePreparation(): Preparation | undefined {
     if (this.#prepared !== undefined || this.#fillRatio < PREPARED_SHARE) return undefined;
     let step: Preparation | undefined;
-    unlessFull(() => step = this.#options.commits.guard(() => this.#prepare()));
+    ignoringFullDisk(() => step = this.#options.commits.guard(() => this.#prepare()));
     return step;
   }
 
@@ -209,7 +214,7 @@ export class LogRotation {
    */
   switchIfFull(lastIndex: number): void {
     if (!this.#isActiveFull) return;
-    unlessFull(() =>
+    ignoringFullDisk(() =>
       this.#options.commits.guard(() => {
         const next = this.#prepared ?? this.#databases.find((each) => this.#isUnused(each)) ??
           this.#addDatabase();
@@ -232,7 +237,7 @@ export class LogRotation {
         commits.run(() => this.#purge(database, last));
         return true;
       }
-      unlessFull(() => commits.guard(() => this.#shrink(database, isDiskLow)));
+      ignoringFullDisk(() => commits.guard(() => this.#shrink(database, isDiskLow)));
     }
     return false;
   }
@@ -305,7 +310,7 @@ export class LogRotation {
       if (database.meta.format.salt !== salt) {
         throw new LogCorruptError(database.path, "the file", "it belongs to another log");
       }
-      const turn = readingFile(database.path, () => database.meta.turn);
+      const turn = withCorruptionErrors(database.path, () => database.meta.turn);
       if (turn.number > this.active.meta.turn.number) this.active = database;
     }
     if (!this.#options.isChecked) {
@@ -314,7 +319,7 @@ export class LogRotation {
     this.#activate(this.active);
     // Verify the last row of each sealed database, because SQLite takes damage in the last commits
     // of a -wal file for a torn write and drops those commits.
-    for (const { last } of this.#sealed) this.holding(last);
+    for (const { last } of this.#sealed) this.rowContaining(last);
     // The contents of a -wal file left by a crash are unknown, so make it due for a checkpoint.
     const walBytes = this.#options.disk.size(`${this.active.path}-wal`) ?? 0;
     this.#walBytes = Math.min(walBytes, this.#databaseBytes * CHECKPOINT_SHARE);
@@ -360,7 +365,7 @@ export class LogRotation {
       meta.write("format", { version: LOG_FORMAT_VERSION, salt, databases: number + 1 });
     } catch (error) {
       database?.close();
-      if (cannotOpen(error)) return undefined;
+      if (isOutOfDescriptors(error)) return undefined;
       throw error;
     }
     this.#databases.push(database);
@@ -425,6 +430,9 @@ export class LogRotation {
 }
 
 /** The sealed databases that have entries after `snapshotIndex`. */
-function withLiveEntries(sealed: readonly Sealed[], snapshotIndex: number): Sealed[] {
+function withLiveEntries(
+  sealed: readonly SealedDatabase[],
+  snapshotIndex: number,
+): SealedDatabase[] {
   return sealed.filter(({ last }, at) => last > Math.max(snapshotIndex, sealed[at - 1]?.last ?? 0));
 }

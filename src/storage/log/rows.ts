@@ -106,7 +106,7 @@ export class LogRows {
   }
 
   /** The row with the entry `index`. Throws LogCorruptError when there is none. */
-  holding(index: number): LogRow {
+  rowContaining(index: number): LogRow {
     const row = this.atOrBefore(index);
     if (row !== undefined && row.last >= index) return row;
     // The missing entries are those between the previous row and the next one.

@@ -84,7 +84,7 @@ export interface LogWriter {
    * The duration of the job in milliseconds when it is durable. Undefined while it runs. Throws the
    * job's error, which means that nothing was written.
    */
-  tookMs(): number | undefined;
+  finishedJobMs(): number | undefined;
   /** Blocks until the job has ended. */
   wait(): void;
   /** Resolves when the file is closed. */

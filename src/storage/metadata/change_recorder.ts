@@ -41,7 +41,7 @@ export interface EntryChanges {
 
 const KINDS: readonly ChangeKind[] = ["set", "del", "expired", "flush", "swap"];
 /** A buffer for an entry's changes is reused for the next entry if it has at most this size. */
-export const KEPT_BYTES: number = 64 * 1024;
+export const REUSED_BUFFER_BYTES: number = 64 * 1024;
 /** The maximum encoded size of a change, besides its command name and key. */
 const HEADER_BYTES_MAX = 11;
 /** Up to this many changes of a command are deduplicated pairwise. More use a Set. */
@@ -67,7 +67,7 @@ export class ChangeRecorder {
   #bytesLeft = TOUCHED_BYTES_MAX;
   /** A cheap hash of each key. Comparing numbers is several times as fast as comparing keys. */
   readonly #keyHashes = new Int32Array(PAIRWISE_CHANGES_MAX);
-  readonly #data = new ByteWriter(KEPT_BYTES);
+  readonly #data = new ByteWriter(REUSED_BUFFER_BYTES);
   /** Called for each change as it happens. Undefined when no listener is needed. */
   listener: ((kind: TouchKind, db: number, key: Bytes) => void) | undefined;
   /** Reports the allocations for changes that are recorded or read. */
@@ -124,7 +124,7 @@ export class ChangeRecorder {
     for (let at = 0; at < count; at++) {
       if (isLastChange?.[at] !== 0) bytes += HEADER_BYTES_MAX + name.length + this.#keys[at].length;
     }
-    if (bytes > KEPT_BYTES) {
+    if (bytes > REUSED_BUFFER_BYTES) {
       this.onAllocate(bytes);
       data.reserve(bytes);
     }
@@ -136,7 +136,7 @@ export class ChangeRecorder {
       if (db >= WIDE_DATABASE) data.uint32(db);
       data.uint8(name.length);
       data.bytes(name);
-      data.sized(this.#keys[at]);
+      data.lengthPrefixed(this.#keys[at]);
     }
     this.#reset();
   }
@@ -180,7 +180,10 @@ export class ChangeRecorder {
     this.#keys = [];
   }
 
-  /** The encoded changes since the last call. A result of up to KEPT_BYTES is later overwritten. */
+  /**
+   * The encoded changes since the last call. A result of up to REUSED_BUFFER_BYTES is later
+   * overwritten.
+   */
   take(): Buffer {
     this.#reset();
     // Release the keys, which may be long.

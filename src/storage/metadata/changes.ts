@@ -9,7 +9,7 @@ import {
   ChangeRecorder,
   decodeChanges,
   type EntryChanges,
-  KEPT_BYTES,
+  REUSED_BUFFER_BYTES,
 } from "./change_recorder.ts";
 import { BYTES_PER_WRITE, ROWS_PER_WRITE, type SideTable } from "./side_table.ts";
 
@@ -180,7 +180,7 @@ export class ChangesTable implements SideTable {
   }
 
   /** Deletes the changes up to `index`, which state.db has reached. No flush may be in progress. */
-  forget(index: number): void {
+  trimUpTo(index: number): void {
     this.#sql.trim.run(index);
     this.#sql.trimmed.put(1, index);
     this.#trimmedIndex = this.#rollbackTrimmedIndex = index;
@@ -260,7 +260,7 @@ export class ChangesTable implements SideTable {
     this.#deletedIndex = 0;
   }
 
-  committed(): void {
+  onFlushCommitted(): void {
     const last = this.#frozen[this.#frozen.length - 1];
     if (last !== undefined) this.#storedIndex = last.index;
     for (const { chunk } of this.#frozen) freeMemory(chunk);
@@ -292,7 +292,7 @@ export class ChangesTable implements SideTable {
 
 /** A new chunk that begins with the recorder's data. Long data are not copied. */
 function chunkFor(data: Buffer): Buffer {
-  if (data.length > KEPT_BYTES) return Buffer.from(data.buffer);
+  if (data.length > REUSED_BUFFER_BYTES) return Buffer.from(data.buffer);
   const chunk = Buffer.allocUnsafeSlow(Math.max(CHUNK_BYTES, data.length));
   chunk.set(data);
   return chunk;

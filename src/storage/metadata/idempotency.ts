@@ -3,14 +3,14 @@ import type { Bytes } from "../../base/bytes.ts";
 import type { TenantId } from "../databases.ts";
 
 /** The stored reply to a command that came with an idempotency key. */
-export interface Remembered {
+export interface FingerprintedReply {
   /** Identifies the command: see `fingerprint`. A space and the hash slot of its keys may follow. */
   readonly fingerprint: Bytes;
   /** The encoded reply. */
   readonly reply: Bytes;
 }
 
-export interface StoredReply extends Remembered {
+export interface StoredReply extends FingerprintedReply {
   readonly tenant: TenantId;
   readonly key: Bytes;
   /** The log time at which it expires. */

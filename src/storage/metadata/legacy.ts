@@ -8,7 +8,7 @@ import { NO_EXPIRY } from "../redis_operations.ts";
 import { BYTES_PER_WRITE, ROWS_PER_WRITE, type SideTable } from "./side_table.ts";
 import { bytesFromSql, bytesToSql } from "../sqlite/bytes.ts";
 import type { SqlDatabase, SqlStatement } from "../sqlite/types.ts";
-import type { Remembered, StoredReply } from "./idempotency.ts";
+import type { FingerprintedReply, StoredReply } from "./idempotency.ts";
 
 interface ReplyRow extends Omit<StoredReply, "dueAtMs">, ExpiryItem {
   /** Whether a flush has written this row, or the current flush will. */
@@ -89,7 +89,7 @@ export class IdempotencyTable implements SideTable {
   }
 
   /** The reply stored for `key` that is still valid at `timeMs`. */
-  find(key: Bytes, timeMs: number, tenant: TenantId): Remembered | undefined {
+  find(key: Bytes, timeMs: number, tenant: TenantId): FingerprintedReply | undefined {
     const row = this.#rows.get(scopedName(tenant, key));
     return row === undefined || row.dueAtMs <= timeMs ? undefined : row;
   }
@@ -221,7 +221,7 @@ export class IdempotencyTable implements SideTable {
     this.#writtenCount = 0;
   }
 
-  committed(): void {
+  onFlushCommitted(): void {
     this.#frozenAddedRows = [];
     this.#frozenDeletedIds = [];
     this.#writtenCount = 0;

@@ -9,7 +9,7 @@ import { jsonLength } from "../../base/json_size.ts";
 /** A table of a few small named values, stored as JSON in state.db. All are in memory too. */
 export class NamedTable<T> implements SideTable {
   /** Called when a value was changed or deleted, or without a name when all were replaced. */
-  changed: (name?: Bytes, oldValue?: T) => void = () => {};
+  onChange: (name?: Bytes, oldValue?: T) => void = () => {};
   /** The size of all names, and of their values as JSON. */
   bytes = 0;
   readonly #table: SideTableName;
@@ -49,7 +49,7 @@ export class NamedTable<T> implements SideTable {
     this.bytes += this.growth(name, value);
     this.#values.set(name, value);
     this.#changedNames.add(name);
-    this.changed(name, oldValue);
+    this.onChange(name, oldValue);
   }
 
   /** Returns false when there is no value with this name. */
@@ -59,7 +59,7 @@ export class NamedTable<T> implements SideTable {
     this.bytes += this.growth(name, undefined);
     this.#values.delete(name);
     this.#changedNames.add(name);
-    this.changed(name, oldValue);
+    this.onChange(name, oldValue);
     return true;
   }
 
@@ -84,7 +84,7 @@ export class NamedTable<T> implements SideTable {
     );
     this.bytes = 0;
     for (const [name, value] of this.#values) this.bytes += rowBytes(name, value);
-    this.changed();
+    this.onChange();
   }
 
   freeze(): void {
@@ -104,7 +104,7 @@ export class NamedTable<T> implements SideTable {
 
   rewind(): void {}
 
-  committed(): void {
+  onFlushCommitted(): void {
     this.#frozen = [];
   }
 }

@@ -61,7 +61,7 @@ export class PiecesTable implements SideTable {
   #delete: SqlStatement | undefined;
 
   /** Chunks that are already flushed do not count, because the rest may never arrive. */
-  get isUnfinished(): boolean {
+  get hasPartialCommand(): boolean {
     for (const { pieces } of this.#commandsByNode.values()) {
       if (pieces.length > 0 && !pieces[pieces.length - 1].isFrozen) return true;
     }
@@ -83,7 +83,7 @@ export class PiecesTable implements SideTable {
   }
 
   /** The unfinished commands that began before the command of `node`; all, if it has none. */
-  before(node: number): CommandProgress[] {
+  commandsBefore(node: number): CommandProgress[] {
     const at = this.nodes.indexOf(node);
     return [...this.#commandsByNode.values()].slice(0, at < 0 ? undefined : at);
   }
@@ -134,7 +134,7 @@ export class PiecesTable implements SideTable {
     this.#delete = sql.prepare("DELETE FROM piece WHERE node = ? AND start = ?");
     this.#commandsByNode = new Map();
     this.#deletions = [];
-    this.committed();
+    this.onFlushCommitted();
     for (const row of this.#sqlTable.select("ORDER BY node, start")) {
       const node = Number(row.node);
       const start = Number(row.start);
@@ -183,7 +183,7 @@ export class PiecesTable implements SideTable {
     this.#writtenCount = 0;
   }
 
-  committed(): void {
+  onFlushCommitted(): void {
     this.#frozen = [];
     this.#writtenCount = 0;
     this.frozenBytes = 0;

@@ -20,7 +20,7 @@ export function openRows(sql: SqlDatabase, name: SideTableName): CheckedTable {
 /** A table of numbered byte strings, all in memory too. The smaller side tables extend it. */
 export class RowsTable implements SideTable {
   /** Called when another state.db was loaded. */
-  loaded: () => void = () => {};
+  onLoaded: () => void = () => {};
   /** How often a row was set or deleted since the start. */
   changeCount = 0;
   /** The size of the data of all rows. */
@@ -82,7 +82,7 @@ export class RowsTable implements SideTable {
     for (const { position, data, tenant } of this.#sqlTable.select()) {
       this.#addToMemory([Number(position), fromUint8Array(data as Uint8Array), Number(tenant)]);
     }
-    this.loaded();
+    this.onLoaded();
   }
 
   freeze(): void {
@@ -113,7 +113,7 @@ export class RowsTable implements SideTable {
     this.#writtenCount = 0;
   }
 
-  committed(): void {
+  onFlushCommitted(): void {
     this.#frozen = [];
     this.#writtenCount = 0;
   }

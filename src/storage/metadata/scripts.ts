@@ -45,7 +45,7 @@ class Pool {
  */
 export class ScriptsTable extends RowsTable {
   /** The number of scripts that were evicted since the start. */
-  evicted = 0;
+  evictedCount = 0;
   /** It must be the same on all nodes at each log entry. */
   bytesMax: number;
   /** Loaded and evaluated scripts have separate limits, so EVAL evicts no loaded script. */
@@ -54,7 +54,7 @@ export class ScriptsTable extends RowsTable {
   constructor(bytesMax: number) {
     super("script");
     this.bytesMax = bytesMax;
-    this.loaded = () => this.#rebuildPools();
+    this.onLoaded = () => this.#rebuildPools();
   }
 
   get bytes(): number {
@@ -97,7 +97,7 @@ export class ScriptsTable extends RowsTable {
       const oldest = largest.oldest.first()!;
       if (oldest === sha1 && largest.tenant === tenant) break;
       this.#remove(pool, largest, oldest);
-      this.evicted++;
+      this.evictedCount++;
     }
   }
 

@@ -130,7 +130,7 @@ export interface ShardState {
 }
 
 /** The fields that are stored only from `SINCE.laterClaims` on, and so are not in NO_SHARDS. */
-export const OPTIONAL_MEMBERS = ["unconfirmed", "lostWrites", "excluded"] as const;
+export const OPTIONAL_FIELDS = ["unconfirmed", "lostWrites", "excluded"] as const;
 
 export const NO_SHARDS: ShardState = {
   self: "",

@@ -9,7 +9,7 @@ import {
   type KeyCounts,
   type Move,
   NO_SHARDS,
-  OPTIONAL_MEMBERS,
+  OPTIONAL_FIELDS,
   runIndexOf,
   type ShardId,
   type ShardState,
@@ -32,7 +32,7 @@ export class ShardTable {
   /** Whether some stored keys are invisible. */
   hasHidden = false;
   /** The paused move from this shard. Requests for its slots wait. */
-  paused: Move | undefined;
+  pausedMove: Move | undefined;
   /** Whether keys are being copied to another shard, or are about to be. */
   isMoving = false;
   /** Called when `isOutside` ends. */
@@ -45,7 +45,7 @@ export class ShardTable {
 
   /** Reads the state from the settings, after another state.db was loaded. */
   load(): void {
-    const stored = [...Object.keys(NO_SHARDS), ...OPTIONAL_MEMBERS].flatMap((name) => {
+    const stored = [...Object.keys(NO_SHARDS), ...OPTIONAL_FIELDS].flatMap((name) => {
       const json = this.#settings.find(PREFIX + name);
       return json === undefined ? [] : [[name, JSON.parse(utf8Decode(json))]];
     });
@@ -66,7 +66,7 @@ export class ShardTable {
 
   /** Clears the optional fields, which applied to an earlier membership in a sharded cluster. */
   clearOptional(): void {
-    for (const name of OPTIONAL_MEMBERS) if (this.state[name]) this.update({ [name]: null });
+    for (const name of OPTIONAL_FIELDS) if (this.state[name]) this.update({ [name]: null });
   }
 
   updateMove(move: Move, changes: Partial<Move>): void {
@@ -92,7 +92,7 @@ export class ShardTable {
     const { self, roster, moves, hidden } = this.state = state;
     this.isSharded = self !== "" && (roster.shards.length > 1 || !isInRoster(state, self));
     this.hasHidden = hidden.length > 0;
-    this.paused = moves.find(({ phase }) => phase === "paused");
+    this.pausedMove = moves.find(({ phase }) => phase === "paused");
     this.isMoving = moves.some(({ phase }) => ["queued", "copying", "paused"].includes(phase));
     if (wasOutside && !this.isOutside) this.onAdmitted?.();
   }
@@ -125,7 +125,7 @@ export class ShardTable {
   }
 
   /** Records that a hidden key was deleted. */
-  hiddenDeleted(db: number, key: Bytes, hadExpiry: boolean): void {
+  onHiddenKeyDeleted(db: number, key: Bytes, hadExpiry: boolean): void {
     const slot = keySlot(key);
     const slots = this.state.hidden.find(({ slots }) => hasSlot(slots, slot));
     assert(slots !== undefined, "a hidden key is in hidden slots");
@@ -136,7 +136,7 @@ export class ShardTable {
   }
 
   /** Records that a database was emptied. A move that had loaded keys into it must restart. */
-  emptied(db: number): void {
+  onDatabaseEmptied(db: number): void {
     for (const slots of this.state.hidden) {
       const { [db]: emptiedCounts, ...counts } = slots.counts;
       if (emptiedCounts === undefined) continue;
@@ -148,10 +148,10 @@ export class ShardTable {
 
   /** Records that the log entry `index` changes `slot`, or any slot if `slot` is omitted. */
   noteChange(index: number, slot?: number): void {
-    const { paused } = this;
-    if (paused === undefined || paused.changedAt === index) return;
-    if (slot === undefined || hasSlot(paused.slots, slot)) {
-      this.updateMove(paused, { changedAt: index });
+    const { pausedMove } = this;
+    if (pausedMove === undefined || pausedMove.changedAt === index) return;
+    if (slot === undefined || hasSlot(pausedMove.slots, slot)) {
+      this.updateMove(pausedMove, { changedAt: index });
     }
   }
 }

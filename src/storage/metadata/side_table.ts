@@ -25,11 +25,11 @@ export interface SideTable {
    * Whether the table holds chunks of a command whose rest is due soon. If the flush waits for the
    * rest, the chunks need no rows.
    */
-  readonly isUnfinished?: boolean;
+  readonly hasPartialCommand?: boolean;
   /** Writes some of the frozen changes in the open transaction. Returns true when all are done. */
   writeSome(): boolean;
   /** Called after a rollback: the frozen changes will be written again from the start. */
   rewind(): void;
   /** Called when the transaction is durable. */
-  committed(): void;
+  onFlushCommitted(): void;
 }

@@ -61,7 +61,7 @@ export class SourceTable extends JsonSetting<SourceState> {
   }
 
   /** The cluster has no source from now on. */
-  leave(): void {
+  stopFollowing(): void {
     const { run, loads } = this.state;
     this.update({ ...NO_SOURCE, run: run + 1, loads });
   }

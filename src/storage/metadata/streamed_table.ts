@@ -35,7 +35,7 @@ export abstract class StreamedTable implements SideTable {
   }
 
   /** Replaces all values with those of another state.db. */
-  protected abstract loaded(values: Iterable<readonly [number: number, parts: Bytes[]]>): void;
+  protected abstract onLoaded(values: Iterable<readonly [number: number, parts: Bytes[]]>): void;
 
   /** Returns the values that have changed since the last call. */
   protected abstract takeChanged(): Iterable<readonly [number: number, encode: Encoder]>;
@@ -56,8 +56,8 @@ export abstract class StreamedTable implements SideTable {
     this.#deletedNumbers = [];
     this.#unusedNumbers = [];
     this.#lastNumber = 0;
-    this.committed();
-    this.loaded(this.#readValues());
+    this.onFlushCommitted();
+    this.onLoaded(this.#readValues());
   }
 
   *#readValues(): Generator<readonly [number: number, parts: Bytes[]]> {
@@ -112,7 +112,7 @@ export abstract class StreamedTable implements SideTable {
     this.#writes = undefined;
   }
 
-  committed(): void {
+  onFlushCommitted(): void {
     this.#frozen.clear();
     this.rewind();
   }

@@ -71,7 +71,7 @@ export class TenantsTable extends NamedTable<TenantDefinition> {
 
   constructor() {
     super("tenant");
-    this.changed = (name, before) =>
+    this.onChange = (name, before) =>
       name === undefined ? this.#reindexAll() : this.#onTenantChanged(name, before);
   }
 

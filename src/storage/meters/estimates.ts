@@ -33,9 +33,9 @@ const ESTIMATES = {
   sharedPrefixByte: [32, 8],
 };
 
-export type Estimated = keyof typeof ESTIMATES;
+export type EstimatedItem = keyof typeof ESTIMATES;
 
-export function estimate(item: Estimated, version: number): number {
+export function estimate(item: EstimatedItem, version: number): number {
   if (version < SINCE.countedCopies) return 0;
   return ESTIMATES[item].at(version < SINCE.lowerEstimates ? 0 : -1)!;
 }

@@ -1,7 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { ExpectedError } from "../../base/errors.ts";
 import { SINCE } from "../../state_versions.ts";
-import { estimate, type Estimated } from "./estimates.ts";
+import { estimate, type EstimatedItem } from "./estimates.ts";
 import type { MemoryPressure } from "./memory_pressure.ts";
 
 /** The overhead that is charged for a key, an element or an argument, in addition to its bytes. */
@@ -10,7 +10,7 @@ export const ITEM_BYTES = 64;
  * Values up to this size are charged at every change, without tracking which ones were already
  * charged, as long as the command has kept less than `UNTRACKED_BYTES_MAX`.
  */
-export const SMALL_BYTES = 2048;
+export const SMALL_VALUE_BYTES = 2048;
 const UNTRACKED_BYTES_MAX = 64 * 1024;
 /** `onLarge` is called when the memory charged to a write reaches this size. */
 const LARGE_WRITE_BYTES = 4 * 1024 * 1024;
@@ -95,7 +95,7 @@ export class MemoryMeter {
   }
 
   /** Runs a node-local read inside another command, under a separate limit. */
-  aside<T>(maxBytes: number, run: () => T): T {
+  withSeparateLimit<T>(maxBytes: number, run: () => T): T {
     const { isWriting, kept, held, peak } = this;
     const isCounting = this.#isCounting;
     const savedMaxBytes = this.#maxBytes;
@@ -114,14 +114,14 @@ export class MemoryMeter {
 
   /** Runs a step that counts towards no limit and that memory pressure cannot abort. */
   uncounted<T>(run: () => T): T {
-    return this.aside(Infinity, () => {
+    return this.withSeparateLimit(Infinity, () => {
       this.#pressure.readBytes = undefined;
       return run();
     });
   }
 
   /** Runs removals without a limit, because removing is how a client fixes an oversized key. */
-  freeing<T>(run: () => T): T {
+  withoutLimit<T>(run: () => T): T {
     const { kept, held, peak } = this;
     const savedMaxBytes = this.#maxBytes;
     this.#maxBytes = Infinity;
@@ -145,7 +145,7 @@ export class MemoryMeter {
   /** Charges a changed value once per log entry, at the largest size that the value reaches. */
   keepValue(id: number | string, bytes: number): void {
     if (!this.isWriting) return;
-    if (bytes <= SMALL_BYTES && this.kept < UNTRACKED_BYTES_MAX) return this.keep(bytes);
+    if (bytes <= SMALL_VALUE_BYTES && this.kept < UNTRACKED_BYTES_MAX) return this.keep(bytes);
     this.#keepOnce(this.#chargedValues, id, bytes);
   }
 
@@ -159,7 +159,7 @@ export class MemoryMeter {
   /** Like `keepValue`, for a key whose row holds a string of `bytes`. */
   keepKey(db: number, key: Bytes, bytes: number): void {
     const total = ITEM_BYTES + key.length + bytes;
-    if (total <= SMALL_BYTES && this.kept < UNTRACKED_BYTES_MAX) return this.keep(total);
+    if (total <= SMALL_VALUE_BYTES && this.kept < UNTRACKED_BYTES_MAX) return this.keep(total);
     if (!this.isWriting) return;
     if (!this.#chargedKeys.has(db)) this.#chargedKeys.set(db, new Map());
     this.#keepOnce(this.#chargedKeys.get(db)!, key, total);
@@ -196,7 +196,7 @@ export class MemoryMeter {
     }
   }
 
-  #nameBytesMax(item: Estimated): number {
+  #nameBytesMax(item: EstimatedItem): number {
     if (!this.isWriting || this.#maxBytes === Infinity) return Infinity;
     return Math.floor(Math.max(LIMIT_BYTES_MIN, this.#limitBytes) / estimate(item, this.#version));
   }
@@ -216,7 +216,7 @@ export class MemoryMeter {
 
   /** Checks that there is space for a value that is loaded into the cache and can be evicted. */
   needValue(id: number, bytes: number): void {
-    if (bytes <= SMALL_BYTES) return;
+    if (bytes <= SMALL_VALUE_BYTES) return;
     this.need(Math.max(0, bytes - (this.isWriting ? this.#chargedValues.get(id) ?? 0 : 0)));
   }
 
@@ -244,7 +244,7 @@ export class MemoryMeter {
     if (total >= LARGE_WRITE_BYTES && this.peak < LARGE_WRITE_BYTES && this.isWriting) {
       this.onLarge();
     }
-    this.#pressure.grows(total - this.peak);
+    this.#pressure.reportAllocation(total - this.peak);
     this.peak = total;
   }
 }

@@ -22,7 +22,7 @@ export class MemoryPressure {
   #isShort = false;
 
   /** Reports an allocation. Returns false if memory is short. */
-  grows(bytes: number): boolean {
+  reportAllocation(bytes: number): boolean {
     const grownBytes = this.#grownBytes += bytes;
     if (grownBytes < this.stepBytes) return true;
     this.#grownBytes = 0;
@@ -31,11 +31,11 @@ export class MemoryPressure {
   }
 
   /**
-   * Like `grows`, at a point where a read can be aborted. Throws ShortOfMemory if memory is short
-   * and the read has copied at least `stepBytes`.
+   * Like `reportAllocation`, at a point where a read can be aborted. Throws ShortOfMemory if memory
+   * is short and the read has copied at least `stepBytes`.
    */
-  copies(bytes: number): void {
-    const fits = this.grows(bytes);
+  reportCopy(bytes: number): void {
+    const fits = this.reportAllocation(bytes);
     if (this.readBytes === undefined) return;
     this.readBytes += bytes;
     if (this.readBytes >= this.stepBytes && !fits) throw new ShortOfMemory();

@@ -1,7 +1,7 @@
 import { ExpectedError } from "../../base/errors.ts";
 import type { JoinedBytes } from "../../base/joined_bytes.ts";
 import { COMMAND_UNITS_MAX } from "../../constants.ts";
-import { traitsIn } from "../tenant_traits.ts";
+import { traitsOfDatabase } from "../tenant_traits.ts";
 import { MemoryMeter } from "./memory_meter.ts";
 import { MemoryPressure } from "./memory_pressure.ts";
 
@@ -46,25 +46,25 @@ export class WorkMeter {
   /** Called regularly during work. It must not read or change data. */
   listener: () => void = () => {};
   /** The units that the running command may still spend. Infinity while no command is limited. */
-  left = Infinity;
+  unitsLeft = Infinity;
   /** The units that a logged command may spend. */
   readonly unitsMax: number;
   /** Whether the running command is calibrated: see the class comment. */
   isCalibrated = false;
   /**
    * The units that `charge` has counted for the running command. `runMetered` subtracts them from
-   * `left` when the command ends.
+   * `unitsLeft` when the command ends.
    */
-  owed = 0;
-  /** The limit on `owed`, above which `charge` throws TooMuchWork. */
-  owedMax = Infinity;
+  owedUnits = 0;
+  /** The limit on `owedUnits`, above which `charge` throws TooMuchWork. */
+  owedUnitsMax = Infinity;
   /** A counter of changes to keys and elements. Only differences within one command matter. */
   changes = 0;
   /**
    * An upper bound on the bytes that the running write has added to keys. It limits the work that
    * is charged for updating search indexes.
    */
-  broughtBytes = 0;
+  addedBytes = 0;
   /** The number of keys that the running command has listed, if the command is calibrated. */
   listedKeys = 0;
   /**
@@ -97,45 +97,47 @@ export class WorkMeter {
    * on the command and the data, not on what is cached. Throws TooMuchWork at the command's limit.
    */
   spend(units = 1): void {
-    this.left -= units;
-    if (this.left < 0) throw new TooMuchWork("The command does more work than one may");
+    this.unitsLeft -= units;
+    if (this.unitsLeft < 0) throw new TooMuchWork("The command does more work than one may");
     this.step(units);
   }
 
-  /** Equivalent to `count` calls of `spend(1)`, including the value of `left` at the limit. */
+  /** Equivalent to `count` calls of `spend(1)`, including the value of `unitsLeft` at the limit. */
   spendEach(count: number): void {
-    this.spend(Math.min(count, Math.floor(this.left) + 1));
+    this.spend(Math.min(count, Math.floor(this.unitsLeft) + 1));
   }
 
   /** Like `spend`, but only if `db` belongs to a metered tenant: any but the default tenant. */
   spendOfTenant(db: number, units: number): void {
-    if (traitsIn(db).isMetered) this.spend(units);
+    if (traitsOfDatabase(db).isMetered) this.spend(units);
   }
 
   /**
-   * Counts work of a calibrated command. The work is subtracted from `left` only when the command
-   * ends. A single command on a large value is therefore aborted only at `OWED_FACTOR` times the
-   * limit, but a loop of such commands is aborted at the limit.
+   * Counts work of a calibrated command. The work is subtracted from `unitsLeft` only when the
+   * command ends. A single command on a large value is therefore aborted only at `OWED_FACTOR`
+   * times the limit, but a loop of such commands is aborted at the limit.
    */
   charge(units: number): void {
     if (!this.isCalibrated) return;
-    this.owed += units;
-    if (this.owed > this.owedMax) throw new TooMuchWork("The command does more work than one may");
+    this.owedUnits += units;
+    if (this.owedUnits > this.owedUnitsMax) {
+      throw new TooMuchWork("The command does more work than one may");
+    }
     this.step(units);
   }
 
   /** Starts a calibrated command whose work limit is `units`. */
   calibrate(units: number): void {
     this.isCalibrated = true;
-    this.owed = this.listedKeys = 0;
-    this.owedMax = units * OWED_FACTOR;
+    this.owedUnits = this.listedKeys = 0;
+    this.owedUnitsMax = units * OWED_FACTOR;
   }
 
   /**
    * Counts keys that are listed from a database of `size` keys. The first pass over the database is
    * charged a tenth of its work, because applications clear their caches by listing all keys.
    */
-  list(db: number, count: number, size: number): void {
+  countListedKeys(db: number, count: number, size: number): void {
     this.step(count);
     if (!this.isCalibrated) return this.spendOfTenant(db, count * TENANT_UNITS.listedKey);
     const isFirstPass = this.listedKeys < size;
@@ -144,13 +146,13 @@ export class WorkMeter {
   }
 
   beginWrite(): void {
-    this.broughtBytes = this.listedKeys = 0;
+    this.addedBytes = this.listedKeys = 0;
     if (this.#chargedKeys.size > 0) this.#chargedKeys.clear();
   }
 
   /** `spendOfTenant`, but once for each key that a write changes. */
   spendOnce(db: number, key: string, units: number): void {
-    if (!traitsIn(db).isMetered || this.left === Infinity) return;
+    if (!traitsOfDatabase(db).isMetered || this.unitsLeft === Infinity) return;
     const { size } = this.#chargedKeys;
     if (this.#chargedKeys.add(`${db} ${key}`).size > size) this.spend(units);
   }
@@ -159,13 +161,13 @@ export class WorkMeter {
    * Runs work that only this node does. That work must count towards no limit of the command, or
    * nodes would abort at different points. The counters are restored even if `run` throws.
    */
-  aside<T>(run: () => T): T {
-    const { left, broughtBytes, listedKeys, owed, owedMax, changes } = this;
-    this.left = this.owedMax = Infinity;
+  unmetered<T>(run: () => T): T {
+    const { unitsLeft, addedBytes, listedKeys, owedUnits, owedUnitsMax, changes } = this;
+    this.unitsLeft = this.owedUnitsMax = Infinity;
     try {
       return this.memory.uncounted(run);
     } finally {
-      Object.assign(this, { left, broughtBytes, listedKeys, owed, owedMax, changes });
+      Object.assign(this, { unitsLeft, addedBytes, listedKeys, owedUnits, owedUnitsMax, changes });
     }
   }
 

@@ -65,7 +65,7 @@ export class BtreePage {
   }
 
   /** For an overflow page: the next one, or 0. */
-  get next(): number {
+  get nextOverflowPage(): number {
     return this.#view.getUint32(0);
   }
 

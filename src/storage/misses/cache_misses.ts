@@ -41,7 +41,7 @@ export class CacheMisses {
   /** How long statements have blocked the event loop on a slow disk, in milliseconds. */
   blockedMs = 0;
   /** The attempt whose reads are running. */
-  current: Attempt | undefined;
+  currentAttempt: Attempt | undefined;
   readonly #work: Pick<WorkMeter, "step"> | undefined;
   /** The work steps for the last statement's wait, which the next statement counts. */
   #owedSteps = 0;
@@ -70,7 +70,7 @@ export class CacheMisses {
    * `bytesOf` gives the size of the result, so that a large result is not mistaken for a slow disk.
    */
   read<T>(seek: Seek, statement: () => T, bytesOf?: (result: T) => number): T {
-    if (this.current?.load(seek) === false) throw NOT_LOADED;
+    if (this.currentAttempt?.load(seek) === false) throw NOT_LOADED;
     this.#work?.step(STATEMENT_STEPS + Math.abs(seek.count) + this.#owedSteps);
     const loader = this.#loader;
     if (loader === undefined) return statement();
@@ -138,25 +138,25 @@ export class Attempt {
   }
 
   /** Whether the attempt has started all the loads that it may in this round. */
-  get isFull(): boolean {
+  get isAtLoadLimit(): boolean {
     return this.#startedLoads >= (this.#misses.loading < LOADS_MAX ? ROUND_LOADS_MAX : 1);
   }
 
   /** The number of its loads in all rounds. */
-  get size(): number {
+  get loadCount(): number {
     return this.#loads?.size ?? 0;
   }
 
   /** Whether the next command of a pipeline or entry may use it too. */
   get isReusable(): boolean {
-    return this.size < SHARED_LOADS_MAX;
+    return this.loadCount < SHARED_LOADS_MAX;
   }
 
   /** Runs `reads`, which must change no data. Returns false if they have stopped for a load. */
   run(reads: () => void): boolean {
     const misses = this.#misses;
-    const outer = misses.current;
-    misses.current = this;
+    const outer = misses.currentAttempt;
+    misses.currentAttempt = this;
     try {
       reads();
       return true;
@@ -164,7 +164,7 @@ export class Attempt {
       if (error !== NOT_LOADED) throw error;
       return false;
     } finally {
-      misses.current = outer;
+      misses.currentAttempt = outer;
     }
   }
 
@@ -173,7 +173,7 @@ export class Attempt {
     const id = idOf(seek);
     const loads = this.#loads ??= new Map();
     const isLoaded = loads.get(id);
-    if (isLoaded !== undefined || this.isFull) return isLoaded === true;
+    if (isLoaded !== undefined || this.isAtLoadLimit) return isLoaded === true;
     const isStarted = this.#misses.start(id, seek, this.#isUrgent, () => {
       loads.set(id, true);
       if (--this.#pendingLoads > 0) return;

@@ -13,7 +13,7 @@ type OpenTrees = Trees & { readonly pages: FilePages };
 /** The PageLoader for a real state.db. It opens the files at its first load. */
 export class FileLoader implements PageLoader {
   readonly #sql: () => SqlDatabase;
-  readonly #slowDisk = new ReadPace();
+  readonly #slowDisk = new SlowDiskDetector();
   #trees: OpenTrees | undefined;
   #clearedAtMs = 0;
   #pendingLoads = 0;
@@ -34,11 +34,11 @@ export class FileLoader implements PageLoader {
   }
 
   endRead(startMs: number, rows: number): number {
-    return this.#slowDisk.blocked(performance.now() - startMs, rows);
+    return this.#slowDisk.recordBlockingRead(performance.now() - startMs, rows);
   }
 
   load(seek: Seek, isUrgent: boolean, done: () => void): boolean {
-    this.#slowDisk.loaded();
+    this.#slowDisk.recordLoad();
     const onLoadEnded = () => {
       if (--this.#pendingLoads === 0) this.#stopped?.resolve();
       done();
@@ -65,7 +65,7 @@ export class FileLoader implements PageLoader {
     this.#slowDisk.tick(nowMs);
     if (nowMs - this.#clearedAtMs < INNER_PAGES_KEPT_MS) return;
     this.#clearedAtMs = nowMs;
-    this.#trees?.pages.forget();
+    this.#trees?.pages.dropInnerPages();
   }
 
   stop(): Promise<void> {
@@ -110,7 +110,7 @@ const PERIOD_MS = 60_000;
 const PERIOD_BLOCKS_MIN = 80;
 
 /** Decides whether cache misses are slow. Those that the file cache serves are not. */
-export class ReadPace {
+export class SlowDiskDetector {
   isSlow = false;
   readonly #readBlocks: () => number;
   /** The moving fraction of slow reads. */
@@ -128,7 +128,7 @@ export class ReadPace {
   }
 
   /** Records a read that blocked the event loop for `ms`. Returns the time due to a slow disk. */
-  blocked(ms: number, rows: number): number {
+  recordBlockingRead(ms: number, rows: number): number {
     const hasWaited = ms >= SLOW_MS + rows * ROW_MS;
     if (this.isSlow) return hasWaited ? ms - rows * ROW_MS : 0;
     this.#slowShare += WEIGHT * (Number(hasWaited) - this.#slowShare);
@@ -140,7 +140,7 @@ export class ReadPace {
   }
 
   /** Counts a load. Its duration is not used, because it includes event loop delay. */
-  loaded(): void {
+  recordLoad(): void {
     this.#periodLoads++;
   }
 

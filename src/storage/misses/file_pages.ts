@@ -57,16 +57,16 @@ export class FilePages {
   refresh(nowMs: number): void {
     this.#nowMs = nowMs;
     this.#walIndex ??= new WalIndex(this.#openFile("-shm"));
-    if (this.#walIndex.refresh()) this.forget();
+    if (this.#walIndex.refresh()) this.dropInnerPages();
   }
 
   /** Drops the cached inner pages. */
-  forget(): void {
+  dropInnerPages(): void {
     this.#innerPages.clear();
   }
 
   /** Returns an inner page if it is cached and was used recently. */
-  known(number: number): BtreePage | undefined {
+  recentInnerPage(number: number): BtreePage | undefined {
     const entry = this.#innerPages.get(number);
     if (entry === undefined || this.#nowMs - entry.usedMs > USED_MS_MAX) return undefined;
     entry.usedMs = this.#nowMs;
@@ -74,7 +74,7 @@ export class FilePages {
   }
 
   /** Returns the page if it is in the OS file cache. Pass it to `keep` or `release`. */
-  cached(number: number): BtreePage | undefined {
+  readIfCached(number: number): BtreePage | undefined {
     const frame = this.#walIndex!.frameOf(number);
     let bytes: Uint8Array | undefined;
     try {

@@ -15,7 +15,7 @@ const COLUMN = { slot: 1, key: 2, dueAtMs: 7 } as const;
 
 /** An open state.db: its pages, and the first page of each table and index. */
 export interface Trees {
-  readonly pages: Pick<FilePages, "known" | "cached" | "read" | "keep" | "release">;
+  readonly pages: Pick<FilePages, "recentInnerPage" | "readIfCached" | "read" | "keep" | "release">;
   readonly roots: ReadonlyMap<string, number>;
 }
 
@@ -24,9 +24,9 @@ interface Load extends Trees {
   readonly isUrgent: boolean;
   readonly done: () => void;
   /** The walks and reads that have not ended. */
-  left: number;
+  pendingCount: number;
   /** The pages that it may still take from the file cache. */
-  cachedLeft: number;
+  cachedPagesLeft: number;
 }
 
 /** An inner page on the path to the current leaf. */
@@ -50,18 +50,18 @@ export function walk(
   isUrgent: boolean,
   done: () => void,
 ): boolean {
-  const load = { pages, roots, isUrgent, done, left: 1, cachedLeft: CACHED_PAGES_MAX };
+  const load = { pages, roots, isUrgent, done, pendingCount: 1, cachedPagesLeft: CACHED_PAGES_MAX };
   new TreeWalk(load, seek, /* withRows */ true).begin();
-  return --load.left === 0;
+  return --load.pendingCount === 0;
 }
 
 /** Calls `onPage` synchronously if the page is in the file cache. */
 function readPage(load: Load, number: number, onPage: OnPage): void {
-  const page = load.cachedLeft-- > 0 ? load.pages.cached(number) : undefined;
+  const page = load.cachedPagesLeft-- > 0 ? load.pages.readIfCached(number) : undefined;
   if (page !== undefined) return onPage(page);
   load.pages.read(number, load.isUrgent, (page) => {
     // The stack is empty again, and the OS has probably read ahead in a long value too.
-    load.cachedLeft = CACHED_PAGES_MAX;
+    load.cachedPagesLeft = CACHED_PAGES_MAX;
     onPage(page);
   });
 }
@@ -92,12 +92,12 @@ class TreeWalk {
   }
 
   begin(): void {
-    this.#load.left++;
+    this.#load.pendingCount++;
     this.#descend(this.#load.roots.get(this.#seek.tree) ?? 0);
   }
 
   #descend(number: number): void {
-    const page = this.#load.pages.known(number);
+    const page = this.#load.pages.recentInnerPage(number);
     if (page !== undefined) return this.#enter(page);
     this.#pageNumber = number;
     readPage(this.#load, number, this.#onPage);
@@ -211,11 +211,13 @@ class TreeWalk {
   /** Reads a chain of `count` pages, each of which points to the next. */
   #readChain(number: number, count: number): void {
     const load = this.#load;
-    load.left++;
+    load.pendingCount++;
     readPage(load, number, (page) => {
-      if (count > 1 && page.next !== 0) this.#readChain(page.next, count - 1);
+      if (count > 1 && page.nextOverflowPage !== 0) {
+        this.#readChain(page.nextOverflowPage, count - 1);
+      }
       load.pages.release(page);
-      if (--load.left === 0) load.done();
+      if (--load.pendingCount === 0) load.done();
     });
   }
 
@@ -229,6 +231,6 @@ class TreeWalk {
     if (tree === "keys_by_name" && count === 1 && this.#withRows && !this.#isFound) {
       this.#follow({ tree, from, count: -1 });
     }
-    if (--load.left === 0) load.done();
+    if (--load.pendingCount === 0) load.done();
   }
 }

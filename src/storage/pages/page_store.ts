@@ -66,12 +66,12 @@ export class PageStore {
   create(root: CacheRecord, bytes: number): CacheRecord {
     const page = this.#add(root, ++this.#lastId, PAGE, Math.max(bytes, PAGE_BYTES));
     page.usedAtS = 1;
-    this.cache.change(page);
+    this.cache.markDirty(page);
     return page;
   }
 
   delete(page: CacheRecord): void {
-    this.cache.change(page);
+    this.cache.markDirty(page);
     this.cache.delete(page);
   }
 

@@ -34,7 +34,7 @@ export interface ValueContext {
    * The names that the running log entry has removed, by owner. Only old state machine versions use
    * this.
    */
-  readonly removed: Map<number, Set<Bytes>>;
+  readonly removedNames: Map<number, Set<Bytes>>;
 }
 
 /** The keyspace of a value. */
@@ -123,14 +123,14 @@ export abstract class PagedValue {
   }
 
   /** Charges memory for `count` average elements before they are collected. Returns the bytes. */
-  protected willCollect(count: number): number {
+  protected chargeForCollecting(count: number): number {
     const bytes = count * Math.floor(this.countedBytes / (this.size || 1));
     this.work.memory.hold(bytes);
     return bytes;
   }
 
   /** Collects items in an array. Throws TooMuchMemory if they exceed the command's limit. */
-  listNamed<T extends { readonly name: Bytes }>(items: Iterable<T>): T[] {
+  collectWithinLimit<T extends { readonly name: Bytes }>(items: Iterable<T>): T[] {
     if (this.context.stateVersion < SINCE.groupsByBytes) return [...items];
     let bytes = 0;
     return Array.from(items, (item) => {
@@ -185,7 +185,7 @@ export abstract class PagedValue {
   valueAt(section: number, key: number, name: Bytes): Bytes | undefined {
     if (!this.seek(section, key, name)) return undefined;
     const value = this.cursor.leaf.value(this.cursor.index);
-    if (value.length > PAGE_BYTES) this.work.pressure.grows(value.length);
+    if (value.length > PAGE_BYTES) this.work.pressure.reportAllocation(value.length);
     return value;
   }
 

@@ -128,7 +128,7 @@ export class Run {
   fits(work: WorkMeter, bytes: number): boolean {
     const { count } = this;
     const heldBytes = this.#isHeld ? ITEM_BYTES * count + this.bytesOf("names", 0, count) : 0;
-    return this.#unitsPerElement * count <= work.left && work.memory.allows(heldBytes + bytes);
+    return this.#unitsPerElement * count <= work.unitsLeft && work.memory.allows(heldBytes + bytes);
   }
 
   /** The total length of some parts of the elements [from, to). */

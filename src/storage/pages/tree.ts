@@ -205,7 +205,7 @@ export class TreeCursor {
     }
     this.changes++;
     const isNew = !this.isFound;
-    this.#cache.change(this.leaf.record);
+    this.#cache.markDirty(this.leaf.record);
     if (!isNew) {
       if (this.leaf.overwrite(this.index, tag, value)) return;
       this.leaf.remove(this.index, this.index + 1);
@@ -273,7 +273,7 @@ export class TreeCursor {
     if (
       record !== undefined && this.#scratchPage.open(record).hasAt(hint.index, section, key, name)
     ) {
-      this.#cache.change(record);
+      this.#cache.markDirty(record);
       if (this.#scratchPage.overwrite(hint.index, 0, value)) return;
     }
     this.seek(root, section, key, name);
@@ -293,7 +293,7 @@ export class TreeCursor {
     this.onEdit?.(this.root, this.positionAt(this.index), this.positionAt(this.index + count - 1));
     this.changes++;
     const { leaf } = this;
-    this.#cache.change(leaf.record);
+    this.#cache.markDirty(leaf.record);
     leaf.remove(this.index, (this.index + count) | 0);
     this.#addToCounts(-count);
     if (this.#depth === 0 || leaf.length >= SMALL_LEAF_BYTES) return;
@@ -306,7 +306,7 @@ export class TreeCursor {
     for (let depth = 0; depth < this.#depth; depth++) {
       const page = this.#path[depth];
       const child = this.#childIndexes[depth];
-      this.#cache.change(page.record);
+      this.#cache.markDirty(page.record);
       page.setNumber(child, page.number(child) + count);
     }
   }
@@ -314,7 +314,7 @@ export class TreeCursor {
   /** Makes a page dirty, with space for `bytes` more. */
   #reserve(page: PackedPage, bytes: number): void {
     const { record } = page;
-    this.#cache.change(record);
+    this.#cache.markDirty(record);
     const needed = record.length + bytes;
     if (needed <= record.capacity) return;
     // Most roots stay small, so they grow in steps.
@@ -364,7 +364,7 @@ export class TreeCursor {
     const right = this.#scratchPage.clear(record, page.level);
     if (at < page.count) {
       right.append(page, at, page.count);
-      this.#cache.change(page.record);
+      this.#cache.markDirty(page.record);
       page.remove(at, page.count);
     }
     const movedEntries = countOf(right);

@@ -75,7 +75,7 @@ export class Walk {
   get value(): Bytes {
     const value = this.#page!.value(this.#index);
     // Report the copy, because it takes memory even if it never becomes part of a reply.
-    if (value.length > PAGE_BYTES) this.#tree.context.work.pressure.grows(value.length);
+    if (value.length > PAGE_BYTES) this.#tree.context.work.pressure.reportAllocation(value.length);
     return value;
   }
 

@@ -66,7 +66,7 @@ export class SalvagedLog {
   }
 
   /** The entries after a position, up to the first that is missing. */
-  *after({ index, term }: Pick<Entry, "index" | "term">): Generator<Entry> {
+  *entriesAfter({ index, term }: Pick<Entry, "index" | "term">): Generator<Entry> {
     // The record of which database has which entries may be damaged, so all are searched.
     const currentRows: (LogRow | undefined)[] = [];
     const lastIndexes = this.#rows.map((rows) =>

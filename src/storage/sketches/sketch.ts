@@ -9,7 +9,7 @@ const HEADER = 0;
 /** The section with the byte array, in parts. An all-zero part is not stored. */
 const PARTS = 1;
 /** The first section that a subclass may use. */
-export const OWN_SECTION = 2;
+export const FIRST_SUBCLASS_SECTION = 2;
 
 /** Eight parts fill a page. It is a multiple of the size of every counter. */
 export const SKETCH_PART_BYTES = 480;

@@ -1,10 +1,10 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { ENTRY_UNITS, OWN_SECTION, PagedSketch } from "./sketch.ts";
+import { ENTRY_UNITS, FIRST_SUBCLASS_SECTION, PagedSketch } from "./sketch.ts";
 
 /** The section of the items by heap position. The tag is the item's count. */
-const BY_POSITION = OWN_SECTION;
+const BY_POSITION = FIRST_SUBCLASS_SECTION;
 /** The section of the items by name. The tag is the item's heap position. */
-const BY_ITEM = OWN_SECTION + 1;
+const BY_ITEM = FIRST_SUBCLASS_SECTION + 1;
 
 export interface RankedItem {
   readonly item: Bytes;
@@ -29,7 +29,9 @@ export class PagedTopK extends PagedSketch {
     return this.seek(BY_ITEM, 0, item) ? this.cursor.leaf.tag(this.cursor.index) : undefined;
   }
 
-  /** Overwrites a position. The caller must `place` its former item elsewhere, or `forget` it. */
+  /**
+   * Overwrites a position. The caller must `place` its former item elsewhere, or `removeItem` it.
+   */
   place(position: number, ranked: RankedItem | undefined): void {
     if (ranked === undefined) return void this.delete(BY_POSITION, position, "");
     this.work.spend(ENTRY_UNITS);
@@ -38,7 +40,7 @@ export class PagedTopK extends PagedSketch {
     this.put(BY_ITEM, 0, ranked.item, position, "");
   }
 
-  forget(item: Bytes): void {
+  removeItem(item: Bytes): void {
     this.delete(BY_ITEM, 0, item);
   }
 

@@ -50,7 +50,7 @@ export class SnapshotMaker {
       const { index, term } = image.applied;
       const members = toBuffer(image.applied.configuration).toString("hex") || configuration;
       snapshot.info = { index, term, configuration: members, bytes: image.bytes, sha256 };
-      return snapshot.read();
+      return snapshot.openReader();
     } catch (error) {
       snapshot.giveUp("it could not be made");
       await verification;
@@ -66,7 +66,7 @@ export class SnapshotMaker {
     const suitable = [...this.#openSnapshots.keys()].findLast((each) =>
       this.#openSnapshots.get(each) === use && each.info !== undefined && isSuitable(each.info)
     );
-    return suitable?.read();
+    return suitable?.openReader();
   }
 
   /** Releases all snapshots. Their readers throw SnapshotGivenUp with this reason. */

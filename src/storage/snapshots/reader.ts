@@ -30,7 +30,7 @@ export class OpenSnapshot {
   }
 
   /** Adds a reader. Throws SnapshotGivenUp. */
-  read(): SnapshotReader {
+  openReader(): SnapshotReader {
     this.#throwIfReleased();
     assert(this.info !== undefined, "a snapshot is read after it is hashed");
     this.#readerCount++;

@@ -5,7 +5,7 @@ import { type Clock, SYSTEM_CLOCK } from "../../base/clock.ts";
 import { SYSTEM_DISK } from "../disk.ts";
 import { type Disk } from "../disk_interface.ts";
 import { writeAll } from "../files.ts";
-import { hashInBackground, publish, type SnapshotInfo } from "./snapshot.ts";
+import { hashInBackground, publishSnapshot, type SnapshotInfo } from "./snapshot.ts";
 
 /**
  * Receives a snapshot in consecutive chunks, into a temporary file. The file survives a restart, so
@@ -28,7 +28,7 @@ export class SnapshotReceiver {
     this.#directory = directory;
     this.#path = join(directory, `receive-${info.sha256}.part`);
     disk.makeDirectory(directory);
-    removeParts(disk, directory, this.#path);
+    removePartFiles(disk, directory, this.#path);
     disk.close(disk.open(this.#path, "a"));
     this.#fd = disk.open(this.#path, "r+");
   }
@@ -87,7 +87,7 @@ export class SnapshotReceiver {
     }
     await this.sync();
     this.close();
-    publish(this.#directory, this.#path, this.info, this.#disk);
+    publishSnapshot(this.#directory, this.#path, this.info, this.#disk);
     return true;
   }
 
@@ -110,7 +110,7 @@ export class SnapshotReceiver {
 }
 
 /** Removes the received data of all snapshots, except the file `keptPath`. */
-export function removeParts(disk: Disk, directory: string, keptPath = ""): void {
+export function removePartFiles(disk: Disk, directory: string, keptPath = ""): void {
   for (const name of disk.list(directory)) {
     const path = join(directory, name);
     if (name.startsWith("receive-") && path !== keptPath) disk.remove(path);

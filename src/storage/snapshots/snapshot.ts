@@ -5,7 +5,7 @@ import { type Clock, sleep } from "../../base/clock.ts";
 import { crashPoint } from "../crash_point.ts";
 import { SYSTEM_DISK } from "../disk.ts";
 import { type Disk } from "../disk_interface.ts";
-import { writeWhole } from "../files.ts";
+import { writeAndSync } from "../files.ts";
 import { stateWitnessPath } from "../flush/checkpoint.ts";
 
 /** The number of bytes hashed in one iteration of the event loop. */
@@ -42,7 +42,7 @@ export function descriptionPath(directory: string, info: SnapshotInfo): string {
  * Gives a complete, durable file its final name, and then writes its description. On failure it
  * removes both, because the file would otherwise waste space until the next start.
  */
-export function publish(
+export function publishSnapshot(
   directory: string,
   temporary: string,
   info: SnapshotInfo,
@@ -55,7 +55,7 @@ export function publish(
   try {
     disk.rename(temporary, file);
     crashPoint("receive_named");
-    writeWhole(disk, `${description}.tmp`, toBuffer(utf8Encode(JSON.stringify(info) + "\n")));
+    writeAndSync(disk, `${description}.tmp`, toBuffer(utf8Encode(JSON.stringify(info) + "\n")));
     disk.syncDirectory(directory);
     disk.rename(`${description}.tmp`, description);
     disk.syncDirectory(directory);

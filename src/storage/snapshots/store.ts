@@ -25,7 +25,7 @@ export class SnapshotStore {
     this.disk = disk;
     this.directory = directory;
     disk.makeDirectory(directory);
-    const infos = wholeSnapshots(disk, directory);
+    const infos = completeSnapshots(disk, directory);
     this.#current = infos.find(({ index, term }) => index === log?.index && term === log.term) ??
       infos.sort(byPosition)[infos.length - 1];
     this.#removeOthers();
@@ -51,7 +51,7 @@ export class SnapshotStore {
   }
 
   /** Deletes the current snapshot. */
-  forget(): void {
+  discard(): void {
     const old = this.#current;
     this.#current = undefined;
     if (old !== undefined) this.#remove(old);
@@ -87,7 +87,7 @@ export class SnapshotStore {
 }
 
 /** The complete snapshots in a directory. It changes no file. */
-export function wholeSnapshots(disk: Disk, directory: string): SnapshotInfo[] {
+export function completeSnapshots(disk: Disk, directory: string): SnapshotInfo[] {
   return disk.list(directory)
     .filter((name) => /^snapshot-.*\.json$/.test(name))
     .flatMap((name) => readDescription(disk, join(directory, name)) ?? [])

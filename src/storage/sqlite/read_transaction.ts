@@ -25,7 +25,7 @@ export class ReadTransaction {
   }
 
   /** Call this before each read. */
-  read(): void {
+  beforeRead(): void {
     if (this.#readCount === undefined) return;
     if (this.#readCount++ === UNSHARED_READS) this.#sql.exec("BEGIN");
   }

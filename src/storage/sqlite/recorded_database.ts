@@ -9,13 +9,13 @@ const LONG_BYTES = 4096;
 const COPIES = 3;
 
 /**
- * A connection that can record statements for another thread to run. While `isOn`, `run` records
- * the statement and its parameters and returns that one row changed.
- * Reads always run, and see only committed data.
+ * A connection that can record statements for another thread to run. While `isRecording`, `run`
+ * records the statement and its parameters and returns that one row changed. Reads always run, and
+ * see only committed data.
  */
 export class RecordedDatabase implements SqlDatabase {
   /** Whether statements are recorded instead of run. */
-  isOn = false;
+  isRecording = false;
   /** Reports the allocations for the copies of a long parameter. */
   onAllocate: (bytes: number) => void = () => {};
   /** The text of each statement. Its index is its number. */
@@ -84,7 +84,7 @@ class RecordedStatement implements SqlStatement {
       const bytes = sqlLength(value);
       if (bytes >= LONG_BYTES) this.#database.onAllocate(COPIES * bytes);
     }
-    if (!this.#database.isOn) return this.#beforeRun().run(...params);
+    if (!this.#database.isRecording) return this.#beforeRun().run(...params);
     this.#database.writer.statement(this.number, params);
     return 1;
   }
@@ -103,7 +103,7 @@ class RecordedStatement implements SqlStatement {
 
   /** Joins the shared read transaction, or ends it for a write. Returns the statement to run. */
   #beforeRun(): SqlStatement {
-    if (this.#isSelect) this.#database.reads.read();
+    if (this.#isSelect) this.#database.reads.beforeRead();
     else this.#database.reads.end();
     return this.#inner;
   }

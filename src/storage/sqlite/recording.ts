@@ -56,10 +56,10 @@ export class RecordingWriter {
     } else if (typeof value === "string") {
       if (!isAscii(value)) return this.#writeNonAscii(value);
       out.uint8(TEXT);
-      out.sized(value);
+      out.lengthPrefixed(value);
     } else if (typeof value === "bigint") {
       out.uint8(BIGINT);
-      out.sized(String(value));
+      out.lengthPrefixed(String(value));
     } else {
       out.uint8(BLOB);
       out.uint32(value.length);

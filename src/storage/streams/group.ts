@@ -77,7 +77,7 @@ export class PagedGroup implements StreamGroup {
   // --- consumers -----------------------------------------------------------------------------
 
   consumers(): readonly StreamConsumer[] {
-    return this.#stream.listNamed(this.eachConsumer());
+    return this.#stream.collectWithinLimit(this.eachConsumer());
   }
 
   *eachConsumer(): Iterable<StreamConsumer> {
@@ -107,7 +107,7 @@ export class PagedGroup implements StreamGroup {
       : undefined;
   }
 
-  see(name: Bytes, seenAtMs: number, activeAtMs?: number): boolean {
+  touchConsumer(name: Bytes, seenAtMs: number, activeAtMs?: number): boolean {
     const stream = this.#stream;
     const number = this.#seekConsumer(name);
     const oldValue = number === undefined

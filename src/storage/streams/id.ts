@@ -29,7 +29,7 @@ export function isZeroId(id: StreamId): boolean {
 }
 
 /** The smaller of two ids. */
-export function lesser(a: StreamId, b: StreamId): StreamId {
+export function minId(a: StreamId, b: StreamId): StreamId {
   return compareIds(a, b) < 0 ? a : b;
 }
 

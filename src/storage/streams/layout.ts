@@ -19,7 +19,7 @@ import type { EntryInPlace, PendingEntry, StreamCounters } from "./types.ts";
  *   DELIVERIES        group     deliveryName
  *   PRODUCER_LIMITS   0                                     duration, size, added, duplicates
  *   PRODUCED          0         producer, iid     number    id
- *   PRODUCED_IN_TURN  0         producer, number            iid
+ *   PRODUCED_IN_ORDER  0         producer, number            iid
  *   PRODUCERS         newest    producer
  *   NODES             idKey     idRest                      live, deleted, bytes, last id, fields
  *   ENTRIES           idKey     idRest                      fields and values as JSON
@@ -32,7 +32,7 @@ export const CONSUMER_PENDING = 4;
 export const DELIVERIES = 5;
 export const PRODUCER_LIMITS = 6;
 export const PRODUCED = 7;
-export const PRODUCED_IN_TURN = 8;
+export const PRODUCED_IN_ORDER = 8;
 export const PRODUCERS = 9;
 export const NODES = 10;
 export const ENTRIES = 11;
@@ -120,12 +120,12 @@ function flipForSorting(time: Bytes, isNegative: boolean): Bytes {
 }
 
 /** Fields and values are stored as JSON, so that the views of state.db can show them. */
-export function packWords(words: readonly Bytes[]): Bytes {
+export function packFields(words: readonly Bytes[]): Bytes {
   return JSON.stringify(words);
 }
 
 /** Splits a text without escapes at its quotes, which is several times as fast as JSON.parse. */
-export function unpackWords(text: Bytes): readonly Bytes[] {
+export function unpackFields(text: Bytes): readonly Bytes[] {
   if (!text.startsWith('["') || text.includes("\\")) return JSON.parse(text) as Bytes[];
   const words: Bytes[] = [];
   for (let at = 2; at < text.length;) {
@@ -178,7 +178,7 @@ const lastPackedFields = { fields: [] as readonly Bytes[], text: "[]" };
 
 export function packNode({ live, deleted, bytes, lastId, fields }: StreamNode): NumberRow {
   if (fields !== lastPackedFields.fields) {
-    Object.assign(lastPackedFields, { fields, text: packWords(fields) });
+    Object.assign(lastPackedFields, { fields, text: packFields(fields) });
   }
   return { numbers: [live, deleted, bytes, lastId.ms, lastId.seq], rest: lastPackedFields.text };
 }
@@ -187,7 +187,7 @@ export function unpackNode({ ms, seq }: StreamId, value: Bytes): StreamNode {
   const { numbers, rest } = unpackNumbers(value, 5);
   const [live, deleted, bytes] = numbers as number[];
   const lastId = { ms: numbers[3], seq: numbers[4] };
-  return { ms, seq, fields: unpackWords(rest), live, deleted, bytes, lastId };
+  return { ms, seq, fields: unpackFields(rest), live, deleted, bytes, lastId };
 }
 
 export function packPending({ deliveredAtMs, deliveries, consumer }: PendingEntry): Bytes {

@@ -3,7 +3,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import { packNumbers, unpackNumbers } from "../pages/numbers.ts";
 import type { PagedValue } from "../pages/paged_value.ts";
 import type { StreamId } from "./id.ts";
-import { PRODUCED, PRODUCED_IN_TURN, PRODUCER_LIMITS, PRODUCERS } from "./layout.ts";
+import { PRODUCED, PRODUCED_IN_ORDER, PRODUCER_LIMITS, PRODUCERS } from "./layout.ts";
 
 /** The limits on the idempotent ids (iids) that a stream keeps for XADD with IDMP. */
 export interface ProducedLimits {
@@ -60,7 +60,7 @@ const REMOVED_MAX = 1000;
  * own. The data are in four sections of the stream's tree (layout.ts):
  * - PRODUCER_LIMITS: the limits and the counters.
  * - PRODUCED: each iid by producer and iid, to find duplicates.
- * - PRODUCED_IN_TURN: each iid by producer and insertion number, to evict a producer's oldest iid.
+ * - PRODUCED_IN_ORDER: each iid by producer and insertion number, to evict a producer's oldest iid.
  * - PRODUCERS: each producer by the insertion number of its newest iid, to find expired producers.
  *
  * Invariant: `#insert` and `#remove` keep the last three sections consistent with each other.
@@ -185,13 +185,13 @@ export class PagedProducedIds implements ProducedIds {
   /** The ids of a producer, the oldest first. */
   *#idsOf(producer: Bytes): Iterable<ProducedId> {
     const prefix = prefixOf(producer);
-    const walk = this.#stream.walkFrom(PRODUCED_IN_TURN, 0, prefix);
+    const walk = this.#stream.walkFrom(PRODUCED_IN_ORDER, 0, prefix);
     while (walk.next() && walk.name.startsWith(prefix)) yield this.#find(producer, walk.value)!;
   }
 
   #newestOf(producer: Bytes): ProducedId | undefined {
     const prefix = prefixOf(producer);
-    const walk = this.#stream.walkBefore(PRODUCED_IN_TURN, 0, prefix + AFTER_NUMBERS);
+    const walk = this.#stream.walkBefore(PRODUCED_IN_ORDER, 0, prefix + AFTER_NUMBERS);
     return walk.next() && walk.name.startsWith(prefix)
       ? this.#find(producer, walk.value)
       : undefined;
@@ -199,7 +199,7 @@ export class PagedProducedIds implements ProducedIds {
 
   #count(producer: Bytes): number {
     const rankOf = (end: Bytes) =>
-      this.#stream.rankOf(PRODUCED_IN_TURN, 0, prefixOf(producer) + end);
+      this.#stream.rankOf(PRODUCED_IN_ORDER, 0, prefixOf(producer) + end);
     return rankOf(AFTER_NUMBERS) - rankOf("");
   }
 
@@ -216,14 +216,14 @@ export class PagedProducedIds implements ProducedIds {
     const previousNewest = this.#newestOf(producer);
     if (previousNewest !== undefined) stream.delete(PRODUCERS, previousNewest.place, producer);
     stream.put(PRODUCED, 0, prefixOf(producer) + iid, place, packNumbers([ms, seq]));
-    stream.put(PRODUCED_IN_TURN, 0, prefixOf(producer) + packNumbers([place]), 0, iid);
+    stream.put(PRODUCED_IN_ORDER, 0, prefixOf(producer) + packNumbers([place]), 0, iid);
     stream.put(PRODUCERS, place, producer, 0, "");
   }
 
   #remove({ producer, iid, place }: ProducedId): void {
     const stream = this.#stream;
     stream.delete(PRODUCED, 0, prefixOf(producer) + iid);
-    stream.delete(PRODUCED_IN_TURN, 0, prefixOf(producer) + packNumbers([place]));
+    stream.delete(PRODUCED_IN_ORDER, 0, prefixOf(producer) + packNumbers([place]));
     if (!stream.delete(PRODUCERS, place, producer)) return;
     const newest = this.#newestOf(producer);
     if (newest !== undefined) stream.put(PRODUCERS, newest.place, producer, 0, "");

@@ -17,10 +17,10 @@ import {
   idRest,
   NODES,
   packCounters,
+  packFields,
   packNode,
-  packWords,
+  unpackFields,
   unpackNode,
-  unpackWords,
 } from "./layout.ts";
 import { countRadixNodes, type NodeLimits, type StreamNode, withEntry } from "./nodes.ts";
 import { PagedProducedIds } from "./produced.ts";
@@ -33,7 +33,7 @@ import type {
   TrimRequest,
 } from "./types.ts";
 import { SINCE } from "../../state_versions.ts";
-import { SMALL_BYTES } from "../meters/memory_meter.ts";
+import { SMALL_VALUE_BYTES } from "../meters/memory_meter.ts";
 import { escapeBytes } from "../../base/json_size.ts";
 
 /** The units of work charged to a tenant for visiting an entry or a group. */
@@ -227,20 +227,20 @@ export class PagedStream extends PagedValue implements StreamOperations {
 
   /** Returns an entry as JSON, which takes up to six times its size. Throws TooMuchMemory. */
   #pack({ words }: StreamEntry): Bytes {
-    if (this.context.stateVersion < SINCE.countedCopies) return packWords(words);
+    if (this.context.stateVersion < SINCE.countedCopies) return packFields(words);
     const { memory, pressure } = this.work;
     let bytes = 0;
     for (let at = 0; at < words.length; at++) bytes += words[at].length;
     if (bytes >= MEASURED_BYTES_MIN) {
-      pressure.grows(bytes);
+      pressure.reportAllocation(bytes);
       // A node stores the names of the fields once more.
       const storedBytes = (word: Bytes, at: number) =>
         (word.length + escapeBytes(word)) * (2 - at % 2);
       memory.need(words.reduce((sum, word, at) => sum + storedBytes(word, at), bytes));
     }
-    const packed = packWords(words);
-    if (packed.length - bytes > SMALL_BYTES) memory.keep(packed.length - bytes);
-    pressure.grows(packed.length);
+    const packed = packFields(words);
+    if (packed.length - bytes > SMALL_VALUE_BYTES) memory.keep(packed.length - bytes);
+    pressure.reportAllocation(packed.length);
     return packed;
   }
 
@@ -354,7 +354,7 @@ export class PagedStream extends PagedValue implements StreamOperations {
   // --- groups --------------------------------------------------------------------------------
 
   groups(): readonly PagedGroup[] {
-    return this.listNamed(this.eachGroup());
+    return this.collectWithinLimit(this.eachGroup());
   }
 
   *eachGroup(): Iterable<PagedGroup> {
@@ -418,7 +418,9 @@ export class PagedStream extends PagedValue implements StreamOperations {
     for (const { name, lastId, entriesRead, consumers, pending } of contents.groups) {
       this.addGroup(name, lastId, entriesRead);
       const group = this.group(name) as PagedGroup;
-      for (const { name, seenAtMs, activeAtMs } of consumers) group.see(name, seenAtMs, activeAtMs);
+      for (const { name, seenAtMs, activeAtMs } of consumers) {
+        group.touchConsumer(name, seenAtMs, activeAtMs);
+      }
       for (const entry of pending) group.setPending(entry);
     }
     if (contents.produced !== undefined) this.produced.assign(contents.produced);
@@ -449,7 +451,7 @@ function entryAt(walk: Walk, id: StreamId, stream?: DecodedStream): StreamEntry 
   if (isShared && sharedEntry?.stream === stream && compareIds(sharedEntry.entry, id) === 0) {
     return sharedEntry.entry;
   }
-  const entry = { ms: id.ms, seq: id.seq, words: unpackWords(walk.value) };
+  const entry = { ms: id.ms, seq: id.seq, words: unpackFields(walk.value) };
   if (isShared) sharedEntry = { stream, entry };
   return entry;
 }

@@ -77,7 +77,7 @@ export interface StreamGroup {
    * Sets the time of the consumer's last use, and with `activeAtMs` the time when it last received
    * an entry. Creates a missing consumer, and returns true then.
    */
-  see(consumer: Bytes, seenAtMs: number, activeAtMs?: number): boolean;
+  touchConsumer(consumer: Bytes, seenAtMs: number, activeAtMs?: number): boolean;
   /** Removes a consumer and its pending entries. Returns their number. */
   removeConsumer(name: Bytes): number;
 

@@ -98,9 +98,9 @@ export class PagedSeries extends PagedValue {
   #loadedHead: Head | undefined;
   /** By how much the changes since the last `#save` have increased the size. */
   #addedBytes = 0;
-  /** Whether `together` is running, so that `#save` does not write the head yet. */
+  /** Whether `batch` is running, so that `#save` does not write the head yet. */
   #isBatching = false;
-  /** Whether `together` must write the head when it ends. */
+  /** Whether `batch` must write the head when it ends. */
   #isUnsaved = false;
 
   get type(): typeof TIME_SERIES {
@@ -131,7 +131,7 @@ export class PagedSeries extends PagedValue {
   /** Changes settings, and replaces all labels if any are given. */
   alter(settings: Partial<SeriesSettings>, labels: readonly Label[] | undefined): void {
     // Remove expired samples first, so that a longer retention does not bring them back.
-    this.#remove(0, this.oldestKept - 1);
+    this.#remove(0, this.oldestKeptTime - 1);
     Object.assign(this.#head, settings);
     this.#removeExpiredChunks();
     if (labels !== undefined) this.#putLabels(labels);
@@ -219,7 +219,7 @@ export class PagedSeries extends PagedValue {
   }
 
   /** Samples before this time have expired. Chunks may still hold some of them. */
-  get oldestKept(): number {
+  get oldestKeptTime(): number {
     const { retentionMs, time } = this.#head;
     return retentionMs === 0 ? 0 : Math.max(0, time - retentionMs);
   }
@@ -231,10 +231,10 @@ export class PagedSeries extends PagedValue {
 
   /** The number of samples that have not expired. Only the first chunk can hold expired ones. */
   get sampleCount(): number {
-    const { oldestKept, storedCount } = this;
-    const first = oldestKept === 0 ? undefined : this.chunkAfter(-1);
+    const { oldestKeptTime, storedCount } = this;
+    const first = oldestKeptTime === 0 ? undefined : this.chunkAfter(-1);
     if (first === undefined) return storedCount;
-    return storedCount - lowerBound(this.chunk(first).times, oldestKept);
+    return storedCount - lowerBound(this.chunk(first).times, oldestKeptTime);
   }
 
   get chunkCount(): number {
@@ -284,7 +284,7 @@ export class PagedSeries extends PagedValue {
   }
 
   /** Runs changes through this handle, and writes the head only once, after them. */
-  together(change: () => void): void {
+  batch(change: () => void): void {
     this.#isBatching = true;
     this.#isUnsaved = false;
     change();
@@ -330,10 +330,10 @@ export class PagedSeries extends PagedValue {
 
   /** Removes the samples from one time to another, inclusive. Returns their number. */
   deleteRange(from: number, to: number): number {
-    const { oldestKept, storedCount } = this;
-    const removed = this.#remove(Math.max(from, oldestKept), to);
+    const { oldestKeptTime, storedCount } = this;
+    const removed = this.#remove(Math.max(from, oldestKeptTime), to);
     // Remove expired samples too, because deleting the newest sample would bring them back.
-    if (removed > 0) this.#remove(0, oldestKept - 1);
+    if (removed > 0) this.#remove(0, oldestKeptTime - 1);
     if (this.storedCount !== storedCount) this.#save();
     return removed;
   }
@@ -361,9 +361,9 @@ export class PagedSeries extends PagedValue {
 
   /** Removes the chunks in which all samples have expired. */
   #removeExpiredChunks(): void {
-    const { oldestKept } = this;
-    if (oldestKept < this.#head.secondStart) return;
-    this.#removeChunks(0, this.chunkUpTo(oldestKept)!);
+    const { oldestKeptTime } = this;
+    if (oldestKeptTime < this.#head.secondStart) return;
+    this.#removeChunks(0, this.chunkUpTo(oldestKeptTime)!);
     this.#updateHead();
   }
 

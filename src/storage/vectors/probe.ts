@@ -7,7 +7,7 @@ import { type Kernels, kernels } from "./kernels.ts";
 export type Metric = "L2" | "IP" | "COSINE";
 
 /** Receives the id of a vector, and its distance or a lower bound on the distance. */
-export type Measured = (tag: number, distance: number) => void;
+export type OnDistance = (tag: number, distance: number) => void;
 
 /** Receives the entries [from, to) of a leaf: see `PagedValue.visitLeaves`. */
 export type LeafVisitor = (page: PackedPage, from: number, to: number) => void;
@@ -48,7 +48,7 @@ export class Probe {
   }
 
   /** Returns a visitor that reports the distance of each stored vector. */
-  distances(onDistance: Measured): LeafVisitor {
+  distances(onDistance: OnDistance): LeafVisitor {
     const { memory, storedAt } = this.#kernels;
     return (page, from, to) => {
       this.#loadQuery(this, this.#encoded);
@@ -63,7 +63,7 @@ export class Probe {
    * Returns a visitor that reports, for each code, a probable lower bound on its vector's distance.
    * It omits the codes whose bound exceeds `distanceMax`.
    */
-  bounds(distanceMax: () => number, onDistance: Measured): LeafVisitor {
+  bounds(distanceMax: () => number, onDistance: OnDistance): LeafVisitor {
     const { memory, bounds, found, queryAt, storedAt } = this.#kernels;
     const query = this.#codeQuery();
     const owner = {};

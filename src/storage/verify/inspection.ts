@@ -2,7 +2,7 @@ import { basename, join } from "node:path";
 import { errnoOf } from "../../base/errors.ts";
 import type { DataDirectory } from "../data_directory.ts";
 import type { Disk } from "../disk_interface.ts";
-import { readingFile } from "../log/database.ts";
+import { withCorruptionErrors } from "../log/database.ts";
 import { openRaftLog, type RaftLog } from "../log/raft_log.ts";
 import { databasePath, DATABASES_MAX } from "../log/rotation.ts";
 import { openReadOnly } from "../sqlite/open.ts";
@@ -71,7 +71,7 @@ export class Inspection {
       { length: DATABASES_MAX },
       (_, number) => this.#link(databasePath(logPath, number)),
     );
-    const table = readingFile(
+    const table = withCorruptionErrors(
       path,
       () => this.#connect(path).prepare("SELECT 1 AS one FROM sqlite_schema LIMIT 1").get(),
     );

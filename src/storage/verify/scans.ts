@@ -64,7 +64,7 @@ export class StateScans {
       .finally(() => this.#stopReasonByDigest.delete(control));
   }
 
-  get threads(): number {
+  get threadCount(): number {
     return this.#running.size;
   }
 

@@ -1,4 +1,4 @@
-import { CacheRecord, HEADER_BYTES, recordFor } from "../cache/record.ts";
+import { CacheRecord, detachedRecord, HEADER_BYTES } from "../cache/record.ts";
 import { assertStored } from "../errors.ts";
 import { isWholePage, PackedPage, PAGE_BYTES } from "../pages/page.ts";
 import type { SqlValue } from "../sqlite/types.ts";
@@ -41,7 +41,7 @@ export class StoredTrees {
     const [level] = data;
     let record = this.#records[level];
     if (record === undefined || record.segment.bytes.length < HEADER_BYTES + data.length) {
-      record = this.#records[level] = recordFor(Math.max(PAGE_BYTES, data.length));
+      record = this.#records[level] = detachedRecord(Math.max(PAGE_BYTES, data.length));
     }
     record.valueLength = data.length;
     record.segment.bytes.set(data, record.valueAt);

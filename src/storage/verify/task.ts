@@ -69,7 +69,7 @@ export class ScanControl {
   }
 
   /** Reports the progress of the scan, and blocks for `pauseMs`. Throws once it is stopped. */
-  advance(share: number, pauseMs = 0): void {
+  reportProgress(share: number, pauseMs = 0): void {
     Atomics.store(this.#words, BEGUN, 1);
     Atomics.store(this.#words, PERCENT, Math.min(99, 100 * share));
     if (pauseMs > 0) Atomics.wait(this.#words, STOPPED, 0, pauseMs);
@@ -89,7 +89,7 @@ export function scanNow(
   try {
     sql.exec("BEGIN");
     const totalBytes = databaseBytes(sql);
-    control.advance(0);
+    control.reportProgress(0);
     if (bytesPerSecond === Infinity) checkStructure(sql, "quick_check");
     let readBytes = 0;
     let reportedBytes = 0;
@@ -101,7 +101,7 @@ export function scanNow(
       if (workedMs < STEP_MS) return;
       const rateMs = 1000 * (readBytes - reportedBytes) / bytesPerSecond;
       const yieldMs = control.yields ? PAUSE_FACTOR * STEP_MS : 0;
-      control.advance(readBytes / totalBytes, Math.max(rateMs, yieldMs));
+      control.reportProgress(readBytes / totalBytes, Math.max(rateMs, yieldMs));
       reportedBytes = readBytes;
       stepStartMs = performance.now();
     };

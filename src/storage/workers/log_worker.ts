@@ -1,6 +1,6 @@
 import { type MessagePort, parentPort, workerData } from "node:worker_threads";
 import { assert } from "../../base/assert.ts";
-import { cannotOpen, LogDatabase, unlessFull } from "../log/database.ts";
+import { ignoringFullDisk, isOutOfDescriptors, LogDatabase } from "../log/database.ts";
 import type { LogWorkerData, SentLogJob, SentValue } from "./log_writer.ts";
 import { loadSqlite } from "../sqlite/load.ts";
 import type { SqlValue } from "../sqlite/types.ts";
@@ -34,17 +34,17 @@ async function run(port: MessagePort, data: LogWorkerData): Promise<void> {
     try {
       new LogDatabase(driver, path, { access: "shared", newSalt }).close();
     } catch (error) {
-      if (!cannotOpen(error)) throw error;
+      if (!isOutOfDescriptors(error)) throw error;
     }
   };
   const runJob = ({ path, rows, checkpoints, creates, empties }: SentLogJob): void => {
     let isCommitted = false;
     try {
-      if (creates !== undefined) unlessFull(() => create(creates.path, creates.salt));
-      if (empties !== undefined) unlessFull(() => connect(empties).empty());
+      if (creates !== undefined) ignoringFullDisk(() => create(creates.path, creates.salt));
+      if (empties !== undefined) ignoringFullDisk(() => connect(empties).empty());
       const startMs = performance.now();
       connect(path).append(rows.map((row) => row.map(fromSent)));
-      outcome.tookMs = performance.now() - startMs;
+      outcome.lastDurationMs = performance.now() - startMs;
       isCommitted = true;
     } catch (error) {
       outcome.fail(error);

@@ -69,7 +69,7 @@ export class WorkerLogWriter implements LogWriter {
   }
 
   #useWorker(): Worker {
-    if (this.onIdle !== undefined) this.#idleTimer.used();
+    if (this.onIdle !== undefined) this.#idleTimer.recordUse();
     return this.#worker ??= this.#start();
   }
 
@@ -92,9 +92,9 @@ export class WorkerLogWriter implements LogWriter {
     return Uint8Array.prototype.slice.call(value).buffer;
   }
 
-  tookMs(): number | undefined {
+  finishedJobMs(): number | undefined {
     if (this.#error !== undefined) throw this.#error;
-    return this.#outcome.isCommitted() ? this.#outcome.tookMs : undefined;
+    return this.#outcome.isCommitted() ? this.#outcome.lastDurationMs : undefined;
   }
 
   wait(): void {
@@ -110,7 +110,7 @@ export class WorkerLogWriter implements LogWriter {
   }
 
   #stopIdle(): void {
-    if (this.#outcome.done !== this.#sentJobs) return this.#idleTimer.used();
+    if (this.#outcome.doneCount !== this.#sentJobs) return this.#idleTimer.recordUse();
     const closed = this.#closeWorker();
     this.#memory = undefined;
     this.#idleClosed = this.#idleClosed.then(() => closed);

@@ -34,16 +34,16 @@ export class WorkerOutcome {
   }
 
   /** The duration of the last transaction, in milliseconds. */
-  get tookMs(): number {
+  get lastDurationMs(): number {
     return Atomics.load(this.#words, DURATION_US) / 1000;
   }
 
-  set tookMs(ms: number) {
+  set lastDurationMs(ms: number) {
     Atomics.store(this.#words, DURATION_US, Math.min(ms * 1000, 2 ** 31 - 1));
   }
 
   /** The number of jobs or batches that the worker has run. It wraps around at 32 bits. */
-  get done(): number {
+  get doneCount(): number {
     return Atomics.load(this.#words, DONE);
   }
 
@@ -55,7 +55,7 @@ export class WorkerOutcome {
   }
 
   /** Notes that a part of a batch has run. */
-  progress(): void {
+  recordProgress(): void {
     Atomics.add(this.#words, PROGRESS, 1);
   }
 
@@ -87,12 +87,17 @@ export class WorkerOutcome {
    */
   wait(count: number): boolean {
     let progress = Atomics.load(this.#words, PROGRESS);
-    for (let waitedMs = 0; this.done !== count; waitedMs += POLL_MS) {
+    for (let waitedMs = 0; this.doneCount !== count; waitedMs += POLL_MS) {
       const lastProgress = progress;
       progress = Atomics.load(this.#words, PROGRESS);
       if (progress !== lastProgress) waitedMs = 0;
       if (waitedMs >= WAIT_MS_MAX) return false;
-      Atomics.wait(this.#words, DONE, this.done === count ? count - 1 : this.done, POLL_MS);
+      Atomics.wait(
+        this.#words,
+        DONE,
+        this.doneCount === count ? count - 1 : this.doneCount,
+        POLL_MS,
+      );
     }
     return true;
   }

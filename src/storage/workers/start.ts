@@ -35,7 +35,7 @@ export class IdleTimer {
     this.#idleMs = idleMs;
   }
 
-  used(): void {
+  recordUse(): void {
     this.#lastUsedAtMs = performance.now();
     if (this.#timer === undefined) this.#wait(this.#idleMs);
   }

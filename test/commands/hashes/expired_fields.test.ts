@@ -5,7 +5,7 @@ import { Prng } from "../../../src/base/prng.ts";
 import { SINCE } from "../../../src/state_versions.ts";
 import { countExpiredFields, haveAllFieldsExpired } from "../../../src/storage/field_expiry.ts";
 import { isExpiredAt } from "../../../src/storage/expiry_rule.ts";
-import { expiryAt, takeOffset } from "../../../src/storage/wall_offsets.ts";
+import { expiryAt, withNewOffset } from "../../../src/storage/wall_offsets.ts";
 import { show } from "../compare.ts";
 import { LocalRunner } from "../local_runner.ts";
 import { randomCommand, randomKey } from "../random_commands.ts";
@@ -101,7 +101,7 @@ test("expired fields are counted exactly, also after adjustments of the wall clo
     const [hash, expiries] = [ops.edit(0, `h${round}`, "hash"), [] as number[]];
     let wall = context.wall;
     for (let left = 1 + random.below(6); left > 0; left--) {
-      if (random.below(3) === 0) wall = takeOffset(wall, random.below(20) - 10, NOW_MS);
+      if (random.below(3) === 0) wall = withNewOffset(wall, random.below(20) - 10, NOW_MS);
       const atMs = NOW_MS + random.below(20);
       expiries.push(random.below(2) === 0 ? atMs : expiryAt(wall, atMs));
       hash.set(`f${left}`, "", expiries.at(-1)!);

@@ -130,7 +130,7 @@ describe("patterns", () => {
     for (let round = 0; round < 3000; round++) {
       const source = Array.from({ length: 1 + prng.below(5) }, () => pick(parts)).join("");
       const text = Array.from({ length: prng.below(7) }, () => pick(["a", "b", "c", " "])).join("");
-      expect([source, text, Pattern.of(source)?.isIn(text)]).toEqual([
+      expect([source, text, Pattern.of(source)?.matches(text)]).toEqual([
         source,
         text,
         new RegExp(source, "u").test(text),
@@ -159,11 +159,11 @@ describe("patterns", () => {
       ["(((a{90}){90}){90})", "a", undefined],
       ["(((){2000}){2000}){2000}", "a", undefined],
     ];
-    const found = rows.map(([source, text]) => [source, text, Pattern.of(source)?.isIn(text)]);
+    const found = rows.map(([source, text]) => [source, text, Pattern.of(source)?.matches(text)]);
     expect(found).toEqual(rows.map((row) => [...row]));
   });
 
   test("do not take exponential time", () => {
-    expect(Pattern.of("(a*)*(a|a)*(a+)+$")?.isIn("a".repeat(20_000) + "b")).toBe(false);
+    expect(Pattern.of("(a*)*(a|a)*(a+)+$")?.matches("a".repeat(20_000) + "b")).toBe(false);
   });
 });

@@ -83,10 +83,10 @@ class Node {
   /** Runs commands in the log as a tenant does, and returns their units of work. */
   asTenant(act: (run: (...argv: Bytes[]) => Reply) => void): number {
     const { work } = this.#ops;
-    work.calibrate(work.left = 1e9);
+    work.calibrate(work.unitsLeft = 1e9);
     act((...argv) => (resolve(argv) as DataCommand).run(this.#context, argv));
-    const units = 1e9 - work.left;
-    [work.isCalibrated, work.left] = [false, Infinity];
+    const units = 1e9 - work.unitsLeft;
+    [work.isCalibrated, work.unitsLeft] = [false, Infinity];
     return units;
   }
 

@@ -27,7 +27,7 @@ async function start(restores: KeyRestores | undefined) {
   const users = {
     ...executor.users,
     readableDatabases: () => new Set<number>(),
-    ofToken: (token: string) =>
+    accessOfToken: (token: string) =>
       token === "ann"
         ? { tenant: DEFAULT_CLIENT_TENANT, user: "ann", databases: [0] }
         : "none" as const,

@@ -38,7 +38,7 @@ function appOf(more: Partial<HttpExecutor> = {}, catchUpError?: ErrorReply): Htt
   };
   return new HttpApp({
     ...fake,
-    users: { ...fake.users, ofToken: (token) => isKnown && token === TOKEN ? SHOP : "none" },
+    users: { ...fake.users, accessOfToken: (token) => isKnown && token === TOKEN ? SHOP : "none" },
     tenants: { ...fake.tenants, catchUp },
     ...more,
   }, { tokens: [], bodyBytesMax: 1000, streamsMax: 4 });

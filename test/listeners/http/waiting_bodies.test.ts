@@ -49,7 +49,7 @@ test("a body is not read until there is memory for it", async () => {
   expect(results).toEqual([Buffer.alloc(LENGTH, "x")]);
 });
 
-test.each(["drop", "gone"] as const)("a body stops waiting after %s()", async (close) => {
+test.each(["drop", "onClose"] as const)("a body stops waiting after %s()", async (close) => {
   const { connection, results } = waitingUpload();
   connection[close]();
   await nextTurn();

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { kept } from "../../../src/node/backups/prune.ts";
+import { snapshotsToKeep } from "../../../src/node/backups/prune.ts";
 
 const HOUR = 3_600_000;
 const DAY = 24 * HOUR;
@@ -15,7 +15,7 @@ test("7d,4w keeps every restore point of a week, and one snapshot a week for fou
   let base;
   const endMs = 100 * DAY;
   for (let nowMs = 0; nowMs <= endMs; nowMs += 6 * HOUR) {
-    ({ snapshots, base } = kept([...snapshots, snapshotAt(nowMs)], RULES, nowMs));
+    ({ snapshots, base } = snapshotsToKeep([...snapshots, snapshotAt(nowMs)], RULES, nowMs));
   }
   const days = snapshots.map(({ logTimeMs }) => logTimeMs / DAY);
   // The whole last week, from the snapshot before it on.
@@ -27,11 +27,13 @@ test("7d,4w keeps every restore point of a week, and one snapshot a week for fou
 
 test("the only snapshot stays, however old it is", () => {
   const only = [snapshotAt(DAY)];
-  expect(kept(only, RULES, 1000 * DAY)).toEqual({ snapshots: only, base: only[0] });
-  expect(kept([], RULES, DAY)).toEqual({ snapshots: [], base: undefined });
+  expect(snapshotsToKeep(only, RULES, 1000 * DAY)).toEqual({ snapshots: only, base: only[0] });
+  expect(snapshotsToKeep([], RULES, DAY)).toEqual({ snapshots: [], base: undefined });
 });
 
 test("without further rules nothing older is kept", () => {
   const all = [1, 2, 3, 4, 5].map((day) => snapshotAt(day * DAY));
-  expect(kept(all, [{ count: 1, periodMs: DAY }], 5.5 * DAY).snapshots).toEqual(all.slice(3));
+  expect(snapshotsToKeep(all, [{ count: 1, periodMs: DAY }], 5.5 * DAY).snapshots).toEqual(
+    all.slice(3),
+  );
 });

@@ -153,7 +153,7 @@ export class ModelCluster {
   /** Compacts each node's log as far as its backup allows, or wholly. */
   compact(isForced = false): void {
     for (const node of this.nodes) {
-      const index = Math.min(this.log.length, isForced ? Infinity : node.writer.hold());
+      const index = Math.min(this.log.length, isForced ? Infinity : node.writer.logHoldIndex());
       node.compacted = Math.max(node.compacted, index);
     }
   }
@@ -178,7 +178,7 @@ export class ModelCluster {
         leader: this.#leader + 1,
         term: this.term,
       });
-      if (!isLeader && index > 0) writer.leaderReported(index);
+      if (!isLeader && index > 0) writer.onLeaderReport(index);
     }
   }
 

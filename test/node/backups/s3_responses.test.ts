@@ -34,7 +34,7 @@ beforeEach(async () => {
   nowMs = credentialLoads = 0;
   store = new S3Store({
     place: "",
-    at: await s3Location({ url: `s3://${BUCKET}`, endpoint: s3.url, region: "here" }, {}),
+    location: await s3Location({ url: `s3://${BUCKET}`, endpoint: s3.url, region: "here" }, {}),
     credentials: () => (credentialLoads++, Promise.resolve(CREDENTIALS)),
     clock,
     timeoutMs: SILENCE_MS,

@@ -17,7 +17,7 @@ describe("S3Store", () => {
     const place = `s3://${BUCKET}/${prefix}`;
     return new S3Store({
       place,
-      at: await s3Location({ url: place, endpoint: s3.url, region: "here" }, {}),
+      location: await s3Location({ url: place, endpoint: s3.url, region: "here" }, {}),
       credentials: () => Promise.resolve(credentials),
       clock: SYSTEM_CLOCK,
       timeoutMs,
@@ -80,7 +80,7 @@ describe("S3Store", () => {
     const all = [issued, renewed];
     const store = new S3Store({
       place: "",
-      at: await s3Location({ url: `s3://${BUCKET}`, endpoint: s3.url, region: "here" }, {}),
+      location: await s3Location({ url: `s3://${BUCKET}`, endpoint: s3.url, region: "here" }, {}),
       credentials: () => Promise.resolve(all.shift()!),
       clock: SYSTEM_CLOCK,
     });

@@ -69,7 +69,7 @@ function omitting(store: MemoryStore, omit: Omission): Pick<BackupStore, "list" 
 async function pruned(store: InMemory, { site, id, term }: ModelCluster): Promise<string[]> {
   const absences = new Absences();
   for (const nowMs of [0, STALE_MS]) {
-    absences.pruningBegins(nowMs);
+    absences.onPruningStart(nowMs);
     await prune({
       store,
       chain: { cluster: id, number: 2 },
@@ -80,9 +80,9 @@ async function pruned(store: InMemory, { site, id, term }: ModelCluster): Promis
       keep: [{ count: 1, periodMs: 30_000 }, { count: 3, periodMs: 60_000 }],
       logTimeMs: site.clock.wallMs(),
       wallOffsetMs: 0,
-      check() {},
+      throwIfDeposed() {},
     });
-    absences.pruningSucceeded();
+    absences.onPruningSuccess();
   }
   return [...store.objects.keys()];
 }

@@ -36,7 +36,7 @@ const DAY_MS = 86_400_000;
 const OWN: NodeHealth = { applied: 9, digest: 1, exceededLimits: [], stoppedServices: [] };
 const BACKUP = { place: "s3://b", index: 9, ageMs: 0, snapshotIndex: 3, failures: 0, error: "" };
 
-type Member = Partial<MemberView> & Omit<MemberHealth, "own"> & {
+type Member = Partial<MemberView> & Omit<MemberHealth, "facts"> & {
   own?: Partial<NodeHealth> | null;
 };
 type More = Partial<Omit<HealthInput, "status">> & { status?: Partial<ClusterStatus> };
@@ -53,7 +53,7 @@ function factsOf(members: readonly Member[], more: More = {}): HealthInput {
     ...member,
   }));
   const known = members.map(({ own, ...rest }, i) =>
-    [i + 1, { ...rest, own: own === null ? undefined : { ...OWN, ...own } }] as const
+    [i + 1, { ...rest, facts: own === null ? undefined : { ...OWN, ...own } }] as const
   );
   const status = { nodeId: 1, leader: 1, version: 4, members: views, ...more.status };
   const facts = { nowMs: NOW_MS, isDiskFull: false, members: new Map(known) };

@@ -72,7 +72,7 @@ async function load(file: Buffer, pieceBytes: number, wholeBytesMax?: number) {
     driver,
     disk: SYSTEM_DISK,
     statePath,
-    take: () => Promise.resolve(),
+    install: () => Promise.resolve(),
   });
   const refused = new Set<string>();
   const reader = new RdbFileReader({ wholeBytesMax });
@@ -91,7 +91,7 @@ async function load(file: Buffer, pieceBytes: number, wholeBytesMax?: number) {
     if (!(error instanceof RdbFileError)) throw error;
     return { failure: error.message };
   } finally {
-    loader.abandon();
+    loader.close();
   }
   const sql = driver.open(statePath, { synchronous: "normal" });
   storedTrees((text) => sql.prepare(text).all());

@@ -34,9 +34,9 @@ class Looking {
     this.seen = [this.bootId];
   }
 
-  look(others: readonly Candidate[], nodes: number, quietMs: number, nowMs: number): Step {
+  look(others: readonly Candidate[], nodeCount: number, quietMs: number, nowMs: number): Step {
     this.seen = [this.bootId, ...others.map(({ bootId }) => bootId)].sort();
-    const step = this.#pact.next({ own: this.said, others, nodes, quietMs, nowMs });
+    const step = this.#pact.next({ own: this.said, others, nodeCount, quietMs, nowMs });
     if (step.kind === "promise") this.promised = step.founders;
     if (step.kind === "found") this.founded = step.founders.map(({ bootId }) => bootId).join();
     return step;
@@ -124,7 +124,7 @@ test("DNS that names twice as many nodes as expected founds nothing", () => {
   const pact = new FoundingPact(1);
   const own: Candidate = { bootId: "a", address: "a:1", seen: [], promised: [] };
   const at = (nowMs: number, nodes: number) =>
-    pact.next({ own, others: [], nodes, quietMs: nowMs, nowMs });
+    pact.next({ own, others: [], nodeCount: nodes, quietMs: nowMs, nowMs });
   expect(at(0, 2)).toMatchObject({ kind: "wait" });
   expect(at(9000, 2)).toEqual({ kind: "wait", why: expect.stringContaining("more than half") });
   expect(at(9050, 1)).toMatchObject({ kind: "promise" });

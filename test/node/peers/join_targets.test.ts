@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { Clock } from "../../../src/base/clock.ts";
-import { JoinTargets, nodesBehind } from "../../../src/node/peers/join_targets.ts";
+import { JoinTargets, maxNodeCount } from "../../../src/node/peers/join_targets.ts";
 import type { Names } from "../../../src/transport/names.ts";
 
 /** Targets whose DNS and clock the test sets. */
@@ -60,10 +60,10 @@ test("nodes with addresses of two families count once", () => {
     ["[fd00::1]:1", undefined],
     ["[fd00::2]:1", undefined],
   ]);
-  expect(nodesBehind(places)).toBe(2);
-  expect(nodesBehind(places.set("10.0.0.3:1", "a"))).toBe(2);
-  expect(nodesBehind(places.set("10.0.0.4:1", undefined))).toBe(3);
-  expect(nodesBehind(new Map())).toBe(0);
+  expect(maxNodeCount(places)).toBe(2);
+  expect(maxNodeCount(places.set("10.0.0.3:1", "a"))).toBe(2);
+  expect(maxNodeCount(places.set("10.0.0.4:1", undefined))).toBe(3);
+  expect(maxNodeCount(new Map())).toBe(0);
 });
 
 test("a node is listed alone only if DNS answers, and has no other address", async () => {

@@ -38,10 +38,10 @@ function acknowledges(term: number, index: number): Message {
 
 test("a node's next run is admitted, and a run from an older copy is refused", () => {
   const memory = new PeerMemory(new Store());
-  memory.met(node([11]));
+  memory.recordRun(node([11]));
   expect(memory.refusal(node([11]), 0)).toBeUndefined();
   expect(memory.refusal(node([12, 11]), 0)).toBeUndefined();
-  memory.met(node([12, 11]));
+  memory.recordRun(node([12, 11]));
   expect(memory.refusal(node([13, 11]), 0)).toContain("has run since this copy");
   expect(memory.refusal(node([14, 13, 11]), 0)).toContain("has run since this copy");
   expect(memory.refusal(node([11]), 0)).toContain("has run since this copy");
@@ -50,8 +50,8 @@ test("a node's next run is admitted, and a run from an older copy is refused", (
 
 test("a peer must still have the entries that it acknowledged in its term", () => {
   const memory = new PeerMemory(new Store());
-  memory.met(node([11]));
-  memory.heard(acknowledges(5, 20));
+  memory.recordRun(node([11]));
+  memory.recordMessage(acknowledges(5, 20));
   expect(memory.refusal(node([12, 11], 5, 19), 0)).toContain("was at 20 of term 5");
   expect(memory.refusal(node([12, 11], 4, 30), 0)).toContain("is an old copy");
   expect(memory.refusal(node([12, 11], 5, 20), 0)).toBeUndefined();
@@ -63,25 +63,32 @@ test("a peer must still have the entries that it acknowledged in its term", () =
 
 test("the term of a pre-vote is not recorded, because it may never start", () => {
   const memory = new PeerMemory(new Store());
-  memory.met(node([11]));
+  memory.recordRun(node([11]));
   const vote = { from: 2, to: 1, lastIndex: 0, lastTerm: 0, transfer: false };
-  memory.heard({ type: "vote", term: 9, preVote: true, ...vote });
-  memory.heard({ type: "vote_response", from: 2, to: 1, term: 9, preVote: true, granted: true });
+  memory.recordMessage({ type: "vote", term: 9, preVote: true, ...vote });
+  memory.recordMessage({
+    type: "vote_response",
+    from: 2,
+    to: 1,
+    term: 9,
+    preVote: true,
+    granted: true,
+  });
   expect(memory.refusal(node([12, 11], 5), 0)).toBeUndefined();
-  memory.heard({ type: "vote", term: 6, preVote: false, ...vote });
+  memory.recordMessage({ type: "vote", term: 6, preVote: false, ...vote });
   expect(memory.refusal(node([12, 11], 5), 0)).toContain("is an old copy");
 });
 
 test("a peer's run is stored on connect, and its log position on disconnect", () => {
   const store = new Store();
   const memory = new PeerMemory(store);
-  memory.met(node([11]));
-  memory.met(node([11]));
+  memory.recordRun(node([11]));
+  memory.recordRun(node([11]));
   expect(store.writes).toBe(1);
-  memory.heard(acknowledges(5, 20));
+  memory.recordMessage(acknowledges(5, 20));
   expect(store.writes).toBe(1);
-  memory.lost();
-  memory.lost();
+  memory.onPeerLost();
+  memory.onPeerLost();
   expect(store.writes).toBe(2);
   const again = new PeerMemory(store);
   expect(again.refusal(node([12], 5, 20), 0)).toContain("has run since this copy");
@@ -93,8 +100,8 @@ test("a peer's run is stored on connect, and its log position on disconnect", ()
 test("peers exchange reports, and ignore stale, non-member and malformed ones", () => {
   const [one, two] = [new Store(), new Store()];
   const [teller, hearer] = [new PeerMemory(one), new PeerMemory(two)];
-  teller.met(node([11]));
-  teller.heard(acknowledges(5, 20));
+  teller.recordRun(node([11]));
+  teller.recordMessage(acknowledges(5, 20));
   hearer.learn(teller.encode(), new Set([3]));
   expect(hearer.refusal(node([12, 11], 5, 19), 0)).toBeUndefined();
   hearer.learn(teller.encode(), new Set([2, 3]));
@@ -111,9 +118,9 @@ test("records stay in memory while the disk is full, and are stored later", () =
   const store = new Store();
   const memory = new PeerMemory(store);
   store.isFull = true;
-  memory.met(node([11]));
+  memory.recordRun(node([11]));
   expect(memory.refusal(node([12], 5), 0)).toContain("has run since this copy");
   store.isFull = false;
-  memory.lost();
+  memory.onPeerLost();
   expect(store.peerRecords.nodes["2"].run).toBe(11);
 });

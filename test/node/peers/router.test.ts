@@ -11,9 +11,9 @@ let seen: unknown[];
 beforeEach(() => {
   seen = [];
   router = new PeerRouter(() => ({
-    connected: () => [{ nodeId: 2 }, { nodeId: 3 }] as PeerIdentity[],
+    connectedPeers: () => [{ nodeId: 2 }, { nodeId: 3 }] as PeerIdentity[],
     send(to, type, payload) {
-      router.receive(to, { type, payload: Buffer.from(payload), isOwn: true });
+      router.receive(to, { type, payload: Buffer.from(payload), ownsPayload: true });
       return true;
     },
   }), { log: (_level, message) => void seen.push(message) });
@@ -28,7 +28,7 @@ test("a named message reaches its handler alone, and an unknown one is ignored",
 });
 
 test("a frame that is too short is logged, while a handler's defect is thrown", () => {
-  const frame = { payload: Buffer.alloc(1), isOwn: true };
+  const frame = { payload: Buffer.alloc(1), ownsPayload: true };
   router.onFrame(FRAME.digest, (_from, payload) => payload.readDoubleBE(0));
   router.receive(2, { ...frame, type: FRAME.digest });
   expect(seen).toEqual(["invalid message from a peer"]);

@@ -11,7 +11,7 @@ function offered(settings: object, mayBeOld = false): readonly string[] {
     disk: SYSTEM_DISK,
     directory: scratchDirectory(),
     mayBeOld: () => mayBeOld,
-  }).offered();
+  }).secretsToOffer();
 }
 
 test("a peer needs no proof only where a client needs none", () => {

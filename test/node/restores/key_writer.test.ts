@@ -64,7 +64,7 @@ test("a cluster that is out of memory ends the restore", async () => {
 
 test("keys that the user may not write are counted, and never sent", async () => {
   const { writer, seen } = writerOn({ "a:1": [1], "b:1": [1] });
-  const { found } = await writer.look(NOTHING, ["0", "a:1", "string", "b:1", "hash"], ANN);
+  const { found } = await writer.lookUp(NOTHING, ["0", "a:1", "string", "b:1", "hash"], ANN);
   expect(found).toEqual({
     keys: 2,
     existing: 1,

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { merge } from "../../../src/node/second_cluster/record.ts";
+import { mergeSharedState } from "../../../src/node/second_cluster/record.ts";
 import { judge, type Profile } from "../../../src/node/second_cluster/rules.ts";
 
 const [OLD, NEW, COPY] = ["a".repeat(32), "b".repeat(32), "c".repeat(16) + "a".repeat(16)];
@@ -89,9 +89,10 @@ test("a member that has missed balsa resume does not stop the others again", () 
     stop: { clusterId: OLD, address: "y:1", reason: "name" as const },
     unrelated: [],
   };
-  const resumed = merge(stopped, { unrelated: [OLD] });
-  expect([merge(resumed, stopped).stop, merge(stopped, resumed).stop]).toEqual([
-    undefined,
-    undefined,
-  ]);
+  const resumed = mergeSharedState(stopped, { unrelated: [OLD] });
+  expect([mergeSharedState(resumed, stopped).stop, mergeSharedState(stopped, resumed).stop])
+    .toEqual([
+      undefined,
+      undefined,
+    ]);
 });

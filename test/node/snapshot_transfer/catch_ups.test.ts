@@ -8,7 +8,7 @@ function after(seconds: number, receivedPerSecond: number) {
   catchUps.begin(2, 0, 0, 20_000);
   for (let second = 1; second <= seconds; second++) {
     log.lastIndex += 100;
-    catchUps.reached(2, Math.min(log.lastIndex, second * receivedPerSecond), second * 1000);
+    catchUps.recordProgress(2, Math.min(log.lastIndex, second * receivedPerSecond), second * 1000);
   }
   return { log, catchUps };
 }

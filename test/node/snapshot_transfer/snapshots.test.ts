@@ -33,7 +33,7 @@ beforeEach(() => {
     monotonicMs: () => 0,
     leadership: { isLeader: false },
     driver: { hasUnwritten: true },
-    versions: { knownBy: () => STATE_VERSION_NEWEST },
+    versions: { newestVersionOf: () => STATE_VERSION_NEWEST },
   } as unknown as RaftGroup);
 });
 

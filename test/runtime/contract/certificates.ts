@@ -3,7 +3,7 @@ import { execFileSync } from "node:child_process";
 import { sign, X509Certificate } from "node:crypto";
 import { appendFileSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { bits, partsOf, sequence } from "../../../src/sockets/der.ts";
+import { encodeBitString, encodeSequence, partsOf } from "../../../src/sockets/der.ts";
 
 const P256 = "ec -pkeyopt ec_paramgen_curve:P-256";
 const AUTHORITY = "basicConstraints=CA:true";
@@ -37,9 +37,9 @@ export function makeCertificates(folder: string): void {
   // As a plain `openssl x509 -req` writes it before 3.2: without a version and extensions.
   const toVersion1 = (name: string, issuer: string) => {
     const [signed, algorithm] = partsOf(new X509Certificate(readFileSync(at(`${name}.pem`))).raw);
-    const plain = sequence(partsOf(signed).slice(1, 7));
+    const plain = encodeSequence(partsOf(signed).slice(1, 7));
     const signature = sign("sha256", plain, readFileSync(at(`${issuer}.key`)));
-    const bytes = sequence([plain, algorithm, bits(signature)]);
+    const bytes = encodeSequence([plain, algorithm, encodeBitString(signature)]);
     writeFileSync(at(`${name}.pem`), String(new X509Certificate(bytes)));
   };
   const chain = (name: string, issuer: string) =>

@@ -84,7 +84,7 @@ for (const [state, at] of Object.entries({ down, untrusted: { host, port: untrus
     `a proxy dials a node that is ${state}`,
     () =>
       new Promise((onChange) =>
-        new Node(at, { outside, windowBytes: () => 0, onChange }).verify(0)
+        new Node(at, { outside, windowBytes: () => 0, onChange }).tryNewConnection(0)
       ),
   );
 }
@@ -99,7 +99,7 @@ await staysLevel("a dial is cancelled, as after its timeout", () => {
 await staysLevel(
   "REPLICAOF dials a source that is down",
   () =>
-    new SourceSocket({ ...down, tls }, { received() {}, timeoutMs: () => 60_000 })
+    new SourceSocket({ ...down, tls }, { onReceived() {}, timeoutMs: () => 60_000 })
       .connected().catch(() => {}),
 );
 
@@ -112,7 +112,7 @@ await staysLevel("a name is resolved", () => SYSTEM_NAMES.addresses("localhost")
 
 const store = new S3Store({
   place: "s3://bucket",
-  at: { bucketUrl: `https://${down.host}:${down.port}/bucket/`, prefix: "", region: "here" },
+  location: { bucketUrl: `https://${down.host}:${down.port}/bucket/`, prefix: "", region: "here" },
   credentials: () => Promise.resolve({ accessKeyId: "id", secretAccessKey: "key" }),
   clock,
 });

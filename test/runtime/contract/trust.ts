@@ -8,7 +8,7 @@ import type { Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { rootCertificates } from "node:tls";
 import { RUNTIME_NAME } from "../../../src/runtime/runtime.ts";
-import { distrustOf } from "../../../src/sockets/deno_trust.ts";
+import { distrustReason } from "../../../src/sockets/deno_trust.ts";
 import { connectTls, runtimeDefectOf } from "../../../src/sockets/tls.ts";
 import type { TlsClientOptions, TlsMaterial } from "../../../src/sockets/types.ts";
 import { ALGORITHMS } from "./certificates.ts";
@@ -119,7 +119,11 @@ await claim("another encoding of a valid certificate is refused", () => {
   const { raw } = new X509Certificate(pem("of-ca"));
   const reasonFor = (...parts: Uint8Array[]) => {
     const _handle = { getPeerCertificateChain: () => ({ certificates: [Buffer.concat(parts)] }) };
-    return distrustOf({ _handle } as unknown as Socket, [new X509Certificate(ca)], "serverAuth");
+    return distrustReason(
+      { _handle } as unknown as Socket,
+      [new X509Certificate(ca)],
+      "serverAuth",
+    );
   };
   equal(reasonFor(raw), undefined);
   notEqual(reasonFor(raw, Uint8Array.of(0)), undefined);

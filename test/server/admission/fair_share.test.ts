@@ -24,11 +24,11 @@ function pauseMs(
   const isHeld = (session: Session) =>
     writes.pauses.isActive && writes.pauses.check(pendingOf(session, ["SET", "k", "v"])) !== "run";
   const [session, other] = [new FakeSession(1), new FakeSession(2)];
-  writes.seen(other);
-  writes.seen(session);
+  writes.recordActivity(other);
+  writes.recordActivity(session);
   waiting.advance(agoMs);
-  writes.seen(session);
-  writes.took({ session, argv }, reply, tookMs);
+  writes.recordActivity(session);
+  writes.recordDuration({ session, argv }, reply, tookMs);
   expect(isHeld(other)).toBe(false);
   while (isHeld(session)) waiting.advance(10);
   expect(resumed).toEqual(deadlines.nowMs > agoMs ? [session] : []);
@@ -70,13 +70,13 @@ beforeEach(() => {
   });
   deadlines.nowMs = NOW_MS;
   [many, few] = [new FakeSession(1), new FakeSession(2)];
-  share.seen(many);
+  share.recordActivity(many);
 });
 
 function apply(bytes: number, durationMs: number): void {
-  share.applying();
+  share.beforeEntries();
   clockMs += durationMs;
-  share.applied(bytes);
+  share.afterEntries(bytes);
 }
 
 function isTakenBy(session: Session): boolean {
@@ -88,19 +88,19 @@ function fill(session: FakeSession): number {
   let count = 0;
   for (; count < 2000 && !isTakenBy(session); count++) {
     session.loggedBegins(false);
-    session.loggedTakes(1000, false);
+    session.addLoggedBytes(1000, false);
   }
   return count;
 }
 
 test("a lone client is not limited", () => {
   apply(1_000_000, 200);
-  share.seen(many);
+  share.recordActivity(many);
   expect(fill(many)).toBe(2000);
 });
 
 test("while others are active, a client may have 5 ms of work in the log", () => {
-  share.seen(few);
+  share.recordActivity(few);
   expect(fill(few)).toBe(Math.ceil(SESSION_LOG_BYTES_MAX / 1000));
   apply(1_000_000, 100);
   expect(fill(many)).toBe(50);
@@ -112,7 +112,7 @@ test("while others are active, a client may have 5 ms of work in the log", () =>
 });
 
 test("a client resumes when half of its share is answered", () => {
-  share.seen(few);
+  share.recordActivity(few);
   apply(1_000_000, 100);
   fill(many);
   for (let answered = 0; answered < 25; answered++) {
@@ -126,7 +126,7 @@ test("a client resumes when half of its share is answered", () => {
 });
 
 test("the share grows again with fast entries, and has a minimum", () => {
-  share.seen(few);
+  share.recordActivity(few);
   apply(100, 500);
   expect(fill(many)).toBe(17);
   // Small entries tell nothing.

@@ -16,7 +16,7 @@ test("the backlog does not keep ended sessions in memory", async () => {
   const references = (() => {
     const sessions = Array.from({ length: 100 }, () => sessionWith(16));
     for (const session of sessions) check(order, session);
-    for (const session of sessions) order.review(Object.assign(session, { pendingLog: 0 }));
+    for (const session of sessions) order.updateBacklog(Object.assign(session, { pendingLog: 0 }));
     return sessions.splice(0).map((session) => new WeakRef(session));
   })();
   await new Promise((resolve) => setTimeout(resolve));
@@ -30,7 +30,7 @@ test("the writes of an ended session count until they are committed", () => {
   const order = new SessionOrder({ mayFollow: () => true });
   const ended = sessionWith(BACKLOG_MAX);
   check(order, ended);
-  order.review(ended);
+  order.updateBacklog(ended);
   expect(check(order, sessionWith(16))).toMatchObject({
     reason: expect.stringContaining("all pipelines"),
   });

@@ -33,7 +33,7 @@ beforeEach(() => {
 
 function writes(session: Session | undefined, bytes: number): void {
   cache.dirtyBytes += bytes;
-  throttle.applied(session);
+  throttle.chargeLastCommand(session);
 }
 
 /** A flush begins with all unwritten data, or has written it. */
@@ -47,7 +47,7 @@ function flush(step: "begins" | "ends"): void {
   cache.dirtyBytes = 0;
   cache.generation += 2;
   cache.isFlushing = true;
-  unwritten.frozen();
+  unwritten.onFlushStarted();
 }
 
 function isHeld(session: Session, ...argv: string[]): boolean {
@@ -76,7 +76,7 @@ test("only a client with much unflushed data waits for the flush", () => {
 
 test("one very large write does not use up the reserve of other clients", () => {
   writes(new FakeSession(1), 50 * CACHE_BYTES);
-  expect(unwritten.isMuch).toBe(true);
+  expect(unwritten.needsThrottling).toBe(true);
   expect(unwritten.reserveBytes).toBe(CACHE_BYTES / 4);
   const others = Array.from({ length: 100 }, (_, i) => new FakeSession(i + 2));
   for (const other of others) writes(other, 10_000);

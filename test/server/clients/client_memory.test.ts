@@ -39,26 +39,26 @@ test("the largest clients are disconnected until the others fit, except with NO-
   expect(closed).toEqual([1]);
   memory.maxBytes = 50_000;
   expect(closed).toEqual([1, 2, 0]);
-  expect(memory.evicted).toBe(3);
+  expect(memory.evictedCount).toBe(3);
 });
 
 test("growth is noticed immediately, including that of output", () => {
   memory.maxBytes = 4_200_000 + 3 * CLIENT_BYTES;
   clients[0].queryBufferBytes += 90_000;
-  memory.grew(90_000);
+  memory.recordGrowth(90_000);
   expect(closed).toEqual([]);
   clients[2].outputBufferBytes = 20_000;
-  memory.grew(20_000);
+  memory.recordGrowth(20_000);
   expect(closed).toEqual([1]);
 });
 
 test("memory that clients have released no longer counts", () => {
   memory.maxBytes = 4_200_000 + 3 * CLIENT_BYTES;
-  for (let i = 0; i < 100; i++) memory.grew(60_000);
+  for (let i = 0; i < 100; i++) memory.recordGrowth(60_000);
   expect(closed).toEqual([]);
   memory.maxBytes = 0;
   clients[0].queryBufferBytes = 9_000_000;
-  memory.grew(8_900_000);
+  memory.recordGrowth(8_900_000);
   memory.tick(1000);
   expect(closed).toEqual([]);
 });

@@ -68,7 +68,7 @@ test("an abandoned EXEC that runs late does not release the session's next comma
       return submitted.push(command) > 0;
     },
     monitor: () => {},
-    answers: { ran: () => {}, monotonicMs: () => 0, unread: new UnreadReplies() },
+    answers: { recordExecCommand: () => {}, monotonicMs: () => 0, unread: new UnreadReplies() },
   } as unknown as TransactionsOptions;
   const transactions = new Transactions(options);
   const set: DataCommand = { name: "set", arity: 3, path: "write", run: () => OK };
@@ -80,7 +80,7 @@ test("an abandoned EXEC that runs late does not release the session's next comma
     for (const command of queued) {
       session.transaction!.push({ command, argv: ["X"], db: 0 }, 1, { databaseCount: 16 });
     }
-    expect(transactions.take(requestOf(session, exec, ["EXEC"]))).toBe(true);
+    expect(transactions.handleInMulti(requestOf(session, exec, ["EXEC"]))).toBe(true);
     session.onGiveUp?.();
     // A BLPOP begins: nothing may overtake it.
     session.localBegins();
@@ -99,14 +99,14 @@ test("a reading EXEC that a new shard has overtaken is redirected as a whole", a
     touches: new Touches(new ChangeRecorder()),
     submit: (_session: FakeSession, command: DataCommand) => Boolean(submitted = command),
     monitor: () => {},
-    answers: { ran: () => {}, monotonicMs: () => 0, unread: new UnreadReplies() },
+    answers: { recordExecCommand: () => {}, monotonicMs: () => 0, unread: new UnreadReplies() },
   } as unknown as TransactionsOptions);
   const session = new FakeSession();
   session.beginTransaction();
   const argv = ["GET", "k"];
   const command = resolve(argv) as DataCommand;
   session.transaction!.push({ command, argv, db: 0 }, 1, { databaseCount: 16 });
-  transactions.take(requestOf(session, resolve(["EXEC"]) as LocalCommand, ["EXEC"]));
+  transactions.handleInMulti(requestOf(session, resolve(["EXEC"]) as LocalCommand, ["EXEC"]));
   const roster = { id: "r", version: 2, shards: [{ id: "a" }, { id: "b" }] } as unknown as Roster;
   context.ops.shards.update({ self: "a", roster, runs: [[0, 16383, "b", 1]] });
   expect(submitted.run(context, ["EXEC"])).toBeInstanceOf(Moved);

@@ -14,8 +14,8 @@ const copyOf = (text: string) => Buffer.from(text, "latin1").toString("latin1");
 test("one value counts once, however many clients have yet to read it", () => {
   const unread = new UnreadReplies();
   const value = "v".repeat(600);
-  const [first, second] = [unread.take(value, 600), unread.take(copyOf(value), 600)];
-  const other = unread.take("v".repeat(599) + "w", 600);
+  const [first, second] = [unread.holdReply(value, 600), unread.holdReply(copyOf(value), 600)];
+  const other = unread.holdReply("v".repeat(599) + "w", 600);
   expect(unread.bytes).toBe(1200);
   expect(second.reply).toBe(value);
   first.release();
@@ -33,7 +33,7 @@ test("a reply is refused for its own length, or waits for others", () => {
   expect(unread.refusalOf(list, 1001)).toEqual(TOO_LONG);
   // A single value is sent even if it exceeds the limit for all replies.
   expect(unread.refusalOf("v", 5000)).toBeUndefined();
-  const held = unread.take("value", 1000);
+  const held = unread.holdReply("value", 1000);
   expect(unread.refusalOf(list, 1)).toBe(NO_SPACE_NOW);
   expect(unread.refusalOf(list, 1001)).toEqual(TOO_LONG);
   expect(unread.refusalOf("other", 5000)).toBe(NO_SPACE_NOW);
@@ -49,8 +49,8 @@ test("replies to writes may exceed the limit by half", () => {
   const unread = new UnreadReplies();
   unread.bytesMax = 1000;
   unread.hold(1500);
-  expect(unread.insteadOf(["popped"], 5000, "lose")).toBeUndefined();
-  expect(unread.insteadOf(["read"], 1, "wait")).toBe(NO_SPACE_NOW);
+  expect(unread.errorIfNoSpace(["popped"], 5000, "lose")).toBeUndefined();
+  expect(unread.errorIfNoSpace(["read"], 1, "wait")).toBe(NO_SPACE_NOW);
   unread.hold(1);
-  expect(unread.insteadOf(["popped"], 1, "lose")).toBe(REPLY_DROPPED);
+  expect(unread.errorIfNoSpace(["popped"], 1, "lose")).toBe(REPLY_DROPPED);
 });

@@ -13,7 +13,7 @@ const given = { ok: true, id: 1009, index: 9, term: 4 } as const;
 
 test("a repeated join gets the same ID from the same leader, while that ID is a member", () => {
   const admissions = new Admissions();
-  admissions.note(request, given, status(4, [1]));
+  admissions.record(request, given, status(4, [1]));
   expect(admissions.find(request, status(4, [1, 1009]))).toEqual(given);
   expect(admissions.find({ ...request, nonce: "b" } as ClusterRequest, status(4, [1, 1009])))
     .toBeUndefined();

@@ -14,7 +14,7 @@ function disputed(durableIndex = 5) {
   const history = new DigestHistory(raft as RaftCore, {
     announceDigest: (id) => void sentTo.push(id),
   });
-  history.applied({ index: 5, digest: 111 });
+  history.recordOwn({ index: 5, digest: 111 });
   history.receive(2, 5, 222);
   return { history, sentTo, raft };
 }

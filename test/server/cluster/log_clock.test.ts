@@ -7,7 +7,7 @@ import {
   NOTHING_APPLIED,
   type RedisOperations,
 } from "../../../src/storage/redis_operations.ts";
-import { NO_OFFSETS, takeOffset } from "../../../src/storage/wall_offsets.ts";
+import { NO_OFFSETS, withNewOffset } from "../../../src/storage/wall_offsets.ts";
 import { FakeClock } from "../fakes.ts";
 
 const HOUR_MS = 3_600_000;
@@ -28,7 +28,7 @@ class Machine extends FakeClock {
     term: 1,
     version: 2,
     logTimeMs: START_MS + 1000,
-    wall: takeOffset(NO_OFFSETS, 0, START_MS),
+    wall: withNewOffset(NO_OFFSETS, 0, START_MS),
   };
 
   override wallMs(): number {
@@ -62,7 +62,7 @@ class Machine extends FakeClock {
   start(isSure = false): LogClock {
     const time = this.create();
     expect(time.isKnown).toBe(isSure);
-    time.applied({ isLeader: true, term: 1, leader: 1 });
+    time.onApplied({ isLeader: true, term: 1, leader: 1 });
     time.tick(true, Infinity);
     return time;
   }
@@ -154,10 +154,10 @@ test("after a reboot, log time comes from a peer that knows it, or else the wall
     logger: { debug() {}, info() {}, warn() {}, error() {} },
     uptime: () => undefined,
   });
-  time.heard({ logTimeMs: START_MS + 77_000, guessedIn: 0 }, false, true);
+  time.onPeerTime({ logTimeMs: START_MS + 77_000, guessedIn: 0 }, false, true);
   expect([time.isKnown, time.nowMs()]).toEqual([true, START_MS + 77_000]);
   // From then on, only the leader's log time counts.
-  time.heard({ logTimeMs: START_MS + 99_000, guessedIn: 0 }, false, true);
+  time.onPeerTime({ logTimeMs: START_MS + 99_000, guessedIn: 0 }, false, true);
   expect(time.nowMs()).toBe(START_MS + 77_000);
 });
 
@@ -167,31 +167,31 @@ test.each([5000, -5000])("log time from a later guess counts, %d ms away", (byMs
   const ownMs = time.nowMs();
   const guessed = { logTimeMs: ownMs + byMs, guessedIn: 4 };
   // The leader has dated entries by its own log time.
-  time.heard(guessed, false, true);
-  expect(time.reported).toEqual({ logTimeMs: ownMs, guessedIn: 1 });
-  time.heard(guessed, false, false);
-  expect(time.reported).toEqual(guessed);
+  time.onPeerTime(guessed, false, true);
+  expect(time.timeForPeers).toEqual({ logTimeMs: ownMs, guessedIn: 1 });
+  time.onPeerTime(guessed, false, false);
+  expect(time.timeForPeers).toEqual(guessed);
   // A peer that was away since before the guess changes nothing, also after a restart.
   machine.pass(1000);
   time.tick(false, Infinity);
   const later = machine.create();
-  later.heard({ logTimeMs: ownMs + 1000, guessedIn: 3 }, false, false);
-  expect(later.reported).toEqual({ logTimeMs: guessed.logTimeMs + 1000, guessedIn: 4 });
+  later.onPeerTime({ logTimeMs: ownMs + 1000, guessedIn: 3 }, false, false);
+  expect(later.timeForPeers).toEqual({ logTimeMs: guessed.logTimeMs + 1000, guessedIn: 4 });
 });
 
 test("a guess of log time survives a restart of the process right after it", () => {
   machine.wallAheadMs += HOUR_MS;
   const time = machine.create();
-  time.applied({ isLeader: true, term: 1, leader: 1 });
+  time.onApplied({ isLeader: true, term: 1, leader: 1 });
   const later = machine.create();
-  later.heard({ logTimeMs: START_MS + 1000, guessedIn: 0 }, false, false);
-  expect(later.reported).toEqual({ logTimeMs: time.nowMs(), guessedIn: 1 });
+  later.onPeerTime({ logTimeMs: START_MS + 1000, guessedIn: 0 }, false, false);
+  expect(later.timeForPeers).toEqual({ logTimeMs: time.nowMs(), guessedIn: 1 });
 });
 
 test("of the peers that send a restarted machine log time, the fastest message counts", () => {
   const time = machine.create();
   const told = [5000, 5300, 4000].map((ms) => {
-    time.heard({ logTimeMs: START_MS + ms, guessedIn: 0 }, false, false);
+    time.onPeerTime({ logTimeMs: START_MS + ms, guessedIn: 0 }, false, false);
     return time.nowMs() - START_MS;
   });
   expect(told).toEqual([5000, 5300, 5300]);
@@ -211,11 +211,11 @@ test("data that come from another machine do not age by its uptime", () => {
 
 test("a ping that waited while the machine slept does not set log time back", () => {
   const time = machine.start();
-  const told = time.reported!;
+  const told = time.timeForPeers!;
   machine.pass(HOUR_MS);
   // The ping may be read before the first tick, or after it.
   for (const _ of [1, 2]) {
-    time.heard(told, true, true);
+    time.onPeerTime(told, true, true);
     expect(time.nowMs()).toBe(told.logTimeMs + HOUR_MS);
     time.tick(false, Infinity);
   }
@@ -223,7 +223,7 @@ test("a ping that waited while the machine slept does not set log time back", ()
     machine.pass(100);
     time.tick(false, Infinity);
   }
-  time.heard(told, true, true);
+  time.onPeerTime(told, true, true);
   expect(time.nowMs()).toBe(told.logTimeMs);
 });
 
@@ -235,6 +235,6 @@ test("a process that was killed before its first flush continues by the uptime",
   machine.wallAheadMs += HOUR_MS;
   const time = machine.create();
   Object.assign(machine.applied, logged);
-  time.applied({ isLeader: true, term: 1, leader: 1 });
+  time.onApplied({ isLeader: true, term: 1, leader: 1 });
   expect(time.nowMs()).toBe(beforeMs + 500);
 });

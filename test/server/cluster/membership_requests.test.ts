@@ -222,7 +222,7 @@ test("a follower asks for the holders of an entry only once it is committed on d
     ops: { applied: { index: 10, configuration: "" } },
   };
   const cluster = clusterWith(group, { ask: () => Promise.resolve({ ok: true, id: 2 }) });
-  expect([await cluster.holders(9), await cluster.holders(10)]).toEqual([2, 0]);
+  expect([await cluster.countHolders(9), await cluster.countHolders(10)]).toEqual([2, 0]);
 });
 
 test.each<[string, number, number, object]>([

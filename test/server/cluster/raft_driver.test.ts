@@ -265,9 +265,9 @@ test("after a full disk, all writes are retried in order", () => {
 
 test("the lag counts writes on the worker thread, without pauses of the event loop", () => {
   for (const index of [1, 2]) {
-    loopTime.running(nowMs);
+    loopTime.recordRunning(nowMs);
     hand(1, entriesOf(index, index, 1));
-    for (let i = 0; i < 200; i++) loopTime.running(nowMs += 10);
+    for (let i = 0; i < 200; i++) loopTime.recordRunning(nowMs += 10);
     nowMs += 5000;
     finish("durable");
   }

@@ -10,7 +10,7 @@ test("a node that is behind its commit index for a moment is ready, but not one 
       raft: { status: () => ({ applied: 9, commit: 10 }) as never },
       ops: { applied: { ...NOTHING_APPLIED, version } },
       diskStall: { isStalled: false },
-      disk: { isFull: false, takesData: true },
+      disk: { isFull: false, acceptsData: true },
     }, { isStopping: false, hasPendingSettings: false }).ready;
   expect([at(STATE_VERSION_PREVIOUS - 1), at(STATE_VERSION_PREVIOUS)]).toEqual([false, true]);
 });

@@ -12,7 +12,7 @@ class Node {
   spareBytes = Infinity;
   loggedBytes = 0;
   readonly tick = () => {};
-  readonly takes = () => true;
+  readonly canWriteEntry = () => true;
   readonly requestShrink = () => {};
   readonly cluster: DiskSpace;
 
@@ -24,11 +24,11 @@ class Node {
         ({ id: node.id, active: true, match: node.id }) as PeerStatus
       );
     const status = () => ({ id, leader, configuration, peers: leader === id ? peers() : [] });
-    const reportSpace = (to: number, said: number) => nodes[to - 1].cluster.received(id, said);
+    const reportSpace = (to: number, said: number) => nodes[to - 1].cluster.receiveReport(id, said);
     this.cluster = new DiskSpace({
       raft: { status } as unknown as RaftCore,
       link: { reportSpace } as unknown as PeerLink,
-      deadlines: { review: () => {} },
+      deadlines: { runAllSoon: () => {} },
       logger: SILENT,
       isLogFull: () => false,
       transferLeader: () => {},
@@ -62,7 +62,7 @@ function pass(ms: number): void {
   }
 }
 
-const takers = () => nodes.filter(({ cluster }) => cluster.takesData).map(({ id }) => id);
+const takers = () => nodes.filter(({ cluster }) => cluster.acceptsData).map(({ id }) => id);
 
 test("a full leader transfers leadership to a voter with space, and writes continue", () => {
   connect();
@@ -90,7 +90,7 @@ test("without enough voters with space, all nodes reject data and the leader sta
 test("a single node rejects data on a full disk", () => {
   nodes[0].state = "low";
   pass(100);
-  expect([nodes[0].cluster.transferTarget(), nodes[0].cluster.takesData]).toEqual([
+  expect([nodes[0].cluster.transferTarget(), nodes[0].cluster.acceptsData]).toEqual([
     undefined,
     false,
   ]);

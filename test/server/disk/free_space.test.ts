@@ -28,17 +28,17 @@ function unitsOf(spareBytes: number): number {
 }
 
 test("a leader's estimate uses the free space of a majority, and its own", () => {
-  space.received(2, unitsOf(4 * MIB));
-  space.received(3, unitsOf(0));
+  space.receiveReport(2, unitsOf(4 * MIB));
+  space.receiveReport(3, unitsOf(0));
   tick(1);
   expect([space.hasSpaceFor(3 * MIB), space.hasSpaceFor(5 * MIB)]).toEqual([true, false]);
-  space.received(3, unitsOf(Infinity));
+  space.receiveReport(3, unitsOf(Infinity));
   tick(1);
   expect([space.hasSpaceFor(9 * MIB), space.hasSpaceFor(11 * MIB)]).toEqual([true, false]);
 });
 
 test("a follower's estimate is the leader's report, less the log's growth since", () => {
-  space.received(2, unitsOf(4 * MIB));
+  space.receiveReport(2, unitsOf(4 * MIB));
   tick(2);
   expect([space.hasSpaceFor(3 * MIB), space.hasSpaceFor(5 * MIB)]).toEqual([true, false]);
   localDisk.loggedBytes = 2 * MIB;
@@ -47,13 +47,13 @@ test("a follower's estimate is the leader's report, less the log's growth since"
 
 test("free space is reported when it has changed much, and not while there is plenty", () => {
   tick(2);
-  space.reported();
+  space.markReported();
   localDisk.spareBytes = 9.9 * MIB;
   expect(space.hasChanged).toBe(false);
   localDisk.spareBytes = 5 * MIB;
   expect(space.hasChanged).toBe(true);
   localDisk.spareBytes = 9000 * MIB;
-  space.reported();
+  space.markReported();
   localDisk.spareBytes = 2000 * MIB;
   expect(space.hasChanged).toBe(false);
 });
@@ -67,7 +67,7 @@ test("a lost majority or a missing leader is not reported as a lack of space", (
 });
 
 test("a voter that is down does not stand in for one without space", () => {
-  space.received(2, unitsOf(0));
+  space.receiveReport(2, unitsOf(0));
   tick(1, new Set([2]));
   expect(space.hasSpaceFor(MIB)).toBe(false);
 });

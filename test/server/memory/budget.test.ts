@@ -35,9 +35,9 @@ test("garbage is collected only near the limit, and before any client is disconn
   const { budget, mib } = setUp();
   Object.assign(mib, { clients: 50, garbage: 45 });
   budget.check();
-  expect(budget.collections).toBe(0);
+  expect(budget.gcCount).toBe(0);
   budget.receives(10 * MIB);
-  expect([budget.collections, mib]).toEqual([1, { clients: 50, garbage: 0 }]);
+  expect([budget.gcCount, mib]).toEqual([1, { clients: 50, garbage: 0 }]);
 });
 
 test("an account frees the process's shortfall, but not within a command", () => {

@@ -29,7 +29,7 @@ test("a small holder passes a large one, which proceeds once it is the oldest", 
 test("a waiter gives up only after its timeout without progress", () => {
   const { queue, events, pass } = setUp();
   pass(4000);
-  queue.progressed();
+  queue.recordProgress();
   pass(4990);
   expect(events).not.toContain("large gives up");
   pass(10);

@@ -19,7 +19,7 @@ test.each([[1, 41], [500, 5]])(
       clock: { monotonicMs: () => nowMs },
       schedule() {},
       loadData() {},
-      giveUp() {},
+      giveUpRead() {},
     });
     const pending = pendingOf(new FakeSession(), ["GET", "key"], 1000);
     const run = () =>

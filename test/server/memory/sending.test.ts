@@ -13,7 +13,7 @@ test("when memory is short, a long reply keeps its reservation while its client 
   const memory = new RequestMemory({
     budget,
     unread: new UnreadReplies(),
-    shortReads: { longBytes: () => 5e6 },
+    shortReads: { estimateLongReply: () => 5e6 },
     outbox: { bytes: 0 },
     requestTimeoutMs: 5000,
     rulesChanged() {},

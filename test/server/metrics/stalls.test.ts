@@ -32,13 +32,13 @@ test.each<
       collections: () => collections,
       onStall: (...stall) => seen.push(stall),
     });
-    stalls.woke(0);
+    stalls.onTimer(0);
     for (const [kind, ms] of Object.entries(work)) totals[kind] += ms;
-    stalls.woke(lateMs);
+    stalls.onTimer(lateMs);
     // The runtime reports a collection after the timer.
     if (collects) collections++;
-    stalls.woke(0);
-    stalls.woke(0);
+    stalls.onTimer(0);
+    stalls.onTimer(0);
     expect(seen).toEqual(cause === undefined ? [] : [[cause, lateMs]]);
     const counted = [...stalls.totals].filter(([, { count }]) => count > 0);
     expect(counted).toEqual(

@@ -12,7 +12,7 @@ test("only part of a long pipeline is prefetched behind a read that waits for th
     ops: { misses } as never,
     clock: SYSTEM_CLOCK,
     schedule() {},
-    giveUp() {},
+    giveUpRead() {},
     loadData(attempt, { argv }) {
       for (const key of argv.slice(1)) attempt.load({ count: 1, from: [key] } as never);
     },
@@ -21,7 +21,7 @@ test("only part of a long pipeline is prefetched behind a read that waits for th
   const read = (at: number) =>
     pendingOf(session, ["EXISTS", ...Array.from({ length: 100 }, (_, key) => `${at}:${key}`)]);
   expect(cold.run(read(0), () => {})).toBe(false);
-  for (let at = 1; at < 500; at++) cold.follows(read(at));
+  for (let at = 1; at < 500; at++) cold.queueIfBehind(read(at));
   expect(cold.countOf(session)).toBe(500);
   expect(lookups).toBeWithin(1000, 5000);
 });

@@ -1,10 +1,10 @@
-import type { Look } from "../../../src/server/clients/session.ts";
+import type { NoopCheck } from "../../../src/server/clients/session.ts";
 import { beforeEach, expect, test } from "bun:test";
 import type { Bytes } from "../../../src/base/bytes.ts";
 import { DataContext } from "../../../src/commands/data_context.ts";
 import type { Reply } from "../../../src/resp/reply.ts";
-import { CHANGES, Noops } from "../../../src/server/reads/noops.ts";
-import { asLogged, isReadNoMore } from "../../../src/server/reads/script_reads.ts";
+import { Noops, NOT_A_NOOP } from "../../../src/server/reads/noops.ts";
+import { asLogged, mayWriteAfterAll } from "../../../src/server/reads/script_reads.ts";
 import { UnreadReplies } from "../../../src/server/clients/unread_replies.ts";
 import { NO_EXPIRY, NOTHING_APPLIED } from "../../../src/storage/redis_operations.ts";
 import { ModelRedisOperations } from "../../storage/model/redis_operations.ts";
@@ -27,13 +27,13 @@ beforeEach(() => {
   ops.set(0, "lock", "mine", NO_EXPIRY);
 });
 
-let lastLook: Look | undefined;
+let lastLook: NoopCheck | undefined;
 
 /** The read that tries a write; undefined if the write goes to the log. */
 function tried(...argv: Bytes[]) {
   const { command } = pendingOf(session, argv);
-  const first = noops.tried(requestOf(session, command, argv));
-  lastLook = first?.look;
+  const first = noops.tryAsRead(requestOf(session, command, argv));
+  lastLook = first?.noopCheck;
   if (first === undefined) return undefined;
   const { read } = first;
   return (nowMs = NOW_MS): Reply => {
@@ -44,7 +44,7 @@ function tried(...argv: Bytes[]) {
     expect([context.isLocal, context.lookups]).toEqual([true, { hits: 0, misses: 0 }]);
     const pending = { ...pendingOf(session, argv), command: read };
     expect(asLogged(pending, new UnreadReplies()).command).toBe(command);
-    expect(isReadNoMore(read, reply)).toBe(reply === CHANGES);
+    expect(mayWriteAfterAll(read, reply)).toBe(reply === NOT_A_NOOP);
     return reply;
   };
 }
@@ -59,14 +59,14 @@ test("a no-op write is answered as a read, from the data at the read index", () 
   const read = tried("SET", "lock", "yours", "NX", "PX", "30000")!;
   expect(read()).toBe(null);
   ops.del(0, "lock");
-  expect(read()).toBe(CHANGES);
+  expect(read()).toBe(NOT_A_NOOP);
 });
 
 test("a write that finds an expired key goes to the log", () => {
   ops.set(0, "lock", "mine", NOW_MS + 5);
   const read = tried("SETNX", "lock", "v")!;
   expect(read(NOW_MS + 5)).toBe(0);
-  expect(read(NOW_MS + 6)).toBe(CHANGES);
+  expect(read(NOW_MS + 6)).toBe(NOT_A_NOOP);
   ops.setApplied({ ...ops.applied, logTimeMs: NOW_MS + 6 });
   expect(tried("SETNX", "lock", "v")).toBeUndefined();
   expect(tried("DEL", "lock")).toBeUndefined();
@@ -88,7 +88,7 @@ test("writes after others of their client, or with stale reads, are logged", () 
 test("while the cluster follows another server, the log refuses writes", () => {
   const read = tried("SETNX", "lock", "v")!;
   source.isFollowing = true;
-  expect(read()).toBe(CHANGES);
+  expect(read()).toBe(NOT_A_NOOP);
 });
 
 test("the first check of a set is reused until an entry is applied or the key expires", () => {

@@ -4,10 +4,14 @@ import type { RaftCore } from "../../../src/raft/types.ts";
 import type { Leadership } from "../../../src/server/cluster/role.ts";
 import { makeMetadata } from "../../../src/server/metadata.ts";
 import type { ErrorReply } from "../../../src/resp/reply.ts";
-import { BEHIND, BEHIND_FOR_SPACE, NOT_DONE } from "../../../src/server/errors.ts";
+import {
+  BEHIND_FOR_SPACE,
+  NO_LEADER_IN_TIME,
+  NOT_APPLIED_IN_TIME,
+} from "../../../src/server/errors.ts";
 import type { LogClock } from "../../../src/server/cluster/log_clock.ts";
 import { NO_SPACE_NOW, UnreadReplies } from "../../../src/server/clients/unread_replies.ts";
-import { CHANGES } from "../../../src/server/reads/noops.ts";
+import { NOT_A_NOOP } from "../../../src/server/reads/noops.ts";
 import { Reads } from "../../../src/server/reads/reads.ts";
 import type { Pending } from "../../../src/server/clients/session.ts";
 import { type AppliedState, NOTHING_APPLIED } from "../../../src/storage/redis_operations.ts";
@@ -29,7 +33,7 @@ let logged: Pending[];
 
 /** A write that was tried as a read, and would change something. */
 const { command: del } = pendingOf(new FakeSession(), ["DEL", "a"]);
-const triedWrite: Pending["command"] = { ...del, path: "read", tries: del, run: () => CHANGES };
+const triedWrite: Pending["command"] = { ...del, path: "read", tries: del, run: () => NOT_A_NOOP };
 
 beforeEach(() => {
   link = new FakeLink();
@@ -64,8 +68,8 @@ beforeEach(() => {
     incarnation: 0,
     unread,
     leadership: () => leadership,
-    complete: ({ session }, reply) => session.deliver(reply) !== false,
-    giveUp: ({ session }, reply) => session.deliver(reply),
+    completeRead: ({ session }, reply) => session.deliver(reply) !== false,
+    giveUpRead: ({ session }, reply) => session.deliver(reply),
     shardRefusal: () => undefined,
     loadData() {},
     readWaiting: () => null,
@@ -77,10 +81,10 @@ beforeEach(() => {
     },
     schedule: () => {},
     undo: () => ({
-      readThrew: (error) => {
+      replyForReadError: (error) => {
         throw error;
       },
-      renew: () => {},
+      reloadIfNeeded: () => {},
     }),
   });
 });
@@ -105,7 +109,7 @@ const ids = (): number[] => link.readRequests.map(({ id }) => id);
 test("reads wait for their read index, and until it is applied", () => {
   ask("a");
   expect(session.replies).toEqual([]);
-  reads.indexReceived(ids()[0], 12);
+  reads.onIndexReceived(ids()[0], 12);
   expect(session.replies).toEqual([]);
   applied.index = 12;
   reads.runConfirmed();
@@ -117,7 +121,7 @@ test("entries that a majority has lost do not count towards a later leader's rea
   Object.assign(applied, { index: 15, term: 1 });
   session.consistency = "stale 500ms";
   ask("a");
-  reads.indexReceived(ids()[0], 12, 2);
+  reads.onIndexReceived(ids()[0], 12, 2);
   expect(session.replies).toEqual([]);
   expect(reads.isReadableNow(Object.assign(new FakeSession(), { consistency: "stale 500ms" })))
     .toBe(false);
@@ -129,9 +133,9 @@ test("entries that a majority has lost do not count towards a later leader's rea
 test("a read index that a majority has lost does not block later reads", () => {
   applied.term = 1;
   ask("a");
-  reads.indexReceived(ids()[0], 15, 1);
+  reads.onIndexReceived(ids()[0], 15, 1);
   ask("b");
-  reads.indexReceived(ids()[1], 12, 2);
+  reads.onIndexReceived(ids()[1], 12, 2);
   Object.assign(applied, { index: 12, term: 2 });
   reads.runConfirmed();
   expect(session.replies).toEqual(["a", "b"]);
@@ -140,7 +144,7 @@ test("a read index that a majority has lost does not block later reads", () => {
 test("a node without disk space answers the reads that it can, and refuses the others", () => {
   for (const [name, index] of [["a", 10], ["b", 12], ["c", 10]] as const) {
     ask(name);
-    reads.indexReceived(ids().at(-1)!, index);
+    reads.onIndexReceived(ids().at(-1)!, index);
     reads.refuseUnapplied(0);
   }
   expect(session.replies).toEqual(["a", BEHIND_FOR_SPACE, "c"]);
@@ -151,43 +155,43 @@ test("a change of leader keeps the order of a session's reads", () => {
   for (const name of ["a", "b", "c"]) ask(name);
   reads.leaderChanged();
   ask("d");
-  reads.indexReceived(ids().at(-1)!, 10);
+  reads.onIndexReceived(ids().at(-1)!, 10);
   expect(session.replies).toEqual(["a", "b", "c", "d"]);
 });
 
 test("the reads of a refused round are retried before later reads", () => {
   ask("a");
   ask("b");
-  reads.indexReceived(ids()[0], -1);
+  reads.onIndexReceived(ids()[0], -1);
   reads.start();
-  reads.indexReceived(ids()[1], 10);
+  reads.onIndexReceived(ids()[1], 10);
   expect(session.replies).toEqual(["a", "b"]);
 });
 
 test("reads that arrive during a round share the next one", () => {
   for (const name of ["a", "b", "c"]) ask(name);
   expect(ids().length).toBe(1);
-  reads.indexReceived(ids()[0], 10);
+  reads.onIndexReceived(ids()[0], 10);
   expect(session.replies).toEqual(["a"]);
   reads.start();
   expect(ids().length).toBe(2);
-  reads.indexReceived(ids()[0], 10);
+  reads.onIndexReceived(ids()[0], 10);
   expect(session.replies).toEqual(["a"]);
-  reads.indexReceived(ids()[1], 10);
+  reads.onIndexReceived(ids()[1], 10);
   expect(session.replies).toEqual(["a", "b", "c"]);
 });
 
 test("deferred reads run before later reads", () => {
   ask("a");
   session.outputBlocked = true;
-  reads.indexReceived(ids()[0], 10);
+  reads.onIndexReceived(ids()[0], 10);
   ask("b");
   session.outputBlocked = false;
-  reads.indexReceived(ids()[1], 10);
+  reads.onIndexReceived(ids()[1], 10);
   ask("c");
   expect(session.replies).toEqual([]);
-  reads.addAgain(session, 1000);
-  reads.indexReceived(ids()[2], 10);
+  reads.retryDeferred(session, 1000);
+  reads.onIndexReceived(ids()[2], 10);
   expect(session.replies).toEqual(["a", "b", "c"]);
 });
 
@@ -196,7 +200,7 @@ test("the age of the data counts from the request for the last applied read inde
   expect(reads.isReadableNow(session)).toBe(false);
   reads.start();
   clock.nowMs += 80;
-  reads.indexReceived(ids()[0], 11);
+  reads.onIndexReceived(ids()[0], 11);
   expect(reads.isReadableNow(session)).toBe(false);
   applied.index = 11;
   reads.runConfirmed();
@@ -226,22 +230,22 @@ test("a read of data that are too old waits for the leader, then fails", () => {
   );
   // Later reads do not wait for the question that nobody has answered.
   ask("b", 10_000);
-  reads.indexReceived(ids()[1], 10);
+  reads.onIndexReceived(ids()[1], 10);
   expect(session.replies[1]).toBe("b");
 });
 
 test("the time for which a client delays its own reads does not count towards their timeout", () => {
   ask("a", 100);
   session.outputBlocked = true;
-  reads.indexReceived(ids()[0], 10);
+  reads.onIndexReceived(ids()[0], 10);
   ask("b", 200);
   session.outputBlocked = false;
-  reads.addAgain(session, 1000);
+  reads.retryDeferred(session, 1000);
   expect(session.deferredReads).toEqual([]);
   reads.abandonOverdue(999);
   expect(session.replies).toEqual([]);
   reads.abandonOverdue(1000);
-  expect(session.replies).toEqual([NOT_DONE, NOT_DONE]);
+  expect(session.replies).toEqual([NO_LEADER_IN_TIME, NO_LEADER_IN_TIME]);
 });
 
 test("a read waits for memory for its reply, and is refused at its timeout", () => {
@@ -250,16 +254,16 @@ test("a read waits for memory for its reply, and is refused at its timeout", () 
   unread.bytesMax = 100;
   unread.hold(100);
   ask("a", 100);
-  reads.indexReceived(ids()[0], 10);
+  reads.onIndexReceived(ids()[0], 10);
   ask("b", 200);
-  reads.indexReceived(ids()[1], 10);
+  reads.onIndexReceived(ids()[1], 10);
   reads.abandonOverdue(50);
   expect([session.replies, session.pendingReads]).toEqual([[], 2]);
   reads.abandonOverdue(100);
   expect(session.replies).toEqual([NO_SPACE_NOW]);
   hasSpace = true;
   reads.start();
-  reads.indexReceived(ids()[2], 10);
+  reads.onIndexReceived(ids()[2], 10);
   expect([session.replies, session.pendingReads]).toEqual([[NO_SPACE_NOW, "b"], 0]);
 });
 
@@ -267,8 +271,8 @@ test("a read waits beyond its timeout while other clients take their replies", (
   session.deliver = (reply) => reply === NO_SPACE_NOW ? session.take(reply) : false;
   unread.hold(unread.bytesMax = 100);
   ask("a", 100);
-  reads.indexReceived(ids()[0], 10);
-  unread.slices++;
+  reads.onIndexReceived(ids()[0], 10);
+  unread.sentSlices++;
   for (const nowMs of [90, 189]) reads.abandonOverdue(nowMs);
   expect(session.replies).toEqual([]);
   reads.abandonOverdue(190);
@@ -279,13 +283,13 @@ test("a read that finds memory at its timeout is answered, or refused for lack o
   session.deliver = (reply) => reply === NO_SPACE_NOW ? session.take(reply) : false;
   unread.bytesMax = 100;
   ask("a", 100);
-  reads.indexReceived(ids()[0], 10);
+  reads.onIndexReceived(ids()[0], 10);
   // Each time, other clients take the free space first.
   for (const nowMs of [80, 99]) {
     reads.abandonOverdue(nowMs);
     reads.start();
     reads.abandonOverdue(nowMs + 5);
-    reads.indexReceived(ids().at(-1)!, 10);
+    reads.onIndexReceived(ids().at(-1)!, 10);
   }
   expect(session.replies).toEqual([]);
   unread.hold(100);
@@ -299,29 +303,29 @@ test("a resumed read is not refused for an earlier lack of memory", () => {
   unread.bytesMax = 100;
   unread.hold(100);
   ask("a", 100);
-  reads.indexReceived(ids()[0], 10);
+  reads.onIndexReceived(ids()[0], 10);
   // The client has read its earlier replies, and then reads nothing for long.
   hasSpace = true;
-  reads.addAgain(session, 150);
+  reads.retryDeferred(session, 150);
   reads.start();
-  reads.indexReceived(ids()[1], 10);
+  reads.onIndexReceived(ids()[1], 10);
   session.outputBlocked = true;
   ask("b", 200);
-  reads.indexReceived(ids()[2], 10);
+  reads.onIndexReceived(ids()[2], 10);
   reads.abandonOverdue(180);
   expect([session.replies, session.deferredReads.length]).toEqual([["a"], 1]);
 });
 
 test("a read that times out is answered, in whichever queue it waits", () => {
   ask("a", 100);
-  reads.indexReceived(ids()[0], 99);
+  reads.onIndexReceived(ids()[0], 99);
   ask("b", 200);
   link.isUp = false;
   ask("c", 300);
   reads.abandonOverdue(99);
   expect(session.replies).toEqual([]);
   reads.abandonOverdue(300);
-  expect(session.replies).toEqual([BEHIND, NOT_DONE, NOT_DONE]);
+  expect(session.replies).toEqual([NOT_APPLIED_IN_TIME, NO_LEADER_IN_TIME, NO_LEADER_IN_TIME]);
   expect(session.pendingReads).toBe(0);
   applied.index = 99;
   reads.runConfirmed();
@@ -333,28 +337,28 @@ test("a read that has not timed out keeps its position", () => {
   ask("b", 200);
   reads.abandonOverdue(100);
   reads.start();
-  reads.indexReceived(ids()[1], 10);
-  expect(session.replies).toEqual([NOT_DONE, "b"]);
+  reads.onIndexReceived(ids()[1], 10);
+  expect(session.replies).toEqual([NO_LEADER_IN_TIME, "b"]);
 });
 
 test("the leader answers other nodes' requests with its core's read index", () => {
   leadership = { isLeader: true, term: 1, leader: 1 };
-  reads.requested(3, 77);
-  reads.requested(4, 78);
-  reads.confirmed(asked[0], 15);
-  reads.failed(asked[1]);
+  reads.onIndexRequested(3, 77);
+  reads.onIndexRequested(4, 78);
+  reads.onIndexConfirmed(asked[0], 15);
+  reads.onIndexFailed(asked[1]);
   expect(link.readAnswers).toEqual([[3, 77, 15, 1], [4, 78, -1, 0]]);
   refuses = true;
-  reads.requested(3, 79);
+  reads.onIndexRequested(3, 79);
   leadership = { isLeader: false, term: 2, leader: 2 };
-  reads.requested(3, 80);
+  reads.onIndexRequested(3, 80);
   expect(link.readAnswers.slice(2)).toEqual([[3, 79, -1, 0], [3, 80, -1, 0]]);
 });
 
 test("a closed session's reads are dropped", () => {
   ask("a");
   session.closed = true;
-  reads.indexReceived(ids()[0], 10);
+  reads.onIndexReceived(ids()[0], 10);
   expect(session.replies).toEqual([]);
   expect(session.pendingReads).toBe(0);
 });
@@ -366,12 +370,12 @@ test("waiting reads go to the log with the write after them, but not before a de
     reads.add(pending);
   };
   tries.forEach(add);
-  expect(reads.logWaiting(session)).toBe(true);
+  expect(reads.moveWaitingToLog(session)).toBe(true);
   expect([logged, session.pendingReads]).toEqual([tries, 0]);
   tries.forEach(add);
   session.readBegins();
   session.defer(pendingOf(session, ["GET", "a"]));
-  expect(reads.logWaiting(session)).toBe(false);
+  expect(reads.moveWaitingToLog(session)).toBe(false);
   expect([logged.length, session.pendingReads]).toEqual([2, 3]);
 });
 
@@ -385,11 +389,11 @@ test("a read index from the leader's lease serves no linearizable read, even of 
   ask("b");
   session.consistency = "linearizable";
   expect(reads.mayFollow(session)).toBe(false);
-  reads.indexReceived(ids()[0], -1);
-  reads.indexReceived(ids()[1], 10);
+  reads.onIndexReceived(ids()[0], -1);
+  reads.onIndexReceived(ids()[1], 10);
   expect([strict.replies, session.replies]).toEqual([[], ["b"]]);
   reads.start();
-  reads.indexReceived(ids()[2], 10);
+  reads.onIndexReceived(ids()[2], 10);
   expect(strict.replies).toEqual(["a"]);
 });
 
@@ -399,7 +403,7 @@ test("a tried write still runs if its session is closed", () => {
   reads.add(pending);
   reads.start();
   session.closed = true;
-  reads.indexReceived(ids()[0], 10);
+  reads.onIndexReceived(ids()[0], 10);
   expect(logged).toEqual([pending]);
 });
 
@@ -407,7 +411,7 @@ test("a read does not overtake an earlier command of its session that went to th
   const pending = ask("a");
   // As a tried write does that turns out to change something.
   session.loggedBegins(true);
-  reads.indexReceived(ids()[0], 10);
+  reads.onIndexReceived(ids()[0], 10);
   expect(session.replies).toEqual([]);
   expect(logged).toEqual([pending]);
 });
@@ -419,7 +423,7 @@ test("a read does not time out before an earlier logged read of its session", ()
   expect(session.replies).toEqual([]);
   session.loggedEnds();
   reads.abandonOverdue(110);
-  expect(session.replies).toEqual([NOT_DONE]);
+  expect(session.replies).toEqual([NO_LEADER_IN_TIME]);
 });
 
 test("a stale read of a key that has expired only by the clock is answered immediately", () => {
@@ -445,6 +449,6 @@ test("TIME in a read equals TIME alone, even before the log has followed a clock
   const pending = ask("time");
   const run = (context: DataContext) => String(context.wallUs);
   Object.assign(pending.command, { run });
-  reads.indexReceived(ids()[0], 10);
+  reads.onIndexReceived(ids()[0], 10);
   expect(session.replies).toEqual(["7000000"]);
 });

@@ -12,7 +12,7 @@ import {
   type Segment,
 } from "../../../src/server/entries/batch.ts";
 import { makeMetadata } from "../../../src/server/metadata.ts";
-import { NOT_DONE } from "../../../src/server/errors.ts";
+import { NO_LEADER_IN_TIME } from "../../../src/server/errors.ts";
 import { PIECE_NAME } from "../../../src/server/writes/pieces.ts";
 import type { Pending } from "../../../src/server/clients/session.ts";
 import { Waiters } from "../../../src/server/features/blocked_clients/waiters.ts";
@@ -49,8 +49,8 @@ class TestMachine {
         incarnation: 1,
         settle: (sequence) => this.waiting.get(sequence),
         reply: (_pending, reply) => this.replies.push(reply),
-        expired: (durationMs) => this.passesMs.push(durationMs),
-        applied: () => {},
+        recordExpiryPass: (durationMs) => this.passesMs.push(durationMs),
+        onCommandApplied: () => {},
         monotonicMs: () => this.nowMs++,
       },
       { log: { entries: () => undefined }, logger: SILENT },
@@ -192,7 +192,7 @@ test("a large command whose last chunk follows its node's removal fails as not d
   }
   applyToBoth(2, segment(2, [piece(10, bytes.length)]));
   expect(origin.ops.find(0, "a")?.value).toBeUndefined();
-  expect(origin.replies).toEqual([NOT_DONE]);
+  expect(origin.replies).toEqual([NO_LEADER_IN_TIME]);
 });
 
 test("a read in the log answers its client and leaves no trace in data or digest", () => {

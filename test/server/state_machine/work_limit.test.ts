@@ -5,7 +5,7 @@ import { Prng } from "../../../src/base/prng.ts";
 import { COMMAND_UNITS_MAX } from "../../../src/constants.ts";
 import { EXEC_NAME } from "../../../src/server/writes/transaction_entry.ts";
 import type { Segment } from "../../../src/server/entries/batch.ts";
-import { TOO_MUCH } from "../../../src/server/writes/undo.ts";
+import { WORK_LIMIT_EXCEEDED } from "../../../src/server/writes/undo.ts";
 import type { WorkLimits } from "../../../src/storage/keys/state_store.ts";
 import { WorkMeter } from "../../../src/storage/meters/work_meter.ts";
 import {
@@ -20,7 +20,7 @@ const { spend } = WorkMeter.prototype;
 /** What the commands of the log have spent. */
 let spent = 0;
 WorkMeter.prototype.spend = function (units = 1) {
-  if (this.left !== Infinity) spent += units;
+  if (this.unitsLeft !== Infinity) spent += units;
   spend.call(this, units);
 };
 
@@ -69,7 +69,9 @@ function apply(nodes: readonly ApplyingNode[], ...argvs: (readonly Bytes[])[]): 
   expect(new Set(digests).size).toBe(1);
   const replies = argvs.map((_, i) => nodes[0].replies.get(first + i));
   // What is counted before the limit is reached may come in another order.
-  if (!replies.includes(TOO_MUCH)) expect([argvs, new Set(sums).size]).toEqual([argvs, 1]);
+  if (!replies.includes(WORK_LIMIT_EXCEEDED)) {
+    expect([argvs, new Set(sums).size]).toEqual([argvs, 1]);
+  }
   return replies;
 }
 
@@ -151,7 +153,7 @@ test("a command that exceeds the work limit is undone on every node", () => {
   const before = nodes.map(databasesOf);
   for (const [name, argv] of Object.entries(TOO_COSTLY)) {
     const replies = apply(nodes, argv, ["GET", "text"]);
-    expect([name, replies[0]]).toEqual([name, TOO_MUCH]);
+    expect([name, replies[0]]).toEqual([name, WORK_LIMIT_EXCEEDED]);
   }
   expect(nodes.map(databasesOf)).toEqual(before);
 });
@@ -201,7 +203,7 @@ test("an entry with many costly commands ends", () => {
   const done = replies.filter((reply) => reply === 500).length;
   expect(done).toBeGreaterThan(8);
   expect(done).toBeLessThan(40);
-  expect(replies.slice(done)).toEqual(replies.slice(done).map(() => TOO_MUCH));
+  expect(replies.slice(done)).toEqual(replies.slice(done).map(() => WORK_LIMIT_EXCEEDED));
   // The next entry begins anew.
   expect(apply(nodes, costly)).toEqual([500]);
 });

@@ -74,9 +74,9 @@ export class ApplyingNode {
           return pending;
         },
         reply: ({ startMs }, reply) => this.replies.set(startMs, plainReply(reply)),
-        expired: () => {},
-        applied: () => {},
-        tenantWorked: (_tenant, units) => this.tenantUnits.push(units),
+        recordExpiryPass: () => {},
+        onCommandApplied: () => {},
+        chargeTenantWork: (_tenant, units) => this.tenantUnits.push(units),
         monotonicMs: () => 0,
       },
       { log, logger: { debug() {}, info() {}, warn() {}, error() {} } },

@@ -14,7 +14,7 @@ type Points = readonly (readonly [type: { readonly prototype: object }, names: s
 const ANYWHERE: Points = [
   [Keyspace, "use putString putTree remove treeChanged"],
   [TreeCursor, "put remove"],
-  [Cache, "add change resize"],
+  [Cache, "add markDirty resize"],
 ];
 /** Points that a command reaches on every node, whatever the node has in memory. */
 const EVERYWHERE: Points = [

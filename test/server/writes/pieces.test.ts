@@ -3,8 +3,8 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { joinedIn, partsOf, pushJoined } from "../../../src/base/joined_bytes.ts";
-import { PIECES_ALONE_MIN, PIECES_IN_PROGRESS_MAX } from "../../../src/constants.ts";
-import { NOT_DONE, OUTCOME_UNKNOWN } from "../../../src/server/errors.ts";
+import { PIECES_IN_PROGRESS_MAX, PIECES_UNTIL_OTHERS_IDLE } from "../../../src/constants.ts";
+import { NO_LEADER_IN_TIME, OUTCOME_UNKNOWN } from "../../../src/server/errors.ts";
 import { LargeCommands, PieceTurns } from "../../../src/server/writes/large_commands.ts";
 import { Outbox } from "../../../src/server/writes/outbox.ts";
 import { PIECE_NAME, Pieces } from "../../../src/server/writes/pieces.ts";
@@ -56,7 +56,7 @@ const COMMANDS = [
 test("a command that is logged in chunks is reassembled unchanged", () => {
   for (const argv of COMMANDS) push(argv);
   expect(assembled(new Pieces(new PiecesTable()))).toEqual(COMMANDS);
-  expect([large.isEmpty, outbox.pieces]).toEqual([true, 0]);
+  expect([large.isEmpty, outbox.pieceCount]).toEqual([true, 0]);
 });
 
 test("only a few chunks are in flight, so that other commands interleave with them", () => {
@@ -76,23 +76,23 @@ test("only a few chunks are in flight, so that other commands interleave with th
 
 test("only one chunk is in flight while other commands are applied", () => {
   push(["SET", "key", "v".repeat(500)]);
-  large.otherApplied();
-  for (let n = 0; n < PIECES_ALONE_MIN; n++) {
+  large.onOtherApplied();
+  for (let n = 0; n < PIECES_UNTIL_OTHERS_IDLE; n++) {
     large.feed();
-    expect(outbox.pieces).toBe(1);
+    expect(outbox.pieceCount).toBe(1);
     const { firstSequence } = outbox.takeUnsent();
     outbox.settle(firstSequence);
-    large.pieceApplied(0);
+    large.onPieceApplied(0);
   }
   large.feed();
-  expect(outbox.pieces).toBe(PIECES_IN_PROGRESS_MAX);
+  expect(outbox.pieceCount).toBe(PIECES_IN_PROGRESS_MAX);
 });
 
 test("a single node has several chunks in flight, even among other commands", () => {
   push(["SET", "key", "v".repeat(500)]);
-  large.otherApplied();
+  large.onOtherApplied();
   large.feed(true);
-  expect(outbox.pieces).toBe(PIECES_IN_PROGRESS_MAX);
+  expect(outbox.pieceCount).toBe(PIECES_IN_PROGRESS_MAX);
 });
 
 test("a long argument that arrived in chunks is never concatenated", () => {
@@ -116,8 +116,8 @@ test("a command that times out before its last chunk is sent does not run", () =
   large.abandonOverdue(999, new Set(), (_pending, reply) => replies.push(reply));
   expect(replies).toEqual([]);
   large.abandonOverdue(1000, new Set(), (_pending, reply) => replies.push(reply));
-  expect(replies).toEqual([NOT_DONE]);
-  expect([pending.isAbandoned, NOT_DONE === OUTCOME_UNKNOWN]).toEqual([true, false]);
+  expect(replies).toEqual([NO_LEADER_IN_TIME]);
+  expect([pending.isAbandoned, NO_LEADER_IN_TIME === OUTCOME_UNKNOWN]).toEqual([true, false]);
   const table = new PiecesTable();
   expect(assembled(new Pieces(table))).toEqual([]);
   expect(table.nodes).toEqual([]);
@@ -146,9 +146,9 @@ test("the chunks of a node that restarts, or is no longer a member, are dropped"
   for (const node of [1, 2, 3]) {
     pieces.complete(node, { db: 0, argv: [PIECE_NAME, "0", "100", "x"] });
   }
-  pieces.restarted(2);
+  pieces.onRestarted(2);
   expect(table.nodes).toEqual([1, 3]);
-  pieces.keep(new Set([2, 3]));
+  pieces.dropNonMembers(new Set([2, 3]));
   expect(table.nodes).toEqual([3]);
 });
 
@@ -187,7 +187,7 @@ test("chunks are part of the state: a crash between them loses none", async () =
 test("a command waits for another node's earlier one, while that grows and both do not fit", () => {
   const table = new PiecesTable();
   const pieces = new Pieces(table);
-  const turns = new PieceTurns({ earlier: () => table.before(1), bytesMax: () => 200 });
+  const turns = new PieceTurns({ earlier: () => table.commandsBefore(1), bytesMax: () => 200 });
   let nowMs = 0;
   large = new LargeCommands(outbox, 10, (bytes) => turns.mustWait(bytes, nowMs));
   table.add(2, 0, 150, "first");
@@ -205,7 +205,7 @@ test("a command waits for another node's earlier one, while that grows and both 
 
 test("a queued large command's timeout restarts at each chunk of the command before it", () => {
   const commands = ["a", "b"].map((key) => push(["SET", key, "v".repeat(500)]).argv);
-  large.pieceApplied(1e6);
+  large.onPieceApplied(1e6);
   large.abandonOverdue(1e6 + 1, new Set(), () => expect.unreachable());
   expect(assembled(new Pieces(new PiecesTable()))).toEqual(commands);
 });

@@ -1,6 +1,6 @@
 import { beforeEach, expect, test } from "bun:test";
 import type { Bytes } from "../../../src/base/bytes.ts";
-import { AWAY_MS, RAFT_DEFAULTS } from "../../../src/constants.ts";
+import { RAFT_DEFAULTS, UNREACHABLE_MS } from "../../../src/constants.ts";
 import type { RaftStatus } from "../../../src/raft/types.ts";
 import { LoopTime } from "../../../src/server/cluster/loop_time.ts";
 import type { MessageHandler } from "../../../src/server/peer_link.ts";
@@ -25,15 +25,19 @@ function quarantinesOf(node: number): Quarantines {
 function staySilent(intervalMs: number = RAFT_DEFAULTS.heartbeatMs): void {
   const peers = [{ id: FOLLOWER, heardMs: 0 } as RaftStatus["peers"][number]];
   const loopTime = new LoopTime({ plannedMs: 0 }, () => undefined);
-  for (let nowMs = 0; nowMs <= AWAY_MS; nowMs += intervalMs) {
-    loopTime.running(nowMs);
-    leader.check(nowMs, { peers, baseTimeoutMs: RAFT_DEFAULTS.electionTimeoutMs }, loopTime);
+  for (let nowMs = 0; nowMs <= UNREACHABLE_MS; nowMs += intervalMs) {
+    loopTime.recordRunning(nowMs);
+    leader.quarantineSilent(
+      nowMs,
+      { peers, baseTimeoutMs: RAFT_DEFAULTS.electionTimeoutMs },
+      loopTime,
+    );
   }
 }
 
 beforeEach(() => {
   [leader, follower] = [LEADER, FOLLOWER].map(quarantinesOf);
-  leader.connected(FOLLOWER, 0);
+  leader.onConnected(FOLLOWER, 0);
 });
 
 test("the batches of a silent node are refused until it confirms the quarantine", () => {
@@ -45,6 +49,6 @@ test("the batches of a silent node are refused until it confirms the quarantine"
 });
 
 test("a pause of the leader itself quarantines nobody", () => {
-  staySilent(AWAY_MS);
+  staySilent(UNREACHABLE_MS);
   expect(leader.admits(FOLLOWER)).toBe(true);
 });

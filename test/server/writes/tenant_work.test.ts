@@ -1,6 +1,6 @@
 import { afterAll, expect, test } from "bun:test";
 import { Prng } from "../../../src/base/prng.ts";
-import { TENANT_NAME } from "../../../src/commands/tenant_admin/change.ts";
+import { CHANGE_TENANT_NAME } from "../../../src/commands/tenant_admin/change.ts";
 import { RAISE_NAME } from "../../../src/server/cluster/state_versions.ts";
 import {
   BLOCKING_NAMES,
@@ -29,7 +29,7 @@ for (let seed = 1; seed <= SEEDS; seed++) {
       firstSequence += argvs.length;
     };
     apply(0, [[RAISE_NAME, String(STATE_VERSION_NEWEST)]]);
-    apply(0, [[TENANT_NAME, "add", "shop", "hash", "max-work", String(seed)]]);
+    apply(0, [[CHANGE_TENANT_NAME, "add", "shop", "hash", "max-work", String(seed)]]);
     for (let entry = 0; entry < 100; entry++) {
       const focus = drawFocus(random);
       const argvs = Array.from({ length: 8 }, () => freeCommand(random, 2, focus))

@@ -3,7 +3,7 @@ import { PIECE_BYTES, PIECES_IN_PROGRESS_MAX } from "../../../src/constants.ts";
 import type { RaftCore } from "../../../src/raft/types.ts";
 import type { Leadership } from "../../../src/server/cluster/role.ts";
 import { decodeBatch, decodeSegment, encodeSegment } from "../../../src/server/entries/batch.ts";
-import { NOT_DONE, OUTCOME_UNKNOWN, OVERLOADED } from "../../../src/server/errors.ts";
+import { NO_LEADER_IN_TIME, OUTCOME_UNKNOWN, OVERLOADED } from "../../../src/server/errors.ts";
 import { ForwardNotices } from "../../../src/server/writes/forward_notices.ts";
 import { Writes } from "../../../src/server/writes/writes.ts";
 import { STATE_VERSION_NEWEST, STATE_VERSION_PREVIOUS } from "../../../src/state_versions.ts";
@@ -61,7 +61,7 @@ function start(logClock: typeof time): void {
     clock,
     time,
     prng: fakePrng(),
-    memoryDurability: { use() {} },
+    memoryDurability: { beforeMemoryEntry() {} },
     link,
     notices: new ForwardNotices({ on() {}, send: () => true }),
     identity: { clusterId: "", nodeId: 1, incarnation: 3, runs: [] },
@@ -73,7 +73,7 @@ function start(logClock: typeof time): void {
     hasSpaceFor: () => true,
     memoryBytes: () => 16 * 2 ** 20,
     schedule: () => turns++,
-    withdraws: () => false,
+    mustWithdraw: () => false,
     stillWaits: () => false,
     giveUp: ({ session }, reply) => session.deliver(reply),
   });
@@ -118,7 +118,7 @@ function writeInRounds(pauseMs: number): (client: number, key: string) => void {
     writes.send();
     writes.settle(2 * round + 1);
     writes.settle(2 * round + 2);
-    writes.entryApplied();
+    writes.onEntryApplied();
   }
   proposed.length = 0;
   return (client, key) => {
@@ -135,7 +135,7 @@ test("with other voters a leader waits a moment for the clients that write in a 
   expect(proposedKeys()).toEqual(["ab"]);
   writes.settle(41);
   writes.settle(42);
-  writes.entryApplied();
+  writes.onEntryApplied();
   write(0, "c");
   expect(proposedKeys()).toEqual(["ab"]);
   while (proposed.length < 2) {
@@ -158,7 +158,7 @@ test("a commit notice goes with the next entry or a timer, but immediately to a 
   expect(raft.holdsCommitNotice).toBe(true);
   writes.settle(1);
   ops.setApplied({ ...ops.applied, index: 1 });
-  writes.entryApplied();
+  writes.onEntryApplied();
   while (raft.holdsCommitNotice) await new Promise((resolve) => setTimeout(resolve, 1));
   expect(turns).toBeGreaterThan(0);
   writes.receive(4, 5, foreign(1, "x"));
@@ -175,7 +175,7 @@ test("a leader without other voters does not wait for more commands", () => {
   write("a");
   write("b");
   writes.settle(2);
-  writes.entryApplied();
+  writes.onEntryApplied();
   write("c");
   expect(proposedKeys()).toEqual(["a", "b", "c"]);
 });
@@ -199,7 +199,7 @@ test("commands wait without a connection, and one that was never sent fails as n
   write("a", 2000);
   link.isUp = true;
   writes.abandonOverdue(2000);
-  expect(session.replies).toEqual([NOT_DONE]);
+  expect(session.replies).toEqual([NO_LEADER_IN_TIME]);
   write("b");
   expect(sent()).toEqual(["2/5: 1 -b"]);
 });
@@ -256,7 +256,7 @@ test("the queued commands of a disconnected node are not logged after its drop",
   writes.receive(4, 5, foreign(1, "ab"));
   writes.send();
   expect(proposed).toEqual([]);
-  writes.peerGone(4);
+  writes.onPeerGone(4);
   Object.assign(raft, { uncommitted: 0 });
   writes.send();
   expect(proposed).toEqual([]);
@@ -304,10 +304,10 @@ test("a snapshot fails the commands that it covers, but only those of this incar
   for (const name of ["a", "b", "c"]) write(name);
   const origins = (incarnation: number) => [{ node: 1, incarnation, sequence: 2 }];
   ops.setApplied({ ...ops.applied, origins: origins(2) });
-  writes.snapshotInstalled();
+  writes.onSnapshotInstalled();
   expect(session.replies).toEqual([]);
   ops.setApplied({ ...ops.applied, origins: origins(3) });
-  writes.snapshotInstalled();
+  writes.onSnapshotInstalled();
   expect(session.replies).toEqual([OUTCOME_UNKNOWN, OUTCOME_UNKNOWN]);
   expect(writes.outbox.length).toBe(1);
 });
@@ -335,7 +335,7 @@ test("a large command that times out is answered after earlier commands", () => 
   write("a", 2000);
   writes.take(pendingOf(session, ["SET", "b", "x".repeat(3 * PIECE_BYTES)], 2000));
   writes.abandonOverdue(2000);
-  expect(session.replies).toEqual([OUTCOME_UNKNOWN, NOT_DONE]);
+  expect(session.replies).toEqual([OUTCOME_UNKNOWN, NO_LEADER_IN_TIME]);
 });
 
 test("later commands are answered after a large one, whatever ran between its chunks", () => {
@@ -348,7 +348,7 @@ test("later commands are answered after a large one, whatever ran between its ch
   writes.take(pendingOf(other, ["SET", "c", "1"], 3000));
   writes.send();
   writes.abandonOverdue(2000);
-  expect(session.replies).toEqual([OUTCOME_UNKNOWN, NOT_DONE]);
+  expect(session.replies).toEqual([OUTCOME_UNKNOWN, NO_LEADER_IN_TIME]);
   expect(other.replies).toEqual([]);
 });
 
@@ -419,7 +419,7 @@ test("a new leader timestamps no entry before it knows log time", () => {
   expect(proposedKeys()).toEqual([]);
   // No entry of an earlier term, with a later time, can follow now.
   ops.setApplied({ ...ops.applied, term: 6 });
-  time.applied(leadership);
+  time.onApplied(leadership);
   writes.send();
   expect(proposedKeys()).toEqual(["a"]);
 });
@@ -440,7 +440,7 @@ test("commands that a full entry has skipped are resent, with a new timeout", ()
   write("b", 2000);
   clock.nowMs = 1500;
   writes.settle(1);
-  writes.deferred(true);
+  writes.onDeferred(true);
   writes.send();
   writes.abandonOverdue(3000, 2000);
   expect([sent().at(-1), session.replies]).toEqual(["2/5: 2 b", []]);
@@ -453,7 +453,7 @@ test.each([0, 1])("skipped commands are not done once the leader applied its log
   write("a", 2000);
   ops.setApplied({ ...ops.applied, index });
   isThrottled = true;
-  writes.deferred(true);
+  writes.onDeferred(true);
   writes.send();
   writes.abandonOverdue(clock.nowMs + 60_000);
   expect(session.replies).toEqual([index === 1 ? OVERLOADED : OUTCOME_UNKNOWN]);

@@ -9,7 +9,7 @@ test("the clock hand stops while only changes and a document in use fill the cac
   const document = cache.add(1, 1, TREE, "document", 256);
   document.usedAtS = cache.nowS;
   cache.attach(document, { value: {}, bytes: 3 * MIB });
-  for (let id = 2; id < 500; id++) cache.change(cache.add(id, 1, PAGE, "", 4000));
+  for (let id = 2; id < 500; id++) cache.markDirty(cache.add(id, 1, PAGE, "", 4000));
   for (let calls = 0; calls < 1000; calls++) cache.trim();
   expect(cache.moves).toBeLessThan(1000);
   expect(cache.derivedBytes).toBe(3 * MIB);

@@ -59,8 +59,8 @@ class FakeFlushWriter implements FlushWriter {
 
   #runOne(): void {
     const { strings, batch } = structuredClone(this.#batches.shift()!);
-    if (strings.length > 0) this.#runner.takeStrings(strings);
-    this.#runner.take(batch);
+    if (strings.length > 0) this.#runner.receiveStrings(strings);
+    this.#runner.receiveBatch(batch);
   }
 }
 

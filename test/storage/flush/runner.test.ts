@@ -25,8 +25,8 @@ test("long values of a failed flush do not leak into the next flush", () => {
     writer.statement(0, [key, `é${long}`]);
     const { data, strings } = writer.take();
     expect(strings).toHaveLength(1);
-    runner.takeStrings(strings);
-    runner.take({
+    runner.receiveStrings(strings);
+    runner.receiveBatch({
       kind: "write",
       texts: [],
       data,

@@ -33,9 +33,9 @@ test("a pause of 2 s starts a flush, and one of 50 ms on a nearly full disk", ()
 
 test.each([[1, 4000], [200_000, 0]])("%d entries that took %d ms start a flush", (entries, ms) => {
   const schedule = make();
-  schedule.applied(entries, ms);
+  schedule.recordApplied(entries, ms);
   expect(schedule.waitMs(FEW, entries)).toBe(0);
-  schedule.started();
+  schedule.onFlushStarted();
   expect(schedule.waitMs(FEW, entries + 1)).toBe(2000);
 });
 

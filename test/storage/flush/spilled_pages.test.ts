@@ -24,7 +24,7 @@ test("a flush is due whenever writers wait for one, also for spilled pages", asy
   apply("HSET", "h", ...fields.map((word) => word.toUpperCase()));
   apply("DEL", "h");
   (ops.cache as Cache).evictAll();
-  for (let at = 0; !ops.unwritten.isMuch; at += 100) {
+  for (let at = 0; !ops.unwritten.needsThrottling; at += 100) {
     apply("MSET", ...Array.from({ length: 100 }, (_, i) => [`${at + i}`, ""]).flat());
   }
   expect(ops.flushWaitMs()).toBe(0);

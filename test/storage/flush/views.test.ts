@@ -29,7 +29,7 @@ test.each([3, 3000])("the views show all elements of collections of %d", (size) 
     stream.append({ ...ids[at], words: ["field", name] }, { entries: 100, bytes: 4096 });
   }
   stream.addGroup("g", ids[0], 0);
-  stream.group("g")!.see("ann", 1);
+  stream.group("g")!.touchConsumer("ann", 1);
   for (const id of ids) {
     stream.group("g")!.setPending({ ...id, consumer: "ann", deliveredAtMs: 5, deliveries: 3 });
   }

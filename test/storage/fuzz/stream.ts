@@ -172,7 +172,11 @@ function runOnGroup(
       return String(group.setPosition(idAt(stream, step.at), 2n ** 60n));
     case "see":
       return String(
-        group.see(step.consumer, step.timeMs, step.timeMs % 2 === 0 ? step.timeMs : undefined),
+        group.touchConsumer(
+          step.consumer,
+          step.timeMs,
+          step.timeMs % 2 === 0 ? step.timeMs : undefined,
+        ),
       );
     case "removeConsumer":
       return String(group.removeConsumer(step.consumer));

@@ -188,8 +188,8 @@ test("reads of other nodes count, by hashes", () => {
     applied();
     ops.setClock(50_000);
   }
-  one.ops.usage.use.read("a");
-  other.ops.usage.heard(one.ops.usage.use.takeReads());
+  one.ops.usage.use.recordRead("a");
+  other.ops.usage.recordRemoteReads(one.ops.usage.use.takeReads());
   expect(one.ops.usage.use.takeReads().length).toBe(0);
   const idle = new Map<string, number>();
   const prng = new Prng(3);

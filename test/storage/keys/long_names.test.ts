@@ -118,7 +118,7 @@ test("KeptNames: the oldest readers drop their names", () => {
   const kept = new KeptNames();
   const dropped: number[] = [];
   for (let at = 0; at < 8; at++) {
-    kept.note({ dropNames: () => dropped.push(at) }, at === 0 ? 1000 : GROUP_BYTES);
+    kept.recordBytes({ dropNames: () => dropped.push(at) }, at === 0 ? 1000 : GROUP_BYTES);
   }
   expect(dropped).toEqual([1, 2]);
 });

@@ -234,10 +234,10 @@ test("memory stays near cacheBytes once flushed, backlogged before", () => {
   const { ops, applied } = make(cacheBytes);
   for (let i = 0; i < 2000; i++) ops.set(0, `k${i}`, "v".repeat(100), NO_EXPIRY);
   applied();
-  expect(ops.unwritten.isMuch).toBe(true);
+  expect(ops.unwritten.needsThrottling).toBe(true);
   expect(ops.memory.dirtyBytes).toBeGreaterThan(cacheBytes);
   ops.flushAll();
-  expect(ops.unwritten.isMuch).toBe(false);
+  expect(ops.unwritten.needsThrottling).toBe(false);
   for (let i = 0; i < 4000; i++) expect(ops.find(0, `k${i % 2000}`)?.value).toBe("v".repeat(100));
   expect(ops.memory.heldBytes).toBeLessThan(cacheBytes + 1000);
   expect(ops.memory.dirtyBytes).toBe(0);
@@ -467,7 +467,7 @@ test("a failed flush asks the reserve for no space for the keys of an emptied da
   const { clock, sql, ops, applied } = make(1e8);
   const asked: number[] = [];
   const reserve = new DiskReserve(SYSTEM_DISK, directory);
-  reserve.give = (_, bytes = 0) => (asked.push(bytes), false);
+  reserve.release = (_, bytes = 0) => (asked.push(bytes), false);
   ops.retry.reserve = reserve;
   const exec = sql.exec.bind(sql);
   sql.exec = (text) => {

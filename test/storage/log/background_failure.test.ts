@@ -3,10 +3,10 @@ import { BackgroundAppends } from "../../../src/storage/log/background_appends.t
 import { LogCommits } from "../../../src/storage/log/commits.ts";
 
 test("a failed append reaches the loop, even if a caller of settle has caught it", () => {
-  const tookMs = () => {
+  const finishedJobMs = () => {
     throw new Error("fsync failed");
   };
-  const writer = { begin() {}, wait() {}, tookMs };
+  const writer = { begin() {}, wait() {}, finishedJobMs };
   const appends = new BackgroundAppends(writer as never, "worker", new LogCommits());
   appends.begin({ share() {} } as never, {} as never, { rowBytes: 0, finish() {}, written() {} });
   expect(() => appends.settle()).toThrow("fsync failed");

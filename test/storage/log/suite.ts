@@ -173,9 +173,9 @@ function suite(makePlace: () => LogPlace): void {
     test("keeps few applied entries in memory, and all that are not applied", () => {
       for (let i = 1; i <= 100; i++) log.append([entry(i, 1, 10_000)], TERM_1);
       expect(log.cachedBytes).toBeGreaterThan(1_000_000);
-      log.applied(50);
+      log.onApplied(50);
       expect(log.cachedBytes).toBeWithin(500_000, 520_000);
-      log.applied(100);
+      log.onApplied(100);
       expect(log.cachedBytes).toBeLessThanOrEqual(256 * 1024);
       log.append([entry(101, 1, 10_000)], TERM_1);
       expect(contents()).toEqual(entriesOf(1, 101, 1, 10_000).map(plain));

@@ -165,7 +165,7 @@ describe("a log whose appends a worker writes", () => {
       next += 3;
     }
     expect(bytesIn(directory.path)).toBeLessThan(12_000_000);
-    log.applied(next - 1);
+    log.onApplied(next - 1);
     expect(stored(log)).toEqual(entriesOf(next - 2, next - 1, 1, 300_000).map(plain));
     await log.stopWriter();
     log.close();
@@ -182,7 +182,7 @@ class FailingWriter implements LogWriter {
     this.job = job;
   }
 
-  tookMs(): number | undefined {
+  finishedJobMs(): number | undefined {
     if (this.failure !== undefined) throw this.failure;
     return undefined;
   }
@@ -257,17 +257,17 @@ test("a worker that cannot open its database is an error", async () => {
 describe("auto", () => {
   test("a disk is slow while commits take several milliseconds, not after one slow commit", () => {
     const pace = new LogCommits();
-    for (let i = 0; i < 100; i++) pace.observe(0.2);
-    pace.observe(500);
+    for (let i = 0; i < 100; i++) pace.recordCommit(0.2);
+    pace.recordCommit(500);
     expect(pace.isSlow).toBe(false);
-    for (let i = 0; i < 20; i++) pace.observe(5);
+    for (let i = 0; i < 20; i++) pace.recordCommit(5);
     expect(pace.isSlow).toBe(true);
-    for (let i = 0; i < 100; i++) pace.observe(2.5);
+    for (let i = 0; i < 100; i++) pace.recordCommit(2.5);
     expect(pace.isSlow).toBe(true);
     // Large appends take this long on a fast disk too.
-    for (let i = 0; i < 100; i++) pace.observe(2.5, 512 * 1024);
+    for (let i = 0; i < 100; i++) pace.recordCommit(2.5, 512 * 1024);
     expect(pace.isSlow).toBe(false);
-    for (let i = 0; i < 100; i++) pace.observe(2, 1000);
+    for (let i = 0; i < 100; i++) pace.recordCommit(2, 1000);
     expect(pace.isSlow).toBe(true);
   });
 

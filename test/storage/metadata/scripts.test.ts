@@ -30,10 +30,10 @@ test("the scripts of EVAL displace only each other, the least recently used firs
     table.add(0, sha1(i), "once", "evaluated");
     table.renew(0, sha1(102), "evaluated");
     // As after a restart.
-    if (i === 5) table.loaded();
+    if (i === 5) table.onLoaded();
   }
   expect(table.scripts.map((script) => Number(script.sha1))).toEqual([100, 101, 7, 8, 9, 102]);
-  expect(table.evicted).toBe(7);
+  expect(table.evictedCount).toBe(7);
   table.clear(0);
   expect(table.rows).toEqual([]);
 });

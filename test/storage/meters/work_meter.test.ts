@@ -21,18 +21,18 @@ test("sorts many items like a single sort, and reports progress", () => {
 test("node-local work neither hits nor changes a write's limits, even if it throws", () => {
   const work = new WorkMeter();
   work.pressure.onAllocate = () => false;
-  work.calibrate(work.left = 100);
+  work.calibrate(work.unitsLeft = 100);
   work.memory.begin(1000, true);
   const state = () => JSON.stringify(work);
   const before = state();
   expect(() =>
-    work.aside(() => {
-      work.list(0, 1e6, 1e6);
+    work.unmetered(() => {
+      work.countListedKeys(0, 1e6, 1e6);
       work.charge(1e6);
       work.memory.hold(1e6);
-      work.memory.aside(Infinity, () => work.pressure.copies(1e6));
+      work.memory.withSeparateLimit(Infinity, () => work.pressure.reportCopy(1e6));
     })
   ).toThrow(ShortOfMemory);
   expect(state()).toBe(before);
-  expect(() => work.pressure.copies(1e6)).not.toThrow();
+  expect(() => work.pressure.reportCopy(1e6)).not.toThrow();
 });

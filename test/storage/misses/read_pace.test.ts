@@ -1,11 +1,11 @@
 import { expect, test } from "bun:test";
 import { CacheMisses } from "../../../src/storage/misses/cache_misses.ts";
-import { ReadPace } from "../../../src/storage/misses/file_loader.ts";
+import { SlowDiskDetector } from "../../../src/storage/misses/file_loader.ts";
 
 function slowPace() {
   const disk = { blocks: 0 };
-  const pace = new ReadPace(() => disk.blocks);
-  for (let count = 0; count < 7; count++) pace.blocked(1, 1);
+  const pace = new SlowDiskDetector(() => disk.blocks);
+  for (let count = 0; count < 7; count++) pace.recordBlockingRead(1, 1);
   return { pace, disk };
 }
 
@@ -14,16 +14,16 @@ test("a few slow reads in a row make the disk slow", () => {
 });
 
 test("pauses among fast reads do not, nor do long ranges", () => {
-  const pace = new ReadPace(() => 0);
-  for (let at = 0; at < 10_000; at++) pace.blocked(at % 100 < 2 ? 50 : 0.02, 1);
-  for (let at = 0; at < 100; at++) pace.blocked(3, 1000);
+  const pace = new SlowDiskDetector(() => 0);
+  for (let at = 0; at < 10_000; at++) pace.recordBlockingRead(at % 100 < 2 ? 50 : 0.02, 1);
+  for (let at = 0; at < 100; at++) pace.recordBlockingRead(3, 1000);
   expect(pace.isSlow).toBe(false);
 });
 
 test("it stays slow until the file cache serves the loads", () => {
   const { pace, disk } = slowPace();
   for (const [blocks, isSlow] of [[4000, true], [8, false]] as const) {
-    for (let count = 0; count < 1000; count++) pace.loaded();
+    for (let count = 0; count < 1000; count++) pace.recordLoad();
     disk.blocks += blocks;
     pace.tick(0);
     expect(pace.isSlow).toBe(isSlow);
@@ -39,8 +39,8 @@ test("it is fast again after a minute without loads", () => {
 });
 
 test("a long value that takes 2 ms is no sign of a slow disk, and a short one is", () => {
-  const pace = new ReadPace(() => 0);
-  const endRead = (_: number, rows: number) => pace.blocked(2, rows);
+  const pace = new SlowDiskDetector(() => 0);
+  const endRead = (_: number, rows: number) => pace.recordBlockingRead(2, rows);
   const misses = new CacheMisses({ beginRead: () => 0, endRead } as never);
   const isSlowAfter = (bytes: number) => {
     for (let at = 0; at < 50; at++) misses.read({ count: 1 } as never, () => bytes, Number);

@@ -68,18 +68,18 @@ async function walked(seek: Seek, change = (_bytes: Uint8Array) => {}) {
   };
   const observed: Trees["pages"] = {
     // The file cache lacks every third page.
-    cached(number) {
-      const page = number % 3 === 0 ? undefined : pages.cached(number);
+    readIfCached(number) {
+      const page = number % 3 === 0 ? undefined : pages.readIfCached(number);
       return page && observe(number, page);
     },
-    known: (number) => pages.known(number),
+    recentInnerPage: (number) => pages.recentInnerPage(number),
     keep: (number, page) => pages.keep(number, page),
     release: (page) => pages.release(page),
     read: (number, isUrgent, onPage) =>
       pages.read(number, isUrgent, (page) => onPage(observe(number, page))),
   };
   pages.refresh(0);
-  pages.forget();
+  pages.dropInnerPages();
   await new Promise<void>((done) => {
     if (walk({ pages: observed, roots }, seek, !seek.isDeletion, done)) done();
   });
@@ -118,7 +118,7 @@ const READS: Record<string, (tables: StateTables, at: number) => unknown> = {
   "a key that is absent": (tables, at) => tables.find(0, `${nameOf(at)}!`),
   "a page": (tables, at) => tables.pages.page(Number(pageId) + at % 20, Number(owner)),
   "ascending keys": (tables, at) => tables.page(0, at, KEYS, 300),
-  "descending keys": (tables, at) => tables.down.page(0, at + 1, 300),
+  "descending keys": (tables, at) => tables.descendingScan.page(0, at + 1, 300),
   "a search": (tables, at) =>
     tables.search(0, { before: 4000, from: 3500, span: 500, part: "9", count: at }),
   "ids": (tables, at) => tables.ids(0, { before: 4000, from: 1, count: 1 + at % 300 }),

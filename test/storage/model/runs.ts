@@ -1,5 +1,5 @@
 import { type Buffer, type Bytes, sliceBytes } from "../../../src/base/bytes.ts";
-import { recordFor } from "../../../src/storage/cache/record.ts";
+import { detachedRecord } from "../../../src/storage/cache/record.ts";
 import { BY_NAME, keyOfName } from "../../../src/storage/collections/layout.ts";
 import type { MemberFinder } from "../../../src/storage/collections/types.ts";
 import {
@@ -19,7 +19,7 @@ export interface ModelElement {
 /** Each element as a run of its own. */
 export function* runsOf(elements: Iterable<ModelElement>): Iterable<Run> {
   for (const { name = "", insertion = 0, value = "" } of elements) {
-    const record = recordFor(PAGE_HEADER_BYTES + entrySize(name, insertion, value));
+    const record = detachedRecord(PAGE_HEADER_BYTES + entrySize(name, insertion, value));
     const page = new PackedPage().clear(record, 0);
     page.insert(0, BY_NAME, keyOfName(name), name, insertion, value);
     page.read(RUN.clear(0, false), 0, 1, 1);

@@ -232,7 +232,7 @@ export class ModelStream extends ModelCollection implements StreamOperations {
       this.addGroup(name, lastId, entriesRead);
       const group = this.group(name);
       for (const { name, seenAtMs, activeAtMs } of consumers) {
-        group?.see(name, seenAtMs, activeAtMs);
+        group?.touchConsumer(name, seenAtMs, activeAtMs);
       }
       for (const entry of pending) group?.setPending(entry);
     }
@@ -336,7 +336,7 @@ class ModelGroup implements StreamGroup {
     return { name, ...times, pendingCount: [...this.pendingFrom(ID_ZERO, name)].length };
   }
 
-  see(
+  touchConsumer(
     consumer: Bytes,
     seenAtMs: number,
     activeAtMs = this.#seen.get(consumer)?.activeAtMs ?? -1,

@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 
 import { join } from "node:path";
 import {
   installSnapshot,
-  publish,
+  publishSnapshot,
   type SnapshotInfo,
   snapshotPath,
   temporaryPath,
@@ -46,7 +46,7 @@ function snapshotAt(index: number, disk = SYSTEM_DISK): SnapshotInfo {
   const path = temporaryPath(directory);
   writeFileSync(path, readFileSync(statePath));
   const info = { index, term: 2, configuration: "00ff", ...hashFile(path) };
-  return publish(directory, path, info, disk);
+  return publishSnapshot(directory, path, info, disk);
 }
 
 function chunkOf(info: SnapshotInfo, offset: number, length: number): Uint8Array {

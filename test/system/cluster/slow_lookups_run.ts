@@ -46,7 +46,7 @@ const CHECKS: Record<string, (host: string) => Promise<boolean>> = {
   async s3(host) {
     const store = new S3Store({
       place: "bucket",
-      at: { bucketUrl: `http://${host}:8000/bucket/`, prefix: "", region: "any" },
+      location: { bucketUrl: `http://${host}:8000/bucket/`, prefix: "", region: "any" },
       credentials: () => Promise.resolve({ accessKeyId: "a", secretAccessKey: "b" }),
       clock: SYSTEM_CLOCK,
       timeoutMs: TIMEOUT_MS,

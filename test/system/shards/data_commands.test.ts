@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { connectTo, type ServerAddress } from "../../../cli/client/server_address.ts";
 import { readEachShard } from "../../../cli/client/shards/each_shard.ts";
-import { routed } from "../../../cli/shards/key_router.ts";
+import { routedPipeline } from "../../../cli/shards/key_router.ts";
 import { dialAs, ShardClients } from "../../../cli/client/shards/shard_clients.ts";
 import { keySlot } from "../../../src/base/slots.ts";
 import { RdbFileReader } from "../../../src/commands/rdb/file_reader.ts";
@@ -82,7 +82,7 @@ test("a tenant's large collections are imported in parts, counted and exported",
 test("the router follows a move, and a reader notices slots that leave and return", async () => {
   const key = all.keyOn(0);
   const client = await connectTo(address);
-  const router = await routed(client, address);
+  const router = await routedPipeline(client, address);
   await router.callAll([["SELECT", "5"], ["INCR", key]]);
   const reading = readEachShard((await ShardClients.of(client, dialAs(address)))!, async () => {
     await all.move(0, 1, keySlot(key));

@@ -64,7 +64,7 @@ async function pointsOf(cluster: string): Promise<Point[]> {
     observer: {
       isIdle: true,
       touched() {},
-      begins({ kind, data }, storage) {
+      beforeEntry({ kind, data }, storage) {
         const steps = (kind === "normal" ? decodeBatch(data).segments : [])
           .flatMap(({ commands }) => commands)
           .flatMap(({ argv: [name, step] }) => name === SHARD_NAME && step ? [step] : [])

@@ -16,14 +16,18 @@ export interface ValueFinder {
 }
 
 /** Whether a filter selects a value. */
-export function holds(condition: Condition, value: JsonValue, finder: ValueFinder): boolean {
+export function conditionHolds(
+  condition: Condition,
+  value: JsonValue,
+  finder: ValueFinder,
+): boolean {
   switch (condition.kind) {
     case "or":
-      return condition.parts.some((part) => holds(part, value, finder));
+      return condition.parts.some((part) => conditionHolds(part, value, finder));
     case "and":
-      return condition.parts.every((part) => holds(part, value, finder));
+      return condition.parts.every((part) => conditionHolds(part, value, finder));
     case "not":
-      return !holds(condition.condition, value, finder);
+      return !conditionHolds(condition.condition, value, finder);
     case "exists":
       return valuesOf(condition.query, value, finder).length > 0;
     case "compare": {
@@ -122,7 +126,7 @@ function matchesPattern(text: string, patternText: string): boolean {
   if (lastCompiled?.text !== patternText) {
     lastCompiled = { text: patternText, pattern: Pattern.of(utf8Decode(patternText)) };
   }
-  return lastCompiled.pattern?.isIn(utf8Decode(text)) ?? false;
+  return lastCompiled.pattern?.matches(utf8Decode(text)) ?? false;
 }
 
 /** `compareLists` before version 6, where two paths without a value are equal. */

@@ -6,22 +6,22 @@ import { locationOf, type Match } from "./select.ts";
 /** The locations of matches, as a tree. */
 interface Branch {
   /** Created lazily, because most branches have no children and a map would triple their size. */
-  inner?: Map<Bytes | number, Branch>;
+  children?: Map<Bytes | number, Branch>;
   /** The index of the first match that has this location. */
   match?: number;
 }
 
 /** Builds the tree. `repeats` maps each duplicate match to the first match at the same location. */
 function treeOf(matches: readonly Match[], repeats?: Map<number, number>): Branch {
-  const root: Branch = { inner: undefined, match: undefined };
+  const root: Branch = { children: undefined, match: undefined };
   for (const [index, match] of matches.entries()) {
     let branch = root;
     for (const step of locationOf(match)) {
-      branch.inner ??= new Map();
-      let next = branch.inner.get(step);
+      branch.children ??= new Map();
+      let next = branch.children.get(step);
       if (next === undefined) {
-        next = { inner: undefined, match: undefined };
-        branch.inner.set(step, next);
+        next = { children: undefined, match: undefined };
+        branch.children.set(step, next);
       }
       branch = next;
     }
@@ -33,7 +33,7 @@ function treeOf(matches: readonly Match[], repeats?: Map<number, number>): Branc
 
 /** Orders later elements first, so that removing one does not shift the others. */
 function stepsInRemovalOrder(branch: Branch): (Bytes | number)[] {
-  return [...branch.inner?.keys() ?? []].sort((a, b) => {
+  return [...branch.children?.keys() ?? []].sort((a, b) => {
     if (typeof a === "number") return (b as number) - a;
     const [x, y] = [indexOf(a), indexOf(b as Bytes)];
     if (x !== undefined && y !== undefined) return y - x;
@@ -51,12 +51,12 @@ function indexOf(name: Bytes): number | undefined {
  * The distinct locations of the matches that are not nested in another match, in an order in which
  * they can be removed.
  */
-export function outermost(matches: readonly Match[]): JsonLocation[] {
+export function outermostLocations(matches: readonly Match[]): JsonLocation[] {
   const locations: JsonLocation[] = [];
   const visit = (branch: Branch, location: JsonLocation) => {
     if (branch.match !== undefined) locations.push(location);
     else {for (const step of stepsInRemovalOrder(branch)) {
-        visit(branch.inner!.get(step)!, location.concat(step));
+        visit(branch.children!.get(step)!, location.concat(step));
       }}
   };
   visit(treeOf(matches), []);
@@ -75,7 +75,7 @@ export function changeEach<T>(
   const results: T[] = new Array(matches.length);
   const visit = (branch: Branch, location: JsonLocation) => {
     for (const step of stepsInRemovalOrder(branch)) {
-      visit(branch.inner!.get(step)!, location.concat(step));
+      visit(branch.children!.get(step)!, location.concat(step));
     }
     const { match } = branch;
     if (match !== undefined) results[match] = change(matches[match].value, location, match);

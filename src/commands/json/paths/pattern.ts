@@ -83,11 +83,11 @@ export class Pattern {
   }
 
   /** Whether any part of the text matches. */
-  isIn(text: string): boolean {
+  matches(text: string): boolean {
     if (text.length * this.#steps > WORK_MAX) {
       throw new PathError("ERR the pattern and the text of a filter are too long");
     }
-    return this.#automaton.isIn(text);
+    return this.#automaton.matches(text);
   }
 
   /** Counts a step. The count decides which patterns a write accepts, so it must never change. */

@@ -3,7 +3,7 @@ import { STATE_VERSION_NEWEST } from "../../../state_versions.ts";
 import type { JsonLocation } from "../../../storage/json/change.ts";
 import type { WorkMeter } from "../../../storage/meters/work_meter.ts";
 import { isContainer, JsonObject, type JsonValue } from "../../../storage/json/value.ts";
-import { holds } from "./condition.ts";
+import { conditionHolds } from "./condition.ts";
 import { type JsonPath, PathError, type Segment, type Selector } from "./path.ts";
 import { estimate } from "../../../storage/meters/estimates.ts";
 
@@ -112,7 +112,9 @@ export class Selection {
     const children = valuesIn(value);
     this.work?.spend(children.length);
     for (let at = 0; at < children.length; at++) {
-      if (selector.kind === "filter" && !holds(selector.condition, children[at], this)) continue;
+      if (selector.kind === "filter" && !conditionHolds(selector.condition, children[at], this)) {
+        continue;
+      }
       const step = value instanceof JsonObject ? value.names[at] : at;
       this.#addMatch(found, children[at], parent, step);
     }

@@ -1,6 +1,6 @@
 import type { Bytes } from "../../../base/bytes.ts";
 import { fail } from "../../command_error.ts";
-import { shown } from "../arguments.ts";
+import { quoteArgument } from "../arguments.ts";
 import type { SearchIndex } from "../index/search_index.ts";
 import { distancesOf, propertyText, valuesOf } from "../properties.ts";
 import { matchingIds, scorerOf } from "../query/execute.ts";
@@ -8,7 +8,7 @@ import { Candidate } from "../query/match.ts";
 import { parseQuery } from "../query/parse_query.ts";
 import { COST, Outdated, type Task, type TaskContext } from "../task.ts";
 import type { Pipeline } from "./pipeline.ts";
-import { type Rows, setCounted, type StepContext } from "./steps.ts";
+import { type Rows, setWithinLimit, type StepContext } from "./steps.ts";
 import { type Row, rowBytes, toNumber, type Value } from "./values.ts";
 
 /** A matching document, and the properties that the search computes for it. */
@@ -21,7 +21,7 @@ export interface Match {
 /** Where the rows of an aggregation come from. */
 export interface Matches {
   /** The properties that are not read from the keys. */
-  readonly names: readonly Bytes[];
+  readonly computedProperties: readonly Bytes[];
   /** Runs the search, and returns its matches. */
   find(context: TaskContext): Task<Iterable<Match>>;
 }
@@ -37,7 +37,7 @@ export function matchesOf(
   const selection = parseQuery(index, text, pipeline.forQuery(context, index));
   const distances = distancesOf(selection);
   return {
-    names: [...distances.keys(), ...addsScores ? ["__score"] : []],
+    computedProperties: [...distances.keys(), ...addsScores ? ["__score"] : []],
     *find(context) {
       const scorer = addsScores
         ? yield* scorerOf(context, index, selection, pipeline.scorer)
@@ -84,10 +84,11 @@ export class Aggregation implements StepContext {
     this.pipeline = pipeline;
     this.#matches = matches;
     if (pipeline.loadsAll) return;
-    for (const name of pipeline.implicit) {
-      const isKnown = index.findField(name) !== undefined || matches.names.includes(name) ||
+    for (const name of pipeline.implicitProperties) {
+      const isKnown = index.findField(name) !== undefined ||
+        matches.computedProperties.includes(name) ||
         name === "__key";
-      if (!isKnown) fail(`Property ${shown(name)} not loaded nor in schema`);
+      if (!isKnown) fail(`Property ${quoteArgument(name)} not loaded nor in schema`);
     }
   }
 
@@ -132,19 +133,19 @@ export class Aggregation implements StepContext {
 
   /** Yields a row for each match that still exists and that the client may read. */
   *#loadRows(matches: Iterable<Match>): Rows {
-    const { index, pipeline: { loadsAll, loaded, dialect } } = this;
+    const { index, pipeline: { loadsAll, loadedProperties, dialect } } = this;
     for (const { id, rowOf } of matches) {
       if (this.shouldYield(COST.large)) yield;
       const candidate = new Candidate(index, id);
       if (!candidate.exists) continue;
       const { key } = candidate.document;
-      if (!this.#context.seesAll && !this.#context.isVisible(key)) continue;
-      if (!this.#context.seesAll) candidate.dropExpiredFields();
+      if (!this.#context.seesAllKeys && !this.#context.isVisible(key)) continue;
+      if (!this.#context.seesAllKeys) candidate.dropExpiredFields();
       const row = rowOf(candidate);
-      const source = loadsAll || loaded.size > 0 ? index.source(key)! : undefined;
+      const source = loadsAll || loadedProperties.size > 0 ? index.source(key)! : undefined;
       const add = (name: Bytes, property: Bytes, text: Bytes | undefined) => {
         if (text !== undefined && !row.has(name)) {
-          setCounted(this, row, name, this.#toFieldValue(property, text));
+          setWithinLimit(this, row, name, this.#toFieldValue(property, text));
         }
       };
       if (loadsAll) {
@@ -152,8 +153,8 @@ export class Aggregation implements StepContext {
           add(name, name, propertyText(index, [value], dialect));
         }
       }
-      for (const [name, property] of loaded) {
-        if (row.has(property) && this.#matches.names.includes(property)) {
+      for (const [name, property] of loadedProperties) {
+        if (row.has(property) && this.#matches.computedProperties.includes(property)) {
           row.set(name, row.get(property)!);
           continue;
         }

@@ -3,7 +3,7 @@ import { OK, type Reply } from "../../../resp/reply.ts";
 import { tenantOf } from "../../../storage/databases.ts";
 import { fail } from "../../command_error.ts";
 import type { LocalContext } from "../../local_context.ts";
-import { Arguments, shown } from "../arguments.ts";
+import { Arguments, quoteArgument } from "../arguments.ts";
 import { readIndex } from "../lookup.ts";
 import { ATTRIBUTES, resultsReply } from "../results.ts";
 import { Outdated, type Task, type TaskContext } from "../task.ts";
@@ -23,7 +23,7 @@ export function ftAggregate(local: LocalContext, argv: readonly Bytes[]): Reply 
     // Derive the id from the clock, so that it differs from ids of other nodes and earlier runs.
     const id = 1 + local.node.nowUs() % 2 ** 46;
     return yield* readCursorBatch(local, context, aggregation, id, pipeline.cursor.count);
-  }, { timeoutMs: pipeline.timeoutMs, namesFields: true });
+  }, { timeoutMs: pipeline.timeoutMs, waitsForOwnFields: true });
 }
 
 /** FT.CURSOR READ index id [COUNT count], and FT.CURSOR DEL index id */
@@ -31,12 +31,12 @@ export function ftCursor(local: LocalContext, argv: readonly Bytes[]): Reply | P
   const { client, node } = local;
   const action = argv[1].toUpperCase();
   if (action !== "READ" && action !== "DEL") {
-    fail(`Unknown subcommand ${shown(argv[1])}: use READ or DEL`);
+    fail(`Unknown subcommand ${quoteArgument(argv[1])}: use READ or DEL`);
   }
   const args = new Arguments(argv, 3);
   const id = args.integer("the cursor");
   const count = action === "READ" && args.accept("COUNT") ? args.integer("COUNT", 1) : undefined;
-  if (!args.isEnd) throw args.unknown();
+  if (!args.isEnd) throw args.unknownArgumentError();
   const { aggregation } = node.search.cursors.take(id, ownerOf(local), node.monotonicMs());
   if (action === "DEL") return OK;
   return node.search.run(client, {

@@ -1,9 +1,9 @@
-import { SMALL_BYTES } from "../../../storage/meters/memory_meter.ts";
+import { SMALL_VALUE_BYTES } from "../../../storage/meters/memory_meter.ts";
 import { fail } from "../../command_error.ts";
-import { need, type TaskContext } from "../task.ts";
+import { checkMemoryFits, type TaskContext } from "../task.ts";
 import { withoutEscapes } from "../../../base/byte_text.ts";
 import type { Bytes } from "../../../base/bytes.ts";
-import { shown } from "../arguments.ts";
+import { quoteArgument } from "../arguments.ts";
 import { parseOperators } from "../operators.ts";
 import { QueryReader, QUOTED } from "../query/query_reader.ts";
 import { FUNCTIONS } from "./functions.ts";
@@ -25,7 +25,7 @@ type Operation = (a: Value, b: Value) => Value;
 function arithmetic(run: (a: number, b: number) => number): Operation {
   const numberIn = (value: Value) => {
     if (typeof value === "number" || !Number.isNaN(toNumber(value))) return toNumber(value);
-    fail(`Could not convert the value ${shown(toText(value))} to a number`);
+    fail(`Could not convert the value ${quoteArgument(toText(value))} to a number`);
   };
   return (a, b) => a === null || b === null ? null : run(numberIn(a), numberIn(b));
 }
@@ -94,19 +94,19 @@ export function parseExpression(text: Bytes, onProperty: (property: Bytes) => vo
   function call(name: string, expression: () => Expression): Expression {
     if (name === "null") return () => null;
     const builtin = FUNCTIONS.get(name);
-    if (builtin === undefined) fail(`Unknown function name ${shown(name)}`);
+    if (builtin === undefined) fail(`Unknown function name ${quoteArgument(name)}`);
     const args: Expression[] = [];
     reader.expect("(");
     do args.push(expression()); while (reader.accept(","));
     reader.expect(")");
     const [min, max, run] = builtin;
     if (args.length < min || args.length > max) {
-      fail(`Wrong number of arguments for the function ${shown(name)}`);
+      fail(`Wrong number of arguments for the function ${quoteArgument(name)}`);
     }
     return (row, context) => {
       const value = run(args.map((each) => each(row, context)));
       resultBytes += bytesOf(value);
-      if (resultBytes > SMALL_BYTES) need(context, resultBytes);
+      if (resultBytes > SMALL_VALUE_BYTES) checkMemoryFits(context, resultBytes);
       return value;
     };
   }

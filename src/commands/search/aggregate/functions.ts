@@ -3,7 +3,7 @@ import { type Bytes, isUtf8, utf8Decode, utf8Encode } from "../../../base/bytes.
 import { type UtcTime, utcTime } from "../../../base/dates.ts";
 import { fail } from "../../command_error.ts";
 import { distanceMeters } from "../../geo/distance.ts";
-import { shown } from "../arguments.ts";
+import { quoteArgument } from "../arguments.ts";
 import { foldCase } from "../index/text.ts";
 import { isTrue, toNumber, toText, type Value } from "./values.ts";
 
@@ -139,7 +139,7 @@ function formatTime(seconds: number, template: Bytes): Value {
   }));
   return template.replace(/%([^]?)/g, (found, letter) => {
     const text = parts.get(letter);
-    if (text === undefined) fail(`${shown(found)} is not supported in timefmt`);
+    if (text === undefined) fail(`${quoteArgument(found)} is not supported in timefmt`);
     return text;
   });
 }

@@ -1,7 +1,7 @@
 import { fail } from "../../command_error.ts";
 import { QUERY_BYTES_MAX } from "../query/parse_query.ts";
 import type { Bytes } from "../../../base/bytes.ts";
-import { Arguments, shown } from "../arguments.ts";
+import { Arguments, quoteArgument } from "../arguments.ts";
 import { CommonOptions } from "../options.ts";
 import { parseExpression } from "./expression.ts";
 import { type Accumulator, parseReducer } from "./reducers.ts";
@@ -34,12 +34,12 @@ function parseCursorOptions(args: Arguments): { count: number; idleMs: number } 
 export class Pipeline extends CommonOptions {
   readonly steps: Step[] = [];
   /** The key's properties that are loaded into each row, by their names in the row. */
-  readonly loaded = new Map<Bytes, Bytes>();
+  readonly loadedProperties = new Map<Bytes, Bytes>();
   /**
    * The properties that are loaded because a step uses them, although no LOAD has named them. The
    * schema or the query must define them.
    */
-  readonly implicit: Bytes[] = [];
+  readonly implicitProperties: Bytes[] = [];
   /** Whether the request has `LOAD *`. */
   loadsAll = false;
   hasLoad = false;
@@ -85,7 +85,7 @@ export class Pipeline extends CommonOptions {
       this.#producedProperties.add(name);
       steps.push(applyStep(name, computed));
     } else if (args.accept("WITHCURSOR")) this.cursor = parseCursorOptions(args);
-    else throw args.unknown();
+    else throw args.unknownArgumentError();
   }
 
   #propertyList(args: Arguments, option: string): Arguments {
@@ -103,17 +103,17 @@ export class Pipeline extends CommonOptions {
     }
     for (const args = this.#propertyList(outer, "LOAD"); !args.isEnd;) {
       const property = args.property("LOAD");
-      this.loaded.set(args.alias() ?? property, property);
+      this.loadedProperties.set(args.alias() ?? property, property);
     }
   }
 
   /** Notes that a step reads a property. Returns its name. */
   #useProperty(name: Bytes): Bytes {
     if (this.#producedProperties.has(name)) return name;
-    if (this.#isGrouped) fail(`Property ${shown(name)} not loaded nor in pipeline`);
-    if (!this.loaded.has(name)) {
-      this.loaded.set(name, name);
-      this.implicit.push(name);
+    if (this.#isGrouped) fail(`Property ${quoteArgument(name)} not loaded nor in pipeline`);
+    if (!this.loadedProperties.has(name)) {
+      this.loadedProperties.set(name, name);
+      this.implicitProperties.push(name);
     }
     return name;
   }
@@ -133,7 +133,7 @@ export class Pipeline extends CommonOptions {
       }
       const args = new Arguments(items);
       const make = parseReducer(name, args, () => this.#useProperty(args.property(name)));
-      if (!args.isEnd) throw args.unknown();
+      if (!args.isEnd) throw args.unknownArgumentError();
       const defaultAlias = `__generated_alias${name}${items.join().replaceAll("@", "")}`
         .toLowerCase();
       reducers.push([outer.alias() ?? defaultAlias, make]);

@@ -2,7 +2,7 @@ import type { Bytes } from "../../../base/bytes.ts";
 import { Prng } from "../../../base/prng.ts";
 import { fail } from "../../command_error.ts";
 import { type Arguments, unsupported } from "../arguments.ts";
-import { type Slice, sorted } from "../sliced.ts";
+import { sortInSlices, type TimeSlice } from "../sliced.ts";
 import { bytesOf, compareValues, identityOf, type Row, toNumber, type Value } from "./values.ts";
 
 /** The state of a reducer for one group. */
@@ -10,7 +10,7 @@ export interface Accumulator {
   /** Adds a row. Returns the bytes of memory that the accumulator has grown by. */
   add(row: Row): number;
   /** Long work between the last `add` and `result`. */
-  finish?(slice: Slice): Generator<undefined, unknown>;
+  finish?(slice: TimeSlice): Generator<undefined, unknown>;
   result(): Value;
 }
 
@@ -149,7 +149,7 @@ function quantile(property: Bytes, fraction: number): Accumulator {
       if (!Number.isNaN(number)) numbers.push(number);
       return bytesOf(number);
     },
-    finish: (slice) => sorted(numbers, (a, b) => a - b || 0, slice),
+    finish: (slice) => sortInSlices(numbers, (a, b) => a - b || 0, slice),
     result: () => numbers[Math.max(0, Math.ceil(fraction * numbers.length) - 1)] ?? NaN,
   };
 }

@@ -1,7 +1,7 @@
 import { jsonLength } from "../../../base/json_size.ts";
 import type { Bytes } from "../../../base/bytes.ts";
-import { mapped, sorted } from "../sliced.ts";
-import { COST, need } from "../task.ts";
+import { mapInSlices, sortInSlices } from "../sliced.ts";
+import { checkMemoryFits, COST } from "../task.ts";
 import type { Expression } from "./expression.ts";
 import type { Accumulator } from "./reducers.ts";
 import {
@@ -13,7 +13,7 @@ import {
   rowBytes,
   type Value,
 } from "./values.ts";
-import { SMALL_BYTES } from "../../../storage/meters/memory_meter.ts";
+import { SMALL_VALUE_BYTES } from "../../../storage/meters/memory_meter.ts";
 
 /** The rows that flow through the steps. `undefined` asks the consumer to end its time slice. */
 export type Rows = Generator<Row | undefined, void>;
@@ -37,15 +37,15 @@ const SORTED_ROWS_MIN = 1024;
 const GROUP_BYTES = 256;
 
 /** Sets a property. Throws CommandError if a long value makes the row too large. */
-export function setCounted(context: StepContext, row: Row, name: Bytes, value: Value): void {
+export function setWithinLimit(context: StepContext, row: Row, name: Bytes, value: Value): void {
   row.set(name, value);
-  if (bytesOf(value) > SMALL_BYTES) need(context, rowBytes(row));
+  if (bytesOf(value) > SMALL_VALUE_BYTES) checkMemoryFits(context, rowBytes(row));
 }
 
 export function applyStep(name: Bytes, expression: Expression): Step {
   return function* (rows, context) {
     for (const row of rows) {
-      if (row !== undefined) setCounted(context, row, name, expression(row, context));
+      if (row !== undefined) setWithinLimit(context, row, name, expression(row, context));
       yield row;
     }
   };
@@ -83,7 +83,9 @@ export function groupStep(
       }
       for (const values of combinations(properties.map((name) => row.get(name) ?? null))) {
         const identities = values.map((value) => value === null ? null : identityOf(value));
-        if (bytesOf(identities) > SMALL_BYTES) need(context, jsonLength(identities));
+        if (bytesOf(identities) > SMALL_VALUE_BYTES) {
+          checkMemoryFits(context, jsonLength(identities));
+        }
         const key = JSON.stringify(identities);
         let group = groups.get(key);
         if (group === undefined) {
@@ -131,8 +133,8 @@ export function sortStep(keys: readonly (readonly [Bytes, number])[], count: num
     let keptRows: Row[] = [];
     let total = 0;
     function* sortAndTruncate(): Generator<undefined> {
-      keptRows = yield* sorted(keptRows, compare, context);
-      yield* mapped(keptRows.splice(count), (row) => context.hold(-rowBytes(row)), context);
+      keptRows = yield* sortInSlices(keptRows, compare, context);
+      yield* mapInSlices(keptRows.splice(count), (row) => context.hold(-rowBytes(row)), context);
     }
     for (const row of rows) {
       if (row === undefined) {

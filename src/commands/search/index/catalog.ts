@@ -48,7 +48,7 @@ export class SearchCatalog implements KeyObserver {
   attach(ops: IndexedOperations): void {
     this.#ops = ops;
     ops.indexes.observer = this;
-    this.reopened();
+    this.onReopened();
   }
 
   get all(): readonly SearchIndex[] {
@@ -60,7 +60,7 @@ export class SearchCatalog implements KeyObserver {
   }
 
   /** The indexes of a database. */
-  of(db: number): readonly SearchIndex[] {
+  inDatabase(db: number): readonly SearchIndex[] {
     return this.#byDatabase.get(db) ?? [];
   }
 
@@ -71,7 +71,7 @@ export class SearchCatalog implements KeyObserver {
     if (byPrefix === undefined) {
       byPrefix = new PrefixIndex();
       this.#byPrefix.set(db, byPrefix);
-      for (const index of this.of(db)) {
+      for (const index of this.inDatabase(db)) {
         for (const prefix of index.definition.prefixes) byPrefix.add(prefix, index);
       }
     }
@@ -87,7 +87,7 @@ export class SearchCatalog implements KeyObserver {
 
   /** Finds an index by its name or an alias. */
   find(db: number, name: Bytes): SearchIndex | undefined {
-    return this.of(db).find(({ definition: each }) =>
+    return this.inDatabase(db).find(({ definition: each }) =>
       each.name === name || each.aliases.includes(name)
     );
   }
@@ -166,7 +166,7 @@ export class SearchCatalog implements KeyObserver {
     this.#changeOrStop(index, () => {
       do index.scanSome(); while (index.isScanning && !isOver());
     });
-    this.#ops!.indexes.changedBetweenEntries();
+    this.#ops!.indexes.recordChangeBetweenEntries();
   }
 
   /**
@@ -187,13 +187,13 @@ export class SearchCatalog implements KeyObserver {
 
   // --- KeyObserver ---------------------------------------------------------------------------
 
-  changed(db: number, key: Bytes): void {
+  onKeyChanged(db: number, key: Bytes): void {
     if (this.#indexes.length === 0) return;
     const indexes = this.covering(db, key);
     if (indexes.length === 0) return;
     for (const index of indexes) {
       addKey(this.#changedKeys, index, key);
-      if (this.#ops!.work.isCalibrated && this.#ops!.work.broughtBytes > 0) {
+      if (this.#ops!.work.isCalibrated && this.#ops!.work.addedBytes > 0) {
         addKey(this.#unchargedKeys, index, key);
       }
     }
@@ -213,7 +213,7 @@ export class SearchCatalog implements KeyObserver {
     for (const [index, keys] of uncharged) {
       // Limit the new terms by the bytes that the write has added. Existing terms are only
       // compared.
-      let newTermsMax = work.broughtBytes / 2;
+      let newTermsMax = work.addedBytes / 2;
       for (const key of keys) {
         const { bytes, values, terms } = work.memory.uncounted(() => index.measure(key));
         const newTerms = Math.min(terms, newTermsMax);
@@ -234,21 +234,21 @@ export class SearchCatalog implements KeyObserver {
   }
 
   /** As in Redis, FLUSHDB drops the indexes too. */
-  flushed(db: number): void {
-    for (const index of this.of(db)) this.drop(index);
+  onDatabaseEmptied(db: number): void {
+    for (const index of this.inDatabase(db)) this.drop(index);
     this.takeDanglingAliases(db, () => true);
   }
 
   /** After SWAPDB, an index keeps its database number and is rebuilt. */
-  swapped(dbA: number, dbB: number): void {
-    for (const index of [...this.of(dbA), ...this.of(dbB)]) {
+  onDatabasesSwapped(dbA: number, dbB: number): void {
+    for (const index of [...this.inDatabase(dbA), ...this.inDatabase(dbB)]) {
       this.drop(index);
       this.create(index.definition, /* scans */ true);
     }
   }
 
   /** Loads all indexes and dangling aliases from storage, and closes the previous indexes. */
-  reopened(): void {
+  onReopened(): void {
     const ops = this.#ops!;
     for (const index of this.#indexes) this.#close(index);
     this.#danglingAliases = [];

@@ -27,7 +27,7 @@ export interface Document {
 }
 
 /** A document with its vectors, which are stored separately. */
-export interface Extracted {
+export interface ExtractedDocument {
   readonly document: Document;
   readonly vectors: ReadonlyMap<VectorField, readonly Float32Array[]>;
 }
@@ -41,12 +41,12 @@ export const INDEXED_BYTES_MAX = 1024 * 1024;
 const VECTORS_MAX = 65_535;
 
 /** Reads the fields of a key. Throws IndexingError or PathError. */
-export function extract(
+export function extractDocument(
   definition: Definition,
   stopWords: ReadonlySet<Bytes>,
   key: Bytes,
   source: Source,
-): Extracted {
+): ExtractedDocument {
   const isJson = definition.on !== "HASH";
   const vectors = new Map<VectorField, Float32Array[]>();
   let wordCount = 0;
@@ -93,19 +93,19 @@ export function extract(
 /**
  * Normalizes a number for storage: clamps infinities, which JSON cannot hold, and turns -0 into 0.
  */
-export function finite(number: number): number {
+export function clampToFinite(number: number): number {
   return Math.max(-Number.MAX_VALUE, Math.min(Number.MAX_VALUE, number)) + 0;
 }
 
 /** A tag as its field stores it. */
-export function normalTag({ flags }: TagField, tag: Bytes): Bytes {
+export function normalizeTag({ flags }: TagField, tag: Bytes): Bytes {
   return flags.includes("CASESENSITIVE") ? tag : foldCase(tag);
 }
 
 function documentScore({ score, scoreField }: Definition, source: Source): number {
   const [value = null] = scoreField === undefined ? [] : source.valuesAt(scoreField);
   const fieldScore = typeof value === "string" ? parseDouble(value) : numberOf(value);
-  return finite(Number(fieldScore ?? score));
+  return clampToFinite(Number(fieldScore ?? score));
 }
 
 function stringIn(field: Field, value: JsonValue): Bytes {
@@ -116,7 +116,7 @@ function stringIn(field: Field, value: JsonValue): Bytes {
 function numberIn(field: Field, value: JsonValue, isJson: boolean): number {
   const number = isJson ? numberOf(value) : parseDouble(value as Bytes);
   if (number === undefined) throw new IndexingError(`Invalid numeric value for ${field.name}`);
-  return finite(Number(number));
+  return clampToFinite(Number(number));
 }
 
 function tagsOf(field: TagField, value: JsonValue): Bytes[] {
@@ -125,7 +125,7 @@ function tagsOf(field: TagField, value: JsonValue): Bytes[] {
     ? [text]
     : text.split(field.separator).map((tag) => tag.replace(/^[\t-\r ]+/, "")).map(withoutEndSpaces);
   const keepsEmpty = field.flags.includes("INDEXEMPTY");
-  return tags.filter((tag) => keepsEmpty || tag !== "").map((tag) => normalTag(field, tag));
+  return tags.filter((tag) => keepsEmpty || tag !== "").map((tag) => normalizeTag(field, tag));
 }
 
 /** `trimEnd` is not used because it would also remove bytes of UTF-8 sequences. */

@@ -5,7 +5,7 @@ import { DIMENSIONS_MAX } from "../../../storage/vectors/kernels.ts";
 import { fail } from "../../command_error.ts";
 import { parsePath } from "../../json/paths/parse.ts";
 import { PathError } from "../../json/paths/path.ts";
-import { Arguments, shown, unsupported } from "../arguments.ts";
+import { Arguments, quoteArgument, unsupported } from "../arguments.ts";
 import type { Definition, Field, VectorField } from "./schema.ts";
 import { foldCase, parseLanguage } from "./text.ts";
 
@@ -78,7 +78,7 @@ export function parseDefinition(
       stopWords = args.list("STOPWORDS", STOP_WORDS_MAX).map(foldCase);
     } else if (INDEX_FLAGS.includes(args.peek())) flags.push(args.keyword(""));
     else if (UNSUPPORTED_OPTIONS.includes(args.peek())) throw unsupported(args.peek());
-    else throw args.unknown();
+    else throw args.unknownArgumentError();
   }
   if (prefixes.length === 0) prefixes = [""];
   if (on === "JSON" && scoreField !== undefined) checkPath(scoreField);
@@ -105,11 +105,11 @@ function parseField(args: Arguments, number: number, on: Definition["on"], versi
   const identifier = args.text("SCHEMA");
   if (on !== "HASH") checkPath(identifier);
   const name = args.alias() ?? identifier;
-  if (args.isEnd) fail(`Field ${shown(name)} does not have a type`);
+  if (args.isEnd) fail(`Field ${quoteArgument(name)} does not have a type`);
   const type = args.keyword("SCHEMA");
   if (type === "GEOSHAPE") throw unsupported(type);
   const allowedFlags = FIELD_FLAGS.get(type);
-  if (allowedFlags === undefined) fail(`Invalid field type for field ${shown(name)}`);
+  if (allowedFlags === undefined) fail(`Invalid field type for field ${quoteArgument(name)}`);
   const vector = type === "VECTOR" ? parseVector(args, version >= SINCE.searchExtended) : undefined;
   let weight = 1;
   let separator = on === "HASH" ? "," : "";
@@ -157,7 +157,7 @@ function parseVector(
     } else if (tuning.includes(args.peek())) args.number(args.keyword(""), 0);
     else if (isVamana && args.accept("COMPRESSION")) args.oneOf("COMPRESSION", COMPRESSIONS);
     else if (hasAllTypes && args.accept("RERANK")) args.oneOf("RERANK", ["TRUE", "FALSE"]);
-    else throw args.unknown();
+    else throw args.unknownArgumentError();
   }
   if (type === undefined || dimensions === undefined || metric === undefined) {
     fail(
@@ -176,6 +176,6 @@ function checkPath(path: Bytes): void {
     parsePath(path);
   } catch (error) {
     if (!(error instanceof PathError)) throw error;
-    fail(`Invalid JSONPath ${shown(path)}: ${error.message}`);
+    fail(`Invalid JSONPath ${quoteArgument(path)}: ${error.message}`);
   }
 }

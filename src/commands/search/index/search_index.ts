@@ -10,8 +10,13 @@ import { CODED_DIMENSIONS_MIN, encodeVector } from "../../../storage/vectors/enc
 import { idName } from "../../../storage/vectors/vector_set.ts";
 import { fail } from "../../command_error.ts";
 import { PathError } from "../../json/paths/path.ts";
-import { shown } from "../arguments.ts";
-import { type Document, extract, type Extracted, IndexingError } from "./document.ts";
+import { quoteArgument } from "../arguments.ts";
+import {
+  type Document,
+  extractDocument,
+  type ExtractedDocument,
+  IndexingError,
+} from "./document.ts";
 import {
   NO_ID,
   readDocument,
@@ -75,7 +80,7 @@ const PREFIX_BYTES = 256;
 const STOP_WORD_BYTES = 64;
 
 /** The memory that is accounted for a definition. It is the same on every node. */
-export function countedBytes(definition: Definition): number {
+export function definitionBytesOf(definition: Definition): number {
   return JSON.stringify(definition).length + definition.prefixes.length * PREFIX_BYTES +
     (definition.stopWords?.length ?? 0) * STOP_WORD_BYTES;
 }
@@ -88,7 +93,7 @@ export function countedBytes(definition: Definition): number {
  */
 export class SearchIndex {
   readonly definition: Definition;
-  /** See `countedBytes`. */
+  /** See `definitionBytesOf`. */
   readonly definitionBytes: number;
   readonly tree: IndexTree;
   readonly progress: IndexingProgress;
@@ -110,7 +115,7 @@ export class SearchIndex {
     this.ops = ops;
     this.tree = tree;
     this.definition = JSON.parse(definition);
-    this.definitionBytes = countedBytes(this.definition);
+    this.definitionBytes = definitionBytesOf(this.definition);
     this.progress = JSON.parse(progress);
     this.stopWords = new Set(this.definition.stopWords ?? STOP_WORDS);
     this.stem = stemmerOf(this.definition.language);
@@ -156,13 +161,13 @@ export class SearchIndex {
   field(name: Bytes): Field {
     const field = this.findField(name);
     if (field !== undefined) return field;
-    fail(`Unknown field ${shown(name)}: FT.INFO lists the fields of the index`);
+    fail(`Unknown field ${quoteArgument(name)}: FT.INFO lists the fields of the index`);
   }
 
   /** Like `field`, for a field that must be a VECTOR field. */
   vectorField(name: Bytes): VectorField {
     const field = this.field(name);
-    return field.type === "VECTOR" ? field : fail(`${shown(name)} is not a VECTOR field`);
+    return field.type === "VECTOR" ? field : fail(`${quoteArgument(name)} is not a VECTOR field`);
   }
 
   document(id: number): Document | undefined {
@@ -183,7 +188,7 @@ export class SearchIndex {
   /** The document of a hash without its expired fields; undefined if the stored one is current. */
   documentWithoutExpired(key: Bytes): Document | undefined {
     const source = partlyExpiredSource(this.ops, this.definition, key);
-    return source && extract(this.definition, this.stopWords, key, source).document;
+    return source && extractDocument(this.definition, this.stopWords, key, source).document;
   }
 
   /** The number of entries in a range, in logarithmic time. */
@@ -229,7 +234,7 @@ export class SearchIndex {
     try {
       const source = sourceOf(this.ops, this.definition, key);
       if (source === undefined) return size;
-      const { document, vectors } = extract(this.definition, this.stopWords, key, source);
+      const { document, vectors } = extractDocument(this.definition, this.stopWords, key, source);
       for (const fieldValues of document.values) {
         const values = (fieldValues ?? []).flat() as (Bytes | number)[];
         for (const value of values) size.bytes += typeof value === "string" ? value.length : 8;
@@ -243,10 +248,10 @@ export class SearchIndex {
     return size;
   }
 
-  #extractOrRecordFailure(key: Bytes): Extracted | undefined {
+  #extractOrRecordFailure(key: Bytes): ExtractedDocument | undefined {
     try {
       const source = sourceOf(this.ops, this.definition, key);
-      return source && extract(this.definition, this.stopWords, key, source);
+      return source && extractDocument(this.definition, this.stopWords, key, source);
     } catch (error) {
       if (!(error instanceof IndexingError || error instanceof PathError)) throw error;
       this.progress.failures++;
@@ -261,7 +266,7 @@ export class SearchIndex {
   /** Writes the differences between two versions of a document. */
   #replaceDocument(
     id: number,
-    { old, extracted }: { old?: Document; extracted?: Extracted },
+    { old, extracted }: { old?: Document; extracted?: ExtractedDocument },
   ): void {
     const { tree, progress, definition: { fields } } = this;
     const document = extracted?.document;

@@ -2,7 +2,7 @@ import { lowerAscii, withoutEscapes } from "../../../base/byte_text.ts";
 import { type Bytes, isAscii, isUtf8, utf8Decode, utf8Encode } from "../../../base/bytes.ts";
 import { LANGUAGES } from "../../../base/stemmer.ts";
 import { fail } from "../../command_error.ts";
-import { shown } from "../arguments.ts";
+import { quoteArgument } from "../arguments.ts";
 
 /** The default stop words of RediSearch. */
 export const STOP_WORDS: readonly Bytes[] = (
@@ -41,5 +41,5 @@ export function firstStopWord(
 export function parseLanguage(text: Bytes): string {
   const language = text.toLowerCase();
   if (LANGUAGES.includes(language)) return language;
-  fail(`Invalid language ${shown(text)}: use ${LANGUAGES.join(", ")}`);
+  fail(`Invalid language ${quoteArgument(text)}: use ${LANGUAGES.join(", ")}`);
 }

@@ -2,8 +2,8 @@ import type { Bytes } from "../../../base/bytes.ts";
 import { fail } from "../../command_error.ts";
 import { LATITUDE_MAX, LONGITUDE_MAX } from "../../geo/geohash.ts";
 import { parseDouble } from "../../numbers/double.ts";
-import { Arguments, shown } from "../arguments.ts";
-import { finite } from "../index/document.ts";
+import { Arguments, quoteArgument } from "../arguments.ts";
+import { clampToFinite } from "../index/document.ts";
 import type { Field } from "../index/schema.ts";
 import type { Query } from "./query.ts";
 
@@ -13,14 +13,14 @@ const UNIT_METERS = new Map([["M", 1], ["KM", 1000], ["MI", 1609.34], ["FT", 0.3
 export function rangeQuery(field: Field, bounds: readonly Bytes[]): Query {
   requireType(field, "NUMERIC");
   if (bounds.length !== 1 && bounds.length !== 2) {
-    fail(`Syntax error: the range of ${shown(field.name)} needs two bounds`);
+    fail(`Syntax error: the range of ${quoteArgument(field.name)} needs two bounds`);
   }
   const [min, max = min] = bounds;
   return { kind: "range", field, min: boundOf(min, 1), max: boundOf(max, -1) };
 }
 
 /** `@field == value`, and likewise `!=`, `<`, `<=`, `>` and `>=`. */
-export function comparison(field: Field, operator: string, value: Bytes): Query {
+export function comparisonQuery(field: Field, operator: string, value: Bytes): Query {
   if (operator === "!=") return { kind: "not", part: rangeQuery(field, [value]) };
   if (operator === "==") return rangeQuery(field, [value]);
   const bound = operator.endsWith("=") ? value : `(${value}`;
@@ -36,13 +36,13 @@ export function geoQuery(field: Field, values: readonly Bytes[]): Query {
   const radius = args.number("the radius", 0, 1e12);
   const unitMeters = UNIT_METERS.get(args.keyword("the unit"));
   if (unitMeters === undefined) fail("Invalid GeoFilter unit: use m, km, mi or ft");
-  if (!args.isEnd) throw args.unknown();
+  if (!args.isEnd) throw args.unknownArgumentError();
   const shape = { longitude, latitude, unitMeters, radius, width: 0, height: 0 };
   return { kind: "geo", field, shape };
 }
 
 function requireType({ name, type }: Field, wanted: Field["type"]): void {
-  if (type !== wanted) fail(`${shown(name)} is not a ${wanted} field`);
+  if (type !== wanted) fail(`${quoteArgument(name)} is not a ${wanted} field`);
 }
 
 const DOUBLE = new Float64Array(1);
@@ -52,12 +52,12 @@ const BITS = new BigInt64Array(DOUBLE.buffer);
 function boundOf(text: Bytes, inward: 1 | -1): number {
   const isExcluded = text.startsWith("(");
   const parsed = parseDouble(isExcluded ? text.slice(1) : text);
-  if (parsed === undefined) fail(`Syntax error: ${shown(text)} is not a number`);
-  return isExcluded ? adjacent(finite(parsed), inward) : finite(parsed);
+  if (parsed === undefined) fail(`Syntax error: ${quoteArgument(text)} is not a number`);
+  return isExcluded ? nextDouble(clampToFinite(parsed), inward) : clampToFinite(parsed);
 }
 
 /** The next double above a finite number (1), or below it (-1). */
-export function adjacent(number: number, direction: 1 | -1): number {
+export function nextDouble(number: number, direction: 1 | -1): number {
   if (number === 0) return direction * Number.MIN_VALUE;
   DOUBLE[0] = number;
   BITS[0] += number * direction > 0 ? 1n : -1n;

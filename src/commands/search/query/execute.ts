@@ -9,7 +9,7 @@ import { type IdSource, type Plan, planOf } from "./plan.ts";
 import { fieldsOf, type Query, type Selection } from "./query.ts";
 import { scanNearest, type Scanner, scanRange, takeAll, termsIn } from "./scan.ts";
 import { isScored, Scorer, type ScorerName } from "./score.ts";
-import { Top } from "./top.ts";
+import { TopItems } from "./top.ts";
 
 /** What a match is sorted by. Null sorts last. */
 export type SortKey = number | Bytes | null;
@@ -82,12 +82,12 @@ export function* search<Row>(
   if (request.nearest !== undefined) yield* untilIndexed(index, [request.nearest.field]);
   for (let spare = SPARE_HITS;; spare *= 8) {
     const run = new SearchRun(context, index, request, spare);
-    index.watchers.add(run.changed);
+    index.watchers.add(run.onDocumentChanged);
     try {
       const result = yield* run.run(listsAll);
       if (result !== undefined) return result;
     } finally {
-      index.watchers.delete(run.changed);
+      index.watchers.delete(run.onDocumentChanged);
     }
   }
 }
@@ -130,9 +130,9 @@ export function* scorerOf(
  * One run of a search. It scans the candidates of the plan, keeps the best matches in `#top`, and
  * loads the rows of the page.
  *
- * When a document changes between time slices, `changed` removes it from all results and queues it
- * to be examined again. The run returns only when that queue is empty, so its result is true of the
- * index at that moment.
+ * When a document changes between time slices, `onDocumentChanged` removes it from all results and
+ * queues it to be examined again. The run returns only when that queue is empty, so its result is
+ * true of the index at that moment.
  */
 class SearchRun<Row> implements Scanner {
   readonly #context: TaskContext;
@@ -140,9 +140,9 @@ class SearchRun<Row> implements Scanner {
   readonly #request: SearchRequest<Row>;
   readonly #scorer: Scorer | undefined;
   /** The best matches so far: the nearest for a KNN query, otherwise the first in reply order. */
-  readonly #top: Top<Hit<Row>>;
+  readonly #top: TopItems<Hit<Row>>;
   /** For a KNN query: the nearest matches so far, in the order of the reply. */
-  readonly #nearestInReplyOrder: Top<Hit<Row>> | undefined;
+  readonly #nearestInReplyOrder: TopItems<Hit<Row>> | undefined;
   /** The ids of all matches so far. */
   readonly #matchedIds = new IdSet();
   /** The documents that have changed during the search and must be examined again. */
@@ -164,9 +164,9 @@ class SearchRun<Row> implements Scanner {
     this.#request = request;
     this.#scorer = request.scorer ?? (isScored(query) ? new Scorer(index) : undefined);
     this.#top = nearest === undefined
-      ? new Top(count === 0 ? 0 : offset + count, spare, this.#compareForReply)
-      : new Top<Hit<Row>>(nearest.count, spare, byDistance);
-    this.#nearestInReplyOrder = nearest && new Top(Infinity, 0, this.#compareForReply);
+      ? new TopItems(count === 0 ? 0 : offset + count, spare, this.#compareForReply)
+      : new TopItems<Hit<Row>>(nearest.count, spare, byDistance);
+    this.#nearestInReplyOrder = nearest && new TopItems(Infinity, 0, this.#compareForReply);
   }
 
   get tree(): SearchIndex["tree"] {
@@ -185,7 +185,7 @@ class SearchRun<Row> implements Scanner {
   }
 
   /** The index calls this for each document that changes during the run. */
-  readonly changed = (id: number): void => {
+  readonly onDocumentChanged = (id: number): void => {
     this.#matchedIds.delete(id);
     this.#top.delete(id);
     this.#nearestInReplyOrder?.delete(id);
@@ -201,13 +201,13 @@ class SearchRun<Row> implements Scanner {
     // A changed document is examined at the end.
     if (isStale && this.#changedIds.has(id)) return;
     const isRanked = sort !== undefined || nearest !== undefined || this.#scorer !== undefined;
-    if (isRanked || !this.#allCandidatesMatch || !context.seesAll) {
+    if (isRanked || !this.#allCandidatesMatch || !context.seesAllKeys) {
       this.#unreportedSteps += DOCUMENT_STEPS;
     }
     if (!this.#allCandidatesMatch && !candidate.exists) return;
     // Check visibility first, because an error from matching would reveal the key.
-    if (!context.seesAll && !context.isVisible(candidate.key)) return;
-    const hasExpiredFields = !context.seesAll && candidate.dropExpiredFields();
+    if (!context.seesAllKeys && !context.isVisible(candidate.key)) return;
+    const hasExpiredFields = !context.seesAllKeys && candidate.dropExpiredFields();
     if ((hasExpiredFields || !this.#allCandidatesMatch) && !candidate.matches(query)) return;
     const distance = nearest === undefined ? 0 : candidate.distance(nearest);
     if (distance === Infinity) return;
@@ -236,7 +236,7 @@ class SearchRun<Row> implements Scanner {
     this.#allCandidatesMatch = false;
     for (;;) {
       yield* takeAll(this, drain(this.#changedIds), /* isStale */ false);
-      const bestHits = this.#top.first();
+      const bestHits = this.#top.topItems();
       if (bestHits === undefined) return undefined;
       const hits = nearest === undefined ? bestHits : yield* this.#reorder(bestHits);
       const page = hits.slice(offset, offset + count);
@@ -262,14 +262,16 @@ class SearchRun<Row> implements Scanner {
       if (this.shouldYield(COST.small)) yield* this.pause();
     }
     const last = nearest.at(-1);
-    return last === undefined ? [] : reordered.first()!.filter((hit) => byDistance(hit, last) <= 0);
+    return last === undefined
+      ? []
+      : reordered.topItems()!.filter((hit) => byDistance(hit, last) <= 0);
   }
 
   /** Answers in logarithmic time if the matches are many entries of one range and need no order. */
   *#pageOfRange(plan: Plan): Task<SearchResult<Row> | undefined> {
     const { query, nearest, sort, offset, count, load } = this.#request;
     const isUnordered = nearest === undefined && sort === undefined && this.#scorer === undefined;
-    if (!isUnordered || !this.#context.seesAll || count > VISITED_MAX) return undefined;
+    if (!isUnordered || !this.#context.seesAllKeys || count > VISITED_MAX) return undefined;
     const rows = new Map<number, Row>();
     while (plan.isCounted && plan.size > VISITED_MAX) {
       for (const id of drain(this.#changedIds)) rows.delete(id);

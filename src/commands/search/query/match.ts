@@ -2,12 +2,12 @@ import type { Bytes } from "../../../base/bytes.ts";
 import { fail } from "../../command_error.ts";
 import { ShapeTest } from "../../geo/distance.ts";
 import { positionOf } from "../../geo/geohash.ts";
-import { shown } from "../arguments.ts";
+import { quoteArgument } from "../arguments.ts";
 import type { Document } from "../index/document.ts";
 import { vectorName, VECTORS } from "../index/layout.ts";
 import type { TextField } from "../index/schema.ts";
 import type { SearchIndex } from "../index/search_index.ts";
-import { selects } from "./patterns.ts";
+import { selectsTerm } from "./patterns.ts";
 import type { PhraseQuery, Query, VectorTerm, WordQuery } from "./query.ts";
 
 /** After this many linear passes over the words of a document, words are looked up by stem. */
@@ -75,7 +75,7 @@ export class Candidate {
 
   /**
    * Returns lists of a field's words that include every word that the query selects, and possibly
-   * others. The caller must test each word with `isWord`.
+   * others. The caller must test each word with `matchesWord`.
    */
   wordsFor({ pattern }: WordQuery, field: TextField): readonly (readonly Bytes[])[] {
     const prefersLinearPass = this.#comparisons < PASSES_MAX * this.document.length;
@@ -104,16 +104,18 @@ export class Candidate {
     this.#comparisons += comparisons;
     if (this.#comparisons <= COMPARISONS_MAX) return;
     fail(
-      `The query needs more than ${COMPARISONS_MAX} comparisons for the key ${shown(this.key)}: ` +
+      `The query needs more than ${COMPARISONS_MAX} comparisons for the key ${
+        quoteArgument(this.key)
+      }: ` +
         "use fewer or shorter phrases, and fewer prefixes, fuzzy words, tags or ranges",
     );
   }
 
   /** Whether a word of a field is one that the query asks for. */
-  isWord(query: WordQuery, field: TextField, word: Bytes): boolean {
+  matchesWord(query: WordQuery, field: TextField, word: Bytes): boolean {
     this.#chargeComparisons(1);
     const isStemmed = query.pattern.kind === "stemmed" && !field.flags.includes("NOSTEM");
-    return selects(query.pattern, word, isStemmed ? this.index.stem : undefined);
+    return selectsTerm(query.pattern, word, isStemmed ? this.index.stem : undefined);
   }
 
   /** Whether the document matches a query. Throws CommandError above COMPARISONS_MAX. */
@@ -135,7 +137,7 @@ export class Candidate {
       case "word":
         return query.fields.some((field) =>
           this.wordsFor(query, field).some((words) =>
-            words.some((word) => this.isWord(query, field, word))
+            words.some((word) => this.matchesWord(query, field, word))
           )
         );
       case "phrase":
@@ -150,7 +152,9 @@ export class Candidate {
       return query.kind === "missing" && values === null;
     }
     this.#chargeComparisons(values.length);
-    if (query.kind === "tag") return (values as Bytes[]).some((tag) => selects(query.pattern, tag));
+    if (query.kind === "tag") {
+      return (values as Bytes[]).some((tag) => selectsTerm(query.pattern, tag));
+    }
     const numbers = values as number[];
     if (query.kind === "range") return numbers.some((n) => n >= query.min && n <= query.max);
     const test = new ShapeTest(query.shape);
@@ -178,7 +182,7 @@ export class Candidate {
 
   #hasPhrase({ parts, slop, inOrder }: PhraseQuery): boolean {
     const fits = (part: readonly WordQuery[], field: TextField, word: Bytes) =>
-      part.some((query) => query.fields.includes(field) && this.isWord(query, field, word));
+      part.some((query) => query.fields.includes(field) && this.matchesWord(query, field, word));
     const isInOneText = slop === 0 && inOrder;
     const searchedFields = new Set(parts.flatMap((part) => part.flatMap(({ fields }) => fields)));
     // For each part: with `inOrder`, the latest position at which a match of the parts up to this

@@ -6,17 +6,23 @@ import { wideNormOf } from "../../../storage/vectors/encoding.ts";
 import { Probe } from "../../../storage/vectors/probe.ts";
 import { fail } from "../../command_error.ts";
 import { parseDouble } from "../../numbers/double.ts";
-import { shown, unsupported } from "../arguments.ts";
-import { normalTag } from "../index/document.ts";
+import { quoteArgument, unsupported } from "../arguments.ts";
+import { normalizeTag } from "../index/document.ts";
 import type { Field, TagField, TextField, VectorField } from "../index/schema.ts";
 import type { SearchIndex } from "../index/search_index.ts";
 import { firstStopWord, foldCase, wordsOf } from "../index/text.ts";
-import { comparison, geoQuery, rangeQuery } from "./conditions.ts";
-import { affixPattern, caseless, fuzzyPattern, spellingsOf, wildcardPattern } from "./patterns.ts";
+import { comparisonQuery, geoQuery, rangeQuery } from "./conditions.ts";
+import {
+  affixPattern,
+  fuzzyPattern,
+  spellingsOf,
+  wildcardPattern,
+  withEitherSigma,
+} from "./patterns.ts";
 import {
   ALL,
   ifIndexed,
-  joined,
+  joinQueries,
   NOTHING,
   type Query,
   type Selection,
@@ -160,14 +166,14 @@ class QueryParser {
     const reader = this.#reader;
     const { fields = this.#index.definition.fields.filter(isSearchedText), slop, inOrder } =
       this.#options;
-    let query = reader.nextToken() === ""
+    let query = reader.peekToken() === ""
       ? undefined
       : this.#expression(fields, /* depth */ 0, /* weakest */ 0);
     if (query?.kind === "and" && (slop !== undefined || inOrder)) {
       query = asPhrase(query, slop ?? Infinity, inOrder ?? false);
     }
     const nearest = reader.accept("=>") ? this.#knnClause() : undefined;
-    if (reader.nextToken() !== "") throw reader.syntaxError();
+    if (reader.peekToken() !== "") throw reader.syntaxError();
     return { query: query ?? NOTHING, nearest };
   }
 
@@ -177,7 +183,7 @@ class QueryParser {
     let parts = [this.#unary(fields, depth)];
     let kind: "and" | "or" = "and";
     for (;;) {
-      const token = this.#reader.nextToken();
+      const token = this.#reader.peekToken();
       if (token === "" || token === ")" || token === "=") break;
       const next = token === "|" ? "or" : "and";
       if ((next === "or" ? precedence.or : precedence.ofOperand(token)) <= weakest) break;
@@ -192,7 +198,7 @@ class QueryParser {
   #unary(fields: readonly TextField[], depth: number): Query | undefined {
     const reader = this.#reader;
     if (depth > DEPTH_MAX) fail(`The query is nested more than ${DEPTH_MAX} deep`);
-    reader.nextToken();
+    reader.peekToken();
     let kind: "not" | "optional" | undefined;
     if (reader.accept("-")) kind = "not";
     else if (reader.accept("~")) kind = "optional";
@@ -200,9 +206,9 @@ class QueryParser {
       const part = this.#expression(fields, depth + 1, this.#precedence[kind]);
       return part && { kind, part };
     }
-    const joinsWords = this.#precedence.joinsWords && reader.seesMatch(PLAIN_WORD);
+    const joinsWords = this.#precedence.joinsWords && reader.matchesNext(PLAIN_WORD);
     const parts = [this.#atom(fields, depth)];
-    while (reader.nextToken() !== "" && joinsWords && reader.seesMatch(PLAIN_WORD)) {
+    while (reader.peekToken() !== "" && joinsWords && reader.matchesNext(PLAIN_WORD)) {
       parts.push(this.#atom(fields, depth));
     }
     let query = joinedParts("and", parts);
@@ -244,8 +250,8 @@ class QueryParser {
     const [field] = fields;
     if (fields.every((each) => each.type === "TEXT")) {
       reader.expect(":");
-      if (reader.seesMatch(/[{[]/y)) {
-        throw reader.syntaxError(`${shown(field.name)} is a TEXT field: write @name:word`);
+      if (reader.matchesNext(/[{[]/y)) {
+        throw reader.syntaxError(`${quoteArgument(field.name)} is a TEXT field: write @name:word`);
       }
       const common = outer.filter((each) => fields.includes(each) && isSearchedText(each));
       return this.#expression(common, depth + 1, this.#precedence.field);
@@ -258,13 +264,13 @@ class QueryParser {
   #condition(field: Field): Query {
     const reader = this.#reader;
     const operator = field.type === "NUMERIC" ? reader.match(/[=!<>]=|[<>]/y) : undefined;
-    if (operator !== undefined) return comparison(field, operator, this.#value());
+    if (operator !== undefined) return comparisonQuery(field, operator, this.#value());
     reader.expect(":");
     if (field.type === "TAG") {
-      reader.expect("{", `${shown(field.name)} is a TAG field: write @name:{tag}`);
+      reader.expect("{", `${quoteArgument(field.name)} is a TAG field: write @name:{tag}`);
       return this.#tags(field);
     }
-    reader.expect("[", `${shown(field.name)} is a ${field.type} field: write @name:[...]`);
+    reader.expect("[", `${quoteArgument(field.name)} is a ${field.type} field: write @name:[...]`);
     if (field.type === "VECTOR") return this.#vectorRange(field);
     const values: Bytes[] = [];
     for (; !reader.accept("]"); reader.accept(",")) values.push(this.#value());
@@ -285,7 +291,7 @@ class QueryParser {
 
   #parameter(name: Bytes): Bytes {
     const value = this.#options.params.get(name);
-    if (value === undefined) fail(`No such parameter ${shown(name)}`);
+    if (value === undefined) fail(`No such parameter ${quoteArgument(name)}`);
     this.#parameterBytes += value.length;
     if (this.#parameterBytes > PARAMETER_BYTES_MAX) {
       fail(`A query may use ${PARAMETER_BYTES_MAX} bytes of parameters`);
@@ -304,25 +310,28 @@ class QueryParser {
       }
     } while (reader.accept("|"));
     reader.expect("}");
-    return joined("or", parts);
+    return joinQueries("or", parts);
   }
 
   #tagPatterns(field: TagField): TermPattern[] {
     const reader = this.#reader;
     const keepsCase = field.flags.includes("CASESENSITIVE");
     const expand = (text: Bytes, make: (text: Bytes) => TermPattern) =>
-      keepsCase ? make(text) : caseless(text, make);
+      keepsCase ? make(text) : withEitherSigma(text, make);
     const wildcard = reader.match(WILDCARD);
     if (wildcard !== undefined) {
       return [
-        expand(normalTag(field, this.#parameterNamedBy(wildcard) ?? wildcard), wildcardPattern),
+        expand(normalizeTag(field, this.#parameterNamedBy(wildcard) ?? wildcard), wildcardPattern),
       ];
     }
     const isOpenLeft = reader.accept("*");
     const quoted = reader.match(QUOTED);
     const text = quoted ?? reader.require(TAG_TEXT);
     const value = quoted === undefined ? this.#parameterNamedBy(text) : undefined;
-    const tag = normalTag(field, value === undefined ? withoutEscapes(text) : unescapeValue(value));
+    const tag = normalizeTag(
+      field,
+      value === undefined ? withoutEscapes(text) : unescapeValue(value),
+    );
     const isOpenRight = reader.accept("*");
     if (!isOpenLeft && !isOpenRight) {
       return (keepsCase ? [tag] : spellingsOf(tag)).map((term) => ({ kind: "exact", term }));
@@ -344,7 +353,7 @@ class QueryParser {
     const wildcard = reader.match(WILDCARD);
     if (wildcard !== undefined) {
       return wordOf(
-        caseless(foldCase(this.#parameterNamedBy(wildcard) ?? wildcard), wildcardPattern),
+        withEitherSigma(foldCase(this.#parameterNamedBy(wildcard) ?? wildcard), wildcardPattern),
       );
     }
     const quoted = reader.match(QUOTED);
@@ -359,7 +368,7 @@ class QueryParser {
       if (stopWord !== undefined) {
         throw reader.unexpected(stopWord[0], quoted.length + 1 - stopWord.index);
       }
-      if (parts.length <= 1) return parts[0] && joined("or", parts[0]);
+      if (parts.length <= 1) return parts[0] && joinQueries("or", parts[0]);
       return { kind: "phrase", parts, slop: 0, inOrder: true };
     }
     const fuzzyMarks = reader.match(/%{1,3}/y);
@@ -372,19 +381,19 @@ class QueryParser {
     );
     if (fuzzyMarks !== undefined) {
       reader.expect(fuzzyMarks);
-      return wordOf(caseless(word, (each) => fuzzyPattern(each, fuzzyMarks.length)));
+      return wordOf(withEitherSigma(word, (each) => fuzzyPattern(each, fuzzyMarks.length)));
     }
     const isOpenRight = reader.acceptAdjacent("*");
     // An apostrophe directly after a word does not begin a phrase.
     reader.acceptAdjacent("'");
     if (isOpenLeft || isOpenRight) {
       if (word.length < AFFIX_LENGTH_MIN) return NOTHING;
-      return wordOf(caseless(word, (each) => affixPattern(each, isOpenLeft, isOpenRight)));
+      return wordOf(withEitherSigma(word, (each) => affixPattern(each, isOpenLeft, isOpenRight)));
     }
     const terms = spellingsOf(word);
     if (terms.some((term) => stopWords.has(term))) return undefined;
     const stemmed = (term: Bytes) => wordOf({ kind: "stemmed", term, stem: stem!(term) });
-    return joined("or", terms.map(stem ? stemmed : exactly));
+    return joinQueries("or", terms.map(stem ? stemmed : exactly));
   }
 
   /** `=>{$name: value; …}`, with the names in lower case. */
@@ -465,14 +474,14 @@ function isSearchedText(field: Field): field is TextField {
 
 function joinedParts(kind: "and" | "or", parts: readonly (Query | undefined)[]): Query | undefined {
   const present = parts.filter((part) => part !== undefined);
-  return present.length === 0 ? undefined : joined(kind, present);
+  return present.length === 0 ? undefined : joinQueries(kind, present);
 }
 
 /** Client libraries look for the words "Use `FLAG` in field creation". */
 function requireFlag({ name, flags }: Field, flag: string, what: string): void {
   if (!flags.includes(flag)) {
     fail(
-      `Use \`${flag}\` in field creation to search ${shown(name)} with ${what}`,
+      `Use \`${flag}\` in field creation to search ${quoteArgument(name)} with ${what}`,
     );
   }
 }
@@ -480,7 +489,7 @@ function requireFlag({ name, flags }: Field, flag: string, what: string): void {
 function numberIn(what: string, text: Bytes): number {
   const number = parseDouble(text);
   if (number !== undefined && number >= 0 && number < Infinity) return number;
-  fail(`Invalid value ${shown(text)} for ${what}: expected a number of 0 or more`);
+  fail(`Invalid value ${quoteArgument(text)} for ${what}: expected a number of 0 or more`);
 }
 
 /** Combines the words among the operands of an "and" into a phrase. */
@@ -495,7 +504,7 @@ function asPhrase(query: Query, slop: number, inOrder: boolean): Query {
   const parts = all.filter(isWords).map(wordsIn) as WordQuery[][];
   if (parts.length < 2) return query;
   const others = all.filter((part) => !isWords(part));
-  return joined("and", [{ kind: "phrase", parts, slop, inOrder }, ...others]);
+  return joinQueries("and", [{ kind: "phrase", parts, slop, inOrder }, ...others]);
 }
 
 function withAttribute(query: Query, name: string, value: Bytes): Query {
@@ -507,14 +516,14 @@ function withAttribute(query: Query, name: string, value: Bytes): Query {
   if (name === "phonetic" && value.toLowerCase() === "false") return query;
   if (name !== "slop" && name !== "inorder") throw unsupported(`The attribute $${name}`);
   if (name === "inorder" && !/^(true|false)$/i.test(value)) {
-    fail(`Invalid value ${shown(value)} for $inorder: expected true or false`);
+    fail(`Invalid value ${quoteArgument(value)} for $inorder: expected true or false`);
   }
   const option = name === "slop"
     ? { slop: value === "-1" ? Infinity : numberIn("$slop", value) }
     : { inOrder: value.toLowerCase() === "true" };
   const apply = (part: Query): Query => part.kind === "phrase" ? { ...part, ...option } : part;
   const phrase = asPhrase(query, Infinity, /* inOrder */ false);
-  return phrase.kind === "and" ? joined("and", phrase.parts.map(apply)) : apply(phrase);
+  return phrase.kind === "and" ? joinQueries("and", phrase.parts.map(apply)) : apply(phrase);
 }
 
 /** Options that tune the graph of RediSearch are checked, and have no effect. */

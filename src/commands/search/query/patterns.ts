@@ -7,7 +7,7 @@ import type { TermPattern } from "./query.ts";
 const TWO_UNITS = /[\u{10000}-\u{10ffff}]/gu;
 
 /** Whether a pattern selects a term. Without `stem`, words are not stemmed. */
-export function selects(pattern: TermPattern, term: Bytes, stem?: Stemmer): boolean {
+export function selectsTerm(pattern: TermPattern, term: Bytes, stem?: Stemmer): boolean {
   if (pattern.kind === "expanded") {
     return term.startsWith(pattern.prefix) && (pattern.test?.(term) ?? true);
   }
@@ -65,13 +65,13 @@ export function spellingsOf(term: Bytes): Bytes[] {
 }
 
 /** The pattern that `make` returns for a text in lower case, for either form of sigma. */
-export function caseless(text: Bytes, make: (text: Bytes) => TermPattern): TermPattern {
+export function withEitherSigma(text: Bytes, make: (text: Bytes) => TermPattern): TermPattern {
   if (!SIGMA.test(text)) return make(text);
   const pattern = make(withPlainSigma(text));
   const patternPrefix = pattern.kind === "expanded" ? pattern.prefix : pattern.term;
   // Before a Greek letter, sigma has one form.
   const [prefix] = patternPrefix.split(/\xcf\x83(?![\xce\xcf])/, 1);
-  return { kind: "expanded", prefix, test: (term) => selects(pattern, withPlainSigma(term)) };
+  return { kind: "expanded", prefix, test: (term) => selectsTerm(pattern, withPlainSigma(term)) };
 }
 
 /** Variants of the Levenshtein distance. */

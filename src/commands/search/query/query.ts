@@ -66,7 +66,7 @@ export const ALL: Query = { kind: "all" };
 export const NOTHING: Query = { kind: "or", parts: [] };
 
 /** Joins queries. A single one stays as it is. */
-export function joined(kind: "and" | "or", parts: readonly Query[]): Query {
+export function joinQueries(kind: "and" | "or", parts: readonly Query[]): Query {
   return parts.length === 1 ? parts[0] : { kind, parts };
 }
 

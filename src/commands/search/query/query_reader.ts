@@ -29,14 +29,14 @@ export class QueryReader {
   }
 
   /** Whether a sticky pattern matches next. */
-  seesMatch(pattern: RegExp): boolean {
+  matchesNext(pattern: RegExp): boolean {
     this.#skip(this.#spaces);
     pattern.lastIndex = this.#at;
     return pattern.test(this.#text);
   }
 
   /** Skips spaces and separators. Returns the next character; "" at the end. */
-  nextToken(): Bytes {
+  peekToken(): Bytes {
     for (let before = -1; before !== this.#at;) {
       before = this.#at;
       this.#skip(this.#spaces);

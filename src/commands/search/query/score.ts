@@ -125,7 +125,7 @@ export class Scorer {
     for (const field of query.fields) {
       for (const words of candidate.wordsFor(query, field)) {
         for (const word of words) {
-          if (!candidate.isWord(query, field, word)) continue;
+          if (!candidate.matchesWord(query, field, word)) continue;
           const isInflected = isStemmed && word !== pattern.stem && !field.flags.includes("NOSTEM");
           if (isInflected) inflectedFrequency += field.weight;
           if (isInflected && word !== pattern.term) continue;
@@ -195,7 +195,9 @@ function spreadOf(candidate: Candidate, query: Query): number {
     if (part.kind !== "word") continue;
     const positions: number[] = [];
     candidate.someWord((field, word, at) => {
-      if (part.fields.includes(field) && candidate.isWord(part, field, word)) positions.push(at);
+      if (part.fields.includes(field) && candidate.matchesWord(part, field, word)) {
+        positions.push(at);
+      }
       return false;
     });
     if (positions.length === 0) continue;

@@ -2,7 +2,7 @@
  * Keeps the top `count` items of a sort order, and some spare items because items may be deleted
  * again. The items are always sorted, so that no single call takes long.
  */
-export class Top<T extends { readonly id: number }> {
+export class TopItems<T extends { readonly id: number }> {
   /**
    * The last kept item when an item was last dropped; undefined while none was. No kept item sorts
    * after the bound, and no dropped item sorts before it.
@@ -51,7 +51,7 @@ export class Top<T extends { readonly id: number }> {
   }
 
   /** The top items. Undefined if deletions have left too few, so that dropped items are needed. */
-  first(): T[] | undefined {
+  topItems(): T[] | undefined {
     if (this.bound !== undefined && this.#items.length < this.#count) return undefined;
     return this.#items.slice(0, this.#count);
   }

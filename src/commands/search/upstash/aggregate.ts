@@ -2,14 +2,20 @@ import type { Bytes } from "../../../base/bytes.ts";
 import { MapReply, type Reply } from "../../../resp/reply.ts";
 import { fail } from "../../command_error.ts";
 import type { LocalContext } from "../../local_context.ts";
-import { shown } from "../arguments.ts";
+import { quoteArgument } from "../arguments.ts";
 import { compareKeys, matchingIds } from "../query/execute.ts";
-import { sorted } from "../sliced.ts";
+import { sortInSlices } from "../sliced.ts";
 import { COST, Outdated, type Task } from "../task.ts";
-import { type Aggregator, Bucket, type Named, Operand, type Shared } from "./aggregator.ts";
+import {
+  type AggregateState,
+  type Aggregator,
+  Bucket,
+  type NamedAggregation,
+  Operand,
+} from "./aggregator.ts";
 import { GROUPINGS } from "./buckets.ts";
 import { parseFilter } from "./filter.ts";
-import { Members, parseArgument } from "./json_arguments.ts";
+import { JsonMembers, parseArgument } from "./json_arguments.ts";
 import { METRICS } from "./metrics.ts";
 import { readIndexOr } from "./read.ts";
 import { Regexes } from "./regex.ts";
@@ -33,7 +39,7 @@ export function searchAggregate(
     const state = { index, regexes, aggregationCount: 0, bucketCount: 0 };
     const aggregations = parseAggregations(
       state,
-      new Members(what, aggregationsJson),
+      new JsonMembers(what, aggregationsJson),
       /* isOutermost */ true,
     );
     const rootBucket = new Bucket(aggregations);
@@ -42,21 +48,25 @@ export function searchAggregate(
       if (index.isClosed) throw new Outdated();
       const document = index.document(id);
       if (document === undefined) continue;
-      if (context.seesAll || context.isVisible(document.key)) yield* rootBucket.add(document);
+      if (context.seesAllKeys || context.isVisible(document.key)) yield* rootBucket.add(document);
     }
     return new MapReply(yield* rootBucket.entries());
   });
 }
 
-function parseAggregations(state: Shared, members: Members, isOutermost: boolean): Named[] {
-  return members.rest().map(([name, value]) => {
+function parseAggregations(
+  state: AggregateState,
+  members: JsonMembers,
+  isOutermost: boolean,
+): NamedAggregation[] {
+  return members.takeRest().map(([name, value]) => {
     if (++state.aggregationCount > AGGREGATIONS_MAX) {
       fail(`A command may have ${AGGREGATIONS_MAX} aggregations`);
     }
-    const what = `Aggregation ${shown(name)}`;
-    const parts = new Members(what, value);
+    const what = `Aggregation ${quoteArgument(name)}`;
+    const parts = new JsonMembers(what, value);
     const inner = parts.object("$aggs");
-    const [[operator, options] = ["", null], ...others] = parts.rest();
+    const [[operator, options] = ["", null], ...others] = parts.takeRest();
     const grouping = GROUPINGS.get(operator);
     const parse = grouping ?? (operator === "$facet" ? facet : METRICS.get(operator));
     if (parse === undefined || others.length > 0) {
@@ -67,10 +77,10 @@ function parseAggregations(state: Shared, members: Members, isOutermost: boolean
       fail(`${what} cannot have $aggs, as ${operator} has no buckets for them`);
     }
     if (operator === "$facet" && !isOutermost) fail(`${what} cannot use $facet within $aggs`);
-    const operand = new Operand(state, new Members(what, options));
+    const operand = new Operand(state, new JsonMembers(what, options));
     const nested = inner ? parseAggregations(state, inner, /* isOutermost */ false) : [];
     const aggregator = parse(operand, nested);
-    operand.options.end();
+    operand.options.rejectUnknown();
     return { name, operator, aggregator };
   });
 }
@@ -83,7 +93,7 @@ class FacetNode {
   readonly children = new Map<Bytes, FacetNode>();
   count = 0;
   /** The ordinal of the last counted document, which may have several values below the path. */
-  counted = 0;
+  lastCountedOrdinal = 0;
 
   constructor(path: Bytes) {
     this.path = path;
@@ -92,9 +102,9 @@ class FacetNode {
 
 /** `$facet`: counts the documents for the paths below one path. */
 function facet(operand: Operand): Aggregator {
-  const { options, context } = operand.ofTypes(["FACET"]);
-  const path = options.text("path") ?? options.missing("path");
-  if (!path.startsWith("/")) throw options.invalid("path", "a path that begins with /");
+  const { options, context } = operand.requireFieldType(["FACET"]);
+  const path = options.text("path") ?? options.failMissing("path");
+  if (!path.startsWith("/")) throw options.invalidError("path", "a path that begins with /");
   const base = path.replace(/\/$/, "");
   const depth = options.integer("depth", 1, DEPTH_MAX) ?? 1;
   const size = options.integer("size", 1) ?? 10;
@@ -105,9 +115,9 @@ function facet(operand: Operand): Aggregator {
     compareKeys(a.path, b.path);
 
   function* replyOf(node: FacetNode, level: number): Task<Reply> {
-    const sortedChildren = yield* sorted([...node.children.values()], compare, context);
+    const sortedChildren = yield* sortInSlices([...node.children.values()], compare, context);
     const shownChildren = sortedChildren.filter(({ count }) => count >= countMin).slice(0, size);
-    operand.returnBuckets(shownChildren.length);
+    operand.countReplyBuckets(shownChildren.length);
     const sum = (nodes: FacetNode[]) => nodes.reduce((total, { count }) => total + count, 0);
     const entries: [Bytes, Reply][] = level === 0
       ? [["path", path]]
@@ -136,8 +146,8 @@ function facet(operand: Operand): Aggregator {
               node.children.set(name, new FacetNode(`${node.path}/${name}`));
             }
             node = node.children.get(name)!;
-            if (node.counted !== documentOrdinal) node.count++;
-            node.counted = documentOrdinal;
+            if (node.lastCountedOrdinal !== documentOrdinal) node.count++;
+            node.lastCountedOrdinal = documentOrdinal;
           }
           if (context.shouldYield(depth)) yield;
         }

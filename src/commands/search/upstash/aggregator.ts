@@ -10,7 +10,7 @@ import type { SearchIndex } from "../index/search_index.ts";
 import { typedNumber } from "../index/typed_values.ts";
 import type { Task, TaskContext } from "../task.ts";
 import { numberIn } from "./filter.ts";
-import type { Members } from "./json_arguments.ts";
+import type { JsonMembers } from "./json_arguments.ts";
 import type { Regexes } from "./regex.ts";
 import { fieldFor } from "./schema.ts";
 
@@ -34,14 +34,14 @@ export interface Collector {
 export type Aggregator = () => Collector;
 
 /** An aggregation with its name in the reply. */
-export interface Named {
+export interface NamedAggregation {
   readonly name: Bytes;
   readonly operator: Bytes;
   readonly aggregator: Aggregator;
 }
 
 /** What the aggregations of one command share. */
-export interface Shared {
+export interface AggregateState {
   readonly index: SearchIndex;
   readonly regexes: Regexes;
   /** The number of aggregations parsed so far. */
@@ -52,23 +52,23 @@ export interface Shared {
 
 /** The options of an operator, with its field. All methods throw CommandError. */
 export class Operand {
-  readonly options: Members;
+  readonly options: JsonMembers;
   readonly regexes: Regexes;
   readonly context: TaskContext;
-  readonly #state: Shared;
+  readonly #state: AggregateState;
   readonly #fieldName: Bytes;
   #field: Field | undefined;
 
-  constructor(state: Shared, options: Members) {
+  constructor(state: AggregateState, options: JsonMembers) {
     this.options = options;
     this.regexes = state.regexes;
     this.context = state.regexes.context;
     this.#state = state;
-    this.#fieldName = options.text("field") ?? options.missing("field");
+    this.#fieldName = options.text("field") ?? options.failMissing("field");
   }
 
   /** Checks the type of the field. Call it before anything that uses the field. */
-  ofTypes(types: readonly string[]): this {
+  requireFieldType(types: readonly string[]): this {
     this.#field = fieldFor(this.options.what, this.#state.index, this.#fieldName, types);
     return this;
   }
@@ -107,7 +107,7 @@ export class Operand {
   }
 
   /** Counts buckets of the reply. */
-  returnBuckets(count: number): void {
+  countReplyBuckets(count: number): void {
     this.#state.bucketCount += count;
     if (this.#state.bucketCount <= BUCKETS_MAX) return;
     fail(
@@ -118,13 +118,13 @@ export class Operand {
 
   /** Consumes the option `order`, as in `{"count": "desc"}`. The direction is 1 or -1. */
   order(choices: readonly Bytes[]): readonly [by: Bytes, direction: number] {
-    const [[by, direction] = [], ...others] = this.options.object("order")?.rest() ??
+    const [[by, direction] = [], ...others] = this.options.object("order")?.takeRest() ??
       [["count", "desc"]];
     const isValid = (direction === "asc" || direction === "desc") && others.length === 0;
     if (isValid && by !== undefined && choices.includes(by)) {
       return [by, direction === "asc" ? 1 : -1];
     }
-    throw this.options.invalid("order", `one of ${choices.join(", ")} with "asc" or "desc"`);
+    throw this.options.invalidError("order", `one of ${choices.join(", ")} with "asc" or "desc"`);
   }
 }
 
@@ -132,9 +132,9 @@ export class Operand {
 export class Bucket {
   count = 0;
   readonly collectors: readonly Collector[];
-  readonly #aggregations: readonly Named[];
+  readonly #aggregations: readonly NamedAggregation[];
 
-  constructor(aggregations: readonly Named[]) {
+  constructor(aggregations: readonly NamedAggregation[]) {
     this.#aggregations = aggregations;
     this.collectors = aggregations.map(({ aggregator }) => aggregator());
   }

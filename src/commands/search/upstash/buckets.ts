@@ -5,17 +5,17 @@ import { formatTimestamp } from "../../../base/dates.ts";
 import { MapReply, type Reply } from "../../../resp/reply.ts";
 import type { Document } from "../index/document.ts";
 import { compareKeys } from "../query/execute.ts";
-import { mapped, sorted } from "../sliced.ts";
+import { mapInSlices, sortInSlices } from "../sliced.ts";
 import { COST, type Task } from "../task.ts";
 import {
   type Aggregator,
   Bucket,
   BUCKETS_MAX,
-  type Named,
+  type NamedAggregation,
   type Operand,
   type Scalar,
 } from "./aggregator.ts";
-import { Members } from "./json_arguments.ts";
+import { JsonMembers } from "./json_arguments.ts";
 import { SINGLE_METRICS } from "./metrics.ts";
 import { numberReply } from "./read.ts";
 import { NUMBER_TYPES, SCALAR_TYPES } from "./schema.ts";
@@ -30,14 +30,14 @@ type Entries = (readonly [Bytes, Reply])[];
 class Buckets<Key extends Scalar> {
   readonly byKey = new Map<Key, Bucket>();
   readonly #operand: Operand;
-  readonly #inner: readonly Named[];
+  readonly #inner: readonly NamedAggregation[];
 
-  constructor(operand: Operand, inner: readonly Named[]) {
+  constructor(operand: Operand, inner: readonly NamedAggregation[]) {
     this.#operand = operand;
     this.#inner = inner;
   }
 
-  at(key: Key): Bucket {
+  getOrCreate(key: Key): Bucket {
     let bucket = this.byKey.get(key);
     if (bucket !== undefined) return bucket;
     this.#operand.holdItems(1 + this.#inner.length, typeof key === "string" ? key.length : 0);
@@ -55,7 +55,7 @@ class Buckets<Key extends Scalar> {
     const addedKeys = new Set<Key>();
     for (const value of values) {
       for (const key of keysOf(value)) {
-        if (!addedKeys.has(key)) yield* this.at(key).add(document);
+        if (!addedKeys.has(key)) yield* this.getOrCreate(key).add(document);
         addedKeys.add(key);
       }
       if (this.#operand.context.shouldYield(COST.tiny)) yield;
@@ -68,15 +68,15 @@ class Buckets<Key extends Scalar> {
     headOf: (key: Key, count: number) => Entries,
     nameOf?: (key: Key) => Bytes,
   ): Task<Reply> {
-    this.#operand.returnBuckets(keys.length);
+    this.#operand.countReplyBuckets(keys.length);
     const replies: Reply[] = [];
     for (const key of keys) {
-      const bucket = this.at(key);
+      const bucket = this.getOrCreate(key);
       replies.push(new MapReply([...headOf(key, bucket.count), ...yield* bucket.entries()]));
       if (this.#operand.context.shouldYield(COST.small)) yield;
     }
     if (nameOf === undefined) return replies;
-    const names = yield* mapped(keys, nameOf, this.#operand.context);
+    const names = yield* mapInSlices(keys, nameOf, this.#operand.context);
     return new MapReply(names.map((name, at) => [name, replies[at]]));
   }
 }
@@ -91,8 +91,8 @@ function valueEntries({ field: { valueType } }: Operand, name: Bytes, value: Sca
   return text ? [...entries, [`${name}AsString`, text]] : entries;
 }
 
-function terms(operand: Operand, inner: readonly Named[]): Aggregator {
-  const { options, context } = operand.ofTypes(SCALAR_TYPES);
+function terms(operand: Operand, inner: readonly NamedAggregation[]): Aggregator {
+  const { options, context } = operand.requireFieldType(SCALAR_TYPES);
   const valuesOf = operand.valuesWithMissing();
   const size = options.integer("size", 1) ?? 10;
   const countMin = options.integer("minDocCount", 1) ?? 1;
@@ -124,7 +124,7 @@ function terms(operand: Operand, inner: readonly Named[]): Aggregator {
           if (bucket.count >= countMin) ranked.push([rankOf(key, bucket), key]);
           if (context.shouldYield()) yield;
         }
-        const ordered = yield* sorted(
+        const ordered = yield* sortInSlices(
           ranked,
           (a, b) => direction * compareKeys(a[0], b[0]) || compareKeys(a[1], b[1]),
           context,
@@ -152,22 +152,24 @@ function termTest(operand: Operand, name: Bytes): ((value: Scalar) => boolean) |
     const test = operand.regexes.compile(given, /* ignoresCase */ false);
     return (value) => test(String(value));
   }
-  if (!Array.isArray(given)) throw operand.options.invalid(name, "a string or an array");
+  if (!Array.isArray(given)) throw operand.options.invalidError(name, "a string or an array");
   const values = new Set(given.map((each) => operand.scalar(each)));
   return (value) => values.has(value);
 }
 
-function range(operand: Operand, inner: readonly Named[]): Aggregator {
-  const { options } = operand.ofTypes(ORDERED_TYPES);
-  const ranges = (options.list("ranges", RANGES_MAX) ?? options.missing("ranges")).map((each) => {
-    const members = new Members(`A range of ${options.what}`, each);
-    const [from, to] = [members.take("from"), members.take("to")].map((bound) =>
-      bound === undefined ? undefined : operand.scalar(bound) as number
-    );
-    const key = members.text("key") ?? `${from ?? "*"}-${to ?? "*"}`;
-    members.end();
-    return { key, from, to };
-  });
+function range(operand: Operand, inner: readonly NamedAggregation[]): Aggregator {
+  const { options } = operand.requireFieldType(ORDERED_TYPES);
+  const ranges = (options.list("ranges", RANGES_MAX) ?? options.failMissing("ranges")).map(
+    (each) => {
+      const members = new JsonMembers(`A range of ${options.what}`, each);
+      const [from, to] = [members.take("from"), members.take("to")].map((bound) =>
+        bound === undefined ? undefined : operand.scalar(bound) as number
+      );
+      const key = members.text("key") ?? `${from ?? "*"}-${to ?? "*"}`;
+      members.rejectUnknown();
+      return { key, from, to };
+    },
+  );
   const rangeIndexes = ranges.map((_, at) => at);
   const keysOf = (value: Scalar) =>
     rangeIndexes.filter((at) => {
@@ -198,12 +200,12 @@ function range(operand: Operand, inner: readonly Named[]): Aggregator {
  */
 function histogram(
   operand: Operand,
-  inner: readonly Named[],
+  inner: readonly NamedAggregation[],
   interval: number,
   offset = 0,
 ): Aggregator {
   const { options, context } = operand;
-  if (interval <= 0) throw options.invalid("interval", "above 0");
+  if (interval <= 0) throw options.invalidError("interval", "above 0");
   const countMin = options.integer("minDocCount", 0) ?? 0;
   const [min, max] = boundsOf(operand, "hardBounds") ?? [-Infinity, Infinity];
   const extendedBounds = boundsOf(operand, "extendedBounds") ?? [];
@@ -230,7 +232,7 @@ function histogram(
         if (countMin === 0) {
           for (const bound of extendedBounds) keys.push(keyOf(Math.min(max, Math.max(min, bound))));
         }
-        keys = yield* sorted(keys, compareKeys, context);
+        keys = yield* sortInSlices(keys, compareKeys, context);
         if (countMin === 0 && keys.length > 0) {
           const [first] = keys;
           // One more than the limit is enough for the error. The difference of infinities is NaN.
@@ -247,38 +249,40 @@ function boundsOf(operand: Operand, name: Bytes): readonly [number, number] | un
   const members = operand.options.object(name);
   if (members === undefined) return undefined;
   const [min, max] = ["min", "max"].map((bound) =>
-    operand.scalar(members.take(bound) ?? members.missing(bound)) as number
+    operand.scalar(members.take(bound) ?? members.failMissing(bound)) as number
   );
-  members.end();
-  if (min > max) throw members.invalid("min", "at most 'max'");
+  members.rejectUnknown();
+  if (min > max) throw members.invalidError("min", "at most 'max'");
   return [min, max];
 }
 
 /** Consumes a duration such as "30m", and returns it in milliseconds. */
-function duration(options: Members, name: Bytes): number | undefined {
+function duration(options: JsonMembers, name: Bytes): number | undefined {
   const text = options.text(name);
   if (text === undefined) return undefined;
   const found = /^([+-]?\d{1,15})(ms|s|m|h|d)$/.exec(text);
-  if (found === null) throw options.invalid(name, 'a duration such as "30m", in ms, s, m, h or d');
+  if (found === null) {
+    throw options.invalidError(name, 'a duration such as "30m", in ms, s, m, h or d');
+  }
   return Number(found[1]) * UNIT_MS[found[2]];
 }
 
-function numberHistogram(operand: Operand, inner: readonly Named[]): Aggregator {
-  const { options } = operand.ofTypes(ORDERED_TYPES);
-  const interval = options.number("interval") ?? options.missing("interval");
+function numberHistogram(operand: Operand, inner: readonly NamedAggregation[]): Aggregator {
+  const { options } = operand.requireFieldType(ORDERED_TYPES);
+  const interval = options.number("interval") ?? options.failMissing("interval");
   return histogram(operand, inner, interval, options.number("offset"));
 }
 
-function dateHistogram(operand: Operand, inner: readonly Named[]): Aggregator {
-  const { options } = operand.ofTypes(["DATE"]);
-  const interval = duration(options, "fixedInterval") ?? options.missing("fixedInterval");
+function dateHistogram(operand: Operand, inner: readonly NamedAggregation[]): Aggregator {
+  const { options } = operand.requireFieldType(["DATE"]);
+  const interval = duration(options, "fixedInterval") ?? options.failMissing("fixedInterval");
   return histogram(operand, inner, interval, duration(options, "offset"));
 }
 
 /** The operators that may have `$aggs`. */
 export const GROUPINGS: ReadonlyMap<
   Bytes,
-  (operand: Operand, inner: readonly Named[]) => Aggregator
+  (operand: Operand, inner: readonly NamedAggregation[]) => Aggregator
 > = new Map([
   ["$terms", terms],
   ["$range", range],

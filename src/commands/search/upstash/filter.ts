@@ -3,18 +3,23 @@
 import type { Bytes } from "../../../base/bytes.ts";
 import { JsonObject, type JsonValue } from "../../../storage/json/value.ts";
 import { CommandError, fail } from "../../command_error.ts";
-import { shown } from "../arguments.ts";
-import { normalTag } from "../index/document.ts";
+import { quoteArgument } from "../arguments.ts";
+import { normalizeTag } from "../index/document.ts";
 import type { Field, TagField, TextField, ValueType } from "../index/schema.ts";
 import type { SearchIndex } from "../index/search_index.ts";
 import { typedNumber } from "../index/typed_values.ts";
-import { adjacent } from "../query/conditions.ts";
+import { nextDouble } from "../query/conditions.ts";
 import { TERMS_MAX } from "../query/parse_query.ts";
-import { ALL, joined, NOTHING, partsOf, type Query } from "../query/query.ts";
-import { Members, parseArgument } from "./json_arguments.ts";
+import { ALL, joinQueries, NOTHING, partsOf, type Query } from "../query/query.ts";
+import { JsonMembers, parseArgument } from "./json_arguments.ts";
 import type { Regexes } from "./regex.ts";
 import { ALL_TYPES, fieldFor, NUMBER_TYPES, typeOf } from "./schema.ts";
-import { boosted, constant, type FilterContext, TextConditions } from "./text_conditions.ts";
+import {
+  boosted,
+  type FilterContext,
+  TextConditions,
+  withConstantScore,
+} from "./text_conditions.ts";
 
 const RANGE_OPERATORS = ["$gt", "$gte", "$lt", "$lte"];
 const RANGE_TYPES = [...NUMBER_TYPES, "DATE", "KEYWORD"];
@@ -44,12 +49,12 @@ export function parseFilter(index: SearchIndex, regexes: Regexes, text: Bytes): 
 }
 
 function filterOf(context: FilterContext, value: JsonValue): Query {
-  const members = new Members("A filter", value);
+  const members = new JsonMembers("A filter", value);
   const boost = members.number("$boost");
   const required: Query[] = [];
   let preferred: Query | undefined;
   let excluded: Query | undefined;
-  for (const [name, operand] of members.rest()) {
+  for (const [name, operand] of members.takeRest()) {
     if (name === "$must" || name === "$and") {
       for (const each of Array.isArray(operand) ? operand : [operand]) {
         required.push(filterOf(context, each));
@@ -59,7 +64,9 @@ function filterOf(context: FilterContext, value: JsonValue): Query {
     else if (name === "$mustNot") excluded = anyOf(context, operand);
     else if (name.startsWith("$")) {
       fail(
-        `Unknown operator ${shown(name)}: use $must, $should, $mustNot, $and, $or or $boost`,
+        `Unknown operator ${
+          quoteArgument(name)
+        }: use $must, $should, $mustNot, $and, $or or $boost`,
       );
     } else required.push(conditionOf(context, name, operand));
   }
@@ -69,41 +76,43 @@ function filterOf(context: FilterContext, value: JsonValue): Query {
   if (required.length === 0) {
     context.countTerms(1);
     // As in Upstash, $mustNot only removes the matches of other conditions.
-    return excluded === undefined ? boosted(constant(ALL), boost) : NOTHING;
+    return excluded === undefined ? boosted(withConstantScore(ALL), boost) : NOTHING;
   }
   if (excluded !== undefined) required.push({ kind: "not", part: excluded });
-  return boosted(joined("and", required), boost);
+  return boosted(joinQueries("and", required), boost);
 }
 
 /** Any of the filters in an array, or any of the fields in an object. */
 function anyOf(context: FilterContext, value: JsonValue): Query {
-  if (Array.isArray(value)) return joined("or", value.map((each) => filterOf(context, each)));
-  const members = new Members("A filter", value);
+  if (Array.isArray(value)) return joinQueries("or", value.map((each) => filterOf(context, each)));
+  const members = new JsonMembers("A filter", value);
   const boost = members.number("$boost");
-  const rest = members.rest();
+  const rest = members.takeRest();
   if (rest.some(([name]) => name.startsWith("$"))) return filterOf(context, value);
   const parts = rest.map(([name, operand]) => conditionOf(context, name, operand));
-  return boosted(joined("or", parts), boost);
+  return boosted(joinQueries("or", parts), boost);
 }
 
 /** A value, or an object with operators that must all hold. */
 function conditionOf(context: FilterContext, name: Bytes, value: JsonValue): Query {
   if (!(value instanceof JsonObject)) return operatorOf(context, name, "$smart", value);
-  const members = new Members(`The condition on ${shown(name)}`, value);
+  const members = new JsonMembers(`The condition on ${quoteArgument(name)}`, value);
   const boost = members.number("$boost");
   const parts: Query[] = [];
   const bounds: Bound[] = [];
-  for (const [operator, operand] of members.rest()) {
+  for (const [operator, operand] of members.takeRest()) {
     if (RANGE_OPERATORS.includes(operator)) bounds.push([operator, operand]);
     else parts.push(operatorOf(context, name, operator, operand));
   }
   if (bounds.length > 0) {
     context.countTerms(1);
     const field = fieldFor(bounds[0][0], context.index, name, RANGE_TYPES);
-    parts.push(constant(field.type === "TAG" ? tagRange(field, bounds) : range(field, bounds)));
+    parts.push(
+      withConstantScore(field.type === "TAG" ? tagRange(field, bounds) : range(field, bounds)),
+    );
   }
   if (parts.length === 0) fail(`${members.what} needs an operator, such as $eq`);
-  return boosted(joined("and", parts), boost);
+  return boosted(joinQueries("and", parts), boost);
 }
 
 function operatorOf(context: FilterContext, name: Bytes, operator: Bytes, value: JsonValue): Query {
@@ -112,13 +121,13 @@ function operatorOf(context: FilterContext, name: Bytes, operator: Bytes, value:
     new TextConditions(context, fieldFor(operator, context.index, name, ["TEXT"]) as TextField);
   const anyEqual = (values: readonly JsonValue[]) => {
     if (field.type === "TEXT") {
-      return joined(
+      return joinQueries(
         "or",
         values.map((each) => textConditions().equal(each)),
       );
     }
     context.countTerms(values.length);
-    return constant(joined("or", values.map((each) => equal(field, each))));
+    return withConstantScore(joinQueries("or", values.map((each) => equal(field, each))));
   };
   switch (operator) {
     case "$eq":
@@ -147,7 +156,7 @@ function equal(field: Field, value: JsonValue): Query {
   if (field.valueType !== "FACET") return exact;
   // A facet path also matches its descendants.
   const prefix = term.endsWith("/") ? term : term + "/";
-  return joined("or", [exact, { kind: "tag", field, pattern: { kind: "expanded", prefix } }]);
+  return joinQueries("or", [exact, { kind: "tag", field, pattern: { kind: "expanded", prefix } }]);
 }
 
 function range(field: Field, bounds: readonly Bound[]): Query {
@@ -157,8 +166,8 @@ function range(field: Field, bounds: readonly Bound[]): Query {
     const number = numberIn(field, value);
     if (operator === "$gte") min = Math.max(min, number);
     else if (operator === "$lte") max = Math.min(max, number);
-    else if (operator === "$gt") min = Math.max(min, adjacent(number, 1));
-    else max = Math.min(max, adjacent(number, -1));
+    else if (operator === "$gt") min = Math.max(min, nextDouble(number, 1));
+    else max = Math.min(max, nextDouble(number, -1));
   }
   return { kind: "range", field, min, max };
 }
@@ -177,7 +186,7 @@ function tagRange(field: TagField, bounds: readonly Bound[]): Query {
 function tagIn(field: TagField, value: JsonValue): Bytes {
   const isFacet = field.valueType === "FACET";
   if (typeof value === "string" && (!isFacet || value.startsWith("/"))) {
-    return normalTag(field, value);
+    return normalizeTag(field, value);
   }
   throw invalidValue(field, isFacet ? "a path that begins with /" : "a string");
 }
@@ -197,6 +206,6 @@ export function numberIn(field: Field, value: JsonValue): number {
 
 function invalidValue(field: Field, expected: string): CommandError {
   return new CommandError(
-    `A value for the ${typeOf(field)} field ${shown(field.name)} must be ${expected}`,
+    `A value for the ${typeOf(field)} field ${quoteArgument(field.name)} must be ${expected}`,
   );
 }

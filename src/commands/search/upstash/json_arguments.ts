@@ -2,7 +2,7 @@ import { type Bytes, isUtf8 } from "../../../base/bytes.ts";
 import { JsonSyntaxError, parseJson } from "../../../storage/json/parse.ts";
 import { JsonObject, type JsonValue, numberOf } from "../../../storage/json/value.ts";
 import { CommandError, fail } from "../../command_error.ts";
-import { shown } from "../arguments.ts";
+import { quoteArgument } from "../arguments.ts";
 import { DEPTH_MAX, QUERY_BYTES_MAX } from "../query/parse_query.ts";
 
 /** Parses an argument that holds JSON. `what` names it in errors. Throws CommandError. */
@@ -20,7 +20,7 @@ export function parseArgument(what: string, text: Bytes): JsonValue {
 }
 
 /** Reads the members of a JSON object, each once. All methods throw CommandError. */
-export class Members {
+export class JsonMembers {
   /** Names the object in errors. */
   readonly what: Bytes;
   readonly #unconsumed: Map<Bytes, JsonValue>;
@@ -39,7 +39,7 @@ export class Members {
   }
 
   /** Consumes all remaining members. */
-  rest(): [Bytes, JsonValue][] {
+  takeRest(): [Bytes, JsonValue][] {
     const rest = [...this.#unconsumed];
     this.#unconsumed.clear();
     return rest;
@@ -48,13 +48,13 @@ export class Members {
   text(name: Bytes): Bytes | undefined {
     const value = this.take(name);
     if (value === undefined || typeof value === "string") return value;
-    throw this.invalid(name, "a string");
+    throw this.invalidError(name, "a string");
   }
 
   boolean(name: Bytes): boolean | undefined {
     const value = this.take(name);
     if (value === undefined || typeof value === "boolean") return value;
-    throw this.invalid(name, "true or false");
+    throw this.invalidError(name, "true or false");
   }
 
   number(name: Bytes): number | undefined {
@@ -62,7 +62,7 @@ export class Members {
     if (value === undefined) return undefined;
     const number = Number(numberOf(value));
     if (Number.isFinite(number)) return number;
-    throw this.invalid(name, "a number");
+    throw this.invalidError(name, "a number");
   }
 
   integer(name: Bytes, min: number, max = Number.MAX_SAFE_INTEGER): number | undefined {
@@ -70,34 +70,34 @@ export class Members {
     if (number === undefined || (Number.isInteger(number) && number >= min && number <= max)) {
       return number;
     }
-    throw this.invalid(name, `an integer from ${min} to ${max}`);
+    throw this.invalidError(name, `an integer from ${min} to ${max}`);
   }
 
   list(name: Bytes, lengthMax: number): readonly JsonValue[] | undefined {
     const value = this.take(name);
     if (value === undefined) return undefined;
     if (Array.isArray(value) && value.length > 0 && value.length <= lengthMax) return value;
-    throw this.invalid(name, `an array of 1 to ${lengthMax} items`);
+    throw this.invalidError(name, `an array of 1 to ${lengthMax} items`);
   }
 
-  object(name: Bytes): Members | undefined {
+  object(name: Bytes): JsonMembers | undefined {
     const value = this.take(name);
-    return value === undefined ? undefined : new Members(`'${name}' of ${this.what}`, value);
+    return value === undefined ? undefined : new JsonMembers(`'${name}' of ${this.what}`, value);
   }
 
   /** Throws the error for a required member. */
-  missing(name: Bytes): never {
+  failMissing(name: Bytes): never {
     fail(`${this.what} is missing required '${name}' property`);
   }
 
-  invalid(name: Bytes, expected: string): CommandError {
+  invalidError(name: Bytes, expected: string): CommandError {
     return new CommandError(`'${name}' of ${this.what} must be ${expected}`);
   }
 
   /** Throws if a member was not consumed. */
-  end(): void {
+  rejectUnknown(): void {
     for (const name of this.#unconsumed.keys()) {
-      fail(`${this.what} has the unknown property ${shown(name)}`);
+      fail(`${this.what} has the unknown property ${quoteArgument(name)}`);
     }
   }
 }

@@ -8,7 +8,7 @@ import type { DataContext } from "../../data_context.ts";
 import { globMatches } from "../../glob.ts";
 import { quoted } from "../../help.ts";
 import type { LocalContext } from "../../local_context.ts";
-import { Arguments, shown } from "../arguments.ts";
+import { Arguments, quoteArgument } from "../arguments.ts";
 import {
   catalogOf,
   createIndex,
@@ -81,7 +81,7 @@ export function addAlias(context: DataContext, argv: readonly Bytes[]): Reply {
   const catalog = catalogOf(context);
   const currentIndex = catalog.find(db, alias);
   if (alias === target || currentIndex?.definition.name === alias) {
-    fail(`${shown(alias)} is the name of an index: choose another alias`);
+    fail(`${quoteArgument(alias)} is the name of an index: choose another alias`);
   }
   const others = catalog.danglingAliases.filter((each) => each.db !== db || each.alias !== alias);
   const existed = currentIndex !== undefined || others.length < catalog.danglingAliases.length;
@@ -119,7 +119,7 @@ export function deleteAlias(context: DataContext, argv: readonly Bytes[]): Reply
 export function listAliases(local: LocalContext): Reply | Promise<Reply> {
   const { client: { db }, node: { search: { catalog } } } = local;
   return readCatalog(local, () => [
-    ...catalog.of(db).flatMap(({ definition: { name, aliases } }) =>
+    ...catalog.inDatabase(db).flatMap(({ definition: { name, aliases } }) =>
       aliases.map((alias) => [alias, name])
     ),
     ...catalog.danglingAliases.flatMap((each) => each.db === db ? [[each.alias, each.target]] : []),
@@ -136,10 +136,10 @@ export function listIndexes(local: LocalContext, argv: readonly Bytes[]): Reply 
     if (args.accept("MATCH")) pattern = args.text("MATCH");
     else if (args.accept("LIMIT")) count = args.integer("LIMIT") || Infinity;
     else if (args.accept("OFFSET")) offset = args.integer("OFFSET");
-    else throw args.unknown();
+    else throw args.unknownArgumentError();
   }
   return readCatalog(local, () =>
-    catalog.of(db).map(({ definition }) => definition)
+    catalog.inDatabase(db).map(({ definition }) => definition)
       .filter(({ name }) => globMatches(pattern, name))
       .sort((a, b) => a.name < b.name ? -1 : 1)
       .slice(offset, offset + count)

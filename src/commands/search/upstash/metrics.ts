@@ -6,7 +6,7 @@ import { numberOf } from "../../../storage/json/value.ts";
 import { type Accumulator, parseReducer } from "../aggregate/reducers.ts";
 import type { Row } from "../aggregate/values.ts";
 import { Arguments } from "../arguments.ts";
-import { sorted } from "../sliced.ts";
+import { sortInSlices } from "../sliced.ts";
 import { COST } from "../task.ts";
 import type { Aggregator, Operand, Scalar } from "./aggregator.ts";
 import { numberReply } from "./read.ts";
@@ -84,7 +84,11 @@ function replyOf(results: Results): Reply {
 
 function singleValueMetric(name: keyof typeof REDUCERS, types = NUMERIC_TYPES): Metric {
   return (operand) =>
-    reducingAggregator(operand.ofTypes(types), [name], (reduced) => ({ value: reduced[name] }));
+    reducingAggregator(
+      operand.requireFieldType(types),
+      [name],
+      (reduced) => ({ value: reduced[name] }),
+    );
 }
 
 const STATS = ["count", "min", "max", "sum"] as const;
@@ -96,7 +100,7 @@ function stats({ count, min, max, sum }: Reduced<typeof STATS[number]>): Results
 function extendedStats(operand: Operand): Aggregator {
   const sigma = operand.options.number("sigma") ?? 2;
   const names = [...STATS, "squares", "deviation"] as const;
-  return reducingAggregator(operand.ofTypes(NUMERIC_TYPES), names, (reduced) => {
+  return reducingAggregator(operand.requireFieldType(NUMERIC_TYPES), names, (reduced) => {
     const { count, sum, squares, deviation } = reduced;
     const sampling = count > 1 ? deviation : NaN;
     const variance = deviation ** 2 * (count - 1) / count;
@@ -126,12 +130,12 @@ function extendedStats(operand: Operand): Aggregator {
 /** Exact percentiles, interpolated between the two nearest values. */
 function percentiles(operand: Operand): Aggregator {
   const { options, context } = operand;
-  const valuesOf = operand.ofTypes(NUMERIC_TYPES).valuesWithMissing();
+  const valuesOf = operand.requireFieldType(NUMERIC_TYPES).valuesWithMissing();
   const isKeyed = options.boolean("keyed") ?? true;
   const percents = options.list("percents", PERCENTS_MAX)?.map((each) => Number(numberOf(each))) ??
     DEFAULT_PERCENTS;
   if (!percents.every((percent) => percent >= 0 && percent <= 100)) {
-    throw options.invalid("percents", "numbers from 0 to 100");
+    throw options.invalidError("percents", "numbers from 0 to 100");
   }
   return () => {
     const numbers: number[] = [];
@@ -144,7 +148,7 @@ function percentiles(operand: Operand): Aggregator {
       },
       *reply() {
         operand.holdItems(percents.length);
-        const ordered = yield* sorted(numbers, (a, b) => a - b, context);
+        const ordered = yield* sortInSlices(numbers, (a, b) => a - b, context);
         const valueAt = (percent: number) => {
           const rank = percent * (ordered.length - 1) / 100;
           const below = ordered[Math.floor(rank)];
@@ -178,15 +182,22 @@ export const SINGLE_METRICS: ReadonlyMap<Bytes, Metric> = new Map([
   [
     "$avg",
     (operand) =>
-      reducingAggregator(operand.ofTypes(NUMERIC_TYPES), ["sum", "count"], ({ sum, count }) => ({
-        value: sum / count,
-      })),
+      reducingAggregator(
+        operand.requireFieldType(NUMERIC_TYPES),
+        ["sum", "count"],
+        ({ sum, count }) => ({
+          value: sum / count,
+        }),
+      ),
   ],
 ]);
 
 export const METRICS: ReadonlyMap<Bytes, Metric> = new Map([
   ...SINGLE_METRICS,
-  ["$stats", (operand) => reducingAggregator(operand.ofTypes(NUMERIC_TYPES), STATS, stats)],
+  [
+    "$stats",
+    (operand) => reducingAggregator(operand.requireFieldType(NUMERIC_TYPES), STATS, stats),
+  ],
   ["$extendedStats", extendedStats],
   ["$percentiles", percentiles],
 ]);

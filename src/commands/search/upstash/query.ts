@@ -5,8 +5,8 @@ import { JsonObject, type JsonValue } from "../../../storage/json/value.ts";
 import { writeJson } from "../../../storage/json/write.ts";
 import { fail } from "../../command_error.ts";
 import type { LocalContext } from "../../local_context.ts";
-import { Arguments, shown } from "../arguments.ts";
-import { type Document, finite, INDEXED_BYTES_MAX } from "../index/document.ts";
+import { Arguments, quoteArgument } from "../arguments.ts";
+import { clampToFinite, type Document, INDEXED_BYTES_MAX } from "../index/document.ts";
 import { FIELDS_MAX } from "../index/parse_schema.ts";
 import type { TextField } from "../index/schema.ts";
 import type { SearchIndex } from "../index/search_index.ts";
@@ -15,7 +15,7 @@ import { sortKeyOf } from "../properties.ts";
 import { countMatches, search, type SearchRequest } from "../query/execute.ts";
 import type { Candidate } from "../query/match.ts";
 import { RESULTS_MAX } from "../query/parse_query.ts";
-import { selects } from "../query/patterns.ts";
+import { selectsTerm } from "../query/patterns.ts";
 import { partsOf, type Query } from "../query/query.ts";
 import type { TaskContext } from "../task.ts";
 import { type Filter, parseFilter } from "./filter.ts";
@@ -50,7 +50,7 @@ class QueryOptions {
         this.orderBy = { name, isDescending: args.accept("DESC") || !args.accept("ASC") };
       } else {
         const hint = this.orderBy === undefined ? "" : "; ORDERBY takes one field";
-        fail(`Unknown argument ${shown(args.text(""))}${hint}`);
+        fail(`Unknown argument ${quoteArgument(args.text(""))}${hint}`);
       }
     }
     if (this.orderBy && this.scoreFunction) fail("SCOREFUNC cannot be combined with ORDERBY");
@@ -105,9 +105,9 @@ function rankingOf(index: SearchIndex, filter: Filter, options: QueryOptions): R
       scoreOf: (candidate) => type === "NUMERIC" ? Number(keyOf(candidate)) : 0,
     };
   }
-  const relevanceOf = (score: number) => finite((filter.score ?? score) || 0);
+  const relevanceOf = (score: number) => clampToFinite((filter.score ?? score) || 0);
   if (scoreFunction === undefined) return { scoreOf: (_, score) => relevanceOf(score) };
-  const rescore = scoreFunction.on(index);
+  const rescore = scoreFunction.forIndex(index);
   const scoreOf: Ranking["scoreOf"] = ({ document }, score) =>
     rescore(document, relevanceOf(score));
   return {
@@ -124,7 +124,7 @@ function contentReader(
   { selected, highlight }: QueryOptions,
 ): (key: Bytes) => Reply {
   const { on } = index.definition;
-  const mark = highlight?.on(context, index, query);
+  const mark = highlight?.markerFor(context, index, query);
   const identifiers = selected?.map((name) => [name, identifierOf(on, name)]);
   const pair = (name: Bytes, path: Bytes, value: JsonValue): Reply => {
     const marked = mark?.(path, value) ?? value;
@@ -203,7 +203,7 @@ class ScoreFunction {
   }
 
   /** Returns the function for the documents of an index. Its results are finite. */
-  on(index: SearchIndex): (document: Document, relevance: number) => number {
+  forIndex(index: SearchIndex): (document: Document, relevance: number) => number {
     const parts = this.#fieldValues.map(({ name, modify, factor, missing }) => {
       const { number } = fieldFor("SCOREFUNC", index, name, NUMBER_TYPES);
       const fallback = Number.isFinite(modify(missing)) ? modify(missing) : missing;
@@ -214,7 +214,7 @@ class ScoreFunction {
     });
     return (document, relevance) => {
       const combined = parts.map((part) => part(document)).reduce(this.#combineMode);
-      return finite(this.#scoreMode(relevance, combined) || 0);
+      return clampToFinite(this.#scoreMode(relevance, combined) || 0);
     };
   }
 }
@@ -250,7 +250,7 @@ class Highlight {
    * Returns a function that wraps the query's words in the tags, within the chosen fields. To mark
    * a whole document, call that function with the path "".
    */
-  on(context: TaskContext, index: SearchIndex, query: Query): Marker {
+  markerFor(context: TaskContext, index: SearchIndex, query: Query): Marker {
     const marks = this.#marksOf(index, query);
     const [open, close] = this.#tags;
     const paths = [...marks.keys()];
@@ -286,13 +286,13 @@ class Highlight {
     for (const name of this.#fieldNames) {
       const field = fieldFor("HIGHLIGHT", index, name, ["TEXT"]) as TextField;
       if (field.valueType === undefined) {
-        fail(`HIGHLIGHT needs a field of SEARCH.CREATE, unlike ${shown(name)}`);
+        fail(`HIGHLIGHT needs a field of SEARCH.CREATE, unlike ${quoteArgument(name)}`);
       }
       const path = field.from ?? name;
       for (const { fields, pattern } of words) {
         if (fields[0] !== field) continue;
         if (!marks.has(path)) marks.set(path, { field, tests: [] });
-        marks.get(path)!.tests.push((word) => selects(pattern, word, index.stem));
+        marks.get(path)!.tests.push((word) => selectsTerm(pattern, word, index.stem));
       }
     }
     return marks;

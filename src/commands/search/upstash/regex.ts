@@ -1,7 +1,7 @@
 import { type Bytes, utf8Decode } from "../../../base/bytes.ts";
 import { fail } from "../../command_error.ts";
 import { Pattern, PATTERN_STEPS_MAX } from "../../json/paths/pattern.ts";
-import { shown } from "../arguments.ts";
+import { quoteArgument } from "../arguments.ts";
 import type { TaskContext } from "../task.ts";
 
 const PATTERN_BYTES_MAX = 1024;
@@ -46,7 +46,9 @@ export class Regexes {
     const pattern = Pattern.of(text) && Pattern.of(`^(?${ignoresCase ? "i" : ""}:${text})$`);
     if (pattern === undefined) {
       fail(
-        `The regular expression ${shown(source)} is invalid or repeats too much; lookaround, ` +
+        `The regular expression ${
+          quoteArgument(source)
+        } is invalid or repeats too much; lookaround, ` +
           "backreferences and \\p are not supported",
       );
     }
@@ -58,11 +60,13 @@ export class Regexes {
       this.#unreportedSteps += 1 + term.length * stepsPerByte;
       if (this.#unreportedSteps > STEPS_MAX) {
         fail(
-          `The regular expression ${shown(source)} takes too long for the text of one key: ` +
+          `The regular expression ${
+            quoteArgument(source)
+          } takes too long for the text of one key: ` +
             "simplify it, or begin it with literal characters",
         );
       }
-      matches = pattern.isIn(utf8Decode(term));
+      matches = pattern.matches(utf8Decode(term));
       if (resultCache.size === CACHED_TERMS_MAX) resultCache.clear();
       if (term.length <= CACHED_TERM_BYTES_MAX) resultCache.set(term, matches);
       return matches;

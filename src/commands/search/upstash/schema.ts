@@ -1,7 +1,7 @@
 import { type Bytes, isUtf8 } from "../../../base/bytes.ts";
 import { quoted } from "../../../storage/json/write.ts";
 import { fail } from "../../command_error.ts";
-import { type Arguments, shown, unsupported } from "../arguments.ts";
+import { type Arguments, quoteArgument, unsupported } from "../arguments.ts";
 import { FIELDS_MAX, PREFIXES_MAX } from "../index/parse_schema.ts";
 import type { Definition, Field, ValueType } from "../index/schema.ts";
 import type { SearchIndex } from "../index/search_index.ts";
@@ -36,7 +36,7 @@ export function parseCreate(
     else if (args.accept("LANGUAGE")) language = parseLanguage(args.text("LANGUAGE"));
     else if (args.accept("SKIPINITIALSCAN")) flags = ["SKIPINITIALSCAN"];
     else if (args.accept("EXISTSOK")) mayExist = true;
-    else throw args.unknown();
+    else throw args.unknownArgumentError();
   }
   if (on === undefined || prefixes.length === 0 || args.isEnd) {
     fail("SEARCH.CREATE needs ON, PREFIX, and a SCHEMA with at least one field");
@@ -55,13 +55,15 @@ function parseFields(schema: readonly Bytes[], on: Definition["on"]): Field[] {
     const typeName = schema[at++] ?? "";
     const valueType = ALL_TYPES.find((type) => type === typeName.toUpperCase());
     if (valueType === undefined) {
-      fail(`The field ${shown(name)} needs a type: ${ALL_TYPES.join(", ")}`);
+      fail(`The field ${quoteArgument(name)} needs a type: ${ALL_TYPES.join(", ")}`);
     }
     if (fields.length === FIELDS_MAX) fail(`Schema is limited to ${FIELDS_MAX} fields`);
     if (fields.some((field) => field.name === name)) {
-      fail(`Duplicate field in schema - ${shown(name)}`);
+      fail(`Duplicate field in schema - ${quoteArgument(name)}`);
     }
-    if (name.startsWith("$")) fail(`Invalid field ${shown(name)}: use a name such as author.name`);
+    if (name.startsWith("$")) {
+      fail(`Invalid field ${quoteArgument(name)}: use a name such as author.name`);
+    }
     const flags = new Set<string>();
     let from: Bytes | undefined;
     while (isOption(schema, at)) {
@@ -105,7 +107,7 @@ export function identifierOf(on: Definition["on"], name: Bytes): Bytes {
   if (on === "HASH") return name;
   if (name.length > PATH_BYTES_MAX || !isUtf8(name)) {
     fail(
-      `The path ${shown(name)} must be UTF-8 of at most ${PATH_BYTES_MAX} bytes`,
+      `The path ${quoteArgument(name)} must be UTF-8 of at most ${PATH_BYTES_MAX} bytes`,
     );
   }
   return "$" + name.split(".").map((member) => `[${quoted(member)}]`).join("");
@@ -130,11 +132,11 @@ export function fieldFor(
 ): Field {
   const field = index.findField(name);
   if (field === undefined || field.flags.includes("NOINDEX")) {
-    fail(`Unknown field ${shown(name)}: SEARCH.DESCRIBE lists the fields`);
+    fail(`Unknown field ${quoteArgument(name)}: SEARCH.DESCRIBE lists the fields`);
   }
   if (types.includes(typeOf(field))) return field;
   fail(
-    `${usedBy} does not apply to the ${typeOf(field)} field ${shown(name)}, only to ` +
+    `${usedBy} does not apply to the ${typeOf(field)} field ${quoteArgument(name)}, only to ` +
       types.join(", "),
   );
 }

@@ -1,14 +1,25 @@
 import type { Bytes } from "../../../base/bytes.ts";
 import type { JsonValue } from "../../../storage/json/value.ts";
 import { fail } from "../../command_error.ts";
-import { shown } from "../arguments.ts";
+import { quoteArgument } from "../arguments.ts";
 import type { TextField } from "../index/schema.ts";
 import type { SearchIndex } from "../index/search_index.ts";
 import { wordsOf } from "../index/text.ts";
 import { tokensOf } from "../index/typed_values.ts";
-import { caseless, type FuzzyOptions, fuzzyPattern, selects } from "../query/patterns.ts";
-import { joined, NOTHING, type Query, type TermPattern, type WordQuery } from "../query/query.ts";
-import { Members } from "./json_arguments.ts";
+import {
+  type FuzzyOptions,
+  fuzzyPattern,
+  selectsTerm,
+  withEitherSigma,
+} from "../query/patterns.ts";
+import {
+  joinQueries,
+  NOTHING,
+  type Query,
+  type TermPattern,
+  type WordQuery,
+} from "../query/query.ts";
+import { JsonMembers } from "./json_arguments.ts";
 import { literalPrefix, type Regexes } from "./regex.ts";
 
 /** The score factor of `$smart` for the exact phrase. For comparison, a fuzzy match scores 1. */
@@ -33,7 +44,7 @@ export interface FilterContext {
 }
 
 /** A condition whose matches all score 1. */
-export function constant(part: Query): Query {
+export function withConstantScore(part: Query): Query {
   return { kind: "constant", part, weight: 1 };
 }
 
@@ -64,11 +75,11 @@ export class TextConditions {
 
   phrase(value: JsonValue): Query {
     if (typeof value === "string") return this.equal(value);
-    const options = new Members("$phrase", value);
-    const words = this.#tokenize(options.text("value") ?? options.missing("value"));
+    const options = new JsonMembers("$phrase", value);
+    const words = this.#tokenize(options.text("value") ?? options.failMissing("value"));
     const slop = options.integer("slop", 0);
     const isPrefix = options.boolean("prefix");
-    options.end();
+    options.rejectUnknown();
     return this.#phrase(words, slop ?? 0, isPrefix);
   }
 
@@ -76,19 +87,21 @@ export class TextConditions {
     if (typeof value === "string") {
       return this.#allSimilar(this.#tokenize(value), /* distance */ 1, {});
     }
-    const options = new Members("$fuzzy", value);
-    const words = this.#tokenize(options.text("value") ?? options.missing("value"));
+    const options = new JsonMembers("$fuzzy", value);
+    const words = this.#tokenize(options.text("value") ?? options.failMissing("value"));
     const distance = options.integer("distance", 0, 2) ?? 1;
     const transposes = options.boolean("transpositionCostOne");
     const isPrefix = options.boolean("prefix");
-    options.end();
+    options.rejectUnknown();
     return this.#allSimilar(words, distance, { transposes, isPrefix });
   }
 
   regex(value: JsonValue): Query {
     const source = this.#requireString(value);
     const test = this.#context.regexes.compile(source, /* ignoresCase */ true);
-    return constant(this.#wordQuery({ kind: "expanded", prefix: literalPrefix(source), test }));
+    return withConstantScore(
+      this.#wordQuery({ kind: "expanded", prefix: literalPrefix(source), test }),
+    );
   }
 
   /**
@@ -110,12 +123,12 @@ export class TextConditions {
       parts.push(boosted(this.#phrase(words, /* slop */ 0), PHRASE_BOOST));
       parts.push(boosted(this.#phrase(words, NEAR_SLOP), NEAR_BOOST));
     }
-    return joined("or", [...parts, constant(joined("and", similar))]);
+    return joinQueries("or", [...parts, withConstantScore(joinQueries("and", similar))]);
   }
 
   #requireString(value: JsonValue): Bytes {
     if (typeof value === "string") return value;
-    fail(`A value for the TEXT field ${shown(this.#field.name)} must be a string`);
+    fail(`A value for the TEXT field ${quoteArgument(this.#field.name)} must be a string`);
   }
 
   #tokenize(value: JsonValue): Bytes[] {
@@ -142,29 +155,32 @@ export class TextConditions {
     const parts = words.map((word) => [this.#exact(word)]);
     if (endsWithPrefix) {
       parts.at(-1)!.push(
-        this.#wordQuery(caseless(words.at(-1)!, (prefix) => ({ kind: "expanded", prefix }))),
+        this.#wordQuery(withEitherSigma(words.at(-1)!, (prefix) => ({ kind: "expanded", prefix }))),
       );
     }
     return parts.length === 1
-      ? joined("or", parts[0])
+      ? joinQueries("or", parts[0])
       : { kind: "phrase", parts, slop, inOrder: true };
   }
 
   #allSimilar(words: readonly Bytes[], distance: number, options: FuzzyOptions): Query {
     if (words.length === 0) return NOTHING;
-    return constant(joined("and", words.map((word) => this.#similar(word, distance, options))));
+    return withConstantScore(
+      joinQueries("and", words.map((word) => this.#similar(word, distance, options))),
+    );
   }
 
   /** The words that are similar, or whose stems are. */
   #similar(word: Bytes, distance: number, { transposes = true, isPrefix }: FuzzyOptions): Query {
     const { stem } = this.#context.index;
-    const wordPattern = caseless(
+    const wordPattern = withEitherSigma(
       word,
       (text) => fuzzyPattern(text, distance, { transposes, isPrefix }),
     );
     if (!this.#isStemmed || isPrefix) return this.#wordQuery(wordPattern);
     const stemPattern = fuzzyPattern(stem(word), distance, { transposes });
-    const test = (term: Bytes) => selects(wordPattern, term) || selects(stemPattern, stem(term));
+    const test = (term: Bytes) =>
+      selectsTerm(wordPattern, term) || selectsTerm(stemPattern, stem(term));
     return this.#wordQuery({ kind: "expanded", prefix: "", test });
   }
 }

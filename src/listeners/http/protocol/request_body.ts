@@ -9,7 +9,7 @@ export interface HttpRequest {
   readonly target: Bytes;
   readonly headers:
     & Pick<RequestHeaders, "get" | "forEach">
-    & Partial<Pick<RequestHeaders, "derived">>;
+    & Partial<Pick<RequestHeaders, "handlerCache">>;
   readonly body: RequestBody;
 }
 
@@ -60,7 +60,7 @@ export class IncomingBody implements RequestBody {
   #missingBytes: number;
   #receiver: BodyReceiver | undefined;
   /** Whether a handler reads the body now. */
-  isAsked = false;
+  isBeingRead = false;
 
   /** `onRead` is called when a handler starts reading the body. */
   constructor(length: BodyLength, onRead: () => void) {
@@ -77,12 +77,12 @@ export class IncomingBody implements RequestBody {
 
   receive(receiver: BodyReceiver): void {
     this.#receiver = receiver;
-    this.isAsked = true;
+    this.isBeingRead = true;
     this.#onRead();
   }
 
   pause(): void {
-    this.isAsked = false;
+    this.isBeingRead = false;
   }
 
   /**

@@ -11,7 +11,7 @@ export class RequestHeaders {
   /** The value of the Connection header. */
   readonly connection: "close" | "keep-alive" | undefined;
   /** A handler's cached result for these headers, for the next request that repeats them. */
-  derived: unknown;
+  handlerCache: unknown;
   readonly #values: ReadonlyMap<Bytes, Bytes>;
 
   /** Throws HttpSyntaxError if two parsers could disagree about the end of the request. */

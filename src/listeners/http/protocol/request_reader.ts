@@ -51,12 +51,12 @@ export class RequestReader {
 
   /** Whether the last request has an incomplete body that no handler is reading. */
   get isBodyWaiting(): boolean {
-    return this.#body?.isAsked === false;
+    return this.#body?.isBeingRead === false;
   }
 
   push(chunk: Buffer): void {
     if (this.#failure !== undefined) return;
-    if (!this.#laterChunks.keeps(chunk, this.#input.length)) this.#append(chunk);
+    if (!this.#laterChunks.tryQueue(chunk, this.#input.length)) this.#append(chunk);
     this.#feedBody();
   }
 
@@ -139,7 +139,7 @@ export class RequestReader {
   /** Passes received data to the current body. */
   #feedBody(): void {
     const body = this.#body;
-    if (body === undefined || !body.isAsked) return;
+    if (body === undefined || !body.isBeingRead) return;
     const input = this.#input;
     this.#input = EMPTY_BUFFER;
     try {

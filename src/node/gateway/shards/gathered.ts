@@ -45,7 +45,7 @@ export function joinOf({ name, argv }: Unwrapped): Join | undefined {
 
 /** Runs a read on all shards, until their answers cover each slot once. */
 export async function gather(request: ShardedRequest, argv: Argv, join: Join): Promise<Reply> {
-  const joined = await request.repeat(async () => {
+  const joined = await request.retryDuringMoves(async () => {
     const { replies, answers, isWhole, shards } = await askAll(request, argv);
     // Each shard has all tenants, so a missing shard only makes their usage incomplete.
     const missing = shards.filter((_, at) => at > 0 && isTransient(replies[at]));
@@ -60,10 +60,10 @@ export async function gather(request: ShardedRequest, argv: Argv, join: Join): P
 
 /** FLUSHDB and FLUSHALL. Repeats if keys may have moved to a shard that was already flushed. */
 export async function flush(request: ShardedRequest, { argv, wrap }: Unwrapped): Promise<Reply> {
-  const probeError = await unavailable(request, request.owners);
+  const probeError = await probeShards(request, request.owners);
   if (probeError !== undefined) return probeError;
   const outcomes: Reply[] = [];
-  return await request.repeat(async (round) => {
+  return await request.retryDuringMoves(async (round) => {
     const suffix = round === 0 ? "" : `\0r${round}`;
     const { replies, isWhole } = await askAll(request, wrap(argv, suffix));
     const finalReplies = replies.filter((each) =>
@@ -79,7 +79,7 @@ export async function flush(request: ShardedRequest, { argv, wrap }: Unwrapped):
  * Probes the shards with a linearizable read, and returns the first error. A write for all shards
  * calls this first, so that it does not start while a shard has no leader.
  */
-export async function unavailable(
+export async function probeShards(
   request: ShardedRequest,
   shards: readonly ShardId[],
 ): Promise<ErrorReply | undefined> {

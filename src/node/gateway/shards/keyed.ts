@@ -58,7 +58,7 @@ export async function runKeyed(
   commands: readonly KeyedCommand[],
 ): Promise<Reply[]> {
   for (let pendingParts of portionsOf(commands.flatMap(({ parts }) => parts))) {
-    const isDone = await request.repeat(async () => {
+    const isDone = await request.retryDuringMoves(async () => {
       const byOwner = Map.groupBy(pendingParts, ({ slot }) => request.ownerOf(slot));
       await Promise.all([...byOwner].map(async ([shard, parts]) => {
         const { replies } = await request.send(shard, parts.map(({ argv }) => argv));
@@ -85,7 +85,7 @@ function storeReplies(
     if (!(replies[at] instanceof Moved)) lastRunAtBySlot.set(slot, at);
   }
   for (const [at, part] of parts.entries()) {
-    if (!(replies[at] instanceof Moved)) part.reply = request.hold(part.argv, replies[at]);
+    if (!(replies[at] instanceof Moved)) part.reply = request.chargeReply(part.argv, replies[at]);
     else if (at < (lastRunAtBySlot.get(part.slot) ?? 0)) part.reply = STILL_MOVING;
   }
 }
@@ -108,7 +108,7 @@ export async function runTransaction(
   commands: readonly Argv[],
   slot: number,
 ): Promise<readonly Reply[]> {
-  return await request.repeat(async () => {
+  return await request.retryDuringMoves(async () => {
     const { replies } = await request.send(request.ownerOf(slot), commands);
     return replies.at(-1) instanceof Moved ? undefined : replies;
   }) ?? commands.map(() => STILL_MOVING);

@@ -146,7 +146,7 @@ export class ShardedRequest {
    * Calls `attempt` until it returns a result. An attempt returns undefined if a slot move has
    * interrupted it. Resolves to undefined after the request's timeout.
    */
-  async repeat<Result>(
+  async retryDuringMoves<Result>(
     attempt: (round: number) => Promise<Result | undefined>,
   ): Promise<Result | undefined> {
     const untilMs = SYSTEM_CLOCK.monotonicMs() + this.#timeoutMs;
@@ -162,12 +162,12 @@ export class ShardedRequest {
   /**
    * Charges a reply to --replies-mb until `end`. Returns the reply, or the error that replaces it.
    */
-  hold(argv: Argv, reply: Reply): Reply {
+  chargeReply(argv: Argv, reply: Reply): Reply {
     const { unread } = this.#core.connections!.answers;
     const bytes = memoryBytes(reply);
     if (this.#heldBytes + bytes > OUTPUT_CHUNK_BYTES && !(reply instanceof ErrorReply)) {
       const action = isRead(argv) ? "refuse" : "lose";
-      const refusal = unread.insteadOf(reply, bytes, action, this.#heldBytes);
+      const refusal = unread.errorIfNoSpace(reply, bytes, action, this.#heldBytes);
       if (refusal !== undefined) return refusal;
     }
     this.#heldBytes += bytes;

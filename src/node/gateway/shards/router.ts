@@ -12,13 +12,13 @@ import {
   TransactionReply,
   unknownOutcome,
 } from "../../../resp/reply.ts";
-import { USERS, VERSION_NAME } from "../../../server/clients/versions.ts";
+import { USERS_DB, VERSION_NAME } from "../../../server/clients/versions.ts";
 import { STOPPING } from "../../../server/errors.ts";
 import { routeOfRequest } from "../../../server/features/shards/request_route.ts";
 import type { NodeCore } from "../../core.ts";
 import { executeOn } from "../executor.ts";
 import { answerBatch, type Argv, BATCH_CALL } from "./batch.ts";
-import { flush, gather, joinOf, unavailable } from "./gathered.ts";
+import { flush, gather, joinOf, probeShards } from "./gathered.ts";
 import { firstError } from "./joins.ts";
 import { inOneSlot, inSeveralSlots, type KeyedCommand, runKeyed, runTransaction } from "./keyed.ts";
 import { RelayedPops, SETTLE_CALL } from "./relayed_pops.ts";
@@ -105,7 +105,8 @@ export class ShardRouter {
    */
   async #pipeline(request: ShardedRequest, commands: readonly Argv[]): Promise<Reply[]> {
     const replies: Reply[] = [];
-    const addReply = (reply: Reply) => replies.push(request.hold(commands[replies.length], reply));
+    const addReply = (reply: Reply) =>
+      replies.push(request.chargeReply(commands[replies.length], reply));
     while (replies.length < commands.length) {
       const start = replies.length;
       const first = this.#plan(request, commands[start]);
@@ -163,7 +164,7 @@ export class ShardRouter {
     commands: readonly Argv[],
   ): Promise<readonly Reply[]> {
     const { watched = [] } = request.options;
-    if (watched.some(({ db }) => db === USERS)) {
+    if (watched.some(({ db }) => db === USERS_DB)) {
       // The console changes one user, if this shard has the expected version of it.
       const reply = await changeAllShards(request, commands[1], async () => {
         const replies = await request.runHere(commands);
@@ -232,7 +233,7 @@ async function changeAllShards(
     const { self, roster } = request.table.state;
     return roster.shards.map(({ id }) => id).filter((id) => id !== self);
   };
-  const reply = await unavailable(request, otherShards()) ?? await changeHere();
+  const reply = await probeShards(request, otherShards()) ?? await changeHere();
   const result = reply instanceof TransactionReply ? reply.replies[0] : reply;
   if (result === null || result instanceof NilArray || result instanceof ErrorReply) return reply;
   // Send it without the user, because the change may have revoked that user's permission.

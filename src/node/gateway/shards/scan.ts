@@ -47,7 +47,8 @@ export async function scan(request: ShardedRequest, argv: Argv): Promise<Reply> 
   if (cursor instanceof ErrorReply) return cursor;
   const options = parseScanOptions(argv, 2, "keys");
   if (options instanceof ErrorReply) return options;
-  return await request.repeat(() => readPage(request, argv, options.count)) ?? STILL_MOVING;
+  return await request.retryDuringMoves(() => readPage(request, argv, options.count)) ??
+    STILL_MOVING;
 }
 
 /**

@@ -21,7 +21,7 @@ import type { ShardTable } from "../../../storage/metadata/shards.ts";
 import { BackupError } from "../../backups/copy_file.ts";
 import type { NewDirectory } from "../new_directory.ts";
 import type { RestoreOptions } from "../restore.ts";
-import { ofShard, type RestoredShard, type ShardSource } from "./sources.ts";
+import { type RestoredShard, type ShardSource, withShardPrefix } from "./sources.ts";
 
 /** The directory of one shard, restored up to some entry of its log. */
 export interface Cut extends RestoredShard {
@@ -68,7 +68,7 @@ export class Cuts {
    * Restores the shards, and returns cuts that together have all slots. Deletes the directories of
    * all other cuts. Throws BackupError.
    */
-  async cover(): Promise<Cover> {
+  async restoreCover(): Promise<Cover> {
     const { id: founder, shards, stored } = this.#source;
     await this.#restoreUntried(shards);
     for (;;) {
@@ -116,7 +116,7 @@ export class Cuts {
     const restoring = index === undefined
       ? this.#source.restore(id, { path, look })
       : this.#source.rewind(this.#cuts.get(id)!, index, { path, look });
-    const shard = await restoring.catch((error) => Promise.reject(ofShard(id, error)));
+    const shard = await restoring.catch((error) => Promise.reject(withShardPrefix(id, error)));
     if (shard instanceof BackupError) this.#missing.set(id, shard);
     else this.#cuts.set(id, { ...shard, ...found!, path });
   }
@@ -167,7 +167,7 @@ export class Cuts {
       if (!cuts.includes(cut)) rmSync(cut.path, { recursive: true });
       else if (cut.shortfall && isExact) {
         const error = new BackupError(`${cut.shortfall.message}. --allow-stale accepts that`);
-        throw ofShard(cut.from, error);
+        throw withShardPrefix(cut.from, error);
       } else if (cut.shortfall) {
         this.#warnOfEarlierCut(cut.from, "it was idle then, or its backup lacks writes");
       }
@@ -187,6 +187,6 @@ export class Cuts {
 
   #missingError(id: ShardId): unknown {
     const { message } = this.#missing.get(id)!;
-    return ofShard(id, new BackupError(`${message}; --shard ID restores one shard alone`));
+    return withShardPrefix(id, new BackupError(`${message}; --shard ID restores one shard alone`));
   }
 }

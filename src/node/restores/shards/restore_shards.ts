@@ -36,7 +36,7 @@ export function restoreShards(
     return Promise.resolve({ close() {} });
   };
   return makeDirectory(path, create, async () => {
-    const cover = await new Cuts(source, options).cover();
+    const cover = await new Cuts(source, options).restoreCover();
     const { cuts, runs } = cover;
     const cluster = withNewIds(cover);
     for (const cut of cuts) {

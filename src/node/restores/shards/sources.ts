@@ -2,11 +2,11 @@
 import { shortShardId } from "../../../commands/shards_view.ts";
 import type { ShardId } from "../../../storage/metadata/shard_state.ts";
 import { BackupError } from "../../backups/copy_file.ts";
-import { groupClusters, isNamed, type ShardSet } from "../../backups/shard_sets.ts";
+import { groupClusters, matchesPrefix, type ShardSet } from "../../backups/shard_sets.ts";
 import type { FilePart } from "../../backups/shards_file.ts";
 import { type RestoredMoment, restoreMoment, type RestoreOptions } from "../restore.ts";
 import { restoreFile, type RestoreFileOptions } from "../restore_file.ts";
-import { NoSuchCluster, NotInBackup, severalClusters } from "../selection.ts";
+import { ambiguousClusterError, NoSuchCluster, NotInBackup } from "../selection.ts";
 
 type Destination = Pick<RestoreOptions, "path" | "look">;
 
@@ -71,7 +71,9 @@ async function selectSet(
     // A cluster may have left one set and joined another.
     const setsWithBackup = sets.filter(({ stored }) => stored.some((id) => id.startsWith(prefix)));
     return [
-      ...setsWithBackup.length > 0 ? setsWithBackup : sets.filter((set) => isNamed(set, prefix)),
+      ...setsWithBackup.length > 0
+        ? setsWithBackup
+        : sets.filter((set) => matchesPrefix(set, prefix)),
       ...singles.filter((id) => id.startsWith(prefix)),
     ];
   };
@@ -79,7 +81,7 @@ async function selectSet(
   const found = targetMatches.length > 0 ? targetMatches : matching(cluster);
   if (found.length > 1) {
     throw locked ??
-      severalClusters(found.map((each) => typeof each === "string" ? each : each.shards[0]));
+      ambiguousClusterError(found.map((each) => typeof each === "string" ? each : each.shards[0]));
   }
   return found.find((each) => typeof each !== "string");
 }
@@ -106,7 +108,7 @@ export function shardsInFile(
 }
 
 /** Adds a shard to the message of its BackupError. */
-export function ofShard(id: ShardId, error: unknown): unknown {
+export function withShardPrefix(id: ShardId, error: unknown): unknown {
   if (!(error instanceof BackupError)) return error;
   return new BackupError(`shard ${shortShardId(id)}: ${error.message}`, { cause: error });
 }

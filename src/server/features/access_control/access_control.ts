@@ -2,12 +2,12 @@ import { Buffer } from "node:buffer";
 import { timingSafeEqual } from "node:crypto";
 import type { Bytes } from "../../../base/bytes.ts";
 import type { Clock } from "../../../base/clock.ts";
-import { catalogNow } from "../../../commands/acl/catalog.ts";
+import { loadedCatalog } from "../../../commands/acl/catalog.ts";
 import {
   denialOf,
   isUnrestricted,
   mayHaveLostKeys,
-  readsAllKeys,
+  mayRunOnAllKeys,
 } from "../../../commands/acl/check.ts";
 import { type Denial, denialReply } from "../../../commands/acl/denial.ts";
 import type { UserChanges } from "../../../commands/acl/replace.ts";
@@ -29,14 +29,14 @@ import { hashPassword, type User, type UsersTable } from "../../../storage/metad
 import type { Limits } from "../../limits.ts";
 import type { Answers } from "../../clients/answers.ts";
 import {
-  asFull,
+  asAboveMaxmemory,
   asUser,
   checksUser,
   COUNTS_NAME,
   FULL_NAME,
   runsScript,
   withCounts,
-  withoutUser,
+  withoutWrappers,
 } from "../../entries/run_as.ts";
 import { DEFAULT_CLIENT_TENANT } from "../../clients/client_tenant.ts";
 import type { Pending, Session } from "../../clients/session.ts";
@@ -110,7 +110,7 @@ export class AccessControl implements Rule {
   readonly listeners = new Set<() => void>();
   log: AclLogEntry[] = [];
   /** The number of refusals since the start, by reason. */
-  readonly refused = { auth: 0, command: 0, key: 0, channel: 0, database: 0 };
+  readonly refusalCounts = { auth: 0, command: 0, key: 0, channel: 0, database: 0 };
   #nextEntryId = 0;
   #anticipatedChanges: UserChanges = new Map();
   #prefersNodePassword = false;
@@ -122,7 +122,7 @@ export class AccessControl implements Rule {
 
   constructor(options: AccessControlOptions) {
     this.#options = options;
-    options.users.changed = (name) => this.#onUserChanged(name);
+    options.users.onChange = (name) => this.#onUserChanged(name);
     options.replay.listeners.add(() => this.#onUserChanged(undefined));
     options.tenants.listeners.add((_id, isNew) => {
       // A new tenant has no clients.
@@ -215,7 +215,7 @@ export class AccessControl implements Rule {
   }
 
   /** The error for a command of a client that has not authenticated. */
-  unauthenticated(client: Origin): ErrorReply {
+  unauthenticatedError(client: Origin): ErrorReply {
     return this.passwordRequired || this.trusts(client) ? NOT_AUTHENTICATED : PROTECTED;
   }
 
@@ -233,7 +233,7 @@ export class AccessControl implements Rule {
   }
 
   /** Returns an error if `rename-command` has renamed or disabled the request's command. */
-  disabled(argv: readonly Bytes[]): ErrorReply | undefined {
+  refusalIfDisabled(argv: readonly Bytes[]): ErrorReply | undefined {
     const { renamedCommands } = this.#options;
     if (renamedCommands === undefined) return undefined;
     const original = withOriginalName(renamedCommands, argv);
@@ -292,7 +292,7 @@ export class AccessControl implements Rule {
     const logIn = () => this.#logIn(session, name, password);
     if (logIn()) return undefined;
     const refuse = () => {
-      this.note(session, { reason: "auth", object: commandName, username: name });
+      this.logRefusal(session, { reason: "auth", object: commandName, username: name });
       return this.#isNoPassUser(name) && !this.trusts(session) ? LOCAL_ONLY : WRONG_PASSWORD;
     };
     return this.#options.logins.beforeRefusal()?.then(() => logIn() ? undefined : refuse()) ??
@@ -318,7 +318,7 @@ export class AccessControl implements Rule {
   /** Checks that the client has authenticated, and that its user may run the request. */
   check({ session, command, argv }: ClientRequest): Verdict {
     if (!session.authenticated && !(command.path === "local" && command.noAuth === true)) {
-      return this.unauthenticated(session);
+      return this.unauthenticatedError(session);
     }
     // A named tenant has its own error for DEBUG.
     if (command.name === "debug" && session.tenant.traits.hasUsers && !this.#mayDebug(session)) {
@@ -326,14 +326,14 @@ export class AccessControl implements Rule {
     }
     if (session.restriction === undefined) return "run";
     const db = session.transaction?.db ?? session.db;
-    const refusal = this.refusal(session, command, withoutUser(argv), db);
+    const refusal = this.refusal(session, command, withoutWrappers(argv), db);
     if (refusal !== undefined) session.lastCommand = command.name;
     return refusal ?? "run";
   }
 
   /** Adds a denied command to the ACL log. */
   rejected({ session }: ClientRequest, reply: ErrorReply): void {
-    if (reply instanceof Denied) this.note(session, reply.denial);
+    if (reply instanceof Denied) this.logRefusal(session, reply.denial);
   }
 
   /** Whether a request is a valid command that the session's tenant and user permit. */
@@ -356,25 +356,26 @@ export class AccessControl implements Rule {
     command: RunnableCommand,
     request: readonly Bytes[],
   ): readonly [RunnableCommand, readonly Bytes[]] {
-    const argv = withoutUser(request);
+    const argv = withoutWrappers(request);
     const isScript = runsScript(command, argv);
     if (command.path === "local" || !(isScript || checksUser(command, argv))) {
       return [command, request];
     }
     const unwrappedCommand = argv === request ? command : resolve(argv) as typeof command;
-    const onDenied = (denial: Denial) => this.note(session, denial, isScript ? "lua" : undefined);
+    const onDenied = (denial: Denial) =>
+      this.logRefusal(session, denial, isScript ? "lua" : undefined);
     const script = asUser(session, unwrappedCommand, argv, onDenied);
     const hasCounts = request[0] === COUNTS_NAME;
-    const marked = request[hasCounts ? 2 : 0] === FULL_NAME ? asFull(...script) : script;
+    const marked = request[hasCounts ? 2 : 0] === FULL_NAME ? asAboveMaxmemory(...script) : script;
     return hasCounts ? withCounts(request[1], ...marked) : marked;
   }
 
   /** The error for a command in progress that is no longer allowed; undefined if it still is. */
-  revoked({ session, command, argv, restriction }: Pending): ErrorReply | undefined {
+  refusalIfRevoked({ session, command, argv, restriction }: Pending): ErrorReply | undefined {
     // EXEC checks each of its reads.
     if (restriction === session.restriction || command.name === "exec") return undefined;
-    const refused = this.refusal(session, command, withoutUser(argv), session.db);
-    if (refused instanceof Denied) this.note(session, refused.denial);
+    const refused = this.refusal(session, command, withoutWrappers(argv), session.db);
+    if (refused instanceof Denied) this.logRefusal(session, refused.denial);
     return refused;
   }
 
@@ -387,7 +388,7 @@ export class AccessControl implements Rule {
   ): ErrorReply | undefined {
     const user = sender.restriction;
     if (user === undefined) return undefined;
-    const catalog = catalogNow();
+    const catalog = loadedCatalog();
     if (catalog === undefined) return NOT_LOADED;
     if (command.name === "idempotent") {
       const inner = resolve(argv.slice(3));
@@ -398,17 +399,17 @@ export class AccessControl implements Rule {
     const denial = denialOf(catalog, user, command, argv, db, this.databaseCount);
     if (denial !== undefined) return new Denied(denial, sender.user);
     const option = command.name.startsWith("sort") ? foreignSortOption(argv) : undefined;
-    if (option === undefined || readsAllKeys(catalog, user, command, argv, db)) return undefined;
+    if (option === undefined || mayRunOnAllKeys(catalog, user, command, argv, db)) return undefined;
     return err(`${option} option of SORT denied due to insufficient ACL permissions.`);
   }
 
   /** Whether a user may list and read all keys of a database. */
   readsAllKeys(name: Bytes, db: number): boolean {
     const user = this.user(name);
-    const catalog = catalogNow();
+    const catalog = loadedCatalog();
     const argv = ["scan", "0"];
     return user !== undefined && catalog !== undefined &&
-      readsAllKeys(catalog, user, resolve(argv) as RunnableCommand, argv, db);
+      mayRunOnAllKeys(catalog, user, resolve(argv) as RunnableCommand, argv, db);
   }
 
   /** EXEC's error for a command that was allowed when it was queued; undefined if it still is. */
@@ -418,11 +419,11 @@ export class AccessControl implements Rule {
     argv: readonly Bytes[],
     db: number,
   ): ErrorReply | undefined {
-    const refused = this.refusal(session, command, withoutUser(argv), db);
+    const refused = this.refusal(session, command, withoutWrappers(argv), db);
     if (!(refused instanceof Denied)) return refused;
     const { denial } = refused;
     session.lastCommand = "exec";
-    this.note(session, denial);
+    this.logRefusal(session, denial);
     return new ErrorReply(
       "NOPERM ACLs rules changed between the moment the transaction was accumulated and the " +
         "EXEC call. This command is no longer allowed for the following reason: " +
@@ -431,14 +432,14 @@ export class AccessControl implements Rule {
   }
 
   /** Adds a refusal to the ACL log. */
-  note(
+  logRefusal(
     session: Session,
     { reason, object, username = session.user }: Pick<AclLogEntry, "reason" | "object"> & {
       readonly username?: Bytes;
     },
     context: AclLogEntry["context"] = session.transaction === undefined ? "toplevel" : "multi",
   ): void {
-    this.refused[reason]++;
+    this.refusalCounts[reason]++;
     this.#audit(session, reason, object, username);
     const { clock } = this.#options;
     const atMs = clock.wallMs();
@@ -458,7 +459,7 @@ export class AccessControl implements Rule {
 
   #audit(session: Session, reason: AclLogEntry["reason"], object: Bytes, name: Bytes): void {
     const { audit } = this.#options.answers;
-    if (reason !== "auth") return audit?.denied(session, reason, object);
+    if (reason !== "auth") return audit?.recordDenial(session, reason, object);
     const isKnown = this.user(name) !== undefined;
     audit?.loginFailed(session, isKnown ? name : () => this.#isSecret(name) ? REDACTED : name);
   }
@@ -485,7 +486,7 @@ export class AccessControl implements Rule {
 
   /** Ends a session whose password may have been revoked before it logged in. */
   #revokeLogin(session: Session): void {
-    this.note(session, { reason: "auth", object: "AUTH" });
+    this.logRefusal(session, { reason: "auth", object: "AUTH" });
     this.#options.logins.remove(session);
     session.authenticated = false;
     session.restriction = NO_PERMISSIONS;

@@ -9,7 +9,7 @@ import type { Call, ClientRequest } from "../../clients/request.ts";
 import type { ClientConnection, Session } from "../../clients/session.ts";
 import { Wait } from "../../clients/wait_queue.ts";
 import type { Rule, Verdict } from "../../admission/rule.ts";
-import { AWAY_MS } from "../../../constants.ts";
+import { UNREACHABLE_MS } from "../../../constants.ts";
 import { WITHDRAWN } from "../../errors.ts";
 
 /** HTTP requests, and connections without a password, share a confirmation for this long. */
@@ -85,7 +85,7 @@ export class Logins implements Rule {
    * Whether the users were confirmed within `RECENT_MS`. Renews the confirmation in the background,
    * so that it never lapses under steady use.
    */
-  areRecent(): boolean {
+  areUsersRecent(): boolean {
     const nowMs = this.#options.clock.monotonicMs();
     if (nowMs - this.#currentAtMs < RECENT_MS / 2) return true;
     if (this.#options.hasLease()) this.#currentAtMs = nowMs;
@@ -97,7 +97,7 @@ export class Logins implements Rule {
   /** A session has logged in. */
   add(session: Session, hasPassword: boolean, isValid: () => boolean): void {
     this.#unconfirmed.delete(session);
-    if (hasPassword ? this.#options.hasLease() : this.areRecent()) return;
+    if (hasPassword ? this.#options.hasLease() : this.areUsersRecent()) return;
     this.#unconfirmed.set(session, { round: this.#lastRound + 1, hasPassword, isValid });
     if (this.#unconfirmed.size === 1) this.#options.rulesChanged();
     this.#requestConfirmation();
@@ -169,7 +169,7 @@ export class Logins implements Rule {
     if (!(reply instanceof ErrorReply)) {
       return this.#hasLeft(writer, requestedMs) ? WITHDRAWN : undefined;
     }
-    writer?.attempt?.check(reply);
+    writer?.attempt?.endIfUnavailable(reply);
     this.#retryTimer ??= clock.after(RETRY_MS, () => {
       this.#retryTimer = undefined;
       for (const session of this.#unconfirmed.keys()) {
@@ -199,7 +199,8 @@ export class Logins implements Rule {
 
   /** Whether a client has given up on a write, which it may have repeated elsewhere (absence.ts). */
   #hasLeft(connection: ClientConnection | undefined, sinceMs: number): boolean {
-    return connection?.hasEnded === true && this.#options.clock.monotonicMs() - sinceMs >= AWAY_MS;
+    return connection?.hasEnded === true &&
+      this.#options.clock.monotonicMs() - sinceMs >= UNREACHABLE_MS;
   }
 
   #confirm(round: number): void {

@@ -7,12 +7,12 @@ import type { DataContext } from "../../../commands/data_context.ts";
 import { ErrorReply, NIL_ARRAY, type Reply, unknownOutcome } from "../../../resp/reply.ts";
 import type { Identity } from "../../../storage/log/types.ts";
 import type { Answers } from "../../clients/answers.ts";
-import { NOT_DONE, OUTCOME_UNKNOWN, STOPPING } from "../../errors.ts";
-import { isUndecided } from "../../reads/reads.ts";
-import type { Ending, Pending, Session } from "../../clients/session.ts";
+import { NO_LEADER_IN_TIME, OUTCOME_UNKNOWN, STOPPING } from "../../errors.ts";
+import { hasUndecidedExpiry } from "../../reads/reads.ts";
+import type { Pending, Session, UnblockReason } from "../../clients/session.ts";
 import type { Touches } from "../../clients/touches.ts";
-import { withoutUser, withUser } from "../../entries/run_as.ts";
-import { type Attempt, commandOf, type Waiter, Waiters } from "./waiters.ts";
+import { withoutWrappers, withUser } from "../../entries/run_as.ts";
+import { commandOf, type RunGuarded, type Waiter, Waiters } from "./waiters.ts";
 import {
   CANCEL_NAME,
   type HeldAs,
@@ -29,7 +29,7 @@ export const UNBLOCKED: ErrorReply = new ErrorReply(
   "UNBLOCKED client unblocked via CLIENT UNBLOCK",
 );
 /** The reply of an unblocked client. STOPPING is not sent: the connection closes instead. */
-const UNBLOCK_REPLIES: Readonly<Record<Ending, Reply>> = {
+const UNBLOCK_REPLIES: Readonly<Record<UnblockReason, Reply>> = {
   timeout: NIL_ARRAY,
   error: UNBLOCKED,
   gone: NIL_ARRAY,
@@ -48,7 +48,7 @@ export interface BlockingOptions {
   readonly identity: Identity;
   /** The blocked commands of all nodes. */
   readonly waiters: () => Waiters;
-  readonly pops: Pick<OwnPops, "replies" | "release">;
+  readonly pops: Pick<OwnPops, "beforeReply" | "release">;
   readonly requestTimeoutMs: number;
   /** Returns the error for a command that its user may no longer run. */
   readonly revoked: (pending: Pending) => ErrorReply | undefined;
@@ -69,8 +69,10 @@ class BlockedClient {
   /** The timer for the next retry. Set only if the passing of time may serve the command. */
   retry: Timer | undefined;
   /** Cancellations in progress. `settle` is passed whether the client was still blocked. */
-  readonly endings: { readonly kind: Ending; readonly settle: (wasBlocked: boolean) => void }[] =
-    [];
+  readonly endings: {
+    readonly kind: UnblockReason;
+    readonly settle: (wasBlocked: boolean) => void;
+  }[] = [];
   /** The client was answered, or has disconnected. */
   isOver = false;
   /** The command was served, and its reply waits for the release of the elements. */
@@ -117,20 +119,20 @@ export class Blocking implements LocalBlocking {
   }
 
   /** Starts a command that may block. The session starts no other command until the reply. */
-  begins({ session }: Pending): void {
+  beginBlockable({ session }: Pending): void {
     session.localBegins();
     session.onGiveUp = () => this.#releaseSession(session);
   }
 
   /** Called when a command that might have blocked is answered immediately. */
-  answered({ session, command, argv }: Pending): void {
-    if (command.waiting?.mayWait(withoutUser(argv))) this.#releaseSession(session);
+  onAnswered({ session, command, argv }: Pending): void {
+    if (command.waiting?.mayWait(withoutWrappers(argv))) this.#releaseSession(session);
   }
 
   // --- in the log ------------------------------------------------------------------------------
 
   /** Called when this node's command with this sequence number has blocked. */
-  waits(sequence: number, pending: Pending, waiting: Waiting): void {
+  onBlocked(sequence: number, pending: Pending, waiting: Waiting): void {
     const client = new BlockedClient(pending, sequence);
     this.#loggedClients.set(sequence, client);
     // Count this for a closed session too, which otherwise keeps its reserved keys and memory.
@@ -138,15 +140,15 @@ export class Blocking implements LocalBlocking {
     if (pending.isAbandoned || pending.session.closed) {
       client.isOver = true;
       this.#cancel(client, "gone");
-      return this.idleWorkers.applied(pending.session);
+      return this.idleWorkers.onCommandApplied(pending.session);
     }
     this.#block(client, waiting.timeoutMs, (kind) => this.#cancel(client, kind));
     if (waiting.retryMs !== undefined) this.#planRetry(client, waiting.retryMs);
     else if (waiting.timeoutMs >= TIMEOUT_INTERVAL_MS) client.keys = waiting.keys;
-    this.idleWorkers.applied(pending.session);
+    this.idleWorkers.onCommandApplied(pending.session);
   }
 
-  served(waiter: Waiter, reply: Reply, heldAs?: HeldAs): void {
+  onServed(waiter: Waiter, reply: Reply, heldAs?: HeldAs): void {
     if (heldAs === "at-most-once") return this.#releaseFirst(waiter, reply);
     const serve = () => this.#serve(waiter, reply, heldAs);
     // A write with `memory` durability may serve a client that requires `disk` durability. That
@@ -164,8 +166,8 @@ export class Blocking implements LocalBlocking {
     this.#options.pops.release(sequence, client.pending, (isReleased) => {
       client.isReleasing = false;
       if (isReleased === undefined) this.#finishLogged(sequence, OUTCOME_UNKNOWN);
-      else if (isReleased) this.served(waiter, reply);
-      else this.dropped(waiter);
+      else if (isReleased) this.onServed(waiter, reply);
+      else this.onDropped(waiter);
     });
   }
 
@@ -183,9 +185,10 @@ export class Blocking implements LocalBlocking {
     // A proxy's client has left only if the proxy says so. Otherwise the session may move to
     // another node, which sends the kept reply, so the elements must not be put back.
     const mayMove = session?.attempt !== undefined && !session.inputEnded;
-    if (heldAs === "session") session?.attempt?.holds(client!.pending);
-    else if (heldAs !== undefined) pops.replies(sequence, isDelivered ? client.pending : undefined);
-    else if (!isDelivered && client !== undefined && !mayMove) {
+    if (heldAs === "session") session?.attempt?.onElementsHeld(client!.pending);
+    else if (heldAs !== undefined) {
+      pops.beforeReply(sequence, isDelivered ? client.pending : undefined);
+    } else if (!isDelivered && client !== undefined && !mayMove) {
       const args = commandOf(waiter).putBack?.(argv, reply);
       if (args !== undefined) this.#send(client, args, db);
     }
@@ -194,19 +197,19 @@ export class Blocking implements LocalBlocking {
     this.#finishLogged(sequence, answer ?? reply);
   }
 
-  cancelled(sequence: number, wasBlocked: boolean): void {
+  onCancelled(sequence: number, wasBlocked: boolean): void {
     const client = this.#loggedClients.get(sequence);
     // Ignore a cancellation during a release, because the release decides the outcome.
     const ending = client?.isReleasing ? undefined : client?.endings.shift();
     if (client === undefined || ending === undefined) return;
     if (wasBlocked && ending.kind === "timeout") {
-      this.idleWorkers.timedOut(client.pending, client.keys);
+      this.idleWorkers.recordTimeout(client.pending, client.keys);
     }
     if (wasBlocked) this.#finishLogged(sequence, UNBLOCK_REPLIES[ending.kind]);
     ending.settle(wasBlocked);
   }
 
-  retried(sequence: number, afterMs: number | undefined): void {
+  onRetried(sequence: number, afterMs: number | undefined): void {
     const client = this.#loggedClients.get(sequence);
     if (client === undefined || client.endings.length > 0 || afterMs === undefined) return;
     this.#planRetry(client, Math.max(afterMs, RETRY_MS_MIN));
@@ -219,20 +222,22 @@ export class Blocking implements LocalBlocking {
     });
   }
 
-  dropped(waiter: Waiter): void {
+  onDropped(waiter: Waiter): void {
     const client = this.#loggedClients.get(waiter.sequence);
     if (client === undefined) return;
     // A cancellation in progress would not find the command any more.
-    if (client.endings.length > 0) return this.cancelled(waiter.sequence, /* wasBlocked */ true);
+    if (client.endings.length > 0) return this.onCancelled(waiter.sequence, /* wasBlocked */ true);
     // A proxy session may have moved to another node by now, so let the proxy repeat the command.
-    if (client.pending.ticket !== undefined) return this.#finishLogged(waiter.sequence, NOT_DONE);
+    if (client.pending.ticket !== undefined) {
+      return this.#finishLogged(waiter.sequence, NO_LEADER_IN_TIME);
+    }
     client.isDropped = true;
     const { position, sequence, keys, user, argv } = waiter;
     const args = [REWAIT_NAME, String(position), String(sequence), String(keys.length)];
     this.#send(client, [...args, ...keys, ...withUser(user, argv)], waiter.db);
   }
 
-  rewaited(from: number, to: number): void {
+  onBlockedAgain(from: number, to: number): void {
     const client = this.#loggedClients.get(from);
     if (client === undefined) return;
     // A retry that was in progress has missed the dropped command, so schedule another.
@@ -256,25 +261,25 @@ export class Blocking implements LocalBlocking {
       if (isDropped || isReleasing || this.#isWaiting(sequence)) continue;
       this.#finishLogged(sequence, OUTCOME_UNKNOWN);
     }
-    this.#readWaiters.allTouched();
+    this.#readWaiters.markAllReady();
   }
 
   /** Handles a command whose log entry a snapshot replaced. Returns true if it is still blocked. */
   waitsInSnapshot(sequence: number, pending: Pending): boolean {
     const { waiting } = pending.command;
     if (pending.argv[0] === REWAIT_NAME) return this.#rewaitsInSnapshot(sequence, pending);
-    if (pending.argv[0] === RETRY_NAME) this.retried(Number(pending.argv[1]), RETRY_MS_MIN);
+    if (pending.argv[0] === RETRY_NAME) this.onRetried(Number(pending.argv[1]), RETRY_MS_MIN);
     if (!this.#isWaiting(sequence) || waiting === undefined) return false;
     // An abandoned command has lost its arguments, and needs no timeout.
-    const timeoutMs = pending.isAbandoned ? 0 : waiting.timeoutMs(withoutUser(pending.argv));
+    const timeoutMs = pending.isAbandoned ? 0 : waiting.timeoutMs(withoutWrappers(pending.argv));
     const retryMs = waiting.retryMs === undefined ? undefined : RETRY_MS_MIN;
-    this.waits(sequence, pending, new Waiting([], timeoutMs, undefined, retryMs));
+    this.onBlocked(sequence, pending, new Waiting([], timeoutMs, undefined, retryMs));
     return true;
   }
 
   #rewaitsInSnapshot(sequence: number, { argv }: Pending): boolean {
     const isWaiting = this.#isWaiting(sequence);
-    if (isWaiting) this.rewaited(Number(argv[2]), sequence);
+    if (isWaiting) this.onBlockedAgain(Number(argv[2]), sequence);
     else this.#finishLogged(Number(argv[2]), OUTCOME_UNKNOWN);
     return isWaiting;
   }
@@ -295,7 +300,7 @@ export class Blocking implements LocalBlocking {
   /** Logs a command that unblocks the client. The client may be served before that is applied. */
   #cancel(
     client: BlockedClient,
-    kind: Ending,
+    kind: UnblockReason,
     settle: (wasBlocked: boolean) => void = () => {},
   ): void {
     const isFirst = client.endings.length === 0;
@@ -330,9 +335,9 @@ export class Blocking implements LocalBlocking {
   read(context: DataContext, pending: Pending, command: DataCommand): Reply | undefined {
     const outcome = command.waiting!.tryServe(context, pending.argv);
     // The read will run again through the log, and only that run may block it.
-    if (isUndecided(context, pending.session)) return undefined;
+    if (hasUndecidedExpiry(context, pending.session)) return undefined;
     if (!(outcome instanceof Waiting)) {
-      this.answered(pending);
+      this.onAnswered(pending);
       return outcome;
     }
     if (outcome.argv !== undefined) pending.session.blockedAs?.(outcome.argv);
@@ -359,7 +364,7 @@ export class Blocking implements LocalBlocking {
   }
 
   /** Answers the blocked reads that found their data. */
-  serveReads(context: DataContext, attempt: Attempt): void {
+  serveReads(context: DataContext, attempt: RunGuarded): void {
     this.#readWaiters.serve(
       context,
       attempt,
@@ -391,7 +396,7 @@ export class Blocking implements LocalBlocking {
    * Marks the session as blocked, and starts its timeout (0: none). The timeout is reduced by the
    * time that the command has already waited, on another node or in `IdleWorkers`.
    */
-  #block(client: BlockedClient, timeoutMs: number, end: (kind: Ending) => void): void {
+  #block(client: BlockedClient, timeoutMs: number, end: (kind: UnblockReason) => void): void {
     const { session } = client.pending;
     session.blocked = {
       end: (kind) => {
@@ -407,13 +412,13 @@ export class Blocking implements LocalBlocking {
         });
       },
     };
-    const waitedMs = session.attempt?.blocks() || this.idleWorkers.waitedMs(session);
+    const waitedMs = session.attempt?.onBlocked() || this.idleWorkers.waitedMs(session);
     if (timeoutMs > 0) {
       const isShared = timeoutMs >= TIMEOUT_INTERVAL_MS &&
         this.#loggedClients.get(client.id) === client;
       this.#startTimeout(client, Math.max(1, Math.ceil(timeoutMs - waitedMs)), () => {
         if (!isShared) return end("timeout");
-        client.timer = this.idleWorkers.timeOut(() => end("timeout")) ?? client.timer;
+        client.timer = this.idleWorkers.scheduleTimeout(() => end("timeout")) ?? client.timer;
       });
     }
     if (session.inputEnded) session.close(/* now */ true);
@@ -444,6 +449,6 @@ export class Blocking implements LocalBlocking {
   #releaseSession(session: Session): void {
     session.localEnds();
     session.onGiveUp = undefined;
-    this.idleWorkers.applied(session);
+    this.idleWorkers.onCommandApplied(session);
   }
 }

@@ -1,11 +1,11 @@
 import { memberIds } from "../../../raft/membership.ts";
 import type { NodeId, PeerStatus, RaftCore } from "../../../raft/types.ts";
 import type { Identity } from "../../../storage/log/types.ts";
-import { dropWords, OTHER_NODES } from "./waiting_commands.ts";
+import { dropCommand, OTHER_NODES } from "./waiting_commands.ts";
 import type { Waiters } from "./waiters.ts";
 import type { Writes } from "../../writes/writes.ts";
 import type { HeldPops } from "../pops/held_pops.ts";
-import { AWAY_MS } from "../../../constants.ts";
+import { UNREACHABLE_MS } from "../../../constants.ts";
 
 export interface WaiterDropsOptions {
   readonly raft: RaftCore;
@@ -31,7 +31,7 @@ const CHECK_MS = 100;
  */
 export class WaiterDrops {
   /** The nodes that report a stalled disk. They answer heartbeats, but cannot serve clients. */
-  readonly stalled: Set<NodeId> = new Set();
+  readonly stalledNodes: Set<NodeId> = new Set();
   readonly #options: WaiterDropsOptions;
   readonly #waiters: Waiters;
   /** Connected nodes, and the incarnation of each. */
@@ -62,9 +62,9 @@ export class WaiterDrops {
 
   disconnected(node: NodeId, isLeader: boolean): void {
     this.#incarnationByNode.delete(node);
-    this.stalled.delete(node);
+    this.stalledNodes.delete(node);
     if (!isLeader) return;
-    this.#options.writes.peerGone(node);
+    this.#options.writes.onPeerGone(node);
     if (this.#mayHaveWaiters) this.#dueDrops.set(node, Infinity);
   }
 
@@ -109,7 +109,7 @@ export class WaiterDrops {
       const peer = peers.find(({ id }) => id === node);
       const liveIncarnation = this.#liveIncarnation(node, peer, nowMs);
       if (incarnation < liveIncarnation) this.#suspects.set(node, liveIncarnation);
-      else if (peer !== undefined) dueMs = Math.min(dueMs, peer.heardMs + AWAY_MS);
+      else if (peer !== undefined) dueMs = Math.min(dueMs, peer.heardMs + UNREACHABLE_MS);
     }
     for (const [node, liveIncarnation] of this.#suspects) {
       if (previousSuspects.get(node) === liveIncarnation) this.#dueDrops.set(node, liveIncarnation);
@@ -123,8 +123,8 @@ export class WaiterDrops {
   #liveIncarnation(node: NodeId, peer: PeerStatus | undefined, nowMs: number): number {
     const { nodeId, incarnation } = this.#options.identity;
     if (node === nodeId) return incarnation;
-    const isSilent = peer === undefined || (!peer.active && nowMs - peer.heardMs >= AWAY_MS);
-    return isSilent || this.stalled.has(node)
+    const isSilent = peer === undefined || (!peer.active && nowMs - peer.heardMs >= UNREACHABLE_MS);
+    return isSilent || this.stalledNodes.has(node)
       ? Infinity
       : this.#incarnationByNode.get(node) ?? Infinity;
   }
@@ -134,7 +134,7 @@ export class WaiterDrops {
    */
   propose(): boolean {
     if (this.#dueDrops.size === 0) return true;
-    if (!this.#options.writes.proposeOwn(dropWords(this.#dueDrops))) return false;
+    if (!this.#options.writes.proposeOwn(dropCommand(this.#dueDrops))) return false;
     this.#dueDrops = new Map();
     this.#proposedIndex = this.#options.raft.status().lastIndex;
     return true;

@@ -1,6 +1,6 @@
 import type { Bytes } from "../../../base/bytes.ts";
 import type { Clock, Timer } from "../../../base/clock.ts";
-import type { Ending, Pending, Session } from "../../clients/session.ts";
+import type { Pending, Session, UnblockReason } from "../../clients/session.ts";
 import type { TouchKind } from "../../../storage/metadata/change_recorder.ts";
 import type { Touches, TouchListener } from "../../clients/touches.ts";
 
@@ -54,7 +54,7 @@ export class IdleWorkers implements TouchListener {
   }
 
   /** Calls `expire` now or, if another timeout has just occurred, at the end of the interval. */
-  timeOut(expire: () => void): Timer | undefined {
+  scheduleTimeout(expire: () => void): Timer | undefined {
     if (this.#interval !== "none") {
       this.#dueTimeouts.add(expire);
       return { cancel: () => void this.#dueTimeouts.delete(expire) };
@@ -65,14 +65,14 @@ export class IdleWorkers implements TouchListener {
   }
 
   /** Called when the timeout of a command that waited for these keys has been applied. */
-  timedOut(pending: Pending, keys: readonly Bytes[]): void {
+  recordTimeout(pending: Pending, keys: readonly Bytes[]): void {
     if (this.isIdle || keys.length === 0) return;
     this.#timedOutCommands.set(pending.session, pending);
     for (const key of keys) this.#unchangedKeys.add(key);
   }
 
   /** Sends a command to the log, or defers it to the next entry if it would only block again. */
-  take(pending: Pending, send: (pending: Pending) => void): void {
+  sendOrDefer(pending: Pending, send: (pending: Pending) => void): void {
     if (this.isIdle) return send(pending);
     if (!this.#isRepeated(pending)) {
       this.#sendDeferred();
@@ -96,7 +96,7 @@ export class IdleWorkers implements TouchListener {
   }
 
   /** The session's command is now blocked in the log, or has ended. */
-  applied(session: Session): void {
+  onCommandApplied(session: Session): void {
     const sent = this.#sentCommands.get(session);
     if (sent === undefined) return;
     this.#sentCommands.delete(session);
@@ -124,7 +124,7 @@ export class IdleWorkers implements TouchListener {
    * Unblocks a deferred command. Resolves to whether the client was still blocked, which the log
    * order decides.
    */
-  #unblockDeferred(deferred: DeferredCommand, kind: Ending): Promise<boolean> {
+  #unblockDeferred(deferred: DeferredCommand, kind: UnblockReason): Promise<boolean> {
     const { pending } = deferred;
     pending.isWithdrawn ||= kind === "gone";
     this.#sendDeferred();

@@ -1,9 +1,9 @@
 import { type Clock, sleep } from "../../../base/clock.ts";
 import type { ClusterView } from "../../../commands/server/cluster_view.ts";
 import { ErrorReply } from "../../../resp/reply.ts";
-import { holdersHere } from "../../cluster/log_holders.ts";
+import { countKnownHolders } from "../../cluster/log_holders.ts";
 import type { RaftGroup } from "../../group.ts";
-import type { Ending, Session } from "../../clients/session.ts";
+import type { Session, UnblockReason } from "../../clients/session.ts";
 import type { WaitAofArguments } from "../../../commands/local_context.ts";
 import { UNBLOCKED } from "./blocking.ts";
 
@@ -40,14 +40,14 @@ export async function waitForReplicas(
   const { group, cluster, clock } = options;
   const { index } = group.ops.applied;
   const isInTransaction = session.localRunning;
-  const knownCount = holdersHere(group, index);
+  const knownCount = countKnownHolders(group, index);
   const isReached = (count: number) => count >= wanted && (!onDisk || group.durableIndex >= index);
   if (isReached(knownCount) || isInTransaction) return knownCount;
-  const waitedMs = session.attempt?.blocks() ?? 0;
+  const waitedMs = session.attempt?.onBlocked() ?? 0;
   // After a proxy session has moved here, leave time to ask the leader at least once.
   const leftMs = Math.max(timeoutMs - waitedMs, Math.min(timeoutMs, FINISHING_MS));
   let endMs = timeoutMs === 0 ? Infinity : clock.monotonicMs() + leftMs;
-  let unblockReason: Ending | undefined;
+  let unblockReason: UnblockReason | undefined;
   session.blocked = {
     end: (kind) => {
       if (kind === "close") return Promise.resolve(false);
@@ -64,9 +64,9 @@ export async function waitForReplicas(
     for (;;) {
       const { isLeader } = group.leadership;
       if (isLeader) {
-        count = holdersHere(group, index) + (options.countFollowers?.() ?? 0);
+        count = countKnownHolders(group, index) + (options.countFollowers?.() ?? 0);
       } else {
-        leaderQuery ??= cluster.holders(index).then((holderCount) => {
+        leaderQuery ??= cluster.countHolders(index).then((holderCount) => {
           count = holderCount;
           leaderQuery = undefined;
         });

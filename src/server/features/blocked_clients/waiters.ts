@@ -1,7 +1,7 @@
 import { waiterBytes } from "../../clients/client_memory.ts";
 import { assert } from "../../../base/assert.ts";
 import { type Bytes, toBuffer } from "../../../base/bytes.ts";
-import { catalogNow } from "../../../commands/acl/catalog.ts";
+import { loadedCatalog } from "../../../commands/acl/catalog.ts";
 import { denialOf, isUnrestricted } from "../../../commands/acl/check.ts";
 import { denialReply } from "../../../commands/acl/denial.ts";
 import { NEW_USER } from "../../../commands/acl/user.ts";
@@ -38,7 +38,7 @@ export interface Waiter {
 const LAST_POSITION_ROW = 0;
 
 /** Runs a function that may throw. Returns an error reply if it does. */
-export type Attempt = <T>(run: () => T) => T | ErrorReply;
+export type RunGuarded = <T>(run: () => T) => T | ErrorReply;
 
 /** A key with its database, in one string. */
 type KeyId = string;
@@ -78,12 +78,12 @@ export class Waiters implements TouchListener {
   /** Changed keys that commands wait for, in the order of their first changes. */
   #readyKeys = new Map<KeyId, readonly [db: number, key: Bytes]>();
 
-  /** `idleChanged` is called when the first command blocks, and when the last one is removed. */
+  /** `onIdleChanged` is called when the first command blocks, and when the last one is removed. */
   constructor(idleChanged: () => void, table?: WaitersTable) {
     this.#idleChanged = idleChanged;
     this.#table = table;
     if (table === undefined) return;
-    table.loaded = () => this.#load(table);
+    table.onLoaded = () => this.#load(table);
     this.#load(table);
   }
 
@@ -105,8 +105,8 @@ export class Waiters implements TouchListener {
   }
 
   /** The number of keys that commands wait for, and of keys whose deletion unblocks a command. */
-  get keyCounts(): { readonly all: number; readonly orNone: number } {
-    return { all: this.#byKey.size, orNone: this.#streamWaiterCounts.size };
+  get keyCounts(): { readonly all: number; readonly unblockedByDeletion: number } {
+    return { all: this.#byKey.size, unblockedByDeletion: this.#streamWaiterCounts.size };
   }
 
   /** The node incarnations that have blocked commands. */
@@ -167,7 +167,7 @@ export class Waiters implements TouchListener {
   }
 
   /** Marks all keys as changed, for when changes may have happened without a notification. */
-  allTouched(): void {
+  markAllReady(): void {
     for (const db of new Set([...this.all()].map((waiter) => waiter.db))) this.#databaseTouched(db);
   }
 
@@ -178,7 +178,7 @@ export class Waiters implements TouchListener {
    */
   serve(
     context: DataContext,
-    runGuarded: Attempt,
+    runGuarded: RunGuarded,
     onServed: (waiter: Waiter, reply: Reply) => void,
     areReads = false,
   ): void {
@@ -322,7 +322,7 @@ export function refusalOf(
   // The default user is not stored until it is changed. A deleted user may do nothing.
   const user = users?.find(name) ?? (name === "default" ? undefined : NEW_USER);
   if (user === undefined || isUnrestricted(user)) return undefined;
-  const catalog = catalogNow();
+  const catalog = loadedCatalog();
   assert(catalog !== undefined, "the catalog is loaded before entries are applied");
   const denial = denialOf(catalog, user, resolve(argv) as DataCommand, argv, db, databaseCount);
   return denial && denialReply(denial, name, version);

@@ -8,9 +8,9 @@ import type { BatchCommand, Origin, Run } from "../../entries/batch.ts";
 import type { Pending } from "../../clients/session.ts";
 import { splitUser } from "../../entries/run_as.ts";
 import {
-  type Attempt,
   commandOf,
   refusalOf,
+  type RunGuarded,
   type Waiter,
   type Waiters,
   waitingOf,
@@ -34,7 +34,7 @@ const TOO_MUCH_BLOCKED = new ErrorReply(
 );
 
 /** The error for blocked commands when the cluster starts to replicate from another server. */
-export const NO_MASTER_ANY_MORE: ErrorReply = new ErrorReply(
+export const NO_LONGER_MASTER: ErrorReply = new ErrorReply(
   "UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)",
 );
 
@@ -68,7 +68,7 @@ export interface WaitingProxySessions {
   /** Runs PROXY_SESSION_NAME. */
   run(argv: readonly Bytes[]): Reply;
   /** Keeps the reply of a served command. Returns undefined if the command has no proxy session. */
-  served(command: DataCommand, waiter: Waiter, reply: Reply): "held" | "final" | undefined;
+  onServed(command: DataCommand, waiter: Waiter, reply: Reply): "held" | "final" | undefined;
 }
 
 /** Receives the outcome of the blocked commands of this node's clients. */
@@ -76,28 +76,28 @@ export interface LocalWaiters {
   readonly node: number;
   readonly incarnation: number;
   /** The command was served, with this reply. `heldAs` is set if its elements are held. */
-  served(waiter: Waiter, reply: Reply, heldAs?: HeldAs): void;
+  onServed(waiter: Waiter, reply: Reply, heldAs?: HeldAs): void;
   /** The command was cancelled. `wasBlocked`: it was still blocked. */
-  cancelled(sequence: number, wasBlocked: boolean): void;
+  onCancelled(sequence: number, wasBlocked: boolean): void;
   /** A retry found the command still blocked. `afterMs`: when to retry next; undefined: never. */
-  retried(sequence: number, afterMs: number | undefined): void;
+  onRetried(sequence: number, afterMs: number | undefined): void;
   /** The command was dropped, although its client is still connected. */
-  dropped(waiter: Waiter): void;
+  onDropped(waiter: Waiter): void;
   /** A dropped command is blocked again, with the sequence `to`. */
-  rewaited(from: number, to: number): void;
+  onBlockedAgain(from: number, to: number): void;
 }
 
 /** Everything that the state machine needs for this node's blocked clients. */
 export interface LocalBlocking extends LocalWaiters {
   /** The command is blocked from now on. */
-  waits(sequence: number, pending: Pending, waiting: Waiting): void;
+  onBlocked(sequence: number, pending: Pending, waiting: Waiting): void;
   /** The command might have blocked, but was answered immediately. */
-  answered(pending: Pending): void;
+  onAnswered(pending: Pending): void;
   /** Runs a read that may block, only on this node. Returns undefined if the read blocks. */
   read(context: DataContext, pending: Pending, command: DataCommand): Reply | undefined;
   readonly hasReadyReads: boolean;
   /** Answers the blocked reads that found their data. `runGuarded` runs each. */
-  serveReads(context: DataContext, runGuarded: Attempt): void;
+  serveReads(context: DataContext, runGuarded: RunGuarded): void;
 }
 
 /** Runs the commands of the log that may block, and those that unblock or drop them. */
@@ -156,15 +156,15 @@ export class WaitingCommands {
    * Serves the commands whose keys have changed. `cause` is the node whose command changed them.
    * `runGuarded` wraps each retry, and `onReply` is called with each reply.
    */
-  serve(cause: Run | undefined, runGuarded: Attempt, onReply: (reply: Reply) => void): void {
+  serve(cause: Run | undefined, runGuarded: RunGuarded, onReply: (reply: Reply) => void): void {
     this.#waiters.serve(this.#context, runGuarded, (waiter, reply) => {
       onReply(reply);
       const command = commandOf(waiter);
-      const inProxySession = this.proxySessions?.served(command, waiter, reply);
+      const inProxySession = this.proxySessions?.onServed(command, waiter, reply);
       let heldAs: HeldAs | undefined;
-      if (inProxySession === undefined) heldAs = this.#pops.served(command, waiter, reply, cause);
+      if (inProxySession === undefined) heldAs = this.#pops.onServed(command, waiter, reply, cause);
       else if (inProxySession === "held") heldAs = "session";
-      if (this.#isLocal(waiter)) this.#local.served(waiter, reply, heldAs);
+      if (this.#isLocal(waiter)) this.#local.onServed(waiter, reply, heldAs);
     });
   }
 
@@ -179,21 +179,21 @@ export class WaitingCommands {
       if (refusal === undefined) continue;
       this.#waiters.remove(waiter);
       onReply(refusal);
-      if (this.#isLocal(waiter)) this.#local.served(waiter, refusal);
+      if (this.#isLocal(waiter)) this.#local.onServed(waiter, refusal);
     }
   }
 
   /** Unblocks a command whose proxy session has moved to another node, or has ended. */
   unblock(waiter: Waiter): void {
     this.#waiters.remove(waiter);
-    if (this.#isLocal(waiter)) this.#local.dropped(waiter);
+    if (this.#isLocal(waiter)) this.#local.onDropped(waiter);
   }
 
   #cancel(origin: Origin, argv: readonly Bytes[]): Reply {
     const sequence = Number(argv[1]);
     const waiter = this.#waiters.find(origin.node, origin.incarnation, sequence);
     if (waiter !== undefined) this.#waiters.remove(waiter);
-    if (this.#isLocal(origin)) this.#local.cancelled(sequence, waiter !== undefined);
+    if (this.#isLocal(origin)) this.#local.onCancelled(sequence, waiter !== undefined);
     return waiter === undefined ? 0 : 1;
   }
 
@@ -206,7 +206,7 @@ export class WaitingCommands {
     if (afterMs === 0) {
       for (const key of waiter.keys) this.#waiters.touched("wake", waiter.db, key);
     }
-    if (this.#isLocal({ node, incarnation })) this.#local.retried(sequence, afterMs);
+    if (this.#isLocal({ node, incarnation })) this.#local.onRetried(sequence, afterMs);
     return 1;
   }
 
@@ -221,7 +221,7 @@ export class WaitingCommands {
     const dropped = [...this.#waiters.all()].filter(isDropped);
     for (const waiter of dropped) this.#waiters.remove(waiter);
     this.#pops.drop(isDropped);
-    for (const waiter of dropped) if (this.#isLocal(waiter)) this.#local.dropped(waiter);
+    for (const waiter of dropped) if (this.#isLocal(waiter)) this.#local.onDropped(waiter);
     return dropped.length;
   }
 
@@ -230,7 +230,7 @@ export class WaitingCommands {
     const keys = argv.slice(4, 4 + keyCount);
     const request = splitUser(argv.slice(4 + keyCount));
     this.#waiters.add({ ...origin, position, db, keys, ...request });
-    if (this.#isLocal(origin)) this.#local.rewaited(from, origin.sequence);
+    if (this.#isLocal(origin)) this.#local.onBlockedAgain(from, origin.sequence);
     // Data may have arrived while the command was dropped, so treat its keys as changed.
     for (const key of keys) this.#waiters.touched("set", db, key);
     return keys.length;
@@ -269,7 +269,7 @@ export function resolveWaiting(name: Bytes): DataCommand | undefined {
 }
 
 /** Builds a DROP_NAME command. `dropBelow`: by node, the incarnation below which to drop. */
-export function dropWords(dropBelow: ReadonlyMap<number, number>): Bytes[] {
+export function dropCommand(dropBelow: ReadonlyMap<number, number>): Bytes[] {
   const args: Bytes[] = [DROP_NAME];
   for (const [node, incarnation] of dropBelow) args.push(String(node), String(incarnation));
   return args;

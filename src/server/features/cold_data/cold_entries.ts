@@ -17,16 +17,16 @@ const BYTES_PER_COST = 1024;
 
 /** Makes committed entries wait for their data from a slow disk, which are then read in parallel. */
 export class ColdEntries {
-  /** Whether an entry waits, until `resumes` returns true. */
+  /** Whether an entry waits, until `tryResume` returns true. */
   isPaused = false;
   /** The number of finished waits for the disk. */
-  loads = 0;
+  finishedLoads = 0;
   readonly #ops: RedisOperations;
   readonly #node: NodeId;
   readonly #schedule: () => void;
   #attempt: Attempt | undefined;
 
-  /** `schedule` asks for a turn, in which `resumes` is called. */
+  /** `schedule` asks for a turn, in which `tryResume` is called. */
   constructor(ops: RedisOperations, node: NodeId, schedule: () => void) {
     this.#ops = ops;
     this.#node = node;
@@ -37,7 +37,7 @@ export class ColdEntries {
    * Starts loading the data of `entries[at]`, and returns whether the entry must wait for them.
    * While it waits, the data of the following entries are loaded too.
    */
-  pausesAt(entries: readonly Entry[], at: number): boolean {
+  pauseIfCold(entries: readonly Entry[], at: number): boolean {
     const { misses } = this.#ops;
     if (!misses.isSlow && this.#attempt === undefined) return false;
     const attempt = this.#attempt ??= new Attempt(misses, /* isUrgent */ true, this.#schedule);
@@ -53,7 +53,10 @@ export class ColdEntries {
       if (at === entries.length - 1 || !attempt.isReusable) this.#attempt = undefined;
       return false;
     }
-    for (let costLeft = COST_AHEAD_MAX; costLeft > 0 && ++at < entries.length && !attempt.isFull;) {
+    for (
+      let costLeft = COST_AHEAD_MAX;
+      costLeft > 0 && ++at < entries.length && !attempt.isAtLoadLimit;
+    ) {
       costLeft -= 1 + this.#load(attempt, entries[at]);
     }
     // Load the expired keys for one entry only. Until they are applied, all entries would find the
@@ -64,9 +67,9 @@ export class ColdEntries {
   }
 
   /** Whether the entry that has waited may be tried again now. */
-  resumes(): boolean {
+  tryResume(): boolean {
     if (!this.isPaused || this.#attempt?.isWaiting) return false;
-    this.loads++;
+    this.finishedLoads++;
     this.isPaused = false;
     return true;
   }
@@ -102,7 +105,7 @@ export class ColdEntries {
   }
 
   #batchOf(entry: Entry): Batch {
-    if (entry.local === undefined) this.#ops.work.pressure.grows(entry.data.length);
+    if (entry.local === undefined) this.#ops.work.pressure.reportAllocation(entry.data.length);
     return (entry as { local?: Batch }).local ??= decodeBatch(entry.data);
   }
 }

@@ -40,7 +40,7 @@ export class ColdExpiry {
   }
 
   /** Whether the entry that this leader proposes now must leave expired keys to a later one. */
-  defers(timeMs: number, segments: readonly Segment[]): boolean {
+  defersExpiry(timeMs: number, segments: readonly Segment[]): boolean {
     const ops = this.#ops;
     const { version } = ops.applied;
     if (!ops.misses.isSlow) return false;

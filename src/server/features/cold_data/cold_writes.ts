@@ -61,7 +61,7 @@ export class ColdWrites implements Rule {
     return this.#queues.size > 0;
   }
 
-  /** Whether commands must pass through `take`, because they may have to wait. */
+  /** Whether commands must pass through `sendWhenLoaded`, because they may have to wait. */
   get isNeeded(): boolean {
     return this.#queues.size > 0 || this.#options.ops.misses.isSlow;
   }
@@ -81,7 +81,7 @@ export class ColdWrites implements Rule {
    * Sends a command, once its data are loaded and the earlier ones of its session are sent.
    * `earlier`: the attempt that has already loaded some of the data.
    */
-  take(pending: Pending, earlier?: Attempt): void {
+  sendWhenLoaded(pending: Pending, earlier?: Attempt): void {
     const { ops, clock, send } = this.#options;
     const { session, command, bytes } = pending;
     let queue = this.#queues.get(session);
@@ -106,7 +106,7 @@ export class ColdWrites implements Rule {
   }
 
   /** Call when CLIENT PAUSE begins or ends. Waiting writes are paused too, and do not time out. */
-  pause(isPaused: boolean): void {
+  setPaused(isPaused: boolean): void {
     const { clock, requestTimeoutMs, schedule } = this.#options;
     for (const [session, { commands }] of this.#queues) {
       if (isPaused) {
@@ -133,7 +133,7 @@ export class ColdWrites implements Rule {
       }
       const { attempt } = queue;
       for (const [at, pending] of this.#endWait(session, queue).entries()) {
-        this.take(pending, at === 0 || attempt.isReusable ? attempt : undefined);
+        this.sendWhenLoaded(pending, at === 0 || attempt.isReusable ? attempt : undefined);
       }
     }
   }

@@ -7,7 +7,7 @@ import { damageOf } from "../../../storage/errors.ts";
 import type { Attempt } from "../../../storage/misses/cache_misses.ts";
 import type { KeyName, RedisOperations } from "../../../storage/redis_operations.ts";
 import type { BatchCommand } from "../../entries/batch.ts";
-import { withoutUser } from "../../entries/run_as.ts";
+import { withoutWrappers } from "../../entries/run_as.ts";
 import { EVICT_NAME } from "../eviction/evict_command.ts";
 import { resolveLogged } from "../../logged_commands.ts";
 import { decodeTransaction, EXEC_NAME } from "../../writes/transaction_entry.ts";
@@ -57,7 +57,7 @@ function loadLogged(round: Round, { db, argv }: BatchCommand, command?: DataComm
   } else if (argv[0] === EVICT_NAME) {
     for (let at = 1; at < argv.length; at += 3) round.loadKey(+argv[at], argv[at + 1]);
   } else {
-    const args = withoutUser(argv);
+    const args = withoutWrappers(argv);
     const resolved = command ?? resolveLogged(args);
     if (!(resolved instanceof ErrorReply)) loadCommand(round, { db, argv: args }, resolved);
   }
@@ -119,7 +119,7 @@ class Round {
 
   /** Whether the attempt may start no more loads. */
   get isFull(): boolean {
-    return this.#attempt.isFull;
+    return this.#attempt.isAtLoadLimit;
   }
 
   /** Loads the next key. If the key has pages, `elements` supplies the reads that load some. */

@@ -56,7 +56,7 @@ export class DataLimits {
   /** Whether any tenant or database has a limit. */
   isInUse = false;
   /** The tenants that may be near a limit. The evictor removes those that are not. */
-  readonly watched: Set<TenantId> = new Set();
+  readonly watchedTenants: Set<TenantId> = new Set();
   /** The number of keys sampled for each eviction. */
   samples = 5;
   readonly emptyBytes = EMPTY_BYTES;
@@ -113,7 +113,7 @@ export class DataLimits {
       } else if (!tenants.of(id).exists) {
         this.#countTenant(id, -1);
         this.#rules.delete(id);
-        this.watched.delete(id);
+        this.watchedTenants.delete(id);
       }
     }
     this.#rulesChanged();
@@ -129,7 +129,7 @@ export class DataLimits {
     this.#countTenant(tenant, -1);
     this.#rules.set(tenant, { limits, policy: parsePolicy(policy), explain });
     this.#countTenant(tenant, 1);
-    this.watched.delete(tenant);
+    this.watchedTenants.delete(tenant);
     this.watch(tenant);
   }
 
@@ -157,13 +157,13 @@ export class DataLimits {
   }
 
   /** Adds the tenant's remedy to `error`. The tenant must have limits. */
-  explained(tenant: TenantId, error: ErrorReply): ErrorReply {
+  withRemedy(tenant: TenantId, error: ErrorReply): ErrorReply {
     return this.#rules.get(tenant)!.explain(error);
   }
 
   /** Makes the evictor check a tenant, because its data may have grown. */
   watch(tenant: TenantId): void {
-    if (this.of(tenant).length > 0) this.watched.add(tenant);
+    if (this.of(tenant).length > 0) this.watchedTenants.add(tenant);
   }
 
   policyOf(db: number): EvictionPolicy | undefined {
@@ -193,7 +193,7 @@ export class DataLimits {
   }
 
   /** The highest `usedBytes` that any call of this method has seen, and the time of that call. */
-  peak(nowMs: number): { readonly bytes: number; readonly atMs: number } {
+  updatePeak(nowMs: number): { readonly bytes: number; readonly atMs: number } {
     const bytes = this.usedBytes();
     if (bytes > this.#peak.bytes) this.#peak = { bytes, atMs: nowMs };
     return this.#peak;
@@ -202,11 +202,11 @@ export class DataLimits {
   /** Whether a limit is exceeded and no key can be evicted for it. */
   refusesWrites(limit: DataLimit): boolean {
     return this.usedBytes(limit) > limit.maxBytes &&
-      !this.databasesOf(limit).some((db) => this.evictable(db) > 0);
+      !this.databasesOf(limit).some((db) => this.evictableKeyCount(db) > 0);
   }
 
   /** The number of keys of a database that its policy may choose. */
-  evictable(db: number): number {
+  evictableKeyCount(db: number): number {
     const policy = this.policyOf(db);
     if (policy === undefined) return 0;
     return policy.expires ? this.#ops.sizeWithExpiry(db) : this.#ops.size(db);

@@ -19,7 +19,7 @@ export const EVICT: DataCommand = {
       const db = Number(argv[at]);
       const key = argv[at + 1];
       const version = Number(argv[at + 2]);
-      if (ops.shards.paused !== undefined) continue;
+      if (ops.shards.pausedMove !== undefined) continue;
       if (ops.findWithoutUse(db, key)?.version !== version) continue;
       ops.del(db, key);
       context.notify("evicted", "evicted", key, db);

@@ -89,12 +89,12 @@ export class Evictor {
    */
   #exceededLimits(): DataLimit[] {
     const limits = this.#limits;
-    return [...limits.watched].flatMap((tenant) => {
+    return [...limits.watchedTenants].flatMap((tenant) => {
       const exceeded = limits.of(tenant).filter((limit) =>
         this.#excessBytes(limit) > 0 &&
-        limits.databasesOf(limit).some((db) => limits.evictable(db) > 0)
+        limits.databasesOf(limit).some((db) => limits.evictableKeyCount(db) > 0)
       );
-      if (exceeded.length === 0 && traitsOf(tenant).isMetered) limits.watched.delete(tenant);
+      if (exceeded.length === 0 && traitsOf(tenant).isMetered) limits.watchedTenants.delete(tenant);
       return exceeded;
     });
   }
@@ -117,7 +117,7 @@ export class Evictor {
     });
     this.workedMs += clock.monotonicMs() - startMs;
     // Rotate the tenants, because the first one may fill the whole entry.
-    if (exceeded.length > 1 && this.#limits.watched.delete(exceeded[0].tenant)) {
+    if (exceeded.length > 1 && this.#limits.watchedTenants.delete(exceeded[0].tenant)) {
       this.#limits.watch(exceeded[0].tenant);
     }
     if (args.length === 0) return;
@@ -135,7 +135,7 @@ export class Evictor {
    * because the new size is known only once the entry is applied.
    */
   get #isDue(): boolean {
-    return this.#isLeader && this.#limits.watched.size > 0 && !this.#options.isFollowing() &&
+    return this.#isLeader && this.#limits.watchedTenants.size > 0 && !this.#options.isFollowing() &&
       this.#options.ops.applied.index >= this.#lastEvictionIndex && !this.#options.awaitsFlush();
   }
 
@@ -180,10 +180,10 @@ export class Evictor {
   /** Picks a random database, weighted by its number of evictable keys. */
   #drawDatabase(databases: readonly number[]): number | undefined {
     let keys = 0;
-    for (const db of databases) keys += this.#limits.evictable(db);
+    for (const db of databases) keys += this.#limits.evictableKeyCount(db);
     let left = Math.floor(this.#options.prng.next() * keys);
     return databases.find((db) => {
-      left -= this.#limits.evictable(db);
+      left -= this.#limits.evictableKeyCount(db);
       return left < 0;
     });
   }

@@ -5,7 +5,7 @@ import { ErrorReply } from "../../../resp/reply.ts";
 import { tenantOf } from "../../../storage/databases.ts";
 import { isScriptWithoutFlags, needsSpace } from "../../reads/script_reads.ts";
 import { addsData, isQueued } from "../../admission/request_effects.ts";
-import { asFull } from "../../entries/run_as.ts";
+import { asAboveMaxmemory } from "../../entries/run_as.ts";
 import type { Writes } from "../../writes/writes.ts";
 import type { DataLimits } from "./data_limits.ts";
 import type { Deadlines } from "../../../base/deadlines.ts";
@@ -75,18 +75,18 @@ export class MaxmemoryRule implements Rule {
     const isFull = state === "full" || (state === "evicting" && isOverdue);
     if (!willAdd || !isFull) return "run";
     const error = isScriptWithFlags ? SCRIPT_OUT_OF_MEMORY : OUT_OF_MEMORY;
-    return limits.explained(session.tenantId, error);
+    return limits.withRemedy(session.tenantId, error);
   }
 
   /** Returns a script without flags with the out-of-memory mark; undefined if it needs no mark. */
-  restricted(request: ClientRequest): ClientRequest | undefined {
+  markIfFull(request: ClientRequest): ClientRequest | undefined {
     const { session, command, argv } = request;
     const { limits, scripting } = this.#options;
     const hasLimit = limits.of(session.tenantId).length > 0;
     if (!hasLimit || !isScriptWithoutFlags(scripting, request)) return undefined;
     const state = this.#stateOf(session.db);
     return state === "full" || state === "evicting"
-      ? requestOf(session, ...asFull(command as DataCommand, argv))
+      ? requestOf(session, ...asAboveMaxmemory(command as DataCommand, argv))
       : undefined;
   }
 

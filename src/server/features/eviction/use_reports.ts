@@ -35,7 +35,7 @@ export class UseReports {
   }
 
   /** Clients of another node have read the keys with these hashes. */
-  received(hashes: Iterable<number>): void {
-    this.#ops.usage.heard(hashes);
+  receiveReport(hashes: Iterable<number>): void {
+    this.#ops.usage.recordRemoteReads(hashes);
   }
 }

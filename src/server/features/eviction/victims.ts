@@ -54,7 +54,7 @@ export class Victims {
       this.#add({ sample, score: scoreOf(sample, by) });
     }
     for (let best = this.#pool.pop(); best !== undefined; best = this.#pool.pop()) {
-      const current = sampler.again(best.sample);
+      const current = sampler.refresh(best.sample);
       // Skip a key that was used, changed or deleted since it was sampled.
       if (current === undefined || scoreOf(current, by) < best.score || chosen.has(current.key)) {
         continue;
@@ -89,7 +89,7 @@ function scoreOf({ idleS, uses, version }: KeySample, by: EvictionPolicy["by"]):
 }
 
 function isBetter(a: Candidate, b: Candidate): boolean {
-  if (a.score !== b.score || a.sample.isKnown || b.sample.isKnown) return a.score > b.score;
+  if (a.score !== b.score || a.sample.hasKnownUse || b.sample.hasKnownUse) return a.score > b.score;
   return a.sample.version < b.sample.version;
 }
 

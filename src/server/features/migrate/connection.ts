@@ -47,7 +47,7 @@ export class MigrationConnection {
     timeoutMs: number,
   ): Promise<MigrationConnection | undefined> {
     const connection = new MigrationConnection(host, port);
-    await connection.#connection.opened(timeoutMs);
+    await connection.#connection.waitUntilOpen(timeoutMs);
     if (connection.#connection.state === "open") return connection;
     connection.close();
     return undefined;
@@ -67,14 +67,14 @@ export class MigrationConnection {
     for (const chunk of chunksOf(requests)) {
       if (this.isClosed) return this.#fail("writing", /* isTimeout */ false);
       if (this.#connection.write(toBuffer(chunk))) continue;
-      if (!await this.#connection.drained(timeoutMs)) {
+      if (!await this.#connection.waitUntilDrained(timeoutMs)) {
         return this.#fail("writing", /* isTimeout */ true);
       }
     }
     while (this.#replies.length < requests.length) {
       if (this.isClosed) return this.#fail("reading", /* isTimeout */ false);
       const count = this.#replies.length;
-      if (!await this.#connection.until(() => this.#replies.length > count, timeoutMs)) {
+      if (!await this.#connection.waitUntil(() => this.#replies.length > count, timeoutMs)) {
         return this.#fail("reading", /* isTimeout */ true);
       }
     }
@@ -82,7 +82,7 @@ export class MigrationConnection {
   }
 
   /** Marks the connection idle: it closes after `maxMs`, and does not keep the process alive. */
-  rest(maxMs: number): void {
+  markIdle(maxMs: number): void {
     this.#expectedReplies = 0;
     this.#replies = [];
     this.#connection.socket.setTimeout(maxMs);
@@ -90,7 +90,7 @@ export class MigrationConnection {
   }
 
   /** Takes an idle connection back into use. */
-  wake(): void {
+  markInUse(): void {
     this.#connection.socket.setTimeout(0);
     this.#connection.socket.ref();
   }
@@ -170,7 +170,7 @@ export class MigrationConnections {
     const name = nameOf(target);
     const connection = this.#idle.get(name);
     this.#idle.delete(name);
-    connection?.wake();
+    connection?.markInUse();
     return connection;
   }
 
@@ -188,7 +188,7 @@ export class MigrationConnections {
   }
 
   /** Keeps a connection that is idle now. */
-  give(target: Target, connection: MigrationConnection): void {
+  keepIdle(target: Target, connection: MigrationConnection): void {
     if (connection.isClosed) return;
     const name = nameOf(target);
     if (this.#idle.has(name) || this.#idle.size >= IDLE_MAX) return connection.close();
@@ -197,7 +197,7 @@ export class MigrationConnections {
       this.#open.delete(connection);
       if (this.#idle.get(name) === connection) this.#idle.delete(name);
     };
-    connection.rest(IDLE_MS);
+    connection.markIdle(IDLE_MS);
   }
 
   closeAll(): void {

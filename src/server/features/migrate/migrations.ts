@@ -179,7 +179,7 @@ class Migration {
       dumped.map((each) => this.#restoreCommand(each)),
       timeoutMs,
     );
-    this.#connections.give(this.#request, connection);
+    this.#connections.keepIdle(this.#request, connection);
     return isGone(restoreExchange) && prelude.length === 0 ? "gone" : restoreExchange;
   }
 

@@ -44,7 +44,7 @@ export class Diagnostics implements CommandObserver {
     if (this.#isStopped) return;
     // Catch errors here and not with `services.run`, to avoid a closure for every command.
     try {
-      this.hotKeys.ran(session.protocol, command, argv, durationMs, reply);
+      this.hotKeys.recordCommand(session.protocol, command, argv, durationMs, reply);
       if (durationMs >= 1) {
         const event = latencyEventOf(command);
         if (event === "command") this.slowCommandsMs += durationMs;
@@ -53,7 +53,7 @@ export class Diagnostics implements CommandObserver {
       // The commands of an EXEC are reported one by one, and MIGRATE reports itself.
       if (argv[0] === EXEC_NAME || argv[0] === MOVED_NAME) return;
       this.#logIfSlow(session, argv, durationMs);
-      this.largeCommands.ran(session, argv, reply);
+      this.largeCommands.recordCommand(session, argv, reply);
     } catch (error) {
       this.#isStopped = true;
       this.#services.stop("slow log, latency monitor and hot keys", error);
@@ -68,7 +68,7 @@ export class Diagnostics implements CommandObserver {
     this.#addEvent("expire-cycle", durationMs);
   }
 
-  stalled(cause: StallCause, durationMs: number): void {
+  recordStall(cause: StallCause, durationMs: number): void {
     // Commands and expiry cycles have already reported their own duration.
     if (cause !== "command" && cause !== "expire-cycle") this.#addEvent(cause, durationMs);
   }

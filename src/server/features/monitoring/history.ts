@@ -105,12 +105,12 @@ export class History {
     this.#lastSample = { atMs: nowMs, source };
     if (previous === undefined) return undefined;
     const row = [wallMs, ...rowOf(previous.source, source, (nowMs - previous.atMs) / 1000)];
-    this.received(self, row);
+    this.addRow(self, row);
     return row;
   }
 
   /** A row of a node, with its time first. Other releases may have fewer metrics, or more. */
-  received(node: NodeId, [time, ...values]: readonly number[]): void {
+  addRow(node: NodeId, [time, ...values]: readonly number[]): void {
     if (![time, ...values].every(Number.isFinite)) return;
     const row = METRIC_NAMES.map((_, i) => values[i] ?? 0);
     let rows = this.#nodes.get(node);

@@ -2,7 +2,7 @@ import process from "node:process";
 import type { Bytes } from "../../../base/bytes.ts";
 import type { Clock } from "../../../base/clock.ts";
 import { Prng } from "../../../base/prng.ts";
-import { catalogNow } from "../../../commands/acl/catalog.ts";
+import { loadedCatalog } from "../../../commands/acl/catalog.ts";
 import type { RunnableCommand } from "../../../commands/command.ts";
 import { findKeys } from "../../../commands/command_keys.ts";
 import type {
@@ -82,7 +82,7 @@ export class HotKeys implements HotKeysView {
   }
 
   /** Counts a command that ran. Commands with several keys count for each in equal parts. */
-  ran(
+  recordCommand(
     protocol: 2 | 3,
     command: RunnableCommand,
     argv: readonly Bytes[],
@@ -92,7 +92,7 @@ export class HotKeys implements HotKeysView {
     if (this.#recording === undefined || !this.isActive) return;
     const { options, sums } = this.#recording;
     if (options.ratio > 1 && this.#prng.next() * options.ratio >= 1) return;
-    const catalogEntry = catalogNow()?.get(command.name);
+    const catalogEntry = loadedCatalog()?.get(command.name);
     const keys = catalogEntry === undefined ? [] : findKeys(command, catalogEntry.metadata, argv);
     if (keys.length === 0) return;
     const durationUs = durationMs * 1000;
@@ -110,12 +110,12 @@ export class HotKeys implements HotKeysView {
     const recording = this.#recording;
     if (recording === undefined) return undefined;
     const { options, startedAtMs, totalUs, totalBytes, sums } = recording;
-    const { tookMs, cpu } = recording.ended ?? this.#usageOf(recording);
+    const { tookMs: elapsedMs, cpu } = recording.ended ?? this.#usageOf(recording);
     return {
       ...options,
       isActive,
       startedAtMs,
-      tookMs,
+      elapsedMs,
       totalUs,
       totalBytes,
       userMs: cpu.user / 1000,

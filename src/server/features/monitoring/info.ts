@@ -167,7 +167,7 @@ function clientsSection({ group, connections, admission, metrics, limits }: Info
     ["active_clients", active],
     ["total_watched_keys", connections.transactions.watchers.keyCount],
     ["total_blocking_keys", blocking.all],
-    ["total_blocking_keys_on_nokey", blocking.orNone],
+    ["total_blocking_keys_on_nokey", blocking.unblockedByDeletion],
     ["pop_delivery", group.popDelivery(DEFAULT_TENANT)],
     ["held_elements", group.held.elements],
     ["held_elements_bytes", group.held.bytes],
@@ -194,8 +194,8 @@ function persistenceSection({ group, backup, log, stateBytes, dumps }: InfoSourc
     ["rdb_bgsave_in_progress", dumps.isSaving ? 1 : 0],
     ["rdb_last_save_time", Math.floor(dumps.savedAtMs / 1000)],
     ["rdb_last_bgsave_status", dumps.failures > 0 ? "err" : "ok"],
-    ["rdb_last_bgsave_time_sec", seconds(dumps.tookMs)],
-    ["rdb_current_bgsave_time_sec", seconds(dumps.takesMs)],
+    ["rdb_last_bgsave_time_sec", seconds(dumps.lastDurationMs)],
+    ["rdb_current_bgsave_time_sec", seconds(dumps.elapsedMs)],
     ["rdb_saves", dumps.saves],
     ["rdb_saves_consecutive_failures", dumps.failures],
     ["rdb_last_load_keys_expired", 0],
@@ -208,7 +208,7 @@ function persistenceSection({ group, backup, log, stateBytes, dumps }: InfoSourc
     ["aof_last_bgrewrite_status", "ok"],
     ["aof_last_write_status", group.disk.isLogFull ? "err" : "ok"],
     ["disk_full", group.disk.isFull ? 1 : 0],
-    ["cluster_disk_full", group.disk.takesData ? 0 : 1],
+    ["cluster_disk_full", group.disk.acceptsData ? 0 : 1],
     // The log is Redis's append-only file, and state.db its base.
     ["aof_current_size", log.bytes + baseBytes],
     ["aof_base_size", baseBytes],
@@ -238,8 +238,8 @@ function backupLines({ status: backup, lacksShard }: BackupHealth): Lines {
 }
 
 function statsSection({ group, connections, metrics, slowLog }: InfoSources): Lines {
-  const keyMetrics = metricsSince(metrics.keysBefore, group.keyMetrics);
-  const { refused } = connections.access;
+  const keyMetrics = metricsSince(metrics.keyMetricsAtReset, group.keyMetrics);
+  const { refusalCounts } = connections.access;
   const pubsub = connections.channels.of(DEFAULT_TENANT);
   const { syncs } = group.replicas;
   return [
@@ -277,18 +277,18 @@ function statsSection({ group, connections, metrics, slowLog }: InfoSources): Li
     ["evicted_keys", keyMetrics.evictedKeys],
     ["put_back_elements", keyMetrics.putBackElements],
     ["discarded_elements", keyMetrics.discardedElements],
-    ["client_query_buffer_limit_disconnections", metrics.largeRequests],
-    ["client_output_buffer_limit_disconnections", metrics.largeOutputs],
-    ["evicted_clients", connections.clientMemory.evicted],
-    ["evicted_scripts", group.scripting.table.evicted],
+    ["client_query_buffer_limit_disconnections", metrics.oversizedRequests],
+    ["client_output_buffer_limit_disconnections", metrics.oversizedOutputs],
+    ["evicted_clients", connections.clientMemory.evictedCount],
+    ["evicted_scripts", group.scripting.table.evictedCount],
     ["keyspace_hits", keyMetrics.hits],
     ["keyspace_misses", keyMetrics.misses],
     ["migrate_cached_sockets", connections.migrations.connections.idleCount],
-    ["acl_access_denied_auth", refused.auth],
-    ["acl_access_denied_cmd", refused.command],
-    ["acl_access_denied_key", refused.key],
-    ["acl_access_denied_channel", refused.channel],
-    ["acl_access_denied_db", refused.database],
+    ["acl_access_denied_auth", refusalCounts.auth],
+    ["acl_access_denied_cmd", refusalCounts.command],
+    ["acl_access_denied_key", refusalCounts.key],
+    ["acl_access_denied_channel", refusalCounts.channel],
+    ["acl_access_denied_db", refusalCounts.database],
     ["latest_fork_usec", 0],
     ["total_forks", 0],
     ["total_error_replies", metrics.errorReplies],

@@ -22,16 +22,16 @@ export function memorySection(sources: InfoSources): InfoLines {
   const used = dataLimits.usedBytes();
   const data = dataLimits.dataBytes();
   const nowMs = group.monotonicMs();
-  const { bytes: peak, atMs: peakAtMs } = dataLimits.peak(nowMs);
+  const { bytes: peak, atMs: peakAtMs } = dataLimits.updatePeak(nowMs);
   // The live memory by the node's own accounting. used_memory_heap also includes garbage.
   const liveBytes = programBytes + logCacheBytes() + clientBytes + scripts.bytes + heldBytes;
   return [
     ["used_memory", used],
-    ["used_memory_human", human(used)],
+    ["used_memory_human", humanBytes(used)],
     ["used_memory_rss", rss],
-    ["used_memory_rss_human", human(rss)],
+    ["used_memory_rss_human", humanBytes(rss)],
     ["used_memory_peak", peak],
-    ["used_memory_peak_human", human(peak)],
+    ["used_memory_peak_human", humanBytes(peak)],
     ["used_memory_peak_time", Math.floor((group.wallMs() - (nowMs - peakAtMs)) / 1000)],
     ["used_memory_peak_perc", percent(used, peak)],
     ["used_memory_overhead", used - data],
@@ -43,7 +43,7 @@ export function memorySection(sources: InfoSources): InfoLines {
     ["allocator_active", active],
     ["allocator_resident", rss],
     ["total_system_memory", systemBytes],
-    ["total_system_memory_human", human(systemBytes)],
+    ["total_system_memory_human", humanBytes(systemBytes)],
     ["command_memory_limit", Math.min(group.commandLimit.bytes, Number.MAX_SAFE_INTEGER)],
     ...budgetLines(sources.connections.budget),
     ["cache_bytes_max", config.cacheBytes],
@@ -51,20 +51,20 @@ export function memorySection(sources: InfoSources): InfoLines {
     ["cache_dirty_bytes", dirtyBytes],
     ["cache_free_bytes", freeBytes],
     ["used_memory_scripts", scripts.bytes],
-    ["used_memory_scripts_human", human(scripts.bytes)],
+    ["used_memory_scripts_human", humanBytes(scripts.bytes)],
     ["used_memory_scripts_eval", scripts.bytes],
     ["used_memory_functions", libraries.bytes],
     ["used_memory_vm_eval", scripting.engineBytes],
     ["used_memory_vm_functions", 0],
     ["used_memory_lua", scripting.engineBytes],
-    ["used_memory_lua_human", human(scripting.engineBytes)],
+    ["used_memory_lua_human", humanBytes(scripting.engineBytes)],
     ["used_memory_vm_total", scripting.engineBytes],
-    ["used_memory_vm_total_human", human(scripting.engineBytes)],
+    ["used_memory_vm_total_human", humanBytes(scripting.engineBytes)],
     ["number_of_cached_scripts", scripts.count],
     ["number_of_functions", libraries.functionCount],
     ["number_of_libraries", libraries.all.length],
     ["maxmemory", dataLimits.maxBytes],
-    ["maxmemory_human", human(dataLimits.maxBytes)],
+    ["maxmemory_human", humanBytes(dataLimits.maxBytes)],
     ["maxmemory_policy", dataLimits.policyName],
     ["maxmemory_used", used],
     ["allocator_frag_ratio", ratio(active, heapUsed)],
@@ -84,12 +84,12 @@ export function memorySection(sources: InfoSources): InfoLines {
     ["mem_allocator", RUNTIME_NAME],
     // Deleted keys leave the keyspace immediately; their rows leave the disk later.
     ["lazyfree_pending_objects", 0],
-    ["lazyfreed_objects", freedObjects - metrics.freedBefore],
+    ["lazyfreed_objects", freedObjects - metrics.freedAtReset],
   ];
 }
 
 function budgetLines(
-  { plan, gauge, usage, processBytes, isShort, collections }: MemoryBudget,
+  { plan, gauge, usage, processBytes, isShort, gcCount }: MemoryBudget,
 ): InfoLines {
   return [
     ["budget_total", plan.totalBytes],
@@ -98,7 +98,7 @@ function budgetLines(
     ["budget_high", gauge.capacityBytes - gauge.marginBytes],
     ["budget_process", processBytes],
     ["budget_short", Number(isShort)],
-    ["budget_collections", collections],
+    ["budget_collections", gcCount],
     ...usage.flatMap(({ name, bytes, bytesMax }): InfoLines => [
       [`account_${name}`, bytes],
       [`account_${name}_max`, bytesMax],
@@ -115,7 +115,7 @@ function percent(part: number, whole: number): string {
 }
 
 /** A size as INFO shows it, such as "1.50M". */
-export function human(bytes: number): string {
+export function humanBytes(bytes: number): string {
   const units = ["B", "K", "M", "G", "T"];
   let unit = 0;
   let value = bytes;

@@ -1,5 +1,5 @@
 import type { Bytes } from "../../../base/bytes.ts";
-import { catalogNow } from "../../../commands/acl/catalog.ts";
+import { loadedCatalog } from "../../../commands/acl/catalog.ts";
 import type { RunnableCommand } from "../../../commands/command.ts";
 import type {
   LatencyEvent,
@@ -48,5 +48,5 @@ export class LatencyMonitor implements LatencyMonitorView {
 
 /** The name of the event when this command is slow. */
 export function latencyEventOf({ name }: RunnableCommand): "command" | "fast-command" {
-  return catalogNow()?.get(name)?.categories.has("fast") ? "fast-command" : "command";
+  return loadedCatalog()?.get(name)?.categories.has("fast") ? "fast-command" : "command";
 }

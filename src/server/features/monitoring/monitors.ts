@@ -9,10 +9,10 @@ import { databaseNumber, type TenantId, tenantOf } from "../../../storage/databa
 import type { Answers } from "../../clients/answers.ts";
 import type { Deliveries } from "../../clients/deliveries.ts";
 import type { Session } from "../../clients/session.ts";
-import type { KeptWords } from "../../limits.ts";
+import type { KeptArguments } from "../../limits.ts";
 import { CallTimer } from "../../metrics/metrics.ts";
 import { redacted } from "./redacted.ts";
-import { trim } from "./slow_log.ts";
+import { truncateArguments } from "./slow_log.ts";
 
 /** Gets the commands of clients: a connection after MONITOR, or a stream of server-sent events. */
 export interface Monitor {
@@ -29,7 +29,7 @@ const ADMIN_COMMANDS =
 /** A byte takes up to four characters, and a line is copied four times. */
 const LINE_FACTOR = 16;
 /** The limits to which a command is truncated if the node has no memory for all of it. */
-const TRUNCATION_LIMITS: KeptWords = { wordsMax: 128, bytesMax: 4096 };
+const TRUNCATION_LIMITS: KeptArguments = { argumentsMax: 128, bytesMax: 4096 };
 
 const ESCAPES: Readonly<Record<string, string>> = {
   "\\": "\\\\",
@@ -104,7 +104,7 @@ export class Monitors {
     const bytes = argv.reduce((sum, { length }) => sum + length, 0);
     const shown = this.onAllocate(LINE_FACTOR * bytes)
       ? redacted(argv)
-      : trim(redacted(argv), TRUNCATION_LIMITS, joinedIn(argv));
+      : truncateArguments(redacted(argv), TRUNCATION_LIMITS, joinedIn(argv));
     const args = shown.map(quote).join(" ");
     const line = `${seconds}.${microseconds} [${databaseNumber(db)} ${from}] ${args}`;
     this.#deliveries.run(tenantOf(db), line.length, () => {
@@ -149,11 +149,11 @@ export class ObservedCalls implements CallOutlet {
     this.#timer = new CallTimer(nowMs);
   }
 
-  begins(): void {
+  onCallStart(): void {
     this.#timer.start();
   }
 
-  ran(command: RunnableCommand, argv: readonly Bytes[], db: number, reply: Reply): void {
+  onCallEnd(command: RunnableCommand, argv: readonly Bytes[], db: number, reply: Reply): void {
     this.report(command, argv, db, this.#timer.lap(), reply);
   }
 
@@ -165,11 +165,11 @@ export class ObservedCalls implements CallOutlet {
     reply: Reply,
   ): void {
     this.#monitors.feedCalled(command, argv, db);
-    this.#answers.audit?.ran(this.caller as Session, command, argv, reply, db);
-    this.#answers.calledByScript(this.caller as Session, command, argv, durationMs, reply);
+    this.#answers.audit?.recordCommand(this.caller as Session, command, argv, reply, db);
+    this.#answers.recordScriptCall(this.caller as Session, command, argv, durationMs, reply);
   }
 
-  refused(command: Command | undefined, reply: ErrorReply): void {
+  onCallRefused(command: Command | undefined, reply: ErrorReply): void {
     this.#answers.metrics.countRejected(command, reply);
   }
 

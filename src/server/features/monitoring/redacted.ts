@@ -1,11 +1,11 @@
 import type { Bytes } from "../../../base/bytes.ts";
 import { findCommand } from "../../../commands/table.ts";
-import { withoutUser } from "../../entries/run_as.ts";
+import { withoutWrappers } from "../../entries/run_as.ts";
 import { redactRange } from "../../../commands/redact.ts";
 
 /** The arguments of a request without its passwords, for the slow log and MONITOR. */
 export function redacted(request: readonly Bytes[]): readonly Bytes[] {
-  const argv = withoutUser(request);
+  const argv = withoutWrappers(request);
   let at = 0;
   while (wrapperLength(argv, at) > 0) at += wrapperLength(argv, at);
   const redact = findCommand(argv[at] ?? "")?.redact;

@@ -6,7 +6,7 @@ import { resolve } from "../../../commands/table.ts";
 import { ErrorReply, type Reply } from "../../../resp/reply.ts";
 import { encodedBytes } from "../../../resp/reply_slices.ts";
 import type { Session } from "../../clients/session.ts";
-import type { KeptWords, Limits, SizeLogLimits } from "../../limits.ts";
+import type { KeptArguments, Limits, SizeLogLimits } from "../../limits.ts";
 import type { Account } from "../../memory/budget.ts";
 import { redacted } from "./redacted.ts";
 
@@ -39,14 +39,14 @@ export class CommandLog {
     argv: readonly Bytes[],
     amount: number,
     nowMs: number,
-    { entriesMax, words }: { readonly entriesMax: number; readonly words: KeptWords },
+    { entriesMax, words }: { readonly entriesMax: number; readonly words: KeptArguments },
   ): void {
     if (entriesMax > 0) {
       this.entries.unshift({
         id: this.#nextId++,
         atMs: nowMs,
         amount,
-        argv: trim(redacted(argv), words, joinedIn(argv)),
+        argv: truncateArguments(redacted(argv), words, joinedIn(argv)),
         remoteAddress: session.remoteAddress,
         clientName: session.name,
       });
@@ -90,9 +90,9 @@ export class SlowLog extends CommandLog {
     argv: readonly Bytes[],
     durationMs: number,
     nowMs: number,
-    { slowLogMax, slowLogWords }: Pick<Limits, "slowLogMax" | "slowLogWords">,
+    { slowLogMax, slowLogArguments }: Pick<Limits, "slowLogMax" | "slowLogArguments">,
   ): void {
-    const limits = { entriesMax: slowLogMax, words: slowLogWords };
+    const limits = { entriesMax: slowLogMax, words: slowLogArguments };
     this.keep(session, argv, Math.round(durationMs * 1000), nowMs, limits);
     if (slowLogMax === 0) return;
     this.counts.add(durationMs);
@@ -110,17 +110,19 @@ export class SlowLog extends CommandLog {
 }
 
 /** Truncates a command's argument list and each argument, with a note of how much is omitted. */
-export function trim(
+export function truncateArguments(
   argv: readonly Bytes[],
-  { wordsMax, bytesMax }: KeptWords,
+  { argumentsMax, bytesMax }: KeptArguments,
   joined: readonly JoinedBytes[] | undefined,
 ): Bytes[] {
-  const kept = argv.slice(0, argv.length > wordsMax ? wordsMax - 1 : wordsMax).map((arg) => {
-    const omittedBytes = arg.length - bytesMax;
-    return omittedBytes > 0
-      ? `${headOf(arg, bytesMax, joined)}... (${omittedBytes} more bytes)`
-      : arg;
-  });
+  const kept = argv.slice(0, argv.length > argumentsMax ? argumentsMax - 1 : argumentsMax).map(
+    (arg) => {
+      const omittedBytes = arg.length - bytesMax;
+      return omittedBytes > 0
+        ? `${headOf(arg, bytesMax, joined)}... (${omittedBytes} more bytes)`
+        : arg;
+    },
+  );
   const omittedCount = argv.length - kept.length;
   return omittedCount > 0 ? [...kept, `... (${omittedCount} more arguments)`] : kept;
 }
@@ -138,7 +140,7 @@ export class LargeCommandLogs {
   }
 
   /** Logs a command that ran, if it was large. */
-  ran(session: Session, argv: readonly Bytes[], reply: Reply): void {
+  recordCommand(session: Session, argv: readonly Bytes[], reply: Reply): void {
     const { largeRequests, largeReplies } = this.#limits;
     if (largeRequests.bytes >= 0) {
       this.#logIfLarge(
@@ -163,7 +165,7 @@ export class LargeCommandLogs {
     bytes: number,
   ): void {
     if (bytes < limits.bytes) return;
-    const kept = { entriesMax: limits.entriesMax, words: this.#limits.slowLogWords };
+    const kept = { entriesMax: limits.entriesMax, words: this.#limits.slowLogArguments };
     log.keep(session, argv, bytes, this.#clock.wallMs(), kept);
   }
 }

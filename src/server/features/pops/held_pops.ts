@@ -17,7 +17,7 @@ export interface Hold extends Origin {
   /** The key's expiry at the time of the pop. */
   readonly expireAtMs: number;
   /** The command that puts the elements back. Its first argument is the key. */
-  readonly words: readonly Bytes[];
+  readonly putBackArgv: readonly Bytes[];
 }
 
 /** A hold in the table. Later pops have higher positions, which may differ between nodes. */
@@ -48,7 +48,7 @@ export class HeldPops implements HeldView {
   readonly #bytesByDatabase = new Map<number, number>();
 
   constructor() {
-    this.table.loaded = () => {
+    this.table.onLoaded = () => {
       this.#rowsByRun.clear();
       this.#bytesByDatabase.clear();
       this.elements = this.bytes = 0;
@@ -111,11 +111,13 @@ export class HeldPops implements HeldView {
   }
 
   some(matches: (db: number, key: Bytes) => boolean): boolean {
-    return this.where(({ db, words }) => matches(db, words[1])).length > 0;
+    return this.where(({ db, putBackArgv }) => matches(db, putBackArgv[1])).length > 0;
   }
 
   flush(matches: (db: number, key: Bytes) => boolean): void {
-    for (const hold of this.where(({ db, words }) => matches(db, words[1]))) this.remove(hold);
+    for (const hold of this.where(({ db, putBackArgv }) => matches(db, putBackArgv[1]))) {
+      this.remove(hold);
+    }
   }
 
   swap(first: number, second: number): void {
@@ -129,7 +131,10 @@ export class HeldPops implements HeldView {
     const rows = this.#rowsByRun.get(runId(hold)) ?? new Map<number, Row>();
     this.#rowsByRun.set(runId(hold), rows);
     assert(!rows.has(hold.sequence), "a command pops once");
-    const bytes = hold.words.reduce((sum, arg) => sum + ARGUMENT_BYTES + arg.length, HOLD_BYTES);
+    const bytes = hold.putBackArgv.reduce(
+      (sum, arg) => sum + ARGUMENT_BYTES + arg.length,
+      HOLD_BYTES,
+    );
     const row = { hold, position, bytes };
     rows.set(hold.sequence, row);
     this.#count(row, 1);
@@ -159,21 +164,25 @@ export function isOfProxySession({ node }: Run): boolean {
 }
 
 /** The number of elements of a hold. */
-export function elementsOf({ words }: Hold): number {
+export function elementsOf({ putBackArgv }: Hold): number {
   // ZADD has an option, and a score for each member.
-  return words[0] === "ZADD" ? (words.length - 3) / 2 : words.length - 2;
+  return putBackArgv[0] === "ZADD" ? (putBackArgv.length - 3) / 2 : putBackArgv.length - 2;
 }
 
 function inOrder(rows: Row[]): Hold[] {
   return rows.sort((a, b) => a.position - b.position).map(({ hold }) => hold);
 }
 
-function encodeHold({ node, incarnation, sequence, db, expireAtMs, words }: Hold): Bytes {
-  return encodeArguments([`${node} ${incarnation} ${sequence} ${db} ${expireAtMs}`].concat(words));
+function encodeHold(
+  { node, incarnation, sequence, db, expireAtMs, putBackArgv }: Hold,
+): Bytes {
+  return encodeArguments(
+    [`${node} ${incarnation} ${sequence} ${db} ${expireAtMs}`].concat(putBackArgv),
+  );
 }
 
 function decodeHold(data: Bytes): Hold {
-  const words = decodeArguments(toBuffer(data));
-  const [node, incarnation, sequence, db, expireAtMs] = words.shift()!.split(" ").map(Number);
-  return { node, incarnation, sequence, db, expireAtMs, words };
+  const putBackArgv = decodeArguments(toBuffer(data));
+  const [node, incarnation, sequence, db, expireAtMs] = putBackArgv.shift()!.split(" ").map(Number);
+  return { node, incarnation, sequence, db, expireAtMs, putBackArgv };
 }

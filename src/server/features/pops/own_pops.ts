@@ -52,7 +52,7 @@ export class OwnPops implements LocalPops {
     return this.#pops.size === 0;
   }
 
-  replies(sequence: number, client: Pending | undefined): void {
+  beforeReply(sequence: number, client: Pending | undefined): void {
     if (client === undefined || client.isAbandoned) return this.putBack(sequence);
     // A pop counts as delivered if its client has turned replies off, or has no connection.
     const connection = client.silent ? undefined : client.session.connection;
@@ -78,7 +78,7 @@ export class OwnPops implements LocalPops {
     this.#endSoon(this.#add(sequence, false), PUT_BACK_NAME);
   }
 
-  ended(sequence: number, wasHeld: boolean | undefined): void {
+  onHoldEnded(sequence: number, wasHeld: boolean | undefined): void {
     const pop = this.#pops.get(sequence);
     this.#pops.delete(sequence);
     pop?.onRelease?.(wasHeld);
@@ -95,7 +95,7 @@ export class OwnPops implements LocalPops {
         .map(({ sequence }) => sequence),
     );
     for (const sequence of [...this.#pops.keys()]) {
-      if (!heldSequences.delete(sequence)) this.ended(sequence, undefined);
+      if (!heldSequences.delete(sequence)) this.onHoldEnded(sequence, undefined);
     }
     for (const sequence of heldSequences) this.putBack(sequence);
   }

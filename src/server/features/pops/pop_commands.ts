@@ -14,7 +14,7 @@ import { NO_EXPIRY } from "../../../storage/redis_operations.ts";
 import { dueMs } from "../../../storage/wall_offsets.ts";
 import type { Pending } from "../../clients/session.ts";
 import type { BatchCommand, Origin, Run } from "../../entries/batch.ts";
-import { withoutUser } from "../../entries/run_as.ts";
+import { withoutWrappers } from "../../entries/run_as.ts";
 import type { Metadata } from "../../metadata.ts";
 import type { ReplayState } from "../../replay_state.ts";
 import {
@@ -40,9 +40,9 @@ const TOO_MUCH_HELD = new ErrorReply(
 /** Receives what happens to the pops of this node's clients. */
 export interface LocalPops extends Run {
   /** Called just before the reply to a pop whose elements are held until their delivery. */
-  replies(sequence: number, client: Pending | undefined): void;
+  beforeReply(sequence: number, client: Pending | undefined): void;
   /** A release or put-back of this pop was applied. `wasHeld`: the hold still existed. */
-  ended(sequence: number, wasHeld: boolean): void;
+  onHoldEnded(sequence: number, wasHeld: boolean): void;
 }
 
 /** Counts of elements since this node started. */
@@ -84,7 +84,7 @@ export class PopCommands {
   refusal({ db, argv }: BatchCommand): ErrorReply | undefined {
     const freeBytes = REPLICATED_LIMITS.pops(this.#context.memoryBytes) - this.#held.bytes;
     if (this.#held.bytes < freeBytes || this.#modeIn(db) === "at-most-once") return undefined;
-    const command = findCommand(withoutUser(argv)[0]);
+    const command = findCommand(withoutWrappers(argv)[0]);
     if (command?.path !== "write" || command.putBack === undefined) return undefined;
     return this.#held.bytesOf(tenantOf(db)) < freeBytes ? undefined : TOO_MUCH_HELD;
   }
@@ -92,7 +92,7 @@ export class PopCommands {
   /**
    * Called after a pop that did not block. `client`: its request, if the client is on this node.
    */
-  popped(
+  onPopped(
     command: DataCommand,
     { db, argv }: BatchCommand,
     origin: Origin,
@@ -101,7 +101,7 @@ export class PopCommands {
   ): void {
     if (this.#modeIn(db) === "at-most-once") return;
     const isHeld = this.#hold(origin, db, command.putBack!(argv, reply));
-    if (isHeld && this.#isLocal(origin)) this.#local.replies(origin.sequence, client);
+    if (isHeld && this.#isLocal(origin)) this.#local.beforeReply(origin.sequence, client);
   }
 
   /**
@@ -109,7 +109,7 @@ export class PopCommands {
    * the elements are held; undefined if they are not held. `at-most-once` needs no hold if `cause`
    * is the blocked client's own node, because the command shows that the node was alive.
    */
-  served(
+  onServed(
     command: DataCommand,
     blocked: Origin & BatchCommand,
     reply: Reply,
@@ -131,7 +131,9 @@ export class PopCommands {
     else for (const hold of holds) this.#held.remove(hold);
     if (this.#isLocal(origin)) {
       const heldSequences = new Set(holds.map(({ sequence }) => sequence));
-      for (const sequence of sequences) this.#local.ended(sequence, heldSequences.has(sequence));
+      for (const sequence of sequences) {
+        this.#local.onHoldEnded(sequence, heldSequences.has(sequence));
+      }
     }
     return holds.length;
   }
@@ -156,12 +158,12 @@ export class PopCommands {
   #hold(
     { node, incarnation, sequence }: Origin,
     db: number,
-    words: readonly Bytes[] | undefined,
+    putBackArgv: readonly Bytes[] | undefined,
   ): boolean {
-    if (words === undefined) return false;
+    if (putBackArgv === undefined) return false;
     // A pop takes its elements from the last key that it looks up.
     const expireAtMs = this.#context.seenExpireAtMs;
-    this.#held.add({ node, incarnation, sequence, db, expireAtMs, words });
+    this.#held.add({ node, incarnation, sequence, db, expireAtMs, putBackArgv });
     return true;
   }
 
@@ -173,7 +175,7 @@ export class PopCommands {
       this.#held.remove(hold);
       if (putBack(this.#context, hold)) returned += elementsOf(hold);
       else discarded += elementsOf(hold);
-      this.#metadata.changes.recorder.endCommand(hold.words[0].toLowerCase());
+      this.#metadata.changes.recorder.endCommand(hold.putBackArgv[0].toLowerCase());
     }
     if (this.#replay.isActive) return;
     this.counts.putBack += returned;
@@ -199,13 +201,16 @@ export class PopCommands {
  * Returns false if the elements cannot be put back: the key has expired or has another type, its
  * slot belongs to another shard, or the cluster replicates from another server.
  */
-export function putBack(context: DataContext, { db, words, expireAtMs }: Hold): boolean {
-  const key = words[1];
+export function putBack(
+  context: DataContext,
+  { db, putBackArgv, expireAtMs }: Hold,
+): boolean {
+  const key = putBackArgv[1];
   if (context.isReplica || !context.ops.shards.owns(keySlot(key))) return false;
   context.db = db;
   const needsExpiry = expireAtMs !== NO_EXPIRY && context.findSilently(key) === undefined;
   if (needsExpiry && context.isPast(expireAtMs)) return false;
-  if (!runWithoutLimit(context, words)) return false;
+  if (!runWithoutLimit(context, putBackArgv)) return false;
   if (!needsExpiry) return true;
   const leftMs = Math.ceil(dueMs(context.wall, expireAtMs) - context.nowMs);
   return runWithoutLimit(context, ["PEXPIRE", key, String(leftMs)]);
@@ -214,6 +219,6 @@ export function putBack(context: DataContext, { db, words, expireAtMs }: Hold): 
 /** Runs a command without the memory limit, because the elements fitted before their pop. */
 function runWithoutLimit(context: DataContext, argv: readonly Bytes[]): boolean {
   const command = resolve(argv) as DataCommand;
-  const reply = context.ops.work.memory.freeing(() => runCommand(context, command, argv));
+  const reply = context.ops.work.memory.withoutLimit(() => runCommand(context, command, argv));
   return !(reply instanceof ErrorReply);
 }

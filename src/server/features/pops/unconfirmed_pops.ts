@@ -37,7 +37,7 @@ export class UnconfirmedPops implements PopReceiver {
   }
 
   /** The output now ends at this position, and includes the replies of all added pops. */
-  queued(end: number): void {
+  onQueued(end: number): void {
     if (this.#unqueuedPops.length === 0) return;
     assert(end >= (this.#queuedPops.at(-1)?.end ?? 0), "a connection's output only grows");
     for (const settle of this.#unqueuedPops) this.#queuedPops.push({ settle, end });
@@ -49,7 +49,7 @@ export class UnconfirmedPops implements PopReceiver {
    * Call when the connection is gone. `position`: how much of the output its socket had accepted.
    * The elements of all later replies are put back.
    */
-  closed(position: number): void {
+  onClosed(position: number): void {
     this.#writtenPosition = () => position;
     this.replyLost();
     for (const { settle } of this.#queuedPops.splice(this.#countUpTo(position))) settle(false);

@@ -3,7 +3,7 @@ import type { Consistency } from "../../../commands/client_view.ts";
 import { isStale } from "../../../commands/levels.ts";
 import { type Bytes, sliceBytes } from "../../../base/bytes.ts";
 import type { QueuedCommand } from "../../clients/transaction.ts";
-import { NO_WORDS, PROXY_SESSION_ID_BYTES, type Ticket } from "../../entries/ticket.ts";
+import { NO_ARGUMENTS, PROXY_SESSION_ID_BYTES, type Ticket } from "../../entries/ticket.ts";
 import {
   encodeOthers,
   isLogin,
@@ -15,7 +15,13 @@ import {
 import type { Resume, Settle } from "./session_commands.ts";
 import type { OwnProxySessions } from "./own_sessions.ts";
 import { EXEC_NAME } from "../../writes/transaction_entry.ts";
-import { BEHIND_FOR_SPACE, NOT_DONE, OUTCOME_UNKNOWN, POP_UNDONE, STOPPING } from "../../errors.ts";
+import {
+  BEHIND_FOR_SPACE,
+  NO_LEADER_IN_TIME,
+  OUTCOME_UNKNOWN,
+  POP_UNDONE,
+  STOPPING,
+} from "../../errors.ts";
 import type { Server } from "../../server.ts";
 import type { Transactions } from "../../transactions.ts";
 import type { AttemptView, Pending, Session } from "../../clients/session.ts";
@@ -31,8 +37,8 @@ import type { RecentMessages } from "../pubsub/recent_messages.ts";
 import type { Tracking } from "../tracking/tracking.ts";
 import type { RunnableCommand } from "../../../commands/command.ts";
 import { PROXY_SESSION_CERTAIN_MS } from "../../../constants.ts";
-import { withoutUser } from "../../entries/run_as.ts";
-import { encodeNotes, type Reader } from "./ticket_notes.ts";
+import { withoutWrappers } from "../../entries/run_as.ts";
+import { encodeNotes, type ReaderSettings } from "./ticket_notes.ts";
 import type { Rule, Stage, Verdict } from "../../admission/rule.ts";
 import type { ClientRequest } from "../../clients/request.ts";
 import { Wait } from "../../clients/wait_queue.ts";
@@ -79,7 +85,7 @@ interface Parts {
     "execute" | "commandOf" | "answers" | "whenReached" | "monotonicMs"
   >;
   readonly ownProxySessions: OwnProxySessions;
-  readonly transactions: Pick<Transactions, "repeat">;
+  readonly transactions: Pick<Transactions, "answerRepeatedExec">;
   readonly tracking: Pick<Tracking, "invalidateAll">;
   readonly recent: Pick<RecentMessages, "after">;
 }
@@ -136,7 +142,7 @@ export class ProxySessionAttempt implements AttemptView {
   #readsUnfenced = false;
   /** The number of the current request. */
   #requestNumber = 0;
-  #execOthers = NO_WORDS;
+  #execOthers = NO_ARGUMENTS;
   /** The proxy has confirmed the replies up to this request number. */
   #confirmedNumber: number;
   /** The number of this attempt's last logged command. */
@@ -211,7 +217,7 @@ export class ProxySessionAttempt implements AttemptView {
     return this.#start.consistency;
   }
 
-  blocks(): number {
+  onBlocked(): number {
     this.#events.changed();
     const sinceMs = this.#requestNumber === this.#oldestNumber ? this.#oldestSinceMs : undefined;
     return sinceMs === undefined ? 0 : this.#parts.server.monotonicMs() - sinceMs;
@@ -231,7 +237,7 @@ export class ProxySessionAttempt implements AttemptView {
     takesNewNames: boolean,
   ): boolean {
     const { server } = this.#parts;
-    if (this.isOver) return server.answers.reject(session, undefined, NOT_DONE);
+    if (this.isOver) return server.answers.reject(session, undefined, NO_LEADER_IN_TIME);
     this.#identify(session, number);
     if (number > this.#start.answered) this.#oldestNumber ??= number;
     if (this.#hasPosition !== true && isStale(session.consistency)) {
@@ -254,23 +260,23 @@ export class ProxySessionAttempt implements AttemptView {
     if (this.#unkeptReplies.hasOpen && session.idle) this.#unkeptReplies.endOpen();
     const previousNumber = this.#requestNumber;
     this.#requestNumber = number;
-    this.#execOthers = NO_WORDS;
+    this.#execOthers = NO_ARGUMENTS;
     this.#isUnkept = repetition === "kept reply";
     const isTaken = server.execute(session, argv, takesNewNames);
     if (!isTaken) this.#requestNumber = previousNumber;
-    else if (repetition === "runs first") this.#unkeptReplies.needsConfirmation(number);
+    else if (repetition === "runs first") this.#unkeptReplies.requireConfirmation(number);
     else if (this.#isUnkept) this.#unkeptReplies.expect(number);
     this.#isUnkept = false;
     return isTaken;
   }
 
-  holdsWrite(): boolean {
+  mustDelayWrite(): boolean {
     this.#isWriteHeld = this.#isConfirmationMissing;
     if (this.#isWriteHeld) this.#events.changed();
     return this.#isWriteHeld || this.#unkeptReplies.hasOpen;
   }
 
-  answered(reply: Reply, pending?: Pending): void {
+  onAnswered(reply: Reply, pending?: Pending): void {
     // The unfenced read may have waited for the disk, and seen a later write of its session.
     if (this.#readsUnfenced && this.#earlierAttempts === "unknown" && this.#hasLaterWrite) {
       this.#fail();
@@ -296,10 +302,10 @@ export class ProxySessionAttempt implements AttemptView {
       reply = pending === undefined ? reply.replies.map(() => null) : reply.replies;
     }
     const bytesMax = this.logsReads ? CARRIED_IN_REQUEST_BYTES : CARRIED_BYTES;
-    this.#unkeptReplies.answered(number, reply, bytesMax);
+    this.#unkeptReplies.recordReply(number, reply, bytesMax);
   }
 
-  executes(queue: readonly QueuedCommand[]): void {
+  onExec(queue: readonly QueuedCommand[]): void {
     this.#execOthers = encodeOthers(queue);
   }
 
@@ -313,7 +319,7 @@ export class ProxySessionAttempt implements AttemptView {
       confirmed: this.#deliveredNumber,
       sentMs,
       others: this.#execOthers,
-      notes: NO_WORDS,
+      notes: NO_ARGUMENTS,
     };
   }
 
@@ -321,11 +327,11 @@ export class ProxySessionAttempt implements AttemptView {
    * Completes the ticket of a command that goes to the log: links it to the previous command, and
    * adds the replies that it carries. A read that other nodes cannot run loses its ticket.
    */
-  logs(pending: Pending): void {
+  onLogged(pending: Pending): void {
     const { session, command, argv } = pending;
     const ticket = pending.ticket!;
     const isWrite = command.path === "write";
-    const mayWait = command.waiting?.mayWait(withoutUser(argv)) === true;
+    const mayWait = command.waiting?.mayWait(withoutWrappers(argv)) === true;
     const isKept = isWrite ||
       (argv[0] === EXEC_NAME ? !omitsOthers(ticket) : !mayWait && runsAnywhere(command, argv));
     if (!isKept) {
@@ -343,19 +349,19 @@ export class ProxySessionAttempt implements AttemptView {
     // A blocking command may time out, and the log keeps no reply for a timeout.
     if (mayWait) return;
     if (ticket.number === this.#requestNumber) this.#isUnkept = false;
-    this.#unkeptReplies.forget(ticket.number);
+    this.#unkeptReplies.cancelExpected(ticket.number);
   }
 
-  runsAgain({ ticket }: Pending): void {
-    if (ticket !== undefined) this.#unkeptReplies.needsConfirmation(ticket.number);
+  onReadRerun({ ticket }: Pending): void {
+    if (ticket !== undefined) this.#unkeptReplies.requireConfirmation(ticket.number);
   }
 
-  holds(pending: Pending): void {
+  onElementsHeld(pending: Pending): void {
     pending.isPutBack = !this.#recordHeldPop(pending.session, pending.ticket!.number) &&
       !pending.silent;
   }
 
-  check(reply: ErrorReply): void {
+  endIfUnavailable(reply: ErrorReply): void {
     if (NODE_FAILURES.has(reply) || reply.text.startsWith("CLUSTERDOWN ")) this.#fail();
   }
 
@@ -452,7 +458,7 @@ export class ProxySessionAttempt implements AttemptView {
     this.#earlierAttempts = mayHaveRun ? "unknown" : "none";
     this.#lastLoggedNumber = 0;
     for (const each of this.#unkeptReplies.take()) {
-      this.#unkeptReplies.needsConfirmation(each.number);
+      this.#unkeptReplies.requireConfirmation(each.number);
     }
     const hash = createHash("sha256").update(JSON.stringify([name, tenant, user])).digest();
     this.id = sliceBytes(hash, 0, PROXY_SESSION_ID_BYTES);
@@ -592,8 +598,8 @@ export class ProxySessionAttempt implements AttemptView {
     let reply = replies.has(number) ? replies.get(number) as Reply : NOT_KEPT;
     replies.delete(number);
     if (pops.has(number) && !this.#recordHeldPop(session, number)) reply = POP_UNDONE;
-    if (isQueueing) transactions.repeat(session, reply);
-    else server.answers.give(session, reply);
+    if (isQueueing) transactions.answerRepeatedExec(session, reply);
+    else server.answers.sendReply(session, reply);
     this.invalidate(session);
     return true;
   }
@@ -644,12 +650,14 @@ export class ProxyRetryRule implements Rule {
   isActive = false;
 
   check({ session, command }: ClientRequest): Verdict {
-    return command.path === "write" && session.attempt?.holdsWrite() ? UNCONFIRMED_REPLY : "run";
+    return command.path === "write" && session.attempt?.mustDelayWrite()
+      ? UNCONFIRMED_REPLY
+      : "run";
   }
 }
 
 /** The settings that a session's reads depend on; undefined if they are the defaults. */
-function readerOf({ deepestFirst, restriction, user }: Session): Reader | undefined {
+function readerOf({ deepestFirst, restriction, user }: Session): ReaderSettings | undefined {
   if (!deepestFirst && restriction === undefined) return undefined;
   return { deepestFirst, user: restriction && user };
 }

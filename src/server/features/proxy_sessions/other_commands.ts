@@ -14,7 +14,7 @@ import { asUser } from "../../entries/run_as.ts";
 import type { Ticket } from "../../entries/ticket.ts";
 import { asReader } from "../../reads/script_reads.ts";
 import { runWrites } from "../../writes/transaction_entry.ts";
-import { type Reader, readerIn } from "./ticket_notes.ts";
+import { readerIn, type ReaderSettings } from "./ticket_notes.ts";
 
 // Runs the commands of a proxy session that do not write. Without a proxy, only the client's node
 // runs such commands. In a proxy session, every node must compute and keep their replies, because a
@@ -89,7 +89,7 @@ export function runTransaction(
   const reply = runWrites(context, args, (written) => {
     if (written.length > 0) replies.push(written[written.length - 1]);
     while (others[next]?.position === replies.length) {
-      replies.push(readAside(context, others[next++], reader, bytesLeft));
+      replies.push(runIsolatedRead(context, others[next++], reader, bytesLeft));
       bytesLeft -= memoryBytes(replies[replies.length - 1]);
     }
   });
@@ -99,10 +99,10 @@ export function runTransaction(
 }
 
 /** Runs a read whose failure or cost must not change what this node applies. */
-export function readAside(
+export function runIsolatedRead(
   context: DataContext,
   { db, argv }: BatchCommand,
-  { user, deepestFirst = false }: Reader,
+  { user, deepestFirst = false }: ReaderSettings,
   bytesMax: number,
 ): Reply {
   if (argv.length === 0 || bytesMax <= 0) return NOT_KEPT;
@@ -114,7 +114,7 @@ export function readAside(
   context.deepestFirst = deepestFirst;
   context.db = db;
   try {
-    return context.readAside(command, argv, bytesMax);
+    return context.runIsolatedRead(command, argv, bytesMax);
   } catch (error) {
     if (damageOf(error) !== undefined) throw error;
     return NOT_KEPT;

@@ -1,28 +1,28 @@
 import type { BatchCommand, Origin } from "../../entries/batch.ts";
 import {
-  type Numbered,
+  type NumberedCommand,
   type ProxySessionRecord,
   type ProxySessionTable,
   SWEEP_MS,
 } from "./table.ts";
 import type { DataContext } from "../../../commands/data_context.ts";
-import { keptReplies, readAside, runTransaction } from "./other_commands.ts";
+import { keptReplies, runIsolatedRead, runTransaction } from "./other_commands.ts";
 import type { Waiter, Waiters } from "../blocked_clients/waiters.ts";
 import { ErrorReply, OK, type Reply, TransactionReply } from "../../../resp/reply.ts";
-import { NOT_DONE } from "../../errors.ts";
+import { NO_LEADER_IN_TIME } from "../../errors.ts";
 import { type TenantId, tenantOf } from "../../../storage/databases.ts";
 import type { WaitingProxySessions } from "../blocked_clients/waiting_commands.ts";
 import type { Ticket } from "../../entries/ticket.ts";
 import type { Bytes } from "../../../base/bytes.ts";
 import type { PopCommands } from "../pops/pop_commands.ts";
-import { type DataCommand, inOneShape } from "../../../commands/command.ts";
+import { type DataCommand, withUniformShape } from "../../../commands/command.ts";
 import { pushAll } from "../../../base/arrays.ts";
 import type { Metadata } from "../../metadata.ts";
 import { PROXY_SESSION_CERTAIN_MS, PROXY_SESSION_LIFE_MS } from "../../../constants.ts";
 import { traitsOf } from "../../../storage/tenant_traits.ts";
 import { EXEC_NAME } from "../../writes/transaction_entry.ts";
 import { readerIn, unpackNumbered } from "./ticket_notes.ts";
-import { withoutUser } from "../../entries/run_as.ts";
+import { withoutWrappers } from "../../entries/run_as.ts";
 import { REPLICATED_LIMITS } from "../../../storage/meters/replicated_limits.ts";
 
 /** Each session counts as this many bytes of `command-memory-limit`. */
@@ -97,10 +97,12 @@ export class ProxySessionCommands implements WaitingProxySessions {
   admit(ticket: Ticket, db: number): ProxySessionRecord | ErrorReply {
     const { id, attempt, number, previous, confirmed, sentMs } = ticket;
     const record = this.#table.find(id) ??
-      (previous === 0 && this.#isRecent(sentMs) ? this.#create(id, tenantOf(db)) : NOT_DONE);
+      (previous === 0 && this.#isRecent(sentMs)
+        ? this.#create(id, tenantOf(db))
+        : NO_LEADER_IN_TIME);
     if (record instanceof ErrorReply) return record;
-    if (attempt < record.attempt || number <= record.last) return NOT_DONE;
-    if (previous !== 0 && previous !== record.tail) return NOT_DONE;
+    if (attempt < record.attempt || number <= record.last) return NO_LEADER_IN_TIME;
+    if (previous !== 0 && previous !== record.tail) return NO_LEADER_IN_TIME;
     record.attempt = attempt;
     record.tail = number;
     this.#confirm(record, confirmed);
@@ -111,7 +113,7 @@ export class ProxySessionCommands implements WaitingProxySessions {
   /** The variant of a command for nodes other than the client's, which also runs its reads. */
   withoutClient(command: DataCommand, ticket: Ticket): DataCommand {
     if (ticket.others.length === 0) return command;
-    return inOneShape(command, (context, args) => runTransaction(context, args, ticket));
+    return withUniformShape(command, (context, args) => runTransaction(context, args, ticket));
   }
 
   /** Runs a logged read for the client of another node, and keeps its reply. */
@@ -122,7 +124,7 @@ export class ProxySessionCommands implements WaitingProxySessions {
     const bytesMax = this.#table.replyBytesMax(context.memoryBytes);
     const reply = logged.argv[0] === EXEC_NAME
       ? runTransaction(context, logged.argv, ticket)
-      : readAside(context, logged, readerIn(ticket), bytesMax);
+      : runIsolatedRead(context, logged, readerIn(ticket), bytesMax);
     this.#keep(record, ticket, reply);
   }
 
@@ -130,7 +132,7 @@ export class ProxySessionCommands implements WaitingProxySessions {
    * Called after a command has run, or has blocked (no `reply`). Returns whether the session now
    * holds elements that the command popped.
    */
-  ran(
+  afterCommand(
     record: ProxySessionRecord,
     command: DataCommand,
     logged: BatchCommand,
@@ -150,8 +152,8 @@ export class ProxySessionCommands implements WaitingProxySessions {
       this.#hold(record, command, logged, { ...origin, number }, reply);
   }
 
-  served(command: DataCommand, waiter: Waiter, reply: Reply): "held" | "final" | undefined {
-    const record = this.#table.blockedAs(waiter);
+  onServed(command: DataCommand, waiter: Waiter, reply: Reply): "held" | "final" | undefined {
+    const record = this.#table.findByBlocked(waiter);
     if (record === undefined) return undefined;
     const blocked = record.blocked!;
     this.#table.setBlocked(record, undefined);
@@ -177,7 +179,7 @@ export class ProxySessionCommands implements WaitingProxySessions {
   expire(beforeMs: number): void {
     const nowMs = this.#context.logTimeMs;
     if (Math.floor(beforeMs / SWEEP_MS) === Math.floor(nowMs / SWEEP_MS)) return;
-    const pops: Numbered[] = [];
+    const pops: NumberedCommand[] = [];
     for (const record of this.#table.all) {
       if (this.#waiterOf(record) !== undefined) this.#table.touch(record, nowMs);
       if (nowMs - record.usedMs < PROXY_SESSION_LIFE_MS) continue;
@@ -196,12 +198,12 @@ export class ProxySessionCommands implements WaitingProxySessions {
     const existingRecord = this.#table.find(step.id);
     const record = existingRecord ?? this.#create(step.id, step.tenant);
     if (record instanceof ErrorReply) return record;
-    if (step.attempt < record.attempt) return NOT_DONE;
+    if (step.attempt < record.attempt) return NO_LEADER_IN_TIME;
     const isCertain = (existingRecord !== undefined || this.#isRecent(step.sinceMs)) &&
       step.timeline === this.#options.metadata.settings.timelines.skippedVersions;
     this.#confirm(record, step.confirmed);
     this.#fence(record, step.attempt, step.answered);
-    this.#table.forgetReads(record);
+    this.#table.dropReadReplies(record);
     if (!isCertain) record.last = Math.max(record.last, step.sent);
     return OK;
   }
@@ -219,7 +221,7 @@ export class ProxySessionCommands implements WaitingProxySessions {
 
   #confirm(record: ProxySessionRecord, confirmed: number): void {
     this.#table.touch(record, this.#context.logTimeMs);
-    this.#table.forget(record, confirmed);
+    this.#table.dropReplies(record, confirmed);
     if (record.pops.length === 0) return;
     this.#options.pops.endForProxySession(this.#table.takePops(record, confirmed), "release");
   }
@@ -231,7 +233,7 @@ export class ProxySessionCommands implements WaitingProxySessions {
     record.tail = 0;
     record.isFenced = true;
     this.#table.setBlocked(record, undefined);
-    this.#table.forget(record, lostNumber);
+    this.#table.dropReplies(record, lostNumber);
     if (waiter !== undefined) this.#options.unblock(waiter);
     this.#options.pops.endForProxySession(this.#table.takePops(record, lostNumber), "put back");
   }
@@ -252,13 +254,13 @@ export class ProxySessionCommands implements WaitingProxySessions {
     record: ProxySessionRecord,
     command: DataCommand,
     { db, argv }: BatchCommand,
-    pop: Numbered,
+    pop: NumberedCommand,
     reply: Reply,
   ): boolean {
     const isHeld = this.#options.pops.holdForProxySession(
       pop,
       db,
-      command.putBack?.(withoutUser(argv), reply),
+      command.putBack?.(withoutWrappers(argv), reply),
     );
     if (isHeld) this.#table.addPop(record, pop);
     return isHeld;

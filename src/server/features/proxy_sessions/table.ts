@@ -16,7 +16,7 @@ export const SWEEP_MS = 10_000;
 const REPLY_BYTES = 96;
 
 /** A command of a session: its request number, and its origin in the log. */
-export interface Numbered extends Origin {
+export interface NumberedCommand extends Origin {
   readonly number: number;
 }
 
@@ -43,9 +43,9 @@ export interface ProxySessionRecord {
   /** The log time of the session's last use, from which it expires. */
   usedMs: number;
   /** The session's last command that blocked. It may have been cancelled or dropped since. */
-  blocked: Numbered | undefined;
+  blocked: NumberedCommand | undefined;
   /** The pops that are held until the proxy confirms their replies, in order. */
-  pops: Numbered[];
+  pops: NumberedCommand[];
   /**
    * The unconfirmed replies that this node had memory for. No reply comes after the reply of a
    * later write.
@@ -100,7 +100,7 @@ export class ProxySessionTable extends StreamedTable {
   }
 
   /** The session of a blocked command. */
-  blockedAs(origin: Origin): ProxySessionRecord | undefined {
+  findByBlocked(origin: Origin): ProxySessionRecord | undefined {
     return this.#byBlocked.size === 0 ? undefined : this.#byBlocked.get(originId(origin));
   }
 
@@ -126,19 +126,19 @@ export class ProxySessionTable extends StreamedTable {
     this.#changedRecords.add(record);
   }
 
-  setBlocked(record: ProxySessionRecord, blocked: Numbered | undefined): void {
+  setBlocked(record: ProxySessionRecord, blocked: NumberedCommand | undefined): void {
     if (record.blocked !== undefined) this.#byBlocked.delete(originId(record.blocked));
     record.blocked = blocked;
     if (blocked !== undefined) this.#byBlocked.set(originId(blocked), record);
   }
 
-  addPop(record: ProxySessionRecord, pop: Numbered): void {
+  addPop(record: ProxySessionRecord, pop: NumberedCommand): void {
     record.pops.push(pop);
     this.#recordsWithPops.add(record);
   }
 
   /** Removes and returns the held pops up to a number. */
-  takePops(record: ProxySessionRecord, number: number): Numbered[] {
+  takePops(record: ProxySessionRecord, number: number): NumberedCommand[] {
     const taken = record.pops.splice(0, countUpTo(record.pops, number));
     if (record.pops.length === 0) this.#recordsWithPops.delete(record);
     return taken;
@@ -163,24 +163,24 @@ export class ProxySessionTable extends StreamedTable {
   shed(bytes: number): void {
     dropLargest([...this.all], Math.max(0, this.replyBytes - bytes), {
       sizeOf: ({ replies }) => replies.reduce((sum, kept) => sum + kept.bytes, 0),
-      drop: (record) => this.forget(record, Infinity),
+      drop: (record) => this.dropReplies(record, Infinity),
     });
   }
 
   /** Drops the replies up to a number. */
-  forget({ replies }: ProxySessionRecord, number: number): void {
+  dropReplies({ replies }: ProxySessionRecord, number: number): void {
     const count = countUpTo(replies, number);
     if (count > 0) this.#subtractBytes(replies.splice(0, count));
   }
 
   /** Drops the replies to the reads after the last write. */
-  forgetReads({ replies, last }: ProxySessionRecord): void {
+  dropReadReplies({ replies, last }: ProxySessionRecord): void {
     this.#subtractBytes(replies.splice(countUpTo(replies, last)));
   }
 
   remove(record: ProxySessionRecord): void {
     assert(record.pops.length === 0, "a session's pops are released or put back before its end");
-    this.forget(record, Infinity);
+    this.dropReplies(record, Infinity);
     this.setBlocked(record, undefined);
     this.#records.delete(record.id);
     this.#changedRecords.delete(record);
@@ -188,7 +188,7 @@ export class ProxySessionTable extends StreamedTable {
     if (record.storedAs !== 0) this.delete(record.storedAs);
   }
 
-  protected loaded(values: Iterable<readonly [number, Bytes[]]>): void {
+  protected onLoaded(values: Iterable<readonly [number, Bytes[]]>): void {
     const indexes = [
       this.#records,
       this.#countByTenant,

@@ -3,12 +3,12 @@ import { BATCH_BYTES_MAX } from "../../../constants.ts";
 import type { Reply } from "../../../resp/reply.ts";
 import { packReplyInto, unpackReplyFrom } from "../../../resp/reply_pack.ts";
 import { argumentsBytes } from "../../entries/batch.ts";
-import { NO_WORDS, type Ticket } from "../../entries/ticket.ts";
+import { NO_ARGUMENTS, type Ticket } from "../../entries/ticket.ts";
 
 // The `notes` of a ticket: a Reader as JSON, and for each reply its number, structure and strings.
 
 /** The settings of a client on which the replies of its reads depend. */
-export interface Reader {
+export interface ReaderSettings {
   /** See DataContext. */
   readonly deepestFirst?: boolean;
   /** Only if ACL rules restrict the user. */
@@ -22,16 +22,16 @@ export interface NumberedReply {
 
 /** Encodes the notes. Omits the replies if they exceed one entry, since a ticket is not chunked. */
 export function encodeNotes(
-  reader: Reader | undefined,
+  reader: ReaderSettings | undefined,
   replies: readonly NumberedReply[],
 ): readonly Bytes[] {
-  if (reader === undefined && replies.length === 0) return NO_WORDS;
+  if (reader === undefined && replies.length === 0) return NO_ARGUMENTS;
   const args = [JSON.stringify(reader ?? {})];
   for (const each of replies) packNumbered(each, args);
   return argumentsBytes(args) > BATCH_BYTES_MAX ? [args[0]] : args;
 }
 
-export function readerIn({ notes }: Ticket): Reader {
+export function readerIn({ notes }: Ticket): ReaderSettings {
   return notes.length === 0 ? {} : JSON.parse(notes[0]);
 }
 

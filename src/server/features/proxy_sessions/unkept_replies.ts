@@ -30,32 +30,32 @@ export class UnkeptReplies {
   /**
    * Stops expecting a reply, because the request has not started or all nodes compute its reply.
    */
-  forget(number: number): void {
+  cancelExpected(number: number): void {
     this.#openRequests.delete(number);
   }
 
   /**
    * Stores an expected reply. If the total would exceed `bytesMax`, it must be confirmed instead.
    */
-  answered(number: number, reply: Reply, bytesMax: number): void {
+  recordReply(number: number, reply: Reply, bytesMax: number): void {
     if (!this.#openRequests.delete(number)) return;
     const bytes = REPLY_BYTES + memoryBytes(reply);
-    if (this.#bytes + bytes > bytesMax) return this.needsConfirmation(number);
+    if (this.#bytes + bytes > bytesMax) return this.requireConfirmation(number);
     this.#bytes += bytes;
     this.#replies.push({ number, reply, bytes });
   }
 
-  needsConfirmation(number: number): void {
+  requireConfirmation(number: number): void {
     this.#openRequests.delete(number);
     this.toConfirm = Math.max(this.toConfirm, number);
   }
 
   /**
-   * Call when the open requests have ended without a call of `answered`. Their replies must then be
-   * confirmed.
+   * Call when the open requests have ended without a call of `recordReply`. Their replies must then
+   * be confirmed.
    */
   endOpen(): void {
-    for (const number of this.#openRequests) this.needsConfirmation(number);
+    for (const number of this.#openRequests) this.requireConfirmation(number);
   }
 
   confirm(confirmed: number): void {

@@ -10,7 +10,7 @@ const WAIT_MS_MAX = 500;
 const OVERTAKE_MS = 200;
 
 /** New subscriptions on this node. */
-export interface Announced {
+export interface NewSubscriptions {
   readonly hub: PubSub;
   readonly space: ChannelSpace;
   readonly names: readonly Bytes[];
@@ -18,7 +18,7 @@ export interface Announced {
   readonly overtake: (node: NodeId) => void;
 }
 
-interface Announcement extends Announced {
+interface Announcement extends NewSubscriptions {
   readonly id: number;
   /** The connected nodes that have not answered. */
   readonly waitsFor: Set<NodeId>;
@@ -52,7 +52,7 @@ export class Announcements {
   }
 
   /** Records that request `id` was sent to `nodes`. Resolves when the clients may be confirmed. */
-  add(id: number, subscriptions: Announced, nodes: readonly NodeId[]): Promise<void> {
+  add(id: number, subscriptions: NewSubscriptions, nodes: readonly NodeId[]): Promise<void> {
     return new Promise((settle) => {
       const announcement: Announcement = {
         ...subscriptions,
@@ -74,7 +74,7 @@ export class Announcements {
    * A node has answered all requests up to `id`. It last published a message without forwarding it
    * `skippedAgoMs` ago. Returns the subscribers that may have missed that message.
    */
-  answered(node: NodeId, id: number, skippedAgoMs: number): Set<Subscriber> {
+  onAnswer(node: NodeId, id: number, skippedAgoMs: number): Set<Subscriber> {
     const skippedMs = this.#clock.monotonicMs() - skippedAgoMs;
     const affected = new Set<Subscriber>();
     const { open } = this.#unansweredBy(node);
@@ -89,7 +89,7 @@ export class Announcements {
     return affected;
   }
 
-  disconnected(node: NodeId): void {
+  onDisconnected(node: NodeId): void {
     for (const announcement of this.#unansweredBy(node).open.values()) {
       this.#stopWaiting(announcement, node);
     }

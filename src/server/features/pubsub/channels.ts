@@ -106,9 +106,9 @@ export class Channels {
       peers.send(from, ["expects", id].concat(this.#skippedAgo(from)), "immediate");
     });
     peers.on("expects", (from, [, id, skippedAgoMs = Infinity]) => {
-      this.#exchanges.heard(from);
+      this.#exchanges.onPingAnswered(from);
       this.#disconnectSubscribers(
-        this.#announcements.answered(from, Number(id), Number(skippedAgoMs)),
+        this.#announcements.onAnswer(from, Number(id), Number(skippedAgoMs)),
       );
     });
     peers.on(
@@ -134,13 +134,13 @@ export class Channels {
     if (unsynced?.id === id) {
       this.#unsyncedNodes.delete(from);
       // Forget the losses only now, because the `missed` report might not have arrived before.
-      this.#sentByNode.get(from)?.missed.reported(unsynced.sinceMs);
+      this.#sentByNode.get(from)?.missed.forgetBefore(unsynced.sinceMs);
     }
     this.#disconnectSubscribers(
-      this.#announcements.answered(from, Number(id), Number(skippedAgoMs)),
+      this.#announcements.onAnswer(from, Number(id), Number(skippedAgoMs)),
     );
-    this.#exchanges.answered(from, Number(id));
-    this.#sentByNode.get(from)?.confirmed(id);
+    this.#exchanges.onAnswer(from, Number(id));
+    this.#sentByNode.get(from)?.onConfirmed(id);
   }
 
   /** The number of connected members. */
@@ -149,8 +149,8 @@ export class Channels {
   }
 
   /** Whether this node has a subscriber of a channel or pattern. */
-  get isHeard(): boolean {
-    for (const { isHeard } of this.hubs.values()) if (isHeard) return true;
+  get hasSubscribers(): boolean {
+    for (const { hasSubscribers } of this.hubs.values()) if (hasSubscribers) return true;
     return false;
   }
 
@@ -160,18 +160,18 @@ export class Channels {
   }
 
   /** Handles another shard's report of messages that this shard has missed (see MissedMessages). */
-  missedByAll(args: readonly Bytes[]): void {
+  onMissedByShard(args: readonly Bytes[]): void {
     this.#disconnectAffected(args);
     this.#peers.broadcast(["missed"].concat(args));
   }
 
   /** This node has skipped entries, whose scripts and keyspace events may have sent messages. */
-  entriesSkipped(): void {
-    this.missedHere([...this.hubs.keys()]);
+  onEntriesSkipped(): void {
+    this.disconnectSubscribersOf([...this.hubs.keys()]);
   }
 
   /** Disconnects this node's subscribers of some tenants, because they may have missed messages. */
-  missedHere(tenants: readonly TenantId[]): void {
+  disconnectSubscribersOf(tenants: readonly TenantId[]): void {
     this.#disconnectAffected(tenants.flatMap((id) => [String(id), ALL_SPACES, "", "0"]));
   }
 
@@ -188,7 +188,7 @@ export class Channels {
       if (space !== "channel" && space !== "shard" && space !== ALL_SPACES) continue;
       const hub = this.hubs.get(Number(tenant));
       const atMs = Math.max(nowMs - Number(ageMs), lostMs);
-      for (const each of hub?.listenersAt(atMs, space, channel) ?? []) subscribers.add(each);
+      for (const each of hub?.receiversAt(atMs, space, channel) ?? []) subscribers.add(each);
     }
     this.#disconnectSubscribers(subscribers);
   }
@@ -275,7 +275,7 @@ export class Channels {
       const indexBytes = space === "pattern" ? INDEXED_PATTERN_BYTES : 0;
       names = new RemoteNames(space, (name, change) => {
         this.#remoteBytes += change * (2 * ITEM_BYTES + name.length + indexBytes);
-        this.hubs.get(Number(tenant))?.changedElsewhere(space, name, change);
+        this.hubs.get(Number(tenant))?.onRemoteNameChanged(space, name, change);
       });
       this.#remoteNames.set(scopedSpace, names);
     }
@@ -319,13 +319,13 @@ export class Channels {
   }
 
   #reportMissed(node: NodeId): void {
-    const ask = () => this.#askToConfirm(node);
+    const askToConfirm = () => this.#askToConfirm(node);
     const sent = this.#sentByNode.get(node) ??
-      new SentMessages({ clock: this.#clock, flow: this.flow, ask });
+      new SentMessages({ clock: this.#clock, flow: this.flow, askToConfirm });
     this.#sentByNode.set(node, sent);
-    sent.disconnected();
+    sent.onDisconnected();
     if (sent.missed.isEmpty) return;
-    this.#peers.send(node, ["missed"].concat(sent.missed.words(this.#clock.monotonicMs())));
+    this.#peers.send(node, ["missed"].concat(sent.missed.toArgs(this.#clock.monotonicMs())));
   }
 
   #recordConnectionLoss(node: NodeId): void {
@@ -335,12 +335,12 @@ export class Channels {
 
   disconnected(node: NodeId): void {
     this.#recordConnectionLoss(node);
-    this.#sentByNode.get(node)?.disconnected();
+    this.#sentByNode.get(node)?.onDisconnected();
     this.#connectedNodes.delete(node);
     this.#forgetSubscriptions(node);
     this.#unsyncedNodes.delete(node);
-    this.#announcements.disconnected(node);
-    this.#exchanges.disconnected(node);
+    this.#announcements.onDisconnected(node);
+    this.#exchanges.onDisconnected(node);
   }
 
   #announce(
@@ -391,7 +391,7 @@ export class Channels {
       const args = ["publish", scopedSpaceOf(tenant, space), channel, payload];
       if (isConnected && this.#peers.send(node, args)) {
         receivers += receiversThere;
-        sent.sent(tenant, space, channel, payload);
+        sent.recordSent(tenant, space, channel, payload);
       } else sent.missed.add(tenant, space, channel, this.#clock.monotonicMs());
     }
     return receivers;

@@ -57,18 +57,18 @@ export class Exchanges {
   }
 
   /** The node has answered a ping. */
-  heard(node: NodeId): void {
+  onPingAnswered(node: NodeId): void {
     const awaited = this.#awaitedNodes.get(node);
     if (awaited !== undefined) awaited.pingsUnanswered = 0;
   }
 
   /** The node has answered all requests up to `id`. */
-  answered(node: NodeId, id: number): void {
-    this.heard(node);
+  onAnswer(node: NodeId, id: number): void {
+    this.onPingAnswered(node);
     this.#settle(node, (exchange) => exchange.id <= id);
   }
 
-  disconnected(node: NodeId): void {
+  onDisconnected(node: NodeId): void {
     this.#settle(node, () => true);
   }
 

@@ -124,9 +124,9 @@ export class KeyspaceEvents implements TouchListener {
       eventClass === "miss"
         ? pubsub.publish("channel", channel, payload)
         : notifications.publish(tenant, "channel", channel, payload);
-    if (eventClass !== "miss" && !pubsub.isHeard && !channels.recent.keeps(tenant)) return;
+    if (eventClass !== "miss" && !pubsub.hasSubscribers && !channels.recent.keeps(tenant)) return;
     if (eventClass === "miss") {
-      ops.work.pressure.copies(channels.peerCount * MISS_COPIES * (MESSAGE_BYTES + key.length));
+      ops.work.pressure.reportCopy(channels.peerCount * MISS_COPIES * (MESSAGE_BYTES + key.length));
     }
     if (has("K")) send(`__keyspace@${db}__:${key}`, event);
     if (has("E")) send(`__keyevent@${db}__:${event}`, key);

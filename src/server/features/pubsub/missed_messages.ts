@@ -8,7 +8,7 @@ export const ALL_SPACES = "all";
 
 /**
  * The channels whose messages may not have reached another node or shard. The messages are not
- * kept. When the receiver is reachable again, it gets this list (`words`) and disconnects the
+ * kept. When the receiver is reachable again, it gets this list (`toArgs`) and disconnects the
  * subscribers of these channels.
  */
 export class MissedMessages {
@@ -30,7 +30,7 @@ export class MissedMessages {
   }
 
   /** `tenant, space, channel, milliseconds since the loss` for each channel. */
-  words(nowMs: number): Bytes[] {
+  toArgs(nowMs: number): Bytes[] {
     return [...this.#lostAtMs].flatMap(([name, atMs]) => {
       const [, tenant, space, channel] = /^(\S+) (\S+) (.*)$/s.exec(name)!;
       return [tenant, space, channel, String(Math.floor(nowMs - atMs))];
@@ -38,7 +38,7 @@ export class MissedMessages {
   }
 
   /** Forgets the losses before this time, which the other side now knows. */
-  reported(beforeMs: number): void {
+  forgetBefore(beforeMs: number): void {
     for (const [name, atMs] of this.#lostAtMs) if (atMs < beforeMs) this.#lostAtMs.delete(name);
     if (this.isEmpty) this.#bytes = 0;
   }

@@ -45,7 +45,7 @@ export class MovedSubscriber {
   }
 
   /** The place up to which the subscriber has its messages, given that this node is at `here`. */
-  deliveredWith(here: LogPlace): LogPlace {
+  deliveredUpTo(here: LogPlace): LogPlace {
     return this.#heldMessages === undefined
       ? laterOf(here, this.#deliveredUpTo)
       : this.#deliveredUpTo;

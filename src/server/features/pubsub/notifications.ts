@@ -97,12 +97,12 @@ export class ClientNotifications implements Notifications {
 
   beginChangesOf(session: Session | undefined): void {
     const { tracking, watchers } = this.#options;
-    tracking.begins(session);
-    watchers.begins();
+    tracking.atCommandBoundary(session);
+    watchers.atCommandBoundary();
   }
 
   flushed(tenant: TenantId): void {
-    if (!this.replay.isActive) this.#options.tracking.flushed(tenant);
+    if (!this.replay.isActive) this.#options.tracking.onFlushed(tenant);
   }
 
   /** Sends a message to this node's subscribers, once the command that publishes it is done. */
@@ -173,7 +173,9 @@ export class ClientNotifications implements Notifications {
     const held = this.#heldMessages.reverse();
     const overflowedTenants = this.#overflowedTenants;
     [this.#heldMessages, this.#overflowedTenants] = [[], []];
-    if (overflowedTenants.length > 0) this.#options.channels.missedHere(overflowedTenants);
+    if (overflowedTenants.length > 0) {
+      this.#options.channels.disconnectSubscribersOf(overflowedTenants);
+    }
     // Remove each message from the array as it is sent, so that it can be garbage-collected.
     while (held.length > 0) this.#send(held.pop()!);
     this.#heldBytes = 0;

@@ -72,7 +72,7 @@ const NO_RELAY: PubSubRelay = {
 /**
  * A tenant's subscriptions on this node and, through the relay, on other nodes.
  *
- * To subscribe, call `pubsub.open(subscriber)`, then `add` and `announced` on the result, and
+ * To subscribe, call `pubsub.open(subscriber)`, then `add` and `whenAnnounced` on the result, and
  * finally `close`. Messages are not kept: a client that is not connected misses them.
  */
 export class PubSub {
@@ -107,7 +107,7 @@ export class PubSub {
    * The subscribers on this node that would have received a message on this channel at `atMs`. With
    * "all": on any channel that clients publish to.
    */
-  listenersAt(atMs: number, space: ChannelSpace | "all", channel: Bytes): Subscriber[] {
+  receiversAt(atMs: number, space: ChannelSpace | "all", channel: Bytes): Subscriber[] {
     if (space === "all") {
       return CHANNEL_SPACES.flatMap((eachSpace) =>
         this.subscribersAt(atMs, eachSpace, [...this.namesHere(eachSpace)])
@@ -176,7 +176,7 @@ export class PubSub {
   }
 
   /** Whether this node has subscribers to anything but shard channels. */
-  get isHeard(): boolean {
+  get hasSubscribers(): boolean {
     return this.#spaces.channel.size > 0 || this.#spaces.pattern.size > 0;
   }
 
@@ -206,7 +206,7 @@ export class PubSub {
   }
 
   /** A name has got its first subscriber on other nodes (1), or lost its last (-1). */
-  changedElsewhere(space: ChannelSpace, name: Bytes, change: 1 | -1): void {
+  onRemoteNameChanged(space: ChannelSpace, name: Bytes, change: 1 | -1): void {
     if (this.#spaces[space].has(name)) this.#sharedNameCounts[space] += change;
   }
 
@@ -215,7 +215,7 @@ export class PubSub {
   }
 
   /** Only for Subscription. */
-  enter(space: ChannelSpace, name: Bytes, subscriber: Listener): void {
+  addListener(space: ChannelSpace, name: Bytes, subscriber: Listener): void {
     const subscribers = this.#spaces[space].get(name);
     if (subscribers !== undefined) return void subscribers.add(subscriber);
     this.#spaces[space].set(name, new Set([subscriber]));
@@ -224,7 +224,7 @@ export class PubSub {
   }
 
   /** Only for Subscription. */
-  leave(space: ChannelSpace, names: readonly Bytes[], subscriber: Listener): void {
+  removeListener(space: ChannelSpace, names: readonly Bytes[], subscriber: Listener): void {
     for (const name of names) {
       const subscribers = this.#spaces[space].get(name);
       subscribers?.delete(subscriber);
@@ -278,7 +278,7 @@ export class Subscription implements SubscriptionView {
   };
   /** Names that were added, but not announced to other nodes yet. */
   #unannounced: (readonly [ChannelSpace, Bytes])[] = [];
-  /** Whether messages are buffered, from `announced` until `confirmed`. */
+  /** Whether messages are buffered, from `whenAnnounced` until `confirmed`. */
   #isWaiting = false;
   /**
    * The waits that `join` has added to the announcement in progress. Undefined once that
@@ -332,7 +332,7 @@ export class Subscription implements SubscriptionView {
     if (this.#names[space].has(name)) return;
     this.#names[space].add(name);
     this.bytes += bytesOf(space, name);
-    this.#hub.enter(space, name, this.#subscriber);
+    this.#hub.addListener(space, name, this.#subscriber);
     this.#unannounced.push([space, name]);
     this.#onCountChanged(this.#total);
   }
@@ -340,7 +340,7 @@ export class Subscription implements SubscriptionView {
   remove(space: ChannelSpace, name: Bytes): void {
     if (!this.#names[space].delete(name)) return;
     this.bytes -= bytesOf(space, name);
-    this.#hub.leave(space, [name], this.#subscriber);
+    this.#hub.removeListener(space, [name], this.#subscriber);
     this.#onCountChanged(this.#total);
   }
 
@@ -349,7 +349,7 @@ export class Subscription implements SubscriptionView {
    * when they have acknowledged. Messages are buffered until `confirmed` is called. Returns
    * undefined if there are no other nodes.
    */
-  announced(): Promise<void> | undefined {
+  whenAnnounced(): Promise<void> | undefined {
     const waits: Promise<void>[] = [];
     for (const space of CHANNEL_SPACES) {
       const names = this.#unannounced.filter(([eachSpace]) => eachSpace === space).map(([, name]) =>
@@ -418,7 +418,7 @@ export class Subscription implements SubscriptionView {
     for (const space of CHANNEL_SPACES) {
       const names = [...this.#names[space]];
       this.#names[space].clear();
-      this.#hub.leave(space, names, this.#subscriber);
+      this.#hub.removeListener(space, names, this.#subscriber);
     }
     this.#held = [];
     this.bytes = 0;

@@ -5,7 +5,7 @@ import { idleTimesOf } from "../../../commands/scripting/idle_time.ts";
 import type { ScriptSurroundings } from "../../../commands/scripting/surroundings.ts";
 import type { TenantId } from "../../../storage/databases.ts";
 import type { RedisOperations } from "../../../storage/redis_operations.ts";
-import { withCounts, withoutUser } from "../../entries/run_as.ts";
+import { withCounts, withoutWrappers } from "../../entries/run_as.ts";
 import type { Channels } from "./channels.ts";
 import type { Session } from "../../clients/session.ts";
 
@@ -46,12 +46,12 @@ export class ScriptCounts {
   }
 
   /** Returns a script command with the counts added; undefined if the script needs no counts. */
-  added(
+  withCountsAdded(
     { tenantId: tenant, db }: Session,
     command: DataCommand,
     request: readonly Bytes[],
   ): readonly [DataCommand, readonly Bytes[]] | undefined {
-    const unwrapped = withoutUser(request);
+    const unwrapped = withoutWrappers(request);
     const argv = command.name === "idempotent" ? unwrapped.slice(3) : unwrapped;
     if (argv.length < 3) return undefined;
     const keysEnd = 3 + Number(argv[2]);
@@ -65,7 +65,7 @@ export class ScriptCounts {
   }
 
   /** Notes that a script has queried a channel, so that later scripts get that channel's count. */
-  asked(tenant: TenantId, name: Bytes): void {
+  recordQuery(tenant: TenantId, name: Bytes): void {
     const queried = this.#queriedChannels.get(tenant) ?? { names: new Set(), bytes: 0 };
     this.#queriedChannels.set(tenant, queried);
     if (!queried.names.delete(name)) queried.bytes += NAME_BYTES + name.length;

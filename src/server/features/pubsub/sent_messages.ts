@@ -17,7 +17,7 @@ export interface SentMessagesOptions {
   readonly clock: Clock;
   readonly flow: PublishFlow;
   /** Asks the node to confirm all messages so far. Returns the id of the request. */
-  readonly ask: () => string;
+  readonly askToConfirm: () => string;
 }
 
 /** The messages to another member that it has not confirmed, and those that it has missed. */
@@ -38,7 +38,7 @@ export class SentMessages {
     this.#options = options;
   }
 
-  sent(tenant: TenantId, space: "channel" | "shard", channel: Bytes, payload: Bytes): void {
+  recordSent(tenant: TenantId, space: "channel" | "shard", channel: Bytes, payload: Bytes): void {
     const bytes = MESSAGE_BYTES + channel.length + payload.length;
     this.#openBatch.messages.push([tenant, space, channel]);
     this.#openBatch.bytes += bytes;
@@ -48,7 +48,7 @@ export class SentMessages {
     else this.#timer ??= this.#options.clock.after(CONFIRM_MS, () => this.#askToConfirm());
   }
 
-  confirmed(id: string): void {
+  onConfirmed(id: string): void {
     this.#unconfirmedBytes -= this.#unconfirmedBatches.get(id)?.bytes ?? 0;
     if (this.#unconfirmedBatches.delete(id)) {
       this.#options.flow.report(this, this.#unconfirmedBytes);
@@ -56,7 +56,7 @@ export class SentMessages {
   }
 
   /** Called when the connection has ended. All unconfirmed messages count as missed. */
-  disconnected(): void {
+  onDisconnected(): void {
     const nowMs = this.#options.clock.monotonicMs();
     for (const { messages } of [...this.#unconfirmedBatches.values(), this.#takeOpenBatch()]) {
       for (const message of messages) this.missed.add(...message, nowMs);
@@ -68,7 +68,7 @@ export class SentMessages {
 
   #askToConfirm(): void {
     const batch = this.#takeOpenBatch();
-    this.#unconfirmedBatches.set(this.#options.ask(), batch);
+    this.#unconfirmedBatches.set(this.#options.askToConfirm(), batch);
   }
 
   #takeOpenBatch(): Batch {

@@ -39,7 +39,7 @@ export class Dumps implements DumpsView {
   /** The number of consecutive failed saves. */
   failures = 0;
   /** How long the last file took in milliseconds. Undefined before the first. */
-  tookMs: number | undefined;
+  lastDurationMs: number | undefined;
   readonly #options: DumpsOptions;
   readonly #path: string;
   /** The change count when the last successful save began. */
@@ -70,7 +70,7 @@ export class Dumps implements DumpsView {
     this.#isOverdue = metadata.changes.lastIndex > savedIndex;
     this.#savedIndex = ops.applied.index;
     this.#savedChanges = this.#changeCount;
-    this.#hasRedisFiles = (place?.others(this.#path).length ?? 0) > 0;
+    this.#hasRedisFiles = (place?.findForeignFiles(this.#path).length ?? 0) > 0;
   }
 
   /** Follows the parameter `save`. Call it once, when the node has its data. */
@@ -120,7 +120,7 @@ export class Dumps implements DumpsView {
   async #saveWithoutClient(): Promise<string | undefined> {
     const failure = await this.save();
     if (failure !== undefined && (this.changes > 0 || this.#isOverdue)) {
-      this.#options.place?.withdraw(this.#path, this.#options.logger);
+      this.#options.place?.renameOutdatedDump(this.#path, this.#options.logger);
     }
     return failure;
   }
@@ -132,7 +132,7 @@ export class Dumps implements DumpsView {
     const areOutdated = this.changes > 0 || this.#isOverdue || this.saves > 0;
     if (!areOutdated) return;
     this.#hasRedisFiles = false;
-    place!.setAside(place!.others(this.#path), logger);
+    place!.renameForeignFiles(place!.findForeignFiles(this.#path), logger);
   }
 
   /** The progress of the RDB files that this node is writing, also for exports and replicas. */
@@ -145,7 +145,7 @@ export class Dumps implements DumpsView {
   }
 
   /** How long the present file has taken so far, in milliseconds. */
-  get takesMs(): number | undefined {
+  get elapsedMs(): number | undefined {
     const { clock } = this.#options;
     return this.#beganMs === undefined ? undefined : clock.monotonicMs() - this.#beganMs;
   }
@@ -177,13 +177,13 @@ export class Dumps implements DumpsView {
         throw error;
       }
       disk.syncDirectory(dirname(this.#path));
-      place?.written(this.#path, file.index);
+      place?.recordWritten(this.#path, file.index);
       this.savedAtMs = clock.wallMs();
       this.#savedChanges = changes;
       this.#savedIndex = file.index;
       this.#isOverdue = false;
       this.saves++;
-      const ms = Math.round(this.takesMs ?? 0);
+      const ms = Math.round(this.elapsedMs ?? 0);
       const { index, keys, bytes } = file;
       logger.info("dump saved", { path: this.#path, index, keys, bytes, ms });
       const tenants = this.#options.storage.metadata.tenants.size;
@@ -195,7 +195,7 @@ export class Dumps implements DumpsView {
       this.failures++;
       return reason;
     } finally {
-      this.tookMs = this.takesMs;
+      this.lastDurationMs = this.elapsedMs;
       this.#beganMs = undefined;
       this.#endedMs = clock.monotonicMs();
     }

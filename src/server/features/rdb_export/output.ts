@@ -89,7 +89,7 @@ export class RdbOutput {
 
   #tryWriteInteger(text: Bytes): boolean {
     const first = text.charCodeAt(0);
-    // An integer begins with a character from "-" to "9".
+    // An integer begins with a minus sign or a digit.
     if (first > 57 || first < 45) return false;
     const value = parseInt64(text);
     if (typeof value !== "number" || value !== (value | 0)) return false;

@@ -9,7 +9,7 @@ import { needsNewerVersion } from "../../../commands/rdb/write.ts";
 import { encodeRequest } from "../../../resp/encoder.ts";
 import { ErrorReply, type Reply } from "../../../resp/reply.ts";
 import { SINCE } from "../../../state_versions.ts";
-import { traitsIn } from "../../../storage/tenant_traits.ts";
+import { traitsOfDatabase } from "../../../storage/tenant_traits.ts";
 import { isSignalOnly, type TouchKind } from "../../../storage/metadata/change_recorder.ts";
 import type { StreamTable } from "../../../storage/metadata/stream_position.ts";
 import { NO_EXPIRY } from "../../../storage/redis_operations.ts";
@@ -34,9 +34,9 @@ const ARGUMENT_BYTES = 8;
 
 export interface EffectsListener {
   /** The stream has begun or ended. */
-  idleChanged(): void;
+  onIdleChanged(): void;
   /** A write could not be added, so a new stream has begun. */
-  failed(error: unknown): void;
+  onFailure(error: unknown): void;
   /** Announces the memory for a copy of commands. */
   onAllocate(bytes: number): void;
 }
@@ -88,7 +88,7 @@ export class Effects implements EffectsView, TouchListener {
   }
 
   touched(kind: TouchKind, db: number, key: Bytes): void {
-    if (!traitsIn(db).reachesReplicas) return;
+    if (!traitsOfDatabase(db).reachesReplicas) return;
     const isOfDatabase = kind === "flush" || kind === "swap";
     const id = `${isOfDatabase ? kind : ""}:${db}:${key}`;
     // Do not let a change of a stream's consumer groups overwrite a change of the value.
@@ -114,19 +114,19 @@ export class Effects implements EffectsView, TouchListener {
     this.#touches.clear();
     if (isOn !== this.#isOn) {
       this.#isOn = isOn;
-      this.#listener.idleChanged();
+      this.#listener.onIdleChanged();
     }
     return isOn ? this : undefined;
   }
 
-  ran(
+  onCommandRun(
     context: DataContext,
     db: number,
     command: Replicated,
     argv: readonly Bytes[],
     reply: Reply | Waiting,
   ): void {
-    if (!traitsIn(db).reachesReplicas) return void this.#trimmedIds.splice(0);
+    if (!traitsOfDatabase(db).reachesReplicas) return void this.#trimmedIds.splice(0);
     // Evicted keys are sent one by one and outside a transaction, like expired keys.
     if (argv[0] === EVICT_NAME || (this.#touches.size === 0 && !command.changesFunctions)) return;
     const mayRewrite = !(reply instanceof ErrorReply) && !context.hasSeenExpired;
@@ -143,12 +143,12 @@ export class Effects implements EffectsView, TouchListener {
   }
 
   replace(db: number, key: Bytes, commands: Commands): void {
-    if (this.#version < SINCE.exactReplication || !traitsIn(db).reachesReplicas) return;
+    if (this.#version < SINCE.exactReplication || !traitsOfDatabase(db).reachesReplicas) return;
     this.#touches.delete(`:${db}:${key}`);
     for (const command of commands) this.#addTo(db, command);
   }
 
-  trimmed({ ms, seq }: StreamId): void {
+  onEntryTrimmed({ ms, seq }: StreamId): void {
     this.#trimmedIds.push({ ms, seq });
   }
 
@@ -202,7 +202,7 @@ export class Effects implements EffectsView, TouchListener {
   }
 
   cannotReplicate(db: number, reason: string): void {
-    if (traitsIn(db).reachesReplicas) this.#failure ??= new Error(reason);
+    if (traitsOfDatabase(db).reachesReplicas) this.#failure ??= new Error(reason);
   }
 
   admits(bytes: number): boolean {
@@ -217,7 +217,7 @@ export class Effects implements EffectsView, TouchListener {
     return false;
   }
 
-  selectAnew(): void {
+  forceSelect(): void {
     this.#db = -1;
   }
 
@@ -240,7 +240,7 @@ export class Effects implements EffectsView, TouchListener {
     if (this.#failure !== undefined) {
       this.#takeCommands();
       this.#table.restart();
-      return this.#listener.failed(this.#failure);
+      return this.#listener.onFailure(this.#failure);
     }
     const { run, offset, db } = this.#table.state;
     if (text === "" && db === this.#db) return;

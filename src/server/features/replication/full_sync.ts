@@ -66,7 +66,7 @@ export interface SyncStep {
   readonly name: "keys" | "part";
   readonly words: readonly Bytes[];
   /** The key that takes the most memory. */
-  readonly largest: Bytes;
+  readonly largestKey: Bytes;
 }
 
 /** Converts the contents of a full sync into arguments for log commands. */
@@ -128,7 +128,7 @@ export class SyncedData {
       String(version),
       content,
     ];
-    if (part !== undefined) return yield { name: "part", words: keyArgs, largest: key };
+    if (part !== undefined) return yield { name: "part", words: keyArgs, largestKey: key };
     const fits = this.#memoryBytes + memoryBytes <= this.#memoryBytesMax;
     if (!fits && this.#args.length > 0) yield this.#takeStep();
     pushAll(this.#args, keyArgs);
@@ -141,7 +141,7 @@ export class SyncedData {
   }
 
   #takeStep(): SyncStep {
-    const step = { name: "keys", words: this.#args, largest: this.#largest.key } as const;
+    const step = { name: "keys", words: this.#args, largestKey: this.#largest.key } as const;
     this.#args = [];
     this.#bytes = this.#memoryBytes = 0;
     this.#largest = { key: "", memoryBytes: 0 };

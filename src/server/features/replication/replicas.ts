@@ -32,7 +32,7 @@ export interface Replica {
   /** The number of the stream that the replica follows; 0 before it has all data. */
   run: number;
   /** The offset up to which the stream was sent. */
-  sent: number;
+  sentOffset: number;
 }
 
 export interface ReplicasOptions {
@@ -81,10 +81,10 @@ export class Replicas {
       for (const replica of this.#replicas.values()) {
         if (replica.run === 0) continue;
         // A snapshot or a full sync has left a gap in the stream, so the replica must resync.
-        const hasGap = run !== replica.run || offset !== replica.sent;
+        const hasGap = run !== replica.run || offset !== replica.sentOffset;
         if (hasGap || !options.metadata.stream.isFollowed) replica.session.close(/* now */ true);
         else replica.session.sendBytes(text);
-        replica.sent = offset + text.length;
+        replica.sentOffset = offset + text.length;
       }
     };
   }
@@ -141,14 +141,14 @@ export class Replicas {
     const name = space === "channel" ? "publish" : "spublish";
     // The stream is on, so all nodes know its command.
     this.#options.runStep(STREAM, [STREAM_NAME, name, channel, message])
-      .catch((error) => this.failed(error));
+      .catch((error) => this.onStreamFailure(error));
   }
 
   /**
    * Returns a function that counts the replicas that have acknowledged the current offset. Its
    * first call requests their offsets, which they otherwise report once a second.
    */
-  counter(): () => number {
+  acknowledgementCounter(): () => number {
     const { offset } = this;
     let hasAsked = false;
     return () => {
@@ -157,7 +157,7 @@ export class Replicas {
       if (hasAsked || count === online.length) return count;
       hasAsked = true;
       this.#options.runStep(STREAM, [STREAM_NAME, "replconf", "GETACK", "*"])
-        .catch((error) => this.failed(error));
+        .catch((error) => this.onStreamFailure(error));
       return count;
     };
   }
@@ -168,7 +168,7 @@ export class Replicas {
     session.replicationCommand = position === undefined ? "sync" : "psync";
     session.replyMode = "off";
     const port = this.#ports.get(session) ?? 0;
-    const replica: Replica = { session, port, offset: -1, run: 0, sent: 0 };
+    const replica: Replica = { session, port, offset: -1, run: 0, sentOffset: 0 };
     this.#replicas.set(session, replica);
     const { logger } = this.#options;
     this.#begin(replica, position).catch((error) => {
@@ -182,7 +182,7 @@ export class Replicas {
   /**
    * Called when a write is missing from the stream. Disconnects the replicas, which then resync.
    */
-  failed(error: unknown): void {
+  onStreamFailure(error: unknown): void {
     const problem = messageOf(error);
     this.problem = utf8Encode(`replicas were disconnected: ${problem}`);
     this.#options.logger.error("replication stream failed: disconnecting replicas", { problem });
@@ -211,7 +211,7 @@ export class Replicas {
     this.#isReporting = true;
     const stepWithoutReplicas = unusedForMs > backlogTtlMs ? "off" : "idle";
     const step = this.#replicas.size > 0 ? "ping" : stepWithoutReplicas;
-    void this.#runStep(step).catch((error) => this.failed(error))
+    void this.#runStep(step).catch((error) => this.onStreamFailure(error))
       .finally(() => this.#isReporting = false);
   }
 
@@ -298,7 +298,7 @@ export class Replicas {
     const { run, offset } = this.#options.metadata.stream.state;
     this.problem = "";
     replica.run = run;
-    replica.sent = offset;
+    replica.sentOffset = offset;
     const { remoteAddress } = replica.session;
     this.#options.logger.info("a Redis replica connected", { address: remoteAddress });
   }

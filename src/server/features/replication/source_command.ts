@@ -83,7 +83,7 @@ function follow(context: DataContext, source: SourceTable, [host, port]: readonl
   const { state } = source;
   const isSame = state.host === host && state.port === Number(port) && state.link !== "stopped";
   if (isSame) return new Status("OK Already connected to specified master");
-  dropLoaded(context);
+  clearStagingDatabases(context);
   source.update({
     run: state.run + 1,
     host,
@@ -98,8 +98,8 @@ function follow(context: DataContext, source: SourceTable, [host, port]: readonl
 
 /** `leave`: REPLICAOF NO ONE */
 function leave(context: DataContext, source: SourceTable): Reply {
-  dropLoaded(context);
-  source.leave();
+  clearStagingDatabases(context);
+  source.stopFollowing();
   return OK;
 }
 
@@ -110,14 +110,14 @@ function link(
   [state, problem]: readonly Bytes[],
 ): Reply {
   // The connection of an incomplete full sync has ended.
-  if (context.version >= SINCE.atomicSourceWrites) dropLoaded(context);
+  if (context.version >= SINCE.atomicSourceWrites) clearStagingDatabases(context);
   source.update({ link: state as SourceState["link"], problem });
   return DONE;
 }
 
 /** `load run`: a full sync begins. Returns its number. */
 function load(context: DataContext, source: SourceTable): Reply {
-  dropLoaded(context);
+  clearStagingDatabases(context);
   const loads = source.state.loads + 1;
   source.update({ link: "sync", problem: "", loads });
   return loads;
@@ -174,7 +174,7 @@ function loaded(context: DataContext, source: SourceTable, args: readonly Bytes[
   for (let db = 0; db < context.databaseCount; db++) {
     if (ops.size(db) + ops.size(stagingOf(db)) > 0) ops.swap(db, stagingOf(db));
   }
-  dropLoaded(context);
+  clearStagingDatabases(context);
   context.held?.flush(() => true);
   context.onFlush();
   context.stream?.restart();
@@ -244,7 +244,7 @@ function runSourceCommand(context: DataContext, argv: readonly Bytes[]): Bytes {
 }
 
 /** Empties the databases that a full sync is loaded into. */
-export function dropLoaded({ ops }: Pick<DataContext, "ops">): void {
+export function clearStagingDatabases({ ops }: Pick<DataContext, "ops">): void {
   for (const db of ops.databases()) {
     if (isInternal(db) && db < INDEX_DATABASE && ops.size(db) > 0) ops.deleteAll(db);
   }

@@ -43,7 +43,7 @@ export interface SourceLinkOptions {
   readonly logger: Logger;
   readonly table: SourceTable;
   /** Counts bytes received from the source. */
-  readonly received: (bytes: number) => void;
+  readonly onReceived: (bytes: number) => void;
   /** The limit for the memory of a command. */
   readonly limitBytes: () => number;
   readonly databaseCount: () => number;
@@ -87,7 +87,7 @@ export class SourceLink implements Rule {
 
   /** For how long the source has sent nothing; 0 on a node that does not lead. */
   get silentSeconds(): number {
-    const heardMs = this.#session?.heardMs;
+    const heardMs = this.#session?.lastReceivedMs;
     if (heardMs === undefined) return 0;
     return Math.floor((this.#options.clock.monotonicMs() - heardMs) / 1000);
   }
@@ -218,11 +218,11 @@ export class SourceLink implements Rule {
       timeoutMs: () => 1000 * (config.number("repl-timeout") || 60),
       logger,
       clock,
-      run: (args) => this.#runStep(args),
+      runStep: (args) => this.#runStep(args),
       limitBytes: this.#options.limitBytes,
       databaseCount: this.#options.databaseCount,
       mustWait: this.#options.mustWait,
-      received: this.#options.received,
+      onReceived: this.#options.onReceived,
     });
     this.#session = session;
     if (state.problem === "") logger.info("connecting to the replication source", fields);

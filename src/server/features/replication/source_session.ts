@@ -20,7 +20,7 @@ export class Superseded extends Error {}
 export interface SourceSessionOptions extends
   Pick<
     SourceLinkOptions,
-    "clock" | "logger" | "received" | "limitBytes" | "databaseCount" | "mustWait"
+    "clock" | "logger" | "onReceived" | "limitBytes" | "databaseCount" | "mustWait"
   > {
   /** The source, and the offset from which to replicate. */
   readonly state: SourceState;
@@ -35,7 +35,7 @@ export interface SourceSessionOptions extends
   /** How long the source may send nothing. */
   readonly timeoutMs: () => number;
   /** Runs a step of the command in the log. */
-  readonly run: (args: readonly Bytes[]) => Promise<Reply>;
+  readonly runStep: (args: readonly Bytes[]) => Promise<Reply>;
 }
 
 /** Valkey aborts a full sync with expiring hash fields unless the replica names its version. */
@@ -57,7 +57,7 @@ export class SourceSession {
   /** The offset up to which the source's commands are logged. */
   #offset: number;
   /** When data last arrived from the source. */
-  heardMs: number;
+  lastReceivedMs: number;
   /** Whether the source has begun a full sync, for which it forks. */
   isFullSync = false;
   /** When the command stream began. */
@@ -68,7 +68,7 @@ export class SourceSession {
   constructor(options: SourceSessionOptions) {
     this.#options = options;
     this.#offset = options.state.offset;
-    this.heardMs = options.clock.monotonicMs();
+    this.lastReceivedMs = options.clock.monotonicMs();
     const { state: { host, port }, tls } = options;
     this.#socket = new SourceSocket({ host, port, tls }, options);
   }
@@ -140,8 +140,8 @@ export class SourceSession {
     const limitBytes = this.#options.limitBytes();
     const data = new SyncedData(limitBytes, this.#options.databaseCount());
     const submit = async (steps: Iterable<SyncStep>) => {
-      for (const { name, words, largest } of steps) {
-        await this.#submit(name, [loadNumber, ...words], describeKey(largest));
+      for (const { name, words, largestKey } of steps) {
+        await this.#submit(name, [loadNumber, ...words], describeKey(largestKey));
       }
     };
     try {
@@ -179,7 +179,7 @@ export class SourceSession {
     };
     while (true) {
       decoder.push(await this.#socket.read());
-      this.heardMs = this.#options.clock.monotonicMs();
+      this.lastReceivedMs = this.#options.clock.monotonicMs();
       const limitBytes = this.#options.limitBytes();
       while (true) {
         let isAckRequested: boolean;
@@ -220,10 +220,10 @@ export class SourceSession {
    * Runs a step. Waits while flushes are behind, as writers do, and retries while the log is busy.
    */
   async #runWhenReady(args: readonly Bytes[]): Promise<Reply> {
-    const { mustWait, clock, run } = this.#options;
+    const { mustWait, clock, runStep } = this.#options;
     for (let retries = 0;; retries++) {
       while (mustWait() && !this.#isClosed) await sleep(clock, FLUSH_POLL_MS);
-      const reply = await run(args);
+      const reply = await runStep(args);
       const mayRepeat = reply instanceof ErrorReply && WITHOUT_EFFECT.test(reply.text);
       if (!mayRepeat || this.#isClosed || retries === RETRIES_MAX) return reply;
       await sleep(clock, RETRY_MS);

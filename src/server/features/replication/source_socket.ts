@@ -14,7 +14,7 @@ const LF = 10;
 
 export interface SourceSocketOptions {
   /** Called with the size of each received chunk. */
-  readonly received: (bytes: number) => void;
+  readonly onReceived: (bytes: number) => void;
   /** How long the source may send nothing. */
   readonly timeoutMs: () => number;
 }
@@ -27,11 +27,11 @@ export class SourceSocket {
   #unreadBytes = 0;
   #failure: Error | undefined;
 
-  constructor(address: RespAddress, { received, timeoutMs }: SourceSocketOptions) {
+  constructor(address: RespAddress, { onReceived, timeoutMs }: SourceSocketOptions) {
     this.#timeoutMs = timeoutMs;
     this.#connection = new RespConnection(address, {
       received: (chunk) => {
-        received(chunk.length);
+        onReceived(chunk.length);
         this.#unreadChunks.push(Buffer.from(chunk.buffer, chunk.byteOffset, chunk.byteLength));
         this.#unreadBytes += chunk.length;
         if (this.#unreadBytes >= UNREAD_BYTES_MAX) this.#connection.socket.pause();
@@ -91,7 +91,7 @@ export class SourceSocket {
   }
 
   async #waitUntil(condition: () => boolean): Promise<void> {
-    if (!await this.#connection.until(condition, this.#timeoutMs())) {
+    if (!await this.#connection.waitUntil(condition, this.#timeoutMs())) {
       this.#connection.close(new Error("the source is silent for longer than repl-timeout"));
     }
     if (condition()) return;

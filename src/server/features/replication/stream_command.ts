@@ -41,7 +41,7 @@ export const STREAM: DataCommand = since(SINCE.redisReplication, {
         break;
       case "made":
         stream.update({ syncs: Math.max(0, syncs - 1), usedAtMs });
-        effects?.selectAnew();
+        effects?.forceSelect();
         break;
       case "ping":
         stream.update({ usedAtMs });

@@ -17,7 +17,7 @@ import {
 } from "../../../commands/search/task.ts";
 import { Moved } from "../../../commands/sharding/rules.ts";
 import { ErrorReply, OK, type Reply } from "../../../resp/reply.ts";
-import { measured } from "../../../resp/reply_slices.ts";
+import { measureInSlices } from "../../../resp/reply_slices.ts";
 import { expiredThroughMs, isExpiredAt } from "../../../storage/expiry_rule.ts";
 import { haveAllFieldsExpired } from "../../../storage/field_expiry.ts";
 import { NO_EXPIRY, type RedisOperations } from "../../../storage/redis_operations.ts";
@@ -25,7 +25,7 @@ import { InnerSession, type Submit } from "../../clients/inner_session.ts";
 import type { Session } from "../../clients/session.ts";
 import { ColdTask } from "../cold_data/cold_task.ts";
 import { DISK_READ_TIMEOUT } from "../../errors.ts";
-import { isFull } from "../../../storage/groups.ts";
+import { isGroupFull } from "../../../storage/groups.ts";
 
 /** How long all long reads together may block the loop at a time. */
 const SLICE_MS = 4;
@@ -53,7 +53,7 @@ export interface LongReadsOptions {
   /** The memory that all long reads together may hold, in bytes. */
   readonly memoryBytes: () => number;
   /** Returns the reply for an unexpected error, or throws it if it must stop the node. */
-  readonly threw: (error: unknown) => ErrorReply;
+  readonly onError: (error: unknown) => ErrorReply;
   readonly fatal: (error: unknown) => void;
 }
 
@@ -219,7 +219,7 @@ export class LongReads implements SearchView {
       else this.#enqueue(running);
     } catch (error) {
       if (error instanceof CommandError) return error.reply;
-      if (!(error instanceof Outdated)) return this.#options.threw(error);
+      if (!(error instanceof Outdated)) return this.#options.onError(error);
       this.#end(running);
       running.task = this.#start(running);
       this.#enqueue(running);
@@ -251,7 +251,7 @@ export class LongReads implements SearchView {
     const context = this.#contextOf(running);
     const reply = yield* running.read.run(context);
     if (running.heldBytes < MEASURED_BYTES_MIN || reply instanceof ErrorReply) return reply;
-    return yield* measured(reply, running.session.protocol, context.shouldYield);
+    return yield* measureInSlices(reply, running.session.protocol, context.shouldYield);
   }
 
   #end(running: RunningRead): void {
@@ -272,7 +272,7 @@ export class LongReads implements SearchView {
       ops,
       db,
       resultsMax: resultsMax(),
-      seesAll: !hasExpiredKeys && (user === undefined || mayReadAllKeys(user, db)),
+      seesAllKeys: !hasExpiredKeys && (user === undefined || mayReadAllKeys(user, db)),
       isVisible(key: Bytes): boolean {
         if (user !== undefined && !mayReadKey(user, db, key)) return false;
         if (!hasExpiredKeys) return true;
@@ -290,7 +290,7 @@ export class LongReads implements SearchView {
         return clock.monotonicMs() >= this.#sliceEndMs;
       },
       hold: (bytes) => {
-        if (bytes > 0 && bytes <= bytesMax) ops.work.pressure.grows(bytes);
+        if (bytes > 0 && bytes <= bytesMax) ops.work.pressure.reportAllocation(bytes);
         running.heldBytes += bytes;
         this.#heldBytes += bytes;
         if (this.#heldBytes <= bytesMax) return;
@@ -331,7 +331,7 @@ function readPoint(read: LongRead): DataCommand {
     const throughMs = expiredThroughMs(context.version, context.nowMs);
     if (ops.nextExpiryMs() > throughMs) return OK;
     const due = ops.expired(throughMs, DUE_KEYS_MAX);
-    context.dueSeen = isFull(due, DUE_KEYS_MAX) ||
+    context.dueSeen = isGroupFull(due, DUE_KEYS_MAX) ||
       due.some(({ db, key }) => db === context.db && read.covers(key));
     return OK;
   };

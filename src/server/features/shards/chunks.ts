@@ -43,7 +43,7 @@ const OPEN_TREE_COUNTERS: TreeCounters = {
 
 /** Builds a chunk on the source. */
 export class ChunkWriter {
-  readonly words: Bytes[] = [];
+  readonly args: Bytes[] = [];
   bytes = 0;
   readonly #shift: TimeShift;
   readonly #bytesMax: number;
@@ -103,7 +103,7 @@ export class ChunkWriter {
 
   #add(args: readonly Bytes[]): void {
     for (const arg of args) {
-      this.words.push(arg);
+      this.args.push(arg);
       this.bytes += ARGUMENT_BYTES + arg.length;
     }
   }
@@ -189,7 +189,7 @@ export class ChunkLoader {
     }
     if (kind === "t") raw.putTree(db, key, value as KeyType);
     this.#openTree = key;
-    raw.describeTree(db, key, OPEN_TREE_COUNTERS, NO_EXPIRY, "raw");
+    raw.setTreeAttributes(db, key, OPEN_TREE_COUNTERS, NO_EXPIRY, "raw");
   }
 
   #editTree(key: Bytes, kind: Bytes, [first, second]: readonly Bytes[]): void {
@@ -202,7 +202,7 @@ export class ChunkLoader {
     const numbers = first.split(",").map(Number);
     const [size, elementBytes, lastInsertion, nextExpiryMs, expireAtMs] = numbers;
     const counters = { size, elementBytes, lastInsertion, nextExpiryMs };
-    raw.describeTree(db, key, counters, expireAtMs, second || undefined);
+    raw.setTreeAttributes(db, key, counters, expireAtMs, second || undefined);
     addCount(this.counts, db, -1, /* hasExpiry */ false);
     addCount(this.counts, db, 1, expireAtMs !== NO_EXPIRY);
   }

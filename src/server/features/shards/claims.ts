@@ -12,7 +12,7 @@ import {
 import { rangesOfRuns, supersedingClaims, unconfirmedShards } from "./claim_steps.ts";
 import { highestClaims, laterClaims } from "./holdings.ts";
 import type { ShardOptions } from "./options.ts";
-import { ANSWER_MS, REFRESH_MS, RETRY_MS, type ShardReport } from "./report.ts";
+import { ANSWER_TIMEOUT_MS, REFRESH_MS, RETRY_MS, type ShardReport } from "./report.ts";
 import { fromJson, step } from "./shard_command.ts";
 import { openAttempts } from "./source_steps.ts";
 
@@ -23,11 +23,11 @@ const ASK_MS = 6000;
 interface Doubts {
   readonly state: ShardState;
   /** The claims with higher epochs to slots that this shard owns according to its state. */
-  readonly superseding: readonly SlotRun[];
-  /** The slots of `superseding` that another shard now owns. */
-  readonly superseded: readonly SlotRange[];
+  readonly supersedingClaims: readonly SlotRun[];
+  /** The slots of `supersedingClaims` that another shard now owns. */
+  readonly lostSlots: readonly SlotRange[];
   /** The slots that other shards say this shard owns, but that its own state does not list. */
-  readonly forgotten: readonly SlotRange[];
+  readonly forgottenSlots: readonly SlotRange[];
 }
 
 /**
@@ -76,9 +76,14 @@ export class SlotClaims {
     if (this.#doubts?.state === state) return this.#doubts;
     this.#claims = laterClaims(state.runs, this.#claims);
     const superseding = supersedingClaims(state, this.#claims);
-    const superseded = rangesOfRuns(superseding.filter(([, , owner]) => owner !== state.self));
-    const forgotten = slotsOf(this.#claims, state.self);
-    this.#doubts = { state, superseding, superseded, forgotten };
+    const lostSlots = rangesOfRuns(superseding.filter(([, , owner]) => owner !== state.self));
+    const forgottenSlots = slotsOf(this.#claims, state.self);
+    this.#doubts = {
+      state,
+      supersedingClaims: superseding,
+      lostSlots,
+      forgottenSlots,
+    };
     return this.#doubts;
   }
 
@@ -93,12 +98,12 @@ export class SlotClaims {
   }
 
   /** Records that this cluster has served all slots although it is a shard. */
-  servedAlone(): void {
+  recordServedAlone(): void {
     this.#hasServed = true;
   }
 
   /** Processes a report from any node of the same sharded cluster. */
-  hear(report: ShardReport): void {
+  onReport(report: ShardReport): void {
     const { state, isSharded } = this.#options.ops.shards;
     const { id, claims, runs, lastAttempts, roster } = report;
     const hints = runs.filter(([, , owner]) => owner !== "");
@@ -106,10 +111,10 @@ export class SlotClaims {
     this.#highestRosterVersion = Math.max(this.#highestRosterVersion, roster.version);
     this.#highestAttempt = Math.max(this.#highestAttempt, lastAttempts[state.self] ?? 0);
     if (later.length > 0) {
-      const wasUndisputed = this.doubts.superseded.length === 0;
+      const wasUndisputed = this.doubts.lostSlots.length === 0;
       this.#claims = highestClaims([...this.#claims, ...later]);
       this.#doubts = undefined;
-      const isDisputed = this.doubts.superseded.length > 0;
+      const isDisputed = this.doubts.lostSlots.length > 0;
       if (wasUndisputed && isDisputed && (!this.isAsking || !isSharded)) this.#hasServed = true;
     }
     if (isCurrent(report)) {
@@ -124,7 +129,7 @@ export class SlotClaims {
     if (this.#isBusy) return;
     if (this.#phase === "new") this.#start(this.#askBeforeServing());
     else if (this.#needsReconcile) this.#start(this.#reconcile());
-    else if (this.doubts.forgotten.length > 0 && this.#options.leadingTerm() === 0) {
+    else if (this.doubts.forgottenSlots.length > 0 && this.#options.leadingTerm() === 0) {
       // Only a leader gets reports, and would learn that the slots have an owner again.
       this.#start(this.#askAll(/* untilMs */ 0).then(() => sleep(this.#options.clock, REFRESH_MS)));
     }
@@ -150,8 +155,8 @@ export class SlotClaims {
   }
 
   get #isBehind(): boolean {
-    const { state, superseding } = this.doubts;
-    return superseding.length > 0 || this.#highestAttempt > openAttempts(state).last;
+    const { state, supersedingClaims } = this.doubts;
+    return supersedingClaims.length > 0 || this.#highestAttempt > openAttempts(state).last;
   }
 
   /** Whether `reconcile` has work, and can run. */
@@ -197,11 +202,11 @@ export class SlotClaims {
   async #ask(id: ShardId, untilMs: number): Promise<void> {
     const { calls, clock, ops: { shards }, isStopped } = this.#options;
     for (let round = 0; !isStopped(); round++) {
-      const reply = await calls.call(id, ["report"], { timeoutMs: ANSWER_MS });
+      const reply = await calls.call(id, ["report"], { timeoutMs: ANSWER_TIMEOUT_MS });
       if (!(reply instanceof ErrorReply)) {
         const report = fromJson<ShardReport>(reply);
         if (report.roster.id !== shards.state.roster.id) return;
-        this.hear(report);
+        this.onReport(report);
         calls.preferLeader(id, report.nodes);
         if (report.roster.version > shards.state.roster.version) await this.#fetchRoster(id);
         if (isCurrent(report)) return;

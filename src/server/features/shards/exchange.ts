@@ -10,9 +10,9 @@ import { isCurrent, type SlotClaims } from "./claims.ts";
 import type { ShardOptions } from "./options.ts";
 import { ownershipProblems, shardDown, shardsDiffer, shardUnchecked } from "./problems.ts";
 import {
-  ANSWER_MS,
+  ANSWER_TIMEOUT_MS,
+  GRACE_MS,
   ownReport,
-  PATIENCE_MS,
   REFRESH_MS,
   reportFor,
   RETRY_MS,
@@ -24,13 +24,13 @@ import { abandonedMoves } from "./target_steps.ts";
 
 /** The callbacks through which the exchange notifies the other parts. */
 export interface ExchangeListener {
-  readonly claims: Pick<SlotClaims, "hear">;
+  readonly claims: Pick<SlotClaims, "onReport">;
   /** Requests a tick. */
   wake(): void;
   /** Another shard lists this cluster in its roster, but this cluster's state is not sharded. */
   onListed(): void;
   /** The leader of a shard in the roster reports that its state is not sharded. */
-  onUnaware(report: ShardReport): Promise<unknown>;
+  onUnshardedPeer(report: ShardReport): Promise<unknown>;
 }
 
 /** This leader's contact with another shard. */
@@ -46,7 +46,7 @@ interface Contact {
    * This shard's last report that the other shard has received, as JSON without the fields whose
    * change needs no immediate report.
    */
-  delivered: string;
+  deliveredSummary: string;
   /**
    * The earliest time for the next report to the shard; Infinity while a request is in progress.
    */
@@ -119,10 +119,10 @@ export class ReportExchange {
     for (const { id } of state.roster.shards) {
       if (id === state.self) continue;
       const contact = this.#contacts.get(id) ??
-        { heardMs: nowMs, newestMs: nowMs, delivered: "", askAgainMs: 0 };
+        { heardMs: nowMs, newestMs: nowMs, deliveredSummary: "", askAgainMs: 0 };
       this.#contacts.set(id, contact);
       // Regular reports set no deadline. They go out at the periodic wake-up of all tasks.
-      if (contact.delivered === summary && nowMs - contact.heardMs < REFRESH_MS) continue;
+      if (contact.deliveredSummary === summary && nowMs - contact.heardMs < REFRESH_MS) continue;
       if (nowMs < contact.askAgainMs) dueMs = Math.min(dueMs, contact.askAgainMs);
       else this.#exchangeWith(id, contact, { own, summary }).catch(fatal);
     }
@@ -161,21 +161,21 @@ export class ReportExchange {
     const { state } = ops.shards;
     contact.askAgainMs = Infinity;
     const json = toJson(reportFor(own, contact.report));
-    const reply = await calls.call(id, ["report", json], { timeoutMs: ANSWER_MS });
+    const reply = await calls.call(id, ["report", json], { timeoutMs: ANSWER_TIMEOUT_MS });
     const report = reply instanceof ErrorReply ? undefined : fromJson<ShardReport>(reply);
     const hasLeaderAnswered = report !== undefined && await this.#receive(report);
     if (report?.roster.id === "") {
       contact.report = undefined;
       calls.preferLeader(id, report.nodes);
-      if (isCurrent(report)) await this.#listener.onUnaware(report);
+      if (isCurrent(report)) await this.#listener.onUnshardedPeer(report);
     }
     if (!hasLeaderAnswered) await this.#markForeign(id);
     const nowMs = clock.monotonicMs();
-    const isDown = nowMs - contact.heardMs > PATIENCE_MS;
+    const isDown = nowMs - contact.heardMs > GRACE_MS;
     if (isDown && state.nodes[id]?.isDown !== true && this.#options.leadingTerm() !== 0) {
       await run(step("down", id));
     }
-    if (hasLeaderAnswered) contact.delivered = summary;
+    if (hasLeaderAnswered) contact.deliveredSummary = summary;
     contact.askAgainMs = hasLeaderAnswered ? 0 : nowMs + (isDown ? REFRESH_MS : RETRY_MS);
     if (!hasLeaderAnswered || ops.shards.state !== state) this.#listener.wake();
   }
@@ -199,7 +199,7 @@ export class ReportExchange {
     const { ops: { shards }, calls, clock, run } = this.#options;
     const { id, claims, attempts, roster } = report;
     if (roster.id !== shards.state.roster.id || calls.isDetached) return false;
-    this.#listener.claims.hear(report);
+    this.#listener.claims.onReport(report);
     calls.preferLeader(id, report.nodes);
     if (roster.version > shards.state.roster.version) await this.fetchRoster(id);
     const { state } = shards;
@@ -229,7 +229,7 @@ export class ReportExchange {
     const isOld = isOlderThan(nodes, known);
     if (!isOld) contact.newestMs = contact.heardMs;
     const wasLost = known.isDown || known.members.some(({ isForeign }) => isForeign);
-    const hasOlderData = isOld && (wasLost || contact.heardMs - contact.newestMs > PATIENCE_MS);
+    const hasOlderData = isOld && (wasLost || contact.heardMs - contact.newestMs > GRACE_MS);
     return hasOlderData ? { ...nodes, term: known.term, applied: known.applied } : nodes;
   }
 
@@ -242,7 +242,7 @@ export class ReportExchange {
     const { ops: { shards: { state } }, clock, leadingTerm } = this.#options;
     const nowMs = clock.monotonicMs();
     const lastingProblems = [...this.#findings.values()].filter(({ problem, sinceMs }) =>
-      problem.code === "shard_backup_missing" || nowMs - sinceMs >= PATIENCE_MS
+      problem.code === "shard_backup_missing" || nowMs - sinceMs >= GRACE_MS
     ).map(({ problem }) => problem);
     const isDisputed = lastingProblems.some(({ code }) => code.startsWith("slots_"));
     const contactProblems = state.roster.shards.flatMap(({ id }) => {

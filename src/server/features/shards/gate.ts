@@ -11,7 +11,7 @@ import type { SlotClaims } from "./claims.ts";
 import type { Mover } from "./mover.ts";
 import type { ShardOptions } from "./options.ts";
 import { RedirectTargets } from "./redirects.ts";
-import { PATIENCE_MS } from "./report.ts";
+import { GRACE_MS } from "./report.ts";
 import { routeOfQueue, routeOfRequest } from "./request_route.ts";
 import type { ClientRequest } from "../../clients/request.ts";
 import { Wait } from "../../clients/wait_queue.ts";
@@ -64,17 +64,17 @@ export class ShardGate implements Rule {
   get isListed(): boolean {
     const { ops: { shards }, clock } = this.#options;
     return this.#mayBeFutureShard && shards.state.self === "" &&
-      clock.monotonicMs() - this.#listedMs < PATIENCE_MS;
+      clock.monotonicMs() - this.#listedMs < GRACE_MS;
   }
 
   /** Whether this cluster serves no keys, as it waits to be added as a shard. */
-  get isAwaited(): boolean {
+  get waitsToBeAdded(): boolean {
     const { ops: { shards }, flags, calls } = this.#options;
     return this.isListed ||
       (flags.futureShard === true && (shards.state.self === "" || calls.isDetached));
   }
 
-  listed(): void {
+  onListed(): void {
     this.#mayBeFutureShard = true;
     this.#listedMs = this.#options.clock.monotonicMs();
     this.#options.rulesChanged();
@@ -88,7 +88,7 @@ export class ShardGate implements Rule {
       ? routeOfQueue(shards, transaction.isBroken ? [] : transaction.commands)
       : routeOfRequest(shards, argv);
     const isWrite = isExec || command.path === "write";
-    if (this.isAwaited && (isWrite || route !== undefined)) return NOT_A_SHARD_YET;
+    if (this.waitsToBeAdded && (isWrite || route !== undefined)) return NOT_A_SHARD_YET;
     if (!shards.isSharded) return "run";
     const awaitsClaims = this.#claims.isAsking && (command.path !== "local" || isExec);
     if (awaitsClaims || this.#mustWait(route, isWrite)) return this.#hold(session);
@@ -110,13 +110,13 @@ export class ShardGate implements Rule {
   #mustWait(route: Route, isWrite: boolean): boolean {
     if (typeof route !== "number") return route === TAKING_OVER;
     const { ops: { shards }, deadlines: { nowMs } } = this.#options;
-    if (shards.paused !== undefined && hasSlot(shards.paused.slots, route)) return true;
+    if (shards.pausedMove !== undefined && hasSlot(shards.pausedMove.slots, route)) return true;
     const isThrottled = isWrite && this.#mover.attempt?.throttles(route, nowMs);
     if (isThrottled) return nowMs % THROTTLE_PERIOD_MS < THROTTLED_MS;
-    if (shards.owns(route)) return hasSlot(this.#claims.doubts.superseded, route);
+    if (shards.owns(route)) return hasSlot(this.#claims.doubts.lostSlots, route);
     const isArriving = shards.hasHidden &&
       shards.state.hidden.some(({ phase, slots }) => phase === "complete" && hasSlot(slots, route));
-    return isArriving || this.targets.isDialing(shards.ownerOf(route));
+    return isArriving || this.targets.dialIfDue(shards.ownerOf(route));
   }
 
   /** Makes the waiting sessions try again. */
@@ -129,7 +129,7 @@ export class ShardGate implements Rule {
     const { slot } = moved;
     const { ops: { shards }, config, status } = this.#options;
     // Do not redirect to the former owner, which would redirect the client back here.
-    if (!shards.owns(slot) && hasSlot(this.#claims.doubts.forgotten, slot)) return NOT_SERVED;
+    if (!shards.owns(slot) && hasSlot(this.#claims.doubts.forgottenSlots, slot)) return NOT_SERVED;
     if (session.redirected !== undefined) return session.redirected(moved);
     const type = config.text("cluster-preferred-endpoint-type");
     if (shards.owns(slot)) {
@@ -144,7 +144,7 @@ export class ShardGate implements Rule {
    * Ends the blocked reads, watches, tracking and shard subscriptions on slots that have moved away
    * since `before`, even if the slots have since come back.
    */
-  slotsChanged(before: ShardState): void {
+  onSlotsChanged(before: ShardState): void {
     const { ops: { shards: { state } }, connections } = this.#options;
     const lostMask = new Uint8Array(SLOTS);
     for (let slot = 0; slot < SLOTS;) {
@@ -162,7 +162,7 @@ export class ShardGate implements Rule {
       const key = keys.find(isLost);
       return key === undefined ? undefined : new Moved(keySlot(key));
     });
-    connections.transactions.watchers.allTouched(isLost);
+    connections.transactions.watchers.markAllDirty(isLost);
     connections.tracking.invalidateWhere(isLost);
     for (const { subscription } of connections.sessions.values()) {
       subscription?.endShardChannels(isLost);

@@ -154,14 +154,16 @@ export class MoveAttempt {
 
   /** Waits until no element of the slots is held. Those whose delivery is slow are put back. */
   async #awaitDeliveries(): Promise<void> {
-    const { clock, group: { held, drops } } = this.#options;
+    const { clock, group: { held, waiterDrops } } = this.#options;
     let untilMs = clock.monotonicMs() + DELIVERY_MS_MAX;
     for (;; await sleep(clock, DELIVERY_CHECK_MS)) {
-      const holds = held.where(({ words }) => hasSlot(this.move.slots, keySlot(words[1])));
+      const holds = held.where(({ putBackArgv }) =>
+        hasSlot(this.move.slots, keySlot(putBackArgv[1]))
+      );
       if (holds.length === 0) return;
       this.#throwIfEnded();
       if (clock.monotonicMs() < untilMs) continue;
-      for (const { node } of holds) drops.drop(node);
+      for (const { node } of holds) waiterDrops.drop(node);
       untilMs = Infinity;
     }
   }
@@ -171,7 +173,7 @@ export class MoveAttempt {
     const { clock } = this.#options;
     const { source, attempt } = this.move;
     this.#throwIfEnded();
-    const chunk = copy.take();
+    const chunk = copy.takeChunk();
     this.#lastChunkMs = clock.monotonicMs();
     const isLast = copy.isDrained && this.#pausedUntilMs !== Infinity;
     if (chunk.length === 0 && !isLast) return sleep(clock, 0);

@@ -81,7 +81,7 @@ export class Mover {
         if (keys.length > 0 && await run(step("purge", { source, attempt, db }, keys)) !== OK) {
           return;
         }
-        await sleep(clock, unwritten().isMuch ? MOVE_RETRY_MS : 0);
+        await sleep(clock, unwritten().needsThrottling ? MOVE_RETRY_MS : 0);
         before = next;
       }
     }

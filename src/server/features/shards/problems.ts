@@ -9,17 +9,17 @@ import { differingNames } from "./settings.ts";
 
 const RANGES_SHOWN = 6;
 
-export type Compared = Pick<ShardReport, "id" | "roster" | "digests" | "settings">;
+export type ComparedReport = Pick<ShardReport, "id" | "roster" | "digests" | "settings">;
 
 /** The slots that a shard reports as its own. */
-export interface Holder {
+export interface SlotHolder {
   readonly id: ShardId;
   readonly slots: readonly SlotRange[];
   readonly released?: readonly SlotRange[];
 }
 
 /** The differences between two shards. Their texts do not depend on which one compares. */
-export function shardsDiffer(one: Compared, other: Compared): Problem[] {
+export function shardsDiffer(one: ComparedReport, other: ComparedReport): Problem[] {
   const [a, b] = one.id < other.id ? [one, other] : [other, one];
   const prefix = `shards ${shortShardId(a.id)} and ${shortShardId(b.id)} have different`;
   const differingValues = (kind: "parameters" | "flags") => {
@@ -61,8 +61,9 @@ export function shardsDiffer(one: Compared, other: Compared): Problem[] {
   return problems;
 }
 
-function versionsDiffer(a: Compared, b: Compared): Problem[] {
-  const versionOf = ({ settings }: Compared) => settings.stateVersion ?? STATE_VERSION_PREVIOUS;
+function versionsDiffer(a: ComparedReport, b: ComparedReport): Problem[] {
+  const versionOf = ({ settings }: ComparedReport) =>
+    settings.stateVersion ?? STATE_VERSION_PREVIOUS;
   const [older, newer] = versionOf(a) < versionOf(b) ? [a, b] : [b, a];
   if (versionOf(older) === versionOf(newer)) return [];
   return [{
@@ -75,11 +76,11 @@ function versionsDiffer(a: Compared, b: Compared): Problem[] {
 }
 
 /** Whether two shards have different rosters of the same version. */
-export function isForked({ roster: a }: Compared, { roster: b }: Compared): boolean {
+export function isForked({ roster: a }: ComparedReport, { roster: b }: ComparedReport): boolean {
   return a.version === b.version && a.digest !== b.digest;
 }
 
-function backupsDiffer(a: Compared, b: Compared): Problem[] {
+function backupsDiffer(a: ComparedReport, b: ComparedReport): Problem[] {
   const ofA = a.settings.backup;
   const ofB = b.settings.backup;
   if (ofA === ofB) return [];
@@ -99,7 +100,7 @@ function backupsDiffer(a: Compared, b: Compared): Problem[] {
 }
 
 /** Checks that each slot has exactly one owner. Gaps count only if all shards have answered. */
-export function ownershipProblems(holders: readonly Holder[], isComplete: boolean): Problem[] {
+export function ownershipProblems(holders: readonly SlotHolder[], isComplete: boolean): Problem[] {
   const gaps = isComplete ? unownedSlots(holders) : [];
   const problems = [...contestedSlots(holders)].map(([pair, slots]): Problem => ({
     code: "slots_contested",
@@ -127,7 +128,7 @@ function replacementRemedy(id: ShardId, restoreFlags = ""): string {
 }
 
 /** The slots that two shards own, by the names of both. */
-function contestedSlots(holders: readonly Holder[]): Map<string, SlotRange[]> {
+function contestedSlots(holders: readonly SlotHolder[]): Map<string, SlotRange[]> {
   const ranges = holders.flatMap(({ id, slots }) => slots.map((range) => ({ id, range })))
     .sort((a, b) => a.range[0] - b.range[0]);
   const contested = new Map<string, SlotRange[]>();
@@ -145,7 +146,7 @@ function contestedSlots(holders: readonly Holder[]): Map<string, SlotRange[]> {
   return contested;
 }
 
-export function unownedSlots(holders: readonly Holder[]): SlotRange[] {
+export function unownedSlots(holders: readonly SlotHolder[]): SlotRange[] {
   const ranges = holders.flatMap(({ slots, released = [] }) => [...slots, ...released]);
   const gaps: SlotRange[] = [];
   let next = 0;

@@ -42,7 +42,7 @@ export class ShardPublisher {
     const { calls, connections: { channels } } = options;
     calls.on("messages", (args) => this.#receive(args));
     calls.on("missed", (args) => {
-      channels.missedByAll(args.slice(1));
+      channels.onMissedByShard(args.slice(1));
       return 0;
     });
   }
@@ -79,8 +79,8 @@ export class ShardPublisher {
     ) {
       const nowMs = clock.monotonicMs();
       const isDown = !missed.isEmpty &&
-        isTransient(await calls.call(id, ["missed"].concat(missed.words(nowMs))));
-      if (!isDown) missed.reported(nowMs);
+        isTransient(await calls.call(id, ["missed"].concat(missed.toArgs(nowMs))));
+      if (!isDown) missed.forgetBefore(nowMs);
       // Publishers must not wait for a shard that does not answer.
       const batch = messages.splice(0, isDown ? messages.length : batchLength(messages));
       if (isDown || (batch.length > 0 && !await this.#deliver(id, batch))) recordAsMissed(batch);

@@ -28,11 +28,11 @@ export class RedirectTargets {
   /** Keeps a connection to each shard, because a redirect from the log cannot wait to connect. */
   review(): void {
     const { nodes } = this.#options.ops.shards.state;
-    for (const id of Object.keys(nodes)) this.isDialing(id);
+    for (const id of Object.keys(nodes)) this.dialIfDue(id);
   }
 
   /** Connects to a shard, if that is due. Returns whether the choice should wait for the result. */
-  isDialing(id: ShardId): boolean {
+  dialIfDue(id: ShardId): boolean {
     const { ops: { shards: { state } }, calls, clock } = this.#options;
     const nodes = state.nodes[id];
     if (nodes === undefined || nodes.isDown) return false;

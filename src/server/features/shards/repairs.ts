@@ -15,7 +15,7 @@ import { highestClaims, laterClaims } from "./holdings.ts";
 import { DETACHED, REMOVED } from "./membership.ts";
 import type { ShardOptions } from "./options.ts";
 import { unownedSlots } from "./problems.ts";
-import { accepted, Refused, replyOf, VERSION_GAP } from "./replacement.ts";
+import { Refused, replyOfRefusal, throwIfError, VERSION_GAP } from "./replacement.ts";
 import { fromJson, step, toJson } from "./shard_command.ts";
 
 const MOVING = new ErrorReply("TRYAGAIN Slots are moving: nothing was changed");
@@ -36,7 +36,7 @@ export class ShardRepairs {
 
   /** Removes a shard that does not answer, if the others own all slots. */
   removeLost(id: ShardId): Promise<Reply> {
-    return this.#removeLost(id).catch(replyOf);
+    return this.#removeLost(id).catch(replyOfRefusal);
   }
 
   /**
@@ -44,7 +44,7 @@ export class ShardRepairs {
    * same epoch. Resolves to the JSON of a `Fix`.
    */
   fix(): Promise<Reply> {
-    return this.#fix().catch(replyOf);
+    return this.#fix().catch(replyOfRefusal);
   }
 
   async #removeLost(lost: ShardId): Promise<Reply> {
@@ -59,10 +59,10 @@ export class ShardRepairs {
     // Check locally first, so that the shards make no needless `exclude` promise.
     throwUnlessCovered([this.#options.ops.shards.state], live, lost);
     const states = await Promise.all(live.map(async (id) => {
-      accepted(await calls.call(id, step("adopt", copy), { timeoutMs }));
+      throwIfError(await calls.call(id, step("adopt", copy), { timeoutMs }));
       for (const silent of this.#shardIds.filter((each) => !live.includes(each))) {
         const exclusion = step("exclude", { id: silent, version: roster.version });
-        accepted(await calls.call(id, exclusion, { timeoutMs }));
+        throwIfError(await calls.call(id, exclusion, { timeoutMs }));
       }
       return this.#stateOf(id, [lost]);
     }));
@@ -70,7 +70,7 @@ export class ShardRepairs {
     const version = roster.version + (roster.shards[0].id === lost ? VERSION_GAP : 1);
     const next = { ...copy, roster: { ...roster, version, shards } };
     const decision = step("supersede", { version: roster.version, next });
-    accepted(await calls.call(shards.find(({ id }) => live.includes(id))!.id, decision));
+    throwIfError(await calls.call(shards.find(({ id }) => live.includes(id))!.id, decision));
     // A shard that misses this call fetches the roster after its next exchange of reports.
     await Promise.all(live.map((id) => calls.call(id, step("adopt", next))));
     return OK;
@@ -102,14 +102,14 @@ export class ShardRepairs {
     // Skip one epoch, as `reassign` does.
     const epoch = maxOf(known.map(([, , , epoch]) => epoch)) + 2;
     if (emptied.length + kept.length > 0) {
-      accepted(await run(step("claim", { slots: [...emptied, ...kept], epoch })));
+      throwIfError(await run(step("claim", { slots: [...emptied, ...kept], epoch })));
       logger.warn("slots were claimed", {
         empty: countSlots(emptied),
         contested: countSlots(kept),
       });
     }
     for (const { self } of states.filter(({ lostWrites }) => lostWrites)) {
-      accepted(await calls.call(self, step("claim", { slots: [], epoch })));
+      throwIfError(await calls.call(self, step("claim", { slots: [], epoch })));
     }
     return toJson({ emptied, kept });
   }
@@ -132,7 +132,7 @@ export class ShardRepairs {
     if (reply instanceof ErrorReply && !reply.text.startsWith("ERR ")) {
       throw new Refused(noAnswer(id));
     }
-    const state = fromJson<ShardState>(accepted(reply));
+    const state = fromJson<ShardState>(throwIfError(reply));
     if (state.self === id) return state;
     throw new Refused(
       err(`Shard ${shortShardId(id)} has data from before it was added: see balsa status`),

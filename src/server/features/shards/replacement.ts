@@ -53,8 +53,8 @@ export class ShardReplacement {
     this.#options = options;
     this.#exchange = exchange;
     this.#membership = membership;
-    options.calls.on("survey", ([, ...lost]) => this.#survey(lost).catch(replyOf));
-    options.calls.on("attach", ([, place]) => this.#attach(fromJson(place)).catch(replyOf));
+    options.calls.on("survey", ([, ...lost]) => this.#survey(lost).catch(replyOfRefusal));
+    options.calls.on("attach", ([, place]) => this.#attach(fromJson(place)).catch(replyOfRefusal));
   }
 
   get #state(): ShardState {
@@ -63,7 +63,7 @@ export class ShardReplacement {
 
   /** Resolves to the id of the first new shard. */
   replace(replacements: readonly Replacement[]): Promise<Reply> {
-    return this.#replace(replacements).catch(replyOf);
+    return this.#replace(replacements).catch(replyOfRefusal);
   }
 
   async #replace(replacements: readonly Replacement[]): Promise<Reply> {
@@ -87,7 +87,7 @@ export class ShardReplacement {
     const { clusterId } = this.#options.group.identity;
     const ordered = candidates.toSorted((a, b) => +(b.id === clusterId) - +(a.id === clusterId));
     for (const candidate of ordered) {
-      const reply = await this.#install(candidate, copy).catch(replyOf);
+      const reply = await this.#install(candidate, copy).catch(replyOfRefusal);
       if (reply instanceof ErrorReply) {
         return unknownOutcome(`The replacement is not finished: repeat it (${reply.text})`);
       }
@@ -98,10 +98,10 @@ export class ShardReplacement {
   }
 
   async #examine({ address, lost }: Replacement): Promise<Candidate> {
-    const report = accepted(await this.#membership.probe(address));
+    const report = throwIfError(await this.#membership.probe(address));
     const { id } = report;
     const reply = await this.#options.calls.call(id, ["survey"], { addresses: [address] });
-    const state = fromJson<ShardState>(accepted(reply));
+    const state = fromJson<ShardState>(throwIfError(reply));
     return { id, lost, address, report, copy: state.self === lost ? state : undefined };
   }
 
@@ -127,7 +127,7 @@ export class ShardReplacement {
     // If all shards are copies, they form a new sharded cluster with its own id.
     const base = { ...before.roster, id: calls.isDetached ? clusterId : before.roster.id };
     for (const { copy, report, address } of candidates) {
-      if (copy === undefined) accepted(await this.#membership.invite(report, address, base));
+      if (copy === undefined) throwIfError(await this.#membership.invite(report, address, base));
     }
     const { claims, emptied } = reassign(states, candidates);
     const roster = {
@@ -143,7 +143,7 @@ export class ShardReplacement {
     const addedNodes = Object.fromEntries(candidates.map(({ id, report }) => [id, report.nodes]));
     const next = { ...newest, roster, nodes: { ...before.nodes, ...addedNodes } };
     if (live.length > 0) {
-      accepted(await calls.call(live[0], step("supersede", { version: base.version, next })));
+      throwIfError(await calls.call(live[0], step("supersede", { version: base.version, next })));
     }
     if (emptied.length > 0) {
       logger.warn("the keys of slots are lost with their shard", { slots: formatRanges(emptied) });
@@ -156,7 +156,7 @@ export class ShardReplacement {
     const [{ id, address }] = candidates.filter(({ copy }) => copy !== undefined)
       .sort((a, b) => b.copy!.roster.version - a.copy!.roster.version);
     const reply = await this.#options.calls.call(id, ["roster"], { addresses: [address] });
-    const newest = fromJson<RosterCopy>(accepted(reply));
+    const newest = fromJson<RosterCopy>(throwIfError(reply));
     if (newest.roster.shards.every(({ id }) => isInRoster(this.#state, id))) return newest;
     throw new Refused(
       err(`The copy ${shortShardId(id)} knows more shards: send the command there`),
@@ -174,7 +174,7 @@ export class ShardReplacement {
         err(`Shard ${shard} does not answer: start it, or replace it in the same command`),
       );
     }
-    const state = fromJson<ShardState>(accepted(reply));
+    const state = fromJson<ShardState>(throwIfError(reply));
     if (state.self === id) return state;
     throw new Refused(err(`The replacement by shard ${shard} is not finished: repeat that first`));
   }
@@ -184,7 +184,7 @@ export class ShardReplacement {
     const callOptions = { addresses: [address], timeoutMs: ATTACH_MS };
     const runs = withClaims(this.#state.runs, copy.roster.reassigned ?? []);
     const place: Place = { ...copy, self: id, runs };
-    accepted(await calls.call(id, ["attach", toJson(place)], callOptions));
+    throwIfError(await calls.call(id, ["attach", toJson(place)], callOptions));
     return calls.call(
       id,
       step("define", sharedDefinitions(this.#options, report.digests)),
@@ -204,7 +204,7 @@ export class ShardReplacement {
         if (!(reply instanceof ErrorReply)) throw new Refused(stillAnswers(id));
       })
     ));
-    accepted(await run(step("withhold", lost)));
+    throwIfError(await run(step("withhold", lost)));
     return toJson(this.#state);
   }
 
@@ -212,10 +212,10 @@ export class ShardReplacement {
     const { ops, calls, run, clock, unwritten } = this.#options;
     const { self, runs } = place;
     if (calls.isDetached) {
-      accepted(await run(step("narrow", { self, slots: slotsOf(runs, self) })));
+      throwIfError(await run(step("narrow", { self, slots: slotsOf(runs, self) })));
       for (const [db, keys] of foreignKeys(ops)) {
-        if (keys.length > 0) accepted(await run(step("drop", { self, db }, keys)));
-        await sleep(clock, unwritten().isMuch ? MOVE_RETRY_MS : 0);
+        if (keys.length > 0) throwIfError(await run(step("drop", { self, db }, keys)));
+        await sleep(clock, unwritten().needsThrottling ? MOVE_RETRY_MS : 0);
         // A stopping node has closed its storage, so the scan must not continue.
         if (this.#options.isStopped()) return STOPPING;
       }
@@ -228,12 +228,12 @@ function stillAnswers(id: ShardId): ErrorReply {
   return err(`Shard ${shortShardId(id)} still answers: stop all its nodes first`);
 }
 
-export function accepted<Value>(reply: Value | ErrorReply): Value {
+export function throwIfError<Value>(reply: Value | ErrorReply): Value {
   if (reply instanceof ErrorReply) throw new Refused(reply);
   return reply;
 }
 
-export function replyOf(error: unknown): ErrorReply {
+export function replyOfRefusal(error: unknown): ErrorReply {
   if (error instanceof Refused) return error.reply;
   throw error;
 }

@@ -15,9 +15,9 @@ import { openAttempts } from "./source_steps.ts";
 /** Two leaders exchange reports this often, and immediately after a change. */
 export const REFRESH_MS = 900;
 export const RETRY_MS = 200;
-export const ANSWER_MS = 1000;
+export const ANSWER_TIMEOUT_MS = 1000;
 /** A shard counts as down, or a difference as a problem, after this time. */
-export const PATIENCE_MS = 3000;
+export const GRACE_MS = 3000;
 
 /** What a node says about its shard. */
 export interface ShardReport extends ShardMetadata {

@@ -2,11 +2,11 @@ import type { Bytes } from "../../../base/bytes.ts";
 import { keySlot } from "../../../base/slots.ts";
 import { resolve } from "../../../commands/table.ts";
 import { joinRoutes, type Route, routeIn, routeRefusal } from "../../../commands/sharding/rules.ts";
-import { TENANT_NAME } from "../../../commands/tenant_admin/change.ts";
+import { CHANGE_TENANT_NAME } from "../../../commands/tenant_admin/change.ts";
 import { ErrorReply } from "../../../resp/reply.ts";
 import type { ShardTable } from "../../../storage/metadata/shards.ts";
-import { SLOT, VERSION_NAME } from "../../clients/versions.ts";
-import { withoutUser } from "../../entries/run_as.ts";
+import { SLOT_DB, VERSION_NAME } from "../../clients/versions.ts";
+import { withoutWrappers } from "../../entries/run_as.ts";
 import { SOURCE_NAME } from "../replication/source_command.ts";
 import { STREAM_NAME } from "../replication/stream_command.ts";
 import { MOVED_NAME } from "../../writes/moved_key.ts";
@@ -20,14 +20,14 @@ type Queue = readonly { readonly argv: readonly Bytes[] }[];
 
 /** The route of a request, as a client sends it or as the log has it. */
 export function routeOfRequest(shards: ShardTable, args: readonly Bytes[]): Route {
-  const argv = withoutUser(args);
+  const argv = withoutWrappers(args);
   switch (argv[0]) {
     case EXEC_NAME:
       return routeOfTransaction(shards, argv);
     case MOVED_NAME:
     case VERSION_NAME:
       return keySlot(argv[1]);
-    case TENANT_NAME:
+    case CHANGE_TENANT_NAME:
     case SOURCE_NAME:
     case STREAM_NAME:
       return SHARD_ADDED;
@@ -44,7 +44,7 @@ export function routeOfRequest(shards: ShardTable, args: readonly Bytes[]): Rout
 
 function routeOfTransaction(shards: ShardTable, argv: readonly Bytes[]): Route {
   const { watched, writes } = decodeTransaction(argv);
-  const slot = watched.find(({ db }) => db === SLOT)?.key;
+  const slot = watched.find(({ db }) => db === SLOT_DB)?.key;
   return routeOfQueue(shards, writes, slot === undefined ? undefined : Number(slot));
 }
 

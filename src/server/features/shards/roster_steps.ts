@@ -4,9 +4,9 @@ import { CHANGE_SETTINGS, SETTINGS_NAME } from "../../../commands/config/change.
 import type { DataContext } from "../../../commands/data_context.ts";
 import {
   CHANGE_TENANT,
+  CHANGE_TENANT_NAME,
   deleteData,
-  LAST_ID,
-  TENANT_NAME,
+  LAST_TENANT_ID_SETTING,
 } from "../../../commands/tenant_admin/change.ts";
 import { err, ErrorReply, OK, type Reply } from "../../../resp/reply.ts";
 import { DEFAULT_TENANT, type TenantId } from "../../../storage/databases.ts";
@@ -80,7 +80,7 @@ export function rosterCopyOf({ tenants, settings }: Metadata): RosterCopy {
   return {
     roster,
     tenants: [...tenants.all],
-    lastTenant: settings.find(LAST_ID) ?? "0",
+    lastTenant: settings.find(LAST_TENANT_ID_SETTING) ?? "0",
     nodes: {},
   };
 }
@@ -188,7 +188,7 @@ function setTenants(context: DataContext, { tenants, lastTenant }: RosterCopy): 
       table.set(definition.name, definition);
     }
   }
-  context.settings!.set(LAST_ID, lastTenant);
+  context.settings!.set(LAST_TENANT_ID_SETTING, lastTenant);
 }
 
 function setDefinitions(context: DataContext, { users, libraries }: SharedDefinitions): Reply {
@@ -286,7 +286,7 @@ export const ROSTER_STEPS = {
   changeTenant(context: DataContext, args: readonly Bytes[]): Reply {
     const { shards } = context.ops;
     if (!isFirstShard(shards.state)) return ROSTER_CHANGED;
-    const reply = CHANGE_TENANT.run(context, [TENANT_NAME, ...args]);
+    const reply = CHANGE_TENANT.run(context, [CHANGE_TENANT_NAME, ...args]);
     const { roster } = shards.state;
     if (!(reply instanceof ErrorReply)) {
       shards.update({ roster: { ...roster, version: roster.version + 1 } });

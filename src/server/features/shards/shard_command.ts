@@ -26,7 +26,7 @@ export const SHARD_STEP: DataCommand = since(SINCE.shards, {
   run(context, [, name, json, ...args]) {
     const run = () => STEPS[name as StepName](context, fromJson<never>(json), args);
     // Skip the memory limit, because another shard has accepted this data under its own limit.
-    return context.ops.work.memory.freeing(run);
+    return context.ops.work.memory.withoutLimit(run);
   },
 });
 

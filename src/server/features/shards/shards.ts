@@ -32,18 +32,18 @@ import { CATCH_UP, DETACHED, ShardMembership } from "./membership.ts";
 import { Mover } from "./mover.ts";
 import type { ShardOptions } from "./options.ts";
 import {
-  type Holder,
   NOT_ADDED,
   OLDER_THAN_SHARDS,
   ownershipProblems,
   shardDetached,
   shardDown,
   shardsDiffer,
+  type SlotHolder,
   writesDiscarded,
 } from "./problems.ts";
 import { ShardRepairs } from "./repairs.ts";
 import { ShardReplacement } from "./replacement.ts";
-import { ANSWER_MS, RETRY_MS, type ShardReport } from "./report.ts";
+import { ANSWER_TIMEOUT_MS, RETRY_MS, type ShardReport } from "./report.ts";
 import { fromJson, isStepName, SHARD_NAME, SHARD_STEP, step, toJson } from "./shard_command.ts";
 import { slotSizes } from "./slot_sizes.ts";
 import { ShardPublisher } from "./publisher.ts";
@@ -67,7 +67,7 @@ export class Shards implements ShardsView {
   readonly #mover: Mover;
   readonly #publisher: ShardPublisher;
   readonly #task: Task;
-  /** The last state that `applied` has processed. */
+  /** The last state that `onApplied` has processed. */
   #lastState: ShardState;
   #isStopped = false;
 
@@ -90,10 +90,10 @@ export class Shards implements ShardsView {
       claims,
       wake,
       onListed: () => {
-        this.gate.listed();
-        claims.servedAlone();
+        this.gate.onListed();
+        claims.recordServedAlone();
       },
-      onUnaware: (report) => this.#membership.readmit(report),
+      onUnshardedPeer: (report) => this.#membership.readmit(report),
     });
     this.#membership = new ShardMembership(options, exchange);
     this.#replacement = new ShardReplacement(options, exchange, this.#membership);
@@ -124,12 +124,12 @@ export class Shards implements ShardsView {
   }
 
   /** Entries or a snapshot were applied. */
-  applied(): void {
+  onApplied(): void {
     const before = this.#lastState;
     const { state } = this.table;
     if (state === before) return;
     this.#lastState = state;
-    if (state.runs !== before.runs && state.self !== "") this.gate.slotsChanged(before);
+    if (state.runs !== before.runs && state.self !== "") this.gate.onSlotsChanged(before);
     this.gate.resume();
     // Wake the readers of the change feed, which must end when a shard is added.
     if (state.roster !== before.roster) this.#options.metadata.changes.onEntry?.();
@@ -142,14 +142,14 @@ export class Shards implements ShardsView {
     return `${password} ${users}`;
   }
 
-  get isAwaited(): boolean {
-    return this.gate.isAwaited;
+  get waitsToBeAdded(): boolean {
+    return this.gate.waitsToBeAdded;
   }
 
   problems(): readonly Problem[] {
     const { state, isSharded } = this.table;
     if (this.calls.isDetached) return [shardDetached(state)];
-    if (this.gate.isAwaited) return [this.gate.isListed ? OLDER_THAN_SHARDS : NOT_ADDED];
+    if (this.gate.waitsToBeAdded) return [this.gate.isListed ? OLDER_THAN_SHARDS : NOT_ADDED];
     return isSharded ? [...writesDiscarded(state), ...this.#exchange.problems()] : [];
   }
 
@@ -163,11 +163,11 @@ export class Shards implements ShardsView {
     if (this.calls.isDetached) return DETACHED;
     if (name !== "load" || fromJson<{ isLast: boolean }>(json).isLast) return undefined;
     const { group: { disk, dataLimits }, unwritten, clock } = this.#options;
-    if (!disk.takesData) return err("the disk of the target is full");
+    if (!disk.acceptsData) return err("the disk of the target is full");
     if (dataLimits.of(DEFAULT_TENANT).some((limit) => dataLimits.refusesWrites(limit))) {
       return err("the target has reached maxmemory");
     }
-    for (const untilMs = clock.monotonicMs() + LOAD_WAIT_MS; unwritten().isMuch;) {
+    for (const untilMs = clock.monotonicMs() + LOAD_WAIT_MS; unwritten().needsThrottling;) {
       if (clock.monotonicMs() > untilMs) return OVERLOADED;
       await sleep(clock, PROMPT_CHECK_MS);
     }
@@ -195,7 +195,7 @@ export class Shards implements ShardsView {
   async #survey(): Promise<{ status: ShardsStatus; slotProblems: Problem[] }> {
     const { state } = this.table;
     const problems: Problem[] = [];
-    const holders: Holder[] = [];
+    const holders: SlotHolder[] = [];
     const own = this.#exchange.report();
     const shards = await Promise.all(
       state.roster.shards.map(async ({ id }): Promise<ShardStatus> => {
@@ -252,7 +252,7 @@ export class Shards implements ShardsView {
   }
 
   add(address: string): Promise<Reply> {
-    return this.isAwaited ? Promise.resolve(WAITS_TO_BE_ADDED) : this.#membership.add(address);
+    return this.waitsToBeAdded ? Promise.resolve(WAITS_TO_BE_ADDED) : this.#membership.add(address);
   }
 
   replace(replacements: readonly Replacement[]): Promise<Reply> {
@@ -261,7 +261,7 @@ export class Shards implements ShardsView {
 
   async remove(id: ShardId): Promise<Reply> {
     const isLost = this.table.isSharded && isInRoster(this.table.state, id) &&
-      await this.calls.call(id, ["report"], { timeoutMs: ANSWER_MS }) instanceof ErrorReply;
+      await this.calls.call(id, ["report"], { timeoutMs: ANSWER_TIMEOUT_MS }) instanceof ErrorReply;
     return isLost ? this.#repairs.removeLost(id) : this.#membership.remove(id);
   }
 

@@ -160,7 +160,7 @@ export class SlotCopy implements RawObserver {
     ranges.set(id, { from, to, isEmptied: false, weight });
   }
 
-  emptied(db: number): void {
+  onDatabaseEmptied(db: number): void {
     if (isInternal(db) || !this.#isObserving) return;
     if (this.#sentDatabases.has(db)) this.failure = "a database was flushed on the source";
     // Restart the scan, because key ids start again after a flush.
@@ -180,7 +180,7 @@ export class SlotCopy implements RawObserver {
   }
 
   /** Returns the next chunk, which may be empty. Call it between log entries. */
-  take(): readonly Bytes[] {
+  takeChunk(): readonly Bytes[] {
     const chunk = new ChunkWriter(this.#shift, this.#chunkBytes);
     this.#lastChunkIndex = this.#ops.applied.index;
     this.#ops.readTogether(() => {
@@ -199,7 +199,7 @@ export class SlotCopy implements RawObserver {
       this.isDrained = hasAllReplies && !chunk.isFull;
     });
     this.sentBytes += chunk.bytes;
-    return chunk.words;
+    return chunk.args;
   }
 
   #forgetRanges(stale: StaleKey): void {

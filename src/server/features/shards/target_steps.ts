@@ -70,7 +70,7 @@ function removeHidden({ ops: { raw, shards } }: DataContext, db: number, key: By
   const found = raw.find(db, key);
   if (found === undefined) return;
   raw.remove(db, key);
-  shards.hiddenDeleted(db, key, found.expireAtMs !== NO_EXPIRY);
+  shards.onHiddenKeyDeleted(db, key, found.expireAtMs !== NO_EXPIRY);
 }
 
 /**
@@ -83,7 +83,7 @@ export function expireHidden(context: DataContext, db: number, key: Bytes): void
   const isKeyDue = expireAtMs <= expiredThroughMs(context.version, logTimeMs);
   if (!isKeyDue) ops.raw.setNextExpiry(db, key, logTimeMs + FIELD_CHECK_MS);
   else if (context.hasExpired(expireAtMs)) removeHidden(context, db, key);
-  else ops.setExpiry(db, key, context.asOfNow(expireAtMs));
+  else ops.setExpiry(db, key, context.rebaseExpiry(expireAtMs));
 }
 
 /** The steps of a move in the log of its target, and the purge, which sources run too. */

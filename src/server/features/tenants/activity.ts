@@ -24,7 +24,7 @@ export class TenantStatistics {
   readonly commands: Map<string, CallCounts> = new Map();
   readonly errors: Map<string, number> = new Map();
 
-  ran({ name }: RunnableCommand, durationMs: number, reply: Reply): void {
+  recordCall({ name }: RunnableCommand, durationMs: number, reply: Reply): void {
     const counts = this.#countsOf(name);
     counts.calls++;
     counts.totalMs += durationMs;
@@ -33,7 +33,7 @@ export class TenantStatistics {
     this.#countError(reply);
   }
 
-  rejected(command: RunnableCommand | undefined, reply: ErrorReply): void {
+  recordRejection(command: RunnableCommand | undefined, reply: ErrorReply): void {
     if (command !== undefined) this.#countsOf(command.name).rejected++;
     this.#countError(reply);
   }
@@ -105,7 +105,7 @@ class RateLimit {
     return this.#tokens < 1;
   }
 
-  count(): void {
+  takeToken(): void {
     this.#tokens--;
   }
 }

@@ -3,7 +3,7 @@ import { settingOf } from "../../../commands/tenant_admin/parameters.ts";
 import type { Connections } from "../../connections.ts";
 import type { RaftGroup } from "../../group.ts";
 import { callsText, channelLines, formatSections, keyspaceSection } from "../monitoring/info.ts";
-import { human } from "../monitoring/info_memory.ts";
+import { humanBytes } from "../monitoring/info_memory.ts";
 import { formatLines, type InfoLines } from "../monitoring/info_sources.ts";
 import { keySizesSection } from "../monitoring/key_sizes.ts";
 import type { TenantActivity } from "./activity.ts";
@@ -79,7 +79,7 @@ function memory(activity: TenantActivity, { group }: TenantInfoSources): InfoLin
   const scripts = scripting.table.usage(tenant.id);
   const libraries = scripting.librariesOf(tenant.id);
   const sizeLines = (name: string, bytes: number) =>
-    [[name, bytes], [`${name}_human`, human(bytes)]] as const;
+    [[name, bytes], [`${name}_human`, humanBytes(bytes)]] as const;
   return [
     ...sizeLines("used_memory", used),
     ...sizeLines("used_memory_peak", activity.peakBytes),

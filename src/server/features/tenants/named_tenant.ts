@@ -138,8 +138,8 @@ export class NamedTenant implements ClientTenant {
     if (activity === undefined) return;
     const isIndexed = command.path === "write" && argv.length > 2 &&
       this.#options.metadata.search.covering(session.db, argv[1]).length > 0;
-    activity.share.admitted(session, bytes, isIndexed);
-    if (isRateLimited(this, session, command, argv)) activity.rate.count();
+    activity.share.recordAdmission(session, bytes, isIndexed);
+    if (isRateLimited(this, session, command, argv)) activity.rate.takeToken();
   }
 
   ran(
@@ -153,15 +153,15 @@ export class NamedTenant implements ClientTenant {
     if (activity === undefined) return;
     const { tenant, share, statistics, slowLog } = activity;
     activity.commands++;
-    statistics.ran(command, durationMs, reply);
-    share.ran(durationMs);
+    statistics.recordCall(command, durationMs, reply);
+    share.recordDuration(durationMs);
     share.pauseAfter(durationMs, this.#now);
     const slowUs = Number(settingOf(tenant, "slowlog-log-slower-than"));
     if (slowUs < 0 || durationMs * 1000 < slowUs || command.name === "exec") return;
     const { clock, limits } = this.#options;
     slowLog.keep(session, argv, Math.round(durationMs * 1000), clock.wallMs(), {
       entriesMax: slowLogLength(tenant),
-      words: limits.slowLogWords,
+      words: limits.slowLogArguments,
     });
   }
 
@@ -169,11 +169,11 @@ export class NamedTenant implements ClientTenant {
     const activity = this.#options.activityOf(this.id);
     if (activity === undefined) return;
     activity.rejected++;
-    activity.statistics.rejected(command, reply);
+    activity.statistics.recordRejection(command, reply);
     if (command === undefined || !reply.text.startsWith("NOPERM")) return;
     const { access } = this.#options.connections;
     const username = activity.tenant.name;
-    access.note(session, { reason: "command", object: command.name, username });
+    access.logRefusal(session, { reason: "command", object: command.name, username });
   }
 }
 

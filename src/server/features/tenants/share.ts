@@ -52,14 +52,14 @@ export class TenantShare {
   }
 
   /** `isIndexed`: the command writes a key of a search index. */
-  admitted(session: Session, bytes: number, isIndexed = false): void {
+  recordAdmission(session: Session, bytes: number, isIndexed = false): void {
     const byteMs = isIndexed ? INDEXED_BYTE_MS : BYTE_MS;
     this.#admittedMs += this.#averageMs + REQUEST_MS + bytes * byteMs;
     this.#activeSessions.add(session);
   }
 
   /** A command has taken this long. */
-  ran(durationMs: number): void {
+  recordDuration(durationMs: number): void {
     this.#averageMs += (Math.min(durationMs, LONG_MS * 2) - this.#averageMs) * AVERAGE_WEIGHT;
   }
 

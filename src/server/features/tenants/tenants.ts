@@ -3,7 +3,11 @@ import type { Consistency } from "../../../commands/client_view.ts";
 import { WRONG_PASSWORD } from "../../../commands/connection/hello_auth_select.ts";
 import type { CountedEvent } from "../../../commands/data_context.ts";
 import { readCommand } from "../../../commands/define.ts";
-import { CHANGE_TENANT, noSuchTenant, TENANT_NAME } from "../../../commands/tenant_admin/change.ts";
+import {
+  CHANGE_TENANT,
+  CHANGE_TENANT_NAME,
+  noSuchTenant,
+} from "../../../commands/tenant_admin/change.ts";
 import type { TenantsView, TenantUsage } from "../../../commands/tenants/view.ts";
 import { UNITS_PER_MS } from "../../../commands/tenants/work.ts";
 import { ErrorReply, OK, type Reply } from "../../../resp/reply.ts";
@@ -122,7 +126,7 @@ export class Tenants implements TenantsView, Rule {
     const { access, logins } = this.#options.connections;
     const tenant = this.withPassword(password);
     if (tenant === undefined || (user !== "default" && user !== tenant.name)) {
-      access.note(session, { reason: "auth", object: "AUTH", username: user });
+      access.logRefusal(session, { reason: "auth", object: "AUTH", username: user });
       return WRONG_PASSWORD;
     }
     if (session.closed) return undefined;
@@ -179,13 +183,13 @@ export class Tenants implements TenantsView, Rule {
   change(args: readonly Bytes[]): Promise<Reply> {
     const { shards, group: { runStep } } = this.#options;
     if (shards.table.isSharded) return shards.changeTenant(args);
-    return runStep(CHANGE_TENANT, [TENANT_NAME, ...args]);
+    return runStep(CHANGE_TENANT, [CHANGE_TENANT_NAME, ...args]);
   }
 
   // --- what the log has run --------------------------------------------------------------------
 
   /** A tenant's writes in an entry have spent these units, whichever node they came from. */
-  worked(id: TenantId, units: number): void {
+  recordWork(id: TenantId, units: number): void {
     this.#activityOf(id)?.share.pauseAfter(units / UNITS_PER_MS, this.#now);
   }
 

@@ -145,7 +145,7 @@ export class Tracking implements TouchListener {
    * that a script calls. Consumes CLIENT CACHING, unless the command is one of many in an EXEC
    * (`isOneOfMany`).
    */
-  noting(session: Session, command: DataCommand, isOneOfMany = false): DataCommand {
+  withReadTracking(session: Session, command: DataCommand, isOneOfMany = false): DataCommand {
     const { tracking } = session;
     const isScript = command.runsScript === true;
     // In Redis, SORT counts as a write, whatever its options.
@@ -159,7 +159,7 @@ export class Tracking implements TouchListener {
     if (!isOneOfMany) tracking.isCaching = false;
     if ((tracking.optin && !isCaching) || (tracking.optout && isCaching)) return command;
     if (isScript) return { ...command, run: this.#withScriptReadTracking(session, command) };
-    const note = (argv: readonly Bytes[]) => this.note(session, keysOf(command, argv));
+    const note = (argv: readonly Bytes[]) => this.recordRead(session, keysOf(command, argv));
     const { waiting } = command;
     return {
       ...command,
@@ -170,7 +170,7 @@ export class Tracking implements TouchListener {
 
   #withScriptReadTracking(session: Session, { run }: DataCommand): DataCommand["run"] {
     return (context, argv) => {
-      context.onScriptRead = (read, args) => this.note(session, keysOf(read, args));
+      context.onScriptRead = (read, args) => this.recordRead(session, keysOf(read, args));
       try {
         return run(context, argv);
       } finally {
@@ -180,7 +180,7 @@ export class Tracking implements TouchListener {
   }
 
   /** Notes that a client has read these keys. */
-  note(session: Session, keys: readonly Bytes[]): void {
+  recordRead(session: Session, keys: readonly Bytes[]): void {
     // These keys alone exceed the table's memory. They would evict each other, with a message for
     // each, so invalidate the client's whole cache instead.
     if (keys.length * TRACKED_KEY_BYTES > this.#options.bytesMax) {
@@ -201,11 +201,11 @@ export class Tracking implements TouchListener {
    * If the table exceeds `bytes`, invalidates all keys. A message per key would take more memory.
    */
   shrink(bytes: number): void {
-    if (this.bytes > bytes) this.flushed();
+    if (this.bytes > bytes) this.onFlushed();
   }
 
   /** Call before a command with its local session, if any, and again after the command. */
-  begins(session: Session | undefined): void {
+  atCommandBoundary(session: Session | undefined): void {
     this.#currentSession = session;
     this.#queuedBeforeCommand = this.#queued.length;
     if (this.#earlierKeyStates.length > 0) this.#earlierKeyStates = [];
@@ -239,7 +239,7 @@ export class Tracking implements TouchListener {
    * Makes clients drop their whole caches: those of a tenant that has emptied a database or,
    * without `tenant`, all clients.
    */
-  flushed(tenant?: TenantId): void {
+  onFlushed(tenant?: TenantId): void {
     const isAffected = (each: TenantId) => tenant === undefined || each === tenant;
     const clients = [...this.#clients.values()].filter((client) => isAffected(client.tenantId));
     if (clients.length === this.#clients.size) this.#readers.clear();

@@ -2,14 +2,14 @@ import { expect, test } from "bun:test";
 import { SYSTEM_CLOCK } from "../../../../src/base/clock.ts";
 import type { RunnableCommand } from "../../../../src/commands/command.ts";
 import { resolve } from "../../../../src/commands/table.ts";
-import { AWAY_MS } from "../../../../src/constants.ts";
+import { UNREACHABLE_MS } from "../../../../src/constants.ts";
 import { InnerSession } from "../../../../src/server/clients/inner_session.ts";
 import { Logins } from "../../../../src/server/features/access_control/logins.ts";
 import { Wait } from "../../../../src/server/clients/wait_queue.ts";
 import { requestOf } from "../../../../src/server/clients/request.ts";
 import type { ClientConnection } from "../../../../src/server/clients/session.ts";
 
-test.each([[AWAY_MS, true, false], [AWAY_MS, false, true], [1, true, true]])(
+test.each([[UNREACHABLE_MS, true, false], [UNREACHABLE_MS, false, true], [1, true, true]])(
   "a write has waited %d ms for its login; its client has left: %p; it runs: %p",
   async (waitMs, hasEnded, runs) => {
     let [nowMs, isResumed] = [0, false];

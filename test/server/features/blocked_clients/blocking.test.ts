@@ -32,7 +32,7 @@ function prepare(): void {
   blocking = new Blocking({
     revoked: () => revoked,
     pops: {
-      replies: (sequence, client) => pops.push(`${client ? "reply" : "put back"} ${sequence}`),
+      beforeReply: (sequence, client) => pops.push(`${client ? "reply" : "put back"} ${sequence}`),
       release(sequence, _client, then) {
         pops.push(`release ${sequence}`);
         onRelease = then;
@@ -61,13 +61,13 @@ function wait(sequence: number, argv: readonly string[]): void {
 function serve(sequence: number, reply: Reply, heldAs?: "at-most-once" | "at-least-once"): void {
   const waiter = waiters.find(1, 1, sequence)!;
   waiters.remove(waiter);
-  blocking.served(waiter, reply, heldAs);
+  blocking.onServed(waiter, reply, heldAs);
 }
 
 /** A client sends a command that may block, and the log has it. */
 function begin(argv: readonly string[]): Pending {
   const pending = pendingOf(session, argv);
-  blocking.begins(pending);
+  blocking.beginBlockable(pending);
   session.loggedBegins(false);
   return pending;
 }
@@ -94,7 +94,7 @@ test("CLIENT UNBLOCK goes through the log, so the command may be served first", 
   for (const kind of ["error", "timeout"] as const) {
     const argv = ["BLPOP", "k", "0"];
     wait(1, argv);
-    blocking.waits(1, begin(argv), new Waiting(["k"], 0));
+    blocking.onBlocked(1, begin(argv), new Waiting(["k"], 0));
     void session.blocked!.end(kind);
     expect(enqueued.map(([, sequence]) => sequence)).toEqual(["1"]);
     expect(session.replies).toEqual([]);
@@ -118,7 +118,7 @@ test("an element popped for a disconnected client is put back", () => {
     for (const isGone of [true, false]) {
       prepare();
       wait(1, argv);
-      blocking.waits(1, begin(argv), new Waiting(["k"], 0));
+      blocking.onBlocked(1, begin(argv), new Waiting(["k"], 0));
       if (isGone) void session.blocked!.end("gone");
       serve(1, reply);
       const cancelled = enqueued.splice(0, isGone ? 1 : 0);
@@ -141,10 +141,10 @@ test("an abandoned command that is blocked in a snapshot is cancelled", () => {
 function drop(): Pending {
   const argv = ["BLPOP", "k", "0"];
   wait(1, argv);
-  blocking.waits(1, begin(argv), new Waiting(["k"], 0));
+  blocking.onBlocked(1, begin(argv), new Waiting(["k"], 0));
   const waiter = waiters.find(1, 1, 1)!;
   waiters.remove(waiter);
-  blocking.dropped(waiter);
+  blocking.onDropped(waiter);
   return { ...pendingOf(session, argv), argv: enqueued.pop()!, isAbandoned: true };
 }
 
@@ -158,11 +158,11 @@ test("a timeout still unblocks a dropped client that is asking to block again", 
   drop();
   void session.blocked!.end("timeout");
   wait(2, ["BLPOP", "k", "0"]);
-  blocking.rewaited(1, 2);
+  blocking.onBlockedAgain(1, 2);
   // The first cancellation names the dropped command, and finds nothing.
   expect(enqueued.map(([, sequence]) => sequence)).toEqual(["1", "2"]);
-  blocking.cancelled(1, false);
-  blocking.cancelled(2, true);
+  blocking.onCancelled(1, false);
+  blocking.onCancelled(2, true);
   expect(session.replies).toEqual([NIL_ARRAY]);
 });
 
@@ -171,7 +171,7 @@ test("a dropped command that is asking to block again survives a snapshot", () =
   blocking.snapshotInstalled();
   expect(session.replies).toEqual([]);
   wait(2, ["BLPOP", "k", "0"]);
-  blocking.rewaited(1, 2);
+  blocking.onBlockedAgain(1, 2);
   serve(2, ["k", "v"]);
   expect(session.replies).toEqual([["k", "v"]]);
   expect(enqueued).toEqual([]);
@@ -196,9 +196,9 @@ test("a re-blocked command that is missing from a snapshot has an unknown outcom
 test("a large blocking command no longer delays later commands once it is served", () => {
   const argv = ["BLPOP", "k", "0"];
   const pending = begin(argv);
-  session.loggedTakes(1, true);
+  session.addLoggedBytes(1, true);
   wait(1, argv);
-  blocking.waits(1, pending, new Waiting(["k"], 0));
+  blocking.onBlocked(1, pending, new Waiting(["k"], 0));
   serve(1, ["k", "v"]);
   expect(session.replies).toEqual([["k", "v"]]);
   expect(session.idle).toBe(true);
@@ -221,7 +221,7 @@ test("a read of a key that has expired only by the clock blocks at its log posit
   const waiting: Partial<DataCommand["waiting"]> = { tryServe: () => new Waiting(["k"], 0) };
   const command = { name: "xread", waiting } as DataCommand;
   const pending = pendingOf(session, argv);
-  blocking.begins(pending);
+  blocking.beginBlockable(pending);
   expect(blocking.read({ dueSeen: true } as DataContext, pending, command)).toBeUndefined();
   expect(blocking.count).toBe(0);
   expect(session.localRunning).toBe(true);
@@ -234,7 +234,7 @@ test("a stale read that might have blocked does not delay later commands", () =>
   session.consistency = "stale";
   const command = { name: "xread", waiting: { tryServe: () => "found" } as unknown } as DataCommand;
   const pending = pendingOf(session, ["XREAD", "BLOCK", "0", "STREAMS", "k", "0"]);
-  blocking.begins(pending);
+  blocking.beginBlockable(pending);
   expect(blocking.read({ dueSeen: true } as DataContext, pending, command)).toBe("found");
   expect(session.idle).toBe(true);
 });
@@ -243,16 +243,16 @@ test("a command that waits for time is retried through the log, even after a dro
   const argv = ["XREADGROUP", "GROUP", "g", "c", "BLOCK", "0", "CLAIM", "9", "STREAMS", "k", ">"];
   const soon = () => new Promise((resolve) => setTimeout(resolve, 300));
   wait(1, argv);
-  blocking.waits(1, begin(argv), new Waiting(["k"], 0, undefined, 10));
+  blocking.onBlocked(1, begin(argv), new Waiting(["k"], 0, undefined, 10));
   await soon();
   expect(enqueued).toEqual([["\0retry", "1"]]);
-  blocking.retried(1, 0);
+  blocking.onRetried(1, 0);
   await soon();
   expect(enqueued).toHaveLength(2);
-  blocking.rewaited(1, 5);
+  blocking.onBlockedAgain(1, 5);
   await soon();
   expect(enqueued[2]).toEqual(["\0retry", "5"]);
-  blocking.retried(5, 0);
+  blocking.onRetried(5, 0);
   wait(5, ["BLPOP", "k", "0"]);
   serve(5, "entries");
   await soon();
@@ -264,7 +264,7 @@ test("a command that was served after its user lost the permission is not just r
   revoked = new ErrorReply("NOPERM No permissions to access a key");
   const argv = ["BLMOVE", "k", "other", "LEFT", "LEFT", "0"];
   wait(1, argv);
-  blocking.waits(1, begin(argv), new Waiting([], 0));
+  blocking.onBlocked(1, begin(argv), new Waiting([], 0));
   serve(1, "element");
   expect(session.replies).toMatchObject([{ text: expect.stringMatching(/^UNKNOWN .*NOPERM/) }]);
 });
@@ -273,7 +273,7 @@ test("a command that was served after its user lost the permission is not just r
 function serveHeld(heldAs: "at-most-once" | "at-least-once", before = () => {}): void {
   const argv = ["BLPOP", "k", "0"];
   wait(1, argv);
-  blocking.waits(1, begin(argv), new Waiting(["k"], 0));
+  blocking.onBlocked(1, begin(argv), new Waiting(["k"], 0));
   before();
   serve(1, ["k", "v"], heldAs);
 }
@@ -297,7 +297,7 @@ test("a timeout during the release counts only if the element was put back", () 
   for (const [isReleased, reply] of [[true, ["k", "v"]], [false, NIL_ARRAY]] as const) {
     prepare();
     serveHeld("at-most-once", () => void session.blocked!.end("timeout"));
-    blocking.cancelled(1, false);
+    blocking.onCancelled(1, false);
     onRelease(isReleased);
     expect(session.replies).toEqual([reply]);
     expect(enqueued.map(([name]) => name)).not.toContain(REWAIT_NAME);

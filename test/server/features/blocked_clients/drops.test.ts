@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { RaftCore, RaftStatus } from "../../../../src/raft/types.ts";
 import { WaiterDrops } from "../../../../src/server/features/blocked_clients/drops.ts";
-import { dropWords } from "../../../../src/server/features/blocked_clients/waiting_commands.ts";
+import { dropCommand } from "../../../../src/server/features/blocked_clients/waiting_commands.ts";
 import { Waiters } from "../../../../src/server/features/blocked_clients/waiters.ts";
 import type { Writes } from "../../../../src/server/writes/writes.ts";
 
@@ -23,7 +23,7 @@ test("a new leader drops all nodes except connected members, also for unapplied 
           dropped = words;
           return true;
         },
-        peerGone() {},
+        onPeerGone() {},
       } as Partial<Writes> as Writes,
       identity: { clusterId: "", nodeId: 1, incarnation: 7, runs: [] },
       schedule() {},
@@ -36,10 +36,10 @@ test("a new leader drops all nodes except connected members, also for unapplied 
   drops.connected(4, 2);
   drops.roleChanged(true);
   expect(drops.propose()).toBe(true);
-  expect(dropped).toEqual(dropWords(new Map([[2, 3], [1, 7], [0, Infinity]])));
+  expect(dropped).toEqual(dropCommand(new Map([[2, 3], [1, 7], [0, Infinity]])));
   drops.disconnected(2, true);
   expect(drops.propose()).toBe(true);
-  expect(dropped).toEqual(dropWords(new Map([[2, Infinity]])));
+  expect(dropped).toEqual(dropCommand(new Map([[2, Infinity]])));
 });
 
 test("a leader drops a node that holds elements once two checks have found it silent", () => {
@@ -70,5 +70,5 @@ test("a leader drops a node that holds elements once two checks have found it si
   drops.check(4001);
   expect(dropped).toEqual([]);
   drops.check(4101);
-  expect(dropped).toEqual([dropWords(new Map([[2, Infinity]]))]);
+  expect(dropped).toEqual([dropCommand(new Map([[2, Infinity]]))]);
 });

@@ -19,9 +19,12 @@ function afterTimeout() {
   const sent: string[] = [];
   const pass = (delayMs: number) => timers.get(delayMs)?.();
   const take = (argv: string[], from = session) =>
-    workers.take(pendingOf(from, argv), ({ isWithdrawn }) => sent.push(isWithdrawn ? "" : argv[0]));
-  workers.timeOut(() => {});
-  workers.timeOut(() => workers.timedOut(pendingOf(session, POP), ["k"]));
+    workers.sendOrDefer(
+      pendingOf(from, argv),
+      ({ isWithdrawn }) => sent.push(isWithdrawn ? "" : argv[0]),
+    );
+  workers.scheduleTimeout(() => {});
+  workers.scheduleTimeout(() => workers.recordTimeout(pendingOf(session, POP), ["k"]));
   pass(100);
   return { workers, session, sent, pass, take };
 }
@@ -30,7 +33,7 @@ test("a repeated command is sent with the next timeouts, or before another write
   for (const next of ["timeout", "LPUSH"]) {
     const { workers, sent, pass, take } = afterTimeout();
     take(POP);
-    workers.timeOut(() => sent.push("timeout"));
+    workers.scheduleTimeout(() => sent.push("timeout"));
     expect(sent).toEqual([]);
     if (next === "timeout") pass(100);
     else take(["LPUSH", "k", "job"], new FakeSession());
@@ -55,7 +58,7 @@ test("a client counts as blocked until its entry is applied, and pops nothing if
   const ended = session.blocked!.end("gone");
   expect(sent).toEqual([""]);
   expect(session.blocked).toBeDefined();
-  workers.applied(session);
+  workers.onCommandApplied(session);
   expect(session.blocked).toBeUndefined();
   expect(await ended).toBe(false);
 });

@@ -4,7 +4,7 @@ import { SYSTEM_CLOCK } from "../../../../src/base/clock.ts";
 import type { ClusterView } from "../../../../src/commands/server/cluster_view.ts";
 import { encodeConfiguration } from "../../../../src/raft/membership.ts";
 import type { RaftStatus } from "../../../../src/raft/types.ts";
-import { holdersHere } from "../../../../src/server/cluster/log_holders.ts";
+import { countKnownHolders } from "../../../../src/server/cluster/log_holders.ts";
 import { waitForReplicas } from "../../../../src/server/features/blocked_clients/replica_wait.ts";
 import type { RaftGroup } from "../../../../src/server/group.ts";
 import { clusterWith, MEMBERS } from "../../fake_cluster.ts";
@@ -23,7 +23,7 @@ function groupOf(id: number, status: Partial<RaftStatus>): RaftGroup {
 }
 
 test("WAIT times out even if the leader does not answer", async () => {
-  const cluster: Partial<ClusterView> = { holders: () => new Promise(() => {}) };
+  const cluster: Partial<ClusterView> = { countHolders: () => new Promise(() => {}) };
   const startMs = performance.now();
   const options = {
     group: groupOf(2, {}),
@@ -37,15 +37,15 @@ test("WAIT times out even if the leader does not answer", async () => {
 test("a leader counts only the followers that have acknowledged the entry", () => {
   const peers = [{ id: 2, match: 7, next: 8 }, { id: 3, match: 6, next: 8 }];
   const group = groupOf(1, { peers: peers as unknown as RaftStatus["peers"] });
-  expect([6, 7, 8].map((index) => holdersHere(group, index))).toEqual([2, 1, 0]);
+  expect([6, 7, 8].map((index) => countKnownHolders(group, index))).toEqual([2, 1, 0]);
 });
 
 test("WAIT does not count voters that were added after the applied entries", () => {
   const configuration = { ...MEMBERS, voters: [1, 2, 3, 4], votersOutgoing: [1, 2, 3] };
-  expect(holdersHere(groupOf(2, { configuration, configurationIndex: 8 }), 7)).toBe(1);
+  expect(countKnownHolders(groupOf(2, { configuration, configurationIndex: 8 }), 7)).toBe(1);
   const left = { ...configuration, votersOutgoing: [] };
-  expect(holdersHere(groupOf(2, { configuration: left, configurationIndex: 8 }), 7)).toBe(0);
-  expect(holdersHere(groupOf(2, { configuration: left, configurationIndex: 7 }), 7)).toBe(2);
+  expect(countKnownHolders(groupOf(2, { configuration: left, configurationIndex: 8 }), 7)).toBe(0);
+  expect(countKnownHolders(groupOf(2, { configuration: left, configurationIndex: 7 }), 7)).toBe(2);
 });
 
 test("in joint consensus, WAIT counts on the new voters and not on the old ones", () => {
@@ -53,7 +53,7 @@ test("in joint consensus, WAIT counts on the new voters and not on the old ones"
   const configuration = fromUint8Array(encodeConfiguration(joint));
   const group = groupOf(5, {}) as unknown as { ops: unknown };
   group.ops = { applied: { index: 7, configuration } };
-  expect(holdersHere(group as RaftGroup, 7)).toBe(2);
+  expect(countKnownHolders(group as RaftGroup, 7)).toBe(2);
 });
 
 test("a leader does not count itself for entries that it has not synced", async () => {

@@ -1,7 +1,7 @@
 import { afterAll, expect, test } from "bun:test";
 import { Waiters } from "../../../../src/server/features/blocked_clients/waiters.ts";
 import {
-  dropWords,
+  dropCommand,
   REWAIT_NAME,
 } from "../../../../src/server/features/blocked_clients/waiting_commands.ts";
 import { WaitersTable } from "../../../../src/storage/metadata/rows_table.ts";
@@ -22,7 +22,7 @@ test("a command that was dropped and waits again is served before those that cam
   const first = ["BRPOPLPUSH", "k", "first", "0"];
   apply(1, 1, first);
   apply(2, 1, ["BRPOPLPUSH", "k", "second", "0"]);
-  apply(3, 1, dropWords(new Map([[1, Infinity]])));
+  apply(3, 1, dropCommand(new Map([[1, Infinity]])));
   apply(1, 2, [REWAIT_NAME, "1", "1", "1", "k", ...first]);
   apply(3, 2, ["RPUSH", "k", "element"]);
   const read = ["LRANGE", "first", "0", "-1"];
@@ -69,7 +69,7 @@ test("an empty key tries all its commands only if one of them reads a stream", (
     };
     for (let i = 0; i < 10; i++) add("k", "BLPOP", "k", "0");
     add(stream, "XREADGROUP", "GROUP", "g", "c", "BLOCK", "0", "STREAMS", stream, ">");
-    expect(waiters.keyCounts.orNone).toBe(1);
+    expect(waiters.keyCounts.unblockedByDeletion).toBe(1);
     waiters.touched("set", 0, "k");
     let count = 0;
     const findsNothing = () => {

@@ -30,7 +30,7 @@ function keysReadAhead(commandOf: (name: string) => string[]): number {
     return { kind: "normal", data: argv.join(""), local } as unknown as Entry;
   });
   const cold = new ColdEntries(ops as unknown as RedisOperations, 1, () => {});
-  expect(cold.pausesAt(entries, 0)).toBe(true);
+  expect(cold.pauseIfCold(entries, 0)).toBe(true);
   return loads - 1;
 }
 

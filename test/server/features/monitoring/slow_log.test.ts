@@ -11,8 +11,8 @@ test("add: keeps the beginning of long arguments, also of those that came in par
   pushJoined(argv, ["0123456789abcdef", "ghi"]);
   argv.push("c");
   pushJoined(argv, ["01", "23456789", "abcd"]);
-  const slowLogWords = { wordsMax: 32, bytesMax: 10 };
-  log.add(new FakeSession(), argv, 20, 0, { slowLogMax: 128, slowLogWords });
+  const slowLogArguments = { argumentsMax: 32, bytesMax: 10 };
+  log.add(new FakeSession(), argv, 20, 0, { slowLogMax: 128, slowLogArguments });
   expect(log.entries[0].argv).toEqual([
     "MSET",
     "a",
@@ -27,7 +27,7 @@ test("add: keeps the beginning of long arguments, also of those that came in par
 test("add: does not keep the rest of long arguments in memory", () => {
   const log = new SlowLog();
   const value = Buffer.alloc(30e6, "abc");
-  const limits = { slowLogMax: 128, slowLogWords: { wordsMax: 32, bytesMax: 128 } };
+  const limits = { slowLogMax: 128, slowLogArguments: { argumentsMax: 32, bytesMax: 128 } };
   Bun.gc(true);
   const before = process.memoryUsage().rss;
   for (let i = 0; i < 15; i++) {

@@ -12,7 +12,7 @@ test("a pop that a snapshot has hidden is put back, as its reply was never sent"
     held,
     send: (argv) => Promise.resolve(sent.push(argv)),
   });
-  const hold = { incarnation: 3, db: 0, expireAtMs: 0, words: ["LPUSH", "queue", "job"] };
+  const hold = { incarnation: 3, db: 0, expireAtMs: 0, putBackArgv: ["LPUSH", "queue", "job"] };
   held.add({ ...hold, node: 1, sequence: 7 });
   held.add({ ...hold, node: 2, sequence: 8 });
   pops.snapshotInstalled();

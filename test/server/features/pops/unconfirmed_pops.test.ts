@@ -8,7 +8,7 @@ function connection() {
   const pops = new UnconfirmedPops({ after }, () => state.written);
   const pop = (name: string, end?: number) => {
     pops.add((isDelivered) => state.settled[name] = isDelivered);
-    if (end !== undefined) pops.queued(end);
+    if (end !== undefined) pops.onQueued(end);
   };
   const wait = () => timers.splice(0).forEach((run) => run());
   return { pops, state, timers, pop, wait };
@@ -34,7 +34,7 @@ test("the end of a connection undoes only the pops whose replies were not writte
   pop("a", 10);
   pop("b", 20);
   pop("c");
-  pops.closed(19);
+  pops.onClosed(19);
   expect(state.settled).toEqual({ b: false, c: false });
   wait();
   wait();

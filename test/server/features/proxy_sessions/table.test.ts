@@ -21,7 +21,7 @@ function open(sql = driver.open(join(directory, `${files++}.db`), { synchronous:
   };
   const commit = () => {
     while (!table.writeSome());
-    table.committed();
+    table.onFlushCommitted();
   };
   return { sql, table, keep, commit };
 }
@@ -38,7 +38,7 @@ test("a flush writes the replies before its freeze that are still unconfirmed", 
   keep("a", 2, LONG);
   table.freeze();
   keep("a", 3, "later");
-  table.forget(table.find("a")!, 1);
+  table.dropReplies(table.find("a")!, 1);
   commit();
   expect(repliesIn(open(sql).table)).toEqual({ a: [LONG] });
 });

@@ -75,7 +75,7 @@ function withPeer() {
       };
       const subscription = channels.of(0).open(subscriber);
       subscription.add(space, name);
-      void subscription.announced();
+      void subscription.whenAnnounced();
       return subscriber;
     },
     clock,

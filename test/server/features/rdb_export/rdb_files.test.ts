@@ -11,7 +11,7 @@ import { writeRdbNow } from "../../../../src/server/features/rdb_export/task.ts"
 import { SYSTEM_DISK } from "../../../../src/storage/disk.ts";
 import type { Disk } from "../../../../src/storage/disk_interface.ts";
 import { loadSqlite } from "../../../../src/storage/sqlite/load.ts";
-import { takeOffset, type WallOffsets } from "../../../../src/storage/wall_offsets.ts";
+import { type WallOffsets, withNewOffset } from "../../../../src/storage/wall_offsets.ts";
 import { LocalRunner } from "../../../commands/local_runner.ts";
 import { bulkStrings } from "../../../commands/redis_reference.ts";
 import { ScanControl } from "../../../../src/storage/verify/task.ts";
@@ -104,7 +104,7 @@ function dumped(runner: LocalRunner): Map<string, unknown> {
 
 test("a file has each value as DUMP returns it, as of one log index", async () => {
   const { ops } = storage;
-  const wall = takeOffset(takeOffset(ops.applied.wall, 0, 1), OFFSET_MS, NOW_MS);
+  const wall = withNewOffset(withNewOffset(ops.applied.wall, 0, 1), OFFSET_MS, NOW_MS);
   const applied = { ...ops.applied, index: 41, term: 3, logTimeMs: NOW_MS, version: 9, wall };
   ops.setApplied(applied);
   const runner = runnerAt(NOW_MS, wall);
@@ -208,7 +208,7 @@ test("stopped threads fail with the reason, and later ones run", async () => {
   scans.stopDigests("no memory");
   await rdb.stop("no memory");
   expect([await file, await digest]).toEqual(["Error: no memory", "Error: no memory"]);
-  expect(rdb.threads + scans.threads).toBe(0);
+  expect(rdb.threads + scans.threadCount).toBe(0);
   expect((await rdb.write()).bytes).toBeGreaterThan(0);
 });
 

@@ -54,15 +54,15 @@ test("a bug in the stream for replicas fails no write, and starts a new stream",
   const failures: string[] = [];
   const backlog = new Backlog();
   const effects = new Effects(table, backlog, {
-    idleChanged: () => {},
+    onIdleChanged: () => {},
     onAllocate: () => {},
-    failed: (error) => failures.push(String(error)),
+    onFailure: (error) => failures.push(String(error)),
   });
   const context = { db: 0, version: 5, ops: { findWithoutUse: defect } } as unknown as DataContext;
   const apply = (index: number, argv: readonly string[]) => {
     effects.beginEntry(5, Infinity);
     effects.touched("set", 0, "k");
-    effects.ran(context, 0, findCommand(argv[0]) as DataCommand, argv, 1);
+    effects.onCommandRun(context, 0, findCommand(argv[0]) as DataCommand, argv, 1);
     effects.endCommand(context);
     effects.endEntry(index);
   };

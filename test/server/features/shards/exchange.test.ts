@@ -25,7 +25,12 @@ test("a shard that is back is unchecked until its slots agree again", async () =
     leadingTerm: () => 1,
     run() {},
   };
-  const listener = { claims: { hear() {} }, wake() {}, onListed() {}, async onUnaware() {} };
+  const listener = {
+    claims: { onReport() {} },
+    wake() {},
+    onListed() {},
+    async onUnshardedPeer() {},
+  };
   const exchange = new ReportExchange(options as never, listener);
   exchange.report = () => reportOf("a", 0, 99) as never;
   const problems = async ({ isDown = false } = {}) => {
