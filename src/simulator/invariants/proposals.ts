@@ -25,6 +25,8 @@ export interface ProposalInvariantsOptions extends InvariantOptions {
 
 /** Above any term of a run, so that `index * TERM_LIMIT + term` is a unique key. */
 const TERM_LIMIT = 2 ** 22;
+/** How much time may pass while a leader encodes an entry that it has timestamped. */
+const ENCODING_MS_MAX = 500;
 
 /**
  * Checks a leader's proposals. An entry carries the leader's time, and only commands that were
@@ -129,7 +131,14 @@ export class ProposalInvariants {
     if (isOutdated(group.ops.applied) && !isRaise) {
       violate("a leader raises outdated data first", `node ${id} proposes another entry`);
     }
-    if (group.ops.applied.version >= SINCE.elapsedLogTime) onTimestamp(timeMs);
+    if (group.ops.applied.version >= SINCE.elapsedLogTime) {
+      onTimestamp(timeMs);
+      // Reads use the leader's clock, so they would see keys expire before writes do.
+      const behindMs = group.time.nowMs() - timeMs;
+      if (behindMs > ENCODING_MS_MAX) {
+        violate("an entry carries the leader's time", `node ${id}: ${behindMs} ms behind`);
+      }
+    }
     for (const { argv } of segments.flatMap(({ commands }) => commands)) {
       if (argv[0] === RAISE_NAME) this.#checkRaise(Number(argv[1]));
     }
