@@ -30,13 +30,10 @@ export async function parseClientCommandLine<const T extends FlagTable>(
   const sources = { environment: process.env, ...options };
   const { args, mixed, takesAnyValue, environment } = sources;
   const { values: given, help } = parseTokens(table, args, mixed, takesAnyValue);
-  const { BALSA_HOST = "", BALSA_PORT, ...otherVariables } = environment;
+  const { BALSA_HOST = "", BALSA_PORT, ...others } = environment;
   // With TLS, port 0 or several hosts, a client cannot use the variables as they are.
-  const hasUnusualListeners = environment.BALSA_TLS_PORT || BALSA_PORT === "0" ||
-    /[, ]/.test(BALSA_HOST);
-  if (help || !(hasUnusualListeners || given.has("config"))) {
-    return parseCommandLine(table, sources);
-  }
+  const isUnusable = environment.BALSA_TLS_PORT || BALSA_PORT === "0" || /[, ]/.test(BALSA_HOST);
+  if (help || !(isUnusable || given.has("config"))) return parseCommandLine(table, sources);
   const node = await nodeSettings(given.get("config"), environment);
   const defaults: Record<string, unknown> = {
     host: node.host,
@@ -55,10 +52,7 @@ export async function parseClientCommandLine<const T extends FlagTable>(
   defaults.addr = defaults.port ? [hostPort(clientHost(node.host), Number(defaults.port))] : [];
   const flags = Object.entries(table)
     .map(([name, flag]) => [name, { ...flag, default: defaults[name] ?? flag.default }]);
-  return parseCommandLine(Object.fromEntries(flags) as T, {
-    ...sources,
-    environment: otherVariables,
-  });
+  return parseCommandLine(Object.fromEntries(flags) as T, { ...sources, environment: others });
 }
 
 async function nodeSettings(

@@ -78,9 +78,8 @@ function readDirectives(
   // If a parameter is set under several of its names, the last line wins.
   const lastNameOfFlag = new Map(directives.map(({ name }) => [table[name], name]));
   const isEffective = (name: string) => {
-    const lastName = lastNameOfFlag.get(table[name]);
-    return !isSetting(table, name) || lastName === undefined || lastName === name ||
-      !given.has(lastName);
+    const last = lastNameOfFlag.get(table[name]);
+    return !isSetting(table, name) || last === undefined || last === name || !given.has(last);
   };
   return Object.fromEntries(
     [...given].filter(([name]) => isEffective(name)).map(([name, { value, where, difference }]) => {

@@ -34,11 +34,7 @@ const ALIASES: ReadonlyMap<string, string> = new Map([
   ["slaveof", "replicaof"],
 ]);
 /** Lines that add to earlier ones of the same name. */
-const CUMULATIVE_DIRECTIVES: ReadonlySet<string> = new Set([
-  "save",
-  "client-output-buffer-limit",
-  "db",
-]);
+const CUMULATIVE: ReadonlySet<string> = new Set(["save", "client-output-buffer-limit", "db"]);
 const LIST_DIRECTIVES: ReadonlySet<string> = new Set(["join"]);
 const INCLUDE_DEPTH_MAX = 16;
 const LINE_END = /\r\n?|\n/;
@@ -67,11 +63,9 @@ export function directivesOf(
       throw new UsageError(`${where}: a comment needs a line of its own`);
     }
     // The error for an unknown name would show the value, which may be a secret.
-    const unspacedName = /^\s*([\w.-]+)[^\w. \t-]/.exec(line.trimEnd())?.[1];
-    if (unspacedName !== undefined) {
-      throw new UsageError(
-        `${where}: write "${unspacedName} VALUE", with only a space between them`,
-      );
+    const unspaced = /^\s*([\w.-]+)[^\w. \t-]/.exec(line.trimEnd())?.[1];
+    if (unspaced !== undefined) {
+      throw new UsageError(`${where}: write "${unspaced} VALUE", with only a space between them`);
     }
     const directive = { name: args[0].toLowerCase(), args: args.slice(1), where };
     if (directive.name !== "include") return [directive];
@@ -85,11 +79,9 @@ export function directivesOf(
 
 /** A relative path is resolved from the including file, or else from the working directory. */
 function includedFiles(path: string, included: string): readonly string[] {
-  const besideIncluder = filesOf(resolve(dirname(path), included));
-  const inWorkingDirectory = filesOf(resolve(included));
-  return !besideIncluder.some(existsSync) && inWorkingDirectory.some(existsSync)
-    ? inWorkingDirectory
-    : besideIncluder;
+  const beside = filesOf(resolve(dirname(path), included));
+  const inCwd = filesOf(resolve(included));
+  return !beside.some(existsSync) && inCwd.some(existsSync) ? inCwd : beside;
 }
 
 /** The files of an `include`. If the name is a glob pattern, the matching files, sorted by name. */
@@ -173,7 +165,7 @@ export function settingsOf(
     }
     const value = args.join(LIST_DIRECTIVES.has(name) ? "," : " ");
     // `save ""` cancels the lines before it.
-    const isAdded = CUMULATIVE_DIRECTIVES.has(name) && earlier !== "" && value !== "";
+    const isAdded = CUMULATIVE.has(name) && earlier !== "" && value !== "";
     settings.set(name, { value: isAdded ? `${earlier} ${value}` : value, where });
   }
   return settings;
@@ -198,12 +190,10 @@ function withHashedPassword(rule: string): string {
 
 /** Whether a `user` line only repeats `requirepass`. */
 function isDefaultUser([name, ...rules]: readonly string[], password: string): boolean {
-  const passwordRules = password === ""
-    ? ["nopass"]
-    : [withHashedPassword(`>${password}`), `>${password}`];
+  const valid = password === "" ? ["nopass"] : [withHashedPassword(`>${password}`), `>${password}`];
   const others = rules.filter((rule) => !DEFAULT_RULE.test(rule));
   const has = (pattern: RegExp) => rules.some((rule) => pattern.test(rule));
-  return name === "default" && others.length === 1 && passwordRules.includes(others[0]) &&
+  return name === "default" && others.length === 1 && valid.includes(others[0]) &&
     has(/^on$/) && has(/^(~\*|allkeys)$/) && has(/^(\+@all|allcommands)$/);
 }
 

@@ -25,9 +25,8 @@ export function unknownVariables(environment: Environment): UnknownVariable[] {
     if (!upper.startsWith("BALSA_") || NON_SERVE_VARIABLE.test(name) || !value) continue;
     // Where names of variables are case-insensitive, a lower-case name is read too.
     if (names.includes(upper) && environment[upper] !== undefined) continue;
-    if (!isServiceVariable(upper, value)) {
-      found.push({ name, meant: nearestVariable(upper, names) });
-    }
+    if (isServiceVariable(upper, value)) continue;
+    found.push({ name, meant: nearestVariable(upper, names) });
   }
   return found;
 }

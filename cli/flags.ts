@@ -127,15 +127,10 @@ export function parseCommandLine<const T extends FlagTable>(
   );
   if (typeof settings.config === "string" && sources.readFile !== undefined) {
     const warnings = new Map<string, string>();
-    const file = readConfigFile(
-      flagsByName,
-      settings.config,
-      sources.readFile,
-      (name, difference) => {
-        if (name === "") differences.push(difference);
-        else warnings.set(name, difference);
-      },
-    );
+    const file = readConfigFile(flagsByName, settings.config, sources.readFile, (name, text) => {
+      if (name === "") differences.push(text);
+      else warnings.set(name, text);
+    });
     for (const [name, flag] of Object.entries(table)) {
       const key = namesOf(name, flag).find((each) => file[each] !== undefined);
       const isOverridden = overridesFile.has(name);
@@ -162,21 +157,19 @@ function fromFlagOrVariable(
   { environment = {}, variablePrefix = "", warn = warnOnce }: SettingSources,
 ): unknown {
   const names = namesOf(name, flag);
-  const [givenFlag, ...otherFlags] = names.filter((each) => values.has(each));
+  const [given, ...otherFlags] = names.filter((each) => values.has(each));
   const [variable, ...otherVariables] = names
     .map((each) => environmentName(variablePrefix + each))
     .filter((each) => isSetting(each, environment[each]));
   for (const other of otherFlags) {
-    if (values.get(other) === values.get(givenFlag)) continue;
-    warn(`--${other} is ignored: --${givenFlag} is the same setting`);
+    if (values.get(other) === values.get(given)) continue;
+    warn(`--${other} is ignored: --${given} is the same setting`);
   }
   for (const other of otherVariables) {
     if (environment[other] === environment[variable]) continue;
     warn(`${other} is ignored: ${variable} is the same setting`);
   }
-  if (givenFlag !== undefined) {
-    return checkedValue(flag, values.get(givenFlag) ?? "true", `--${givenFlag}`);
-  }
+  if (given !== undefined) return checkedValue(flag, values.get(given) ?? "true", `--${given}`);
   if (variable !== undefined && !flag.notInEnvironment) {
     return checkedValue(flag, environment[variable], variable);
   }

@@ -1,9 +1,8 @@
 /** Returns the candidate most similar to `word`; undefined when none is similar enough. */
 export function nearest(word: string, candidates: readonly string[]): string | undefined {
-  const lowerWord = word.toLowerCase();
-  const completion = candidates.find((c) =>
-    c.startsWith(lowerWord) && /[-_]/.test(c.charAt(lowerWord.length))
-  );
+  const prefix = word.toLowerCase();
+  const isCompletion = (c: string) => c.startsWith(prefix) && /[-_]/.test(c.charAt(prefix.length));
+  const completion = candidates.find(isCompletion);
   if (word.length >= 3 && completion !== undefined) return completion;
   let best: string | undefined;
   let bestDistance = Math.max(1, Math.floor(word.length / 3)) + 1;

@@ -51,11 +51,9 @@ export function parseTokens(
       continue;
     }
     const flag = table[token.name];
-    if (!Object.hasOwn(table, token.name)) throw unknownFlagError(token.rawName, table);
+    if (!Object.hasOwn(table, token.name)) throw flagError(token.rawName, table);
     if (flag.kind.placeholder === "") {
-      if (token.value !== undefined && !token.inlineValue) {
-        throw unknownFlagError(token.rawName, table);
-      }
+      if (token.value !== undefined && !token.inlineValue) throw flagError(token.rawName, table);
     } else if (token.value === undefined) {
       throw new UsageError(
         `${token.rawName} needs a value: ${token.rawName} ${flag.kind.placeholder}`,
@@ -88,7 +86,7 @@ function parseArgsOptions(table: FlagTable) {
   return options;
 }
 
-function unknownFlagError(rawName: string, table: FlagTable): UsageError {
+function flagError(rawName: string, table: FlagTable): UsageError {
   const guess = rawName.startsWith("--")
     ? nearest(rawName.slice(2), [...Object.keys(table), "help"])
     : undefined;

@@ -12,7 +12,7 @@ import { shardedReport, shardedText } from "./shards/report.ts";
 import { ShardAdmin } from "./shards/shard_admin.ts";
 import { parseClientCommandLine } from "./client_command_line.ts";
 
-const GUESSED_ADDRESS_TIMEOUT_MS = 1000;
+const GUESS_MS = 1000;
 
 const HELP = `Usage: balsa status [FLAGS] [HOST:PORT…]
 
@@ -45,10 +45,8 @@ export async function status(args: readonly string[]): Promise<number> {
     const firstStatus = await fetchStatus(node);
     const shardedStatus = await ShardAdmin.ifSharded(node, (admin) => admin.status());
     const shards = shardedStatus?.shards ?? [];
-    const ownReport = reportOf([
-      firstStatus,
-      ...await fetchOtherStatuses(node, firstStatus, others, shards),
-    ]);
+    const otherStatuses = await fetchOtherStatuses(node, firstStatus, others, shards);
+    const ownReport = reportOf([firstStatus, ...otherStatuses]);
     const sharded = shardedStatus && shardedReport(ownReport, shardedStatus);
     const report = sharded ?? ownReport;
     const askedAt = listenerName(node);
@@ -88,9 +86,7 @@ async function fetchOtherStatuses(
         return undefined;
       })
     ),
-    ...guessed.map((address) =>
-      answerWithin(GUESSED_ADDRESS_TIMEOUT_MS, fetchStatus(address)).catch(() => undefined)
-    ),
+    ...guessed.map((each) => answerWithin(GUESS_MS, fetchStatus(each)).catch(() => undefined)),
   ]);
   const found = new Map<number, ClusterStatus>();
   for (const answer of answers) {
@@ -104,10 +100,8 @@ async function fetchOtherStatuses(
 }
 
 /** The addresses of the other members, from their reported ports or else the default offset. */
-function guessAddresses(
-  settings: ServerAddress,
-  { members, nodeId }: ClusterStatus,
-): ServerAddress[] {
+function guessAddresses(settings: ServerAddress, status: ClusterStatus): ServerAddress[] {
+  const { members, nodeId } = status;
   return members.flatMap(({ id, address, clientPort, clientTlsPort }) => {
     const peer = parseAddress(address);
     if (peer === undefined || id === nodeId) return [];

@@ -68,15 +68,11 @@ export class ClusterClient {
   async call(...argv: readonly Bytes[]): Promise<Reply> {
     const reply = await this.connection.call(...argv);
     if (!(reply instanceof ErrorReply)) return reply;
-    const textField = utf8Decode(reply.text);
-    if (textField === NOT_STARTED.text) {
-      throw new AnswerError(
-        `${textField}: start the other nodes. If they run, its log has the reason`,
-      );
+    const text = utf8Decode(reply.text);
+    if (text === NOT_STARTED.text) {
+      throw new AnswerError(`${text}: start the other nodes. If they run, its log has the reason`);
     }
-    throw new AnswerError(
-      textField.startsWith("NOAUTH ") ? `${textField} ${PASSWORD_REMEDY}` : textField,
-    );
+    throw new AnswerError(text.startsWith("NOAUTH ") ? `${text} ${PASSWORD_REMEDY}` : text);
   }
 
   async status(): Promise<ClusterStatus> {

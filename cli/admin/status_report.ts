@@ -31,11 +31,9 @@ export function reportOf(statuses: readonly ClusterStatus[]): StatusReport {
     .sort((a, b) => b.term - a.term)[0];
   const { members } = leader ?? askedStatus;
   const merged = members.map((member): MemberReport => {
-    const ownStatus = statuses.find(({ nodeId }) => nodeId === member.id);
-    const withSecurity = { ...member, isSecure: isSecure(member.id, statuses) };
-    return ownStatus === undefined
-      ? withSecurity
-      : { ...withSecurity, applied: ownStatus.applied, digest: ownStatus.digest };
+    const own = statuses.find(({ nodeId }) => nodeId === member.id);
+    const report = { ...member, isSecure: isSecure(member.id, statuses) };
+    return own === undefined ? report : { ...report, applied: own.applied, digest: own.digest };
   });
   const backup = leader?.backup ?? askedStatus.backup;
   const status = { ...askedStatus, members: merged, ...(backup === undefined ? {} : { backup }) };

@@ -102,9 +102,7 @@ async function selectClusters(
   { cluster, shard }: RestoreChoice,
 ): Promise<ClusterToCheck[]> {
   if (shard !== undefined) return [{ cluster, stored: [shard], missing: [] }];
-  const { groupClusters, matchesPrefix } = await import(
-    "../../src/node/backups/shard_sets.ts"
-  );
+  const { groupClusters, matchesPrefix } = await import("../../src/node/backups/shard_sets.ts");
   const { sets, singles } = await groupClusters(objects);
   const clusters = [
     ...singles.filter((id) => id.startsWith(cluster ?? ""))
@@ -123,7 +121,7 @@ async function tryRestore(source: BackupSource, choice: RestoreChoice): Promise<
   const { countKeys } = await import("../../src/node/restores/saved_keys.ts");
   let contents = "";
   let keys = 0;
-  const inspectShard = ({ storage }: NewDirectory) => {
+  const count = ({ storage }: NewDirectory) => {
     const { size } = storage.metadata.tenants;
     keys += countKeys(storage);
     contents = keyCount(keys) + (size === 0 ? "" : ` and ${tenantCount(size)}`);
@@ -131,13 +129,7 @@ async function tryRestore(source: BackupSource, choice: RestoreChoice): Promise<
   };
   try {
     const path = join(directory, "data");
-    const { index, timeMs, shards } = await restoreSource(
-      source,
-      path,
-      choice,
-      progress,
-      inspectShard,
-    );
+    const { index, timeMs, shards } = await restoreSource(source, path, choice, progress, count);
     const where = shards === undefined ? `index ${index}` : `in ${shards.length} shards`;
     return `${contents} as of ${timeText(timeMs)}, ${where} (${progress.seconds} s)`;
   } finally {

@@ -32,9 +32,7 @@ export async function restoreIndexes(
     if (!(infoReply instanceof ErrorReply)) continue;
     let refusal = infoReply.text.startsWith("Unknown index") ? undefined : infoReply;
     if (!creates) {
-      if (refusal === undefined) {
-        report.lines.push(`${label} is missing: --key '*' restores it too`);
-      }
+      if (!refusal) report.lines.push(`${label} is missing: --key '*' restores it too`);
       continue;
     }
     if (refusal === undefined) {

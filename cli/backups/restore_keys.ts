@@ -62,9 +62,8 @@ export async function restoreKeys(
     progress.clear();
     const origin = from === target ? "" : ` from cluster ${from}`;
     const summary = `${keyCount(tally.keys)} of ${timeText(timeMs)} restored${origin}`;
-    console.log(
-      [`${summary} (${progress.seconds} s)`, ...tally.lines(), ...indexes.lines].join("\n"),
-    );
+    const headline = `${summary} (${progress.seconds} s)`;
+    console.log([headline, ...tally.lines(), ...indexes.lines].join("\n"));
     const { tenantsLeftOut } = sender;
     if (tenantsLeftOut > 0) {
       console.error(`This leaves out ${tenantCount(tenantsLeftOut)}: --tenant NAME selects one.`);

@@ -130,13 +130,10 @@ export class TenantRestore {
       await this.#withConnection((client) => this.#switchToTemporary(client, this.#savedTenant!));
     } catch (error) {
       if (this.#savedTenant === undefined) throw error;
-      await this.#withConnection((client) =>
-        this.#removeTenantsWithPrefix(client, this.#temporaryName)
-      ).catch(() =>
-        this.#progress.warn(
-          `Repeat the restore, or clean up with: balsa tenant remove ${this.#temporaryName}`,
-        )
-      );
+      const name = this.#temporaryName;
+      const remedy = `Repeat the restore, or clean up with: balsa tenant remove ${name}`;
+      await this.#withConnection((client) => this.#removeTenantsWithPrefix(client, name))
+        .catch(() => this.#progress.warn(remedy));
       throw error;
     } finally {
       process.off("SIGINT", this.#onInterrupt).off("SIGTERM", this.#onInterrupt);

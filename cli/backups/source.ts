@@ -80,13 +80,8 @@ export async function restoreSource(
     const options = { ...common, ...source, progress: onCopied };
     const parts = shard === undefined && await listParts(source);
     if (parts) return await restoreEachShard(shardsInFile(parts, options), common);
-    const { info, ...restored } = await restoreFile(options);
-    return warnIfSingleShard({
-      ...restored,
-      index: info.index,
-      timeMs: info.timeMs,
-      from: info.cluster,
-    });
+    const { info: { index, timeMs, cluster: from }, ...restored } = await restoreFile(options);
+    return warnIfSingleShard({ ...restored, index, timeMs, from });
   }
   const { openBackups } = await import("../../src/node/backups/open_store.ts");
   const options: RestoreOptions = {
@@ -98,9 +93,8 @@ export async function restoreSource(
     onReplayed: (index, last) => progress.update(index / last, `index ${index}`),
   };
   const shards = shard === undefined && await shardsInLocation(options);
-  return shards
-    ? await restoreEachShard(shards, common)
-    : warnIfSingleShard(await restoreMoment(options));
+  if (shards) return await restoreEachShard(shards, common);
+  return warnIfSingleShard(await restoreMoment(options));
 }
 
 async function restoreEachShard(

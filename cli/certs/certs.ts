@@ -61,9 +61,9 @@ export async function certs(args: readonly string[]): Promise<number> {
   });
   const { out, renew, days } = settings;
   if (out === undefined) throw new UsageError("certs needs --out DIR");
-  const givenOwners = [...settings.host ?? [], ...positionals.map((each) => ownerOf(each))];
+  const given = [...settings.host ?? [], ...positionals.map((each) => ownerOf(each))];
   const { "new-ca": addsCa, "drop-old-ca": dropsCa } = settings;
-  if ([addsCa, dropsCa, renew || givenOwners.length > 0].filter(Boolean).length > 1) {
+  if ([addsCa, dropsCa, renew || given.length > 0].filter(Boolean).length > 1) {
     throw new UsageError("--new-ca and --drop-old-ca are steps of their own: see --help");
   }
   const cluster = ClusterFolder.find(out);
@@ -79,13 +79,11 @@ export async function certs(args: readonly string[]): Promise<number> {
     await folder.dropFormerAuthorities();
     console.log(`${folder.pathOf("ca")}  the new CA alone`);
   } else if (renew) {
-    const owners = ownersToRenew(folder, givenOwners).map((owner) =>
-      withConfiguredHosts(owner, cluster)
-    );
+    const owners = ownersToRenew(folder, given).map((each) => withConfiguredHosts(each, cluster));
     await issue(folder, owners, days);
   } else {
-    await issue(folder, ownersToCreate(folder, givenOwners), days);
-    console.log(usageOf(path, givenOwners[0].name));
+    await issue(folder, ownersToCreate(folder, given), days);
+    console.log(usageOf(path, given[0].name));
   }
   for (const changed of cluster?.distribute() ?? []) {
     console.log(`${changed}  is updated: install its certificate files on its machine`);
@@ -124,35 +122,28 @@ function usageOf(out: string, name: string): string {
   ].join("\n");
 }
 
-function ownersToCreate(
-  folder: CertificateFolder,
-  givenOwners: readonly Owner[],
-): readonly Owner[] {
-  if (givenOwners.length === 0) {
-    throw new UsageError("certs needs --host NAME,ADDRESS for each node");
-  }
-  const names = givenOwners.map(({ name }) => name);
+function ownersToCreate(folder: CertificateFolder, given: readonly Owner[]): readonly Owner[] {
+  if (given.length === 0) throw new UsageError("certs needs --host NAME,ADDRESS for each node");
+  const names = given.map(({ name }) => name);
   const duplicate = names.find((name, i) => names.indexOf(name) !== i);
   if (duplicate !== undefined) throw new UsageError(`two nodes have the name ${duplicate}`);
   const existing = names.find((name) => folder.has(name));
   if (existing !== undefined) {
     throw new UsageError(`${folder.pathOf(existing)} already exists: --renew replaces it`);
   }
-  return folder.has(CLIENT.name) || names.includes(CLIENT.name)
-    ? givenOwners
-    : [...givenOwners, CLIENT];
+  return folder.has(CLIENT.name) || names.includes(CLIENT.name) ? given : [...given, CLIENT];
 }
 
-function ownersToRenew(folder: CertificateFolder, givenOwners: readonly Owner[]): readonly Owner[] {
+function ownersToRenew(folder: CertificateFolder, given: readonly Owner[]): readonly Owner[] {
   const existing = folder.owners();
-  const missing = givenOwners.find(({ name }) => !existing.some((owner) => owner.name === name));
+  const missing = given.find(({ name }) => !existing.some((owner) => owner.name === name));
   if (missing !== undefined) {
     throw new UsageError(`there is no ${folder.pathOf(missing.name)} to renew`);
   }
   if (existing.length === 0) throw new UsageError("there is nothing to renew");
-  if (givenOwners.length === 0) return existing;
+  if (given.length === 0) return existing;
   // A node that is given by one name only keeps the other names and addresses of its certificate.
-  return givenOwners.map((owner) => {
+  return given.map((owner) => {
     const givenHosts = new Set(owner.hosts.filter((host) => !LOOPBACK_HOSTS.includes(host)));
     const former = existing.find(({ name }) => name === owner.name);
     return givenHosts.size <= 1 && former !== undefined ? former : owner;
@@ -171,13 +162,9 @@ function withConfiguredHosts(owner: Owner, cluster: ClusterFolder | undefined): 
 /** The owner of a certificate for "NAME,ADDRESS". Throws a UsageError that names `flag`. */
 export function ownerOf(text: string, flag: string = "--host"): Owner {
   const names = text.split(",").map((name) => name.trim().replace(/^\[(.*)\]$/, "$1"));
-  const invalidName = names.find((name) =>
-    isIP(name) === 0 && !(HOST_NAME.test(name) && name.length < 254)
-  );
-  if (invalidName !== undefined) {
-    throw new UsageError(
-      `${flag}: ${JSON.stringify(invalidName)} is not a host name or an IP address`,
-    );
+  const invalid = names.find((name) => !isIP(name) && !(HOST_NAME.test(name) && name.length < 254));
+  if (invalid !== undefined) {
+    throw new UsageError(`${flag}: ${JSON.stringify(invalid)} is not a host name or an IP address`);
   }
   // Windows does not allow ":" or "*" in file names.
   const name = names[0].replaceAll(":", "-").replace("*", "any");

@@ -85,14 +85,12 @@ export class CertificateFolder {
   async dropFormerAuthorities(): Promise<void> {
     const [current, ...former] = this.#readCertificates(AUTHORITY);
     if (former.length === 0) throw new UsageError("there is no old CA: begin with --new-ca");
-    const notRenewed = this.owners().find(({ name }) =>
+    const stale = this.owners().find(({ name }) =>
       this.#readCertificates(name)[0].issuer !== current.subject
     );
-    if (notRenewed !== undefined) {
+    if (stale !== undefined) {
       throw new UsageError(
-        `${
-          this.pathOf(notRenewed.name)
-        } needs the old CA: first run --renew, and install the files`,
+        `${this.pathOf(stale.name)} needs the old CA: first run --renew, and install the files`,
       );
     }
     await this.#write(AUTHORITY, [current.raw]);

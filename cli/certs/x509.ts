@@ -28,10 +28,7 @@ const CRITICAL = true;
 
 /** A new pair of keys, of the curve P-256. */
 export async function makeKeys(): Promise<CryptoKeyPair> {
-  return await crypto.subtle.generateKey(KEY_KIND, /* extractable */ true, [
-    "sign",
-    "verify",
-  ]) as CryptoKeyPair;
+  return await crypto.subtle.generateKey(KEY_KIND, true, ["sign", "verify"]) as CryptoKeyPair;
 }
 
 /** Reads a private key in PKCS #8, DER. Throws if it is none of the curve P-256. */
@@ -99,9 +96,7 @@ function nameOf(commonName: string): x509.Name {
 }
 
 function alternativeName(host: string): x509.JsonGeneralName {
-  return isIP(host) === 0
-    ? { type: "dns", value: host }
-    : { type: "ip", value: canonicalHost(host) };
+  return isIP(host) ? { type: "ip", value: canonicalHost(host) } : { type: "dns", value: host };
 }
 
 /** Normalizes an IPv6 address to its canonical form, because runtimes format it differently. */

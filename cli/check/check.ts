@@ -97,10 +97,8 @@ export async function check(args: readonly string[]): Promise<number> {
   const stop = stopRequested(["SIGHUP"]);
   let lists: boolean;
   try {
-    lists = await Promise.race([
-      hasLists(endpoints, settings.timeout),
-      stop.then(throwInterrupted),
-    ]);
+    const probe = hasLists(endpoints, settings.timeout);
+    lists = await Promise.race([probe, stop.then(throwInterrupted)]);
   } catch (error) {
     if (!isNodeError(error)) throw error;
     return reportFailure(error.message, settings);
@@ -223,13 +221,10 @@ function checkSummary(
     const refused = Object.fromEntries(refusals);
     const details = { keys, unread, seconds, seed, complaints, refusals: refused };
     const fields = { verdict: conclusion, operations, ...counts, ...details };
-    const violatingOperations = verdict.kind === "violation"
+    const violation = verdict.kind === "violation"
       ? [verdict.before ?? [], verdict.operations].flat()
       : undefined;
-    return {
-      text: JSON.stringify({ ok: isGood, ...fields, violation: violatingOperations }),
-      isGood,
-    };
+    return { text: JSON.stringify({ ok: isGood, ...fields, violation }), isGood };
   }
   const lines = [
     `operations        ${operations} (${counts.writes} writes, ${counts.reads} reads) ` +

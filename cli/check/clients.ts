@@ -148,12 +148,8 @@ export class CheckClients {
   }
 
   #endpointAt({ host, port }: PeerAddress, { options }: Endpoint): Endpoint {
-    const candidate = new Endpoint({
-      ...options,
-      host: host || options.host,
-      port,
-      socket: undefined,
-    });
+    const address = { host: host || options.host, port, socket: undefined };
+    const candidate = new Endpoint({ ...options, ...address });
     const known = this.#endpoints.find(({ name }) => name === candidate.name);
     if (known === undefined) this.#discoveredEndpoints.push(candidate);
     return known ?? candidate;

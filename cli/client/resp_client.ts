@@ -72,12 +72,8 @@ export class RespClient {
     await connection.waitUntilOpen(CONNECT_TIMEOUT_MS);
     if (connection.state === "open") return this;
     const cause = this.#failure?.cause;
-    const handshakeHint = connection.state === "handshake"
-      ? ` to the TLS handshake. ${TLS_REMEDY}`
-      : "";
-    const reason = cause instanceof Error
-      ? connectFailureReason(cause, isTls)
-      : `no answer${handshakeHint}`;
+    const hint = connection.state === "handshake" ? ` to the TLS handshake. ${TLS_REMEDY}` : "";
+    const reason = cause instanceof Error ? failureReason(cause, isTls) : `no answer${hint}`;
     this.close();
     throw new ConnectionError(`Could not connect to Balsa at ${address}: ${reason}`);
   }
@@ -150,7 +146,7 @@ export class RespClient {
   }
 }
 
-function connectFailureReason(error: Error, isTls: boolean): string {
+function failureReason(error: Error, isTls: boolean): string {
   const code = "code" in error ? error.code : undefined;
   // A plain port answers a TLS handshake with RESP or HTTP, or closes the connection.
   if (isTls && (code === "ECONNRESET" || NOT_TLS.test(`${code} ${error.message}`))) {

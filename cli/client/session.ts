@@ -174,11 +174,9 @@ export class CliSession {
     const userChange = this.#inTransaction ? undefined : userChangeOf(args);
     const shards = userChange && await this.#shardClients(client);
     const isShutdown = args[0].toLowerCase() === "shutdown" && !this.#inTransaction;
-    const firstReply = isShutdown
-      ? await shutDown(client, args)
-      : (await client.callAll([args]))[0];
-    if (firstReply === undefined) return true;
-    let reply: Reply = firstReply;
+    const first = isShutdown ? await shutDown(client, args) : (await client.callAll([args]))[0];
+    if (first === undefined) return true;
+    let reply: Reply = first;
     for (let hops = 0; this.#options.followsRedirects && hops < REDIRECTS_MAX; hops++) {
       const redirect = redirectOf(reply);
       if (redirect === undefined || this.#isPinned) break;

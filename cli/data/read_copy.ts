@@ -87,10 +87,8 @@ export async function* copyChunks(
   }
   const pendingChunks: Promise<Bytes>[] = [];
   while (offset < bytes || pendingChunks.length > 0) {
-    const readAhead = Math.min(
-      READ_AHEAD.max,
-      READ_AHEAD.min + Math.floor(roundTripMs * READ_AHEAD.perRoundTripMs),
-    );
+    const { min, max, perRoundTripMs } = READ_AHEAD;
+    const readAhead = Math.min(max, min + Math.floor(roundTripMs * perRoundTripMs));
     for (; offset < bytes && pendingChunks.length < readAhead; offset += chunkBytes) {
       const chunk = read(offset, Math.min(chunkBytes, bytes - offset));
       chunk.catch(() => {}); // It is awaited below.

@@ -180,9 +180,8 @@ export class Restorer implements Destination {
     const temporary = this.#client.inSlotOf?.(key, key + PARTS_SUFFIX) ?? key + PARTS_SUFFIX;
     // An interrupted import may have left the temporary key behind.
     const reply = await this.#call(["DEL", temporary]);
-    if (reply instanceof ErrorReply) {
-      this.#recordReply({ name, type: "" }, reply, /* mayRetry */ false);
-    } else this.#temporaryKey = temporary;
+    if (reply instanceof ErrorReply) this.#record({ name, type: "" }, reply, /* mayRetry */ false);
+    else this.#temporaryKey = temporary;
   }
 
   /** Renames the temporary key to the real one, unless `reply`, the last part's, is an error. */
@@ -197,7 +196,7 @@ export class Restorer implements Destination {
     const isExpired = reply instanceof ErrorReply && (expireAtMs ?? Infinity) <= Date.now();
     const outcome = reply === 0 ? EXISTS : reply;
     if (isExpired) this.#tally.expired++;
-    else this.#recordReply({ name: keyName(key, db), type }, outcome, /* mayRetry */ false);
+    else this.#record({ name: keyName(key, db), type }, outcome, /* mayRetry */ false);
     await this.#deleteTemporaryKey();
   }
 
@@ -240,14 +239,12 @@ export class Restorer implements Destination {
 
   /** Sends requests, and retries those with transient errors until all are answered. */
   async #sendUntilAnswered(tasks: readonly Task[]): Promise<void> {
-    let unanswered = tasks;
+    let pending = tasks;
     let { keys } = this.#tally;
-    for (let retry = 0; unanswered.length > 0; retry++) {
+    for (let retry = 0; pending.length > 0; retry++) {
       if (retry > 0) await sleep(RETRY_MS);
-      const replies = await this.#client.callAll(unanswered.map(({ request }) => request));
-      unanswered = unanswered.filter((task, i) =>
-        !this.#recordReply(task, replies[i], retry < RETRIES_MAX)
-      );
+      const replies = await this.#client.callAll(pending.map(({ request }) => request));
+      pending = pending.filter((task, i) => !this.#record(task, replies[i], retry < RETRIES_MAX));
       // Reset the retries after progress, because under max-rate each attempt stores only some
       // keys.
       if (this.#tally.keys > keys) [retry, keys] = [0, this.#tally.keys];
@@ -255,11 +252,7 @@ export class Restorer implements Destination {
   }
 
   /** Counts an answer; false when the request is to be sent again. */
-  #recordReply(
-    { name, type, whole }: Omit<Task, "request">,
-    reply: Reply,
-    mayRetry: boolean,
-  ): boolean {
+  #record({ name, type, whole }: Omit<Task, "request">, reply: Reply, mayRetry: boolean): boolean {
     if (!(reply instanceof ErrorReply)) {
       this.#tally.add(type);
       return true;

@@ -84,7 +84,7 @@ class DevCluster {
   /** Whether the cluster has been bootstrapped. Until then, a node's exit aborts the start. */
   #isBootstrapped: boolean;
   /** The shards that have not had a leader yet. */
-  readonly #leaderlessShards: Set<readonly DevNodePlan[]>;
+  readonly #leaderless: Set<readonly DevNodePlan[]>;
   #isReadyReported = false;
   #isStopping = false;
   readonly #failure = Promise.withResolvers<string>();
@@ -105,7 +105,7 @@ class DevCluster {
     this.#nodes = plan.nodes.map((each) => new DevNode(each, environment, events));
     this.#unreadyNodes = new Set(this.#nodes);
     this.#password = password;
-    this.#leaderlessShards = new Set(plan.shards);
+    this.#leaderless = new Set(plan.shards);
     this.#watches = plan.shards.map((nodes, at) =>
       this.#watch(nodes, plan.shards.length > 1 ? ` in shard ${at + 1}` : "")
     );
@@ -118,7 +118,7 @@ class DevCluster {
       const { name, respPort } = nodes[leader.node];
       const address = hostPort(HOST, respPort);
       console.log(`${name} leads (${address}, node ${leader.id}, term ${leader.term})`);
-      this.#leaderlessShards.delete(nodes);
+      this.#leaderless.delete(nodes);
       this.#reportReady();
     });
   }
@@ -165,9 +165,7 @@ class DevCluster {
   }
 
   #reportReady(): void {
-    if (this.#isReadyReported || this.#leaderlessShards.size > 0 || this.#unreadyNodes.size > 0) {
-      return;
-    }
+    if (this.#isReadyReported || this.#leaderless.size > 0 || this.#unreadyNodes.size > 0) return;
     this.#isReadyReported = true;
     const example = `-p ${this.#clientPort} SET hello world`;
     if (this.#plan.shards.length === 1) return console.log(`ready: redis-cli ${example}`);

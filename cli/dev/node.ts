@@ -7,12 +7,7 @@ import { READY_TEXT } from "../serve/banner.ts";
 import { passHangup, STOP_AT_STDIN_END } from "../serve/stop_signals.ts";
 
 /** Settings that make sense for a single node only. */
-const UNINHERITED_VARIABLES = [
-  "BALSA_ADVERTISE",
-  "BALSA_CONFIG",
-  "BALSA_JOIN",
-  "BALSA_OLD_CLUSTER_SECRET",
-];
+const NOT_INHERITED = ["BALSA_ADVERTISE", "BALSA_CONFIG", "BALSA_JOIN", "BALSA_OLD_CLUSTER_SECRET"];
 
 export interface DevNodeEvents {
   /** Called for each line of the node's log. */
@@ -51,7 +46,7 @@ export class DevNode {
   start(): void {
     const { program, args } = selfCommand();
     const env: Record<string, string | undefined> = { ...process.env, ...this.#environment };
-    for (const name of UNINHERITED_VARIABLES) delete env[name];
+    for (const name of NOT_INHERITED) delete env[name];
     for (const name of Object.keys(env)) if (REDIS_VARIABLE.test(name)) delete env[name];
     env[STOP_AT_STDIN_END] = "1";
     const child = spawn(program, [...args, ...this.plan.args], { env, stdio: "pipe" });

@@ -69,16 +69,14 @@ export function planDev(settings: Settings<typeof DEV_FLAGS>): DevPlan {
   const { data } = settings;
   makeDirectory(data);
   const storedRecord = readRecord(join(data, RECORD_FILE));
-  const existingShards = storedRecord === undefined ? [] : shardsOf(storedRecord);
-  const count = settings.nodes ?? existingShards[0]?.length ?? NODES_DEFAULT;
-  const shardCount = settings.shards ?? Math.max(1, existingShards.length);
-  if (count < existingShards[0]?.length) {
-    throw new UsageError(
-      `--nodes ${count}: ${data} holds a cluster of ${existingShards[0].length} nodes`,
-    );
+  const stored = storedRecord === undefined ? [] : shardsOf(storedRecord);
+  const count = settings.nodes ?? stored[0]?.length ?? NODES_DEFAULT;
+  const shardCount = settings.shards ?? Math.max(1, stored.length);
+  if (count < stored[0]?.length) {
+    throw new UsageError(`--nodes ${count}: ${data} holds a cluster of ${stored[0].length} nodes`);
   }
-  if (shardCount < existingShards.length) {
-    throw new UsageError(`--shards ${shardCount}: ${data} holds ${existingShards.length} shards`);
+  if (shardCount < stored.length) {
+    throw new UsageError(`--shards ${shardCount}: ${data} holds ${stored.length} shards`);
   }
   if (shardCount > 1 && (settings["proxy-port"] ?? settings["proxy-http-port"]) !== undefined) {
     throw new UsageError("a proxy cannot serve several shards: use a cluster client");

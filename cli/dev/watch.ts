@@ -7,7 +7,7 @@ const POLL_MS = 250;
 /**
  * The timeout for a node's answer, so that a suspended node (SIGSTOP) does not block the others.
  */
-const ANSWER_TIMEOUT_MS = 1000;
+const TIMEOUT_MS = 1000;
 /** After this many rounds without a leader, its loss is reported. */
 const LEADERLESS_ROUNDS_MAX = 2;
 
@@ -85,12 +85,7 @@ export class LeaderWatch {
   /** Returns the leadership of node `i`; undefined when it does not lead or does not answer. */
   async #queryLeadership(i: number): Promise<Leadership | undefined> {
     try {
-      const info = await within(
-        SYSTEM_CLOCK,
-        ANSWER_TIMEOUT_MS,
-        this.#readInfo(i),
-        () => undefined,
-      );
+      const info = await within(SYSTEM_CLOCK, TIMEOUT_MS, this.#readInfo(i), () => undefined);
       if (info === undefined) this.#disconnect(i);
       return parseLeader(i, info ?? "");
     } catch {

@@ -276,27 +276,23 @@ function loadedBy(counts: WrittenCounts, target: RdbTarget): string {
   const names = types.filter(({ rdbType }) => rdbType === undefined)
     .map(({ label, exported }) => exported.moduleLabel ?? label);
   const labels = [...new Set(names)].map((name) => `the ${name} module`).join(" and ");
-  const moduleNote = labels && ` (with ${labels})`;
+  const note = labels && ` (with ${labels})`;
   const isForValkey = target.startsWith("valkey");
   let coreRedisMin = newer > 0 ? "7.4" : "7.0";
   if (streams86 > 0) coreRedisMin = "8.6";
   if (streams88 > 0) coreRedisMin = "8.8";
-  const oldestRedis = [
-    coreRedisMin,
-    ...types.map(({ exported }) => exported.redisMin ?? coreRedisMin),
-  ].sort().at(-1);
+  const redisMin = [coreRedisMin, ...types.map(({ exported }) => exported.redisMin ?? coreRedisMin)]
+    .sort().at(-1);
   // Later servers crash on the long form of a stream element: see commands/rdb/back_length.ts.
   const isLongForm = ambiguous > 0 && (target === "redis-7.0" || target === "valkey-9.0");
-  if (!isForValkey && !isLongForm) servers.push(`Redis ${oldestRedis} and newer${moduleNote}`);
-  else if (!isForValkey && oldestRedis !== "8.8") {
-    servers.push(`Redis ${oldestRedis} to 8.6${moduleNote}`);
-  }
+  if (!isForValkey && !isLongForm) servers.push(`Redis ${redisMin} and newer${note}`);
+  else if (!isForValkey && redisMin !== "8.8") servers.push(`Redis ${redisMin} to 8.6${note}`);
   if (streams86 + streams88 === 0 && (isForValkey || newer === 0)) {
-    let oldestValkey = "7.2";
-    if (isForValkey) oldestValkey = ambiguous > 0 && !isLongForm ? "9.1" : "9.0";
-    let versions = `${oldestValkey} and newer`;
-    if (isLongForm) versions = isForValkey ? oldestValkey : `${oldestValkey} to 9.0`;
-    servers.push(`Valkey ${versions}${moduleNote}`);
+    let valkeyMin = "7.2";
+    if (isForValkey) valkeyMin = ambiguous > 0 && !isLongForm ? "9.1" : "9.0";
+    let versions = `${valkeyMin} and newer`;
+    if (isLongForm) versions = isForValkey ? valkeyMin : `${valkeyMin} to 9.0`;
+    servers.push(`Valkey ${versions}${note}`);
   }
   const compatibleServers = servers.filter((server, at) =>
     at === 0 ||

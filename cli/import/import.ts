@@ -55,17 +55,15 @@ export async function importData(args: readonly string[]): Promise<number> {
   }
   const sources = await Promise.all(positionals.map(openSource));
   const hasAof = sources.some(({ isAof }) => isAof);
-  const importer = new Import(settings, address);
+  const job = new Import(settings, address);
   for (const { note } of sources) if (note !== undefined) console.log(`reading ${note}`);
   if (!hasAof && (settings.data === undefined || settings["dry-run"])) {
-    return await importer.importRdb(joinSources(sources), "auto");
+    return await job.importRdb(joinSources(sources), "auto");
   }
   if (settings.data !== undefined) keepOwner(settings.data);
   const errorPrefix = `cannot import ${positionals.join(", ")}`;
   const load = async (driver: Driver) =>
-    await (hasAof
-      ? importer.importAof(sources, driver)
-      : importer.importRdb(joinSources(sources), driver));
+    await (hasAof ? job.importAof(sources, driver) : job.importRdb(joinSources(sources), driver));
   return await withSqlite(settings["sqlite-driver"], process.argv.slice(2), load, errorPrefix);
 }
 
@@ -90,13 +88,9 @@ export class Import {
   /** Whether the end of an append-only file is missing. */
   #isLogTruncated = false;
 
-  /** `startupScratchDir`: the directory for temporary files, when a starting node imports. */
-  constructor(
-    settings: ImportSettings,
-    address: ServerAddress | undefined,
-    startupScratchDir?: string,
-  ) {
-    this.#startupScratchDir = startupScratchDir;
+  /** `scratchDir`: the directory for temporary files, when a starting node imports. */
+  constructor(settings: ImportSettings, address: ServerAddress | undefined, scratchDir?: string) {
+    this.#startupScratchDir = scratchDir;
     this.#settings = settings;
     this.#address = address;
   }

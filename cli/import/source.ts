@@ -175,9 +175,7 @@ function sourceOfDirectory(path: string): Source {
 /** The source for the log and the dump of a redis-server, of which at least one is given. */
 export function sourceOfRedisFiles(log: string | undefined, dump: string | undefined): Source {
   if (log === undefined) return sourceOfFiles([dump!], /* isLog */ false, dump);
-  const source = log.endsWith(".manifest")
-    ? sourceOfManifest(log)
-    : sourceOfFiles([log], /* isLog */ true);
+  const source = log.endsWith(".manifest") ? sourceOfManifest(log) : sourceOfFiles([log], true);
   if (dump === undefined) return { ...source, note: log };
   const note = `${log}, as Redis does with appendonly yes; to import ${dump}, name that file`;
   const changedAtMs = maxOf(source.files.map(({ name }) => statsOf(name).mtimeMs));
@@ -222,10 +220,8 @@ function manifestFiles(manifest: string): string[] {
     .filter((line) => line.trim() !== "" && !line.startsWith("#"))
     .map((line) => parseManifestLine(line, manifest));
   const ofType = (type: string) => lines.filter((line) => line.type === type);
-  const incrementalFiles = ofType("i").sort((a, b) => a.sequence - b.sequence);
-  const files = [...ofType("b"), ...incrementalFiles].map(({ file }) =>
-    join(dirname(manifest), file)
-  );
+  const increments = ofType("i").sort((a, b) => a.sequence - b.sequence);
+  const files = [...ofType("b"), ...increments].map(({ file }) => join(dirname(manifest), file));
   if (files.length === 0) throw new UsageError(`${manifest} names no file`);
   return files;
 }
@@ -282,7 +278,7 @@ const COMPRESSION_FORMATS = [
   readonly unpacker?: () => Transform | undefined;
 }[];
 /** The offset of the magic string in a tar archive. */
-const TAR_MAGIC_OFFSET = 257;
+const TAR_MAGIC_AT = 257;
 const TAR_MAGIC = "ustar";
 const BACKUP_MAGIC = "balsa backup ";
 
@@ -309,9 +305,7 @@ function decompressed(
 
 /** Throws UsageError if this is the start of an archive, or of a file of `balsa backup`. */
 function refuseArchiveOrBackup(start: Buffer, name: string): void {
-  if (
-    start.toString("latin1", TAR_MAGIC_OFFSET, TAR_MAGIC_OFFSET + TAR_MAGIC.length) === TAR_MAGIC
-  ) {
+  if (start.toString("latin1", TAR_MAGIC_AT, TAR_MAGIC_AT + TAR_MAGIC.length) === TAR_MAGIC) {
     throw new UsageError(`${name} is a tar archive: unpack it first`);
   }
   if (start.toString("latin1", 0, BACKUP_MAGIC.length) === BACKUP_MAGIC) {

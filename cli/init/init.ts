@@ -80,10 +80,8 @@ export async function init(args: readonly string[]): Promise<number> {
   if (nodes !== undefined) {
     const keys = keyFile === undefined ? [randomBytes(BACKUP_KEY_BYTES)] : readKeys(keyFile);
     const backupKey = keys.map((key) => `${Buffer.from(key).toString("hex")}\n`).join("");
-    await createCluster(out, planNodes({ list: nodes, flag: "--nodes" }, ports), {
-      backupTo,
-      backupKey,
-    });
+    const planned = planNodes({ list: nodes, flag: "--nodes" }, ports);
+    await createCluster(out, planned, { backupTo, backupKey });
     return 0;
   }
   if (backupTo !== undefined) throw new UsageError("--backup-to: only with --nodes");
@@ -162,12 +160,10 @@ function addProxy(cluster: ClusterFolder, text: string, ports: Partial<Ports>): 
     throw new UsageError("--https-port and --peer-port: only for nodes");
   }
   const nodes = cluster.nodes.map(readPlannedNode);
-  const { name, host, port: givenPort = ports.resp } = machineOf(text, "--add-proxy");
+  const { name, host, port: given = ports.resp } = machineOf(text, "--add-proxy");
   const isFree = (port: number) =>
     port > 0 && port <= 65_535 && !nodes.flatMap(addressesOf).includes(hostPort(host, port));
-  const candidates = givenPort === undefined
-    ? [DEFAULT_PORTS.resp, PROXY_PORT_BESIDE_NODE]
-    : [givenPort];
+  const candidates = given === undefined ? [DEFAULT_PORTS.resp, PROXY_PORT_BESIDE_NODE] : [given];
   const resp = candidates.find(isFree);
   const http = resp && PROXY_HTTP_OFFSETS.map((offset) => resp + offset).find(isFree);
   if (!resp || !http) throw new UsageError("--add-proxy: a node has that port: name another");

@@ -62,12 +62,8 @@ export function planNodes(
       throw new UsageError(`${flag}: port ${resp} needs --https-port and --peer-port`);
     }
     const sharesHost = allHosts.indexOf(host) !== allHosts.lastIndexOf(host);
-    return {
-      name: sharesHost ? `${name}-${resp}` : name,
-      host,
-      hosts,
-      ports: { resp, https, peer },
-    };
+    const uniqueName = sharesHost ? `${name}-${resp}` : name;
+    return { name: uniqueName, host, hosts, ports: { resp, https, peer } };
   });
   const usedAddresses = [...existing, ...nodes].flatMap(addressesOf);
   const duplicate = usedAddresses.find((address, i) => usedAddresses.indexOf(address) !== i);

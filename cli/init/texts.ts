@@ -25,6 +25,7 @@ BALSA_CONFIG=/etc/balsa/balsa.conf
 /** The content of a node's balsa.conf. */
 export function configText({ name, host, ports }: PlannedNode, plan: ClusterPlan): string {
   const { nodes, password, secret, backupTo } = plan;
+  const location = backupTo === undefined ? "s3://BUCKET/PREFIX" : formatDirectiveValue(backupTo);
   return `# The settings of ${host}, for balsa serve --config. This file has secrets.
 
 # This node
@@ -51,11 +52,7 @@ tls-peers required
 tls-ca-cert-file ca.pem
 
 # Backups, to the same location on every node. They cannot be read without the key.
-${
-    backupTo === undefined
-      ? "# backup-to s3://BUCKET/PREFIX"
-      : `backup-to ${formatDirectiveValue(backupTo)}`
-  }
+${backupTo === undefined ? "# " : ""}backup-to ${location}
 ${backupTo === undefined ? "# " : ""}backup-key-file ${BACKUP_KEY_FILE}
 `;
 }

@@ -55,15 +55,15 @@ export class ClusterProcess {
     this.#child = child;
     child.stdin.on("error", () => {}); // the process may have ended already
     this.#ready = new Promise((resolve, reject) => {
-      const lastLines: string[] = [];
+      const tail: string[] = [];
       const onOutput = (text: string) => {
         for (const line of text.split("\n").filter((each) => each !== "")) {
-          lastLines.push(line);
+          tail.push(line);
           this.#log?.(line);
           if (line.startsWith(PEERS_TEXT)) this.#isListening = true;
           if (line === READY_TEXT) resolve();
         }
-        lastLines.splice(0, lastLines.length - QUOTED_LINES);
+        tail.splice(0, tail.length - QUOTED_LINES);
       };
       child.stdout.setEncoding("utf8").on("data", onOutput);
       child.stderr.setEncoding("utf8").on("data", onOutput);
@@ -71,9 +71,7 @@ export class ClusterProcess {
         const onEnd = (reason: string) => {
           if (this.#child === child) this.#child = undefined;
           resolveEnded();
-          reject(
-            new Error(`A node exited before it was ready (${reason}): ${lastLines.join(" / ")}`),
-          );
+          reject(new Error(`A node exited before it was ready (${reason}): ${tail.join(" / ")}`));
         };
         child.on("error", (error) => onEnd(error.message));
         child.on("exit", (code, signal) => onEnd(signal ?? `exit code ${code}`));

@@ -31,9 +31,7 @@ export const startBalsa: StartBalsa = async (options = {}) => {
   const worker = new Worker(new URL(WORKER, import.meta.url), { workerData, execArgv: [] });
   const ready = Promise.withResolvers<NodeAccess>();
   const ended = Promise.withResolvers<void>();
-  let activePause:
-    | { readonly lock: Int32Array; readonly begun: PromiseWithResolvers<void> }
-    | undefined;
+  let paused: { readonly lock: Int32Array; readonly begun: PromiseWithResolvers<void> } | undefined;
   const onEnd = (error: Error) => {
     ready.reject(error);
     ended.resolve();
@@ -41,7 +39,7 @@ export const startBalsa: StartBalsa = async (options = {}) => {
   worker.on("message", (report: NodeReport) => {
     if (report.kind === "log") log?.(report.line);
     else if (report.kind === "ready") ready.resolve(report);
-    else if (report.kind === "paused") activePause?.begun.resolve();
+    else if (report.kind === "paused") paused?.begun.resolve();
     else if (report.kind === "stopped") ended.resolve();
     else onEnd(Object.assign(new Error(report.message), { name: report.name, code: report.code }));
   });
@@ -53,20 +51,17 @@ export const startBalsa: StartBalsa = async (options = {}) => {
   let closing: Promise<void> | undefined;
   const pause = async () => {
     if (closing !== undefined) throw new Error("The node is closed");
-    if (activePause === undefined) {
-      activePause = {
-        lock: new Int32Array(new SharedArrayBuffer(4)),
-        begun: Promise.withResolvers(),
-      };
-      worker.postMessage(activePause.lock.buffer);
+    if (paused === undefined) {
+      paused = { lock: new Int32Array(new SharedArrayBuffer(4)), begun: Promise.withResolvers() };
+      worker.postMessage(paused.lock.buffer);
     }
-    await Promise.race([activePause.begun.promise, ended.promise]);
+    await Promise.race([paused.begun.promise, ended.promise]);
   };
   const resume = async () => {
-    if (activePause === undefined) return;
-    const { lock, begun } = activePause;
+    if (paused === undefined) return;
+    const { lock, begun } = paused;
     await Promise.race([begun.promise, ended.promise]);
-    activePause = undefined;
+    paused = undefined;
     Atomics.store(lock, 0, 1);
     Atomics.notify(lock, 0);
   };
@@ -104,14 +99,9 @@ export function addressOf(
 
 /** Returns the requested directory, or creates a temporary one that `remove` deletes. */
 export async function dataDirectory(
-  requestedPath: string | undefined,
+  given: string | undefined,
 ): Promise<{ readonly path: string; remove(): Promise<void> }> {
-  if (requestedPath !== undefined) {
-    return {
-      path: resolve(requestedPath),
-      remove: () => Promise.resolve(),
-    };
-  }
+  if (given !== undefined) return { path: resolve(given), remove: () => Promise.resolve() };
   const path = await mkdtemp(join(tmpdir(), "balsa-"));
   return { path, remove: () => rm(path, { recursive: true, force: true }) };
 }

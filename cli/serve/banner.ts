@@ -43,11 +43,8 @@ export function listenerLines(
   const consoleAddress = http ?? https;
   if (config.hasConsole && consoleAddress !== undefined) {
     const scheme = consoleAddress === http ? "http" : "https";
-    lines.push(
-      `console on ${scheme}://${
-        hostPort(clientHost(consoleAddress.host), consoleAddress.port)
-      }/console`,
-    );
+    const { host, port } = consoleAddress;
+    lines.push(`console on ${scheme}://${hostPort(clientHost(host), port)}/console`);
   }
   const auth = config.password === "" ? "" : " -a PASSWORD";
   const tlsFlags = hasPlainPort ? "" : " --tls --cacert FILE";

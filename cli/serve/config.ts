@@ -24,14 +24,11 @@ export function serveConfig(given: ServeSettings, isLibrary = false): ServeConfi
   const { password } = settings;
   refuseUnprotected(settings);
   const tls = tlsConfig(settings);
-  const policy = tls || replicatesOverTls(settings)
-    ? tlsPolicy(givenParameters(settings))
-    : undefined;
+  const policy = tls || hasTlsSource(settings) ? tlsPolicy(givenParameters(settings)) : undefined;
   const port = isPlainRespOff(settings, isLibrary) ? "off" : settings.port;
-  const isHttpPortChosen = settings["http-port"] !== undefined &&
+  const hasHttpPort = settings["http-port"] !== undefined &&
     !(isLibrary && settings["http-port"] === "auto");
-  const plainHttp = settings["plain-http"] ??
-    (port !== "off" || isHttpPortChosen ? "all" : "probes");
+  const plainHttp = settings["plain-http"] ?? (port !== "off" || hasHttpPort ? "all" : "probes");
   const totalBytes = Math.min(memoryBytes(), (settings["memory-mb"] ?? Infinity) * MIB);
   const memory = planMemory(totalBytes, heapLimitBytes(), {
     cacheMb: settings["cache-mb"],
@@ -45,7 +42,7 @@ export function serveConfig(given: ServeSettings, isLibrary = false): ServeConfi
     isHttpForProbes: plainHttp === "probes",
     peerPort: settings["peer-port"] ?? defaultPeerPort(port === "off" ? tls?.port ?? 0 : port),
     tls: tls && { ...tls, policy },
-    sourceTls: tls === undefined && replicatesOverTls(settings)
+    sourceTls: tls === undefined && hasTlsSource(settings)
       ? { ...sourceTls(settings), policy }
       : undefined,
     password: password ?? "",
@@ -116,7 +113,7 @@ export function unusedTlsFiles(
   warnings: string[],
 ): Partial<Record<typeof TLS_FILES[number], undefined>> {
   const isUsed = settings["tls-port"] || settings["https-port"] ||
-    settings["tls-peers"] !== "off" || replicatesOverTls(settings);
+    settings["tls-peers"] !== "off" || hasTlsSource(settings);
   const unused = isUsed ? [] : TLS_FILES.filter((name) => settings[name] !== undefined);
   for (const name of unused) warnings.push(`${name} has no effect: there is no tls-port`);
   return Object.fromEntries(unused.map((name) => [name, undefined]));
@@ -131,7 +128,7 @@ function tlsConfig(settings: ServeSettings): TlsConfig | undefined {
   const isForClients = port !== "off" || httpPort !== "off";
   if (!isForClients && peers === "off") {
     const givenFile = TLS_FILES.find((name) => settings[name] !== undefined);
-    if (givenFile === undefined || replicatesOverTls(settings)) return undefined;
+    if (givenFile === undefined || hasTlsSource(settings)) return undefined;
     throw new UsageError(
       `--${givenFile} needs a port for TLS, --tls-port or --https-port, or --tls-peers, or ` +
         "--tls-replication yes",
@@ -155,7 +152,7 @@ function tlsConfig(settings: ServeSettings): TlsConfig | undefined {
 }
 
 /** Whether replication from a Redis server uses TLS at startup. */
-function replicatesOverTls(settings: ServeSettings): boolean {
+function hasTlsSource(settings: ServeSettings): boolean {
   return givenParameters(settings)["tls-replication"] === "yes";
 }
 
@@ -217,11 +214,9 @@ function feedFrom(settings: ServeSettings): string {
 }
 
 function refuseInvalidClusterSettings(config: ServeConfig): void {
-  const nonAddress = config.dnsServers?.find((server) => isIP(hostOf(server)) === 0);
-  if (nonAddress !== undefined) {
-    throw new UsageError(
-      `--dns-server: ${hostOf(nonAddress)} is a name: give the server's address`,
-    );
+  const named = config.dnsServers?.find((server) => isIP(hostOf(server)) === 0);
+  if (named !== undefined) {
+    throw new UsageError(`--dns-server: ${hostOf(named)} is a name: give the server's address`);
   }
   const { host, join, bootstrapExpect, clusterSecrets: [clusterSecret] } = config;
   const isMember = join.length > 0 || bootstrapExpect > 0;

@@ -36,23 +36,19 @@ export async function importAtFirstStart(
     const args = [`--data=${data}`];
     if (config.parameters?.databases) args.push(`--databases=${config.parameters.databases}`);
     const { settings } = parseCommandLine(IMPORT_FLAGS, { args });
-    const importer = new Import(settings, /* address */ undefined, workDirectory);
+    const job = new Import(settings, /* address */ undefined, workDirectory);
     const source = sourceOfRedisFiles(files.log, files.dump);
-    await whileLoading(
-      workDirectory,
-      () =>
-        source.isAof
-          ? importer.importAof([source], sqliteDriver)
-          : importer.importRdb(source, sqliteDriver),
-    );
-    if (importer.failure !== undefined) {
+    const load = () =>
+      source.isAof ? job.importAof([source], sqliteDriver) : job.importRdb(source, sqliteDriver);
+    await whileLoading(workDirectory, load);
+    if (job.failure !== undefined) {
       const file = files.log ?? files.dump;
       throw new Error(
-        `cannot import ${file}: ${importer.failure}. Nothing was changed. Replace it with an intact ` +
+        `cannot import ${file}: ${job.failure}. Nothing was changed. Replace it with an intact ` +
           `copy, or move it out of ${volume} to start without its data`,
       );
     }
-    if (!importer.isComplete) {
+    if (!job.isComplete) {
       throw new Error(
         `cannot import all Redis data in ${volume}. Nothing was changed. To choose the file ` +
           `or accept the loss, run: balsa import FILE --data ${dataDirectory}`,

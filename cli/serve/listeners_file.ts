@@ -6,7 +6,7 @@ import type { RunningServer, ServeConfig } from "../../src/server/config.ts";
 
 const FILE_NAME = "listeners.json";
 
-const LISTENERS_SCHEMA = v.object({
+const SCHEMA = v.object({
   host: v.string(),
   port: v.optional(v.number()),
   socket: v.optional(v.string()),
@@ -19,7 +19,7 @@ const LISTENERS_SCHEMA = v.object({
 });
 
 /** Where a node on this machine accepts clients. */
-export type Listeners = v.InferOutput<typeof LISTENERS_SCHEMA>;
+export type Listeners = v.InferOutput<typeof SCHEMA>;
 
 /**
  * Records the listeners in the data directory for `balsa healthcheck`, which does not see the
@@ -51,10 +51,7 @@ export function recordListeners(config: ServeConfig, server: RunningServer): () 
 /** The record of the node that runs on this data directory; undefined without one. */
 export function recordedListeners(dataDirectory: string): Listeners | undefined {
   try {
-    return v.parse(
-      LISTENERS_SCHEMA,
-      JSON.parse(readFileSync(join(dataDirectory, FILE_NAME), "utf8")),
-    );
+    return v.parse(SCHEMA, JSON.parse(readFileSync(join(dataDirectory, FILE_NAME), "utf8")));
   } catch {
     return undefined;
   }

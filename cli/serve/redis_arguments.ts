@@ -46,12 +46,10 @@ export function redisArguments(given: readonly string[], isRedisServer: boolean)
     const hasItsValues = values.length > 0 || name === "save";
     if ((MULTI_VALUE_PARAMETERS.has(name) && hasItsValues) || isSpecialDirective(name)) {
       // The password of a user may have blanks.
-      const splitValues = values.flatMap((value) =>
-        /^>/.test(value) ? value : value.trim().split(/\s+/)
-      )
+      const parts = values.flatMap((value) => /^>/.test(value) ? value : value.trim().split(/\s+/))
         // No shell has removed the quotes of '--rename-command FLUSHALL ""'.
         .map((token) => name === "rename-command" && /^(""|'')$/.test(token) ? "" : token);
-      directives.push({ name, args: splitValues, where: "the command line" });
+      directives.push({ name, args: parts, where: "the command line" });
       at = end - 1;
     } else if (name === "include" && values.length !== 1) {
       throw new UsageError("--include takes one file: repeat it for several");

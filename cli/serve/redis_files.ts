@@ -44,12 +44,9 @@ export function reportUnloaded({ dataDirectory, files }: Volume, logger: Logger)
     if (path === undefined) continue;
     const remedy =
       "To replace the data with it, move it away, send FLUSHALL, and run balsa import on it";
-    const current = fingerprintOf(path);
-    const recorded = record[kind];
-    if (
-      recorded === undefined || current?.content !== recorded.content ||
-      current.modifiedS !== recorded.modifiedS
-    ) {
+    const now = fingerprintOf(path);
+    const old = record[kind];
+    if (old === undefined || now?.content !== old.content || now.modifiedS !== old.modifiedS) {
       logger.warn(
         `${path} is NOT loaded: it is not the file that this node last wrote or imported, and ` +
           `the node keeps its own data. ${remedy}`,
@@ -187,10 +184,8 @@ function endsOf(path: string, size: number): Buffer {
 /** A missing or unreadable record counts as empty. That causes a warning, but loses no data. */
 function readRecord(dataDirectory: string): FilesRecord {
   try {
-    return v.parse(
-      RECORD_SCHEMA,
-      JSON.parse(fs.readFileSync(join(dataDirectory, RECORD_FILE), "utf8")),
-    );
+    const text = fs.readFileSync(join(dataDirectory, RECORD_FILE), "utf8");
+    return v.parse(RECORD_SCHEMA, JSON.parse(text));
   } catch {
     return {};
   }

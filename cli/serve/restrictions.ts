@@ -8,18 +8,9 @@ import type { TlsPolicy } from "../../src/base/tls_policy.ts";
 
 const VERSIONS = ["TLSv1.2", "TLSv1.3"] as const;
 /** What each runtime offers for TLS 1.3. */
-const TLS13_SUITES = [
-  "TLS_AES_256_GCM_SHA384",
-  "TLS_CHACHA20_POLY1305_SHA256",
-  "TLS_AES_128_GCM_SHA256",
-];
+const SUITES = ["TLS_AES_256_GCM_SHA384", "TLS_CHACHA20_POLY1305_SHA256", "TLS_AES_128_GCM_SHA256"];
 /** The settings that restrict a TLS connection to a replication source. */
-const SOURCE_TLS_SETTINGS = [
-  "tls-protocols",
-  "tls-ciphers",
-  "tls-ciphersuites",
-  "tls-ca-cert-file",
-];
+const SOURCE_FLAGS = ["tls-protocols", "tls-ciphers", "tls-ciphersuites", "tls-ca-cert-file"];
 
 type AnySettings = Readonly<Record<string, unknown>>;
 
@@ -48,7 +39,7 @@ export function refuseRedisTls(settings: AnySettings, { tls }: ServeConfig): voi
  * TLS after a CONFIG SET. Undefined if no setting restricts that connection.
  */
 export function whyNoSourceTls(settings: AnySettings): string | undefined {
-  const name = SOURCE_TLS_SETTINGS.find((each) => settings[each]);
+  const name = SOURCE_FLAGS.find((each) => settings[each]);
   return name && `${name} was not loaded, because the node started without TLS: ` +
       "restart it with --tls-replication yes";
 }
@@ -67,19 +58,17 @@ export function tlsPolicy(parameters: Readonly<Record<string, Bytes>>): TlsPolic
   }
   const versions = namedVersions.length > 0 ? namedVersions : VERSIONS;
   /** Returns a parameter's list of ciphers. Throws if `why` gives a reason against it. */
-  const checkedCipherList = (name: string, whyUnusable: (list: string) => string | undefined) => {
+  const checkedList = (name: string, whyUnusable: (list: string) => string | undefined) => {
     const reason = parameters[name] ? whyUnusable(parameters[name]) : undefined;
     if (reason === undefined) return parameters[name];
     throw notEnforceable(name, reason);
   };
-  const ciphers = versions.includes("TLSv1.2")
-    ? checkedCipherList("tls-ciphers", whyNoCiphers)
-    : "";
-  const hasAllSuites = TLS13_SUITES.every((suite) =>
+  const ciphers = versions.includes("TLSv1.2") ? checkedList("tls-ciphers", whyNoCiphers) : "";
+  const hasAllSuites = SUITES.every((suite) =>
     parameters["tls-ciphersuites"]?.split(":").includes(suite)
   );
   const suites = versions.includes("TLSv1.3") && !hasAllSuites
-    ? checkedCipherList("tls-ciphersuites", whyNoSuites)
+    ? checkedList("tls-ciphersuites", whyNoSuites)
     : "";
   // node:tls has one list for both versions, and turns TLS 1.2 off if that has no cipher for it.
   const list = suites ? `${suites}:${ciphers || defaultCiphers()}` : ciphers;
@@ -96,9 +85,7 @@ function whyNoSuites(list: string): string | undefined {
     return "only Node.js can choose the ciphers of TLS 1.3, so use it or tls-protocols TLSv1.2, " +
       "or remove the setting";
   }
-  return /^(TLS_\w+(:|$))+$/.test(list)
-    ? whyInvalid(list)
-    : `name suites such as ${TLS13_SUITES[0]}`;
+  return /^(TLS_\w+(:|$))+$/.test(list) ? whyInvalid(list) : `name suites such as ${SUITES[0]}`;
 }
 
 function whyInvalid(ciphers: string): string | undefined {

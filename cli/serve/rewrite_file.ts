@@ -46,12 +46,9 @@ function withKeys(text: string, values: ReadonlyMap<string, Bytes>): string {
 
 /** The text of a redis.conf with other values. New lines have Redis's names. */
 function withDirectives(text: string, values: ReadonlyMap<string, Bytes>): string {
-  const presentNames = directiveNames(text);
+  const inFile = directiveNames(text);
   const lines = [...values].map(([name, value]) =>
-    [
-      namesOf(name).find((each) => presentNames.includes(each)) ?? name,
-      textOf(name, value),
-    ] as const
+    [namesOf(name).find((each) => inFile.includes(each)) ?? name, textOf(name, value)] as const
   );
   return editDirectives(text, new Map(lines));
 }

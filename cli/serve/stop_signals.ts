@@ -16,13 +16,11 @@ export const STOP_AT_STDIN_END = "BALSA_STOP_AT_STDIN_END";
  */
 export function stopRequested(extraSignals: readonly NodeJS.Signals[] = []): Promise<string> {
   return new Promise((resolve) => {
-    let firstSignalAtMs: number | undefined;
+    let firstMs: number | undefined;
     for (const signal of ["SIGTERM", "SIGINT", ...extraSignals] as const) {
       process.on(signal, () => {
-        if (firstSignalAtMs !== undefined && performance.now() - firstSignalAtMs > SAME_SIGNAL_MS) {
-          process.exit(1);
-        }
-        firstSignalAtMs ??= performance.now();
+        if (firstMs !== undefined && performance.now() - firstMs > SAME_SIGNAL_MS) process.exit(1);
+        firstMs ??= performance.now();
         resolve(signal);
       });
     }

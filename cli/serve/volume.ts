@@ -67,11 +67,8 @@ export function examineVolume(
     // An unreadable log must not be mistaken for a missing one.
     if (namesIn(path).length > 0) requireAccess(logDirectory, constants.R_OK | constants.X_OK);
     const hasOtherFiles = namesIn(path).some((name) => name !== "lost+found");
-    return {
-      path,
-      dataDirectory: isShared && hasOtherFiles ? join(path, INNER_DIRECTORY) : path,
-      files,
-    };
+    const directory = isShared && hasOtherFiles ? join(path, INNER_DIRECTORY) : path;
+    return { path, dataDirectory: directory, files };
   }
   requireAccess(path, constants.W_OK);
   requireAccess(logDirectory, constants.R_OK | constants.X_OK);

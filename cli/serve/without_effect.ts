@@ -8,7 +8,7 @@ import { NODE_FLAGS } from "./parameter_flags.ts";
 type ServeSettings = Settings<typeof SERVE_FLAGS> & Readonly<Record<string, unknown>>;
 
 /** Settings that have an effect only together with another one. The first matching row counts. */
-const DEPENDENT_SETTINGS: readonly {
+const DEPENDENCIES: readonly {
   readonly names: RegExp;
   readonly isMet: (settings: ServeSettings) => boolean;
   readonly reason: string;
@@ -69,9 +69,7 @@ export function settingsWithoutEffect(settings: ServeSettings): readonly Ineffec
   const table: FlagTable = NODE_FLAGS;
   const flags = Object.keys(table).flatMap((name) => {
     if (settings[name] === table[name].default) return [];
-    const unmet = DEPENDENT_SETTINGS.find(({ names, isMet }) =>
-      names.test(name) && !isMet(settings)
-    );
+    const unmet = DEPENDENCIES.find(({ names, isMet }) => names.test(name) && !isMet(settings));
     return unmet === undefined ? [] : [{ name, reason: unmet.reason }];
   });
   return [...parameters, ...flags];

@@ -82,14 +82,12 @@ export async function sync({ admin, print }: ShardRequest): Promise<object> {
       "and its settings for eviction and notifications",
   );
   const { problems } = await admin.status();
-  const remainingProblems = problems.filter(({ code }) =>
-    /^shard_(flags_differ|backup_missing)$/.test(code)
-  );
-  if (remainingProblems.length === 0) return { id: self };
+  const left = problems.filter(({ code }) => /^shard_(flags_differ|backup_missing)$/.test(code));
+  if (left.length === 0) return { id: self };
   throw new AnswerError(
     [
       "ERR Some differences need a restart:",
-      ...remainingProblems.map((each) => `- ${each.message}: ${each.remedy}`),
+      ...left.map((each) => `- ${each.message}: ${each.remedy}`),
     ].join("\n"),
   );
 }

@@ -47,9 +47,8 @@ export async function add(request: ShardRequest): Promise<object> {
  */
 export async function addShard(admin: ShardAdmin, address: string): Promise<ShardId> {
   try {
-    return String(
-      await retryTransient(() => admin.call(["RAFT.SHARD", "ADD", utf8Encode(address)])),
-    );
+    const request = ["RAFT.SHARD", "ADD", utf8Encode(address)];
+    return String(await retryTransient(() => admin.call(request)));
   } catch (error) {
     if (!(error instanceof AnswerError && /belongs to (this )?shard/.test(error.message))) {
       throw error;

@@ -67,9 +67,8 @@ export async function probe(
     let [reply] = await answerWithin(PROBE_TIMEOUT_MS, client.callAll([request]));
     // A new cluster may have the password, but not the user yet.
     for (const name of new Set([user || "default", "default"])) {
-      const needsLogin: boolean = reply instanceof ErrorReply &&
-        /^(NOAUTH|NOPERM) /.test(reply.text);
-      if (!needsLogin || password === "") break;
+      if (!(reply instanceof ErrorReply && /^(NOAUTH|NOPERM) /.test(reply.text))) break;
+      if (password === "") break;
       const login = ["AUTH", utf8Encode(name), utf8Encode(password)];
       [, reply] = await answerWithin(PROBE_TIMEOUT_MS, client.callAll([login, request]));
     }

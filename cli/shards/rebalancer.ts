@@ -37,10 +37,7 @@ export class Rebalancer {
 
   /** Makes the shards even, or empties `leaving`. Throws ConnectionError or AnswerError. */
   async run(
-    { leaving, isDryRun = false }: {
-      readonly leaving?: ShardId;
-      readonly isDryRun?: boolean;
-    } = {},
+    { leaving, isDryRun = false }: Readonly<{ leaving?: ShardId; isDryRun?: boolean }> = {},
   ): Promise<PlannedMove[]> {
     try {
       const moves = await this.#plan(leaving);
@@ -138,13 +135,11 @@ export class Rebalancer {
 
   async #move(move: PlannedMove, onProgress: (bytes: number) => void): Promise<void> {
     const earlier = await retryTransient(() =>
-      this.#healthyShards().then(() => this.#matchingMigrations(move))
+      this.#healthyShards().then(() => this.#migrationsOf(move))
     );
     const ended = earlier.filter((each) => each.phase === "success" || hasFailed(each));
     const findMigration = async (): Promise<Migration | undefined> =>
-      (await this.#matchingMigrations(move)).find(({ name }) =>
-        !ended.some((old) => old.name === name)
-      );
+      (await this.#migrationsOf(move)).find(({ name }) => !ended.some((old) => old.name === name));
     for (;; await sleep(POLL_MS)) {
       const migration = await retryTransient(async () => {
         const shards = await this.#healthyShards();
@@ -158,9 +153,8 @@ export class Rebalancer {
       });
       if (migration?.phase === "success") return;
       if (migration === undefined || !hasFailed(migration)) continue;
-      const outcome = migration.phase === "failed"
-        ? `has failed: ${migration.message}`
-        : "was cancelled";
+      const { phase, message } = migration;
+      const outcome = phase === "failed" ? `has failed: ${message}` : "was cancelled";
       throw new AnswerError(
         `The move of ${moveText(move)} ${outcome}. These slots stay where they were; ` +
           "running the command again continues",
@@ -182,7 +176,7 @@ export class Rebalancer {
   }
 
   /** The migrations of the source that equal `move`. */
-  async #matchingMigrations({ source, target, slots }: PlannedMove): Promise<Migration[]> {
+  async #migrationsOf({ source, target, slots }: PlannedMove): Promise<Migration[]> {
     // After a read, the node has applied all that its shard has committed.
     await this.#admin.callShard(source, ["DBSIZE"]);
     const wanted = slots.map((range) => range.join("-")).join(" ");

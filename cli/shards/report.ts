@@ -41,16 +41,9 @@ export function shardedReport(own: StatusReport, all: ShardsStatus): ShardedRepo
           : { ...problem, shard: id, message: `shard ${shortShardId(id)}: ${problem.message}` }
       )
   );
-  const byMessage = new Map(
-    [...all.problems, ...shardProblems].map((each) => [each.message, each]),
-  );
-  return {
-    ...own,
-    self,
-    shards,
-    problems: [...byMessage.values()],
-    warnings: [...byMessage.keys()],
-  };
+  const byMessage = new Map([...all.problems, ...shardProblems].map((p) => [p.message, p]));
+  const problems = [...byMessage.values()];
+  return { ...own, self, shards, problems, warnings: [...byMessage.keys()] };
 }
 
 /** The text of `balsa status`. */

@@ -16,7 +16,7 @@ import {
 } from "../client/shards/topology.ts";
 
 export const POLL_MS = 100;
-const ANSWER_TIMEOUT_MS = 15_000;
+const ANSWER_MS = 15_000;
 /** How long a shard may be without a leader, or out of reach. */
 const RETRY_PERIOD_MS = 20_000;
 const NOT_AGREED = "UNKNOWN Some nodes do not know the change yet: see balsa status";
@@ -121,9 +121,8 @@ export class ShardAdmin {
       }
     };
     return retryTransient(async () => {
-      const nodes = (await this.refreshShards()).filter(({ name }) =>
-        name !== shortShardId(removed)
-      )
+      const nodes = (await this.refreshShards())
+        .filter(({ name }) => name !== shortShardId(removed))
         .flatMap(({ nodes }) => nodes)
         .filter(({ id, port, isOnline }) => isOnline && !unreachableNodes.has(`${id} ${port}`));
       if (new Set((await Promise.all(nodes.map(viewOf))).flat()).size > 1) {
@@ -150,11 +149,7 @@ function summaryOf({ name, slots, nodes: [{ id, port, isOnline }] }: ListedShard
 }
 
 /** Closes the connection if the answer does not come. */
-function closeIfLate<T>(
-  client: RespClient,
-  answer: Promise<T>,
-  timeoutMs = ANSWER_TIMEOUT_MS,
-): Promise<T> {
+function closeIfLate<T>(client: RespClient, answer: Promise<T>, timeoutMs = ANSWER_MS): Promise<T> {
   return answerWithin(timeoutMs, answer).catch((error) => {
     client.close();
     throw error;

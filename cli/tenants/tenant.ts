@@ -94,10 +94,8 @@ export async function tenant(args: readonly string[]): Promise<number> {
   // Flags may come before the action too.
   const allFlags = Object.values(ACTIONS)
     .reduce<FlagTable>((table, { flags }) => ({ ...table, ...flags }), TENANT_FLAGS);
-  const { positionals: [verb = "", ...names], help } = parseCommandLine(allFlags, {
-    args,
-    mixed: true,
-  });
+  const { positionals, help } = parseCommandLine(allFlags, { args, mixed: true });
+  const [verb = "", ...names] = positionals;
   const action = Object.hasOwn(ACTIONS, verb) ? ACTIONS[verb] : undefined;
   if (help) {
     console.log(action === undefined ? tenantHelp() : actionHelp(verb));
@@ -202,10 +200,8 @@ async function revoke({ client, name, options }: Request): Promise<Outcome> {
 async function remove({ client, address, name, options }: Request): Promise<Outcome> {
   if (!options.yes) {
     const [{ keys, "missing-shards": missing }] = await listTenantsOfShards(client, address, name);
-    const downShardsNote = missing ? ", and those on the shards that are down" : "";
-    console.error(
-      `This deletes tenant ${name} with its ${keyCount(Number(keys))}${downShardsNote}.`,
-    );
+    const downNote = missing ? ", and those on the shards that are down" : "";
+    console.error(`This deletes tenant ${name} with its ${keyCount(Number(keys))}${downNote}.`);
     if (!await askToContinue(process.stderr)) throw new AnswerError("nothing was changed");
   }
   await callTenant(client, ["REMOVE", name]);

@@ -3,7 +3,7 @@ const INSERTION_SORT_MAX = 16;
 /** The maximum depth of splitting into buckets. A bucket that is still large is merge-sorted. */
 const DISTRIBUTIONS_MAX = 3;
 /** The number of steps between two progress reports. It is a power of two. */
-const STEPS_PER_REPORT = 4096;
+const REPORT_STEPS = 4096;
 
 export interface KeyOrderOptions {
   /** Only the indexes from this one on are sorted. */
@@ -128,11 +128,9 @@ class KeySorter {
     return this.#tie !== undefined && this.#tie(a, b) < 0;
   }
 
-  /** Each pass visits consecutive positions, so it reports once per STEPS_PER_REPORT of them. */
+  /** Each pass visits consecutive positions, so it reports once per REPORT_STEPS of them. */
   #reportProgress(position: number): void {
-    if ((position & (STEPS_PER_REPORT - 1)) === STEPS_PER_REPORT - 1) {
-      this.#step?.(STEPS_PER_REPORT);
-    }
+    if ((position & (REPORT_STEPS - 1)) === REPORT_STEPS - 1) this.#step?.(REPORT_STEPS);
   }
 }
 

@@ -49,7 +49,7 @@ export function orderTexts(
   level = 0,
 ): void {
   if (to - from < RADIX_SORT_MIN) return orderByInsertion(texts, from, to);
-  if (level === LEVELS_MAX) return orderByComparison(texts, from, to);
+  if (level === LEVELS_MAX) return orderBySort(texts, from, to);
   const { order, descending, step } = texts;
   // A prefix and an index must fit into one number.
   const prefixLimit = Number.MAX_SAFE_INTEGER / (to - from);
@@ -119,16 +119,10 @@ function orderByInsertion({ texts, order, descending }: TextOrder, from: number,
   }
 }
 
-function orderByComparison(
-  { texts, order, descending }: TextOrder,
-  from: number,
-  to: number,
-): void {
+function orderBySort({ texts, order, descending }: TextOrder, from: number, to: number): void {
   const sign = descending ? -1 : 1;
-  const compare = (a: number, b: number) => {
-    if (texts[a] === texts[b]) return 0;
-    return texts[a] < texts[b] ? -sign : sign;
-  };
+  const compare = (a: number, b: number) =>
+    texts[a] === texts[b] ? 0 : texts[a] < texts[b] ? -sign : sign;
   order.set(Array.from(order.subarray(from, to)).sort(compare), from);
 }
 

@@ -57,9 +57,8 @@ class SuspendAwareClock implements Clock {
   readonly monotonicMs = (): number => {
     const systemMs = this.#system.monotonicMs();
     const stepMs = this.#system.wallMs() - systemMs - this.#wallAheadMs;
-    return Math.abs(stepMs) <= IGNORED_STEP_MS_MAX
-      ? systemMs + this.#suspendedMs
-      : this.#handleStep();
+    const isIgnored = Math.abs(stepMs) <= IGNORED_STEP_MS_MAX;
+    return isIgnored ? systemMs + this.#suspendedMs : this.#handleStep();
   };
 
   readonly after = (delayMs: number, run: () => void): Timer => {

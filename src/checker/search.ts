@@ -134,14 +134,10 @@ class Search {
     const { state, result } = this.#model(this.#state, operation);
     if (!isUnknown && operation.result !== result) return false;
     if (end === Infinity && state === this.#state) return false;
-    if (!isNeutral && this.#pendingByReply !== undefined && this.#isTooEarly(node, result)) {
-      return false;
-    }
+    if (!isNeutral && this.#pendingByReply && this.#isTooEarly(node, result)) return false;
     if (this.#rules?.forbids(event.number, this.#state, state, this.#firstEnd())) return false;
     const lastChoice = this.#stack.at(-1);
-    if (
-      lastChoice !== undefined && this.#isOptional(lastChoice.event.number) && overwrites(operation)
-    ) {
+    if (lastChoice && this.#isOptional(lastChoice.event.number) && overwrites(operation)) {
       return false;
     }
     this.#toggleLinearized(event.number);
@@ -191,14 +187,12 @@ class Search {
    */
   #isTooEarly({ operation, end }: Node, result: Result): boolean {
     const { model } = operation;
-    if (this.#hasPendingReply(`read ${model === "list" ? this.#state ?? "" : this.#state}`)) {
-      return true;
-    }
-    if (operation.result === undefined && this.#hasPendingReply(`write ${result}`)) return true;
+    if (this.#isPending(`read ${model === "list" ? this.#state ?? "" : this.#state}`)) return true;
+    if (operation.result === undefined && this.#isPending(`write ${result}`)) return true;
     return end === Infinity && model !== "counter" && this.#remainingNeutralCount > 0;
   }
 
-  #hasPendingReply(reply: string): boolean {
+  #isPending(reply: string): boolean {
     return (this.#pendingByReply?.get(reply) ?? 0) > 0;
   }
 
@@ -254,9 +248,7 @@ export function unfinishedWrites(operations: readonly Operation[]): Operation[] 
 function nodesOf(operations: readonly Operation[]): Node[] {
   const writers = countWriters(operations);
   const firstSeenAt = firstSeen(operations);
-  const hasOnlySetsAndGets = operations.every(({ name }) =>
-    ["set", "get", "setget"].includes(name)
-  );
+  const isSetAndGet = operations.every(({ name }) => ["set", "get", "setget"].includes(name));
   const lastNodeByEffect = new Map<string, number>();
   const nodes: Node[] = [];
   for (const operation of [...operations].sort((a, b) => a.call - b.call)) {
@@ -269,7 +261,7 @@ function nodesOf(operations: readonly Operation[]): Node[] {
       const token = tokenOf(value);
       const isOnlyWriter = name !== "incr" && writers.get(token) === 1;
       end = isOnlyWriter ? firstSeenAt.get(token) ?? Infinity : Infinity;
-      if (end === Infinity && isOnlyWriter && hasOnlySetsAndGets) continue;
+      if (end === Infinity && isOnlyWriter && isSetAndGet) continue;
       // If the value was seen before the write was called, keep the interval valid. The search will
       // then find no order.
       end = Math.max(end, call);

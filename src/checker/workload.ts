@@ -99,8 +99,8 @@ export class Workload {
 
   #replaceKey(active: ActiveKey): void {
     const tag = active.isGroup && this.#hashTags ? `{${this.#keyCount}}:` : "";
-    active.key = `${this.#prefix}${tag}${active.isGroup ? "group" : active.model}:${++this
-      .#keyCount}`;
+    const kind = active.isGroup ? "group" : active.model;
+    active.key = `${this.#prefix}${tag}${kind}:${++this.#keyCount}`;
     active.commands = 0;
   }
 }

@@ -22,10 +22,8 @@ export function findKeys(
   argv: readonly Bytes[],
 ): readonly FoundKey[] {
   const specs = keySpecs(metadata);
-  const hasVariableFlags = specs.some((spec) => statusesOf(spec.flags).includes("variable_flags"));
-  const found = hasVariableFlags && keysAndFlags !== undefined
-    ? undefined
-    : findBySpecs(specs, argv);
+  const flagsVary = specs.some((spec) => statusesOf(spec.flags).includes("variable_flags"));
+  const found = flagsVary && keysAndFlags !== undefined ? undefined : findBySpecs(specs, argv);
   return found ?? keysAndFlags?.(argv) ?? [];
 }
 

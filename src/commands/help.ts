@@ -43,10 +43,9 @@ export function quoted(bytes: Bytes, limit = Infinity): Bytes {
 
 /** Redis's error for an unknown subcommand of a command that has no subcommand table. */
 export function unknownSubcommandOrArity(name: string, subcommand: Bytes): ErrorReply {
+  const shown = quoted(subcommand, QUOTED_BYTES_MAX);
   return errQuoting(
-    `unknown subcommand or wrong number of arguments for '${
-      quoted(subcommand, QUOTED_BYTES_MAX)
-    }'. ` +
+    `unknown subcommand or wrong number of arguments for '${shown}'. ` +
       `Try ${name.toUpperCase()} HELP.`,
   );
 }

@@ -10,10 +10,7 @@ import { NOT_NEGATABLE } from "./parse.ts";
 const REPEATS_MAX = 2 ** 24;
 export const TOO_MANY = err("value is out of range");
 
-/**
- * Samples of more than 1/SPARSE_SAMPLE_RATIO of the collection are drawn from a list of all
- * names.
- */
+/** A sample of more than 1/N of the collection is drawn from a list of all names. */
 export const SPARSE_SAMPLE_RATIO = 3;
 
 /**

@@ -25,11 +25,8 @@ interface Ownership {
   readonly isMoving: boolean;
 }
 
-/** Reads the keys of one shard. `check` throws if its slots have changed since the start. */
-export type ShardReader = (
-  client: RespClient,
-  throwIfSlotsMoved: () => Promise<void>,
-) => Promise<void>;
+/** Reads the keys of one shard. `checkSlots` throws if its slots have changed since the start. */
+export type ShardReader = (client: RespClient, checkSlots: () => Promise<void>) => Promise<void>;
 
 /**
  * Reads the shards one after the other, and closes `clients`. Waits up to a minute for each shard's
@@ -47,15 +44,13 @@ export async function readEachShard(clients: ShardClients, read: ShardReader): P
         await sleep(RETRY_MS);
         initial = await readOwnership(client);
       }
-      const throwIfSlotsMoved = async (): Promise<void> => {
+      const checkSlots = async (): Promise<void> => {
         if ((await readOwnership(client)).version !== initial.version) {
           throw new ConnectionError(SLOTS_MOVED);
         }
       };
       // Check even after a failed read, because a move is the more useful error.
-      if (initial.slots.length > 0) {
-        await read(client, throwIfSlotsMoved).finally(throwIfSlotsMoved);
-      }
+      if (initial.slots.length > 0) await read(client, checkSlots).finally(checkSlots);
       pushAll(coveredSlots, initial.slots);
     }
   } finally {
@@ -69,12 +64,8 @@ async function readOwnership(client: RespClient): Promise<Ownership> {
     !hasFailed(move)
   );
   const [{ slots }] = await listShards(client);
-  const finishedMoves = moves.filter(({ phase }) => phase === "success").map(({ name }) => name);
-  return {
-    slots,
-    version: `${slots} ${finishedMoves}`,
-    isMoving: finishedMoves.length < moves.length,
-  };
+  const finished = moves.filter(({ phase }) => phase === "success").map(({ name }) => name);
+  return { slots, version: `${slots} ${finished}`, isMoving: finished.length < moves.length };
 }
 
 export const LIST_MIGRATIONS = ["CLUSTER", "GETSLOTMIGRATIONS"] as const;

@@ -46,9 +46,7 @@ export async function listShards(client: Pipeline): Promise<ListedShard[]> {
       port: Number(node.get("port")),
       isOnline: node.get("health") === "online",
     }));
-    const slots = bounds.flatMap((first, at): SlotRange[] =>
-      at % 2 ? [] : [[first, bounds[at + 1]]]
-    );
+    const slots = bounds.flatMap((first, i): SlotRange[] => i % 2 ? [] : [[first, bounds[i + 1]]]);
     return { name: shortShardId(nodes[0].id), slots, nodes };
   });
 }

@@ -122,7 +122,7 @@ export function aclCommand(table: () => Table, resolve: Resolve): Command {
     // Add the field `databases` last and only if needed, because Redis has no such field and some
     // clients read the other fields by position.
     const hasDatabases = user.selectors.some(({ databases }) => databases !== undefined);
-    const databasesField = (selector: Selector): [Reply, Reply][] =>
+    const dbField = (selector: Selector): [Reply, Reply][] =>
       hasDatabases ? [["databases", describeDatabases(selector)]] : [];
     const ruleFields = (selector: Selector): [Reply, Reply][] => [
       ["commands", describeCommands(selector)],
@@ -134,13 +134,8 @@ export function aclCommand(table: () => Table, resolve: Resolve): Command {
       ["flags", new SetReply(flagsOf(user))],
       ["passwords", user.passwords],
       ...ruleFields(root),
-      [
-        "selectors",
-        others.map((selector) =>
-          new MapReply([...ruleFields(selector), ...databasesField(selector)])
-        ),
-      ],
-      ...databasesField(root),
+      ["selectors", others.map((each) => new MapReply([...ruleFields(each), ...dbField(each)]))],
+      ...dbField(root),
     ]);
   };
 

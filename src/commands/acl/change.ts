@@ -103,9 +103,7 @@ function applySetUser(
     (existing === undefined || existing.hasNodePassword) && !rules.some(changesPasswords);
   const growth = users.growth(name, user);
   // A small change to an existing user may revoke a permission, so it may exceed the limit.
-  const usedBytes = existing !== undefined && growth <= SMALL_VALUE_BYTES
-    ? users.bytes / 2
-    : users.bytes;
+  const usedBytes = existing && growth <= SMALL_VALUE_BYTES ? users.bytes / 2 : users.bytes;
   const refusal = context.growthError("users", usedBytes, growth);
   if (refusal !== undefined) return refusal;
   users.set(name, hasNodePassword ? { ...user, hasNodePassword } : user);

@@ -162,10 +162,8 @@ export function withRule(user: User, rule: Bytes, vocabulary: Vocabulary): User 
     const rules = rule.slice(1, -1).split(" ").filter((part) => part !== "").map((part) =>
       headOf(part, Infinity)
     );
-    const selector = rules.reduce(
-      (partial, part) => withSelectorRule(partial, part, vocabulary),
-      EMPTY_SELECTOR,
-    );
+    let selector = EMPTY_SELECTOR;
+    for (const part of rules) selector = withSelectorRule(selector, part, vocabulary);
     return { ...user, selectors: [...user.selectors, selector] };
   }
   const [root, ...others] = user.selectors;

@@ -79,7 +79,7 @@ export class Regex {
   }
 
   /** Consumes the text that a pattern matches at the current position. */
-  #consume(pattern: RegExp): RegExpExecArray | undefined {
+  #take(pattern: RegExp): RegExpExecArray | undefined {
     const match = pattern.exec(this.#source.slice(this.#at));
     this.#at += match?.[0].length ?? 0;
     return match ?? undefined;
@@ -88,7 +88,7 @@ export class Regex {
   /** Parses sequences that are separated by `|`. */
   #alternatives(): Part {
     const choices = [this.#sequence()];
-    while (this.#consume(/^\|/)) choices.push(this.#sequence());
+    while (this.#take(/^\|/)) choices.push(this.#sequence());
     return this.#automaton.oneOf(choices);
   }
 
@@ -117,12 +117,12 @@ export class Regex {
   /** Parses a repetition such as `*` or `{2,5}`. Undefined if none follows. */
   #bounds(): Bounds | undefined {
     let bounds: Bounds;
-    const sign = this.#consume(/^[*+?{]/)?.[0];
+    const sign = this.#take(/^[*+?{]/)?.[0];
     if (sign === undefined) return undefined;
     if (sign === "{") {
-      const [text, least, comma, most] = this.#consume(/^(\d*)(,?)(\d*)/)!;
+      const [text, least, comma, most] = this.#take(/^(\d*)(,?)(\d*)/)!;
       if (this.#at === this.#source.length) failInvalid("Missing '}'");
-      if (text === "" || !this.#consume(/^\}/)) failInvalid("Invalid contents of {}");
+      if (text === "" || !this.#take(/^\}/)) failInvalid("Invalid contents of {}");
       const min = Number(least);
       let max = min;
       if (comma !== "") max = most === "" ? Infinity : Number(most);
@@ -132,15 +132,15 @@ export class Regex {
         failInvalid(`Maximum repetition in {} larger than ${REPETITIONS_MAX}`);
       }
     } else bounds = [sign === "+" ? 1 : 0, sign === "?" ? 1 : Infinity];
-    if (this.#consume(/^[*+]/)) failInvalid("Invalid use of repetition operators");
+    if (this.#take(/^[*+]/)) failInvalid("Invalid use of repetition operators");
     // Ignore the lazy modifier, because greediness does not change whether a pattern matches.
-    this.#consume(/^\?/);
+    this.#take(/^\?/);
     return bounds;
   }
 
   /** Parses an assertion, a group, a class or a single character. */
   #atom(): Part {
-    const assertion = ASSERTIONS[this.#consume(/^(?:[$^]|\\[bB<>])/)?.[0] ?? ""];
+    const assertion = ASSERTIONS[this.#take(/^(?:[$^]|\\[bB<>])/)?.[0] ?? ""];
     if (assertion !== undefined) return this.#automaton.asserting(assertion);
     if (/[*+?{]/.test(this.#source[this.#at])) return (next) => next;
     const char = this.#source[this.#at++];
@@ -151,20 +151,17 @@ export class Regex {
   }
 
   #group(): Part {
-    const outerIgnoresCase = this.#ignoresCase;
-    const [, flagsOn, flagsOff = "", end] = this.#consume(/^\?([inrU]*)(?:-([inrU]*))?([:)])/) ??
-      [];
-    if (flagsOn === undefined && this.#consume(/^\?/)) failInvalid("Invalid regexp");
-    if (flagsOn !== undefined) {
-      this.#ignoresCase = !flagsOff.includes("i") && (outerIgnoresCase || flagsOn.includes("i"));
-    }
+    const inherited = this.#ignoresCase;
+    const [, on, off = "", end] = this.#take(/^\?([inrU]*)(?:-([inrU]*))?([:)])/) ?? [];
+    if (on === undefined && this.#take(/^\?/)) failInvalid("Invalid regexp");
+    if (on !== undefined) this.#ignoresCase = !off.includes("i") && (inherited || on.includes("i"));
     // Flags without a colon apply to the rest of the enclosing group.
     if (end === ")") return (next) => next;
     this.#depth++;
     const inner = this.#alternatives();
     this.#depth--;
-    this.#ignoresCase = outerIgnoresCase;
-    return this.#consume(/^\)/) ? inner : failInvalid("Missing ')'");
+    this.#ignoresCase = inherited;
+    return this.#take(/^\)/) ? inner : failInvalid("Missing ')'");
   }
 
   #escape(): Part {
@@ -175,7 +172,7 @@ export class Regex {
     if (pattern !== undefined) return this.#bytePart((byte) => pattern.test(byte), isUpperCase);
     let literal = CONTROLS[char] ?? char;
     if (char === "x") {
-      const [, bracedHex, bareHex] = this.#consume(/^(?:\{([\da-f]*)\}|(?!\{)([\da-f]{0,2}))/i) ??
+      const [, bracedHex, bareHex] = this.#take(/^(?:\{([\da-f]*)\}|(?!\{)([\da-f]{0,2}))/i) ??
         failInvalid("Missing '}'");
       literal = String.fromCharCode(Math.min(256, parseInt(`0${bracedHex ?? bareHex}`, 16)));
     }
@@ -183,21 +180,20 @@ export class Regex {
   }
 
   #bracket(): Part {
-    const isNegated = this.#consume(/^\^/) !== undefined;
+    const isNegated = this.#take(/^\^/) !== undefined;
     const tests: ((byte: Bytes) => boolean)[] = [];
     do {
-      if (this.#consume(/^\[[.=]/)) failInvalid("Unknown collating element");
-      if (this.#consume(/^\[:/)) {
-        const name = this.#consume(/^([^:]*):\]/)?.[1] ?? "";
+      if (this.#take(/^\[[.=]/)) failInvalid("Unknown collating element");
+      if (this.#take(/^\[:/)) {
+        const name = this.#take(/^([^:]*):\]/)?.[1] ?? "";
         if (!Object.hasOwn(CLASSES, name)) failInvalid("Unknown character class name");
         tests.push((byte) => CLASSES[name].test(byte));
         continue;
       }
-      const [, low, high = low] = this.#consume(/^([^])(?:-([^\]]))?/) ??
-        failInvalid("Missing ']'");
+      const [, low, high = low] = this.#take(/^([^])(?:-([^\]]))?/) ?? failInvalid("Missing ']'");
       if (low > high) failInvalid("Invalid character range");
       tests.push((byte) => byte >= low && byte <= high);
-    } while (!this.#consume(/^\]/));
+    } while (!this.#take(/^\]/));
     return this.#bytePart((byte) => tests.some((test) => test(byte)), isNegated);
   }
 

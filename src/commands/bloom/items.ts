@@ -45,10 +45,7 @@ export class BloomItems {
     const filter = { ...header.filters[index], items: header.filters[index].items + 1 };
     const start = totalOf(header, "bytes") - filter.bytes;
     const positions: number[] = [];
-    everyPosition(hash, filter, start, (position) => {
-      positions.push(position);
-      return true;
-    });
+    everyPosition(hash, filter, start, (position) => positions.push(position) > 0);
     this.#stored.setBits(positions, index, filter);
     this.#header = { ...header, filters: header.filters.with(index, filter) };
     return "added";

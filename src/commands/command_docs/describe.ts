@@ -39,7 +39,7 @@ export function describe(command: Command, description: Description): CommandMet
     ],
   } = description;
   const { first, last, step } = command.keys ?? { first: 0, last: 0, step: 0 };
-  const keySearch = movableKeys ?? fixedKeys(command);
+  const search = movableKeys ?? fixedKeys(command);
   const { sourceKeys } = description;
   const sources = sourceKeys ? [{ flags: statuses(["RO", "access"]), ...sourceKeys }] : [];
   return {
@@ -55,9 +55,7 @@ export function describe(command: Command, description: Description): CommandMet
       step,
       statuses(categories),
       { "~": tips },
-      {
-        "~": keySearch === undefined ? [] : [{ flags: statuses(access), ...keySearch }, ...sources],
-      },
+      { "~": search === undefined ? [] : [{ flags: statuses(access), ...search }, ...sources] },
     ],
     docs: {
       summary,
@@ -70,9 +68,8 @@ export function describe(command: Command, description: Description): CommandMet
 }
 
 function flagsOf({ path, denyOom }: Command): readonly string[] {
-  const flags: string[] = [];
+  const flags = path === "read" ? ["readonly"] : [];
   if (path === "write") flags.push("write");
-  if (path === "read") flags.push("readonly");
   return denyOom ? [...flags, "denyoom"] : flags;
 }
 

@@ -33,7 +33,7 @@ function countedKeys(keystep: number): Description["movableKeys"] {
   };
 }
 
-function setCountCommand(summary: string, options: string): Description {
+function setCount(summary: string, options: string): Description {
   return {
     summary,
     since: "8.10.0",
@@ -44,7 +44,7 @@ function setCountCommand(summary: string, options: string): Description {
   };
 }
 
-function fieldsCommand(
+function onFields(
   summary: string,
   since: string,
   afterKey: (string | ReplyDataObject)[],
@@ -56,13 +56,13 @@ function fieldsCommand(
 
 function setExpiryCommand(summary: string, time: string | ReplyDataObject): Description {
   return {
-    ...fieldsCommand(summary, "7.4.0", [time, oneOf("condition", "NX|XX|GT|LT"), FIELDS]),
+    ...onFields(summary, "7.4.0", [time, oneOf("condition", "NX|XX|GT|LT"), FIELDS]),
     access: ["RW", "update"],
   };
 }
 
 function readExpiryCommand(summary: string): Description {
-  return fieldsCommand(summary, "7.4.0", [FIELDS]);
+  return onFields(summary, "7.4.0", [FIELDS]);
 }
 
 /** Commands that Redis added after 7.0. */
@@ -130,14 +130,8 @@ export const addedCommands: Descriptions = {
     tips: ["request_policy:multi_shard", "response_policy:all_succeeded"],
     movableKeys: countedKeys(2),
   },
-  sunioncard: setCountCommand(
-    "Counts the members of the union of sets.",
-    "[APPROX] [LIMIT limit#]",
-  ),
-  sdiffcard: setCountCommand(
-    "Counts the members of the first set that no other has.",
-    "[LIMIT limit#]",
-  ),
+  sunioncard: setCount("Counts the members of the union of sets.", "[APPROX] [LIMIT limit#]"),
+  sdiffcard: setCount("Counts the members of the first set that no other has.", "[LIMIT limit#]"),
   xdelex: {
     summary: "Deletes entries of a stream, with regard to its consumer groups.",
     since: "8.2.0",
@@ -193,17 +187,14 @@ export const addedCommands: Descriptions = {
   ),
   hexpireat: setExpiryCommand(
     "Set expiry for hash field using an absolute Unix timestamp (seconds)",
-    {
-      name: "unix-time-seconds",
-      type: "unix-time",
-    },
+    { name: "unix-time-seconds", type: "unix-time" },
   ),
   hpexpireat: setExpiryCommand(
     "Set expiry for hash field using an absolute Unix timestamp (milliseconds)",
     { name: "unix-time-milliseconds", type: "unix-time" },
   ),
   hpersist: {
-    ...fieldsCommand("Removes the expiration time for each specified field", "7.4.0", [FIELDS]),
+    ...onFields("Removes the expiration time for each specified field", "7.4.0", [FIELDS]),
     access: ["RW", "update"],
   },
   httl: readExpiryCommand("Returns the TTL in seconds of a hash field."),
@@ -215,18 +206,16 @@ export const addedCommands: Descriptions = {
     "Returns the expiration time of a hash field as a Unix timestamp, in msec.",
   ),
   hgetdel: {
-    ...fieldsCommand("Returns the value of a field and deletes it from the hash.", "8.0.0", [
-      FIELDS,
-    ]),
+    ...onFields("Returns the value of a field and deletes it from the hash.", "8.0.0", [FIELDS]),
     access: ["RW", "access", "delete"],
   },
-  hgetex: fieldsCommand(
+  hgetex: onFields(
     "Get the value of one or more fields of a given hash key, and optionally set their expiration.",
     "8.0.0",
     [expiration("PERSIST"), FIELDS],
   ),
   hsetex: {
-    ...fieldsCommand(
+    ...onFields(
       "Set the value of one or more fields of a given hash key, and optionally set their expiration.",
       "8.0.0",
       [oneOf("condition", "FNX|FXX"), expiration("KEEPTTL"), FIELDS_AND_VALUES],

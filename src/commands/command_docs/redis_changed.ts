@@ -47,10 +47,7 @@ function changed(
 }
 
 /** A `change` that inserts arguments after the argument with this name. */
-function insertAfter(
-  name: string,
-  added: Syntax,
-): (argument: ReplyDataObject) => ReplyDataObject[] {
+function insertAfter(name: string, added: Syntax): (arg: ReplyDataObject) => ReplyDataObject[] {
   return (argument) => argument.name === name ? [argument, ...argumentsOf(added)] : [argument];
 }
 

@@ -251,9 +251,7 @@ export function savePoints(): ConfigType {
     parse: (text) => {
       const numbers = text.split(" ").filter((number) => number !== "");
       const isValid = numbers.length % 2 === 0 &&
-        numbers.every((number, i) =>
-          /^\d{1,9}$/.test(number) && (i % 2 === 1 || Number(number) > 0)
-        );
+        numbers.every((each, i) => /^\d{1,9}$/.test(each) && (i % 2 === 1 || Number(each) > 0));
       return isValid ? { value: numbers.join(" ") } : { error: "Invalid save parameters" };
     },
   };

@@ -314,17 +314,13 @@ function dumpName(): ConfigType {
 }
 
 /** A parameter that writes read with `DataContext.setting`, so only CONFIG SET can change it. */
-function stateMachineParameter(
-  name: string,
-  defaultValue: number,
-  type: ConfigType,
-): ConfigParameter {
+function stateMachineParameter(name: string, initial: number, type: ConfigType): ConfigParameter {
   return {
     name,
-    value: `${defaultValue}`,
+    value: `${initial}`,
     type,
     whyNoEffect: (value, atStart) =>
-      value === atStart && Number(value) !== defaultValue
+      value === atStart && Number(value) !== initial
         ? "all nodes must use the same value, so set it with CONFIG SET"
         : undefined,
   };

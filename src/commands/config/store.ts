@@ -197,9 +197,7 @@ export class ConfigStore {
   /** Calls `listener` with the value of a parameter, now and whenever it changes. */
   follow(name: string, listener: (value: Bytes) => void): void {
     listener(this.text(name));
-    this.onChange((changed, value) => {
-      if (changed === name) listener(value);
-    });
+    this.onChange((changed, value) => changed === name && listener(value));
   }
 
   /** The value of a parameter as CONFIG GET shows it. Does not accept aliases. */

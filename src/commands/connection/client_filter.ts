@@ -12,16 +12,12 @@ import { ageSecondsOf, flagsOf, idleSecondsOf, parseClientType } from "./client_
 export type ClientFilter = (client: ClientView) => boolean;
 
 /** Makes the filter of an option. `title` is the option's name for errors, as "NOT-DB". */
-type FilterParser = (
-  value: Bytes,
-  context: LocalContext,
-  title: string,
-) => ClientFilter | ErrorReply;
+type Parse = (value: Bytes, context: LocalContext, title: string) => ClientFilter | ErrorReply;
 
 const ID_NOT_POSITIVE = err("client-id should be greater than 0");
 
 /** The options that also exist with the prefix NOT-. */
-const NEGATABLE_OPTIONS: ReadonlyMap<string, FilterParser> = new Map<string, FilterParser>([
+const NEGATABLE_OPTIONS: ReadonlyMap<string, Parse> = new Map<string, Parse>([
   ["addr", (value) => (client) => client.remoteAddress === value],
   ["laddr", (value) => (client) => client.localAddress === value],
   ["ip", (value) => (client) => client.remoteAddress.replace(/^\[|\]?:\d+$/g, "") === value],
@@ -46,9 +42,9 @@ const NEGATABLE_OPTIONS: ReadonlyMap<string, FilterParser> = new Map<string, Fil
   ["capa", lettersOption("capa", /^r*$/, (client) => client.acceptsRedirects ? "r" : "")],
 ]);
 
-const OTHER_OPTIONS: ReadonlyMap<string, FilterParser> = new Map<string, FilterParser>([
-  ["maxage", minSecondsOption("maxage", ageSecondsOf)],
-  ["idle", minSecondsOption("idle", idleSecondsOf)],
+const OTHER_OPTIONS: ReadonlyMap<string, Parse> = new Map<string, Parse>([
+  ["maxage", minSeconds("maxage", ageSecondsOf)],
+  ["idle", minSeconds("idle", idleSecondsOf)],
   ["skipme", (value, { client: caller }) => {
     const answer = optionName(value);
     if (answer !== "yes" && answer !== "no") return SYNTAX_ERROR;
@@ -57,31 +53,24 @@ const OTHER_OPTIONS: ReadonlyMap<string, FilterParser> = new Map<string, FilterP
 ]);
 
 /** An option that selects the clients with all of its letters. */
-function lettersOption(
-  name: string,
-  valid: RegExp,
-  lettersOf: (client: ClientView) => string,
-): FilterParser {
+function lettersOption(name: string, valid: RegExp, read: (client: ClientView) => string): Parse {
   return (value, _context, title) => {
     if (valid.test(value)) {
       const wanted = [...new Set(value)];
-      return (client) => wanted.every((each) => lettersOf(client).includes(each));
+      return (client) => wanted.every((each) => read(client).includes(each));
     }
     const filter = title.startsWith("NOT-") ? title : "provided";
     return errQuoting(`Unknown ${name} found in the ${filter} filter: ${quoted(value)}`);
   };
 }
 
-function minSecondsOption(
-  name: string,
-  secondsOf: (client: ClientView, nowMs: number) => number,
-): FilterParser {
+function minSeconds(name: string, read: (client: ClientView, nowMs: number) => number): Parse {
   return (value, { node }) => {
     const seconds = parseOffset(value);
     if (seconds === undefined) return err(`${name} is not an integer or out of range`);
     if (seconds < 1) return err(`${name} should be greater than 0`);
     const nowMs = node.monotonicMs();
-    return (client) => secondsOf(client, nowMs) >= seconds;
+    return (client) => read(client, nowMs) >= seconds;
   };
 }
 

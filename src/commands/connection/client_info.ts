@@ -26,10 +26,8 @@ interface Request {
 /** Size of the request in bytes, if it was sent as a RESP array. */
 function respBytesOf(argv: readonly Bytes[]): number {
   const headerBytes = (number: number) => String(number).length + 3;
-  return argv.reduce(
-    (sum, each) => sum + headerBytes(each.length) + each.length + 2,
-    headerBytes(argv.length),
-  );
+  const bulkBytes = ({ length }: Bytes) => headerBytes(length) + length + 2;
+  return argv.reduce((sum, each) => sum + bulkBytes(each), headerBytes(argv.length));
 }
 
 /** Returns how long the client has been connected. */

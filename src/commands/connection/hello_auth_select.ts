@@ -76,9 +76,8 @@ function authenticate(
   const outcome = isTenantPassword(password)
     ? node.tenants.login(client, user, password)
     : node.authenticate(client, user, password, commandName);
-  return outcome instanceof Promise
-    ? outcome.then((error) => error ?? proceed())
-    : outcome ?? proceed();
+  if (outcome instanceof Promise) return outcome.then((error) => error ?? proceed());
+  return outcome ?? proceed();
 }
 
 /** HELLO [protover [AUTH username password] [SETNAME clientname]] */

@@ -67,13 +67,10 @@ function switchError(what: string): string {
     "re-enabling it with a different mode.";
 }
 
-function overlapOf(
-  prefixes: readonly Bytes[],
-  existingPrefixes: readonly Bytes[],
-): string | undefined {
+function overlapOf(prefixes: readonly Bytes[], earlier: readonly Bytes[]): string | undefined {
   const overlaps = (a: Bytes, b: Bytes) => a.startsWith(b) || b.startsWith(a);
   for (const [i, prefix] of prefixes.entries()) {
-    const existing = existingPrefixes.find((each) => overlaps(each, prefix));
+    const existing = earlier.find((each) => overlaps(each, prefix));
     if (existing !== undefined) return overlapError(prefix, "an existing prefix", existing);
     const other = prefixes.slice(i + 1).find((each) => overlaps(each, prefix));
     if (other !== undefined) return overlapError(prefix, "another provided prefix", other);

@@ -58,7 +58,7 @@ function bytesOf([width, depth]: readonly number[]): number {
   return width * depth * COUNTER_BYTES;
 }
 
-function isValidSize(header: readonly number[]): boolean {
+function fits(header: readonly number[]): boolean {
   return bytesOf(header) > 0 && bytesOf(header) <= SKETCH_BYTES_MAX &&
     header[FIELD.depth] <= DEPTH_MAX;
 }
@@ -71,7 +71,7 @@ function existingSketch(context: DataContext, key: Bytes): PagedCountMin {
 function init(context: DataContext, argv: readonly Bytes[], parseSize: () => number[]): Reply {
   if (context.find(argv[1]) !== undefined) refuse("CMS: key already exists");
   const header = [...parseSize(), 0];
-  if (!isValidSize(header)) {
+  if (!fits(header)) {
     refuse(`CMS: a sketch may have at most 16 GiB (4 bytes a counter) and a depth of ${DEPTH_MAX}`);
   }
   newSketch(context, argv[1], TYPE).create(header, bytesOf(header));
@@ -250,9 +250,7 @@ export const countMinType: ModuleType<typeof TYPE, Contents> = {
       Math.min(readUnsignedField(reader), Number.MAX_SAFE_INTEGER)
     );
     const counters = readStringField(reader);
-    if (version !== 0 || !isValidSize(header) || counters.length !== bytesOf(header)) {
-      throw new BadDump();
-    }
+    if (version !== 0 || !fits(header) || counters.length !== bytesOf(header)) throw new BadDump();
     return { header, counters: () => [counters] };
   },
   *rebuild(key, { header: [width, depth, total], counters }, bytesMax) {

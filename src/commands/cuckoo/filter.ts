@@ -157,10 +157,8 @@ export class CuckooFilter {
     if (!this.#replaceNewest(entry, entry.fingerprint, EMPTY)) return false;
     shape.items = Math.max(0, shape.items - 1);
     shape.deletions++;
-    const isCompactionDue = shape.filters > 1 && shape.deletions > shape.items * 0.1;
-    if (isCompactionDue && this.bytes <= COMPACTED_BYTES_MAX) {
-      this.compact(/* isThorough */ false, version);
-    }
+    const isDue = shape.filters > 1 && shape.deletions > shape.items * 0.1;
+    if (isDue && this.bytes <= COMPACTED_BYTES_MAX) this.compact(/* isThorough */ false, version);
     return true;
   }
 
@@ -251,22 +249,19 @@ export class CuckooFilter {
   /** Makes space in the last sub-filter by moving entries. It changes nothing if that fails. */
   #displace(entry: Entry): boolean {
     const { filters, bucketSize, iterations } = this.shape;
-    const changedBuckets = new Map<number, Bytes>();
-    const bucketAt = (offset: number) => changedBuckets.get(offset) ?? this.#readBucket(offset);
+    const changed = new Map<number, Bytes>();
+    const bucketAt = (offset: number) => changed.get(offset) ?? this.#readBucket(offset);
     let offset = this.#offsetOf(filters - 1, entry);
     for (let step = 0; step < iterations; step++) {
       this.sketch.work.spend(4);
       const bucket = bucketAt(offset);
       const slot = step % bucketSize;
-      changedBuckets.set(
-        offset,
-        bucket.slice(0, slot) + entry.fingerprint + bucket.slice(slot + 1),
-      );
+      changed.set(offset, bucket.slice(0, slot) + entry.fingerprint + bucket.slice(slot + 1));
       entry = alternate({ ...entry, fingerprint: bucket[slot] });
       offset = this.#offsetOf(filters - 1, entry);
       const freeSlot = bucketAt(offset).indexOf(EMPTY);
       if (freeSlot < 0) continue;
-      for (const [at, bytes] of changedBuckets) this.sketch.write(at, bytes);
+      for (const [at, bytes] of changed) this.sketch.write(at, bytes);
       this.sketch.write(offset + freeSlot, entry.fingerprint);
       return true;
     }

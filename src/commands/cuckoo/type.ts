@@ -299,7 +299,7 @@ function read(reader: Reader, version: number): Contents {
 }
 
 const INSERT_SYNTAX = "key@ [CAPACITY capacity#] [NOCREATE] (ITEMS) item...";
-const NO_GROWTH = { denyOom: false };
+const FREES = { denyOom: false };
 
 /** Cuckoo filters, as RedisBloom has them. */
 export const cuckooType: ModuleType<typeof TYPE, Contents> = {
@@ -324,12 +324,8 @@ export const cuckooType: ModuleType<typeof TYPE, Contents> = {
       INSERT_SYNTAX,
       "Adds items unless they may be present.",
     ],
-    [writes("cf.del", 3, del, NO_GROWTH), "key@ item", "Deletes one copy of an item."],
-    [
-      writes("cf.compact", 2, compact, NO_GROWTH),
-      "key@",
-      "Drops the sub-filters that are not needed.",
-    ],
+    [writes("cf.del", 3, del, FREES), "key@ item", "Deletes one copy of an item."],
+    [writes("cf.compact", 2, compact, FREES), "key@", "Drops the sub-filters that are not needed."],
     [
       reads("cf.exists", 3, (context, argv) => mexists(context, argv)[0]),
       "key@ item",

@@ -90,11 +90,9 @@ function portOf(member: MemberView, protocol: Protocol, isSecure: boolean): numb
     : clusterPort || replicaPort;
   if (!isSecure) return clientPort && (announced || clientPort);
   // A TLS-only node reports its TLS port as both ports.
-  const announcedIfTlsOnly = clientPort === clientTlsPort ? announced : undefined;
-  const announcedTls = protocol === "sentinel"
-    ? announcedIfTlsOnly || clusterTlsPort
-    : clusterTlsPort || announcedIfTlsOnly;
-  return clientTlsPort && (announcedTls || clientTlsPort);
+  const ifTlsOnly = clientPort === clientTlsPort ? announced : undefined;
+  const tls = protocol === "sentinel" ? ifTlsOnly || clusterTlsPort : clusterTlsPort || ifTlsOnly;
+  return clientTlsPort && (tls || clientTlsPort);
 }
 
 /** Splits "host:port". The host has no brackets, and a missing port is 0. */

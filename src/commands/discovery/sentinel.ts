@@ -22,10 +22,8 @@ const DOWN_AFTER_MS = 1000;
  */
 function withLeader(run: LocalRun): LocalRun {
   return (context, argv) => {
-    const leaderFound = context.node.cluster.waitForLeader();
-    return leaderFound === undefined
-      ? run(context, argv)
-      : leaderFound.then(() => run(context, argv));
+    const waiting = context.node.cluster.waitForLeader();
+    return waiting === undefined ? run(context, argv) : waiting.then(() => run(context, argv));
   };
 }
 

@@ -96,15 +96,12 @@ export class ShapeTest {
 
   contains(position: Position): boolean {
     const center = this.#center;
-    if (this.#halfHeightMeters === undefined) return this.#isWithinReach(center, position);
+    if (this.#halfHeightMeters === undefined) return this.#reaches(center, position);
     if (latitudeMeters(position.latitude, center.latitude) > this.#halfHeightMeters) return false;
-    return this.#isWithinReach(position, {
-      longitude: center.longitude,
-      latitude: position.latitude,
-    });
+    return this.#reaches(position, { longitude: center.longitude, latitude: position.latitude });
   }
 
-  #isWithinReach(from: Position, to: Position): boolean {
+  #reaches(from: Position, to: Position): boolean {
     const estimate = estimateHaversine(from, to);
     if (isClearlyAbove(estimate, this.#reachHaversine)) return false;
     if (isClearlyAbove(this.#reachHaversine, estimate)) return true;

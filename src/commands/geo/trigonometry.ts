@@ -111,8 +111,7 @@ function sineOf(angle: Pair): Pair {
   const slope = exactProduct(cosine.high, rest);
   const { high, low } = exactSum(sine.high, slope.high);
   const correction = cosine.high * sinTail + sine.high * cosTail + cosine.low * rest + slope.low +
-    sine.low +
-    angle.low * (cosine.high - sine.high * rest);
+    sine.low + angle.low * (cosine.high - sine.high * rest);
   return exactSum(high, low + correction);
 }
 

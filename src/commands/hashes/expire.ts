@@ -126,9 +126,7 @@ function hexpire(unit: ExpiryUnit, command: string) {
       const field = findField(context, hash, name);
       if (field === undefined) return FIELD_ABSENT;
       const [current, next] = [field.expireAtMs, expireAtMs].map((at) => context.wallTimeOf(at));
-      if (condition !== undefined && !conditionHolds(condition, current, next)) {
-        return CONDITION_FAILED;
-      }
+      if (condition !== undefined && !isMet(condition, current, next)) return CONDITION_FAILED;
       return setExpiry(context, hash, name, field, expireAtMs);
     });
     const deleted = fields.filter((_, at) => replies[at] === FIELD_DELETED);
@@ -139,7 +137,7 @@ function hexpire(unit: ExpiryUnit, command: string) {
   };
 }
 
-function conditionHolds(condition: string, currentMs: number, nextMs: number): boolean {
+function isMet(condition: string, currentMs: number, nextMs: number): boolean {
   switch (condition) {
     case "nx":
       return currentMs === NO_EXPIRY;

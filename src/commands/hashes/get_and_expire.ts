@@ -159,11 +159,9 @@ function hsetex(context: DataContext, argv: readonly Bytes[]): Reply {
   if (hash instanceof ErrorReply) return hash;
   const { fields = [], expireAtMs, keep: keepsTtl, condition, keyCondition } = options;
   if (keyCondition !== undefined && (hash.size > 0) !== (keyCondition === "xx")) return 0;
-  if (condition !== undefined) {
-    for (let at = 0; at < fields.length; at += 2) {
-      const exists = findField(context, hash, fields[at]) !== undefined;
-      if (exists !== (condition === "fxx")) return 0;
-    }
+  for (let at = 0; condition !== undefined && at < fields.length; at += 2) {
+    const exists = findField(context, hash, fields[at]) !== undefined;
+    if (exists !== (condition === "fxx")) return 0;
   }
   const isPast = expireAtMs !== undefined && context.isPast(expireAtMs);
   for (let at = 0; at < fields.length; at += 2) {

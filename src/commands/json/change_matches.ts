@@ -44,9 +44,7 @@ export function changeMatches(
   const isChanged = accepted.some(({ value }) => isChange(value));
   const replies = changeEach(accepted, (value, location) => change.run(json, value, location));
   if (isChanged) notifyChange(context, change.event, key);
-  if (path.isLegacy) {
-    return replies.length === 0 ? change.noMatchError : replies[replies.length - 1];
-  }
+  if (path.isLegacy) return replies.length === 0 ? change.noMatchError : replies.at(-1)!;
   let next = 0;
   return matches.map(({ value }) => accepts(value) ? replies[next++] : null);
 }

@@ -61,7 +61,7 @@ function get(context: DataContext, argv: readonly Bytes[]): Reply {
   let bytes = 0;
   const values = parsed.map((path) => {
     const matches = matchesAt(context, root, path, isLegacy);
-    if (paths.length > 1 || matches.length > 1) bytes = checkValuesFit(context, matches, bytes);
+    if (paths.length > 1 || matches.length > 1) bytes = checkFit(context, matches, bytes);
     return valueOf(matches, isLegacy);
   });
   if (values.includes(undefined)) return NO_PATH;
@@ -104,11 +104,7 @@ function valueOf(matches: readonly Match[], isLegacy: boolean): JsonValue | unde
  * values of a path such as `$..*` contain each other, so together they may be far larger than their
  * document.
  */
-function checkValuesFit(
-  { ops, version }: DataContext,
-  matches: readonly Match[],
-  bytes = 0,
-): number {
+function checkFit({ ops, version }: DataContext, matches: readonly Match[], bytes = 0): number {
   const memoryFactor = estimate("jsonValueByte", version);
   for (const { value } of matches) {
     bytes += heldBytesOf(value) * memoryFactor;
@@ -124,7 +120,7 @@ function mget(context: DataContext, argv: readonly Bytes[]): Reply {
     const found = context.read(key, JSON_TYPE);
     if (found === undefined || found instanceof ErrorReply) return null;
     const matches = matchesAt(context, found.root as JsonValue, path, path.isLegacy);
-    if (matches.length > 1) checkValuesFit(context, matches);
+    if (matches.length > 1) checkFit(context, matches);
     const value = valueOf(matches, path.isLegacy);
     if (value === undefined) return null;
     const text = chargeText(context, writeJson(value));
@@ -139,7 +135,7 @@ function resp(context: DataContext, argv: readonly Bytes[]): Reply {
   const root = readDocument(context, argv[1])?.root;
   if (root === undefined) return null;
   const matches = matchesAt(context, root, path, path.isLegacy);
-  if (matches.length > 1) checkValuesFit(context, matches);
+  if (matches.length > 1) checkFit(context, matches);
   return replyForMatches(matches, path, NO_PATH, respOf);
 }
 

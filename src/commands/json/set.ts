@@ -51,20 +51,13 @@ interface Targets {
 
 /**
  * Finds where to put a value. If the path has no match, it must consist of names and indexes only,
- * because other paths do not determine where to add the value.
+ * because other paths do not determine where to add the value. `all` includes the nested matches.
  */
-function targetsOf(
-  context: DataContext,
-  root: JsonValue,
-  path: JsonPath,
-  includesNested = false,
-): Targets {
+function targetsOf(context: DataContext, root: JsonValue, path: JsonPath, all = false): Targets {
   const matches = selectIn(context, root, path);
   if (matches.length > 0) {
-    return {
-      existing: includesNested ? matches.map(locationOf) : outermostLocations(matches),
-      added: undefined,
-    };
+    const existing = all ? matches.map(locationOf) : outermostLocations(matches);
+    return { existing, added: undefined };
   }
   const last = lastStep(path);
   if (last === undefined) fail(NOT_STATIC_PATH);
@@ -197,7 +190,7 @@ function merge(context: DataContext, argv: readonly Bytes[]): Reply {
     if (path.segments.length > 0) return NOT_AT_ROOT;
     assignRoot(context, assignment);
   } else {
-    const targets = targetsOf(context, root, path, /* includesNested */ true);
+    const targets = targetsOf(context, root, path, /* all */ true);
     const json = editOrCreateDocument(context, key);
     if (targets.existing.length === 0) {
       if (!put(context, json, targets, value)) return null;

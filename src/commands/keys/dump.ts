@@ -68,11 +68,9 @@ function lazyValueToWrite(
   const stream = type === "stream" ? ops.collection(db, key, type) : undefined;
   if (stream === undefined) return undefined;
   const outline = shiftTimes(stream.outline(), wall.offsetMs);
-  const wholeStream = () => ({ ...outline, entries: stream.range(ID_ZERO, ID_MAX) });
-  const target = version >= SINCE.exactDumps && isAmbiguous(wholeStream())
-    ? DEFAULT_TARGET
-    : undefined;
-  return { type: "stream", contents: { ...wholeStream(), target } };
+  const whole = () => ({ ...outline, entries: stream.range(ID_ZERO, ID_MAX) });
+  const target = version >= SINCE.exactDumps && isAmbiguous(whole()) ? DEFAULT_TARGET : undefined;
+  return { type: "stream", contents: { ...whole(), target } };
 }
 
 /** Reads the value of a key without changing it. */
@@ -197,10 +195,8 @@ export function hasRightFooter(context: DataContext, payload: Bytes): boolean {
 }
 
 /** Decodes a payload with a valid footer; undefined when the value is invalid. */
-export function decodePayload(
-  { version, ops }: DataContext,
-  payload: Bytes,
-): DumpedValue | undefined {
+export function decodePayload(context: DataContext, payload: Bytes): DumpedValue | undefined {
+  const { version, ops } = context;
   if (version < SINCE.laterDumpFormats) return legacyDecodePayload(payload, version);
   const maker = dumpVersionOf(payload) >= VALKEY_VERSION_MIN ? "valkey" : "redis";
   const value = readValue(payload.slice(0, -FOOTER_BYTES), maker, ops.work, version);

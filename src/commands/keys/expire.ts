@@ -41,7 +41,7 @@ function expire(
   const record = context.find(argv[1]);
   if (record === undefined) return 0;
   const current = context.wallTimeOf(record.expireAtMs);
-  if (!conditionHolds(condition, context.wallTimeOf(expireAtMs), current)) return 0;
+  if (!isMet(condition, context.wallTimeOf(expireAtMs), current)) return 0;
   expireKey(context, argv[1], expireAtMs);
   return 1;
 }
@@ -69,11 +69,7 @@ function parseCondition(argv: readonly Bytes[]): Condition | ErrorReply {
 }
 
 /** Whether the condition allows a change from `currentMs` (NO_EXPIRY: never) to `nextMs`. */
-function conditionHolds(
-  condition: Readonly<Condition>,
-  nextMs: number,
-  currentMs: number,
-): boolean {
+function isMet(condition: Readonly<Condition>, nextMs: number, currentMs: number): boolean {
   if (condition.nx && currentMs !== NO_EXPIRY) return false;
   if (condition.xx && currentMs === NO_EXPIRY) return false;
   if (condition.gt && nextMs <= currentMs) return false;

@@ -120,14 +120,13 @@ function memoryEstimate(
 ): MemoryEstimate {
   return (elements) => {
     let bytes = 0;
-    let sampleCount = 0;
+    let count = 0;
     for (const element of elements) {
       for (const part of element) bytes += typeof part === "string" ? part.length : 8;
-      if (++sampleCount === samples) break;
+      if (++count === samples) break;
     }
-    const isTableEncoded = ["hashtable", "skiplist"].includes(encodingOf(context, key, record));
-    const mean = bytes / Math.max(1, sampleCount) +
-      (isTableEncoded ? ELEMENT_BYTES : COMPACT_ELEMENT_BYTES);
+    const isTable = ["hashtable", "skiplist"].includes(encodingOf(context, key, record));
+    const mean = bytes / Math.max(1, count) + (isTable ? ELEMENT_BYTES : COMPACT_ELEMENT_BYTES);
     return COLLECTION_BYTES + Math.round(mean * record.size);
   };
 }

@@ -58,15 +58,15 @@ export interface ScanPosition {
 }
 
 /**
- * The start of the page for a cursor; undefined for an invalid cursor. `usesLongCursors`: only the
+ * The start of the page for a cursor; undefined for an invalid cursor. `isLong`: only the
  * formats from before version 8 are known.
  */
 export function positionOf(
   cursor: number,
   lineage: number,
-  usesLongCursors = false,
+  isLong = false,
 ): ScanPosition | undefined {
-  const format = formatOf(cursor, usesLongCursors ? LONG_FORMATS : FORMATS);
+  const format = formatOf(cursor, isLong ? LONG_FORMATS : FORMATS);
   if (format === undefined) {
     return cursor < LEGACY_CURSORS_END ? { before: Infinity, restarts: 0 } : undefined;
   }
@@ -93,15 +93,10 @@ export function beforeOf(cursor: number): number {
  * The cursor for the page that starts before this position; "0" when position 0, the end, is
  * reached.
  */
-export function cursorOf(
-  before: number,
-  lineage: number,
-  restarts: number,
-  usesLongCursors = false,
-): Bytes {
+export function cursorOf(before: number, lineage: number, restarts: number, isLong = false): Bytes {
   if (before === 0) return "0";
   const { first, positions, lineages } =
-    (usesLongCursors ? LONG_FORMATS : FORMATS).find(({ positions }) => before < positions) ??
+    (isLong ? LONG_FORMATS : FORMATS).find(({ positions }) => before < positions) ??
       LONG_FORMATS[1];
   return String(first + (restarts * lineages + lineage % lineages) * positions + before);
 }

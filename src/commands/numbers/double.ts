@@ -63,10 +63,8 @@ function readDouble(text: Bytes): number | undefined {
   if (hex === null) return undefined;
   const [, sign, whole, fraction = "", power = "0"] = hex;
   if (whole + fraction === "") return undefined;
-  const value = timesPowerOfTwo(
-    BigInt("0x" + whole + fraction),
-    Number(power) - 4 * fraction.length,
-  );
+  const mantissa = BigInt("0x" + whole + fraction);
+  const value = timesPowerOfTwo(mantissa, Number(power) - 4 * fraction.length);
   return sign === "-" ? -value : value;
 }
 
@@ -106,10 +104,10 @@ function underflowsToZero(text: Bytes): boolean {
 /** Formats a double as Redis 7.0 does: C's `%.17g`, exact to 17 digits, ties to even. */
 export function formatDouble(value: number): Bytes {
   if (Number.isSafeInteger(value)) return integerText(value);
-  const magnitude = Math.abs(value);
+  const size = Math.abs(value);
   // At most five digits before the point and ten after it: the shortest text is exact.
-  if (magnitude < 1e5 && Number.isInteger(value * 2 ** 10)) return String(value);
-  if (magnitude >= 1e-3 && magnitude < 1e15 && !mayTie(value)) {
+  if (size < 1e5 && Number.isInteger(value * 2 ** 10)) return String(value);
+  if (size >= 1e-3 && size < 1e15 && !mayTie(value)) {
     return withoutTrailingZeros(value.toPrecision(17));
   }
   if (value === Infinity) return "inf";
@@ -117,17 +115,15 @@ export function formatDouble(value: number): Bytes {
   const [digits, power] = seventeenDigits(value).split("e");
   const exponent = Number(power);
   const sign = value < 0 ? "-" : "";
-  const allDigits = digits.replace(/[-.]/g, "");
+  const all = digits.replace(/[-.]/g, "");
   if (exponent < -4 || exponent >= 17) {
-    const fraction = allDigits.slice(1).replace(/0+$/, "");
+    const fraction = all.slice(1).replace(/0+$/, "");
     const exponentDigits = String(Math.abs(exponent)).padStart(2, "0");
-    const mantissa = fraction === "" ? allDigits[0] : `${allDigits[0]}.${fraction}`;
+    const mantissa = fraction === "" ? all[0] : `${all[0]}.${fraction}`;
     return `${sign}${mantissa}e${exponent < 0 ? "-" : "+"}${exponentDigits}`;
   }
-  const whole = exponent < 0 ? "0" : allDigits.slice(0, exponent + 1);
-  const fraction = exponent < 0
-    ? "0".repeat(-exponent - 1) + allDigits
-    : allDigits.slice(exponent + 1);
+  const whole = exponent < 0 ? "0" : all.slice(0, exponent + 1);
+  const fraction = exponent < 0 ? "0".repeat(-exponent - 1) + all : all.slice(exponent + 1);
   const shown = fraction.replace(/0+$/, "");
   return sign + (shown === "" ? whole : `${whole}.${shown}`);
 }
@@ -139,7 +135,7 @@ export function formatDouble(value: number): Bytes {
 const CACHE_BITS = 12;
 const cachedValues = new Float64Array(2 ** CACHE_BITS);
 const cachedTexts: Bytes[] = new Array(2 ** CACHE_BITS).fill("");
-const HASH_MULTIPLIER = 0x9e3779b1;
+const MIXER = 0x9e3779b1;
 const double = new Float64Array(1);
 const halves = new Int32Array(double.buffer);
 
@@ -147,8 +143,7 @@ const halves = new Int32Array(double.buffer);
 export function formatShortDouble(value: number): Bytes {
   if (Number.isSafeInteger(value)) return integerText(value);
   double[0] = value;
-  const slot = Math.imul(Math.imul(halves[0], HASH_MULTIPLIER) ^ halves[1], HASH_MULTIPLIER) >>>
-    (32 - CACHE_BITS);
+  const slot = Math.imul(Math.imul(halves[0], MIXER) ^ halves[1], MIXER) >>> (32 - CACHE_BITS);
   if (cachedValues[slot] !== value) {
     cachedTexts[slot] = shortText(value);
     cachedValues[slot] = value;

@@ -15,9 +15,8 @@ const LN_2 = lnOfSignificand(2n * ONE);
 /** The natural logarithm of a positive, finite number. */
 export function naturalLog(value: number): number {
   const fixed = fixedLog(value);
-  return fixed < 0n
-    ? -toDouble(-fixed, -Number(FRACTION_BITS))
-    : toDouble(fixed, -Number(FRACTION_BITS));
+  const exponent = -Number(FRACTION_BITS);
+  return fixed < 0n ? -toDouble(-fixed, exponent) : toDouble(fixed, exponent);
 }
 
 /** `base ** exponent`, for finite numbers. */

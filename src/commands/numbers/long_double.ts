@@ -57,10 +57,8 @@ function parseDecimal(
   const value = BigInt(digits);
   if (value === 0n) return { negative, mantissa: 0n, exponent: 0 };
   const exponent = Number(power) - fraction.length;
-  const leadingExponent = exponent + value.toString().length - 1;
-  if (leadingExponent > DECIMAL_EXPONENT_MAX || leadingExponent < DECIMAL_EXPONENT_MIN) {
-    return undefined;
-  }
+  const magnitude = exponent + value.toString().length - 1;
+  if (magnitude > DECIMAL_EXPONENT_MAX || magnitude < DECIMAL_EXPONENT_MIN) return undefined;
   const rounded = exponent >= 0
     ? round(negative, value * 10n ** BigInt(exponent), 1n, 0)
     : round(negative, value, 10n ** BigInt(-exponent), 0);
@@ -74,8 +72,8 @@ function parseHex([, sign, whole, fraction = "", power = "0"]: string[]): LongDo
   const value = BigInt("0x" + digits);
   if (value === 0n) return { negative, mantissa: 0n, exponent: 0 };
   const exponent = Number(power) - 4 * fraction.length;
-  const leadingExponent = exponent + bitLength(value);
-  if (leadingExponent > BITS_MAX + 1 || leadingExponent < EXPONENT_MIN - 1) return undefined;
+  const magnitude = exponent + bitLength(value);
+  if (magnitude > BITS_MAX + 1 || magnitude < EXPONENT_MIN - 1) return undefined;
   return ifInRange(round(negative, value, 1n, exponent));
 }
 

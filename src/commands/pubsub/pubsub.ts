@@ -38,18 +38,16 @@ function subscribe(replyKind: Bytes, space: ChannelSpace): LocalRun {
  * UNSUBSCRIBE, PUNSUBSCRIBE, SUNSUBSCRIBE: replies with a message for each name, or with one nil
  * message if there were none.
  */
-function unsubscribe(replyKind: Bytes, space: ChannelSpace): LocalRun {
+function unsubscribe(kind: Bytes, space: ChannelSpace): LocalRun {
   return ({ client, node }, argv) => {
     const subscription = node.pubsub.subscription(client);
     const names = argv.length > 1 ? argv.slice(1) : subscription.names(space);
     const replies = names.map((name) => {
       subscription.remove(space, name);
-      return new PushReply([replyKind, name, subscriptionCount(subscription, space)]);
+      return new PushReply([kind, name, subscriptionCount(subscription, space)]);
     });
     if (replies.length > 0) return new SequenceReply(replies);
-    return new SequenceReply([
-      new PushReply([replyKind, null, subscriptionCount(subscription, space)]),
-    ]);
+    return new SequenceReply([new PushReply([kind, null, subscriptionCount(subscription, space)])]);
   };
 }
 

@@ -145,9 +145,8 @@ export class AofFileReader {
    */
   *end(): Generator<RdbItem | AofCommand, number | undefined> {
     if (this.#commandReader === undefined) yield* this.#rdbReader?.end() ?? [];
-    return (this.#commandReader?.incompleteBytes ?? 0) > 0
-      ? this.#commandReader?.offset
-      : undefined;
+    const reader = this.#commandReader;
+    return (reader?.incompleteBytes ?? 0) > 0 ? reader?.offset : undefined;
   }
 }
 

@@ -123,9 +123,7 @@ export class RdbFileReader {
   /** The key whose value is being read. */
   #key: Bytes | undefined;
   /** The collection that is being returned in parts, with the elements or nodes still to come. */
-  #splitCollection:
-    | { readonly key: Bytes; readonly type: number; readonly left: number }
-    | undefined;
+  #splitCollection: Readonly<{ key: Bytes; type: number; left: number }> | undefined;
 
   constructor(options: RdbFileOptions = {}) {
     this.#mayContinue = options.mayContinue ?? false;

@@ -215,11 +215,8 @@ function readExpiringFields(reader: Reader, earliestMs: number): DumpedField[] {
     const offsetMs = reader.length();
     const name = reader.string();
     const value = reader.string();
-    fields.push({
-      name,
-      value,
-      expireAtMs: offsetMs === 0 ? NO_EXPIRY : earliestMs + offsetMs - 1,
-    });
+    const expireAtMs = offsetMs === 0 ? NO_EXPIRY : earliestMs + offsetMs - 1;
+    fields.push({ name, value, expireAtMs });
   }
   return fields;
 }

@@ -50,7 +50,7 @@ export function readStream(reader: Reader, type: number): StreamContents {
     const entriesRead = type === RDB_TYPE.streamListpacks
       ? estimatedReadCount(streamSummary, lastId)
       : signedOf(reader.wideLength());
-    groups.push({ name, lastId, entriesRead, ...readConsumersAndPending(reader, type) });
+    groups.push({ name, lastId, entriesRead, ...readConsumers(reader, type) });
   }
   if (new Set(groups.map(({ name }) => name)).size < groups.length) throw new BadDump();
   const produced = type >= RDB_TYPE.streamListpacks4 ? readProduced(reader) : undefined;
@@ -131,10 +131,7 @@ function checkOrder(ids: readonly (StreamId & { readonly lastId?: StreamId })[])
   }
 }
 
-function readConsumersAndPending(
-  reader: Reader,
-  type: number,
-): Pick<DumpedGroup, "consumers" | "pending"> {
+function readConsumers(reader: Reader, type: number): Pick<DumpedGroup, "consumers" | "pending"> {
   const unowned = new Map<Bytes, Omit<PendingEntry, "consumer">>();
   for (let left = reader.length(); left > 0; left--) {
     const raw = reader.take(RAW_ID_BYTES);

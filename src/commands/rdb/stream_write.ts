@@ -130,9 +130,7 @@ export function* streamParts(contents: StreamSource, work?: WorkMeter): Generato
   yield parts + writeLength(entriesAdded) + writeLength(groupCount);
   const type = streamType(contents);
   if (storedGroups === undefined) {
-    for (const group of groups) {
-      yield [...groupParts(writtenGroup(group), type, /* shiftMs */ 0)].join("");
-    }
+    for (const group of groups) yield [...groupParts(writtenGroup(group), type, 0)].join("");
   } else {
     for (const group of storedGroups.each()) yield* groupParts(group, type, storedGroups.shiftMs);
   }
@@ -162,16 +160,14 @@ function writeNode(node: StreamNode, entries: readonly StreamEntry[], form: Back
   for (const field of fields) out.string(field);
   out.integer(0);
   for (const { ms, seq, words } of entries) {
-    const hasSameFields = hasNodeFields(node, words);
-    out.integer(hasSameFields ? SAME_FIELDS : 0);
+    const isSame = hasNodeFields(node, words);
+    out.integer(isSame ? SAME_FIELDS : 0);
     out.integer(difference(ms, node.ms));
     out.integer(difference(seq, node.seq));
-    if (!hasSameFields) out.integer(words.length / 2);
-    for (let i = hasSameFields ? 1 : 0; i < words.length; i += hasSameFields ? 2 : 1) {
-      out.string(words[i]);
-    }
+    if (!isSame) out.integer(words.length / 2);
+    for (let i = isSame ? 1 : 0; i < words.length; i += isSame ? 2 : 1) out.string(words[i]);
     // The number of listpack elements of this entry, so that Redis can iterate backwards.
-    out.integer(hasSameFields ? words.length / 2 + 3 : words.length + 4);
+    out.integer(isSame ? words.length / 2 + 3 : words.length + 4);
   }
   return out.finish();
 }

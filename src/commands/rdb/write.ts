@@ -55,7 +55,7 @@ export function writeValue(value: WrittenValue, work?: WorkMeter): Bytes {
 export function valueParts(value: WrittenValue, work?: WorkMeter): Bytes[] {
   switch (value.type) {
     case "string":
-      return withTypeByte(RDB_TYPE.string, [writeString(value.value)]);
+      return typed(RDB_TYPE.string, [writeString(value.value)]);
     case "list":
       return "values" in value
         ? writeList(value.values, value.packsAll, work)
@@ -67,7 +67,7 @@ export function valueParts(value: WrittenValue, work?: WorkMeter): Bytes[] {
       if (members.length <= COMPACT_ENTRIES_MAX) {
         const flat = members.flatMap(({ name, score }) => [name, formatCompactDouble(score)]);
         if (isCompact(flat, 2)) {
-          return withTypeByte(RDB_TYPE.zsetListpack, [writeString(writeListpack(flat))]);
+          return typed(RDB_TYPE.zsetListpack, [writeString(writeListpack(flat))]);
         }
       }
       return writeRows(RDB_TYPE.zset2, writeLength(members.length), members.toReversed(), {
@@ -81,9 +81,9 @@ export function valueParts(value: WrittenValue, work?: WorkMeter): Bytes[] {
     case "hash":
       return writeHash(value.fields, work);
     case "stream":
-      return withTypeByte(streamType(value.contents), writeStream(value.contents, work));
+      return typed(streamType(value.contents), writeStream(value.contents, work));
     default:
-      return withTypeByte(
+      return typed(
         rdbTypeOf(value.type),
         collectParts(moduleValueParts(value.type, value.contents)),
       );
@@ -127,7 +127,7 @@ export function versionOf(value: WrittenValue): number {
   return type === RDB_TYPE.streamListpacks4 ? VERSION_PRODUCERS : VERSION;
 }
 
-function withTypeByte(type: number, parts: readonly Bytes[]): Bytes[] {
+function typed(type: number, parts: readonly Bytes[]): Bytes[] {
   return [String.fromCharCode(type), ...parts];
 }
 
@@ -139,9 +139,7 @@ interface RowWriting<T> {
 /** The buffer that all calls of `writeRows` share. It retains this much memory. */
 const rowBuffer = new ByteWriter(64 * 1024);
 
-/**
- * Like `withTypeByte`, for any number of elements: joining a million parts at once takes 0.2 s.
- */
+/** Like `typed`, for any number of elements: joining a million parts at once takes 0.2 s. */
 function writeRows<T>(
   type: number,
   head: Bytes,
@@ -157,7 +155,7 @@ function writeRows<T>(
     work?.step(end - at);
   }
   rowBuffer.clear();
-  return withTypeByte(type, parts);
+  return typed(type, parts);
 }
 
 /** Whether the elements are few and short. Each element consists of `perElement` strings. */
@@ -193,12 +191,12 @@ function writeList(
     out.string(item);
   }
   endNode();
-  return withTypeByte(RDB_TYPE.listQuicklist2, [writeLength(nodes.length), ...nodes]);
+  return typed(RDB_TYPE.listQuicklist2, [writeLength(nodes.length), ...nodes]);
 }
 
 function writeSet(items: readonly Bytes[], work: WorkMeter | undefined): Bytes[] {
   const intset = items.length <= INTSET_ENTRIES_MAX ? writeIntset(items) : undefined;
-  if (intset !== undefined) return withTypeByte(RDB_TYPE.setIntset, [writeString(intset)]);
+  if (intset !== undefined) return typed(RDB_TYPE.setIntset, [writeString(intset)]);
   return writeRows(RDB_TYPE.set, writeLength(items.length), items, { write: putString, work });
 }
 
@@ -219,9 +217,7 @@ function writeHash(fields: readonly DumpedField[], work: WorkMeter | undefined):
   }
   if (fields.length <= COMPACT_ENTRIES_MAX) {
     const flat = fields.flatMap(({ name, value }) => [name, value]);
-    if (isCompact(flat, 2)) {
-      return withTypeByte(RDB_TYPE.hashListpack, [writeString(writeListpack(flat))]);
-    }
+    if (isCompact(flat, 2)) return typed(RDB_TYPE.hashListpack, [writeString(writeListpack(flat))]);
   }
   return writeRows(RDB_TYPE.hash, writeLength(fields.length), fields, { write: putField, work });
 }

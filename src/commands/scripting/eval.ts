@@ -94,9 +94,8 @@ function replyOf(
   }
   if (line === undefined) return errQuoting(`Error running script ${name}, ${message}`);
   const reason = message === "" && version >= SINCE.redis88Scripts ? "ERR unknown error" : message;
-  const text = oneLine(
-    reason + where + (idleTimePlaceholder === undefined ? "" : adviceAfter(reason)),
-  );
+  const advice = idleTimePlaceholder === undefined ? "" : adviceAfter(reason);
+  const text = oneLine(reason + where + advice);
   return calledErrors?.has(message) ? new CalledErrorReply(text) : new ErrorReply(text);
 }
 
@@ -123,7 +122,7 @@ interface FoundScript {
 /**
  * Returns the script with this text, and adds it if it is new. Returns an error if it is invalid.
  */
-function findByText(
+function byText(
   context: DataContext,
   text: Bytes,
   isRead: boolean,
@@ -152,13 +151,12 @@ function findByText(
 function textOf(context: DataContext, sha1: Bytes, isRead: boolean): Bytes | undefined {
   const surroundings = surroundingsOf(context);
   const { tenantId } = context;
-  return isRead
-    ? surroundings.findIncludingLocal(tenantId, sha1)
-    : surroundings.table.find(tenantId, sha1);
+  if (isRead) return surroundings.findIncludingLocal(tenantId, sha1);
+  return surroundings.table.find(tenantId, sha1);
 }
 
 /** Returns the cached script with this SHA-1, or NOSCRIPT. */
-function findBySha1(context: DataContext, name: Bytes, isRead: boolean): FoundScript | ErrorReply {
+function bySha1(context: DataContext, name: Bytes, isRead: boolean): FoundScript | ErrorReply {
   const sha1 = name.toLowerCase();
   const text = textOf(context, sha1, isRead);
   if (text === undefined) return NO_SCRIPT;
@@ -244,7 +242,7 @@ type FindScript = (context: DataContext, name: Bytes, isRead: boolean) => FoundS
 
 function evaluate(find: FindScript, isRead: boolean, commands: CommandTable): DataRun {
   return (context, argv) => {
-    if (find === findBySha1 && argv[1].length !== SHA1_HEX_LENGTH) return NO_SCRIPT;
+    if (find === bySha1 && argv[1].length !== SHA1_HEX_LENGTH) return NO_SCRIPT;
     const keyCount = keyCountOf(argv);
     if (keyCount instanceof ErrorReply) return keyCount;
     const script = find(context, argv[1], isRead);
@@ -255,7 +253,7 @@ function evaluate(find: FindScript, isRead: boolean, commands: CommandTable): Da
 
 /** SCRIPT LOAD script */
 function load(context: DataContext, argv: readonly Bytes[]): Reply {
-  const script = findByText(context, argv[2], /* isRead */ false, "loaded");
+  const script = byText(context, argv[2], /* isRead */ false, "loaded");
   return script instanceof ErrorReply ? script : script.sha1;
 }
 
@@ -311,15 +309,10 @@ const HELP_LINES = [
 export function scriptCommands(commands: CommandTable): readonly Command[] {
   const changesScripts = { ...NOT_IN_SCRIPTS, countsAsWrite: false, refusedOnReplica: false };
   return [
-    writeCommand("eval", -3, evaluate(findByText, /* isRead */ false, commands), WRITING_SCRIPT),
-    writeCommand("evalsha", -3, evaluate(findBySha1, /* isRead */ false, commands), WRITING_SCRIPT),
-    readCommand("eval_ro", -3, evaluate(findByText, /* isRead */ true, commands), READING_SCRIPT),
-    readCommand(
-      "evalsha_ro",
-      -3,
-      evaluate(findBySha1, /* isRead */ true, commands),
-      READING_SCRIPT,
-    ),
+    writeCommand("eval", -3, evaluate(byText, /* isRead */ false, commands), WRITING_SCRIPT),
+    writeCommand("evalsha", -3, evaluate(bySha1, /* isRead */ false, commands), WRITING_SCRIPT),
+    readCommand("eval_ro", -3, evaluate(byText, /* isRead */ true, commands), READING_SCRIPT),
+    readCommand("evalsha_ro", -3, evaluate(bySha1, /* isRead */ true, commands), READING_SCRIPT),
     localContainer("script", [
       // Scripts block all other commands until they end, so there is never a script to kill.
       ["kill", 2, () => NOT_BUSY],

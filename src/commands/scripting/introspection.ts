@@ -58,7 +58,7 @@ export function introspect(
 }
 
 /** The fields of INFO that follow from the replicated state. */
-function replicatedInfo(context: DataContext, requestedSections: readonly string[]): Reply {
+function replicatedInfo(context: DataContext, names: readonly string[]): Reply {
   const { ops, tenantId, isReplica } = context;
   const { isSharded } = ops.shards;
   const sections: Record<string, () => string[]> = {
@@ -76,10 +76,9 @@ function replicatedInfo(context: DataContext, requestedSections: readonly string
         `db${databaseNumber(db)}:keys=${ops.size(db)},expires=${ops.sizeWithExpiry(db)},avg_ttl=0`
       ),
   };
-  const isAll = requestedSections.length === 0 ||
-    requestedSections.some((name) => /^(default|all|everything)$/.test(name));
+  const isAll = names.length === 0 || names.some((name) => /^(default|all|everything)$/.test(name));
   const text = Object.entries(sections)
-    .filter(([title]) => isAll || requestedSections.includes(title.toLowerCase()))
+    .filter(([title]) => isAll || names.includes(title.toLowerCase()))
     .map(([title, lines]) => [`# ${title}`, ...lines(), ""].join("\r\n"))
     .join("\r\n");
   return new VerbatimReply("txt", text);

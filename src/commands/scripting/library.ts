@@ -42,7 +42,7 @@ const BAD_NAME = err(
   "Library names can only contain letters, numbers, or underscores(_) and must be at least one " +
     "character long",
 );
-const LIBRARIES_TOO_LARGE = new ErrorReply("OOM the libraries of functions take too much memory");
+const TOO_LARGE = new ErrorReply("OOM the libraries of functions take too much memory");
 
 /** Parses the first line, `#!lua name=NAME`. Returns the name and the length of the line. */
 function parseHead(code: Bytes): { name: Bytes; length: number } | ErrorReply {
@@ -106,9 +106,7 @@ function decodeFunctions(bytes: Bytes, meter?: WorkMeter): LibraryFunction[] | E
     followsName = tag === "*";
   }
   if (functions.length === 0) return err("No functions registered");
-  for (const each of functions) {
-    each.flags = SCRIPT_FLAGS.filter((flag) => each.flags.includes(flag));
-  }
+  for (const each of functions) each.flags = SCRIPT_FLAGS.filter((f) => each.flags.includes(f));
   return functions;
 }
 
@@ -316,18 +314,14 @@ export class Libraries {
         `OOM the function libraries of a tenant may have ${tenantBytesMax} bytes: delete one first`,
       );
     }
-    const registeredGrowth = charges?.meter === undefined
-      ? 0
-      : growth((each) => each.registeredBytes);
+    const registered = charges?.meter === undefined ? 0 : growth((each) => each.registeredBytes);
     const registeredMax = Math.min(tenantBytesMax, LIBRARIES_BYTES_MAX);
-    if (registeredGrowth > 0 && this.registeredBytes + registeredGrowth > registeredMax) {
+    if (registered > 0 && this.registeredBytes + registered > registeredMax) {
       return new ErrorReply(
         `OOM registered functions may take ${registeredMax} bytes: delete a library first`,
       );
     }
-    return this.#table.dataBytes + codeGrowth > LIBRARIES_BYTES_MAX
-      ? LIBRARIES_TOO_LARGE
-      : undefined;
+    return this.#table.dataBytes + codeGrowth > LIBRARIES_BYTES_MAX ? TOO_LARGE : undefined;
   }
 
   get #libraries(): LibrarySet {
@@ -339,12 +333,7 @@ export class Libraries {
     const set = new LibrarySet();
     for (const [position, code, tenant] of this.#table.rows) {
       if (tenant !== this.#tenant) continue;
-      const library = compileLibrary(
-        this.#engine(),
-        code,
-        /* isTaken */ () => false,
-        STATE_VERSION_NEWEST,
-      );
+      const library = compileLibrary(this.#engine(), code, () => false, STATE_VERSION_NEWEST);
       assert(!(library instanceof ErrorReply), "a library that was loaded can be loaded again");
       set.add(library);
       this.#positions.set(library, position);

@@ -161,9 +161,8 @@ export class ScriptSurroundings {
 
   /** Caches a script of EVAL_RO on this node only, and evicts the oldest ones above the limit. */
   cacheLocally(tenant: TenantId, sha1: Bytes, text: Bytes): void {
-    if (
-      this.findIncludingLocal(tenant, sha1) !== undefined || text.length > SCRIPT_TEXTS_BYTES_MAX
-    ) return;
+    const isKnown = this.findIncludingLocal(tenant, sha1) !== undefined;
+    if (isKnown || text.length > SCRIPT_TEXTS_BYTES_MAX) return;
     this.#localScripts.set(scopedName(tenant, sha1), text);
     this.#localScriptBytes += text.length;
     for (const [oldest, { length }] of this.#localScripts) {

@@ -81,7 +81,7 @@ export function indexRead(name: string, arity: number, run: LocalRun): LocalComm
 }
 
 /** As `indexRead`, for a command whose reply may name keys. A read-only token may not list keys. */
-function keyListingRead(name: string, arity: number, run: LocalRun): LocalCommand {
+function keysRead(name: string, arity: number, run: LocalRun): LocalCommand {
   return { ...indexRead(name, arity, run), readOnlyToken: false };
 }
 
@@ -110,34 +110,25 @@ function ignoringError(text: Bytes, run: DataRun): DataRun {
 }
 
 /** The traits of FT.DROPINDEX: with DD it deletes keys, so it needs access to all keys. */
-const DROP_TRAITS = { needsAllKeys: (argv: readonly Bytes[]) => argv.length > 2 };
+const DROPS = { needsAllKeys: (argv: readonly Bytes[]) => argv.length > 2 };
 
 /** The commands with their summaries. */
 const ENTRIES: readonly (readonly [DataCommand | LocalCommand, string])[] = [
   [schemaWrite("ft.create", ftCreate), "Creates an index."],
   [schemaWrite("ft.alter", ftAlter), "Adds fields to an index."],
-  [
-    indexWrite("ft.dropindex", -2, ftDropindex, DROP_TRAITS),
-    "Deletes an index, and with DD its keys.",
-  ],
+  [indexWrite("ft.dropindex", -2, ftDropindex, DROPS), "Deletes an index, and with DD its keys."],
   [deprecatedDrop("ft.drop", ftDrop), "Deletes an index, and without KEEPDOCS its keys."],
   [indexWrite("ft.aliasadd", 3, ftAliasadd), "Adds an alias to an index."],
   [indexWrite("ft.aliasupdate", 3, ftAliasupdate), "Adds an alias, or moves it to another index."],
   [indexWrite("ft.aliasdel", 2, ftAliasdel), "Deletes an alias."],
   [indexRead("ft._list", 1, ftList), "Returns the names of all indexes."],
-  [keyListingRead("ft.info", 2, ftInfo), "Returns the definition and the progress of an index."],
-  [keyListingRead("ft.search", -3, ftSearch), "Returns the keys that match a query."],
-  [
-    keyListingRead("ft.aggregate", -3, ftAggregate),
-    "Groups, computes and sorts the matches of a query.",
-  ],
-  [
-    keyListingRead("ft.hybrid", -7, ftHybrid),
-    "Combines the results of a text and a vector search.",
-  ],
+  [keysRead("ft.info", 2, ftInfo), "Returns the definition and the progress of an index."],
+  [keysRead("ft.search", -3, ftSearch), "Returns the keys that match a query."],
+  [keysRead("ft.aggregate", -3, ftAggregate), "Groups, computes and sorts the matches of a query."],
+  [keysRead("ft.hybrid", -7, ftHybrid), "Combines the results of a text and a vector search."],
   // Rejected in MULTI, because a read-only transaction may run twice and would then skip rows.
   [
-    { ...keyListingRead("ft.cursor", -4, ftCursor), inMulti: "refused" },
+    { ...keysRead("ft.cursor", -4, ftCursor), inMulti: "refused" },
     "Reads or closes a cursor of FT.AGGREGATE.",
   ],
   [indexRead("ft.tagvals", 3, ftTagvals), "Returns the different tags of a field."],
@@ -150,13 +141,13 @@ const ENTRIES: readonly (readonly [DataCommand | LocalCommand, string])[] = [
   [indexRead("search.listindexes", -1, manage.listIndexes), "Returns all indexes."],
   [indexRead("search.describe", 2, manage.describe), "Returns the definition of an index."],
   [indexRead("search.waitindexing", 2, manage.waitIndexing), "Waits until an index is complete."],
-  [keyListingRead("search.query", -3, searchQuery), "Returns the keys that match a JSON filter."],
+  [keysRead("search.query", -3, searchQuery), "Returns the keys that match a JSON filter."],
   [indexRead("search.count", 3, searchCount), "Counts the keys that match a JSON filter."],
   [indexRead("search.aggregate", 4, searchAggregate), "Aggregates the matches of a JSON filter."],
   ...[
     schemaWrite("ft._createifnx", ignoringError("already exists", ftCreate)),
     schemaWrite("ft._alterifnx", ignoringError("Duplicate field", ftAlter)),
-    indexWrite("ft._dropindexifx", -2, ignoringError("Unknown index", ftDropindex), DROP_TRAITS),
+    indexWrite("ft._dropindexifx", -2, ignoringError("Unknown index", ftDropindex), DROPS),
     deprecatedDrop("ft._dropifx", ignoringError("Unknown index", ftDrop)),
     indexWrite("ft._aliasaddifnx", 3, ignoringError("already exists", ftAliasadd)),
     indexWrite("ft._aliasdelifx", 2, ignoringError("does not exist", ftAliasdel)),

@@ -32,9 +32,9 @@ export type ExcerptFormatter = (candidate: Candidate, property: Bytes, text: Byt
 /** The options HIGHLIGHT and SUMMARIZE of FT.SEARCH. */
 export class Excerpts {
   /** The fields of HIGHLIGHT. Empty means all fields; undefined means that the option is absent. */
-  #highlightFields: readonly Bytes[] | undefined;
+  #highlighted: readonly Bytes[] | undefined;
   /** The fields of SUMMARIZE. Empty means all fields; undefined means that the option is absent. */
-  #summarizeFields: readonly Bytes[] | undefined;
+  #summarized: readonly Bytes[] | undefined;
   #openTag = "<b>";
   #closeTag = "</b>";
   #fragmentCount = 3;
@@ -45,7 +45,7 @@ export class Excerpts {
   accept(args: Arguments): boolean {
     const fields = () => args.accept("FIELDS") ? args.list("FIELDS") : [];
     if (args.accept("HIGHLIGHT")) {
-      this.#highlightFields = fields();
+      this.#highlighted = fields();
       if (args.accept("TAGS")) {
         this.#openTag = shortText(args, "TAGS");
         this.#closeTag = shortText(args, "TAGS");
@@ -53,7 +53,7 @@ export class Excerpts {
       return true;
     }
     if (!args.accept("SUMMARIZE")) return false;
-    this.#summarizeFields = fields();
+    this.#summarized = fields();
     for (;;) {
       if (args.accept("FRAGS")) this.#fragmentCount = args.integer("FRAGS", 1);
       else if (args.accept("LEN")) this.#fragmentWords = args.integer("LEN", 1);
@@ -71,9 +71,7 @@ export class Excerpts {
     query: Query,
     hold: (bytes: number) => void,
   ): ExcerptFormatter | undefined {
-    if (this.#highlightFields === undefined && this.#summarizeFields === undefined) {
-      return undefined;
-    }
+    if (this.#highlighted === undefined && this.#summarized === undefined) return undefined;
     const flag = index.definition.flags.find((each) => each === "NOHL" || each === "NOOFFSETS");
     if (flag !== undefined) {
       fail(
@@ -81,13 +79,11 @@ export class Excerpts {
       );
     }
     // `index.field` throws for an unknown field.
-    for (const name of [...this.#highlightFields ?? [], ...this.#summarizeFields ?? []]) {
-      index.field(name);
-    }
+    for (const name of [...this.#highlighted ?? [], ...this.#summarized ?? []]) index.field(name);
     const queries = [...partsOf(query)].filter((part) => part.kind === "word");
     return (candidate, property, text) => {
       const field = index.findField(property);
-      const [highlights, summarizes] = [this.#highlightFields, this.#summarizeFields]
+      const [highlights, summarizes] = [this.#highlighted, this.#summarized]
         .map((names) => names !== undefined && (names.length === 0 || names.includes(property)));
       if (field?.type !== "TEXT" || !(highlights || summarizes)) return text;
       // A text above the index's size limit was not indexed, even though it has the field's name.
@@ -102,8 +98,7 @@ export class Excerpts {
           if (!word.isMatch) continue;
           hold(this.#openTag.length + this.#closeTag.length);
           written += text.slice(from, word.start) + this.#openTag +
-            text.slice(word.start, word.end) +
-            this.#closeTag;
+            text.slice(word.start, word.end) + this.#closeTag;
           from = word.end;
         }
         return written + text.slice(from, to);

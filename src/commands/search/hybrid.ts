@@ -63,10 +63,8 @@ class HybridClauses {
     }
     this.field = args.property("VSIM");
     this.vector = args.text("VSIM");
-    if (args.accept("KNN")) this.#parseVectorMethod(new Arguments(args.list("KNN")), "K");
-    else if (args.accept("RANGE")) {
-      this.#parseVectorMethod(new Arguments(args.list("RANGE")), "RADIUS");
-    }
+    if (args.accept("KNN")) this.#parseMethod(new Arguments(args.list("KNN")), "K");
+    else if (args.accept("RANGE")) this.#parseMethod(new Arguments(args.list("RANGE")), "RADIUS");
     for (;;) {
       if (args.accept("YIELD_SCORE_AS")) this.scoreNames[1] = args.text("YIELD_SCORE_AS");
       else if (this.filter === undefined && args.accept("FILTER")) this.#parseFilter(args);
@@ -75,7 +73,7 @@ class HybridClauses {
     if (args.accept("COMBINE")) this.#parseCombine(args);
   }
 
-  #parseVectorMethod(args: Arguments, required: "K" | "RADIUS"): void {
+  #parseMethod(args: Arguments, required: "K" | "RADIUS"): void {
     let value: number | undefined;
     while (!args.isEnd) {
       if (args.accept(required)) {
@@ -180,10 +178,8 @@ class FusedMatches implements Matches {
     this.#vectorTerm = { field, probe: probeOf(field, blob), as: undefined };
     this.#showsScore = clauses.combinedName !== "__score" ||
       [...pipeline.loadedProperties.values()].includes("__score");
-    this.computedProperties = [
-      ...clauses.scoreNames.filter((each) => each !== undefined),
-      clauses.combinedName,
-    ];
+    const scoreNames = clauses.scoreNames.filter((each) => each !== undefined);
+    this.computedProperties = [...scoreNames, clauses.combinedName];
   }
 
   *find(context: TaskContext): Task<Iterable<Match>> {

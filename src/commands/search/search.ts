@@ -89,9 +89,8 @@ class SearchOptions extends CommonOptions {
     } else if (args.accept("GEOFILTER")) {
       const [name, ...circle] = operands("GEOFILTER", 5);
       this.filters.push((index) => ifIndexed(geoQuery(index.field(name), circle)));
-    } else {throw UNSUPPORTED.includes(args.peek())
-        ? unsupported(args.peek())
-        : args.unknownArgumentError();}
+    } else if (UNSUPPORTED.includes(args.peek())) throw unsupported(args.peek());
+    else throw args.unknownArgumentError();
   }
 }
 

@@ -24,7 +24,7 @@ import { commandLogCommand, slowLogCommand } from "./slowlog.ts";
 import { time } from "./time.ts";
 import { wait, waitAof } from "./wait.ts";
 
-const FILTER_UNSUPPORTED = err("a file has always all data: FUNCTION DUMP returns functions alone");
+const NO_FILTERS = err("a file has always all data: FUNCTION DUMP returns functions alone");
 const INVALID_PORT = err("Invalid master port");
 
 /** REPLICAOF host port | NO ONE: makes the whole cluster a replica of that server, or ends that. */
@@ -53,9 +53,7 @@ function sync({ client, node }: LocalContext): Reply {
 function replconf({ client, node }: LocalContext, argv: readonly Bytes[]): Reply {
   if (argv.length % 2 === 0) return SYNTAX_ERROR;
   for (let at = 1; at < argv.length; at += 2) {
-    if (optionName(argv[at]) === "rdb-filter-only" && argv[at + 1] !== "") {
-      return FILTER_UNSUPPORTED;
-    }
+    if (optionName(argv[at]) === "rdb-filter-only" && argv[at + 1] !== "") return NO_FILTERS;
   }
   node.configureReplica(client, argv.slice(1));
   return OK;

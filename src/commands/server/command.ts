@@ -137,18 +137,16 @@ function keysReply(
   if (command.name === "idempotent" && request.length > 3 && !/^idempotent$/i.test(request[3])) {
     return keysReply(table, metadata, request.slice(3), withFlags);
   }
-  const commandMetadata = metadata[command.name];
-  if (!mayHaveKeys(commandMetadata)) return err("The command has no key arguments");
+  const described = metadata[command.name];
+  if (!mayHaveKeys(described)) return err("The command has no key arguments");
   const { arity } = command;
   if (arity > 0 ? request.length !== arity : request.length < -arity) {
     return err("Invalid number of arguments specified for command");
   }
-  const keys = findKeys(command, commandMetadata, request);
+  const keys = findKeys(command, described, request);
   if (keys.length === 0) {
-    const areKeysOptional = statusesOf(commandMetadata.info[INFO_FLAGS]).includes(
-      "no_mandatory_keys",
-    );
-    return areKeysOptional ? [] : err("Invalid arguments specified for command");
+    const mayHaveNone = statusesOf(described.info[INFO_FLAGS]).includes("no_mandatory_keys");
+    return mayHaveNone ? [] : err("Invalid arguments specified for command");
   }
   if (!withFlags) return keys.map(({ key }) => key);
   return keys.map(({ key, flags }) => [key, new SetReply(flags.map((flag) => new Status(flag)))]);

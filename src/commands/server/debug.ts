@@ -177,11 +177,9 @@ function digestOf({ ops, db }: DataContext, value: DumpedValue): Bytes {
   };
   if (value.type === "string") add(value.value);
   else if (value.type === "list") value.items.forEach((item, at) => add(at, item));
-  else if (value.type === "set") {
-    for (const member of value.items) add(member);
-  } else if (value.type === "zset") {
-    for (const { name, score } of value.members) add(name, score);
-  } else if (value.type === "hash") {
+  else if (value.type === "set") { for (const member of value.items) add(member); }
+  else if (value.type === "zset") { for (const each of value.members) add(each.name, each.score); }
+  else if (value.type === "hash") {
     for (const { name, value: text, expireAtMs } of value.fields) add(name, text, expireAtMs);
   } else add(writeValue(value));
   return digest.text;

@@ -51,14 +51,10 @@ function nowSeconds(node: NodeView): number {
 /** LATENCY HISTOGRAM [command …] */
 function histogram({ node }: LocalContext, argv: readonly Bytes[]): Reply {
   const latencies = node.latencies();
-  const requestedNames = argv.slice(2).map((name) => name.toLowerCase());
-  const names = requestedNames.length === 0
-    ? [...latencies.keys()]
-    : requestedNames.flatMap((name) => {
-      return latencies.has(name)
-        ? [name]
-        : [...latencies.keys()].filter((each) => each.startsWith(`${name}|`));
-    });
+  const requested = argv.slice(2).map((name) => name.toLowerCase());
+  const expand = (name: string) =>
+    latencies.has(name) ? [name] : [...latencies.keys()].filter((n) => n.startsWith(`${name}|`));
+  const names = requested.length === 0 ? [...latencies.keys()] : requested.flatMap(expand);
   return new MapReply(names.map((name) => {
     const { calls, upToUs } = latencies.get(name)!;
     return [
@@ -157,10 +153,8 @@ function latencyReport(sources: ReportSources): string {
     `${at + 1}. ${name}: ${summary(event, nowSeconds)}\n`
   );
   const advice = [...events.keys()].flatMap((name) => ADVICE[name]?.(sources) ?? []);
-  const adviceLines = [...advice, SEE_ALSO].map((each) => `- ${each}\n`);
-  return `${REPORT_INTRO}${lines.join("")}\nI have a few advices for you:\n\n${
-    adviceLines.join("")
-  }`;
+  const adviceLines = [...advice, SEE_ALSO].map((each) => `- ${each}\n`).join("");
+  return `${REPORT_INTRO}${lines.join("")}\nI have a few advices for you:\n\n${adviceLines}`;
 }
 
 function summary({ samples, maxMs }: LatencyEvent, nowSeconds: number): string {

@@ -46,10 +46,8 @@ function clusterInit({ node }: LocalContext): Reply {
  */
 async function clusterJoin({ node }: LocalContext, argv: readonly Bytes[]): Promise<Reply> {
   const addresses = argv.slice(2);
-  const invalidAddress = addresses.find((address) => !isAddress(address));
-  if (invalidAddress !== undefined) {
-    return errQuoting(`invalid node address '${quoted(invalidAddress, 128)}'`);
-  }
+  const invalid = addresses.find((address) => !isAddress(address));
+  if (invalid !== undefined) return errQuoting(`invalid node address '${quoted(invalid, 128)}'`);
   const answer = await node.cluster.join(addresses);
   return answer.ok ? OK : failureReply(answer);
 }

@@ -84,7 +84,7 @@ function storeHandler(event: Bytes, combination: Combination): DataRun {
 /** SINTERCARD|SDIFFCARD numkeys key [key ...] [LIMIT limit] */
 function countHandler(combination: Combination): DataRun {
   return (context, argv) => {
-    const request = parseCountRequest(context, argv);
+    const request = parseCount(context, argv);
     if (request instanceof ErrorReply) return request;
     if (request.isApproximate) return SYNTAX_ERROR;
     return countOf(context, combination, request);
@@ -93,7 +93,7 @@ function countHandler(combination: Combination): DataRun {
 
 /** SUNIONCARD numkeys key [key ...] [APPROX] [LIMIT limit] */
 function sunioncard(context: DataContext, argv: readonly Bytes[]): Reply {
-  const request = parseCountRequest(context, argv);
+  const request = parseCount(context, argv);
   if (request instanceof ErrorReply) return request;
   const { sets, limit, isApproximate } = request;
   if (!isApproximate) return countOf(context, "union", request);
@@ -119,10 +119,7 @@ interface CountRequest {
   readonly isApproximate: boolean;
 }
 
-function parseCountRequest(
-  context: DataContext,
-  argv: readonly Bytes[],
-): CountRequest | ErrorReply {
+function parseCount(context: DataContext, argv: readonly Bytes[]): CountRequest | ErrorReply {
   const keyCount = parseAtLeast(1, argv[1], NUMKEYS_NOT_POSITIVE);
   if (keyCount instanceof ErrorReply) return keyCount;
   if (keyCount > argv.length - 2) return NUMKEYS_TOO_LARGE;

@@ -213,12 +213,10 @@ function srandmember(context: DataContext, argv: readonly Bytes[]): Reply {
   if (count === undefined) return set.random(random);
   if (-count > REPETITIONS_MAX) return TOO_MANY;
   context.chargeSample(count, set.size);
-  return count >= 0
-    ? sampleDistinct(context, set, count)
-    : sampleWithRepetition(context, set, -count);
+  return count >= 0 ? sampleDistinct(context, set, count) : drawMembers(context, set, -count);
 }
 
-function sampleWithRepetition(context: DataContext, set: SetOperations, length: number): Bytes[] {
+function drawMembers(context: DataContext, set: SetOperations, length: number): Bytes[] {
   const random = () => context.prng.next();
   return Array.from({ length }, () => context.chargeLongText(set.random(random)));
 }
@@ -244,9 +242,7 @@ function sampleDistinct(context: DataContext, set: SetOperations, count: number)
   }
   const chosen = new Set<Bytes>();
   while (chosen.size < count) {
-    for (const member of sampleWithRepetition(context, set, count - chosen.size)) {
-      chosen.add(member);
-    }
+    for (const member of drawMembers(context, set, count - chosen.size)) chosen.add(member);
   }
   return [...chosen];
 }

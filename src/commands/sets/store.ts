@@ -44,21 +44,19 @@ export function storeCombination(
   request: StoredCombination,
 ): number {
   const { combination, inputs, score, destinationInput, rescores } = request;
-  const mayEditInPlace = destinationInput !== undefined &&
-    context.version >= SINCE.combinedInPlace &&
+  const mayEdit = destinationInput !== undefined && context.version >= SINCE.combinedInPlace &&
     context.find(destination.key)?.type === destination.type;
-  const lookedUpChanges = mayEditInPlace && !rescores
+  const lookedUp = mayEdit && !rescores
     ? changesByLookups(destinationInput, inputs, request)
     : undefined;
-  if (lookedUpChanges !== undefined) return storeChanges(context, destination, lookedUpChanges);
+  if (lookedUp !== undefined) return storeChanges(context, destination, lookedUp);
   context.checkMemoryFor(storedBytesMin(inputs, combination));
   const members = combine(inputs, combination, { score });
-  const changes = mayEditInPlace
+  const changes = mayEdit
     ? changesByComparison(destinationInput, members, context.ops.work)
     : undefined;
-  return changes
-    ? storeChanges(context, destination, changes)
-    : storeMembers(context, destination, members);
+  if (changes) return storeChanges(context, destination, changes);
+  return storeMembers(context, destination, members);
 }
 
 /** Replaces a key of any type by these members, or deletes it if there are none. Returns their number. */

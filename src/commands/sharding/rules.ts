@@ -39,7 +39,7 @@ const NO_SOURCE = err(
 );
 
 /** The commands that a sharded cluster rejects, by name or by prefix up to "." or "|". */
-const REFUSED_COMMANDS: ReadonlyMap<string, ErrorReply> = new Map([
+const REFUSALS: ReadonlyMap<string, ErrorReply> = new Map([
   ["ft.", NO_SEARCH],
   ["search.", NO_SEARCH],
   [
@@ -88,8 +88,7 @@ export function routeOf(command: RunnableCommand, argv: readonly Bytes[]): Route
 
 function makeRouter(command: RunnableCommand): Router {
   const { name, keys } = command;
-  const refusal = REFUSED_COMMANDS.get(name) ??
-    REFUSED_COMMANDS.get(name.replace(/([.|]).*/, "$1"));
+  const refusal = REFUSALS.get(name) ?? REFUSALS.get(name.replace(/([.|]).*/, "$1"));
   if (refusal !== undefined) return () => refusal;
   if (name === "debug") {
     return (argv) =>

@@ -292,7 +292,7 @@ function sortElements(
 }
 
 /** Returns the value of a GET pattern for an element. */
-function getPatternValue(context: DataContext, pattern: Bytes, element: Bytes): Bytes | null {
+function valueFor(context: DataContext, pattern: Bytes, element: Bytes): Bytes | null {
   context.ops.work.spend(LOOKUP_UNITS);
   const value = lookUp(context, pattern, element);
   if (value !== null) context.chargeReply(value.length);
@@ -314,9 +314,7 @@ function sortHandler(canStore: boolean) {
     const { gets, store } = options;
     const values = gets.length === 0
       ? elements
-      : elements.flatMap((element) =>
-        gets.map((pattern) => getPatternValue(context, pattern, element))
-      );
+      : elements.flatMap((element) => gets.map((pattern) => valueFor(context, pattern, element)));
     if (store === undefined) return values;
     const oldType = context.find(store)?.type;
     storeList(context, store, values.map((value) => value ?? ""), oldType !== undefined);

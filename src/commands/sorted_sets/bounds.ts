@@ -108,14 +108,12 @@ export function* membersByString(
   let remaining = limit;
   for (const run of runs) {
     const { count } = run;
-    let insideCount = 0;
-    for (; insideCount < count && remaining !== 0 && !isOutside(run, insideCount); remaining--) {
-      insideCount++;
-    }
-    run.count = insideCount;
-    if (insideCount > 0) yield run;
+    let inside = 0;
+    for (; inside < count && remaining !== 0 && !isOutside(run, inside); remaining--) inside++;
+    run.count = inside;
+    if (inside > 0) yield run;
     // The member that ends the search counts too.
-    if (insideCount < count) return run.meter(work, insideCount);
+    if (inside < count) return run.meter(work, inside);
   }
 }
 

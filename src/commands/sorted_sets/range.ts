@@ -60,7 +60,7 @@ type RangeSelector = (zset: SortedSetOperations, work: WorkMeter) => Iterable<Ru
  * ZRANGE key start stop [BYSCORE|BYLEX] [REV] [LIMIT offset count] [WITHSCORES], and the commands
  * for one of its variants.
  */
-function zrange(form: RangeForm): DataRun {
+function range(form: RangeForm): DataRun {
   return (context, argv) => {
     const options = parseRangeOptions(argv, form);
     if (options instanceof ErrorReply) return options;
@@ -263,15 +263,13 @@ function removeRuns(
 
 /** The commands on ranges of a sorted set. */
 export const zsetRangeCommands: readonly Command[] = [
-  readCommand("zrange", -4, zrange({}), { keys: FIRST_KEY }),
-  readCommand("zrevrange", -4, zrange({ kind: "rank", reverse: true }), { keys: FIRST_KEY }),
-  readCommand("zrangebyscore", -4, zrange({ kind: "score", reverse: false }), { keys: FIRST_KEY }),
-  readCommand("zrevrangebyscore", -4, zrange({ kind: "score", reverse: true }), {
-    keys: FIRST_KEY,
-  }),
-  readCommand("zrangebylex", -4, zrange({ kind: "lex", reverse: false }), { keys: FIRST_KEY }),
-  readCommand("zrevrangebylex", -4, zrange({ kind: "lex", reverse: true }), { keys: FIRST_KEY }),
-  writeCommand("zrangestore", -5, zrange({ keyAt: 2 }), {
+  readCommand("zrange", -4, range({}), { keys: FIRST_KEY }),
+  readCommand("zrevrange", -4, range({ kind: "rank", reverse: true }), { keys: FIRST_KEY }),
+  readCommand("zrangebyscore", -4, range({ kind: "score", reverse: false }), { keys: FIRST_KEY }),
+  readCommand("zrevrangebyscore", -4, range({ kind: "score", reverse: true }), { keys: FIRST_KEY }),
+  readCommand("zrangebylex", -4, range({ kind: "lex", reverse: false }), { keys: FIRST_KEY }),
+  readCommand("zrevrangebylex", -4, range({ kind: "lex", reverse: true }), { keys: FIRST_KEY }),
+  writeCommand("zrangestore", -5, range({ keyAt: 2 }), {
     keys: TWO_KEYS,
     denyOom: true,
     copiesData: "always",

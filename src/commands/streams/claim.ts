@@ -97,15 +97,7 @@ function xclaim(context: DataContext, argv: readonly Bytes[]): Reply {
     group.setPosition(options.lastId, group.entriesRead);
   }
   const [, key, , consumer] = argv;
-  const claim: Claim = {
-    context,
-    key,
-    ...found,
-    consumer,
-    minIdleMs,
-    ...options,
-    hasSeenConsumer: false,
-  };
+  const claim = { context, key, ...found, consumer, minIdleMs, ...options, hasSeenConsumer: false };
   const claimed: Reply[] = [];
   for (const id of ids) {
     const pending = group.pending(id);
@@ -248,15 +240,7 @@ function xautoclaim(context: DataContext, argv: readonly Bytes[]): Reply {
   const { stream, group } = found;
   const [, key, , consumer] = argv;
   const options = { justId, deliveredAtMs: context.nowMs, deliveries: undefined };
-  const claim: Claim = {
-    context,
-    key,
-    ...found,
-    consumer,
-    minIdleMs,
-    ...options,
-    hasSeenConsumer: false,
-  };
+  const claim = { context, key, ...found, consumer, minIdleMs, ...options, hasSeenConsumer: false };
   const claimed: Reply[] = [];
   const deleted: Reply[] = [];
   let attemptsLeft = count * ATTEMPTS_PER_ENTRY;

@@ -120,13 +120,9 @@ function applyTrim(
 }
 
 /** Returns the ID of a new entry; undefined when no sequence number is left for that time. */
-function newId(
-  requestedId: NewId | undefined,
-  lastId: StreamId,
-  nowMs: number,
-): StreamId | undefined {
-  if (requestedId === undefined) return nowMs > lastId.ms ? { ms: nowMs, seq: 0 } : idAfter(lastId);
-  const { ms, seq } = requestedId;
+function newId(given: NewId | undefined, lastId: StreamId, nowMs: number): StreamId | undefined {
+  if (given === undefined) return nowMs > lastId.ms ? { ms: nowMs, seq: 0 } : idAfter(lastId);
+  const { ms, seq } = given;
   if (seq !== undefined) return { ms, seq };
   if (ms !== lastId.ms) return { ms, seq: 0 };
   return lastId.seq === UINT64_MAX ? undefined : nextIdWrapping(lastId);

@@ -113,11 +113,8 @@ function fullGroup(
   context.chargeRow(MAP_ITEMS);
   const pending = firstReplies(group.pendingFrom(ID_ZERO), count, (each) => {
     context.chargeRow(4);
-    return [
-      idText(each),
-      context.chargeLongText(each.consumer ?? ""),
-      ...deliveryFields(each, wallOffsetMs),
-    ];
+    const consumer = context.chargeLongText(each.consumer ?? "");
+    return [idText(each), consumer, ...deliveryFields(each, wallOffsetMs)];
   });
   return new MapReply([
     ["name", group.name],

@@ -21,8 +21,7 @@ export function hasLaterOption(argv: readonly Bytes[]): boolean {
 export function legacyDigestOf(fieldsAndValues: readonly Bytes[]): Bytes {
   const pairs: Bytes[] = [];
   for (let i = 0; i < fieldsAndValues.length; i += 2) {
-    const field = fieldsAndValues[i];
-    const value = fieldsAndValues[i + 1];
+    const [field, value] = [fieldsAndValues[i], fieldsAndValues[i + 1]];
     pairs.push(`${field.length}:${field}${value.length}:${value}`);
   }
   const text = pairs.sort().join("");

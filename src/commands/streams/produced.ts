@@ -53,26 +53,20 @@ interface RequestId {
  */
 export function requestIdOf(
   { producer, iid }: IdempotencyOption,
-  fieldsAndValues: readonly Bytes[],
+  pairs: readonly Bytes[],
   version: number,
 ): RequestId {
   if (iid !== undefined) return { producer, iid };
-  if (version < SINCE.redisEntryDigest) return { producer, iid: legacyDigestOf(fieldsAndValues) };
-  return {
-    producer,
-    iid: digestOf(fieldsAndValues),
-    formerIid: () => legacyDigestOf(fieldsAndValues),
-  };
+  if (version < SINCE.redisEntryDigest) return { producer, iid: legacyDigestOf(pairs) };
+  return { producer, iid: digestOf(pairs), formerIid: () => legacyDigestOf(pairs) };
 }
 
 /** The digest of Redis 8.8, so that ids stay known when a stream moves between the servers. */
-function digestOf(fieldsAndValues: readonly Bytes[]): Bytes {
+function digestOf(pairs: readonly Bytes[]): Bytes {
   const sum = { low: 0n, high: 0n };
   const xor = { low: 0n, high: 0n };
-  for (let i = 0; i < fieldsAndValues.length; i += 2) {
-    const { low, high } = xxh128(
-      fieldsAndValues[i] + littleEndian(fieldsAndValues[i].length, 8) + fieldsAndValues[i + 1],
-    );
+  for (let i = 0; i < pairs.length; i += 2) {
+    const { low, high } = xxh128(pairs[i] + littleEndian(pairs[i].length, 8) + pairs[i + 1]);
     sum.low += low;
     sum.high += high;
     xor.low ^= low;

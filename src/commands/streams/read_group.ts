@@ -168,18 +168,13 @@ export function readSource(
 ): Reply[] | undefined {
   if (bounds.isReached) return undefined;
   const readsNew = isMaxId(id);
-  const readStream = context.read(key, "stream");
-  const position = readStream instanceof ErrorReply
-    ? undefined
-    : readStream?.group(groupName)?.lastId;
-  if (position === undefined || readStream === undefined || readStream instanceof ErrorReply) {
-    return undefined;
-  }
+  const read = context.read(key, "stream");
+  const position = read instanceof ErrorReply ? undefined : read?.group(groupName)?.lastId;
+  if (position === undefined || read === undefined || read instanceof ErrorReply) return undefined;
   const idle = readsNew && claimMs !== undefined
-    ? idleEntries(context, readStream, groupName, claimMs, count)
+    ? idleEntries(context, read, groupName, claimMs, count)
     : [];
-  const hasNew = readStream.lastEntryId !== undefined &&
-    compareIds(readStream.lastEntryId, position) > 0;
+  const hasNew = read.lastEntryId !== undefined && compareIds(read.lastEntryId, position) > 0;
   if (readsNew && !hasNew && idle.length === 0) return undefined;
   bounds.beginStream(key);
   if (bounds.isReached) return undefined;
@@ -211,10 +206,8 @@ export function readSource(
     });
   bounds.endStream(claimed.length + entries.length);
   if (!noAck && entries.length > 0) {
-    const legacyChargedCount = context.version < SINCE.chargedForWhatItHolds
-      ? group.pendingCount
-      : 0;
-    context.ops.work.memory.need((legacyChargedCount + entries.length) * ITEM_BYTES);
+    const charged = context.version < SINCE.chargedForWhatItHolds ? group.pendingCount : 0;
+    context.ops.work.memory.need((charged + entries.length) * ITEM_BYTES);
     for (const { ms, seq } of entries) {
       group.setPending({ ms, seq, consumer, deliveredAtMs: context.nowMs, deliveries: 1 });
     }
@@ -339,13 +332,8 @@ function takeNewEntries(
   let { entriesRead } = group;
   for (const entry of stream.range(nextIdWrapping(group.lastId), ID_MAX)) {
     if (!mayTake(entry)) break;
-    entriesRead = advanceReadCount(
-      stream,
-      entries.at(-1) ?? group.lastId,
-      entry,
-      entriesRead,
-      version,
-    );
+    const previous = entries.at(-1) ?? group.lastId;
+    entriesRead = advanceReadCount(stream, previous, entry, entriesRead, version);
     entries.push(entry);
     if (entries.length === count) break;
   }

@@ -163,7 +163,7 @@ export function trimWithReferences(
   let count = 0;
   for (let node = nodeFrom(stream, ID_ZERO); node !== undefined && !isDone(node);) {
     if (request.limit > 0 && count + node.live > request.limit) break;
-    const trimsWholeNode = "lengthMax" in request
+    const trimsNode = "lengthMax" in request
       ? stream.length - node.live >= request.lengthMax
       : compareIds(node.lastId, request.minId) < 0;
     for (const entry of [...stream.range(node, node.lastId)]) {
@@ -176,9 +176,7 @@ export function trimWithReferences(
       count++;
     }
     // All entries after one that a group has not read are needed too.
-    if (!trimsWholeNode || (references === "acked" && compareIds(node.lastId, readByAll) > 0)) {
-      break;
-    }
+    if (!trimsNode || (references === "acked" && compareIds(node.lastId, readByAll) > 0)) break;
     node = nodeFrom(stream, idAfter(node.lastId));
   }
   // Restore `maxDeletedId`, because trimming does not count as a deletion, unlike XDEL.

@@ -23,11 +23,8 @@ const NUMIDS_MAX = 2 ** 31 - 1;
 /** How the delivery count changes, by the reason for releasing an entry. */
 const MODES = new Map<string, (deliveries: Uint64) => Uint64>([
   // This delivery does not count.
-  [
-    "silent",
-    (deliveries) => typeof deliveries === "number" ? Math.max(0, deliveries - 1) : deliveries - 1n,
-  ],
-  ["fail", (deliveries) => deliveries],
+  ["silent", (count) => typeof count === "number" ? Math.max(0, count - 1) : count - 1n],
+  ["fail", (count) => count],
   ["fatal", () => INT64_MAX],
 ]);
 

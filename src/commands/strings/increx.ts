@@ -127,9 +127,7 @@ function parseOptions(argv: readonly Bytes[]): Options | ErrorReply {
     ) {
       options.by = parser.take();
       options.isFloat = name === "byfloat";
-      const error = options.isFloat
-        ? floatIncrementError(options.by)
-        : integerIncrementError(options.by);
+      const error = options.isFloat ? floatError(options.by) : integerError(options.by);
       if (error !== undefined) return error;
     } else if (options.lower === undefined && parser.accept("lbound", 1)) {
       options.lower = parser.take();
@@ -143,11 +141,11 @@ function parseOptions(argv: readonly Bytes[]): Options | ErrorReply {
   return options;
 }
 
-function integerIncrementError(text: Bytes): ErrorReply | undefined {
+function integerError(text: Bytes): ErrorReply | undefined {
   return parseInt64(text) === undefined ? NOT_AN_INCREMENT : undefined;
 }
 
-function floatIncrementError(text: Bytes): ErrorReply | undefined {
+function floatError(text: Bytes): ErrorReply | undefined {
   const value = parseLongDouble(text);
   if (value === undefined) return NOT_A_FLOAT_INCREMENT;
   return isInfinite(value) ? INFINITE_INCREMENT : undefined;

@@ -19,11 +19,8 @@ function msetex(context: DataContext, argv: readonly Bytes[]): Reply {
   const optionsAt = 2 + count * 2;
   if (optionsAt > argv.length) return TOO_FEW_PAIRS;
   const isRewritten = context.isFromSource && context.version >= SINCE.redis88Replication;
-  const options = parseOptions(
-    isRewritten ? withoutRelativeExpiries(argv, optionsAt) : argv,
-    optionsAt,
-    /* getex */ false,
-  );
+  const effectiveArgv = isRewritten ? withoutRelativeExpiries(argv, optionsAt) : argv;
+  const options = parseOptions(effectiveArgv, optionsAt, /* getex */ false);
   if (options instanceof ErrorReply) return options;
   const { condition, unit, keepTtl } = options;
   if (options.get || options.operand !== undefined) return SYNTAX_ERROR;
@@ -31,10 +28,8 @@ function msetex(context: DataContext, argv: readonly Bytes[]): Reply {
     ? NO_EXPIRY
     : parseExpiry(options.expiry, unit, context, "msetex");
   if (expireAtMs instanceof ErrorReply) return expireAtMs;
-  if (condition !== undefined) {
-    for (let i = 2; i < optionsAt; i += 2) {
-      if ((context.find(argv[i]) === undefined) !== (condition === "nx")) return 0;
-    }
+  for (let i = 2; condition !== undefined && i < optionsAt; i += 2) {
+    if ((context.find(argv[i]) === undefined) !== (condition === "nx")) return 0;
   }
   for (let i = 2; i < optionsAt; i += 2) {
     const keptExpireAtMs = keepTtl ? context.find(argv[i])?.expireAtMs : undefined;

@@ -38,10 +38,8 @@ export function compressCentroids(sorted: readonly Centroid[], compression: numb
       const low = weightBefore / total;
       const high = (weightBefore + joinedWeight) / total;
       if (joinedWeight * scale <= Math.min(low * (1 - low), high * (1 - high))) {
-        const newMean = last.mean + (mean - last.mean) * weight / joinedWeight;
-        last.mean = Number.isFinite(newMean)
-          ? newMean
-          : weightedAverage(last.mean, last.weight, mean, weight);
+        const moved = last.mean + (mean - last.mean) * weight / joinedWeight;
+        last.mean = Number.isFinite(moved) ? moved : average(last.mean, last.weight, mean, weight);
         last.weight = joinedWeight;
         continue;
       }
@@ -53,7 +51,7 @@ export function compressCentroids(sorted: readonly Centroid[], compression: numb
 }
 
 /** The weighted average of two ascending values. */
-function weightedAverage(low: number, lowWeight: number, high: number, highWeight: number): number {
+function average(low: number, lowWeight: number, high: number, highWeight: number): number {
   const total = lowWeight + highWeight;
   let value = (low * lowWeight + high * highWeight) / total;
   if (!Number.isFinite(value)) value = low * (lowWeight / total) + high * (highWeight / total);
@@ -82,7 +80,7 @@ export function quantile({ centroids, total, min, max }: Distribution, fraction:
       const fromLeft = index - weightSoFar - (left.weight === 1 ? 0.5 : 0);
       const toRight = weightSoFar + span - index - (right.weight === 1 ? 0.5 : 0);
       if (fromLeft < 0) return left.mean;
-      return toRight <= 0 ? right.mean : weightedAverage(left.mean, toRight, right.mean, fromLeft);
+      return toRight <= 0 ? right.mean : average(left.mean, toRight, right.mean, fromLeft);
     }
     weightSoFar += span;
   }
@@ -90,10 +88,8 @@ export function quantile({ centroids, total, min, max }: Distribution, fraction:
 }
 
 /** The fraction of the observations below a value, plus half of those equal to it. */
-export function cumulativeFraction(
-  { centroids, total, min, max }: Distribution,
-  value: number,
-): number {
+export function cumulativeFraction(distribution: Distribution, value: number): number {
+  const { centroids, total, min, max } = distribution;
   const first = centroids[0];
   const last = centroids.at(-1)!;
   if (value < min) return 0;

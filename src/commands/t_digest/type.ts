@@ -62,12 +62,8 @@ function double(value: number): Reply {
 function parseCompression({ version }: DataContext, text: Bytes): number {
   const compression = parseOffset(text) ?? refuse("error parsing compression parameter");
   if (compression <= 0) refuse("compression parameter needs to be a positive integer");
-  const compressionMax = version < SINCE.moduleArguments
-    ? EFFECTIVE_COMPRESSION_MAX
-    : COMPRESSION_MAX;
-  if (compression > compressionMax) {
-    refuse(`compression parameter may be at most ${compressionMax}`);
-  }
+  const max = version < SINCE.moduleArguments ? EFFECTIVE_COMPRESSION_MAX : COMPRESSION_MAX;
+  if (compression > max) refuse(`compression parameter may be at most ${max}`);
   return compression;
 }
 

@@ -40,10 +40,8 @@ export class TenantWork {
   /** Charges the work of a command. Without `units`, it charges the tenant's whole limit. */
   charge(tenant: Tenant, units = Infinity): void {
     if (units === 0) return;
-    this.spentUnits.set(
-      tenant.id,
-      (this.spentUnits.get(tenant.id) ?? 0) + Math.min(units, workLimitOf(tenant)),
-    );
+    const spent = this.spentUnits.get(tenant.id) ?? 0;
+    this.spentUnits.set(tenant.id, spent + Math.min(units, workLimitOf(tenant)));
   }
 
   /** Runs a read within the limit. */

@@ -64,13 +64,11 @@ export class Options {
   argumentsAfter(
     name: string,
     count: number,
-    missingError: Bytes | ErrorReply,
+    error: Bytes | ErrorReply,
   ): readonly Bytes[] | undefined {
     const at = this.indexOf(name);
     if (at < 0) return undefined;
-    return at + count < this.argv.length
-      ? this.argv.slice(at + 1, at + 1 + count)
-      : refuse(missingError);
+    return at + count < this.argv.length ? this.argv.slice(at + 1, at + 1 + count) : refuse(error);
   }
 
   /** The integer after a keyword; undefined without it. */

@@ -98,11 +98,8 @@ function addSample(
     if (series.hasRules) compactAppended(context, series, { time, value });
     return time;
   }
-  if (
-    !series.upsert(time, value, (oldValue) => resolveDuplicate(POLICIES[policy], oldValue, value))
-  ) {
-    return BLOCKED;
-  }
+  const resolve = (oldValue: number) => resolveDuplicate(POLICIES[policy], oldValue, value);
+  if (!series.upsert(time, value, resolve)) return BLOCKED;
   if (series.hasRules) recompact(context, series, [time, time]);
   return time;
 }

@@ -295,10 +295,8 @@ function checkTimes(times: readonly number[], previousTime: number): void {
 
 /** Throws BadDump, also for a time beyond TIME_MAX. */
 export function readRdb(reader: Reader, version: number): SeriesContents {
-  const { readsAllModuleForms: readsAllForms } = reader;
-  if (version > RDB_VERSION || (version < VERSION.withoutResets && !readsAllForms)) {
-    throw new BadDump();
-  }
+  const { readsAllModuleForms: readsAll } = reader;
+  if (version > RDB_VERSION || (version < VERSION.withoutResets && !readsAll)) throw new BadDump();
   const unsigned = () => readUnsignedField(reader);
   const text = () => readStringField(reader);
   const readList = <T>(read: (at: number) => T): T[] => {
@@ -318,9 +316,7 @@ export function readRdb(reader: Reader, version: number): SeriesContents {
     unsigned();
   }
   const policy = (version >= VERSION.policies ? unsigned() : 0) || DEFAULT_SETTINGS.policy;
-  if (policy >= POLICIES.length || (chunkBytes > CHUNK_BYTES_MAX && !readsAllForms)) {
-    throw new BadDump();
-  }
+  if (policy >= POLICIES.length || (chunkBytes > CHUNK_BYTES_MAX && !readsAll)) throw new BadDump();
   const source = hasChunks && unsigned() !== 0 ? text() : undefined;
   const settings = {
     retentionMs: Math.min(retentionMs, TIME_MAX),

@@ -68,7 +68,7 @@ class PathParser {
   #selectors(): readonly Selector[] {
     if (this.#accept("[")) return this.#brackets();
     if (this.#accept("*")) return [{ kind: "all" }];
-    const name = this.#consume(NAME);
+    const name = this.#take(NAME);
     if (name === undefined) this.#fail("a name, '*' or '['");
     return [{ kind: "name", name }];
   }
@@ -76,9 +76,9 @@ class PathParser {
   #brackets(): readonly Selector[] {
     const selectors: Selector[] = [];
     do {
-      this.#consume(SPACES);
+      this.#take(SPACES);
       selectors.push(this.#selector());
-      this.#consume(SPACES);
+      this.#take(SPACES);
     } while (this.#accept(","));
     if (!this.#accept("]")) this.#fail("',' or ']'");
     return selectors;
@@ -90,17 +90,17 @@ class PathParser {
     const quote = this.#text[this.#at];
     if (quote === '"' || quote === "'") return { kind: "name", name: this.#quoted(quote) };
     const start = this.#integer();
-    this.#consume(SPACES);
+    this.#take(SPACES);
     if (!this.#accept(":")) {
       if (start === undefined) this.#fail("a string, an index, '*', ':' or '?'");
       return { kind: "index", index: start };
     }
-    this.#consume(SPACES);
+    this.#take(SPACES);
     const end = this.#integer();
-    this.#consume(SPACES);
+    this.#take(SPACES);
     let step: number | undefined;
     if (this.#accept(":")) {
-      this.#consume(SPACES);
+      this.#take(SPACES);
       step = this.#integer();
       if (step !== undefined && step < 1) this.#fail("a step of 1 or more");
     }
@@ -108,7 +108,7 @@ class PathParser {
   }
 
   #integer(): number | undefined {
-    const text = this.#consume(INTEGER);
+    const text = this.#take(INTEGER);
     return text === undefined ? undefined : Number(text);
   }
 
@@ -128,10 +128,8 @@ class PathParser {
 
   #escaped(): Bytes {
     const char = this.#text[++this.#at];
-    const pair = this.#version >= SINCE.surrogatesInPaths
-      ? this.#consume(SURROGATE_PAIR)
-      : undefined;
-    const escape = pair ?? this.#consume(CODE_UNIT);
+    const pair = this.#version >= SINCE.surrogatesInPaths ? this.#take(SURROGATE_PAIR) : undefined;
+    const escape = pair ?? this.#take(CODE_UNIT);
     if (escape !== undefined) {
       // The caller steps over the last character.
       this.#at--;
@@ -171,8 +169,8 @@ class PathParser {
 
   #comparison(): Condition {
     const left = this.#operand();
-    this.#consume(SPACES);
-    const comparison = this.#consume(COMPARISON) as Comparison | undefined;
+    this.#take(SPACES);
+    const comparison = this.#take(COMPARISON) as Comparison | undefined;
     if (comparison !== undefined) {
       return { kind: "compare", comparison, left, right: this.#operand() };
     }
@@ -182,7 +180,7 @@ class PathParser {
   }
 
   #operand(): Operand {
-    this.#consume(SPACES);
+    this.#take(SPACES);
     if (this.#accept("@")) return this.#query(/* isFromRoot */ false);
     if (this.#accept("$")) return this.#query(/* isFromRoot */ true);
     const quote = this.#text[this.#at];
@@ -213,11 +211,11 @@ class PathParser {
   }
 
   #acceptAfterSpaces(symbol: string): boolean {
-    this.#consume(SPACES);
+    this.#take(SPACES);
     return this.#accept(symbol);
   }
 
-  #consume(pattern: RegExp): string | undefined {
+  #take(pattern: RegExp): string | undefined {
     pattern.lastIndex = this.#at;
     const match = pattern.exec(this.#text);
     if (match === null) return undefined;

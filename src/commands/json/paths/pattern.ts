@@ -190,11 +190,8 @@ export class Pattern {
   #escapedChar(char: string): string {
     if (char === "x" || char === "u") {
       let digits = "";
-      if (this.#accept("{")) {
-        while (!this.#accept("}")) digits += this.#next();
-      } else {
-        while (digits.length < (char === "x" ? 2 : 4)) digits += this.#next();
-      }
+      if (this.#accept("{")) { while (!this.#accept("}")) digits += this.#next(); }
+      else while (digits.length < (char === "x" ? 2 : 4)) digits += this.#next();
       const code = /^[0-9a-f]+$/i.test(digits) ? parseInt(digits, 16) : Infinity;
       if (code > 0x10ffff) throw new BadPattern();
       return String.fromCodePoint(code);

@@ -112,11 +112,10 @@ export class Selection {
     const children = valuesIn(value);
     this.work?.spend(children.length);
     for (let at = 0; at < children.length; at++) {
-      if (selector.kind === "filter" && !conditionHolds(selector.condition, children[at], this)) {
-        continue;
-      }
+      const child = children[at];
+      if (selector.kind === "filter" && !conditionHolds(selector.condition, child, this)) continue;
       const step = value instanceof JsonObject ? value.names[at] : at;
-      this.#addMatch(found, children[at], parent, step);
+      this.#addMatch(found, child, parent, step);
     }
   }
 

@@ -86,8 +86,7 @@ export class Aggregation implements StepContext {
     if (pipeline.loadsAll) return;
     for (const name of pipeline.implicitProperties) {
       const isKnown = index.findField(name) !== undefined ||
-        matches.computedProperties.includes(name) ||
-        name === "__key";
+        matches.computedProperties.includes(name) || name === "__key";
       if (!isKnown) fail(`Property ${quoteArgument(name)} not loaded nor in schema`);
     }
   }
@@ -108,10 +107,8 @@ export class Aggregation implements StepContext {
     if (this.#rows === undefined) {
       const found = yield* this.#matches.find(context);
       if (this.index.isClosed) throw new Outdated();
-      this.#rows = this.pipeline.steps.reduce(
-        (rows, step) => step(rows, this),
-        this.#loadRows(found),
-      );
+      const { steps } = this.pipeline;
+      this.#rows = steps.reduce((rows, step) => step(rows, this), this.#loadRows(found));
     }
     const rows: Row[] = [];
     while (rows.length < count) {

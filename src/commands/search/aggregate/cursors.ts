@@ -37,10 +37,8 @@ export class Cursors<T> {
    * Stores a cursor under this id, or the next free one. Returns the id used. Throws CommandError.
    */
   put(id: number, cursor: Cursor<T>): number {
-    const tenantCursors = [...this.#cursors.values()].filter(({ tenant }) =>
-      tenant === cursor.tenant
-    );
-    if (tenantCursors.length >= CURSORS_MAX) {
+    const own = [...this.#cursors.values()].filter(({ tenant }) => tenant === cursor.tenant);
+    if (own.length >= CURSORS_MAX) {
       fail(
         `A node has at most ${CURSORS_MAX} cursors: read them to their end, or use FT.CURSOR DEL`,
       );

@@ -23,11 +23,7 @@ function numberFunction(run: (number: number) => number): Builtin {
 }
 
 /** A function of `min` to `max` arguments. Its result is null unless the first one is a text. */
-function textFunction(
-  min: number,
-  max: number,
-  run: (text: Bytes, args: Value[]) => Value,
-): Builtin {
+function ofText(min: number, max: number, run: (text: Bytes, args: Value[]) => Value): Builtin {
   return [min, max, ([text, ...args]) => typeof text === "string" ? run(text, args) : null];
 }
 
@@ -52,22 +48,22 @@ export const FUNCTIONS: ReadonlyMap<string, Builtin> = new Map(Object.entries<Bu
   exp: numberFunction(Math.exp),
   log: numberFunction(Math.log),
   log2: numberFunction(Math.log2),
-  lower: textFunction(1, 1, foldCase),
-  upper: textFunction(1, 1, upperCase),
-  strlen: textFunction(1, 1, (text) => text.length),
-  startswith: textFunction(2, 2, (text, [prefix]) => Number(text.startsWith(toText(prefix)))),
-  contains: textFunction(2, 2, (text, [part]) => occurrences(text, toText(part))),
-  substr: textFunction(3, 3, (text, [offset, count]) => {
+  lower: ofText(1, 1, foldCase),
+  upper: ofText(1, 1, upperCase),
+  strlen: ofText(1, 1, (text) => text.length),
+  startswith: ofText(2, 2, (text, [prefix]) => Number(text.startsWith(toText(prefix)))),
+  contains: ofText(2, 2, (text, [part]) => occurrences(text, toText(part))),
+  substr: ofText(3, 3, (text, [offset, count]) => {
     const rest = toNumber(offset) < -text.length ? "" : text.slice(toNumber(offset));
     const length = toNumber(count);
     return rest.slice(0, length < 0 ? Math.max(0, rest.length + length) : length);
   }),
-  split: textFunction(
+  split: ofText(
     1,
     3,
     (text, [separators = ",", stripped = " "]) => split(text, toText(separators), toText(stripped)),
   ),
-  format: textFunction(1, 64, format),
+  format: ofText(1, 64, format),
   minute: timeFunction((_, seconds) => seconds - seconds % 60),
   hour: timeFunction((_, seconds) => seconds - seconds % 3600),
   day: timeFunction((_, seconds) => seconds - seconds % DAY_S),

@@ -7,15 +7,13 @@ export function commandsOf(definition: Definition): Bytes[][] {
   const head = [name, "ON", on, ...countedList("PREFIX", prefixes), "LANGUAGE", language];
   const typedFields = fields.filter(({ valueType }) => valueType !== undefined);
   // FT.ALTER may have added fields to an index of SEARCH.CREATE.
-  const untypedArguments = fields.slice(typedFields.length).flatMap(fieldArguments);
+  const untyped = fields.slice(typedFields.length).flatMap(fieldArguments);
   const aliasCommands = definition.aliases.map((alias) => ["FT.ALIASADD", alias, name]);
   if (typedFields.length > 0) {
-    const alterCommands = untypedArguments.length === 0
-      ? []
-      : [["FT.ALTER", name, "SCHEMA", "ADD", ...untypedArguments]];
+    const alters = untyped.length === 0 ? [] : [["FT.ALTER", name, "SCHEMA", "ADD", ...untyped]];
     return [
       ["SEARCH.CREATE", ...head, "SCHEMA", ...typedFields.flatMap(typedArguments)],
-      ...alterCommands,
+      ...alters,
       ...aliasCommands,
     ];
   }
@@ -25,7 +23,7 @@ export function commandsOf(definition: Definition): Bytes[][] {
     ...stopWords === undefined ? [] : countedList("STOPWORDS", stopWords),
     ...definition.flags.filter((flag) => flag !== "SKIPINITIALSCAN"),
   ];
-  return [["FT.CREATE", ...head, ...options, "SCHEMA", ...untypedArguments], ...aliasCommands];
+  return [["FT.CREATE", ...head, ...options, "SCHEMA", ...untyped], ...aliasCommands];
 }
 
 function countedList(option: string, args: readonly Bytes[]): Bytes[] {

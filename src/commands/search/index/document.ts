@@ -84,10 +84,8 @@ export function extractDocument(
       return words;
     });
   });
-  return {
-    document: { key, score: documentScore(definition, source), length: wordCount, values },
-    vectors,
-  };
+  const score = documentScore(definition, source);
+  return { document: { key, score, length: wordCount, values }, vectors };
 }
 
 /**

@@ -133,11 +133,9 @@ export function termsOf(
     }
     const isStemmed = !field.flags.includes("NOSTEM");
     for (const text of values as Bytes[][]) {
-      for (const textWord of text) {
-        terms.add(list + textWord);
-        if (isStemmed && stem(textWord) !== textWord) {
-          terms.add(word(stemList(field)) + stem(textWord));
-        }
+      for (const each of text) {
+        terms.add(list + each);
+        if (isStemmed && stem(each) !== each) terms.add(word(stemList(field)) + stem(each));
       }
     }
   }

@@ -70,7 +70,7 @@ export interface IndexingProgress {
 }
 
 /** The number of keys that a step of the initial scan examines. */
-const KEYS_PER_SCAN_STEP = 16;
+const KEYS_PER_STEP = 16;
 /** The key and the reason of `lastFailure` are cut to this length. */
 const FAILURE_TEXT_MAX = 256;
 
@@ -199,11 +199,7 @@ export class SearchIndex {
   /** Indexes some of the keys that existed before the index. Call `saveProgress` afterwards. */
   scanSome(): void {
     const { progress } = this;
-    const { keys, cursor } = this.ops.scan(
-      this.definition.db,
-      progress.cursor!,
-      KEYS_PER_SCAN_STEP,
-    );
+    const { keys, cursor } = this.ops.scan(this.definition.db, progress.cursor!, KEYS_PER_STEP);
     for (const key of keys) if (this.covers(key)) this.update(key);
     progress.scannedKeys += keys.length;
     progress.cursor = cursor === 0 ? null : cursor;

@@ -36,9 +36,7 @@ export function sourceOf(
   key: Bytes,
 ): Source | undefined {
   if (on !== "HASH") {
-    const root = on === "JSON"
-      ? ops.collection(db, key, JSON_TYPE)?.root
-      : parseStringAsObject(ops, db, key);
+    const root = on === "JSON" ? ops.collection(db, key, JSON_TYPE)?.root : objectIn(ops, db, key);
     return root === undefined ? undefined : {
       valuesAt: (path) => select(root, pathOf(path)).map(({ value }) => value),
       entries: () => [["$", root]],
@@ -81,7 +79,7 @@ export function partlyExpiredSource(
   };
 }
 
-function parseStringAsObject(ops: RedisOperations, db: number, key: Bytes): JsonObject | undefined {
+function objectIn(ops: RedisOperations, db: number, key: Bytes): JsonObject | undefined {
   const record = ops.findWithoutUse(db, key);
   if (record?.type !== "string") return undefined;
   if ((record.long ?? record.value).length > STRING_BYTES_MAX) {

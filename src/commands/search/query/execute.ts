@@ -148,7 +148,7 @@ class SearchRun<Row> implements Scanner {
   /** The documents that have changed during the search and must be examined again. */
   readonly #changedIds = new Set<number>();
   /** Whether each candidate of the running scan is known to match. */
-  #allCandidatesMatch = false;
+  #isExact = false;
   /** The work of `take` that has not been reported to `TaskContext.shouldYield` yet. */
   #unreportedSteps = 0;
 
@@ -201,14 +201,12 @@ class SearchRun<Row> implements Scanner {
     // A changed document is examined at the end.
     if (isStale && this.#changedIds.has(id)) return;
     const isRanked = sort !== undefined || nearest !== undefined || this.#scorer !== undefined;
-    if (isRanked || !this.#allCandidatesMatch || !context.seesAllKeys) {
-      this.#unreportedSteps += DOCUMENT_STEPS;
-    }
-    if (!this.#allCandidatesMatch && !candidate.exists) return;
+    if (isRanked || !this.#isExact || !context.seesAllKeys) this.#unreportedSteps += DOCUMENT_STEPS;
+    if (!this.#isExact && !candidate.exists) return;
     // Check visibility first, because an error from matching would reveal the key.
     if (!context.seesAllKeys && !context.isVisible(candidate.key)) return;
     const hasExpiredFields = !context.seesAllKeys && candidate.dropExpiredFields();
-    if ((hasExpiredFields || !this.#allCandidatesMatch) && !candidate.matches(query)) return;
+    if ((hasExpiredFields || !this.#isExact) && !candidate.matches(query)) return;
     const distance = nearest === undefined ? 0 : candidate.distance(nearest);
     if (distance === Infinity) return;
     this.#matchedIds.add(id);
@@ -233,7 +231,7 @@ class SearchRun<Row> implements Scanner {
     if (rangePage !== undefined) return rangePage;
     if (nearest !== undefined && nearest.count === 0) return { total: 0, rows: [], ids: [] };
     yield* this.#scan(plan);
-    this.#allCandidatesMatch = false;
+    this.#isExact = false;
     for (;;) {
       yield* takeAll(this, drain(this.#changedIds), /* isStale */ false);
       const bestHits = this.#top.topItems();
@@ -262,9 +260,8 @@ class SearchRun<Row> implements Scanner {
       if (this.shouldYield(COST.small)) yield* this.pause();
     }
     const last = nearest.at(-1);
-    return last === undefined
-      ? []
-      : reordered.topItems()!.filter((hit) => byDistance(hit, last) <= 0);
+    if (last === undefined) return [];
+    return reordered.topItems()!.filter((hit) => byDistance(hit, last) <= 0);
   }
 
   /** Answers in logarithmic time if the matches are many entries of one range and need no order. */
@@ -299,7 +296,7 @@ class SearchRun<Row> implements Scanner {
   *#scan({ sources, size, isExact }: Plan): Task<void> {
     const { nearest, query } = this.#request;
     if (nearest !== undefined && size * SEEK_COST >= this.#index.progress.documents) {
-      this.#allCandidatesMatch = query.kind === "all";
+      this.#isExact = query.kind === "all";
       const { field, probe, count } = nearest;
       const isApproximate = hasCodes(field) && this.#index.progress.documents >= APPROXIMATED_MIN;
       return yield* scanNearest(this, {
@@ -310,7 +307,7 @@ class SearchRun<Row> implements Scanner {
         distanceMax: () => this.#top.bound?.distance ?? Infinity,
       });
     }
-    this.#allCandidatesMatch = isExact;
+    this.#isExact = isExact;
     for (const source of sources) yield* this.#scanSource(source);
   }
 

@@ -62,15 +62,13 @@ export class Candidate {
    */
   distance({ field, probe }: VectorTerm): number {
     const { tree, progress } = this.index;
-    let minDistance = Infinity;
-    if (this.#document !== undefined && !this.#document.values[field.number]?.length) {
-      return minDistance;
-    }
+    let least = Infinity;
+    if (this.#document !== undefined && !this.#document.values[field.number]?.length) return least;
     for (let at = 0; tree.seek(VECTORS, field.number, vectorName(this.id, at)); at++) {
-      minDistance = Math.min(minDistance, probe.distance(tree.cursor.leaf, tree.cursor.index));
+      least = Math.min(least, probe.distance(tree.cursor.leaf, tree.cursor.index));
       if (!progress.multiValued.includes(field.number)) break;
     }
-    return minDistance;
+    return least;
   }
 
   /**
@@ -103,10 +101,9 @@ export class Candidate {
   #chargeComparisons(comparisons: number): void {
     this.#comparisons += comparisons;
     if (this.#comparisons <= COMPARISONS_MAX) return;
+    const key = quoteArgument(this.key);
     fail(
-      `The query needs more than ${COMPARISONS_MAX} comparisons for the key ${
-        quoteArgument(this.key)
-      }: ` +
+      `The query needs more than ${COMPARISONS_MAX} comparisons for the key ${key}: ` +
         "use fewer or shorter phrases, and fewer prefixes, fuzzy words, tags or ranges",
     );
   }
@@ -152,9 +149,7 @@ export class Candidate {
       return query.kind === "missing" && values === null;
     }
     this.#chargeComparisons(values.length);
-    if (query.kind === "tag") {
-      return (values as Bytes[]).some((tag) => selectsTerm(query.pattern, tag));
-    }
+    if (query.kind === "tag") return (values as Bytes[]).some((t) => selectsTerm(query.pattern, t));
     const numbers = values as number[];
     if (query.kind === "range") return numbers.some((n) => n >= query.min && n <= query.max);
     const test = new ShapeTest(query.shape);

@@ -166,9 +166,7 @@ class QueryParser {
     const reader = this.#reader;
     const { fields = this.#index.definition.fields.filter(isSearchedText), slop, inOrder } =
       this.#options;
-    let query = reader.peekToken() === ""
-      ? undefined
-      : this.#expression(fields, /* depth */ 0, /* weakest */ 0);
+    let query = reader.peekToken() === "" ? undefined : this.#expression(fields, 0, 0);
     if (query?.kind === "and" && (slop !== undefined || inOrder)) {
       query = asPhrase(query, slop ?? Infinity, inOrder ?? false);
     }
@@ -320,18 +318,14 @@ class QueryParser {
       keepsCase ? make(text) : withEitherSigma(text, make);
     const wildcard = reader.match(WILDCARD);
     if (wildcard !== undefined) {
-      return [
-        expand(normalizeTag(field, this.#parameterNamedBy(wildcard) ?? wildcard), wildcardPattern),
-      ];
+      return [expand(normalizeTag(field, this.#paramOf(wildcard) ?? wildcard), wildcardPattern)];
     }
     const isOpenLeft = reader.accept("*");
     const quoted = reader.match(QUOTED);
     const text = quoted ?? reader.require(TAG_TEXT);
-    const value = quoted === undefined ? this.#parameterNamedBy(text) : undefined;
-    const tag = normalizeTag(
-      field,
-      value === undefined ? withoutEscapes(text) : unescapeValue(value),
-    );
+    const value = quoted === undefined ? this.#paramOf(text) : undefined;
+    const unescaped = value === undefined ? withoutEscapes(text) : unescapeValue(value);
+    const tag = normalizeTag(field, unescaped);
     const isOpenRight = reader.accept("*");
     if (!isOpenLeft && !isOpenRight) {
       return (keepsCase ? [tag] : spellingsOf(tag)).map((term) => ({ kind: "exact", term }));
@@ -341,7 +335,7 @@ class QueryParser {
   }
 
   /** The value of the parameter that a text names; undefined if it names none. */
-  #parameterNamedBy(text: Bytes): Bytes | undefined {
+  #paramOf(text: Bytes): Bytes | undefined {
     return /^\$\w+$/.test(text) ? this.#parameter(text.slice(1)) : undefined;
   }
 
@@ -352,9 +346,8 @@ class QueryParser {
     const exactly = (term: Bytes) => wordOf({ kind: "exact", term });
     const wildcard = reader.match(WILDCARD);
     if (wildcard !== undefined) {
-      return wordOf(
-        withEitherSigma(foldCase(this.#parameterNamedBy(wildcard) ?? wildcard), wildcardPattern),
-      );
+      const pattern = foldCase(this.#paramOf(wildcard) ?? wildcard);
+      return wordOf(withEitherSigma(pattern, wildcardPattern));
     }
     const quoted = reader.match(QUOTED);
     if (quoted === "") {
@@ -364,10 +357,8 @@ class QueryParser {
     if (quoted !== undefined) {
       const parts = wordsOf(quoted, stopWords).map((word) => spellingsOf(word).map(exactly));
       parts.forEach(() => this.#countTerm());
-      const stopWord = this.#options.isDialectOne ? firstStopWord(quoted, stopWords) : undefined;
-      if (stopWord !== undefined) {
-        throw reader.unexpected(stopWord[0], quoted.length + 1 - stopWord.index);
-      }
+      const stop = this.#options.isDialectOne ? firstStopWord(quoted, stopWords) : undefined;
+      if (stop !== undefined) throw reader.unexpected(stop[0], quoted.length + 1 - stop.index);
       if (parts.length <= 1) return parts[0] && joinQueries("or", parts[0]);
       return { kind: "phrase", parts, slop: 0, inOrder: true };
     }

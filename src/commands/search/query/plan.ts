@@ -99,16 +99,12 @@ export function* planOf(index: SearchIndex, query: Query, pacer: Pacer): Task<Pl
       return scanPlan(termSources(query.field, query.pattern), { isUnique });
     }
     case "range": {
-      const ranges = query.min > query.max
-        ? []
-        : [numberRangeSource(query.field, query.min, query.max)];
+      const ranges = query.min > query.max ? [] : [rangeOf(query.field, query.min, query.max)];
       const isUnique = !index.progress.multiValued.includes(query.field.number);
       return scanPlan(ranges, { isUnique });
     }
     case "geo": {
-      const ranges = spansOf(query.shape).map(({ from, to }) =>
-        numberRangeSource(query.field, from, to)
-      );
+      const ranges = spansOf(query.shape).map(({ from, to }) => rangeOf(query.field, from, to));
       return scanPlan(ranges, { isExact: false });
     }
     case "near":
@@ -116,7 +112,7 @@ export function* planOf(index: SearchIndex, query: Query, pacer: Pacer): Task<Pl
   }
 }
 
-function numberRangeSource(field: Field, min: number, max: number): IdSource {
+function rangeOf(field: Field, min: number, max: number): IdSource {
   return { range: postings(termList(field), numberTerm(min), numberTerm(max)) };
 }
 

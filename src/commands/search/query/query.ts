@@ -74,9 +74,8 @@ export function joinQueries(kind: "and" | "or", parts: readonly Query[]): Query 
 export function* partsOf(query: Query): Generator<Query> {
   yield query;
   if (query.kind === "phrase") yield* query.parts.flat();
-  else if ("parts" in query) {
-    for (const part of query.parts) yield* partsOf(part);
-  } else if ("part" in query && query.kind !== "not") yield* partsOf(query.part);
+  else if ("parts" in query) { for (const part of query.parts) yield* partsOf(part); }
+  else if ("part" in query && query.kind !== "not") yield* partsOf(query.part);
 }
 
 /** The fields that a query reads. */

@@ -195,9 +195,8 @@ function spreadOf(candidate: Candidate, query: Query): number {
     if (part.kind !== "word") continue;
     const positions: number[] = [];
     candidate.someWord((field, word, at) => {
-      if (part.fields.includes(field) && candidate.matchesWord(part, field, word)) {
-        positions.push(at);
-      }
+      const isMatch = part.fields.includes(field) && candidate.matchesWord(part, field, word);
+      if (isMatch) positions.push(at);
       return false;
     });
     if (positions.length === 0) continue;

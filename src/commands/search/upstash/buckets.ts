@@ -117,10 +117,10 @@ function terms(operand: Operand, inner: readonly NamedAggregation[]): Aggregator
     return {
       add: (document) => buckets.add(document, valuesOf(document), keysOf),
       *reply() {
-        let otherDocCount = 0;
+        let otherCount = 0;
         const ranked: (readonly [rank: Scalar, key: Scalar])[] = [];
         for (const [key, bucket] of buckets.byKey) {
-          otherDocCount += bucket.count;
+          otherCount += bucket.count;
           if (bucket.count >= countMin) ranked.push([rankOf(key, bucket), key]);
           if (context.shouldYield()) yield;
         }
@@ -131,14 +131,10 @@ function terms(operand: Operand, inner: readonly NamedAggregation[]): Aggregator
         );
         const keys = ordered.slice(0, size).map(([, key]) => key);
         const list = yield* buckets.reply(keys, (key, count) => {
-          otherDocCount -= count;
+          otherCount -= count;
           return [...valueEntries(operand, "key", key), ["docCount", count], ...bucketErrorBound];
         });
-        return new MapReply([
-          ["buckets", list],
-          ["sumOtherDocCount", otherDocCount],
-          ...errorBound,
-        ]);
+        return new MapReply([["buckets", list], ["sumOtherDocCount", otherCount], ...errorBound]);
       },
     };
   };
@@ -159,17 +155,16 @@ function termTest(operand: Operand, name: Bytes): ((value: Scalar) => boolean) |
 
 function range(operand: Operand, inner: readonly NamedAggregation[]): Aggregator {
   const { options } = operand.requireFieldType(ORDERED_TYPES);
-  const ranges = (options.list("ranges", RANGES_MAX) ?? options.failMissing("ranges")).map(
-    (each) => {
-      const members = new JsonMembers(`A range of ${options.what}`, each);
-      const [from, to] = [members.take("from"), members.take("to")].map((bound) =>
-        bound === undefined ? undefined : operand.scalar(bound) as number
-      );
-      const key = members.text("key") ?? `${from ?? "*"}-${to ?? "*"}`;
-      members.rejectUnknown();
-      return { key, from, to };
-    },
-  );
+  const listed = options.list("ranges", RANGES_MAX) ?? options.failMissing("ranges");
+  const ranges = listed.map((each) => {
+    const members = new JsonMembers(`A range of ${options.what}`, each);
+    const [from, to] = [members.take("from"), members.take("to")].map((bound) =>
+      bound === undefined ? undefined : operand.scalar(bound) as number
+    );
+    const key = members.text("key") ?? `${from ?? "*"}-${to ?? "*"}`;
+    members.rejectUnknown();
+    return { key, from, to };
+  });
   const rangeIndexes = ranges.map((_, at) => at);
   const keysOf = (value: Scalar) =>
     rangeIndexes.filter((at) => {

@@ -63,11 +63,8 @@ function filterOf(context: FilterContext, value: JsonValue): Query {
     else if (name === "$should") preferred = anyOf(context, operand);
     else if (name === "$mustNot") excluded = anyOf(context, operand);
     else if (name.startsWith("$")) {
-      fail(
-        `Unknown operator ${
-          quoteArgument(name)
-        }: use $must, $should, $mustNot, $and, $or or $boost`,
-      );
+      const quoted = quoteArgument(name);
+      fail(`Unknown operator ${quoted}: use $must, $should, $mustNot, $and, $or or $boost`);
     } else required.push(conditionOf(context, name, operand));
   }
   if (preferred !== undefined) {
@@ -107,9 +104,8 @@ function conditionOf(context: FilterContext, name: Bytes, value: JsonValue): Que
   if (bounds.length > 0) {
     context.countTerms(1);
     const field = fieldFor(bounds[0][0], context.index, name, RANGE_TYPES);
-    parts.push(
-      withConstantScore(field.type === "TAG" ? tagRange(field, bounds) : range(field, bounds)),
-    );
+    const inRange = field.type === "TAG" ? tagRange(field, bounds) : range(field, bounds);
+    parts.push(withConstantScore(inRange));
   }
   if (parts.length === 0) fail(`${members.what} needs an operator, such as $eq`);
   return boosted(joinQueries("and", parts), boost);
@@ -117,15 +113,10 @@ function conditionOf(context: FilterContext, name: Bytes, value: JsonValue): Que
 
 function operatorOf(context: FilterContext, name: Bytes, operator: Bytes, value: JsonValue): Query {
   const field = fieldFor("A filter", context.index, name, ALL_TYPES);
-  const textConditions = () =>
+  const text = () =>
     new TextConditions(context, fieldFor(operator, context.index, name, ["TEXT"]) as TextField);
   const anyEqual = (values: readonly JsonValue[]) => {
-    if (field.type === "TEXT") {
-      return joinQueries(
-        "or",
-        values.map((each) => textConditions().equal(each)),
-      );
-    }
+    if (field.type === "TEXT") return joinQueries("or", values.map((each) => text().equal(each)));
     context.countTerms(values.length);
     return withConstantScore(joinQueries("or", values.map((each) => equal(field, each))));
   };
@@ -135,13 +126,13 @@ function operatorOf(context: FilterContext, name: Bytes, operator: Bytes, value:
     case "$in":
       return Array.isArray(value) ? anyEqual(value) : fail("$in takes an array of values");
     case "$smart":
-      return field.type === "TEXT" ? textConditions().smart(value) : anyEqual([value]);
+      return field.type === "TEXT" ? text().smart(value) : anyEqual([value]);
     case "$phrase":
-      return textConditions().phrase(value);
+      return text().phrase(value);
     case "$fuzzy":
-      return textConditions().fuzzy(value);
+      return text().fuzzy(value);
     case "$regex":
-      return textConditions().regex(value);
+      return text().regex(value);
   }
   fail(
     `Unknown field operator: ${operator.slice(0, 128)}; use $eq, $in, $gt, $gte, $lt, $lte, ` +

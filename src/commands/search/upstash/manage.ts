@@ -56,10 +56,8 @@ export function drop(context: DataContext, [, name]: readonly Bytes[]): Reply {
   const catalog = catalogOf(context);
   const index = catalog.find(db, name);
   if (index?.definition.name !== name) return 0;
-  const orphanedAliases = index.definition.aliases.map((alias) => ({ db, alias, target: name }));
-  if (orphanedAliases.length > 0) {
-    setDangling(context, [...catalog.danglingAliases, ...orphanedAliases]);
-  }
+  const orphans = index.definition.aliases.map((alias) => ({ db, alias, target: name }));
+  if (orphans.length > 0) setDangling(context, [...catalog.danglingAliases, ...orphans]);
   catalog.drop(index);
   return 1;
 }
@@ -94,12 +92,9 @@ export function addAlias(context: DataContext, argv: readonly Bytes[]): Reply {
 }
 
 function setDangling(context: DataContext, all: readonly DanglingAlias[]): void {
-  const tenantAliases = all.filter(({ db }) => tenantOf(db) === context.tenantId);
-  const bytes = tenantAliases.reduce(
-    (sum, { alias, target }) => sum + alias.length + target.length,
-    0,
-  );
-  if (tenantAliases.length > DANGLING_ALIASES_MAX || bytes > DANGLING_BYTES_MAX) {
+  const aliases = all.filter(({ db }) => tenantOf(db) === context.tenantId);
+  const bytes = aliases.reduce((sum, { alias, target }) => sum + alias.length + target.length, 0);
+  if (aliases.length > DANGLING_ALIASES_MAX || bytes > DANGLING_BYTES_MAX) {
     fail(
       `At most ${DANGLING_ALIASES_MAX} aliases, of ${DANGLING_BYTES_MAX} bytes together, may ` +
         "have no index: delete some with SEARCH.ALIASDEL",

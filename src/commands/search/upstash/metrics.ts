@@ -18,7 +18,7 @@ const PERCENTS_MAX = 100;
 /** The approximate memory of a number that is kept for the percentiles. */
 const NUMBER_BYTES = 24;
 
-/** A reducer of FT.AGGREGATE, on a property of the rows that `reducingAggregator` makes. */
+/** A reducer of FT.AGGREGATE, on a property of the rows that `reducing` makes. */
 function reducer(name: string, property: Bytes): () => Accumulator {
   return parseReducer(name, new Arguments([property]), () => property);
 }
@@ -37,7 +37,7 @@ type Reduced<Name extends keyof typeof REDUCERS> = Readonly<Record<Name, number>
 type Results = { readonly [name: string]: number | Results };
 
 /** Passes each value of a field to some reducers, and computes the results from theirs. */
-function reducingAggregator<Name extends keyof typeof REDUCERS>(
+function reducing<Name extends keyof typeof REDUCERS>(
   operand: Operand,
   names: readonly Name[],
   resultsOf: (reduced: Reduced<Name>) => Results,
@@ -84,11 +84,7 @@ function replyOf(results: Results): Reply {
 
 function singleValueMetric(name: keyof typeof REDUCERS, types = NUMERIC_TYPES): Metric {
   return (operand) =>
-    reducingAggregator(
-      operand.requireFieldType(types),
-      [name],
-      (reduced) => ({ value: reduced[name] }),
-    );
+    reducing(operand.requireFieldType(types), [name], (reduced) => ({ value: reduced[name] }));
 }
 
 const STATS = ["count", "min", "max", "sum"] as const;
@@ -100,7 +96,7 @@ function stats({ count, min, max, sum }: Reduced<typeof STATS[number]>): Results
 function extendedStats(operand: Operand): Aggregator {
   const sigma = operand.options.number("sigma") ?? 2;
   const names = [...STATS, "squares", "deviation"] as const;
-  return reducingAggregator(operand.requireFieldType(NUMERIC_TYPES), names, (reduced) => {
+  return reducing(operand.requireFieldType(NUMERIC_TYPES), names, (reduced) => {
     const { count, sum, squares, deviation } = reduced;
     const sampling = count > 1 ? deviation : NaN;
     const variance = deviation ** 2 * (count - 1) / count;
@@ -156,14 +152,8 @@ function percentiles(operand: Operand): Aggregator {
           return numberReply(below + (above - below) * (rank % 1));
         };
         const values = isKeyed
-          ? new MapReply(
-            percents.map((
-              percentile,
-            ) => [percentile % 1 === 0 ? `${percentile}.0` : `${percentile}`, valueAt(percentile)]),
-          )
-          : percents.map((percentile) =>
-            new MapReply([["key", numberReply(percentile)], ["value", valueAt(percentile)]])
-          );
+          ? new MapReply(percents.map((p) => [p % 1 === 0 ? `${p}.0` : `${p}`, valueAt(p)]))
+          : percents.map((p) => new MapReply([["key", numberReply(p)], ["value", valueAt(p)]]));
         return new MapReply([["values", values]]);
       },
     };
@@ -182,22 +172,15 @@ export const SINGLE_METRICS: ReadonlyMap<Bytes, Metric> = new Map([
   [
     "$avg",
     (operand) =>
-      reducingAggregator(
-        operand.requireFieldType(NUMERIC_TYPES),
-        ["sum", "count"],
-        ({ sum, count }) => ({
-          value: sum / count,
-        }),
-      ),
+      reducing(operand.requireFieldType(NUMERIC_TYPES), ["sum", "count"], ({ sum, count }) => ({
+        value: sum / count,
+      })),
   ],
 ]);
 
 export const METRICS: ReadonlyMap<Bytes, Metric> = new Map([
   ...SINGLE_METRICS,
-  [
-    "$stats",
-    (operand) => reducingAggregator(operand.requireFieldType(NUMERIC_TYPES), STATS, stats),
-  ],
+  ["$stats", (operand) => reducing(operand.requireFieldType(NUMERIC_TYPES), STATS, stats)],
   ["$extendedStats", extendedStats],
   ["$percentiles", percentiles],
 ]);

@@ -46,10 +46,8 @@ export class Regexes {
     const pattern = Pattern.of(text) && Pattern.of(`^(?${ignoresCase ? "i" : ""}:${text})$`);
     if (pattern === undefined) {
       fail(
-        `The regular expression ${
-          quoteArgument(source)
-        } is invalid or repeats too much; lookaround, ` +
-          "backreferences and \\p are not supported",
+        `The regular expression ${quoteArgument(source)} is invalid or repeats too much; ` +
+          "lookaround, backreferences and \\p are not supported",
       );
     }
     const stepsPerByte = 0.25 + statesOf(source) / 50;
@@ -60,10 +58,8 @@ export class Regexes {
       this.#unreportedSteps += 1 + term.length * stepsPerByte;
       if (this.#unreportedSteps > STEPS_MAX) {
         fail(
-          `The regular expression ${
-            quoteArgument(source)
-          } takes too long for the text of one key: ` +
-            "simplify it, or begin it with literal characters",
+          `The regular expression ${quoteArgument(source)} takes too long for the text of one ` +
+            "key: simplify it, or begin it with literal characters",
         );
       }
       matches = pattern.matches(utf8Decode(term));

@@ -77,16 +77,13 @@ function parseFields(schema: readonly Bytes[], on: Definition["on"]): Field[] {
     }
     const identifier = identifierOf(on, from ?? name);
     const base = { identifier, name, number: fields.length, valueType, from };
-    const sortedFlags = [...flags].sort();
-    if (valueType === "TEXT") fields.push({ ...base, type: "TEXT", flags: sortedFlags, weight: 1 });
+    const given = [...flags].sort();
+    if (valueType === "TEXT") fields.push({ ...base, type: "TEXT", flags: given, weight: 1 });
     else if (NUMERIC_TYPES.includes(valueType)) {
-      fields.push({ ...base, type: "NUMERIC", flags: sortedFlags });
-    } else {fields.push({
-        ...base,
-        type: "TAG",
-        flags: [...sortedFlags, "CASESENSITIVE"],
-        separator: "",
-      });}
+      fields.push({ ...base, type: "NUMERIC", flags: given });
+    } else {
+      fields.push({ ...base, type: "TAG", flags: [...given, "CASESENSITIVE"], separator: "" });
+    }
   }
   return fields;
 }

@@ -84,9 +84,7 @@ export class TextConditions {
   }
 
   fuzzy(value: JsonValue): Query {
-    if (typeof value === "string") {
-      return this.#allSimilar(this.#tokenize(value), /* distance */ 1, {});
-    }
+    if (typeof value === "string") return this.#allSimilar(this.#tokenize(value), 1, {});
     const options = new JsonMembers("$fuzzy", value);
     const words = this.#tokenize(options.text("value") ?? options.failMissing("value"));
     const distance = options.integer("distance", 0, 2) ?? 1;
@@ -99,9 +97,8 @@ export class TextConditions {
   regex(value: JsonValue): Query {
     const source = this.#requireString(value);
     const test = this.#context.regexes.compile(source, /* ignoresCase */ true);
-    return withConstantScore(
-      this.#wordQuery({ kind: "expanded", prefix: literalPrefix(source), test }),
-    );
+    const prefix = literalPrefix(source);
+    return withConstantScore(this.#wordQuery({ kind: "expanded", prefix, test }));
   }
 
   /**
@@ -165,9 +162,8 @@ export class TextConditions {
 
   #allSimilar(words: readonly Bytes[], distance: number, options: FuzzyOptions): Query {
     if (words.length === 0) return NOTHING;
-    return withConstantScore(
-      joinQueries("and", words.map((word) => this.#similar(word, distance, options))),
-    );
+    const parts = words.map((word) => this.#similar(word, distance, options));
+    return withConstantScore(joinQueries("and", parts));
   }
 
   /** The words that are similar, or whose stems are. */
