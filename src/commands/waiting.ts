@@ -151,9 +151,7 @@ export function parseMultiPop<End>(
   const end = parseEnd(argv[endAt]);
   if (end instanceof ErrorReply) return end;
   const parser = new OptionParser(argv, endAt + 1);
-  const count = parser.accept("count", /* operands */ 1)
-    ? parseAtLeast(1, parser.take(), COUNT_NOT_POSITIVE)
-    : 1;
+  const count = parser.accept("count", 1) ? parseAtLeast(1, parser.take(), COUNT_NOT_POSITIVE) : 1;
   if (count instanceof ErrorReply) return count;
   if (!parser.isDone) return SYNTAX_ERROR;
   return { keys: argv.slice(at + 1, endAt), end, count };

@@ -81,11 +81,8 @@ export async function openClientPort(
     renew: (tls) => listeners.forEach((each) => each.renew?.(tls)),
     close(onClosed) {
       let openCount = listeners.length;
-      for (const each of listeners) {
-        each.close(() => {
-          if (--openCount === 0) onClosed?.();
-        });
-      }
+      const onEachClosed = () => --openCount === 0 && onClosed?.();
+      for (const each of listeners) each.close(onEachClosed);
     },
   };
 }

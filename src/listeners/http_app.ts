@@ -57,7 +57,7 @@ export class HttpApp {
   /** The methods of each path that has a route of its own, for the header Allow. */
   readonly #methodsByPath = new Map<string, string>();
   /** Called when no request is left. Empty until a stop. */
-  readonly #idleCallbacks: (() => void)[] = [];
+  readonly #onIdle: (() => void)[] = [];
   /** Whether the node is cut off from its majority or its disk. */
   #isIsolated = false;
 
@@ -127,7 +127,7 @@ export class HttpApp {
     this.#parts.streams.close();
     this.#parts.cluster.stop();
     if (this.counts.inProgress === 0) return Promise.resolve();
-    return new Promise((resolve) => this.#idleCallbacks.push(resolve));
+    return new Promise((resolve) => this.#onIdle.push(resolve));
   }
 
   /** Ends the streams that the current users, tenants and passwords do not allow. */
@@ -210,9 +210,7 @@ export class HttpApp {
   /** Accounts for the response of an asynchronous request. */
   #finish(response: HttpResponse): HttpResponse {
     this.counts.inProgress--;
-    while (this.counts.inProgress === 0 && this.#idleCallbacks.length > 0) {
-      this.#idleCallbacks.pop()!();
-    }
+    while (this.counts.inProgress === 0 && this.#onIdle.length > 0) this.#onIdle.pop()!();
     return this.#countResponse(response);
   }
 

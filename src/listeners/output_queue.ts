@@ -135,10 +135,8 @@ export class OutputQueue implements Outflow {
     let slice = "";
     while (slice.length < bytesMax && run.first < run.messages.length) {
       const message = run.messages[run.first]!;
-      const chunk = message.text.slice(
-        this.#firstPartOffset,
-        this.#firstPartOffset + bytesMax - slice.length,
-      );
+      const from = this.#firstPartOffset;
+      const chunk = message.text.slice(from, from + bytesMax - slice.length);
       slice += chunk;
       this.#firstPartOffset += chunk.length;
       if (this.#firstPartOffset < message.text.length) break;

@@ -61,10 +61,8 @@ export class OutputScheduler {
 
   #runTurn(scheduledAtMs: number): void {
     const startMs = performance.now();
-    const turnMsMax = Math.max(
-      TURN_MS,
-      (startMs - scheduledAtMs) * (this.isUrgent() ? 1 : SHARE_MIN),
-    );
+    const waitedMs = startMs - scheduledAtMs;
+    const turnMsMax = Math.max(TURN_MS, waitedMs * (this.isUrgent() ? 1 : SHARE_MIN));
     const waiting = this.#waitingFlows;
     let at = 0;
     this.#deferredBytes = 0;

@@ -81,11 +81,8 @@ export function expiriesOf(material: TlsMaterial, nowMs: number): NamedExpiry[] 
   const clientCaExpiries = material.authClients === "no" ? [] : authorities.map(authorityExpiry);
   // If any CA is valid, the expired ones are assumed to have been replaced.
   const valid = clientCaExpiries.filter(({ atMs }) => atMs >= nowMs);
-  return [
-    ...issuers.map(authorityExpiry),
-    ...valid.length > 0 ? valid : clientCaExpiries,
-    expiryOf(own),
-  ];
+  const relevant = valid.length > 0 ? valid : clientCaExpiries;
+  return [...issuers.map(authorityExpiry), ...relevant, expiryOf(own)];
 }
 
 function keyOf({ publicKey }: X509Certificate): string {

@@ -83,7 +83,7 @@ export class Declarations {
     if (changes.size === 0 && !isBehind) return this.#reportOverridden();
     this.#isPending = true;
     connections.access.anticipate(isBehind ? new Map([...users, ...changes]) : changes);
-    if (!await this.#retryUntilStored("users", () => this.#replaceUsers(changes))) return;
+    if (!await this.#retry("users", () => this.#replaceUsers(changes))) return;
     this.#isPending = false;
     connections.access.anticipate(new Map());
     this.#audit("users changed", [...changes.keys()]);
@@ -93,44 +93,36 @@ export class Declarations {
 
   async #declareParameters(): Promise<void> {
     const { settings, group, connections: { access, logins }, storage } = this.#options;
-    const startValues = settings.givenAtStart;
+    const given = settings.givenAtStart;
     // Without a record, the values count as unchanged, so that neither a new member nor an upgrade
     // undoes a CONFIG SET.
-    const recordedHashes = new Map(
-      this.#record.parameters ??
-        [...startValues].map(([name, value]) => [name, hashPassword(value)]),
+    const recorded = new Map(
+      this.#record.parameters ?? [...given].map(([name, value]) => [name, hashPassword(value)]),
     );
-    const changedNames = [...new Set([...recordedHashes.keys(), ...startValues.keys()])].filter(
-      (name) => {
-        const value = startValues.get(name);
-        // A node that is started without a password must not open the cluster.
-        return value === undefined
-          ? name !== PASSWORD
-          : recordedHashes.get(name) !== hashPassword(value);
-      },
-    );
-    const hasNewPassword = changedNames.includes(PASSWORD);
-    const isBehind = startValues.has(PASSWORD) &&
+    const changed = [...new Set([...recorded.keys(), ...given.keys()])].filter((name) => {
+      const value = given.get(name);
+      // A node that is started without a password must not open the cluster.
+      return value === undefined ? name !== PASSWORD : recorded.get(name) !== hashPassword(value);
+    });
+    const hasNewPassword = changed.includes(PASSWORD);
+    const isBehind = given.has(PASSWORD) &&
       storage.ops.applied.index < (this.#record.passwordIndex ?? 0);
-    const hasClusterWideChanges = settings.preferStartValues(changedNames);
+    const hasClusterWideChanges = settings.preferStartValues(changed);
     if (hasClusterWideChanges || isBehind) {
       access.preferNodePassword(hasNewPassword || isBehind);
       const store = async () =>
         await logins.catchUp() ??
           await settings.storePreferred(group, (name) => this.#audit("settings changed", [name]));
-      if (!await this.#retryUntilStored("settings", store)) return;
+      if (!await this.#retry("settings", store)) return;
       access.preferNodePassword(/* isPreferred */ false);
     }
     if (hasNewPassword) this.#record.passwordIndex = storage.ops.applied.index;
-    const clearedValues = new Map([...recordedHashes.keys()].map((name) => [name, undefined]));
+    const clearedValues = new Map([...recorded.keys()].map((name) => [name, undefined]));
     this.#recordParameters(new Map([...clearedValues, ...settings.givenAtStart]));
   }
 
   /** Repeats a change of the replicated state until it succeeds. False if the node stops first. */
-  async #retryUntilStored(
-    what: string,
-    change: () => Promise<Reply | undefined>,
-  ): Promise<boolean> {
+  async #retry(what: string, change: () => Promise<Reply | undefined>): Promise<boolean> {
     const { clock, logger, isStopping } = this.#options;
     // Wait until the caller has finished constructing the server.
     await Promise.resolve();
@@ -197,10 +189,7 @@ export class Declarations {
 
   #recordUsers(users: ReadonlyMap<Bytes, User>): void {
     const { index } = this.#options.storage.ops.applied;
-    this.#updateRecord({
-      index,
-      rules: [...users].map(([name, user]) => [name, describeUser(user)]),
-    });
+    this.#update({ index, rules: [...users].map(([name, user]) => [name, describeUser(user)]) });
   }
 
   /** Records the values that the next start will have if its configuration is unchanged. */
@@ -211,12 +200,10 @@ export class Declarations {
       else hashes.set(name, hashPassword(value));
     }
     const parameters = [...hashes];
-    if (String(parameters) !== this.#record.parameters?.toString()) {
-      this.#updateRecord({ parameters });
-    }
+    if (String(parameters) !== this.#record.parameters?.toString()) this.#update({ parameters });
   }
 
-  #updateRecord(fields: Partial<DeclarationRecord>): void {
+  #update(fields: Partial<DeclarationRecord>): void {
     const { storage, logger } = this.#options;
     this.#record = { ...this.#record, ...fields };
     try {

@@ -226,16 +226,8 @@ export class Node implements RunningServer {
       this.#loopDelayMs.observe(lateMs);
       this.#longestLateMs = Math.max(this.#longestLateMs, lateMs);
     };
-    const coreOptions = {
-      onWork,
-      outside,
-      fatal,
-      restartToJoin,
-      backups,
-      certificate,
-      consolePorts,
-    };
-    this.#core = new NodeCore({ config, logger, storage, onWake, usage, ...coreOptions });
+    const common = { onWork, outside, fatal, restartToJoin, backups, certificate, consolePorts };
+    this.#core = new NodeCore({ config, logger, storage, onWake, usage, ...common });
     this.#proxies = serveProxies(
       this.#core,
       storage.metadata,
@@ -574,16 +566,14 @@ export class Node implements RunningServer {
     if (!this.#hasFailed) this.#checkFiles();
     await this.#core.backup?.finish();
     const dumpFailure = await this.#finishDumps();
-    const unsyncedCount = this.#hasFailed || group === undefined ? 0 : this.#syncLog(group);
+    const unsynced = this.#hasFailed || group === undefined ? 0 : this.#syncLog(group);
     this.#core.stop();
     this.isUnused = this.joinAddresses.length > 0 && isUnused(this.#storage);
     await this.#storage.close();
-    if (unsyncedCount === 0 && dumpFailure === undefined) return;
-    if (unsyncedCount === 0) {
-      throw new Error(`The data are safe, but no dump was saved: ${dumpFailure}`);
-    }
+    if (unsynced === 0 && dumpFailure === undefined) return;
+    if (unsynced === 0) throw new Error(`The data are safe, but no dump was saved: ${dumpFailure}`);
     throw new Error(
-      `The disk is full: the acknowledged writes of ${unsyncedCount} log entries are not stored on this ` +
+      `The disk is full: the acknowledged writes of ${unsynced} log entries are not stored on this ` +
         "node, and are lost unless another voter has them. Free some space before the next start",
     );
   }
@@ -698,12 +688,8 @@ export class Node implements RunningServer {
   #makeView(loop: Loop): NodeView {
     const { group, connections, server: { admission, metrics } } = loop;
     connections.access.listeners.add(() => this.#http?.app.onUsersChanged());
-    watchSeparation(
-      this.#core,
-      loop,
-      this.#logger,
-      (why) => this.#http?.app.onSeparationChanged(why),
-    );
+    const logger = this.#logger;
+    watchSeparation(this.#core, loop, logger, (why) => this.#http?.app.onSeparationChanged(why));
     if (this.#config.sentinelPort !== undefined) watchRole(loop, this.#core.deadlines);
     const cluster = this.#core.cluster.view(group);
     const name = utf8Encode(this.#config.sentinelName);

@@ -14,7 +14,7 @@ const GRACE_MS = 500;
  * does when it reconfigures a server. Some clients ask for the role only when they connect.
  */
 export function watchRole({ group, connections }: Loop, deadlines: Deadlines): void {
-  let lastChecked = { leadership: group.leadership, isIsolated: group.isIsolated };
+  let last = { leadership: group.leadership, isIsolated: group.isIsolated };
   let closingSessions: Session[] = [];
   let forceCloseAtMs = Infinity;
   deadlines.add((nowMs) => {
@@ -26,10 +26,8 @@ export function watchRole({ group, connections }: Loop, deadlines: Deadlines): v
       forceCloseAtMs = Infinity;
     }
     const { leadership, isIsolated } = group;
-    if (leadership === lastChecked.leadership && isIsolated === lastChecked.isIsolated) {
-      return forceCloseAtMs;
-    }
-    lastChecked = { leadership, isIsolated };
+    if (leadership === last.leadership && isIsolated === last.isIsolated) return forceCloseAtMs;
+    last = { leadership, isIsolated };
     const { role } = roleOf(group);
     for (const session of [...connections.sessions.values()]) {
       if ((session.reportedRole ?? role) === role || session.hasChosenStale || session.isProxied) {

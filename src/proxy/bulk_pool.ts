@@ -134,11 +134,8 @@ export class BulkPool {
     const { shared, token } = this.#options;
     this.#redialMs = redialMs;
     const isOffered = this.#redialMs === undefined;
-    shared.writeControl({
-      type: BULK.offer,
-      flags: Number(isOffered),
-      payload: Buffer.from(token),
-    });
+    const payload = Buffer.from(token);
+    shared.writeControl({ type: BULK.offer, flags: Number(isOffered), payload });
     this.connections.offer(isOffered);
   }
 
@@ -190,9 +187,8 @@ export class BulkPool {
   #onConnectionLost(connection: BulkConnection): void {
     if (!this.connections.all.delete(connection.id)) return;
     connection.socket.destroy();
-    if (connection.phase !== "new" || connection.awaitedSlots.length > 0) {
-      return this.#options.onFailed();
-    }
+    const isInUse = connection.phase !== "new" || connection.awaitedSlots.length > 0;
+    if (isInUse) return this.#options.onFailed();
     if (this.#redialMs === undefined) this.#options.onDialFailed();
     this.#offer(this.#nowMs + REDIAL_MS);
   }

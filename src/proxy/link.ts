@@ -184,12 +184,7 @@ export class Link implements StreamReader {
     this.logTimeMs = this.connection.logTimeMs;
     this.#reportedCreditBytes = this.#creditedBytes;
     const numbers = [confirmed, this.logTimeMs, this.#creditedBytes];
-    this.#stream.send(
-      type,
-      /* flags */ 0,
-      more === undefined ? numbers : numbers.concat(more),
-      input,
-    );
+    this.#stream.send(type, 0, more === undefined ? numbers : numbers.concat(more), input);
   }
 
   /** Asks the node to end a subscriber's attempt after the messages so far. */
@@ -206,9 +201,8 @@ export class Link implements StreamReader {
   /** Acknowledges the received output, and lets the node send `moreBytes` beyond its window. */
   grantCredit(windowBytes: number, moreBytes: number): void {
     this.#creditedBytes = Math.max(this.#creditedBytes, this.#receivedBytes + moreBytes);
-    if (this.#creditedBytes - this.#reportedCreditBytes >= windowBytes / 4) {
-      this.send(TO_NODE.data, this.confirmed);
-    }
+    const unreportedBytes = this.#creditedBytes - this.#reportedCreditBytes;
+    if (unreportedBytes >= windowBytes / 4) this.send(TO_NODE.data, this.confirmed);
   }
 
   /** Removes the output that waits for its mark. */

@@ -97,7 +97,7 @@ export class Node implements ConnectionEvents {
   /** Identifies this proxy, so that the node can close the connections that a new one replaces. */
   readonly #secret: string;
   /** A new connection. It replaces the current one only if the current one is silent. */
-  #trialConnection: NodeConnection | undefined;
+  #trial: NodeConnection | undefined;
   #sinceDialMs = Infinity;
   #sinceProbeMs = 0;
   #tlsCheckMs = -Infinity;
@@ -132,13 +132,9 @@ export class Node implements ConnectionEvents {
   /** The silence timeout: how long the node may be silent before it counts as failed. */
   get silenceTimeoutMs(): number {
     const electionMs = 1.5 * (this.report?.electionTimeoutMs ?? 0);
+    const delayMs = DELAY_FACTOR * this.#longestDelayMs;
     return Math.min(
-      Math.max(
-        PROXY_MOVE_MS,
-        DELAY_FACTOR * this.#longestDelayMs,
-        electionMs,
-        this.#moveAllowanceMs,
-      ),
+      Math.max(PROXY_MOVE_MS, delayMs, electionMs, this.#moveAllowanceMs),
       PATIENCE_MS_MAX,
     );
   }
@@ -170,7 +166,7 @@ export class Node implements ConnectionEvents {
     this.#sinceDialMs += intervalMs;
     this.#moveAllowanceMs = Math.max(0, this.#moveAllowanceMs - intervalMs);
     this.#longestDelayMs *= 1 - intervalMs / DELAY_DECAY_MS;
-    if (this.#sinceDialMs >= DIAL_MS) this.#trialConnection?.close(SILENT);
+    if (this.#sinceDialMs >= DIAL_MS) this.#trial?.close(SILENT);
     if (connection === undefined) {
       return this.tryNewConnection(isNeeded && !this.failure?.isLasting ? 0 : REDIAL_MS);
     }
@@ -191,29 +187,23 @@ export class Node implements ConnectionEvents {
 
   /** Tries a new connection, unless one was tried within `ageMs`. */
   tryNewConnection(ageMs: number): void {
-    if (this.#trialConnection !== undefined || this.#sinceDialMs < ageMs) return;
+    if (this.#trial !== undefined || this.#sinceDialMs < ageMs) return;
     const { outside } = this.#options;
     this.#sinceDialMs = 0;
-    this.#trialConnection = new NodeConnection(
-      outside.connect(this.address),
-      this.#secret,
-      outside,
-      this,
-    );
+    const socket = outside.connect(this.address);
+    this.#trial = new NodeConnection(socket, this.#secret, outside, this);
   }
 
   close(): void {
-    for (const each of [this.#trialConnection, this.connection]) {
-      each?.close({ reason: "it is not used" });
-    }
+    for (const each of [this.#trial, this.connection]) each?.close({ reason: "it is not used" });
   }
 
   onReport(connection: NodeConnection, askedMs: number | undefined): void {
     const { outside: { clock }, windowBytes, onChange } = this.#options;
     const nowMs = clock.monotonicMs();
     const former = this.connection;
-    if (connection === this.#trialConnection) {
-      this.#trialConnection = this.failure = undefined;
+    if (connection === this.#trial) {
+      this.#trial = this.failure = undefined;
       this.#speaksTls = false;
       if (former !== undefined && !this.isSilent) return connection.close(SILENT);
       this.connection = connection;
@@ -240,7 +230,7 @@ export class Node implements ConnectionEvents {
 
   onClosed(connection: NodeConnection, failure: Failure): void {
     if (connection === this.connection) this.connection = undefined;
-    else if (connection === this.#trialConnection) this.#trialConnection = undefined;
+    else if (connection === this.#trial) this.#trial = undefined;
     else return;
     const diagnosis = failure === UNANSWERED && this.#speaksTls ? NEEDS_TLS : failure;
     // A node that stops during a handshake causes the same failure, but only once. So the failure

@@ -230,11 +230,8 @@ export class Nodes {
     if (previousBest === undefined && this.#wasStopping) {
       this.#hold = { untilMs: nowMs + SUBSCRIBERS_FIRST_MS, isElection: false, moves: 0 };
     } else if (hasLostLeader && !this.#options.usesIsolated) {
-      this.#hold = {
-        untilMs: nowMs + 2 * best.silenceTimeoutMs,
-        isElection: true,
-        moves: EARLY_MOVES,
-      };
+      const untilMs = nowMs + 2 * best.silenceTimeoutMs;
+      this.#hold = { untilMs, isElection: true, moves: EARLY_MOVES };
     }
     this.#wasStopping = best.rank < RANK.serves;
     const { untilMs = 0, isElection } = this.#hold ?? {};
@@ -305,22 +302,19 @@ export class Nodes {
 
   /** Makes `all` match the given and learned addresses. A node that is still in use is kept. */
   #updateNodeList(): void {
-    const wanted = new Map(
-      [...this.#givenAddresses, ...this.#learnedAddresses].map((each) => [nameOf(each), each]),
-    );
+    const addresses = [...this.#givenAddresses, ...this.#learnedAddresses];
+    const wanted = new Map(addresses.map((each) => [nameOf(each), each]));
     const isStopped = wanted.size === 0;
     const isInUse = (node: Node) =>
       node === this.best || (node.serves && node.connection!.hasStreams);
-    const previousNodes = this.all;
+    const before = this.all;
     // After this, `wanted` has only the addresses that need a new node.
-    const kept = previousNodes.filter((node) =>
-      wanted.delete(node.name) || (!isStopped && isInUse(node))
-    );
+    const kept = before.filter((node) => wanted.delete(node.name) || (!isStopped && isInUse(node)));
     const onChange = (node: Node, resumes: boolean) => this.#onNodeChanged(node, resumes);
     this.all = kept.concat(
       [...wanted.values()].map((each) => new Node(each, { ...this.#options, onChange })),
     );
-    const removed = previousNodes.filter((node) => !kept.includes(node));
+    const removed = before.filter((node) => !kept.includes(node));
     for (const node of removed) node.rank = RANK.unused;
     for (const node of removed) node.close();
   }

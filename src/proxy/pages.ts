@@ -61,22 +61,18 @@ function responseOf(page: string, sources: PageSources): Bytes {
 /** Problems that may stop a working proxy later, for example after a failover. */
 export function problemsOf({ nodes, certificates }: PageSources): string[] {
   const voters = nodes.best?.report?.voters ?? 0;
-  const servingVoters = countDistinct(
-    nodes.all.filter(({ serves, report }) => serves && !report!.isReplica),
-  );
-  const hasTooFewVoters = servingVoters < voters;
-  const relevantNodes = nodes.all.filter(({ serves }) => serves || hasTooFewVoters);
+  const serving = countOf(nodes.all.filter(({ serves, report }) => serves && !report!.isReplica));
+  const tooFew = serving < voters;
+  const relevantNodes = nodes.all.filter(({ serves }) => serves || tooFew);
   return [
-    ...hasTooFewVoters
-      ? [`only ${servingVoters} of ${voters} voters could serve this proxy in a failover`]
-      : [],
+    ...tooFew ? [`only ${serving} of ${voters} voters could serve this proxy in a failover`] : [],
     ...relevantNodes.flatMap((node) => nodes.problemOf(node) ?? []),
     ...certificates?.problems ?? [],
   ];
 }
 
 /** Counts distinct nodes, because a node may have several addresses. */
-function countDistinct(nodes: Nodes["all"]): number {
+function countOf(nodes: Nodes["all"]): number {
   return new Set(nodes.map(({ report }) => report!.nodeId)).size;
 }
 
@@ -90,11 +86,7 @@ function metricsOf(sources: PageSources): string {
   const rows: readonly (readonly [name: string, value: number, help: string])[] = [
     ["clients", clients, "Open connections of clients"],
     ["buffered_bytes", heldBytes, "Unanswered requests and unread replies"],
-    [
-      "serving_nodes",
-      countDistinct(nodes.all.filter(({ serves }) => serves)),
-      "Nodes that can serve",
-    ],
+    ["serving_nodes", countOf(nodes.all.filter(({ serves }) => serves)), "Nodes that can serve"],
     ["bulk_connections", bulk, "Further connections to distant nodes, for large values"],
     ["problems", problemsOf(sources).length, "Problems that /health lists"],
     ["certificate_expiry_timestamp_seconds", expiresMs / 1000, "When --cert or --cacert expires"],

@@ -92,9 +92,7 @@ export function timeoutMsOf(input: Buffer): number {
   decoder.push(input);
   try {
     const argv = decoder.next();
-    if (argv === undefined || !keepsWaiting(argv, /* flags */ 0) || /subscribe$/i.test(argv[0])) {
-      return 0;
-    }
+    if (argv === undefined || !keepsWaiting(argv, 0) || /subscribe$/i.test(argv[0])) return 0;
     if (/^x/i.test(argv[0])) {
       return Number(argv[argv.findIndex((argument) => /^block$/i.test(argument)) + 1]) || 0;
     }

@@ -407,17 +407,14 @@ export class Relay implements LinkEvents, MemoryHolder {
     // another client, which needs the turn.
     const awaitsNode = link?.isPaused && link.heldBytes === 0 && inputBytes >= buffers.windowBytes;
     if (awaitsNode) buffers.endTurn(this);
-    client.setPaused(
-      isOpen && (hasTooMuchUnsent || awaitsNode || !buffers.mayGrow(this, inputBytes)),
-    );
+    const pauses = isOpen && (hasTooMuchUnsent || awaitsNode || !buffers.mayGrow(this, inputBytes));
+    client.setPaused(pauses);
     if (isOpen && link !== undefined) this.#allowOutput(link);
-    const previousBytes = this.heldBytes;
+    const oldBytes = this.heldBytes;
     this.heldBytes = isOpen && this.#link === link
       ? inputBytes + (link?.heldBytes ?? 0) + client.unreadBytes
       : 0;
-    if (this.heldBytes !== previousBytes) {
-      buffers.recordChange(this, this.heldBytes - previousBytes);
-    }
+    if (this.heldBytes !== oldBytes) buffers.recordChange(this, this.heldBytes - oldBytes);
     if (this.#input.length > buffers.limitBytes) onTooLarge(this);
   }
 
@@ -741,8 +738,7 @@ export class Relay implements LinkEvents, MemoryHolder {
     // connection cannot move.
     const isUnmatchable = this.#flags & (FLAG.silent | FLAG.pinned) || this.#link?.hasPartialReply;
     const mustClose = next === "close" || this.#phase === "ended" || isInTransaction ||
-      isUnmatchable ||
-      (closesSubscribers && this.#isSubscribed);
+      isUnmatchable || (closesSubscribers && this.#isSubscribed);
     this.#stalledMs = 0;
     this.#timedOutInput = isFirstOnly && count > 0 ? timedOut : undefined;
     if (count === 0 && next === "wait" && !mustClose) return;
@@ -756,8 +752,7 @@ export class Relay implements LinkEvents, MemoryHolder {
     // Client libraries retry a login or a transaction after a close, but not if an error precedes
     // the close.
     const isRetried = this.#clientInfo.protocol === "resp" &&
-      (next === "close" || isInTransaction) &&
-      nodes.clusterId !== "" && !nodes.needsOperator;
+      (next === "close" || isInTransaction) && nodes.clusterId !== "" && !nodes.needsOperator;
     if (!isUnmatchable && !isRetried) this.#client.write(toBuffer(text));
     if (mustClose || count === 0) this.closeClient();
   }

@@ -89,10 +89,8 @@ export async function startProxy(config: ProxyConfig, logger: Logger): Promise<R
       ),
   }, config);
   core.certificates = tls;
-  const stopWatching = tls?.watch(
-    logger,
-    () => core.nodes.all.forEach((node) => node.tryNewConnection(/* ageMs */ 0)),
-  );
+  const reconnect = () => core.nodes.all.forEach((node) => node.tryNewConnection(/* ageMs */ 0));
+  const stopWatching = tls?.watch(logger, reconnect);
   const { names, stop: stopResolving } = resolveNodes(config.nodes, core.nodes, logger);
   const clientsMax = clientLimit(config.clientsMax, logger);
   const limits = {

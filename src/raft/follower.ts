@@ -96,10 +96,7 @@ function contradictsCommitted({ log }: RaftState, message: AppendRequest): boole
  * response. If the previous response was lost, the leader sends another append. That append does
  * not advance the commit index, and is therefore answered.
  */
-function isCommitNotice(
-  { lastResponse, term, log }: RaftState,
-  message: AppendRequest,
-): boolean {
+function isCommitNotice({ lastResponse, term, log }: RaftState, message: AppendRequest): boolean {
   const { entries, prevIndex, commit, round, memory } = message;
   return entries.length === 0 && memory === undefined && Math.min(commit, prevIndex) > log.commit &&
     lastResponse.term === term && lastResponse.index === prevIndex && lastResponse.round >= round;

@@ -165,12 +165,7 @@ function releaseConfirmedReads(state: RaftState, leading: Leadership): void {
 }
 
 /** Records that `peer` is alive, and that it has answered `round`. */
-function recordResponse(
-  state: RaftState,
-  leading: Leadership,
-  peer: Progress,
-  round: number,
-): void {
+function onResponse(state: RaftState, leading: Leadership, peer: Progress, round: number): void {
   peer.heardMs = state.nowMs;
   if (round <= peer.roundAcked || round > leading.rounds.last) return;
   peer.roundAcked = round;
@@ -278,7 +273,7 @@ export function stepAppendResponse(
 ): void {
   const peer = leading.peer(message.from);
   if (peer === undefined) return;
-  recordResponse(state, leading, peer, message.round);
+  onResponse(state, leading, peer, message.round);
   const { log } = state;
   if (message.index > log.lastIndex) return;
   if (!message.success) {
@@ -296,7 +291,7 @@ export function stepAppendResponse(
 export function stepReceipt(state: RaftState, leading: Leadership, message: Receipt): void {
   const peer = leading.peer(message.from);
   if (peer === undefined) return;
-  recordResponse(state, leading, peer, message.round);
+  onResponse(state, leading, peer, message.round);
   if (peer.state !== "replicate" || message.index >= peer.next) return;
   peer.received = Math.max(peer.received, message.index);
   peer.free(message.index);
@@ -323,7 +318,7 @@ export function stepHeartbeatResponse(
 ): void {
   const peer = leading.peer(message.from);
   if (peer === undefined) return;
-  recordResponse(state, leading, peer, message.round);
+  onResponse(state, leading, peer, message.round);
   peer.paused = false;
   if (peer.state === "snapshot") {
     // The peer answered a message sent after the snapshot transfer ended, so it is not installing a

@@ -107,9 +107,8 @@ export class RaftLog {
 
   /** The first index that is not compacted. */
   get firstIndex(): number {
-    return this.#pendingSnapshot === undefined
-      ? this.#reader.firstIndex
-      : this.#pendingSnapshot.index + 1;
+    const snapshot = this.#pendingSnapshot;
+    return snapshot === undefined ? this.#reader.firstIndex : snapshot.index + 1;
   }
 
   /** The term of an entry, also of the one at firstIndex - 1. Undefined when unknown. */
@@ -324,13 +323,11 @@ export class RaftLog {
     const to = Math.max(this.durable, this.memoryCommit);
     if (this.handedOut >= to || this.isPaused) return NO_ENTRIES;
     const read = this.#readToApply;
-    const isCached = read.length > 0 && read[0].index === this.handedOut + 1;
-    const entries = isCached ? read : this.slice(this.handedOut + 1, to + 1, bytesMax);
-    assert(
-      entries !== undefined && entries.length > 0,
-      `entry ${this.handedOut + 1} is not stored`,
-    );
-    assert(entries[0].index === this.handedOut + 1, `the log returned entry ${entries[0].index}`);
+    const from = this.handedOut + 1;
+    const isCached = read.length > 0 && read[0].index === from;
+    const entries = isCached ? read : this.slice(from, to + 1, bytesMax);
+    assert(entries !== undefined && entries.length > 0, `entry ${from} is not stored`);
+    assert(entries[0].index === from, `the log returned entry ${entries[0].index}`);
     if (entries[0].index < this.#tailFirst) this.#readToApply = entries;
     this.handedOut += entries.length;
     return entries;

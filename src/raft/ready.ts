@@ -111,9 +111,8 @@ export class ReadyMaker {
    */
   #takeHardState(): HardState | undefined {
     const { term, votedFor, log } = this.#state;
-    if (term === this.#lastHardState.term && votedFor === this.#lastHardState.votedFor) {
-      return undefined;
-    }
+    const last = this.#lastHardState;
+    if (term === last.term && votedFor === last.votedFor) return undefined;
     this.#lastHardState = { term, votedFor, commit: log.commit };
     return this.#lastHardState;
   }

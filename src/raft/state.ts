@@ -283,12 +283,10 @@ export class RaftState {
   onLeaderLost(spreadMs: number): void {
     const { term, timeoutMs } = this.shortLease;
     if (term !== this.term) return;
-    const earlierVoters = this.configuration.voters.filter((id) =>
-      id < this.id && id !== this.leader
-    );
+    const before = this.configuration.voters.filter((id) => id < this.id && id !== this.leader);
     const staggerMs = STAGGER_HEARTBEATS * this.options.heartbeatMs + this.delayMs + spreadMs;
     this.#voteRefusalMs = timeoutMs;
-    this.#lostTimeoutMs = timeoutMs + earlierVoters.length * staggerMs;
+    this.#lostTimeoutMs = timeoutMs + before.length * staggerMs;
   }
 
   /**
@@ -299,8 +297,7 @@ export class RaftState {
   isSticky(): boolean {
     if (!this.options.checkQuorum) return false;
     if (this.role === "leader") return true;
-    const hasRecentContact = this.heardSinceTick ||
-      this.nowMs - this.contactMs < this.#voteRefusalMs;
-    return this.isJustRestarted || hasRecentContact;
+    const isRecent = this.heardSinceTick || this.nowMs - this.contactMs < this.#voteRefusalMs;
+    return this.isJustRestarted || isRecent;
   }
 }

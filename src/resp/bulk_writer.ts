@@ -167,13 +167,9 @@ function isPlainInteger(value: number): boolean {
 }
 
 function lengthOfInteger(value: number): number {
-  const magnitude = Math.abs(value);
-  let length = (value < 0 ? 2 : 1) + (magnitude < EIGHT_DIGITS ? 0 : 8);
-  for (
-    let limit = magnitude < EIGHT_DIGITS ? 10 : 10 * EIGHT_DIGITS;
-    magnitude >= limit;
-    limit *= 10
-  ) length++;
+  const abs = Math.abs(value);
+  let length = (value < 0 ? 2 : 1) + (abs < EIGHT_DIGITS ? 0 : 8);
+  for (let limit = abs < EIGHT_DIGITS ? 10 : 10 * EIGHT_DIGITS; abs >= limit; limit *= 10) length++;
   return length;
 }
 
@@ -181,12 +177,12 @@ function lengthOfInteger(value: number): number {
 function writeInteger(at: number, length: number, value: number): number {
   const end = at + length;
   if (value < 0) OUT[at++] = MINUS;
-  const magnitude = Math.abs(value);
-  if (magnitude < EIGHT_DIGITS) return writeDigits(at, end, magnitude | 0);
+  const abs = Math.abs(value);
+  if (abs < EIGHT_DIGITS) return writeDigits(at, end, abs | 0);
   // The quotient of a safe integer and EIGHT_DIGITS is never rounded up to the next integer.
-  const high = Math.floor(magnitude / EIGHT_DIGITS);
+  const high = Math.floor(abs / EIGHT_DIGITS);
   writeDigits(at, end - 8, high | 0);
-  return writeDigits(end - 8, end, (magnitude - high * EIGHT_DIGITS) | 0);
+  return writeDigits(end - 8, end, (abs - high * EIGHT_DIGITS) | 0);
 }
 
 /** Fills the bytes [start, end) with the digits of a number, with leading zeros. */

@@ -102,9 +102,8 @@ export class RequestDecoder {
 
   /** Adds received bytes. The chunk must not change until `next` has returned undefined. */
   push(chunk: Buffer): void {
-    if (!this.#queuedChunks.tryQueue(chunk, (this.#buffer?.length ?? 0) - this.#at)) {
-      this.#append(chunk);
-    }
+    const unreadBytes = (this.#buffer?.length ?? 0) - this.#at;
+    if (!this.#queuedChunks.tryQueue(chunk, unreadBytes)) this.#append(chunk);
   }
 
   #append(chunk: Buffer): void {
@@ -302,15 +301,13 @@ export class RequestDecoder {
   }
 
   /** Returns the index of the CR that ends the current line; -1 before its LF has arrived. */
-  #lineEnd(buffer: Buffer, tooBigError: string): number {
+  #lineEnd(buffer: Buffer, tooBig: string): number {
     // Most lines are so short that a loop is faster than a call into the runtime.
     const nearEnd = Math.min(buffer.length, this.#at + SHORT_LINE_BYTES);
     let end = this.#at;
     while (end < nearEnd && buffer[end] !== CR) end++;
     if (end === nearEnd) end = buffer.indexOf(CR, end);
-    if (end < 0 && buffer.length - this.#at > INLINE_BYTES_MAX) {
-      throw new ProtocolError(tooBigError);
-    }
+    if (end < 0 && buffer.length - this.#at > INLINE_BYTES_MAX) throw new ProtocolError(tooBig);
     return end < 0 || end + 1 >= buffer.length ? -1 : end;
   }
 }

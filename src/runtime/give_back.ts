@@ -42,9 +42,7 @@ export function giveBackMemory(): void {
  * is down, hold native memory until a full GC. V8 starts one only when its own heap grows.
  */
 export function collectIdleGarbage(): void {
-  if (RUNTIME_NAME !== "bun" && runtimeBytes() <= COLLECTED_BYTES_MAX) {
-    collectAll(/* bytesMax */ Infinity);
-  }
+  if (RUNTIME_NAME !== "bun" && runtimeBytes() <= COLLECTED_BYTES_MAX) collectAll(Infinity);
 }
 
 /**

@@ -78,9 +78,8 @@ export function privateBytes(): number {
     statusFile = -1;
   }
   const length = statusFile < 0 ? 0 : readSync(statusFile, statusBuffer, 0, statusBuffer.length, 0);
-  const kb = /RssAnon:\s*(\d+)(?:.*?VmPTE:\s*(\d+))?/s.exec(
-    statusBuffer.toString("latin1", 0, length),
-  );
+  const text = statusBuffer.toString("latin1", 0, length);
+  const kb = /RssAnon:\s*(\d+)(?:.*?VmPTE:\s*(\d+))?/s.exec(text);
   return kb === null ? process.memoryUsage.rss() : (Number(kb[1]) + Number(kb[2] ?? 0)) * 1024;
 }
 
@@ -118,12 +117,10 @@ export function limitedGroups(read: (path: string) => string = readOrEmpty): Lim
   const v1Path = /^\d+:(?:[^:]*,)?memory(?:,[^:]*)?:(.*)$/m.exec(groups)?.[1];
   const ownPath = v1Path ?? /^0::(.*)$/m.exec(groups)?.[1];
   if (ownPath === undefined) return [];
-  const mountType = v1Path === undefined ? / - cgroup2 / : / - cgroup \S+ \S*\bmemory\b/;
-  const unreclaimable = UNRECLAIMABLE[v1Path === undefined ? 2 : 1];
+  const type = v1Path === undefined ? / - cgroup2 / : / - cgroup \S+ \S*\bmemory\b/;
+  const used = UNRECLAIMABLE[v1Path === undefined ? 2 : 1];
   const found: LimitedGroup[] = [];
-  for (
-    const mount of read("/proc/self/mountinfo").split("\n").filter((line) => mountType.test(line))
-  ) {
+  for (const mount of read("/proc/self/mountinfo").split("\n").filter((line) => type.test(line))) {
     // In a container, the root of the mount may be a cgroup below the system's root.
     const [root, mountPoint] = mount.split(" ").slice(3, 5).map(unescaped);
     const names = posix.relative(root, ownPath).split("/").filter(Boolean);
@@ -137,10 +134,7 @@ export function limitedGroups(read: (path: string) => string = readOrEmpty): Lim
         Number(/^hierarchical_memory_limit (\d+)/m.exec(stat())?.[1] ?? Infinity),
       );
       const availableBytes = () =>
-        [...stat().matchAll(unreclaimable)].reduce(
-          (left, [, bytes]) => left - Number(bytes),
-          limitBytes,
-        );
+        [...stat().matchAll(used)].reduce((left, [, bytes]) => left - Number(bytes), limitBytes);
       if (limitBytes <= Number.MAX_SAFE_INTEGER) found.push({ limitBytes, availableBytes });
     }
   }

@@ -158,11 +158,8 @@ export class Connections {
     });
 
     // Messages that clients get without a request.
-    const deliveries = this.deliveries = new Deliveries(
-      schedule,
-      this.waiting,
-      accountLimits.messages,
-    );
+    const deliveries = new Deliveries(schedule, this.waiting, accountLimits.messages);
+    this.deliveries = deliveries;
     this.monitors = new Monitors(
       () => clock.wallUs(),
       (hasMonitors) => this.#setMonitorFeed(hasMonitors),

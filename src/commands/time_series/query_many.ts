@@ -144,11 +144,8 @@ export function manyRanges(isReverse: boolean): Query {
       return yield* replyByKey(context, results, function* ({ labels, data, sources }, protocol) {
         // In RESP3, a group's reducer and sources are separate from its label.
         const showsOnlyGroupLabel = protocol === 3 && sources !== undefined && selection === "all";
-        const replyLabels = shownLabels(
-          context,
-          showsOnlyGroupLabel ? labels.slice(0, 1) : labels,
-          selection,
-        );
+        const candidates = showsOnlyGroupLabel ? labels.slice(0, 1) : labels;
+        const replyLabels = shownLabels(context, candidates, selection);
         const rows = yield* rowsReply(context, data, protocol);
         if (protocol === 2) return [replyLabels, rows];
         const details: [Bytes, Reply][] = grouping === undefined

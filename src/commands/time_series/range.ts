@@ -115,7 +115,7 @@ export class Scanner {
 
   /** Visits the samples of a range that pass its filters. */
   *#scanFiltered({ from, to, isReverse, times, values }: Range, visit: Visit): Task<void> {
-    const visitPassing: Visit = values === undefined ? visit : (samples, from, to) => {
+    const onMatch: Visit = values === undefined ? visit : (samples, from, to) => {
       let end = from;
       for (let at = from; at < to; at++) {
         const value = samples.values[at];
@@ -125,11 +125,9 @@ export class Scanner {
       }
       return visit(samples, from, end);
     };
-    if (times === undefined) return void (yield* this.scan(from, to, isReverse, visitPassing));
+    if (times === undefined) return void (yield* this.scan(from, to, isReverse, onMatch));
     for (const time of isReverse ? times.toReversed() : times) {
-      if (time >= from && time <= to && !(yield* this.scan(time, time, isReverse, visitPassing))) {
-        return;
-      }
+      if (time >= from && time <= to && !(yield* this.scan(time, time, isReverse, onMatch))) return;
     }
   }
 

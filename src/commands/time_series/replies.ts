@@ -13,13 +13,11 @@ function valueReply(value: number, protocol: Protocol): Reply {
   if (protocol === 3) {
     return new DoubleReply(Number.isNaN(value) ? "nan" : formatShortDouble(value));
   }
-  const magnitude = Math.abs(value);
-  if (magnitude === 0) return new Status(Object.is(value, -0) ? "-0" : "0");
-  if (!Number.isFinite(value) || (magnitude >= 1 && magnitude < 2 ** 52)) {
-    return new Status(String(value));
-  }
-  const [digits, power] = magnitude.toExponential().split("e");
-  const isWhole = magnitude > 1 && digits.length - 2 === Number(power);
+  const abs = Math.abs(value);
+  if (abs === 0) return new Status(Object.is(value, -0) ? "-0" : "0");
+  if (!Number.isFinite(value) || (abs >= 1 && abs < 2 ** 52)) return new Status(String(value));
+  const [digits, power] = abs.toExponential().split("e");
+  const isWhole = abs > 1 && digits.length - 2 === Number(power);
   return new Status(isWhole ? String(value) : value.toExponential().replace(/e\+?/, "E"));
 }
 

@@ -113,11 +113,7 @@ function updateRules(
   }
 }
 
-function writeToDestination(
-  context: DataContext,
-  destination: PagedSeries,
-  { time, value }: Sample,
-): void {
+function writeTo(context: DataContext, destination: PagedSeries, { time, value }: Sample): void {
   if (time < destination.oldestKeptTime) return;
   destination.upsert(time, value, () => value);
   context.notify("module", "ts.add:dest", destination.name);
@@ -134,7 +130,7 @@ export function compactAppended(context: DataContext, series: PagedSeries, sampl
         const value = aggregator === "twa"
           ? closed.timeWeightedAverage(isNumber ? sample : undefined, closed.start + durationMs)
           : closed.valueOf(aggregator);
-        writeToDestination(context, destination, { time: Math.max(0, closed.start), value });
+        writeTo(context, destination, { time: Math.max(0, closed.start), value });
       }
       if (closed.count > 0) rule.before = { time: closed.lastTime, value: closed.last };
     }
@@ -203,7 +199,7 @@ export function recompact(
       context.notify("module", "ts.del:dest", destination.name);
     }
     for (const [at, time] of closedTimes.entries()) {
-      writeToDestination(context, destination, { time, value: rows.values[at] });
+      writeTo(context, destination, { time, value: rows.values[at] });
     }
   });
 }
@@ -220,19 +216,18 @@ export function dropRules({ ops, version }: DataContext, db: number, key: Bytes)
 export function renameInRules(context: DataContext, from: Bytes, to: Bytes): void {
   const series = seriesAt(context, to)!;
   // A series that was restored in parts has the rules of its new name.
-  const dropsInactiveRules = context.version >= SINCE.copiesWithoutRules &&
-    !from.includes(PARTS_SUFFIX);
+  const dropsUnused = context.version >= SINCE.copiesWithoutRules && !from.includes(PARTS_SUFFIX);
   for (const { position, destination } of series.rules()) {
     const other = destination === to ? undefined : seriesAt(context, destination);
     if (other?.source === from) other.setSource(to);
-    else if (dropsInactiveRules) series.deleteRule(position, destination);
+    else if (dropsUnused) series.deleteRule(position, destination);
   }
   const key = series.source;
   const source = key === undefined || key === to ? undefined : seriesAt(context, key);
   const rules = source?.rules() ?? [];
   const rule = rules.find(({ destination }) => destination === from);
   if (source === undefined || rule === undefined) {
-    if (dropsInactiveRules && key !== undefined) series.setSource(undefined);
+    if (dropsUnused && key !== undefined) series.setSource(undefined);
     return;
   }
   for (const { position, destination } of rules) {

@@ -50,14 +50,12 @@ export class HeavyKeeper {
 
   /** The estimated count of an item. */
   count(item: Bytes): number {
-    const itemFingerprint = fingerprintOf(item);
+    const expected = fingerprintOf(item);
     const isRanked = this.sketch.positionOf(item) !== undefined;
     const countMin = isRanked ? this.#countAt(0) : 0;
     let estimate = 0;
     for (const [, fingerprint, count] of this.#buckets(item)) {
-      if (fingerprint === itemFingerprint && count >= countMin) {
-        estimate = Math.max(estimate, count);
-      }
+      if (fingerprint === expected && count >= countMin) estimate = Math.max(estimate, count);
     }
     return estimate;
   }

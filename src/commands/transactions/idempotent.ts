@@ -64,13 +64,12 @@ function run(resolve: Resolve, context: DataContext, argv: readonly Bytes[]): Re
   if (refusal !== undefined) return refusal;
   const { db, logTimeMs, tenantId } = context;
   const commandFingerprint = fingerprint(db, inner);
-  const earlierReply = findReply(context, key);
-  if (earlierReply !== undefined) {
-    if (!earlierReply.fingerprint.startsWith(commandFingerprint)) return OTHER_COMMAND;
-    const wasTooLong = earlierReply.reply === NOT_KEPT &&
-      context.version >= SINCE.forgottenReplyUnknown;
-    context.ops.work.pressure.reportAllocation(earlierReply.reply.length);
-    return wasTooLong ? unknownOutcome(NOT_KEPT_TEXT) : unpackReply(earlierReply.reply);
+  const kept = findReply(context, key);
+  if (kept !== undefined) {
+    if (!kept.fingerprint.startsWith(commandFingerprint)) return OTHER_COMMAND;
+    const wasTooLong = kept.reply === NOT_KEPT && context.version >= SINCE.forgottenReplyUnknown;
+    context.ops.work.pressure.reportAllocation(kept.reply.length);
+    return wasTooLong ? unknownOutcome(NOT_KEPT_TEXT) : unpackReply(kept.reply);
   }
   if (context.version >= SINCE.repliesAsData) {
     const bytesMax = IDEMPOTENCY_BYTES_MAX * traitsOf(tenantId).spaceShare;

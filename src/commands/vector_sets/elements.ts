@@ -34,12 +34,11 @@ const FALSE = new BooleanReply(false);
 /** VADD key [REDUCE dim] FP32 blob | VALUES count value … element [option …] */
 function vadd(context: DataContext, argv: readonly Bytes[]): Reply {
   const args = new Arguments(argv, 2);
-  const reducedDimensions = args.accept("REDUCE")
-    ? parseIntegerArg(args, "invalid vector specification")
-    : 0;
+  const invalid = "invalid vector specification";
+  const reduceTo = args.accept("REDUCE") ? parseIntegerArg(args, invalid) : 0;
   const vector = parseVectorArg(args);
-  if (reducedDimensions > vector.length) fail("invalid vector specification");
-  if (reducedDimensions * vector.length > PROJECTION_SIZE_MAX) {
+  if (reduceTo > vector.length) fail(invalid);
+  if (reduceTo * vector.length > PROJECTION_SIZE_MAX) {
     fail(`REDUCE times the input dimension may be at most ${PROJECTION_SIZE_MAX}`);
   }
   if (args.isEnd) return err("wrong number of arguments for 'VADD' command");
@@ -57,16 +56,12 @@ function vadd(context: DataContext, argv: readonly Bytes[]): Reply {
   }
   const set = context.edit(argv[1], VECTOR_SET);
   if (set instanceof ErrorReply) return set;
-  const inputDimensions = reducedDimensions === 0 ? 0 : vector.length;
-  const requestedHeader = {
-    dimensions: reducedDimensions || vector.length,
-    quantization,
-    links,
-    inputDimensions,
-  };
-  const header = set.size === 0 ? requestedHeader : set.header();
-  checkHeader(header, requestedHeader);
-  if (reducedDimensions === 0 && header.inputDimensions !== 0) throw lengthMismatch(vector, header);
+  const inputDimensions = reduceTo === 0 ? 0 : vector.length;
+  const dimensions = reduceTo || vector.length;
+  const wanted = { dimensions, quantization, links, inputDimensions };
+  const header = set.size === 0 ? wanted : set.header();
+  checkHeader(header, wanted);
+  if (reduceTo === 0 && header.inputDimensions !== 0) throw lengthMismatch(vector, header);
   context.ops.work.spend(header.dimensions * header.inputDimensions / 8);
   const stored = quantize(fitToSet(vector, header), quantization);
   if (set.size === 0) set.create(header);
@@ -75,24 +70,22 @@ function vadd(context: DataContext, argv: readonly Bytes[]): Reply {
   return new BooleanReply(isNew);
 }
 
-function checkHeader(header: VectorSetHeader, requestedHeader: VectorSetHeader): void {
-  if (header.quantization !== requestedHeader.quantization) {
+function checkHeader(header: VectorSetHeader, wanted: VectorSetHeader): void {
+  if (header.quantization !== wanted.quantization) {
     fail("asked quantization mismatch with existing vector set");
   }
-  if (header.links !== requestedHeader.links) {
-    fail("asked M value mismatch with existing vector set");
-  }
-  if (requestedHeader.inputDimensions === 0) return;
+  if (header.links !== wanted.links) fail("asked M value mismatch with existing vector set");
+  if (wanted.inputDimensions === 0) return;
   if (header.inputDimensions === 0) {
     fail("cannot add projection to existing set without projection");
   }
-  if (header.dimensions !== requestedHeader.dimensions) {
+  if (header.dimensions !== wanted.dimensions) {
     fail("asked dimension reduction mismatch with existing vector set");
   }
 }
 
 /** A command on an existing set. `missingKeyReply` is the reply without the key. */
-function onExistingSet(
+function onSet(
   missingKeyReply: Reply,
   run: (set: PagedVectorSet, argv: readonly Bytes[], context: DataContext) => Reply,
 ): DataRun {
@@ -104,10 +97,8 @@ function onExistingSet(
 }
 
 /** VEMB key element [RAW] */
-function vemb(set: PagedVectorSet, [, , name, option, extraArg]: readonly Bytes[]): Reply {
-  if (extraArg !== undefined || (option ?? "RAW").toUpperCase() !== "RAW") {
-    return err("invalid option");
-  }
+function vemb(set: PagedVectorSet, [, , name, option, rest]: readonly Bytes[]): Reply {
+  if (rest !== undefined || (option ?? "RAW").toUpperCase() !== "RAW") return err("invalid option");
   const id = set.idOf(name);
   if (id === 0) return null;
   const header = set.header();
@@ -146,7 +137,7 @@ function vrandmember(context: DataContext, argv: readonly Bytes[]): Reply {
   }
   const count = argv.length === 3 ? sampleCount(argv[2]) : undefined;
   if (count instanceof ErrorReply) return count;
-  return onExistingSet(count === undefined ? null : [], (set) => {
+  return onSet(count === undefined ? null : [], (set) => {
     const drawOne = () => {
       const name = set.nameAt(context.prng.below(set.size));
       context.chargeReply(name.length);
@@ -174,7 +165,7 @@ function vrange(context: DataContext, argv: readonly Bytes[]): Reply {
   // The range is [from, to). Appending "\0" to a name gives the next possible name.
   const from = start.slice(1) + (start[0] === "(" ? "\0" : "");
   const to = end === "+" ? undefined : end.slice(1) + (end[0] === "[" ? "\0" : "");
-  return onExistingSet([], (set) => {
+  return onSet([], (set) => {
     const names: Bytes[] = [];
     for (const name of set.names(from)) {
       if (names.length === count || (to !== undefined && name >= to)) break;
@@ -185,27 +176,20 @@ function vrange(context: DataContext, argv: readonly Bytes[]): Reply {
   })(context, argv);
 }
 
-const vrem = onExistingSet(FALSE, (set, argv) => new BooleanReply(set.remove(argv[2])));
-const vsetattr = onExistingSet(
-  FALSE,
-  (set, argv) => new BooleanReply(set.setAttribute(argv[2], argv[3])),
-);
+const vrem = onSet(FALSE, (set, argv) => new BooleanReply(set.remove(argv[2])));
+const vsetattr = onSet(FALSE, (set, argv) => new BooleanReply(set.setAttribute(argv[2], argv[3])));
 
 /** The commands on vector sets, except searches. */
 export const vectorElementCommands: readonly Command[] = [
   writes("vadd", -5, vadd),
   writes("vrem", 3, vrem, { denyOom: false }),
   writes("vsetattr", 4, vsetattr),
-  reads("vcard", 2, onExistingSet(0, (set) => set.size)),
-  reads("vdim", 2, onExistingSet(err("key does not exist"), (set) => set.header().dimensions)),
-  reads("vemb", -3, onExistingSet(null, vemb)),
-  reads("vgetattr", 3, onExistingSet(null, (set, argv) => set.attribute(argv[2]) || null)),
-  reads("vinfo", 2, onExistingSet(null, vinfo)),
-  reads(
-    "vismember",
-    3,
-    onExistingSet(FALSE, (set, argv) => new BooleanReply(set.idOf(argv[2]) !== 0)),
-  ),
+  reads("vcard", 2, onSet(0, (set) => set.size)),
+  reads("vdim", 2, onSet(err("key does not exist"), (set) => set.header().dimensions)),
+  reads("vemb", -3, onSet(null, vemb)),
+  reads("vgetattr", 3, onSet(null, (set, argv) => set.attribute(argv[2]) || null)),
+  reads("vinfo", 2, onSet(null, vinfo)),
+  reads("vismember", 3, onSet(FALSE, (set, argv) => new BooleanReply(set.idOf(argv[2]) !== 0))),
   reads("vrandmember", -2, vrandmember),
   reads("vrange", -4, vrange),
 ];

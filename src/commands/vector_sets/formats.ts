@@ -69,11 +69,9 @@ export function readRdb(reader: Reader, version: number): VectorSetContents {
     const name = readStringField(reader);
     const attribute = flags & HAS_ATTRIBUTES ? readStringField(reader) : "";
     const raw = readStringField(reader);
-    let numberCount = readUnsignedField(reader);
-    if (numberCount === 0 || raw.length !== rawBytes(header) || stored.has(name)) {
-      throw new BadDump();
-    }
-    for (; numberCount > 0; numberCount--) NORM_AND_RANGE_BITS[0] = BigInt(readWideField(reader));
+    let count = readUnsignedField(reader);
+    if (count === 0 || raw.length !== rawBytes(header) || stored.has(name)) throw new BadDump();
+    for (; count > 0; count--) NORM_AND_RANGE_BITS[0] = BigInt(readWideField(reader));
     const [norm, range] = NORM_AND_RANGE;
     if (!Number.isFinite(norm + range + normOf(fromRaw(raw, range, header)))) throw new BadDump();
     stored.set(name, { raw, norm, range, attribute });

@@ -32,9 +32,8 @@ export function parseVectorArg(args: Arguments): Float32Array {
     );
   } else if (args.accept("FP32") && !args.isEnd) {
     const blob = args.text("");
-    const hasValidLength = blob.length % 4 === 0 && blob.length > 0 &&
-      blob.length <= 4 * DIMENSIONS_MAX;
-    if (hasValidLength) vector = floatsOf(blob);
+    const isValid = blob.length % 4 === 0 && blob.length > 0 && blob.length <= 4 * DIMENSIONS_MAX;
+    if (isValid) vector = floatsOf(blob);
   }
   if (vector === undefined || !Number.isFinite(normOf(vector))) fail(error);
   return vector;

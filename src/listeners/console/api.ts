@@ -135,13 +135,9 @@ export function consoleApiRoutes(options: ConsoleApiOptions): Hono<HttpEnv> {
     const reply = await configure(request, api.scopeOf(sender), configuration);
     // Only settings need an audit record here. A user change runs as a command, which logs its own.
     const [container, , target] = request.command;
-    const isOutcomeUnknown = reply instanceof ErrorReply && reply.text.startsWith("UNKNOWN ");
-    if (container === "CONFIG" && (reply instanceof Status || isOutcomeUnknown)) {
-      const fields = {
-        command: "CONFIG SET",
-        error: isOutcomeUnknown ? "UNKNOWN" : undefined,
-        target,
-      };
+    const isUnknown = reply instanceof ErrorReply && reply.text.startsWith("UNKNOWN ");
+    if (container === "CONFIG" && (reply instanceof Status || isUnknown)) {
+      const fields = { command: "CONFIG SET", error: isUnknown ? "UNKNOWN" : undefined, target };
       options.executor.audit.record("settings changed", sender.client, fields);
     }
     return sendResp2(c, reply);

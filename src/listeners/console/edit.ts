@@ -82,12 +82,11 @@ export async function edit(
 ): Promise<Reply> {
   const { conditions, writes, before, after } = request;
   const conditionReads = conditions.map(({ read }) => read);
-  const unlistedCommand =
-    [...conditionReads, ...before, ...after].find(([name]) => !READS.has(name)) ??
-      writes.find(([name]) => !WRITES.has(name));
-  if (unlistedCommand !== undefined) return err("an edit cannot have this command");
+  const unlisted = [...conditionReads, ...before, ...after].find(([name]) => !READS.has(name)) ??
+    writes.find(([name]) => !WRITES.has(name));
+  if (unlisted !== undefined) return err("an edit cannot have this command");
   for (const argv of [...writes, ...conditionReads]) {
-    const refused = refusal(permissionCommandOf(argv));
+    const refused = refusal(aclCommand(argv));
     if (refused !== undefined) return refused;
   }
   // EXEC compares the versions, and the script everything else.
@@ -97,9 +96,7 @@ export async function edit(
   // Reads in a transaction run only on this node. So their replies, such as DUMP's, may differ
   // between nodes. The replies inside a script may not.
   const steps = [...before, script, ...after];
-  const refusals = steps.map((argv) =>
-    argv === script ? undefined : refusal(permissionCommandOf(argv))
-  );
+  const refusals = steps.map((argv) => argv === script ? undefined : refusal(aclCommand(argv)));
   const allowed = steps.filter((_, i) => refusals[i] === undefined)
     .map((argv) => argv[0] === KEY_VERSION ? [VERSION_NAME, argv[1]] : argv);
   const replies = await runIfUnchanged(execute, allowed, { db, watched });
@@ -116,7 +113,7 @@ function isVersionCondition({ read }: Condition): boolean {
 }
 
 /** The command whose permission a step needs. */
-function permissionCommandOf(argv: Argv): Argv {
+function aclCommand(argv: Argv): Argv {
   return argv[0] === KEY_VERSION ? ["TYPE", argv[1]] : argv;
 }
 

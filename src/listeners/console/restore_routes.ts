@@ -105,10 +105,7 @@ function databaseProblem(db: Bytes, count: number): HttpProblem | undefined {
 }
 
 /** Parses the parameters by name. Unknown and repeated parameters are errors. */
-function parseParameters(
-  text: Bytes,
-  knownNames: readonly string[],
-): Map<string, Bytes> | HttpProblem {
+function parseParameters(text: Bytes, known: readonly string[]): Map<string, Bytes> | HttpProblem {
   if (text.length > PARAMETERS_BYTES_MAX) {
     return new HttpProblem(413, `ERR parameters may have at most ${PARAMETERS_BYTES_MAX} bytes`);
   }
@@ -118,9 +115,9 @@ function parseParameters(
     if (args instanceof HttpProblem) return args;
     if (args.length === 0) continue;
     const [name, value = ""] = args;
-    if (!knownNames.includes(name)) {
+    if (!known.includes(name)) {
       const shown = JSON.stringify(utf8Decode(name));
-      return new HttpProblem(400, `ERR unknown parameter ${shown}: ${knownNames.join(", ")}`);
+      return new HttpProblem(400, `ERR unknown parameter ${shown}: ${known.join(", ")}`);
     }
     if (parameters.has(name)) return new HttpProblem(400, `ERR ${name} is given twice`);
     parameters.set(name, value);

@@ -172,17 +172,15 @@ function conversionBytes(key: Bytes): number {
 }
 
 /** The formatted events by entry. Up-to-date readers all need the same entries. */
-const FORMATTED_EVENTS = new WeakMap<EntryChanges, { index: number; events: string[] }>();
+const EVENT_CACHE = new WeakMap<EntryChanges, { index: number; events: string[] }>();
 
 /**
  * The cached events of an entry at position `index`. A late report of lost writes changes the
  * position, which invalidates the cache.
  */
 function sharedEvents(entry: EntryChanges, index: number): string[] {
-  if (FORMATTED_EVENTS.get(entry)?.index !== index) {
-    FORMATTED_EVENTS.set(entry, { index, events: [] });
-  }
-  return FORMATTED_EVENTS.get(entry)!.events;
+  if (EVENT_CACHE.get(entry)?.index !== index) EVENT_CACHE.set(entry, { index, events: [] });
+  return EVENT_CACHE.get(entry)!.events;
 }
 
 function eventOf({ timeMs, changes }: EntryChanges, index: number, at: number): string {

@@ -50,9 +50,7 @@ export function channelStream(
     const kind = space === "channel" ? "subscribe" : "psubscribe";
     const confirm = () => {
       if (stream.isOver) return;
-      for (const [at, name] of names.entries()) {
-        stream.sendLine(`${kind},${nameText(name)},${at + 1}`);
-      }
+      names.forEach((name, at) => stream.sendLine(`${kind},${nameText(name)},${at + 1}`));
       subscription.confirmed();
     };
     const announced = subscription.whenAnnounced();

@@ -157,9 +157,7 @@ function changesSource(
   const given = parseParameters(query);
   if (given instanceof HttpProblem) return given;
   const from = headers.get("last-event-id") ?? given.get("since");
-  const newest = changes.timelines.positionOf(
-    Math.min(appliedIndex, changes.durableIndex()),
-  );
+  const newest = changes.timelines.positionOf(Math.min(appliedIndex, changes.durableIndex()));
   const cursor = from === undefined || from === ""
     ? { index: newest, seen: Infinity }
     : parseCursor(from);

@@ -56,13 +56,11 @@ export class EventStreams {
     client: StreamClient,
   ): BodyStream | HttpProblem {
     const { tenant } = client;
-    const releaseTenantSlot = tenant.openStream();
-    if (releaseTenantSlot instanceof ErrorReply) {
-      return new HttpProblem(429, releaseTenantSlot.text);
-    }
+    const releaseSlot = tenant.openStream();
+    if (releaseSlot instanceof ErrorReply) return new HttpProblem(429, releaseSlot.text);
     const problem = this.#admissionProblem(client);
     if (problem !== undefined) {
-      releaseTenantSlot();
+      releaseSlot();
       return problem;
     }
     const stream = new EventStream(makeSource, messages, {
@@ -70,16 +68,14 @@ export class EventStreams {
       onClosed: (closedStream, isDropped) => {
         this.#remove(closedStream, isDropped);
         this.#adjustTenantCount(tenant.id, -1);
-        releaseTenantSlot();
+        releaseSlot();
       },
     });
     this.#streams.set(stream, client);
     this.#adjustTenantCount(tenant.id, 1);
     this.#counts.streams++;
-    this.#timer ??= setInterval(
-      () => this.#beat(),
-      this.#options.heartbeatMs / BEATS_PER_HEARTBEAT,
-    );
+    const beatMs = this.#options.heartbeatMs / BEATS_PER_HEARTBEAT;
+    this.#timer ??= setInterval(() => this.#beat(), beatMs);
     return stream;
   }
 
@@ -133,9 +129,8 @@ export class EventStreams {
   }
 
   #beat(): void {
-    for (const stream of [...this.#streams.keys()]) {
-      stream.beat(BEATS_PER_HEARTBEAT, BEATS_PER_HEARTBEAT * STALLED_HEARTBEATS);
-    }
+    const stalledBeats = BEATS_PER_HEARTBEAT * STALLED_HEARTBEATS;
+    for (const stream of [...this.#streams.keys()]) stream.beat(BEATS_PER_HEARTBEAT, stalledBeats);
   }
 
   #remove(stream: EventStream, isDropped: boolean): void {

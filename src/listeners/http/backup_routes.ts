@@ -22,12 +22,11 @@ export function backupRoutes({ executor, senders, responses, counts }: HttpParts
       if (executor.state().isSharded) throw new Refused(NOT_WITH_SHARDS);
       if (c.req.method === "HEAD") return c.body(null, 200, { "Content-Type": BINARY_TYPE });
       // This read waits for earlier writes. Only the request's own header accepts a stale copy.
-      const headerConsistency = c.req.header("balsa-consistency") &&
-        c.get("sender").requestOptions.consistency;
+      const level = c.req.header("balsa-consistency") && c.get("sender").requestOptions.consistency;
       const { replies: [read] } = await executor.execute([["EXISTS", ""]], {
-        consistency: headerConsistency || "linearizable",
+        consistency: level || "linearizable",
       });
-      if (read instanceof ErrorReply && headerConsistency !== "stale") {
+      if (read instanceof ErrorReply && level !== "stale") {
         throw new Refused(staleCopyProblem(read));
       }
       const sender = orRefuse(senders.renew(c.get("sender")));

@@ -79,7 +79,7 @@ export class BodyReader {
     run: (body: Body) => T | Promise<T>,
     onProgress?: BodyProgress,
   ): Promise<T> {
-    const declaredBytes = body.length === "chunked" ? 0 : body.length;
+    const declared = body.length === "chunked" ? 0 : body.length;
     const { budget, timeoutMs } = this.#limits;
     // The body's place in the memory budget's queue of arriving requests.
     const holder: Holder = { timeoutMs };
@@ -89,10 +89,8 @@ export class BodyReader {
     // memory account counts.
     body.abandoned?.then(() => holder.proceed?.(/* hasSpace */ false));
     try {
-      if (declaredBytes >= QUEUED_INPUT_BYTES && !await reserve(declaredBytes)) {
-        return await run(NO_MEMORY);
-      }
-      const whole = await this.#receive(body, declaredBytes, holder, onProgress);
+      if (declared >= QUEUED_INPUT_BYTES && !await reserve(declared)) return await run(NO_MEMORY);
+      const whole = await this.#receive(body, declared, holder, onProgress);
       const isLarge = !(whole instanceof HttpProblem) && whole.length >= QUEUED_INPUT_BYTES;
       const fits = !isLarge || await reserve(parsedBytes(whole, kind));
       return await run(fits ? whole : NO_MEMORY);
@@ -102,12 +100,12 @@ export class BodyReader {
   }
 
   /**
-   * Collects a body within the limits of size, time and memory. `declaredBytes` is 0 when the
+   * Collects a body within the limits of size, time and memory. `declared` is 0 when the
    * request does not declare its length.
    */
   #receive(
     body: RequestBody,
-    declaredBytes: number,
+    declared: number,
     holder: Holder,
     onProgress?: BodyProgress,
   ): Promise<Body> {
@@ -116,8 +114,8 @@ export class BodyReader {
     const { promise, resolve } = Promise.withResolvers<Body>();
     let startMs = performance.now();
     // Preallocate a large body, because growing its buffer would need twice the memory.
-    const isLarge = declaredBytes >= QUEUED_INPUT_BYTES;
-    let buffer: Buffer | undefined = isLarge ? Buffer.allocUnsafeSlow(declaredBytes) : undefined;
+    const isLarge = declared >= QUEUED_INPUT_BYTES;
+    let buffer: Buffer | undefined = isLarge ? Buffer.allocUnsafeSlow(declared) : undefined;
     let bytes = 0;
     let isOver = false;
     const finish = (outcome: Body) => {
@@ -146,18 +144,17 @@ export class BodyReader {
         if (bytes > bytesMax) return finish(tooLarge(bytesMax, `at least ${bytes}`));
         // Copy each chunk, because a kept chunk costs an object and the socket's whole buffer,
         // however short it is.
-        buffer = growBuffer(buffer, used, bytes, declaredBytes || bytesMax);
+        buffer = growBuffer(buffer, used, bytes, declared || bytesMax);
         buffer.set(chunk, used);
         onProgress?.(buffer.subarray(0, bytes), used);
-        if (Math.max(bytes, declaredBytes) < QUEUED_INPUT_BYTES) return;
-        if (bytes > declaredBytes && !budget.receives(2 * chunk.length, LEVEL.last)) {
-          finish(NO_MEMORY);
-        } else if (!arriving.hold(holder, bytes, Math.max(bytes, declaredBytes))) body.pause?.();
+        if (Math.max(bytes, declared) < QUEUED_INPUT_BYTES) return;
+        if (bytes > declared && !budget.receives(2 * chunk.length, LEVEL.last)) finish(NO_MEMORY);
+        else if (!arriving.hold(holder, bytes, Math.max(bytes, declared))) body.pause?.();
       },
       end: (isComplete) =>
         finish(isComplete ? buffer?.subarray(0, bytes) ?? Buffer.alloc(0) : INCOMPLETE),
     };
-    if (isLarge) arriving.hold(holder, 0, declaredBytes);
+    if (isLarge) arriving.hold(holder, 0, declared);
     body.receive(receiver);
     return promise;
   }

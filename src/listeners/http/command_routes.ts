@@ -36,20 +36,16 @@ export function jsonCommandRoutes(requests: CommandRequests, hasConsole: boolean
       await next();
     })
     .on("POST", [...JSON_PATHS], async (c) => {
-      return send(
-        c,
-        await requests.answerJsonCommands(c.get("incoming"), c.req.path, c.get("sender")),
-      );
+      const answer = requests.answerJsonCommands(c.get("incoming"), c.req.path, c.get("sender"));
+      return send(c, await answer);
     });
 }
 
 /** `/command/argument/…`: every path that has no other route. */
 export function pathCommandRoutes(requests: CommandRequests): Hono<HttpEnv> {
   return new Hono<HttpEnv>().on([...PATH_METHODS], "*", async (c) => {
-    return send(
-      c,
-      await requests.answerPathCommand(c.get("incoming"), c.get("target"), c.get("sender")),
-    );
+    const answer = requests.answerPathCommand(c.get("incoming"), c.get("target"), c.get("sender"));
+    return send(c, await answer);
   });
 }
 
@@ -91,9 +87,8 @@ export class CommandRequests {
     return this.#withBody(request, sender, undefined, (body, currentSender) => {
       if (path === "/") {
         const argv = parseCommand(body);
-        return argv instanceof HttpProblem
-          ? responses.refusal(argv)
-          : commands.runOne(argv, currentSender);
+        if (argv instanceof HttpProblem) return responses.refusal(argv);
+        return commands.runOne(argv, currentSender);
       }
       const pipeline = parsePipeline(body);
       if (pipeline instanceof HttpProblem) return responses.refusal(pipeline);

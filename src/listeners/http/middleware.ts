@@ -61,15 +61,11 @@ export function authenticate(
     let sender = orRefuse(await senders.identifyLatest(c.get("incoming"), c.get("target").query));
     const { minIndex } = sender.requestOptions;
     if (minIndex > 0) {
-      if (!await executor.waitForPosition(minIndex)) {
-        throw new Refused(indexNotReachedProblem(minIndex));
-      }
+      if (!await executor.waitForPosition(minIndex)) throw new Refused(notReachedProblem(minIndex));
       // Reject a lost position only for Balsa-Min-Index. An SDK sends its sync token with every
       // request, and could not recover from a refusal.
-      const requiredIndex = Number(c.req.header("balsa-min-index") ?? 0);
-      if (executor.timelines.indexOf(requiredIndex) === undefined) {
-        throw new Refused(indexLostProblem(requiredIndex));
-      }
+      const index = Number(c.req.header("balsa-min-index") ?? 0);
+      if (executor.timelines.indexOf(index) === undefined) throw new Refused(lostProblem(index));
       sender = orRefuse(senders.renew(sender));
     }
     c.set("sender", sender);
@@ -90,11 +86,11 @@ export function errorHandler(responses: HttpResponses): ErrorHandler<HttpEnv> {
     send(c, responses.refusal(error instanceof Refused ? error.refusal : INTERNAL_ERROR));
 }
 
-function indexLostProblem(index: number): HttpProblem {
+function lostProblem(index: number): HttpProblem {
   const remedy = "repeat the writes, or use the Balsa-Index of this response";
   return new HttpProblem(410, `ERR index ${index} was lost in a crash or a restore: ${remedy}`);
 }
 
-function indexNotReachedProblem(index: number): HttpProblem {
+function notReachedProblem(index: number): HttpProblem {
   return new HttpProblem(503, `TRYAGAIN this node has not reached index ${index} in time`);
 }

@@ -213,13 +213,9 @@ export class JsonSlices {
   }
 
   #nextOfText(text: Bytes, bytes: number): string {
-    const to = cutAt(
-      text,
-      this.#longTextAt + Math.max(bytes, TEXT_SLICE_BYTES_MIN),
-      this.#isBase64,
-      this.#longTextAt,
-    );
-    const json = textJson(text.slice(this.#longTextAt, to), this.#isBase64).slice(1, -1);
+    const from = this.#longTextAt;
+    const to = cutAt(text, from + Math.max(bytes, TEXT_SLICE_BYTES_MIN), this.#isBase64, from);
+    const json = textJson(text.slice(from, to), this.#isBase64).slice(1, -1);
     this.#longTextAt = to;
     if (to < text.length) return json;
     this.#longText = undefined;

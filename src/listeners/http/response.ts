@@ -54,8 +54,8 @@ export class HttpResponses {
     const at = position?.position ?? 0;
     const cached = this.#cachedLines;
     const isCached = index === cached.index && at === cached.position &&
-      contentType === JSON_TYPE &&
-      node === cached.node && role === cached.role && clusterId === cached.clusterId;
+      contentType === JSON_TYPE && node === cached.node && role === cached.role &&
+      clusterId === cached.clusterId;
     if (isCached) return cached.lines;
     const lines = replyLines(state, { index, position: at }, contentType);
     if (contentType === JSON_TYPE) {
@@ -82,11 +82,8 @@ export class HttpResponses {
     let lines = this.#headerLines(position, format === "resp2" ? BINARY_TYPE : JSON_TYPE);
     if (status !== 200) lines += STATUS_LINES[status] ?? "";
     if (isLong(reply)) {
-      return new HttpResponse(
-        status,
-        lines,
-        this.#streamedBody([reply], format, /* isBatch */ false),
-      );
+      const body = this.#streamedBody([reply], format, /* isBatch */ false);
+      return new HttpResponse(status, lines, body);
     }
     if (format === "resp2") return new HttpResponse(status, lines, encodeReply(reply, 2));
     return new HttpResponse(status, lines, replyBytes(reply, format === "base64"));

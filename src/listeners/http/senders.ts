@@ -252,12 +252,8 @@ export class Senders {
       return cached;
     }
     const foreign = this.#foreignProblem(headers);
-    return headers.handlerCache = new ParsedHeaders(
-      headers,
-      foreign,
-      clusterId,
-      defaultConsistency,
-    );
+    const parsed = new ParsedHeaders(headers, foreign, clusterId, defaultConsistency);
+    return headers.handlerCache = parsed;
   }
 
   /** Why a server that asks for no token refuses the request: for its origin or its host name. */

@@ -63,7 +63,7 @@ export class HttpServer {
   #onEmpty: (() => void) | undefined;
   readonly #connections: OpenConnections<HttpConnection>;
   /** The connections that may have buffers. Idle ones are removed when the buffers are counted. */
-  readonly #mayHaveBuffers = new Set<HttpConnection>();
+  readonly #active = new Set<HttpConnection>();
   readonly #shared: HttpShared;
   readonly #checkMs: number;
   #date = { second: 0, text: "" };
@@ -93,14 +93,8 @@ export class HttpServer {
   static async listen(options: HttpServerOptions): Promise<HttpServer> {
     const server = new HttpServer(options);
     const { host, otherHosts, port, tls, logger, connections = noConnectionLimits() } = options;
-    server.#listener = await openClientPort({
-      host,
-      otherHosts,
-      port,
-      tls,
-      logger,
-      failed: () => {},
-    }, {
+    const portOptions = { host, otherHosts, port, tls, logger, failed: () => {} };
+    server.#listener = await openClientPort(portOptions, {
       limits: connections,
       accept: (socket) => server.accept(socket),
       refusal: () => TOO_MANY,
@@ -156,7 +150,7 @@ export class HttpServer {
     socket.on("data", (chunk: Buffer) => {
       this.#options.budget?.receives(chunk.length);
       connection.receive(chunk);
-      if (!connection.hasEnded) this.#mayHaveBuffers.add(connection);
+      if (!connection.hasEnded) this.#active.add(connection);
     });
     socket.on("drain", () => connection.onDrain());
     socket.on("end", () => connection.onInputEnd());
@@ -164,7 +158,7 @@ export class HttpServer {
     socket.on("error", () => connection.abort());
     socket.on("close", () => {
       this.#connections.delete(connection);
-      this.#mayHaveBuffers.delete(connection);
+      this.#active.delete(connection);
       connection.onClose();
       if (this.#connections.size === 0) this.#onEmpty?.();
     });
@@ -185,10 +179,8 @@ export class HttpServer {
 
   /** Closes the connections with the largest buffers. Returns the size of the remaining buffers. */
   #shrink(bytesMax: number): number {
-    for (const each of this.#mayHaveBuffers) {
-      if (each.waitsFor === "request") this.#mayHaveBuffers.delete(each);
-    }
-    return dropLargest([...this.#mayHaveBuffers], bytesMax, {
+    for (const each of this.#active) if (each.waitsFor === "request") this.#active.delete(each);
+    return dropLargest([...this.#active], bytesMax, {
       sizeOf: (connection) => connection.heldBytes,
       drop: (connection) => {
         this.#options.budget?.onEvicted();
@@ -200,7 +192,7 @@ export class HttpServer {
   #drop(connection: HttpConnection): void {
     // The descriptor is freed immediately, but some runtimes report the close later.
     this.#connections.delete(connection);
-    this.#mayHaveBuffers.delete(connection);
+    this.#active.delete(connection);
     connection.drop();
   }
 

@@ -48,13 +48,9 @@ export function tenantRoutes({ executor, commands, senders, bodies }: HttpParts)
     throw new Refused(new HttpProblem(400, `ERR the body must be JSON such as ${example}`));
   }
 
-  async function issueCredentials(
-    c: HttpContext,
-    args: readonly Bytes[],
-  ): Promise<TenantCredentials> {
-    const { name, password, token } = Object.fromEntries(
-      (await runTenantCommand(c, args) as MapReply).entries,
-    );
+  async function issueLogin(c: HttpContext, args: readonly Bytes[]): Promise<TenantCredentials> {
+    const { entries } = await runTenantCommand(c, args) as MapReply;
+    const { name, password, token } = Object.fromEntries(entries);
     const url = redisUrl(password, c.get("incoming").headers.get("host"), executor.cluster());
     return { name, password, url, token };
   }
@@ -66,15 +62,9 @@ export function tenantRoutes({ executor, commands, senders, bodies }: HttpParts)
   return new Hono<HttpEnv>()
     .get("/tenants", async (c) => c.json(await list(c, [])))
     .post("/tenants", async (c) => {
-      const { name, ...limits } = await readBody(
-        c,
-        AddSchema,
-        '{"name":"shop","maxmemory":"500mb"}',
-      );
-      return c.json(
-        await issueCredentials(c, ["ADD", utf8Encode(name), ...argumentsOf(limits)]),
-        201,
-      );
+      const example = '{"name":"shop","maxmemory":"500mb"}';
+      const { name, ...limits } = await readBody(c, AddSchema, example);
+      return c.json(await issueLogin(c, ["ADD", utf8Encode(name), ...argumentsOf(limits)]), 201);
     })
     .get("/tenants/:name", async (c) => c.json((await list(c, [nameOf(c)]))[0]))
     .patch("/tenants/:name", async (c) => {
@@ -89,7 +79,7 @@ export function tenantRoutes({ executor, commands, senders, bodies }: HttpParts)
     .post("/tenants/:name/rotate", async (c) => {
       const json = await readBody(c, RotateSchema, '{"readonly":false,"keep":true}');
       const flags = (["readonly", "keep"] as const).filter((flag) => json[flag]);
-      return c.json(await issueCredentials(c, ["ROTATE", nameOf(c), ...flags]));
+      return c.json(await issueLogin(c, ["ROTATE", nameOf(c), ...flags]));
     })
     .post("/tenants/:name/revoke", async (c) => {
       const example = '{"passwords":"old"} or {"passwords":"readonly"}';

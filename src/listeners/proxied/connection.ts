@@ -17,7 +17,7 @@ import { BULK_CONNECTIONS_MAX, BulkConnection, BulkConnections } from "./bulk.ts
 import { FrameInput } from "./frames.ts";
 import { FrameOutput, StreamOutput } from "./output.ts";
 import type { Proxies } from "./proxies.ts";
-import { Tunnel } from "./tunnel.ts";
+import { Tunnel, type TunnelOptions } from "./tunnel.ts";
 import { BULK, type Hello, type Report, TO_NODE, TO_PROXY, WINDOW_BYTES } from "./wire.ts";
 
 /**
@@ -58,10 +58,7 @@ export class ProxyConnection {
   readonly #options: ProxyConnectionOptions;
   readonly #input: FrameInput;
   readonly #output: FrameOutput;
-  readonly #addresses: Pick<
-    StreamSocket,
-    "remoteAddress" | "remotePort" | "localAddress" | "localPort"
-  >;
+  readonly #addresses: TunnelOptions["addresses"];
   #members: Report["members"];
   /** The JSON of the last status report, so that an unchanged report is not sent again. */
   #lastReportJson = "";

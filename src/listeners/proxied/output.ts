@@ -47,10 +47,7 @@ export interface FrameOutputOptions {
 
 /** Other connections for long frames: see bulk.ts. */
 export interface BulkOutput {
-  /**
-   * Whether a stream may write a long frame. If not, the stream's `onAcknowledged` is called when
-   * it may.
-   */
+  /** Whether a stream may write a long frame. If not, it gets `onAcknowledged` when it may. */
   canWrite(stream: StreamOutput): boolean;
   write(frame: Frame): void;
 }

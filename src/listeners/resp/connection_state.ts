@@ -111,26 +111,22 @@ export class ConnectionState {
     const session = this.#session;
     const { name, protocol, libName, libVersion, tracking, chosenLevels: levels } = session;
     const requests = [...this.#loginRequests];
-    const addClientCommandIf = (isSet: unknown, args: readonly Bytes[]) =>
+    const addClientIf = (isSet: unknown, args: readonly Bytes[]) =>
       isSet && requests.push(["CLIENT", ...args]);
-    const isRestoredByAuth = protocol === 2 && name === "" &&
-      requests[0]?.[0].toLowerCase() === "auth";
+    const isAuthEnough = protocol === 2 && name === "" && requests[0]?.[0].toLowerCase() === "auth";
     // Without a login, HELLO fails if a password is needed by now.
-    if (session.authenticated && !isRestoredByAuth) {
+    if (session.authenticated && !isAuthEnough) {
       requests.push(["HELLO", `${protocol}`, "SETNAME", name]);
     }
     if (dbNumber !== 0) requests.push(["SELECT", `${dbNumber}`]);
     if (session.isReadOnly) requests.push(["READONLY"]);
     if (session.wantsDebugger) requests.push([this.#scriptName, "DEBUG", "YES"]);
-    addClientCommandIf(libName, ["SETINFO", "LIB-NAME", libName]);
-    addClientCommandIf(libVersion, ["SETINFO", "LIB-VER", libVersion]);
-    addClientCommandIf(session.noEvict, ["NO-EVICT", "ON"]);
-    addClientCommandIf(session.noTouch, ["NO-TOUCH", "ON"]);
-    addClientCommandIf(levels.durability, ["DURABILITY", levels.durability ?? ""]);
-    addClientCommandIf(levels.consistency, [
-      "CONSISTENCY",
-      ...levels.consistency?.split(" ") ?? [],
-    ]);
+    addClientIf(libName, ["SETINFO", "LIB-NAME", libName]);
+    addClientIf(libVersion, ["SETINFO", "LIB-VER", libVersion]);
+    addClientIf(session.noEvict, ["NO-EVICT", "ON"]);
+    addClientIf(session.noTouch, ["NO-TOUCH", "ON"]);
+    addClientIf(levels.durability, ["DURABILITY", levels.durability ?? ""]);
+    addClientIf(levels.consistency, ["CONSISTENCY", ...levels.consistency?.split(" ") ?? []]);
     if (tracking !== undefined) {
       const modes = (["bcast", "optin", "optout", "noloop"] as const).filter((mode) =>
         tracking[mode]

@@ -74,11 +74,8 @@ export class Input {
     if (session.closed) return;
     // Leave the queue while the request waits for its own client, so that it blocks no other
     // client.
-    if (
-      this.#queueEntry !== undefined &&
-      (session.outputBlocked || (session.blocked && this.heldRequest))
-    ) {
-      this.leaveQueue();
+    if (this.#queueEntry !== undefined) {
+      if (session.outputBlocked || (session.blocked && this.heldRequest)) this.leaveQueue();
     }
     const shouldPause = this.decoder.expectedBytes > this.#unchargedBytesMax && !this.#mayRead();
     if (shouldPause === this.isPaused) return;
@@ -118,9 +115,8 @@ export class Input {
     if (session.outputBlocked) {
       return budget.mayBuffer && this.decoder.heldBytes < this.#limits.queryBufferBytesMax;
     }
-    return this.heldRequest === undefined
-      ? this.#charge()
-      : admission.departedClients.readsAhead(session);
+    if (this.heldRequest === undefined) return this.#charge();
+    return admission.departedClients.readsAhead(session);
   }
 
   /** Charges the buffered bytes to the memory queue. Returns whether the buffer may grow. */

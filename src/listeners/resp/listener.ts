@@ -45,7 +45,7 @@ export interface RespListenerOptions {
 }
 
 /** The connections of a listener. */
-interface AcceptedConnections {
+interface Accepted {
   readonly sessions: OpenConnections<RespSession>;
   /** The connections of proxies. Each client behind a proxy is also in `sessions`. */
   readonly proxies: Set<ProxyConnection>;
@@ -61,16 +61,12 @@ export class RespListener {
   readonly #sessions: OpenConnections<RespSession>;
   readonly #proxies: ReadonlySet<ProxyConnection>;
 
-  private constructor(
-    clientPort: ClientPort,
-    host: string,
-    { sessions, proxies }: AcceptedConnections,
-  ) {
-    this.#clientPort = clientPort;
+  private constructor(port: ClientPort, host: string, { sessions, proxies }: Accepted) {
+    this.#clientPort = port;
     this.#sessions = sessions;
     this.#proxies = proxies;
     this.host = host;
-    this.port = clientPort.port;
+    this.port = port.port;
   }
 
   /** Starts listening. Rejects with a ListenError. */
@@ -82,7 +78,7 @@ export class RespListener {
       IDLE_SWEEP_MS,
       (session) => checkTimeouts(session, options.limits),
     );
-    const accepted: AcceptedConnections = { sessions, proxies: new Set() };
+    const accepted: Accepted = { sessions, proxies: new Set() };
     const { host, otherHosts, port, path, tls, logger } = options;
     const failed = (error: Error): void =>
       logger.error("RESP listener failed", { error: error.message });
@@ -155,7 +151,7 @@ function checkTimeouts(session: RespSession, { idleTimeoutMs }: Limits): void {
 function accept(
   server: Server | undefined,
   options: RespListenerOptions,
-  { sessions, proxies }: AcceptedConnections,
+  { sessions, proxies }: Accepted,
   socket: StreamSocket,
 ): void {
   const { limits } = options;

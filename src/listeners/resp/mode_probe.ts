@@ -17,23 +17,18 @@ export class ModeProbe {
 
   /** Call it with each request of the connection. */
   observe(argv: readonly Bytes[]): void {
-    const previousStep = this.#lastStep;
-    if (previousStep === "nothing" && argv[0].length !== SENTINEL_LENGTH) return;
+    const last = this.#lastStep;
+    if (last === "nothing" && argv[0].length !== SENTINEL_LENGTH) return;
     this.#lastStep = "nothing";
-    if (isKeyword(argv[0], "sentinel") && isKeyword(argv[1], "masters")) {
-      this.#lastStep = "sentinel";
-    } else if (
-      isKeyword(argv[0], "info") && (previousStep === "sentinel" || previousStep === "info")
-    ) {
+    if (is(argv[0], "sentinel") && is(argv[1], "masters")) this.#lastStep = "sentinel";
+    else if (is(argv[0], "info") && (last === "sentinel" || last === "info")) {
       this.#lastStep = "info";
-    } else if (
-      isKeyword(argv[0], "cluster") && isKeyword(argv[1], "nodes") && previousStep === "info"
-    ) {
+    } else if (is(argv[0], "cluster") && is(argv[1], "nodes") && last === "info") {
       this.#lastStep = "cluster";
     }
   }
 }
 
-function isKeyword(argument: Bytes | undefined, name: string): boolean {
+function is(argument: Bytes | undefined, name: string): boolean {
   return argument?.length === name.length && argument.toLowerCase() === name;
 }

@@ -256,10 +256,7 @@ export class ProxiedSession extends RespSession {
     return { ...change, before: change.before + encodeRequest([MEMORY_WRITES, `${timeline}`]) };
   }
 
-  /**
-   * Adds the changes of `#joinedRequests`. A complete subscription list among them is already
-   * current.
-   */
+  /** Adds the changes of `#joinedRequests`. A complete subscription list in them is current. */
   #withJoinedChanges(first: StateChange): StateChange {
     if (this.#joinedRequests.length === 0) return first;
     const subscriptions = [first.subscriptions ?? []];

@@ -185,15 +185,13 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     if (wasBlocked && !this.outputBlocked) this.#server.resumeReads(this);
     this.#runRequests();
     if (input.isExhausted) freeMemory(chunk);
-    if (input.isExhausted && !input.decoder.isBetweenRequests) {
-      this.#reportIncompleteRequest(beforeBytes);
-    }
+    if (input.isExhausted && !input.decoder.isBetweenRequests) this.#reportPartial(beforeBytes);
     // A client that is still sending its request is not idle.
     this.lastActiveMs = this.#server.answers.nowMs;
   }
 
   /** Reports the progress of an incomplete request, which counts with its transaction. */
-  #reportIncompleteRequest(beforeBytes: number): void {
+  #reportPartial(beforeBytes: number): void {
     const { decoder: { incomplete, heldBytes } } = this.#input;
     const { commands = [], memoryBytes = 0 } = this.transaction ?? {};
     this.#server.admission.reservations.onPartialRequest({
@@ -276,10 +274,8 @@ export class RespSession extends Session implements ClientConnection, MessageRea
   #queueSharedMessage(push: Message): boolean {
     const size = messageBytes(push, OUTPUT_CHUNK_BYTES / 2);
     const { budget, sessions, metrics } = this.#server;
-    const copiedBytesMax = Math.max(
-      COPIED_BYTES_MIN,
-      budget.plan.limits.messages / 2 / sessions.size,
-    );
+    const shareBytes = budget.plan.limits.messages / 2 / sessions.size;
+    const copiedBytesMax = Math.max(COPIED_BYTES_MIN, shareBytes);
     const isShort = size < OUTPUT_CHUNK_BYTES / 2;
     const hasLittleOutput = this.#queue.bytes === 0 &&
       this.outputBufferBytes + size <= copiedBytesMax;
@@ -519,10 +515,8 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     const isStuck = this.#input.isPaused && this.outputBlocked;
     const hindersOthers = this.#queue.replyBytes > 0 && (unread.areMany || budget.isShort);
     const sentBytes = this.outputBytes - this.outputBufferBytes;
-    const stalledMs = this.#stallTimer.read(
-      isStuck || hindersOthers ? sentBytes : undefined,
-      nowMs,
-    );
+    const progress = isStuck || hindersOthers ? sentBytes : undefined;
+    const stalledMs = this.#stallTimer.read(progress, nowMs);
     if (stalledMs < STALL.closeMs) return;
     this.#stallTimer.read(undefined, nowMs);
     if (isStuck) this.#endPipeline();
@@ -570,10 +564,7 @@ function isHttp(name: Bytes): boolean {
 }
 
 const EMPTY_BULK = "$0\r\n\r\n";
-const ENCODED_PUSHES = {
-  2: new WeakMap<PushReply, Bytes[]>(),
-  3: new WeakMap<PushReply, Bytes[]>(),
-};
+const ENCODINGS = { 2: new WeakMap<PushReply, Bytes[]>(), 3: new WeakMap<PushReply, Bytes[]>() };
 
 /** Output that many clients may receive identically: a push, or a line of MONITOR. */
 type Message = PushReply | Status;
@@ -589,10 +580,10 @@ function messageBytes(message: Message, bytesMax: number): number {
 /** Encodes a message once for all subscribers. A long payload, its last item, is not copied. */
 function messageParts(push: Message, protocol: Protocol): readonly Bytes[] {
   if (push instanceof Status) return ["+", push.text, "\r\n"];
-  let parts = ENCODED_PUSHES[protocol].get(push);
+  let parts = ENCODINGS[protocol].get(push);
   if (parts === undefined) {
     parts = encodePushParts(push, protocol);
-    ENCODED_PUSHES[protocol].set(push, parts);
+    ENCODINGS[protocol].set(push, parts);
   }
   return parts;
 }

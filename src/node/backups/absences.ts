@@ -23,9 +23,7 @@ export class Absences {
 
   /** When a pruning can confirm another absence, on the monotonic clock; Infinity if none waits. */
   get dueMs(): number {
-    const hasUnconfirmed = [...this.#missingSinceMs.values()].some((sinceMs) =>
-      !this.#hasOutlastedStaleness(sinceMs)
-    );
+    const hasUnconfirmed = [...this.#missingSinceMs.values()].some((ms) => !this.#isConfirmed(ms));
     return hasUnconfirmed ? this.#pruningStartMs + STALE_MS : Infinity;
   }
 
@@ -43,7 +41,7 @@ export class Absences {
     if (this.failedUploads.has(directory)) return true;
     const sinceMs = this.#missingSinceMs.get(directory) ?? this.#pruningStartMs;
     this.#missingInThisPruning.set(directory, sinceMs);
-    return this.#hasOutlastedStaleness(sinceMs);
+    return this.#isConfirmed(sinceMs);
   }
 
   /**
@@ -54,7 +52,7 @@ export class Absences {
     for (const directory of this.#failedAtPruningStart) this.failedUploads.delete(directory);
   }
 
-  #hasOutlastedStaleness(sinceMs: number): boolean {
+  #isConfirmed(sinceMs: number): boolean {
     return this.#pruningStartMs >= sinceMs + STALE_MS;
   }
 }

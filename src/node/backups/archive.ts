@@ -13,9 +13,9 @@ import type { StoredObject } from "./store.ts";
 import { type Span, StoredLog } from "./stored_log.ts";
 
 /** The limit on the number of objects that are fetched ahead. */
-const PREFETCH_OBJECTS_MAX = 8;
+const AHEAD_MAX = 8;
 /** The limit on their total size, unless there is only one. */
-const PREFETCH_BYTES_MAX = 8 * 1024 * 1024;
+const AHEAD_BYTES_MAX = 8 * 1024 * 1024;
 
 /** An index of the log and its time of day, in whole Unix milliseconds. */
 export interface Point {
@@ -89,10 +89,8 @@ export class Archive {
     const index = log.lastReachableIndex(from.index);
     const last = index === from.index ? undefined : log.endingAt(index);
     const endMs = last === undefined ? 0 : last.endMs ?? await this.#readEndMs(log, from, index);
-    const snapshotsInRange = this.snapshots.filter((each) =>
-      each.index >= from.index && each.index <= index
-    );
-    const timeMs = snapshotsInRange.reduce((ms, each) => Math.max(ms, each.timeMs), endMs);
+    const inRange = this.snapshots.filter((s) => s.index >= from.index && s.index <= index);
+    const timeMs = inRange.reduce((ms, each) => Math.max(ms, each.timeMs), endMs);
     return { index, timeMs: Math.max(timeMs, log.idleUntilMs(index)) };
   }
 
@@ -145,7 +143,7 @@ export class Archive {
   ): AsyncGenerator<R> {
     const size = ({ bytes }: StoredObject) => bytes;
     const fetched = prefetchInOrder(items, ({ name }) => this.#objects.fetch(name), size);
-    return prefetchInOrder(fetched, open, () => PREFETCH_BYTES_MAX);
+    return prefetchInOrder(fetched, open, () => AHEAD_BYTES_MAX);
   }
 }
 
@@ -184,18 +182,15 @@ export async function* prefetchInOrder<T, R>(
   bytesOf: (item: T) => number,
 ): AsyncGenerator<R> {
   const inProgress: { readonly result: Promise<R>; readonly bytes: number }[] = [];
-  let aheadBytes = 0;
+  let bytes = 0;
   for await (const item of items) {
     const result = begin(item);
     result.catch(() => {}); // It is awaited below.
     inProgress.push({ result, bytes: bytesOf(item) });
-    aheadBytes += bytesOf(item);
-    while (
-      inProgress.length > PREFETCH_OBJECTS_MAX ||
-      (inProgress.length > 1 && aheadBytes > PREFETCH_BYTES_MAX)
-    ) {
+    bytes += bytesOf(item);
+    while (inProgress.length > AHEAD_MAX || (inProgress.length > 1 && bytes > AHEAD_BYTES_MAX)) {
       const next = inProgress.shift()!;
-      aheadBytes -= next.bytes;
+      bytes -= next.bytes;
       yield await next.result;
     }
   }

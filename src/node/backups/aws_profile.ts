@@ -114,7 +114,7 @@ export async function assertMetadataAllowed(
  * Settings that are supported, or that concern neither S3 nor credentials, by their name in a
  * profile.
  */
-const KNOWN_SETTINGS = new RegExp(`^(${
+const KNOWN_KEYS = new RegExp(`^(${
   [
     "(aws_)?(access_key_id|secret_access_key|session_token|account_id)",
     "credential_(process|source|expiration)|source_profile|external_id|duration_seconds",
@@ -145,9 +145,7 @@ export async function unsupportedAwsSettings(environment: Environment): Promise<
     ...[...settings].map(([key, value]) => ({ key, value, shown: `${key} of profile ${name}` })),
   ];
   const warnings = given
-    .filter(({ key, value }) =>
-      !KNOWN_SETTINGS.test(key) && !MATCHING_VALUES.test(`${key}=${value}`)
-    )
+    .filter(({ key, value }) => !KNOWN_KEYS.test(key) && !MATCHING_VALUES.test(`${key}=${value}`))
     .map(({ key, shown }) => `the AWS setting ${shown} is not supported${REMEDIES[key] ?? ""}`);
   if (settings.size === 0 && (name !== "default" || environment.AWS_CONFIG_FILE)) {
     warnings.push(

@@ -49,10 +49,8 @@ export function decodeCopyHeader(
   start: Uint8Array,
 ): { readonly info: CopyInfo; readonly bytes: number } | undefined {
   const text = Buffer.from(start.buffer, start.byteOffset, start.byteLength);
-  const matchesMagic = text.subarray(0, MAGIC.length).equals(
-    Buffer.from(MAGIC).subarray(0, text.length),
-  );
-  if (!matchesMagic) {
+  const magic = Buffer.from(MAGIC).subarray(0, text.length);
+  if (!text.subarray(0, MAGIC.length).equals(magic)) {
     const head = text.subarray(0, 40).toString("latin1");
     if (head.startsWith(SHARDS_MAGIC)) {
       throw new BackupError("a backup of several shards must be a regular file");

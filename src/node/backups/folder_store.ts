@@ -45,18 +45,14 @@ export class FolderStore implements BackupStore {
       }
     }
     await this.#mount?.mark();
-    const firstCreated = await mkdir(directory, { recursive: true, mode: 0o700 });
+    const top = await mkdir(directory, { recursive: true, mode: 0o700 });
     await writeAtomically(path, bytes).catch(async (error) => {
       // Clean up, because each attempt to upload a snapshot creates a new directory.
       await this.#removeEmptyParents(name);
       throw error;
     });
     // Sync the parent of each new directory, which holds its entry.
-    for (
-      let at = directory;
-      firstCreated !== undefined && at.length >= firstCreated.length;
-      at = dirname(at)
-    ) {
+    for (let at = directory; top !== undefined && at.length >= top.length; at = dirname(at)) {
       await syncDirectory(dirname(at));
     }
     if (this.#knownDirectories.size >= DIRECTORIES_MAX) this.#knownDirectories.clear();

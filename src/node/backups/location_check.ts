@@ -25,7 +25,7 @@ export class LocationCheck {
   #failures = 0;
   #dueMs = 0;
   /** When the running check began, on the monotonic clock; Infinity if none runs. */
-  #checkStartMs = Infinity;
+  #startMs = Infinity;
 
   constructor(store: BackupStore, clock: Clock) {
     this.#store = store;
@@ -33,19 +33,15 @@ export class LocationCheck {
   }
 
   get finding(): Finding {
-    return this.#clock.monotonicMs() - this.#checkStartMs > TIMEOUT_MS
-      ? "unreadable"
-      : this.#finding;
+    return this.#clock.monotonicMs() - this.#startMs > TIMEOUT_MS ? "unreadable" : this.#finding;
   }
 
   /** Calls `isThere` if a check is due, which it is immediately when `subject` changes. */
   runIfDue(subject: string, isThere: () => Promise<boolean>): void {
     const nowMs = this.#clock.monotonicMs();
-    if (this.#checkStartMs !== Infinity || (subject === this.#subject && nowMs < this.#dueMs)) {
-      return;
-    }
+    if (this.#startMs !== Infinity || (subject === this.#subject && nowMs < this.#dueMs)) return;
     this.#subject = subject;
-    this.#checkStartMs = nowMs;
+    this.#startMs = nowMs;
     isThere().then(
       (isFound) => this.#recordFinding(isFound ? "found" : "missing"),
       () => this.#recordFinding("unreadable"),
@@ -59,7 +55,7 @@ export class LocationCheck {
   }
 
   #recordFinding(finding: Finding): void {
-    this.#checkStartMs = Infinity;
+    this.#startMs = Infinity;
     this.#failures = finding === "found" ? 0 : this.#failures + 1;
     // One failure proves nothing, because the object may just have been pruned.
     if (this.#failures !== 1) this.#finding = finding;

@@ -13,29 +13,21 @@ import { makeSealer } from "./sealer.ts";
 import type { BackupStore } from "./store.ts";
 
 /** The file in a node's data directory that records which directory it has marked for backups. */
-const MOUNT_RECORD_FILE = "backups";
+const MOUNT_FILE = "backups";
 
-/**
- * Opens a backup location, whose URL was checked. `dataDirectory` is that of the node that writes
- * there.
- */
+/** Opens a backup location, whose URL was checked. `dataDir` is that of the writing node. */
 export async function openBackups(
   location: BackupLocation,
-  dataDirectory?: string,
+  dataDir?: string,
 ): Promise<BackupObjects> {
-  return new BackupObjects(await openStore(location, dataDirectory), makeSealer(location.keys));
+  return new BackupObjects(await openStore(location, dataDir), makeSealer(location.keys));
 }
 
-async function openStore(
-  location: BackupLocation,
-  dataDirectory: string | undefined,
-): Promise<BackupStore> {
+async function openStore(location: BackupLocation, dataDir?: string): Promise<BackupStore> {
   const { url } = location;
   if (url.startsWith("file://")) {
     const path = fileURLToPath(url);
-    const mount = dataDirectory === undefined
-      ? undefined
-      : new Mount(path, join(dataDirectory, MOUNT_RECORD_FILE));
+    const mount = dataDir === undefined ? undefined : new Mount(path, join(dataDir, MOUNT_FILE));
     return new FolderStore(path, url, mount);
   }
   const at = await s3Location(location, process.env);

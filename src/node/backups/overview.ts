@@ -57,13 +57,10 @@ export async function listBackups(objects: BackupObjects): Promise<Listing> {
 
 async function describeChain(archive: Archive): Promise<ListedChain> {
   const log = await archive.log();
-  const toListedPoint = ({ index, timeMs }: Point) => ({
-    index,
-    time: new Date(timeMs).toISOString(),
-  });
+  const format = ({ index, timeMs }: Point) => ({ index, time: new Date(timeMs).toISOString() });
   const ranges = (await archive.ranges(log))
     .filter(({ from, to }, at, all) => to.index > from.index || at === all.length - 1)
-    .map(({ from, to }) => ({ from: toListedPoint(from), to: toListedPoint(to) }));
+    .map(({ from, to }) => ({ from: format(from), to: format(to) }));
   return {
     cluster: archive.chain.cluster,
     chain: archive.chain.number,
@@ -71,7 +68,7 @@ async function describeChain(archive: Archive): Promise<ListedChain> {
     storedBytes: archive.storedBytes(log),
     ranges,
     snapshots: archive.snapshots.map((snapshot) => ({
-      ...toListedPoint(snapshot),
+      ...format(snapshot),
       bytes: snapshot.stored.copy.bytes,
       storedBytes: snapshot.storedBytes,
     })),

@@ -48,25 +48,14 @@ interface ListedSnapshot extends SnapshotRef {
  * single one: see README.md.
  */
 export async function prune(options: PruneOptions): Promise<SnapshotRef | undefined> {
-  const {
-    store,
-    chain: ownChain,
-    term,
-    uploads,
-    absences,
-    keep,
-    logTimeMs,
-    throwIfDeposed,
-  } = options;
+  const { store, chain: own, term, uploads, absences, keep, logTimeMs, throwIfDeposed } = options;
   const remove = async (name: string) => {
     throwIfDeposed();
     await store.remove(name);
   };
-  const chains = (await listChains(store, ownChain.cluster)).filter((c) =>
-    c.number <= ownChain.number
-  );
-  const allSnapshots = await findSnapshots(chains, options);
-  const complete = allSnapshots.filter(({ isComplete, isAgreed }) => isComplete && isAgreed);
+  const chains = (await listChains(store, own.cluster)).filter((c) => c.number <= own.number);
+  const all = await findSnapshots(chains, options);
+  const complete = all.filter(({ isComplete, isAgreed }) => isComplete && isAgreed);
   const { snapshots, base } = snapshotsToKeep(complete, keep, logTimeMs);
   // `base` is the oldest snapshot from which the log is kept. Older data is deleted because `base`
   // replaces it, so read its descriptor instead of trusting the listings.
@@ -75,12 +64,10 @@ export async function prune(options: PruneOptions): Promise<SnapshotRef | undefi
   }
   // A finished snapshot whose listing is missing a part is kept for as long as a complete one,
   // because the listing may be wrong.
-  const finished = allSnapshots.filter(({ directory }) =>
-    absences.finishedSnapshots.has(directory)
-  );
+  const finished = all.filter(({ directory }) => absences.finishedSnapshots.has(directory));
   const spared = new Set([...snapshots, ...snapshotsToKeep(finished, keep, logTimeMs).snapshots]);
-  const baseAt = base === undefined ? 0 : allSnapshots.indexOf(base);
-  for (const [at, each] of allSnapshots.entries()) {
+  const baseAt = base === undefined ? 0 : all.indexOf(base);
+  for (const [at, each] of all.entries()) {
     if (uploads.has(each.directory) || !each.isAgreed) continue;
     // A finished snapshot is garbage if it is older than `base` and no rule keeps it. An unfinished
     // one is garbage once its descriptor is certainly absent, unless a later leader may be
@@ -100,7 +87,7 @@ export async function prune(options: PruneOptions): Promise<SnapshotRef | undefi
     const hasSnapshot = [...absences.finishedSnapshots].some((each) => each.startsWith(directory));
     if (hasSnapshot || chain.number === 0) return 0;
     // A log without a snapshot restores nothing, and takes the space that a snapshot needs.
-    if (chain.number === ownChain.number) return options.neededIndex;
+    if (chain.number === own.number) return options.neededIndex;
     return absences.confirm(directory) ? Infinity : 0;
   };
   for (const chain of chains) {
@@ -125,7 +112,7 @@ async function findSnapshots(
   chains: readonly Chain[],
   { store, absences, wallOffsetMs }: PruneOptions,
 ): Promise<ListedSnapshot[]> {
-  const allSnapshots: ListedSnapshot[] = [];
+  const all: ListedSnapshot[] = [];
   for (const chain of chains) {
     const first = await listSnapshots(store, chain);
     const second = await listSnapshots(store, chain);
@@ -135,15 +122,10 @@ async function findSnapshots(
     const seenAgain = new Set(second.map((each) => JSON.stringify(each)));
     for (const each of first) {
       const logTimeMs = each.logTimeMs ?? each.timeMs - wallOffsetMs;
-      allSnapshots.push({
-        ...each,
-        chain,
-        logTimeMs,
-        isAgreed: seenAgain.has(JSON.stringify(each)),
-      });
+      all.push({ ...each, chain, logTimeMs, isAgreed: seenAgain.has(JSON.stringify(each)) });
     }
   }
-  return allSnapshots;
+  return all;
 }
 
 /**

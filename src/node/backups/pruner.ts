@@ -70,9 +70,8 @@ export class Pruner {
    */
   onUploadEnd(): void {
     const { finishedSnapshots, failedUploads } = this.#absences;
-    if (this.#currentUpload !== undefined && !finishedSnapshots.has(this.#currentUpload)) {
-      failedUploads.add(this.#currentUpload);
-    }
+    const upload = this.#currentUpload;
+    if (upload !== undefined && !finishedSnapshots.has(upload)) failedUploads.add(upload);
     this.#currentUpload = undefined;
     this.makeDue();
   }

@@ -97,19 +97,12 @@ export async function loadCredentials(region: string): Promise<S3Credentials> {
   const onSourceSkipped = (reason: string) => {
     if (!UNSET_SOURCE.test(reason)) reasons.push(reason);
   };
-  const found = await fromChain({
-    profile,
-    region,
-    timeoutMs: TIMEOUT_MS,
-    onSourceSkipped,
-  });
+  const found = await fromChain({ profile, region, timeoutMs: TIMEOUT_MS, onSourceSkipped });
   if (found !== undefined) return found;
   // Handle two cases that the SDK does not: keys in the environment with a profile that has no
   // credentials, and a container endpoint that the SDK refuses.
   const hasSource = [...profile.settings.keys()].some((key) => PROFILE_SOURCE.test(key));
-  if (id && secret && !hasSource) {
-    return staticCredentials(id, secret, environment.AWS_SESSION_TOKEN);
-  }
+  if (id && secret && !hasSource) return fromKeys(id, secret, environment.AWS_SESSION_TOKEN);
   const url = environment[CONTAINER_URL];
   if (url) return await fromContainer(environment, url);
   throw new Error(
@@ -120,11 +113,7 @@ export async function loadCredentials(region: string): Promise<S3Credentials> {
   );
 }
 
-function staticCredentials(
-  accessKeyId: string,
-  secretAccessKey: string,
-  token?: string,
-): S3Credentials {
+function fromKeys(accessKeyId: string, secretAccessKey: string, token?: string): S3Credentials {
   return { accessKeyId, secretAccessKey, sessionToken: token || undefined };
 }
 
@@ -140,7 +129,7 @@ async function fromChain(options: ChainOptions): Promise<S3Credentials | undefin
     });
     const { accessKeyId, secretAccessKey, sessionToken, expiration } = identity;
     const expiry = expiration && { expiresMs: expiration.getTime() };
-    return { ...staticCredentials(accessKeyId, secretAccessKey, sessionToken), ...expiry };
+    return { ...fromKeys(accessKeyId, secretAccessKey, sessionToken), ...expiry };
   } catch (error) {
     const { name, message } = error as Error;
     if (message === "Could not load credentials from any providers") return undefined;
@@ -170,10 +159,8 @@ async function fromContainer(environment: Environment, url: string): Promise<S3C
   }
   const { AccessKeyId, SecretAccessKey, SessionToken, Token, Expiration } = issued;
   const expiresMs = Date.parse(Expiration ?? "") || undefined;
-  return {
-    ...staticCredentials(AccessKeyId, SecretAccessKey, SessionToken ?? Token ?? undefined),
-    expiresMs,
-  };
+  const sessionToken = SessionToken ?? Token ?? undefined;
+  return { ...fromKeys(AccessKeyId, SecretAccessKey, sessionToken), expiresMs };
 }
 
 function readToken(path: string): string {

@@ -239,14 +239,10 @@ export class S3Store implements BackupStore {
     const xml = errorDocument(answer);
     const reason = errorReason(status, xml);
     this.#recordRetryAfter(response.headers, reason);
-    const bucketRegion = response.headers.get("x-amz-bucket-region") ?? childText(xml, "Region") ??
+    const actual = response.headers.get("x-amz-bucket-region") ?? childText(xml, "Region") ??
       /\bs3[.-]([a-z]{2}(?:-[a-z]+)+-\d+)\./.exec(childText(xml, "Endpoint") ?? "")?.[1] ?? region;
-    if (
-      bucketRegion !== region && /^[\w-]{1,40}$/.test(bucketRegion) &&
-      [301, 307, 400].includes(status)
-    ) {
-      const remedy =
-        `the bucket is in ${bucketRegion}, not in ${region}: set --backup-region ${bucketRegion}`;
+    if (actual !== region && /^[\w-]{1,40}$/.test(actual) && [301, 307, 400].includes(status)) {
+      const remedy = `the bucket is in ${actual}, not in ${region}: set --backup-region ${actual}`;
       throw new S3Error(`${remedy} (${reason})`, status);
     }
     const isExpired = /\b(ExpiredToken|InvalidToken|TokenRefreshRequired):/.test(reason);

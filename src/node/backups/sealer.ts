@@ -80,13 +80,9 @@ export function makeSealer(secrets: readonly Uint8Array[] = []): Sealer {
       const head = Buffer.from(text);
       if (!isEncrypted) return joinAndFree([head, packed]);
       const iv = crypto.getRandomValues(new Uint8Array(NONCE_BYTES));
-      const ciphertext = await crypto.subtle.encrypt(
-        { name: "AES-GCM", iv },
-        await keys[0],
-        packed,
-      );
+      const sealed = await crypto.subtle.encrypt({ name: "AES-GCM", iv }, await keys[0], packed);
       freeMemory(packed);
-      return joinAndFree([head, iv, new Uint8Array(ciphertext)]);
+      return joinAndFree([head, iv, new Uint8Array(sealed)]);
     },
     async isCurrent(bytes) {
       if (headOf(bytes)?.isEncrypted !== isEncrypted) return false;

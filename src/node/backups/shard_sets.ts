@@ -36,17 +36,15 @@ export async function groupClusters(location: BackupObjects): Promise<LocatedClu
     });
     rosters.set(chain.cluster, roster);
   }
-  const rostersByVersion = [...rosters.values()].filter((each) => each !== undefined)
+  const sorted = [...rosters.values()].filter((each) => each !== undefined)
     .sort((a, b) => a.version - b.version);
   const setOf = (cluster: string) =>
-    (rosters.get(cluster) ?? rostersByVersion.findLast(({ shards }) => shards.includes(cluster)))
-      ?.id;
-  const clustersOf = (id?: string) =>
-    [...rosters.keys()].filter((each) => setOf(each) === id).sort();
-  const latest = new Map(rostersByVersion.map((roster) => [roster.id, roster]));
+    (rosters.get(cluster) ?? sorted.findLast(({ shards }) => shards.includes(cluster)))?.id;
+  const idsIn = (id?: string) => [...rosters.keys()].filter((each) => setOf(each) === id).sort();
+  const latest = new Map(sorted.map((roster) => [roster.id, roster]));
   return {
-    sets: [...latest.values()].map((roster) => ({ ...roster, stored: clustersOf(roster.id) })),
-    singles: clustersOf(undefined),
+    sets: [...latest.values()].map((roster) => ({ ...roster, stored: idsIn(roster.id) })),
+    singles: idsIn(undefined),
     locked: keyErrors.length === rosters.size ? keyErrors[0] : undefined,
   };
 }

@@ -146,20 +146,16 @@ class Listing {
  */
 function resolveOverlaps(runs: readonly Run[]): Run[] {
   const history: Run[] = [];
-  let remainingRuns = runs.toSorted((a, b) =>
-    compareAuthors(b.author, a.author) || b.last - a.last
-  );
-  let next: Run | undefined = remainingRuns[0];
+  let rest = runs.toSorted((a, b) => compareAuthors(b.author, a.author) || b.last - a.last);
+  let next: Run | undefined = rest[0];
   while (next !== undefined) {
     const { author, first }: Run = next;
     history.push(next);
-    remainingRuns = remainingRuns.filter((run) =>
-      run.first < first && compareAuthors(run.author, author) <= 0
-    )
+    rest = rest.filter((run) => run.first < first && compareAuthors(run.author, author) <= 0)
       .map((run) => ({ ...run, last: Math.min(run.last, first - 1) }));
     // Take the run that reaches furthest, not simply the previous author. A deposed leader's
     // segment may have arrived too late for its successor to see.
-    next = remainingRuns.toSorted((a, b) => b.last - a.last)[0];
+    next = rest.toSorted((a, b) => b.last - a.last)[0];
   }
   return history.reverse();
 }

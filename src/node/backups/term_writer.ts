@@ -347,13 +347,9 @@ export class TermWriter implements ChainOwner {
     if (broken !== undefined) this.#abandon(chain, broken.reason, broken.number);
   }
 
-  /** Gives up the current chain. `newestChainNumber` is the highest found in the location. */
-  #abandon({ shipper: { chain } }: ChainWriter, reason: string, newestChainNumber = 0): void {
-    this.#enterState({
-      kind: "unusable",
-      reason,
-      number: Math.max(chain.number, newestChainNumber),
-    });
+  /** Gives up the current chain. `newest` is the highest chain number found in the location. */
+  #abandon({ shipper: { chain } }: ChainWriter, reason: string, newest = 0): void {
+    this.#enterState({ kind: "unusable", reason, number: Math.max(chain.number, newest) });
   }
 
   #enterState(state: State): void {

@@ -48,10 +48,8 @@ export async function verify(
     };
     for (const [at, { index, parts }] of archive.snapshots.entries()) {
       await checkObjects(parts);
-      const last = Math.min(
-        log.lastReachableIndex(index),
-        archive.snapshots[at + 1]?.index ?? Infinity,
-      );
+      const nextIndex = archive.snapshots[at + 1]?.index ?? Infinity;
+      const last = Math.min(log.lastReachableIndex(index), nextIndex);
       await checkObjects(await log.segments({ first: index + 1, last }));
     }
   }

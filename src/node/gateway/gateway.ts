@@ -149,11 +149,8 @@ export class HttpGateway {
     void this.app.stop();
     const responsesSent = () => this.app.stop().then(() => sleep(SYSTEM_CLOCK, ANSWER_SENT_MS));
     const readersStopped = this.#backupReaders.map((reader) => reader?.stop());
-    return Promise.all([
-      ...readersStopped,
-      ...this.#servers.map((server) => server.stop(responsesSent)),
-    ])
-      .then(() => {});
+    const serversStopped = this.#servers.map((server) => server.stop(responsesSent));
+    return Promise.all([...readersStopped, ...serversStopped]).then(() => {});
   }
 
   /** Like `stop`, but closes all connections without waiting for their responses. */

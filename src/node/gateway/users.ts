@@ -32,10 +32,7 @@ export function makeHttpUsers(
 ): HttpUsers {
   const access = () => core.connections?.access;
   // There may be thousands of databases, so they are listed once for each version of a user.
-  const databasesByUser = new WeakMap<
-    User,
-    { readonly count: number; readonly all: readonly number[] }
-  >();
+  const databasesByUser = new WeakMap<User, Readonly<{ count: number; all: readonly number[] }>>();
   const accessOf = (name: Bytes): Access => {
     const rules = access()?.restrictionOf(name);
     if (rules === undefined) return "all";
@@ -89,10 +86,8 @@ export function makeHttpUsers(
     readableDatabases({ user }) {
       const control = access();
       if (user === undefined || control?.readsAllKeys(user, UNNAMED_DATABASE)) return "all";
-      const namedDatabases = control?.user(user)?.selectors.flatMap(({ databases }) =>
-        databases ?? []
-      );
-      return new Set(namedDatabases?.filter((db) => control?.readsAllKeys(user, db)));
+      const named = control?.user(user)?.selectors.flatMap(({ databases }) => databases ?? []);
+      return new Set(named?.filter((db) => control?.readsAllKeys(user, db)));
     },
   };
 }

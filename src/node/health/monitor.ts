@@ -66,7 +66,7 @@ export class HealthMonitor {
     "lowSpace" | "snapshotSpace" | "blockedSnapshot" | "blockedCheckpoints"
   > = {};
   /** The commit index at the start of the current lag period, and of the one before. */
-  #commitIndexes = { current: 0, previous: 0, sinceMs: -Infinity };
+  #commits = { current: 0, previous: 0, sinceMs: -Infinity };
   readonly #reportTask: Task;
   /** A summary of the problems that `#checkDataProblems` last saw, to detect a change. */
   #dataProblems = "";
@@ -130,9 +130,7 @@ export class HealthMonitor {
     return { ...withBackup, problems: problemsOf(this.#gatherInput(withBackup)) };
   }
 
-  /**
-   * Returns the backup status that `withHealth` would add, without evaluating the other problems.
-   */
+  /** The backup status that `withHealth` would add, without evaluating the other problems. */
   backupHealth(): BackupHealth {
     const { loop: { group, shards }, core: { backup } } = this.#options;
     const verdict = this.#leaderVerdict(group.raft.status());
@@ -182,12 +180,8 @@ export class HealthMonitor {
     if (memberIds(group.raft.configuration).length === 1) return;
     const status = core.cluster.view(group).status();
     const { term, leader, nodeId, commit, members, backup, problems = [] } = status;
-    if (nowMs - this.#commitIndexes.sinceMs >= LAG_PERIOD_MS) {
-      this.#commitIndexes = {
-        current: commit,
-        previous: this.#commitIndexes.current,
-        sinceMs: nowMs,
-      };
+    if (nowMs - this.#commits.sinceMs >= LAG_PERIOD_MS) {
+      this.#commits = { current: commit, previous: this.#commits.current, sinceMs: nowMs };
     }
     const connected = members.filter(({ isConnected }) => isConnected).map(({ id }) => id);
     for (const id of this.#reports.keys()) if (!connected.includes(id)) this.#reports.delete(id);
@@ -342,7 +336,7 @@ export class HealthMonitor {
         isSilent: group.loopTime.listenedMs(heardMs, nowMs) > SILENT_MS_MAX &&
           !group.slowPeers.isStalled(id),
         slowCause: group.slowPeers.causeOf(id),
-        isLagging: (facts?.applied ?? peer?.match ?? Infinity) < this.#commitIndexes.previous,
+        isLagging: (facts?.applied ?? peer?.match ?? Infinity) < this.#commits.previous,
         divergedAt: this.#divergedAt.get(id),
       };
     };

@@ -571,7 +571,7 @@ function* backupProblems(input: HealthInput): Problems {
   if (backup?.index === undefined) return;
   const { place, snapshotIndex, ageMs = 0, intervalMs = 0, failures = 0, error = "" } = backup;
   const reason = error === "" ? "" : `: ${error}`;
-  const whatToCheck = "that the leader can write to the backup location, and read its log.";
+  const check = "that the leader can write to the backup location, and read its log.";
   const isOld = ageMs > intervalMs + BACKUP_DELAY_MS_MAX;
   if (backup.isSlow && !isOld) {
     const remedy = snapshotIndex === 0
@@ -581,21 +581,13 @@ function* backupProblems(input: HealthInput): Problems {
     yield problem("backup_slow", `the backup to ${place} is delayed${reason}`, remedy);
   } else if (snapshotIndex === 0) {
     const message = `the backup at ${place} has no restorable snapshot yet${reason}`;
-    yield problem(
-      "backup_no_snapshot",
-      message,
-      `Wait for the first upload, or check ${whatToCheck}`,
-    );
+    yield problem("backup_no_snapshot", message, `Wait for the first upload, or check ${check}`);
   } else if (failures > 0) {
-    yield problem(
-      "backup_failing",
-      `the backup to ${place} is failing${reason}`,
-      `Check ${whatToCheck}`,
-    );
+    yield problem("backup_failing", `the backup to ${place} is failing${reason}`, `Check ${check}`);
   }
   if (isOld) {
     const message = `the backup lacks the writes of the last ${Math.ceil(ageMs / 1000)} s`;
-    yield problem("backup_old", message, `Check the bandwidth and ${whatToCheck}`);
+    yield problem("backup_old", message, `Check the bandwidth and ${check}`);
   }
   if (backup.lowSpace !== undefined) {
     const { unit, free, needed } = backup.lowSpace;

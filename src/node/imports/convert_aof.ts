@@ -126,9 +126,8 @@ class AofLoader {
     }
     const replay = await this.#startReplayOnce();
     if (replay.queuedCommandCount > 0) {
-      onTruncated(
-        `a MULTI has no EXEC: what follows it is left out (commands: ${replay.queuedCommandCount})`,
-      );
+      const count = replay.queuedCommandCount;
+      onTruncated(`a MULTI has no EXEC: what follows it is left out (commands: ${count})`);
     }
     replay.finish();
   }

@@ -47,21 +47,13 @@ export class PeerAdmission {
   identity(): PeerIdentity {
     const { identity } = this.#options.storage.log;
     const { address, stateVersion, holdsUpgrade } = this.#options;
-    const common = { address: address(), knows: stateVersion, ...holdsUpgrade && { holdsUpgrade } };
+    const own = { address: address(), knows: stateVersion, ...holdsUpgrade && { holdsUpgrade } };
     if (identity === undefined) {
-      return {
-        clusterId: "",
-        nodeId: 0,
-        incarnation: 0,
-        runs: [],
-        term: 0,
-        lastIndex: 0,
-        ...common,
-      };
+      return { clusterId: "", nodeId: 0, incarnation: 0, runs: [], term: 0, lastIndex: 0, ...own };
     }
     const { hardState, lastIndex } = this.#options.storage.log;
     const { history } = this.#options.forks;
-    return { ...identity, term: hardState.term, lastIndex, history, ...common };
+    return { ...identity, term: hardState.term, lastIndex, history, ...own };
   }
 
   /** Why a node may not connect; undefined if it may. */
@@ -85,9 +77,8 @@ export class PeerAdmission {
       const names = olderPeers.names.join(" and ");
       return `the data are not upgraded while ${names} runs an old release`;
     }
-    const incompatibility = this.#whyTooOld(remote) ??
-      forks.compareHistory(remote.nodeId, remote.history);
-    if (incompatibility !== undefined) return incompatibility;
+    const problem = this.#whyTooOld(remote) ?? forks.compareHistory(remote.nodeId, remote.history);
+    if (problem !== undefined) return problem;
     const origin = ops.applied.origins.find(({ node }) => node === remote.nodeId);
     const reason = memory.refusal(remote, origin?.incarnation ?? 0);
     if (reason === undefined) guard(() => memory.recordRun(remote));

@@ -10,8 +10,7 @@ import { AnswerSchema, RequestSchema } from "./questions.ts";
 import { PeerRequests } from "./requests.ts";
 import type { Whereabouts } from "./search.ts";
 
-const STOPPED_ERROR =
-  "this cluster has stopped as a second cluster, and admits nodes after balsa resume";
+const STOPPED = "this cluster has stopped as a second cluster, and admits nodes after balsa resume";
 
 export interface RequestAnswersOptions {
   readonly requests: PeerRequests;
@@ -50,9 +49,7 @@ export class RequestAnswers {
       return watch?.answer(request.profile) ?? {};
     }
     // An empty node must join the cluster that serves, although --join may name both.
-    if (request.kind === "join" && watch?.stop !== undefined) {
-      return { ok: false, error: STOPPED_ERROR };
-    }
+    if (request.kind === "join" && watch?.stop !== undefined) return { ok: false, error: STOPPED };
     if (this.running === undefined) return { ok: false, error: IN_NO_CLUSTER };
     const { group, cluster, donor } = this.running;
     if (request.kind === "majority") {

@@ -65,11 +65,8 @@ export class ClientPorts {
     if (this.#own === undefined) return;
     const { port, tlsPort, announcement = {} } = this.#own;
     const json = Buffer.from(JSON.stringify(announcement));
-    this.#peers().send(
-      nodeId,
-      FRAME.clientPort,
-      Buffer.concat([encodeNumbers(port, tlsPort), json]),
-    );
+    const payload = Buffer.concat([encodeNumbers(port, tlsPort), json]);
+    this.#peers().send(nodeId, FRAME.clientPort, payload);
   }
 
   /** Records the ports in a frame from a peer. Ignores the frame if the ports are invalid. */

@@ -131,12 +131,8 @@ export class ClusterNode {
     const { snapshots } = this;
     const from = config.feedFrom ?? "";
     this.#feed = new Feed({ from, log: storage.log, snapshots, deadlines, peers, logger });
-    this.#copies = new Copies({
-      storage,
-      logger,
-      openFreshSnapshot: () => snapshots.openSynced(),
-      clock,
-    });
+    const openFreshSnapshot = () => snapshots.openSynced();
+    this.#copies = new Copies({ storage, logger, openFreshSnapshot, clock });
     this.router = new PeerRouter(peers, this.#repeatedLines);
     this.link = new ClusterLink((message) => this.#peerMemory.recordMessage(message));
     const requests = new PeerRequests(peers, clock, logger);
@@ -188,10 +184,7 @@ export class ClusterNode {
 
   /** Registers the messages that this node exchanges even before its Raft group runs. */
   #addRoutes(): void {
-    this.router.onFrame(
-      FRAME.clientPort,
-      (from, payload) => this.clientPorts.receive(from, payload),
-    );
+    this.router.onFrame(FRAME.clientPort, (from, data) => this.clientPorts.receive(from, data));
     this.router.onFrame(FRAME.records, (_from, payload) => {
       this.#writeOrFail(() => this.#peerMemory.learn(payload, this.#members.others));
     });
@@ -361,11 +354,8 @@ export class ClusterNode {
         this.#peers.send(id, FRAME.records, this.#peerMemory.encode());
       }
     }
-    return Math.min(
-      this.#peerTimes.tick(nowMs),
-      this.#search.tick(nowMs),
-      this.#cluster!.tick(nowMs),
-    );
+    const dueMs = Math.min(this.#peerTimes.tick(nowMs), this.#search.tick(nowMs));
+    return Math.min(dueMs, this.#cluster!.tick(nowMs));
   }
 
   /** Does the periodic work on snapshots and on copies for clients. Returns the next deadline. */

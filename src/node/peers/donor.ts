@@ -88,11 +88,7 @@ export class Donor {
         index: reader.info.index,
       });
       const to = { nodeId, purpose: "snapshot" } as const;
-      const sender = new SnapshotSender(
-        (handler) => peers.open(address, to, handler),
-        reader,
-        clock,
-      );
+      const sender = new SnapshotSender((each) => peers.open(address, to, each), reader, clock);
       this.#transfers.set(nodeId, { sender });
       await sender.run();
       // A request that is still in flight must not start another transfer.

@@ -59,10 +59,7 @@ export interface FeedOptions {
 export class Feed {
   readonly #options: FeedOptions;
   /** As a feeder: the replicas that wait for the entries after an index, and since when. */
-  readonly #waitingReplicas = new Map<
-    NodeId,
-    { readonly after: number; readonly sinceMs: number }
-  >();
+  readonly #waitingReplicas = new Map<NodeId, Readonly<{ after: number; sinceMs: number }>>();
   /** The node that feeds this one now; 0: the leader. */
   #feeder: NodeId = 0;
   /** When the feeder was last heard from. */

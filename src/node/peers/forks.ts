@@ -51,11 +51,8 @@ export class Forks {
     peers.on(MESSAGE, (from, [, json]) => {
       const wasKnown = this.#forkIndexes.has(from);
       // Answer a new conflict, because the sender's entries may be newer than its last comparison.
-      if (
-        this.compareHistory(from, parseJson(HistorySchema, json ?? "")) !== undefined && !wasKnown
-      ) {
-        send(from);
-      }
+      const conflict = this.compareHistory(from, parseJson(HistorySchema, json ?? ""));
+      if (conflict !== undefined && !wasKnown) send(from);
     });
     // The history in the handshake may be older than the connection.
     peers.watch({

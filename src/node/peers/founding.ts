@@ -256,8 +256,8 @@ export class Founding {
   async #runRound(): Promise<boolean> {
     const { targets } = this.#options;
     if (targets.usesDns) await targets.refresh();
-    const promisedAddresses = (this.#record.promised ?? []).map(({ address }) => address);
-    const locations = [...new Set([...targets.known, ...promisedAddresses, ...this.#callers])];
+    const promised = (this.#record.promised ?? []).map(({ address }) => address);
+    const locations = [...new Set([...targets.known, ...promised, ...this.#callers])];
     const answers = await Promise.all(locations.map((location) => this.#askStanding(location)));
     // Whether an existing member answers at this node's own address.
     const isAddressTaken = answers[locations.indexOf(this.#options.address)]?.state === "member";
@@ -268,7 +268,7 @@ export class Founding {
       const isFounder = answer.roster?.some(({ bootId }) => bootId === this.#record.bootId);
       if (isFounder === true && answer.roster !== null) this.#found(answer.roster);
       else if (
-        isAddressTaken || promisedAddresses.length > 0 || !(await this.#join(locations[i]))
+        isAddressTaken || promised.length > 0 || !(await this.#join(locations[i]))
       ) continue;
       return true;
     }
@@ -277,8 +277,7 @@ export class Founding {
     // count on this node as a founder.
     if (hasCluster) this.#seeOnlySelf();
     const callerCount = this.#callers.size;
-    const mayFound = !hasCluster && this.#options.bootstrapExpect > 0 &&
-      promisedAddresses.length === 0;
+    const mayFound = !hasCluster && this.#options.bootstrapExpect > 0 && promised.length === 0;
     const refusal = mayFound && this.#options.refusal ? await this.#options.refusal() : undefined;
     // A member may have contacted this node during that wait. The next round asks that member.
     if (this.#isStopped || this.#callers.size > callerCount) return false;
@@ -417,10 +416,8 @@ export class Founding {
     }
     this.#seenNodes = seen;
     if (seen.size !== expected) {
-      this.#obstacles.set(
-        GENERAL_OBSTACLE,
-        `--bootstrap-expect is ${expected}, nodes found: ${seen.size}`,
-      );
+      const obstacle = `--bootstrap-expect is ${expected}, nodes found: ${seen.size}`;
+      this.#obstacles.set(GENERAL_OBSTACLE, obstacle);
       return false;
     }
     // Each other founder must have reported what it has seen. One report fewer than `expected` is
@@ -458,12 +455,8 @@ export class Founding {
   #storeIdentity(clusterId: string, nodeId: number, configuration: Configuration): void {
     const { log } = this.#options.storage;
     log.reset({ index: 0, term: 0, configuration });
-    log.setIdentity({
-      clusterId,
-      nodeId,
-      incarnation: 1,
-      runs: [randomRunId(this.#options.entropy)],
-    });
+    const runs = [randomRunId(this.#options.entropy)];
+    log.setIdentity({ clusterId, nodeId, incarnation: 1, runs });
   }
 
   /** The settings that must be equal on all nodes that found a cluster together. */

@@ -146,9 +146,7 @@ export class Members {
     if (voters.length === 2 && votersOutgoing.length === 0) {
       repeated.log("warn", "two voters: losing either one stops writes; add a third", {});
     }
-    if (addresses[self] !== undefined && addresses[self] !== ownAddress) {
-      this.#requestAddressChange(self);
-    }
+    if (addresses[self] !== undefined && addresses[self] !== ownAddress) this.#requestMove(self);
   }
 
   /**
@@ -165,7 +163,7 @@ export class Members {
   }
 
   /** Asks the leader to record this node's new address in the configuration. */
-  #requestAddressChange(self: number): void {
+  #requestMove(self: number): void {
     if (this.#isMoving) return;
     this.#isMoving = true;
     const request = { kind: "set_address", id: self, address: this.#options.address() } as const;

@@ -54,16 +54,15 @@ export class PeerMemory {
    */
   refusal(remote: PeerIdentity, incarnation: number): string | undefined {
     const { nodeId } = remote;
-    const staleCopyReason =
-      `node ${nodeId} has run since this copy of its data directory was made: ` +
+    const staleCopy = `node ${nodeId} has run since this copy of its data directory was made: ` +
       REMEDY;
-    if (remote.incarnation < incarnation) return staleCopyReason;
+    if (remote.incarnation < incarnation) return staleCopy;
     const known = this.#loadedRecords().get(nodeId);
     if (known === undefined) return undefined;
-    if (remote.incarnation < known.incarnation) return staleCopyReason;
+    if (remote.incarnation < known.incarnation) return staleCopy;
     // `runs` omits very old runs. In that case only the term and the log are compared.
     const reportedRun = remote.runs[remote.incarnation - known.incarnation] ?? known.run;
-    if (reportedRun !== known.run) return staleCopyReason;
+    if (reportedRun !== known.run) return staleCopy;
     // The node is the same process as before. Do not compare its term and log, because its
     // handshake may be older than its latest messages.
     if (remote.runs[0] === known.run) return undefined;

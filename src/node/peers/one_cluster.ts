@@ -64,9 +64,7 @@ export class OneCluster {
   /** Whether the node has started at another address than its cluster knew. */
   #hasMoved = false;
   /** The result of the last look at the backup location before the founding. */
-  #lastBackupCheck:
-    | { readonly lost: Stop | "unknown" | undefined; readonly atMs: number }
-    | undefined;
+  #lastCheck: Readonly<{ lost: Stop | "unknown" | undefined; atMs: number }> | undefined;
   /** The backup directory, unless that look has found backups there. It may be a mount point. */
   #emptyPlace: string | undefined;
   /** Whether DNS has listed only this node. The nodes that it lists later are to join this one. */
@@ -86,13 +84,10 @@ export class OneCluster {
   /** Resolves when this node may found a cluster, or to the reason why it may not. */
   async foundingRefusal(): Promise<string | undefined> {
     const { config, clock } = this.#options;
-    const isDue = this.#lastBackupCheck === undefined ||
-      (typeof this.#lastBackupCheck.lost === "object" &&
-        clock.monotonicMs() - this.#lastBackupCheck.atMs > BACKUP_PAUSE_MS);
-    if (isDue) {
-      this.#lastBackupCheck = { lost: await this.#checkBackups(), atMs: clock.monotonicMs() };
-    }
-    const lost = this.#lastBackupCheck?.lost;
+    const isDue = this.#lastCheck === undefined || (typeof this.#lastCheck.lost === "object" &&
+      clock.monotonicMs() - this.#lastCheck.atMs > BACKUP_PAUSE_MS);
+    if (isDue) this.#lastCheck = { lost: await this.#checkBackups(), atMs: clock.monotonicMs() };
+    const lost = this.#lastCheck?.lost;
     // Local nodes for development start immediately. They are stopped later if they must be.
     const isLocalGroup = config.bootstrapExpect > 1 && isLoopback(config.peerHost);
     const mustListen = typeof lost === "object" ||
@@ -146,7 +141,7 @@ export class OneCluster {
       clusterId,
       origin: isRestored ? "restore" : "empty",
       ...isFirstRestored && { former: Object.values(storage.log.snapshot.configuration.addresses) },
-      ...!hasJoined && this.#lastBackupCheck?.lost === "unknown" && { isBackupUnchecked: true },
+      ...!hasJoined && this.#lastCheck?.lost === "unknown" && { isBackupUnchecked: true },
       shared: { foundedMs, emptyPlace: hasJoined ? undefined : this.#emptyPlace, unrelated: [] },
     };
   }

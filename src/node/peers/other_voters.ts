@@ -56,7 +56,7 @@ export class OtherVoters {
     for (;;) {
       const nowMs = clock.monotonicMs();
       const isLongRound = nowMs - round.beganMs > CAUGHT_UP_MS;
-      const { lagging, canCatchUp } = this.#pollLagging(round.goal, startMs, nowMs);
+      const { lagging, canCatchUp } = this.#poll(round.goal, startMs, nowMs);
       if (lagging.length === 0) {
         if (!isLongRound || nowMs - startMs >= timeoutMs) return;
         round = { goal: group.raft.durableIndex, beganMs: nowMs };
@@ -80,25 +80,19 @@ export class OtherVoters {
    * Asks the voters that have not reached `goal` for their position. `lagging` lists them, and is
    * empty if a majority does not need them. `canCatchUp` says whether enough of them make progress.
    */
-  #pollLagging(
-    goal: number,
-    startMs: number,
-    nowMs: number,
-  ): { lagging: NodeId[]; canCatchUp: boolean } {
+  #poll(goal: number, startMs: number, nowMs: number): { lagging: NodeId[]; canCatchUp: boolean } {
     const { group: { raft, identity, leadership }, peers } = this.#options;
     const { voters } = raft.configuration;
     const others = voters.filter((id) => id !== identity.nodeId);
     const lagging = others.filter((id) => (this.#positions.get(id)?.index ?? -1) < goal);
-    const neededCount = (voters.length >> 1) + 1 - (others.length - lagging.length);
-    if (neededCount <= 0 || others.length === voters.length) {
-      return { lagging: [], canCatchUp: true };
-    }
+    const needed = (voters.length >> 1) + 1 - (others.length - lagging.length);
+    if (needed <= 0 || others.length === voters.length) return { lagging: [], canCatchUp: true };
     const progressing = lagging.filter((id) => {
       const known = this.#positions.get(id);
       // Wait only briefly for a first answer, because a frozen node sends none.
       const untilMs = known === undefined ? startMs + CAUGHT_UP_MS : known.movedMs + STALLED_MS;
       return nowMs < untilMs && peers.send(id, [POSITION_REQUEST], "urgent");
     });
-    return { lagging, canCatchUp: progressing.length >= neededCount && leadership.leader !== 0 };
+    return { lagging, canCatchUp: progressing.length >= needed && leadership.leader !== 0 };
   }
 }

@@ -46,9 +46,8 @@ export class PeerDelays {
     const { voters } = group.raft.configuration;
     const isMeasuring = voters.length > 1 && voters.includes(group.identity.nodeId);
     // Regular requests need no deadline. They are sent at the periodic wake-up of all tasks.
-    return isMeasuring && !this.#isSettled(group)
-      ? this.#lastRequestMs + SHORT_INTERVAL_MS
-      : Infinity;
+    if (!isMeasuring || this.#isSettled(group)) return Infinity;
+    return this.#lastRequestMs + SHORT_INTERVAL_MS;
   }
 
   /**

@@ -24,10 +24,7 @@ const EMPTY_PAYLOAD = Buffer.alloc(0);
 export class PeerTimes {
   readonly #clock: Clock;
   /** How far each peer's log time is ahead of this node's monotonic clock. See ReportedTime. */
-  readonly #peerLogTimes = new Map<
-    NodeId,
-    { readonly aheadMs: number; readonly guessedIn: number }
-  >();
+  readonly #peerLogTimes = new Map<NodeId, Readonly<{ aheadMs: number; guessedIn: number }>>();
   readonly #delays = new PeerDelays();
   #peers: Peers | undefined;
   #group: Group | undefined;
@@ -53,9 +50,8 @@ export class PeerTimes {
   /** The payload of a ping: a ReportedTime, or nothing while log time is not known. */
   pingPayload(): Uint8Array {
     const reported = this.#group?.time.timeForPeers;
-    return reported === undefined
-      ? EMPTY_PAYLOAD
-      : encodeNumbers(reported.logTimeMs, reported.guessedIn);
+    if (reported === undefined) return EMPTY_PAYLOAD;
+    return encodeNumbers(reported.logTimeMs, reported.guessedIn);
   }
 
   /** Records the log time in the payload of a peer's ping. */

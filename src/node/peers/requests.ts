@@ -63,11 +63,8 @@ export class PeerRequests {
     }
   }
 
-  #exchange(
-    address: string,
-    request: unknown,
-    { onHandshake, isAnonymous }: AskOptions,
-  ): Promise<unknown> {
+  #exchange(address: string, request: unknown, options: AskOptions): Promise<unknown> {
+    const { onHandshake, isAnonymous } = options;
     return new Promise((resolve, reject) => {
       let connection: PeerConnection | undefined;
       const timer = this.#clock.after(ANSWER_TIMEOUT_MS, () => {

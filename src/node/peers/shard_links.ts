@@ -84,9 +84,7 @@ export class PeerShardLinks implements ShardLinks {
           ? reply
           : packReply(unknownOutcome("The reply is too long for another shard"));
         connection.send(FRAME.response, toBuffer(encodeArguments([id, response])));
-      }).catch((error) => {
-        if (!this.#isStopped) fatal(error);
-      });
+      }).catch((error) => this.#isStopped || fatal(error));
     };
     return { frame, closed: () => {} };
   }

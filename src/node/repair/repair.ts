@@ -107,11 +107,8 @@ export async function repair(damage: Damage, options: RepairOptions): Promise<vo
  * synced. No file needs repair, because the restart drops what was only in memory. The loss is
  * recorded, so that the node reports it once it runs.
  */
-function recordRollback(
-  { message, lost }: Damage,
-  directory: string,
-  options: RepairOptions,
-): void {
+function recordRollback(damage: Damage, directory: string, options: RepairOptions): void {
+  const { message, lost } = damage;
   const { outside: { disk }, logger } = options;
   logger.warn(`${message}. This node closes its connections, and restarts from its disk`);
   const history = DAMAGE_HISTORY.read(disk, directory) ?? { repairs: [] };
@@ -321,10 +318,9 @@ class Repair {
     const onFailure = (reason: string): void => void this.#refusals.set(address, reason);
     const answer = await this.#requests.ask(address, request, { onFailure });
     if (!v.is(AnswerSchema, answer)) return false;
-    if (!answer.ok) {
-      onFailure(answer.error.startsWith("Invalid") ? "upgrade it first" : answer.error);
-    }
-    return answer.ok;
+    if (answer.ok) return true;
+    onFailure(answer.error.startsWith("Invalid") ? "upgrade it first" : answer.error);
+    return false;
   }
 
   /**

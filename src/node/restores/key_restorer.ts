@@ -145,7 +145,7 @@ export class KeyRestorer implements KeyRestores {
         path: join(task.path, "data"),
       });
       for await (const message of reader.messages()) {
-        if (isCurrent()) await this.#handleMessage(message, isCurrent);
+        if (isCurrent()) await this.#handle(message, isCurrent);
         if (!isCurrent()) break;
       }
     } catch (error) {
@@ -161,10 +161,7 @@ export class KeyRestorer implements KeyRestores {
    * Handles a message of the child process: see task.ts. `isCurrent` is false once this restore has
    * ended.
    */
-  async #handleMessage(
-    [kind, ...values]: readonly Bytes[],
-    isCurrent: () => boolean,
-  ): Promise<void> {
+  async #handle([kind, ...values]: readonly Bytes[], isCurrent: () => boolean): Promise<void> {
     const state = this.#state;
     switch (kind) {
       case "reading":
@@ -237,12 +234,10 @@ export class KeyRestorer implements KeyRestores {
     let state: RestoreState = { id: "", phase: "none" };
     for (const name of readdirSync(data).filter((each) => each.startsWith(DIRECTORY_PREFIX))) {
       try {
-        const savedState: RestoreState = JSON.parse(
-          readFileSync(join(data, name, MARKER_FILE), "utf8"),
-        );
+        const saved: RestoreState = JSON.parse(readFileSync(join(data, name, MARKER_FILE), "utf8"));
         const error =
           "the node stopped meanwhile: only some keys were restored. Restore them again";
-        state = { ...savedState, phase: "failed", written: undefined, error };
+        state = { ...saved, phase: "failed", written: undefined, error };
       } catch {
         // The restore was not writing yet.
       }

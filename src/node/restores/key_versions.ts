@@ -92,10 +92,8 @@ export class KeyVersions implements ReplayObserver {
   }
 
   #recordVersion(storage: NodeStorage): void {
-    const version = {
-      ...this.#pendingChange!,
-      ...describe(new SavedKeys(storage), this.#db, this.#key),
-    };
+    const description = describe(new SavedKeys(storage), this.#db, this.#key);
+    const version = { ...this.#pendingChange!, ...description };
     this.#pendingChange = undefined;
     // FLUSHDB touches keys that do not exist, too.
     if (version.type === "none" && this.#versions.at(-1)?.type === "none") return;

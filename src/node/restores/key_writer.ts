@@ -132,14 +132,12 @@ export class KeyWriter {
       problems.push(`${utf8Decode(key)}: ${why}`);
     };
     for (let at = 0; at < values.length; at += 4) {
-      const [key, expiry, payload, previewVersion] = values.slice(at, at + 4);
-      const version = existing === "unchanged" && previewVersion !== "0"
-        ? Number(previewVersion)
-        : undefined;
+      const [key, expiry, payload, preview] = values.slice(at, at + 4);
+      const version = existing === "unchanged" && preview !== "0" ? Number(preview) : undefined;
       const command = ["RESTORE", key, expiry, payload, "ABSTTL"];
       if (existing === "replace" || version !== undefined) command.push("REPLACE");
       if (this.#mayWrite(access, db, key)) {
-        const wasTaken = existing === "keep" && previewVersion !== "0";
+        const wasTaken = existing === "keep" && preview !== "0";
         allowed.push({ key, position: at / 4, existedAtPreview: wasTaken, command, version });
       } else refuse(key, "this user may not write it");
     }
@@ -168,16 +166,14 @@ export class KeyWriter {
 
   /** Carries out a step of a value that is restored in parts: see task.ts. */
   async writePart(
-    [database, key, previewVersion, step, ...args]: readonly Bytes[],
+    [database, key, preview, step, ...args]: readonly Bytes[],
     existing: ExistingKeyPolicy,
     access: Access,
     isActive: () => boolean,
   ): Promise<WriteResult> {
     const db = Number(database);
     const temporary = temporaryKeyOf(key);
-    const version = existing === "unchanged" && previewVersion !== "0"
-      ? Number(previewVersion)
-      : undefined;
+    const version = existing === "unchanged" && preview !== "0" ? Number(preview) : undefined;
     const replaces = existing === "replace" || version !== undefined;
     const run = async (command: readonly Bytes[], version?: number) => {
       const attempt = async (remaining: readonly KeyToRestore[]) =>

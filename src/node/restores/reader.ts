@@ -86,10 +86,7 @@ async function restore(task: RestoreTask, orders: Orders): Promise<void> {
   if (selection.sinceMs !== undefined) return await sendVersions(options, task, orders);
   const source = await shardsInLocation(options);
   if (source === undefined) {
-    await restoreMoment({
-      ...options,
-      look: (directory) => sendKeys((use) => use(directory), task, orders),
-    });
+    await restoreMoment({ ...options, look: (dir) => sendKeys((use) => use(dir), task, orders) });
     return;
   }
   const shards = await restoreShards(source, options);

@@ -32,7 +32,7 @@ export class Replay {
   readonly #touches: Touches;
   #observer: ReplayObserver | undefined;
   /** The entries that may not be flushed to state.db yet. */
-  #unflushedEntries: Entry[] = [];
+  #unflushed: Entry[] = [];
   #unflushedBytes = 0;
   readonly #flushBytes: number;
 
@@ -46,8 +46,7 @@ export class Replay {
     const local = { ...DISCARD_REPLIES, notifications: noNotifications() };
     this.#machine = new StateMachine(ops, metadata, waiters, local, {
       log: {
-        entries: (from, to) =>
-          this.#unflushedEntries.filter((e) => e.index >= from && e.index < to),
+        entries: (from, to) => this.#unflushed.filter((e) => e.index >= from && e.index < to),
       },
       // Warnings are demoted, because the cluster refused the same commands and reported that then.
       logger: { ...logger, warn: (message, fields) => logger.debug(message, fields) },
@@ -97,7 +96,7 @@ export class Replay {
   /** Applies the next entry. */
   applyEntry(entry: Entry): void {
     this.#observer?.beforeEntry(entry, this.#storage);
-    this.#unflushedEntries.push(entry);
+    this.#unflushed.push(entry);
     this.#unflushedBytes += entry.data.length;
     this.#machine.apply(entry);
     if (this.#unflushedBytes >= this.#flushBytes) this.flush();
@@ -107,7 +106,7 @@ export class Replay {
   flush(): void {
     this.#storage.ops.flushAll();
     this.#storage.ops.reload();
-    this.#unflushedEntries = [];
+    this.#unflushed = [];
     this.#unflushedBytes = 0;
   }
 }

@@ -71,17 +71,14 @@ export async function salvage(options: SalvageOptions): Promise<SalvageReport> {
   try {
     await NewDirectory.make(to, driver.name, async (directory) => {
       const { storage } = directory;
-      const copiesPath = join(to, "salvage");
-      mkdirSync(copiesPath, { mode: 0o700 });
+      const copies = join(to, "salvage");
+      mkdirSync(copies, { mode: 0o700 });
       for (const name of readdirSync(from).filter((name) => COPIED_FILES.test(name))) {
-        copyReadable(storage.disk, join(from, name), join(copiesPath, name));
+        copyReadable(storage.disk, join(from, name), join(copies, name));
       }
-      directory.origin = MEMBERSHIP.read(storage.disk, copiesPath)?.clusterId;
-      report = {
-        ...await salvageInto(storage, copiesPath, driver, logger),
-        shard: directory.shard,
-      };
-      rmSync(copiesPath, { recursive: true });
+      directory.origin = MEMBERSHIP.read(storage.disk, copies)?.clusterId;
+      report = { ...await salvageInto(storage, copies, driver, logger), shard: directory.shard };
+      rmSync(copies, { recursive: true });
     });
   } finally {
     source.close();
@@ -91,21 +88,21 @@ export async function salvage(options: SalvageOptions): Promise<SalvageReport> {
 
 async function salvageInto(
   storage: NodeStorage,
-  copiesPath: string,
+  copies: string,
   driver: SqliteDriver,
   logger: Logger,
 ): Promise<SalvageReport> {
   const { ops } = storage;
-  const statePath = join(copiesPath, "state.db");
-  const logPath = join(copiesPath, "log.db");
+  const statePath = join(copies, "state.db");
+  const logPath = join(copies, "log.db");
   const model = driver.open(storage.directory.statePath, { synchronous: "normal", readOnly: true });
   let defects: CopyDefects;
   try {
-    defects = mendStateCopy(driver, { path: copiesPath, logPath, statePath }, model);
+    defects = mendStateCopy(driver, { path: copies, logPath, statePath }, model);
   } finally {
     model.close();
   }
-  const { incarnation = 0 } = MEMBERSHIP.read(storage.disk, copiesPath) ?? {};
+  const { incarnation = 0 } = MEMBERSHIP.read(storage.disk, copies) ?? {};
   const log = new SalvagedLog(driver, logPath, incarnation);
   const state = unlessDamaged(() => driver.open(statePath, { synchronous: "normal" }));
   try {

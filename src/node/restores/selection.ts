@@ -164,10 +164,8 @@ async function planFrom(
 ): Promise<Plan | undefined> {
   let last = log.lastReachableIndex(snapshot.index);
   if (until === "latest") {
-    const hasLaterSnapshot = [...archive.snapshots, ...archive.broken].some(({ index }) =>
-      index > last
-    );
-    if (hasLaterSnapshot || log.last > last) return undefined;
+    const hasLater = [...archive.snapshots, ...archive.broken].some(({ index }) => index > last);
+    if (hasLater || log.last > last) return undefined;
   } else if ("index" in until) {
     if (until.index > last) return undefined;
     last = until.index;

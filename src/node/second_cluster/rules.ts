@@ -96,12 +96,10 @@ export function judge(one: Profile, other: Profile): Verdict | undefined {
  * they were meant for another cluster.
  */
 export function isMissedBy(nodes: Pick<Profile, "members" | "join">, cluster: Profile): boolean {
-  const otherTargets = nodes.join.filter((target) => !nodes.members.includes(target));
+  const others = nodes.join.filter((target) => !nodes.members.includes(target));
   return cluster.isSettled && nodes.members.every((address) => cluster.missing.includes(address)) &&
-    (otherTargets.length === 0 ||
-      otherTargets.some((target) =>
-        cluster.join.includes(target) || cluster.members.includes(target)
-      ));
+    (others.length === 0 ||
+      others.some((target) => cluster.join.includes(target) || cluster.members.includes(target)));
 }
 
 function areShards(a: Profile, b: Profile): boolean {

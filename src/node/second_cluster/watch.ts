@@ -66,12 +66,9 @@ export class SecondClusterWatch {
   /** By cluster ID: when --join has last led to that cluster. */
   readonly #foundAtMs = new Map<string, number>();
   /** By cluster ID: the clusters that have stopped for this one. */
-  readonly #stoppedClusters = new Map<
-    string,
-    { address: string; reason: Reason; seenMs: number }
-  >();
+  readonly #stopped = new Map<string, { address: string; reason: Reason; seenMs: number }>();
   /** The addresses of --join at which this cluster has answered since a member was last missing. */
-  readonly #ownClusterAddresses = new Set<string>();
+  readonly #ownAddresses = new Set<string>();
   /** The addresses with a request in progress. */
   readonly #pendingAddresses = new Set<string>();
   #isReadingBackups = false;
@@ -91,7 +88,7 @@ export class SecondClusterWatch {
     });
     peers.watch({
       connected: ({ nodeId }) => void peers.send(nodeId, this.#message),
-      disconnected: () => this.#ownClusterAddresses.clear(),
+      disconnected: () => this.#ownAddresses.clear(),
     });
   }
 
@@ -167,12 +164,12 @@ export class SecondClusterWatch {
 
   #recentlyStopped() {
     const nowMs = this.#options.clock.monotonicMs();
-    for (const [id, { address, seenMs }] of this.#stoppedClusters) {
+    for (const [id, { address, seenMs }] of this.#stopped) {
       const { members, missing } = this.#options.observe();
       const hasJoined = members.includes(address) && !missing.includes(address);
-      if (hasJoined || nowMs - seenMs > ANSWER_TTL_MS) this.#stoppedClusters.delete(id);
+      if (hasJoined || nowMs - seenMs > ANSWER_TTL_MS) this.#stopped.delete(id);
     }
-    return [...this.#stoppedClusters];
+    return [...this.#stopped];
   }
 
   /** At the first start after a recovery or a restore: decides whether this is a replacement. */
@@ -222,19 +219,16 @@ export class SecondClusterWatch {
     if (readsBackups) void this.#checkBackups();
     if (stopAddress) void this.#ask(stopAddress);
     if (!followsJoin) return;
-    if (missing.length > 0) this.#ownClusterAddresses.clear();
-    const locations = (await locate()).filter((each) =>
-      each !== address && !this.#ownClusterAddresses.has(each)
-    );
+    if (missing.length > 0) this.#ownAddresses.clear();
+    const isOther = (each: string) => each !== address && !this.#ownAddresses.has(each);
+    const locations = (await locate()).filter(isOther);
     await Promise.all(locations.map((location) => this.#askListed(location)));
   }
 
   async #askListed(location: string): Promise<void> {
     const answer = await this.#ask(location);
     if (!v.is(ProfileSchema, answer)) return;
-    if (answer.clusterId === this.#record.clusterId) {
-      return void this.#ownClusterAddresses.add(location);
-    }
+    if (answer.clusterId === this.#record.clusterId) return void this.#ownAddresses.add(location);
     const isNewCluster = !this.#foundAtMs.has(answer.clusterId);
     this.#foundAtMs.set(answer.clusterId, this.#options.clock.monotonicMs());
     if (isNewCluster) await this.#ask(location);
@@ -256,14 +250,14 @@ export class SecondClusterWatch {
     const { clock, logger, observe, join } = this.#options;
     const verdict = judge(own, other);
     if (verdict?.clusterId === clusterId) {
-      if (!this.#stoppedClusters.has(clusterId)) {
+      if (!this.#stopped.has(clusterId)) {
         logger.warn("a second cluster has stopped serving", { cluster: clusterId, address });
       }
       const seenMs = clock.monotonicMs();
-      this.#stoppedClusters.set(clusterId, { address, reason: verdict.reason, seenMs });
+      this.#stopped.set(clusterId, { address, reason: verdict.reason, seenMs });
       return;
     }
-    this.#stoppedClusters.delete(clusterId);
+    this.#stopped.delete(clusterId);
     if (verdict === undefined) return;
     const { reason } = verdict;
     this.#mergeShared({ stop: { clusterId, address, reason }, unrelated: [] });
@@ -296,10 +290,9 @@ export class SecondClusterWatch {
   #mergeShared(update: SharedState): void {
     const before = this.#record.shared;
     const shared = mergeSharedState(before, update);
+    if (this.#isClosed) return;
     // `mergeSharedState(before, before)` normalizes the order of the fields for the comparison.
-    if (
-      this.#isClosed || JSON.stringify(shared) === JSON.stringify(mergeSharedState(before, before))
-    ) return;
+    if (JSON.stringify(shared) === JSON.stringify(mergeSharedState(before, before))) return;
     this.#record = { ...this.#record, shared };
     this.#store();
     this.#options.peers.broadcast(this.#message, "urgent");

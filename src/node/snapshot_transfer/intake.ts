@@ -100,9 +100,7 @@ export class SnapshotIntake {
     const copy = Buffer.from(payload);
     this.#queuedBytes += copy.length;
     this.#queue = this.#queue
-      .then(() =>
-        this.#isCurrent(connection) ? this.#handleFrame(connection, type, copy) : undefined
-      )
+      .then(() => this.#isCurrent(connection) ? this.#handle(connection, type, copy) : undefined)
       .catch((error) => this.#handleError(connection, error))
       .then(() => {
         this.#queuedBytes -= copy.length;
@@ -113,7 +111,7 @@ export class SnapshotIntake {
     return this.#connection === connection && connection.isEstablished;
   }
 
-  async #handleFrame(connection: PeerConnection, type: number, payload: Buffer): Promise<void> {
+  async #handle(connection: PeerConnection, type: number, payload: Buffer): Promise<void> {
     if (type === FRAME.snapshotOffer) {
       const info = parseOffer(payload);
       if (info !== undefined) return await this.#handleOffer(connection, info);

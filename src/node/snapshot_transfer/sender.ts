@@ -136,10 +136,8 @@ export class SnapshotSender {
   #pump(): void {
     const { info } = this.#reader;
     while (this.#nextOffset < info.bytes) {
-      if (
-        this.#nextOffset + SNAPSHOT_CHUNK_BYTES - this.#acknowledgedOffset > SNAPSHOT_WINDOW_BYTES
-      ) return;
       const offset = this.#nextOffset;
+      if (offset + SNAPSHOT_CHUNK_BYTES - this.#acknowledgedOffset > SNAPSHOT_WINDOW_BYTES) return;
       const length = Math.min(SNAPSHOT_CHUNK_BYTES, info.bytes - offset);
       const fill = (data: Uint8Array) => this.#reader.fill(data, offset);
       this.#connection?.send(FRAME.snapshotChunk, encodeChunk(offset, length, fill));

@@ -158,9 +158,7 @@ export class Snapshots implements SnapshotService {
       if (!isWanted) transfer.sender?.stop();
       if (transfer.isOver && !isWanted) this.#transfers.delete(id);
     }
-    for (const [id, { untilMs }] of this.#interrupted) {
-      if (nowMs >= untilMs) this.#closeInterrupted(id);
-    }
+    for (const [id, { untilMs }] of this.#interrupted) if (nowMs >= untilMs) this.#release(id);
     this.#source.tick(nowMs);
     this.missingSpace = this.#findMissingSpace();
     // Refused offers do not count as use, because an earlier snapshot may be what occupies the
@@ -491,21 +489,21 @@ export class Snapshots implements SnapshotService {
       const open = (handler: FrameHandler) => this.#options.open(peer, handler);
       transfer.sender = new SnapshotSender(open, reader, clock);
       await transfer.sender.run();
-      this.#closeInterrupted(peer);
+      this.#release(peer);
       return info;
     } catch (error) {
       isResumable = transfer.sender?.hasProgress === true && !(error instanceof PeerRefusal);
       throw error;
     } finally {
       if (isResumable) {
-        this.#closeInterrupted(peer);
+        this.#release(peer);
         this.#interrupted.set(peer, { reader, untilMs: clock.monotonicMs() + RESUME_MS });
       } else reader.close();
     }
   }
 
   /** Closes the snapshot of an interrupted transfer to this peer. */
-  #closeInterrupted(peer: NodeId): void {
+  #release(peer: NodeId): void {
     this.#interrupted.get(peer)?.reader.close();
     this.#interrupted.delete(peer);
   }

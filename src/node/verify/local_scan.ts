@@ -76,9 +76,7 @@ export class LocalScan {
       const isDamage = damageOf(error) !== undefined;
       if (isDamage) this.damage = error;
       this.#outcome = { result: isDamage ? "damaged" : "unverified", detail: error.message };
-    }).then(() => {
-      if (!this.#control.isStopped) onEnd();
-    });
+    }).then(() => this.#control.isStopped || onEnd());
   }
 
   stop(): void {

@@ -88,9 +88,8 @@ export class Verifier {
     this.#self = group.identity.nodeId;
     // This node's files may have changed while it was stopped.
     const hasOthers = memberIds(group.raft.status().configuration).length > 1;
-    this.#requestDelayMs = hasOthers && options.storage.ops.applied.index > 0
-      ? REQUEST_MS
-      : Infinity;
+    const canCompare = hasOthers && options.storage.ops.applied.index > 0;
+    this.#requestDelayMs = canCompare ? REQUEST_MS : Infinity;
     this.#record = VERIFY_RECORD.read(disk, directory.path) ?? { sinceMs: clock.wallMs() };
     VERIFY_RECORD.write(disk, directory.path, this.#record);
     peers.on(VERIFY, (from, args) => this.#receive(from, decodeMessage(args)));
@@ -223,23 +222,17 @@ export class Verifier {
     logger[result === "ok" ? "info" : "warn"]("verification ended", { index, result, finding });
     this.#save({ sinceMs: clock.wallMs(), last: verification, finding });
     // The members with good data. They agree, so all get the same placeholder as their digest.
-    const intactMembers = new Map(
-      members.flatMap(({ id, result }) => result === "ok" ? [[id, 0]] : []),
-    );
+    const intact = new Map(members.flatMap(({ id, result }) => result === "ok" ? [[id, 0]] : []));
     // Stop asking for a verification once this node has a result. An "ok" counts only if another
     // member agrees.
-    if (hasOwnResult && (own.result !== "ok" || intactMembers.size > 1)) {
-      this.#requestDelayMs = Infinity;
-    }
+    if (hasOwnResult && (own.result !== "ok" || intact.size > 1)) this.#requestDelayMs = Infinity;
     // A node with a damaged log must rejoin as a new member, which only a majority can admit.
     const canRepair = damageOf(damage)?.kind === "log"
-      ? majorityDigest(intactMembers, group.raft.status().configuration) !== undefined
-      : intactMembers.size > 0;
+      ? majorityDigest(intact, group.raft.status().configuration) !== undefined
+      : intact.size > 0;
     const error = own?.result === "differs" ? new DivergenceError(index) : damage;
     if (error === undefined || !canRepair) return;
-    clock.after(VERDICT_MS, () => {
-      if (!this.#isStopped) fatal(error);
-    });
+    clock.after(VERDICT_MS, () => this.#isStopped || fatal(error));
   }
 
   #leave(): void {

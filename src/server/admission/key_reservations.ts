@@ -175,15 +175,13 @@ export class KeyReservations implements Rule, PeerListener {
    */
   clientLeft(session: Session): void {
     const earlier = this.#ownBySession.get(session);
-    const coldWrites = this.#options.coldWrites.waitingOf(session);
+    const cold = this.#options.coldWrites.waitingOf(session);
     const large = earlier?.large;
-    if (large === undefined && coldWrites.length === 0 && session.waitingSinceMs === undefined) {
-      return;
-    }
+    if (large === undefined && cold.length === 0 && session.waitingSinceMs === undefined) return;
     // No more input follows, so one search of its requests is enough.
     if (this.#searchedSessions.has(session)) return;
     this.#searchedSessions.add(session);
-    const begun = large === undefined ? coldWrites : [large, ...coldWrites];
+    const begun = large === undefined ? cold : [large, ...cold];
     const waiting = session.attempt?.isOver ? [] : [
       ...session.transaction?.commands.map(({ argv }) => argv) ?? [],
       ...session.waitingRequests().filter((argv) => this.#options.mayRun(session, argv)),
@@ -193,7 +191,7 @@ export class KeyReservations implements Rule, PeerListener {
     const nowMs = this.#nextArrivalMs();
     const arrivedMs = Math.min(
       earlier?.arrivedMs ?? nowMs,
-      coldWrites.at(0)?.startMs ?? nowMs,
+      cold.at(0)?.startMs ?? nowMs,
       session.waitingSinceMs ?? nowMs,
     );
     session.hasLeftEarly = nowMs - arrivedMs < UNREACHABLE_MS;
@@ -310,10 +308,8 @@ export class KeyReservations implements Rule, PeerListener {
     cause: Pick<OwnReservation, "arrivedMs" | "hasLeft" | "large">,
   ): void {
     const replaces = this.#ownBySession.has(session);
-    this.#ownBySession.set(
-      session,
-      this.#announce(session.tenantId, keys, { ...cause, isOverdue: false }),
-    );
+    const reservation = this.#announce(session.tenantId, keys, { ...cause, isOverdue: false });
+    this.#ownBySession.set(session, reservation);
     this.#arrivingByConnection.delete(session.connection);
     // The keys of a finished large command are free now. Otherwise the session keeps its keys, so
     // the next regular list is early enough, and cannot overtake the announcement.

@@ -98,12 +98,11 @@ export class KeySet {
     if (this.isEmpty || other.isEmpty) return false;
     const own = this.#hashes;
     const others = other.#hashes;
-    return own === undefined || others === undefined ||
-      own.some((hash) => binarySearchHas(others, hash));
+    return own === undefined || others === undefined || own.some((hash) => includes(others, hash));
   }
 }
 
-function binarySearchHas(sorted: Int32Array, hash: number): boolean {
+function includes(sorted: Int32Array, hash: number): boolean {
   let low = 0;
   let high = sorted.length;
   while (low < high) {

@@ -59,7 +59,7 @@ export class Pacing implements Rule {
     const { waiting } = this.#options;
     const { session } = request;
     if (waiting.has(NEXT_TURN, session)) return NEXT_TURN;
-    const names = scriptNamesOf(request);
+    const names = scriptsOf(request);
     if (names.length === 0) return "run";
     let durationMs = 0;
     for (const name of names) durationMs += this.#estimatesMs.get(name) ?? UNKNOWN_SCRIPT_MS;
@@ -83,7 +83,7 @@ export class Pacing implements Rule {
   ): void {
     this.#turnMs += durationMs;
     if (this.#turnMs >= TURN_MS) this.#options.waiting.add(NEXT_TURN, session);
-    const name = scriptNameOf(command, argv);
+    const name = scriptOf(command, argv);
     if (name === undefined) return;
     this.#setEstimate(name, Math.max(durationMs, (this.#estimatesMs.get(name) ?? 0) * DECAY));
     if (session === this.#slowScriptSession) this.#slowScriptSession = undefined;
@@ -121,24 +121,20 @@ export class Pacing implements Rule {
   }
 }
 
-const NO_SCRIPTS: readonly Bytes[] = [];
+const NONE: readonly Bytes[] = [];
 
 /** The scripts that a request starts: its own, or those that EXEC finds queued. */
-function scriptNamesOf(
-  { session: { transaction }, command, argv }: ClientRequest,
-): readonly Bytes[] {
+function scriptsOf({ session: { transaction }, command, argv }: ClientRequest): readonly Bytes[] {
   if (transaction === undefined) {
-    const name = scriptNameOf(command, argv);
-    return name === undefined ? NO_SCRIPTS : [name];
+    const name = scriptOf(command, argv);
+    return name === undefined ? NONE : [name];
   }
-  if (command.name !== "exec") return NO_SCRIPTS;
-  return transaction.commands.flatMap(({ command, argv }) =>
-    scriptNameOf(command, argv) ?? NO_SCRIPTS
-  );
+  if (command.name !== "exec") return NONE;
+  return transaction.commands.flatMap(({ command, argv }) => scriptOf(command, argv) ?? NONE);
 }
 
 /** Names the script or function of a request; undefined if it runs none. */
-function scriptNameOf(command: RunnableCommand, request: readonly Bytes[]): Bytes | undefined {
+function scriptOf(command: RunnableCommand, request: readonly Bytes[]): Bytes | undefined {
   if (command.path === "local" || (!command.runsScript && command.name !== "idempotent")) {
     return undefined;
   }

@@ -85,10 +85,7 @@ export class ReplicaLimit implements Rule {
 /** Runs a script read-only. A write fails with NOREPLICAS instead of the error of EVAL_RO. */
 function runAsRead(read: DataCommand, context: DataContext, argv: readonly Bytes[]): Reply {
   const reply = read.run(context, argv);
-  if (!(reply instanceof ErrorReply) || !reply.text.startsWith(WRITE_IN_READ_ONLY_SCRIPT.text)) {
-    return reply;
-  }
-  return new ErrorReply(
-    TOO_FEW_REPLICAS.text + reply.text.slice(WRITE_IN_READ_ONLY_SCRIPT.text.length),
-  );
+  const prefix = WRITE_IN_READ_ONLY_SCRIPT.text;
+  if (!(reply instanceof ErrorReply) || !reply.text.startsWith(prefix)) return reply;
+  return new ErrorReply(TOO_FEW_REPLICAS.text + reply.text.slice(prefix.length));
 }

@@ -57,14 +57,14 @@ export class RequestMemory implements Rule {
   /** The reservation of each session, which lasts until the session has no request in progress. */
   readonly #holders = new Map<Session, Holder>();
   /** The part of each reservation that is for the long replies of logged reads. */
-  readonly #reservedReplyBytes = new Map<Session, number>();
+  readonly #replyBytes = new Map<Session, number>();
   /** While memory is short, a long reply keeps its reservation until it is sent. */
   readonly #sendingHolders = new Map<Holder, Session>();
 
   constructor(options: RequestMemoryOptions) {
     this.#options = options;
     this.#budget = options.budget;
-    options.unread.isReserved = () => this.#reservedReplyBytes.size > 0 && this.#isTight;
+    options.unread.isReserved = () => this.#replyBytes.size > 0 && this.#isTight;
   }
 
   /** The memory of a command that may run is reserved, so no later rule may delay the command. */
@@ -90,9 +90,8 @@ export class RequestMemory implements Rule {
     let holder = this.#holders.get(session);
     const heldBytes = holder === undefined ? 0 : running.bytesOf(holder);
     // A pipeline must drain from time to time, because only then is its reservation released.
-    const earlierReplyBytes = this.#reservedReplyBytes.get(session) ?? 0;
-    const mustDrain =
-      heldBytes > (running.hasWaiters ? 0 : SESSION_LOG_BYTES_MAX + earlierReplyBytes);
+    const reserved = this.#replyBytes.get(session) ?? 0;
+    const mustDrain = heldBytes > (running.hasWaiters ? 0 : SESSION_LOG_BYTES_MAX + reserved);
     if (mustDrain && !session.idle) return REQUESTS_IN_PROGRESS;
     if (isSmall) return "run";
     if (holder === undefined) {
@@ -100,19 +99,14 @@ export class RequestMemory implements Rule {
       this.#holders.set(session, holder);
     }
     const isAdmitted = running.add(holder, bytes);
-    if (replyBytes > 0) {
-      this.#reservedReplyBytes.set(session, earlierReplyBytes + (isAdmitted ? replyBytes : 0));
-    }
+    if (replyBytes > 0) this.#replyBytes.set(session, reserved + (isAdmitted ? replyBytes : 0));
     return isAdmitted ? "run" : REQUESTS_IN_PROGRESS;
   }
 
   /** Estimates the long replies of a request, because a read in the log cannot wait for memory. */
   #longReplyBytes({ session: { db, transaction }, command, argv }: ClientRequest): number {
     const { shortReads } = this.#options;
-    return transaction?.commands.reduce(
-      (sum, each) => sum + shortReads.estimateLongReply(each),
-      0,
-    ) ??
+    return transaction?.commands.reduce((n, each) => n + shortReads.estimateLongReply(each), 0) ??
       (command.path === "read" ? shortReads.estimateLongReply({ command, argv, db }) : 0);
   }
 
@@ -136,7 +130,7 @@ export class RequestMemory implements Rule {
       // Deferred reads do not count, so that a client that reads no replies delays only itself.
       if (session.pendingLog + session.pendingReads > session.deferredReads.length) continue;
       if (running.isWaiting(holder) && running.bytesOf(holder) === 0 && !session.closed) continue;
-      const hadLongReplies = this.#reservedReplyBytes.delete(session);
+      const hadLongReplies = this.#replyBytes.delete(session);
       if (hadLongReplies && this.#isSending(session) && !running.isWaiting(holder)) {
         this.#sendingHolders.set(holder, session);
         holder.movedBytes = () => session.outputBufferBytes;
@@ -187,17 +181,16 @@ export class MemoryTimeouts implements Rule {
   /** Set at the first timeout. */
   isActive = false;
   /** The `waitingSinceMs` of each session's overdue request, which identifies that request. */
-  readonly #overdueRequests = new WeakMap<Session, number | undefined>();
+  readonly #overdue = new WeakMap<Session, number | undefined>();
 
   add(session: Session): void {
     this.isActive = true;
-    this.#overdueRequests.set(session, session.waitingSinceMs);
+    this.#overdue.set(session, session.waitingSinceMs);
   }
 
   check({ session }: ClientRequest): Verdict {
     const { waitingSinceMs } = session;
-    const isOverdue = waitingSinceMs !== undefined &&
-      waitingSinceMs === this.#overdueRequests.get(session);
+    const isOverdue = waitingSinceMs !== undefined && waitingSinceMs === this.#overdue.get(session);
     return isOverdue ? NO_MEMORY_IN_TIME : "run";
   }
 }

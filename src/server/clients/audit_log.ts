@@ -16,7 +16,7 @@ interface AuditedCommand {
   readonly target: (argv: readonly Bytes[]) => readonly Bytes[];
 }
 
-const noArguments = (): readonly Bytes[] => [];
+const none = (): readonly Bytes[] => [];
 const argumentsIn = (from: number, to?: number) => (argv: readonly Bytes[]) => argv.slice(from, to);
 const parameterNames = (argv: readonly Bytes[]) => argv.filter((_, at) => at >= 2 && at % 2 === 0);
 
@@ -27,7 +27,7 @@ export const DATA_DOWNLOADED = "data downloaded";
 const ROWS: readonly (readonly [event: string, names: string, AuditedCommand["target"]])[] = [
   ["users changed", "acl|setuser", argumentsIn(2, 3)],
   ["users changed", "acl|deluser", argumentsIn(2)],
-  ["users changed", "acl|load acl|save", noArguments],
+  ["users changed", "acl|load acl|save", none],
   ["token issued", "acl|resttoken", argumentsIn(2, 3)],
   ["tenant changed", "tenant|add tenant|set tenant|rotate tenant|revoke", argumentsIn(2, 3)],
   ["tenant changed", "tenant|remove tenant|replace", argumentsIn(2, 4)],
@@ -36,31 +36,23 @@ const ROWS: readonly (readonly [event: string, names: string, AuditedCommand["ta
   [
     "settings changed",
     "config|rewrite raft.cluster|clear raft.cluster|resume raft.shard|sync",
-    noArguments,
+    none,
   ],
   ["settings changed", "replicaof slaveof", argumentsIn(1, 3)],
   ["members changed", "raft.node|add raft.node|promote raft.node|remove", argumentsIn(2, 4)],
   ["members changed", "raft.cluster|join raft.shard|add raft.shard|remove", argumentsIn(2, 3)],
-  [
-    "slots changed",
-    "raft.shard|fix cluster|migrateslots cluster|cancelslotmigrations",
-    noArguments,
-  ],
-  [
-    "leader changed",
-    "raft.transfer_leader failover cluster|failover sentinel|failover",
-    noArguments,
-  ],
-  ["data flushed", "flushall flushdb sflush function|flush script|flush", noArguments],
+  ["slots changed", "raft.shard|fix cluster|migrateslots cluster|cancelslotmigrations", none],
+  ["leader changed", "raft.transfer_leader failover cluster|failover sentinel|failover", none],
+  ["data flushed", "flushall flushdb sflush function|flush script|flush", none],
   ["databases swapped", "swapdb", argumentsIn(1, 3)],
   [
     "index dropped",
     "ft.dropindex ft.drop ft._dropindexifx ft._dropifx search.drop",
     argumentsIn(1, 2),
   ],
-  [DATA_DOWNLOADED, "raft.backup sync psync", noArguments],
-  [KEYS_RESTORED, "restore restore-asking restorepart", noArguments],
-  ["functions restored", "function|restore", noArguments],
+  [DATA_DOWNLOADED, "raft.backup sync psync", none],
+  [KEYS_RESTORED, "restore restore-asking restorepart", none],
+  ["functions restored", "function|restore", none],
 ];
 
 /** The audited commands, by full name, such as "acl|setuser". */
@@ -74,7 +66,7 @@ const AUDITED_COMMANDS: ReadonlyMap<Bytes, AuditedCommand> = new Map(
 const SUMMARY_MS = 10_000;
 /** Beyond this many sources of repeated events, further ones are counted together. */
 const SOURCES_MAX = 100;
-const OTHER_ACTORS: Actor = { user: "(others)", address: "(others)" };
+const OTHERS: Actor = { user: "(others)", address: "(others)" };
 
 /** Who has caused an event. A user name in parentheses is not an ACL user. */
 export interface Actor {
@@ -97,7 +89,7 @@ interface RepeatedEvent {
 export class AuditLog {
   readonly #logger: Logger;
   readonly #clock: Pick<Clock, "after">;
-  readonly #repeatedEvents = new Map<string, RepeatedEvent>();
+  readonly #repeats = new Map<string, RepeatedEvent>();
   #timer: Timer | undefined;
 
   constructor(logger: Logger, clock: Pick<Clock, "after">) {
@@ -174,28 +166,19 @@ export class AuditLog {
     level: Level,
     event: string,
     actor: Actor,
-    extraFields: LogFields = {},
+    extra: LogFields = {},
     nameOf?: () => Bytes,
   ): void {
-    let fields: LogFields = {
-      ...actor,
-      address: actor.address.replace(/:\d+$/, ""),
-      ...extraFields,
-    };
+    let fields: LogFields = { ...actor, address: actor.address.replace(/:\d+$/, ""), ...extra };
     const key = () => event + JSON.stringify(fields);
-    if (this.#repeatedEvents.size >= SOURCES_MAX && !this.#repeatedEvents.has(key())) {
-      fields = { ...OTHER_ACTORS };
-    }
-    const known = this.#repeatedEvents.get(key());
-    if (known !== undefined) {
-      known.times++;
-      return;
-    }
-    this.#repeatedEvents.set(key(), { level, event, fields, times: 0 });
+    if (this.#repeats.size >= SOURCES_MAX && !this.#repeats.has(key())) fields = { ...OTHERS };
+    const known = this.#repeats.get(key());
+    if (known !== undefined) return void known.times++;
+    this.#repeats.set(key(), { level, event, fields, times: 0 });
     writeAuditLine(this.#logger, level, event, {
       ...actor,
       user: nameOf?.() ?? actor.user,
-      ...extraFields,
+      ...extra,
     });
     this.#scheduleSummary();
   }
@@ -204,15 +187,15 @@ export class AuditLog {
     this.#timer ??= this.#clock.after(SUMMARY_MS, () => {
       this.#timer = undefined;
       this.#summarize();
-      if (this.#repeatedEvents.size > 0) this.#scheduleSummary();
+      if (this.#repeats.size > 0) this.#scheduleSummary();
     });
   }
 
   /** Writes a line for each event that was repeated, and drops the events that were not. */
   #summarize(): void {
-    for (const [key, repeated] of this.#repeatedEvents) {
+    for (const [key, repeated] of this.#repeats) {
       const { level, event, fields, times } = repeated;
-      if (times === 0) this.#repeatedEvents.delete(key);
+      if (times === 0) this.#repeats.delete(key);
       else writeAuditLine(this.#logger, level, event, { ...fields, times });
       repeated.times = 0;
     }

@@ -24,7 +24,7 @@ export class ClientMemory {
   /** The number of clients that were disconnected to free memory. */
   evictedCount = 0;
   readonly #sessions: Map<number, Session>;
-  readonly #logLines: Pick<RepeatedLines, "log">;
+  readonly #lines: Pick<RepeatedLines, "log">;
   #maxBytes = 0;
   #measuredMs = -Infinity;
   /** The clients' memory at the last measurement. */
@@ -34,24 +34,16 @@ export class ClientMemory {
 
   constructor(sessions: Map<number, Session>, lines: Pick<RepeatedLines, "log">) {
     this.#sessions = sessions;
-    this.#logLines = lines;
+    this.#lines = lines;
   }
 
   countEvicted(): void {
     this.evictedCount++;
-    this.#logLines.log(
-      "warn",
-      "closed a client for memory: add memory, or send less at a time",
-      {},
-    );
+    this.#lines.log("warn", "closed a client for memory: add memory, or send less at a time", {});
   }
 
   reportStall(): void {
-    this.#logLines.log(
-      "info",
-      "a stalled client lost its turn: others were waiting for memory",
-      {},
-    );
+    this.#lines.log("info", "a stalled client lost its turn: others were waiting for memory", {});
   }
 
   /** The setting `maxmemory-clients`; 0 for no limit. */

@@ -13,7 +13,7 @@ const DELIVERY_BYTES = 128;
 /** When a tenant's queued deliveries exceed this share of `bytesMax`, its commands wait. */
 const THROTTLE_SHARE = 1 / 4;
 /** These commands must not overtake a message. */
-const ORDERED_COMMANDS = /subscribe$|publish$|^(exec|reset|quit)$/;
+const ORDERED = /subscribe$|publish$|^(exec|reset|quit)$/;
 
 /** Sends a message, and returns the number of its steps. */
 type Delivery = () => number;
@@ -67,9 +67,7 @@ export class Deliveries {
   delay({ session, command: { name } }: ClientRequest): Wait | undefined {
     const backlog = this.#backlogs.get(session.tenantId);
     if (backlog === undefined || backlog.bytes === 0) return undefined;
-    if (backlog.bytes <= this.#bytesMax * THROTTLE_SHARE && !ORDERED_COMMANDS.test(name)) {
-      return undefined;
-    }
+    if (backlog.bytes <= this.#bytesMax * THROTTLE_SHARE && !ORDERED.test(name)) return undefined;
     return this.#waiting.add(backlog.wait, session);
   }
 

@@ -19,7 +19,7 @@ export class InnerSession extends Session {
   readonly outputBlocked = false;
   readonly #submit: Submit;
   #calls: readonly InnerCall[] = [];
-  #nextCall = 0;
+  #next = 0;
   #replies: Reply[] = [];
   #resolve: (replies: readonly Reply[]) => void = () => {};
 
@@ -34,7 +34,7 @@ export class InnerSession extends Session {
   run(calls: readonly InnerCall[]): Promise<readonly Reply[]> {
     return new Promise((resolve) => {
       this.#calls = calls;
-      this.#nextCall = 0;
+      this.#next = 0;
       this.#replies = [];
       this.#resolve = resolve;
       this.#submitCalls();
@@ -58,10 +58,8 @@ export class InnerSession extends Session {
   }
 
   #submitCalls(): void {
-    while (
-      this.#nextCall < this.#calls.length && this.#submit(this, ...this.#calls[this.#nextCall])
-    ) {
-      this.#nextCall++;
+    while (this.#next < this.#calls.length && this.#submit(this, ...this.#calls[this.#next])) {
+      this.#next++;
     }
   }
 }

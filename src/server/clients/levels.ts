@@ -30,8 +30,7 @@ export class DefaultLevels {
   consistencyOf(tenant: TenantId): Consistency {
     const { consistency } = this.#tables.tenants.of(tenant).settings;
     if (consistency !== undefined) return consistency as Consistency;
-    const isLease = this.#consistency === "lease" &&
-      this.#committedValue("consistency") === "lease";
+    const isLease = this.#consistency === "lease" && this.#committed("consistency") === "lease";
     return isLease ? "lease" : "linearizable";
   }
 
@@ -39,11 +38,11 @@ export class DefaultLevels {
     const { durability } = this.#tables.tenants.of(tenant).settings;
     if (durability !== undefined) return durability as Durability;
     const isMemory = this.#durability === "memory" &&
-      this.#committedValue("durability") === "memory";
+      this.#committed("durability") === "memory";
     return isMemory ? "memory" : "disk";
   }
 
-  #committedValue(name: string): string {
+  #committed(name: string): string {
     return this.#tables.settings.find(name) ?? this.#config.atStart(name);
   }
 }

@@ -23,9 +23,8 @@ export function selectedBy(
   settings: Databases,
 ): number | undefined {
   const number = command.name === "select" ? parseInt32(argv[1]) : undefined;
-  return typeof number === "number"
-    ? siblingDatabase(db, number, settings.databaseCount)
-    : undefined;
+  if (typeof number !== "number") return undefined;
+  return siblingDatabase(db, number, settings.databaseCount);
 }
 
 /** The size limit of a queue, because EXEC turns the queue into one command. */

@@ -143,10 +143,8 @@ export class UnreadReplies {
   }
 
   #noSpaceError(bytes: number, ownBytes: number): ErrorReply {
-    const othersBytes = this.#bytes - ownBytes;
-    if (bytes <= this.bytesMax && othersBytes >= this.bytesMax * CONTENDED_SHARE) {
-      return NO_SPACE_NOW;
-    }
+    const ofOthers = this.#bytes - ownBytes;
+    if (bytes <= this.bytesMax && ofOthers >= this.bytesMax * CONTENDED_SHARE) return NO_SPACE_NOW;
     return err(`reply exceeds the limit of ${this.bytesMax} bytes (--replies-mb): ask for less`);
   }
 }

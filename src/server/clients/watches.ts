@@ -42,9 +42,8 @@ export class Watchers implements TouchListener {
     }
     if (isSignalOnly(kind)) return;
     const isGone = kind !== "set";
-    for (const watches of this.#byKey.get(qualifiedName(db, key)) ?? []) {
-      watches.touched(db, key, isGone);
-    }
+    const name = qualifiedName(db, key);
+    for (const watches of this.#byKey.get(name) ?? []) watches.touched(db, key, isGone);
   }
 
   /** Call before and after each command, so that `retract` reverts only that command's changes. */

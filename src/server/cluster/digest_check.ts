@@ -99,15 +99,13 @@ export class DigestHistory {
     const digests = this.#comparisons.get(index) as Map<NodeId, number>;
     if (![...digests.values()].some((digest) => this.differs(index, digest))) return;
     const { id: self, configuration } = this.#raft.status();
-    const ownDigest = this.#digests[index % HISTORY_LENGTH];
+    const own = this.#digests[index % HISTORY_LENGTH];
     if (!digests.has(self)) {
-      digests.set(self, ownDigest);
+      digests.set(self, own);
       for (const id of memberIds(configuration)) {
-        if (id !== self) this.#link.announceDigest(id, index, ownDigest);
+        if (id !== self) this.#link.announceDigest(id, index, own);
       }
     }
-    if ((majorityDigest(digests, configuration) ?? ownDigest) !== ownDigest) {
-      throw new DivergenceError(index);
-    }
+    if ((majorityDigest(digests, configuration) ?? own) !== own) throw new DivergenceError(index);
   }
 }

@@ -113,8 +113,8 @@ export class LogClock {
     this.#isKnown = uptime !== undefined && uptime.boot === record?.boot &&
       uptime.ms + record.aheadMs > logTimeMs - JUMP_MS;
     // Before its first flush, state.db has version 1 although the log and the record are newer.
-    const hasElapsedLogTime = version >= SINCE.elapsedLogTime;
-    if (!hasElapsedLogTime && !this.#isKnown) return;
+    const isElapsed = version >= SINCE.elapsedLogTime;
+    if (!isElapsed && !this.#isKnown) return;
     // If the machine was rebooted since the last entry, at least its uptime has passed. But data
     // that were copied from another machine may be newer than the boot, so the wall clock caps this
     // lower bound.
@@ -124,9 +124,7 @@ export class LogClock {
       : logTimeMs + Math.min(uptime?.ms ?? 0, passedMs);
     this.#setTo(Math.max(nowMs, logTimeMs));
     // This lets `#detectJump` also find a clock that was set while the process was down.
-    if (this.#isKnown && hasElapsedLogTime) {
-      this.#wallAheadMs = this.#aheadMs + ops.applied.wall.offsetMs;
-    }
+    if (this.#isKnown && isElapsed) this.#wallAheadMs = this.#aheadMs + ops.applied.wall.offsetMs;
     if (this.#isKnown) this.#guessedInTerm = record!.guessedIn ?? 0;
   }
 
@@ -173,11 +171,8 @@ export class LogClock {
    * the leader's report. Without a leader, it also accepts a more recent guess, or a report that
    * was less delayed than the one it adopted.
    */
-  onPeerTime(
-    { logTimeMs, guessedIn }: ReportedTime,
-    isFromLeader: boolean,
-    hasLeader: boolean,
-  ): void {
+  onPeerTime(time: ReportedTime, isFromLeader: boolean, hasLeader: boolean): void {
+    const { logTimeMs, guessedIn } = time;
     const aheadMs = logTimeMs - this.#estimateMs();
     const isLessDelayed = this.#isFromFollower && guessedIn === this.#guessedInTerm &&
       aheadMs > CLOCK_PRECISION_MS;

@@ -212,9 +212,8 @@ export class LogPurger {
     // Allow a snapshot to retain more. If the entries after it are purged during its transfer, the
     // whole state must be sent again. On a link that is faster than the writes, the log grows by
     // less than the size of the state during one transfer.
-    let limit = log.bytes < retainedBytesMax + this.#storage.stateBytes()
-      ? users.snapshotHold()
-      : Infinity;
+    const isAffordable = log.bytes < retainedBytesMax + this.#storage.stateBytes();
+    let limit = isAffordable ? users.snapshotHold() : Infinity;
     if (log.bytes > retainedBytesMax) return limit;
     const { peers, configuration } = users.status();
     for (const { id, active, state, match } of peers) {

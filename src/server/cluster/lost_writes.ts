@@ -39,9 +39,8 @@ export class LostWritesRecords {
   /** Removes all records that this node has applied. Resolves as `add` does. */
   async clear(): Promise<ErrorReply | undefined> {
     const names = lostWritesNames(this.#settings);
-    return names.length === 0
-      ? undefined
-      : await this.#changeSettings(names.flatMap((name) => [name, ""]));
+    if (names.length === 0) return undefined;
+    return await this.#changeSettings(names.flatMap((name) => [name, ""]));
   }
 
   async #changeSettings(pairs: readonly Bytes[]): Promise<ErrorReply | undefined> {

@@ -97,9 +97,7 @@ export class Cluster implements ClusterView {
   /** Since when each member that is not connected has been missing. */
   readonly #absentSinceMs = new Map<NodeId, number>();
   /** The round of heartbeats at which a learner was found to have caught up. */
-  #caughtUpLearner:
-    | { readonly id: NodeId; readonly term: number; readonly round: number }
-    | undefined;
+  #caughtUpLearner: Readonly<{ id: NodeId; term: number; round: number }> | undefined;
   readonly #admissions = new Admissions();
 
   constructor(options: ClusterOptions) {
@@ -111,10 +109,8 @@ export class Cluster implements ClusterView {
     const status = group.raft.status();
     const { configuration } = status;
     const { voters, votersOutgoing, learners, addresses } = configuration;
-    const roleOf = (id: NodeId) => {
-      if (isReplica(configuration, id)) return "replica";
-      return learners.includes(id) ? "learner" : "voter";
-    };
+    const roleOf = (id: NodeId) =>
+      isReplica(configuration, id) ? "replica" : learners.includes(id) ? "learner" : "voter";
     const ids = [...new Set([...voters, ...votersOutgoing, ...learners])].sort((a, b) => a - b);
     const members = ids.map((id): MemberView => {
       const peer = status.peers.find((each) => each.id === id);
@@ -160,10 +156,10 @@ export class Cluster implements ClusterView {
   }
 
   waitForLeader(): Promise<void> | undefined {
-    return this.#isLeaderReachable || this.isIsolated ? undefined : this.#waitForLeader();
+    return this.#reachesLeader || this.isIsolated ? undefined : this.#waitForLeader();
   }
 
-  get #isLeaderReachable(): boolean {
+  get #reachesLeader(): boolean {
     const { leader } = this.#options.group.leadership;
     return leader !== 0 && this.#isSelfOrConnected(leader);
   }
@@ -171,9 +167,7 @@ export class Cluster implements ClusterView {
   async #waitForLeader(): Promise<void> {
     const { clock } = this.#options;
     const deadlineMs = clock.monotonicMs() + LEADER_WAIT_MS;
-    while (!this.#isLeaderReachable && clock.monotonicMs() < deadlineMs) {
-      await sleep(clock, RETRY_MS);
-    }
+    while (!this.#reachesLeader && clock.monotonicMs() < deadlineMs) await sleep(clock, RETRY_MS);
   }
 
   snapshot(): ReturnType<ClusterView["snapshot"]> {

@@ -394,7 +394,6 @@ function isSuperseded(messages: readonly Message[], next: readonly Message[] | u
   const ack = messages[0];
   const nextAck = next?.[0];
   return messages.length === 1 && ack.type === "append_response" &&
-    nextAck?.type === "append_response" &&
-    ack.success && nextAck.success && ack.to === nextAck.to && ack.term === nextAck.term &&
-    ack.index <= nextAck.index;
+    nextAck?.type === "append_response" && ack.success && nextAck.success &&
+    ack.to === nextAck.to && ack.term === nextAck.term && ack.index <= nextAck.index;
 }

@@ -115,8 +115,7 @@ export class DiskGuard implements LocalDisk {
   }
 
   get spareBytes(): number {
-    const bytes = (this.#netFreeBytes - this.#marginBytes * EXHAUSTED_SHARE) /
-      WRITES_OF_A_COMMAND;
+    const bytes = (this.#netFreeBytes - this.#marginBytes * EXHAUSTED_SHARE) / WRITES_OF_A_COMMAND;
     return bytes - this.#loggedSinceCheckBytes;
   }
 

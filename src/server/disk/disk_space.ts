@@ -115,10 +115,9 @@ export class DiskSpace {
   receiveReport(from: NodeId, report: number): void {
     if (!this.#flagsByNode.has(from)) return;
     // Health reports and the leader's decision depend on these flags.
-    if (this.#flagsByNode.get(from) !== report % FREE_SPACE_FACTOR) {
-      this.#options.deadlines.runAllSoon();
-    }
-    this.#flagsByNode.set(from, report % FREE_SPACE_FACTOR);
+    const flags = report % FREE_SPACE_FACTOR;
+    if (this.#flagsByNode.get(from) !== flags) this.#options.deadlines.runAllSoon();
+    this.#flagsByNode.set(from, flags);
     this.#freeSpace.receiveReport(from, Math.floor(report / FREE_SPACE_FACTOR));
   }
 
@@ -176,12 +175,10 @@ export class DiskSpace {
     this.#ownFlags = nowMs - this.#lastShortMs < SHORT_MS_MIN ? IS_SHORT : 0;
     if (leader === id) {
       const { voters } = configuration;
-      const fullVoters = voters.filter((voter) =>
-        voter === id ? this.#ownFlags !== 0 : this.isShort(voter)
-      );
+      const isFull = this.#ownFlags !== 0;
+      const fullVoters = voters.filter((voter) => voter === id ? isFull : this.isShort(voter));
       const hasMajorityWithSpace = (voters.length - fullVoters.length) * 2 > voters.length;
-      const mustLeadWhileFull = this.#ownFlags !== 0 &&
-        this.#bestWithFreeSpace(peers, voters) === undefined;
+      const mustLeadWhileFull = isFull && this.#bestWithFreeSpace(peers, voters) === undefined;
       if (!hasMajorityWithSpace || mustLeadWhileFull) this.#ownFlags |= REFUSES_DATA;
     }
     if (this.#ownFlags !== previousFlags) this.#options.deadlines.runAllSoon();

@@ -26,7 +26,7 @@ export class DiskStall {
   /** Changes whenever the awaited write or read ends. */
   #progress = 0;
   /** When the current wait for the disk began; Infinity if the node is not waiting. */
-  #waitingSinceMs = Infinity;
+  #sinceMs = Infinity;
 
   constructor(group: Group, options: Pick<GroupOptions, "logger" | "deadlines">) {
     this.#group = group;
@@ -47,12 +47,10 @@ export class DiskStall {
     const awaitsWrite = driver.isWriting &&
       Math.max(durableCommit, this.#othersIndex) > persistedIndex;
     const progress = awaitsRead ? durableIndex + coldEntries.finishedLoads : persistedIndex;
-    if (!awaitsRead && !awaitsWrite) this.#waitingSinceMs = Infinity;
-    else if (progress !== this.#progress || this.#waitingSinceMs === Infinity) {
-      this.#waitingSinceMs = nowMs;
-    }
+    if (!awaitsRead && !awaitsWrite) this.#sinceMs = Infinity;
+    else if (progress !== this.#progress || this.#sinceMs === Infinity) this.#sinceMs = nowMs;
     this.#progress = progress;
-    const waitedMs = loopTime.listenedMs(this.#waitingSinceMs, nowMs);
+    const waitedMs = loopTime.listenedMs(this.#sinceMs, nowMs);
     const isStalled = waitedMs > Math.max(DISK_STALL_MS, baseTimeoutMs);
     if (isStalled !== this.isStalled) {
       const { logger, deadlines } = this.#options;
@@ -62,6 +60,6 @@ export class DiskStall {
       deadlines.runAllSoon();
     }
     if (this.isStalled && role === "leader") this.#group.transferLeader(/* any voter */ 0);
-    return this.#waitingSinceMs === Infinity ? Infinity : nowMs + CHECK_MS;
+    return this.#sinceMs === Infinity ? Infinity : nowMs + CHECK_MS;
   }
 }

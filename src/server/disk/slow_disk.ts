@@ -28,11 +28,7 @@ export class SlowDisk {
   readonly #group: Group;
   readonly #logger: Logger;
   /** The positions that voters have reported and this node has not reached, oldest first. */
-  readonly #unreachedPositions: {
-    readonly node: NodeId;
-    readonly index: number;
-    readonly atMs: number;
-  }[] = [];
+  readonly #unreached: Readonly<{ node: NodeId; index: number; atMs: number }>[] = [];
 
   constructor(group: Group, logger: Logger) {
     this.#group = group;
@@ -42,18 +38,16 @@ export class SlowDisk {
   /** Another node has stored and applied the entries up to `index`. */
   recordPeerIndex(node: NodeId, index: number, atMs: number): void {
     const { raft, role, durableIndex } = this.#group;
-    if (index <= Math.max(durableIndex, this.#unreachedPositions.at(-1)?.index ?? 0)) return;
-    if ((role !== "leader" && !this.isSlow) || this.#unreachedPositions.length === POSITIONS_MAX) {
-      return;
-    }
-    if (isVoter(raft.configuration, node)) this.#unreachedPositions.push({ node, index, atMs });
+    if (index <= Math.max(durableIndex, this.#unreached.at(-1)?.index ?? 0)) return;
+    if ((role !== "leader" && !this.isSlow) || this.#unreached.length === POSITIONS_MAX) return;
+    if (isVoter(raft.configuration, node)) this.#unreached.push({ node, index, atMs });
   }
 
   /** Returns when to check again. */
   check(nowMs: number): number {
     const { role, driver, coldEntries, durableIndex, loopTime } = this.#group;
-    while (this.#unreachedPositions[0]?.index <= durableIndex) this.#unreachedPositions.shift();
-    const [oldest] = this.#unreachedPositions;
+    while (this.#unreached[0]?.index <= durableIndex) this.#unreached.shift();
+    const [oldest] = this.#unreached;
     if (oldest === undefined) {
       this.isSlow = false;
       return Infinity;

@@ -406,22 +406,20 @@ class Reader {
 
   end(): void {
     if (this.#at !== this.#buffer.length) {
-      throw new BatchFormatError(
-        `Cannot read a log entry: ${this.#remainingBytes()} bytes too many`,
-      );
+      throw new BatchFormatError(`Cannot read a log entry: ${this.#bytesLeft()} bytes too many`);
     }
   }
 
   #advance(length: number): number {
     const start = this.#at;
-    if (length > this.#remainingBytes()) {
+    if (length > this.#bytesLeft()) {
       throw new BatchFormatError(`Cannot read a log entry: it ends at byte ${this.#buffer.length}`);
     }
     this.#at += length;
     return start;
   }
 
-  #remainingBytes(): number {
+  #bytesLeft(): number {
     return this.#buffer.length - this.#at;
   }
 }

@@ -127,8 +127,7 @@ export function asUser(
     };
     return [{ ...command, run }, argv];
   }
-  const run = (context: DataContext, args: readonly Bytes[]) =>
-    runAsLoggedUser(context, args, refused);
+  const run = (context: DataContext, args: readonly Bytes[]) => runAs(context, args, refused);
   return [{ ...command, run }, [AS_NAME, session.user, ...argv]];
 }
 
@@ -138,10 +137,10 @@ function resolveWithUser(args: readonly Bytes[]): DataCommand | ErrorReply {
   assert(command.path === "write", "a command that may write");
   // WaitingCommands checks the user.
   if (command.waiting !== undefined) return command;
-  return { ...command, run: (context, argv) => runAsLoggedUser(context, argv) };
+  return { ...command, run: (context, argv) => runAs(context, argv) };
 }
 
-function runAsLoggedUser(
+function runAs(
   context: DataContext,
   args: readonly Bytes[],
   refused?: (denial: Denial) => void,

@@ -52,11 +52,9 @@ export function parseHeaders(block: Bytes): RequestHeaders {
       throw new HttpSyntaxError(`a malformed header: ${JSON.stringify(block.slice(at, end))}`);
     }
     const value = block.slice(colon + 1, end).replace(SPACE_AROUND, "");
-    const earlierValue = values.get(name);
-    if (earlierValue !== undefined && name === "host") {
-      throw new HttpSyntaxError("two headers Host");
-    }
-    values.set(name, earlierValue === undefined ? value : `${earlierValue}, ${value}`);
+    const earlier = values.get(name);
+    if (earlier !== undefined && name === "host") throw new HttpSyntaxError("two headers Host");
+    values.set(name, earlier === undefined ? value : `${earlier}, ${value}`);
     at = end + 2;
   }
   return new RequestHeaders(values);

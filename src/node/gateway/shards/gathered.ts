@@ -66,12 +66,11 @@ export async function flush(request: ShardedRequest, { argv, wrap }: Unwrapped):
   return await request.retryDuringMoves(async (round) => {
     const suffix = round === 0 ? "" : `\0r${round}`;
     const { replies, isWhole } = await askAll(request, wrap(argv, suffix));
-    const finalReplies = replies.filter((each) =>
+    const finals = replies.filter((each) =>
       !(each instanceof ErrorReply && each.text === TAKING_OVER.text)
     );
-    pushAll(outcomes, finalReplies);
-    return writeError(outcomes) ??
-      (isWhole && finalReplies.length === replies.length ? OK : undefined);
+    pushAll(outcomes, finals);
+    return writeError(outcomes) ?? (isWhole && finals.length === replies.length ? OK : undefined);
   }) ?? writeError([...outcomes, STILL_MOVING])!;
 }
 

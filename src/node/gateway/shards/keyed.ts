@@ -62,7 +62,7 @@ export async function runKeyed(
       const byOwner = Map.groupBy(pendingParts, ({ slot }) => request.ownerOf(slot));
       await Promise.all([...byOwner].map(async ([shard, parts]) => {
         const { replies } = await request.send(shard, parts.map(({ argv }) => argv));
-        storeReplies(request, parts, replies);
+        store(request, parts, replies);
       }));
       pendingParts = pendingParts.filter(({ reply }) => reply === undefined);
       return pendingParts.length === 0 || undefined;
@@ -73,11 +73,7 @@ export async function runKeyed(
 }
 
 /** Stores each part's reply. A redirected part gets no reply, so that it is sent again. */
-function storeReplies(
-  request: ShardedRequest,
-  parts: readonly Part[],
-  replies: readonly Reply[],
-): void {
+function store(request: ShardedRequest, parts: readonly Part[], replies: readonly Reply[]): void {
   // A slot may leave and return while commands are in the log. A command that a later one has
   // overtaken must not be sent again.
   const lastRunAtBySlot = new Map<number, number>();

@@ -89,11 +89,8 @@ export class ShardRouter {
         ? await this.#transaction(request, commands)
         : await this.#pipeline(request, commands);
       // The request counter makes the sync token change after a write to another shard.
-      const position = {
-        index: this.#core.group!.ops.applied.index,
-        position: ++this.#requestCount,
-      };
-      return { replies, position };
+      const { index } = this.#core.group!.ops.applied;
+      return { replies, position: { index, position: ++this.#requestCount } };
     } finally {
       request.end();
     }
@@ -239,9 +236,8 @@ async function changeAllShards(
   // Send it without the user, because the change may have revoked that user's permission.
   const { client, db, tenant, durability } = request.options;
   const options = { client, db, tenant, durability };
-  const answers = await Promise.all(
-    otherShards().map((id) => request.send(id, [shared], { options })),
-  );
+  const sends = otherShards().map((id) => request.send(id, [shared], { options }));
+  const answers = await Promise.all(sends);
   const error = firstError(answers.map(({ replies }) => replies[0]));
   if (error === undefined) return reply;
   const remedy = /^(acl|function)/.test(unwrap(shared).name)

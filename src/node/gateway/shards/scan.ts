@@ -62,10 +62,8 @@ async function readPage(
 ): Promise<Reply | undefined> {
   const { runs, owners } = request;
   let place = placeOf(argv[1], runs, owners.length);
-  const count = Math.max(
-    requestedCount,
-    Math.min(GROWN_COUNT_MAX, pageCount(requestedCount, place)),
-  );
+  const grownCount = Math.min(GROWN_COUNT_MAX, pageCount(requestedCount, place));
+  const count = Math.max(requestedCount, grownCount);
   const found: Bytes[] = [];
   do {
     const id = owners[place.shard];

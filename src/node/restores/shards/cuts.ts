@@ -73,13 +73,8 @@ export class Cuts {
     await this.#restoreUntried(shards);
     for (;;) {
       const states = [...this.#cuts.values()].map(({ state }) => state);
-      if (
-        await this.#restoreUntried(
-          states.flatMap(({ roster }) => roster.shards.map(({ id }) => id)),
-        )
-      ) {
-        continue;
-      }
+      const listedIds = states.flatMap(({ roster }) => roster.shards.map(({ id }) => id));
+      if (await this.#restoreUntried(listedIds)) continue;
       for (const [, , owner] of highestClaims(states.flatMap(({ runs }) => runs))) {
         if (founder !== undefined && this.#missing.has(owner)) throw this.#missingError(owner);
       }

@@ -72,15 +72,11 @@ function withNewIds({ cuts, runs, copy }: Cover): Omit<Place, "self"> {
  * Turns a restored directory into the shard `place.self` of the new cluster: restricts it to its
  * slots, deletes the keys of all other slots, and stores the new roster.
  */
-async function convertToShard(
-  directory: NewDirectory,
-  { state }: Cut,
-  place: Place,
-): Promise<void> {
-  const { ops } = directory.storage;
+async function convertToShard(dir: NewDirectory, { state }: Cut, place: Place): Promise<void> {
+  const { ops } = dir.storage;
   const { self, runs, roster } = place;
   const slots = slotsOf(runs, self);
-  directory.edit((context) => {
+  dir.edit((context) => {
     // Store the cut's slots first, because a cluster with only one shard has none stored.
     ops.shards.update(state);
     COPY_STEPS.narrow(context, { self, slots });
@@ -91,7 +87,7 @@ async function convertToShard(
   const batchesToDelete = hasOnlyOwnKeys ? [] : foreignKeys(ops);
   let unflushed = 0;
   for (const [db, keys] of batchesToDelete) {
-    directory.edit((context) => COPY_STEPS.drop(context, { self, db }, keys));
+    dir.edit((context) => COPY_STEPS.drop(context, { self, db }, keys));
     unflushed += keys.length;
     if (unflushed < FLUSH_KEYS) continue;
     unflushed = 0;
@@ -100,7 +96,7 @@ async function convertToShard(
     // Yield to the event loop, so that a signal can end the restore.
     await new Promise((resolve) => setImmediate(resolve));
   }
-  directory.edit((context) => {
+  dir.edit((context) => {
     COPY_STEPS.attach(context, place);
     if (roster.shards.length === 1) ops.shards.update(NO_SHARDS);
   });

@@ -69,11 +69,9 @@ async function selectSet(
   const { sets, singles, locked } = await groupClusters(objects);
   const matching = (prefix: string) => {
     // A cluster may have left one set and joined another.
-    const setsWithBackup = sets.filter(({ stored }) => stored.some((id) => id.startsWith(prefix)));
+    const backedUp = sets.filter(({ stored }) => stored.some((id) => id.startsWith(prefix)));
     return [
-      ...setsWithBackup.length > 0
-        ? setsWithBackup
-        : sets.filter((set) => matchesPrefix(set, prefix)),
+      ...backedUp.length > 0 ? backedUp : sets.filter((set) => matchesPrefix(set, prefix)),
       ...singles.filter((id) => id.startsWith(prefix)),
     ];
   };

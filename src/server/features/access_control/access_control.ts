@@ -116,9 +116,7 @@ export class AccessControl implements Rule {
   #prefersNodePassword = false;
   #noPassUsers: readonly Bytes[] | undefined;
   readonly #options: AccessControlOptions;
-  #cachedDefault:
-    | { readonly password: Bytes; readonly stored?: User; readonly user: User }
-    | undefined;
+  #cachedDefault: Readonly<{ password: Bytes; stored?: User; user: User }> | undefined;
 
   constructor(options: AccessControlOptions) {
     this.#options = options;
@@ -309,9 +307,9 @@ export class AccessControl implements Rule {
     this.#options.logins.add(session, /* hasPassword */ true, isValid);
     session.authenticated = true;
     session.user = name;
-    const previousRestriction = session.restriction;
+    const previous = session.restriction;
     session.enter(DEFAULT_CLIENT_TENANT);
-    this.#applyRules(session, previousRestriction);
+    this.#applyRules(session, previous);
     return true;
   }
 
@@ -497,7 +495,7 @@ export class AccessControl implements Rule {
    * Gives a session its user's current rules. Disconnects the session if it still receives data
    * that the rules no longer allow.
    */
-  #applyRules(session: Session, previousRestriction = session.restriction): void {
+  #applyRules(session: Session, previous = session.restriction): void {
     if (!session.tenant.traits.hasUsers) return this.#checkTenantLogin(session);
     session.restriction = this.restrictionOf(session.user);
     if (session.restriction === undefined) return;
@@ -505,9 +503,7 @@ export class AccessControl implements Rule {
       this.refusal(session, resolve(argv) as RunnableCommand, argv, session.db) !== undefined;
     if (this.user(session.user) === undefined || longLivedRequests(session).some(isRefused)) {
       this.#disconnect(session);
-    } else if (
-      session.tracking !== undefined && mayHaveLostKeys(previousRestriction, session.restriction)
-    ) {
+    } else if (session.tracking !== undefined && mayHaveLostKeys(previous, session.restriction)) {
       this.#options.keysRevoked(session);
     }
   }

@@ -69,10 +69,7 @@ class BlockedClient {
   /** The timer for the next retry. Set only if the passing of time may serve the command. */
   retry: Timer | undefined;
   /** Cancellations in progress. `settle` is passed whether the client was still blocked. */
-  readonly endings: {
-    readonly kind: UnblockReason;
-    readonly settle: (wasBlocked: boolean) => void;
-  }[] = [];
+  readonly endings: Readonly<{ kind: UnblockReason; settle: (wasBlocked: boolean) => void }>[] = [];
   /** The client was answered, or has disconnected. */
   isOver = false;
   /** The command was served, and its reply waits for the release of the elements. */

@@ -124,9 +124,8 @@ export class WaiterDrops {
     const { nodeId, incarnation } = this.#options.identity;
     if (node === nodeId) return incarnation;
     const isSilent = peer === undefined || (!peer.active && nowMs - peer.heardMs >= UNREACHABLE_MS);
-    return isSilent || this.stalledNodes.has(node)
-      ? Infinity
-      : this.#incarnationByNode.get(node) ?? Infinity;
+    if (isSilent || this.stalledNodes.has(node)) return Infinity;
+    return this.#incarnationByNode.get(node) ?? Infinity;
   }
 
   /**

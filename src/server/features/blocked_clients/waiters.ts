@@ -182,7 +182,7 @@ export class Waiters implements TouchListener {
     onServed: (waiter: Waiter, reply: Reply) => void,
     areReads = false,
   ): void {
-    let lastServed: { readonly waiter: Waiter; readonly reply: Reply } | undefined;
+    let last: { readonly waiter: Waiter; readonly reply: Reply } | undefined;
     while (this.#readyKeys.size > 0) {
       const ready = this.#readyKeys;
       this.#readyKeys = new Map();
@@ -190,13 +190,12 @@ export class Waiters implements TouchListener {
         for (
           const waiter of this.#queueOf(id, context.version >= SINCE.sharedWaitConditions)
         ) {
-          const reply: Reply | Waiting =
-            lastServed !== undefined && isSameCommand(lastServed.waiter, waiter)
-              ? lastServed.reply
-              : runGuarded(() => tryAgain(context, waiter, db, key));
+          const reply: Reply | Waiting = last !== undefined && isSameCommand(last.waiter, waiter)
+            ? last.reply
+            : runGuarded(() => tryAgain(context, waiter, db, key));
           if (reply === "nothing" && !this.#hasStreamWaiters(id, context.version)) break;
           if (reply === "nothing" || reply instanceof Waiting) continue;
-          if (areReads) lastServed = { waiter, reply };
+          if (areReads) last = { waiter, reply };
           this.remove(waiter);
           onServed(waiter, reply);
         }
@@ -244,9 +243,8 @@ export class Waiters implements TouchListener {
   }
 
   #hasStreamWaiters(id: KeyId, version: number): boolean {
-    return version < SINCE.streamWaitersByKey
-      ? this.#streamWaiterCounts.size > 0
-      : this.#streamWaiterCounts.has(id);
+    const counts = this.#streamWaiterCounts;
+    return version < SINCE.streamWaitersByKey ? counts.size > 0 : counts.has(id);
   }
 
   #countStreamWaiters(waiter: Waiter, change: 1 | -1): void {

@@ -211,13 +211,10 @@ export class WaitingCommands {
   }
 
   #drop(argv: readonly Bytes[]): Reply {
-    const dropBelow = new Map<number, number>();
-    for (let at = 1; at < argv.length; at += 2) {
-      dropBelow.set(Number(argv[at]), Number(argv[at + 1]));
-    }
-    const othersDropBelow = dropBelow.get(OTHER_NODES) ?? 0;
-    const isDropped = ({ node, incarnation }: Run) =>
-      incarnation < (dropBelow.get(node) ?? othersDropBelow);
+    const below = new Map<number, number>();
+    for (let at = 1; at < argv.length; at += 2) below.set(Number(argv[at]), Number(argv[at + 1]));
+    const others = below.get(OTHER_NODES) ?? 0;
+    const isDropped = ({ node, incarnation }: Run) => incarnation < (below.get(node) ?? others);
     const dropped = [...this.#waiters.all()].filter(isDropped);
     for (const waiter of dropped) this.#waiters.remove(waiter);
     this.#pops.drop(isDropped);
@@ -268,9 +265,9 @@ export function resolveWaiting(name: Bytes): DataCommand | undefined {
   return INTERNAL_NAMES.includes(name) ? WAITING : undefined;
 }
 
-/** Builds a DROP_NAME command. `dropBelow`: by node, the incarnation below which to drop. */
-export function dropCommand(dropBelow: ReadonlyMap<number, number>): Bytes[] {
+/** Builds a DROP_NAME command. `below`: by node, the incarnation below which to drop. */
+export function dropCommand(below: ReadonlyMap<number, number>): Bytes[] {
   const args: Bytes[] = [DROP_NAME];
-  for (const [node, incarnation] of dropBelow) args.push(String(node), String(incarnation));
+  for (const [node, incarnation] of below) args.push(String(node), String(incarnation));
   return args;
 }

@@ -53,11 +53,8 @@ export class ColdEntries {
       if (at === entries.length - 1 || !attempt.isReusable) this.#attempt = undefined;
       return false;
     }
-    for (
-      let costLeft = COST_AHEAD_MAX;
-      costLeft > 0 && ++at < entries.length && !attempt.isAtLoadLimit;
-    ) {
-      costLeft -= 1 + this.#load(attempt, entries[at]);
+    for (let left = COST_AHEAD_MAX; left > 0 && ++at < entries.length && !attempt.isAtLoadLimit;) {
+      left -= 1 + this.#load(attempt, entries[at]);
     }
     // Load the expired keys for one entry only. Until they are applied, all entries would find the
     // same keys.

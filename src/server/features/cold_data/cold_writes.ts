@@ -50,7 +50,7 @@ export class ColdWrites implements Rule {
   readonly #loadedSessions = new Set<Session>();
   #bytes = 0;
   /** During CLIENT PAUSE: the sessions whose writes were waiting when it began. */
-  readonly #pausedSessions = new Set<Session>();
+  readonly #paused = new Set<Session>();
 
   constructor(options: ColdWritesOptions) {
     this.#options = options;
@@ -69,7 +69,7 @@ export class ColdWrites implements Rule {
   /** A session with a full or paused queue must wait until its earlier commands are answered. */
   check({ session }: ClientRequest): Verdict {
     const isFull = (this.#queues.get(session)?.bytes ?? 0) >= SESSION_LOG_BYTES_MAX;
-    return isFull || this.#pausedSessions.has(session) ? EARLIER_WRITES : "run";
+    return isFull || this.#paused.has(session) ? EARLIER_WRITES : "run";
   }
 
   /** The commands of a session that wait for the disk. */
@@ -110,11 +110,9 @@ export class ColdWrites implements Rule {
     const { clock, requestTimeoutMs, schedule } = this.#options;
     for (const [session, { commands }] of this.#queues) {
       if (isPaused) {
-        const hasWrite = commands.some(({ command }) =>
-          (command.tries ?? command).path === "write"
-        );
-        if (hasWrite) this.#pausedSessions.add(session);
-      } else if (this.#pausedSessions.delete(session)) {
+        const writes = commands.some(({ command }) => (command.tries ?? command).path === "write");
+        if (writes) this.#paused.add(session);
+      } else if (this.#paused.delete(session)) {
         for (const each of commands) each.deadlineMs = clock.monotonicMs() + requestTimeoutMs;
         this.#loadedSessions.add(session);
         schedule();
@@ -128,9 +126,7 @@ export class ColdWrites implements Rule {
     for (const session of this.#loadedSessions) {
       this.#loadedSessions.delete(session);
       const queue = this.#queues.get(session);
-      if (queue === undefined || queue.attempt.isWaiting || this.#pausedSessions.has(session)) {
-        continue;
-      }
+      if (queue === undefined || queue.attempt.isWaiting || this.#paused.has(session)) continue;
       const { attempt } = queue;
       for (const [at, pending] of this.#endWait(session, queue).entries()) {
         this.sendWhenLoaded(pending, at === 0 || attempt.isReusable ? attempt : undefined);
@@ -142,7 +138,7 @@ export class ColdWrites implements Rule {
   abandonOverdue(nowMs: number): void {
     for (const [session, queue] of this.#queues) {
       const { commands } = queue;
-      if (this.#pausedSessions.has(session)) continue;
+      if (this.#paused.has(session)) continue;
       // Keep the replies in order: the session's earlier commands in the log are answered first.
       if (commands[0].deadlineMs > nowMs || session.pendingLog > commands.length) continue;
       for (const pending of this.#endWait(session, queue)) {
@@ -154,7 +150,7 @@ export class ColdWrites implements Rule {
   /** Ends the wait of a session, and returns its commands. */
   #endWait(session: Session, { commands, bytes, sinceMs }: SessionQueue): readonly Pending[] {
     this.#queues.delete(session);
-    this.#pausedSessions.delete(session);
+    this.#paused.delete(session);
     this.#bytes -= bytes;
     this.#options.ops.misses.waitMs.observe(this.#options.clock.monotonicMs() - sinceMs);
     return commands;

@@ -70,9 +70,7 @@ function zpop(end: "min" | "max"): ElementReads {
 const listEnds: ElementReads = ({ ops, db, key }, run) => {
   const length = ops.collection(db, key, "list")?.length ?? 0;
   if (length === 0) return;
-  for (const at of [0, length - 1]) {
-    run(() => ops.collection(db, key, "list")!.at(at));
-  }
+  for (const at of [0, length - 1]) run(() => ops.collection(db, key, "list")!.at(at));
 };
 
 const streamEnds: ElementReads = ({ ops, db, key }, run) => {

@@ -128,18 +128,16 @@ class Round {
     const at = this.#nextKeyIndex++;
     let hasPages = false;
     if (at < finished.keys || !this.#run(() => hasPages = this.ops.load(db, key))) return;
-    const isFirstUnfinished = at === finished.keys;
+    const isNext = at === finished.keys;
     let count = 0;
     if (hasPages) {
       elements?.((read) => {
         const element = count++;
-        if (isFirstUnfinished && element < finished.elements) return;
-        if (this.#run(read) && isFirstUnfinished && element === finished.elements) {
-          finished.elements++;
-        }
+        if (isNext && element < finished.elements) return;
+        if (this.#run(read) && isNext && element === finished.elements) finished.elements++;
       });
     }
-    if (!isFirstUnfinished || finished.elements < count) return;
+    if (!isNext || finished.elements < count) return;
     finished.keys++;
     finished.elements = 0;
   }

@@ -182,10 +182,7 @@ export class Evictor {
     let keys = 0;
     for (const db of databases) keys += this.#limits.evictableKeyCount(db);
     let left = Math.floor(this.#options.prng.next() * keys);
-    return databases.find((db) => {
-      left -= this.#limits.evictableKeyCount(db);
-      return left < 0;
-    });
+    return databases.find((db) => (left -= this.#limits.evictableKeyCount(db)) < 0);
   }
 
   #victimsOf(db: number): Victims {

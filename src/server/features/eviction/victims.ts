@@ -54,16 +54,12 @@ export class Victims {
       this.#add({ sample, score: scoreOf(sample, by) });
     }
     for (let best = this.#pool.pop(); best !== undefined; best = this.#pool.pop()) {
-      const current = sampler.refresh(best.sample);
+      const fresh = sampler.refresh(best.sample);
       // Skip a key that was used, changed or deleted since it was sampled.
-      if (current === undefined || scoreOf(current, by) < best.score || chosen.has(current.key)) {
-        continue;
-      }
+      if (fresh === undefined || scoreOf(fresh, by) < best.score || chosen.has(fresh.key)) continue;
       // Drop long names from the pool to bound memory, because each database has its own pool.
-      if (this.#pool.some(hasLongName)) {
-        this.#pool = this.#pool.filter((each) => !hasLongName(each));
-      }
-      return current;
+      if (this.#pool.some(isLong)) this.#pool = this.#pool.filter((each) => !isLong(each));
+      return fresh;
     }
     return undefined;
   }
@@ -79,7 +75,7 @@ export class Victims {
   }
 }
 
-function hasLongName({ sample }: Candidate): boolean {
+function isLong({ sample }: Candidate): boolean {
   return sample.key.length > SHORT_NAME_BYTES;
 }
 

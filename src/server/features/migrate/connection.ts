@@ -176,11 +176,9 @@ export class MigrationConnections {
 
   /** Opens a new connection; undefined if that fails. */
   async open({ host, port, timeoutMs }: Target): Promise<MigrationConnection | undefined> {
-    const portNumber = /^\d{1,5}$/.test(port) ? Number(port) : 0;
-    if (host === "" || host.includes("\0") || portNumber === 0 || portNumber > 65535) {
-      return undefined;
-    }
-    const connection = await MigrationConnection.open(utf8Decode(host), portNumber, timeoutMs);
+    const number = /^\d{1,5}$/.test(port) ? Number(port) : 0;
+    if (host === "" || host.includes("\0") || number === 0 || number > 65535) return undefined;
+    const connection = await MigrationConnection.open(utf8Decode(host), number, timeoutMs);
     if (connection === undefined) return undefined;
     this.#open.add(connection);
     connection.onClose = () => this.#open.delete(connection);

@@ -175,10 +175,8 @@ class Migration {
       return undefined;
     }
     connection.db = this.#request.targetDb;
-    const restoreExchange = await connection.exchange(
-      dumped.map((each) => this.#restoreCommand(each)),
-      timeoutMs,
-    );
+    const restores = dumped.map((each) => this.#restoreCommand(each));
+    const restoreExchange = await connection.exchange(restores, timeoutMs);
     this.#connections.keepIdle(this.#request, connection);
     return isGone(restoreExchange) && prelude.length === 0 ? "gone" : restoreExchange;
   }

@@ -146,7 +146,7 @@ function rowOf(previous: HistorySource, current: HistorySource, seconds: number)
     latencies.count += latencies.counts[i];
   }
   // CONFIG RESETSTAT resets some counters.
-  const increaseOf = (name: keyof Counters) => {
+  const delta = (name: keyof Counters) => {
     const difference = current.counters[name] - previous.counters[name];
     return difference < 0 ? current.counters[name] : difference;
   };
@@ -154,12 +154,10 @@ function rowOf(previous: HistorySource, current: HistorySource, seconds: number)
     if (name === "p50" || name === "p99") {
       return latencies.count === 0 ? 0 : latencies.percentile(name === "p50" ? 50 : 99);
     }
-    if (name === "fsyncMs") {
-      return increaseOf("fsyncs") === 0 ? 0 : increaseOf("fsyncMs") / increaseOf("fsyncs");
-    }
+    if (name === "fsyncMs") return delta("fsyncs") === 0 ? 0 : delta("fsyncMs") / delta("fsyncs");
     return name in current.gauges
       ? current.gauges[name as keyof Gauges]
-      : increaseOf(name as keyof Counters) / seconds;
+      : delta(name as keyof Counters) / seconds;
   });
 }
 

@@ -344,13 +344,11 @@ function linkLines(group: InfoSources["group"]): [string, string | number][] {
 function leaderLinkLines(group: InfoSources["group"]): [string, number][] {
   const { leader, contactMs } = group.raft.status();
   const silentSeconds = Math.max(0, Math.floor((group.monotonicMs() - contactMs) / 1000));
-  const reportedSeconds = Number.isFinite(silentSeconds) ? silentSeconds : -1;
+  const seconds = Number.isFinite(silentSeconds) ? silentSeconds : -1;
   return [
-    ["master_last_io_seconds_ago", leader === 0 ? -1 : reportedSeconds],
+    ["master_last_io_seconds_ago", leader === 0 ? -1 : seconds],
     ["master_sync_in_progress", group.isReceivingSnapshot ? 1 : 0],
-    ...(leader === 0
-      ? [["master_link_down_since_seconds", reportedSeconds] as [string, number]]
-      : []),
+    ...(leader === 0 ? [["master_link_down_since_seconds", seconds] as [string, number]] : []),
   ];
 }
 

@@ -48,22 +48,18 @@ export class Monitors {
   readonly #wallUs: () => number;
   readonly #deliveries: Deliveries;
   readonly #monitors = new Map<TenantId, Set<Monitor>>();
-  readonly #onUseChanged: (isUsed: boolean) => void;
+  readonly #onChange: (isUsed: boolean) => void;
 
-  /** `onUseChanged` is called when the first monitor is added, and when the last one is removed. */
-  constructor(
-    wallUs: () => number,
-    onUseChanged: (isUsed: boolean) => void,
-    deliveries: Deliveries,
-  ) {
+  /** `onChange` is called when the first monitor is added, and when the last one is removed. */
+  constructor(wallUs: () => number, onChange: (isUsed: boolean) => void, deliveries: Deliveries) {
     this.#deliveries = deliveries;
     this.#wallUs = wallUs;
-    this.#onUseChanged = onUseChanged;
+    this.#onChange = onChange;
   }
 
   add(monitor: Monitor): void {
     const tenantMonitors = this.#monitors.get(monitor.tenant) ?? new Set();
-    if (this.#monitors.size === 0) this.#onUseChanged(true);
+    if (this.#monitors.size === 0) this.#onChange(true);
     this.#monitors.set(monitor.tenant, tenantMonitors.add(monitor));
   }
 
@@ -71,7 +67,7 @@ export class Monitors {
     const tenantMonitors = this.#monitors.get(monitor.tenant);
     if (!tenantMonitors?.delete(monitor) || tenantMonitors.size > 0) return;
     this.#monitors.delete(monitor.tenant);
-    if (this.#monitors.size === 0) this.#onUseChanged(false);
+    if (this.#monitors.size === 0) this.#onChange(false);
   }
 
   /** Calls `report` with a line for each command, until the returned function is called. */
@@ -117,9 +113,8 @@ export class Monitors {
 const NEEDS_ESCAPE = /[^ !#-[\]-~]/;
 const BYTE_TEXTS = Array.from({ length: 256 }, (_, code) => {
   const char = String.fromCharCode(code);
-  return NEEDS_ESCAPE.test(char)
-    ? ESCAPES[char] ?? `\\x${code.toString(16).padStart(2, "0")}`
-    : char;
+  if (!NEEDS_ESCAPE.test(char)) return char;
+  return ESCAPES[char] ?? `\\x${code.toString(16).padStart(2, "0")}`;
 });
 
 /** The bytes in double quotes, with the escapes of C. */

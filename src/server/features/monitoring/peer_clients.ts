@@ -38,10 +38,8 @@ export class PeerClients {
         session.name !== "" && (traitsOf(tenant).administersNode || session.tenantId === tenant)
       );
       const nowMs = clock.monotonicMs();
-      peers.send(
-        from,
-        ["clients", id].concat(namedSessions.map((each) => clientInfoLine(each, nowMs))),
-      );
+      const lines = namedSessions.map((each) => clientInfoLine(each, nowMs));
+      peers.send(from, ["clients", id].concat(lines));
     });
     peers.on("clients", (_from, args) => this.#pendingAnswers.get(args[1])?.(args.slice(2)));
     peers.watch(this);

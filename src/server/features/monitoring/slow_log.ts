@@ -115,14 +115,11 @@ export function truncateArguments(
   { argumentsMax, bytesMax }: KeptArguments,
   joined: readonly JoinedBytes[] | undefined,
 ): Bytes[] {
-  const kept = argv.slice(0, argv.length > argumentsMax ? argumentsMax - 1 : argumentsMax).map(
-    (arg) => {
-      const omittedBytes = arg.length - bytesMax;
-      return omittedBytes > 0
-        ? `${headOf(arg, bytesMax, joined)}... (${omittedBytes} more bytes)`
-        : arg;
-    },
-  );
+  const keptCount = argv.length > argumentsMax ? argumentsMax - 1 : argumentsMax;
+  const kept = argv.slice(0, keptCount).map((arg) => {
+    const omitted = arg.length - bytesMax;
+    return omitted > 0 ? `${headOf(arg, bytesMax, joined)}... (${omitted} more bytes)` : arg;
+  });
   const omittedCount = argv.length - kept.length;
   return omittedCount > 0 ? [...kept, `... (${omittedCount} more arguments)`] : kept;
 }
@@ -143,13 +140,7 @@ export class LargeCommandLogs {
   recordCommand(session: Session, argv: readonly Bytes[], reply: Reply): void {
     const { largeRequests, largeReplies } = this.#limits;
     if (largeRequests.bytes >= 0) {
-      this.#logIfLarge(
-        this.requests,
-        largeRequests,
-        session,
-        argv,
-        encodedBytes(argv, /* protocol */ 2),
-      );
+      this.#logIfLarge(this.requests, largeRequests, session, argv, encodedBytes(argv, 2));
     }
     if (largeReplies.bytes >= 0) {
       const bytes = encodedBytes(reply, session.protocol);

@@ -115,9 +115,8 @@ export class HeldPops implements HeldView {
   }
 
   flush(matches: (db: number, key: Bytes) => boolean): void {
-    for (const hold of this.where(({ db, putBackArgv }) => matches(db, putBackArgv[1]))) {
-      this.remove(hold);
-    }
+    const holds = this.where(({ db, putBackArgv }) => matches(db, putBackArgv[1]));
+    for (const hold of holds) this.remove(hold);
   }
 
   swap(first: number, second: number): void {
@@ -131,10 +130,7 @@ export class HeldPops implements HeldView {
     const rows = this.#rowsByRun.get(runId(hold)) ?? new Map<number, Row>();
     this.#rowsByRun.set(runId(hold), rows);
     assert(!rows.has(hold.sequence), "a command pops once");
-    const bytes = hold.putBackArgv.reduce(
-      (sum, arg) => sum + ARGUMENT_BYTES + arg.length,
-      HOLD_BYTES,
-    );
+    const bytes = hold.putBackArgv.reduce((n, arg) => n + ARGUMENT_BYTES + arg.length, HOLD_BYTES);
     const row = { hold, position, bytes };
     rows.set(hold.sequence, row);
     this.#count(row, 1);
@@ -173,12 +169,9 @@ function inOrder(rows: Row[]): Hold[] {
   return rows.sort((a, b) => a.position - b.position).map(({ hold }) => hold);
 }
 
-function encodeHold(
-  { node, incarnation, sequence, db, expireAtMs, putBackArgv }: Hold,
-): Bytes {
-  return encodeArguments(
-    [`${node} ${incarnation} ${sequence} ${db} ${expireAtMs}`].concat(putBackArgv),
-  );
+function encodeHold({ node, incarnation, sequence, db, expireAtMs, putBackArgv }: Hold): Bytes {
+  const head = `${node} ${incarnation} ${sequence} ${db} ${expireAtMs}`;
+  return encodeArguments([head].concat(putBackArgv));
 }
 
 function decodeHold(data: Bytes): Hold {

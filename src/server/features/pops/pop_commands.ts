@@ -130,10 +130,8 @@ export class PopCommands {
     if (argv[0] === PUT_BACK_NAME) this.#putBack(holds);
     else for (const hold of holds) this.#held.remove(hold);
     if (this.#isLocal(origin)) {
-      const heldSequences = new Set(holds.map(({ sequence }) => sequence));
-      for (const sequence of sequences) {
-        this.#local.onHoldEnded(sequence, heldSequences.has(sequence));
-      }
+      const held = new Set(holds.map(({ sequence }) => sequence));
+      for (const sequence of sequences) this.#local.onHoldEnded(sequence, held.has(sequence));
     }
     return holds.length;
   }
@@ -201,10 +199,7 @@ export class PopCommands {
  * Returns false if the elements cannot be put back: the key has expired or has another type, its
  * slot belongs to another shard, or the cluster replicates from another server.
  */
-export function putBack(
-  context: DataContext,
-  { db, putBackArgv, expireAtMs }: Hold,
-): boolean {
+export function putBack(context: DataContext, { db, putBackArgv, expireAtMs }: Hold): boolean {
   const key = putBackArgv[1];
   if (context.isReplica || !context.ops.shards.owns(keySlot(key))) return false;
   context.db = db;

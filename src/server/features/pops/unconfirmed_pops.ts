@@ -22,10 +22,10 @@ export class UnconfirmedPops implements PopReceiver {
   readonly #queuedPops: { readonly settle: SettlePop; readonly end: number }[] = [];
   #timer: Timer | undefined;
 
-  /** `writtenPosition` returns how much of the output the operating system has accepted. */
-  constructor(clock: Pick<Clock, "after">, writtenPosition: () => number) {
+  /** `written` returns how much of the output the operating system has accepted. */
+  constructor(clock: Pick<Clock, "after">, written: () => number) {
     this.#clock = clock;
-    this.#writtenPosition = writtenPosition;
+    this.#writtenPosition = written;
   }
 
   add(settle: SettlePop): void {
@@ -57,12 +57,10 @@ export class UnconfirmedPops implements PopReceiver {
 
   #scheduleRelease(): void {
     if (this.#timer !== undefined || this.#queuedPops.length === 0) return;
-    const writtenPosition = this.#writtenPosition();
+    const written = this.#writtenPosition();
     this.#timer = this.#clock.after(LEAVE_MS, () => {
       this.#timer = undefined;
-      for (const { settle } of this.#queuedPops.splice(0, this.#countUpTo(writtenPosition))) {
-        settle(true);
-      }
+      for (const { settle } of this.#queuedPops.splice(0, this.#countUpTo(written))) settle(true);
       this.#scheduleRelease();
     });
   }

@@ -134,7 +134,7 @@ export class ProxySessionAttempt implements AttemptView {
    * What earlier attempts have done. "none": nothing that matters. "unknown": they may have run
    * requests, and are not fenced yet. "asked": the fence is on its way through the log.
    */
-  #earlierAttempts: EarlierResults | "none" | "unknown" | "asked" = "none";
+  #earlier: EarlierResults | "none" | "unknown" | "asked" = "none";
   /** Whether this node has applied the writes of the earlier attempts; "asked" while it waits. */
   #caughtUp: boolean | "asked";
   #hasRepeatedLogin = false;
@@ -144,23 +144,23 @@ export class ProxySessionAttempt implements AttemptView {
   #requestNumber = 0;
   #execOthers = NO_ARGUMENTS;
   /** The proxy has confirmed the replies up to this request number. */
-  #confirmedNumber: number;
+  #confirmed: number;
   /** The number of this attempt's last logged command. */
-  #lastLoggedNumber = 0;
-  readonly #unkeptReplies = new UnkeptReplies();
-  /** Whether the current request has yet to be entered in `#unkeptReplies`. */
+  #lastLogged = 0;
+  readonly #unkept = new UnkeptReplies();
+  /** Whether the current request has yet to be entered in `#unkept`. */
   #isUnkept = false;
   /** The request numbers of logged reads that have no ticket, because no other node runs them. */
   #numbersWithoutTicket: WeakMap<Pending, number> | undefined;
   #isWriteHeld = false;
   /** The request whose confirmation must be logged, to release its held elements or long reply. */
-  #toSettleNumber = 0;
+  #toSettle = 0;
   /** The last confirmation that was sent to the log. */
   #settledNumber = 0;
   /** The number of confirmations that were sent to the log, but are not applied yet. */
   #settlingCount = 0;
   /** The first pop whose client got an error instead of the elements. */
-  #firstUndoneNumber = Infinity;
+  #firstUndone = Infinity;
   /** Whether requests of earlier attempts may still take effect. */
   isUnfenced: boolean;
   /** Whether this node has applied all that the client has seen; "asked" while it waits. */
@@ -168,33 +168,31 @@ export class ProxySessionAttempt implements AttemptView {
   /** The number of the request that `AttemptStart.waitedMs` refers to. */
   #oldestNumber: number | undefined;
   /** When that request began to wait, on the monotonic clock. */
-  readonly #oldestSinceMs: number | undefined;
+  readonly #oldestMs: number | undefined;
 
   constructor(parts: Parts, start: AttemptStart, events: AttemptEvents) {
     this.isUnfenced = start.sent > start.confirmed;
     this.#hasPosition = !start.position;
-    if (start.waitedMs !== undefined) {
-      this.#oldestSinceMs = parts.server.monotonicMs() - start.waitedMs;
-    }
+    if (start.waitedMs !== undefined) this.#oldestMs = parts.server.monotonicMs() - start.waitedMs;
     this.#parts = parts;
     this.#start = start;
     this.#events = events;
-    this.#confirmedNumber = start.confirmed;
+    this.#confirmed = start.confirmed;
     this.#caughtUp = start.attempt === 0;
   }
 
   get mayTry(): boolean {
-    return !this.isFollowed && !this.#unkeptReplies.hasOpen && !this.#isConfirmationMissing;
+    return !this.isFollowed && !this.#unkept.hasOpen && !this.#isConfirmationMissing;
   }
 
   /** Whether the proxy should confirm replies immediately, and not only with its next request. */
   get awaitsConfirmation(): boolean {
-    return this.#isWriteHeld || this.#toSettleNumber > this.#confirmedNumber;
+    return this.#isWriteHeld || this.#toSettle > this.#confirmed;
   }
 
   /** Whether a confirmation has yet to be logged. If so, the proxy must repeat it after a move. */
   get isUnsettled(): boolean {
-    return this.#toSettleNumber > this.#settledNumber || this.#settlingCount > 0;
+    return this.#toSettle > this.#settledNumber || this.#settlingCount > 0;
   }
 
   get isRepeated(): boolean {
@@ -202,7 +200,7 @@ export class ProxySessionAttempt implements AttemptView {
   }
 
   get awaitsFence(): boolean {
-    return this.#earlierAttempts === "asked";
+    return this.#earlier === "asked";
   }
 
   get isBlocked(): boolean {
@@ -219,7 +217,7 @@ export class ProxySessionAttempt implements AttemptView {
 
   onBlocked(): number {
     this.#events.changed();
-    const sinceMs = this.#requestNumber === this.#oldestNumber ? this.#oldestSinceMs : undefined;
+    const sinceMs = this.#requestNumber === this.#oldestNumber ? this.#oldestMs : undefined;
     return sinceMs === undefined ? 0 : this.#parts.server.monotonicMs() - sinceMs;
   }
 
@@ -244,11 +242,11 @@ export class ProxySessionAttempt implements AttemptView {
       if (this.#hasPosition === false) void this.#reachPosition(session);
       return false;
     }
-    if (this.#earlierAttempts === "unknown" && this.#needsFence(session, argv, number)) {
+    if (this.#earlier === "unknown" && this.#needsFence(session, argv, number)) {
       if (!session.idle) return false;
       void this.#fenceEarlierAttempts(session);
     }
-    if (this.#earlierAttempts === "asked") return false;
+    if (this.#earlier === "asked") return false;
     const command = server.commandOf(argv);
     if (command !== undefined) {
       const isTaken = this.#handleAfterMove(session, command, argv, number);
@@ -257,15 +255,15 @@ export class ProxySessionAttempt implements AttemptView {
     const isQueued = session.transaction !== undefined && command?.name !== "exec" &&
       command?.inMulti !== "immediate";
     const repetition = isQueued ? "runs again" : repetitionOf(command, argv, session.authenticated);
-    if (this.#unkeptReplies.hasOpen && session.idle) this.#unkeptReplies.endOpen();
+    if (this.#unkept.hasOpen && session.idle) this.#unkept.endOpen();
     const previousNumber = this.#requestNumber;
     this.#requestNumber = number;
     this.#execOthers = NO_ARGUMENTS;
     this.#isUnkept = repetition === "kept reply";
     const isTaken = server.execute(session, argv, takesNewNames);
     if (!isTaken) this.#requestNumber = previousNumber;
-    else if (repetition === "runs first") this.#unkeptReplies.requireConfirmation(number);
-    else if (this.#isUnkept) this.#unkeptReplies.expect(number);
+    else if (repetition === "runs first") this.#unkept.requireConfirmation(number);
+    else if (this.#isUnkept) this.#unkept.expect(number);
     this.#isUnkept = false;
     return isTaken;
   }
@@ -273,14 +271,12 @@ export class ProxySessionAttempt implements AttemptView {
   mustDelayWrite(): boolean {
     this.#isWriteHeld = this.#isConfirmationMissing;
     if (this.#isWriteHeld) this.#events.changed();
-    return this.#isWriteHeld || this.#unkeptReplies.hasOpen;
+    return this.#isWriteHeld || this.#unkept.hasOpen;
   }
 
   onAnswered(reply: Reply, pending?: Pending): void {
     // The unfenced read may have waited for the disk, and seen a later write of its session.
-    if (this.#readsUnfenced && this.#earlierAttempts === "unknown" && this.#hasLaterWrite) {
-      this.#fail();
-    }
+    if (this.#readsUnfenced && this.#earlier === "unknown" && this.#hasLaterWrite) this.#fail();
     if (pending?.inMemory && this.memoryTimeline === undefined) {
       if ((pending.command.tries ?? pending.command).path === "write") {
         this.memoryTimeline = this.#parts.ownProxySessions.timeline;
@@ -293,16 +289,16 @@ export class ProxySessionAttempt implements AttemptView {
     if (number === undefined) return;
     if (this.#isUnkept && number === this.#requestNumber) {
       this.#isUnkept = false;
-      this.#unkeptReplies.expect(number);
+      this.#unkept.expect(number);
     }
-    if (!this.#unkeptReplies.hasOpen) return;
+    if (!this.#unkept.hasOpen) return;
     // Do not carry the replies of a transaction's local commands. These commands run again, and
     // their replies may contain secrets.
     if (reply instanceof TransactionReply) {
       reply = pending === undefined ? reply.replies.map(() => null) : reply.replies;
     }
     const bytesMax = this.logsReads ? CARRIED_IN_REQUEST_BYTES : CARRIED_BYTES;
-    this.#unkeptReplies.recordReply(number, reply, bytesMax);
+    this.#unkept.recordReply(number, reply, bytesMax);
   }
 
   onExec(queue: readonly QueuedCommand[]): void {
@@ -339,21 +335,18 @@ export class ProxySessionAttempt implements AttemptView {
       pending.ticket = undefined;
       return;
     }
-    ticket.previous = this.#lastLoggedNumber > this.#confirmedNumber ? this.#lastLoggedNumber : 0;
-    this.#lastLoggedNumber = ticket.number;
+    ticket.previous = this.#lastLogged > this.#confirmed ? this.#lastLogged : 0;
+    this.#lastLogged = ticket.number;
     const hasReads = !isWrite || ticket.others.length > 0;
-    ticket.notes = encodeNotes(
-      hasReads ? readerOf(session) : undefined,
-      this.#unkeptReplies.take(),
-    );
+    ticket.notes = encodeNotes(hasReads ? readerOf(session) : undefined, this.#unkept.take());
     // A blocking command may time out, and the log keeps no reply for a timeout.
     if (mayWait) return;
     if (ticket.number === this.#requestNumber) this.#isUnkept = false;
-    this.#unkeptReplies.cancelExpected(ticket.number);
+    this.#unkept.cancelExpected(ticket.number);
   }
 
   onReadRerun({ ticket }: Pending): void {
-    if (ticket !== undefined) this.#unkeptReplies.requireConfirmation(ticket.number);
+    if (ticket !== undefined) this.#unkept.requireConfirmation(ticket.number);
   }
 
   onElementsHeld(pending: Pending): void {
@@ -370,17 +363,17 @@ export class ProxySessionAttempt implements AttemptView {
    * until the session's next command.
    */
   settleSoon(): void {
-    if (this.#lastLoggedNumber > this.#confirmedNumber) {
-      this.#toSettleNumber = Math.max(this.#toSettleNumber, this.#lastLoggedNumber);
+    if (this.#lastLogged > this.#confirmed) {
+      this.#toSettle = Math.max(this.#toSettle, this.#lastLogged);
     }
   }
 
   /** The proxy has passed on the replies up to this number. */
   confirm(confirmed: number): void {
-    if (!(confirmed > this.#confirmedNumber)) return;
-    this.#confirmedNumber = confirmed;
-    this.#unkeptReplies.confirm(confirmed);
-    if (this.#toSettleNumber > this.#settledNumber) {
+    if (!(confirmed > this.#confirmed)) return;
+    this.#confirmed = confirmed;
+    this.#unkept.confirm(confirmed);
+    if (this.#toSettle > this.#settledNumber) {
       this.#settledNumber = confirmed;
       this.#trackSettlement(this.#settle("confirm"));
     }
@@ -391,9 +384,8 @@ export class ProxySessionAttempt implements AttemptView {
 
   /** Logs a confirmation that an earlier attempt, with this session ID, may not have logged. */
   confirmEarlier(id: Bytes): void {
-    this.#trackSettlement(
-      this.#parts.ownProxySessions.settleIfKnown(this.#settleStep("confirm", id)),
-    );
+    const step = this.#settleStep("confirm", id);
+    this.#trackSettlement(this.#parts.ownProxySessions.settleIfKnown(step));
   }
 
   /**
@@ -402,9 +394,7 @@ export class ProxySessionAttempt implements AttemptView {
    */
   close(earlierId: Bytes): Promise<boolean> {
     this.end();
-    if (this.#lastLoggedNumber > 0 || typeof this.#earlierAttempts === "object") {
-      return this.#settle("close");
-    }
+    if (this.#lastLogged > 0 || typeof this.#earlier === "object") return this.#settle("close");
     if (earlierId === "") return Promise.resolve(true);
     return this.#parts.ownProxySessions.settleIfKnown(this.#settleStep("abandon", earlierId));
   }
@@ -436,11 +426,11 @@ export class ProxySessionAttempt implements AttemptView {
   }
 
   get #isConfirmationMissing(): boolean {
-    return this.#confirmedNumber < Math.min(this.#unkeptReplies.toConfirm, this.confirmable);
+    return this.#confirmed < Math.min(this.#unkept.toConfirm, this.confirmable);
   }
 
   get #deliveredNumber(): number {
-    return Math.min(this.#confirmedNumber, this.#firstUndoneNumber - 1);
+    return Math.min(this.#confirmed, this.#firstUndone - 1);
   }
 
   /**
@@ -453,13 +443,11 @@ export class ProxySessionAttempt implements AttemptView {
     if (tenant === this.#owner.tenant && user === this.#owner.user) return;
     const { name, sent, confirmed } = this.#start;
     const mayHaveRun = sent > confirmed &&
-      (this.id === "" || number <= sent || this.#earlierAttempts === "unknown");
+      (this.id === "" || number <= sent || this.#earlier === "unknown");
     this.#owner = { tenant, user };
-    this.#earlierAttempts = mayHaveRun ? "unknown" : "none";
-    this.#lastLoggedNumber = 0;
-    for (const each of this.#unkeptReplies.take()) {
-      this.#unkeptReplies.requireConfirmation(each.number);
-    }
+    this.#earlier = mayHaveRun ? "unknown" : "none";
+    this.#lastLogged = 0;
+    for (const each of this.#unkept.take()) this.#unkept.requireConfirmation(each.number);
     const hash = createHash("sha256").update(JSON.stringify([name, tenant, user])).digest();
     this.id = sliceBytes(hash, 0, PROXY_SESSION_ID_BYTES);
     this.#events.changed();
@@ -488,7 +476,7 @@ export class ProxySessionAttempt implements AttemptView {
     // The proxy may have answered a write with an error, and that write may still be applied. Only
     // stale reads skip the fence, because they must work without a majority.
     if (number !== this.#oldestNumber || confirmed < answered) return !isStale(session.consistency);
-    this.#earlierAttempts = "none";
+    this.#earlier = "none";
     this.isUnfenced = false;
     return false;
   }
@@ -505,9 +493,9 @@ export class ProxySessionAttempt implements AttemptView {
     server.answers.touch(session);
   }
 
-  /** Fences the earlier attempts through the log, and puts their results in `#earlierAttempts`. */
+  /** Fences the earlier attempts through the log, and puts their results in `#earlier`. */
   async #fenceEarlierAttempts(session: Session): Promise<void> {
-    this.#earlierAttempts = "asked";
+    this.#earlier = "asked";
     this.#events.changed();
     const { attempt, answered, sent, sinceMs, timeline } = this.#start;
     const record = await this.#parts.ownProxySessions.resume({
@@ -524,7 +512,7 @@ export class ProxySessionAttempt implements AttemptView {
     if (record === undefined) return this.#fail();
     this.isUnfenced = false;
     this.#events.changed();
-    this.#earlierAttempts = {
+    this.#earlier = {
       last: record.last,
       replies: new Map(record.replies.map(({ number, reply }) => [number, reply])),
       pops: new Set(record.pops.map(({ number }) => number)),
@@ -562,13 +550,9 @@ export class ProxySessionAttempt implements AttemptView {
         return true;
       }
     }
-    if (typeof this.#earlierAttempts !== "object" || number > this.#earlierAttempts.last) {
-      return undefined;
-    }
+    if (typeof this.#earlier !== "object" || number > this.#earlier.last) return undefined;
     if (!session.idle) return false;
-    return this.#answerFromKept(session, command, argv, number, this.#earlierAttempts)
-      ? true
-      : undefined;
+    return this.#answerFromKept(session, command, argv, number, this.#earlier) || undefined;
   }
 
   async #catchUp(session: Session): Promise<void> {
@@ -609,11 +593,9 @@ export class ProxySessionAttempt implements AttemptView {
    * the client has disconnected, so that the elements will be put back.
    */
   #recordHeldPop(session: Session, number: number): boolean {
-    this.#toSettleNumber = Math.max(this.#toSettleNumber, number);
-    if (session.connection?.hasEnded) {
-      this.#firstUndoneNumber = Math.min(this.#firstUndoneNumber, number);
-    }
-    return number < this.#firstUndoneNumber;
+    this.#toSettle = Math.max(this.#toSettle, number);
+    if (session.connection?.hasEnded) this.#firstUndone = Math.min(this.#firstUndone, number);
+    return number < this.#firstUndone;
   }
 
   #settleStep(kind: Settle["kind"], id: Bytes): Settle {
@@ -650,9 +632,8 @@ export class ProxyRetryRule implements Rule {
   isActive = false;
 
   check({ session, command }: ClientRequest): Verdict {
-    return command.path === "write" && session.attempt?.mustDelayWrite()
-      ? UNCONFIRMED_REPLY
-      : "run";
+    const mustDelay = command.path === "write" && session.attempt?.mustDelayWrite();
+    return mustDelay ? UNCONFIRMED_REPLY : "run";
   }
 }
 

@@ -93,9 +93,8 @@ export function runTransaction(
       bytesLeft -= memoryBytes(replies[replies.length - 1]);
     }
   });
-  return reply instanceof TransactionReply
-    ? new TransactionReply(replies, reply.dataReplies)
-    : reply;
+  if (!(reply instanceof TransactionReply)) return reply;
+  return new TransactionReply(replies, reply.dataReplies);
 }
 
 /** Runs a read whose failure or cost must not change what this node applies. */

@@ -66,9 +66,8 @@ export class OwnProxySessions {
 
   /** Like `settle`, for an unauthenticated client. An invented ID must not cause a log entry. */
   async settleIfKnown(step: Settle): Promise<boolean> {
-    const found = await this.#linearizableRead(() =>
-      Number(this.#options.table.find(step.id) !== undefined)
-    );
+    const { table } = this.#options;
+    const found = await this.#linearizableRead(() => Number(table.find(step.id) !== undefined));
     return found === 1 ? await this.settle(step, "disk") : found === 0;
   }
 

@@ -97,9 +97,8 @@ export class ProxySessionCommands implements WaitingProxySessions {
   admit(ticket: Ticket, db: number): ProxySessionRecord | ErrorReply {
     const { id, attempt, number, previous, confirmed, sentMs } = ticket;
     const record = this.#table.find(id) ??
-      (previous === 0 && this.#isRecent(sentMs)
-        ? this.#create(id, tenantOf(db))
-        : NO_LEADER_IN_TIME);
+      (previous === 0 && this.#isRecent(sentMs) ? this.#create(id, tenantOf(db)) : undefined);
+    if (record === undefined) return NO_LEADER_IN_TIME;
     if (record instanceof ErrorReply) return record;
     if (attempt < record.attempt || number <= record.last) return NO_LEADER_IN_TIME;
     if (previous !== 0 && previous !== record.tail) return NO_LEADER_IN_TIME;

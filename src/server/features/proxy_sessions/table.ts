@@ -60,12 +60,12 @@ export class ProxySessionTable extends StreamedTable {
   /** The memory of all kept replies. */
   replyBytes = 0;
   readonly #records = new Map<Bytes, ProxySessionRecord>();
-  readonly #countByTenant = new Map<TenantId, number>();
+  readonly #counts = new Map<TenantId, number>();
   readonly #byBlocked = new Map<string, ProxySessionRecord>();
   /** The sessions that have held pops. */
-  readonly #recordsWithPops = new Set<ProxySessionRecord>();
+  readonly #withPops = new Set<ProxySessionRecord>();
   /** The sessions that the next flush must write. */
-  readonly #changedRecords = new Set<ProxySessionRecord>();
+  readonly #changed = new Set<ProxySessionRecord>();
   #generation = 0;
 
   constructor() {
@@ -87,12 +87,12 @@ export class ProxySessionTable extends StreamedTable {
   /** The log time at which an expiry next puts back elements; Infinity: none will. */
   get putBackMs(): number {
     let usedMs = Infinity;
-    for (const record of this.#recordsWithPops) usedMs = Math.min(usedMs, record.usedMs);
+    for (const record of this.#withPops) usedMs = Math.min(usedMs, record.usedMs);
     return usedMs + PROXY_SESSION_LIFE_MS + SWEEP_MS;
   }
 
   countOf(tenant: TenantId): number {
-    return this.#countByTenant.get(tenant) ?? 0;
+    return this.#counts.get(tenant) ?? 0;
   }
 
   find(id: Bytes): ProxySessionRecord | undefined {
@@ -123,7 +123,7 @@ export class ProxySessionTable extends StreamedTable {
   /** Marks a record as used and as changed. Call it with each change of a record. */
   touch(record: ProxySessionRecord, nowMs: number): void {
     record.usedMs = nowMs;
-    this.#changedRecords.add(record);
+    this.#changed.add(record);
   }
 
   setBlocked(record: ProxySessionRecord, blocked: NumberedCommand | undefined): void {
@@ -134,13 +134,13 @@ export class ProxySessionTable extends StreamedTable {
 
   addPop(record: ProxySessionRecord, pop: NumberedCommand): void {
     record.pops.push(pop);
-    this.#recordsWithPops.add(record);
+    this.#withPops.add(record);
   }
 
   /** Removes and returns the held pops up to a number. */
   takePops(record: ProxySessionRecord, number: number): NumberedCommand[] {
     const taken = record.pops.splice(0, countUpTo(record.pops, number));
-    if (record.pops.length === 0) this.#recordsWithPops.delete(record);
+    if (record.pops.length === 0) this.#withPops.delete(record);
     return taken;
   }
 
@@ -183,19 +183,13 @@ export class ProxySessionTable extends StreamedTable {
     this.dropReplies(record, Infinity);
     this.setBlocked(record, undefined);
     this.#records.delete(record.id);
-    this.#changedRecords.delete(record);
-    this.#countByTenant.set(record.tenant, this.countOf(record.tenant) - 1);
+    this.#changed.delete(record);
+    this.#counts.set(record.tenant, this.countOf(record.tenant) - 1);
     if (record.storedAs !== 0) this.delete(record.storedAs);
   }
 
   protected onLoaded(values: Iterable<readonly [number, Bytes[]]>): void {
-    const indexes = [
-      this.#records,
-      this.#countByTenant,
-      this.#byBlocked,
-      this.#recordsWithPops,
-      this.#changedRecords,
-    ];
+    const indexes = [this.#records, this.#counts, this.#byBlocked, this.#withPops, this.#changed];
     for (const index of indexes) index.clear();
     this.replyBytes = 0;
     for (const [storedAs, parts] of values) this.#addRecord(decode(storedAs, parts));
@@ -203,18 +197,18 @@ export class ProxySessionTable extends StreamedTable {
 
   protected *takeChanged(): Generator<readonly [number, Encoder]> {
     const generation = this.#generation++;
-    for (const record of this.#changedRecords) {
+    for (const record of this.#changed) {
       yield [record.storedAs ||= this.newNumber(), encoderOf(record, generation)];
     }
-    this.#changedRecords.clear();
+    this.#changed.clear();
   }
 
   #addRecord(record: ProxySessionRecord): ProxySessionRecord {
     assert(!this.#records.has(record.id), "a session has one record");
     this.#records.set(record.id, record);
-    this.#countByTenant.set(record.tenant, this.countOf(record.tenant) + 1);
+    this.#counts.set(record.tenant, this.countOf(record.tenant) + 1);
     this.setBlocked(record, record.blocked);
-    if (record.pops.length > 0) this.#recordsWithPops.add(record);
+    if (record.pops.length > 0) this.#withPops.add(record);
     for (const { bytes } of record.replies) this.replyBytes += bytes;
     return record;
   }
