@@ -144,8 +144,8 @@ export class RaftGroup {
   readonly #leaderWork: LeaderWork;
   readonly #options: RaftGroupOptions;
   readonly #scheduler: TurnScheduler;
-  readonly #applySlices: ApplySlices;
-  readonly #applyBatches: ApplyBatches;
+  readonly #slices: ApplySlices;
+  readonly #batches: ApplyBatches;
   readonly #deadlines: Deadlines;
   readonly #raftTask: Task;
   readonly #digests: DigestHistory;
@@ -179,15 +179,11 @@ export class RaftGroup {
     this.#deadlines = deadlines;
     this.#reviewedConfiguration = raft.configuration;
     this.leadership = { isLeader: false, term: raft.status().term, leader: 0 };
-    this.#applySlices = new ApplySlices(clock, scheduler, log.lastIndex);
+    this.#slices = new ApplySlices(clock, scheduler, log.lastIndex);
     const digests = this.#digests = new DigestHistory(raft, link);
     digests.recordOwn(ops.applied);
     const schedule = () => scheduler.schedule();
-    this.#applyBatches = new ApplyBatches({
-      clock,
-      schedule,
-      isAwaited: () => this.#isEntryAwaited,
-    });
+    this.#batches = new ApplyBatches({ clock, schedule, isAwaited: () => this.#isEntryAwaited });
     const prng = new Prng(options.seed);
 
     // Each part is built from the parts before it.
@@ -212,13 +208,9 @@ export class RaftGroup {
     this.coldEntries = new ColdEntries(ops, identity.nodeId, schedule);
     this.versions = new StateVersions({ ...options, writes });
     const ownBytes = options.commandMemoryBytes;
-    const { settings } = metadata;
+    const { settings, held } = metadata;
     this.commandLimit = new CommandLimit({ raft, config, settings, self, ownBytes });
-    this.waiterDrops = new WaiterDrops(
-      { raft, writes, identity, schedule },
-      waiters,
-      metadata.held,
-    );
+    this.waiterDrops = new WaiterDrops({ raft, writes, identity, schedule }, waiters, held);
     this.dataLimits = new DataLimits(ops, config, metadata);
     this.useReports = new UseReports({ ops, link });
     const leaderWork = this.#leaderWork = new LeaderWork(this, options, prng);
@@ -249,8 +241,7 @@ export class RaftGroup {
         ops.readTogether(() => {
           if (!this.coldEntries.pauseIfCold(entries, 0)) this.#apply(entries);
         });
-        const isPaused = this.#applySlices.isOver || this.coldEntries.isPaused ||
-          this.#applyBatches.isPaused;
+        const isPaused = this.#slices.isOver || this.coldEntries.isPaused || this.#batches.isPaused;
         return isPaused ? ops.applied.index : undefined;
       },
       send: (messages) => link.send(messages),
@@ -369,7 +360,7 @@ export class RaftGroup {
 
   /** Whether the replay at startup is waiting for data from the disk. */
   get isReplaying(): boolean {
-    return this.coldEntries.isPaused && this.ops.applied.index < this.#applySlices.replayedIndex;
+    return this.coldEntries.isPaused && this.ops.applied.index < this.#slices.replayedIndex;
   }
 
   get isStopping(): boolean {
@@ -452,9 +443,9 @@ export class RaftGroup {
    * 6. Processes the Raft core's output, which applies committed entries and produces replies.
    */
   endTurn(nowMs: number): void {
-    if (this.coldEntries.tryResume() || this.#applySlices.isOver) this.raft.resumeApplying();
-    if (this.#applyBatches.resumeIfDue()) this.raft.resumeApplying();
-    this.#applySlices.beginTurn();
+    if (this.coldEntries.tryResume() || this.#slices.isOver) this.raft.resumeApplying();
+    if (this.#batches.resumeIfDue()) this.raft.resumeApplying();
+    this.#slices.beginTurn();
     this.#tickRaft(nowMs);
     this.driver.poll();
     this.reads.runLoaded();
@@ -479,7 +470,7 @@ export class RaftGroup {
     this.#options.clients.beforeEntries();
     const appliedBefore = this.ops.applied;
     let bytes = 0;
-    this.#applySlices.begin();
+    this.#slices.begin();
     for (let at = 0; at < entries.length; at++) {
       if (at > 0 && this.coldEntries.pauseIfCold(entries, at)) break;
       const entry = entries[at];
@@ -489,12 +480,10 @@ export class RaftGroup {
       if (entry.kind === "normal") this.writes.onEntryApplied();
       else if (entry.kind === "noop") this.#noopApplied();
       if (entry.index === this.#afterEntryHook?.index) this.#afterEntryHook.run();
-      if (this.#applySlices.endsAfter(entry.index)) break;
+      if (this.#slices.endsAfter(entry.index)) break;
     }
-    this.memoryDurability.onApplied(
-      appliedBefore,
-      entries[this.ops.applied.index - entries[0].index],
-    );
+    const lastApplied = entries[this.ops.applied.index - entries[0].index];
+    this.memoryDurability.onApplied(appliedBefore, lastApplied);
     this.#options.clients.entriesApplied(bytes);
     if (this.time.onApplied(this.leadership, this.#machine.exactTimeMs)) this.#scheduler.schedule();
     this.#appliedWaiters.onApplied(this.#appliedPosition);
@@ -502,7 +491,7 @@ export class RaftGroup {
     this.#leaderWork.checkDataLimits();
     // Unsent commands, and a leader's own, may have waited for these entries.
     if (this.writes.hasUnsent || isOutdated(appliedBefore)) this.#scheduler.schedule();
-    this.#applyBatches.onApplied(this.ops.applied.index - appliedBefore.index, bytes);
+    this.#batches.onApplied(this.ops.applied.index - appliedBefore.index, bytes);
   }
 
   /**
@@ -513,7 +502,7 @@ export class RaftGroup {
     const { clients, metadata, ops } = this.#options;
     return this.#role !== "follower" || ops.applied.term !== this.leadership.term ||
       this.raft.configuration.learners.length > 0 || ops.shards.isSharded || this.isDraining ||
-      ops.applied.index <= this.#applySlices.replayedIndex || !this.#appliedWaiters.isEmpty ||
+      ops.applied.index <= this.#slices.replayedIndex || !this.#appliedWaiters.isEmpty ||
       metadata.changes.hasReaders || clients.arePresent();
   }
 

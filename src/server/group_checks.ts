@@ -46,13 +46,11 @@ export class GroupChecks {
     const isIdle = writes.isIdle && !coldWrites.isActive && reads.isIdle;
     if (isIdle && appliedWaiters.isEmpty) return Infinity;
     const overdueMs = group.loopTime.nowForTimeoutsMs(nowMs, requestTimeoutMs);
-    const timeoutReductionMs = group.isIsolated
-      ? Math.max(0, requestTimeoutMs - ISOLATED_TIMEOUT_MS)
-      : 0;
+    const earlierMs = group.isIsolated ? Math.max(0, requestTimeoutMs - ISOLATED_TIMEOUT_MS) : 0;
     const mayWaitLonger = !group.isIsolated && writes.awaitsLink(nowMs, requestTimeoutMs);
-    if (!mayWaitLonger) writes.abandonOverdue(overdueMs + timeoutReductionMs, requestTimeoutMs);
+    if (!mayWaitLonger) writes.abandonOverdue(overdueMs + earlierMs, requestTimeoutMs);
     coldWrites.abandonOverdue(overdueMs);
-    reads.abandonOverdue(overdueMs + timeoutReductionMs);
+    reads.abandonOverdue(overdueMs + earlierMs);
     // Without disk space, the entries that reads wait for would not come in time.
     const isOutOfSpace = group.disk.isLogFull || snapshots?.missingSpace !== undefined;
     if (isOutOfSpace) reads.refuseUnapplied(nowMs);

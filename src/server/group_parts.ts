@@ -145,15 +145,8 @@ export function buildReads(
   machine: StateMachine,
 ): Reads {
   const { ops, metadata, identity, scheduler, clients } = options;
-  const {
-    blocking,
-    beforeRead,
-    countForTenant,
-    unread,
-    completeRead,
-    giveUpRead,
-    toLog,
-  } = clients;
+  const { blocking, beforeRead, countForTenant, unread } = clients;
+  const { completeRead, giveUpRead, toLog } = clients;
   return new Reads({
     ...options,
     prng,

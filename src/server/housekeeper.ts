@@ -125,11 +125,9 @@ export class Housekeeper {
     this.#lastIdleCheck = { atMs: nowMs, keyAccesses: this.#keyAccesses };
     const isQuiet = this.#lastIdleCheck.keyAccesses - last.keyAccesses < QUIET_ACCESSES_MAX;
     this.#quietPeriods = isQuiet ? this.#quietPeriods + 1 : 0;
-    const periodsSinceRelease = this.#quietPeriods - RELEASE_AFTER_PERIODS;
-    if (periodsSinceRelease > 0 && periodsSinceRelease % STILL_IDLE_PERIODS === 0) {
-      this.#options.onStillIdle();
-    }
-    if (periodsSinceRelease !== 0) return;
+    const sinceRelease = this.#quietPeriods - RELEASE_AFTER_PERIODS;
+    if (sinceRelease > 0 && sinceRelease % STILL_IDLE_PERIODS === 0) this.#options.onStillIdle();
+    if (sinceRelease !== 0) return;
     ops.shrinkMemory();
     this.#options.onIdle();
   }

@@ -71,25 +71,21 @@ export class LeaderSettings {
   #changes(): [name: Bytes, value: Bytes][] {
     const { config, renamedCommands, commandLimit, settings } = this.#options;
     const changes: [Bytes, Bytes][] = [];
-    const addIfChanged = (
-      name: Bytes,
-      initial: Bytes,
-      wantedValue: (logged: Bytes) => Bytes | number,
-    ) => {
+    const compare = (name: Bytes, initial: Bytes, wanted: (logged: Bytes) => Bytes | number) => {
       const logged = this.#proposed.get(name) ?? settings.find(name) ?? initial;
-      const value = String(wantedValue(logged));
+      const value = String(wanted(logged));
       if (value !== logged) changes.push([name, value]);
     };
-    addIfChanged(COMMAND_MEMORY_IN_EFFECT, "Infinity", (bytes) => commandLimit.wantedBytes(+bytes));
+    compare(COMMAND_MEMORY_IN_EFFECT, "Infinity", (bytes) => commandLimit.wantedBytes(+bytes));
     // The number of databases only grows.
     const databases = config.number("databases");
-    addIfChanged(
+    compare(
       DATABASES_IN_EFFECT,
       `${settings.databaseCount}`,
       (count) => Math.max(+count, databases),
     );
-    addIfChanged(RENAMED_IN_EFFECT, "", () => renamedText(renamedCommands));
-    addIfChanged(POP_DELIVERY_OF_LEADER, POP_DELIVERY_DEFAULT, () => config.text("pop-delivery"));
+    compare(RENAMED_IN_EFFECT, "", () => renamedText(renamedCommands));
+    compare(POP_DELIVERY_OF_LEADER, POP_DELIVERY_DEFAULT, () => config.text("pop-delivery"));
     return changes;
   }
 }

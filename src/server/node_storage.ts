@@ -178,11 +178,8 @@ function tryOpen(
   let log: RaftLog | undefined;
   let state: SqlDatabase | undefined;
   try {
-    const { pending, ...history } = DAMAGE_HISTORY.read(disk, directory.path) ??
-      { repairs: [] };
-    if (pending !== undefined && pending.kind !== "state") {
-      throw new UnrepairedError(pending);
-    }
+    const { pending, ...history } = DAMAGE_HISTORY.read(disk, directory.path) ?? { repairs: [] };
+    if (pending !== undefined && pending.kind !== "state") throw new UnrepairedError(pending);
     const mustInstall = Inspection.run(
       driver,
       disk,
@@ -250,11 +247,9 @@ function tryOpen(
     const parts = { log, snapshots, ops, metadata, reserve, faults };
     return assemble(driver, { ...outside, logger: options.logger, loader }, directory, parts);
   } catch (error) {
-    const openedState = state;
-    if (openedState !== undefined) {
-      ignoringDiskErrors(() => checkpoint(openedState, "closing", rawOutside.disk));
-    }
-    openedState?.close();
+    const opened = state;
+    if (opened) ignoringDiskErrors(() => checkpoint(opened, "closing", rawOutside.disk));
+    opened?.close();
     log?.abandon();
     directory.close();
     throw asStateDamage(error, directory.statePath);

@@ -234,10 +234,8 @@ export class ServerNodeView implements NodeView {
     wanted: number,
     timeoutMs: number,
   ): Promise<number | ErrorReply> {
-    const options = {
-      ...this.#options,
-      countFollowers: this.#options.group.replicas.acknowledgementCounter(),
-    };
+    const countFollowers = this.#options.group.replicas.acknowledgementCounter();
+    const options = { ...this.#options, countFollowers };
     return waitForReplicas(options, client as Session, wanted, timeoutMs);
   }
 

@@ -33,9 +33,8 @@ export function openAccounts(
   budget.commandBytes = () => group.commandLimit.bytes;
   budget.onEvicted = () => clientMemory.countEvicted();
   budget.arriving.onStall = budget.running.onStall = () => clientMemory.reportStall();
-  const reservedForPieces = pieceReserve(pieces, clock);
-  budget.gauge.reservedBytes = () =>
-    Math.max(reservedForPieces(), 2 * group.writes.large.nextBytes);
+  const pieceBytes = pieceReserve(pieces, clock);
+  budget.gauge.reservedBytes = () => Math.max(pieceBytes(), 2 * group.writes.large.nextBytes);
   connections.monitors.onAllocate = (bytes) => budget.allocates(bytes);
   backlog.heldBytesMax = budget.plan.limits.backlog;
   budget.open("documents", {
@@ -43,10 +42,7 @@ export function openAccounts(
     shrink: () => changes.recent.clear(),
   });
   budget.open("scripts", { bytes: () => scripting.bytes, shrink: () => scripting.dropCompiled() });
-  budget.open("tracking", {
-    bytes: () => tracking.bytes,
-    shrink: (targetBytes) => tracking.shrink(targetBytes),
-  });
+  budget.open("tracking", { bytes: () => tracking.bytes, shrink: (max) => tracking.shrink(max) });
   budget.open("writes", { bytes: () => group.writes.waitingBytes });
   budget.open("replies", {
     bytes: () => unread.bytes,
@@ -89,8 +85,7 @@ export function pieceReserve(
   return () => {
     const { bytes } = pieces;
     if (bytes !== lastChange.bytes) lastChange = { bytes, atMs: clock.monotonicMs() };
-    return bytes > 0 && clock.monotonicMs() - lastChange.atMs < RESERVE_LAPSE_MS
-      ? pieces.neededBytes
-      : 0;
+    const isArriving = bytes > 0 && clock.monotonicMs() - lastChange.atMs < RESERVE_LAPSE_MS;
+    return isArriving ? pieces.neededBytes : 0;
   };
 }

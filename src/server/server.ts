@@ -192,10 +192,9 @@ export class Server {
         : requestOf(session, ...this.access.asUser(session, command, argv));
       const verdict = this.#rules.check(request, "arrival");
       const isTaken = verdict === "run" ? this.#dispatch(request) : this.#decline(request, verdict);
-      if (!isTaken) this.admission.reservations.onRequestWaits(session);
-      else if (session.waitingSinceMs !== undefined) {
-        this.admission.reservations.onRequestBegun(session);
-      }
+      const { reservations } = this.admission;
+      if (!isTaken) reservations.onRequestWaits(session);
+      else if (session.waitingSinceMs !== undefined) reservations.onRequestBegun(session);
       return isTaken;
     } catch (error) {
       // Damage must stop the node. Stale reads run synchronously, and a listener that caught the
@@ -336,10 +335,8 @@ export class Server {
     if (pending.command.path === "read") pending = asLogged(pending, this.answers.unread);
     pending.session.attempt?.onLogged(pending);
     // A worker that would only block again on its empty queue may wait for the next entry.
-    if (!idleWorkers.isIdle) {
-      return idleWorkers.sendOrDefer(pending, (later) => this.#queueWrite(later));
-    }
-    this.#queueWrite(pending);
+    if (idleWorkers.isIdle) this.#queueWrite(pending);
+    else idleWorkers.sendOrDefer(pending, (later) => this.#queueWrite(later));
   }
 
   /** Queues a command for the next entry. On a slow disk, it first waits for its data. */

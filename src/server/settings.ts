@@ -156,9 +156,8 @@ export class Settings {
 
   /** Lets the replicated value of a preferred parameter apply again. */
   #stopPreferring(name: string): void {
-    if (this.#preferredNames.delete(name)) {
-      this.#options.config.adopt(name, this.#replicatedValue(name));
-    }
+    if (!this.#preferredNames.delete(name)) return;
+    this.#options.config.adopt(name, this.#replicatedValue(name));
   }
 
   /** The replicated value that applies on this node. */
@@ -188,12 +187,8 @@ export class Settings {
    */
   reportNotInForce(nowMs: number): void {
     const [setting] = this.#settingsNotInForce;
-    if (setting === undefined) {
-      this.#warnAtMs = undefined;
-      return;
-    }
-    this.#warnAtMs ??= nowMs + NOT_IN_FORCE_WARNING_MS;
-    if (nowMs >= this.#warnAtMs) {
+    if (setting === undefined) this.#warnAtMs = undefined;
+    else if (nowMs >= (this.#warnAtMs ??= nowMs + NOT_IN_FORCE_WARNING_MS)) {
       this.#warnAtMs = Infinity;
       this.#options.logger.warn(noEffectWarning(setting));
     }
@@ -233,10 +228,8 @@ export class Settings {
       const lowerName = name.toLowerCase();
       if (lowerName === "databases") return [name, this.#databasesText(Number(value))];
       if (lowerName === PASSWORD) return [name, this.#requirepassText(value)];
-      return [
-        name,
-        lowerName === "replicaof" || lowerName === "slaveof" ? this.#sourceText : value,
-      ];
+      if (lowerName === "replicaof" || lowerName === "slaveof") return [name, this.#sourceText];
+      return [name, value];
     });
   }
 
@@ -259,9 +252,8 @@ export class Settings {
   versionOf(name: Bytes): number {
     const { config, storage: { metadata: { users, settings } } } = this.#options;
     if (name === PASSWORD) return userVersion(users.find(DEFAULT_USER_NAME));
-    return settingVersion(
-      config.isOfNode(name) ? this.#nodeSettings.values.get(name) : settings.find(name),
-    );
+    const value = config.isOfNode(name) ? this.#nodeSettings.values.get(name) : settings.find(name);
+    return settingVersion(value);
   }
 
   /** CONFIG SET for a parameter that must still have `version`. Resolves to null otherwise. */
@@ -317,14 +309,10 @@ export class Settings {
       if (config.text(parameter.name) !== value) return [];
       return [{ parameter, value: this.#replicatedValue(parameter.name) ?? formerValues[i] }];
     }));
-    const isStillOurValue = (name: Bytes, i: number) =>
-      this.#nodeSettings.values.get(name) === own[i][1];
-    const restoreError = this.#persistNodeValues(
-      formerOwn.filter(([name], i) => isStillOurValue(name, i)),
-    );
-    return restoreError === undefined
-      ? reply
-      : unknownOutcome(`Some values remain set: ${restoreError.text}`);
+    const isOurs = (name: Bytes, i: number) => this.#nodeSettings.values.get(name) === own[i][1];
+    const restoreError = this.#persistNodeValues(formerOwn.filter(([name], i) => isOurs(name, i)));
+    if (restoreError === undefined) return reply;
+    return unknownOutcome(`Some values remain set: ${restoreError.text}`);
   }
 
   /** CONFIG REWRITE: writes what CONFIG SET has changed to the configuration file. */

@@ -288,7 +288,7 @@ class TransactionRun {
   /** Size of the replies read so far. */
   #readBytes = 0;
   /** When the last data command ended, on the monotonic clock; undefined after any other. */
-  #lastCommandEndedMs: number | undefined;
+  #lastEndedMs: number | undefined;
   /** The protocol version of each reply. */
   #protocols: (2 | 3)[] = [];
 
@@ -331,7 +331,7 @@ class TransactionRun {
     const written = new WrittenReplies();
     this.#protocols = [];
     this.#readBytes = 0;
-    this.#lastCommandEndedMs = undefined;
+    this.#lastEndedMs = undefined;
     const { work } = context.ops;
     try {
       for (const each of this.#queue) {
@@ -356,7 +356,7 @@ class TransactionRun {
     written: WrittenReplies,
   ): Reply | Promise<Reply> {
     if (each.command.path !== "local") return this.#runData(context, each, written);
-    this.#lastCommandEndedMs = undefined;
+    this.#lastEndedMs = undefined;
     return this.#runLocal(each.command, each.argv);
   }
 
@@ -442,7 +442,7 @@ class TransactionRun {
     this.#options.monitor(this.#session, command, argv, db);
     const isTracked = this.#session.tracking !== undefined;
     const dataCommand = command as DataCommand;
-    const startMs = this.#lastCommandEndedMs ?? this.#options.answers.monotonicMs();
+    const startMs = this.#lastEndedMs ?? this.#options.answers.monotonicMs();
     const runnable = isTracked
       ? this.#options.noting(this.#session, dataCommand, /* isOneOfMany */ true)
       : dataCommand;
@@ -451,14 +451,9 @@ class TransactionRun {
       : written.run(context, runnable, argv);
     context.callObserver?.release();
     context.isLocal = isLocal;
-    this.#options.answers.audit?.recordCommand(this.#session, command, argv, reply, db);
-    this.#lastCommandEndedMs = this.#options.answers.recordExecCommand(
-      this.#session,
-      command,
-      argv,
-      startMs,
-      reply,
-    );
+    const { answers } = this.#options;
+    answers.audit?.recordCommand(this.#session, command, argv, reply, db);
+    this.#lastEndedMs = answers.recordExecCommand(this.#session, command, argv, startMs, reply);
     return reply;
   }
 

@@ -96,9 +96,8 @@ export class Acceptance {
     if (this.#selects("removed member", 0.5) && !await this.#removeVoter()) return;
     const election = ELECTION_STEPS.find((step) => this.#selects(step, 0.1));
     if (election !== undefined && !await this.#testElection(election)) return;
-    if (!await within(LIMIT_MS, isConverged)) {
-      reportStuck("all nodes converge", "they do not again");
-    }
+    if (await within(LIMIT_MS, isConverged)) return;
+    reportStuck("all nodes converge", "they do not again");
   }
 
   /** Whether to run a step. `share` is the share of the seeds that run it. */
@@ -318,10 +317,8 @@ export class Acceptance {
     const outlastsElection = requestTimeoutMs > electionMs * ELECTION_TIMEOUTS;
     if (leader === undefined || others.length < 2 || !outlastsElection) return true;
     const reads = this.#readFrom(others);
-    world.scheduler.after(
-      random.next() * READS_SPREAD_MS,
-      () => leader.crash(/* isPowerLost */ false, "to be replaced"),
-    );
+    const crashMs = random.next() * READS_SPREAD_MS;
+    world.scheduler.after(crashMs, () => leader.crash(/* isPowerLost */ false, "to be replaced"));
     const isAnswered = await within(LIMIT_MS, () => reads.open === 0);
     if (isAnswered && reads.refused === "") return true;
     return reportStuck(
@@ -459,10 +456,8 @@ export class Acceptance {
     if (random.next() < 0.4) {
       // Fill the new node's disk, so that it first refuses what it is sent.
       node.machine.rules.fullShare = 1;
-      world.scheduler.after(
-        random.next() * DISK_FULL_MS_MAX,
-        () => node.machine.rules.fullShare = 0,
-      );
+      const fullMs = random.next() * DISK_FULL_MS_MAX;
+      world.scheduler.after(fullMs, () => node.machine.rules.fullShare = 0);
     }
     if (random.next() < 0.5 && !await this.#handOverAmidChange()) return false;
     const isVoter = await within(LIMIT_MS, () => this.#voters.includes(node.id));

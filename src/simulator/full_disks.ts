@@ -24,20 +24,15 @@ export async function fillDisks(
   const leader = () => voters.find(({ group }) => group?.leadership.isLeader);
   const term = () => Math.max(...voters.map(({ group }) => group?.leadership.term ?? 0));
   const firstLeader = leader();
-  if (
-    firstLeader === undefined || voters.length < 3 || voters.some(({ machine }) => machine.isReal)
-  ) {
-    return true;
-  }
+  if (firstLeader === undefined || voters.length < 3) return true;
+  if (voters.some(({ machine }) => machine.isReal)) return true;
   const keepsLeader = async (when: string): Promise<boolean> => {
     const termBefore = term();
     const endMs = scheduler.nowMs + SETTLE_MS;
     await within(SETTLE_MS, () => scheduler.nowMs >= endMs);
-    if (term() - termBefore <= TERMS_MAX) return true;
-    return reportStuck(
-      "the leader stays while all disks are full",
-      `${when}: ${term() - termBefore} terms`,
-    );
+    const terms = term() - termBefore;
+    if (terms <= TERMS_MAX) return true;
+    return reportStuck("the leader stays while all disks are full", `${when}: ${terms} terms`);
   };
   const answersRead = async (node: SimNode): Promise<boolean> => {
     let isWritten = false;

@@ -34,9 +34,8 @@ function clockError({ group, process }: SimNode): string | undefined {
     return undefined;
   }
   const aheadMs = process!.clock.wallMs() - group!.time.wallUs() / 1000;
-  return Math.abs(aheadMs) > CLOCK_ERROR_MS_MAX
-    ? `its clock is ${aheadMs} ms ahead of the log's`
-    : undefined;
+  const isWrong = Math.abs(aheadMs) > CLOCK_ERROR_MS_MAX;
+  return isWrong ? `its clock is ${aheadMs} ms ahead of the log's` : undefined;
 }
 
 /** Counts the purged entries that are still there. */
@@ -87,8 +86,6 @@ export function reclaimAndCountPurgedRows({ storage, machine }: SimNode): number
   if (storage === undefined || !(machine instanceof MemoryMachine)) return 0;
   const { log } = storage;
   while (log.reclaim());
-  const counts = machine.logs.map((raw) =>
-    Number(raw.prepare(PURGED_ROWS_QUERY).get(log.firstIndex)?.rows)
-  );
-  return counts.reduce((sum, count) => sum + count, 0);
+  const rows = machine.logs.map((raw) => raw.prepare(PURGED_ROWS_QUERY).get(log.firstIndex));
+  return rows.reduce((sum, row) => sum + Number(row?.rows), 0);
 }

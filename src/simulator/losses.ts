@@ -215,9 +215,8 @@ async function writeSome(
   countMax: number,
   nodes?: readonly SimNode[],
 ): Promise<void> {
-  for (let left = 1 + options.random.below(countMax); left > 0; left--) {
-    await writeUntilDone(options, nodes);
-  }
+  const count = 1 + options.random.below(countMax);
+  for (let i = 0; i < count; i++) await writeUntilDone(options, nodes);
 }
 
 /** Writes through one of the nodes until that succeeds. */

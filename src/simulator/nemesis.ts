@@ -188,9 +188,8 @@ export class Nemesis {
   /** Injects a kind of fault repeatedly, on average once in `intervalMs`. */
   #scheduleFault(kind: string, intervalMs: number): void {
     this.#world.scheduler.after(intervalMs * (0.2 + this.#random.next() * 1.6), () => {
-      if (this.#world.isHealed || (this.#world.oracle.hasLost && !FAULTS_AFTER_LOSS.test(kind))) {
-        return;
-      }
+      if (this.#world.isHealed) return;
+      if (this.#world.oracle.hasLost && !FAULTS_AFTER_LOSS.test(kind)) return;
       const isEarly = this.#world.selection !== undefined && this.#world.oracle.commit === 0;
       const isInjected = !isEarly && this.#faults[kind]();
       if (isInjected) this.#world.count(kind);
@@ -266,11 +265,8 @@ export class Nemesis {
     "verify": () => this.#request({ kind: "verify" }),
     "move": () => {
       const movers = this.#random.next() < 0.5 ? this.#world.nodes : [this.#anyNode()];
-      return moveToNewAddresses(
-        this.#world,
-        movers,
-        (node) => this.#crash(node, /* isPowerLost */ false),
-      );
+      const crash = (node: SimNode) => this.#crash(node, /* isPowerLost */ false);
+      return moveToNewAddresses(this.#world, movers, crash);
     },
   };
 

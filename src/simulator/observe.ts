@@ -97,10 +97,8 @@ export function watchNode(
     newestVersionOf: (other) => world.newestVersions.get(other) ?? 0,
   });
   function noteGuessedTime(): void {
-    const { time: { timeForPeers }, leadership: { isLeader, term } } = group;
-    if (isLeader && timeForPeers !== undefined) {
-      world.time.onGuessInherited(term, timeForPeers.guessedIn);
-    }
+    const { time: { timeForPeers: time }, leadership: { isLeader, term } } = group;
+    if (isLeader && time !== undefined) world.time.onGuessInherited(term, time.guessedIn);
   }
   before(group.time, "onApplied", ({ term }) => {
     if (storage.ops.applied.term === term) noteGuessedTime();
@@ -222,9 +220,7 @@ function watchLog(id: number, { log, ops }: NodeStorage, oracle: Oracle): void {
   });
   const settle = (): void => {
     log.settle();
-    if (inProgress !== undefined && log.lastIndex >= inProgress.lastIndex) {
-      inProgress.recordAppended();
-    }
+    if (inProgress && log.lastIndex >= inProgress.lastIndex) inProgress.recordAppended();
     inProgress = undefined;
   };
   around(log, "compact", (compact, meta) => {
@@ -288,9 +284,8 @@ function watchState(
   around(ops, "setApplied", (setApplied, state) => {
     const last = ops.applied;
     setApplied(state);
-    const timeline = node.applyingTimeline?.has(last)
-      ? node.applyingTimeline
-      : oracle.timelines.timelineOf(state);
+    const applying = node.applyingTimeline;
+    const timeline = applying?.has(last) ? applying : oracle.timelines.timelineOf(state);
     world.positions.onApplied(node, timeline, ops.changeCount > changeCount);
     if (accessChange) {
       oracle.withTimeline(timeline, () => oracle.checkLastingEffect(accessChange, state.index));

@@ -31,13 +31,11 @@ export async function failBehindProxy(
   const limitMs = LIMIT_MS + Math.floor(COPIED_BYTES / voters[0].rules.pieceBytes) * PIECE_MS;
   // Waits until each client has completed two more exchanges, or else reports a violation.
   const expectProgress = async (when: string): Promise<void> => {
-    const progressBefore = [...progress];
-    if (
-      await within(limitMs, () => progress.every((count, at) => count > progressBefore[at] + 1))
-    ) return;
+    const before = [...progress];
+    if (await within(limitMs, () => progress.every((count, at) => count > before[at] + 1))) return;
     reportStuck(
       "clients of a proxy go on",
-      `${when}: from ${progressBefore} to ${progress}; ${core.nodes.reasons}`,
+      `${when}: from ${before} to ${progress}; ${core.nodes.reasons}`,
     );
   };
   await expectProgress("at the start");

@@ -17,7 +17,7 @@ export interface ScenariosOptions {
 }
 
 /** Ways in which a leader loses its followers. */
-const WAYS_TO_LOSE_FOLLOWERS = [
+const FOLLOWER_LOSSES = [
   "alone",
   "deaf",
   "mute",
@@ -58,7 +58,7 @@ export class Scenarios {
     const { electionTimeoutMs, areClocksFair } = world;
     const leader = this.#anyLeader();
     if (leader === undefined || world.nodes.length < 3) return false;
-    const way = random.pick(WAYS_TO_LOSE_FOLLOWERS);
+    const way = random.pick(FOLLOWER_LOSSES);
     world.note(`scenario: ${leader.name} leads, then ${way}`);
     const hasRival = way === "usurped" || way === "forgotten";
     const isLong = hasRival ||
@@ -306,10 +306,8 @@ export class Scenarios {
     const lost = anyNode();
     if (random.next() < 0.3) this.#fillLeaderPipeline(lost);
     for (let left = 3 + random.below(4); left > 0; left--) {
-      later(
-        random.next() * 60,
-        () => this.#popOrPush(random.next() < 0.5 ? anyNode() : lost, "wait"),
-      );
+      const pop = () => this.#popOrPush(random.next() < 0.5 ? anyNode() : lost, "wait");
+      later(random.next() * 60, pop);
     }
     later(80 + random.next() * 100, () => {
       if (random.next() < 0.4) return crash(lost, random.next() < 0.5);
@@ -464,11 +462,7 @@ export class Scenarios {
     return this.#options.random.pick(leaders);
   }
 
-  #loseFollowers(
-    leader: SimNode,
-    way: (typeof WAYS_TO_LOSE_FOLLOWERS)[number],
-    forMs: number,
-  ): void {
+  #loseFollowers(leader: SimNode, way: (typeof FOLLOWER_LOSSES)[number], forMs: number): void {
     const { world, random, later } = this.#options;
     const { network } = world;
     const others = world.nodesExcept(leader);

@@ -289,11 +289,8 @@ class Simulation {
   }
 
   #addJoiner(replica = false): SimNode {
-    return this.#addNode(
-      this.#world.nodes.map(({ address }) => address),
-      /* bootstrapExpect */ 0,
-      replica,
-    );
+    const addresses = this.#world.nodes.map(({ address }) => address);
+    return this.#addNode(addresses, /* bootstrapExpect */ 0, replica);
   }
 
   #addNode(join: readonly string[], bootstrapExpect: number, replica = false): SimNode {

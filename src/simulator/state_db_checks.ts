@@ -68,8 +68,6 @@ export function findInconsistency(state: SqlDatabase): string | undefined {
 function hasOrphans(entries: readonly StoredEntry[]): boolean {
   const owners = entries.filter(({ section }) => section === GROUPS || section === CONSUMERS);
   const ownerTags = owners.map(({ tag }) => tag);
-  const ownedSections = [CONSUMERS, PENDING, CONSUMER_PENDING, DELIVERIES];
-  return entries.some(({ section, key }) =>
-    ownedSections.includes(section) && !ownerTags.includes(key)
-  );
+  const owned = [CONSUMERS, PENDING, CONSUMER_PENDING, DELIVERIES];
+  return entries.some(({ section, key }) => owned.includes(section) && !ownerTags.includes(key));
 }

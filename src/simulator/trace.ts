@@ -7,7 +7,7 @@ export class Trace {
   /** All lines, if they are kept. */
   readonly lines: string[] = [];
   readonly keepsAllLines: boolean;
-  #recentLines: string[] = [];
+  #recent: string[] = [];
 
   /** `keepsAllLines`: keeps every line, also those of single messages. */
   constructor(keepsAllLines: boolean) {
@@ -20,10 +20,8 @@ export class Trace {
       this.hash = Math.imul(this.hash ^ line.charCodeAt(i), 0x01000193) >>> 0;
     }
     if (this.keepsAllLines) this.lines.push(line);
-    this.#recentLines.push(line);
-    if (this.#recentLines.length > KEPT_LINES * 2) {
-      this.#recentLines = this.#recentLines.slice(-KEPT_LINES);
-    }
+    this.#recent.push(line);
+    if (this.#recent.length > KEPT_LINES * 2) this.#recent = this.#recent.slice(-KEPT_LINES);
   }
 
   /** Hashes an event that is too frequent for a line. */
@@ -32,6 +30,6 @@ export class Trace {
   }
 
   tail(count: number): string[] {
-    return this.#recentLines.slice(-count);
+    return this.#recent.slice(-count);
   }
 }

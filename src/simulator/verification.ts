@@ -13,7 +13,7 @@ const ATTEMPTS_MAX = 6;
 /** Verifies a healed cluster until all running members are intact and equal. */
 export async function verifyUntilSound(options: AcceptanceOptions): Promise<boolean> {
   const { world, within, pass, isConverged, reportStuck } = options;
-  let lastVerification: Verification | undefined;
+  let outcome: Verification | undefined;
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
     // A repair whose request is lost waits for its timeout, which is longer than all attempts.
     if (attempt === ATTEMPTS_MAX - 1) {
@@ -21,19 +21,16 @@ export async function verifyUntilSound(options: AcceptanceOptions): Promise<bool
     }
     await within(LIMIT_MS, () => isConverged() && world.leader !== undefined);
     const damagedIds = world.nodes.filter(({ isDamaged }) => isDamaged).map(({ id }) => id);
-    lastVerification = await verify(options);
-    const suspects = lastVerification?.members.filter(({ result }) => result !== "ok");
+    outcome = await verify(options);
+    const suspects = outcome?.members.filter(({ result }) => result !== "ok");
     if (suspects?.some(({ id, result }) => result !== "unverified" && !damagedIds.includes(id))) {
-      return reportStuck(
-        "a verification blames only damaged nodes",
-        JSON.stringify(lastVerification),
-      );
+      return reportStuck("a verification blames only damaged nodes", JSON.stringify(outcome));
     }
     const isGone = (id: number): boolean => world.nodes.every(({ lastId }) => lastId !== id);
     if (suspects?.every(({ id }) => isGone(id))) return true;
     await pass(STOP_MS);
   }
-  return reportStuck("a damaged node is repaired", JSON.stringify(lastVerification));
+  return reportStuck("a damaged node is repaired", JSON.stringify(outcome));
 }
 
 /** One of at least three voters has lost a write. It must be outvoted, also if it leads. */

@@ -116,9 +116,7 @@ export class DeferredTlsSocket extends EventEmitter implements DialedSocket {
 
   #forward(socket: Socket, events: readonly string[]): void {
     for (const event of events) {
-      socket.on(event, (value: unknown) => {
-        if (socket === this.#socket) this.emit(event, value);
-      });
+      socket.on(event, (value: unknown) => socket === this.#socket && this.emit(event, value));
     }
   }
 }

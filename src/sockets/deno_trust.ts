@@ -73,10 +73,7 @@ function chainDefect(
 function isCanonical(certificate: Uint8Array): boolean {
   const [signed, , signature] = partsOf(certificate);
   const algorithm = partsOf(signed).find(([tag]) => tag === TAG.sequence)!;
-  const canonical = encodeSequence([
-    signed,
-    algorithm,
-    encodeBitString(contentOf(signature).subarray(1)),
-  ]);
+  const signatureBits = encodeBitString(contentOf(signature).subarray(1));
+  const canonical = encodeSequence([signed, algorithm, signatureBits]);
   return Buffer.compare(canonical, certificate) === 0;
 }

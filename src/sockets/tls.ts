@@ -44,7 +44,7 @@ function handshake(dial: TlsDial, tcp?: Socket): TLSSocket {
     servername,
     rejectUnauthorized: verifies !== "nothing",
     checkServerIdentity(name, certificate) {
-      const reason = IS_DENO && ca && distrustReason(socket, cachedCertificates(ca), "serverAuth");
+      const reason = IS_DENO && ca && distrustReason(socket, parsePem(ca), "serverAuth");
       if (reason) return new Error(reason);
       dial.onCertificate?.(certificate.fingerprint256);
       return verifies === "name" ? tls.checkServerIdentity(name, certificate) : undefined;
@@ -128,9 +128,7 @@ export class TlsServer {
     const handshakes = this.#handshakes;
     const key = connectionKey(socket);
     handshakes.set(key, onSecured);
-    socket.on("close", () => {
-      if (handshakes.get(key) === onSecured) handshakes.delete(key);
-    });
+    socket.on("close", () => handshakes.get(key) === onSecured && handshakes.delete(key));
   }
 
   #finish(socket: TLSSocket): void {
@@ -153,9 +151,7 @@ export class TlsServer {
     if (!socket.authorized && Object.keys(socket.getPeerCertificate() ?? {}).length === 0) {
       return authClients === "yes" ? "the client has sent no certificate" : undefined;
     }
-    const reason = IS_DENO
-      ? distrustReason(socket, cachedCertificates(ca!), "clientAuth")
-      : undefined;
+    const reason = IS_DENO ? distrustReason(socket, parsePem(ca!), "clientAuth") : undefined;
     return reason ?? (socket.authorized ? undefined : verificationFailure(socket));
   }
 
@@ -182,18 +178,11 @@ export function defaultCiphers(): string {
 export function runtimeDefectOf(material: TlsMaterial, isForPeers: boolean): string | undefined {
   if (!IS_DENO) return undefined;
   const { cert, ca, authClients } = material;
-  if (isForPeers && !hasVersion3(cachedCertificates(cert)[0])) {
-    return `the certificate ${OLD_VERSION_REASON}`;
-  }
+  if (isForPeers && !hasVersion3(parsePem(cert)[0])) return `the certificate ${OLD_VERSION_REASON}`;
   if (ca === undefined || (authClients === "no" && !isForPeers)) return undefined;
-  const bytes = [cert, ca].flatMap(cachedCertificates).reduce(
-    (sum, { raw }) => sum + raw.length,
-    0,
-  );
+  const bytes = [cert, ca].flatMap(parsePem).reduce((sum, { raw }) => sum + raw.length, 0);
   if (bytes <= HANDSHAKE_BYTES_MAX) return undefined;
-  return `Deno sends all ${
-    cachedCertificates(ca).length
-  } certificates of --tls-ca-cert-file in each ` +
+  return `Deno sends all ${parsePem(ca).length} certificates of --tls-ca-cert-file in each ` +
     "handshake, which clients refuse as too long: keep only the CAs of your clients and nodes";
 }
 
@@ -205,18 +194,13 @@ function serverContext(material: TlsMaterial): SecureContextOptions {
   const { cert, ca, authClients } = material;
   if (!IS_DENO || ca === undefined || authClients !== "no") return contextOptions(material);
   // Deno 2.9.6 appends all CAs to the chain. Other runtimes append the missing issuers.
-  const issuers = certificationPath(
-    cachedCertificates(cert).at(-1)!,
-    cachedCertificates(ca),
-    Date.now(),
-  )
-    .slice(1);
+  const issuers = certificationPath(parsePem(cert).at(-1)!, parsePem(ca), Date.now()).slice(1);
   return { ...contextOptions(material), ca: issuers.map(String) };
 }
 
 const parsedFiles = new WeakMap<Buffer, readonly X509Certificate[]>();
 
-function cachedCertificates(pem: Buffer): readonly X509Certificate[] {
+function parsePem(pem: Buffer): readonly X509Certificate[] {
   if (!parsedFiles.has(pem)) parsedFiles.set(pem, certificatesIn(pem));
   return parsedFiles.get(pem)!;
 }

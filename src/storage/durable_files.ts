@@ -25,7 +25,7 @@ export interface FileCalls {
 }
 
 /** How long to wait for a file that a thread, a backup or a virus scanner has open (Windows). */
-const IN_USE_WAIT_MS = 5000;
+const WAIT_MS_MAX = 5000;
 const PAUSE_MS = 20;
 /** The error codes of Windows for such a file. */
 const IN_USE_CODES: ReadonlySet<string | undefined> = new Set(["EPERM", "EACCES", "EBUSY"]);
@@ -67,9 +67,7 @@ export function durableFiles(calls: FileCalls): DurableFiles {
       try {
         return change();
       } catch (error) {
-        if (!isWindows || !IN_USE_CODES.has(errnoOf(error)) || waitedMs >= IN_USE_WAIT_MS) {
-          throw error;
-        }
+        if (!isWindows || !IN_USE_CODES.has(errnoOf(error)) || waitedMs >= WAIT_MS_MAX) throw error;
         calls.pause(PAUSE_MS);
       }
     }

@@ -9,14 +9,10 @@ import { expiredThroughMs, isExpiredAt } from "./expiry_rule.ts";
 import type { WallOffsets } from "./wall_offsets.ts";
 
 /** What decides whether a stored expiry has taken effect, besides the time. */
-type ExpiryRules = { readonly version: number; readonly wall: WallOffsets };
+type Rules = { readonly version: number; readonly wall: WallOffsets };
 
 /** The number of fields that have expired at `logTimeMs`. */
-export function countExpiredFields(
-  rules: ExpiryRules,
-  hash: HashOperations,
-  logTimeMs: number,
-): number {
+export function countExpiredFields(rules: Rules, hash: HashOperations, logTimeMs: number): number {
   const { fromMs, toMs } = uncertainExpiries(rules, logTimeMs);
   let count = hash.countExpiringBefore(fromMs);
   // Visit each distinct expiry in the uncertain range, latest first.
@@ -32,7 +28,7 @@ export function countExpiredFields(
 
 /** Whether all fields have expired at `logTimeMs`, so that the hash no longer exists. */
 export function haveAllFieldsExpired(
-  rules: ExpiryRules,
+  rules: Rules,
   hash: HashOperations,
   logTimeMs: number,
 ): boolean {
@@ -49,7 +45,7 @@ export function haveAllFieldsExpired(
  * none from `toMs` on. The range is empty unless the wall clock has been adjusted.
  */
 function uncertainExpiries(
-  { version, wall }: ExpiryRules,
+  { version, wall }: Rules,
   logTimeMs: number,
 ): { readonly fromMs: number; readonly toMs: number } {
   let minOffsetMs = wall.offsetMs;

@@ -18,9 +18,7 @@ export function listpackBytes(text: Bytes): number {
   const number = parseInt64(text);
   if (number !== undefined) return listpackIntegerBytes(number);
   const { length } = text;
-  let headerBytes = 5;
-  if (length < 64) headerBytes = 1;
-  else if (length < 4096) headerBytes = 2;
+  const headerBytes = length < 64 ? 1 : length < 4096 ? 2 : 5;
   const size = headerBytes + length;
   return size + backLengthBytes(size);
 }

@@ -141,11 +141,9 @@ export class FrameReader {
     const chunk = this.#chunk;
     if (chunk === undefined) return undefined;
     if (this.#partialBytes > 0) return this.#finishPartial(chunk);
-    const availableBytes = chunk.length - this.#at;
-    const frameBytes = availableBytes >= HEADER_BYTES
-      ? this.#frameBytes(chunk, this.#at)
-      : HEADER_BYTES;
-    if (availableBytes < frameBytes || availableBytes < HEADER_BYTES) {
+    const restBytes = chunk.length - this.#at;
+    const frameBytes = restBytes >= HEADER_BYTES ? this.#frameBytes(chunk, this.#at) : HEADER_BYTES;
+    if (restBytes < frameBytes || restBytes < HEADER_BYTES) {
       return this.#bufferPartial(chunk, chunk.length);
     }
     const start = this.#at;
@@ -166,12 +164,8 @@ export class FrameReader {
     const bytes = end - this.#at;
     if (bytes > 0) {
       const needed = this.#partialBytes + bytes;
-      this.#partialFrame = growBuffer(
-        this.#partialFrame,
-        this.#partialBytes,
-        needed,
-        Math.max(needed, this.#expectedBytes()),
-      );
+      const bytesMax = Math.max(needed, this.#expectedBytes());
+      this.#partialFrame = growBuffer(this.#partialFrame, this.#partialBytes, needed, bytesMax);
       chunk.copy(this.#partialFrame, this.#partialBytes, this.#at, end);
       this.#partialBytes = needed;
       this.#at = end;
@@ -190,10 +184,8 @@ export class FrameReader {
 
   #finishPartial(chunk: Buffer): Frame | undefined {
     if (this.#partialBytes < HEADER_BYTES) {
-      this.#bufferPartial(
-        chunk,
-        Math.min(chunk.length, this.#at + HEADER_BYTES - this.#partialBytes),
-      );
+      const headerEnd = this.#at + HEADER_BYTES - this.#partialBytes;
+      this.#bufferPartial(chunk, Math.min(chunk.length, headerEnd));
       if (this.#partialBytes < HEADER_BYTES) return undefined;
     }
     const frameBytes = this.#frameBytes(this.#partialFrame!, 0);
@@ -207,9 +199,6 @@ export class FrameReader {
 }
 
 function toFrame(bytes: Buffer, start: number, end: number, ownsPayload: boolean): Frame {
-  return {
-    type: bytes[start + 4],
-    payload: bytes.subarray(start + HEADER_BYTES, end),
-    ownsPayload,
-  };
+  const payload = bytes.subarray(start + HEADER_BYTES, end);
+  return { type: bytes[start + 4], payload, ownsPayload };
 }

@@ -176,10 +176,8 @@ export class MemberLink {
    * report proves no large transfer, because heartbeats alone also add up to `BACKLOG_BYTES`.
    */
   #onProgress(isInbound: boolean, backlogMs: number): void {
-    const previousReportAtMs = this.#lastReportAtMs;
+    const previousMs = this.#lastReportAtMs;
     this.#lastReportAtMs = this.#clock.monotonicMs();
-    if (this.#lastReportAtMs - previousReportAtMs < STALL_MS) {
-      this.#onTransfer({ isInbound, backlogMs });
-    }
+    if (this.#lastReportAtMs - previousMs < STALL_MS) this.#onTransfer({ isInbound, backlogMs });
   }
 }

@@ -350,13 +350,8 @@ export class Peers {
       if (retriesInPlaintext) {
         this.#warn("TLS with a node failed: continuing in plaintext", { address, reason: why });
       }
-      this.#dial(
-        address,
-        to,
-        options,
-        isPlaintext || retriesInPlaintext,
-        triesNextSecret ? otherSecrets : secrets,
-      );
+      const nextSecrets = triesNextSecret ? otherSecrets : secrets;
+      this.#dial(address, to, options, isPlaintext || retriesInPlaintext, nextSecrets);
     };
     this.#connections.add(
       PeerConnection.dial(socket, { ...to, address }, { ...options, secret, onClosed }),
@@ -369,10 +364,8 @@ export class Peers {
       [...this.#handlers.keys()].filter(({ purpose }) =>
         purpose === "shard" || purpose === "control"
       ).length;
-    if (
-      this.#isStopped ||
-      this.#connections.size - this.#members.size - exemptConnections > unknownPeersMax
-    ) {
+    const unknownPeers = this.#connections.size - this.#members.size - exemptConnections;
+    if (this.#isStopped || unknownPeers > unknownPeersMax) {
       socket.on("error", () => {});
       socket.destroy();
       return;
@@ -499,12 +492,8 @@ export class Peers {
       return connection.close("");
     }
     this.#handlers.set(connection, {
-      frame: (frame) => {
-        if (!link.receive(frame)) this.#onFrame(link.messages, frame);
-      },
-      closed: () => {
-        if (link.messages.isEstablished) this.#options.interrupted?.(nodeId);
-      },
+      frame: (frame) => link.receive(frame) || this.#onFrame(link.messages, frame),
+      closed: () => link.messages.isEstablished && this.#options.interrupted?.(nodeId),
     });
     link.attach(connection);
   }
@@ -524,10 +513,9 @@ export class Peers {
   #onFrame(connection: PeerConnection, frame: Frame): void {
     const handler = this.#handlers.get(connection);
     if (handler !== undefined) return handler.frame(frame);
-    if (frame.type !== FRAME.ping) this.#options.onMessage(connection.remote.nodeId, frame);
-    else if (frame.payload.length > 0) {
-      this.#options.onPing(connection.remote.nodeId, frame.payload);
-    }
+    const { nodeId } = connection.remote;
+    if (frame.type !== FRAME.ping) this.#options.onMessage(nodeId, frame);
+    else if (frame.payload.length > 0) this.#options.onPing(nodeId, frame.payload);
   }
 
   #onClosed(connection: PeerConnection, reason: string): void {

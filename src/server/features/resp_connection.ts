@@ -51,9 +51,7 @@ export class RespConnection {
     socket.on("drain", () => this.#checkWaiters());
     socket.on("error", (error) => this.close(error));
     // An end during the handshake is followed by an error with the reason.
-    socket.on("end", () => {
-      if (this.#state === "open") this.close();
-    });
+    socket.on("end", () => this.#state === "open" && this.close());
     socket.on("close", () => this.close());
     socket.once("timeout", () => this.close());
   }
@@ -93,9 +91,7 @@ export class RespConnection {
         resolve(isInTime);
       };
       const timer = setTimeout(() => end(false), Math.min(timeoutMs, TIMER_MS_MAX));
-      const check = () => {
-        if (isOver()) end(true);
-      };
+      const check = () => isOver() && end(true);
       this.#waiterChecks.add(check);
     });
   }

@@ -29,14 +29,8 @@ const SHRINK_ORDER: readonly { name: AccountName; level: number; keeps: number }
  * The accounts whose memory stays allocated for clients between commands. Together they are limited
  * to `MemoryPlan.heldBytes`.
  */
-const HELD_ACCOUNTS: readonly AccountName[] = [
-  "tracking",
-  "replies",
-  "messages",
-  "clients",
-  "connections",
-];
-/** `HELD_ACCOUNTS` are summed only at every Nth measurement, because that visits every client. */
+const HELD: readonly AccountName[] = ["tracking", "replies", "messages", "clients", "connections"];
+/** The `HELD` accounts are summed only at every Nth measurement, as that visits every client. */
 const MEASUREMENTS_PER_SUM = 12;
 /** A command uses up to this multiple of its memory limit, for example for the heap of a script. */
 const COMMAND_FACTOR = 4;
@@ -102,9 +96,9 @@ export class MemoryBudget {
   readonly #accounts = new Map<AccountName, Account[]>();
   /** How many more bytes may be announced before the process is measured again. */
   #untilMeasuredBytes = 0;
-  /** The measurements since `HELD_ACCOUNTS` were last summed. */
+  /** The measurements since the `HELD` accounts were last summed. */
   #measurements = 0;
-  /** The last sum of `HELD_ACCOUNTS`; 0 while the process is too small to need the sum. */
+  /** The last sum of the `HELD` accounts; 0 while the process is too small to need the sum. */
   #heldBytes = 0;
   /**
    * The state since the last GC.
@@ -148,10 +142,7 @@ export class MemoryBudget {
     const { messages } = this;
     messages.onAllocate = (bytes) => this.allocates(bytes);
     messages.bytesMax = () => this.isShort ? limits.messages : plan.sharedBytes;
-    this.open("messages", {
-      bytes: () => messages.bytes,
-      shrink: (bytesMax) => messages.shrink(bytesMax),
-    });
+    this.open("messages", { bytes: () => messages.bytes, shrink: (max) => messages.shrink(max) });
   }
 
   /** Adds an owner to an account. */
@@ -220,9 +211,7 @@ export class MemoryBudget {
       // refused.
       const aheadBytes = level === LEVEL.high ? wantedBytes + spareBytes : 0;
       const missingBytes = gauge.freeBytesAt(level) + aheadBytes - freeBytes - freedBytes;
-      if (missingBytes > 0) {
-        freedBytes += this.#shrinkAccount(name, missingBytes + spareBytes, keeps);
-      }
+      if (missingBytes > 0) freedBytes += this.#shrink(name, missingBytes + spareBytes, keeps);
     }
     this.isShort = freeBytes + freedBytes < gauge.freeBytesAt(LEVEL.high);
     const isUrgent = freeBytes - wantedBytes < gauge.freeBytesAt(LEVEL.critical);
@@ -239,11 +228,9 @@ export class MemoryBudget {
     if (comingBytes > 0 || !this.mayBuffer) this.#measurements++;
     sinceGc.freeBytes = Math.max(sinceGc.freeBytes, freeBytes);
     if (freeBytes - comingBytes < highBytes) {
+      const usableBytes = sinceGc.freeBytes - gauge.freeBytesAt(LEVEL.ceiling);
       const isWorthwhile = sinceGc.freeBytes - freeBytes + this.#releasedBytes + comingBytes >=
-        Math.max(
-          garbageBytesMin,
-          GARBAGE_SHARE.free * (sinceGc.freeBytes - gauge.freeBytesAt(LEVEL.ceiling)),
-        );
+        Math.max(garbageBytesMin, GARBAGE_SHARE.free * usableBytes);
       if (isWorthwhile || this.#clock.monotonicMs() >= sinceGc.untilMs) {
         this.#wantedBytes = comingBytes;
         freeBytes = this.#forceGc(this.#wantedBytes);
@@ -292,23 +279,22 @@ export class MemoryBudget {
   }
 
   /**
-   * Reserves headroom for the next command by limiting `HELD_ACCOUNTS`. Even a short command
+   * Reserves headroom for the next command by limiting the `HELD` accounts. Even a short command
    * may allocate much, and no account can be shrunk while it runs.
    */
   #limitHeldAccounts(): void {
     const { gauge, plan: { heldBytes, commandBytes } } = this;
     this.#measurements = this.#heldBytes = 0;
     if (this.#process !== undefined && this.processBytes < heldBytes * 7 / 8) return;
-    this.#heldBytes = HELD_ACCOUNTS.reduce((sum, name) => sum + this.#bytesOf(name), 0);
+    this.#heldBytes = HELD.reduce((sum, name) => sum + this.#bytesOf(name), 0);
     // Half of a large command's reserve is for its arguments, which stay in memory while it runs.
     let excessBytes = this.#heldBytes + gauge.reservedBytes() / 2 - heldBytes;
-    if (
-      gauge.measureFreeBytes() > gauge.freeBytesAt(LEVEL.ceiling) + COMMAND_FACTOR * commandBytes
-    ) return;
+    const freeBytes = gauge.measureFreeBytes();
+    if (freeBytes > gauge.freeBytesAt(LEVEL.ceiling) + COMMAND_FACTOR * commandBytes) return;
     for (const { name, level, keeps } of SHRINK_ORDER) {
       // A larger `level` is a lower pressure, so this skips the last resorts.
-      if (level > LEVEL.last && HELD_ACCOUNTS.includes(name)) {
-        excessBytes -= this.#shrinkAccount(name, excessBytes, keeps);
+      if (level > LEVEL.last && HELD.includes(name)) {
+        excessBytes -= this.#shrink(name, excessBytes, keeps);
       }
     }
   }
@@ -318,7 +304,7 @@ export class MemoryBudget {
   }
 
   /** Frees up to `bytes` of an account, from its largest owners first. Returns the bytes freed. */
-  #shrinkAccount(name: AccountName, bytes: number, keeps: number): number {
+  #shrink(name: AccountName, bytes: number, keeps: number): number {
     const bytesBefore = this.#bytesOf(name);
     const limitBytes = this.plan.limits[name] * this.gauge.capacityBytes / this.plan.totalBytes;
     const bytesMax = Math.max(bytesBefore - bytes, keeps * limitBytes);

@@ -227,13 +227,10 @@ export class Metrics {
     const space = reply.text.indexOf(" ");
     const code = space < 0 || space > CODE_BYTES_MAX ? "ERR" : reply.text.slice(0, space);
     const hasOwnCount = this.#errors.size < CODES_MAX || this.#errors.has(code);
-    const countedCode = hasOwnCount ? code : OTHER_CODES;
-    const count = this.#errors.get(countedCode);
+    const key = hasOwnCount ? code : OTHER_CODES;
+    const count = this.#errors.get(key);
     // Copy a new code, because a slice would keep the whole error text in memory.
-    this.#errors.set(
-      count === undefined ? headOf(countedCode, Infinity) : countedCode,
-      (count ?? 0) + 1,
-    );
+    this.#errors.set(count === undefined ? headOf(key, Infinity) : key, (count ?? 0) + 1);
   }
 
   #countsOf(command: Command): CommandMetrics {

@@ -56,15 +56,11 @@ function valuesOf(name: string): (sample: Sample) => Value[] {
 function histogramValues(name: string, labels: Value["labels"], histogram: Histogram): Value[] {
   const { bounds, counts, sum, count } = histogram;
   const values: Value[] = [];
-  let cumulativeCount = 0;
+  let total = 0;
   for (const [i, bound] of bounds.entries()) {
-    cumulativeCount += counts[i];
+    total += counts[i];
     const le = bound / 1000;
-    values.push({
-      metricName: `${name}_bucket`,
-      labels: { ...labels, le },
-      value: cumulativeCount,
-    });
+    values.push({ metricName: `${name}_bucket`, labels: { ...labels, le }, value: total });
   }
   values.push({ metricName: `${name}_bucket`, labels: { ...labels, le: "+Inf" }, value: count });
   values.push({ metricName: `${name}_sum`, labels, value: sum / 1000 });

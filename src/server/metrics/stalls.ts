@@ -2,23 +2,16 @@
 const STALL_MS = 5;
 
 /** The kinds of work that can cause a stall. The first that took half of its time is blamed. */
-const WORK_KINDS = [
-  "log-io",
-  "command",
-  "flush",
-  "expire-cycle",
-  "eviction-cycle",
-  "requests",
-] as const;
+const WORK = ["log-io", "command", "flush", "expire-cycle", "eviction-cycle", "requests"] as const;
 
 /** Work that may be slow because of the disk or its arguments, so a GC is never blamed for it. */
 const UNBOUNDED_WORK: readonly StallCause[] = ["log-io", "command"];
 
-export type StallCause = typeof WORK_KINDS[number] | "garbage-collection" | "other";
+export type StallCause = typeof WORK[number] | "garbage-collection" | "other";
 
 export interface StallsOptions {
   /** How long the loop has spent on each kind of work so far, in milliseconds. */
-  readonly workedMs: Readonly<Record<typeof WORK_KINDS[number], () => number>>;
+  readonly workedMs: Readonly<Record<typeof WORK[number], () => number>>;
   /** The number of garbage collections so far. */
   readonly collections: () => number;
   readonly onStall: (cause: StallCause, durationMs: number) => void;
@@ -28,16 +21,14 @@ export interface StallsOptions {
 export class Stalls {
   /** The number and the total duration of the stalls, by their cause. */
   readonly totals: ReadonlyMap<StallCause, { count: number; ms: number }> = new Map(
-    [...WORK_KINDS, "garbage-collection" as const, "other" as const]
+    [...WORK, "garbage-collection" as const, "other" as const]
       .map((cause) => [cause, { count: 0, ms: 0 }]),
   );
   readonly #options: StallsOptions;
-  readonly #workedMs = new Float64Array(WORK_KINDS.length);
+  readonly #workedMs = new Float64Array(WORK.length);
   #gcCount = 0;
   /** The last stall. It is counted at the next timer, because a GC is reported only afterwards. */
-  #lastStall:
-    | { readonly cause: StallCause; readonly ms: number; readonly gcsBefore: number }
-    | undefined;
+  #lastStall?: { readonly cause: StallCause; readonly ms: number; readonly gcsBefore: number };
 
   constructor(options: StallsOptions) {
     this.#options = options;
@@ -52,14 +43,13 @@ export class Stalls {
       this.#count(isGc ? "garbage-collection" : cause, ms);
     }
     let cause: StallCause = "other";
-    for (let at = WORK_KINDS.length - 1; at >= 0; at--) {
-      const workedMs = this.#options.workedMs[WORK_KINDS[at]]();
-      if (workedMs - this.#workedMs[at] >= lateMs / 2) cause = WORK_KINDS[at];
+    for (let at = WORK.length - 1; at >= 0; at--) {
+      const workedMs = this.#options.workedMs[WORK[at]]();
+      if (workedMs - this.#workedMs[at] >= lateMs / 2) cause = WORK[at];
       this.#workedMs[at] = workedMs;
     }
-    this.#lastStall = lateMs < STALL_MS
-      ? undefined
-      : { cause, ms: lateMs, gcsBefore: this.#gcCount };
+    const gcsBefore = this.#gcCount;
+    this.#lastStall = lateMs < STALL_MS ? undefined : { cause, ms: lateMs, gcsBefore };
     this.#gcCount = gcCount;
   }
 

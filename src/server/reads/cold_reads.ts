@@ -96,9 +96,7 @@ export class ColdReads {
     const startMs = isRetry ? this.#options.clock.monotonicMs() : undefined;
     this.#options.loadData(attempt, pending);
     if (!attempt.isWaiting) {
-      const mustBlock = stops++ >= STOPS_MAX || earlierMs >= REPEATED_MS_MAX ||
-        !isInterruptible(command);
-      if (mustBlock) {
+      if (stops++ >= STOPS_MAX || earlierMs >= REPEATED_MS_MAX || !isInterruptible(command)) {
         answer();
         return true;
       }

@@ -22,7 +22,7 @@ export class HeldCalls implements CallObserver {
   caller: ClientView | undefined;
   readonly #scripting: ScriptSurroundings;
   readonly #timer: CallTimer;
-  #heldReports: ((outlet: CallOutlet) => void)[] = [];
+  #reports: ((outlet: CallOutlet) => void)[] = [];
   #heldBytes = 0;
 
   /** `nowMs`: milliseconds of a monotonic clock. */
@@ -48,25 +48,23 @@ export class HeldCalls implements CallObserver {
   }
 
   #hold(report: (outlet: CallOutlet) => void): void {
-    this.#heldReports.push(report);
-    if (this.#heldReports.length >= HELD_CALLS_MAX || this.#heldBytes > HELD_BYTES_MAX) {
-      this.release();
-    }
+    this.#reports.push(report);
+    if (this.#reports.length >= HELD_CALLS_MAX || this.#heldBytes > HELD_BYTES_MAX) this.release();
   }
 
   release(): void {
-    if (this.#heldReports.length === 0) return;
+    if (this.#reports.length === 0) return;
     const { calls } = this.#scripting.outlets;
     if (calls !== undefined) {
       calls.caller = this.caller;
-      this.#heldReports.forEach((report) => report(calls));
+      this.#reports.forEach((report) => report(calls));
     }
     this.drop();
   }
 
   /** Discards the buffered calls, because the read will run again. */
   drop(): void {
-    if (this.#heldReports.length > 0) this.#heldReports = [];
+    if (this.#reports.length > 0) this.#reports = [];
     this.#heldBytes = 0;
   }
 }

@@ -86,9 +86,7 @@ export class Noops {
       !this.#source.isFollowing;
   }
 
-  /**
-   * The reply of a write that would leave the current local data unchanged, or else `NOT_A_NOOP`.
-   */
+  /** The reply of a write that would not change the current local data, or else `NOT_A_NOOP`. */
   #firstCheck({ session: { db }, command, argv, bytes }: ClientRequest<DataCommand>): Reply {
     const { applied, misses } = this.#ops;
     if (argv.length > TRIED_ARGUMENTS_MAX) return NOT_A_NOOP;
@@ -99,9 +97,7 @@ export class Noops {
       let reply: Reply = NOT_A_NOOP;
       // On a slow disk, a cache miss sends the write to the log.
       if (!misses.isSlow) reply = this.#noopReplyOf(command, context, argv);
-      else {new Attempt(misses, /* isUrgent */ true).run(() =>
-          reply = this.#noopReplyOf(command, context, argv)
-        );}
+      else new Attempt(misses, true).run(() => reply = this.#noopReplyOf(command, context, argv));
       return bytes > TRIED_BYTES_MAX ? NOT_A_NOOP : reply;
     } catch {
       // The state machine will get the same error, and handles it: see undo.ts.

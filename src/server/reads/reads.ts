@@ -144,7 +144,7 @@ export class Reads {
   readonly #timer: CallTimer;
   readonly #calls: HeldCalls;
   readonly #waitingReads: WaitingReads;
-  readonly #coldReads: ColdReads;
+  readonly #cold: ColdReads;
   readonly shortReads: ShortReads;
   readonly noops: Noops;
   #gathered: Pending[] = [];
@@ -174,7 +174,7 @@ export class Reads {
     this.#calls = new HeldCalls(scripting, stopwatchOf(options.clock));
     this.noops = new Noops(options.ops, options.metadata.source);
     this.shortReads = new ShortReads(options.ops, tenants);
-    this.#coldReads = new ColdReads(options);
+    this.#cold = new ColdReads(options);
     this.#waitingReads = new WaitingReads({
       unread: options.unread,
       giveUp: options.giveUpRead,
@@ -188,7 +188,7 @@ export class Reads {
   /** Whether no read is in progress. */
   get isIdle(): boolean {
     return this.#gathered.length + this.#rounds.size + this.#confirmedRounds.length === 0 &&
-      this.#waitingReads.isEmpty && this.#coldReads.isEmpty;
+      this.#waitingReads.isEmpty && this.#cold.isEmpty;
   }
 
   /**
@@ -399,12 +399,12 @@ export class Reads {
 
   /** Runs the reads whose data have been loaded from the disk. */
   runLoaded(): void {
-    this.#coldReads.runLoaded(this.#run);
+    this.#cold.runLoaded(this.#run);
   }
 
   /** Whether a session's consistency level allows it to read the local state without a round. */
   isReadableNow(session: Session): boolean {
-    if (session.pendingReads > this.#coldReads.countOf(session) || session.outputBlocked) {
+    if (session.pendingReads > this.#cold.countOf(session) || session.outputBlocked) {
       return false;
     }
     const { ops, clock, schedule } = this.#options;
@@ -446,7 +446,7 @@ export class Reads {
   /** Answers overdue reads with an error. */
   abandonOverdue(nowMs: number): void {
     this.#waitingReads.tick(nowMs);
-    this.#coldReads.abandonOverdue(nowMs);
+    this.#cold.abandonOverdue(nowMs);
     for (const round of this.#confirmedRounds) {
       round.reads = this.#dropOverdue(round.reads, nowMs, NOT_APPLIED_IN_TIME);
     }
@@ -468,7 +468,7 @@ export class Reads {
       // An earlier read that went to the log, or waits for the disk, is answered first.
       const { session, deadlineMs } = pending;
       if (Math.max(deadlineMs, session.readsKeptUntilMs) > untilMs) return true;
-      if (session.pendingLog > 0 || this.#coldReads.countOf(session) > 0) return true;
+      if (session.pendingLog > 0 || this.#cold.countOf(session) > 0) return true;
       if (!this.#deferIfBlocked(pending)) {
         pending.session.readEnds();
         const maxMs = ageMaxMs(session.consistency);
@@ -541,9 +541,8 @@ export class Reads {
       pending.session.onGiveUp?.();
       if (error instanceof ShortOfMemory) return NO_SPACE_NOW;
       if (error instanceof TooMuchMemory) return tooMuchMemory(memoryBytes);
-      return error instanceof ReplyTooLong
-        ? unread.refusalForError(error)
-        : undo().replyForReadError(error);
+      if (error instanceof ReplyTooLong) return unread.refusalForError(error);
+      return undo().replyForReadError(error);
     } finally {
       memory.end();
     }
@@ -554,9 +553,7 @@ export class Reads {
     const { lookups } = this.#context;
     const { hits, misses } = lookups;
     let reply: Reply | undefined;
-    if (this.#coldReads.run(pending, () => reply = this.#answer(pending, pending.command))) {
-      return reply;
-    }
+    if (this.#cold.run(pending, () => reply = this.#answer(pending, pending.command))) return reply;
     Object.assign(lookups, { hits, misses });
     this.#calls.drop();
     return WAITS_FOR_DISK;
@@ -610,7 +607,7 @@ export class Reads {
         session.readEnds();
         continue;
       }
-      if (this.#coldReads.queueIfBehind(pending)) continue;
+      if (this.#cold.queueIfBehind(pending)) continue;
       if (pausedSessions?.has(session) && session.deferredReads.length === 0) {
         session.defer(pending);
         continue;
@@ -621,9 +618,8 @@ export class Reads {
       const command = pending.command;
       let reply: Reply | undefined = null;
       if (session.pendingLog === 0) {
-        reply = ops.misses.isSlow
-          ? this.#answerOnSlowDisk(pending)
-          : this.#answer(pending, command);
+        if (ops.misses.isSlow) reply = this.#answerOnSlowDisk(pending);
+        else reply = this.#answer(pending, command);
         if (reply === WAITS_FOR_DISK) continue;
       }
       session.readEnds();

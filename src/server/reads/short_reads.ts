@@ -54,9 +54,7 @@ export class ShortReads {
     let bytesLeft = BYTES_MAX;
     let fits = false;
     this.#tryMeasure(() => {
-      fits = reads.every((read) =>
-        (bytesLeft -= read.bytes + this.#replyBytesOf(read, bytesLeft)) >= 0
-      );
+      fits = reads.every((read) => (bytesLeft -= read.bytes + this.#measure(read, bytesLeft)) >= 0);
     });
     if (!fits) this.#tooLong.add(last);
     return fits;
@@ -74,9 +72,7 @@ export class ShortReads {
         bytes += dataBytes + (type === "string" ? 0 : size * ELEMENT_BYTES);
       }
       const mayBePart = read.argv.length > 1 + keys.length;
-      if (bytes < BYTES_MAX || (mayBePart && this.#replyBytesOf(read, BYTES_MAX) < BYTES_MAX)) {
-        bytes = 0;
-      }
+      if (bytes < BYTES_MAX || (mayBePart && this.#measure(read, BYTES_MAX) < BYTES_MAX)) bytes = 0;
     });
     return Math.min(bytes, ESTIMATE_BYTES_MAX);
   }
@@ -96,7 +92,7 @@ export class ShortReads {
   }
 
   /** The size of a reply. Scripts and transactions are not measured. */
-  #replyBytesOf({ db, argv }: QueuedCommand, bytesMax: number): number {
+  #measure({ db, argv }: QueuedCommand, bytesMax: number): number {
     const resolved = resolve(argv);
     if (resolved instanceof ErrorReply) return 0;
     const command = asReader(resolved, argv);

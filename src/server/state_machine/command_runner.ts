@@ -94,10 +94,7 @@ export class CommandRunner {
     // A command from a proxy has a ticket, by which its proxy session rejects duplicates.
     const { ticket } = logged;
     const proxySession = ticket && proxySessions.admit(ticket, logged.db);
-    if (proxySession instanceof ErrorReply) {
-      if (pending !== undefined) this.#giveUp(pending, proxySession);
-      return;
-    }
+    if (proxySession instanceof ErrorReply) return pending && this.#giveUp(pending, proxySession);
     const failure = refusals.beforeRun(logged, earlierFailure);
     const isForClient = failure === undefined && !steps.mustRunWithoutClient(progress);
     const client = isForClient ? pending : undefined;

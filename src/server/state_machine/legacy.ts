@@ -14,11 +14,8 @@ export function drainLegacyReplies(
 ): void {
   idempotency!.expire(logTimeMs, EXPIRED_REPLIES_PER_ENTRY_MAX);
   if (version < SINCE.repliesAsData) return;
-  for (
-    let count = 0, bytes = 0;
-    count < EXPIRED_REPLIES_PER_ENTRY_MAX && bytes < PIECE_BYTES;
-    count++
-  ) {
+  let bytes = 0;
+  for (let count = 0; count < EXPIRED_REPLIES_PER_ENTRY_MAX && bytes < PIECE_BYTES; count++) {
     const row = idempotency!.takeFirst();
     if (row === undefined) return;
     ops.replies.put(row);

@@ -94,10 +94,8 @@ export class Wakeups {
   }
 
   #endAll(progress: EntryProgress): void {
-    this.#parts.waiting.end(
-      () => NO_LONGER_MASTER,
-      (reply) => this.#addToDigest(progress, reply),
-    );
+    const { waiting } = this.#parts;
+    waiting.end(() => NO_LONGER_MASTER, (reply) => this.#addToDigest(progress, reply));
   }
 
   #endMoved(progress: EntryProgress): void {

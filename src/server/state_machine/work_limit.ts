@@ -76,10 +76,8 @@ export class WorkLimit {
 
   /** How much the entry's earlier writes reduce the memory limit of the next write. */
   get #takenBytes(): number {
-    return Math.max(
-      0,
-      this.#keptBytes - (this.#defersWhenFull ? this.#memoryBytes * FULL_SHARE : 0),
-    );
+    const exemptBytes = this.#defersWhenFull ? this.#memoryBytes * FULL_SHARE : 0;
+    return Math.max(0, this.#keptBytes - exemptBytes);
   }
 
   /** Sets the work and memory limits for a write that is about to run. */

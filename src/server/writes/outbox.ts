@@ -56,9 +56,7 @@ export class Outbox {
   /** Whether at least `bytes` of commands are sent but not yet applied. */
   hasSent(bytes: number): boolean {
     if (this.bytes < bytes) return false;
-    for (let at = this.#head; at < this.#firstUnsent && bytes > 0; at++) {
-      bytes -= this.#at(at).bytes;
-    }
+    for (let i = this.#head; i < this.#firstUnsent && bytes > 0; i++) bytes -= this.#at(i).bytes;
     return bytes <= 0;
   }
 

@@ -148,11 +148,9 @@ export class Undo {
     // An exception during a replay is fatal: the step succeeded before, and its clients have their
     // replies.
     if (this.#replay.isActive) throw error;
-    const { index, step: lastStepNumber } = this.#lastThrown ?? step;
-    assert(
-      index === step.index && lastStepNumber <= step.step,
-      "steps throw in the order of their entry",
-    );
+    const last = this.#lastThrown ?? step;
+    const isInOrder = last.index === step.index && last.step <= step.step;
+    assert(isInOrder, "steps throw in the order of their entry");
     const earlierThrow = this.#isLastThrown(step.index, step.step) ? this.#lastThrown : undefined;
     // Apparent damage on disk may be caused by a corrupt cache, so it gets one retry.
     const mayBeTransient = earlierThrow === undefined && error instanceof DamagedStateError;
@@ -193,9 +191,7 @@ export class Undo {
     this.#lastThrown = undefined;
     this.#replay.end();
     const { index } = this.#ops.durable;
-    for (const failedIndex of this.#failedByEntry.keys()) {
-      if (failedIndex <= index) this.#failedByEntry.delete(failedIndex);
-    }
+    for (const at of this.#failedByEntry.keys()) if (at <= index) this.#failedByEntry.delete(at);
     this.hasFailedSteps = this.#failedByEntry.size > 0;
   }
 

@@ -150,10 +150,7 @@ export class Writes {
   #forwarded: ForwardedSegment[] = [];
   #forwardedBytes = 0;
   /** The next sequence number expected from each node's current incarnation, in this term. */
-  readonly #expectedSequences = new Map<
-    NodeId,
-    { readonly incarnation: number; readonly next: number }
-  >();
+  readonly #sequences = new Map<NodeId, { readonly incarnation: number; readonly next: number }>();
   /**
    * The sequence number of `proposeOwn` commands. They use node ID 0, with the term as the
    * incarnation.
@@ -430,7 +427,7 @@ export class Writes {
       if (segment.node === id) this.#forwardedBytes -= bytes.length;
     }
     this.#forwarded = this.#forwarded.filter(({ segment }) => segment.node !== id);
-    this.#expectedSequences.delete(id);
+    this.#sequences.delete(id);
   }
 
   /** Call after applying a `normal` entry. Ends the waits for it, and records the progress. */
@@ -486,11 +483,11 @@ export class Writes {
         Math.min(UNCOMMITTED_BYTES_MAX, WINDOWS_MAX * this.#windowBytes) ||
       (bytes.length > SMALL_ENTRY_BYTES && !hasSpaceFor(this.waitingBytes + bytes.length));
     if (hasNoSpace) {
-      this.#expectedSequences.set(from, { incarnation, next: firstSequence });
+      this.#sequences.set(from, { incarnation, next: firstSequence });
       return notices.reportDropped(from);
     }
     const end = firstSequence + commands.length;
-    this.#expectedSequences.set(from, { incarnation, next: Math.max(next ?? 0, end) });
+    this.#sequences.set(from, { incarnation, next: Math.max(next ?? 0, end) });
     const blanked = notices.withoutWithdrawn(segment);
     if (blanked !== undefined) [segment, bytes] = [blanked, toBuffer(encodeSegment(blanked))];
     this.#forwarded.push({ segment, bytes, inMemory });
@@ -502,7 +499,7 @@ export class Writes {
    * this term.
    */
   #expectedSequenceOf({ node, incarnation }: Segment): number | undefined {
-    const expected = this.#expectedSequences.get(node);
+    const expected = this.#sequences.get(node);
     if (expected?.incarnation !== incarnation) return undefined;
     // The node does not resend commands that were meanwhile applied from an earlier leader's entry.
     const origin = this.#options.ops.applied.origins.find((each) => each.node === node);
@@ -533,7 +530,7 @@ export class Writes {
     this.#term = term;
     this.#forwarded = [];
     this.#forwardedBytes = 0;
-    this.#expectedSequences.clear();
+    this.#sequences.clear();
     this.#tickProposed = false;
     this.#progressMs = this.#options.clock.monotonicMs();
   }

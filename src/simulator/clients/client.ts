@@ -139,9 +139,8 @@ export class SimClient {
   #step(): void {
     const session = this.#currentSession();
     if (session === undefined || session.operations.length >= this.#rules.pipelineDepthMax) return;
-    const operations = this.#transactionRest.length > 0
-      ? this.#transactionRest.splice(0)
-      : this.#drawOperations(session);
+    const rest = this.#transactionRest;
+    const operations = rest.length > 0 ? rest.splice(0) : this.#drawOperations(session);
     session.process.enter(() => session.send(operations));
     const isPop = /^B?[LR]POP$/.test(operations[0].argv[0]);
     if (isPop && this.#random.next() < LEAVING_SHARE) {

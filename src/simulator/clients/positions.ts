@@ -40,16 +40,14 @@ export class PositionClients {
     this.#issued.push(issued);
     this.#byPosition.set(position, issued);
     if (!this.#world.oracle.timelines.areNumbersUnique) return;
-    const describeReuse = (other: IssuedPosition) =>
+    const describe = (other: IssuedPosition) =>
       `entries ${other.index}/${other.term} and ${index}/${term}`;
-    if (known !== undefined) this.#violate("a position is never used twice", describeReuse(known));
+    if (known !== undefined) this.#violate("a position is never used twice", describe(known));
     if (!hasChangedKeys) return;
     const version = storage!.ops.changeCount;
     const earlier = this.#byVersion.get(version);
     this.#byVersion.set(version, issued);
-    if (earlier !== undefined) {
-      this.#violate("a version is never used twice", describeReuse(earlier));
-    }
+    if (earlier !== undefined) this.#violate("a version is never used twice", describe(earlier));
   }
 
   /** A client returns with a recent position. */
@@ -78,14 +76,12 @@ export class PositionClients {
    */
   #fateOf({ index, timeline }: IssuedPosition, node: SimNode): "kept" | "lost" | "unknown" {
     const { timelines } = this.#world.oracle;
-    const lastSharedIndex = node.timeline.lastSharedIndex(timeline);
+    const lastShared = node.timeline.lastSharedIndex(timeline);
     const isOnlyCopy = node.timeline !== timelines.latest;
     const isReported = (from: number) =>
       node.group!.lostWrites.all.some((lost) => lost.folder !== undefined && lost.from <= from);
-    if (index <= lastSharedIndex) {
-      return timelines.areNumbersUnique && !isOnlyCopy ? "kept" : "unknown";
-    }
-    const hasLeft = !isOnlyCopy && node.storage!.ops.applied.index > lastSharedIndex;
+    if (index <= lastShared) return timelines.areNumbersUnique && !isOnlyCopy ? "kept" : "unknown";
+    const hasLeft = !isOnlyCopy && node.storage!.ops.applied.index > lastShared;
     return hasLeft && (timelines.areNumbersUnique || isReported(index)) ? "lost" : "unknown";
   }
 

@@ -92,9 +92,7 @@ export class SimProxy {
       this.progress[clientIndex]++;
       scheduler.after(this.#random.next() * THINK_MS_MAX, () => send(conversation.next().value));
     });
-    socket.on("close", () => {
-      if (!this.#isClosingClients) violate(`closed after ${sent}`);
-    });
+    socket.on("close", () => this.#isClosingClients || violate(`closed after ${sent}`));
     this.#clients.push(socket);
     this.core.accept(socket.peer, { protocol: "resp" });
     const setup = [

@@ -28,9 +28,8 @@ export class Sequences {
     for (const [invariant, steps] of Object.entries(SEQUENCES)) {
       if (!await this.#play(invariant, [...FLUSH_FREE_DBS, ...steps])) return;
     }
-    if (!await this.#changeWatchedKey("undone") || !await this.#changeWatchedKey("concurrent")) {
-      return;
-    }
+    if (!await this.#changeWatchedKey("undone")) return;
+    if (!await this.#changeWatchedKey("concurrent")) return;
     this.#options.world.count("fixed sequences");
   }
 
@@ -50,15 +49,12 @@ export class Sequences {
         const countBefore = waiterCount();
         const replies = this.#connect(FREE_DBS[0])([operationOf(step)]);
         blocked.push([step, replies]);
-        if (
-          !await this.#waitUntil(invariant, () => waiterCount() > countBefore || replies.length > 0)
-        ) {
-          return false;
-        }
-      } else if (!await this.#expectReply(invariant, step, send([operationOf(step)]))) return false;
+        const hasArrived = () => waiterCount() > countBefore || replies.length > 0;
+        if (!await this.#waitUntil(invariant, hasArrived)) return false;
+      } else if (!await this.#expect(invariant, step, send([operationOf(step)]))) return false;
     }
     for (const [request, replies] of blocked) {
-      if (!await this.#expectReply(invariant, request, replies)) return false;
+      if (!await this.#expect(invariant, request, replies)) return false;
     }
     return true;
   }
@@ -80,11 +76,7 @@ export class Sequences {
     return await ask(watcher, transaction);
   }
 
-  async #expectReply(
-    invariant: string,
-    request: Request,
-    replies: readonly string[],
-  ): Promise<boolean> {
+  async #expect(invariant: string, request: Request, replies: readonly string[]): Promise<boolean> {
     const [line, expected = NO_ERROR] = request;
     if (!await this.#waitUntil(invariant, () => replies.length > 0)) return false;
     const [reply] = replies;
@@ -96,13 +88,11 @@ export class Sequences {
 
   async #waitUntil(invariant: string, isReached: () => boolean): Promise<boolean> {
     const { within, reportStuck } = this.#options;
-    const isStillLeader = () => {
+    const isLeading = () => {
       const { isLeader = false, term } = this.#leader.group?.leadership ?? {};
       return isLeader && term === this.#term;
     };
-    if (await within(REPLY_TIMEOUT_MS, () => !isStillLeader() || isReached())) {
-      return isStillLeader();
-    }
+    if (await within(REPLY_TIMEOUT_MS, () => !isLeading() || isReached())) return isLeading();
     return reportStuck(invariant, "a request is not answered");
   }
 

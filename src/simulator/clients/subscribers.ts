@@ -110,18 +110,16 @@ export class Subscribers {
     const previous = this.#subscribers.get(node);
     if (previous?.closed) world.count("subscribers disconnected");
     /** What each publisher had sent when the subscription was confirmed. */
-    let publishedAtSubscription: Map<Connection, number> | undefined;
+    let sentBefore: Map<Connection, number> | undefined;
     const subscriber: Connection = new Connection(world, node, (reply) => {
       const isMessage = reply instanceof PushReply && reply.items[0] === "message";
       if (!isMessage) {
-        publishedAtSubscription = new Map(
-          [...this.#byId.values()].map((each) => [each, each.published]),
-        );
+        sentBefore = new Map([...this.#byId.values()].map((each) => [each, each.published]));
       }
-      if (!isMessage || publishedAtSubscription === undefined || subscriber.closed) return;
+      if (!isMessage || sentBefore === undefined || subscriber.closed) return;
       const [id, number] = String(reply.items[2]).split(" ").map(Number);
       const publisher = this.#byId.get(id)!;
-      if (number <= (publishedAtSubscription.get(publisher) ?? 0)) return;
+      if (number <= (sentBefore.get(publisher) ?? 0)) return;
       const last = subscriber.received.get(publisher) ?? number - 1;
       subscriber.received.set(publisher, number);
       world.count("messages received");

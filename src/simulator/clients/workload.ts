@@ -249,10 +249,7 @@ export class Workload {
     const key = `w${first.slice(1)}`;
     const operation = (argv: readonly Bytes[], token: string) =>
       operationOf(argv, 0, token, "linearizable");
-    const part = (argv: readonly Bytes[]): Operation => ({
-      ...operation(argv, second),
-      isTransactionPart: true,
-    });
+    const part = (argv: Bytes[]) => ({ ...operation(argv, second), isTransactionPart: true });
     return {
       watch: part(["WATCH", key]),
       changes: [operation(["SET", key, first], first), operation(["DEL", key], "")],
@@ -367,9 +364,8 @@ export class Workload {
       // A key that had expired when it was watched did not exist, and its deletion is not a change.
       const mayBeExpiry = (i: number) =>
         changes[i].value === undefined && Number.isFinite(changes[i - 1]?.expireAtMs);
-      const seenChange = changes.find(({ at }, i) =>
-        at > since && at <= endOf(takenAt) && !mayBeExpiry(i)
-      );
+      const isWatchedAt = (at: number) => at > since && at <= endOf(takenAt);
+      const seenChange = changes.find(({ at }, i) => isWatchedAt(at) && !mayBeExpiry(i));
       if (seenChange === undefined) continue;
       const what = `that of ${token} is carried out, and ${key} had changed at ${seenChange.at}`;
       this.#oracle.violate("EXEC fails after a watched key changed", what);

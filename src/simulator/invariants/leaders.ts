@@ -17,11 +17,7 @@ const TRANSFER_ROUND_TRIPS = 5;
 const LEASE_SHARE = 0.9;
 const ROUNDING_MS = 0.001;
 
-const ANSWER_TYPES: ReadonlySet<string> = new Set([
-  "append_response",
-  "heartbeat_response",
-  "receipt",
-]);
+const ANSWER_TYPES = new Set(["append_response", "heartbeat_response", "receipt"]);
 
 /**
  * Checks a leader's liveness. It must commit what a quorum has, and keep leading while it hears a
@@ -88,9 +84,8 @@ export class LeaderInvariants {
   /** A transfer of leadership must succeed or be aborted in time. */
   #checkTransfer({ term, transferTarget, baseTimeoutMs }: RaftStatus): void {
     const { id, raft, violate } = this.#options;
-    this.#transferStartMs = transferTarget === 0
-      ? Infinity
-      : Math.min(this.#transferStartMs, this.#nowMs);
+    if (transferTarget === 0) this.#transferStartMs = Infinity;
+    else this.#transferStartMs = Math.min(this.#transferStartMs, this.#nowMs);
     // Allow for the distance to the target. The leader's own timeout covers only its nearest
     // majority.
     const limitMs = Math.max(baseTimeoutMs, TRANSFER_ROUND_TRIPS * raft.farthestMs);

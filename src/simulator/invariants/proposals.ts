@@ -37,7 +37,7 @@ const ENCODING_MS_MAX = 500;
 export class ProposalInvariants {
   readonly #options: ProposalInvariantsOptions;
   /** Segments received for the leader of `#term`. */
-  #receivedSegments = new Set<string>();
+  #received = new Set<string>();
   /** By node: the segment that must be in the next entry with other nodes' commands. */
   #dueSegments = new Map<NodeId, Segment>();
   #term = 0;
@@ -86,13 +86,13 @@ export class ProposalInvariants {
   #enterTerm(term: number): void {
     if (term === this.#term) return;
     this.#term = term;
-    this.#receivedSegments = new Set();
+    this.#received = new Set();
     this.#dueSegments = new Map();
   }
 
   /** Records a forwarded segment. It is due if it continues the applied commands of its node. */
   #receive(from: NodeId, segment: Segment): void {
-    this.#receivedSegments.add(nameOf(segment));
+    this.#received.add(nameOf(segment));
     const { node, incarnation, firstSequence } = segment;
     // A wiped machine may resend what it sent under its former node ID.
     if (node !== from) return;
@@ -149,9 +149,7 @@ export class ProposalInvariants {
   #checkSegments(segments: readonly Segment[]): void {
     const { id, violate } = this.#options;
     for (const segment of segments) {
-      if (
-        segment.node === id || segment.node === 0 || this.#receivedSegments.has(nameOf(segment))
-      ) {
+      if (segment.node === id || segment.node === 0 || this.#received.has(nameOf(segment))) {
         continue;
       }
       const what = `node ${id} takes ${nameOf(segment)}, which it did not receive in ${this.#term}`;

@@ -107,9 +107,8 @@ export class ReadInvariants {
     }
     for (const id of readsFailed) this.#pendingReads.delete(id);
     if (roleChange !== undefined && roleChange.role !== "leader" && this.#pendingReads.size > 0) {
-      const what = `node ${this.#options.id} no longer leads, and keeps ${[
-        ...this.#pendingReads.keys(),
-      ]}`;
+      const ids = [...this.#pendingReads.keys()];
+      const what = `node ${this.#options.id} no longer leads, and keeps ${ids}`;
       this.#options.violate("a deposed leader fails its pending reads", what);
     }
     for (const message of messages) {
@@ -134,11 +133,9 @@ export class ReadInvariants {
   }
 
   /** Whether a quorum has answered a round that was sent after the request. */
-  #isAnswered(
-    { round, answered }: PendingRead,
-    { voters, votersOutgoing }: Configuration,
-  ): boolean {
+  #isAnswered(read: PendingRead, { voters, votersOutgoing }: Configuration): boolean {
     const { id } = this.#options;
+    const { round, answered } = read;
     const confirms = (voter: NodeId) => voter === id || (answered.get(voter) ?? 0) > round;
     return [voters, votersOutgoing].every((half) =>
       half.length === 0 || half.filter(confirms).length > half.length / 2
@@ -190,12 +187,8 @@ export class ReadInvariants {
     };
     // In joint consensus a candidate needs both halves, so one that refuses is enough.
     const { voters, votersOutgoing } = status.configuration;
-    const hasRefusingMajority = (half: readonly NodeId[]) =>
-      half.filter(refuses).length > half.length / 2;
-    if (
-      hasRefusingMajority(voters) ||
-      (votersOutgoing.length > 0 && hasRefusingMajority(votersOutgoing))
-    ) return;
+    const mostRefuse = (half: readonly NodeId[]) => half.filter(refuses).length > half.length / 2;
+    if (mostRefuse(voters) || (votersOutgoing.length > 0 && mostRefuse(votersOutgoing))) return;
     const what = `node ${id} has it in term ${status.term}, and of ${voters} only ` +
       `${voters.filter(refuses)} would refuse another candidate their votes`;
     violate("a lease has a quorum that refuses votes", what);

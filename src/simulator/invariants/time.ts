@@ -34,7 +34,7 @@ export class TimeInvariants {
   /** How far log time may be ahead of true time. */
   #aheadMsMax = TOLERANCE_MS + RESTART_ERROR_MS;
   /** The first entry of each term: a leader that nobody hears continues alongside its successor. */
-  readonly #firstSampleByTerm = new Map<number, LagSample>();
+  readonly #firstSamples = new Map<number, LagSample>();
 
   constructor(violate: Violate) {
     this.#violate = violate;
@@ -47,7 +47,7 @@ export class TimeInvariants {
     if (term < this.#termMin) return;
     this.#termMin = this.#guessedIn = term;
     this.#start = undefined;
-    this.#firstSampleByTerm.clear();
+    this.#firstSamples.clear();
     this.#aheadMsMax = TOLERANCE_MS + RESTART_ERROR_MS + GUESS_ERROR_MS;
   }
 
@@ -68,8 +68,8 @@ export class TimeInvariants {
     this.#start ??= { logTimeMs, atMs };
     const start = this.#start;
     const behindMs = atMs - start.atMs - (logTimeMs - start.logTimeMs);
-    const firstSample = this.#firstSampleByTerm.get(term);
-    if (firstSample === undefined) this.#firstSampleByTerm.set(term, { atMs, behindMs });
+    const firstSample = this.#firstSamples.get(term);
+    if (firstSample === undefined) this.#firstSamples.set(term, { atMs, behindMs });
     const sinceMs = firstSample?.atMs ?? start.atMs;
     // The first entries of a term may continue the time of others, whose clocks were ahead.
     const allowedLagMs = this.#mostBehindMs() +
@@ -86,9 +86,7 @@ export class TimeInvariants {
 
   #mostBehindMs(): number {
     let mostMs = 0;
-    for (const { behindMs } of this.#firstSampleByTerm.values()) {
-      mostMs = Math.max(mostMs, behindMs);
-    }
+    for (const { behindMs } of this.#firstSamples.values()) mostMs = Math.max(mostMs, behindMs);
     return mostMs;
   }
 }

@@ -11,11 +11,7 @@ const ROWS_MIN_MAX = 12;
 const BATCH_MS_MAX = 20;
 const CLOSE_MS_MAX = 40;
 /** Errors of a disk, not of the program. */
-const DISK_ERROR_CODES: ReadonlySet<string> = new Set([
-  "SQLITE_FULL",
-  "SQLITE_BUSY",
-  "SQLITE_IOERR",
-]);
+const DISK_ERRORS: ReadonlySet<string> = new Set(["SQLITE_FULL", "SQLITE_BUSY", "SQLITE_IOERR"]);
 
 /**
  * The simulated counterpart of WorkerCheckpointer. It has no -wal file to move, and a timer instead
@@ -131,7 +127,7 @@ class BugRecordingOutcome extends WorkerOutcome {
   bug: unknown;
 
   override fail(error: unknown): void {
-    if (!(error instanceof SqliteError && DISK_ERROR_CODES.has(error.code))) this.bug ??= error;
+    if (!(error instanceof SqliteError && DISK_ERRORS.has(error.code))) this.bug ??= error;
     super.fail(error);
   }
 }

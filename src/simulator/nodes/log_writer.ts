@@ -6,7 +6,7 @@ import type { Process } from "../process.ts";
 const USUAL_MS_MAX = 3;
 const SLOW_MS_MAX = 60;
 const SLOW_SHARE = 0.1;
-const STALL_CHECK_MS = SLOW_MS_MAX;
+const POLL_MS = SLOW_MS_MAX;
 
 /**
  * The simulated counterpart of WorkerLogWriter. A job runs after a random delay, in which other
@@ -43,11 +43,9 @@ export class SimLogWriter implements LogWriter {
 
   /** Ends the job after this time, or once the disk no longer stalls. */
   #endLater(job: LogJob, ms: number): void {
-    this.#process.clock.after(Math.min(ms, STALL_CHECK_MS), () => {
+    this.#process.clock.after(Math.min(ms, POLL_MS), () => {
       if (this.#job !== job) return;
-      if (ms > STALL_CHECK_MS && this.#stallMs() > 0) {
-        return this.#endLater(job, ms - STALL_CHECK_MS);
-      }
+      if (ms > POLL_MS && this.#stallMs() > 0) return this.#endLater(job, ms - POLL_MS);
       this.#run(job);
       this.onDone();
     });

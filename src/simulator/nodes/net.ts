@@ -77,7 +77,7 @@ export class SimNetwork {
   readonly random: Prng;
   readonly #listeners = new Map<string, Listener>();
   readonly #cuts = new Set<string>();
-  readonly #addedLatencyMs = new Map<string, number>();
+  readonly #delaysMs = new Map<string, number>();
   /** By direction: the first commands that the latest process has sent. */
   readonly #firstForwards = new Map<string, { readonly by: Process; readonly bytes: Uint8Array }>();
   /** Callbacks that deliver data or a close once a partition has healed. */
@@ -117,7 +117,7 @@ export class SimNetwork {
 
   /** Adds to the latency of one direction. */
   addLatency(from: string, to: string, addedMs: number): void {
-    this.#addedLatencyMs.set(`${from}>${to}`, addedMs);
+    this.#delaysMs.set(`${from}>${to}`, addedMs);
   }
 
   isCut(from: string, to: string): boolean {
@@ -130,7 +130,7 @@ export class SimNetwork {
 
   heal(): void {
     this.#cuts.clear();
-    this.#addedLatencyMs.clear();
+    this.#delaysMs.clear();
     const waiting = this.#healCallbacks;
     this.#healCallbacks = [];
     for (const callback of waiting) callback();
@@ -164,9 +164,7 @@ export class SimNetwork {
   latencyMs(from: string, to: string): number {
     const { latencyMsMax, regionMs, spikeShare, spikeMsMax } = this.rules;
     const spike = this.random.next() < spikeShare ? this.random.next() * spikeMsMax : 0;
-    const slow = this.#addedLatencyMs.size === 0
-      ? 0
-      : this.#addedLatencyMs.get(`${from}>${to}`) ?? 0;
+    const slow = this.#delaysMs.size === 0 ? 0 : this.#delaysMs.get(`${from}>${to}`) ?? 0;
     const distance = regionMs > 0 && regionOf(from) !== regionOf(to) ? regionMs : 0;
     return 0.1 + this.random.next() * latencyMsMax + distance + spike + slow;
   }
@@ -451,9 +449,8 @@ export class SimSocket implements PeerSocket {
     this.#unread = NO_BYTES;
     const { random, scheduler } = this.#net;
     if (random.next() >= SPLIT_SHARE) return this.#emitData(chunk);
-    const splitAt = random.below(
-      Math.min(chunk.length, random.next() < 0.5 ? EARLY_SPLIT_BYTES : Infinity),
-    );
+    const splitAtMax = random.next() < 0.5 ? EARLY_SPLIT_BYTES : Infinity;
+    const splitAt = random.below(Math.min(chunk.length, splitAtMax));
     this.#emitData(chunk.subarray(0, splitAt));
     if (random.next() < 0.5) return this.#emitData(chunk.subarray(splitAt));
     this.#unread = chunk.subarray(splitAt);

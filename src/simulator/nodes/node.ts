@@ -160,9 +160,8 @@ export class SimNode {
     const applied = this.storage?.ops.applied;
     if (applied === undefined) return timelines.latest;
     const isAmidEntry = (this.core?.group?.position.index ?? 0) > applied.index;
-    return isAmidEntry && this.applyingTimeline?.has(applied)
-      ? this.applyingTimeline
-      : timelines.timelineOf(applied);
+    if (isAmidEntry && this.applyingTimeline?.has(applied)) return this.applyingTimeline;
+    return timelines.timelineOf(applied);
   }
 
   /** Starts a process. */
@@ -245,9 +244,7 @@ export class SimNode {
       this.#options.world.oracle.checkStatus(group.raft.status());
       core.stop();
       storage.close()
-        .then(() => {
-          if (this.process === process) this.crash(/* isPowerLost */ false, CLEAN_STOP);
-        })
+        .then(() => this.process === process && this.crash(/* isPowerLost */ false, CLEAN_STOP))
         .catch((error) => this.#onError(process, error));
     });
   }

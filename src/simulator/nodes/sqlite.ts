@@ -285,9 +285,7 @@ export function dump(raw: SqlDatabase, paddingBytes: number): Uint8Array {
     .all();
   const tables = schema.filter(({ type }) => type === "table").map(({ name }) => ({
     name: String(name),
-    rows: raw.prepare(`SELECT * FROM "${name}"`).all().map((row) =>
-      Object.values(row).map(encodeValue)
-    ),
+    rows: raw.prepare(`SELECT * FROM "${name}"`).all().map((row) => Object.values(row).map(encode)),
   }));
   const content: Dump = {
     applicationId: Number(raw.prepare("PRAGMA application_id").get()?.application_id),
@@ -318,7 +316,7 @@ function load(raw: SqlDatabase, bytes: Uint8Array): void {
   raw.exec(`PRAGMA user_version = ${content.userVersion}`);
 }
 
-function encodeValue(value: SqlValue): SavedValue {
+function encode(value: SqlValue): SavedValue {
   if (value instanceof Uint8Array) return { blob: Buffer.from(value).toString("latin1") };
   return typeof value === "bigint" ? Number(value) : value;
 }

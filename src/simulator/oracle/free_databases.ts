@@ -46,14 +46,11 @@ export class FreeOracle {
     const names = new Set<string>();
     for (const { kind, db, key } of entry.changes) {
       if (!isFree(db)) continue;
-      const affectsAllKeys = kind === "flush" || kind === "swap";
-      const dbs = affectsAllKeys
-        ? FREE_DBS.map((number) => databaseId(tenantOf(db), number))
-        : [db];
+      const isWholeDb = kind === "flush" || kind === "swap";
+      const dbs = isWholeDb ? FREE_DBS.map((number) => databaseId(tenantOf(db), number)) : [db];
+      const keys = isWholeDb ? FREE_KEYS : [key];
       for (const each of dbs.filter((id) => FREE_DBS.includes(databaseNumber(id)))) {
-        for (const name of [KEY_ORDER, ...(affectsAllKeys ? FREE_KEYS : [key])]) {
-          names.add(`${each}/${name}`);
-        }
+        for (const name of [KEY_ORDER, ...keys]) names.add(`${each}/${name}`);
       }
     }
     const isChecked = names.size > 0 && this.isSampled();
@@ -81,13 +78,7 @@ export class FreeOracle {
     return version;
   }
 
-  #compare(
-    id: number,
-    index: number,
-    storage: NodeStorage,
-    name: string,
-    version: KeyVersion,
-  ): void {
+  #compare(id: number, index: number, storage: NodeStorage, name: string, known: KeyVersion): void {
     const { ops, metadata } = storage;
     const db = parseInt(name);
     const key = name.slice(name.indexOf("/") + 1);
@@ -96,10 +87,10 @@ export class FreeOracle {
     if (tenant !== DEFAULT_TENANT && metadata.tenants.withId(tenant) === undefined) return;
     if (key !== KEY_ORDER && !FREE_KEYS.includes(key)) return;
     const text = key === KEY_ORDER ? [...ops.keys(db)].join() : keyText(ops, db, key);
-    version.text ??= text;
-    if (version.text === text) return;
-    const detail = `node ${id} at ${index} has another ${name} than there was at ${version.at}: ` +
-      `${text.slice(0, 300)}, not ${version.text.slice(0, 300)}`;
+    known.text ??= text;
+    if (known.text === text) return;
+    const detail = `node ${id} at ${index} has another ${name} than there was at ${known.at}: ` +
+      `${text.slice(0, 300)}, not ${known.text.slice(0, 300)}`;
     this.#violate("nodes have the same free databases", detail);
   }
 }

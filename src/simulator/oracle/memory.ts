@@ -64,9 +64,8 @@ export class MemoryOracle {
 
   /** Call when a process has ended. Returns how many entries after `durable` it has lost. */
   onCrash(id: NodeId, disk: ShadowLog, durable: number): number {
-    const lost = [...this.#entriesByNode.get(id)?.values() ?? []].filter((
-      { entry: { index, term } },
-    ) =>
+    const entries = [...this.#entriesByNode.get(id)?.values() ?? []];
+    const lost = entries.filter(({ entry: { index, term } }) =>
       index > Math.max(durable, disk.lastIndex) || (index > durable && disk.termAt(index) !== term)
     );
     this.#entriesByNode.delete(id);

@@ -69,7 +69,7 @@ export class Oracle {
   readonly countedBytes: number[] = [];
   /** The members in effect at the last committed entry. */
   configuration: Configuration | undefined;
-  #configurationIndex = 0;
+  #membersIndex = 0;
   /** The last entry that was committed in memory. Nodes apply all up to it without their disks. */
   #lastInMemory = 0;
   readonly counts = { elections: 0, changes: 0, snapshots: 0, purges: 0, commitsInMemory: 0 };
@@ -210,8 +210,7 @@ export class Oracle {
     for (const entry of entries) {
       const { index, term } = entry;
       if (index <= this.committed.length && this.committed[index - 1].term !== term) {
-        const hadCommittedEntry = shadow.termAt(index) === this.committed[index - 1].term;
-        if (hadCommittedEntry) {
+        if (shadow.termAt(index) === this.committed[index - 1].term) {
           this.violate("committed never changes", `node ${id} replaces entry ${index}`);
         }
       }
@@ -279,10 +278,9 @@ export class Oracle {
     const kept = (this.#configurationIndexes.get(id) ?? []).filter((at) => at < entries[0].index);
     for (const { index, kind } of entries) if (kind === "configuration") kept.push(index);
     this.#configurationIndexes.set(id, kept.slice(-8));
-    if (
-      !this.hasLost &&
-      this.shadow(id).configurationIndex > Math.max(this.commit, entries[0].index - 1)
-    ) {
+    if (this.hasLost) return;
+    const { configurationIndex } = this.shadow(id);
+    if (configurationIndex > Math.max(this.commit, entries[0].index - 1)) {
       this.#checkUncommitted(id);
     }
   }
@@ -293,9 +291,8 @@ export class Oracle {
     const added = this.shadow(id);
     const members = decodeConfigurationText(added.configuration!);
     for (const [other, shadow] of this.shadows) {
-      if (shadow.configurationIndex <= commit || shadow.configuration === added.configuration) {
-        continue;
-      }
+      if (shadow.configurationIndex <= commit) continue;
+      if (shadow.configuration === added.configuration) continue;
       // A node that is missing committed entries cannot be elected.
       if (commit > 0 && shadow.termAt(commit) !== this.committed[commit - 1].term) continue;
       if (quorumsMeet(members, decodeConfigurationText(shadow.configuration!))) continue;
@@ -367,11 +364,8 @@ export class Oracle {
   checkStatus(status: RaftStatus): void {
     const { id, term, commit, applied, lastIndex } = status;
     if (this.hasLost) return this.#followMembers(status);
-    const reached = getOrCreate(
-      this.#highWaterMarks,
-      id,
-      () => ({ term: 0, commit: 0, applied: 0 }),
-    );
+    const zeros = () => ({ term: 0, commit: 0, applied: 0 });
+    const reached = getOrCreate(this.#highWaterMarks, id, zeros);
     if (term < reached.term || commit < reached.commit || applied < reached.applied) {
       const previous = `${reached.term}/${reached.commit}/${reached.applied}`;
       this.violate("nothing goes back", `node ${id}: ${previous} -> ${term}/${commit}/${applied}`);
@@ -392,11 +386,9 @@ export class Oracle {
 
   /** After a loss, the members are taken from the nodes, without any check. */
   #followMembers({ configuration, configurationIndex, durableCommit }: RaftStatus): void {
-    if (configurationIndex > durableCommit || configurationIndex <= this.#configurationIndex) {
-      return;
-    }
+    if (configurationIndex > durableCommit || configurationIndex <= this.#membersIndex) return;
     this.configuration = configuration;
-    this.#configurationIndex = configurationIndex;
+    this.#membersIndex = configurationIndex;
   }
 
   /** A node's process ended: what it had only in memory may be lost. */
@@ -411,7 +403,7 @@ export class Oracle {
   /** A leader must be a voter, change the members one step at a time, and be alone in its term. */
   #checkLeader(status: RaftStatus): void {
     const { id, term, commit, configuration } = status;
-    const isRemoved = !isVoter(configuration, id) && commit >= this.#configurationIndex &&
+    const isRemoved = !isVoter(configuration, id) && commit >= this.#membersIndex &&
       this.configuration !== undefined &&
       configurationText(configuration) === configurationText(this.configuration);
     if (isRemoved) {
@@ -419,13 +411,9 @@ export class Oracle {
     }
     const uncommitted = this.#configurationIndexes.get(id)?.filter((index) => index > commit) ?? [];
     // The leader may have inherited two changes, but must not have added the second.
-    if (
-      uncommitted.length > 1 && this.shadow(id).termAt(uncommitted[uncommitted.length - 1]) === term
-    ) {
-      this.violate(
-        "one change at a time",
-        `node ${id} has both ${uncommitted[0]} and ${uncommitted[1]}`,
-      );
+    if (uncommitted.length > 1 && this.shadow(id).termAt(uncommitted.at(-1)!) === term) {
+      const [first, second] = uncommitted;
+      this.violate("one change at a time", `node ${id} has both ${first} and ${second}`);
     }
     const leader = this.#leaders.get(term);
     if (leader === undefined) this.#checkNewLeader(status);
@@ -458,14 +446,8 @@ export class Oracle {
     const shadow = this.shadow(id);
     for (let index = Math.max(from, shadow.snapshotIndex) + 1; index <= applied; index++) {
       const known = this.committed[index - 1];
-      const isCommittedEntry = known?.term === shadow.termAt(index) &&
-        known?.sum === shadow.checksumAt(index);
-      if (
-        isCommittedEntry ||
-        (index <= this.#lastInMemory && !this.memory.hasOtherTerm(id, index, known.term))
-      ) {
-        continue;
-      }
+      if (known?.term === shadow.termAt(index) && known?.sum === shadow.checksumAt(index)) continue;
+      if (index <= this.#lastInMemory && !this.memory.hasOtherTerm(id, index, known.term)) continue;
       this.violate("state machine safety", `node ${id} applies another entry ${index}`);
       return;
     }
@@ -503,11 +485,8 @@ export class Oracle {
       const what = `node ${status.id} commits entry ${index}, although ${problem}`;
       this.violate("committed in memory means received by all voters", what);
     }
-    this.committed.push({
-      term: entry?.term ?? 0,
-      sum: entry ? entryChecksum(entry) : 0,
-      committedInTerm: status.term,
-    });
+    const sum = entry ? entryChecksum(entry) : 0;
+    this.committed.push({ term: entry?.term ?? 0, sum, committedInTerm: status.term });
     this.counts.commitsInMemory++;
     this.#lastInMemory = index;
     if (entry !== undefined) this.timeline.append(entry);
@@ -556,16 +535,13 @@ export class Oracle {
     if (promoted !== undefined) {
       this.violate("a replica never votes", `node ${promoted} does from entry ${index} on`);
     }
-    const leavesJointConsensus = before.votersOutgoing.length > 0;
-    if (
-      leavesJointConsensus &&
-      (next.votersOutgoing.length > 0 || next.voters.join() !== before.voters.join())
-    ) {
+    const [wasJoint, isJoint] = [before.votersOutgoing.length > 0, next.votersOutgoing.length > 0];
+    if (wasJoint && (isJoint || next.voters.join() !== before.voters.join())) {
       const what = `entry ${index} has voters ${next.voters}, not ${before.voters}`;
       this.violate("joint consensus leads to the new voters", what);
     }
     this.configuration = next;
-    this.#configurationIndex = index;
+    this.#membersIndex = index;
     this.counts.changes++;
     if (quorumsMeet(before, next)) return;
     this.violate("adjacent quorums meet", `entry ${index}`);

@@ -193,9 +193,8 @@ export class Reference {
   /** Returns the command that this chunk completes, or an empty one. */
   #addChunk(sender: Sender, [, start, total, chunk]: readonly Bytes[]): readonly Bytes[] {
     const expected = start === "0" ? 0 : sender.chunks.length;
-    sender.chunks = Number(start) === expected
-      ? sender.chunks.slice(0, expected) + (chunk ?? "")
-      : "";
+    const isNext = Number(start) === expected;
+    sender.chunks = isNext ? sender.chunks.slice(0, expected) + (chunk ?? "") : "";
     if (start === undefined || sender.chunks.length < Number(total)) return [];
     const argv = decodeArguments(Buffer.from(sender.chunks, "latin1"));
     sender.chunks = "";

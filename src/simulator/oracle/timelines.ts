@@ -115,10 +115,8 @@ export class Timelines {
     const others = this.all.filter((other) => other !== timeline);
     const firstMissing = (other: Timeline) => other.lastSharedIndex(timeline) + 1;
     return {
-      applied: others.filter((other) => other.digests.length > firstMissing(other)).map(
-        firstMissing,
-      ),
-      durable: others.filter((other) => other.durable >= firstMissing(other)).map(firstMissing),
+      applied: others.filter((each) => each.digests.length > firstMissing(each)).map(firstMissing),
+      durable: others.filter((each) => each.durable >= firstMissing(each)).map(firstMissing),
     };
   }
 

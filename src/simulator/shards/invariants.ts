@@ -18,7 +18,7 @@ import type { ShardWorld } from "./shard_world.ts";
 const INSPECTED_SHARE = 0.2;
 
 /** The state of a shard after the entry at an index. */
-interface AppliedShardState {
+interface AppliedState {
   readonly index: number;
   readonly state: ShardState;
 }
@@ -26,7 +26,7 @@ interface AppliedShardState {
 /** What must hold for the states of all shards after each step. */
 export class ShardInvariants {
   /** The state of each shard at the highest index that a node has applied, which is committed. */
-  readonly latest: Map<ShardId, AppliedShardState> = new Map();
+  readonly latest: Map<ShardId, AppliedState> = new Map();
   readonly #world: ShardWorld;
   readonly #digests = new Map<string, number>();
   /** Whether a shard was rolled back. A slot may then have two owners, which health must report. */
@@ -84,11 +84,7 @@ export class ShardInvariants {
   }
 
   /** Checks a new state of a shard by itself, and against its previous one. */
-  #checkState(
-    machine: ShardMachine,
-    { index, state }: AppliedShardState,
-    before: AppliedShardState | undefined,
-  ): void {
+  #checkState(machine: ShardMachine, { index, state }: AppliedState, before?: AppliedState): void {
     const world = this.#world;
     const stored = [
       ...slotsOf(state.runs, state.self),

@@ -137,9 +137,7 @@ export class ShardClient {
     const argv = line.replace("$", key).split(" ");
     const reply = await this.#request(tag, this.#options.db, argv);
     const referenceReply = (resolve(argv) as DataCommand).run(this.#reference, argv);
-    const [got, expected] = [reply, referenceReply].map((each) =>
-      encodeReply(each, /* protocol */ 3)
-    );
+    const [got, expected] = [reply, referenceReply].map((each) => encodeReply(each, 3));
     if (got === expected) return;
     const detail = JSON.stringify([this.#options.name, argv.slice(0, 3), got, expected]);
     this.#world.violate("replies are those of a single store", detail.replace(/(v|m){4,}/g, "…"));

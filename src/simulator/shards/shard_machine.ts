@@ -59,13 +59,8 @@ export class ShardMachine {
     };
     this.#entropy = entropy;
     const die = (isPowerLost: boolean) => this.crash(isPowerLost);
-    this.#machine = new MemoryMachine({
-      host: this.name,
-      realDriver: world.realDriver,
-      random,
-      entropy,
-      die,
-    });
+    const { realDriver } = world;
+    this.#machine = new MemoryMachine({ host: this.name, realDriver, random, entropy, die });
   }
 
   start(): void {

@@ -95,27 +95,24 @@ class ShardSimulation {
     const world = this.#world;
     for (const machine of world.groups.flat()) machine.start();
     this.#joinedGroups.push(world.groups[0]);
-    await this.#finishInTime("shards are added", () => this.#grow());
-    const faultIntervalMs = world.random.pick([400, 1500, 6000]);
+    await this.#inTime("shards are added", () => this.#grow());
+    const faultMs = world.random.pick([400, 1500, 6000]);
     world.onStep = (machine) => {
-      if (world.random.next() < 100 / faultIntervalMs) this.#injectFault(machine);
+      if (world.random.next() < 100 / faultMs) this.#injectFault(machine);
     };
     const loops = [
-      ...this.#clients.map((client) => this.#repeatUntilHealed(30, () => client.step())),
-      this.#repeatUntilHealed(400, () => this.#operate()),
-      this.#repeatUntilHealed(
-        2 * faultIntervalMs,
-        () => this.#injectFault(world.random.pick(world.groups.flat())),
-      ),
+      ...this.#clients.map((client) => this.#repeat(30, () => client.step())),
+      this.#repeat(400, () => this.#operate()),
+      this.#repeat(2 * faultMs, () => this.#injectFault(world.random.pick(world.groups.flat()))),
     ];
     await world.sleep(ticks);
     world.isHealed = true;
     world.network.heal();
     Object.assign(world.network.rules, { spikeShare: 0, loseShare: 0, breakShare: 0 });
-    await this.#finishInTime("every request is answered", () => Promise.all(loops));
-    await this.#finishInTime("moves end, and all shards learn of it", () => this.#settle());
-    await this.#finishInTime("a move succeeds without faults", () => this.#moveAll());
-    await this.#finishInTime(
+    await this.#inTime("every request is answered", () => Promise.all(loops));
+    await this.#inTime("moves end, and all shards learn of it", () => this.#settle());
+    await this.#inTime("a move succeeds without faults", () => this.#moveAll());
+    await this.#inTime(
       "all keys are served",
       () => Promise.all(this.#clients.map((client) => client.readAll())),
     );
@@ -124,17 +121,14 @@ class ShardSimulation {
     world.usesMemoryDurability = false;
     await this.#measureIdleAndPublish();
     const recoveries = new Recoveries(world, this.invariants, () => this.#settle());
-    await this.#finishInTime("a shard returns to its address", () => recoveries.foreignCluster());
-    await this.#finishInTime("a move waits for all shards", () => recoveries.restartAlone());
-    await this.#finishInTime(
-      "a shard recovers from older data",
-      () => recoveries.olderDirectories(),
-    );
+    await this.#inTime("a shard returns to its address", () => recoveries.foreignCluster());
+    await this.#inTime("a move waits for all shards", () => recoveries.restartAlone());
+    await this.#inTime("a shard recovers from older data", () => recoveries.olderDirectories());
     for (const group of world.groups) this.invariants.checkKeys(world.leaderOf(group));
   }
 
   /** Runs some work, and reports `invariant` as broken if that takes longer than SETTLE_MS. */
-  async #finishInTime(invariant: string, work: () => Promise<unknown>): Promise<void> {
+  async #inTime(invariant: string, work: () => Promise<unknown>): Promise<void> {
     const world = this.#world;
     const timeout = world.scheduler.after(
       SETTLE_MS,
@@ -145,7 +139,7 @@ class ShardSimulation {
   }
 
   /** Repeats some work, with random pauses, for as long as there are faults. */
-  async #repeatUntilHealed(pauseMsMax: number, work: () => unknown): Promise<void> {
+  async #repeat(pauseMsMax: number, work: () => unknown): Promise<void> {
     const world = this.#world;
     while (!world.isHealed) {
       await work();

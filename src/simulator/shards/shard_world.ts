@@ -51,10 +51,7 @@ export class ShardWorld {
       requestTimeoutMs: 1000 + random.below(2000),
       pieceBytes: 1024 << random.below(4),
     };
-    const netRules = {
-      ...drawNetRules(random, /* regionMs */ 0),
-      latencyMsMax: 0.5 + random.next() * 3,
-    };
+    const netRules = { ...drawNetRules(random, 0), latencyMsMax: 0.5 + random.next() * 3 };
     this.network = new SimNetwork(this.scheduler, new Prng(random.nextUint32()), netRules);
     this.trace = new Trace(isTraced);
     this.realDriver = real;

@@ -7,14 +7,7 @@ const CALL_SCRIPT = "return redis.call(ARGV[1], KEYS[1], unpack(ARGV, 2))";
 /** A script that adds elements that depend on time and randomness. */
 const RANDOM_SCRIPT =
   "return redis.call('SADD', KEYS[1], math.random(1000), redis.call('TIME')[2])";
-const SCRIPTABLE_COMMANDS: ReadonlySet<Bytes> = new Set([
-  "SET",
-  "APPEND",
-  "RPUSH",
-  "LPUSH",
-  "HSET",
-  "ZADD",
-]);
+const SCRIPTABLE_COMMANDS = new Set(["SET", "APPEND", "RPUSH", "LPUSH", "HSET", "ZADD"]);
 
 /** Longer than any run, even with jumps of clocks. */
 const IDEMPOTENCY_TTL_MS = 86_400_000;
@@ -99,9 +92,8 @@ function scriptCommand([name, key, ...args]: readonly Bytes[]): Bytes[] {
 
 /** The command that a script of `scriptCommand` calls; any other command as it is. */
 export function unwrapScriptCall(argv: readonly Bytes[]): readonly Bytes[] {
-  return argv[0] === "EVAL" && argv[1] === CALL_SCRIPT
-    ? [argv[4], argv[3], ...argv.slice(5)]
-    : argv;
+  const isCall = argv[0] === "EVAL" && argv[1] === CALL_SCRIPT;
+  return isCall ? [argv[4], argv[3], ...argv.slice(5)] : argv;
 }
 
 /** Watches keys that other clients write. */

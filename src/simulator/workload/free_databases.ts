@@ -305,12 +305,10 @@ function elementCommand(random: Prng, letter: string, key: Bytes, other: Bytes):
         ["APPEND", key, element()],
         ["GETDEL", key],
       );
-    case "p":
-      return oneOf(["PFADD", key, ...elements], ["PFADD", key, ...elements], [
-        "PFMERGE",
-        key,
-        other,
-      ]);
+    case "p": {
+      const add = ["PFADD", key, ...elements];
+      return oneOf(add, add, ["PFMERGE", key, other]);
+    }
   }
   return oneOf(
     ["INCRBY", key, number()],

@@ -46,9 +46,8 @@ function elementCommand(random: Prng, token: string, key: string): Bytes[] {
     return ["HSET", key, ...more, field, token];
   }
   if (key.startsWith("m")) {
-    return random.next() < 0.75
-      ? ["SADD", key, ...randomFields(random), field]
-      : ["SREM", key, field];
+    const isAdded = random.next() < 0.75;
+    return isAdded ? ["SADD", key, ...randomFields(random), field] : ["SREM", key, field];
   }
   return random.next() < 0.75
     ? ["ZADD", key, ...[...randomFields(random), field].flatMap((each) => [score(random), each])]

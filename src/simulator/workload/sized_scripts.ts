@@ -2,7 +2,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import type { Prng } from "../../base/prng.ts";
 
 /** Values that depend on a run's addresses in Lua's memory, and on how much memory it has used. */
-const LUA_MEMORY_PROBES = "{collectgarbage('count'), tostring({}), #redis.call('PING')}";
+const PROBES = "{collectgarbage('count'), tostring({}), #redis.call('PING')}";
 const LONG_VALUE_LENGTH = "#redis.call('GET', KEYS[1] .. 'long')";
 
 const MANY_BYTES = 9_000_000;
@@ -21,18 +21,15 @@ export function sizedScript(random: Prng, key: Bytes): Bytes[] {
     case 0:
     case 1:
       // Enough constants to make the table of strings grow, or the compiled script.
-      return script(
-        `local t = ${constants(2 ** random.below(8))} return {#t, ${LUA_MEMORY_PROBES}}`,
-        0,
-      );
+      return script(`local t = ${constants(2 ** random.below(8))} return {#t, ${PROBES}}`, 0);
     case 2:
-      return script(`return {#string.rep('x', ARGV[1]), ${LUA_MEMORY_PROBES}}`);
+      return script(`return {#string.rep('x', ARGV[1]), ${PROBES}}`);
     case 3:
       // A long value goes into a Lua that may not have space for it yet.
       return script(
         "redis.call('SETRANGE', KEYS[1] .. 'long', ARGV[1], 'x') " +
           `local n = ${LONG_VALUE_LENGTH} redis.call('DEL', KEYS[1] .. 'long') ` +
-          `return {n, ${LUA_MEMORY_PROBES}}`,
+          `return {n, ${PROBES}}`,
         Math.min(bytes, VALUE_BYTES_MAX),
       );
     case 4:
@@ -57,5 +54,5 @@ function constants(count: number): Bytes {
 function library(number: number, bytes: number): Bytes {
   return `#!lua name=sized${number}\n` +
     `local t = {} for i = 1, ${Math.ceil(bytes / 64)} do t[i] = i .. 's' end ` +
-    `redis.register_function('sized${number}', function() return {#t, ${LUA_MEMORY_PROBES}} end)`;
+    `redis.register_function('sized${number}', function() return {#t, ${PROBES}} end)`;
 }

@@ -47,12 +47,8 @@ export class RecordBatches {
     const text = record.hasAttachedText ? record.text : undefined;
     const valueLength = text?.length ?? record.valueLength;
     const capacity = aligned(record.valueAt - record.at + valueLength);
-    if (
-      this.#openBatch !== undefined &&
-      this.#openBatch.used + capacity > this.#openBatch.bytes.length
-    ) {
-      this.closeBatch();
-    }
+    const open = this.#openBatch;
+    if (open !== undefined && open.used + capacity > open.bytes.length) this.closeBatch();
     const segment = this.#openBatch ??= this.#newBatch(capacity);
     const copy = new CacheRecord(segment, segment.used);
     record.segment.bytes.copy(segment.bytes, copy.at, record.at, record.at + record.length);
@@ -73,9 +69,7 @@ export class RecordBatches {
 
   /** Ends the open batch, so that `take` returns it. */
   closeBatch(): void {
-    if (this.#openBatch !== undefined) {
-      this.#fullBatches.push(this.#openBatch.bytes.buffer as ArrayBuffer);
-    }
+    if (this.#openBatch) this.#fullBatches.push(this.#openBatch.bytes.buffer as ArrayBuffer);
     this.#openBatch = undefined;
   }
 

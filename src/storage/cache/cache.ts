@@ -400,9 +400,8 @@ export class Cache {
   /** Lowers the limit to `bytes` for some seconds, and evicts. Invalidates all record pointers. */
   shrink(bytes: number): void {
     const { limitBytes } = this.#options;
-    const newLimitBytes = Math.ceil(
-      Math.max(bytes, limitBytes * SHRINK_SHARE_MIN + this.#table.addedBytes),
-    );
+    const bytesMin = limitBytes * SHRINK_SHARE_MIN + this.#table.addedBytes;
+    const newLimitBytes = Math.ceil(Math.max(bytes, bytesMin));
     this.#withheldBytes = Math.max(this.#withheldBytes, limitBytes - newLimitBytes);
     this.#addedBytes += 2 * Math.max(0, this.heldBytes - this.#recordBytesMax);
     this.trim();

@@ -57,9 +57,8 @@ export class Slabs {
     if (capacity > SHARED_BYTES_MAX) {
       segment = this.#addSegment(this.#newBuffer(capacity));
     } else if (segment === undefined || segment.used + capacity > SEGMENT_BYTES) {
-      segment = this.#openSegment = this.#addSegment(
-        this.#spares.pop() ?? this.#newBuffer(SEGMENT_BYTES),
-      );
+      const buffer = this.#spares.pop() ?? this.#newBuffer(SEGMENT_BYTES);
+      segment = this.#openSegment = this.#addSegment(buffer);
     }
     const record = new CacheRecord(segment, segment.used);
     record.capacity = capacity;

@@ -26,35 +26,31 @@ export function addChecksums(sql: SqlDatabase): void {
 /** Computes the checksums of rows that an earlier release has written. It opens no transaction. */
 export class Backfill {
   readonly #sql: SqlDatabase;
-  readonly #selectNextTable: SqlStatement;
+  readonly #selectNext: SqlStatement;
   #current:
     | { table: CheckedTable; read: SqlStatement; write: SqlStatement; advance: SqlStatement }
     | undefined;
 
   constructor(sql: SqlDatabase) {
     this.#sql = sql;
-    this.#selectNextTable = sql.prepare(
-      "SELECT name, last_row FROM backfill ORDER BY rowid LIMIT 1",
-    );
+    this.#selectNext = sql.prepare("SELECT name, last_row FROM backfill ORDER BY rowid LIMIT 1");
   }
 
   get isPending(): boolean {
-    return this.#selectNextTable.get() !== undefined;
+    return this.#selectNext.get() !== undefined;
   }
 
   /** Gives some rows their checksum. Call it only while `isPending`. */
   step(): void {
     const sql = this.#sql;
-    let { name, last_row: last } = this.#selectNextTable.get() as SqlRow;
+    let { name, last_row: last } = this.#selectNext.get() as SqlRow;
     if (this.#current === undefined || this.#current.table.name !== name) {
       const table = new CheckedTable(sql, name as TableName);
       // Earlier releases wrote no row id beyond the safe integers.
-      const nextRowClauses = `FROM ${name} WHERE rowid > ? AND rowid < ${
-        2 ** 53
-      } ORDER BY rowid LIMIT 1`;
+      const nextRow = `FROM ${name} WHERE rowid > ? AND rowid < ${2 ** 53} ORDER BY rowid LIMIT 1`;
       this.#current = {
         table,
-        read: sql.prepare(`SELECT rowid AS row_id, ${table.columns} ${nextRowClauses}`),
+        read: sql.prepare(`SELECT rowid AS row_id, ${table.columns} ${nextRow}`),
         write: sql.prepare(`UPDATE ${name} SET checksum = ? WHERE rowid = ?`),
         advance: sql.prepare("UPDATE backfill SET last_row = ? WHERE name = ?"),
       };

@@ -156,13 +156,12 @@ class Evaluation {
   }
 
   /**
-   * Adds a run to a union. `insertionOffset` is added to its insertion numbers. Returns false at
-   * the limit.
+   * Adds a run to a union. `offset` is added to its insertion numbers. Returns false at the limit.
    */
   #uniteRun(
     run: Run,
     input: number,
-    insertionOffset: number,
+    offset: number,
     members: MemberBatch,
     index: MemberIndex,
   ): boolean {
@@ -178,9 +177,7 @@ class Evaluation {
         members.scores[memberAt] = rule.next(members.scores[memberAt], input, scoreAt(run, at));
         continue;
       }
-      if (isKept) {
-        copyMember(members, run, at, insertionOffset, rule.first(input, scoreAt(run, at)), work);
-      }
+      if (isKept) copyMember(members, run, at, offset, rule.first(input, scoreAt(run, at)), work);
       if (++this.count === this.#limit) return false;
     }
     return true;

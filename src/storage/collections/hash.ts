@@ -56,10 +56,8 @@ export class PagedHash extends NamedCollection implements HashOperations {
       return fields.forEach(({ name, value, expireAtMs }) => this.set(name, value, expireAtMs));
     }
     const values = fields.map(({ value }) => value);
-    this.chargeBulkLoad(
-      batch,
-      values.reduce((bytes, { length }) => bytes + length, batch.nameBytes),
-    );
+    const totalBytes = values.reduce((bytes, { length }) => bytes + length, batch.nameBytes);
+    this.chargeBulkLoad(batch, totalBytes);
     this.buildByName(batch, undefined, values);
     if (fields.some(({ name, value }) => exceedsListpack(fields.length, name, value))) {
       this.upgradeEncoding("hashtable");

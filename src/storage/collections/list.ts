@@ -216,12 +216,9 @@ export class PagedList extends PagedValue implements ListOperations {
     this.#chargeIndexAccess(index);
     const hasFreePosition = this.#positionAt(index) - this.#positionAt(index - 1) >= 2;
     const moved = hasFreePosition ? 0 : this.#respace(index);
-    const previousPosition = this.#positionAt(index - 1);
-    this.#add(
-      previousPosition + Math.floor((this.#positionAt(index) - previousPosition) / 2),
-      value,
-      1 + 2 * moved,
-    );
+    const previous = this.#positionAt(index - 1);
+    const gap = this.#positionAt(index) - previous;
+    this.#add(previous + Math.floor(gap / 2), value, 1 + 2 * moved);
   }
 
   /** Respaces the elements around an index. Returns the number of elements moved. */

@@ -55,18 +55,12 @@ export class LeafFinder implements MemberFinder {
     const { cursor, context: { cache } } = this.#tree;
     const isFound = this.#tree.seek(BY_NAME, hash, sliceBytes(source, start, end));
     const leaf = this.#leaf.open(cursor.leaf.record);
-    const hasOtherSection = leaf.count > 0 && leaf.section(leaf.count - 1) !== BY_NAME;
-    const count = this.#count = hasOtherSection
-      ? ~leaf.search(BY_NAME, Infinity, "", 0)
-      : leaf.count;
-    if (cursor.leaf.record === cursor.root) {
-      // The only leaf covers all hashes.
-      this.#lowHash = -Infinity;
-      this.#highHash = Infinity;
-    } else {
-      this.#lowHash = count === 0 ? Infinity : leaf.key(0);
-      this.#highHash = count === 0 ? -Infinity : leaf.key(count - 1);
-    }
+    const isMixed = leaf.count > 0 && leaf.section(leaf.count - 1) !== BY_NAME;
+    const count = this.#count = isMixed ? ~leaf.search(BY_NAME, Infinity, "", 0) : leaf.count;
+    // A root that is the only leaf covers all hashes.
+    const isRoot = cursor.leaf.record === cursor.root;
+    this.#lowHash = isRoot ? -Infinity : count === 0 ? Infinity : leaf.key(0);
+    this.#highHash = isRoot ? Infinity : count === 0 ? -Infinity : leaf.key(count - 1);
     this.#next = cursor.index;
     this.#moves = cache.moves;
     return isFound ? cursor.index : -1;

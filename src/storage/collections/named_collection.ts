@@ -114,9 +114,7 @@ export abstract class NamedCollection extends PagedValue {
         : this.runsFrom(0, size, /* reverse */ false, units);
     }
     this.work.spend(size * units);
-    return this.countedBytes > GROUP_BYTES
-      ? this.#singlyByInsertion(/* units */ 0)
-      : [this.#allByInsertion()];
+    return this.countedBytes > GROUP_BYTES ? this.#singlyByInsertion(0) : [this.#allByInsertion()];
   }
 
   /** All elements of a small collection, as one run. */

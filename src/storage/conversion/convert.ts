@@ -129,17 +129,12 @@ class Conversion {
   /** Deletes the elements of deleted values. Returns whether the transaction has budget left. */
   #purge(): boolean {
     const rows = this.#rows;
-    const isBudgetSpent = (): boolean => this.#leftBytes <= 0;
-    while (!isBudgetSpent()) {
+    const isSpent = (): boolean => this.#leftBytes <= 0;
+    while (!isSpent()) {
       const row = rows.query("SELECT * FROM old_purge_owner LIMIT 1").get();
       if (row === undefined) return true;
-      if (
-        !rows.consumeRows(
-          typeAndOwner(row),
-          (_table, _row, bytes) => this.#spend(bytes),
-          isBudgetSpent,
-        )
-      ) break;
+      const value = typeAndOwner(row);
+      if (!rows.consumeRows(value, (_table, _row, bytes) => this.#spend(bytes), isSpent)) break;
       rows.query("DELETE FROM old_purge_owner WHERE owner = ?").run(row.owner);
       this.#spend(0);
     }
@@ -217,10 +212,8 @@ function beginSchema(sql: SqlDatabase): void {
   const schemaNames = (where: string) => names(`SELECT name FROM sqlite_schema WHERE ${where}`);
   for (const view of schemaNames("type = 'view'")) sql.exec(`DROP VIEW "${view}"`);
   // Deleting elements would change these indexes in a random order.
-  const indexes = schemaNames(
-    "type = 'index' AND sql NOT NULL AND tbl_name IN ('hash', 'set', 'zset')",
-  );
-  for (const index of indexes) sql.exec(`DROP INDEX "${index}"`);
+  const onElements = "type = 'index' AND sql NOT NULL AND tbl_name IN ('hash', 'set', 'zset')";
+  for (const index of schemaNames(onElements)) sql.exec(`DROP INDEX "${index}"`);
   for (const table of [...Object.keys(CHANGED_TABLES), "purge_owner"]) {
     sql.exec(`ALTER TABLE ${table} RENAME TO old_${table}`);
   }

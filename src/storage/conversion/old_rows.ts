@@ -69,9 +69,7 @@ export class OldRows {
       if (tableType !== type) continue;
       const fromOwner = `FROM "${table}" WHERE owner = ?`;
       const firstRows = `${fromOwner} ORDER BY ${key} LIMIT +?`;
-      const size = longColumns.split(", ").map((column) => `ifnull(length(${column}), 0)`).join(
-        " + ",
-      );
+      const size = longColumns.split(", ").map((name) => `ifnull(length(${name}), 0)`).join(" + ");
       for (;;) {
         const sizes = this.query(`SELECT ${size} AS bytes ${firstRows}`).all(owner, BATCH_ROWS);
         if (sizes.length === 0) break;
@@ -80,10 +78,8 @@ export class OldRows {
         const rows = this.query(`SELECT * ${firstRows}`).all(owner, count);
         rows.forEach((row, at) => use(table, row, Number(sizes[at].bytes)));
         const last = key.split(", ").map((column) => rows[rows.length - 1][column]);
-        this.query(`DELETE ${fromOwner} AND (${key}) <= (${last.map(() => "?")})`).run(
-          owner,
-          ...last,
-        );
+        const deletion = `DELETE ${fromOwner} AND (${key}) <= (${last.map(() => "?")})`;
+        this.query(deletion).run(owner, ...last);
       }
     }
     return true;

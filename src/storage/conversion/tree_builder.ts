@@ -67,16 +67,10 @@ export class TreeBuilder {
 
   /** Sorts entries and stores them for `merge`. */
   addRun(entries: Entry[], level = 0): void {
-    for (const pageEntries of paginate(entries.sort(compare), level)) {
-      const [{ section, key, name }] = pageEntries;
+    for (const page of paginate(entries.sort(compare), level)) {
+      const [{ section, key, name }] = page;
       // Not all drivers can bind an empty BLOB.
-      this.#insertRun.run(
-        level,
-        section,
-        key,
-        toBuffer("n" + name),
-        this.#encode(pageEntries, level),
-      );
+      this.#insertRun.run(level, section, key, toBuffer("n" + name), this.#encode(page, level));
     }
   }
 
@@ -85,14 +79,11 @@ export class TreeBuilder {
     const entries: Entry[] = [];
     let next = this.#selectFirstRun.get();
     const level = Number(next?.level);
-    for (
-      let pages = 0;
-      next?.level === level && (budgetBytes > 0 || pages < CHILDREN_MIN);
-      pages++
-    ) {
-      const pageEntries = this.#decode(next.data as Uint8Array);
-      for (const entry of pageEntries) budgetBytes -= memoryOf(entry);
-      pushAll(entries, pageEntries);
+    let pages = 0;
+    for (; next?.level === level && (budgetBytes > 0 || pages < CHILDREN_MIN); pages++) {
+      const page = this.#decode(next.data as Uint8Array);
+      for (const entry of page) budgetBytes -= memoryOf(entry);
+      pushAll(entries, page);
       this.#deleteRun.run(next.id);
       next = this.#selectFirstRun.get();
     }

@@ -230,10 +230,8 @@ export class ValueReader {
     this.#add(layout.PRODUCED, 0, prefix + iid, place, packWide([row.ms, row.seq]));
     this.#add(layout.PRODUCED_IN_ORDER, 0, prefix + packNumbers([place]), 0, iid);
     if (!isFirst) return;
-    const newest = this.#rows.query(`SELECT max(place) AS n ${fromProducer}`).get(
-      this.#owner,
-      row.producer,
-    );
+    const selectNewest = this.#rows.query(`SELECT max(place) AS n ${fromProducer}`);
+    const newest = selectNewest.get(this.#owner, row.producer);
     this.#add(layout.PRODUCERS, Number(newest?.n), producer);
   }
 }

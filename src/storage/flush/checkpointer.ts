@@ -133,11 +133,8 @@ export class WorkerCheckpointer implements Checkpointer {
     this.#disk = disk;
     this.#driver = driver;
     this.#pacedSync = new PacedSync(sql.path, disk);
-    this.flushWriter = new WorkerFlushWriter(
-      () => this.#ensureWorker(),
-      this.#outcome,
-      flushRowsMin,
-    );
+    const getWorker = () => this.#ensureWorker();
+    this.flushWriter = new WorkerFlushWriter(getWorker, this.#outcome, flushRowsMin);
     sql.exec("PRAGMA wal_autocheckpoint = 0");
   }
 
@@ -190,9 +187,7 @@ export class WorkerCheckpointer implements Checkpointer {
     // Wait until the worker has closed its connection, because terminating a thread during a
     // checkpoint is unsafe.
     const closed = new Promise<void>((resolve) => {
-      worker.on("message", ({ isClosed }: CheckpointResult) => {
-        if (isClosed) resolve();
-      });
+      worker.on("message", ({ isClosed }: CheckpointResult) => isClosed && resolve());
       worker.on("error", () => resolve());
     });
     worker.ref();
@@ -204,11 +199,8 @@ export class WorkerCheckpointer implements Checkpointer {
   #ensureWorker(): Worker {
     if (this.#error !== undefined) throw this.#error;
     // Whether the worker was sent enough since the last checkpoint to need paced syncing.
-    const needsPacedSync =
-      this.flushWriter.sentBytes - this.#sentBytesAtCheckpoint >= PACED_BYTES_MIN;
-    if (needsPacedSync) {
-      this.#pacedSync.syncWhile(() => this.isBusy || this.flushWriter.pending > 0);
-    }
+    const needsPacing = this.flushWriter.sentBytes - this.#sentBytesAtCheckpoint >= PACED_BYTES_MIN;
+    if (needsPacing) this.#pacedSync.syncWhile(() => this.isBusy || this.flushWriter.pending > 0);
     this.#idleTimer.recordUse();
     return this.#worker ??= this.#startWorker();
   }

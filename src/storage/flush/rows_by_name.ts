@@ -75,9 +75,7 @@ export class RowsByName {
 }
 
 function boundsOf(kind: NameKind, { from, to }: NameRange): SqlValue[] {
-  if (kind === "text") {
-    return [textBound(from), to === undefined ? toBuffer(FIRST_BLOB) : textBound(to)];
-  }
+  if (kind === "text") return [asText(from), to === undefined ? toBuffer(FIRST_BLOB) : asText(to)];
   const first = toBuffer(from === "" ? FIRST_BLOB : from);
   return to === undefined ? [first] : [first, toBuffer(to)];
 }
@@ -87,7 +85,7 @@ function boundsOf(kind: NameKind, { from, to }: NameRange): SqlValue[] {
  * names are ASCII without NUL, so non-ASCII characters need no conversion. A name with a NUL is cut
  * there: "a\0b" becomes "a\x01", the first possible TEXT name after "a".
  */
-function textBound(name: Bytes): string {
+function asText(name: Bytes): string {
   const end = name.indexOf("\0");
   return end < 0 ? name : `${name.slice(0, end)}\x01`;
 }

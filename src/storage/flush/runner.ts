@@ -83,12 +83,10 @@ export class FlushRunner {
   #writePart(part: FlushPart): void {
     this.#records ??= new RecordWriter(this.#sql, () => this.#outcome.recordProgress());
     if (part.records !== undefined) this.#records.add(part.records);
-    for (
-      const reader = new RecordingReader(part);
-      !reader.isAtEnd;
-      this.#outcome.recordProgress()
-    ) {
+    const reader = new RecordingReader(part);
+    while (!reader.isAtEnd) {
       this.#statements[reader.statement()].run(...reader.params());
+      this.#outcome.recordProgress();
     }
     freeMemory(new Uint8Array(part.data));
   }

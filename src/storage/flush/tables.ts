@@ -250,10 +250,8 @@ export class StateTables implements KeySource {
     const from = [slot, afterMs, rowIdOf(slot, afterId + 1)];
     const count = this.#expiriesAt.prefetchCount(this.#expiriesAfter.prefetchCount(limit));
     return this.misses.read({ tree: "keys_by_due", from, count }, () => {
-      const sameTime = this.#toExpiries(
-        this.#expiriesAt.group(slot, afterMs, slot, afterId, limit),
-        slot,
-      );
+      const rows = this.#expiriesAt.group(slot, afterMs, slot, afterId, limit);
+      const sameTime = this.#toExpiries(rows, slot);
       if (isGroupFull(sameTime, limit)) return sameTime;
       const later = this.#expiriesAfter.group(slot, afterMs, limit - sameTime.length);
       return sameTime.concat(this.#toExpiries(later, slot));

@@ -17,10 +17,7 @@ export interface FlushTransaction {
   readonly isFull: boolean;
   /** Writes a batch of records. */
   writeRecords(batch: ArrayBuffer): void;
-  /**
-   * Calls `writeRows`, which runs statements and returns true after the last one. Commits if it
-   * does.
-   */
+  /** `writeRows` runs statements, and returns true after the last one. Commits if it does. */
   write(writeRows: () => boolean): boolean;
   /** Whether the commit is complete. Call it after the last rows. Throws the error if it failed. */
   isCommitted(): boolean;

@@ -100,7 +100,7 @@ function utc(ms: string): string {
 }
 
 /** A number in the head of a time series. */
-function seriesHeadField(field: keyof typeof HEAD_FIELDS): string {
+function seriesHead(field: keyof typeof HEAD_FIELDS): string {
   return unsigned("value", String(1 + 8 * HEAD_FIELDS[field]), 8);
 }
 
@@ -156,10 +156,8 @@ const VIEWS: Readonly<Record<string, string>> = {
       ${textOrBlob("value")} AS value
     FROM ${entries(ARRAY, ARRAY_ELEMENTS)} ORDER BY owner, bits, name`,
   time_series: `WITH heads AS MATERIALIZED (
-      SELECT db, key, owner, ${seriesHeadField("count")} AS count, ${
-    seriesHeadField("time")
-  } AS time,
-        ${seriesHeadField("retentionMs")} AS retention
+      SELECT db, key, owner, ${seriesHead("count")} AS count, ${seriesHead("time")} AS time,
+        ${seriesHead("retentionMs")} AS retention
       FROM ${entries(TIME_SERIES, HEAD)}
     ), labels AS MATERIALIZED (
       SELECT owner, json_group_object(CAST(name AS TEXT), CAST(value AS TEXT)) AS labels

@@ -107,16 +107,13 @@ export class WorkerFlushWriter implements FlushWriter {
   }
 
   wait(): void {
-    if (!this.#outcome.wait(this.#batchesSent)) {
-      throw new Error("The writer of state.db does not answer");
-    }
+    const isDone = this.#outcome.wait(this.#batchesSent);
+    if (!isDone) throw new Error("The writer of state.db does not answer");
   }
 
   #send(batch: FlushBatch): void {
-    this.#getWorker().postMessage(
-      batch,
-      batch.records ? [batch.data, batch.records] : [batch.data],
-    );
+    const transferred = batch.records ? [batch.data, batch.records] : [batch.data];
+    this.#getWorker().postMessage(batch, transferred);
     this.#batchesSent = (this.#batchesSent + 1) | 0;
   }
 }

@@ -53,12 +53,10 @@ export class ExpiryQueue {
       const id = this.#entries[1];
       const hash = this.#entries[2];
       const record = this.#find(hash, id);
-      const currentDueAtMs = record?.dueAtMs ?? NO_EXPIRY;
-      if (currentDueAtMs === dueAtMs) return record;
+      const actualMs = record?.dueAtMs ?? NO_EXPIRY;
+      if (actualMs === dueAtMs) return record;
       this.#pop();
-      if (currentDueAtMs > dueAtMs && currentDueAtMs !== NO_EXPIRY) {
-        this.push(currentDueAtMs, id, hash);
-      }
+      if (actualMs > dueAtMs && actualMs !== NO_EXPIRY) this.push(actualMs, id, hash);
     }
     return undefined;
   }
@@ -85,16 +83,14 @@ export class ExpiryQueue {
     const id = entries[3 * size + 1];
     const hash = entries[3 * size + 2];
     let at = 0;
-    for (let leastChild = 1; leastChild < size; leastChild = (at << CHILD_BITS) + 1) {
-      const end = Math.min(size, leastChild + (1 << CHILD_BITS));
-      for (let child = leastChild + 1; child < end; child++) {
-        if (this.#isBefore(child, entries[3 * leastChild], entries[3 * leastChild + 1])) {
-          leastChild = child;
-        }
+    for (let least = 1; least < size; least = (at << CHILD_BITS) + 1) {
+      const end = Math.min(size, least + (1 << CHILD_BITS));
+      for (let child = least + 1; child < end; child++) {
+        if (this.#isBefore(child, entries[3 * least], entries[3 * least + 1])) least = child;
       }
-      if (!this.#isBefore(leastChild, dueAtMs, id)) break;
-      this.#move(leastChild, at);
-      at = leastChild;
+      if (!this.#isBefore(least, dueAtMs, id)) break;
+      this.#move(least, at);
+      at = least;
     }
     this.#put(at, dueAtMs, id, hash);
   }

@@ -41,14 +41,11 @@ export class ExpiryWindow implements NameReader {
   }
 
   /**
-   * The window for the time after a flush, none of whose keys expires before `earliestFlushed`.
+   * The window for the time after a flush, none of whose keys expires before `earliest`.
    * The new window does not reread the skipped keys, of which a mass expiry has tens of thousands.
    */
-  afterFlush(
-    earliestFlushed: ExpiryPosition | undefined,
-    isOverlaid = this.#isOverlaid,
-  ): ExpiryWindow {
-    const from = earlier(this.#position, earliestFlushed);
+  afterFlush(earliest: ExpiryPosition | undefined, isOverlaid = this.#isOverlaid): ExpiryWindow {
+    const from = earlier(this.#position, earliest);
     return new ExpiryWindow(this.#context, this.#slot, isOverlaid, from);
   }
 

@@ -62,10 +62,8 @@ export class KeyNames {
     const { from, to, part, count } = request;
     const limit = Math.min(count, FOUND_MAX) + 1;
     // Each page scans all unflushed keys, so examine as many rows to amortize that cost.
-    const unflushedCount = this.#created.lastId - this.#created.storedLastId;
-    const rowCount = part !== "" && unflushedCount > FOUND_MAX
-      ? Math.max(count, unflushedCount)
-      : count;
+    const unflushed = this.#created.lastId - this.#created.storedLastId;
+    const rowCount = part !== "" && unflushed > FOUND_MAX ? Math.max(count, unflushed) : count;
     const { next, found } = this.#storedPage({ ...request, count: rowCount }, limit);
     const nameIfMatching = (name: Bytes) => name.includes(part) ? name : undefined;
     const createdMax = Math.min(limit, rowLimitFor(from, count) + 1);

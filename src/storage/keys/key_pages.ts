@@ -86,18 +86,12 @@ export class KeyPages {
     const { lastId, storedLastId } = created;
     const found: number[] = [];
     for (let id = Math.min(before - 1, lastId); id > storedLastId && id >= from; id--) {
-      if (created.at(id) === undefined) continue;
-      found.push(id);
-      if (found.length === count) return found;
+      if (created.at(id) !== undefined && found.push(id) === count) return found;
     }
     let limit = count - found.length;
     for (let end = Math.min(before, storedLastId + 1); end > from; limit = ROWS_MAX) {
       const stored = this.#tables.ids(this.#slot, { before: end, from, count: limit });
-      for (const id of stored) {
-        if (created.isDeleted(id)) continue;
-        found.push(id);
-        if (found.length === count) return found;
-      }
+      for (const id of stored) if (!created.isDeleted(id) && found.push(id) === count) return found;
       end = stored.length === limit ? stored[limit - 1] : from;
     }
     return found;
@@ -147,11 +141,8 @@ export class KeyPages {
       keysLeft--;
     }
     for (let before = storedLastId + 1; keysLeft > 0;) {
-      const rows = this.#tables.samples.page(
-        this.#slot,
-        before,
-        Math.min(keysLeft, ROWS_PER_LATER_READ),
-      );
+      const count = Math.min(keysLeft, ROWS_PER_LATER_READ);
+      const rows = this.#tables.samples.page(this.#slot, before, count);
       for (const row of rows) {
         const record = this.#cachedKeys.peek(row.key);
         if (record !== undefined && record.id !== row.id) continue;

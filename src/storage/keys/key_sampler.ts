@@ -121,10 +121,8 @@ export class KeySampler implements NameReader {
   }
 
   #recordNameBytes(): void {
-    this.#keyspace.context.keptNames.recordBytes(
-      this,
-      nameBytes(this.#rows) + nameBytes(this.#expiringRows),
-    );
+    const bytes = nameBytes(this.#rows) + nameBytes(this.#expiringRows);
+    this.#keyspace.context.keptNames.recordBytes(this, bytes);
   }
 
   dropNames(): void {
@@ -134,12 +132,8 @@ export class KeySampler implements NameReader {
 
   #drawExpiring(random: () => number): KeySample | undefined {
     if (!isGroupFull(this.#expiringRows, ROWS_PER_READ)) {
-      const rows = this.#tables.expiries(
-        this.#keyspace.slot,
-        this.#afterMs,
-        this.#afterId,
-        ROWS_PER_READ,
-      );
+      const { slot } = this.#keyspace;
+      const rows = this.#tables.expiries(slot, this.#afterMs, this.#afterId, ROWS_PER_READ);
       const last = isGroupFull(rows, ROWS_PER_READ) ? rows.at(-1) : undefined;
       this.#afterMs = last?.dueAtMs ?? -Infinity;
       this.#afterId = last?.id ?? 0;

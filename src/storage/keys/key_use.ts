@@ -64,12 +64,10 @@ export class KeyUse {
 
   /** The counter after one more use, `idleS` seconds after the last one. */
   afterUse(uses: number, idleS: number): number {
-    const decayedUses = this.decayed(uses, idleS);
-    if (decayedUses >= USES_MAX) return USES_MAX;
-    const excessUses = Math.max(0, decayedUses - USES_OF_NEW_KEY);
-    return this.#prng.next() < 1 / (excessUses * this.logFactor + 1)
-      ? decayedUses + 1
-      : decayedUses;
+    const decayed = this.decayed(uses, idleS);
+    if (decayed >= USES_MAX) return USES_MAX;
+    const excessUses = Math.max(0, decayed - USES_OF_NEW_KEY);
+    return this.#prng.next() < 1 / (excessUses * this.logFactor + 1) ? decayed + 1 : decayed;
   }
 
   /** The counter after a time without use: one less for each `decayMinutes`. */
@@ -110,11 +108,8 @@ export class KeyUse {
     if (!this.isKept) return;
     for (const hash of hashes) {
       const at = this.#entryCount === 0 ? -1 : this.#indexFor(hash);
-      const lastUse = at >= 0 && this.#table[at] === hash ? this.#useAt(at, nowS) : undefined;
-      const uses = this.afterUse(
-        lastUse?.uses ?? USES_OF_NEW_KEY,
-        nowS - (lastUse?.usedAtS ?? nowS),
-      );
+      const last = at >= 0 && this.#table[at] === hash ? this.#useAt(at, nowS) : undefined;
+      const uses = this.afterUse(last?.uses ?? USES_OF_NEW_KEY, nowS - (last?.usedAtS ?? nowS));
       this.#put(hash, nowS, uses);
     }
   }

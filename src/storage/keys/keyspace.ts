@@ -189,9 +189,8 @@ export class Keyspace implements ValueHost, CachedKeys {
 
   /** Reads the key of the last `peek` from SQL, if it may be there. */
   #load(key: Bytes): CacheRecord | undefined {
-    if (this.residentKeys === this.keys || !this.#storedNames.mayHave(this.#lastHash)) {
-      return undefined;
-    }
+    if (this.residentKeys === this.keys) return undefined;
+    if (!this.#storedNames.mayHave(this.#lastHash)) return undefined;
     const { tables, ledger } = this.context;
     const row = tables.find(this.slot, key);
     ledger.misses++;
@@ -206,10 +205,8 @@ export class Keyspace implements ValueHost, CachedKeys {
       this.context.work.pressure.reportAllocation(2 * value.length);
       this.context.work.step(value.length >> 10);
     }
-    const record = this.#addAbsentRecord(
-      key,
-      (isTree ? DETAILS_BYTES : 0) + (isInline ? value.length : 0),
-    );
+    const valueBytes = (isTree ? DETAILS_BYTES : 0) + (isInline ? value.length : 0);
+    const record = this.#addAbsentRecord(key, valueBytes);
     record.flags = isTree ? STORED | TREE : STORED;
     record.id = row.id;
     record.type = row.type;
@@ -467,9 +464,8 @@ export class Keyspace implements ValueHost, CachedKeys {
    */
   expired(timeMs: number, limit: number, bytesMax: number = GROUP_BYTES): StoredExpiry[] {
     if (this.due === 0) return [];
-    const due = new Map(
-      this.#storedExpiries.due(timeMs, limit, bytesMax).map((row) => [row.id, row]),
-    );
+    const stored = this.#storedExpiries.due(timeMs, limit, bytesMax);
+    const due = new Map(stored.map((row) => [row.id, row]));
     for (const queue of [this.#expiries, this.#frozenExpiries]) {
       const records = firstGroup(queue.due(timeMs, limit), (each) => each.nameLength, bytesMax);
       for (const { name, id, dueAtMs } of records) {
@@ -489,10 +485,7 @@ export class Keyspace implements ValueHost, CachedKeys {
     [this.#expiries, this.#frozenExpiries] = [this.#frozenExpiries, this.#expiries];
   }
 
-  /**
-   * Prefetches the rows that `nextExpiryMs` needs after `onFlushCommitted`. SQL has the flush by
-   * now.
-   */
+  /** Prefetches what `nextExpiryMs` needs after `onFlushCommitted`. SQL has the flush by now. */
   prefetchNextExpiry(): void {
     if (this.due === 0) return;
     const isDirty = (key: Bytes) => this.peek(key)?.generation === this.#cache.generation;

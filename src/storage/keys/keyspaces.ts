@@ -34,7 +34,7 @@ export class Keyspaces {
   /** The storage slots with rows whose databases were emptied since the last flush began. */
   #slotsToPurge: number[] = [];
   /** The keyspaces that the current entry has changed. */
-  readonly #changedKeyspaces: Keyspace[] = [];
+  readonly #changed: Keyspace[] = [];
   /** The least `earliestExpiryMs` of all keyspaces; undefined if it must be computed again. */
   #nextExpiryMs: number | undefined;
   /** The ids of each tenant's databases that have a keyspace, ascending. A list never changes. */
@@ -80,7 +80,7 @@ export class Keyspaces {
 
   /** The sums of all databases that clients see. */
   get totals(): Totals {
-    if (this.#totals !== undefined && this.#changedKeyspaces.length === 0) return this.#totals;
+    if (this.#totals !== undefined && this.#changed.length === 0) return this.#totals;
     const totals = { keys: 0, bytes: 0 };
     for (const { db, keys, dataBytes } of this.bySpace.values()) {
       if (isInternal(db)) continue;
@@ -113,7 +113,7 @@ export class Keyspaces {
     this.#byDatabase.delete(db);
     this.bySpace.delete(old.space);
     this.#nextExpiryMs = this.#totals = undefined;
-    if (old.isChanged) this.#changedKeyspaces.splice(this.#changedKeyspaces.indexOf(old), 1);
+    if (old.isChanged) this.#changed.splice(this.#changed.indexOf(old), 1);
     if (old.keys > 0) this.#context.cache.sweep();
     if (old.hasRows) this.#slotsToPurge.push(old.slot);
   }
@@ -153,14 +153,14 @@ export class Keyspaces {
   noteChange(keyspace: Keyspace): void {
     if (keyspace.isChanged) return;
     keyspace.isChanged = true;
-    this.#changedKeyspaces.push(keyspace);
+    this.#changed.push(keyspace);
   }
 
   /** Called when a log entry has been applied. */
   endEntry(): void {
     this.#totals = undefined;
-    while (this.#changedKeyspaces.length > 0) {
-      const keyspace = this.#changedKeyspaces.pop()!;
+    while (this.#changed.length > 0) {
+      const keyspace = this.#changed.pop()!;
       keyspace.isChanged = false;
       keyspace.created.endEntry();
       this.#updateExpiry(keyspace);
@@ -169,9 +169,7 @@ export class Keyspaces {
 
   /** The earliest expiry of any key or element, or NO_EXPIRY. */
   nextExpiryMs(): number {
-    for (let at = 0; at < this.#changedKeyspaces.length; at++) {
-      this.#updateExpiry(this.#changedKeyspaces[at]);
-    }
+    for (let at = 0; at < this.#changed.length; at++) this.#updateExpiry(this.#changed[at]);
     if (this.#nextExpiryMs !== undefined) return this.#nextExpiryMs;
     let next = NO_EXPIRY;
     for (const keyspace of this.bySpace.values()) next = Math.min(next, keyspace.earliestExpiryMs);
@@ -233,12 +231,7 @@ export class Keyspaces {
     };
     const purges = this.#slotsToPurge;
     this.#slotsToPurge = [];
-    return {
-      databases,
-      spaces: new Set(this.bySpace.keys()),
-      purges,
-      prefetchNext,
-      onCommitted,
-    };
+    const spaces = new Set(this.bySpace.keys());
+    return { databases, spaces, purges, prefetchNext, onCommitted };
   }
 }

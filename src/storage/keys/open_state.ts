@@ -123,9 +123,8 @@ export class OpenState implements KeyspaceContext {
 
   countChange({ db }: Keyspace, key: Bytes): void {
     this.work.step();
-    if (!isInternal(db) && !(this.shards.isSharded && this.shards.hides(key))) {
-      this.#chargeChange(db);
-    }
+    if (isInternal(db) || (this.shards.isSharded && this.shards.hides(key))) return;
+    this.#chargeChange(db);
   }
 
   #chargeChange(db: number): void {

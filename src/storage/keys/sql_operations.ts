@@ -60,11 +60,7 @@ export class SqlRedisOperations extends StateStore implements StateStorage {
     return this.#visibleKey(keyspace, key, keyspace.recordOf(key));
   }
 
-  #visibleKey(
-    keyspace: Keyspace,
-    key: Bytes,
-    record: CacheRecord | undefined,
-  ): KeyRecord | undefined {
+  #visibleKey(keyspace: Keyspace, key: Bytes, record?: CacheRecord): KeyRecord | undefined {
     if (record === undefined || this.shards.hides(key)) return undefined;
     return new FoundKey(keyspace, key, record);
   }
@@ -288,11 +284,9 @@ export class SqlRedisOperations extends StateStore implements StateStorage {
     if (!ids && this.work.isCalibrated && density < 1 / 8) return { next: before, found: [] };
     const from = ids ? (ids[span - 1] ?? 1) : Math.max(1, before - span);
     const { next, found } = pages.search({ ...request, from });
-    const examinedKeys = ids
-      ? ids.findLastIndex((id) => id >= next) + 1
-      : (before - next) * density;
-    if (this.work.isCalibrated) this.work.countListedKeys(db, examinedKeys, keys);
-    else this.work.spend(Math.ceil(examinedKeys));
+    const examined = ids ? ids.findLastIndex((id) => id >= next) + 1 : (before - next) * density;
+    if (this.work.isCalibrated) this.work.countListedKeys(db, examined, keys);
+    else this.work.spend(Math.ceil(examined));
     return { next, found: found.filter(({ key }) => !this.shards.hides(key)) };
   }
 

@@ -260,10 +260,8 @@ export class StateStore {
 
   /** Call this regularly. If disk space is low (`isShort`), it truncates the files. */
   economize(isShort: boolean): void {
-    if (!this.flusher.updateDiskSpace(isShort) || !this.retry.mayCheckpoint(this.state.tables)) {
-      return;
-    }
-    this.#checkpointer.run("truncate");
+    if (!this.flusher.updateDiskSpace(isShort)) return;
+    if (this.retry.mayCheckpoint(this.state.tables)) this.#checkpointer.run("truncate");
   }
 
   /** Set if a reader has blocked the last checkpoint. */

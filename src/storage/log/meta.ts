@@ -112,9 +112,8 @@ export class LogMeta {
 
   /** Verifies a key found by listing the table. A row with a damaged key would look absent. */
   verify(key: SqlValue): void {
-    if (this.read(key as keyof MetaValues) === undefined) {
-      this.#throwCorrupt("a key", "it is damaged");
-    }
+    const value = this.read(key as keyof MetaValues);
+    if (value === undefined) this.#throwCorrupt("a key", "it is damaged");
   }
 
   write<K extends keyof MetaValues>(key: K, content: MetaValues[K]): void {

@@ -369,7 +369,7 @@ export class RaftLog implements LogReader {
     if (meta.index <= this.#snapshot.index) return;
     assert(meta.index <= this.#lastIndex, "the log is compacted within its bounds");
     assert(meta.term === this.term(meta.index), "a snapshot has the term of its entry");
-    const firstLiveRow = meta.index < this.#lastIndex ? this.#readRow(meta.index + 1) : undefined;
+    const liveRow = meta.index < this.#lastIndex ? this.#readRow(meta.index + 1) : undefined;
     const history = this.history(meta.index);
     this.#commit(() =>
       this.#rotation.active.transaction(() => {
@@ -383,9 +383,7 @@ export class RaftLog implements LogReader {
     const commit = Math.max(this.#hardState.commit, meta.index);
     this.#hardState = { ...this.#hardState, commit };
     this.#rotation.onCompacted(meta.index);
-    this.#startBytes = firstLiveRow === undefined
-      ? this.#endBytes
-      : firstLiveRow.endBytes - firstLiveRow.dataBytes;
+    this.#startBytes = liveRow ? liveRow.endBytes - liveRow.dataBytes : this.#endBytes;
     this.#cache.compact(meta.index);
     this.#lastReadRow = undefined;
   }
@@ -505,10 +503,10 @@ export class RaftLog implements LogReader {
     this.#endBytes = lastRow?.endBytes ?? 0;
     this.#startBytes = this.#endBytes;
     if (lastRow !== undefined && lastRow.last > this.#snapshot.index) {
-      const firstLiveRow = this.#rotation.rowContaining(this.firstIndex);
+      const liveRow = this.#rotation.rowContaining(this.firstIndex);
       this.#lastIndex = lastRow.last;
       this.#lastTerm = lastRow.lastTerm;
-      this.#startBytes = firstLiveRow.endBytes - firstLiveRow.dataBytes;
+      this.#startBytes = liveRow.endBytes - liveRow.dataBytes;
       this.#verifyEnd(lastRow);
     }
     const commit = Math.max(this.#hardState.commit, lastRow?.commit ?? 0, this.#snapshot.index);

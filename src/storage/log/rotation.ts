@@ -148,11 +148,11 @@ export class LogRotation {
    */
   truncate(index: number, write: () => void): void {
     const { meta, rows } = this.active;
-    const truncated = this.#sealed.map((each) => ({
+    const cut = this.#sealed.map((each) => ({
       ...each,
       last: Math.min(each.last, index - 1),
     }));
-    const sealed = withLiveEntries(truncated, meta.snapshot.index);
+    const sealed = withLiveEntries(cut, meta.snapshot.index);
     this.active.transaction(() => {
       rows.deleteFrom(index);
       meta.write("turn", { ...meta.turn, sealed });
@@ -255,15 +255,13 @@ export class LogRotation {
       commits.guard(() => {
         const { path, fileBytes } = database;
         // One large append makes the database as long as its -wal file.
-        const walBytesBefore = database.wal.bytes;
-        if (walBytesBefore <= fileBytes + 1.5 * usualBytes) return [];
+        const bytesBefore = database.wal.bytes;
+        if (bytesBefore <= fileBytes + 1.5 * usualBytes) return [];
         if (reserve?.hasSpaceToGrow(path, fileBytes) === false) return [];
         database.checkpoint();
         // The LogWriter may have appended meanwhile, or restarted the file.
         const { bytes, copiedBytes } = database.wal;
-        return copiedBytes < walBytesBefore && bytes >= walBytesBefore
-          ? [{ path, walBytes: bytes }]
-          : [];
+        return copiedBytes < bytesBefore && bytes >= bytesBefore ? [{ path, walBytes: bytes }] : [];
       })
     );
   }
@@ -397,10 +395,8 @@ export class LogRotation {
     const newlySealed = { database: this.#databases.indexOf(this.active), last: lastIndex };
     next.transaction(() => {
       meta.copyTo(next.meta);
-      next.meta.write("turn", {
-        number: meta.turn.number + 1,
-        sealed: [...this.#sealed, newlySealed],
-      });
+      const sealed = [...this.#sealed, newlySealed];
+      next.meta.write("turn", { number: meta.turn.number + 1, sealed });
       crashPoint("switch_in_transaction");
     });
     crashPoint("switch_after");

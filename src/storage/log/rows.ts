@@ -31,8 +31,8 @@ export class LogRows {
   readonly #path: string;
   readonly #salt: number;
   readonly #insert: SqlStatement;
-  readonly #selectAtOrBefore: SqlStatement;
-  readonly #selectAtOrAfter: SqlStatement;
+  readonly #atOrBefore: SqlStatement;
+  readonly #atOrAfter: SqlStatement;
   readonly #selectOldest: SqlStatement;
   readonly #deleteFrom: SqlStatement;
   readonly #deleteAll: SqlStatement;
@@ -45,10 +45,8 @@ export class LogRows {
       `INSERT INTO log(${COLUMNS}) VALUES (?, ?, ?, ?, ?, ?, ?, ?)`,
     );
     const select = `SELECT ${COLUMNS} FROM log`;
-    this.#selectAtOrBefore = database.prepare(
-      `${select} WHERE first <= ? ORDER BY first DESC LIMIT 1`,
-    );
-    this.#selectAtOrAfter = database.prepare(`${select} WHERE first >= ? ORDER BY first LIMIT 1`);
+    this.#atOrBefore = database.prepare(`${select} WHERE first <= ? ORDER BY first DESC LIMIT 1`);
+    this.#atOrAfter = database.prepare(`${select} WHERE first >= ? ORDER BY first LIMIT 1`);
     const oldest = "SELECT first, last, end_bytes FROM log ORDER BY first";
     this.#selectOldest = database.prepare(`${oldest} LIMIT 1`);
     this.#deleteFrom = database.prepare("DELETE FROM log WHERE first >= ?");
@@ -101,7 +99,7 @@ export class LogRows {
 
   /** The last row that begins at or before `index`. Undefined when there is none. */
   atOrBefore(index: number): LogRow | undefined {
-    const row = this.#selectAtOrBefore.get(index);
+    const row = this.#atOrBefore.get(index);
     return row && this.#verifyAndDecode(row);
   }
 
@@ -110,7 +108,7 @@ export class LogRows {
     const row = this.atOrBefore(index);
     if (row !== undefined && row.last >= index) return row;
     // The missing entries are those between the previous row and the next one.
-    const nextRow = this.#selectAtOrAfter.get(index);
+    const nextRow = this.#atOrAfter.get(index);
     const end = nextRow === undefined ? "the end" : String(Number(nextRow.first) - 1);
     const start = row === undefined ? index : row.last + 1;
     throw new LogCorruptError(this.#path, `entries ${start}..${end}`, "they are missing");
@@ -129,10 +127,8 @@ export class LogRows {
 
   /** Deletes a limited number of the oldest rows that end at or before `index`. */
   deleteOldest(index: number): void {
-    this.#deleteOldest.run(
-      index,
-      Number(this.#selectOldest.get()?.end_bytes ?? 0) + DELETE_BYTES_MAX,
-    );
+    const oldestEndBytes = Number(this.#selectOldest.get()?.end_bytes ?? 0);
+    this.#deleteOldest.run(index, oldestEndBytes + DELETE_BYTES_MAX);
   }
 
   #verifyAndDecode(row: SqlRow): LogRow {

@@ -144,9 +144,8 @@ export class ChangeRecorder {
   /** Whether a later change of the command replaces this one. */
   #isSuperseded(at: number): boolean {
     for (let later = at + 1; later < this.#count; later++) {
-      if (this.#keyHashes[later] !== this.#keyHashes[at] || this.#keys[later] !== this.#keys[at]) {
-        continue;
-      }
+      if (this.#keyHashes[later] !== this.#keyHashes[at]) continue;
+      if (this.#keys[later] !== this.#keys[at]) continue;
       if (this.#subjectOf(later) === this.#subjectOf(at)) return true;
     }
     return false;

@@ -226,19 +226,14 @@ export class ChangesTable implements SideTable {
     const last = this.#frozen.at(-1);
     const tooLarge = this.#frozen.findLast(({ from, to }) => to - from > this.entryBytesMax);
     if (last === undefined) return;
-    this.#trimToBytes = Math.max(
-      this.#trimToBytes,
-      last.endBytes - this.#bytesMax,
-      tooLarge?.endBytes ?? 0,
-    );
+    const excessBytes = last.endBytes - this.#bytesMax;
+    this.#trimToBytes = Math.max(this.#trimToBytes, excessBytes, tooLarge?.endBytes ?? 0);
     // Do not write rows that the same flush would delete.
     const start = this.#frozen.findLastIndex(({ endBytes }) => endBytes <= this.#trimToBytes) + 1;
     if (start === 0) return;
     this.#trimmedIndex = this.#rollbackTrimmedIndex = this.#frozen[start - 1].index;
-    const firstKeptChunk = this.#frozen.at(start)?.chunk;
-    for (const { chunk } of this.#frozen.splice(0, start)) {
-      if (chunk !== firstKeptChunk) freeMemory(chunk);
-    }
+    const kept = this.#frozen.at(start)?.chunk;
+    for (const { chunk } of this.#frozen.splice(0, start)) if (chunk !== kept) freeMemory(chunk);
   }
 
   writeSome(): boolean {

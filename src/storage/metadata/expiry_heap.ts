@@ -68,17 +68,15 @@ export class ExpiryHeap<T extends ExpiryItem> {
   #siftDown(at: number, dueAtMs: number, id: number): number {
     const keys = this.#sortKeys;
     for (;;) {
-      let leastChild = (at << CHILD_BITS) + 1;
-      const end = Math.min(this.#items.length, leastChild + (1 << CHILD_BITS));
-      if (leastChild >= end) return at;
-      for (let child = leastChild + 1; child < end; child++) {
-        if (this.#isBefore(child, keys[2 * leastChild], keys[2 * leastChild + 1])) {
-          leastChild = child;
-        }
+      let least = (at << CHILD_BITS) + 1;
+      const end = Math.min(this.#items.length, least + (1 << CHILD_BITS));
+      if (least >= end) return at;
+      for (let child = least + 1; child < end; child++) {
+        if (this.#isBefore(child, keys[2 * least], keys[2 * least + 1])) least = child;
       }
-      if (!this.#isBefore(leastChild, dueAtMs, id)) return at;
-      this.#move(leastChild, at);
-      at = leastChild;
+      if (!this.#isBefore(least, dueAtMs, id)) return at;
+      this.#move(least, at);
+      at = least;
     }
   }
 

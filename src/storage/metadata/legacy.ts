@@ -49,7 +49,7 @@ export class IdempotencyTable implements SideTable {
   #frozenAddedRows: ReplyRow[] = [];
   #frozenDeletedIds: number[] = [];
   /** How many frozen changes are written. Deletions come first. */
-  #writtenCount = 0;
+  #written = 0;
   #sqlTable: CheckedTable | undefined;
   #delete: SqlStatement | undefined;
 
@@ -165,7 +165,7 @@ export class IdempotencyTable implements SideTable {
     this.#rows = new Map();
     this.#bytesByTenant.clear();
     this.#expiries = new ExpiryHeap();
-    this.#bytes = this.#lastId = this.#writtenCount = 0;
+    this.#bytes = this.#lastId = this.#written = 0;
     this.#addedRows = [];
     this.#deletedIds = [];
     this.#frozenAddedRows = [];
@@ -187,44 +187,39 @@ export class IdempotencyTable implements SideTable {
   }
 
   freeze(): void {
-    this.#frozenAddedRows = [...this.#frozenAddedRows, ...this.#addedRows].filter((row) =>
-      !row.isRemoved
-    );
+    const rows = [...this.#frozenAddedRows, ...this.#addedRows];
+    this.#frozenAddedRows = rows.filter((row) => !row.isRemoved);
     for (const row of this.#frozenAddedRows) row.isFrozen = true;
     this.#frozenDeletedIds = [...this.#frozenDeletedIds, ...this.#deletedIds];
     this.#addedRows = [];
     this.#deletedIds = [];
-    this.#writtenCount = 0;
+    this.#written = 0;
   }
 
   writeSome(): boolean {
     const deletions = this.#frozenDeletedIds.length;
     const end = deletions + this.#frozenAddedRows.length;
-    const stop = Math.min(end, this.#writtenCount + ROWS_PER_WRITE);
-    for (
-      let bytes = 0;
-      this.#writtenCount < stop && bytes < BYTES_PER_WRITE;
-      this.#writtenCount++
-    ) {
-      if (this.#writtenCount < deletions) {
-        this.#delete!.run(this.#frozenDeletedIds[this.#writtenCount]);
+    const stop = Math.min(end, this.#written + ROWS_PER_WRITE);
+    for (let bytes = 0; this.#written < stop && bytes < BYTES_PER_WRITE; this.#written++) {
+      if (this.#written < deletions) {
+        this.#delete!.run(this.#frozenDeletedIds[this.#written]);
         continue;
       }
-      const row = this.#frozenAddedRows[this.#writtenCount - deletions];
+      const row = this.#frozenAddedRows[this.#written - deletions];
       this.#write(row);
       bytes += bytesOf(row);
     }
-    return this.#writtenCount === end;
+    return this.#written === end;
   }
 
   rewind(): void {
-    this.#writtenCount = 0;
+    this.#written = 0;
   }
 
   onFlushCommitted(): void {
     this.#frozenAddedRows = [];
     this.#frozenDeletedIds = [];
-    this.#writtenCount = 0;
+    this.#written = 0;
   }
 
   #write({ id, key, fingerprint, dueAtMs, reply, tenant }: ReplyRow): void {

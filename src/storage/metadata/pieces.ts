@@ -147,11 +147,8 @@ export class PiecesTable implements SideTable {
 
   freeze(): void {
     // Deletions come first, as a new command of the node may have rows with the same keys.
-    const isStillPartial = (change: RowChange) =>
-      this.#commandsByNode.get(change.node) === change.of;
-    const uncommitted = this.#frozen.filter((each) =>
-      each.data === undefined || isStillPartial(each)
-    );
+    const isPartial = ({ node, of }: RowChange) => this.#commandsByNode.get(node) === of;
+    const uncommitted = this.#frozen.filter((each) => each.data === undefined || isPartial(each));
     this.#frozen = [...uncommitted, ...this.#deletions];
     this.#deletions = [];
     this.#writtenCount = 0;

@@ -32,7 +32,7 @@ export class RowsTable implements SideTable {
   /** Positions changed since the last freeze. */
   #changedPositions = new Set<number>();
   #frozen: (readonly [position: number, row: Row | undefined])[] = [];
-  #writtenCount = 0;
+  #written = 0;
   #sqlTable: CheckedTable | undefined;
   #delete: SqlStatement | undefined;
 
@@ -77,7 +77,7 @@ export class RowsTable implements SideTable {
     this.#delete = sql.prepare(`DELETE FROM ${name} WHERE position = ?`);
     this.#changedPositions = new Set();
     this.#frozen = [];
-    this.#writtenCount = this.#lastPosition = this.dataBytes = 0;
+    this.#written = this.#lastPosition = this.dataBytes = 0;
     this.#rows = new Map();
     for (const { position, data, tenant } of this.#sqlTable.select()) {
       this.#addToMemory([Number(position), fromUint8Array(data as Uint8Array), Number(tenant)]);
@@ -87,35 +87,29 @@ export class RowsTable implements SideTable {
 
   freeze(): void {
     for (const [position] of this.#frozen) this.#changedPositions.add(position);
-    this.#frozen = [...this.#changedPositions].map((
-      position,
-    ) => [position, this.#rows.get(position)]);
+    this.#frozen = [...this.#changedPositions].map((at) => [at, this.#rows.get(at)]);
     this.#changedPositions = new Set();
-    this.#writtenCount = 0;
+    this.#written = 0;
   }
 
   writeSome(): boolean {
-    const stop = Math.min(this.#frozen.length, this.#writtenCount + ROWS_PER_WRITE);
-    for (
-      let bytes = 0;
-      this.#writtenCount < stop && bytes < BYTES_PER_WRITE;
-      this.#writtenCount++
-    ) {
-      const [position, row] = this.#frozen[this.#writtenCount];
+    const stop = Math.min(this.#frozen.length, this.#written + ROWS_PER_WRITE);
+    for (let bytes = 0; this.#written < stop && bytes < BYTES_PER_WRITE; this.#written++) {
+      const [position, row] = this.#frozen[this.#written];
       bytes += row?.[1].length ?? 0;
       if (row === undefined) this.#delete!.run(position);
       else this.#sqlTable!.put(position, toBuffer(row[1]), row[2]);
     }
-    return this.#writtenCount === this.#frozen.length;
+    return this.#written === this.#frozen.length;
   }
 
   rewind(): void {
-    this.#writtenCount = 0;
+    this.#written = 0;
   }
 
   onFlushCommitted(): void {
     this.#frozen = [];
-    this.#writtenCount = 0;
+    this.#written = 0;
   }
 }
 

@@ -118,10 +118,8 @@ export class ScriptsTable extends RowsTable {
   /** Deletes all scripts of a tenant. */
   clear(tenant: TenantId): void {
     for (const pool of Object.values(this.#pools)) {
-      const tenantScripts = pool.tenants.get(tenant);
-      for (const sha1 of tenantScripts?.scripts.keys() ?? []) {
-        this.#remove(pool, tenantScripts!, sha1);
-      }
+      const own = pool.tenants.get(tenant);
+      for (const sha1 of own?.scripts.keys() ?? []) this.#remove(pool, own!, sha1);
       pool.tenants.delete(tenant);
     }
   }

@@ -49,9 +49,8 @@ export class ShardTable {
       const json = this.#settings.find(PREFIX + name);
       return json === undefined ? [] : [[name, JSON.parse(utf8Decode(json))]];
     });
-    this.#adoptState(
-      stored.length === 0 ? NO_SHARDS : { ...NO_SHARDS, ...Object.fromEntries(stored) },
-    );
+    const state = stored.length === 0 ? NO_SHARDS : { ...NO_SHARDS, ...Object.fromEntries(stored) };
+    this.#adoptState(state);
   }
 
   update(changes: Partial<ShardState>): void {
@@ -81,9 +80,8 @@ export class ShardTable {
     const phase = changes?.phase ?? slots.phase;
     assert(slots.phase !== "discarded" || phase === "discarded", "discarded keys never return");
     const replacement = changes === undefined ? [] : [{ ...slots, ...changes }];
-    this.update({
-      hidden: this.state.hidden.flatMap((each) => each === slots ? replacement : [each]),
-    });
+    const hidden = this.state.hidden.flatMap((each) => each === slots ? replacement : [each]);
+    this.update({ hidden });
   }
 
   /** Adopts a state, and recomputes the fields that are derived from it. */

@@ -13,7 +13,7 @@ export const ITEM_BYTES = 64;
 export const SMALL_VALUE_BYTES = 2048;
 const UNTRACKED_BYTES_MAX = 64 * 1024;
 /** `onLarge` is called when the memory charged to a write reaches this size. */
-const LARGE_WRITE_BYTES = 4 * 1024 * 1024;
+const LARGE_BYTES = 4 * 1024 * 1024;
 
 /**
  * The command memory limit of a node with 256 MB. The checks of new names and `needWithinLimit` use
@@ -241,9 +241,7 @@ export class MemoryMeter {
     if (total > this.#maxBytes) {
       throw new TooMuchMemory("The command needs more memory than it may take");
     }
-    if (total >= LARGE_WRITE_BYTES && this.peak < LARGE_WRITE_BYTES && this.isWriting) {
-      this.onLarge();
-    }
+    if (total >= LARGE_BYTES && this.peak < LARGE_BYTES && this.isWriting) this.onLarge();
     this.#pressure.reportAllocation(total - this.peak);
     this.peak = total;
   }

@@ -112,9 +112,7 @@ export class BtreePage {
     this.#openCell(cell);
     const start = this.#at;
     let valueAt = start + Number(this.#readVarint());
-    for (let skipped = 0; skipped < column; skipped++) {
-      valueAt += sizeOf(Number(this.#readVarint()));
-    }
+    for (let i = 0; i < column; i++) valueAt += sizeOf(Number(this.#readVarint()));
     const type = Number(this.#readVarint());
     const end = valueAt + sizeOf(type);
     if (type === 0 || !(end <= this.#localEnd)) return null;

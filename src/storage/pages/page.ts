@@ -177,15 +177,8 @@ export class PackedPage {
 
   /** Compares the name of an entry with the bytes [start, end) of a buffer. */
   compareName(index: number, source: Buffer, start: number, end: number): number {
-    const entryStart = this.#startOf(index);
-    return compareRanges(
-      this.#bytes,
-      this.#nameAt(entryStart),
-      this.#tagAt(entryStart),
-      source,
-      start,
-      end,
-    );
+    const at = this.#startOf(index);
+    return compareRanges(this.#bytes, this.#nameAt(at), this.#tagAt(at), source, start, end);
   }
 
   tag(index: number): number {

@@ -76,9 +76,8 @@ export class Run {
     if (this.#first === this.#last) return;
     const bytes = this.#end - this.#start;
     // Only a run with a single element can exceed GROUP_BYTES.
-    const target = bytes <= GROUP_BYTES
-      ? DETACHED_BUFFER
-      : new Segment(new ArrayBuffer(aligned(bytes)));
+    const fits = bytes <= GROUP_BYTES;
+    const target = fits ? DETACHED_BUFFER : new Segment(new ArrayBuffer(aligned(bytes)));
     const shift = this.#copiedBytes - this.#start;
     copyRange(this.bytes, this.#start, this.#end, target.bytes, this.#copiedBytes);
     for (let at = this.#first; at < this.#last; at++) {

@@ -52,11 +52,11 @@ export class TreeCursor {
   readonly #path = Array.from({ length: DEPTH_MAX }, () => new PackedPage());
   readonly #childIndexes = new Int32Array(DEPTH_MAX);
   #depth = 0;
-  readonly #scratchPage = new PackedPage();
+  readonly #scratch = new PackedPage();
   /** What the last `seek` looked for. */
-  #soughtSection = 0;
-  #soughtKey = 0;
-  #soughtName: Bytes = "";
+  #seekSection = 0;
+  #seekKey = 0;
+  #seekName: Bytes = "";
   /** The index that the last `seek` found. */
   #soughtIndex = 0;
   /**
@@ -82,9 +82,9 @@ export class TreeCursor {
     const found = this.#isAppend(root, section, key, name)
       ? ~this.leaf.count
       : this.#search(root, section, key, name);
-    this.#soughtSection = section;
-    this.#soughtKey = key;
-    this.#soughtName = name;
+    this.#seekSection = section;
+    this.#seekKey = key;
+    this.#seekName = name;
     this.index = this.#soughtIndex = found < 0 ? ~found : found;
     this.#seekStamp = this.changes + this.#cache.moves;
     return this.isFound = found >= 0;
@@ -115,7 +115,7 @@ export class TreeCursor {
   /** Whether the last seek was for this position. Commands often read an entry, then change it. */
   #isAt(root: CacheRecord, section: number, key: number, name: Bytes): boolean {
     return this.#seekStamp === this.changes + this.#cache.moves && root === this.root &&
-      key === this.#soughtKey && section === this.#soughtSection && name === this.#soughtName &&
+      key === this.#seekKey && section === this.#seekSection && name === this.#seekName &&
       this.index === this.#soughtIndex;
   }
 
@@ -200,7 +200,7 @@ export class TreeCursor {
   /** Sets the entry that the last `seek` looked for. The root must be dirty. */
   put(tag: number, value: EntryValue): void {
     if (this.onEdit !== undefined) {
-      const position = [this.#soughtSection, this.#soughtKey, this.#soughtName] as const;
+      const position = [this.#seekSection, this.#seekKey, this.#seekName] as const;
       this.onEdit(this.root, position, position);
     }
     this.changes++;
@@ -210,26 +210,19 @@ export class TreeCursor {
       if (this.leaf.overwrite(this.index, tag, value)) return;
       this.leaf.remove(this.index, this.index + 1);
     }
-    const size = entrySize(this.#soughtName, tag, value);
+    const size = entrySize(this.#seekName, tag, value);
     if (this.#mustSplit(size)) {
       if (!isNew) this.#addToCounts(-1);
       do {
         this.#split(this.#depth, this.#splitIndex(size));
         this.changes++;
-        this.seek(this.root, this.#soughtSection, this.#soughtKey, this.#soughtName);
+        this.seek(this.root, this.#seekSection, this.#seekKey, this.#seekName);
       } while (this.#mustSplit(size));
       this.#addToCounts(1);
     } else if (isNew) this.#addToCounts(1);
     this.changes++;
     this.#reserve(this.leaf, size);
-    this.leaf.insert(
-      this.index,
-      this.#soughtSection,
-      this.#soughtKey,
-      this.#soughtName,
-      tag,
-      value,
-    );
+    this.leaf.insert(this.index, this.#seekSection, this.#seekKey, this.#seekName, tag, value);
     if (this.#isAtLastEntry) this.#appendStamp = this.changes + this.#cache.moves;
   }
 
@@ -270,11 +263,9 @@ export class TreeCursor {
     value: EntryValue,
   ): void {
     const record = this.onEdit === undefined ? this.#store.inMemory(root, hint.pageId) : undefined;
-    if (
-      record !== undefined && this.#scratchPage.open(record).hasAt(hint.index, section, key, name)
-    ) {
+    if (record !== undefined && this.#scratch.open(record).hasAt(hint.index, section, key, name)) {
       this.#cache.markDirty(record);
-      if (this.#scratchPage.overwrite(hint.index, 0, value)) return;
+      if (this.#scratch.overwrite(hint.index, 0, value)) return;
     }
     this.seek(root, section, key, name);
     this.put(0, value);
@@ -330,8 +321,8 @@ export class TreeCursor {
    */
   #splitIndex(size: number): number {
     const { leaf, index } = this;
-    const isAtEnd = index === leaf.count || leaf.section(index) !== this.#soughtSection;
-    const isAtStart = index === 0 || leaf.section(index - 1) !== this.#soughtSection;
+    const isAtEnd = index === leaf.count || leaf.section(index) !== this.#seekSection;
+    const isAtStart = index === 0 || leaf.section(index - 1) !== this.#seekSection;
     return isAtEnd || isAtStart || size > PAGE_BYTES / 2 ? index : leaf.count >> 1;
   }
 
@@ -354,14 +345,14 @@ export class TreeCursor {
     this.#reserve(parent, size + 8);
     if (at === 0) {
       // Put the new, empty page on the left, so that no entries are copied.
-      const { id } = this.#scratchPage.clear(this.#store.create(root, 0), 0).record;
+      const { id } = this.#scratch.clear(this.#store.create(root, 0), 0).record;
       const oldBound = [parent.section(child), parent.key(child), parent.name(child)] as const;
       parent.remove(child, child + 1);
       parent.insert(child, ...oldBound, id, 0);
       return parent.insert(child + 1, section, key, name, page.record.id, total);
     }
     const record = this.#store.create(root, PAGE_HEADER_BYTES + page.sizeOf(at, page.count));
-    const right = this.#scratchPage.clear(record, page.level);
+    const right = this.#scratch.clear(record, page.level);
     if (at < page.count) {
       right.append(page, at, page.count);
       this.#cache.markDirty(page.record);
@@ -378,14 +369,12 @@ export class TreeCursor {
     // At either end of the leaf, the entry to insert stands in for the missing neighbour.
     const isSought = (index: number) => index < 0 || index === page.count;
     const [before, [section, key]] = [at - 1, at].map((index) =>
-      isSought(index)
-        ? [this.#soughtSection, this.#soughtKey]
-        : [page.section(index), page.key(index)]
+      isSought(index) ? [this.#seekSection, this.#seekKey] : [page.section(index), page.key(index)]
     );
     if (before[0] !== section || before[1] !== key) return [section, key, ""];
     // Names may be megabytes long, so copy them only when section and key are equal.
     const [lower, name] = [at - 1, at].map((index) =>
-      isSought(index) ? this.#soughtName : page.name(index)
+      isSought(index) ? this.#seekName : page.name(index)
     );
     return [section, key, separatorBetween(lower, name)];
   }
@@ -394,7 +383,7 @@ export class TreeCursor {
   #growRoot(): void {
     const root = this.#path[0];
     assert(root.level + 2 < DEPTH_MAX, "the depth of a tree is limited");
-    const child = this.#scratchPage.clear(this.#store.create(root.record, root.length), root.level);
+    const child = this.#scratch.clear(this.#store.create(root.record, root.length), root.level);
     child.append(root, 0, root.count);
     root.clear(root.record, child.level + 1);
     this.#reserve(root, entrySize("", child.record.id, 0));
@@ -406,7 +395,7 @@ export class TreeCursor {
     const root = this.#path[0];
     if (root.count === 0) root.clear(root.record, 0);
     while (root.level > 0 && root.count === 1) {
-      const child = this.#scratchPage.open(this.#store.find(root.record, root.tag(0)));
+      const child = this.#scratch.open(this.#store.find(root.record, root.tag(0)));
       if (child.length > PAGE_BYTES / 2) return;
       root.clear(root.record, child.level);
       this.#reserve(root, child.length);
@@ -430,7 +419,7 @@ export class TreeCursor {
     const child = this.#childIndexes[this.#depth - 1];
     for (const neighbour of [child - 1, child + 1]) {
       if (neighbour < 0 || neighbour === parent.count) continue;
-      const other = this.#scratchPage.open(this.#store.find(this.root, parent.tag(neighbour)));
+      const other = this.#scratch.open(this.#store.find(this.root, parent.tag(neighbour)));
       if (other.length + this.leaf.length > MERGED_BYTES) continue;
       const [left, right] = neighbour < child ? [other, this.leaf] : [this.leaf, other];
       const first = Math.min(child, neighbour);

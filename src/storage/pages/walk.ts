@@ -38,8 +38,7 @@ export class Walk {
     const index = this.#index += this.#step;
     if (
       page === undefined || cursor.changes !== this.#cursorChanges ||
-      cache.moves !== this.#cacheMoves ||
-      index < 0 || index >= page.count
+      cache.moves !== this.#cacheMoves || index < 0 || index >= page.count
     ) {
       if (!this.#seekNext()) return false;
       const { segment, at } = cursor.leaf.record;

@@ -78,10 +78,8 @@ class StateCopy {
     const { others } = this.#losses;
     this.#target.sql.exec("DELETE FROM changes_trimmed");
     for (const name of TABLE_NAMES) {
-      const description = TABLES[name].salvagedAs;
-      if (description !== undefined && !this.#copyTable(name)) {
-        others.push(`one or more ${description}`);
-      }
+      const noun = TABLES[name].salvagedAs;
+      if (noun !== undefined && !this.#copyTable(name)) others.push(`one or more ${noun}`);
     }
     this.#tenants.load(this.#target.sql);
     const databaseRows = [...this.#intactRows(new CheckedTable(this.#source, "database"))];

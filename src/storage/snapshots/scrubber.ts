@@ -40,7 +40,7 @@ export class Scrubber {
   readonly #freedPages = new Map<number, number>();
   #firstTrunk = 0;
   /** The page of the pointer map that was read last. */
-  #lastMapPage: { readonly number: number; readonly page: Buffer } | undefined;
+  #lastMap: { readonly number: number; readonly page: Buffer } | undefined;
 
   /** The file must have a pointer map, which `auto_vacuum` creates. */
   constructor(fill: Fill, file: Record<"pageBytes" | "pageCount" | "emptiedRoot", number>) {
@@ -63,13 +63,8 @@ export class Scrubber {
       const page = this.#readPage(number);
       for (const child of childrenOf(page)) pending.push(this.#freePage(child));
       for (const { firstPage } of overflowsOf(page)) {
-        for (
-          let next = firstPage;
-          next !== 0;
-          next = this.#readPage(this.#freePage(next)).readUInt32BE()
-        ) {
-          yield;
-        }
+        let next = firstPage;
+        for (; next !== 0; next = this.#readPage(this.#freePage(next)).readUInt32BE()) yield;
       }
       yield;
     }
@@ -91,10 +86,8 @@ export class Scrubber {
   #scrub(page: Buffer, number: number): void {
     if (number === 1) {
       page.writeUInt32BE(this.#firstTrunk, HEADER.firstTrunk);
-      page.writeUInt32BE(
-        page.readUInt32BE(HEADER.freePages) + this.#freedPages.size,
-        HEADER.freePages,
-      );
+      const freePages = page.readUInt32BE(HEADER.freePages) + this.#freedPages.size;
+      page.writeUInt32BE(freePages, HEADER.freePages);
       return clearFreeSpace(page, HEADER.bytes);
     }
     if (number === this.#mapPageOf(number)) return this.#markFreed(page, number);
@@ -142,9 +135,8 @@ export class Scrubber {
       first = entry.parent;
       entry = this.#mapEntryOf(first);
     }
-    const cell = overflowsOf(this.#readPage(entry.parent)).find(({ firstPage }) =>
-      firstPage === first
-    );
+    const overflows = overflowsOf(this.#readPage(entry.parent));
+    const cell = overflows.find(({ firstPage }) => firstPage === first);
     assertStored(cell !== undefined, "an overflow page belongs to a cell");
     return (cell.bytes - 1) % (this.#pageBytes - POINTER_BYTES) + 1;
   }
@@ -155,11 +147,9 @@ export class Scrubber {
 
   #mapEntryOf(page: number): { readonly use: number; readonly parent: number } {
     const number = this.#mapPageOf(page);
-    if (this.#lastMapPage?.number !== number) {
-      this.#lastMapPage = { number, page: this.#readPage(number) };
-    }
+    if (this.#lastMap?.number !== number) this.#lastMap = { number, page: this.#readPage(number) };
     const at = (page - number - 1) * MAP_ENTRY_BYTES;
-    return { use: this.#lastMapPage.page[at], parent: this.#lastMapPage.page.readUInt32BE(at + 1) };
+    return { use: this.#lastMap.page[at], parent: this.#lastMap.page.readUInt32BE(at + 1) };
   }
 
   #readPage(number: number): Buffer {
@@ -208,8 +198,7 @@ function overflowsOf(page: Buffer): Overflow[] {
   const kind = page[start];
   if (kind === PAGE_KIND.innerTable) return [];
   // SQLite's formulas for the part of a payload that stays on the page (section 1.6).
-  const payloadFraction = (of255: number): number =>
-    Math.floor((page.length - 12) * of255 / 255) - 23;
+  const payloadFraction = (of255: number) => Math.floor((page.length - 12) * of255 / 255) - 23;
   const localMin = payloadFraction(32);
   const localMax = kind === PAGE_KIND.leafTable ? page.length - 35 : payloadFraction(64);
   return cellsOf(page, start).flatMap((cell) => {

@@ -98,9 +98,8 @@ export class RecordingReader {
 
   params(): SqlValue[] {
     const params: SqlValue[] = [];
-    for (let left = this.#buffer[this.#advance(1)]; left > 0; left--) {
-      params.push(this.#readValue());
-    }
+    const count = this.#buffer[this.#advance(1)];
+    for (let i = 0; i < count; i++) params.push(this.#readValue());
     return params;
   }
 

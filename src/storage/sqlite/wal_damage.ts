@@ -172,10 +172,8 @@ function rewriteFrames(file: Uint8Array): void {
     view.setBigUint64(HEADER.salt, salt);
     let checksum = walChecksum(view, 0, HEADER.checksum, [0, 0], isLittleEndian);
     store(HEADER.checksum, checksum);
-    const keptFrames = frames.filter((from, at) =>
-      salts[at] === salt && view.getUint32(from) !== 0
-    );
-    for (const [number, from] of keptFrames.entries()) {
+    const kept = frames.filter((from, at) => salts[at] === salt && view.getUint32(from) !== 0);
+    for (const [number, from] of kept.entries()) {
       const at = frames[number];
       file.copyWithin(at, from, from + frameBytes);
       checksum = walChecksum(view, at, at + FRAME.salt, checksum, isLittleEndian);
@@ -215,9 +213,7 @@ function headersOf(view: DataView): WalHeader[] {
   const checksum = storedChecksumAt(view, HEADER.checksum);
   const isIntact = (magic & ~1) === MAGIC &&
     isSameChecksum(checksum, walChecksum(view, 0, HEADER.checksum, [0, 0], isLittleEndian));
-  if (!isIntact) {
-    return PAGE_SIZES.map((pageBytes) => ({ pageBytes, isLittleEndian: true }));
-  }
+  if (!isIntact) return PAGE_SIZES.map((pageBytes) => ({ pageBytes, isLittleEndian: true }));
   const pageBytes = view.getUint32(HEADER.pageBytes);
   return [{ pageBytes, isLittleEndian, salt: view.getBigUint64(HEADER.salt), checksum }];
 }
@@ -260,11 +256,9 @@ class FrameReader {
     const isCurrent = frame.getUint32(0) !== 0 &&
       (salt === undefined || frame.getBigUint64(FRAME.salt) === salt);
     const start = walChecksum(frame, 0, FRAME.salt, this.#previousChecksum, isLittleEndian);
+    const end = frame.byteLength;
     const isValid = isCurrent &&
-      isSameChecksum(
-        stored,
-        walChecksum(frame, FRAME_HEADER_BYTES, frame.byteLength, start, isLittleEndian),
-      );
+      isSameChecksum(stored, walChecksum(frame, FRAME_HEADER_BYTES, end, start, isLittleEndian));
     this.isContinued ||= isValid && this.#isAfterCommit && this.brokenAt !== undefined;
     if (!isValid) this.brokenAt ??= this.#position;
     this.#isAfterCommit = isCurrent && frame.getUint32(FRAME.commitSize) !== 0;

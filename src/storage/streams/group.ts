@@ -110,9 +110,8 @@ export class PagedGroup implements StreamGroup {
   touchConsumer(name: Bytes, seenAtMs: number, activeAtMs?: number): boolean {
     const stream = this.#stream;
     const number = this.#seekConsumer(name);
-    const oldValue = number === undefined
-      ? undefined
-      : stream.cursor.leaf.value(stream.cursor.index);
+    const { cursor } = stream;
+    const oldValue = number === undefined ? undefined : cursor.leaf.value(cursor.index);
     activeAtMs ??= oldValue === undefined
       ? NEVER_ACTIVE
       : unpackNumbers(oldValue, 2).numbers[1] as number;
@@ -207,13 +206,8 @@ export class PagedGroup implements StreamGroup {
     const deliveredAtMs = hasReleased
       ? this.#entryOfDelivery(walk.name).deliveredAtMs + 1
       : RELEASED_FIRST;
-    const addedBytes = this.#putPending({
-      ...idOf(id),
-      consumer: undefined,
-      deliveredAtMs,
-      deliveries,
-    });
-    this.#reportChange(addedBytes, "wake");
+    const entry = { ...idOf(id), consumer: undefined, deliveredAtMs, deliveries };
+    this.#reportChange(this.#putPending(entry), "wake");
   }
 
   released(): Iterable<PendingEntry> {

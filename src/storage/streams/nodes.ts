@@ -121,17 +121,15 @@ function countBranch(
   if (to - from === 1) return depth === bytes ? 1 : 2;
   const first = keys[from];
   const last = keys[to - 1];
-  let commonBytes = depth;
-  while (
-    first.slice(commonBytes * 2, commonBytes * 2 + 2) ===
-      last.slice(commonBytes * 2, commonBytes * 2 + 2)
-  ) commonBytes++;
-  let count = commonBytes > depth ? 2 : 1;
+  let shared = depth;
+  const byteAt = (key: string, at: number) => key.slice(at * 2, at * 2 + 2);
+  while (byteAt(first, shared) === byteAt(last, shared)) shared++;
+  let count = shared > depth ? 2 : 1;
   for (let start = from; start < to;) {
-    const digits = keys[start].slice(commonBytes * 2, commonBytes * 2 + 2);
+    const digits = byteAt(keys[start], shared);
     let end = start + 1;
-    while (end < to && keys[end].slice(commonBytes * 2, commonBytes * 2 + 2) === digits) end++;
-    count += countBranch(keys, start, end, commonBytes + 1);
+    while (end < to && byteAt(keys[end], shared) === digits) end++;
+    count += countBranch(keys, start, end, shared + 1);
     start = end;
   }
   return count;

@@ -140,11 +140,8 @@ export class PagedProducedIds implements ProducedIds {
   }
 
   tracked(wallMs: number): { readonly producers: number; readonly ids: number } {
-    const liveIds = this.#all().filter((id) => !this.#isExpired(id, wallMs));
-    return {
-      producers: new Set(liveIds.map(({ producer }) => producer)).size,
-      ids: liveIds.length,
-    };
+    const live = this.#all().filter((id) => !this.#isExpired(id, wallMs));
+    return { producers: new Set(live.map(({ producer }) => producer)).size, ids: live.length };
   }
 
   /** Undefined if IDMP was never used. */

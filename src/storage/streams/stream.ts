@@ -188,9 +188,8 @@ export class PagedStream extends PagedValue implements StreamOperations {
   }
 
   #walkRange(from: StreamId, to: StreamId, reverse: boolean): Walk {
-    return reverse
-      ? this.#walkDownFrom(ENTRIES, to)
-      : this.walkFrom(ENTRIES, idKey(from), idRest(from));
+    if (reverse) return this.#walkDownFrom(ENTRIES, to);
+    return this.walkFrom(ENTRIES, idKey(from), idRest(from));
   }
 
   /** Moves to the next entry of a range, counts its work, and returns its id. */
@@ -418,9 +417,7 @@ export class PagedStream extends PagedValue implements StreamOperations {
     for (const { name, lastId, entriesRead, consumers, pending } of contents.groups) {
       this.addGroup(name, lastId, entriesRead);
       const group = this.group(name) as PagedGroup;
-      for (const { name, seenAtMs, activeAtMs } of consumers) {
-        group.touchConsumer(name, seenAtMs, activeAtMs);
-      }
+      for (const each of consumers) group.touchConsumer(each.name, each.seenAtMs, each.activeAtMs);
       for (const entry of pending) group.setPending(entry);
     }
     if (contents.produced !== undefined) this.produced.assign(contents.produced);

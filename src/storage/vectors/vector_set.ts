@@ -148,10 +148,8 @@ export class PagedVectorSet extends PagedValue {
     if (oldAttribute === undefined) return false;
     this.work.memory.keep(ITEM_BYTES + attribute.length);
     this.put(NAMES, 0, name, this.idOf(name), attribute);
-    const addedAttributes = Number(attribute !== "") - Number(oldAttribute !== "");
-    if (addedAttributes !== 0) {
-      this.create(this.header(), this.header().attributes + addedAttributes);
-    }
+    const added = Number(attribute !== "") - Number(oldAttribute !== "");
+    if (added !== 0) this.create(this.header(), this.header().attributes + added);
     this.changed(0, attribute.length - oldAttribute.length);
     return true;
   }

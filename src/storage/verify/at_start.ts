@@ -32,17 +32,13 @@ export function checkLog(files: Inspection): RaftLog | undefined {
     () => files.openLog(),
     (cause) => new LogCorruptError(logPath, "the header", "it is damaged", { cause }),
   );
-  const lost = describeLostWrites(log, disk, path);
+  const lost = describeLoss(log, disk, path);
   if (lost === undefined) return log;
   throw new LogCorruptError(logPath, lost, "they were synced, and are missing");
 }
 
 /** Describes what is missing from the log, according to its sync record and members.json. */
-function describeLostWrites(
-  log: RaftLog | undefined,
-  disk: Disk,
-  directory: string,
-): string | undefined {
+function describeLoss(log: RaftLog | undefined, disk: Disk, directory: string): string | undefined {
   const witness = readLogWitness(disk, directory);
   const { lastIndex = 0, hardState: { term = 0, votedFor = 0 } = {} } = log ?? {};
   const lastTerm = log?.term(lastIndex) ?? 0;

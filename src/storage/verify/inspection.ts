@@ -13,13 +13,7 @@ type DirectoryPaths = Pick<DataDirectory, "path" | "logPath" | "statePath">;
 /** The prefix of the hard links to the files. */
 const LINK_PREFIX = "inspected-";
 /** The errors of a file system without hard links. */
-const NO_HARD_LINK_CODES: ReadonlySet<unknown> = new Set([
-  "EPERM",
-  "ENOTSUP",
-  "ENOSYS",
-  "EXDEV",
-  "EISDIR",
-]);
+const NO_HARD_LINK_CODES = new Set<unknown>(["EPERM", "ENOTSUP", "ENOSYS", "EXDEV", "EISDIR"]);
 
 /**
  * Reads the databases of a locked data directory without changing any of their files.

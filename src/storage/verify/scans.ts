@@ -37,7 +37,7 @@ export class StateScans {
   readonly #options: StateScansOptions;
   readonly #running = new Map<ScanControl, RunningScan>();
   /** The running digests, each with the reason if it was stopped. */
-  readonly #stopReasonByDigest = new Map<ScanControl, Error | undefined>();
+  readonly #stopReasons = new Map<ScanControl, Error | undefined>();
 
   constructor(options: StateScansOptions) {
     this.#options = options;
@@ -54,14 +54,12 @@ export class StateScans {
   /** Verifies the data of exactly the entry that was applied last, and returns their digest. */
   digest(control: ScanControl, bytesPerSecond: number | undefined): Promise<number> {
     const release = this.#options.ops.flushAndHold();
-    this.#stopReasonByDigest.set(control, undefined);
+    this.#stopReasons.set(control, undefined);
     return this.#track(control, this.#digest(control, bytesPerSecond, release).finally(release))
       .catch((error) => {
-        throw damageOf(error) === undefined
-          ? this.#stopReasonByDigest.get(control) ?? error
-          : error;
+        throw damageOf(error) === undefined ? this.#stopReasons.get(control) ?? error : error;
       })
-      .finally(() => this.#stopReasonByDigest.delete(control));
+      .finally(() => this.#stopReasons.delete(control));
   }
 
   get threadCount(): number {
@@ -70,8 +68,8 @@ export class StateScans {
 
   /** Makes the running digests fail. */
   stopDigests(reason: string): void {
-    for (const control of this.#stopReasonByDigest.keys()) {
-      this.#stopReasonByDigest.set(control, new Error(reason));
+    for (const control of this.#stopReasons.keys()) {
+      this.#stopReasons.set(control, new Error(reason));
       control.stop();
     }
   }

@@ -43,11 +43,9 @@ export class StateMoments {
       }
     }
     if (frames === 0) return undefined;
-    const mainFileIndex = this.#mainFileIndex;
-    if (index < Math.max(witness?.index ?? 0, mainFileIndex ?? 0)) {
-      return "it is older than state.db";
-    }
-    const isMainFileOlder = (mainFileIndex ?? Infinity) < (witness?.completeIndex ?? 0);
+    const mainIndex = this.#mainFileIndex;
+    if (index < Math.max(witness?.index ?? 0, mainIndex ?? 0)) return "it is older than state.db";
+    const isMainFileOlder = (mainIndex ?? Infinity) < (witness?.completeIndex ?? 0);
     return isMainFileOlder ? "it continues a later state.db" : undefined;
   }
 }

@@ -27,12 +27,9 @@ export class StoredTrees {
     for (let at = 0; at < page.count; at++) {
       const child = pageOf(page.tag(at));
       assertStored(child?.[0] === page.level - 1, "a tree has all its pages");
-      const childEntries = this.walk(child, pageOf, visit);
-      assertStored(
-        childEntries === page.number(at),
-        "a page has as many entries as its parent counts",
-      );
-      entries += childEntries;
+      const count = this.walk(child, pageOf, visit);
+      assertStored(count === page.number(at), "a page has as many entries as its parent counts");
+      entries += count;
     }
     return entries;
   }

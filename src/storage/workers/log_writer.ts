@@ -98,9 +98,8 @@ export class WorkerLogWriter implements LogWriter {
   }
 
   wait(): void {
-    if (!this.#outcome.wait(this.#sentJobs)) {
-      throw new Error("The writer of the log does not answer");
-    }
+    const isDone = this.#outcome.wait(this.#sentJobs);
+    if (!isDone) throw new Error("The writer of the log does not answer");
   }
 
   async close(): Promise<void> {

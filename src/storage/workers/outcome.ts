@@ -92,12 +92,8 @@ export class WorkerOutcome {
       progress = Atomics.load(this.#words, PROGRESS);
       if (progress !== lastProgress) waitedMs = 0;
       if (waitedMs >= WAIT_MS_MAX) return false;
-      Atomics.wait(
-        this.#words,
-        DONE,
-        this.doneCount === count ? count - 1 : this.doneCount,
-        POLL_MS,
-      );
+      const expected = this.doneCount === count ? count - 1 : this.doneCount;
+      Atomics.wait(this.#words, DONE, expected, POLL_MS);
     }
     return true;
   }

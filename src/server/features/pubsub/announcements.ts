@@ -45,7 +45,7 @@ interface UnansweredRequests {
  */
 export class Announcements {
   readonly #clock: Clock;
-  readonly #unansweredByNode = new Map<NodeId, UnansweredRequests>();
+  readonly #byNode = new Map<NodeId, UnansweredRequests>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -90,16 +90,13 @@ export class Announcements {
   }
 
   onDisconnected(node: NodeId): void {
-    for (const announcement of this.#unansweredBy(node).open.values()) {
-      this.#stopWaiting(announcement, node);
-    }
+    const { open } = this.#unansweredBy(node);
+    for (const announcement of open.values()) this.#stopWaiting(announcement, node);
   }
 
   #unansweredBy(node: NodeId): UnansweredRequests {
-    if (!this.#unansweredByNode.has(node)) {
-      this.#unansweredByNode.set(node, { open: new Map(), overtakenId: 0 });
-    }
-    return this.#unansweredByNode.get(node)!;
+    if (!this.#byNode.has(node)) this.#byNode.set(node, { open: new Map(), overtakenId: 0 });
+    return this.#byNode.get(node)!;
   }
 
   #askAgain(announcement: Announcement): void {

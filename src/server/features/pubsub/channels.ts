@@ -107,14 +107,11 @@ export class Channels {
     });
     peers.on("expects", (from, [, id, skippedAgoMs = Infinity]) => {
       this.#exchanges.onPingAnswered(from);
-      this.#disconnectSubscribers(
-        this.#announcements.onAnswer(from, Number(id), Number(skippedAgoMs)),
-      );
+      this.#disconnect(this.#announcements.onAnswer(from, Number(id), Number(skippedAgoMs)));
     });
-    peers.on(
-      "missed",
-      (from, args) => this.#disconnectAffected(args.slice(1), this.#connectionLostMs.get(from)),
-    );
+    peers.on("missed", (from, args) => {
+      this.#disconnectAffected(args.slice(1), this.#connectionLostMs.get(from));
+    });
     peers.watch(this);
   }
 
@@ -136,9 +133,7 @@ export class Channels {
       // Forget the losses only now, because the `missed` report might not have arrived before.
       this.#sentByNode.get(from)?.missed.forgetBefore(unsynced.sinceMs);
     }
-    this.#disconnectSubscribers(
-      this.#announcements.onAnswer(from, Number(id), Number(skippedAgoMs)),
-    );
+    this.#disconnect(this.#announcements.onAnswer(from, Number(id), Number(skippedAgoMs)));
     this.#exchanges.onAnswer(from, Number(id));
     this.#sentByNode.get(from)?.onConfirmed(id);
   }
@@ -190,7 +185,7 @@ export class Channels {
       const atMs = Math.max(nowMs - Number(ageMs), lostMs);
       for (const each of hub?.receiversAt(atMs, space, channel) ?? []) subscribers.add(each);
     }
-    this.#disconnectSubscribers(subscribers);
+    this.#disconnect(subscribers);
   }
 
   /** The milliseconds since a message was last not forwarded to a node; empty if all were. */
@@ -199,7 +194,7 @@ export class Channels {
     return skippedMs === undefined ? [] : [`${Math.floor(this.#clock.monotonicMs() - skippedMs)}`];
   }
 
-  #disconnectSubscribers(subscribers: ReadonlySet<Subscriber>): void {
+  #disconnect(subscribers: ReadonlySet<Subscriber>): void {
     for (const subscriber of subscribers) subscriber.missed?.();
     if (subscribers.size > 0) this.#onMissed(subscribers.size);
   }
@@ -306,10 +301,8 @@ export class Channels {
         }
       }
     }
-    this.#unsyncedNodes.set(node, {
-      id: this.#askToConfirm(node),
-      sinceMs: this.#clock.monotonicMs(),
-    });
+    const id = this.#askToConfirm(node);
+    this.#unsyncedNodes.set(node, { id, sinceMs: this.#clock.monotonicMs() });
   }
 
   /** Asks a node to confirm all messages sent to it so far. Returns the ID of the request. */
@@ -371,10 +364,9 @@ export class Channels {
   #publish(tenant: TenantId, space: "channel" | "shard", channel: Bytes, payload: Bytes): number {
     // Only a script can send such a large message, because PUBLISH rejects it.
     if (channel.length + payload.length > PUBLISH_BYTES_MAX) return 0;
-    const channels = this.#remoteNames.get(scopedSpaceOf(tenant, space));
-    const patterns = space === "shard"
-      ? undefined
-      : this.#remoteNames.get(scopedSpaceOf(tenant, "pattern"));
+    const remote = this.#remoteNames;
+    const channels = remote.get(scopedSpaceOf(tenant, space));
+    const patterns = space === "shard" ? undefined : remote.get(scopedSpaceOf(tenant, "pattern"));
     const matching = patterns?.patterns?.matching(channel) ?? [];
     let receivers = 0;
     for (const [node, sent] of this.#sentByNode) {

@@ -46,8 +46,7 @@ export class MovedSubscriber {
 
   /** The place up to which the subscriber has its messages, given that this node is at `here`. */
   deliveredUpTo(here: LogPlace): LogPlace {
-    return this.#heldMessages === undefined
-      ? laterOf(here, this.#deliveredUpTo)
-      : this.#deliveredUpTo;
+    if (this.#heldMessages !== undefined) return this.#deliveredUpTo;
+    return laterOf(here, this.#deliveredUpTo);
   }
 }

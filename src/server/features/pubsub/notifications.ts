@@ -136,9 +136,8 @@ export class ClientNotifications implements Notifications {
     const bytesMax = budget.allocates(bytes) ? budget.plan.sharedBytes : HELD_BYTES_MIN;
     if (this.#heldBytes > bytesMax) {
       this.#overflowedTenants.push(tenant);
-      this.#heldMessages = this.#heldMessages.filter((each) =>
-        each.isForAll || each.tenant !== tenant
-      );
+      const isKept = (each: Message) => each.isForAll || each.tenant !== tenant;
+      this.#heldMessages = this.#heldMessages.filter(isKept);
       this.#heldBytes = this.#heldMessages.reduce((sum, each) => sum + bytesOf(each), 0);
       return false;
     }
@@ -171,11 +170,9 @@ export class ClientNotifications implements Notifications {
 
   release(): void {
     const held = this.#heldMessages.reverse();
-    const overflowedTenants = this.#overflowedTenants;
+    const overflowed = this.#overflowedTenants;
     [this.#heldMessages, this.#overflowedTenants] = [[], []];
-    if (overflowedTenants.length > 0) {
-      this.#options.channels.disconnectSubscribersOf(overflowedTenants);
-    }
+    if (overflowed.length > 0) this.#options.channels.disconnectSubscribersOf(overflowed);
     // Remove each message from the array as it is sent, so that it can be garbage-collected.
     while (held.length > 0) this.#send(held.pop()!);
     this.#heldBytes = 0;

@@ -21,11 +21,9 @@ export class Patterns {
 
   /** The patterns that match a channel, oldest first. */
   matching(channel: Bytes): readonly Bytes[] {
-    const candidates = this.#index.find(channel);
-    this.tries += candidates.length;
-    return candidates.length === 0
-      ? candidates
-      : candidates.filter((pattern) => globMatches(pattern, channel));
+    const found = this.#index.find(channel);
+    this.tries += found.length;
+    return found.length === 0 ? found : found.filter((pattern) => globMatches(pattern, channel));
   }
 }
 

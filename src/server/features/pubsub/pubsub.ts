@@ -109,16 +109,12 @@ export class PubSub {
    */
   receiversAt(atMs: number, space: ChannelSpace | "all", channel: Bytes): Subscriber[] {
     if (space === "all") {
-      return CHANNEL_SPACES.flatMap((eachSpace) =>
-        this.subscribersAt(atMs, eachSpace, [...this.namesHere(eachSpace)])
-      );
+      const allOf = (each: ChannelSpace) => [...this.namesHere(each)];
+      return CHANNEL_SPACES.flatMap((each) => this.subscribersAt(atMs, each, allOf(each)));
     }
     const sets = [this.#spaces[space].get(channel)];
-    if (space === "channel") {
-      for (const pattern of this.#patterns.matching(channel)) {
-        sets.push(this.#spaces.pattern.get(pattern));
-      }
-    }
+    const patterns = space === "channel" ? this.#patterns.matching(channel) : [];
+    for (const pattern of patterns) sets.push(this.#spaces.pattern.get(pattern));
     return sets.flatMap((set) => [...set ?? []]).filter(({ sinceMs }) => sinceMs <= atMs);
   }
 
@@ -352,9 +348,7 @@ export class Subscription implements SubscriptionView {
   whenAnnounced(): Promise<void> | undefined {
     const waits: Promise<void>[] = [];
     for (const space of CHANNEL_SPACES) {
-      const names = this.#unannounced.filter(([eachSpace]) => eachSpace === space).map(([, name]) =>
-        name
-      );
+      const names = this.#unannounced.filter(([each]) => each === space).map(([, name]) => name);
       const wait = names.length === 0 ? undefined : this.#hub.relay.announce(space, names);
       if (wait !== undefined) waits.push(wait);
     }

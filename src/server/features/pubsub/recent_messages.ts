@@ -75,11 +75,7 @@ export class RecentMessages {
   }
 
   /** The kept messages for a subscription after a place, oldest first. */
-  after(
-    start: LogPlace,
-    tenant: TenantId,
-    subscription: Pick<Subscription, "names">,
-  ): LoggedPush[] {
+  after(start: LogPlace, tenant: TenantId, wanted: Pick<Subscription, "names">): LoggedPush[] {
     const oldestMs = this.#clock.monotonicMs() - AGE_MS_MAX;
     const found: LoggedPush[] = [];
     const collect = (space: LoggedMessage["space"], head: Bytes[], kept: KeptMessage[] = []) => {
@@ -90,15 +86,13 @@ export class RecentMessages {
       }
     };
     const patterns = new Patterns();
-    const patternNames = subscription.names("pattern");
+    const patternNames = wanted.names("pattern");
     for (const name of patternNames) patterns.add(name);
     for (const byChannel of [this.#newer, this.#older]) {
-      for (const name of subscription.names("channel")) {
+      for (const name of wanted.names("channel")) {
         collect("channel", ["message"], byChannel.get(name));
       }
-      for (const name of subscription.names("shard")) {
-        collect("shard", ["smessage"], byChannel.get(name));
-      }
+      for (const name of wanted.names("shard")) collect("shard", ["smessage"], byChannel.get(name));
       if (patternNames.length === 0) continue;
       for (const [channel, kept] of byChannel) {
         if (patterns.tries > PATTERN_TRIES_MAX) break;

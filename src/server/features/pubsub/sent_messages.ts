@@ -27,7 +27,7 @@ export class SentMessages {
   skippedMs: number | undefined;
   readonly #options: SentMessagesOptions;
   /** The unconfirmed batches, by the ID of their confirmation request. */
-  readonly #unconfirmedBatches = new Map<string, Batch>();
+  readonly #sentBatches = new Map<string, Batch>();
   /** The messages since the last confirmation request. */
   #openBatch: Batch = { messages: [], bytes: 0 };
   /** The size of all unconfirmed messages. */
@@ -49,26 +49,24 @@ export class SentMessages {
   }
 
   onConfirmed(id: string): void {
-    this.#unconfirmedBytes -= this.#unconfirmedBatches.get(id)?.bytes ?? 0;
-    if (this.#unconfirmedBatches.delete(id)) {
-      this.#options.flow.report(this, this.#unconfirmedBytes);
-    }
+    this.#unconfirmedBytes -= this.#sentBatches.get(id)?.bytes ?? 0;
+    if (this.#sentBatches.delete(id)) this.#options.flow.report(this, this.#unconfirmedBytes);
   }
 
   /** Called when the connection has ended. All unconfirmed messages count as missed. */
   onDisconnected(): void {
     const nowMs = this.#options.clock.monotonicMs();
-    for (const { messages } of [...this.#unconfirmedBatches.values(), this.#takeOpenBatch()]) {
+    for (const { messages } of [...this.#sentBatches.values(), this.#takeOpenBatch()]) {
       for (const message of messages) this.missed.add(...message, nowMs);
     }
-    this.#unconfirmedBatches.clear();
+    this.#sentBatches.clear();
     this.#unconfirmedBytes = 0;
     this.#options.flow.report(this, this.#unconfirmedBytes);
   }
 
   #askToConfirm(): void {
     const batch = this.#takeOpenBatch();
-    this.#unconfirmedBatches.set(this.#options.askToConfirm(), batch);
+    this.#sentBatches.set(this.#options.askToConfirm(), batch);
   }
 
   #takeOpenBatch(): Batch {

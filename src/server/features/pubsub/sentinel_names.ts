@@ -55,10 +55,9 @@ export class SentinelNames implements SentinelView {
   }
 
   #namesIn(pubsub: PubSub): Set<Bytes> {
-    if (!this.#requestedNames.has(pubsub)) {
-      this.#requestedNames.set(pubsub, new Set([this.#requiredName || NAME_DEFAULT]));
-    }
-    return this.#requestedNames.get(pubsub)!;
+    const names = this.#requestedNames;
+    if (!names.has(pubsub)) names.set(pubsub, new Set([this.#requiredName || NAME_DEFAULT]));
+    return names.get(pubsub)!;
   }
 
   infoSection(client: ClientView): Bytes {

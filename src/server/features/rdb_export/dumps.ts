@@ -128,9 +128,8 @@ export class Dumps implements DumpsView {
   /** Renames the files of a redis-server once they are outdated. */
   #renameRedisFiles(): void {
     const { place, logger } = this.#options;
-    if (!this.#hasRedisFiles) return;
-    const areOutdated = this.changes > 0 || this.#isOverdue || this.saves > 0;
-    if (!areOutdated) return;
+    const areOutdated = () => this.changes > 0 || this.#isOverdue || this.saves > 0;
+    if (!this.#hasRedisFiles || !areOutdated()) return;
     this.#hasRedisFiles = false;
     place!.renameForeignFiles(place!.findForeignFiles(this.#path), logger);
   }

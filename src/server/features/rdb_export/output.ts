@@ -58,11 +58,8 @@ export class RdbOutput {
 
   /** A string; integers of up to 32 bits are written as such. */
   string(text: Bytes | Uint8Array): void {
-    if (
-      typeof text === "string" && text.length <= INTEGER_DIGITS_MAX && this.#tryWriteInteger(text)
-    ) {
-      return;
-    }
+    const mayBeInteger = typeof text === "string" && text.length <= INTEGER_DIGITS_MAX;
+    if (mayBeInteger && this.#tryWriteInteger(text)) return;
     this.length(text.length);
     this.raw(text);
   }

@@ -222,13 +222,8 @@ class StateWriter {
       }
     } else if (type === "zset") {
       begin(RDB_TYPE.zset2);
-      for (
-        const { name, score } of this.#collectionOf(viewed, type).range(
-          0,
-          Infinity,
-          /* reverse */ true,
-        )
-      ) {
+      const zset = this.#collectionOf(viewed, type);
+      for (const { name, score } of zset.range(0, Infinity, /* reverse */ true)) {
         remaining--;
         output.string(name);
         output.double(score);

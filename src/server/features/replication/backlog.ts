@@ -107,9 +107,8 @@ export class Backlog {
   }
 
   #trim(): void {
-    const bytesMax = this.#holdCount > 0
-      ? Math.max(this.heldBytesMax, this.#bytesMax)
-      : this.#bytesMax;
+    const isHeld = this.#holdCount > 0;
+    const bytesMax = isHeld ? Math.max(this.heldBytesMax, this.#bytesMax) : this.#bytesMax;
     while (this.#bytes > bytesMax && this.#firstKept < this.#additions.length - 1) {
       const { index, text } = this.#additions[this.#firstKept];
       this.#droppedIndex = index;

@@ -121,17 +121,11 @@ export class SyncedData {
       );
     }
     const hasExpiry = expireAtMs !== undefined && (part === undefined || part === "last");
-    const keyArgs = [
-      String(db),
-      key,
-      hasExpiry ? String(expireAtMs) : "",
-      String(version),
-      content,
-    ];
-    if (part !== undefined) return yield { name: "part", words: keyArgs, largestKey: key };
+    const args = [String(db), key, hasExpiry ? String(expireAtMs) : "", String(version), content];
+    if (part !== undefined) return yield { name: "part", words: args, largestKey: key };
     const fits = this.#memoryBytes + memoryBytes <= this.#memoryBytesMax;
     if (!fits && this.#args.length > 0) yield this.#takeStep();
-    pushAll(this.#args, keyArgs);
+    pushAll(this.#args, args);
     this.#bytes += key.length + content.length;
     this.#memoryBytes += memoryBytes;
     if (memoryBytes >= this.#largest.memoryBytes) this.#largest = { key, memoryBytes };

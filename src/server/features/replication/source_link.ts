@@ -141,8 +141,7 @@ export class SourceLink implements Rule {
   /** Opens or closes the connection to match the replicated state. `nowMs` is monotonic time. */
   tick(nowMs: number): void {
     const { state, isFollowing, isSet } = this.table;
-    const shouldConnect = this.#isLeader && !this.#isStopped && isFollowing &&
-      state.link !== "stopped";
+    const shouldConnect = this.#mayPropose && isFollowing && state.link !== "stopped";
     if (this.#session !== undefined) {
       if (!shouldConnect || this.#session.run !== state.run) this.#session.close();
       else if (nowMs - this.#acknowledgedMs >= ACKNOWLEDGE_MS) {
@@ -158,8 +157,7 @@ export class SourceLink implements Rule {
     }
     if (nowMs < this.#retryAtMs) return;
     const initial = this.#options.sourceSetup?.initial;
-    const needsInitialFollow = this.#isLeader && !this.#isStopped && !isSet &&
-      initial !== undefined;
+    const needsInitialFollow = this.#mayPropose && !isSet && initial !== undefined;
     if (!shouldConnect && !needsInitialFollow) return;
     this.#isBusy = true;
     const work = needsInitialFollow ? this.follow(...initial) : this.#connect();
@@ -194,11 +192,11 @@ export class SourceLink implements Rule {
     const { run, host, port } = this.table.state;
     const fields = { host: utf8Decode(host), port };
     if (this.#stopReason !== undefined) {
-      return void await this.#proposeLinkState(run, "stopped", this.#stopReason);
+      return void await this.#proposeState(run, "stopped", this.#stopReason);
     }
     // This step goes through the log, so all that an earlier leader has logged is applied here.
     if (!this.#isCaughtUp || this.table.state.link !== "connect") {
-      const reply = await this.#proposeLinkState(run, "connect", this.table.state.problem);
+      const reply = await this.#proposeState(run, "connect", this.table.state.problem);
       if (reply instanceof ErrorReply) return;
       this.#isCaughtUp = true;
     }
@@ -237,7 +235,7 @@ export class SourceLink implements Rule {
       this.#session = undefined;
     }
     if (this.#stopReason !== undefined && this.#mayPropose) {
-      await this.#proposeLinkState(run, "stopped", this.#stopReason);
+      await this.#proposeState(run, "stopped", this.#stopReason);
     }
   }
 
@@ -259,20 +257,14 @@ export class SourceLink implements Rule {
       logger.warn("no connection to the replication source", fields);
     }
     const isLogged = link === "connect" && problem === knownProblem;
-    if (this.#mayPropose && !isLogged) {
-      await this.#proposeLinkState(session.run, "connect", problem);
-    }
+    if (this.#mayPropose && !isLogged) await this.#proposeState(session.run, "connect", problem);
   }
 
   get #mayPropose(): boolean {
     return this.#isLeader && !this.#isStopped;
   }
 
-  async #proposeLinkState(
-    run: number,
-    link: "connect" | "stopped",
-    problem: string,
-  ): Promise<Reply> {
+  async #proposeState(run: number, link: "connect" | "stopped", problem: string): Promise<Reply> {
     return await this.#runStep(["link", String(run), link, problem]);
   }
 

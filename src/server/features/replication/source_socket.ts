@@ -54,9 +54,8 @@ export class SourceSocket {
    */
   async read(): Promise<Buffer> {
     await this.#waitUntil(() => this.#unreadChunks.length > 0);
-    const bytes = this.#unreadChunks.length === 1
-      ? this.#unreadChunks[0]
-      : joinBuffers(this.#unreadChunks);
+    const chunks = this.#unreadChunks;
+    const bytes = chunks.length === 1 ? chunks[0] : joinBuffers(chunks);
     this.#unreadChunks = [];
     if (this.#unreadBytes >= UNREAD_BYTES_MAX) this.#connection.socket.resume();
     this.#unreadBytes = 0;

@@ -36,10 +36,7 @@ export class ShardCalls {
   readonly #clusterId: ShardId;
   readonly #handlers = new Map<string, CallHandler>();
   /** The node to ask first, for as long as the shard reports this Raft term. */
-  readonly #preferredNodes = new Map<
-    ShardId,
-    { readonly address: string; readonly term?: number }
-  >();
+  readonly #firstNodes = new Map<ShardId, { readonly address: string; readonly term?: number }>();
 
   constructor(links: ShardLinks, table: ShardTable, clusterId: ShardId) {
     this.#links = links;
@@ -61,7 +58,7 @@ export class ShardCalls {
 
   /** Later calls try this address first. */
   prefer(shard: ShardId, address: string): void {
-    this.#preferredNodes.set(shard, { address, term: this.#table.state.nodes[shard]?.term });
+    this.#firstNodes.set(shard, { address, term: this.#table.state.nodes[shard]?.term });
   }
 
   /**
@@ -113,7 +110,7 @@ export class ShardCalls {
     const leaderFirst = [...members.filter(({ isLeader }) => isLeader), ...members];
     const rosterAddresses = roster.shards.find(({ id }) => id === shard)?.addresses ?? [];
     const all = [...new Set([...leaderFirst.map(({ address }) => address), ...rosterAddresses])];
-    const preferred = this.#preferredNodes.get(shard);
+    const preferred = this.#firstNodes.get(shard);
     if (preferred === undefined || preferred.term !== nodes[shard]?.term) return all;
     const at = all.indexOf(preferred.address);
     return at < 0 ? [preferred.address, ...all] : [...all.slice(at), ...all.slice(0, at)];

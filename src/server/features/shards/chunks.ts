@@ -33,7 +33,7 @@ import { storeReply } from "../../../commands/transactions/idempotent.ts";
 /** The overhead of an argument besides its bytes. */
 const ARGUMENT_BYTES = 4;
 /** Scratch space for the fixed part of a position. */
-const POSITION_BUFFER = Buffer.alloc(17);
+const SCRATCH = Buffer.alloc(17);
 const OPEN_TREE_COUNTERS: TreeCounters = {
   size: 0,
   elementBytes: 0,
@@ -110,20 +110,16 @@ export class ChunkWriter {
 }
 
 function encodePosition([section, key, name]: Position, tag: number): Bytes {
-  POSITION_BUFFER[0] = section;
-  POSITION_BUFFER.writeDoubleBE(key, 1);
-  POSITION_BUFFER.writeDoubleBE(tag, 9);
-  return sliceBytes(POSITION_BUFFER, 0, POSITION_BUFFER.length) + name;
+  SCRATCH[0] = section;
+  SCRATCH.writeDoubleBE(key, 1);
+  SCRATCH.writeDoubleBE(tag, 9);
+  return sliceBytes(SCRATCH, 0, SCRATCH.length) + name;
 }
 
 function decodeEntry(encoded: Bytes, value: Bytes = ""): TreeEntry {
-  writeBytes(POSITION_BUFFER, encoded.slice(0, POSITION_BUFFER.length), 0);
-  const position = [
-    POSITION_BUFFER[0],
-    POSITION_BUFFER.readDoubleBE(1),
-    encoded.slice(POSITION_BUFFER.length),
-  ] as const;
-  return { position, tag: POSITION_BUFFER.readDoubleBE(9), value };
+  writeBytes(SCRATCH, encoded.slice(0, SCRATCH.length), 0);
+  const position = [SCRATCH[0], SCRATCH.readDoubleBE(1), encoded.slice(SCRATCH.length)] as const;
+  return { position, tag: SCRATCH.readDoubleBE(9), value };
 }
 
 /** The number of arguments after each kind of item. */

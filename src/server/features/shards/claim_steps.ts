@@ -67,12 +67,8 @@ function applyClaims(context: DataContext, claims: readonly SlotRun[]): void {
 function skipAttempts(context: DataContext, attempt: number): void {
   const { shards } = context.ops;
   const { self, lastAttempts } = shards.state;
-  for (const openAttempt of openAttempts(shards.state).open) {
-    SOURCE_STEPS.abort(context, {
-      attempt: openAttempt,
-      message: "its number was used",
-      isFinal: false,
-    });
+  for (const open of openAttempts(shards.state).open) {
+    SOURCE_STEPS.abort(context, { attempt: open, message: "its number was used", isFinal: false });
   }
   shards.update({ lastAttempts: { ...lastAttempts, [self]: attempt } });
 }
@@ -119,11 +115,9 @@ export const CLAIM_STEPS = {
         lostWrites: { slots, untilMs: state.lostWrites?.untilMs ?? context.wallMs },
       });
     }
-    const stillUnconfirmed = [...new Set([...unconfirmed, ...findings.silent])]
+    const remaining = [...new Set([...unconfirmed, ...findings.silent])]
       .filter((id) => !findings.answered.includes(id));
-    if (`${stillUnconfirmed}` !== `${state.unconfirmed ?? []}`) {
-      shards.update({ unconfirmed: stillUnconfirmed });
-    }
+    if (`${remaining}` !== `${state.unconfirmed ?? []}`) shards.update({ unconfirmed: remaining });
     return JSON.stringify(ceded);
   },
 

@@ -50,7 +50,7 @@ export class SlotClaims {
   #highestRosterVersion = 0;
   #hasServed = false;
   /** The shards whose leaders have answered this process. */
-  readonly #answeredShards = new Set<ShardId>();
+  readonly #answered = new Set<ShardId>();
   /** The shards that have not answered, until the log records them as unconfirmed. */
   readonly #silentShards = new Set<ShardId>();
   #isBusy = false;
@@ -78,12 +78,7 @@ export class SlotClaims {
     const superseding = supersedingClaims(state, this.#claims);
     const lostSlots = rangesOfRuns(superseding.filter(([, , owner]) => owner !== state.self));
     const forgottenSlots = slotsOf(this.#claims, state.self);
-    this.#doubts = {
-      state,
-      supersedingClaims: superseding,
-      lostSlots,
-      forgottenSlots,
-    };
+    this.#doubts = { state, supersedingClaims: superseding, lostSlots, forgottenSlots };
     return this.#doubts;
   }
 
@@ -118,7 +113,7 @@ export class SlotClaims {
       if (wasUndisputed && isDisputed && (!this.isAsking || !isSharded)) this.#hasServed = true;
     }
     if (isCurrent(report)) {
-      this.#answeredShards.add(id);
+      this.#answered.add(id);
       this.#silentShards.delete(id);
     }
     if (this.#needsReconcile) this.#wake();
@@ -149,9 +144,8 @@ export class SlotClaims {
   }
 
   get #silentInRoster(): ShardId[] {
-    return this.#silentShards.size === 0
-      ? []
-      : this.#otherShards.filter((id) => this.#silentShards.has(id));
+    const silent = this.#silentShards;
+    return silent.size === 0 ? [] : this.#otherShards.filter((id) => silent.has(id));
   }
 
   get #isBehind(): boolean {
@@ -166,7 +160,7 @@ export class SlotClaims {
     // whereas `reconcile` would delete them.
     if (this.#isBehind) return state.roster.version >= this.#highestRosterVersion;
     return this.#silentInRoster.length > 0 ||
-      (leadingTerm() !== 0 && unconfirmedShards(state).some((id) => this.#answeredShards.has(id)));
+      (leadingTerm() !== 0 && unconfirmedShards(state).some((id) => this.#answered.has(id)));
   }
 
   async #askBeforeServing(): Promise<void> {
@@ -177,9 +171,7 @@ export class SlotClaims {
       this.#askAll(clock.monotonicMs() + ASK_MS).then(resolve, reject)
         .finally(() => timer.cancel());
     });
-    for (const id of this.#otherShards) {
-      if (!this.#answeredShards.has(id)) this.#silentShards.add(id);
-    }
+    for (const id of this.#otherShards) if (!this.#answered.has(id)) this.#silentShards.add(id);
     this.#phase = "serving";
     // Submit the step before waking clients, so that it precedes their writes in the log.
     const logged = this.#needsReconcile ? this.#reconcile() : undefined;
@@ -225,9 +217,7 @@ export class SlotClaims {
       attempt: this.#highestAttempt,
       hasServed: this.#hasServed,
       silent,
-      answered: hasLatestRoster
-        ? this.#otherShards.filter((id) => this.#answeredShards.has(id))
-        : [],
+      answered: hasLatestRoster ? this.#otherShards.filter((id) => this.#answered.has(id)) : [],
     }));
     if (reply instanceof ErrorReply) return sleep(clock, RETRY_MS);
     for (const id of silent) this.#silentShards.delete(id);

@@ -187,9 +187,7 @@ export class ReportExchange {
     const isNewlyForeign = ({ address, isForeign }: ShardNodes["members"][number]) =>
       !isForeign && calls.isForeign(id, address);
     if (!known?.members.some(isNewlyForeign) || leadingTerm() === 0) return;
-    const members = known.members.map((each) =>
-      isNewlyForeign(each) ? { ...each, isForeign: true } : each
-    );
+    const members = known.members.map((it) => isNewlyForeign(it) ? { ...it, isForeign: true } : it);
     const attempts = { last: 0, open: [] };
     await run(step("learn", { id, nodes: { ...known, members }, claims: [], attempts }));
   }

@@ -76,16 +76,12 @@ export function reassign(
   const heldByCopies = highestClaims(copies.flatMap((copy) => holdings(copy, all)));
   // Skip one epoch, because a lost shard may have released slots with the next one.
   const epoch = maxOf(known.map(([, , , epoch]) => epoch)) + 2;
-  const unassignedMask = slotMask(live.flatMap(({ self }) => slotsOf(knownToLive, self))).map((
-    bit,
-  ) => 1 - bit);
+  const liveSlots = live.flatMap(({ self }) => slotsOf(knownToLive, self));
+  const unassignedMask = slotMask(liveSlots).map((bit) => 1 - bit);
   const claims: SlotRun[] = [];
   const assign = (slots: readonly SlotRange[], owner: ShardId) => {
-    for (
-      const [first, last] of rangesOf(
-        slotMask(slots).map((bit, slot) => bit & unassignedMask[slot]),
-      )
-    ) {
+    const mask = slotMask(slots).map((bit, slot) => bit & unassignedMask[slot]);
+    for (const [first, last] of rangesOf(mask)) {
       claims.push([first, last, owner, epoch]);
       unassignedMask.fill(0, first, last + 1);
     }

@@ -145,9 +145,8 @@ export class MoveAttempt {
       const readAt = this.#options.ops.applied.index;
       await this.#sendChunk(copy);
       if (!copy.isDrained) continue;
-      const reply = await this.#runOnSource(
-        step("release", { attempt, readAt, counts: copy.counts }),
-      );
+      const release = step("release", { attempt, readAt, counts: copy.counts });
+      const reply = await this.#runOnSource(release);
       if (reply !== CHANGED_SINCE) return;
     }
   }
@@ -157,9 +156,7 @@ export class MoveAttempt {
     const { clock, group: { held, waiterDrops } } = this.#options;
     let untilMs = clock.monotonicMs() + DELIVERY_MS_MAX;
     for (;; await sleep(clock, DELIVERY_CHECK_MS)) {
-      const holds = held.where(({ putBackArgv }) =>
-        hasSlot(this.move.slots, keySlot(putBackArgv[1]))
-      );
+      const holds = held.where((hold) => hasSlot(this.move.slots, keySlot(hold.putBackArgv[1])));
       if (holds.length === 0) return;
       this.#throwIfEnded();
       if (clock.monotonicMs() < untilMs) continue;
@@ -202,9 +199,8 @@ export class MoveAttempt {
       const reply = await this.#withinPause(calls.call(this.move.target, args()));
       if (!(reply instanceof ErrorReply)) return reply;
       const { text } = reply;
-      if (!isTransient(reply)) {
-        throw new AttemptFailed(text, /* isFinal */ text !== TARGET_FLUSHED.text);
-      }
+      const isFinal = text !== TARGET_FLUSHED.text;
+      if (!isTransient(reply)) throw new AttemptFailed(text, isFinal);
       if (clock.monotonicMs() > untilMs) throw new AttemptFailed(text, /* isFinal */ true);
     }
   }

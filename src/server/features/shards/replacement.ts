@@ -185,11 +185,8 @@ export class ShardReplacement {
     const runs = withClaims(this.#state.runs, copy.roster.reassigned ?? []);
     const place: Place = { ...copy, self: id, runs };
     throwIfError(await calls.call(id, ["attach", toJson(place)], callOptions));
-    return calls.call(
-      id,
-      step("define", sharedDefinitions(this.#options, report.digests)),
-      callOptions,
-    );
+    const definitions = sharedDefinitions(this.#options, report.digests);
+    return calls.call(id, step("define", definitions), callOptions);
   }
 
   /** Returns this shard's state, once no more slots can pass between it and the lost shards. */

@@ -184,9 +184,7 @@ function setTenants(context: DataContext, { tenants, lastTenant }: RosterCopy): 
       ...tenant,
       replacedAt: isReplaced ? context.ops.applied.index + 1 : known?.replacedAt,
     };
-    if (JSON.stringify(definition) !== JSON.stringify(known)) {
-      table.set(definition.name, definition);
-    }
+    if (JSON.stringify(definition) !== JSON.stringify(known)) table.set(tenant.name, definition);
   }
   context.settings!.set(LAST_TENANT_ID_SETTING, lastTenant);
 }

@@ -185,9 +185,8 @@ export class Shards implements ShardsView {
     // owner, or two.
     await sleep(this.#options.clock, RETRY_MS);
     const { status, slotProblems } = await this.#survey();
-    const lasting = slotProblems.filter(({ code }) =>
-      first.slotProblems.some((each) => each.code === code)
-    );
+    const firstCodes = first.slotProblems.map(({ code }) => code);
+    const lasting = slotProblems.filter(({ code }) => firstCodes.includes(code));
     return { ...status, problems: [...lasting, ...status.problems] };
   }
 

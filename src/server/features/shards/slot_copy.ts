@@ -82,7 +82,7 @@ export class SlotCopy implements RawObserver {
   readonly #mask: Uint8Array;
   readonly #shift: TimeShift;
   /** By database: keys with a lower id are still to be scanned. */
-  readonly #scanCursors = new Map<number, number>();
+  readonly #cursors = new Map<number, number>();
   /** In the order of sending. */
   readonly #staleKeys = new Map<string, StaleKey>();
   /** The scanned keys whose first copy is not complete. */
@@ -112,7 +112,7 @@ export class SlotCopy implements RawObserver {
     this.#shift = shift;
     this.#lastChunkIndex = ops.applied.index;
     for (const db of ops.databases()) {
-      if (!isInternal(db) && ops.size(db) > 0) this.#scanCursors.set(db, Infinity);
+      if (!isInternal(db) && ops.size(db) > 0) this.#cursors.set(db, Infinity);
     }
   }
 
@@ -132,7 +132,7 @@ export class SlotCopy implements RawObserver {
   }
 
   #isUnscanned(db: number, { id }: Pick<RawKey, "id">): boolean {
-    return id < (this.#scanCursors.get(db) ?? 0);
+    return id < (this.#cursors.get(db) ?? 0);
   }
 
   willChange(...[db, key, before, isWhole]: Parameters<RawObserver["willChange"]>): void {
@@ -164,9 +164,7 @@ export class SlotCopy implements RawObserver {
     if (isInternal(db) || !this.#isObserving) return;
     if (this.#sentDatabases.has(db)) this.failure = "a database was flushed on the source";
     // Restart the scan, because key ids start again after a flush.
-    else if (this.#scanCursors.has(db) || this.#ops.size(db) > 0) {
-      this.#scanCursors.set(db, Infinity);
-    }
+    else if (this.#cursors.has(db) || this.#ops.size(db) > 0) this.#cursors.set(db, Infinity);
   }
 
   /** Queues keys that the target reports as missing: `db, key, …`. */
@@ -185,7 +183,7 @@ export class SlotCopy implements RawObserver {
     this.#lastChunkIndex = this.#ops.applied.index;
     this.#ops.readTogether(() => {
       if (this.#firstCopyKeys.size === 0) this.#scan();
-      const isCatchingUp = this.#scanCursors.size + this.#firstCopyKeys.size === 0;
+      const isCatchingUp = this.#cursors.size + this.#firstCopyKeys.size === 0;
       const hasAllReplies = isCatchingUp && this.#replies.write(chunk);
       if (isCatchingUp && this.#replies.hasCaughtUp) this.catchUpChunks++;
       for (const [id, stale] of this.#staleKeys) {
@@ -210,7 +208,7 @@ export class SlotCopy implements RawObserver {
 
   #scan(): void {
     let count = Math.ceil(this.#chunkBytes / KEY_BYTES);
-    for (const [db, before] of this.#scanCursors) {
+    for (const [db, before] of this.#cursors) {
       const { next, found } = this.#ops.raw.page(db, { before, count, gapsMax: count });
       for (const { key } of found) {
         if (this.#mask[keySlot(key)] === 0 || this.#staleKeys.has(idOf(db, key))) continue;
@@ -219,8 +217,8 @@ export class SlotCopy implements RawObserver {
         this.#firstCopyKeys.add(stale);
         this.#staleWeight += weightOf(key);
       }
-      if (next !== 0) return void this.#scanCursors.set(db, next);
-      this.#scanCursors.delete(db);
+      if (next !== 0) return void this.#cursors.set(db, next);
+      this.#cursors.delete(db);
       count -= found.reduce((sum, { key }) => sum + weightOf(key), 1);
       if (count <= 0) return;
     }

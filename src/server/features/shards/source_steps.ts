@@ -57,9 +57,8 @@ function findAttempt(
   attempt: number,
   ...phases: Move["phase"][]
 ): Move | undefined {
-  return outgoingMoves(context).find((move) =>
-    move.attempt === attempt && phases.includes(move.phase)
-  );
+  const moves = outgoingMoves(context);
+  return moves.find((move) => move.attempt === attempt && phases.includes(move.phase));
 }
 
 /** The steps of a move in the log of its source. README.md has their order. */
@@ -111,10 +110,8 @@ export const SOURCE_STEPS = {
     const move = outgoingMoves(context).find(({ phase }) => phase !== "released");
     if (move?.name !== last.name || move.attempt !== last.attempt) return ATTEMPT_ENDED;
     const isRunning = ({ phase }: Move): boolean => phase === "copying" || phase === "paused";
-    assert(
-      outgoingMoves(context).filter(isRunning).every((each) => each === move),
-      "moves run in turn",
-    );
+    const running = outgoingMoves(context).filter(isRunning);
+    assert(running.every((each) => each === move), "moves run in turn");
     const attempt = openAttempts(shards.state).last + 1;
     shards.update({ lastAttempts: { ...shards.state.lastAttempts, [move.source]: attempt } });
     changeMove(context, move, { phase: "copying", attempt, attempts: move.attempts + 1 });

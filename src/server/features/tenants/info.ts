@@ -51,10 +51,8 @@ export function formatTenantInfo(
     if (SHARED_FIELDS[name] === undefined) return tenantLines && formatLines(tenantLines);
     const lines = [...nodeSection(name).matchAll(/^([^#:\r\n]+):(.*)$/gm)]
       .map(([, field, value]) => [field, value] as const);
-    return formatLines([
-      ...lines.filter(([field]) => SHARED_FIELDS[name].test(field)),
-      ...tenantLines ?? [],
-    ]);
+    const sharedLines = lines.filter(([field]) => SHARED_FIELDS[name].test(field));
+    return formatLines([...sharedLines, ...tenantLines ?? []]);
   });
 }
 
