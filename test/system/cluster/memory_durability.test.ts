@@ -102,6 +102,7 @@ test("after the crash of all, the cluster returns with its disk writes, and warn
   expect(await counted(leader)).toBeLessThanOrEqual(n);
   expect(await leader.command("MGET", "waited", "disk")).toEqual(["1", "1"]);
   await cluster.converged();
+  expect(await problemsAt(await cluster.leader())).toContain("writes_possibly_lost");
   await until(async () => `${await problemsAt(leader)}` === "writes_possibly_lost", "the warning");
   await runAt(leader, commandIn(await remedyOf(leader, "writes_possibly_lost"), "balsa clear"));
   await until(async () => (await problemsAt(leader)).length === 0, "a healthy cluster");
