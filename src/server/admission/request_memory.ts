@@ -178,6 +178,8 @@ export class RequestMemory implements Rule {
  * delay, so that none of them makes the wait start again.
  */
 export class MemoryTimeouts implements Rule {
+  /** The steps of local commands run in inner sessions, which skip the stage "arrival". */
+  readonly stages: readonly Stage[] = ["arrival", "read", "log"];
   /** Set at the first timeout. */
   isActive = false;
   /** The `waitingSinceMs` of each session's overdue request, which identifies that request. */
@@ -189,9 +191,12 @@ export class MemoryTimeouts implements Rule {
   }
 
   check({ session }: ClientRequest): Verdict {
-    const { waitingSinceMs } = session;
-    const isOverdue = waitingSinceMs !== undefined && waitingSinceMs === this.#overdue.get(session);
-    return isOverdue ? NO_MEMORY_IN_TIME : "run";
+    if (!this.#overdue.has(session)) return "run";
+    return this.#overdue.get(session) === session.waitingSinceMs ? NO_MEMORY_IN_TIME : "run";
+  }
+
+  rejected({ session }: ClientRequest): void {
+    this.#overdue.delete(session);
   }
 }
 

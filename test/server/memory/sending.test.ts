@@ -1,6 +1,8 @@
 import { expect, test } from "bun:test";
 import { steppedClock } from "./stepped_clock.ts";
 import { MemoryTimeouts, RequestMemory } from "../../../src/server/admission/request_memory.ts";
+import { Rules } from "../../../src/server/admission/rule.ts";
+import { InnerSession } from "../../../src/server/clients/inner_session.ts";
 import { UnreadReplies } from "../../../src/server/clients/unread_replies.ts";
 import { NO_MEMORY_IN_TIME } from "../../../src/server/errors.ts";
 import { MemoryBudget } from "../../../src/server/memory/budget.ts";
@@ -41,4 +43,15 @@ test("a timeout rejects the request that has waited whenever it returns, and no 
   timeouts.add(session as never);
   expect([check(), check()]).toEqual([NO_MEMORY_IN_TIME, NO_MEMORY_IN_TIME]);
   for (session.waitingSinceMs of [undefined, 9]) expect(check()).toBe("run");
+});
+
+test("a timeout also rejects the step of a local command, and not the next step", () => {
+  const timeouts = new MemoryTimeouts();
+  const rules = new Rules([timeouts], { resumeAll() {} } as never);
+  const request = { session: new InnerSession(() => true, 0, 0) };
+  timeouts.add(request.session);
+  rules.review();
+  expect(rules.check(request as never, "log")).toBe(NO_MEMORY_IN_TIME);
+  rules.rejected(request as never, NO_MEMORY_IN_TIME);
+  expect(rules.check(request as never, "log")).toBe("run");
 });
