@@ -182,7 +182,7 @@ export class SimClient {
     const hasDefaults = this.#world.memoryShare > 0 && this.#random.next() < DEFAULTS_SHARE;
     const session = new SimSession(this.#world, this.#workload, node, hasDefaults);
     if (hasDefaults) this.#world.count("connections with default levels");
-    // The default may be `lease`.
+    // The default may be `lease`, which is safe only if clocks run evenly.
     if (!hasDefaults || !this.#world.areClocksFair) {
       session.consistency = this.#random.pick(consistencies);
     }

@@ -6,7 +6,7 @@ import { MetadataOracle } from "../oracle/metadata.ts";
 import type { Timeline } from "../oracle/timelines.ts";
 import type { World } from "../world.ts";
 
-/** What a response would have had in `Balsa-Index`, and the entry that it stands for. */
+/** A _position_ is the number in the header `Balsa-Index`. It names one entry of one timeline. */
 interface IssuedPosition {
   readonly position: number;
   readonly index: number;
@@ -16,6 +16,7 @@ interface IssuedPosition {
 
 /** A client returns with one of this many latest positions. */
 const RECENT_POSITIONS = 30;
+/** All keys of databases 0 and 1, which the reference models. */
 const ALL_KEYS = { prefix: "", sees: (db: number) => db < 2 };
 
 /** Clients that keep positions, and come back with them to any node: to the feed, or to wait. */
@@ -71,18 +72,18 @@ export class PositionClients {
     });
   }
 
-  /**
-   * Whether the node's timeline has kept or lost the entry; "unknown" if the node need not know.
-   */
+  /** Whether the node's timeline has kept or lost the entry; "unknown" if it need not know. */
   #fateOf({ index, timeline }: IssuedPosition, node: SimNode): "kept" | "lost" | "unknown" {
     const { timelines } = this.#world.oracle;
     const lastShared = node.timeline.lastSharedIndex(timeline);
-    const isOnlyCopy = node.timeline !== timelines.latest;
-    const isReported = (from: number) =>
-      node.group!.lostWrites.all.some((lost) => lost.folder !== undefined && lost.from <= from);
-    if (index <= lastShared) return timelines.areNumbersUnique && !isOnlyCopy ? "kept" : "unknown";
-    const hasLeft = !isOnlyCopy && node.storage!.ops.applied.index > lastShared;
-    return hasLeft && (timelines.areNumbersUnique || isReported(index)) ? "lost" : "unknown";
+    const isOnLostTimeline = node.timeline !== timelines.latest;
+    if (isOnLostTimeline) return "unknown";
+    if (index <= lastShared) return timelines.areNumbersUnique ? "kept" : "unknown";
+    // A loss has a `folder` if a node that still had the entries has reported it.
+    const isLossReported = () =>
+      node.group!.lostWrites.all.some((lost) => lost.folder !== undefined && lost.from <= index);
+    const hasPassedFork = node.storage!.ops.applied.index > lastShared;
+    return hasPassedFork && (timelines.areNumbersUnique || isLossReported()) ? "lost" : "unknown";
   }
 
   /** The feed must refuse a lost position, and continue from any other that it has not trimmed. */
@@ -114,7 +115,7 @@ export class PositionClients {
     const { reference, durable } = node.timeline;
     const byIndex = Map.groupBy(
       [...text.matchAll(/^data: (.*)$/gm)].map(([, json]) => JSON.parse(json) as FeedEvent),
-      ({ index }) => this.#byPosition.get(index)?.index ?? NaN,
+      ({ index: position }) => this.#byPosition.get(position)?.index ?? NaN,
     );
     for (const index of byIndex.keys()) {
       if (index > from && index <= Math.min(to, durable)) continue;

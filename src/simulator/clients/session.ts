@@ -49,7 +49,7 @@ export class SimSession extends Session implements ClientConnection {
   readonly process: Process;
   onReply: (text: string) => void = () => {};
   onClose: () => void = () => {};
-  /** Sent requests, oldest first. */
+  /** Requests that are sent and not answered yet, oldest first. */
   readonly operations: Operation[] = [];
   readonly #world: World;
   readonly #workload: Workload;
@@ -62,7 +62,7 @@ export class SimSession extends Session implements ClientConnection {
   #watchedSince = new Map<Bytes, Position>();
   /** The node's `snapshotsInstalled` at the first WATCH of the transaction. */
   #snapshotsAtWatch = 0;
-  /** By key, the text that the client read last; and the number of invalidations. */
+  /** By key: the text that the client read last. */
   readonly #cache = new Map<Bytes, CachedValue>();
   #invalidations = 0;
   /** A stale read may not be older than this position in the log. */
@@ -75,7 +75,7 @@ export class SimSession extends Session implements ClientConnection {
   #repliesWritten = 0;
   /** Callbacks for the popped elements in the replies that are not written yet. */
   #unwrittenPops: (() => void)[] = [];
-  /** The run of its node, as `runOf` names it. */
+  /** Names the process of its node: "node/incarnation". */
   readonly #nodeRun: string;
   readonly #nodeId: number;
   /** Undefined if the connection follows the defaults. */
@@ -233,7 +233,10 @@ export class SimSession extends Session implements ClientConnection {
     this.#world.oracle.withTimeline(this.node.timeline, () => this.#receive(reply));
   }
 
-  /** Checks what needs the node's state at this moment, and queues the other checks of a reply. */
+  /**
+   * Checks what needs the node's state at this moment, and queues the other checks of a reply.
+   * Those read the reply as `replyText` writes it: "[" begins an array, and "-" an error.
+   */
   #receive(reply: Reply): void {
     if (reply instanceof PushReply) return this.#invalidate(reply.items[1]);
     const operation = this.operations.shift();
@@ -284,7 +287,9 @@ export class SimSession extends Session implements ClientConnection {
       this.#world.note(`client ${this.id} gets ${text.slice(0, 60)}`);
       const at = this.#workload.checkReply(operation, text, this.#staleFloor);
       this.#staleFloor = Math.max(this.#staleFloor, at);
-      if (operation.asksForDisks && text.startsWith("[") && !text.includes("-")) {
+      const isArrayWithoutError = text.startsWith("[") && !text.includes("-");
+      // `asksForDisks` is a property of the request, and `needsDisks` one of its connection.
+      if (operation.asksForDisks && isArrayWithoutError) {
         this.#world.count("transactions that need disks");
         this.#workload.checkDurable(operation, Math.max(operation.takenAt + 1, entryIndex));
       }
@@ -336,10 +341,8 @@ export class SimSession extends Session implements ClientConnection {
     const { server, storage } = this.node;
     if (server === undefined || storage === undefined) return;
     const { index } = storage.ops.applied;
-    const { position } = server;
-    const at = position.index > index
-      ? position.index + position.position / COMMANDS_MAX
-      : endOf(index);
+    const { index: applyingIndex, position: commandNumber } = server.position;
+    const at = applyingIndex > index ? applyingIndex + commandNumber / COMMANDS_MAX : endOf(index);
     if (this.#watchedSince.size === 0) this.#snapshotsAtWatch = this.node.snapshotsInstalled;
     for (const key of operation.argv.slice(1)) {
       if (!this.#watchedSince.has(key)) this.#watchedSince.set(key, at);

@@ -92,7 +92,10 @@ const REPEATED_MAX = 8;
 const NO_MEMORY_REPLY = "-stopped";
 const UNKNOWN = /^-UNKNOWN/;
 
-/** Makes the clients' requests, and checks whether the replies can be true. */
+/**
+ * Makes the clients' requests, and checks whether the replies can be true. Checks compare
+ * _positions_: an entry's index, plus the command's number in that entry as a fraction.
+ */
 export class Workload {
   readonly counts = {
     operations: 0,
@@ -107,6 +110,7 @@ export class Workload {
   readonly #oracle: Oracle;
   readonly #random: Prng;
   readonly #valueBytesMax: number;
+  /** The letter of the keys that most commands in the free databases use. */
   readonly #focus: string;
   #nextId = 1;
   /** Requests with idempotency keys, to be repeated. */
@@ -190,6 +194,7 @@ export class Workload {
     const earlier = this.#sentIdempotent[random.below(REPEATED_MAX)];
     if (earlier !== undefined && random.next() < 0.6) return { ...earlier, consistency };
     const operation = operationOf(idempotentCommand(random, token), 0, token, consistency);
+    // A "brief" idempotency key expires soon, and its request would then run again.
     if (!operation.argv[1].startsWith("brief")) {
       this.#sentIdempotent[random.below(REPEATED_MAX)] = operation;
     }
@@ -375,7 +380,9 @@ export class Workload {
   /** Checks that a reply to a `disk` client, from position `at`, is committed on disks. */
   checkDurable({ argv, reads = [] }: Operation, at: Position): void {
     const { durable } = this.#oracle;
-    if (READS.test(argv[0]) || reads.length > 1 || at <= endOf(durable)) return;
+    // A transaction with several reads has no writes.
+    const isReadOnly = READS.test(argv[0]) || reads.length > 1;
+    if (isReadOnly || at <= endOf(durable)) return;
     const what = `${argv.join(" ")} is answered from ${at}, and disks have committed ${durable}`;
     this.#oracle.violate("a disk write waits for a majority's disks", what);
   }
@@ -402,7 +409,10 @@ export class Workload {
     oracle.violate("WAITAOF waits for the disks", what);
   }
 
-  /** Checks a reply. Returns the first position that it may come from. */
+  /**
+   * Checks a reply. Returns the first position that it may come from, or 0 if that is unknown.
+   * `staleFloor`: the latest position that this connection has seen.
+   */
   checkReply(operation: Operation, reply: string, staleFloor: number): number {
     const { counts } = this;
     if (operation.isTransactionPart || isFree(operation.db)) return 0;
@@ -459,9 +469,7 @@ export class Workload {
     return at;
   }
 
-  /**
-   * Checks an idempotent request. Whenever it first ran, its reply must be logged after `floor`.
-   */
+  /** Checks that the log has an idempotent request after `floor`, even if it is a repetition. */
   #checkIdempotent({ argv, floor }: Operation, reply: string): number {
     const answers = this.#oracle.reference.idempotentOutcomes.get(argv[1]) ?? [];
     const found = answers.find((each) => each.at > floor && each.reply === reply);

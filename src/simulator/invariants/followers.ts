@@ -11,9 +11,7 @@ export class FollowerInvariants {
   readonly #options: InvariantOptions;
   /** The highest index that appends have matched since the core last returned messages. */
   #matchedIndex = 0;
-  /**
-   * By "from/term/preVote" of a vote request: how the candidate's log is behind; "" if it is not.
-   */
+  /** By "from/term/preVote" of a vote request: how the candidate's log is behind, or else "". */
   readonly #candidateLag = new Map<string, string>();
   /** The last term whose leader has asked this node to start an election. */
   #transferTerm = 0;
@@ -83,9 +81,9 @@ export class FollowerInvariants {
     const { type, from, term } = message;
     if (type === "vote" && message.preVote) return;
     if (type === "vote_response" && message.preVote && message.granted) return;
-    const own = raft.status().term;
-    if (own >= term) return;
-    const what = `node ${id} stays in term ${own} at ${type} of term ${term} from ${from}`;
+    const ownTerm = raft.status().term;
+    if (ownTerm >= term) return;
+    const what = `node ${id} stays in term ${ownTerm} at ${type} of term ${term} from ${from}`;
     violate("a later term is followed", what);
   }
 
@@ -93,8 +91,8 @@ export class FollowerInvariants {
   #checkLeader({ type, from, term }: Message): void {
     if (type !== "append" && type !== "heartbeat" && type !== "install_snapshot") return;
     const { id, raft, violate } = this.#options;
-    const { role, leader, term: own } = raft.status();
-    if (own !== term || role === "leader" || (role === "follower" && leader === from)) return;
+    const { role, leader, term: ownTerm } = raft.status();
+    if (ownTerm !== term || role === "leader" || (role === "follower" && leader === from)) return;
     const what = `node ${id} is ${role} of ${leader} at ${type} of term ${term} from ${from}`;
     violate("a node follows the leader of its term", what);
   }

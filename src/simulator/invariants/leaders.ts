@@ -27,9 +27,9 @@ const ANSWER_TYPES = new Set(["append_response", "heartbeat_response", "receipt"
 export class LeaderInvariants {
   readonly #options: LeaderInvariantsOptions;
   /** When each node last sent any message. */
-  readonly #heardMs = new Map<NodeId, number>();
+  readonly #heardAtMs = new Map<NodeId, number>();
   /** When each node last answered in the present term. */
-  readonly #answeredMs = new Map<NodeId, number>();
+  readonly #answeredAtMs = new Map<NodeId, number>();
   #term = 0;
   #nowMs = 0;
   /** Missing answers before this time do not count against the leader. */
@@ -48,13 +48,13 @@ export class LeaderInvariants {
     this.#options = options;
     const { raft, electionTimeoutMs } = options;
     around(raft, "step", (step, message) => {
-      this.#heardMs.set(message.from, this.#nowMs);
+      this.#heardAtMs.set(message.from, this.#nowMs);
       step(message);
       const { term } = raft.status();
-      if (term !== this.#term) this.#answeredMs.clear();
+      if (term !== this.#term) this.#answeredAtMs.clear();
       this.#term = term;
       if (message.term === term && ANSWER_TYPES.has(message.type)) {
-        this.#answeredMs.set(message.from, this.#nowMs);
+        this.#answeredAtMs.set(message.from, this.#nowMs);
       }
     });
     before(raft, "transferLeader", () => {
@@ -97,13 +97,14 @@ export class LeaderInvariants {
   /** A leader must have heard from a quorum within the last `QUORUM_TIMEOUTS` election timeouts. */
   #checkQuorum({ role, term, configuration, baseTimeoutMs }: RaftStatus): void {
     const { id, violate } = this.#options;
+    // Joint consensus needs a majority of each half. At other times the second half is empty.
     const halves = [configuration.voters, configuration.votersOutgoing];
     const leadership = role === "leader" ? `${term} ${halves.join("/")}` : "";
     if (leadership !== this.#leadership) this.#quorumCheckFromMs = this.#nowMs;
     this.#leadership = leadership;
     const fromMs = this.#nowMs - QUORUM_TIMEOUTS * baseTimeoutMs;
     if (role !== "leader" || this.#quorumCheckFromMs > fromMs) return;
-    const isHeard = (voter: NodeId) => voter === id || (this.#heardMs.get(voter) ?? 0) > fromMs;
+    const isHeard = (voter: NodeId) => voter === id || (this.#heardAtMs.get(voter) ?? 0) > fromMs;
     for (const voters of halves) {
       const heard = voters.filter(isHeard);
       if (voters.length === 0 || heard.length > voters.length / 2) continue;
@@ -153,6 +154,7 @@ export class LeaderInvariants {
     const index = Math.min(
       ...halves.filter(({ length }) => length > 0).map((voters) => {
         const matchIndexes = voters.map((voter) => matches.get(voter) ?? 0).sort((a, b) => b - a);
+        // In descending order, the middle index is the highest that a majority has.
         return matchIndexes[voters.length >> 1];
       }),
     );
@@ -167,7 +169,8 @@ export class LeaderInvariants {
     if (previous.role !== "leader" || role === "leader" || previous.term !== term) return;
     const fromMs = nowMs - electionTimeoutMs / 2;
     const { voters, votersOutgoing } = previous.configuration;
-    const isHeard = (voter: NodeId) => voter === id || (this.#answeredMs.get(voter) ?? 0) > fromMs;
+    const isHeard = (voter: NodeId) =>
+      voter === id || (this.#answeredAtMs.get(voter) ?? 0) > fromMs;
     for (const half of [voters, votersOutgoing]) {
       if (half.length > 0 && half.filter(isHeard).length <= half.length / 2) return;
     }

@@ -27,6 +27,8 @@ export interface ProposalInvariantsOptions extends InvariantOptions {
 const TERM_LIMIT = 2 ** 22;
 /** How much time may pass while a leader encodes an entry that it has timestamped. */
 const ENCODING_MS_MAX = 500;
+/** The node ID in a segment of the leader's internal commands. */
+const INTERNAL_NODE = 0;
 
 /**
  * Checks a leader's proposals. An entry carries the leader's time, and only commands that were
@@ -36,7 +38,7 @@ const ENCODING_MS_MAX = 500;
  */
 export class ProposalInvariants {
   readonly #options: ProposalInvariantsOptions;
-  /** Segments received for the leader of `#term`. */
+  /** The _segments_ (consecutive commands of one node) received for the leader of `#term`. */
   #received = new Set<string>();
   /** By node: the segment that must be in the next entry with other nodes' commands. */
   #dueSegments = new Map<NodeId, Segment>();
@@ -149,14 +151,13 @@ export class ProposalInvariants {
   #checkSegments(segments: readonly Segment[]): void {
     const { id, violate } = this.#options;
     for (const segment of segments) {
-      if (segment.node === id || segment.node === 0 || this.#received.has(nameOf(segment))) {
-        continue;
-      }
+      const isForwarded = segment.node !== id && segment.node !== INTERNAL_NODE;
+      if (!isForwarded || this.#received.has(nameOf(segment))) continue;
       const what = `node ${id} takes ${nameOf(segment)}, which it did not receive in ${this.#term}`;
       violate("commands are for the leader of the term", what);
     }
-    // Entries without commands, or with the leader's own, are proposed separately.
-    if (segments.every(({ node }) => node === 0)) return;
+    // Entries without commands, or with internal ones, are proposed separately.
+    if (segments.every(({ node }) => node === INTERNAL_NODE)) return;
     for (const [node, due] of this.#dueSegments) {
       if (segments.some((each) => nameOf(each) === nameOf(due))) this.#dueSegments.delete(node);
     }

@@ -19,11 +19,11 @@ export interface ReadInvariantsOptions extends InvariantOptions {
 
 /** A requested read index. */
 interface PendingRead {
-  /** The last round that was sent before the request. */
+  /** The last round sent before the request. Leaders number their messages by rounds. */
   readonly round: number;
   readonly commit: number;
-  /** The answers in the request's term. Another term may have begun when the index is returned. */
-  readonly answered: ReadonlyMap<NodeId, number>;
+  /** By node, in the request's term. Another term may have begun when the index is returned. */
+  readonly answeredRounds: ReadonlyMap<NodeId, number>;
   /** Whether a quorum of the members at that time has answered. */
   isConfirmed: boolean;
 }
@@ -57,9 +57,10 @@ export class ReadInvariants {
       return refusal;
     });
     before(group.peers, "receiveReadRequest", (from, id, byLease) => {
-      // The request may come a second time before the first is answered.
       const name = `${from} ${id}`;
+      // With uneven clocks a lease promises nothing, so any index is accepted.
       const commit = byLease && !options.areClocksFair ? 0 : options.commit();
+      // The request may come a second time before the first is answered.
       if (!this.#commitAtPeerRequest.has(name)) this.#commitAtPeerRequest.set(name, commit);
     });
     before(link, "answerReadIndex", (to, id, index) => this.#checkAnswer(`${to} ${id}`, index));
@@ -80,8 +81,8 @@ export class ReadInvariants {
     const { term } = raft.status();
     this.#enterTerm(term);
     const round = this.#sentRound;
-    const answered = this.#answeredRounds;
-    this.#pendingReads.set(id, { round, commit: commit(), answered, isConfirmed: false });
+    const answeredRounds = this.#answeredRounds;
+    this.#pendingReads.set(id, { round, commit: commit(), answeredRounds, isConfirmed: false });
   }
 
   #recordAnswer(message: Message): void {
@@ -135,8 +136,8 @@ export class ReadInvariants {
   /** Whether a quorum has answered a round that was sent after the request. */
   #isAnswered(read: PendingRead, { voters, votersOutgoing }: Configuration): boolean {
     const { id } = this.#options;
-    const { round, answered } = read;
-    const confirms = (voter: NodeId) => voter === id || (answered.get(voter) ?? 0) > round;
+    const { round, answeredRounds } = read;
+    const confirms = (voter: NodeId) => voter === id || (answeredRounds.get(voter) ?? 0) > round;
     return [voters, votersOutgoing].every((half) =>
       half.length === 0 || half.filter(confirms).length > half.length / 2
     );
@@ -145,7 +146,7 @@ export class ReadInvariants {
   /** A read index must cover all earlier commits, and a quorum must have confirmed it. */
   #checkIndex(read: PendingRead, index: number): void {
     const { id, violate, raft } = this.#options;
-    const { round, commit, answered } = read;
+    const { round, commit, answeredRounds } = read;
     if (index < commit) {
       const what = `node ${id} gives ${index}, when ${commit} was committed before it was asked`;
       violate("a read index is not before the commit index", what);
@@ -153,7 +154,7 @@ export class ReadInvariants {
     // The members may have changed since the answer that confirmed the index.
     if (read.isConfirmed || this.#isAnswered(read, raft.status().configuration)) return;
     const what = `node ${id}, asked behind round ${round}, has answers of ${
-      [...answered].map((each) => each.join(": "))
+      [...answeredRounds].map((each) => each.join(": "))
     }`;
     violate("a quorum answers after a read was asked for", what);
   }
@@ -181,6 +182,7 @@ export class ReadInvariants {
       if (voter === id) return true;
       const other = statusOf(voter);
       if (other === undefined) return true;
+      // A node is sticky while it ignores candidates, because it has recently heard a leader.
       if (!other.isSticky) return false;
       // An answer alone may have brought the node to a later term.
       return other.term <= status.term || (other.leader === 0 && other.votedFor === 0);

@@ -30,36 +30,34 @@ export class TimeInvariants {
   /** Leaders of earlier terms have another log time. */
   #termMin = 0;
   /** The term in which the present log time was guessed. */
-  #guessedIn = 0;
+  #guessTerm = 0;
   /** How far log time may be ahead of true time. */
   #aheadMsMax = TOLERANCE_MS + RESTART_ERROR_MS;
-  /** The first entry of each term: a leader that nobody hears continues alongside its successor. */
+  /** By term, because a leader that nobody hears keeps stamping entries beside its successor. */
   readonly #firstSamples = new Map<number, LagSample>();
 
   constructor(violate: Violate) {
     this.#violate = violate;
   }
 
-  /**
-   * The leader of `term` had to guess how long all machines were down, so the check starts afresh.
-   */
+  /** The leader of `term` had to guess how long all machines were down. The check starts afresh. */
   onTimeGuessed(term: number): void {
     if (term < this.#termMin) return;
-    this.#termMin = this.#guessedIn = term;
+    this.#termMin = this.#guessTerm = term;
     this.#start = undefined;
     this.#firstSamples.clear();
     this.#aheadMsMax = TOLERANCE_MS + RESTART_ERROR_MS + GUESS_ERROR_MS;
   }
 
   /**
-   * The leader of `term` uses a log time that was guessed in an earlier term. If the cluster has
-   * since used another guess, and all machines that knew it are down, this leader cannot detect
-   * that.
+   * The leader of `term` uses a log time that was guessed in the earlier `guessTerm`. The check
+   * starts afresh if the cluster has used another guess since, because this leader cannot know
+   * of that guess while all machines that knew it are down.
    */
-  onGuessInherited(term: number, guessedIn: number): void {
-    if (term < this.#termMin || guessedIn === this.#guessedIn) return;
+  onGuessInherited(term: number, guessTerm: number): void {
+    if (term < this.#termMin || guessTerm === this.#guessTerm) return;
     this.onTimeGuessed(term);
-    this.#guessedIn = guessedIn;
+    this.#guessTerm = guessTerm;
   }
 
   /** The leader of `term` timestamps an entry, at the true time `atMs`. */

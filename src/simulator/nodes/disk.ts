@@ -31,6 +31,7 @@ const NO_BYTES = new Uint8Array(0);
  */
 export class SimDisk implements Disk {
   spaceBytes: number = SPACE_BYTES;
+  /** The files by path, as the process sees them. A power loss restores `#durableNames`. */
   readonly names = new Map<string, Inode>();
   #durableNames = new Map<string, Inode>();
   readonly #openFiles = new Map<number, { inode: Inode; path: string; flags: string }>();
@@ -83,7 +84,10 @@ export class SimDisk implements Disk {
     this.#closeAll();
   }
 
-  /** Replaces or deletes a file durably, while no process runs. */
+  /**
+   * Replaces a file durably, while no process runs. Undefined deletes the file, and "as it is"
+   * makes its present content durable.
+   */
   replace(path: string, bytes: Uint8Array | "as it is" | undefined): void {
     let inode = this.names.get(path);
     if (bytes !== "as it is") inode = bytes && { bytes, durable: bytes, database: undefined };
@@ -268,7 +272,7 @@ export class SimDisk implements Disk {
     this.#connections.clear();
   }
 
-  /** The -wal file of a database stands for its unsynced data. */
+  /** For the path of a -wal file: its database, because no separate -wal file is simulated. */
   #walOf(path: string): Inode | undefined {
     const inode = path.endsWith("-wal") ? this.names.get(path.slice(0, -4)) : undefined;
     return inode?.database === undefined ? undefined : inode;

@@ -91,6 +91,7 @@ export class MemoryMachine implements Machine, DiskFaults {
   readonly driver: SqliteDriver;
   readonly disk: SimDisk;
   readonly faults: DiskFaults = this;
+  /** Increases at each start, crash and wipe, which invalidates all earlier SQLite connections. */
   generation = 0;
   /** Whether an operation has failed since the process started. */
   hasFailed = false;
@@ -158,7 +159,10 @@ export class MemoryMachine implements Machine, DiskFaults {
     }
   }
 
-  /** The sealed databases and then the active one, each with the last index that counts in it. */
+  /**
+   * The log rotates through several databases. Returns the earlier (sealed) ones that still have
+   * entries, and then the active one, each with the last index that counts in it.
+   */
   get logsInUse(): { readonly raw: SqlDatabase; readonly last: number }[] {
     const { logs } = this;
     const turns = logs.map((raw) => ({ raw, ...new LogMeta(raw).turn }));
@@ -207,6 +211,7 @@ export class MemoryMachine implements Machine, DiskFaults {
     const process = this.#process;
     if (process === undefined || !process.isAlive) throw new ProcessDied();
     if (rules.slowMsMax > 0) process.lagMs += this.random() * rules.slowMsMax;
+    // Half of the crashes come before the operation, and `after` causes the others.
     if (--rules.crashIn === 0 && this.random() < 0.5) this.#die();
     if (--rules.failIn === 0) this.#fail(operation);
   }
@@ -214,6 +219,7 @@ export class MemoryMachine implements Machine, DiskFaults {
   after(operation: string): void {
     const { rules } = this;
     if (rules.crashIn <= 0) this.#die();
+    // After a failure in `before`, the next operation takes effect but reports a failure too.
     if (rules.failIn <= 0) {
       rules.failIn = Infinity;
       this.#fail(operation);
@@ -248,7 +254,7 @@ export class RealMachine implements Machine {
   readonly #openDatabases = new Set<SqlDatabase>();
   #closers: (() => void)[] = [];
   #path: string;
-  #isFresh = true;
+  #isUnused = true;
 
   constructor(options: MachineOptions) {
     this.#options = options;
@@ -265,7 +271,7 @@ export class RealMachine implements Machine {
 
   storageOptions(process: Process): Pick<NodeStorageOptions, "path" | "outside"> {
     const path = this.#path;
-    this.#isFresh = false;
+    this.#isUnused = false;
     const random = () => this.#options.random.next();
     const outside: StorageOutside = {
       clock: busyClock(process, random),
@@ -298,7 +304,7 @@ export class RealMachine implements Machine {
 
   /** Copies the files to another directory as they are, which is the state that a kill leaves. */
   onCrash(): void {
-    if (this.#isFresh) return;
+    if (this.#isUnused) return;
     const next = this.#makeDirectory();
     cpSync(this.#path, next, { recursive: true });
     this.#removeDirectory();
@@ -308,7 +314,7 @@ export class RealMachine implements Machine {
   wipe(): void {
     this.#removeDirectory();
     this.#path = this.#makeDirectory();
-    this.#isFresh = true;
+    this.#isUnused = true;
   }
 
   #removeDirectory(): void {

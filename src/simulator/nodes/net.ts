@@ -32,18 +32,19 @@ const UNORDERED_FRAMES: ReadonlySet<number> = new Set([
   FRAME.digest,
   FRAME.ping,
 ]);
-/** Rare messages have more faults: install_snapshot, its answer, timeout_now. */
+/** Raft's message types from this number (install_snapshot) on count as rare: more faults. */
 const RARE_TYPE_MIN = 6;
 const RARE_FAULT_FACTOR = 6;
 /** Share of the duplicated frames that arrive several terms later. */
 const LATE_SHARE = 0.1;
 const LATE_MS_MAX = 3000;
-/** What an ended process has sent may arrive after the messages of the next one. */
+/** An _echo_ is a frame of an ended process that arrives after the frames of the next process. */
 const ECHO_SHARE = 0.5;
 const ECHO_MS_MAX = 300;
 /** Share of damaged snapshot chunks, which the hash must reveal. */
 const DAMAGE_SHARE = 0.1;
 const CONNECT_TIMEOUT_MS = 1000;
+/** A frame begins with 4 bytes for the length of its rest. */
 const FRAME_TYPE_AT = 4;
 /**
  * Share of the reads that end within a frame or after its header. The rest of the frame follows
@@ -148,7 +149,10 @@ export class SimNetwork {
     this.#healCallbacks.push(callback);
   }
 
-  /** Sometimes returns the previous process's first commands, to replay with those of a new one. */
+  /**
+   * Remembers the first commands that a process forwards to a machine. At that moment it sometimes
+   * returns those of the previous process, as an echo.
+   */
   drawEcho(by: Process, to: string, bytes: Uint8Array): Uint8Array | undefined {
     const direction = `${by.host}>${to}`;
     const previous = this.#firstForwards.get(direction);
@@ -242,7 +246,7 @@ export class SimSocket implements PeerSocket {
   other: SimSocket | undefined;
   /** When the last sent frame arrives. Only unordered frames may overtake it. */
   arrivalMs = 0;
-  /** The same for frames that must not be overtaken. */
+  /** When the last ordered frame arrives. No frame may overtake that one. */
   #orderedArrivalMs = 0;
   readonly #net: SimNetwork;
   readonly #process: Process;

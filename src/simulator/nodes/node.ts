@@ -42,7 +42,7 @@ export interface SimNodeOptions {
 }
 
 export const PEER_PORT = 1;
-/** The event when a node first writes its identity. */
+/** The name of the event at which a node first writes its identity. */
 export const FIRST_IDENTITY_EVENT = "settles";
 /** A connection must survive a shorter silence: it gets three pings, one every two seconds. */
 const SILENCE_MS_MIN = 2000;
@@ -70,7 +70,7 @@ export class SimNode {
   isDamaged = false;
   /** It has a wrong value with a valid checksum, which only a verification can find. */
   hasLostWrite = false;
-  /** Whether its process has received a snapshot that justifies a rollback. */
+  /** Whether its process has received a snapshot that replaces entries committed only in memory. */
   mayRollBack: boolean = false;
   /** Processes that start before this time are of the previous release. */
   upgradedAtMs = 0;
@@ -378,7 +378,7 @@ export class SimNode {
     );
     this.#hasRepaired = false;
     const { index } = storage.ops.applied;
-    world.oracle.onRestart(nodeId, index, 0);
+    world.oracle.onRestart(nodeId, index, /* commit */ 0);
     world.oracle.checkLastingEffect(`state.db of ${this.name}`, index);
     world.checkState(this, "found at a start");
     const config = new ConfigStore({
@@ -398,15 +398,16 @@ export class SimNode {
     if (!process.isAlive || error instanceof ProcessDied) return;
     const { world } = this.#options;
     const { kind, lost } = damageOf(error) ?? {};
+    // Both kinds mean that the node has applied entries that the cluster may no longer have.
     const isCausedByLoss = kind === "rollback" || kind === "fork";
     if (isCausedByLoss) world.count(`restart after a ${kind}`);
-    // A later leader's snapshot does not show whether it has the entries. No loss is reported then.
-    const isPrecaution = kind === "rollback" && lost === undefined;
-    if (isPrecaution && !this.mayRollBack) {
+    // No loss is reported for a later leader's snapshot, which may or may not include the entries.
+    const isRollbackWithoutLoss = kind === "rollback" && lost === undefined;
+    if (isRollbackWithoutLoss && !this.mayRollBack) {
       const invariant = "a rollback without a loss follows a snapshot over commits in memory";
       world.oracle.violateAfterLoss(invariant, this.name);
     }
-    const isExpected = isDiskFull(error) || isIoError(error) || isPrecaution ||
+    const isExpected = isDiskFull(error) || isIoError(error) || isRollbackWithoutLoss ||
       (isCausedByLoss ? world.oracle.hasLost : this.isDamaged && kind !== undefined);
     if (!isExpected) {
       const detail = stackOf(error);
@@ -439,6 +440,7 @@ export class SimNode {
       join: this.join,
       bootstrapExpect,
       replica,
+      // A replica gets its entries from one of the first four machines.
       feedFrom: replica ? `n${1 + this.#options.number % 4}:${PEER_PORT}` : "",
       backup: world.backups?.config,
       memory: simPlan(this.#options.number, world.hasScarceMemory),

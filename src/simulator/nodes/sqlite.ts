@@ -43,15 +43,17 @@ export function simDriver(real: SqliteDriver, machine: SqliteMachine): SqliteDri
   };
 }
 
-/** The content of one database file. With `normal`, an outer transaction holds unsynced commits. */
+/**
+ * The content of one database file. With `synchronous: "normal"`, each transaction is a savepoint
+ * within an _outer transaction_, which a sync commits and a power loss rolls back.
+ */
 export class MemoryDatabase {
   readonly raw: SqlDatabase;
   readonly faults: DiskFaults;
   readonly #statements = new Map<string, SqlStatement>();
-  /** Commits wait in an outer transaction until they are synced. */
   defersSync = false;
   #hasOuterTransaction = false;
-  /** Whether a transaction is in progress. */
+  /** Whether a transaction of the node is in progress. The outer one does not count. */
   isInTransaction = false;
   /** Whether a sync came during the present transaction. The commits before it count as synced. */
   #isSyncPending = false;
@@ -240,6 +242,7 @@ class Connection implements SqlDatabase {
     if (this.#machine.generation !== this.#generation || this.#isClosed) return;
     this.#isClosed = true;
     this.#machine.disk.countConnection(this.path, -1);
+    // A close has the same effect: it rolls back an open transaction, and keeps all commits.
     if (!this.#isReader) this.#database.onProcessDeath();
   }
 

@@ -30,6 +30,7 @@ const KEY_ORDER = "order";
  * a key, whether they got it from the log, a restart or a snapshot.
  */
 export class FreeOracle {
+  /** By name, which is "db/key": the versions, oldest first. */
   readonly #versions = new Map<string, KeyVersion[]>();
   readonly #violate: Violate;
   /** Whether to check a node that has just applied an entry. */
@@ -55,7 +56,7 @@ export class FreeOracle {
     }
     const isChecked = names.size > 0 && this.isSampled();
     for (const name of names) {
-      const version = this.#versionAt(name, index);
+      const version = this.#ensureVersion(name, index);
       if (isChecked) this.#compare(id, index, storage, name, version);
     }
   }
@@ -69,7 +70,7 @@ export class FreeOracle {
     }
   }
 
-  #versionAt(name: string, index: number): KeyVersion {
+  #ensureVersion(name: string, index: number): KeyVersion {
     const versions = getOrCreate(this.#versions, name, () => []);
     const last = versions.findLast(({ at }) => at <= index);
     if (last?.at === index) return last;

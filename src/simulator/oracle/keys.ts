@@ -35,6 +35,7 @@ export function findWrongKey(reference: Reference, { ops }: NodeStorage): string
  */
 export function findWrongChange(reference: Reference, { ops }: NodeStorage): string | undefined {
   const { index } = ops.applied;
+  // A name is "db/key", and its database has one digit.
   for (const name of reference.takeChanged(index)) {
     const db = Number(name[0]);
     const key = name.slice(2);
@@ -56,6 +57,7 @@ function matches(
     return record === undefined || isExpiredAt(applied, record.expireAtMs, applied.logTimeMs);
   }
   if (record === undefined || record.expireAtMs !== version.expireAtMs) return false;
+  // In the reference, a collection is text that begins with the first letter of its type.
   return record.type === "string"
     ? record.value === version.value
     : record.type[0] === version.value[0] && record.size === sizeOf(version.value);

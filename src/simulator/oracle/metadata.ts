@@ -14,7 +14,6 @@ export class MetadataOracle {
   readonly #metadataTexts: string[] = [];
   readonly #changeTexts = new Map<number, string>();
   readonly #violate: Violate;
-
   readonly #reference: Reference;
 
   constructor(reference: Reference, violate: Violate) {
@@ -69,6 +68,7 @@ export class MetadataOracle {
 
   /** The changes that a node reports for an entry must be those that the reference has seen. */
   compareChanges(id: number, { index, changes }: Pick<EntryChanges, "index" | "changes">): void {
+    // Keys are "db/key", with a database of one digit. A database alone stands for a flush.
     const reported = new Set(
       changes.map(({ kind, db, key }) => kind === "flush" ? db : `${db}/${key}`),
     );

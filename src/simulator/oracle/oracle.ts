@@ -69,6 +69,7 @@ export class Oracle {
   readonly countedBytes: number[] = [];
   /** The members in effect at the last committed entry. */
   configuration: Configuration | undefined;
+  /** The index of the entry with `configuration`. */
   #membersIndex = 0;
   /** The last entry that was committed in memory. Nodes apply all up to it without their disks. */
   #lastInMemory = 0;
@@ -77,11 +78,12 @@ export class Oracle {
   /** The effect of each write in progress, which may or may not survive a crash. */
   readonly #pendingWrites = new Map<NodeId, (shadow: ShadowLog) => void>();
   readonly #leaders = new Map<number, NodeId>();
-  /** (index, term) -> checksum, and the term of the entry before. */
-  readonly #entries = new Map<number, { sum: number; termBefore: number; entry: Entry }>();
+  /** By index and term: each entry in any log, with its checksum and its predecessor's term. */
+  readonly #seenEntries = new Map<number, { sum: number; termBefore: number; entry: Entry }>();
   readonly #highWaterMarks = new Map<NodeId, HighWaterMarks>();
   /** The address of each node that was ever a member. */
   readonly #addressOf = new Map<NodeId, string>();
+  /** By node: the indexes of the last few configuration entries in its log. */
   readonly #configurationIndexes = new Map<NodeId, number[]>();
   readonly #invariants = new Invariants({
     shadow: (id) => this.shadow(id),
@@ -91,9 +93,7 @@ export class Oracle {
     isReplica: (id) => this.configuration !== undefined && isReplica(this.configuration, id),
   });
 
-  /**
-   * Records a violation. After a loss, it is ignored unless the check runs within `withTimeline`.
-   */
+  /** Records a violation. After a loss, it is ignored outside of `withTimeline`. */
   violate(invariant: string, detail: string): void {
     if (!this.hasLost || this.#checkedTimeline !== undefined) {
       this.violateAfterLoss(invariant, detail);
@@ -116,9 +116,7 @@ export class Oracle {
     return this.#checkedTimeline ?? this.timelines.latest;
   }
 
-  /**
-   * The reference interpreter of the current timeline, which gives the expected data and replies.
-   */
+  /** The interpreter of the current timeline, which gives the expected data and replies. */
   get reference(): Reference {
     return this.timeline.reference;
   }
@@ -163,6 +161,7 @@ export class Oracle {
   onElectedWithLossMark({ id, configuration }: RaftStatus, hasWaited: boolean): void {
     const missing = this.memory.missingFrom(this.shadow(id), this.durable);
     for (const { index, term } of missing) {
+      // After the wait, a leader may give up even entries that an absent voter has.
       if (hasWaited) break;
       const holder = configuration.voters.find((voter) =>
         this.shadow(voter).termAt(index) === term ||
@@ -238,7 +237,7 @@ export class Oracle {
       .length;
   }
 
-  /** Checks a node's log as it was found at a start. */
+  /** Checks a log as found at a start. A write that the crash interrupted may be in it or not. */
   onLogOpened(id: NodeId, log: ShadowLog, repairedBy?: SnapshotMeta): void {
     const shadow = this.shadow(id);
     const pending = this.#pendingWrites.get(id);
@@ -253,7 +252,9 @@ export class Oracle {
         if (after.termAt(repairedBy.index) === repairedBy.term) after.compact(repairedBy);
         else after.reset(repairedBy);
       }
-      if (isSame(after, log)) return void this.shadows.set(id, after);
+      if (!isSame(after, log)) continue;
+      this.shadows.set(id, after);
+      return;
     }
     this.violate("durable means durable", `node ${id} confirmed ${shadow}, and has ${log}`);
     this.shadows.set(id, log);
@@ -266,9 +267,9 @@ export class Oracle {
     const { index, term } = entry;
     const sum = entryChecksum(entry);
     const key = index * TERM_LIMIT + term;
-    const known = this.#entries.get(key);
+    const known = this.#seenEntries.get(key);
     if (known === undefined) {
-      this.#entries.set(key, { sum, termBefore, entry });
+      this.#seenEntries.set(key, { sum, termBefore, entry });
     } else if (known.sum !== sum || known.termBefore !== termBefore) {
       this.violate("log matching", `node ${id} has another entry ${index} of term ${term}`);
     }
@@ -374,7 +375,7 @@ export class Oracle {
       this.violate("applied <= commit <= last", `node ${id}: ${applied}, ${commit}, ${lastIndex}`);
     }
     if (status.role === "leader") this.#checkLeader(status);
-    while (this.durable < status.durableCommit) this.#commitNext(status);
+    while (this.durable < status.durableCommit) this.#commitOnDisks(status);
     while (this.committed.length < commit) this.#commitInMemory(status);
     if (applied > reached.applied) this.#checkApplied(status, reached.applied);
     const broken = this.#invariants.checkStatus(status);
@@ -454,13 +455,13 @@ export class Oracle {
   }
 
   /** Records the next entry that is committed on disks. A quorum's disks must have it. */
-  #commitNext(status: RaftStatus): void {
+  #commitOnDisks(status: RaftStatus): void {
     const index = ++this.timeline.durable;
     if (index <= this.committed.length) {
       return this.#checkQuorum(status, index, this.committed[index - 1].term);
     }
     const term = this.#termOf(status, index);
-    const known = term === undefined ? undefined : this.#entries.get(index * TERM_LIMIT + term);
+    const known = term === undefined ? undefined : this.#seenEntries.get(index * TERM_LIMIT + term);
     if (term === undefined || known === undefined) {
       // The entry is on no disk, so nobody can have committed it.
       const what = `entry ${index} is on no disk: ${this.#describeLogs()}`;
@@ -492,7 +493,7 @@ export class Oracle {
     if (entry !== undefined) this.timeline.append(entry);
   }
 
-  /** The term of an entry that a node has committed, from its own or another disk. */
+  /** The term of a committed entry: by the node's own disk, or else by the most voters' disks. */
   #termOf({ id, persistedIndex, configuration }: RaftStatus, index: number): number | undefined {
     if (index <= persistedIndex) return this.shadow(id).termAt(index);
     const terms = new Map<number, number>();
@@ -588,6 +589,7 @@ function quorumsMeet(a: Configuration, b: Configuration): boolean {
   const all = [...new Set([...a.voters, ...a.votersOutgoing, ...b.voters, ...b.votersOutgoing])];
   // The search below is exponential in the number of voters.
   if (all.length > 14) return true;
+  // A `set` is a bit mask over `all`.
   const isQuorum = (configuration: Configuration, set: number): boolean =>
     [configuration.voters, configuration.votersOutgoing].every((voters) =>
       voters.length === 0 ||

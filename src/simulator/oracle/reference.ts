@@ -78,6 +78,7 @@ export class Reference {
   /** The outcomes of pops that were undone although their client may get the reply. */
   readonly #undonePops = new Map<string, Outcome[]>();
   readonly #versions = new Map<string, Version[]>();
+  /** By "db/key": the time at which it expires. */
   readonly #expiring = new Map<string, number>();
   /** The entries for which `takeChanged` was called. */
   readonly #takenIndexes = new Set<number>();
@@ -103,8 +104,8 @@ export class Reference {
   readonly #refusedTokens = new Set<string>();
   readonly #violate: Violate;
   #position: Position = 0;
-  /** The command that is being applied. */
-  #cause = { node: 0, incarnation: 0, sequence: 0, isRewait: false };
+  /** `isRewait`: it blocks a command again that the leader had dropped. */
+  #currentCommand = { node: 0, incarnation: 0, sequence: 0, isRewait: false };
   #logTimeMs = 0;
   /** Whether an entry has carried `wallAheadMs`. From then on, only such entries set log time. */
   #hasWallOffsets = false;
@@ -130,9 +131,7 @@ export class Reference {
     for (const call of this.#watchCalls.get(entry.index) ?? []) this.#watch(...call);
   }
 
-  /**
-   * Inherits the clients' reports from a parent reference that shares the entries up to `index`.
-   */
+  /** Inherits the clients' reports from a reference that shares the entries up to `index`. */
   inheritFrom(parent: Reference, index: number): void {
     this.pops.inheritFrom(parent.pops, index);
     for (const token of parent.#refusedTokens) this.#refusedTokens.add(token);
@@ -165,6 +164,7 @@ export class Reference {
       if (sender !== undefined) sender.chunks = "";
       sender = { incarnation, sequence: 0, chunks: "" };
     }
+    // Node 0 stands for the leader's internal commands, which are never repeated or premature.
     if (node === 0 && firstSequence !== sender.sequence + 1) {
       const what = `entry ${index} has ${firstSequence} after ${sender.sequence}`;
       this.#violate("what a leader drops is dropped", what);
@@ -293,7 +293,7 @@ export class Reference {
     if (logged.includes(DEFECT_KEY)) return;
     // A command that may block is logged with its user.
     const argv = unwrapScriptCall(logged[0] === "\0as" ? logged.slice(2) : logged);
-    this.#cause = { ...origin, isRewait: argv[0] === "\0rewait" };
+    this.#currentCommand = { ...origin, isRewait: argv[0] === "\0rewait" };
     this.pops.trackSettings(argv);
     if (argv[0] === "\0release" || argv[0] === "\0putback") {
       return this.#putBack(this.pops.endHolds(origin, argv));
@@ -303,7 +303,8 @@ export class Reference {
         this.#putBack(this.pops.drop((held) => isDroppedBy(argv.slice(1), held)));
       }
       if (argv[0] !== "\0rewait") return;
-      for (const key of argv.slice(4, 4 + Number(argv[3]))) this.#serveWaiters(db, key);
+      const [, _position, _sequence, keyCount, ...rest] = argv;
+      for (const key of rest.slice(0, Number(keyCount))) this.#serveWaiters(db, key);
       return;
     }
     if (argv[0].toLowerCase() === "blpop") return this.#popOrWait(origin, db, argv);
@@ -311,17 +312,18 @@ export class Reference {
     if (argv[0].toLowerCase() === "idempotent") return this.#runIdempotent(db, argv);
     const isPop = argv[0] === "LPOP" || argv[0] === "RPOP";
     const reply = isPop ? this.#popForClient(origin, db, argv) : this.#execute(db, argv);
-    if (reply !== undefined && !this.#consumePutBack(argv)) this.#recordOutcome(argv, reply);
+    const isPutBack = reply !== undefined && this.#undoBlockedPop(argv);
+    if (reply !== undefined && !isPutBack) this.#recordOutcome(argv, reply);
     this.#serveWaiters(db, argv[1]);
   }
 
-  /** Runs `LPOP|RPOP key` for a client. `name`: that of the command, if it may block. */
+  /** Runs `LPOP|RPOP key` for a client. `name`: the `waitName` of a command that may block. */
   #popForClient(origin: Origin, db: number, argv: readonly Bytes[], name?: string): string {
     const expireAtMs = this.#expiring.get(`${db}/${argv[1]}`);
     const reply = this.#execute(db, argv)!;
     if (reply[0] !== "$") return reply;
     const { node, incarnation, sequence } = origin;
-    const cause = this.#cause;
+    const cause = this.#currentCommand;
     this.pops.recordPop({
       node,
       incarnation,
@@ -332,6 +334,7 @@ export class Reference {
       push: argv[0] === "LPOP" ? "LPUSH" : "RPUSH",
       expireAtMs,
       name,
+      // Only a `Waiter` has a position.
       wasBlocked: "position" in origin && !cause.isRewait,
     }, cause);
     return reply;
@@ -339,16 +342,17 @@ export class Reference {
 
   /** Returns held elements to their lists, unless those have expired or have another type. */
   #putBack(undone: readonly HeldPop[]): void {
-    const returned = undone.filter((held) => {
+    const returned: HeldPop[] = [];
+    for (const held of undone) {
       const { db, key, element, push, expireAtMs = NO_EXPIRY } = held;
       this.#forgetPop(held);
       const list = `${db}/${key}`;
       const before = this.#get(list);
-      if (before === undefined ? expireAtMs <= this.#logTimeMs : before[0] !== "l") return false;
+      if (before === undefined ? expireAtMs <= this.#logTimeMs : before[0] !== "l") continue;
       this.#execute(db, [push, key, element]);
       if (before === undefined) this.#put(list, this.#get(list), expireAtMs);
-      return true;
-    });
+      returned.push(held);
+    }
     for (const { db, key } of returned) this.#serveWaiters(db, key);
   }
 
@@ -363,10 +367,10 @@ export class Reference {
   }
 
   /**
-   * Whether a node puts back an element that it had popped for a blocked client, because the client
-   * has gone. Another client may pop it then.
+   * If the command pushes back an element that was popped for a blocked client that has left,
+   * forgets that pop and returns true. Another client may pop the element then.
    */
-  #consumePutBack([name, , element]: readonly Bytes[]): boolean {
+  #undoBlockedPop([name, , element]: readonly Bytes[]): boolean {
     if (name !== "LPUSH" || !this.#blockedPops.delete(element)) return false;
     this.outcomes.delete(`pop ${element}`);
     return true;
@@ -400,11 +404,11 @@ export class Reference {
     const keys = new Set<Bytes>();
     const firstCommandAt = 3 + 3 * Number(logged[2]);
     for (let at = 3; at < firstCommandAt; at += 3) {
-      const versions = this.#versions.get(`${logged[at]}/${logged[at + 1]}`);
-      const latest = versions?.[versions.length - 1];
-      const isUnchanged = logged[at + 2] === "0"
+      const [watchedDb, key, version] = logged.slice(at, at + 3);
+      const latest = this.#versions.get(`${watchedDb}/${key}`)?.at(-1);
+      const isUnchanged = version === "0"
         ? latest?.value === undefined
-        : latest === this.#watchedVersions.get(`${logged[at]}/${logged[at + 1]} ${logged[at + 2]}`);
+        : latest === this.#watchedVersions.get(`${watchedDb}/${key} ${version}`);
       if (!isUnchanged) return;
     }
     for (let at = firstCommandAt; at < logged.length;) {
@@ -531,6 +535,7 @@ export class Reference {
     if (!isDeferred) undeleted.clear();
   }
 
+  /** The present value of "db/key". A collection is text: a list begins with "l". */
   #get(key: string): Bytes | undefined {
     const versions = this.#versions.get(key);
     return versions?.[versions.length - 1].value;

@@ -21,8 +21,9 @@ export interface HeldPop extends Pop {
 }
 
 /**
- * The pops whose elements are held, in a second implementation. It also follows each element to the
- * client that receives it.
+ * A second implementation of held pops. A popped element is _held_ until the client's node releases
+ * it or puts it back. Each element is also followed to the client that receives it. A _run_ is one
+ * process of a node, from its start to its end.
  */
 export class ReferencePops {
   readonly counts = { held: 0, putBack: 0 };
@@ -30,9 +31,9 @@ export class ReferencePops {
   lastActiveMs: (run: string) => number = () => Infinity;
   #held: HeldPop[] = [];
   readonly #settings = new Map<Bytes, Bytes>();
-  /** By element: when its push was sent, and the runs whose clients have received it. */
-  readonly #sentMs = new Map<Bytes, number>();
-  readonly #receivers = new Map<Bytes, string[]>();
+  /** This map and the next are by element. */
+  readonly #pushSentAtMs = new Map<Bytes, number>();
+  readonly #receivingRuns = new Map<Bytes, string[]>();
   readonly #replies: { element: Bytes; run: string; index: number }[] = [];
   /** By element: how often it was put back although a client may have had it. */
   readonly #repeats = new Map<Bytes, number>();
@@ -52,8 +53,9 @@ export class ReferencePops {
     for (let at = 0; at < args.length; at += 2) this.#settings.set(args[at], args[at + 1]);
   }
 
-  /** A client's pop has run. `cause`: the command in whose step it did. */
+  /** A client's pop has run. `cause`: the command being applied, such as the push that woke it. */
   recordPop(pop: Pop, cause: Origin): void {
+    // "\0pop-delivery" is the value that the latest leader was started with.
     const mode = this.#settings.get("pop-delivery") ?? this.#settings.get("\0pop-delivery");
     const isAtLeastOnce = mode === "at-least-once";
     if (!isAtLeastOnce && runOf(pop) === runOf(cause)) return this.#checkFinalPop(pop);
@@ -69,7 +71,9 @@ export class ReferencePops {
     if (name === "\0putback") return this.#recordUndone(ended);
     for (const held of ended) {
       this.#checkFinalPop(held);
-      if (!held.isAtLeastOnce || this.#receivers.get(held.element)?.includes(runOf(held))) continue;
+      if (!held.isAtLeastOnce || this.#receivingRuns.get(held.element)?.includes(runOf(held))) {
+        continue;
+      }
       const what = `${held.element} is released by ${runOf(held)}, and no client there has it`;
       this.#violate("at-least-once loses no element", what);
     }
@@ -83,7 +87,7 @@ export class ReferencePops {
 
   /** A client sends a request that may push this element. */
   recordSent(element: Bytes, nowMs: number): void {
-    if (!this.#sentMs.has(element)) this.#sentMs.set(element, nowMs);
+    if (!this.#pushSentAtMs.has(element)) this.#pushSentAtMs.set(element, nowMs);
   }
 
   /** Inherits the replies of another timeline, up to the last entry that the two share. */
@@ -96,12 +100,12 @@ export class ReferencePops {
   /** A client of a run has the reply to its pop, when its node is at `index`. */
   recordReceived(element: Bytes, run: string, index: number): void {
     this.#replies.push({ element, run, index });
-    this.#receivers.set(element, [...this.#receivers.get(element) ?? [], run]);
+    this.#receivingRuns.set(element, [...this.#receivingRuns.get(element) ?? [], run]);
   }
 
-  /** Checks such a reply, once the log is known up to its entry. */
+  /** Checks a reply of `recordReceived`, once the log is known up to its entry. */
   checkReceived(element: Bytes, run: string): void {
-    const { length } = this.#receivers.get(element)!;
+    const { length } = this.#receivingRuns.get(element)!;
     if (length > 1 + (this.#repeats.get(element) ?? 0)) {
       this.#violate("at-most-once delivers no element twice", `${element}: ${length} times`);
     }
@@ -113,7 +117,7 @@ export class ReferencePops {
 
   /** Call when a pop can no longer be undone. */
   #checkFinalPop(pop: Pop): void {
-    const sentMs = this.#sentMs.get(pop.element) ?? -Infinity;
+    const sentMs = this.#pushSentAtMs.get(pop.element) ?? -Infinity;
     if (!pop.wasBlocked || this.lastActiveMs(runOf(pop)) >= sentMs) return;
     const what = `${pop.element} goes to ${runOf(pop)}, which is silent since before ${sentMs}`;
     this.#violate("no element is lost to a silent node", what);

@@ -37,7 +37,10 @@ export class ReferenceWaiters {
     return at < 0 ? undefined : this.#waiters.splice(at, 1)[0];
   }
 
-  /** Runs a command about blocked commands. Returns false if it is another command. */
+  /**
+   * Runs an internal command: "cancel" unblocks one command, "drop" those of lost nodes, "rewait"
+   * blocks a dropped one again, and "retry" does nothing here. Returns false for any other command.
+   */
   run({ node, incarnation, sequence }: Origin, db: number, argv: readonly Bytes[]): boolean {
     const [command, ...args] = argv;
     if (command === "\0cancel") {
@@ -66,12 +69,12 @@ export class ReferenceWaiters {
   }
 }
 
-/** Whether the arguments of a drop name the run of a command. */
+/** A drop lists pairs of node and incarnation, and removes the commands of earlier incarnations. */
 export function isDroppedBy(args: readonly Bytes[], { node, incarnation }: Origin): boolean {
-  const runs = new Map<string, string>();
-  for (let i = 0; i < args.length; i += 2) runs.set(args[i], args[i + 1]);
+  const firstKeptByNode = new Map<string, string>();
+  for (let i = 0; i < args.length; i += 2) firstKeptByNode.set(args[i], args[i + 1]);
   // "0" stands for all other nodes.
-  return incarnation < Number(runs.get(String(node)) ?? runs.get("0") ?? 0);
+  return incarnation < Number(firstKeptByNode.get(String(node)) ?? firstKeptByNode.get("0") ?? 0);
 }
 
 function nameInLog({ node, incarnation, sequence }: Origin): string {

@@ -72,9 +72,7 @@ export class Timelines {
     return this.all.length === 1 ? this.all[0] : this.#latestOf(this.all)!;
   }
 
-  /**
-   * Compares by term while disks are intact, because a deposed leader may commit in memory late.
-   */
+  /** Compares by term while disks are intact, as a deposed leader may commit in memory late. */
   isLater(a: Timeline, b: Timeline): boolean {
     return this.areDisksIntact
       ? a.lastTerm > b.lastTerm
@@ -108,8 +106,8 @@ export class Timelines {
   }
 
   /**
-   * For each other timeline, its first entry that `timeline` is missing, if that entry was applied,
-   * and if it was durable.
+   * For each other timeline, the index of its first entry that `timeline` is missing. `applied`
+   * lists those that a node had applied, and `durable` those that were on a majority's disks.
    */
   missingFrom(timeline: Timeline): { readonly applied: number[]; readonly durable: number[] } {
     const others = this.all.filter((other) => other !== timeline);

@@ -43,6 +43,7 @@ export function findUnservedWaiter({ ops, metadata }: NodeStorage): string | und
   const [entry] = metadata.changes.read(index - 1);
   const changes = entry?.index === index ? entry.changes : [];
   for (const [position, data] of rows) {
+    // Row 0 holds the last queue position, and no command.
     if (position === 0) continue;
     const { db, keys, argv } = decodeBlockedCommand(data);
     const type = AWAITED_TYPES[argv[0].toUpperCase()];
@@ -51,6 +52,7 @@ export function findUnservedWaiter({ ops, metadata }: NodeStorage): string | und
       // An expired key does not count, even if it is not deleted yet.
       const exists = record !== undefined &&
         !isExpiredAt(ops.applied, record.expireAtMs, logTimeMs);
+      // A command without an awaited type is an XREADGROUP.
       const canBeServed = type === undefined
         ? isWoken(changes, db, key) && hasUndeliveredEntries(ops, db, key, argv, exists)
         : exists && record.type === type;

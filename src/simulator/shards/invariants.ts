@@ -1,4 +1,11 @@
-import { countSlots, keySlot, overlap, rangesOf, slotMask } from "../../base/slots.ts";
+import {
+  countSlots,
+  keySlot,
+  overlap,
+  rangesOf,
+  slotMask,
+  type SlotRange,
+} from "../../base/slots.ts";
 import { isInternal } from "../../storage/databases.ts";
 import {
   hasEnded,
@@ -11,10 +18,7 @@ import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 import type { ShardMachine } from "./shard_machine.ts";
 import type { ShardWorld } from "./shard_world.ts";
 
-/**
- * The share of the changes of a shard after which its keys are checked, even with the same
- * owners.
- */
+/** The share of a shard's changes after which its keys are checked although no owner changed. */
 const INSPECTED_SHARE = 0.2;
 
 /** The state of a shard after the entry at an index. */
@@ -23,7 +27,11 @@ interface AppliedState {
   readonly state: ShardState;
 }
 
-/** What must hold for the states of all shards after each step. */
+/**
+ * What must hold for the states of all shards after each step. In a state, `runs` are the ranges of
+ * slots with their owners, `roster` lists the shards, and `hidden` are the slots whose keys a shard
+ * stores but does not own, because a move is bringing them or has taken them.
+ */
 export class ShardInvariants {
   /** The state of each shard at the highest index that a node has applied, which is committed. */
   readonly latest: Map<ShardId, AppliedState> = new Map();
@@ -51,7 +59,7 @@ export class ShardInvariants {
     const owned = states.flatMap(({ runs, self }) => slotsOf(runs, self));
     const released = states.flatMap(({ moves }) => moves)
       .flatMap(({ phase, slots }) => phase === "released" ? slots : []);
-    if (countSlots(owned) > countSlots(rangesOf(slotMask(owned)))) return "a slot has two owners";
+    if (countSlots(owned) > countDistinct(owned)) return "a slot has two owners";
     return slotMask([...owned, ...released]).includes(0) ? "a slot has no owner" : undefined;
   }
 
@@ -90,10 +98,11 @@ export class ShardInvariants {
       ...slotsOf(state.runs, state.self),
       ...state.hidden.flatMap(({ slots }) => slots),
     ];
-    if (countSlots(stored) !== countSlots(rangesOf(slotMask(stored)))) {
+    if (countSlots(stored) !== countDistinct(stored)) {
       world.violate("a shard has one copy of a slot", `${machine.name} at ${index}`);
     }
     const followsRollback = before?.index === 0;
+    // `attempts` counts the attempts of one move, and `attempt` numbers the current one.
     for (const { name, attempt, attempts } of state.moves) {
       if (followsRollback) break;
       const known = before?.state.moves.find((move) => move.name === name);
@@ -156,6 +165,11 @@ export class ShardInvariants {
       ? "a slot has no owner"
       : undefined;
   }
+}
+
+/** The number of slots in ranges that may overlap. */
+function countDistinct(ranges: readonly SlotRange[]): number {
+  return countSlots(rangesOf(slotMask(ranges)));
 }
 
 /** The phases of the latest move and of the hidden slots, which change at each step of a move. */

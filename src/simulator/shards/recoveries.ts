@@ -166,10 +166,10 @@ export class Recoveries {
       lastFault = fault;
       world.count(fault);
       const { core } = world.leaderOf(world.random.pick(this.#groups));
-      const isSilent = world.scheduler.nowMs - sinceMs > NOTICE_MS &&
+      const leaderMissesFault = world.scheduler.nowMs - sinceMs > NOTICE_MS &&
         core?.shards?.problems().length === 0;
-      const isOk = isSilent || (await this.#problemCodes()).length === 0;
-      if (isOk && this.#invariants.ownershipFault === fault) {
+      const reportsOk = leaderMissesFault || (await this.#problemCodes()).length === 0;
+      if (reportsOk && this.#invariants.ownershipFault === fault) {
         world.violate("health is ok only if each slot has one owner", fault);
       }
       await world.sleep(world.random.below(600));

@@ -60,12 +60,13 @@ export interface ShardClientOptions {
 export class ShardClient {
   readonly #world: ShardWorld;
   readonly #options: ShardClientOptions;
+  /** The single store without shards. It keeps this client's keys in its database 0. */
   readonly #store: SqlRedisOperations;
   readonly #reference: DataContext;
   /** By hash tag: the shard that is believed to own it. The tag "" addresses a flush. */
   readonly #owners = new Map<Bytes, readonly ShardMachine[]>();
-  /** The commands that read a TTL, with the time at which each TTL was set. */
-  readonly #ttlSetMs = new Map<string, number>();
+  /** By the command that reads a TTL: when that TTL was set. */
+  readonly #ttlSetAtMs = new Map<string, number>();
   #lastId = 0;
 
   constructor(world: ShardWorld, options: ShardClientOptions) {
@@ -85,6 +86,7 @@ export class ShardClient {
   async step(): Promise<void> {
     const world = this.#world;
     const tag = world.random.pick(TAGS);
+    // The thresholds for `draw` are cumulative.
     const draw = world.random.next();
     const moving = this.#options.flushes && draw < 0.5 ? this.#movingShards() : [];
     if (moving.length > 0) return this.#flush(world.random.pick(moving));
@@ -100,7 +102,7 @@ export class ShardClient {
     );
   }
 
-  /** A write to a key whose type has this letter. "$" stands for the key. */
+  /** A write to a string, hash, list, zset, stream (x) or JSON key. "$" stands for the key. */
   #drawWrite(type: string, key: Bytes): string {
     const { random } = this.#world;
     const value = () => `${++this.#lastId}`.padEnd(random.below(700), "v");
@@ -180,14 +182,14 @@ export class ShardClient {
       [`SET {${tag}}life v PX ${LIFE_MS}`, `PTTL {${tag}}life`],
       [`HSETEX {${tag}}lives PX ${LIFE_MS} FIELDS 1 f v`, `HPTTL {${tag}}lives FIELDS 1 f`],
     ]);
-    if (this.#ttlSetMs.has(read)) return this.#checkTtl(read);
-    this.#ttlSetMs.set(read, this.#world.scheduler.nowMs);
+    if (this.#ttlSetAtMs.has(read)) return this.#checkTtl(read);
+    this.#ttlSetAtMs.set(read, this.#world.scheduler.nowMs);
     await this.#request(tag, this.#options.db, write.split(" "));
   }
 
   async #checkTtl(read: string): Promise<void> {
     const leftMs = Number(await this.#request(tagOf(read), this.#options.db, read.split(" ")));
-    const lateMs = this.#world.scheduler.nowMs + leftMs - this.#ttlSetMs.get(read)! - LIFE_MS;
+    const lateMs = this.#world.scheduler.nowMs + leftMs - this.#ttlSetAtMs.get(read)! - LIFE_MS;
     if (lateMs >= -EARLY_MS && lateMs < LATE_MS) return;
     this.#world.violate("an expiry moves with its key", `${read}: off by ${lateMs} ms`);
   }
@@ -223,7 +225,7 @@ export class ShardClient {
   /** Reads all that the client has written. */
   async readAll(): Promise<void> {
     await this.#readKeys([...this.#store.keys(0)]);
-    for (const read of this.#ttlSetMs.keys()) await this.#checkTtl(read);
+    for (const read of this.#ttlSetAtMs.keys()) await this.#checkTtl(read);
     for (const tag of TAGS) await this.#useCounter(tag, "read");
   }
 

@@ -96,6 +96,7 @@ class ShardSimulation {
     for (const machine of world.groups.flat()) machine.start();
     this.#joinedGroups.push(world.groups[0]);
     await this.#inTime("shards are added", () => this.#grow());
+    // The mean time between random faults. The shorter it is, the more steps of moves meet one too.
     const faultMs = world.random.pick([400, 1500, 6000]);
     world.onStep = (machine) => {
       if (world.random.next() < 100 / faultMs) this.#injectFault(machine);
@@ -203,8 +204,8 @@ class ShardSimulation {
 
   async #addAllShards(): Promise<void> {
     // At first, the first group is the cluster to which the others are added.
-    const first = this.#joinedGroups.length === 1 ? 1 : 0;
-    for (const group of this.#world.groups.slice(first)) {
+    const skippedGroups = this.#joinedGroups.length === 1 ? 1 : 0;
+    for (const group of this.#world.groups.slice(skippedGroups)) {
       while (!isInRoster(this.#stateOf(group), group[0].shardId)) {
         if (await this.#addShard(group) instanceof ErrorReply) await this.#world.sleep(100);
       }
@@ -227,7 +228,7 @@ class ShardSimulation {
       const owner = this.#joinedGroups.find((group) => hasSlot(this.#slotsOf(group), slot));
       const moving = owner &&
         this.#move(owner, target, draw < 0.4 ? this.#slotsOf(owner) : [[slot, slot]]);
-      // A removal must not overtake a move to its shard.
+      // Sometimes remove the target at the same time. The removal must not overtake the move.
       if (draw > 0.8) {
         await this.#ask(source, "shard removed", ({ shards }) => shards!.remove(target[0].shardId));
       }

@@ -19,7 +19,7 @@ const WATCHED_KEYS = [WAITED_KEY, SECOND_WAITED_KEY, "v0", "v1"];
 export const CHANCE_KEY = "u0";
 /** Every command that writes this key throws, on every node, like a bug in the program. */
 export const DEFECT_KEY = "defect";
-/** Keys for reads. Their first letter gives their kind. */
+/** The first letter gives the kind: r is overwritten, v expires, c counts, and l is appended to. */
 const STRING_KEYS = ["r0", "r1", "r2", "r3", "v0", "v1", "c0", "c1", "l0", "l1"];
 /** Reads of whole collections. */
 const COLLECTION_READS: readonly (readonly Bytes[])[] = [
@@ -72,7 +72,7 @@ export function replicaCommand(random: Prng): readonly Bytes[] {
   return [...wait, String(random.below(4)), String(1 + random.below(300))];
 }
 
-/** A request that writes, named by `token`. */
+/** A write. `token` is a unique word such as "t42", by which the reference finds it in the log. */
 export function writeCommand(random: Prng, token: string, db: number, bytesMax: number): Bytes[] {
   if (random.next() < 0.3) return keyCommand(random, token, db);
   if (random.next() < 0.06) return metadataCommand(random);
@@ -152,7 +152,7 @@ function stringCommand(random: Prng, token: string, db: number, bytesMax: number
     case 6:
     case 7:
     case 8:
-      // A flushed counter would start again.
+      // Only database 1 is flushed. A counter there would start again, and repeat its replies.
       return db === 1 ? ["SET", register, value] : ["INCR", "c0"];
     case 9:
     case 10:
@@ -201,7 +201,7 @@ function collectionCommand(random: Prng, token: string, db: number): Bytes[] {
   }
 }
 
-/** A read after a write goes into the log: it must not use the random numbers of the next write. */
+/** A pipelined read goes into the log. It must not consume the random numbers of the next write. */
 export function chanceSequence(token: string): Bytes[][] {
   return [["SADD", CHANCE_KEY, token], ["SRANDMEMBER", CHANCE_KEY], ["SPOP", CHANCE_KEY]];
 }
@@ -217,7 +217,7 @@ export function waitedKey(random: Prng): Bytes {
   return random.next() < 0.7 ? WAITED_KEY : SECOND_WAITED_KEY;
 }
 
-/** A blocking pop. Each has a different timeout, which identifies it. */
+/** A blocking pop. Its timeout ends with the digits of `token`, and so identifies it. */
 export function waitCommand(
   random: Prng,
   token: string,
@@ -227,7 +227,7 @@ export function waitCommand(
   const other = random.next() < 0.5 ? list : SECOND_WAITED_KEY;
   const both = random.next() < 0.7 ? [other, WAITED_KEY] : [WAITED_KEY, other];
   const waitsForBoth = random.next() < 0.3;
-  // Some are blocked until they are served.
+  // `longShare` of them get a timeout of over 90 s, and in effect wait until they are served.
   if (random.next() < longShare) {
     return ["BLPOP", ...(waitsForBoth ? both : [WAITED_KEY]), `9${token.slice(1)}`];
   }

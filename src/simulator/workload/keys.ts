@@ -19,6 +19,7 @@ export const KEY_READS: readonly (readonly Bytes[])[] = KEYS.map((key) => {
 export function keyCommand(random: Prng, token: string, db: number): Bytes[] {
   const at = random.below(KEYS.length);
   const key = KEYS[at];
+  // The other key of the same type.
   const other = KEYS[at ^ 1];
   switch (random.below(18)) {
     case 0:
@@ -54,7 +55,7 @@ function elementCommand(random: Prng, token: string, key: string): Bytes[] {
     : ["ZREM", key, field];
 }
 
-/** Adds few fields, but more than are overwritten, so that collections grow. */
+/** Up to five fields, so that commands add more than they remove, and collections grow. */
 function randomFields(random: Prng): Bytes[] {
   return Array.from({ length: random.below(6) }, () => `f${random.below(20)}`);
 }
