@@ -73,11 +73,12 @@ export function certificationPath(
   nowMs: number,
 ): X509Certificate[] {
   const path = [own];
-  for (let last = own; !isSelfIssued(last); path.push(last)) {
+  for (let last = own; !isSelfIssued(last);) {
     const issuers = candidates.filter((each) => !path.includes(each) && hasIssued(each, last));
     if (issuers.length === 0) break;
     // A file may contain both the old and the renewed certificate of a CA.
     last = issuers.find(({ validTo }) => Date.parse(validTo) >= nowMs) ?? issuers[0];
+    path.push(last);
   }
   return path;
 }
@@ -92,12 +93,13 @@ export function hasIssued(issuer: X509Certificate, certificate: X509Certificate)
   if (succeeds(() => certificate.verify(issuer.publicKey))) return true;
   // On Deno 2.9.6, `certificate.verify` supports neither RSA-PSS nor P-521.
   const [signed, , bits] = partsOf(certificate.raw);
-  return [256, 384, 512].some((size) =>
+  return [256, 384, 512].some((hashBits) =>
     succeeds(() => {
       const key = issuer.publicKey;
-      const pss = { key, padding: constants.RSA_PKCS1_PSS_PADDING, saltLength: size / 8 };
+      const pss = { key, padding: constants.RSA_PKCS1_PSS_PADDING, saltLength: hashBits / 8 };
       const signature = contentOf(bits).subarray(1);
-      return verify(`sha${size}`, signed, key.asymmetricKeyType === "ec" ? key : pss, signature);
+      const verifyingKey = key.asymmetricKeyType === "ec" ? key : pss;
+      return verify(`sha${hashBits}`, signed, verifyingKey, signature);
     })
   );
 }
@@ -112,7 +114,8 @@ function succeeds(check: () => boolean): boolean {
 }
 
 export function hasVersion3({ raw }: X509Certificate): boolean {
-  return VERSION_3.equals(partsOf(partsOf(raw)[0])[0]);
+  const [signed] = partsOf(raw);
+  return VERSION_3.equals(partsOf(signed)[0]);
 }
 
 /** Whether the extendedKeyUsage of a certificate, if it has one, names this purpose. */
@@ -135,7 +138,9 @@ export function oneLine(name: string = ""): string {
 
 /** The DER value of an extension; undefined if the certificate does not have it. */
 function extensionOf({ raw }: X509Certificate, id: string): Uint8Array | undefined {
-  const extensions = partsOf(partsOf(raw)[0]).find((part) => part[0] === EXTENSIONS_TAG);
+  const [signed] = partsOf(raw);
+  // This field wraps one list. Each extension in it begins with its id, and ends with its value.
+  const extensions = partsOf(signed).find(([tag]) => tag === EXTENSIONS_TAG);
   const found = extensions &&
     partsOf(partsOf(extensions)[0]).map(partsOf).find(([name]) => hexContentOf(name) === id);
   return found && contentOf(found[found.length - 1]);

@@ -41,6 +41,7 @@ export class Lookups {
     const answers = this.#answers;
     const running = this.#resolve(host).finally(() => {
       this.#running.delete(host);
+      // A failure discards the old answer. A success adds the new one at the end of the map.
       answers.delete(host);
     }).then((addresses) => {
       if (answers.size >= ANSWERS_MAX) answers.delete(answers.keys().next().value!);

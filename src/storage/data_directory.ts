@@ -47,9 +47,10 @@ export interface DataDirectory {
   /** The directory of the snapshot files. Created with the first snapshot. */
   readonly snapshotsPath: string;
   /**
-   * Makes the releases before a state machine version refuse the directory. Call it before state.db
-   * gets that version, because they would apply the rest of the log by outdated rules. The
-   * replay of older versions marks nothing, because the release that logged them knows them.
+   * Writes a state machine version to the format file, so that releases without that version refuse
+   * the directory. Call it before state.db gets that version, because those releases would apply
+   * the rest of the log by outdated rules. Does nothing for a version below the previous release's:
+   * it occurs only in a replay, and the release that logged it knows it.
    */
   mark(version: number): void;
   /** Makes the names of the directory's files durable. */

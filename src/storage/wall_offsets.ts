@@ -67,11 +67,11 @@ export function withNewOffset(
     offsetMs: each.offsetMs,
     reachedMs: Math.max(each.reachedMs, wallMs),
   }));
-  const taken = offsets.taken + 1;
-  past[taken % OFFSETS_KEPT] = { offsetMs, reachedMs: 0 };
-  const isForward = taken > 0 && offsetMs - offsets.offsetMs > FORWARD_MS_MIN;
+  const changes = offsets.taken + 1;
+  past[changes % OFFSETS_KEPT] = { offsetMs, reachedMs: 0 };
+  const isForward = changes > 0 && offsetMs - offsets.offsetMs > FORWARD_MS_MIN;
   const forwardAtMs = isForward ? logTimeMs : offsets.forwardAtMs;
-  return { offsetMs, taken, past, forwardAtMs };
+  return { offsetMs, taken: changes, past, forwardAtMs };
 }
 
 /**

@@ -16,7 +16,10 @@ export const WIDE_INDEX: number = 2 ** 53;
 
 export type Element = readonly [index: Uint64, value: Bytes];
 
-/** A sparse array with 64-bit indexes. Its length is the index of its last element plus 1. */
+/**
+ * A sparse array with 64-bit indexes, as a tree that is sorted by (section, key, name). The key of
+ * an element is its index. Appending "\0" to a name gives the position right after the element.
+ */
 export class PagedArray extends PagedValue {
   get type(): typeof ARRAY {
     return ARRAY;
@@ -36,6 +39,7 @@ export class PagedArray extends PagedValue {
   get insertedAt(): Uint64 | undefined {
     const text = this.valueAt(CURSOR, 0, "");
     if (text === undefined) return undefined;
+    // A number of up to 15 digits is a safe integer.
     return text.length < 16 ? Number(text) : toUint64(BigInt(text));
   }
 
@@ -57,9 +61,9 @@ export class PagedArray extends PagedValue {
     this.work.memory.keep(ITEM_BYTES + value.length);
     const { cursor } = this;
     const isNew = !this.seekToEdit(ARRAY_ELEMENTS, keyOf(index), nameOf(index));
-    const oldBytes = isNew ? -ELEMENT_BYTES : cursor.leaf.valueLength(cursor.index);
-    cursor.put(0, value);
-    this.changed(isNew ? 1 : 0, value.length - oldBytes);
+    const oldBytes = isNew ? 0 : ELEMENT_BYTES + cursor.leaf.valueLength(cursor.index);
+    cursor.put(/* tag */ 0, value);
+    this.changed(isNew ? 1 : 0, ELEMENT_BYTES + value.length - oldBytes);
     return isNew;
   }
 

@@ -53,7 +53,9 @@ export class AddressTable {
       free = at;
     }
     pairs[free] = 0;
-    const isSparse = --this.#sizes[shard] * 16 < pairs.length && pairs.length > 2 * SLOTS_MIN;
+    this.#sizes[shard]--;
+    // Halve the shard when fewer than 1/8 of its slots are used.
+    const isSparse = this.#sizes[shard] * 16 < pairs.length && pairs.length > 2 * SLOTS_MIN;
     if (isSparse) this.#resize(shard, pairs.length / 2);
   }
 
@@ -76,6 +78,7 @@ export class AddressTable {
   }
 }
 
+/** The array index of a hash's home slot. The mask keeps it even, because a slot is a pair. */
 export function firstIndex(pairs: Int32Array, hash: number): number {
   return hash & (pairs.length - 2);
 }

@@ -89,7 +89,7 @@ export class Cache {
    * frozen records that the running flush has already copied.
    */
   generation = 2;
-  /** The memory of all records and attachments, in bytes. */
+  /** The memory of all records and attachments, in bytes. Freed records do not count. */
   heldBytes = 0;
   /** The size of the dirty records. */
   dirtyBytes = 0;
@@ -165,6 +165,7 @@ export class Cache {
 
   // --- lookups -------------------------------------------------------------------------------
 
+  /** `space` identifies the key's database: see `CacheRecord.space`. */
   findKey(hash: number, space: number, name: Bytes): CacheRecord | undefined {
     const pairs = this.#table.shardOf(hash);
     for (let at = firstIndex(pairs, hash); pairs[at] !== 0; at = nextIndex(pairs, at)) {
@@ -317,6 +318,7 @@ export class Cache {
 
   /** Reads the string of a key back from the spill file. It moves no record. */
   unspillText(record: CacheRecord): void {
+    // The value is read into a buffer, and then copied to a string.
     this.#options.onAllocate?.(2 * record.valueLength);
     const value = this.#options.spill!.readText(record);
     record.valueLength = 0;
@@ -367,8 +369,8 @@ export class Cache {
     const usedBytes = this.#slabs.usedBytes + this.#attachedBytes;
     if (usedBytes > this.#recordBytesMax || this.#slabs.isCrowded) {
       // Skip the pass if nearly all records must stay, because it would free almost nothing.
-      const keptBytes = Math.min(this.#costlyInUseBytes, this.derivedBytes);
-      const reclaimableBytes = usedBytes - this.dirtyBytes - this.frozenBytes - keptBytes;
+      const costlyBytes = Math.min(this.#costlyInUseBytes, this.derivedBytes);
+      const reclaimableBytes = usedBytes - this.dirtyBytes - this.frozenBytes - costlyBytes;
       if (reclaimableBytes * 8 > usedBytes || this.#mustSpill) return true;
     }
     const { freeBytes } = this;
@@ -390,10 +392,10 @@ export class Cache {
    */
   trim(stepsMax = TRIM_STEPS): void {
     // One large record displaces many small ones, and the hand may have to pass each of them twice.
-    let bytes = 2 * this.#addedBytes;
+    let bytesToPass = 2 * this.#addedBytes;
     this.#addedBytes = 0;
-    for (let steps = 0; (steps < stepsMax || bytes > 0) && this.#needsTrim; steps++) {
-      bytes -= this.#advanceHand(/* evictsAll */ false);
+    for (let steps = 0; (steps < stepsMax || bytesToPass > 0) && this.#needsTrim; steps++) {
+      bytesToPass -= this.#advanceHand(/* evictsAll */ false);
     }
   }
 
@@ -450,6 +452,7 @@ export class Cache {
     const isNearLimit = this.heldBytes > this.#recordBytesMax * 0.875 || this.#slabs.isCrowded;
     const isCostlyInUse = !evictsAll && this.#isCostlyInUse(record);
     if (isCostlyInUse) this.#costlyInUseBytes += record.attachment!.bytes;
+    // The hand negates `usedAtS` below, and each use makes it positive again.
     const isUnused = evictsAll || (isNearLimit && record.usedAtS < 0 && !isCostlyInUse);
     if (isClean && (isUnused || record.has(SPILLED))) {
       if (!record.has(PAGE | ABSENT)) onEvict(record);
@@ -457,10 +460,12 @@ export class Cache {
     }
     if (isUnused && record.has(TREE)) this.attach(record, undefined);
     if (isNearLimit) record.usedAtS = -Math.abs(record.usedAtS);
-    if (!isClean && this.#mustSpill && this.#spill(record)) {
+    const isSpilledNow = !isClean && this.#mustSpill && this.#spill(record);
+    if (isSpilledNow) {
       record.flags |= SPILLED;
       this.#hasSpilled = true;
     }
+    // Move it to the end of the queue. Only a changed record in memory keeps its spare capacity.
     this.resize(record, isClean || record.has(SPILLED) ? record.length : record.capacity);
     // Add a moved frozen record's new segment to the flush's list instead of copying the record
     // now. Copying every frozen record that the hand passes would double the cache's memory.

@@ -7,6 +7,9 @@ import { aligned, type Attachment, Segment } from "./segment.ts";
  * A record is a key or a page in the cache:
  *
  *   header (56 bytes) | name | details (48 bytes, only if the value is a tree) | value
+ *
+ * `at` is a byte offset, so `at >> 2` indexes a segment's 32-bit `words`, and `at >> 3` its
+ * `doubles`.
  */
 export const HEADER_BYTES = 56;
 export const DETAILS_BYTES = 48;
@@ -81,9 +84,7 @@ export class CacheRecord {
     this.segment.words[(this.at >> 2) + 2] = value;
   }
 
-  /**
-   * Identifies the keyspace. `space % SLOT_COUNT` is the keyspace's storage slot (../row_ids.ts).
-   */
+  /** Identifies the keyspace. `space % SLOT_COUNT` is its storage slot (../row_ids.ts). */
   get space(): number {
     return this.segment.words[(this.at >> 2) + 3];
   }

@@ -79,6 +79,7 @@ export class Slabs {
   get oldest(): CacheRecord | undefined {
     const segment = this.queue[0];
     if (segment === undefined) return undefined;
+    // Close the segment under the hand, so that a moved record goes to a later segment.
     if (segment === this.#openSegment) this.#openSegment = undefined;
     return new CacheRecord(segment, this.#hand);
   }

@@ -5,14 +5,15 @@ import type { SqlValue } from "../sqlite/types.ts";
 
 /** Longer values use `crc32`. For shorter ones, calling it takes longer than the loop. */
 const LOOPED_LENGTH_MAX = 32;
-/**
- * The bits of a key's checksum that do not depend on its value. 20 + 32 bits are a safe integer.
- */
+/** The bits of a key's checksum that do not depend on its value. 20 + 32 bits fit in a number. */
 const HEAD_BITS = 20;
 const WORD = 2 ** 32;
 const scratch = new DataView(new ArrayBuffer(8));
 
-/** Continues a checksum (signed 32 bits) with the type and content of a value. */
+/**
+ * Continues a checksum (signed 32 bits) with the type and content of a value. The first word is
+ * 4 * length + type, where the type is 1 for NULL, 2 for text, 3 for a blob and 4 for a number.
+ */
 export function mix(sum: number, value: SqlValue): number {
   if (value === null) return step(sum, 1);
   if (typeof value === "string") {
@@ -24,7 +25,7 @@ export function mix(sum: number, value: SqlValue): number {
   if (typeof value === "object") {
     return step(step(sum, 4 * value.length + 3), value.length === 0 ? 0 : crc32(value));
   }
-  // SQLite stores -0 as 0.
+  // Adding 0 turns -0 into 0, as SQLite does when it stores the value.
   scratch.setFloat64(0, Number(value) + 0);
   return step(step(step(sum, 4), scratch.getInt32(0)), scratch.getInt32(4));
 }

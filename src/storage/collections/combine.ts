@@ -155,9 +155,7 @@ class Evaluation {
     }
   }
 
-  /**
-   * Adds a run to a union. `offset` is added to its insertion numbers. Returns false at the limit.
-   */
+  /** Adds a run to a union, and `offset` to its insertion numbers. Returns false at the limit. */
   #uniteRun(
     run: Run,
     input: number,
@@ -207,7 +205,9 @@ class Evaluation {
         if (Number.isNaN(otherScore) === isInter) break;
         if (isInter) score = rule.next(score, 1 + passed, otherScore);
       }
-      work.spend((1 + Math.min(passed + 1, others.length)) * LOOKUP_UNITS);
+      // Reading the member counts as one lookup, besides those in the other inputs.
+      const lookupsInOthers = Math.min(passed + 1, others.length);
+      work.spend((1 + lookupsInOthers) * LOOKUP_UNITS);
       if (passed < others.length) continue;
       if (this.#result !== undefined) copyMember(this.#result, run, at, 0, score, work);
       if (++this.count === this.#limit) return false;

@@ -41,10 +41,11 @@ export function changesByLookups(
   inputs: readonly CombinedInput[],
   { combination, score }: { readonly combination: Combination; readonly score?: ScoreRule },
 ): Changes | undefined {
-  const at = inputs.indexOf(target);
-  const others = inputs.toSpliced(at, 1);
+  const targetAt = inputs.indexOf(target);
+  const others = inputs.toSpliced(targetAt, 1);
   const otherCount = others.reduce((sum, { size }) => sum + size, 0);
   const otherBytes = others.reduce((sum, { countedBytes = 0 }) => sum + countedBytes, 0);
+  // Lookups are cheaper only if the other inputs have at most half as many members as the target.
   if (!isLarge(target.size) || 2 * otherCount > target.size) return undefined;
   // Stands in for `target`: only those of its members that another input has too.
   const shared: CombinedInput = {
@@ -53,15 +54,17 @@ export function changesByLookups(
     runs: () => sharedWith(target, others),
   };
   if (combination === "union") {
-    const result = combine(inputs.with(at, shared), "union", { score }).elements();
+    const result = combine(inputs.with(targetAt, shared), "union", { score }).elements();
     return {
       written: result.filter(({ name, score }) => target.score(name) !== score),
       removed: [],
     };
   }
-  const isSmallPart = isLarge(target.size - otherCount) &&
+  const subtractsFromTarget = combination === "diff" && targetAt <= 0;
+  const removesSmallPart = isLarge(target.size - otherCount) &&
     2 * otherBytes <= (target.countedBytes ?? 0);
-  if (combination === "inter" || at > 0 || !isSmallPart) return undefined;
+  if (!subtractsFromTarget || !removesSmallPart) return undefined;
+  // The union of one input lists its members.
   return { written: [], removed: combine([shared], "union").elements() };
 }
 

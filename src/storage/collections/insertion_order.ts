@@ -12,26 +12,26 @@ import type { ElementPage } from "./types.ts";
  * sorts the insertion numbers of a collection in memory when they are first needed.
  */
 
-/** The elements by ascending insertion number, each with the key of its name. */
+/** The elements by ascending insertion number. `keys` are the hashes of their names. */
 interface InsertionOrder {
   readonly insertions: number[];
   readonly keys: number[];
 }
 
 /** The section in which the tags are insertion numbers. */
-const SECTION = 0;
+const BY_NAME_SECTION = 0;
 
-function orderOf(value: PagedValue): InsertionOrder {
-  const attachment = value.record?.attachment;
+function orderOf(tree: PagedValue): InsertionOrder {
+  const attachment = tree.record?.attachment;
   if (attachment !== undefined) return attachment.value as InsertionOrder;
   const insertions: number[] = [];
   const keys: number[] = [];
-  for (const walk = value.walk(SECTION, 0); walk.next();) {
+  for (const walk = tree.walk(BY_NAME_SECTION, 0); walk.next();) {
     insertions.push(walk.tag);
     keys.push(walk.key);
-    value.work.step();
+    tree.work.step();
   }
-  const sorted = value.work.sorted(
+  const sorted = tree.work.sorted(
     insertions.map((_, at) => at),
     (a, b) => insertions[a] - insertions[b],
   );
@@ -39,18 +39,19 @@ function orderOf(value: PagedValue): InsertionOrder {
     insertions: sorted.map((at) => insertions[at]),
     keys: sorted.map((at) => keys[at]),
   };
-  attachOrder(value, order);
+  attachOrder(tree, order);
   return order;
 }
 
-function attachOrder(value: PagedValue, order: InsertionOrder): void {
-  const { record } = value;
+function attachOrder(tree: PagedValue, order: InsertionOrder): void {
+  const { record } = tree;
+  // An estimate: the objects, and two numbers of 8 bytes for each element.
   const bytes = 200 + 16 * order.insertions.length;
-  if (record !== undefined) value.context.cache.attach(record, { value: order, bytes });
+  if (record !== undefined) tree.context.cache.attach(record, { value: order, bytes });
 }
 
-function nameAt(value: PagedValue, { insertions, keys }: InsertionOrder, at: number): Bytes {
-  const walk = value.walkFrom(SECTION, keys[at]);
+function nameAt(tree: PagedValue, { insertions, keys }: InsertionOrder, at: number): Bytes {
+  const walk = tree.walkFrom(BY_NAME_SECTION, keys[at]);
   do {
     assertStored(walk.next(), "a collection has all its elements");
   } while (walk.tag !== insertions[at]);
@@ -58,12 +59,12 @@ function nameAt(value: PagedValue, { insertions, keys }: InsertionOrder, at: num
 }
 
 /**
- * Records a new element. If the same log entry has removed the element, it has moved without a scan
- * seeing it disappear, so scans in progress must restart.
+ * Records a new element. If one log entry removes an element and adds it again, the element moves
+ * although clients never see it missing. A scan could skip it, so scans in progress must restart.
  */
-export function recordAdded(value: PagedValue, key: number, name: Bytes, insertion: number): void {
-  const record = value.edit();
-  const { removedNames } = value.context;
+export function recordAdded(tree: PagedValue, key: number, name: Bytes, insertion: number): void {
+  const record = tree.edit();
+  const { removedNames } = tree.context;
   if (removedNames.get(record.owner)?.has(name)) {
     record.cursorEpoch++;
     removedNames.delete(record.owner);
@@ -73,13 +74,13 @@ export function recordAdded(value: PagedValue, key: number, name: Bytes, inserti
   const at = lowerBound(order.insertions, insertion);
   order.insertions.splice(at, 0, insertion);
   order.keys.splice(at, 0, key);
-  attachOrder(value, order);
+  attachOrder(tree, order);
 }
 
 /** Records a removed element. The next new element follows the greatest remaining number. */
-export function recordRemoved(value: PagedValue, name: Bytes, insertion: number): void {
-  const { owner, lastInsertion, attachment } = value.edit();
-  const { removedNames, stateVersion } = value.context;
+export function recordRemoved(tree: PagedValue, name: Bytes, insertion: number): void {
+  const { owner, lastInsertion, attachment } = tree.edit();
+  const { removedNames, stateVersion } = tree.context;
   if (stateVersion >= SINCE.stableCursors) {
     removedNames.set(owner, (removedNames.get(owner) ?? new Set<Bytes>()).add(name));
   }
@@ -90,31 +91,31 @@ export function recordRemoved(value: PagedValue, name: Bytes, insertion: number)
     order.keys.splice(at, 1);
   }
   if (insertion !== lastInsertion) return;
-  const greatest = orderOf(value).insertions.at(-1) ?? 0;
-  value.edit().lastInsertion = greatest;
+  const greatest = orderOf(tree).insertions.at(-1) ?? 0;
+  tree.edit().lastInsertion = greatest;
 }
 
 /** The name of the element at `rank` in insertion order. */
-export function nameByInsertion(value: PagedValue, rank: number): Bytes {
-  return nameAt(value, orderOf(value), rank);
+export function nameByInsertion(tree: PagedValue, rank: number): Bytes {
+  return nameAt(tree, orderOf(tree), rank);
 }
 
 /** A page of names, the newest first. */
-export function pageByInsertion(value: PagedValue, { before, count }: PageRequest): Page<Bytes> {
-  const order = orderOf(value);
+export function pageByInsertion(tree: PagedValue, { before, count }: PageRequest): Page<Bytes> {
+  const order = orderOf(tree);
   const end = lowerBound(order.insertions, before);
   const start = Math.max(0, end - count);
   const found: Bytes[] = [];
-  for (let at = end - 1; at >= start; at--) found.push(nameAt(value, order, at));
+  for (let at = end - 1; at >= start; at--) found.push(nameAt(tree, order, at));
   return { next: start === 0 ? 0 : order.insertions[start], found };
 }
 
 /** A page of names with numbers above `cursor`, the oldest first, as in version 1. */
-export function scanByInsertion(value: PagedValue, cursor: number, count: number): ElementPage {
-  const order = orderOf(value);
+export function scanByInsertion(tree: PagedValue, cursor: number, count: number): ElementPage {
+  const order = orderOf(tree);
   const start = lowerBound(order.insertions, cursor + 1);
   const end = Math.min(order.insertions.length, start + count);
   const elements: Bytes[] = [];
-  for (let at = start; at < end; at++) elements.push(nameAt(value, order, at));
+  for (let at = start; at < end; at++) elements.push(nameAt(tree, order, at));
   return { cursor: end === order.insertions.length ? 0 : order.insertions[end - 1], elements };
 }

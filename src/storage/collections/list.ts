@@ -16,9 +16,9 @@ export const LIST_ELEMENTS = 0;
 export const GAP = 256;
 
 /** If no position is free for an insertion, at least this many elements are respaced. */
-const SPREAD_MIN = 16;
+const RESPACED_MIN = 16;
 /** The minimum distance between the positions of respaced elements. */
-const SPREAD_GAP = 64;
+const RESPACED_GAP_MIN = 64;
 
 /** An access by index is charged one unit of work per this many preceding elements. */
 const PASSED_PER_UNIT = 2048;
@@ -65,12 +65,16 @@ export class PagedList extends PagedValue implements ListOperations {
 
   rangeRuns(start: number, stop: number): Iterable<Run> {
     const count = Math.max(0, stop - start + 1);
+    // An element that is read in a run costs half a unit of work.
     this.work.spend(count / 2);
     this.#chargeIndexAccess(start);
     return this.#read(start, count, /* reverse */ false, this.chargeForCollecting(count));
   }
 
-  /** `heldBytes` is the memory that the command has already been charged for the elements. */
+  /**
+   * `heldBytes` is the memory already charged for the elements, by their average size. Whatever the
+   * elements take beyond it must fit in the command's limit too.
+   */
   *#read(start: number, count: number, reverse: boolean, heldBytes = 0): Iterable<Run> {
     const copies = estimate("listByte", this.context.stateVersion);
     const { memory, pressure } = this.work;
@@ -148,10 +152,12 @@ export class PagedList extends PagedValue implements ListOperations {
   #seekEnd(end: ListEnd): PackedPage {
     if (end === "head") return this.#seekElement(0);
     this.seek(LIST_ELEMENTS, Infinity, "");
-    assertStored(this.cursor.index-- > 0, "a list has as many elements as it counts");
+    this.cursor.index--;
+    assertStored(this.cursor.index >= 0, "a list has as many elements as it counts");
     return this.cursor.leaf;
   }
 
+  /** `versions`: the increment of the key's version, which must be the same in every release. */
   #add(position: number, value: Bytes, versions = 1): void {
     this.put(LIST_ELEMENTS, position, "", 0, value);
     this.changed(1, ELEMENT_BYTES + value.length, versions);
@@ -167,6 +173,7 @@ export class PagedList extends PagedValue implements ListOperations {
     if (count === 0) return;
     const first = this.size === 0 ? 0 : this.#positionAt(this.size - 1) + GAP;
     this.edit();
+    // Charge one change for each element. `changed` charges the last one.
     for (let left = count; left > 1; left--) this.host.countChange(this.key);
     this.changed(count, bytes + count * ELEMENT_BYTES, count);
     const order = new Int32Array(count);
@@ -218,13 +225,14 @@ export class PagedList extends PagedValue implements ListOperations {
     const moved = hasFreePosition ? 0 : this.#respace(index);
     const previous = this.#positionAt(index - 1);
     const gap = this.#positionAt(index) - previous;
-    this.#add(previous + Math.floor(gap / 2), value, 1 + 2 * moved);
+    // A moved element counts as two changes: a removal and an insertion.
+    this.#add(previous + Math.floor(gap / 2), value, /* versions */ 1 + 2 * moved);
   }
 
   /** Respaces the elements around an index. Returns the number of elements moved. */
   #respace(index: number): number {
     const { size } = this;
-    for (let width = SPREAD_MIN;; width *= 2) {
+    for (let width = RESPACED_MIN;; width *= 2) {
       const from = Math.max(0, index - width / 2);
       const to = Math.min(size, index + width / 2);
       // Before the head and after the tail all positions are free.
@@ -234,7 +242,7 @@ export class PagedList extends PagedValue implements ListOperations {
       else if (to < size) low = this.#positionAt(to) - span;
       const high = to < size ? this.#positionAt(to) : low + span;
       const gap = Math.floor((high - low) / (to - from + 1));
-      if (gap < SPREAD_GAP) continue;
+      if (gap < RESPACED_GAP_MIN) continue;
       const values = valuesIn(this.#read(from, to - from, /* reverse */ false));
       this.deleteRanks(from, to - from);
       for (const [at, value] of values.entries()) {
@@ -258,6 +266,7 @@ export class PagedList extends PagedValue implements ListOperations {
       this.removeFound();
       removed++;
     }
+    // `spend` applies to the work limit immediately, and `charge` when the command ends.
     this.work.spend(passed / 16 + size / PASSED_PER_UNIT);
     this.work.charge(passed / 2);
     if (removed > 0) this.changed(-removed, -removed * (ELEMENT_BYTES + value.length), removed);

@@ -47,17 +47,17 @@ export class PagedString extends PagedValue {
     this.work.memory.need((stop - start) / 2);
     this.work.pressure.reportCopy((stop - start) * 1.5);
     const out = uninitializedBuffer(stop - start);
-    let done = start;
+    let filledTo = start;
     const walk = this.walkFrom(STRING_PARTS, Math.floor(start / PART_BYTES));
-    while (done < stop && walk.next() && walk.key * PART_BYTES < stop) {
-      const at = walk.key * PART_BYTES;
-      if (at > done) out.fill(0, done - start, at - start);
-      done = Math.max(done, at);
-      walk.copyValue(done - at, out, done - start);
-      done = Math.max(done, at + walk.valueLength);
+    while (filledTo < stop && walk.next() && walk.key * PART_BYTES < stop) {
+      const partStart = walk.key * PART_BYTES;
+      if (partStart > filledTo) out.fill(0, filledTo - start, partStart - start);
+      filledTo = Math.max(filledTo, partStart);
+      walk.copyValue(filledTo - partStart, out, filledTo - start);
+      filledTo = Math.max(filledTo, partStart + walk.valueLength);
       this.work.step();
     }
-    if (done < stop) out.fill(0, done - start);
+    if (filledTo < stop) out.fill(0, filledTo - start);
     const text = sliceBytes(out, 0, out.length);
     freeMemory(out);
     return text;
@@ -76,8 +76,9 @@ export class PagedString extends PagedValue {
   /** Replaces the whole string. */
   assign(value: Bytes): void {
     this.edit();
-    const first = this.rankOf(STRING_PARTS, Math.ceil(value.length / PART_BYTES));
-    let bytes = -this.deleteRanks(first, this.rankOf(STRING_PARTS + 1) - first);
+    const firstSurplusRank = this.rankOf(STRING_PARTS, Math.ceil(value.length / PART_BYTES));
+    const endRank = this.rankOf(STRING_PARTS + 1);
+    let bytes = -this.deleteRanks(firstSurplusRank, endRank - firstSurplusRank);
     let number = 0;
     const parts = slicesOf(value, PART_BYTES, this.work.joinedArguments?.deref());
     for (const part of parts) bytes += this.#setPart(number++, part);

@@ -42,6 +42,7 @@ export class LeafFinder implements MemberFinder {
   #search(hash: number, source: Buffer, start: number, end: number): number {
     const leaf = this.#leaf;
     const count = this.#count;
+    // Start again at the leaf's first member if the hash is not beyond the last search.
     const from = this.#next > 0 && leaf.key(this.#next - 1) >= hash ? 0 : this.#next;
     let index = this.#next = leaf.skipKeysBelow(hash, from, count);
     for (; index < count && leaf.key(index) === hash; index++) {
@@ -55,12 +56,19 @@ export class LeafFinder implements MemberFinder {
     const { cursor, context: { cache } } = this.#tree;
     const isFound = this.#tree.seek(BY_NAME, hash, sliceBytes(source, start, end));
     const leaf = this.#leaf.open(cursor.leaf.record);
-    const isMixed = leaf.count > 0 && leaf.section(leaf.count - 1) !== BY_NAME;
-    const count = this.#count = isMixed ? ~leaf.search(BY_NAME, Infinity, "", 0) : leaf.count;
-    // A root that is the only leaf covers all hashes.
-    const isRoot = cursor.leaf.record === cursor.root;
-    this.#lowHash = isRoot ? -Infinity : count === 0 ? Infinity : leaf.key(0);
-    this.#highHash = isRoot ? Infinity : count === 0 ? -Infinity : leaf.key(count - 1);
+    // Count only the entries of BY_NAME. `search` returns the complement of an insertion index.
+    const endsInOtherSection = leaf.count > 0 && leaf.section(leaf.count - 1) !== BY_NAME;
+    const count = this.#count = endsInOtherSection
+      ? ~leaf.search(BY_NAME, Infinity, "", 0)
+      : leaf.count;
+    // A root that is the only leaf covers all hashes. Any other leaf without members covers none.
+    if (cursor.leaf.record === cursor.root) {
+      this.#lowHash = -Infinity;
+      this.#highHash = Infinity;
+    } else {
+      this.#lowHash = count === 0 ? Infinity : leaf.key(0);
+      this.#highHash = count === 0 ? -Infinity : leaf.key(count - 1);
+    }
     this.#next = cursor.index;
     this.#moves = cache.moves;
     return isFound ? cursor.index : -1;

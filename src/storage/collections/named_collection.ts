@@ -59,8 +59,8 @@ export abstract class NamedCollection extends PagedValue {
   }
 
   /**
-   * Changes when another collection replaces this one at its key, and when the order of the
-   * elements changes.
+   * A number for scan cursors. It changes when another collection replaces this one at its key (a
+   * hash of the owner id does that), and when the order of the elements changes.
    */
   get lineage(): number {
     const { owner, cursorEpoch } = this.record ?? { owner: 0, cursorEpoch: 0 };
@@ -110,11 +110,11 @@ export abstract class NamedCollection extends PagedValue {
     const { size } = this;
     if (size > INSERTION_ORDER_MAX) {
       return this.#isByInsertion
-        ? this.#singlyByInsertion(units)
+        ? this.#eachByInsertion(units)
         : this.runsFrom(0, size, /* reverse */ false, units);
     }
     this.work.spend(size * units);
-    return this.countedBytes > GROUP_BYTES ? this.#singlyByInsertion(0) : [this.#allByInsertion()];
+    return this.countedBytes > GROUP_BYTES ? this.#eachByInsertion(0) : [this.#allByInsertion()];
   }
 
   /** All elements of a small collection, as one run. */
@@ -124,9 +124,10 @@ export abstract class NamedCollection extends PagedValue {
     while (UNSORTED.count < size) {
       UNSORTED.detach();
       assertStored(this.seekRank(UNSORTED.count), "a collection has as many elements as it counts");
-      const isFirst = UNSORTED.count === 0;
+      const isFirstLeaf = UNSORTED.count === 0;
       cursor.leaf.read(UNSORTED, 0, Math.min(size - UNSORTED.count, cursor.leaf.count) | 0, 1);
-      if (!isFirst) UNSORTED.detach();
+      // A run points into one buffer, so only the elements of a single leaf can stay in the cache.
+      if (!isFirstLeaf) UNSORTED.detach();
     }
     this.work.step(size);
     const order = orderByKeys(UNSORTED.tags, UNSORTED.count);
@@ -134,7 +135,7 @@ export abstract class NamedCollection extends PagedValue {
   }
 
   /** Sorts the ranks of the elements by insertion, and then reads one element at a time. */
-  *#singlyByInsertion(units: number): Iterable<Run> {
+  *#eachByInsertion(units: number): Iterable<Run> {
     const insertions = new Float64Array(this.size);
     let filled = 0;
     for (const { count, tags } of this.runsFrom(0, this.size)) {
@@ -164,8 +165,8 @@ export abstract class NamedCollection extends PagedValue {
       return this.#walkElements(make, units);
     }
     const runs = this.runs(units);
+    // An array has one run with all elements. A generator yields one run for each element.
     if (Array.isArray(runs)) return elementsIn(runs[0]).map(make);
-    // Each of the other runs has one element.
     return mapped(runs, (run) => {
       run.meter(this.work, 0);
       return make(elementsIn(run)[0]);
@@ -187,6 +188,7 @@ export abstract class NamedCollection extends PagedValue {
     return this.cursor.leaf.name(this.cursor.index);
   }
 
+  /** One reply of HSCAN, SSCAN or ZSCAN. Here a "page" is such a reply, not a page of the tree. */
   page(request: PageRequest): RunPage {
     if (this.#isByInsertion) {
       const { next, found } = pageByInsertion(this, request);
@@ -303,6 +305,7 @@ export abstract class NamedCollection extends PagedValue {
       if (keepsNames) memory.keep(batch.nameLength(at));
       if (at === 0) this.edit();
       memory.keep(ITEM_BYTES);
+      // `changed` charges the last change.
       if (at < length - 1) host.countChange(key);
     }
     this.changed(length, stringBytes + length * ELEMENT_BYTES, length);

@@ -24,6 +24,7 @@ export class PagedSet extends NamedCollection implements SetOperations {
   add(name: Bytes, insertion?: number): boolean {
     // Adding an existing member must not make the key dirty.
     if (this.seekName(name)) return false;
+    // Create a missing key. In an existing one, the failed seek has already placed the cursor.
     if (this.record === undefined) this.seekToEdit(BY_NAME, keyOfName(name), name);
     this.putNew(name, "", insertion);
     const { encoding, size } = this.edit();

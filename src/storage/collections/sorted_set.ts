@@ -16,7 +16,10 @@ const LONG_RANGE = 1000;
 /** The memory for the names that `removeRanks` holds at a time. */
 const REMOVED_BYTES = 4 * 1024 * 1024;
 
-/** A sorted set. BY_NAME precedes BY_SCORE, so a member's rank in the tree is `size` + its rank. */
+/**
+ * A sorted set. Its tree has `size` entries in BY_NAME and then as many in BY_SCORE, so the member
+ * with the rank r by score is the tree's entry `size` + r.
+ */
 export class PagedSortedSet extends NamedCollection implements SortedSetOperations {
   get type(): "zset" {
     return "zset";
@@ -36,6 +39,7 @@ export class PagedSortedSet extends NamedCollection implements SortedSetOperatio
     const oldScore = this.score(name);
     if (oldScore === score) return false;
     if (oldScore === undefined) {
+      // Create a missing key. In an existing one, `score` has already placed the cursor.
       if (this.record === undefined) this.seekToEdit(BY_NAME, keyOfName(name), name);
       this.putNew(name, score, insertion);
       if (exceedsListpack(this.size + 1, name.length)) this.upgradeEncoding("skiplist");

@@ -68,9 +68,11 @@ function convertToPages(sql: SqlDatabase, format: number, options: ConversionOpt
   const { logger, clock = SYSTEM_CLOCK, stepBytes = STEP_BYTES } = options;
   if (format !== STATE_FORMAT_CONVERTING) inTransaction(sql, () => beginSchema(sql));
   const conversion = new Conversion(sql, stepBytes);
-  for (let reportedMs = clock.monotonicMs(); !inTransaction(sql, () => conversion.step());) {
-    if (clock.monotonicMs() - reportedMs < REPORT_MS) continue;
-    reportedMs = clock.monotonicMs();
+  for (let reportedAtMs = clock.monotonicMs();;) {
+    const isDone = inTransaction(sql, () => conversion.step());
+    if (isDone) break;
+    if (clock.monotonicMs() - reportedAtMs < REPORT_MS) continue;
+    reportedAtMs = clock.monotonicMs();
     logger?.info("converting state.db", { ...conversion.progress });
   }
   inTransaction(sql, () => finishSchema(sql));
@@ -87,7 +89,7 @@ class Conversion {
   /** The id of the last converted key. */
   #lastId: number;
   /** The totals of the next key, if that key is partly converted. */
-  #unfinished: Totals | undefined;
+  #partialTotals: Totals | undefined;
   /** The remaining byte budget of the running transaction. */
   #leftBytes = 0;
 
@@ -98,7 +100,7 @@ class Conversion {
     this.#record.flags = TREE;
     const { last_id, unfinished } = sql.prepare("SELECT * FROM conversion").get() as SqlRow;
     this.#lastId = Number(last_id);
-    this.#unfinished = JSON.parse(String(unfinished)) ?? undefined;
+    this.#partialTotals = JSON.parse(String(unfinished)) ?? undefined;
     const left = sql.prepare("SELECT count(owner) AS keys FROM keys WHERE id > ?").get(last_id);
     this.progress = { keysLeft: Number(left?.keys), rowsRead: 0, pagesWritten: 0 };
   }
@@ -110,7 +112,9 @@ class Conversion {
       "SELECT id, type, owner, details, value, slot IN (SELECT slot FROM purge) AS is_purged " +
         `FROM keys WHERE id > ? AND owner IS NOT NULL ORDER BY id LIMIT ${KEYS_PER_READ}`,
     );
-    for (this.#leftBytes = this.#stepBytes; this.#purge();) {
+    this.#leftBytes = this.#stepBytes;
+    // Each round first deletes garbage. The loop ends when the transaction's budget is spent.
+    while (this.#purge()) {
       const keys = selectKeys.all(this.#lastId);
       if (keys.length === 0) return true;
       for (const key of keys) {
@@ -122,7 +126,7 @@ class Conversion {
     }
     this.progress.pagesWritten = this.#builder.pages;
     rows.query("UPDATE conversion SET last_id = ?, unfinished = ?")
-      .run(this.#lastId, JSON.stringify(this.#unfinished ?? null));
+      .run(this.#lastId, JSON.stringify(this.#partialTotals ?? null));
     return false;
   }
 
@@ -157,9 +161,10 @@ class Conversion {
   #convertKey(key: SqlRow): boolean {
     const { type, owner } = typeAndOwner(key);
     const old = detailsFromSql(key);
-    const totals = this.#unfinished ??= noTotals();
+    const totals = this.#partialTotals ??= noTotals();
     const reader = new ValueReader(this.#rows, owner, totals);
-    const packed = bytesFromSql(key.value);
+    // A small collection has its elements in the key's row, and any other has rows of its own.
+    const inlineElements = bytesFromSql(key.value);
     let readBytes = 0;
     const read = (table: OldTable, row: SqlRow, bytes: number): void => {
       reader.read(table, row);
@@ -167,12 +172,15 @@ class Conversion {
       this.progress.rowsRead++;
     };
     const isEnough = (): boolean => Math.max(readBytes, reader.bytes) >= this.#stepBytes;
-    const isFullyRead = packed !== "" || this.#rows.consumeRows({ type, owner }, read, isEnough);
-    if (packed !== "") {
-      packedRows(type, old.size, packed).forEach((row) => read(type as OldTable, row, 0));
+    const isFullyRead = inlineElements !== "" ||
+      this.#rows.consumeRows({ type, owner }, read, isEnough);
+    if (inlineElements !== "") {
+      packedRows(type, old.size, inlineElements).forEach((row) => read(type as OldTable, row, 0));
     }
     if (isFullyRead) reader.finish();
     this.#leftBytes -= ROW_BYTES + Math.max(readBytes, reader.bytes);
+    // A value that fits in one transaction is built directly. A larger one is stored as sorted
+    // runs, which later transactions merge once no old row is left.
     let root: Uint8Array | undefined;
     if (isFullyRead && !this.#builder.hasRuns) root = this.#builder.build(owner, reader.entries);
     else {
@@ -190,7 +198,7 @@ class Conversion {
     setDetails(this.#record, { ...old, size, lastInsertion, elementBytes });
     this.#rows.query("UPDATE keys SET value = ?, details = ? WHERE id = ?")
       .run(root, detailsToSql(this.#record), key.id);
-    this.#unfinished = undefined;
+    this.#partialTotals = undefined;
     return true;
   }
 }

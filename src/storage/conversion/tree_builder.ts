@@ -69,7 +69,7 @@ export class TreeBuilder {
   addRun(entries: Entry[], level = 0): void {
     for (const page of paginate(entries.sort(compare), level)) {
       const [{ section, key, name }] = page;
-      // Not all drivers can bind an empty BLOB.
+      // The prefix "n" keeps the name from being empty: not all drivers can bind an empty BLOB.
       this.#insertRun.run(level, section, key, toBuffer("n" + name), this.#encode(page, level));
     }
   }

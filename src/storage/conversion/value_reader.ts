@@ -22,6 +22,7 @@ import { type Entry, memoryOf } from "./tree_builder.ts";
 export interface Totals {
   size: number;
   elementBytes: number;
+  /** The highest insertion number. For a stream: the last number of a group or consumer. */
   lastInsertion: number;
   /** The number of parts of a long string or a JSON text. */
   parts: number;
@@ -60,8 +61,8 @@ export class ValueReader {
       case "set":
         return this.#addNamed(bytesFromSql(row.member), Number(row.n), "");
       case "zset": {
-        // An imported score may be -0.
         const name = bytesFromSql(row.member);
+        // An imported score may be -0.
         const score = Number(row.score) || 0;
         this.#addNamed(name, Number(row.n), score);
         return this.#add(BY_SCORE, score, name);
@@ -96,7 +97,7 @@ export class ValueReader {
       case "stream_pending":
         return this.#addPending(row);
       case "stream_consumer": {
-        // Redis does the same for data from before 7.2.
+        // The active time defaults to the seen time, as in Redis for data from before 7.2.
         const value = packWide([row.seen_at_ms, row.active_at_ms ?? row.seen_at_ms]);
         const group = this.#assignedNumber(row.group_name);
         const number = this.#assignedNumber(row.group_name, row.name);
@@ -208,7 +209,10 @@ export class ValueReader {
     this.#add(layout.CONSUMER_PENDING, this.#assignedNumber(row.group_name, row.consumer), name);
   }
 
-  /** The rows "limits" and "counts" of the producer "" have these numbers in `ms` and `seq`. */
+  /**
+   * Converts a row of XADD IDMP: a producer, its idempotent id (`iid`) and the stream ID. The
+   * producer "" is special: its rows "limits" and "counts" each hold two numbers in `ms` and `seq`.
+   */
   #addProduced(row: SqlRow): void {
     const producer = bytesFromSql(row.producer);
     const iid = bytesFromSql(row.iid);

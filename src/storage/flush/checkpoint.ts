@@ -69,23 +69,23 @@ function checkpointWithSyncRecord(sql: SqlDatabase, disk: Disk, mode: Checkpoint
   const index = Number(getRow(sql, "SELECT log_index FROM applied").log_index);
   const salt = readWalSalt(disk, path);
   if (salt === undefined) return true;
-  const counts = walCheckpoint(sql, "NOOP");
-  // Another connection may have restarted the -wal file, which implies that all frames were copied.
+  const before = walCheckpoint(sql, "NOOP");
+  // A new salt means that another connection has restarted the -wal file, after all was copied.
   if (readWalSalt(disk, path) !== salt) return checkpointWithSyncRecord(sql, disk, mode);
-  const frames = Number(counts.log);
+  const frames = Number(before.log);
   const completeIndex = readStateWitness(disk, path)?.completeIndex ?? 0;
   const startRecord: StateWitness = { salt, frames, index, isComplete: false, completeIndex };
   const file = new WitnessFile<StateWitness>(disk, stateWitnessPath(path));
   try {
-    if (!isAllCopied(counts)) {
+    if (!isAllCopied(before)) {
       syncFile(disk, `${path}-wal`);
       file.writeDurably(startRecord);
     }
-    const result = walCheckpoint(sql, "PASSIVE");
+    const after = walCheckpoint(sql, "PASSIVE");
     const isRestarted = readWalSalt(disk, path) !== salt;
-    const isComplete = isRestarted || isAllCopied(result);
-    const copied = Number(result.checkpointed);
-    const totalFrames = Number(result.log);
+    const isComplete = isRestarted || isAllCopied(after);
+    const copied = Number(after.checkpointed);
+    const totalFrames = Number(after.log);
     const sampledRange = [Math.max(copied, totalFrames - SAMPLED_FRAMES), totalFrames] as const;
     const endRecord: StateWitness = {
       ...startRecord,
@@ -106,6 +106,7 @@ function isAllCopied({ busy, log, checkpointed }: SqlRow): boolean {
   return busy === 0 && log === checkpointed;
 }
 
+/** Returns the number of frames (`log`), and of copied ones (`checkpointed`). NOOP only counts. */
 function walCheckpoint(sql: SqlDatabase, mode: "NOOP" | "PASSIVE" | "TRUNCATE"): SqlRow {
   return getRow(sql, `PRAGMA wal_checkpoint(${mode})`);
 }

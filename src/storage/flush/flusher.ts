@@ -29,6 +29,7 @@ const PURGED_PER_LOAD = 128;
 /** The state at one applied index, apart from the frozen records. One transaction writes both. */
 export interface FrozenState {
   readonly applied: Readonly<AppliedState>;
+  /** The latest version that was assigned to a key. */
   readonly version: number;
   /** The changed rows of `database`; undefined: the row is deleted. */
   readonly databases: ReadonlyMap<number, StoredDatabase | undefined>;
@@ -40,9 +41,7 @@ export interface FrozenState {
    */
   readonly purges: readonly number[];
   readonly ownerPurges: ReadonlySet<number>;
-  /**
-   * Calls `run` with each read that the next entry would need after `onCommitted`, to prefetch it.
-   */
+  /** Calls `run` with each read that the next entry needs after `onCommitted`, to prefetch it. */
   prefetchNext(run: (read: () => void) => void): void;
   onCommitted(): void;
 }
@@ -170,7 +169,8 @@ export class StateFlusher {
   /** Runs commands in one shared read transaction, unless a flush is open on this thread. */
   readTogether(run: () => void): void {
     const reads = this.#remote?.recorder.reads;
-    if (this.#transaction?.isRemote !== false) reads?.allow();
+    const isFlushingLocally = this.#transaction?.isRemote === false;
+    if (!isFlushingLocally) reads?.allow();
     try {
       run();
     } finally {
@@ -196,7 +196,8 @@ export class StateFlusher {
 
   /**
    * Continues to write until `deadlineMs`, but makes at least some progress. Returns true when no
-   * flush is running any more. An error loses no data: the records stay in the cache.
+   * flush is running any more. An error loses no data: the records stay in the cache. With the
+   * deadline Infinity, it blocks instead of returning to wait for the worker.
    */
   step(deadlineMs: number): boolean {
     // End the read transaction, because a command can trigger a flush, and its later reads must see

@@ -47,6 +47,7 @@ export class PageRows implements StoredPages {
     return row.data;
   }
 
+  /** If an adjacent page was loaded before, prefetches further pages in the same direction. */
   readAhead(id: number, neighbor: (distance: number) => number | undefined): void {
     // `attempt` is the running read that may be suspended for a slow disk (../misses/README.md).
     const attempt = this.#misses.currentAttempt;

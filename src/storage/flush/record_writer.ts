@@ -82,7 +82,10 @@ export class RecordWriter {
   }
 
   #writePage(page: CacheRecord): void {
-    if (page.has(ABSENT)) return void this.#deletePage.run(page.id);
+    if (page.has(ABSENT)) {
+      this.#deletePage.run(page.id);
+      return;
+    }
     const row = [page.id, page.pageOwner, blobOf(page)];
     this.#putPage.run(...row, this.#pages.checksumOf(row));
   }
@@ -108,6 +111,7 @@ export class RecordWriter {
         : this.#update.run(type, version, expiry, value, due, owner, details, checksum, slot, id);
       if (updated === 1) return;
     }
+    // The first two values make the row id (ROW_ID). The others are the further columns.
     const row = [slot, id, slot, key, type, version, expiry, value, due, owner, details, checksum];
     // A key that was deleted and created again replaces its old row by name.
     if (this.#insert.run(...row) === 0) this.#replace.run(...row);

@@ -27,7 +27,7 @@ const COLUMNS = ["version", "length(value) AS value_bytes", "owner", "details"];
 
 /** Reads the columns that eviction needs, without the values. */
 export class SampledRows {
-  readonly #pageQuery;
+  readonly #descendingQuery;
   readonly #selectByName;
   readonly #keys: CheckedTable;
   readonly #misses: CacheMisses;
@@ -35,7 +35,7 @@ export class SampledRows {
   constructor(source: KeySource, keys: CheckedTable, misses: CacheMisses) {
     this.#misses = misses;
     this.#keys = keys;
-    this.#pageQuery = new KeyQuery(
+    this.#descendingQuery = new KeyQuery(
       source,
       `WHERE rowid > ${ROW_ID} AND rowid < ${ROW_ID} ORDER BY rowid DESC LIMIT +?`,
       COLUMNS,
@@ -47,11 +47,12 @@ export class SampledRows {
 
   /** A group of up to `limit` keys with an id below `before`, descending. */
   page(slot: number, before: number, limit: number): StoredSample[] {
+    // Each ROW_ID takes a slot and an id. A negative count prefetches backwards.
     const id = Math.min(before, SLOT_STRIDE - 1);
     return this.#misses
       .read(
-        rowsFrom(slot, id, -this.#pageQuery.prefetchCount(limit)),
-        () => this.#pageQuery.group(slot, 0, slot, id, limit),
+        rowsFrom(slot, id, -this.#descendingQuery.prefetchCount(limit)),
+        () => this.#descendingQuery.group(slot, 0, slot, id, limit),
       )
       .map((row) => sampleOf(this.#keys.verifyHead(row)));
   }

@@ -4,7 +4,7 @@ const REPLAY_MS_MAX = 4000;
  * Replaces REPLAY_MS_MAX in a cluster with tenants. It is lower because undoing one tenant's
  * command needs a replay, which delays all tenants.
  */
-const SHARED_REPLAY_MS_MAX = 400;
+const TENANTS_REPLAY_MS_MAX = 400;
 /** The time that a replay needs to read an entry from the log. */
 const ENTRY_READ_MS = 0.02;
 
@@ -21,18 +21,18 @@ const UNFINISHED_AGE_MS = 16_000;
  */
 const DIRTY_SHARE = 0.55;
 /**
- * A flush starts when new data take this fraction of the cache, or `WRITTEN_BYTES_MAX`. A larger
+ * A flush starts when new data take this fraction of the cache, or `NEW_BYTES_MAX`. A larger
  * flush may not fit on the disk, and the log cannot be compacted until the flush is complete.
  */
-const WRITTEN_SHARE = 0.25;
-const WRITTEN_BYTES_MAX = 16 * 1024 * 1024;
+const NEW_DATA_SHARE = 0.25;
+const NEW_BYTES_MAX = 16 * 1024 * 1024;
 /**
  * The limit on new data applies only if they make up this fraction of the flush. New fields change
  * all pages of a hash, so flushing at fixed sizes would write a quadratic number of pages.
  */
-const NEW_SHARE_MIN = 0.5;
+const NEW_IN_FLUSH_MIN = 0.5;
 
-/** A flush starts when change feed rows take this much memory, or WRITTEN_SHARE of the cache. */
+/** A flush starts when change feed rows take this much memory, or NEW_DATA_SHARE of the cache. */
 const FEED_BYTES_MAX = 6 * 1024 * 1024;
 
 /** The changes since the last flush began. */
@@ -86,9 +86,9 @@ export class FlushSchedule {
   /** The applied index at the last call of `waitMs`. */
   #seenIndex: number;
   /** When `waitMs` last saw a new applied index. */
-  #lastChangeMs = 0;
+  #lastChangeAtMs = 0;
   /** When `waitMs` first saw a change after the last flush began. */
-  #firstChangeMs: number | undefined;
+  #firstChangeAtMs: number | undefined;
   /** The estimated time to replay the entries since the last flush began. */
   #replayMs = 0;
 
@@ -108,23 +108,23 @@ export class FlushSchedule {
     const { dirtyBytes, dirtyCount, addedBytes, feedBytes, isUnfinished, isDiskLow } = pending;
     if (this.isUrgent) return 0;
     if (dirtyBytes >= cacheBytes * DIRTY_SHARE || dirtyCount >= flushKeys) return 0;
-    const writtenBytes = Math.min(addedBytes, dirtyBytes);
-    const hasMuchNewData = writtenBytes >= Math.min(cacheBytes * WRITTEN_SHARE, WRITTEN_BYTES_MAX);
-    if (hasMuchNewData && (isDiskLow || writtenBytes >= dirtyBytes * NEW_SHARE_MIN)) return 0;
-    if (feedBytes > Math.min(cacheBytes * WRITTEN_SHARE, FEED_BYTES_MAX)) return 0;
+    const newBytes = Math.min(addedBytes, dirtyBytes);
+    const hasMuchNewData = newBytes >= Math.min(cacheBytes * NEW_DATA_SHARE, NEW_BYTES_MAX);
+    if (hasMuchNewData && (isDiskLow || newBytes >= dirtyBytes * NEW_IN_FLUSH_MIN)) return 0;
+    if (feedBytes > Math.min(cacheBytes * NEW_DATA_SHARE, FEED_BYTES_MAX)) return 0;
     const nowMs = now();
-    this.#firstChangeMs ??= nowMs;
+    this.#firstChangeAtMs ??= nowMs;
     if (appliedIndex !== this.#seenIndex) {
       this.#seenIndex = appliedIndex;
-      this.#lastChangeMs = nowMs;
+      this.#lastChangeAtMs = nowMs;
     }
-    if (isUnfinished) return Math.max(0, this.#firstChangeMs + UNFINISHED_AGE_MS - nowMs);
-    if (this.#replayMs >= (this.#options.hasTenants?.() ? SHARED_REPLAY_MS_MAX : REPLAY_MS_MAX)) {
+    if (isUnfinished) return Math.max(0, this.#firstChangeAtMs + UNFINISHED_AGE_MS - nowMs);
+    if (this.#replayMs >= (this.#options.hasTenants?.() ? TENANTS_REPLAY_MS_MAX : REPLAY_MS_MAX)) {
       return 0;
     }
     const dueMs = Math.min(
-      this.#lastChangeMs + (isDiskLow ? DISK_LOW_IDLE_MS : flushIdleMs),
-      this.#firstChangeMs + (isDiskLow ? DISK_LOW_AGE_MS : flushAgeMs),
+      this.#lastChangeAtMs + (isDiskLow ? DISK_LOW_IDLE_MS : flushIdleMs),
+      this.#firstChangeAtMs + (isDiskLow ? DISK_LOW_AGE_MS : flushAgeMs),
     );
     return Math.max(0, dueMs - nowMs);
   }
@@ -132,7 +132,7 @@ export class FlushSchedule {
   /** Notes that a flush with all present changes has started. */
   onFlushStarted(): void {
     this.isUrgent = false;
-    this.#firstChangeMs = undefined;
+    this.#firstChangeAtMs = undefined;
     this.#replayMs = 0;
   }
 }

@@ -125,7 +125,10 @@ export function updateViews(sql: SqlDatabase): void {
   }
 }
 
-/** Adds missing rows to `database`, with unused slots and STATE_FORMAT_UNCHECKED's numbering. */
+/**
+ * Adds the missing permanent databases, each with an unused slot. They get consecutive numbers, as
+ * in STATE_FORMAT_UNCHECKED, and `upgradeTables` then gives them their ids.
+ */
 export function addDatabases(sql: SqlDatabase): void {
   const add = sql.prepare(
     "INSERT INTO database " +

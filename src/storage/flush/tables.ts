@@ -91,13 +91,17 @@ const COLUMNS = `${ID_IN_SLOT} AS id, type, version, value, ` +
 const FIRST_IDS =
   `SELECT id FROM keys WHERE id >= ${ROW_ID} AND id < ${ROW_ID} ORDER BY id LIMIT +?`;
 /** The keys among FIRST_IDS that own pages. The first byte of a root is its level in the tree. */
-const FIRST_OWNERS = `WHERE owner IS NOT NULL AND value >= x'01' AND rowid IN (${FIRST_IDS})`;
+const WHERE_FIRST_WITH_PAGES =
+  `WHERE owner IS NOT NULL AND value >= x'01' AND rowid IN (${FIRST_IDS})`;
 
 /**
  * The SQL statements for the data in state.db. `slot` is always a storage slot, not a hash slot.
  * This class has no policy and opens no transaction. Each read verifies the rows it returns, and
  * throws DamagedStateError on a mismatch. A read of up to `limit` keys returns fewer if their names
  * are long: `isGroupFull` tells whether more may follow.
+ *
+ * Each ROW_ID in a statement takes two parameters: a slot, and an id within that slot. The methods
+ * named `page` return a batch of keys for a scan, whereas `pages` holds the pages of trees.
  */
 export class StateTables implements KeySource {
   readonly sql: SqlDatabase;
@@ -114,8 +118,8 @@ export class StateTables implements KeySource {
   readonly #purges: CheckedTable;
   readonly #find;
   readonly #neighbors;
-  readonly #page;
-  readonly #pageDown;
+  readonly #scanUp;
+  readonly #scanDown;
   readonly #search;
   readonly #ids;
   readonly #expiriesAt;
@@ -163,8 +167,8 @@ export class StateTables implements KeySource {
     };
     // These queries have only one bound, because a damaged id beyond a second bound would end the
     // scan silently.
-    this.#page = new KeyQuery(this, `WHERE rowid > ${ROW_ID} ORDER BY rowid LIMIT +?`);
-    this.#pageDown = new KeyQuery(this, `WHERE rowid < ${ROW_ID} ORDER BY rowid DESC LIMIT +?`);
+    this.#scanUp = new KeyQuery(this, `WHERE rowid > ${ROW_ID} ORDER BY rowid LIMIT +?`);
+    this.#scanDown = new KeyQuery(this, `WHERE rowid < ${ROW_ID} ORDER BY rowid DESC LIMIT +?`);
     this.#search = new KeyQuery(
       this,
       `WHERE rowid < ${ROW_ID} AND rowid >= ${ROW_ID} ` +
@@ -200,7 +204,10 @@ export class StateTables implements KeySource {
       () => this.#find.get(slot, name) ?? this.#verifyAbsence(slot, name),
       valueBytesOf,
     );
-    if (row === undefined) return void freeSql(name);
+    if (row === undefined) {
+      freeSql(name);
+      return undefined;
+    }
     const head = keyHead(slot, row.id, name, row.type, row.expire_at_ms, row.due_at_ms);
     freeSql(name);
     this.#keys.verify(row, keyChecksum(head, row.version, row.value, row.owner, row.details));
@@ -239,8 +246,8 @@ export class StateTables implements KeySource {
   page(slot: number, after: number, last: number, limit: number): { id: number; key: Bytes }[] {
     const count = Math.max(0, Math.min(limit, last - after));
     const rows = this.misses.read(
-      rowsFrom(slot, after, this.#page.prefetchCount(count) + 1),
-      () => this.#page.group(slot, after, count),
+      rowsFrom(slot, after, this.#scanUp.prefetchCount(count) + 1),
+      () => this.#scanUp.group(slot, after, count),
     );
     return this.#toScannedRows(rows, slot, last);
   }
@@ -273,17 +280,18 @@ export class StateTables implements KeySource {
   #readDown(slot: number, before: number, limit: number): ScannedRow[] {
     const count = Math.min(limit, before);
     const rows = this.misses.read(
-      rowsFrom(slot, before, -this.#pageDown.prefetchCount(count)),
-      () => this.#pageDown.group(slot, before, count),
+      rowsFrom(slot, before, -this.#scanDown.prefetchCount(count)),
+      () => this.#scanDown.group(slot, before, count),
     );
     return this.#toScannedRows(rows, slot, before);
   }
 
   /** Up to `count` ids of a range, descending. They are not verified until their rows are read. */
   ids(slot: number, { before, from, count }: IdRange): number[] {
+    const [base, upper, lower] = [[slot, 0], [slot, before], [slot, from]];
     const row = this.misses.read(
       rowsFrom(slot, before, -count),
-      () => this.#ids.get(slot, 0, slot, before, slot, from, count),
+      () => this.#ids.get(...base, ...upper, ...lower, count),
     );
     return JSON.parse(String(row!.ids));
   }
@@ -351,12 +359,12 @@ export class StateTables implements KeySource {
     );
   }
 
-  /** The applied state, and the latest key version that was assigned. */
+  /** `version` is the last one given to a key, and `applied.version` that of the state machine. */
   applied(): { applied: AppliedState; version: number } {
     return appliedOf(this.#applied.select());
   }
 
-  setApplied(state: Readonly<AppliedState>, version: number): void {
+  setApplied(state: Readonly<AppliedState>, lastKeyVersion: number): void {
     const { index, term, logTimeMs, digest, origins, configuration } = state;
     this.#applied.put(
       1,
@@ -364,7 +372,7 @@ export class StateTables implements KeySource {
       term,
       logTimeMs,
       digest,
-      version,
+      lastKeyVersion,
       JSON.stringify(origins),
       toBuffer(configuration),
       state.version,
@@ -388,9 +396,10 @@ export class StateTables implements KeySource {
 
   /** Deletes up to `limit` rows of a slot being purged. Returns true once the slot is reusable. */
   purge(slot: number, limit: number): boolean {
-    const rows = this.#keys.iterate(FIRST_OWNERS, slot, 0, slot + 1, 0, limit);
+    const wholeSlot = [slot, 0, slot + 1, 0];
+    const rows = this.#keys.iterate(WHERE_FIRST_WITH_PAGES, ...wholeSlot, limit);
     for (const owner of Array.from(rows, (row) => Number(row.owner))) this.pages.addPurge(owner);
-    if (this.#purge.run(slot, 0, slot + 1, 0, limit) === limit) return false;
+    if (this.#purge.run(...wholeSlot, limit) === limit) return false;
     this.#dropPurge.run(slot);
     return true;
   }
@@ -453,15 +462,15 @@ function valueBytesOf(row: SqlRow | undefined): number {
   return row?.value instanceof Uint8Array ? row.value.length : 0;
 }
 
-/** The maximum number of rows that are read ahead of the requested page. */
+/** The maximum number of rows that are read ahead of the requested batch. */
 const AHEAD_MAX = 512;
 
 /** A group of up to `limit` rows of a storage slot with an id below `before`, descending. */
 type ReadDown = (slot: number, before: number, limit: number) => ScannedRow[];
 
 /**
- * Serves the short pages of a scan from longer reads, because running a statement costs as much as
- * reading 25 rows. The read-ahead grows only while each page continues the previous one, so
+ * Serves the short batches of a scan from longer reads, because running a statement costs as much
+ * as reading 25 rows. The read-ahead grows only while each batch continues the previous one, so
  * interleaved scans waste no reads.
  */
 class ReadAhead {
@@ -472,7 +481,7 @@ class ReadAhead {
   #before = 0;
   /** Whether `#rows` reaches the end of the slot. */
   #isEnd = false;
-  /** The position of the last page in `#rows`. */
+  /** The index in `#rows` at which the last returned batch begins. */
   #at = 0;
 
   constructor(read: ReadDown) {
@@ -483,8 +492,9 @@ class ReadAhead {
   page(slot: number, before: number, limit: number): readonly ScannedRow[] {
     const rows = this.#rows;
     let at = this.#at;
-    const continuesScan = slot === this.#slot && before <= this.#before &&
-      before >= (rows.at(-1)?.id ?? 0) && (at === 0 || rows[at - 1].id >= before);
+    const isBuffered = slot === this.#slot && before <= this.#before &&
+      before >= (rows.at(-1)?.id ?? 0);
+    const continuesScan = isBuffered && (at === 0 || rows[at - 1].id >= before);
     if (continuesScan) {
       while (at < rows.length && rows[at].id >= before) at++;
       if (at + limit <= rows.length || this.#isEnd) {

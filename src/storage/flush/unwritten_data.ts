@@ -25,7 +25,7 @@ export class UnwrittenData {
   readonly #cache: UnwrittenSums;
   readonly #cacheBytes: number;
   /** The unflushed bytes at the end of the last command. */
-  #dirtyBytes = 0;
+  #bytesAtLastCommand = 0;
   /** The bytes of the largest command since the last flush began. */
   #largestCommandBytes = 0;
 
@@ -36,6 +36,7 @@ export class UnwrittenData {
 
   /** The number of flushes that have begun. */
   get generation(): number {
+    // The cache's generation advances by 2 at each flush.
     return this.#cache.generation / 2;
   }
 
@@ -65,15 +66,15 @@ export class UnwrittenData {
   /** Notes the end of a command. Returns the bytes that it added. */
   endCommand(): number {
     const dirtyBytes = this.#cache.dirtyBytes + this.#cache.spilledBytes;
-    const bytes = dirtyBytes - this.#dirtyBytes;
-    this.#dirtyBytes = dirtyBytes;
+    const bytes = dirtyBytes - this.#bytesAtLastCommand;
+    this.#bytesAtLastCommand = dirtyBytes;
     if (bytes > this.#largestCommandBytes) this.#largestCommandBytes = bytes;
     return bytes;
   }
 
   /** Notes that a flush with all present changes has begun. */
   onFlushStarted(): void {
-    this.#dirtyBytes = this.#cache.spilledBytes;
+    this.#bytesAtLastCommand = this.#cache.spilledBytes;
     this.#largestCommandBytes = 0;
   }
 

@@ -45,12 +45,14 @@ function textOrBlob(name: string): string {
     AND ${text} NOT GLOB '*[^' || char(1) || '-' || char(127) || ']*' THEN ${text} ELSE ${name} END`;
 }
 
-/** A JSON array with an item for each slot that a page can have, without its brackets. */
+/** A page has a _slot_ for each entry. `json_each` over a prefix of this list enumerates them. */
 const SLOTS = "0,".repeat(PAGE_BYTES / SLOT_BYTES);
+/** The position of the current slot. `slot.key` is its index. */
 const SLOT = `${1 + PAGE_HEADER_BYTES} + ${SLOT_BYTES} * slot.key`;
 /** The position of the first entry, and the position of the current entry's tag. */
 const ENTRIES_AT = `${1 + PAGE_HEADER_BYTES} + ${SLOT_BYTES} * count.value`;
 const TAG_AT = "name_at.value + name_length.value";
+/** `kind`, a slot's first byte, is section * 4 + class. Classes 0 to 3 mean 0, 2, 4 and 8 bytes. */
 const TAG_BYTES = "((1 << (kind.value & 3)) & 14)";
 
 /**
@@ -133,6 +135,8 @@ const VIEWS: Readonly<Record<string, string>> = {
         ${double("bits")} || '-' || substr(CAST(name AS TEXT), 2)) AS id,
       ${textOrBlob("value")} AS fields
     FROM ${entries("stream", ENTRIES)} ORDER BY owner, bits, name`,
+  // A pending entry's value is the time and the count of deliveries, then "c" and the consumer.
+  // A number takes 8 bytes. A count beyond 2^53 takes 16, and begins with x'ffff'.
   streams_pending: `WITH groups AS MATERIALIZED (
       SELECT owner, name, iif(tag_size = 1, ${unsigned("tag", "1", 2)}, ${
     unsigned("tag", "1", 4)
