@@ -154,7 +154,8 @@ export class Acceptance {
     // spare.
     const { learners, replicas = [] } = world.oracle.configuration!;
     if (learners.some((id) => !replicas.includes(id))) return true;
-    if (world.nodes.some(({ id }) => id === 0)) return true;
+    const isJoining = world.nodes.some(({ id }) => id === 0);
+    if (isJoining) return true;
     const down = voters.filter((id) => id !== leader.id).slice(0, (voters.length - 1) / 2);
     const live = voters.filter((id) => !down.includes(id));
     const id = random.pick(live);
@@ -249,6 +250,7 @@ export class Acceptance {
       return reportStuck("leadership is handed over", `to node ${id}: ${answer.error}`);
     }
     const isAnswered = await within(LIMIT_MS, () => reads.open === 0);
+    // Refused reads count as a violation only if the first attempt to transfer has succeeded.
     if (isAnswered && (attempts > 1 || reads.refused === "")) return true;
     const what = isAnswered ? reads.refused : `${reads.open} wait`;
     return reportStuck("reads continue during a leadership transfer", what);
@@ -312,7 +314,7 @@ export class Acceptance {
     const { world, random, within, requestTimeoutMs, reportStuck } = this.#options;
     const leader = this.#leader;
     const others = this.#voters.filter((id) => id !== leader?.id);
-    // Between regions, an election timeout is at least three round trips.
+    // Between regions, an election timeout is at least three round trips, of two distances each.
     const electionMs = Math.max(world.baseTimeoutMs, 6 * world.time.distanceMs);
     const outlastsElection = requestTimeoutMs > electionMs * ELECTION_TIMEOUTS;
     if (leader === undefined || others.length < 2 || !outlastsElection) return true;

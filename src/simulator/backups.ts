@@ -44,7 +44,7 @@ const OUTAGE_MS_MAX = 5000;
 
 /**
  * Where a simulated cluster is backed up to. Requests fail or arrive late, the location has outages
- * and loses objects, and nodes start with other keys.
+ * and loses objects, and nodes start with other encryption keys.
  */
 export class SimBackups {
   readonly config: BackupConfig;
@@ -113,8 +113,8 @@ export class SimBackups {
   }
 
   /**
-   * Notes a chain that a former leader begins, which the current leader sees only at its next
-   * listing.
+   * Notes when a former leader begins a _chain_ (a top-level folder of the location, with snapshots
+   * and the log after them). The current leader sees it only at its next listing.
    */
   async #watchNewChains<T>(process: Process, run: () => Promise<T>): Promise<T> {
     const namesBefore = this.#store.topLevel("");

@@ -71,8 +71,8 @@ export function unfinishedWork(node: SimNode): string | undefined {
     );
     if (bytes !== log.bytes) return `its log has ${bytes} bytes, and counts ${log.bytes}`;
   }
-  const hold = node.core?.cluster.snapshots.hold() ?? Infinity;
-  if (hold !== Infinity) return `its log is held back after ${hold}`;
+  const logNeededAfter = node.core?.cluster.snapshots.hold() ?? Infinity;
+  if (logNeededAfter !== Infinity) return `its log is held back after ${logNeededAfter}`;
   // The next start removes what an error has left behind.
   if (machine instanceof MemoryMachine && machine.hasFailed) return undefined;
   const current = snapshots.current?.sha256.slice(0, 16) ?? "none";
@@ -85,7 +85,7 @@ export function unfinishedWork(node: SimNode): string | undefined {
 export function reclaimAndCountPurgedRows({ storage, machine }: SimNode): number {
   if (storage === undefined || !(machine instanceof MemoryMachine)) return 0;
   const { log } = storage;
-  while (log.reclaim());
+  for (let hasMore = true; hasMore;) hasMore = log.reclaim();
   const rows = machine.logs.map((raw) => raw.prepare(PURGED_ROWS_QUERY).get(log.firstIndex));
   return rows.reduce((sum, row) => sum + Number(row?.rows), 0);
 }

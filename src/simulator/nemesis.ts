@@ -76,9 +76,9 @@ export class Nemesis {
   /** How often an event of `CRASH_EVENTS` is followed by a crash. */
   readonly #aimedShare: number;
   readonly #expendable: ExpendableNodes;
-  readonly #aimedNodes = new Set<SimNode>();
+  readonly #aimedAtNodes = new Set<SimNode>();
   /** By node id: its files at an earlier time. */
-  readonly #copies = new Map<number, FileCopies>();
+  readonly #olderFilesById = new Map<number, FileCopies>();
 
   constructor(options: NemesisOptions) {
     this.#options = options;
@@ -105,7 +105,7 @@ export class Nemesis {
     this.#aimedShare = this.#random.next() < 0.6 ? this.#random.next() * 0.5 : 0;
     this.#expendable = new ExpendableNodes(
       this.#world,
-      this.#random.next() < SHRINKING_SHARE ? 1 : 3,
+      /* votersMin */ this.#random.next() < SHRINKING_SHARE ? 1 : 3,
     );
     if (options.world.nodes.length < 3) {
       this.#scheduleFault("join", 200 + this.#random.next() * 1000);
@@ -214,7 +214,10 @@ export class Nemesis {
     return (this.#random.next() < 0.5 ? this.#world.leader : undefined) ?? this.#anyNode();
   }
 
-  /** The faults. Each returns whether it has done something. */
+  /**
+   * The faults. Each returns whether it has done something. In the "forgotten" ones, nodes crash
+   * before they have synced an acknowledged write.
+   */
   readonly #faults: Readonly<Record<string, () => boolean>> = {
     "kill": () => this.#crash(this.#victim(), /* isPowerLost */ false),
     "stop": () => this.#stop(this.#victim()),
@@ -310,7 +313,7 @@ export class Nemesis {
       node.start();
     }
     // Data that the last process did not sync may still be lost.
-    const share = this.#aimedNodes.delete(node) ? SECOND_CRASH_AIMED_SHARE : SECOND_CRASH_SHARE;
+    const share = this.#aimedAtNodes.delete(node) ? SECOND_CRASH_AIMED_SHARE : SECOND_CRASH_SHARE;
     if (this.#random.next() < share) {
       this.#after(SECOND_CRASH_MS_MAX, () => this.#crash(node, /* isPowerLost */ true));
     }
@@ -337,7 +340,7 @@ export class Nemesis {
     const isRare = event === "snapshot received" || event === FIRST_IDENTITY_EVENT;
     const share = isRare ? 0.15 + this.#aimedShare : this.#aimedShare;
     if (this.#random.next() >= share) return;
-    this.#aimedNodes.add(node);
+    this.#aimedAtNodes.add(node);
     node.machine.rules.crashLosesPower = this.#random.next() < 0.5;
     node.machine.rules.crashIn = 1 + this.#random.below(8);
     this.#world.count("crash aimed at an event");
@@ -440,10 +443,12 @@ export class Nemesis {
 
   #jumpClock(node: SimNode): boolean {
     const span = this.#random.next() < 0.4 ? 1000 : 600_000;
-    // Log time starts from a wall clock, so jumps of years come only later, in mixed clusters.
-    const isMixed = this.#world.leader?.group?.ops.applied.version === STATE_VERSION_PREVIOUS &&
+    // Log time starts from a wall clock, so jumps of years come only once there is a leader, and
+    // only while that leader runs the previous release.
+    const isBeforeUpgrade =
+      this.#world.leader?.group?.ops.applied.version === STATE_VERSION_PREVIOUS &&
       this.#world.leader.newestVersion === STATE_VERSION_PREVIOUS;
-    const years = isMixed ? this.#random.pick([-6, -3, 0, 0, 0, 3, 6]) : 0;
+    const years = isBeforeUpgrade ? this.#random.pick([-6, -3, 0, 0, 0, 3, 6]) : 0;
     node.clockRules.wallOffsetMs = (this.#random.next() * 2 - 1) * span + years * YEAR_MS;
     this.#world.note(`${node.name}: the clock jumps`);
     return true;
@@ -567,7 +572,7 @@ export class Nemesis {
     if (members.some((each) => each !== node.address && !others.includes(each))) return false;
     const chance = random.next();
     let what: string | undefined = "read error";
-    if (this.#copies.has(node.id) || chance > 0.75) what = this.#damageFiles(node, machine);
+    if (this.#olderFilesById.has(node.id) || chance > 0.75) what = this.#damageFiles(node, machine);
     else if (chance < 0.15) machine.rules.readFailsIn = 1 + random.below(20);
     else if (chance < 0.3) what = damageState(machine, random);
     else {
@@ -585,18 +590,22 @@ export class Nemesis {
 
   /**
    * Zeroes a database, or rolls it back to the copy from the last call. Other files are unchanged.
+   * Returns the kind of damage, or undefined if it has only taken that copy.
    */
   #damageFiles(node: SimNode, machine: MemoryMachine): string | undefined {
     const { id } = node;
     node.crash(/* isPowerLost */ false, "a file is damaged");
     const currentFiles = copyFiles(machine);
-    const olderFiles = this.#copies.get(id);
+    const olderFiles = this.#olderFilesById.get(id);
     const [name, paths] = this.#random.next() < 0.6
       ? ["log", /\/log[^/]*\.db$/]
       : ["state.db", /\/state\.db$/];
     const isOlder = olderFiles !== undefined;
-    this.#copies.delete(id);
-    if (!isOlder && this.#random.next() < 0.6) return void this.#copies.set(id, currentFiles);
+    this.#olderFilesById.delete(id);
+    if (!isOlder && this.#random.next() < 0.6) {
+      this.#olderFilesById.set(id, currentFiles);
+      return undefined;
+    }
     const size = this.#random.next() < 0.5 ? 0 : 4096;
     const zeroed = new Map([...currentFiles.keys()].map((path) => [path, new Uint8Array(size)]));
     restoreFiles(machine, isOlder ? olderFiles : zeroed, paths);

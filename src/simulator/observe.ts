@@ -54,7 +54,7 @@ export function watchNode(
   watchFiles(node, storage, oracle);
   const { clock } = node.process!;
   before(raft, "step", ({ from }) => node.heardMs.set(from, world.scheduler.nowMs));
-  const waiting = { group, cluster: cluster.view(group), clock };
+  const waitSources = { group, cluster: cluster.view(group), clock };
   // Of the parameters that clients set, only the default levels take effect.
   const clientConfig = new ConfigStore();
   const settings = new Settings({ config: clientConfig, storage, logger: NO_LOG });
@@ -96,6 +96,7 @@ export function watchNode(
     },
     newestVersionOf: (other) => world.newestVersions.get(other) ?? 0,
   });
+  /** Reports whose guess this leader's log time rests on, after a restart of all machines. */
   function noteGuessedTime(): void {
     const { time: { timeForPeers: time }, leadership: { isLeader, term } } = group;
     if (isLeader && time !== undefined) world.time.onGuessInherited(term, time.guessedIn);
@@ -118,8 +119,8 @@ export function watchNode(
     tenants: tenants as NodeView["tenants"],
     configSet: (pairs) => settings.set(group, pairs),
     waitForReplicas: (client, wanted, timeoutMs) =>
-      waitForReplicas(waiting, client as Session, wanted, timeoutMs),
-    waitForDisks: (client, wanted) => waitForDisks(waiting, client as Session, wanted),
+      waitForReplicas(waitSources, client as Session, wanted, timeoutMs),
+    waitForDisks: (client, wanted) => waitForDisks(waitSources, client as Session, wanted),
     configGet: (name) => settings.get(name),
     authenticate: (client, ...login) =>
       connections.access.authenticate(client as Session, ...login),
@@ -274,12 +275,13 @@ function watchState(
   let newestIndex = 0;
   let { changeCount } = ops;
   before(ops.work.memory, "beginEntry", () => changeCount = ops.changeCount);
+  // Describes a change of users or tenants in the running entry, which must then be durable.
   let accessChange = "";
   for (const name of ["users", "tenants"] as const) {
     const table: Pick<NamedTable<never>, "set" | "delete"> = storage.metadata[name];
-    const note = () => void (accessChange = `a change of ${name} on node ${id}`);
-    before(table, "set", note);
-    before(table, "delete", note);
+    const recordChange = () => void (accessChange = `a change of ${name} on node ${id}`);
+    before(table, "set", recordChange);
+    before(table, "delete", recordChange);
   }
   around(ops, "setApplied", (setApplied, state) => {
     const last = ops.applied;

@@ -65,10 +65,10 @@ export class Process {
   /** Until then the process does nothing: it is stopped, or waits for its disk. */
   #blockedUntilMs = 0;
   /** The total time of all stops, up to `#blockedUntilMs`. Overlapping stops count once. */
-  #stopsMs = 0;
+  #totalStopMs = 0;
   /** The length of all suspensions of the machine, and the end of the last one. */
-  #suspendedMs = 0;
-  #wakesMs = 0;
+  #totalSuspendMs = 0;
+  #wakesAtMs = 0;
   readonly #queuedEvents: (() => void)[] = [];
   /**
    * The timers that fired while the process was blocked. In half of the processes they run after
@@ -100,7 +100,7 @@ export class Process {
 
   /** How long the process has been stopped so far, by true time. */
   get stoppedMs(): number {
-    return this.#stopsMs - Math.max(0, this.#blockedUntilMs - this.#options.scheduler.nowMs);
+    return this.#totalStopMs - Math.max(0, this.#blockedUntilMs - this.#options.scheduler.nowMs);
   }
 
   /** Whether the process is blocked, or has queued events. */
@@ -111,7 +111,7 @@ export class Process {
   /** Stops the process until the true time `untilMs`, like SIGSTOP and SIGCONT. */
   block(untilMs: number): void {
     const fromMs = Math.max(this.#blockedUntilMs, this.#options.scheduler.nowMs);
-    this.#stopsMs += Math.max(0, untilMs - fromMs);
+    this.#totalStopMs += Math.max(0, untilMs - fromMs);
     this.#blockedUntilMs = Math.max(this.#blockedUntilMs, untilMs);
     this.#options.scheduler.at(this.#blockedUntilMs, () => this.#runNextQueued());
   }
@@ -125,15 +125,15 @@ export class Process {
   suspend(forMs: number): void {
     const { nowMs } = this.#options.scheduler;
     if (this.isBlocked) return;
-    this.#suspendedMs += forMs;
-    this.#wakesMs = nowMs + forMs;
-    this.block(this.#wakesMs);
+    this.#totalSuspendMs += forMs;
+    this.#wakesAtMs = nowMs + forMs;
+    this.block(this.#wakesAtMs);
   }
 
   unblock(): void {
-    this.#suspendedMs = this.#sleptMs;
-    this.#wakesMs = 0;
-    this.#stopsMs = this.stoppedMs;
+    this.#totalSuspendMs = this.#suspendedSoFarMs;
+    this.#wakesAtMs = 0;
+    this.#totalStopMs = this.stoppedMs;
     this.#blockedUntilMs = 0;
     this.#runNextQueued();
   }
@@ -185,9 +185,9 @@ export class Process {
     this.#options.scheduler.after(0, () => this.#runNextQueued());
   }
 
-  /** How long the machine has been suspended so far. */
-  get #sleptMs(): number {
-    return this.#suspendedMs - Math.max(0, this.#wakesMs - this.#options.scheduler.nowMs);
+  /** Like `#totalSuspendMs`, without the rest of a suspension that is still going on. */
+  get #suspendedSoFarMs(): number {
+    return this.#totalSuspendMs - Math.max(0, this.#wakesAtMs - this.#options.scheduler.nowMs);
   }
 
   #bootTime(): BootTime {
@@ -197,7 +197,7 @@ export class Process {
 
   #monotonicMs(): number {
     const { scheduler, clockRules } = this.#options;
-    const nowMs = scheduler.nowMs + this.lagMs - this.#sleptMs;
+    const nowMs = scheduler.nowMs + this.lagMs - this.#suspendedSoFarMs;
     return 1000 + (nowMs - this.#startMs) * clockRules.rate;
   }
 
@@ -211,11 +211,11 @@ export class Process {
     if (!this.isAlive) return { cancel: () => {} };
     let isCancelled = false;
     const trueDelayMs = Math.max(0, delayMs) / clockRules.rate + random() * TIMER_JITTER_MS;
-    let suspendedMs = this.#sleptMs;
+    let countedSuspendMs = this.#suspendedSoFarMs;
     const fire = () => {
       // The system's timers do not count the time of a suspension.
-      const lateMs = this.#suspendedMs - suspendedMs;
-      suspendedMs = this.#suspendedMs;
+      const lateMs = this.#totalSuspendMs - countedSuspendMs;
+      countedSuspendMs = this.#totalSuspendMs;
       if (lateMs > 0) {
         event = scheduler.after(lateMs, fire);
         return;

@@ -68,11 +68,11 @@ export class RequestDeadlines {
     const start = this.#starts.get(session);
     const appliedIndex = node.storage?.ops.applied.index ?? 0;
     const phase = phaseOf(session);
-    const isRestarted = start?.operation !== operation || start.phase !== phase ||
+    const restartsDeadline = start?.operation !== operation || start.phase !== phase ||
       this.#hasAdvancedInQueue(session, start.appliedIndex, appliedIndex) ||
       (appliedIndex > start.appliedIndex && this.#awaitsMemory(session)) ||
       this.#awaitsEarlierWrite(session, largeSessions);
-    if (isRestarted) {
+    if (restartsDeadline) {
       const limitMs = this.#limitMs(session, phase) + MARGIN_MS;
       this.#starts.set(session, {
         operation,
@@ -150,13 +150,13 @@ export class RequestDeadlines {
     const { node, operations: [ownOperation] } = session;
     if (ownOperation.isTaken || ownOperation.arrival === undefined) return false;
     const { nowMs } = this.#world.scheduler;
-    const ownMs = ownOperation.arrival.atMs;
+    const ownArrivalMs = ownOperation.arrival.atMs;
     return largeSessions.some((other) =>
       other.operations.some((write) => {
         if (!write.isTaken) return false;
         // Nodes exchange the age of a reservation, which a faster clock overstates.
         const skew = Math.max(1, other.node.clockRules.rate / node.clockRules.rate);
-        const isEarlier = nowMs - (nowMs - write.arrival!.atMs) * skew <= ownMs;
+        const isEarlier = nowMs - (nowMs - write.arrival!.atMs) * skew <= ownArrivalMs;
         return isEarlier && this.#keysOf(ownOperation).overlaps(this.#keysOf(write));
       })
     );

@@ -16,7 +16,10 @@ export interface ScenariosOptions {
   readonly snapshot: (node: SimNode) => void;
 }
 
-/** Ways in which a leader loses its followers. */
+/**
+ * Ways in which a leader loses its followers: see `#loseFollowers`. A "deaf" leader receives
+ * nothing, and a "mute" one sends nothing. With "usurped" and "forgotten", a rival campaigns.
+ */
 const FOLLOWER_LOSSES = [
   "alone",
   "deaf",
@@ -70,6 +73,7 @@ export class Scenarios {
     this.#loseFollowers(leader, way, forMs);
     const isLease = areClocksFair && random.next() < 0.7;
     const everyMs = 2 + random.next() * 10;
+    // `everyMs` also serves as the random number for this choice.
     const levelWithoutLease = everyMs < 7 ? "stale 20ms" : "linearizable";
     const level = isLease ? "lease" : levelWithoutLease;
     for (let atMs = 0; atMs < forMs; atMs += everyMs) {
@@ -127,7 +131,7 @@ export class Scenarios {
     const { voters = [] } = world.oracle.configuration ?? {};
     const others = world.nodes.filter((node) => node !== leader && voters.includes(node.id));
     if (leader === undefined || others.length < 2) return false;
-    const victims = [leader, ...others.slice(0, others.length >> 1)];
+    const victims = [leader, ...others.slice(0, Math.floor(others.length / 2))];
     const strike = () => {
       const victim = victims.shift()!;
       crash(victim, /* isPowerLost */ true);
@@ -155,7 +159,7 @@ export class Scenarios {
     const leader = this.#anyLeader();
     const { voters = [] } = world.oracle.configuration ?? {};
     const nodes = world.nodes.filter(({ id }) => voters.includes(id));
-    const minority = (nodes.length - 1) >> 1;
+    const minority = Math.floor((nodes.length - 1) / 2);
     const count = byMajority ? nodes.length - (random.next() < 0.7 ? minority : 0) : minority;
     if (leader === undefined || count === 0) return false;
     const isLeaderLast = random.next() < 0.7;
@@ -335,17 +339,17 @@ export class Scenarios {
     const { world, workload, random, later } = this.#options;
     const { electionTimeoutMs, areClocksFair } = world;
     const leader = this.#anyLeader();
-    const next = random.pick(world.nodes);
-    if (leader === undefined || next === leader || next.id === 0) return false;
+    const successor = random.pick(world.nodes);
+    if (leader === undefined || successor === leader || successor.id === 0) return false;
     const level = areClocksFair ? "lease" : "linearizable";
-    const send = SimClient.openPipeline(world, workload, next, level);
+    const send = SimClient.openPipeline(world, workload, successor, level);
     later(random.next() * 20, () => {
-      leader.process?.enter(() => leader.group?.transferLeader(next.id));
+      leader.process?.enter(() => leader.group?.transferLeader(successor.id));
     });
     const everyMs = 0.5 + random.next() * 4;
     for (let atMs = 0; atMs < electionTimeoutMs; atMs += everyMs) {
       later(atMs, () => send(workload.targeted("read", level)));
-      if (random.next() < 0.2) later(atMs, () => this.#writeElsewhere(next));
+      if (random.next() < 0.2) later(atMs, () => this.#writeElsewhere(successor));
     }
     return true;
   }
@@ -443,7 +447,10 @@ export class Scenarios {
       const id = configuration?.learners.find((each) =>
         configuration.addresses[each] === node.address && !node.ids.includes(each)
       );
-      if (id === undefined) return left-- > 0 ? later(2, poll) : undefined;
+      if (id === undefined) {
+        if (left-- > 0) later(2, poll);
+        return;
+      }
       world.note(`scenario: ${node.name} does not hear that it has joined`);
       world.isolate(node);
       if (isRemoved) later(random.next() * 100, () => remove(id));

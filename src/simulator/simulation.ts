@@ -179,7 +179,7 @@ class Simulation {
     if (!isComplete()) await this.#within(SELECTION_MS, isComplete);
   }
 
-  /** Whether all invariants hold, and still apply. */
+  /** Whether all invariants hold, and still apply: they do not once writes may have been lost. */
   get #invariantsHold(): boolean {
     return this.#oracle.violation === undefined && !this.#oracle.hasLost;
   }
@@ -373,8 +373,9 @@ class Simulation {
     this.#nemesis!.heal();
     for (const client of this.#clients) client.stop();
     // A cluster that is not founded yet needs time for its requests, which may wait for long.
-    const foundedMs = nowMs + (this.#oracle.commit === 0 ? CONVERGE_MS : 0);
-    const leaderByMs = foundedMs + LEADER_TIMEOUTS * 2 * this.#world.baseTimeoutMs;
+    const foundedByMs = nowMs + (this.#oracle.commit === 0 ? CONVERGE_MS : 0);
+    // A randomized election timeout is up to twice the base timeout.
+    const leaderByMs = foundedByMs + LEADER_TIMEOUTS * 2 * this.#world.baseTimeoutMs;
     const hasLeader = await this.#runUntil(() => this.#world.leader !== undefined, leaderByMs);
     if (!hasLeader) {
       return this.#reportStuck("a leader within 20 election timeouts", "there is none");

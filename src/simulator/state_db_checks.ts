@@ -10,7 +10,10 @@ import { type StoredEntry, storedTrees } from "./stored_trees.ts";
 import { type SqlDatabase, SqliteError, type SqlStatement } from "../storage/sqlite/types.ts";
 import { messageOf } from "../base/errors.ts";
 
-/** Possible inconsistencies in a state.db, each with a query that finds the affected rows. */
+/**
+ * Possible inconsistencies in a state.db, each with a query that finds the affected rows. A `slot`
+ * is not a hash slot: it holds the keys of one database (storage/flush/schema.ts).
+ */
 const INCONSISTENCIES: readonly (readonly [what: string, query: string])[] = [
   [
     "no database has the keys of slot",
@@ -64,10 +67,15 @@ export function findInconsistency(state: SqlDatabase): string | undefined {
   }
 }
 
-/** Whether a stream has entries of a group or consumer that it does not have. */
+/**
+ * Whether a stream has entries of a group or consumer that it does not have. A group or consumer
+ * has its number as `tag`, and the entries that belong to it have that number as `key`.
+ */
 function hasOrphans(entries: readonly StoredEntry[]): boolean {
-  const owners = entries.filter(({ section }) => section === GROUPS || section === CONSUMERS);
-  const ownerTags = owners.map(({ tag }) => tag);
-  const owned = [CONSUMERS, PENDING, CONSUMER_PENDING, DELIVERIES];
-  return entries.some(({ section, key }) => owned.includes(section) && !ownerTags.includes(key));
+  const groupsAndConsumers = entries.filter(({ section }) =>
+    section === GROUPS || section === CONSUMERS
+  );
+  const numbers = groupsAndConsumers.map(({ tag }) => tag);
+  const sections = [CONSUMERS, PENDING, CONSUMER_PENDING, DELIVERIES];
+  return entries.some(({ section, key }) => sections.includes(section) && !numbers.includes(key));
 }

@@ -64,12 +64,14 @@ export function entriesOfTree(
 type Query = (text: string) => readonly Record<string, unknown>[];
 
 /**
- * Returns the entries of all trees of the databases, by owner. Throws if a tree is damaged, has
- * another size than its key says, or leaves pages behind.
+ * Returns the entries of all trees of the databases, by owner: the id that links a key to its
+ * pages. Throws if a tree is damaged, has another size than its key says, or leaves pages behind.
  */
 export function storedTrees(query: Query): Map<number, StoredEntry[]> {
   const liveKeysQuery =
     "SELECT * FROM keys WHERE owner IS NOT NULL AND slot IN (SELECT slot FROM database)";
+  // The pages that do not await a purge. A `slot` holds the keys of one database. The first byte of
+  // `value` is the root's level, so `value >= x'01'` means that the tree has further pages.
   const pages = new Map(
     query(
       "SELECT * FROM page WHERE owner NOT IN (SELECT owner FROM purge_owner UNION " +

@@ -32,6 +32,8 @@ const SHRINK_ORDER: readonly { name: AccountName; level: number; keeps: number }
 const HELD: readonly AccountName[] = ["tracking", "replies", "messages", "clients", "connections"];
 /** The `HELD` accounts are summed only at every Nth measurement, as that visits every client. */
 const MEASUREMENTS_PER_SUM = 12;
+/** From this fraction of their limit on, the `HELD` accounts end `mayBuffer`. */
+const NEARLY_FULL = 7 / 8;
 /** A command uses up to this multiple of its memory limit, for example for the heap of a script. */
 const COMMAND_FACTOR = 4;
 
@@ -42,9 +44,7 @@ const COMMAND_FACTOR = 4;
 const GARBAGE_SHARE = { margin: 1 / 7, free: 0.4 } as const;
 /** With little garbage, the next GC waits for this multiple of the duration of the last GC. */
 const PAUSE_FACTOR = 20;
-/**
- * Near its limit, the process is also measured at this interval for as long as its size changes.
- */
+/** Near its limit, the process is also measured at this interval while its size changes. */
 const WATCH_MS = 2;
 
 /** Input takes up to this many times its size when it is decoded, copied and logged. */
@@ -83,7 +83,6 @@ export class MemoryBudget {
   /** The queue of large requests from their execution until their reply. */
   readonly running: ByteQueue;
   readonly messages: SharedMessages = new SharedMessages();
-  /** The number of forced GCs. */
   gcCount = 0;
   /** Whether the pressure was high at the last measurement. */
   isShort = false;
@@ -113,7 +112,7 @@ export class MemoryBudget {
    */
   #wantedBytes: number | undefined;
   /** The free bytes when the last watch timer was set; undefined while that timer is pending. */
-  #watchedBytes: number | undefined = 0;
+  #watchedFreeBytes: number | undefined = 0;
 
   /** Without `process`, only the limits of the accounts apply. */
   constructor(plan: MemoryPlan, clock: Clock, process?: ProcessMemory) {
@@ -129,6 +128,7 @@ export class MemoryBudget {
     this.running = running;
     this.arriving = arriving;
     // The bytes that a stalled client has sent are charged to `clients` instead of `requests`.
+    // With `bytesMax`, this function first drops the largest stalled clients beyond that size.
     const stalledBytes = (bytesMax = Infinity) =>
       dropLargest(arriving.stalled, bytesMax, {
         sizeOf: (holder) => arriving.bytesOf(holder),
@@ -161,7 +161,7 @@ export class MemoryBudget {
 
   /** Whether clients may buffer more than the minimum without the risk of being disconnected. */
   get mayBuffer(): boolean {
-    return this.#heldBytes < this.plan.heldBytes * 7 / 8 &&
+    return this.#heldBytes < this.plan.heldBytes * NEARLY_FULL &&
       !this.hasReached((LEVEL.high + LEVEL.critical) / 2);
   }
 
@@ -229,7 +229,8 @@ export class MemoryBudget {
     sinceGc.freeBytes = Math.max(sinceGc.freeBytes, freeBytes);
     if (freeBytes - comingBytes < highBytes) {
       const usableBytes = sinceGc.freeBytes - gauge.freeBytesAt(LEVEL.ceiling);
-      const isWorthwhile = sinceGc.freeBytes - freeBytes + this.#releasedBytes + comingBytes >=
+      const garbageBytes = sinceGc.freeBytes - freeBytes + this.#releasedBytes;
+      const isWorthwhile = garbageBytes + comingBytes >=
         Math.max(garbageBytesMin, GARBAGE_SHARE.free * usableBytes);
       if (isWorthwhile || this.#clock.monotonicMs() >= sinceGc.untilMs) {
         this.#wantedBytes = comingBytes;
@@ -237,6 +238,7 @@ export class MemoryBudget {
       }
     }
     this.isShort = freeBytes < highBytes;
+    // Measure at least 32 times while the margin fills, and four times as often under pressure.
     this.#untilMeasuredBytes = Math.min(this.plan.stepBytes, gauge.marginBytes / 32) /
       (this.isShort ? 4 : 1);
     if (freeBytes < highBytes + garbageBytesMin) this.#watch(freeBytes);
@@ -257,10 +259,10 @@ export class MemoryBudget {
 
   /** Measures again after WATCH_MS, unless a timer is pending or the free memory is unchanged. */
   #watch(freeBytes: number): void {
-    if (this.#watchedBytes === undefined || this.#watchedBytes === freeBytes) return;
-    this.#watchedBytes = undefined;
+    if (this.#watchedFreeBytes === undefined || this.#watchedFreeBytes === freeBytes) return;
+    this.#watchedFreeBytes = undefined;
     this.#clock.after(WATCH_MS, () => {
-      this.#watchedBytes = freeBytes;
+      this.#watchedFreeBytes = freeBytes;
       this.check();
     });
   }
@@ -285,7 +287,7 @@ export class MemoryBudget {
   #limitHeldAccounts(): void {
     const { gauge, plan: { heldBytes, commandBytes } } = this;
     this.#measurements = this.#heldBytes = 0;
-    if (this.#process !== undefined && this.processBytes < heldBytes * 7 / 8) return;
+    if (this.#process !== undefined && this.processBytes < heldBytes * NEARLY_FULL) return;
     this.#heldBytes = HELD.reduce((sum, name) => sum + this.#bytesOf(name), 0);
     // Half of a large command's reserve is for its arguments, which stay in memory while it runs.
     let excessBytes = this.#heldBytes + gauge.reservedBytes() / 2 - heldBytes;
@@ -306,6 +308,7 @@ export class MemoryBudget {
   /** Frees up to `bytes` of an account, from its largest owners first. Returns the bytes freed. */
   #shrink(name: AccountName, bytes: number, keeps: number): number {
     const bytesBefore = this.#bytesOf(name);
+    // Scale the limit down if other processes have taken a part of the planned memory.
     const limitBytes = this.plan.limits[name] * this.gauge.capacityBytes / this.plan.totalBytes;
     const bytesMax = Math.max(bytesBefore - bytes, keeps * limitBytes);
     if (bytesBefore <= bytesMax) return 0;

@@ -33,7 +33,7 @@ interface HolderEntry {
   /** When the holder began to wait, on the queue's clock `#nowMs`. */
   sinceMs: number;
   /** The holder's `movedBytes` when it stalled. */
-  stalledAt: number | undefined;
+  movedAtStall: number | undefined;
   readonly timer: StallTimer;
 }
 
@@ -62,13 +62,13 @@ export class ByteQueue {
   #reservedBytes = 0;
   #waiterCount = 0;
   /** The clock for the timeouts of waiting holders. It advances by `CHECK_MS` at each check. */
-  #nowMs = 0;
-  /** The value of `#nowMs` when the queue last made progress. */
-  #progressMs = 0;
+  #waitClockMs = 0;
+  /** The value of `#waitClockMs` when the queue last made progress. */
+  #progressAtMs = 0;
   /** The clock for clients' stalls: the elapsed time, but at most CLIENT_MS_MAX for each check. */
-  #clientMs = 0;
-  /** The value of `#clientMs` when the exempt holder last stalled. */
-  #exemptStalledMs = -Infinity;
+  #stallClockMs = 0;
+  /** The value of `#stallClockMs` when the exempt holder last stalled. */
+  #exemptStalledAtMs = -Infinity;
   #isScheduled = false;
 
   constructor(clock: Clock, bytesMax: () => number) {
@@ -106,12 +106,12 @@ export class ByteQueue {
     this.bytes += bytes - entry.bytes;
     entry.bytes = bytes;
     entry.neededBytes = neededBytes;
-    if (entry.state === "stalled" && holder.movedBytes?.() === entry.stalledAt) return true;
+    if (entry.state === "stalled" && holder.movedBytes?.() === entry.movedAtStall) return true;
     if (!this.hasWaiters) this.#exempt ??= entry;
     const fits = this.#fits(entry);
     if (fits) this.#setState(entry, "admitted", neededBytes);
     else if (entry.state !== "waiting") {
-      entry.sinceMs = this.#nowMs;
+      entry.sinceMs = this.#waitClockMs;
       // Do not reserve bytes that arrived before the holder's first admission. Otherwise waiting
       // holders would block each other.
       this.#setState(entry, "waiting", entry.reservedBytes > 0 ? Math.min(bytes, neededBytes) : 0);
@@ -142,6 +142,7 @@ export class ByteQueue {
   release(holder: Holder): void {
     const entry = this.#entries.get(holder);
     if (entry === undefined) return;
+    // The state "stalled" gives up the reservation, the wait and the exemption.
     this.#setState(entry, "stalled", 0);
     this.bytes -= entry.bytes;
     this.#entries.delete(holder);
@@ -153,7 +154,7 @@ export class ByteQueue {
 
   /** Restarts the timeouts of the waiters. */
   recordProgress(): void {
-    this.#progressMs = this.#nowMs;
+    this.#progressAtMs = this.#waitClockMs;
   }
 
   /** Wakes the waiting holders that now fit, or that have timed out. */
@@ -163,14 +164,14 @@ export class ByteQueue {
     assert(waiters.length === this.#waiterCount, "each waiter is counted");
     // After a stall, exempt the newest waiter instead of the oldest. Clients often fail together,
     // for example behind a proxy, and the newest one is the most likely to be alive.
-    const isAfterStall = this.#clientMs - this.#exemptStalledMs < STALL.reservationMs;
+    const isAfterStall = this.#stallClockMs - this.#exemptStalledAtMs < STALL.reservationMs;
     this.#exempt ??= waiters.at(isAfterStall ? -1 : 0);
     for (const entry of waiters) {
       if (entry.state !== "waiting") continue;
       const { holder, sinceMs, neededBytes, reservedBytes } = entry;
       const fits = this.#fits(entry);
-      const endMs = Math.max(sinceMs, this.#progressMs) + (holder.timeoutMs ?? Infinity);
-      if (!fits && this.#nowMs < endMs) continue;
+      const endMs = Math.max(sinceMs, this.#progressAtMs) + (holder.timeoutMs ?? Infinity);
+      if (!fits && this.#waitClockMs < endMs) continue;
       this.#setState(entry, "admitted", fits ? neededBytes : reservedBytes);
       holder.proceed?.(fits);
     }
@@ -193,7 +194,7 @@ export class ByteQueue {
       neededBytes: 0,
       reservedBytes: 0,
       sinceMs: 0,
-      stalledAt: undefined,
+      movedAtStall: undefined,
       timer: new StallTimer(),
     };
     this.#entries.set(holder, entry);
@@ -202,7 +203,7 @@ export class ByteQueue {
 
   /** Sets a holder's state and reservation, and updates the queue's totals. */
   #setState(entry: HolderEntry, state: HolderEntry["state"], reservedBytes: number): void {
-    if (state !== entry.state) entry.timer.read(undefined, this.#clientMs);
+    if (state !== entry.state) entry.timer.read(undefined, this.#stallClockMs);
     if (state === "stalled" && this.#exempt === entry) this.#exempt = undefined;
     this.#waiterCount += Number(state === "waiting") - Number(entry.state === "waiting");
     this.#reservedBytes += reservedBytes - entry.reservedBytes;
@@ -227,8 +228,8 @@ export class ByteQueue {
     const startMs = this.#clock.monotonicMs();
     this.#clock.after(CHECK_MS, () => {
       this.#isScheduled = false;
-      this.#nowMs += CHECK_MS;
-      this.#clientMs += Math.min(CLIENT_MS_MAX, this.#clock.monotonicMs() - startMs);
+      this.#waitClockMs += CHECK_MS;
+      this.#stallClockMs += Math.min(CLIENT_MS_MAX, this.#clock.monotonicMs() - startMs);
       const timed = this.#entriesInState("admitted").filter(({ holder }) => holder.movedBytes);
       if (timed.length > 0 || this.hasWaiters) this.#scheduleCheck();
       for (const entry of timed) this.#checkStall(entry);
@@ -239,11 +240,11 @@ export class ByteQueue {
   /** Takes away the reservation of a holder whose client is stalled for `STALL.reservationMs`. */
   #checkStall(entry: HolderEntry): void {
     const movedBytes = entry.holder.movedBytes?.();
-    const stalledMs = entry.timer.read(movedBytes, this.#clientMs);
+    const stalledMs = entry.timer.read(movedBytes, this.#stallClockMs);
     if (stalledMs === 0 && movedBytes !== undefined) this.recordProgress();
     if (stalledMs < STALL.reservationMs) return;
-    if (entry === this.#exempt) this.#exemptStalledMs = this.#clientMs;
-    entry.stalledAt = movedBytes;
+    if (entry === this.#exempt) this.#exemptStalledAtMs = this.#stallClockMs;
+    entry.movedAtStall = movedBytes;
     this.#setState(entry, "stalled", 0);
     if (this.hasWaiters) this.onStall();
   }

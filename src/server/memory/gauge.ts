@@ -44,15 +44,12 @@ export interface ProcessMemory {
 export class MemoryGauge {
   /** The size that the process could reach, given the memory that other processes use. */
   capacityBytes: number;
-  /**
-   * The memory that incomplete large commands in the log will still need. A node cannot refuse
-   * them.
-   */
+  /** The memory that incomplete large commands in the log still need. They cannot be refused. */
   reservedBytes: () => number = () => 0;
   readonly #plan: MemoryPlan;
   readonly #clock: Clock;
   readonly #process: ProcessMemory | undefined;
-  #checkedMs = -Infinity;
+  #checkedAtMs = -Infinity;
 
   constructor(plan: MemoryPlan, clock: Clock, process?: ProcessMemory) {
     this.capacityBytes = plan.totalBytes;
@@ -61,7 +58,10 @@ export class MemoryGauge {
     this.#process = process;
   }
 
-  /** The _margin_: the memory that the process tries to keep free. See `LEVEL`. */
+  /**
+   * The _margin_: the memory that the process tries to keep free (see `LEVEL`). It is an eighth of
+   * the capacity. A small machine keeps more: 30 %, up to 56 MiB.
+   */
   get marginBytes(): number {
     const bytes = Math.min(this.capacityBytes, 2 * this.#plan.heapBytes);
     return Math.floor(Math.max(bytes / 8, Math.min(56 * MIB, bytes * 0.3)));
@@ -73,18 +73,21 @@ export class MemoryGauge {
     return Math.max(level * marginBytes, LEVEL.ceiling * marginBytes + this.reservedBytes());
   }
 
-  /** The free bytes now. The last eighth of V8's heap counts as the margin. */
+  /**
+   * The free bytes now, of the system or of V8's heap, whichever is less. The heap's free fraction
+   * is scaled so that its last eighth equals the margin.
+   */
   measureFreeBytes(): number {
     if (this.#process === undefined) return this.capacityBytes;
     const { totalBytes, heapBytes } = this.#plan;
     const bytes = this.#process.privateBytes();
     const nowMs = this.#clock.monotonicMs();
-    if (nowMs - this.#checkedMs >= CAPACITY_CHECK_MS) {
-      this.#checkedMs = nowMs;
+    if (nowMs - this.#checkedAtMs >= CAPACITY_CHECK_MS) {
+      this.#checkedAtMs = nowMs;
       const possibleBytes = bytes + (this.#process.availableBytes?.() ?? Infinity);
       this.capacityBytes = Math.min(totalBytes, Math.max(CAPACITY_BYTES_MIN, possibleBytes));
     }
-    const heapShare = (this.#process.heapBytes?.() ?? 0) / (HEAP_SHARE * heapBytes);
-    return Math.min(this.capacityBytes - bytes, 8 * this.marginBytes * (1 - heapShare));
+    const usedHeapShare = (this.#process.heapBytes?.() ?? 0) / (HEAP_SHARE * heapBytes);
+    return Math.min(this.capacityBytes - bytes, 8 * this.marginBytes * (1 - usedHeapShare));
   }
 }

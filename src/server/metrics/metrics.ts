@@ -28,7 +28,7 @@ const CODE_BYTES_MAX = 30;
 const CODES_MAX = 128;
 const OTHER_CODES = "ERRORSTATS_OVERFLOW";
 
-/** Redis reports the largest buffers of the last eight seconds. */
+/** Redis reports the largest buffers of the last eight seconds. `RecentMax` spans two periods. */
 const RECENT_MS = 4000;
 
 /** The counters that `Metrics.sample` turns into rates. */

@@ -25,7 +25,7 @@ export class Stalls {
       .map((cause) => [cause, { count: 0, ms: 0 }]),
   );
   readonly #options: StallsOptions;
-  readonly #workedMs = new Float64Array(WORK.length);
+  readonly #totalsAtLastTimerMs = new Float64Array(WORK.length);
   #gcCount = 0;
   /** The last stall. It is counted at the next timer, because a GC is reported only afterwards. */
   #lastStall?: { readonly cause: StallCause; readonly ms: number; readonly gcsBefore: number };
@@ -43,10 +43,11 @@ export class Stalls {
       this.#count(isGc ? "garbage-collection" : cause, ms);
     }
     let cause: StallCause = "other";
+    // Go backwards, so that the first matching kind of work wins.
     for (let at = WORK.length - 1; at >= 0; at--) {
-      const workedMs = this.#options.workedMs[WORK[at]]();
-      if (workedMs - this.#workedMs[at] >= lateMs / 2) cause = WORK[at];
-      this.#workedMs[at] = workedMs;
+      const totalMs = this.#options.workedMs[WORK[at]]();
+      if (totalMs - this.#totalsAtLastTimerMs[at] >= lateMs / 2) cause = WORK[at];
+      this.#totalsAtLastTimerMs[at] = totalMs;
     }
     const gcsBefore = this.#gcCount;
     this.#lastStall = lateMs < STALL_MS ? undefined : { cause, ms: lateMs, gcsBefore };

@@ -87,6 +87,7 @@ export class ColdReads {
    */
   run(pending: Pending, answer: () => void): boolean {
     const { session, command } = pending;
+    // `retrying` is set for all reads that `runLoaded` runs, `isRetry` only for the first of them.
     const retrying = this.#retrying?.first.session === session ? this.#retrying : undefined;
     const isRetry = retrying?.first === pending;
     const reusesAttempt = retrying !== undefined && (isRetry || retrying.attempt.isReusable);
@@ -96,11 +97,12 @@ export class ColdReads {
     const startMs = isRetry ? this.#options.clock.monotonicMs() : undefined;
     this.#options.loadData(attempt, pending);
     if (!attempt.isWaiting) {
-      if (stops++ >= STOPS_MAX || earlierMs >= REPEATED_MS_MAX || !isInterruptible(command)) {
+      if (stops >= STOPS_MAX || earlierMs >= REPEATED_MS_MAX || !isInterruptible(command)) {
         answer();
         return true;
       }
       if (attempt.run(answer)) return true;
+      stops++;
     }
     const sinceMs = this.#options.clock.monotonicMs();
     const spentMs = earlierMs + sinceMs - (startMs ?? sinceMs);
@@ -129,6 +131,7 @@ export class ColdReads {
       const { reads, first: { startMs, deadlineMs }, sinceMs } = waiting;
       // A write that is tried as a read must run even if its client has disconnected.
       const isGone = session.closed && reads.every(({ command }) => command.tries === undefined);
+      // Each wait for the disk gets the read's whole timeout.
       if (!isGone && nowMs < sinceMs + deadlineMs - startMs) continue;
       this.#end(session, waiting);
       for (const pending of reads) {

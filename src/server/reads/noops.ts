@@ -97,7 +97,10 @@ export class Noops {
       let reply: Reply = NOT_A_NOOP;
       // On a slow disk, a cache miss sends the write to the log.
       if (!misses.isSlow) reply = this.#noopReplyOf(command, context, argv);
-      else new Attempt(misses, true).run(() => reply = this.#noopReplyOf(command, context, argv));
+      else {
+        new Attempt(misses, /* isUrgent */ true)
+          .run(() => reply = this.#noopReplyOf(command, context, argv));
+      }
       return bytes > TRIED_BYTES_MAX ? NOT_A_NOOP : reply;
     } catch {
       // The state machine will get the same error, and handles it: see undo.ts.

@@ -157,7 +157,7 @@ export class Reads {
   readonly #age = new DataAge();
   #nextRoundId: number;
   /** `memoryBytes` for the running round. */
-  #memoryBytes = 0;
+  #memoryLimitBytes = 0;
 
   constructor(options: ReadsOptions) {
     this.#options = options;
@@ -221,6 +221,7 @@ export class Reads {
     const lists = [...this.#rounds.values()].map(({ reads }) => reads).concat([this.#gathered]);
     const sessionReads = lastReadsOf(session, lists);
     if (sessionReads.length < session.pendingReads) return false;
+    // Writes that are only tried as reads (`tries`) can always move. Real reads need two checks.
     if (sessionReads.some(({ command }) => command.tries === undefined)) {
       const { raft, leadership } = this.#options;
       // A single voter confirms a read index at no cost, so the write can wait for it.
@@ -275,13 +276,15 @@ export class Reads {
     }
     const { isLeader, leader } = leadership();
     if (!isLeader && leader === 0) return;
+    // A follower first starts a separate round for its `lease` reads, which may leave no others.
     if (!isLeader && !this.#askByLease(leader, nowMs)) return;
     if (this.#gathered.length === 0 && !this.#age.needsRenewal) return;
     const id = this.#nextRoundId++;
     const reads = this.#gathered;
     // `readIndex` returns undefined if it accepts the request. The answer arrives in
     // `onIndexConfirmed` or, from another node, in `onIndexReceived`.
-    if (isLeader ? raft.readIndex(id) === undefined : link.requestReadIndex(leader, id)) {
+    const isAsked = isLeader ? raft.readIndex(id) === undefined : link.requestReadIndex(leader, id);
+    if (isAsked) {
       this.#gathered = [];
       this.#age.needsRenewal = false;
       const askedOf = isLeader ? 0 : leader;
@@ -521,8 +524,10 @@ export class Reads {
     }
     // A no-op write of `disk` durability goes to the log while applied entries are not yet durable,
     // because its reply must not depend on entries that may be lost.
-    const isTried = command.tries !== undefined && !pending.inMemory;
-    if (isTried && context.ops.applied.index > this.#options.raft.durableIndex) return NOT_A_NOOP;
+    const needsDisks = command.tries !== undefined && !pending.inMemory;
+    if (needsDisks && context.ops.applied.index > this.#options.raft.durableIndex) {
+      return NOT_A_NOOP;
+    }
     // A tried write may reuse the result of its first check (noops.ts).
     const { noopCheck } = pending;
     if (noopCheck !== undefined && this.noops.isCurrent(noopCheck, context)) return noopCheck.reply;
@@ -530,8 +535,8 @@ export class Reads {
     context.replyBytesLeft = unread.freeBytes;
     this.#calls.caller = pending.session;
     const memory = context.ops.work.memory;
-    const memoryBytes = this.#memoryBytes;
-    memory.begin(memoryBytes, /* isWriting */ false);
+    const limitBytes = this.#memoryLimitBytes;
+    memory.begin(limitBytes, /* isWriting */ false);
     try {
       return command.waiting === undefined
         ? context.runRead(command, pending.argv)
@@ -540,7 +545,7 @@ export class Reads {
       if (error === NOT_LOADED) throw error;
       pending.session.onGiveUp?.();
       if (error instanceof ShortOfMemory) return NO_SPACE_NOW;
-      if (error instanceof TooMuchMemory) return tooMuchMemory(memoryBytes);
+      if (error instanceof TooMuchMemory) return tooMuchMemory(limitBytes);
       if (error instanceof ReplyTooLong) return unread.refusalForError(error);
       return undo().replyForReadError(error);
     } finally {
@@ -554,6 +559,7 @@ export class Reads {
     const { hits, misses } = lookups;
     let reply: Reply | undefined;
     if (this.#cold.run(pending, () => reply = this.#answer(pending, pending.command))) return reply;
+    // The read will run again, so take back its keyspace hits and misses.
     Object.assign(lookups, { hits, misses });
     this.#calls.drop();
     return WAITS_FOR_DISK;
@@ -592,7 +598,7 @@ export class Reads {
     const exactNowMs = time.exactNowMs();
     context.beginEntry(ops.applied, Math.floor(exactNowMs));
     context.readWallUs = time.wallUs(exactNowMs);
-    this.#memoryBytes = this.#options.memoryBytes();
+    this.#memoryLimitBytes = this.#options.memoryBytes();
     const timer = this.#timer;
     timer.start();
     let spentMs = 0;

@@ -110,10 +110,11 @@ export function isScriptWithoutFlags(
   { session, command, argv: request }: Call,
 ): boolean {
   const args = withoutWrappers(request);
+  // The wrapper is `IDEMPOTENT key ttl-ms command…`.
   const [name, script] = command.name === "idempotent"
     ? [args[3]?.toLowerCase(), args[4]]
     : [command.name, args[1]];
-  if (name !== "evalsha" && name !== "eval" || script === undefined) return false;
+  if ((name !== "evalsha" && name !== "eval") || script === undefined) return false;
   const text = name === "eval"
     ? script
     : scripting.table.find(session.tenantId, script.toLowerCase());

@@ -71,6 +71,7 @@ export class ShortReads {
         const { dataBytes = 0, size = 0, type } = record ?? {};
         bytes += dataBytes + (type === "string" ? 0 : size * ELEMENT_BYTES);
       }
+      // Further arguments, such as a range, may select only a short part. Run the read to find out.
       const mayBePart = read.argv.length > 1 + keys.length;
       if (bytes < BYTES_MAX || (mayBePart && this.#measure(read, BYTES_MAX) < BYTES_MAX)) bytes = 0;
     });

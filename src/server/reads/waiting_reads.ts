@@ -6,7 +6,7 @@ import { NO_SPACE_NOW, type UnreadReplies } from "../clients/unread_replies.ts";
 const GRACE_MS = 1000;
 
 interface Waiter {
-  /** The memory that the reply needs. */
+  /** The memory that the reply needs; 0 if that is unknown. */
   readonly bytes: number;
   /** The size of all clients' unread replies when the read last ran. */
   readonly unreadBytes: number;
@@ -37,7 +37,6 @@ export class WaitingReads {
     this.#options = options;
   }
 
-  /** Whether no read waits. */
   get isEmpty(): boolean {
     return this.#waiting.size === 0;
   }
@@ -76,8 +75,9 @@ export class WaitingReads {
     this.#answeredCount = 0;
     for (const [pending, waiter] of this.#waiting) {
       const { session } = pending;
-      const renewedMs = nowMs + pending.deadlineMs - pending.startMs;
-      if (hasAnswered || (isSending && waiter.unreadBytes > 0)) waiter.deadlineMs = renewedMs;
+      const renewedDeadlineMs = nowMs + pending.deadlineMs - pending.startMs;
+      const hasProgress = hasAnswered || (isSending && waiter.unreadBytes > 0);
+      if (hasProgress) waiter.deadlineMs = renewedDeadlineMs;
       if (session.deferredReads[0] !== pending || session.outputBlocked) {
         // The read is being retried, has ended, or waits for its own client.
         const endMs = Math.max(waiter.deadlineMs, session.readsKeptUntilMs);
@@ -89,9 +89,10 @@ export class WaitingReads {
         proceed(session, nowMs + GRACE_MS);
       } else {
         const mayFit = isDue || waiter.bytes > 0 || unread.bytes < waiter.unreadBytes;
-        if (!mayFit || waiter.bytes > freeBytes || retries-- <= 0) continue;
+        if (!mayFit || waiter.bytes > freeBytes || retries === 0) continue;
+        retries--;
         freeBytes -= waiter.bytes;
-        proceed(session, renewedMs);
+        proceed(session, renewedDeadlineMs);
       }
     }
   }

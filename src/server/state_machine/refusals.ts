@@ -47,6 +47,7 @@ export class Refusals {
     if (!isWrite || resolveWaiting(argv[0]) !== undefined) return failure;
     const isFreeing = context.version >= SINCE.calibratedWork && onlyFrees(command);
     if (isFreeing && tenant.exists) return failure;
+    // A write that failed in an earlier attempt costs the tenant its whole work limit.
     if (tenant.exists && failure !== undefined) limit.tenants.charge(tenant);
     return refusal;
   }

@@ -255,6 +255,7 @@ export class StateMachine implements EntryApplier {
       this.#local.recordExpiryPass(this.#local.monotonicMs() - startMs);
       this.#steps.end(progress);
     }
+    // While expired keys remain, each write first deletes the expired data of its own keys.
     const isBehind = isExpiryDue && this.#ops.nextExpiryMs() <= throughMs &&
       this.#context.version >= SINCE.expiredAsDeleted;
     this.#context.expireKeysOf = isBehind ? this.#expireKeysOf : undefined;
@@ -312,9 +313,8 @@ export class StateMachine implements EntryApplier {
   /** The first entry of a term may record lost writes, and so start a new timeline. */
   #applyNoop(state: AppliedState, entry: Entry): void {
     if (state.version < SINCE.timelines) return;
-    if (applyNoop(entry, this.#ops, this.#metadata.settings)) {
-      state.digest = crc32(entry.data, state.digest);
-    }
+    const startsTimeline = applyNoop(entry, this.#ops, this.#metadata.settings);
+    if (startsTimeline) state.digest = crc32(entry.data, state.digest);
   }
 
   #applyConfiguration(state: AppliedState, { data }: Entry): void {

@@ -35,12 +35,12 @@ export class WorkLimit {
   /** The work units that the running write may spend; Infinity while none runs. */
   #allowedUnits = Infinity;
   /** The memory limit for one command. */
-  #memoryBytes = Infinity;
-  /** How much memory the entry's writes have retained so far. */
-  #keptBytes = 0;
+  #limitBytes = Infinity;
+  /** The changes of the entry's writes so far, which stay in memory until the next flush. */
+  #entryKeptBytes = 0;
   /** The running write's extra allowance: its own size, which the entry already occupies. */
-  #ownBytes = 0;
-  /** Whether the state machine version counts a tenant's `max-work` in calibrated units. */
+  #commandSizeBytes = 0;
+  /** Whether the state machine version counts more kinds of work for `max-work`: see WorkMeter. */
   #isCalibrated = false;
   /** Whether the state machine version skips the rest of a full entry, for its nodes to resend. */
   #defersWhenFull = false;
@@ -51,8 +51,8 @@ export class WorkLimit {
 
   /** `version`: the state machine version. Version 1 has no work limit. */
   beginEntry(version: number, memoryBytes: number): void {
-    this.#memoryBytes = memoryBytes;
-    this.#keptBytes = 0;
+    this.#limitBytes = memoryBytes;
+    this.#entryKeptBytes = 0;
     this.#hasMaxWork = false;
     this.#isCalibrated = version >= SINCE.calibratedWork;
     this.#defersWhenFull = version >= SINCE.deferredCommands;
@@ -71,13 +71,13 @@ export class WorkLimit {
 
   /** Whether the next command would not get the whole memory limit, and so must be deferred. */
   get isFull(): boolean {
-    return this.#defersWhenFull && this.#takenBytes > 0;
+    return this.#defersWhenFull && this.#limitCutBytes > 0;
   }
 
-  /** How much the entry's earlier writes reduce the memory limit of the next write. */
-  get #takenBytes(): number {
-    const exemptBytes = this.#defersWhenFull ? this.#memoryBytes * FULL_SHARE : 0;
-    return Math.max(0, this.#keptBytes - exemptBytes);
+  /** By how much the changes of the entry's earlier writes cut the next write's memory limit. */
+  get #limitCutBytes(): number {
+    const fullAtBytes = this.#defersWhenFull ? this.#limitBytes * FULL_SHARE : 0;
+    return Math.max(0, this.#entryKeptBytes - fullAtBytes);
   }
 
   /** Sets the work and memory limits for a write that is about to run. */
@@ -89,20 +89,23 @@ export class WorkLimit {
     if (this.#entryUnitsLeft !== Infinity) {
       this.#setAllowedUnits(Math.min(this.#nextWriteUnits, units));
     }
-    let ownBytes = 2 * SMALL_VALUE_BYTES;
-    for (let at = 0; at < argv.length; at++) ownBytes += ITEM_BYTES + argv[at].length;
-    this.#ownBytes = ownBytes;
+    // The fixed part lets a small write run even if nothing is left of the limit.
+    let sizeBytes = 2 * SMALL_VALUE_BYTES;
+    for (let at = 0; at < argv.length; at++) sizeBytes += ITEM_BYTES + argv[at].length;
+    this.#commandSizeBytes = sizeBytes;
     this.#work.pressure.relieve();
-    this.#work.memory.begin(ownBytes + this.#memoryBytes - this.#takenBytes, /* isWriting */ true);
+    const allowedBytes = sizeBytes + this.#limitBytes - this.#limitCutBytes;
+    this.#work.memory.begin(allowedBytes, /* isWriting */ true);
   }
 
   /** The reply to the running write if `error` says that it exceeds its memory or `max-work`. */
   refusalFor(error: unknown): ErrorReply | undefined {
     if (error instanceof TooMuchWork && this.#hasMaxWork) return tooMuchWork(this.#tenant);
     if (!(error instanceof TooMuchMemory)) return undefined;
-    if (error instanceof NameTooLong) return tooMuchMemory(this.#memoryBytes, error.message);
-    const hadNearlyAll = this.#takenBytes <= this.#memoryBytes / 8;
-    return hadNearlyAll ? tooMuchMemory(this.#memoryBytes) : NO_MEMORY_NOW;
+    if (error instanceof NameTooLong) return tooMuchMemory(this.#limitBytes, error.message);
+    // Suggest a retry (NO_MEMORY_NOW) only if earlier writes had cut the limit by over an eighth.
+    const hadNearlyWholeLimit = this.#limitCutBytes <= this.#limitBytes / 8;
+    return hadNearlyWholeLimit ? tooMuchMemory(this.#limitBytes) : NO_MEMORY_NOW;
   }
 
   /** Whether the running write has counted no change yet. */
@@ -113,7 +116,7 @@ export class WorkLimit {
   /** Charges the finished command's work and retained memory to the entry and to its tenant. */
   end(): void {
     const memory = this.#work.memory;
-    if (memory.isWriting) this.#keptBytes += Math.max(0, memory.kept - this.#ownBytes);
+    if (memory.isWriting) this.#entryKeptBytes += Math.max(0, memory.kept - this.#commandSizeBytes);
     memory.end();
     if (this.#allowedUnits === Infinity) return;
     const units = this.#allowedUnits - this.#work.unitsLeft;

@@ -3,6 +3,7 @@ import type { Clock, Timer } from "../../base/clock.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import type { DataContext } from "../../commands/data_context.ts";
 import { PROMPT_CHECK_MS } from "../../constants.ts";
+import type { HashOperations } from "../../storage/collections/types.ts";
 import { isInternal } from "../../storage/databases.ts";
 import { NO_EXPIRY, type RedisOperations } from "../../storage/redis_operations.ts";
 import { dueMs, type WallOffsets } from "../../storage/wall_offsets.ts";
@@ -38,7 +39,7 @@ function retime(context: DataContext, db: number, key: Bytes, bytesMax: number):
   if (expireAtMs !== record.expireAtMs) ops.setExpiry(db, key, expireAtMs);
   if (record.type !== "hash") return 0;
   const hash = ops.edit(db, key, "hash");
-  if (hash.expired(Infinity, 1).length === 0) return 0;
+  if (!hasExpiringFields(hash)) return 0;
   const changes: [name: Bytes, value: Bytes, atMs: number][] = [];
   let bytes = 0;
   for (const [name, field] of hash.entries()) {
@@ -153,12 +154,15 @@ function isLate(ops: RedisOperations, db: number, key: Bytes): boolean {
   if (isDueEarlier(wall, record.expireAtMs)) return true;
   if (record.type !== "hash") return false;
   const hash = ops.collection(db, key, "hash");
-  if (hash === undefined || hash.expired(Infinity, 1).length === 0) return false;
+  if (hash === undefined || !hasExpiringFields(hash)) return false;
   for (const [, { expireAtMs }] of hash.entries()) if (isDueEarlier(wall, expireAtMs)) return true;
   return false;
 }
 
-/** Whether a key is due before its position in the order of expiry. */
+function hasExpiringFields(hash: HashOperations): boolean {
+  return hash.expired(/* timeMs */ Infinity, /* limit */ 1).length > 0;
+}
+
 function isDueEarlier(wall: WallOffsets, expireAtMs: number): boolean {
   return expireAtMs !== NO_EXPIRY && dueMs(wall, expireAtMs) < Math.floor(expireAtMs);
 }

@@ -79,6 +79,7 @@ export class LargeCommand {
     return {
       ...withArguments(whole, argv),
       piece,
+      // The client waits only for the last chunk.
       isAbandoned: !isLast,
       ticket: isLast ? whole.ticket : undefined,
     };
@@ -105,6 +106,7 @@ export class Pieces {
   ): BatchCommand | undefined {
     const { db, argv } = applied;
     if (argv[0] !== PIECE_NAME) return applied;
+    // Without `start, total, bytes`, the command drops the earlier chunks.
     if (argv.length !== 4) {
       this.#table.drop(node);
       return undefined;

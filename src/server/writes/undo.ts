@@ -234,8 +234,9 @@ export class Undo {
     failed.steps.set(step, refusal ?? FAILED);
     // Reads do not count towards the limit, because only one node runs them.
     const isWrite = pending?.command.path !== "read";
+    if (isWrite) failed.writes++;
     // Only later steps fail. Earlier ones were answered, and must replay with the same result.
-    if (isWrite && ++failed.writes === FAILED_PER_ENTRY_MAX) failed.lastStep = step;
+    if (isWrite && failed.writes === FAILED_PER_ENTRY_MAX) failed.lastStep = step;
     if (error instanceof TooMuchMemory) failed.rest = NO_MEMORY_NOW;
     if (error instanceof Aborted) return;
     if (refusal !== undefined) {

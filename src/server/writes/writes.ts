@@ -158,26 +158,26 @@ export class Writes {
   #ownSequence = 0;
   #ownSequenceTerm = 0;
   /** The start of the current wait of RESEND_AFTER_MS: the last progress, resend or new leader. */
-  #progressMs = 0;
+  #progressAtMs = 0;
   /**
-   * When a command was last applied, or arrived in an empty outbox. Unlike `#progressMs`, a resend
-   * does not reset it.
+   * When a command was last applied, or arrived in an empty outbox. Unlike `#progressAtMs`, a
+   * resend does not reset it.
    */
-  #lastAppliedMs = 0;
+  #appliedAtMs = 0;
   /** When this node's commands were last seen waiting in the backlog of a link. */
-  #backlogMs = -Infinity;
-  /** Like `#backlogMs`, but only for outbound backlogs. */
-  #forwardingMs = -Infinity;
+  #inBacklogAtMs = -Infinity;
+  /** Like `#inBacklogAtMs`, but only for outbound backlogs. */
+  #inOutboundBacklogAtMs = -Infinity;
   /** The applied index that `onTransfer` last saw, and when it first saw that index. */
   #lastSeenApplied = { index: 0, atMs: -Infinity };
   /** When a command of this node was last applied. */
-  #settledMs = -Infinity;
+  #settledAtMs = -Infinity;
   /** When a full entry last skipped commands of this node. */
-  #deferredMs = -Infinity;
+  #deferredAtMs = -Infinity;
   /** Whether commands that a full entry has skipped still await their resend. */
   #mustResend = false;
   /** When `onTransfer` last looked for commands to withdraw. */
-  #withdrawCheckedMs = -Infinity;
+  #withdrawCheckAtMs = -Infinity;
   /** The term in which the outbox's commands were sent. A new term requires a resend. */
   #term = 0;
   /** Whether the next entry is reserved for forwarded commands, so that they do not starve. */
@@ -287,7 +287,7 @@ export class Writes {
     // entry.
     this.#prefersForwarded = true;
     if (!isOwn) return;
-    this.#deferredMs = this.#progressMs = this.#options.clock.monotonicMs();
+    this.#deferredAtMs = this.#progressAtMs = this.#options.clock.monotonicMs();
     this.#mustResend = true;
     this.#options.schedule();
   }
@@ -297,11 +297,11 @@ export class Writes {
     const { clock, leadership, notices, identity } = this.#options;
     const nowMs = clock.monotonicMs();
     if (this.#isInBacklog(nowMs, isInbound, backlogMs)) {
-      this.#backlogMs = nowMs;
-      if (!isInbound) this.#forwardingMs = nowMs;
+      this.#inBacklogAtMs = nowMs;
+      if (!isInbound) this.#inOutboundBacklogAtMs = nowMs;
     }
-    if (leadership().isLeader || nowMs - this.#withdrawCheckedMs < BACKGROUND_CHECK_MS) return;
-    this.#withdrawCheckedMs = nowMs;
+    if (leadership().isLeader || nowMs - this.#withdrawCheckAtMs < BACKGROUND_CHECK_MS) return;
+    this.#withdrawCheckAtMs = nowMs;
     if (this.withdraw() === 0) return;
     notices.withdraw(leadership().leader, identity.incarnation, this.outbox.withdrawn);
   }
@@ -311,25 +311,26 @@ export class Writes {
     const { index } = this.#options.ops.applied;
     if (index !== this.#lastSeenApplied.index) this.#lastSeenApplied = { index, atMs: nowMs };
     if (this.outbox.length === 0) return false;
+    // Without a backlog, it can only wait behind this node's own burst, which is being applied.
     if (backlogMs === 0) {
-      return this.outbox.bytes > FORWARDED_BYTES_MAX && nowMs - this.#settledMs < RESEND_AFTER_MS;
+      return this.outbox.bytes > FORWARDED_BYTES_MAX && nowMs - this.#settledAtMs < RESEND_AFTER_MS;
     }
     // Estimate that the command was sent when it arrived, or when the log last advanced. A backlog
     // that began much later is unrelated traffic. On a follower, the entry can come back only after
     // the command has left the outbound backlog.
-    const sentMs = Math.max(
-      this.#progressMs,
+    const sentAtMs = Math.max(
+      this.#progressAtMs,
       this.#lastSeenApplied.atMs,
-      isInbound ? this.#forwardingMs : 0,
+      isInbound ? this.#inOutboundBacklogAtMs : 0,
     );
-    return nowMs - backlogMs < sentMs + RESEND_AFTER_MS;
+    return nowMs - backlogMs < sentAtMs + RESEND_AFTER_MS;
   }
 
   /** Whether commands only wait for a busy link. If so, they neither time out nor are resent. */
   awaitsLink(nowMs: number, requestTimeoutMs: number): boolean {
     const { notices, leadership, isThrottled } = this.#options;
-    if (nowMs - this.#backlogMs >= RESEND_AFTER_MS || this.outbox.length === 0) return false;
-    if (nowMs - this.#lastAppliedMs >= BUSY_TIMEOUTS_MAX * requestTimeoutMs) return false;
+    if (nowMs - this.#inBacklogAtMs >= RESEND_AFTER_MS || this.outbox.length === 0) return false;
+    if (nowMs - this.#appliedAtMs >= BUSY_TIMEOUTS_MAX * requestTimeoutMs) return false;
     return leadership().isLeader ? !isThrottled() : !notices.wasDropped;
   }
 
@@ -343,7 +344,7 @@ export class Writes {
     if (this.#mustResend) this.resend();
     if (!this.hasUnsent && this.#forwarded.length === 0) return;
     if (this.outbox.length === 0 && !this.large.isEmpty) {
-      this.#progressMs = this.#lastAppliedMs = this.#options.clock.monotonicMs();
+      this.#progressAtMs = this.#appliedAtMs = this.#options.clock.monotonicMs();
     }
     this.large.feed(/* isOnlyVoter */ !this.#options.raft.hasOtherVoters);
     const { isLeader, leader, term } = this.#options.leadership();
@@ -396,7 +397,7 @@ export class Writes {
   #push(pending: Pending): void {
     // Restart the progress timers, so that idle time does not count as a lack of progress.
     if (this.outbox.length === 0) {
-      this.#progressMs = this.#lastAppliedMs = this.#options.clock.monotonicMs();
+      this.#progressAtMs = this.#appliedAtMs = this.#options.clock.monotonicMs();
     }
     this.outbox.push(pending);
   }
@@ -438,8 +439,9 @@ export class Writes {
     this.#awaitsEntry = false;
     if (!this.#hasSettled) return;
     this.#hasSettled = false;
-    this.#progressMs = this.#lastAppliedMs = this.#settledMs = this.#options.clock.monotonicMs();
-    this.#gathering.onEntryApplied(this.#progressMs, this.outbox.unsentLength);
+    const nowMs = this.#options.clock.monotonicMs();
+    this.#progressAtMs = this.#appliedAtMs = this.#settledAtMs = nowMs;
+    this.#gathering.onEntryApplied(nowMs, this.outbox.unsentLength);
   }
 
   /**
@@ -479,8 +481,8 @@ export class Writes {
     const next = this.#expectedSequenceOf(segment);
     // There is a gap: earlier commands were dropped. Later ones must not overtake them.
     if (next !== undefined && firstSequence > next) return notices.reportDropped(from);
-    const hasNoSpace = this.#forwardedBytes + bytes.length >
-        Math.min(UNCOMMITTED_BYTES_MAX, WINDOWS_MAX * this.#windowBytes) ||
+    const queueBytesMax = Math.min(UNCOMMITTED_BYTES_MAX, WINDOWS_MAX * this.#windowBytes);
+    const hasNoSpace = this.#forwardedBytes + bytes.length > queueBytesMax ||
       (bytes.length > SMALL_ENTRY_BYTES && !hasSpaceFor(this.waitingBytes + bytes.length));
     if (hasNoSpace) {
       this.#sequences.set(from, { incarnation, next: firstSequence });
@@ -532,13 +534,13 @@ export class Writes {
     this.#forwardedBytes = 0;
     this.#sequences.clear();
     this.#tickProposed = false;
-    this.#progressMs = this.#options.clock.monotonicMs();
+    this.#progressAtMs = this.#options.clock.monotonicMs();
   }
 
   /** Fails overdue commands. The error says whether they may still be applied. */
   abandonOverdue(nowMs: number, requestTimeoutMs: number = REQUEST_TIMEOUT_MS): void {
     // Do not time out commands that a full entry skipped: they only wait for earlier commands.
-    if (nowMs - this.#deferredMs < requestTimeoutMs) return this.#resendOverdue(nowMs);
+    if (nowMs - this.#deferredAtMs < requestTimeoutMs) return this.#resendOverdue(nowMs);
     // A command is answered after all earlier ones of its connection.
     const waitingSessions = new Set<Session>();
     this.#abandonHeld(nowMs, waitingSessions);
@@ -583,8 +585,9 @@ export class Writes {
   /** On a follower: resends all commands after RESEND_AFTER_MS without progress. */
   #resendOverdue(nowMs: number): void {
     const { isLeader } = this.#options.leadership();
-    if (isLeader || this.outbox.length === 0 || nowMs - this.#progressMs < RESEND_AFTER_MS) return;
-    this.#progressMs = nowMs;
+    if (isLeader || this.outbox.length === 0) return;
+    if (nowMs - this.#progressAtMs < RESEND_AFTER_MS) return;
+    this.#progressAtMs = nowMs;
     this.resend();
   }
 

@@ -25,7 +25,7 @@ interface Announcement extends NewSubscriptions {
   readonly settle: () => void;
   timer: Timer;
   /** When the clients got their confirmation, on the monotonic clock. */
-  confirmedMs: number;
+  confirmedAtMs: number;
 }
 
 /** The requests that one node has not answered. */
@@ -60,7 +60,7 @@ export class Announcements {
         waitsFor: new Set(nodes),
         settle,
         timer: this.#clock.after(OVERTAKE_MS, () => this.#askAgain(announcement)),
-        confirmedMs: Infinity,
+        confirmedAtMs: Infinity,
       };
       for (const node of nodes) {
         const unanswered = this.#unansweredBy(node);
@@ -75,16 +75,16 @@ export class Announcements {
    * `skippedAgoMs` ago. Returns the subscribers that may have missed that message.
    */
   onAnswer(node: NodeId, id: number, skippedAgoMs: number): Set<Subscriber> {
-    const skippedMs = this.#clock.monotonicMs() - skippedAgoMs;
+    const skippedAtMs = this.#clock.monotonicMs() - skippedAgoMs;
     const affected = new Set<Subscriber>();
     const { open } = this.#unansweredBy(node);
     for (const [requestId, announcement] of open) {
       if (requestId > id) break;
-      const { hub, space, names, confirmedMs } = announcement;
+      const { hub, space, names, confirmedAtMs } = announcement;
       open.delete(requestId);
       this.#stopWaiting(announcement, node);
-      if (skippedMs < confirmedMs) continue;
-      for (const each of hub.subscribersAt(skippedMs, space, names)) affected.add(each);
+      if (skippedAtMs < confirmedAtMs) continue;
+      for (const each of hub.subscribersAt(skippedAtMs, space, names)) affected.add(each);
     }
     return affected;
   }
@@ -116,7 +116,7 @@ export class Announcements {
   }
 
   #confirm(announcement: Announcement): void {
-    announcement.confirmedMs = Math.min(announcement.confirmedMs, this.#clock.monotonicMs());
+    announcement.confirmedAtMs = Math.min(announcement.confirmedAtMs, this.#clock.monotonicMs());
     announcement.timer.cancel();
     announcement.settle();
   }

@@ -41,13 +41,13 @@ export interface ChannelsOptions {
  *   receiver to confirm the messages before it. An empty ID asks for no answer.
  * - `known ID [ms since a message was not forwarded]`: answers `counts`.
  * - `publish space channel payload`: forwards a message.
- * - `missed argument …`: reports lost messages (see MissedMessages).
+ * - `missed (tenant space channel age-ms) …`: reports lost messages (see MissedMessages).
  * - `expect ID`: overtakes a delayed `counts`. The receiver forwards all messages until that
  *   `counts` arrives. `expect 0` serves as a ping.
  * - `expects`: answers `expect`, with the same arguments as `known`.
  */
 export class Channels {
-  /** The tenants that have used pub/sub on this node. */
+  /** The `PubSub`, or _hub_, of each tenant that has used pub/sub on this node. */
   readonly hubs: Map<TenantId, PubSub> = new Map();
   readonly flow: PublishFlow;
   readonly recent: RecentMessages;
@@ -57,7 +57,6 @@ export class Channels {
   readonly #peers: PeerMessages;
   readonly #clock: Clock;
   readonly #deliveries: Deliveries;
-  /** The connected members. */
   readonly #connectedNodes = new Set<NodeId>();
   /** The subscriptions on the other members, by `scopedSpaceOf`. */
   readonly #remoteNames = new Map<string, RemoteNames>();
@@ -71,7 +70,7 @@ export class Channels {
   /** By node: the ID of a later `counts` that the node has announced with `expect`. */
   readonly #expectedIds = new Map<NodeId, number>();
   /** When a working connection to each node last ended, or was replaced. */
-  readonly #connectionLostMs = new Map<NodeId, number>();
+  readonly #connectionLostAtMs = new Map<NodeId, number>();
   readonly #announcements: Announcements;
   readonly #exchanges: Exchanges;
   #lastId = 0;
@@ -110,7 +109,7 @@ export class Channels {
       this.#disconnect(this.#announcements.onAnswer(from, Number(id), Number(skippedAgoMs)));
     });
     peers.on("missed", (from, args) => {
-      this.#disconnectAffected(args.slice(1), this.#connectionLostMs.get(from));
+      this.#disconnectAffected(args.slice(1), this.#connectionLostAtMs.get(from));
     });
     peers.watch(this);
   }
@@ -171,18 +170,18 @@ export class Channels {
   }
 
   /**
-   * Disconnects the subscribers that a `missed` report affects. Subscribers from before `lostMs`
+   * Disconnects the subscribers that a `missed` report affects. Subscribers from before `lostAtMs`
    * are disconnected whatever age the report gives, because the clock of a frozen sender may have
    * stopped.
    */
-  #disconnectAffected(args: readonly Bytes[], lostMs: number = -Infinity): void {
+  #disconnectAffected(args: readonly Bytes[], lostAtMs: number = -Infinity): void {
     const nowMs = this.#clock.monotonicMs();
     const subscribers = new Set<Subscriber>();
     for (let at = 0; at + 3 < args.length; at += 4) {
       const [tenant, space, channel, ageMs] = args.slice(at, at + 4);
       if (space !== "channel" && space !== "shard" && space !== ALL_SPACES) continue;
       const hub = this.hubs.get(Number(tenant));
-      const atMs = Math.max(nowMs - Number(ageMs), lostMs);
+      const atMs = Math.max(nowMs - Number(ageMs), lostAtMs);
       for (const each of hub?.receiversAt(atMs, space, channel) ?? []) subscribers.add(each);
     }
     this.#disconnect(subscribers);
@@ -321,9 +320,10 @@ export class Channels {
     this.#peers.send(node, ["missed"].concat(sent.missed.toArgs(this.#clock.monotonicMs())));
   }
 
+  /** Only a working connection counts: one over which the node's subscriptions have arrived. */
   #recordConnectionLoss(node: NodeId): void {
     if (!this.#connectedNodes.has(node) || this.#unsyncedNodes.has(node)) return;
-    this.#connectionLostMs.set(node, this.#clock.monotonicMs());
+    this.#connectionLostAtMs.set(node, this.#clock.monotonicMs());
   }
 
   disconnected(node: NodeId): void {
@@ -373,6 +373,7 @@ export class Channels {
       const isConnected = this.#connectedNodes.has(node);
       let receiversThere = channels?.countAt(node, channel) ?? 0;
       for (const pattern of matching) receiversThere += patterns!.countAt(node, pattern);
+      // Skip a node without receivers, unless some of its subscriptions are still on their way.
       if (
         isConnected && receiversThere === 0 && !this.#unsyncedNodes.has(node) &&
         !this.#expectedIds.has(node)

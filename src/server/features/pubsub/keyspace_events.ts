@@ -112,9 +112,9 @@ export class KeyspaceEvents implements TouchListener {
     if (key !== this.#notify.replacedKey) this.#notify("new", "new", key, db);
   }
 
-  readonly #notify: Notifier = (eventClass, event, key, id, fields) => {
-    const tenant = tenantOf(id);
-    const db = databaseNumber(id);
+  readonly #notify: Notifier = (eventClass, event, key, databaseId, fields) => {
+    const tenant = tenantOf(databaseId);
+    const db = databaseNumber(databaseId);
     const letters = this.#letters.get(tenant);
     if (!letters?.includes(LETTERS[eventClass])) return;
     const has = (letter: string) => letters.includes(letter);

@@ -54,8 +54,7 @@ interface Message {
   readonly space: "channel" | "shard";
   readonly channel: Bytes;
   readonly message: Bytes;
-  /** Whether the message also goes to the other shards. */
-  readonly isForAll: boolean;
+  readonly isForAllShards: boolean;
 }
 
 function bytesOf({ channel, message }: Message): number {
@@ -111,14 +110,15 @@ export class ClientNotifications implements Notifications {
     space: "channel" | "shard",
     channel: Bytes,
     message: Bytes,
-    isForAll = false,
+    isForAllShards = false,
   ): void {
     const { hubs, recent } = this.#options.channels;
-    if (this.replay.isActive || !(isForAll || hubs.has(tenant) || recent.keeps(tenant))) return;
-    const held = { tenant, space, channel, message, isForAll };
+    const isWanted = isForAllShards || hubs.has(tenant) || recent.keeps(tenant);
+    if (this.replay.isActive || !isWanted) return;
+    const held = { tenant, space, channel, message, isForAllShards };
     if (!this.isHolding) return this.#send(held);
     // Messages for other shards count toward the memory of their command.
-    if (isForAll || this.#tryReserve(held)) this.#heldMessages.push(held);
+    if (isForAllShards || this.#tryReserve(held)) this.#heldMessages.push(held);
   }
 
   /**
@@ -136,7 +136,7 @@ export class ClientNotifications implements Notifications {
     const bytesMax = budget.allocates(bytes) ? budget.plan.sharedBytes : HELD_BYTES_MIN;
     if (this.#heldBytes > bytesMax) {
       this.#overflowedTenants.push(tenant);
-      const isKept = (each: Message) => each.isForAll || each.tenant !== tenant;
+      const isKept = (each: Message) => each.isForAllShards || each.tenant !== tenant;
       this.#heldMessages = this.#heldMessages.filter(isKept);
       this.#heldBytes = this.#heldMessages.reduce((sum, each) => sum + bytesOf(each), 0);
       return false;
@@ -145,13 +145,13 @@ export class ClientNotifications implements Notifications {
     return true;
   }
 
-  #send({ tenant, space, channel, message, isForAll }: Message): void {
+  #send({ tenant, space, channel, message, isForAllShards }: Message): void {
     const { channels } = this.#options;
     if (this.isHolding && channels.recent.keeps(tenant)) {
       const place = this.#nextPlace(tenant);
       channels.deliverAndKeep({ tenant, space, channel, payload: message, place });
     } else channels.deliver(tenant, space, channel, message);
-    if (isForAll) this.#options.publishToShards(tenant, channel, message);
+    if (isForAllShards) this.#options.publishToShards(tenant, channel, message);
   }
 
   /** Each tenant has its own ordinals, because nodes differ in which tenants' messages they keep. */

@@ -165,10 +165,10 @@ export class PubSub {
    * for each pattern tried.
    */
   deliver(space: "channel" | "shard", channel: Bytes, payload: Bytes, place?: LogPlace): number {
-    const { tries } = this.#patterns;
+    const triesBefore = this.#patterns.tries;
     const receivers = this.publishHere(space, channel, payload, isForAll, place);
     if (place !== undefined) this.delivered = place;
-    return receivers + (this.#patterns.tries - tries) / 8;
+    return receivers + (this.#patterns.tries - triesBefore) / 8;
   }
 
   /** Whether this node has subscribers to anything but shard channels. */
@@ -343,7 +343,7 @@ export class Subscription implements SubscriptionView {
   /**
    * Announces the added names to the other nodes, so that they forward their messages. Resolves
    * when they have acknowledged. Messages are buffered until `confirmed` is called. Returns
-   * undefined if there are no other nodes.
+   * undefined if there are no other nodes, or within `join`.
    */
   whenAnnounced(): Promise<void> | undefined {
     const waits: Promise<void>[] = [];
@@ -354,7 +354,10 @@ export class Subscription implements SubscriptionView {
     }
     this.#unannounced = [];
     if (waits.length === 0) return undefined;
-    if (this.#isJoining) return void this.#joinedWaits!.push(Promise.all(waits).then(() => {}));
+    if (this.#isJoining) {
+      this.#joinedWaits!.push(Promise.all(waits).then(() => {}));
+      return undefined;
+    }
     const joinedWaits: Promise<void>[] = this.#joinedWaits = [];
     this.#deliveredBeforeWait = this.delivered;
     this.#isWaiting = true;
@@ -364,6 +367,7 @@ export class Subscription implements SubscriptionView {
     });
   }
 
+  /** Whether a further pipelined (UN)SUBSCRIBE may share the wait in progress, through `join`. */
   get isJoinable(): boolean {
     return this.#joinedWaits !== undefined && this.#held.length < PIPELINE_DEPTH_MAX;
   }

@@ -35,7 +35,7 @@ export class ScriptCounts {
   readonly #scripting: ScriptSurroundings;
   readonly #ops: RedisOperations;
   /** By the SHA-1 of a script, or the id of its library. */
-  readonly #calls = new Map<Bytes, Calls>();
+  readonly #callsByScript = new Map<Bytes, Calls>();
   /** The channels that scripts have queried, most recent last. */
   readonly #queriedChannels = new Map<TenantId, { readonly names: Set<Bytes>; bytes: number }>();
 
@@ -52,6 +52,7 @@ export class ScriptCounts {
     request: readonly Bytes[],
   ): readonly [DataCommand, readonly Bytes[]] | undefined {
     const unwrapped = withoutWrappers(request);
+    // `[IDEMPOTENT key ttl-ms] EVAL script numkeys key… arg…`, and likewise EVALSHA and FCALL.
     const argv = command.name === "idempotent" ? unwrapped.slice(3) : unwrapped;
     if (argv.length < 3) return undefined;
     const keysEnd = 3 + Number(argv[2]);
@@ -85,19 +86,20 @@ export class ScriptCounts {
       ? this.#scripting.librariesOf(tenant).find(script)?.[0]
       : undefined;
     const id = library?.source.id ?? script;
-    const known = this.#calls.get(id);
+    const known = this.#callsByScript.get(id);
     if (known !== undefined) return known;
     const text = library?.code ?? this.#scripting.table.find(tenant, script.toLowerCase());
     // The script is unknown, but an earlier command of the pipeline may load it.
     if (text === undefined) return { pubsub: true, idleTime: true };
-    if (this.#calls.size === SCRIPTS_MAX) this.#calls.clear();
-    return this.#calls.set(id, callsIn(text)).get(id)!;
+    if (this.#callsByScript.size === SCRIPTS_MAX) this.#callsByScript.clear();
+    return this.#callsByScript.set(id, callsIn(text)).get(id)!;
   }
 
   #count(tenant: TenantId, args: readonly Bytes[]): LoggedCounts {
     const hub = this.#channels.of(tenant);
-    const listed = [firstNames(hub.eachName("channel")), firstNames(hub.eachName("shard"))];
-    const isComplete = listed.every(({ isAll }) => isAll);
+    const channels = firstNames(hub.eachName("channel"));
+    const shardChannels = firstNames(hub.eachName("shard"));
+    const isComplete = channels.isAll && shardChannels.isAll;
     const selectedNames = isComplete
       ? []
       : [...firstNames(args).names, ...this.#queriedChannels.get(tenant)?.names ?? []];
@@ -107,8 +109,8 @@ export class ScriptCounts {
       );
     return {
       isComplete,
-      channel: counts("channel", listed[0].names),
-      shard: counts("shard", listed[1].names),
+      channel: counts("channel", channels.names),
+      shard: counts("shard", shardChannels.names),
       patterns: hub.nameCount("pattern"),
     };
   }

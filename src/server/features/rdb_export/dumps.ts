@@ -22,7 +22,7 @@ interface SavePoint {
 export interface DumpsOptions {
   readonly storage: Pick<NodeStorage, "directory" | "disk" | "ops" | "rdb" | "metadata">;
   readonly name: string;
-  /** Absent: the data directory. */
+  /** The dump's directory, which a redis-server may have used. Absent: the data directory. */
   readonly place?: DumpPlace;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -47,9 +47,9 @@ export class Dumps implements DumpsView {
   /** The log index of the last dump, or of the start. */
   #savedIndex: number;
   /** When the save in progress began, on the monotonic clock. */
-  #beganMs: number | undefined;
+  #beganAtMs: number | undefined;
   /** When the last save ended, on the monotonic clock. */
-  #endedMs: number;
+  #endedAtMs: number;
   /** Whether no dump is known to have the data, so that a save point does not wait for its time. */
   #isOverdue: boolean;
   /** Whether the directory has files of a redis-server, which the first change outdates. */
@@ -64,7 +64,7 @@ export class Dumps implements DumpsView {
     this.#options = options;
     this.#path = join(place?.directory ?? directory.path, name);
     this.savedAtMs = disk.modifiedMs(this.#path) ?? clock.wallMs();
-    this.#endedMs = clock.monotonicMs() - Math.max(0, clock.wallMs() - this.savedAtMs);
+    this.#endedAtMs = clock.monotonicMs() - Math.max(0, clock.wallMs() - this.savedAtMs);
     const { ops, metadata } = options.storage;
     const savedIndex = place?.savedIndex(this.#path, ops.applied.index) ?? 0;
     this.#isOverdue = metadata.changes.lastIndex > savedIndex;
@@ -76,6 +76,7 @@ export class Dumps implements DumpsView {
   /** Follows the parameter `save`. Call it once, when the node has its data. */
   watch(parameters: ConfigStore, deadlines: Deadlines): void {
     parameters.follow("save", (value) => {
+      // The value is `seconds changes …`.
       const args = value.split(" ").map(Number);
       this.#savePoints = Array.from({ length: args.length >> 1 }, (_, at) => {
         return { afterMs: 1000 * args[2 * at], changes: args[2 * at + 1] };
@@ -110,7 +111,7 @@ export class Dumps implements DumpsView {
       if (changes >= point.changes) waitMs = Math.min(waitMs, point.afterMs);
     }
     if (waitMs === Infinity) return Infinity;
-    const dueMs = this.#endedMs + (this.failures > 0 ? RETRY_MS : waitMs);
+    const dueMs = this.#endedAtMs + (this.failures > 0 ? RETRY_MS : waitMs);
     if (nowMs < dueMs) return dueMs;
     void this.#saveWithoutClient().then(() => this.#renameRedisFiles());
     return Infinity;
@@ -140,13 +141,13 @@ export class Dumps implements DumpsView {
   }
 
   get isSaving(): boolean {
-    return this.#beganMs !== undefined;
+    return this.#beganAtMs !== undefined;
   }
 
   /** How long the present file has taken so far, in milliseconds. */
   get elapsedMs(): number | undefined {
     const { clock } = this.#options;
-    return this.#beganMs === undefined ? undefined : clock.monotonicMs() - this.#beganMs;
+    return this.#beganAtMs === undefined ? undefined : clock.monotonicMs() - this.#beganAtMs;
   }
 
   /** The number of changes since the last file. */
@@ -156,16 +157,18 @@ export class Dumps implements DumpsView {
     return Math.max(changesMin, this.#changeCount - this.#savedChanges);
   }
 
+  /** Counts changes of keys and libraries. `ops.changeCount` also includes skipped key versions. */
   get #changeCount(): number {
     const { ops, metadata } = this.#options.storage;
     return ops.changeCount - metadata.settings.timelines.skippedVersions +
       metadata.libraries.changeCount;
   }
 
+  /** Resolves to the reason if the save failed. */
   async save(): Promise<string | undefined> {
     const { storage: { directory, disk, rdb }, place, clock, logger } = this.#options;
     const changes = this.#changeCount;
-    this.#beganMs = clock.monotonicMs();
+    this.#beganAtMs = clock.monotonicMs();
     try {
       const file = await rdb.write(/* isKept */ true);
       try {
@@ -195,8 +198,8 @@ export class Dumps implements DumpsView {
       return reason;
     } finally {
       this.lastDurationMs = this.elapsedMs;
-      this.#beganMs = undefined;
-      this.#endedMs = clock.monotonicMs();
+      this.#beganAtMs = undefined;
+      this.#endedAtMs = clock.monotonicMs();
     }
   }
 }

@@ -34,7 +34,7 @@ interface RunningExport {
   readonly progress: Float64Array;
 }
 
-/** Ends the files that were requested before it was set. */
+/** Shared by all requests since the last `stop`. The next `stop` sets both fields to end them. */
 interface StopSignal {
   readonly flag: SharedArrayBuffer;
   reason?: string;

@@ -70,14 +70,18 @@ export function writeRdbInWorker(task: RdbTask): Promise<RdbFile> {
   });
 }
 
-/** Writes the file on this thread. An error leaves no file. */
+/**
+ * Writes the file on this thread. An error leaves no file. `collect` (see `threadCollector`) gets
+ * the size of each chunk and large allocation, and collects garbage if memory is short. It returns
+ * false if that many more bytes do not fit, which matters only before an allocation.
+ */
 export function writeRdbNow(
   driver: SqliteDriver,
   { statePath, path, isKept, target, tenant, progress, stop }: Omit<RdbTask, "driver">,
   { disk = SYSTEM_DISK, collect }: { disk?: Disk; collect?: (bytes: number) => boolean } = {},
 ): RdbFile {
   const stopFlag = new Int32Array(stop);
-  const isSynced = isKept || (disk.size(statePath) ?? 0) > UNSYNCED_BYTES_MAX;
+  const mustSync = isKept || (disk.size(statePath) ?? 0) > UNSYNCED_BYTES_MAX;
   const view = new StateView(driver, statePath, tenant);
   // Check large allocations here, because the main thread can stop this thread only between two
   // chunks, which is too late for a large value.
@@ -96,7 +100,7 @@ export function writeRdbNow(
         for (let done = 0; done < chunk.length;) {
           const length = Math.min(SYNC_BYTES, chunk.length - done);
           done += disk.write(fd, chunk, done, length, position + done);
-          if (isSynced) disk.sync(fd);
+          if (mustSync) disk.sync(fd);
         }
         position += chunk.length;
         collect?.(chunk.length);

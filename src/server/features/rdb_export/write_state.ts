@@ -144,7 +144,6 @@ class StateWriter {
     return this.#view.ops.collection(db, key, type) as Collections[T];
   }
 
-  /** Writes the header of a value. */
   #writeHeader({ key, record }: ViewedKey, type: number): void {
     const { expireAtMs } = record;
     const output = this.#output;
@@ -170,9 +169,9 @@ class StateWriter {
   #writeWhole(viewed: ViewedKey): void {
     const value = this.#valueOf(viewed);
     if (value.type === "hash" && value.fields.length === 0) return;
-    const written = writeValue(value);
-    this.#writeHeader(viewed, written.charCodeAt(0));
-    this.#output.raw(written.slice(1));
+    const typeAndValue = writeValue(value);
+    this.#writeHeader(viewed, typeAndValue.charCodeAt(0));
+    this.#output.raw(typeAndValue.slice(1));
   }
 
   #writeModuleValue(viewed: ViewedKey, type: ModuleTypeName): void {
@@ -282,6 +281,8 @@ class StateWriter {
     const outline = { ...stored.outline(/* withGroups */ false), storedGroups };
     const withEntries = () => ({ ...outline, entries: stored.range(ID_ZERO, ID_MAX) });
     let stream: StreamSource = withEntries();
+    // Servers encode elements of a few lengths differently (back_length.ts). Such an _ambiguous_
+    // stream is written in the form of the target.
     if (stream.nodes.some(({ bytes }) => bytes >= AMBIGUOUS_LENGTH_MIN)) {
       const target = isAmbiguous(stream) ? this.#target : undefined;
       if (target !== undefined) this.#counts.ambiguous++;

@@ -67,7 +67,9 @@ export class Effects implements EffectsView, TouchListener {
   #entryBytesMax = ENTRY_BYTES_MAX;
   /** Why a write of the current entry could not be added to the stream. */
   #failure: Error | undefined;
+  /** The entries that the running command has trimmed from a key of the stream data type. */
   #trimmedIds: StreamId[] = [];
+  /** The changes that are not in the stream yet, by `:db:key`, or `kind:db:key` for a database. */
   #touches = new Map<string, Touch>();
   /** What the running logged command has added to the stream. */
   #commands: Bytes[] = [];
@@ -97,8 +99,8 @@ export class Effects implements EffectsView, TouchListener {
   }
 
   /** An entry begins. Returns the receiver of its commands; undefined while the stream is off. */
-  beginEntry(version: number, commandBytes: number): Effects | undefined {
-    const fittingBytes = Math.max(SMALL_NODE.bytesMin, SMALL_NODE.factor * commandBytes);
+  beginEntry(version: number, commandMemoryBytes: number): Effects | undefined {
+    const fittingBytes = Math.max(SMALL_NODE.bytesMin, SMALL_NODE.factor * commandMemoryBytes);
     this.#entryBytesMax = Math.min(
       ENTRY_BYTES_MAX,
       version < SINCE.streamWithinMemory ? Infinity : fittingBytes,
@@ -109,6 +111,7 @@ export class Effects implements EffectsView, TouchListener {
     this.#trimmedIds = [];
     const { isOn, syncs, db } = this.#table.state;
     this.#entryText = "";
+    // During a full sync, any entry may be the first that a replica receives.
     this.#db = syncs > 0 ? -1 : db;
     this.#takeCommands();
     this.#touches.clear();
@@ -126,7 +129,10 @@ export class Effects implements EffectsView, TouchListener {
     argv: readonly Bytes[],
     reply: Reply | Waiting,
   ): void {
-    if (!traitsOfDatabase(db).reachesReplicas) return void this.#trimmedIds.splice(0);
+    if (!traitsOfDatabase(db).reachesReplicas) {
+      this.#trimmedIds.length = 0;
+      return;
+    }
     // Evicted keys are sent one by one and outside a transaction, like expired keys.
     if (argv[0] === EVICT_NAME || (this.#touches.size === 0 && !command.changesFunctions)) return;
     const mayRewrite = !(reply instanceof ErrorReply) && !context.hasSeenExpired;
@@ -185,11 +191,12 @@ export class Effects implements EffectsView, TouchListener {
       this.#entryText += commands.join("");
       return;
     }
-    // Before version 6, as in Redis 7.0, the first SELECT preceded MULTI.
-    const selectsBefore = commands.length <= 2 || this.#version < SINCE.redis88Replication;
-    if (selectsBefore && commands[0].startsWith(SELECT_PREFIX)) this.#entryText += commands.shift();
-    const isOne = commands.length === 1;
-    this.#entryText += isOne
+    // A SELECT with one command needs no MULTI. Before version 6, as in Redis 7.0, the first SELECT
+    // also preceded MULTI.
+    const selectsFirst = commands.length <= 2 || this.#version < SINCE.redis88Replication;
+    if (selectsFirst && commands[0].startsWith(SELECT_PREFIX)) this.#entryText += commands.shift();
+    const isSingleCommand = commands.length === 1;
+    this.#entryText += isSingleCommand
       ? commands[0]
       : [encodeRequest(["MULTI"]), ...commands, encodeRequest(["EXEC"])].join("");
   }

@@ -71,8 +71,9 @@ export class Replicas {
   /** Clients that want the file of a full sync, and no stream. */
   readonly #rdbOnlySessions = new WeakSet<Session>();
   #isLeader = false;
-  #reportedAtMs = 0;
-  #isReporting = false;
+  /** These two concern the periodic step that `tick` logs: `ping`, `idle` or `off`. */
+  #lastStepAtMs = 0;
+  #isStepRunning = false;
 
   constructor(options: ReplicasOptions) {
     this.#options = options;
@@ -89,7 +90,6 @@ export class Replicas {
     };
   }
 
-  /** Whether a replica is connected. */
   get isInUse(): boolean {
     return this.#replicas.size > 0;
   }
@@ -200,19 +200,19 @@ export class Replicas {
       if (session.closed) this.#replicas.delete(session);
     }
     if (!stream.state.isOn) this.problem = "";
-    if (!stream.state.isOn || this.#isReporting) return;
+    if (!stream.state.isOn || this.#isStepRunning) return;
     const pingMs = 1000 * (config.number("repl-ping-replica-period") || 10);
-    if (nowMs - this.#reportedAtMs < pingMs) return;
+    if (nowMs - this.#lastStepAtMs < pingMs) return;
     const backlogTtlMs = 1000 * config.number("repl-backlog-ttl") || Infinity;
     const unusedForMs = this.#isLeader ? logTimeMs() - stream.state.usedAtMs : 0;
     const isIdle = unusedForMs > pingMs + PING_DELAY_MS && stream.isFollowed;
     if (this.#replicas.size === 0 && unusedForMs <= backlogTtlMs && !isIdle) return;
-    this.#reportedAtMs = nowMs;
-    this.#isReporting = true;
+    this.#lastStepAtMs = nowMs;
+    this.#isStepRunning = true;
     const stepWithoutReplicas = unusedForMs > backlogTtlMs ? "off" : "idle";
     const step = this.#replicas.size > 0 ? "ping" : stepWithoutReplicas;
     void this.#runStep(step).catch((error) => this.onStreamFailure(error))
-      .finally(() => this.#isReporting = false);
+      .finally(() => this.#isStepRunning = false);
   }
 
   async #begin(replica: Replica, position?: readonly [id: Bytes, offset: number]): Promise<void> {
@@ -227,12 +227,14 @@ export class Replicas {
     if (position === undefined && this.#rdbOnlySessions.has(session)) {
       return this.#sendOnlyFile(session);
     }
+    // An idle stream (not `isFollowed`) must be resumed before a replica may continue it.
     if (position !== undefined && position[0] === this.id && !stream.isFollowed) {
       const reply = await this.#runStep("resume");
       if (reply instanceof ErrorReply) return session.sendBytes(`-${reply.text}\r\n`);
     }
     const { run, offset } = stream.state;
     if (position !== undefined && position[0] === this.id && stream.isFollowed) {
+      // PSYNC names the first byte that the replica needs, counting from 1.
       const missing = backlog.since(run, position[1] - 1, offset);
       if (missing !== undefined) {
         this.syncs.partial++;

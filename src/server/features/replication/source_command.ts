@@ -115,7 +115,7 @@ function link(
   return DONE;
 }
 
-/** `load run`: a full sync begins. Returns its number. */
+/** `load run`: a full sync begins. Returns its number, the argument `load` of the next steps. */
 function load(context: DataContext, source: SourceTable): Reply {
   clearStagingDatabases(context);
   const loads = source.state.loads + 1;

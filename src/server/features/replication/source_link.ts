@@ -60,13 +60,14 @@ export class SourceLink implements Rule {
   readonly table: SourceTable;
   #isLeader = false;
   #isStopped = false;
+  /** Whether `#connect`, or the REPLICAOF of --replicaof, is in progress. */
   #isBusy = false;
   /** Whether this leader has applied all that earlier leaders have logged. */
   #isCaughtUp = false;
   #session: SourceSession | undefined;
   #retryAtMs = 0;
-  #acknowledgedMs = 0;
-  /** The REPLICAOF that the next two fields belong to. */
+  #acknowledgedAtMs = 0;
+  /** The number of the REPLICAOF that the next two fields belong to. Each one starts a _run_. */
   #run = 0;
   /** Full syncs in a row that led to no lasting connection. */
   #failedSyncs = 0;
@@ -87,9 +88,9 @@ export class SourceLink implements Rule {
 
   /** For how long the source has sent nothing; 0 on a node that does not lead. */
   get silentSeconds(): number {
-    const heardMs = this.#session?.lastReceivedMs;
-    if (heardMs === undefined) return 0;
-    return Math.floor((this.#options.clock.monotonicMs() - heardMs) / 1000);
+    const heardAtMs = this.#session?.lastReceivedMs;
+    if (heardAtMs === undefined) return 0;
+    return Math.floor((this.#options.clock.monotonicMs() - heardAtMs) / 1000);
   }
 
   get isActive(): boolean {
@@ -144,8 +145,8 @@ export class SourceLink implements Rule {
     const shouldConnect = this.#mayPropose && isFollowing && state.link !== "stopped";
     if (this.#session !== undefined) {
       if (!shouldConnect || this.#session.run !== state.run) this.#session.close();
-      else if (nowMs - this.#acknowledgedMs >= ACKNOWLEDGE_MS) {
-        this.#acknowledgedMs = nowMs;
+      else if (nowMs - this.#acknowledgedAtMs >= ACKNOWLEDGE_MS) {
+        this.#acknowledgedAtMs = nowMs;
         this.#session.acknowledge();
       }
     }
@@ -192,7 +193,8 @@ export class SourceLink implements Rule {
     const { run, host, port } = this.table.state;
     const fields = { host: utf8Decode(host), port };
     if (this.#stopReason !== undefined) {
-      return void await this.#proposeState(run, "stopped", this.#stopReason);
+      await this.#proposeState(run, "stopped", this.#stopReason);
+      return;
     }
     // This step goes through the log, so all that an earlier leader has logged is applied here.
     if (!this.#isCaughtUp || this.table.state.link !== "connect") {

@@ -171,9 +171,10 @@ export class SourceSession {
       if (portion === undefined) return;
       const { words, offset, db } = portion;
       const position = [id, String(this.#offset), String(offset), String(db)];
-      const firstArgCount = Number(words[1] ?? 0);
-      const what = describeWrite(words.slice(2, 2 + firstArgCount)) +
-        (words.length > 2 + firstArgCount ? ", with the writes after it," : "");
+      // Each command is `database count argument …`. An error names the first command.
+      const firstEnd = 2 + Number(words[1] ?? 0);
+      const what = describeWrite(words.slice(2, firstEnd)) +
+        (words.length > firstEnd ? ", with the writes after it," : "");
       await this.#submit("commands", [...position, ...words], what);
       this.#offset = offset;
     };
@@ -193,6 +194,7 @@ export class SourceSession {
           stream.checkSize(argv, /* bytes */ 0, limitBytes);
           isAckRequested = stream.add(argv);
         } catch (error) {
+          // Log the commands that precede the failed one.
           await apply();
           if (!(error instanceof ProtocolError)) throw error;
           throw new CannotFollow(`the source's stream cannot be read: ${error.message}`);

@@ -18,6 +18,7 @@ export const STREAM_NAME = "\0stream";
  * - `made`: the RDB file of that full sync is complete.
  * - `ping`: replicas are still connected. Sends them a PING.
  * - `publish channel message`, `spublish channel message`: sends them a client's message.
+ * - `replconf GETACK *`: asks them for their offsets.
  * - `idle`: no replica has been connected for some time, so `memory` writes need not wait for
  *   disks.
  * - `resume`: a replica continues from its offset, which ends the idle state.

@@ -84,7 +84,8 @@ export class LongReads implements SearchView {
   #queue: RunningRead[] = [];
   #isScheduled = false;
   #heldBytes = 0;
-  #sliceEndMs = 0;
+  /** When the running read must yield. The reads share the rest of a slice equally. */
+  #readEndMs = 0;
   #stepsSinceCheck = 0;
   /** Set while a command runs as a step of a transaction. */
   #transactionStep: { readonly context: DataContext; readonly budget: Budget } | undefined;
@@ -119,6 +120,7 @@ export class LongReads implements SearchView {
     }
   }
 
+  /** Runs a command of a transaction. Its search cannot yield, so `budget` limits the work. */
   inOneStep(context: DataContext, budget: Budget, command: () => Reply): Reply {
     // Bring the indexes up to date with the entry's earlier commands and with expired keys. As at
     // the end of an entry, this work counts toward no limit.
@@ -179,14 +181,14 @@ export class LongReads implements SearchView {
   #runSlice(): void {
     const { clock } = this.#options;
     const reads = this.#queue.splice(0);
-    const endMs = clock.monotonicMs() + SLICE_MS;
+    const allEndMs = clock.monotonicMs() + SLICE_MS;
     for (const [at, running] of reads.entries()) {
       const nowMs = clock.monotonicMs();
-      if (nowMs >= endMs) {
+      if (nowMs >= allEndMs) {
         this.#queue = reads.slice(at).concat(this.#queue);
         return this.#schedule(SLICE_MS);
       }
-      this.#sliceEndMs = nowMs + (endMs - nowMs) / (reads.length - at);
+      this.#readEndMs = nowMs + (allEndMs - nowMs) / (reads.length - at);
       const reply = this.#advance(running, nowMs);
       if (reply === undefined) continue;
       this.#end(running);
@@ -287,7 +289,7 @@ export class LongReads implements SearchView {
         this.#stepsSinceCheck += steps;
         if (this.#stepsSinceCheck < STEPS_PER_CHECK) return false;
         this.#stepsSinceCheck = 0;
-        return clock.monotonicMs() >= this.#sliceEndMs;
+        return clock.monotonicMs() >= this.#readEndMs;
       },
       hold: (bytes) => {
         if (bytes > 0 && bytes <= bytesMax) ops.work.pressure.reportAllocation(bytes);
@@ -331,6 +333,7 @@ function readPoint(read: LongRead): DataCommand {
     const throughMs = expiredThroughMs(context.version, context.nowMs);
     if (ops.nextExpiryMs() > throughMs) return OK;
     const due = ops.expired(throughMs, DUE_KEYS_MAX);
+    // If the list is cut off, a covered key may be among the rest.
     context.dueSeen = isGroupFull(due, DUE_KEYS_MAX) ||
       due.some(({ db, key }) => db === context.db && read.covers(key));
     return OK;

@@ -26,8 +26,8 @@ import { storeReply } from "../../../commands/transactions/idempotent.ts";
  *   c numbers encoding                  closes the tree: it is consistent, with these counters
  *   i tenant key fingerprint due reply  remembers the reply of an idempotency key
  *
- * A position is `section u8, key f64, tag f64, name`. A tree that is not closed has the size 0, and
- * nothing of it expires.
+ * A tree holds a value that is not sent as one string. A position in it is `section u8, key f64,
+ * tag f64, name`. A tree that is not closed has the size 0, and nothing of it expires.
  */
 
 /** The overhead of an argument besides its bytes. */
@@ -176,7 +176,10 @@ export class ChunkLoader {
     const existing = raw.find(db, key);
     this.#openTree = undefined;
     if (existing !== undefined) addCount(this.counts, db, -1, existing.expireAtMs !== NO_EXPIRY);
-    else if (kind === "o") return void this.missing.push(String(db), key);
+    else if (kind === "o") {
+      this.missing.push(String(db), key);
+      return;
+    }
     if (kind === "x") return raw.remove(db, key);
     addCount(this.counts, db, 1, /* hasExpiry */ Boolean(expiry));
     if (kind === "s") {
@@ -199,6 +202,7 @@ export class ChunkLoader {
     const [size, elementBytes, lastInsertion, nextExpiryMs, expireAtMs] = numbers;
     const counters = { size, elementBytes, lastInsertion, nextExpiryMs };
     raw.setTreeAttributes(db, key, counters, expireAtMs, second || undefined);
+    // The open tree was counted without an expiry.
     addCount(this.counts, db, -1, /* hasExpiry */ false);
     addCount(this.counts, db, 1, expireAtMs !== NO_EXPIRY);
   }

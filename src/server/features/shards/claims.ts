@@ -45,9 +45,10 @@ export class SlotClaims {
   /** The claims whose epochs were higher than the state's when they arrived. */
   #claims: readonly SlotRun[] = [];
   #doubts: Doubts | undefined;
+  /** The highest number of this shard's move attempts that another shard has seen. */
   #highestAttempt = 0;
-  /** The highest version of the roster that a shard has reported. */
   #highestRosterVersion = 0;
+  /** Whether clients may have been served from slots that this shard no longer owns. */
   #hasServed = false;
   /** The shards whose leaders have answered this process. */
   readonly #answered = new Set<ShardId>();
@@ -89,7 +90,7 @@ export class SlotClaims {
       return `shard ${shortShardId(id)} has not answered since this shard's start, ` +
         "and may own the slots: start, replace or remove it";
     }
-    return this.isAsking || this.#isBehind ? "other shards have later claims" : undefined;
+    return this.isAsking || this.#isStateOutdated ? "other shards have later claims" : undefined;
   }
 
   /** Records that this cluster has served all slots although it is a shard. */
@@ -110,7 +111,8 @@ export class SlotClaims {
       this.#claims = highestClaims([...this.#claims, ...later]);
       this.#doubts = undefined;
       const isDisputed = this.doubts.lostSlots.length > 0;
-      if (wasUndisputed && isDisputed && (!this.isAsking || !isSharded)) this.#hasServed = true;
+      const isServing = !this.isAsking || !isSharded;
+      if (wasUndisputed && isDisputed && isServing) this.#hasServed = true;
     }
     if (isCurrent(report)) {
       this.#answered.add(id);
@@ -148,7 +150,7 @@ export class SlotClaims {
     return silent.size === 0 ? [] : this.#otherShards.filter((id) => silent.has(id));
   }
 
-  get #isBehind(): boolean {
+  get #isStateOutdated(): boolean {
     const { state, supersedingClaims } = this.doubts;
     return supersedingClaims.length > 0 || this.#highestAttempt > openAttempts(state).last;
   }
@@ -158,7 +160,7 @@ export class SlotClaims {
     const { ops: { shards: { state } }, leadingTerm } = this.#options;
     // Wait for the latest roster. It takes a replaced shard's slots away without deleting the keys,
     // whereas `reconcile` would delete them.
-    if (this.#isBehind) return state.roster.version >= this.#highestRosterVersion;
+    if (this.#isStateOutdated) return state.roster.version >= this.#highestRosterVersion;
     return this.#silentInRoster.length > 0 ||
       (leadingTerm() !== 0 && unconfirmedShards(state).some((id) => this.#answered.has(id)));
   }

@@ -32,7 +32,8 @@ export function definitionDigests(
     password: digestOfUser("default"),
     users: sum([...users.names].filter((name) => name !== "default").map(digestOfUser)),
     functions: sum(libraries.rows.map((row) => {
-      if (!libraryDigests.has(row)) libraryDigests.set(row, crc32(row[1], row[2]));
+      const [, code, tenant] = row;
+      if (!libraryDigests.has(row)) libraryDigests.set(row, crc32(code, tenant));
       return libraryDigests.get(row)!;
     })),
   };
@@ -61,6 +62,7 @@ export function sharedDefinitions(sources: Sources, other: DefinitionDigests): S
 export function inheritedDefaults(
   { settings, scripts }: Sources["metadata"],
 ): Pick<Inheritance, "settings" | "scripts"> {
+  // The names of internal settings begin with a zero byte.
   const isShared = (name: Bytes) =>
     name[0] !== "\0" || name === DATABASES_IN_EFFECT || name === TOKEN_KEY_NAME;
   let bytes = 0;

@@ -39,17 +39,15 @@ interface Contact {
   /** Whether the reports have agreed on the owners of slots since the shard last began to answer. */
   hasAgreed?: boolean;
   /** When the shard's leader last sent a report; at first, when this contact was created. */
-  heardMs: number;
+  heardAtMs: number;
   /** When the shard last sent a report that was at least as recent as the hints. */
-  newestMs: number;
+  upToDateAtMs: number;
   /**
    * This shard's last report that the other shard has received, as JSON without the fields whose
    * change needs no immediate report.
    */
   deliveredSummary: string;
-  /**
-   * The earliest time for the next report to the shard; Infinity while a request is in progress.
-   */
+  /** The earliest time for the next report to the shard; Infinity during a request. */
   askAgainMs: number;
 }
 
@@ -119,10 +117,10 @@ export class ReportExchange {
     for (const { id } of state.roster.shards) {
       if (id === state.self) continue;
       const contact = this.#contacts.get(id) ??
-        { heardMs: nowMs, newestMs: nowMs, deliveredSummary: "", askAgainMs: 0 };
+        { heardAtMs: nowMs, upToDateAtMs: nowMs, deliveredSummary: "", askAgainMs: 0 };
       this.#contacts.set(id, contact);
       // Regular reports set no deadline. They go out at the periodic wake-up of all tasks.
-      if (contact.deliveredSummary === summary && nowMs - contact.heardMs < REFRESH_MS) continue;
+      if (contact.deliveredSummary === summary && nowMs - contact.heardAtMs < REFRESH_MS) continue;
       if (nowMs < contact.askAgainMs) dueMs = Math.min(dueMs, contact.askAgainMs);
       else this.#exchangeWith(id, contact, { own, summary }).catch(fatal);
     }
@@ -164,14 +162,15 @@ export class ReportExchange {
     const reply = await calls.call(id, ["report", json], { timeoutMs: ANSWER_TIMEOUT_MS });
     const report = reply instanceof ErrorReply ? undefined : fromJson<ShardReport>(reply);
     const hasLeaderAnswered = report !== undefined && await this.#receive(report);
-    if (report?.roster.id === "") {
+    const isUnsharded = report?.roster.id === "";
+    if (isUnsharded) {
       contact.report = undefined;
       calls.preferLeader(id, report.nodes);
       if (isCurrent(report)) await this.#listener.onUnshardedPeer(report);
     }
     if (!hasLeaderAnswered) await this.#markForeign(id);
     const nowMs = clock.monotonicMs();
-    const isDown = nowMs - contact.heardMs > GRACE_MS;
+    const isDown = nowMs - contact.heardAtMs > GRACE_MS;
     if (isDown && state.nodes[id]?.isDown !== true && this.#options.leadingTerm() !== 0) {
       await run(step("down", id));
     }
@@ -203,9 +202,9 @@ export class ReportExchange {
     const { state } = shards;
     if (!report.isLeader || !isInRoster(state, id)) return false;
     const contact = this.#contacts.get(id);
-    const isChanged = `${contact?.report?.claims}` !== `${claims}` || !contact?.report;
-    if (contact !== undefined) Object.assign(contact, { report, heardMs: clock.monotonicMs() });
-    if (contact !== undefined && isChanged) this.#listener.wake();
+    const hasNewClaims = `${contact?.report?.claims}` !== `${claims}` || !contact?.report;
+    if (contact !== undefined) Object.assign(contact, { report, heardAtMs: clock.monotonicMs() });
+    if (contact !== undefined && hasNewClaims) this.#listener.wake();
     const nodes = this.#nodesOf(report, contact);
     const newsCount = Object.keys(hintsFrom(state, { id, nodes, claims })).length +
       abandonedMoves(state, id, attempts).length;
@@ -225,9 +224,9 @@ export class ReportExchange {
     const nodes = withKnownPorts(report.nodes, known);
     if (contact === undefined) return nodes;
     const isOld = isOlderThan(nodes, known);
-    if (!isOld) contact.newestMs = contact.heardMs;
+    if (!isOld) contact.upToDateAtMs = contact.heardAtMs;
     const wasLost = known.isDown || known.members.some(({ isForeign }) => isForeign);
-    const hasOlderData = isOld && (wasLost || contact.heardMs - contact.newestMs > GRACE_MS);
+    const hasOlderData = isOld && (wasLost || contact.heardAtMs - contact.upToDateAtMs > GRACE_MS);
     return hasOlderData ? { ...nodes, term: known.term, applied: known.applied } : nodes;
   }
 

@@ -42,7 +42,7 @@ export class ShardGate implements Rule {
   readonly #mover: Pick<Mover, "attempt">;
   readonly #claims: Pick<SlotClaims, "isAsking" | "doubts">;
   /** When a shard last treated this cluster as a shard, while its own state did not. */
-  #listedMs = -Infinity;
+  #listedAtMs = -Infinity;
 
   constructor(
     options: ShardOptions,
@@ -64,7 +64,7 @@ export class ShardGate implements Rule {
   get isListed(): boolean {
     const { ops: { shards }, clock } = this.#options;
     return this.#mayBeFutureShard && shards.state.self === "" &&
-      clock.monotonicMs() - this.#listedMs < GRACE_MS;
+      clock.monotonicMs() - this.#listedAtMs < GRACE_MS;
   }
 
   /** Whether this cluster serves no keys, as it waits to be added as a shard. */
@@ -76,7 +76,7 @@ export class ShardGate implements Rule {
 
   onListed(): void {
     this.#mayBeFutureShard = true;
-    this.#listedMs = this.#options.clock.monotonicMs();
+    this.#listedAtMs = this.#options.clock.monotonicMs();
     this.#options.rulesChanged();
   }
 
@@ -107,6 +107,7 @@ export class ShardGate implements Rule {
     return waiting.add(this.wait, session, deadlines.nowMs + PROMPT_CHECK_MS);
   }
 
+  /** Whether a request must wait. It may start a connection to the slot's owner, for a redirect. */
   #mustWait(route: Route, isWrite: boolean): boolean {
     if (typeof route !== "number") return route === TAKING_OVER;
     const { ops: { shards }, deadlines: { nowMs } } = this.#options;
@@ -147,13 +148,14 @@ export class ShardGate implements Rule {
   onSlotsChanged(before: ShardState): void {
     const { ops: { shards: { state } }, connections } = this.#options;
     const lostMask = new Uint8Array(SLOTS);
+    // Compare the runs piecewise. A never-sharded cluster had no runs, but owned all slots.
     for (let slot = 0; slot < SLOTS;) {
       const [, lastBefore, owner, epoch] = before.runs[runIndexOf(before.runs, slot)] ??
         [0, SLOTS, "", 1];
       const [, lastNow, ownerNow, epochNow] = state.runs[runIndexOf(state.runs, slot)];
-      const isLost = owner === before.self && (ownerNow !== state.self || epochNow !== epoch);
+      const hasMoved = owner === before.self && (ownerNow !== state.self || epochNow !== epoch);
       const nextSlot = Math.min(lastBefore, lastNow) + 1;
-      lostMask.fill(Number(isLost), slot, nextSlot);
+      lostMask.fill(Number(hasMoved), slot, nextSlot);
       slot = nextSlot;
     }
     if (!lostMask.includes(1)) return;

@@ -97,6 +97,7 @@ export function reassign(
     }
   }
   for (const { id, lost } of successors) assign(slotsOf(heldByCopies, lost), id);
+  // No state has the keys of the rest. They go to their last owner's successor, or else the first.
   const emptied = rangesOf(unassignedMask);
   for (const { id, lost } of successors) assign(slotsOf(known, lost), id);
   assign(emptied, successors[0].id);

@@ -78,6 +78,7 @@ export class ShardMembership {
   async probe(address: string): Promise<ShardReport | ErrorReply> {
     const reply = await this.#callAt(ANY_SHARD, address, ["report"]);
     if (!(reply instanceof ErrorReply)) return fromJson<ShardReport>(reply);
+    // The errors of `ShardCalls.call` end with their reason in parentheses.
     const reason = reply.text.replace(/^[^(]*\((.*)\)$/, "$1");
     return err(`Cannot add the shard: ${reason}. Check that this is a running node's peer port`);
   }
@@ -94,6 +95,7 @@ export class ShardMembership {
     };
     const reply = await this.#callAt(id, address, step("join", inherited));
     if (!(reply instanceof ErrorReply)) return reply;
+    // Insert the context after the error code.
     return new ErrorReply(reply.text.replace(" ", " Cannot add the shard. "));
   }
 
@@ -117,9 +119,9 @@ export class ShardMembership {
   /** Gives a shard the addresses of the other shards, and gives them its address. */
   async #reconnect({ id, nodes }: ShardReport, address: string): Promise<Reply> {
     const { calls, run } = this.#options;
-    const copy = this.#exchange.rosterCopy();
-    const locate = step("locate", { ...copy.nodes, [id]: nodes });
-    const refusal = errorOf(await this.#callAt(id, address, step("adopt", copy))) ??
+    const rosterCopy = this.#exchange.rosterCopy();
+    const locate = step("locate", { ...rosterCopy.nodes, [id]: nodes });
+    const refusal = errorOf(await this.#callAt(id, address, step("adopt", rosterCopy))) ??
       errorOf(await this.#callAt(id, address, locate)) ?? errorOf(await run(locate));
     if (refusal !== undefined) return refusal;
     calls.prefer(id, address);
@@ -141,14 +143,14 @@ export class ShardMembership {
     const refusal = ops.shards.isSharded ? await this.#refreshRoster() : undefined;
     if (refusal !== undefined) return refusal;
     if (!ops.shards.isSharded) return err("The cluster has only one shard");
-    const copy = this.#exchange.rosterCopy();
-    const { roster } = copy;
-    if (!isInRoster(copy, id)) {
+    const rosterCopy = this.#exchange.rosterCopy();
+    const { roster } = rosterCopy;
+    if (!isInRoster(rosterCopy, id)) {
       return errQuoting(`Unknown shard ${quoted(id, 128)}: balsa status lists all`);
     }
     const shards = roster.shards.filter((each) => each.id !== id);
     const next = { ...roster, version: roster.version + 1, shards };
-    return errorOf(await calls.call(id, step("adopt", copy))) ??
+    return errorOf(await calls.call(id, step("adopt", rosterCopy))) ??
       errorOf(await calls.call(id, step("leave", roster.version))) ??
       this.change(step("changeRoster", { roster: next, nodes: {} }));
   }
@@ -172,12 +174,12 @@ export class ShardMembership {
   async #syncShard(other: ShardReport): Promise<ErrorReply | undefined> {
     const { calls } = this.#options;
     const own = this.#exchange.report();
+    // Of two different rosters with the same version, this shard's wins by getting the next one.
     if (isForked(own, other)) {
-      const copy = this.#exchange.rosterCopy();
-      const next = { ...copy, roster: { ...copy.roster, version: own.roster.version + 1 } };
-      const error = errorOf(
-        await this.change(step("supersede", { version: own.roster.version, next })),
-      );
+      const rosterCopy = this.#exchange.rosterCopy();
+      const { version } = own.roster;
+      const next = { ...rosterCopy, roster: { ...rosterCopy.roster, version: version + 1 } };
+      const error = errorOf(await this.change(step("supersede", { version, next })));
       if (error !== undefined) return error;
     }
     const { parameters } = own.settings;

@@ -56,7 +56,7 @@ export class MoveAttempt {
   readonly #source: MoveSource;
   readonly #term: number;
   #chunkCount = 0;
-  #lastChunkMs = 0;
+  #lastChunkAtMs = 0;
   /** The version of the roster that the target has. */
   #rosterVersion = 0;
   #pausedUntilMs = Infinity;
@@ -70,7 +70,7 @@ export class MoveAttempt {
 
   /** Whether writers of a slot must be throttled, so that the copy can catch up. */
   throttles(slot: number, nowMs: number): boolean {
-    return nowMs - this.#lastChunkMs < PROGRESS_MS && this.copy?.isBehindOn(slot) === true;
+    return nowMs - this.#lastChunkAtMs < PROGRESS_MS && this.copy?.isBehindOn(slot) === true;
   }
 
   async run(): Promise<void> {
@@ -104,16 +104,16 @@ export class MoveAttempt {
     await this.#awaitConfirmedOwnership();
     await this.#sendRoster();
     for (;; await sleep(clock, MOVE_RETRY_MS)) {
-      let sentMs = 0;
+      let sentAtMs = 0;
       const reply = await this.#runOnTarget(() => {
-        sentMs = Math.floor(group.time.nowMs());
+        sentAtMs = Math.floor(group.time.nowMs());
         const attempts = openAttempts(ops.shards.state);
         return step("begin", { move, attempts, databases: settings.databaseCount });
       });
       if (reply === STILL_PURGING) continue;
       const { logTimeMs, wall } = fromJson<Pick<AppliedState, "logTimeMs" | "wall">>(reply);
-      // The target read its time after `sentMs`, and rounds it down, so no TTL can end early.
-      const shift = new TimeShift(logTimeMs + 1 - sentMs, () => ops.applied.wall, wall);
+      // The target read its time after `sentAtMs`, and rounds it down, so no TTL can end early.
+      const shift = new TimeShift(logTimeMs + 1 - sentAtMs, () => ops.applied.wall, wall);
       this.#throwIfEnded();
       const copy = new SlotCopy(this.#options, move.slots, shift);
       ops.raw.observe(copy);
@@ -142,16 +142,19 @@ export class MoveAttempt {
     this.#pausedUntilMs = this.#options.clock.monotonicMs() + PAUSE_MS_MAX;
     for (;;) {
       await this.#awaitDeliveries();
-      const readAt = this.#options.ops.applied.index;
+      const chunkIndex = this.#options.ops.applied.index;
       await this.#sendChunk(copy);
       if (!copy.isDrained) continue;
-      const release = step("release", { attempt, readAt, counts: copy.counts });
+      const release = step("release", { attempt, readAt: chunkIndex, counts: copy.counts });
       const reply = await this.#runOnSource(release);
       if (reply !== CHANGED_SINCE) return;
     }
   }
 
-  /** Waits until no element of the slots is held. Those whose delivery is slow are put back. */
+  /**
+   * Waits until all elements that were popped from the slots have reached their clients. If that
+   * takes too long, it drops the nodes that hold them, once, so that the elements are put back.
+   */
   async #awaitDeliveries(): Promise<void> {
     const { clock, group: { held, waiterDrops } } = this.#options;
     let untilMs = clock.monotonicMs() + DELIVERY_MS_MAX;
@@ -171,7 +174,7 @@ export class MoveAttempt {
     const { source, attempt } = this.move;
     this.#throwIfEnded();
     const chunk = copy.takeChunk();
-    this.#lastChunkMs = clock.monotonicMs();
+    this.#lastChunkAtMs = clock.monotonicMs();
     const isLast = copy.isDrained && this.#pausedUntilMs !== Infinity;
     if (chunk.length === 0 && !isLast) return sleep(clock, 0);
     // The chunk may have keys of a new tenant.

@@ -26,9 +26,9 @@ export class Mover {
     const { ops, calls, group, run, leadingTerm } = this.#options;
     if (leadingTerm() === 0) return;
     const { self, moves, hidden } = ops.shards.state;
-    for (const move of calls.isDetached ? [] : moves) {
-      if (move.source !== self || hasEnded(move)) continue;
-      if (move.phase === "released") this.#startJob(move.name, () => this.#confirm(move));
+    for (const move of moves) {
+      if (calls.isDetached || move.source !== self || hasEnded(move)) continue;
+      if (move.phase === "released") this.#startJob(move.name, () => this.#finishReleased(move));
       else this.#startJob("copy", () => this.#copy(move));
     }
     if (calls.isDetached && knowsAddresses(ops.shards.state)) {
@@ -38,6 +38,7 @@ export class Mover {
     if (discarded !== undefined) this.#startJob("purge", () => this.#purge(discarded));
   }
 
+  /** Starts `work`, unless a job of this name is running. */
   #startJob(name: string, work: () => Promise<unknown>): void {
     if (this.#runningJobs.has(name)) return;
     const { clock, fatal } = this.#options;
@@ -60,7 +61,7 @@ export class Mover {
     this.review();
   }
 
-  async #confirm(move: Move): Promise<void> {
+  async #finishReleased(move: Move): Promise<void> {
     const { calls, run } = this.#options;
     const reply = await calls.call(move.target, step("own", move));
     if (!(reply instanceof ErrorReply)) await run(step("finish", move.attempt));

@@ -12,7 +12,7 @@ export class RedirectTargets {
   readonly #options: ShardOptions;
   readonly #onDialed: () => void;
   /** When the last attempt to connect to an address has ended; Infinity during an attempt. */
-  readonly #dialedMs = new Map<string, number>();
+  readonly #dialEndedAtMs = new Map<string, number>();
   readonly #failedAddresses = new Set<string>();
   /**
    * The hints (this shard's records of other shards' nodes) for which the connection to the shard's
@@ -38,7 +38,7 @@ export class RedirectTargets {
     if (nodes === undefined || nodes.isDown) return false;
     const { members } = nodes;
     const isReached = ({ address }: ShardNode) => calls.reaches(id, address);
-    const isPending = ({ address }: ShardNode) => this.#dialedMs.get(address) === Infinity;
+    const isPending = ({ address }: ShardNode) => this.#dialEndedAtMs.get(address) === Infinity;
     const leader = members.find(({ isLeader }) => isLeader);
     // Test again after new hints. A node may be back, or may have lost power, which does not close
     // its connections.
@@ -47,20 +47,21 @@ export class RedirectTargets {
       this.#dial(id, leader.address);
     }
     if (leader !== undefined && isReached(leader)) return isPending(leader);
-    const hasFailed = leader === undefined || this.#failedAddresses.has(leader.address);
-    for (const { address, isConnected } of hasFailed ? members : [leader]) {
-      const idleMs = clock.monotonicMs() - (this.#dialedMs.get(address) ?? -Infinity);
-      const isDue = idleMs >= (hasFailed ? RETRY_MS : 0);
+    // Without a reachable leader, any node of the shard will do.
+    const needsOtherNode = leader === undefined || this.#failedAddresses.has(leader.address);
+    for (const { address, isConnected } of needsOtherNode ? members : [leader]) {
+      const idleMs = clock.monotonicMs() - (this.#dialEndedAtMs.get(address) ?? -Infinity);
+      const isDue = idleMs >= (needsOtherNode ? RETRY_MS : 0);
       if (isConnected && isDue) this.#dial(id, address);
     }
-    return members.some(isPending) && (!hasFailed || !members.some(isReached));
+    return members.some(isPending) && (!needsOtherNode || !members.some(isReached));
   }
 
   #dial(id: ShardId, address: string): void {
     const { calls, clock, fatal } = this.#options;
-    this.#dialedMs.set(address, Infinity);
+    this.#dialEndedAtMs.set(address, Infinity);
     calls.connect(id, address).then(() => {
-      this.#dialedMs.set(address, clock.monotonicMs());
+      this.#dialEndedAtMs.set(address, clock.monotonicMs());
       if (calls.reaches(id, address)) this.#failedAddresses.delete(address);
       else this.#failedAddresses.add(address);
       this.#onDialed();

@@ -50,16 +50,17 @@ export class ShardRepairs {
   async #removeLost(lost: ShardId): Promise<Reply> {
     const { calls, requestTimeoutMs: timeoutMs } = this.#options;
     const live = await this.#refreshRoster(lost);
-    const copy = this.#exchange.rosterCopy();
-    const { roster } = copy;
-    if (!isInRoster(copy, lost)) return OK;
+    const rosterCopy = this.#exchange.rosterCopy();
+    const { roster } = rosterCopy;
+    if (!isInRoster(rosterCopy, lost)) return OK;
     const shards = roster.shards.filter(({ id }) => id !== lost);
     const [first] = shards;
+    // Only the first shard changes the roster, so it must answer unless it is the lost one.
     if (!live.includes(first.id) && roster.shards[0].id !== lost) return noAnswer(first.id);
     // Check locally first, so that the shards make no needless `exclude` promise.
     throwUnlessCovered([this.#options.ops.shards.state], live, lost);
     const states = await Promise.all(live.map(async (id) => {
-      throwIfError(await calls.call(id, step("adopt", copy), { timeoutMs }));
+      throwIfError(await calls.call(id, step("adopt", rosterCopy), { timeoutMs }));
       for (const silent of this.#shardIds.filter((each) => !live.includes(each))) {
         const exclusion = step("exclude", { id: silent, version: roster.version });
         throwIfError(await calls.call(id, exclusion, { timeoutMs }));
@@ -68,7 +69,7 @@ export class ShardRepairs {
     }));
     throwUnlessCovered(states, live, lost);
     const version = roster.version + (roster.shards[0].id === lost ? VERSION_GAP : 1);
-    const next = { ...copy, roster: { ...roster, version, shards } };
+    const next = { ...rosterCopy, roster: { ...roster, version, shards } };
     const decision = step("supersede", { version: roster.version, next });
     throwIfError(await calls.call(shards.find(({ id }) => live.includes(id))!.id, decision));
     // A shard that misses this call fetches the roster after its next exchange of reports.
@@ -93,6 +94,7 @@ export class ShardRepairs {
     const slotsOfOthers = holders.filter(({ id }) => id !== own.self).flatMap(({ slots }) => slots);
     const outrankedMask = slotMask(rangesOfRuns(laterClaims(own.runs, known)));
     const othersMask = slotMask(slotsOfOthers);
+    // `kept`: own slots that another shard owns too, but at no higher epoch. `emptied`: no owner.
     const kept = rangesOf(
       slotMask(slotsOf(own.runs, own.self)).map((bit, slot) =>
         bit & othersMask[slot] & ~outrankedMask[slot]

@@ -43,7 +43,10 @@ export class Refused extends Error {
   }
 }
 
-/** Puts copies or empty clusters in the places of lost shards. README.md has the steps. */
+/**
+ * Replaces lost shards. Each successor is an empty cluster, or a _copy_: a cluster restored from
+ * the lost shard's data. README.md has the steps.
+ */
 export class ShardReplacement {
   readonly #options: ShardOptions;
   readonly #exchange: ReportExchange;
@@ -80,20 +83,21 @@ export class ShardReplacement {
     const isRepeated = candidates.every(({ id, lost }) =>
       isInRoster(this.#state, id) && !isInRoster(this.#state, lost)
     );
-    const copy = isRepeated
+    const rosterCopy = isRepeated
       ? this.#exchange.rosterCopy()
       : await this.#decide(candidates, others());
     // If all shards are replaced, install this one first, so that a retry finds the decision here.
     const { clusterId } = this.#options.group.identity;
     const ordered = candidates.toSorted((a, b) => +(b.id === clusterId) - +(a.id === clusterId));
     for (const candidate of ordered) {
-      const reply = await this.#install(candidate, copy).catch(replyOfRefusal);
+      const reply = await this.#install(candidate, rosterCopy).catch(replyOfRefusal);
       if (reply instanceof ErrorReply) {
         return unknownOutcome(`The replacement is not finished: repeat it (${reply.text})`);
       }
     }
     // A shard that misses this call fetches the roster after its next exchange of reports.
-    await Promise.all(others().map((id) => this.#options.calls.call(id, step("adopt", copy))));
+    const adopt = step("adopt", rosterCopy);
+    await Promise.all(others().map((id) => this.#options.calls.call(id, adopt)));
     return candidates[0].id;
   }
 
@@ -120,6 +124,7 @@ export class ShardReplacement {
       }
       if (lost === clusterId) throw new Refused(stillAnswers(lost));
     }
+    // A copy may decide only if no shard is live, and the copy is itself one of the successors.
     if (calls.isDetached && (live.length > 0 || !candidates.some(({ id }) => id === clusterId))) {
       throw new Refused(DETACHED);
     }
@@ -179,11 +184,11 @@ export class ShardReplacement {
     throw new Refused(err(`The replacement by shard ${shard} is not finished: repeat that first`));
   }
 
-  async #install({ id, address, report }: Candidate, copy: RosterCopy): Promise<Reply> {
+  async #install({ id, address, report }: Candidate, rosterCopy: RosterCopy): Promise<Reply> {
     const { calls } = this.#options;
     const callOptions = { addresses: [address], timeoutMs: ATTACH_MS };
-    const runs = withClaims(this.#state.runs, copy.roster.reassigned ?? []);
-    const place: Place = { ...copy, self: id, runs };
+    const runs = withClaims(this.#state.runs, rosterCopy.roster.reassigned ?? []);
+    const place: Place = { ...rosterCopy, self: id, runs };
     throwIfError(await calls.call(id, ["attach", toJson(place)], callOptions));
     const definitions = sharedDefinitions(this.#options, report.digests);
     return calls.call(id, step("define", definitions), callOptions);

@@ -48,7 +48,8 @@ export class ReplyCopy {
       if (!this.#sentRows.has(row)) this.#add(chunk, row);
       this.#sentRows.add(row);
     }
-    const isScanComplete = this.#queuedKeys.length < STEP_KEYS && this.#scan();
+    let isScanComplete = false;
+    if (this.#queuedKeys.length < STEP_KEYS) isScanComplete = this.#scan();
     while (this.#queuedKeys.length > 0) {
       if (chunk.isFull) return false;
       const { tenant, key } = this.#queuedKeys.pop()!;
@@ -59,7 +60,7 @@ export class ReplyCopy {
     return isScanComplete;
   }
 
-  /** Finds the next keys. Returns whether these are the last. */
+  /** Queues the next keys. Returns whether these are the last. */
   #scan(): boolean {
     let keysLeft = STEP_KEYS;
     for (const tenant of this.#replies.tenants) {
@@ -69,6 +70,7 @@ export class ReplyCopy {
         if (keysLeft <= 0) return false;
         for (const key of page.keys) this.#queuedKeys.push({ tenant, key });
         this.#cursors.set(tenant, page.cursor);
+        // Even an empty page counts, so that a step reads at most 16 pages.
         keysLeft -= Math.max(page.keys.length, STEP_KEYS / 16);
       }
     }

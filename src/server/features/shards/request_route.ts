@@ -27,11 +27,13 @@ export function routeOfRequest(shards: ShardTable, args: readonly Bytes[]): Rout
     case MOVED_NAME:
     case VERSION_NAME:
       return keySlot(argv[1]);
+    // These are valid only while the cluster has one shard.
     case CHANGE_TENANT_NAME:
     case SOURCE_NAME:
     case STREAM_NAME:
       return SHARD_ADDED;
   }
+  // The other internal commands, whose names begin with a zero byte, belong to no slot.
   if (argv.length === 0 || argv[0][0] === "\0") return undefined;
   let request = argv;
   let command = resolve(request);
@@ -44,6 +46,7 @@ export function routeOfRequest(shards: ShardTable, args: readonly Bytes[]): Rout
 
 function routeOfTransaction(shards: ShardTable, argv: readonly Bytes[]): Route {
   const { watched, writes } = decodeTransaction(argv);
+  // The entry omits the transaction's reads, so a pseudo-key among the watched ones has the slot.
   const slot = watched.find(({ db }) => db === SLOT_DB)?.key;
   return routeOfQueue(shards, writes, slot === undefined ? undefined : Number(slot));
 }

@@ -133,6 +133,7 @@ function setRoster(context: DataContext, roster: Roster, addedNodes: ShardState[
   applyReassigned(context, roster.reassigned ?? []);
   for (const { id } of formerRoster.shards) {
     if (id !== self && !isInRoster({ roster }, id)) {
+      // No attempt of a shard that has left is open any more.
       discardAbandoned(context, id, { last: Infinity, open: [] });
     }
   }
@@ -149,6 +150,7 @@ function applyReassigned(context: DataContext, claims: readonly SlotRun[]): void
     const { source, target, slots, phase } = move;
     if (hasEnded(move) || (isInRoster(state, source) && isInRoster(state, target))) continue;
     if (source !== state.self) {
+      // An incoming move completes if the roster has given its slots to this shard.
       if (overlap(slots, slotsOf(state.runs, target))) TARGET_STEPS.own(context, move);
     } else if (phase === "released") changeMove(context, move, { phase: "success" });
     else changeMove(context, move, { phase: "failed", message: "a shard has left the cluster" });

@@ -39,6 +39,7 @@ const WHOLE_TREE = {
   isEmptied: true,
   weight: 1,
 } as const;
+/** The id of WHOLE_TREE in `StaleKey.ranges`. */
 const WHOLE_ID = "";
 
 /** A range of tree entries to send. Their values are read only when they are sent. */
@@ -126,6 +127,7 @@ export class SlotCopy implements RawObserver {
     return this.#staleWeight + this.#replies.backlog;
   }
 
+  /** Whether changes are still recorded. Fails the copy if the backlog has grown too large. */
   get #isObserving(): boolean {
     if (this.#backlog > BACKLOG_MAX) this.failure ??= "the keys change faster than they are sent";
     return this.failure === undefined && this.#ops.applied.index >= this.#lastChunkIndex;
@@ -154,8 +156,9 @@ export class SlotCopy implements RawObserver {
   willEdit(db: number, key: Bytes, from: Position, to: Position): void {
     const ranges = this.#staleKeys.get(idOf(db, key))?.ranges;
     if (ranges === undefined || !this.#isObserving) return;
+    // Edits of the same single entry share an id, so that the entry is sent once.
     const id = from.every((part, at) => part === to[at]) ? from.join() : `${++this.#lastRangeId}`;
-    const weight = weightOf(from[2], to[2]);
+    const weight = weightOf(/* name */ from[2], /* name */ to[2]);
     if (!ranges.has(id)) this.#staleWeight += weight;
     ranges.set(id, { from, to, isEmptied: false, weight });
   }
@@ -217,7 +220,10 @@ export class SlotCopy implements RawObserver {
         this.#firstCopyKeys.add(stale);
         this.#staleWeight += weightOf(key);
       }
-      if (next !== 0) return void this.#cursors.set(db, next);
+      if (next !== 0) {
+        this.#cursors.set(db, next);
+        return;
+      }
       this.#cursors.delete(db);
       count -= found.reduce((sum, { key }) => sum + weightOf(key), 1);
       if (count <= 0) return;
@@ -241,6 +247,7 @@ export class SlotCopy implements RawObserver {
     return true;
   }
 
+  /** Returns whether all stale ranges of the key have fit into the chunk. */
   #writeEntries(chunk: ChunkWriter, stale: StaleKey, { type }: RawKey): boolean {
     const { db, key } = stale;
     chunk.open(key, type, stale.ranges === undefined);

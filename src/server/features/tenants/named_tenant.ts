@@ -136,12 +136,14 @@ export class NamedTenant implements ClientTenant {
   admitted({ session, command, argv, bytes }: ClientRequest): void {
     const activity = this.#options.activityOf(this.id);
     if (activity === undefined) return;
+    // This is only an estimate of the cost, so the first argument is taken for the key.
     const isIndexed = command.path === "write" && argv.length > 2 &&
       this.#options.metadata.search.covering(session.db, argv[1]).length > 0;
     activity.share.recordAdmission(session, bytes, isIndexed);
     if (isRateLimited(this, session, command, argv)) activity.rate.takeToken();
   }
 
+  /** Records a completed command in the statistics, the share and the slow log. */
   ran(
     session: Session,
     command: RunnableCommand,

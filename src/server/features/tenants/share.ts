@@ -19,8 +19,8 @@ const AVERAGE_WEIGHT = 1 / 16;
  * tenant's latest commands.
  */
 export class TenantShare {
-  /** Until this time, no request is admitted. */
   #pausedUntilMs = 0;
+  /** The moving average of the duration of the tenant's commands. */
   #averageMs = 0.05;
   /** The expected duration of the commands in progress at the end of the last loop iteration. */
   #inProgressMs = 0;
@@ -86,6 +86,7 @@ export class TenantShare {
       this.#waiting.retryAt(this.#wait, this.#pausedUntilMs);
       return false;
     }
+    // A resumed session adds to `#admittedMs` immediately, through `recordAdmission`.
     for (const session of this.#waiting.sessions(this.#wait)) {
       if (this.#inProgressMs + this.#admittedMs >= SHARE_MS && this.#admittedMs > 0) break;
       this.#waiting.resumeNow(this.#wait, session);

@@ -229,7 +229,8 @@ export class Tracking implements TouchListener {
     const by = this.#changedKeys.get(key);
     const readers = this.#invalidate(key, this.#currentSession);
     // A script may change one key a million times.
-    if (!isNew && by === this.#currentSession && readers === undefined) return;
+    const isRepeat = !isNew && by === this.#currentSession && readers === undefined;
+    if (isRepeat) return;
     this.#earlierKeyStates.push({ key, isNew, by, readers });
     this.#changedKeys.set(key, this.#currentSession);
     this.#options.schedule();
@@ -316,22 +317,22 @@ export class Tracking implements TouchListener {
       return { scoped: key, tenant, name, by };
     });
     this.#changedKeys.clear();
-    // Clients of one prefix get the same list, and so share one message.
-    let sharedList:
+    // Clients of one prefix get the same `keys` array. Reuse its names, so they share one message.
+    let lastList:
       | { readonly keys: unknown; readonly tenant: TenantId; readonly names: Bytes[] }
       | undefined;
     for (const { session, keys } of this.#prefixes.match(changed)) {
       const tenant = session.tenantId;
-      const noloop = session.tracking?.noloop === true && keys.some(({ by }) => by === session);
+      const omitsOwn = session.tracking?.noloop === true && keys.some(({ by }) => by === session);
       this.#options.deliveries.run(tenant, /* bytes */ 0, () => {
-        const names = !noloop && sharedList?.keys === keys && sharedList.tenant === tenant
-          ? sharedList.names
+        const names = !omitsOwn && lastList?.keys === keys && lastList.tenant === tenant
+          ? lastList.names
           : keys
-            .filter((key) => key.tenant === tenant && !(noloop && key.by === session))
+            .filter((key) => key.tenant === tenant && !(omitsOwn && key.by === session))
             .map(({ name }) => name).sort();
-        if (!noloop) sharedList = { keys, tenant, names };
+        if (!omitsOwn) lastList = { keys, tenant, names };
         if (names.length > 0) this.#send(session, names);
-        // The cost for `Deliveries`.
+        // The cost for `Deliveries`: one for each key sent, and a sixteenth for each examined.
         return keys.length / 16 + names.length;
       });
     }
