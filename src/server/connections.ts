@@ -218,7 +218,7 @@ export class Connections {
       access: this.access,
       settings: options.metadata.settings,
       monitor: (...command) => this.monitors.feed(...command),
-      noting: (...read) => this.tracking.withReadTracking(...read),
+      withReadTracking: (...read) => this.tracking.withReadTracking(...read),
     });
   }
 

@@ -151,7 +151,7 @@ export class RaftGroup {
   readonly #digests: DigestHistory;
   readonly #machine: StateMachine;
   readonly #appliedWaiters = new AppliedWaiters();
-  /** The Raft configuration for which `endTurn` last ran the timed work. */
+  /** The Raft configuration that `endTurn` last saw. A new one makes all timed work run. */
   #reviewedConfiguration: Configuration;
   #role: Role = "follower";
   #stopping = false;
@@ -426,8 +426,8 @@ export class RaftGroup {
     if (nowMs - this.#absencesCheckedMs < BACKGROUND_CHECK_MS && !this.absence.isAway) return;
     this.#absencesCheckedMs = nowMs;
     const status = this.raft.status();
-    const isFollowing = this.ops.applied.term === status.term && !this.diskStall.isStalled;
-    const leaderHeardMs = isFollowing ? status.contactMs : -Infinity;
+    const hasUsableLeader = this.ops.applied.term === status.term && !this.diskStall.isStalled;
+    const leaderHeardMs = hasUsableLeader ? status.contactMs : -Infinity;
     const contactMs = status.role === "leader" ? nowMs : leaderHeardMs;
     this.absence.check(nowMs, contactMs, status.baseTimeoutMs);
     this.quarantines.quarantineSilent(nowMs, status, this.loopTime);
@@ -535,11 +535,11 @@ export class RaftGroup {
    */
   #leadershipLost(nowMs: number): void {
     if (nowMs - this.#lastTransferMs <= UNREACHABLE_MS) return;
-    const { workedMs, stall } = this.loopTime;
+    const { workedMs: progressAtMs, stall } = this.loopTime;
+    const hasJustStalled = nowMs - Math.min(progressAtMs, stall.toMs) < UNREACHABLE_MS;
     // After a stall, the accept queue may have writes that their clients have repeated elsewhere.
-    if (nowMs - Math.min(workedMs, stall.toMs) < UNREACHABLE_MS) {
-      this.absence.recordPause(nowMs - UNREACHABLE_MS, nowMs);
-    } else this.absence.recordReportedAbsence(nowMs);
+    if (hasJustStalled) this.absence.recordPause(nowMs - UNREACHABLE_MS, nowMs);
+    else this.absence.recordReportedAbsence(nowMs);
   }
 
   /** Call when the snapshot that the Raft core requested has replaced the log and the state. */

@@ -45,12 +45,13 @@ export class GroupChecks {
     const { writes, coldWrites, reads } = group;
     const isIdle = writes.isIdle && !coldWrites.isActive && reads.isIdle;
     if (isIdle && appliedWaiters.isEmpty) return Infinity;
-    const overdueMs = group.loopTime.nowForTimeoutsMs(nowMs, requestTimeoutMs);
-    const earlierMs = group.isIsolated ? Math.max(0, requestTimeoutMs - ISOLATED_TIMEOUT_MS) : 0;
-    const mayWaitLonger = !group.isIsolated && writes.awaitsLink(nowMs, requestTimeoutMs);
-    if (!mayWaitLonger) writes.abandonOverdue(overdueMs + earlierMs, requestTimeoutMs);
-    coldWrites.abandonOverdue(overdueMs);
-    reads.abandonOverdue(overdueMs + earlierMs);
+    // Requests with a deadline before this time fail. On an isolated node they fail sooner.
+    const cutoffMs = group.loopTime.nowForTimeoutsMs(nowMs, requestTimeoutMs);
+    const isolationMs = group.isIsolated ? Math.max(0, requestTimeoutMs - ISOLATED_TIMEOUT_MS) : 0;
+    const awaitsLink = !group.isIsolated && writes.awaitsLink(nowMs, requestTimeoutMs);
+    if (!awaitsLink) writes.abandonOverdue(cutoffMs + isolationMs, requestTimeoutMs);
+    coldWrites.abandonOverdue(cutoffMs);
+    reads.abandonOverdue(cutoffMs + isolationMs);
     // Without disk space, the entries that reads wait for would not come in time.
     const isOutOfSpace = group.disk.isLogFull || snapshots?.missingSpace !== undefined;
     if (isOutOfSpace) reads.refuseUnapplied(nowMs);
@@ -69,24 +70,25 @@ export class GroupChecks {
     group.dataLimits.updatePeak(nowMs);
     group.coldExpiry.tick(nowMs, () => time.nowMs());
     leaderWork.checkDataLimits();
-    const expiryMs = isLeader && group.expiresActively && !metadata.source.isFollowing
+    const expiryLogMs = isLeader && group.expiresActively && !metadata.source.isFollowing
       ? Math.min(
         ops.nextExpiryMs() + expiryLagMs(ops.applied.version),
         nextMetadataExpiryMs(metadata),
         nextMigrationMs(metadata, ops.applied),
       )
       : Infinity;
-    if (!time.tick(isLeader, expiryMs)) {
-      const dueMs = Math.min(nowMs + expiryMs - time.nowMs(), time.dueMs);
+    const needsEntry = time.tick(isLeader, expiryLogMs);
+    if (!needsEntry) {
+      const dueMs = Math.min(nowMs + expiryLogMs - time.nowMs(), time.dueMs);
       // Keys that expire close together share an entry.
       return Math.max(dueMs, nowMs + PROMPT_CHECK_MS);
     }
     if (!isLeader || group.isStopping || group.disk.isLogFull) return nowMs + PROMPT_CHECK_MS;
-    const hasExpiryBacklog = expiryMs <= ops.applied.logTimeMs &&
+    const hasExpiryBacklog = expiryLogMs <= ops.applied.logTimeMs &&
       ops.shards.pausedMove === undefined;
-    // The entries of clients delete expired keys too.
+    // Count the step from the last entry of any kind, because clients' entries delete keys too.
     const isStepDue = time.nowMs() - ops.applied.logTimeMs >= EXPIRY_STEP_MS;
-    // The names of deleted keys stay in memory until they are flushed.
+    // Let a lagging flush catch up, because the names of deleted keys stay in memory until then.
     const awaitsFlush = this.#options.unwritten().needsThrottling && group.disk.acceptsData;
     if (!hasExpiryBacklog || (isStepDue && !awaitsFlush && !group.coldExpiry.isLoading)) {
       group.writes.proposeTick();

@@ -178,6 +178,7 @@ function tryOpen(
   let log: RaftLog | undefined;
   let state: SqlDatabase | undefined;
   try {
+    // `pending`: damage that an earlier run has found, and whose repair is not complete.
     const { pending, ...history } = DAMAGE_HISTORY.read(disk, directory.path) ?? { repairs: [] };
     if (pending !== undefined && pending.kind !== "state") throw new UnrepairedError(pending);
     const mustInstall = Inspection.run(
@@ -291,8 +292,8 @@ function assemble(
   const { disk, clock, logger, loader } = outside;
   const { log, ops, snapshots, faults } = parts;
   const task = { statePath, driver: driver.name };
-  // Announce only half of a thread's memory. The other half may use the margin, because the budget
-  // terminates a thread that takes too much of it.
+  // Announce only half of a thread's memory to the memory budget. The other half may come from the
+  // budget's safety margin, because the budget terminates a thread that takes too much of that.
   const admitsThread = () => ops.work.pressure.reportAllocation(THREAD_BYTES / 2);
   const scans = new StateScans({ ops, log, clock, task, admitsThread, run: outside.scanState });
   const rdb = new RdbFiles({

@@ -21,11 +21,13 @@ export function openAccounts(
   const { backlog } = group.replicas;
   const { pressure } = ops.work;
   const { unread } = answers;
-  // A read that can wait for other replies to drain must not use the margin.
-  const readLevel = () =>
+  // The pressure at which a read is aborted. It is lower if the read can wait for a sizeable amount
+  // of other replies to drain, so that it leaves the safety margin of free memory untouched.
+  const readAbortLevel = () =>
     unread.canWait && unread.bytes > unread.bytesMax / 8 ? LEVEL.high : LEVEL.alone;
+  // `readBytes` is defined only while a read runs.
   pressure.onAllocate = (bytes) =>
-    budget.allocates(bytes, pressure.readBytes === undefined ? LEVEL.critical : readLevel());
+    budget.allocates(bytes, pressure.readBytes === undefined ? LEVEL.critical : readAbortLevel());
   scripting.onAllocate = (bytes) => pressure.reportAllocation(bytes);
   changes.entryBytesMax = budget.plan.commandBytes / 2;
   changes.recorder.onAllocate = (bytes) => pressure.reportAllocation(bytes);
@@ -33,10 +35,13 @@ export function openAccounts(
   budget.commandBytes = () => group.commandLimit.bytes;
   budget.onEvicted = () => clientMemory.countEvicted();
   budget.arriving.onStall = budget.running.onStall = () => clientMemory.reportStall();
-  const pieceBytes = pieceReserve(pieces, clock);
-  budget.gauge.reservedBytes = () => Math.max(pieceBytes(), 2 * group.writes.large.nextBytes);
+  // Reserve memory for a large command whose chunks are in the log, or for the one that this node
+  // sends next. A command is copied twice while it runs.
+  const arrivingBytes = pieceReserve(pieces, clock);
+  budget.gauge.reservedBytes = () => Math.max(arrivingBytes(), 2 * group.writes.large.nextBytes);
   connections.monitors.onAllocate = (bytes) => budget.allocates(bytes);
   backlog.heldBytesMax = budget.plan.limits.backlog;
+
   budget.open("documents", {
     bytes: () => changes.recent.bytes,
     shrink: () => changes.recent.clear(),

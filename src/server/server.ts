@@ -212,7 +212,7 @@ export class Server {
     return reply;
   }
 
-  /** Returns the form in which a long read runs in slices, or else the command itself. */
+  /** Returns a variant of a long read that yields between slices, or else the command itself. */
   #inSlices(session: Session, command: DataCommand, argv: readonly Bytes[]): RunnableCommand {
     // Only an ordinary read records its keys for client-side caching.
     const isTracked = session.tracking !== undefined && command.keys !== undefined;
@@ -287,13 +287,13 @@ export class Server {
     const { attempt } = session;
     const { deadlines, requestTimeoutMs } = this.#options;
     deadlines.noteActivity();
-    const isNodesOwn = request.command.isStep && session.connection === undefined;
-    if (!isNodesOwn) this.#lastRequestMs = deadlines.nowMs;
+    const isInternal = request.command.isStep && session.connection === undefined;
+    if (!isInternal) this.#lastRequestMs = deadlines.nowMs;
     this.admission.share.recordActivity(session);
 
     // A write that seems to change nothing is tried as a read.
-    const mayTry = request.command.noopReply !== undefined && attempt?.mayTry !== false;
-    const noopRead = mayTry ? this.#group.reads.noops.tryAsRead(request) : undefined;
+    const mayBeNoop = request.command.noopReply !== undefined && attempt?.mayTry !== false;
+    const noopRead = mayBeNoop ? this.#group.reads.noops.tryAsRead(request) : undefined;
     let command = noopRead?.read ?? request.command;
     const isLogged = command.path === "write" || session.pendingLog > 0 ||
       attempt?.logsReads === true;
@@ -318,6 +318,7 @@ export class Server {
   #startRead(pending: Pending): void {
     const { reads } = this.#group;
     const { session, command } = pending;
+    // After a real read (not a write that is tried as one), the client is not writing in a loop.
     if (command.tries === undefined) session.writeHabit.score = 0;
     if (session.consistency !== "linearizable" && reads.isReadableNow(session)) {
       return reads.runNow(pending);

@@ -54,7 +54,8 @@ export interface SettingsOptions {
 /**
  * Persists the values of CONFIG SET: cluster-wide values in the replicated state, through the log,
  * and per-node values in a file. Both override the startup values, until those change
- * (node/declarations.ts).
+ * (node/declarations.ts). A changed startup value is _preferred_: it applies here immediately,
+ * and replaces the replicated value later (`storePreferred`).
  */
 export class Settings {
   /** Called after CONFIG REWRITE with the startup values that it has changed. */
@@ -63,7 +64,6 @@ export class Settings {
   readonly #nodeSettings: NodeSettings;
   /** The parameters whose values come from the replicated state. */
   readonly #replicatedNames = new Set<string>();
-  /** The parameters whose startup values apply, but have not replaced the replicated ones yet. */
   readonly #preferredNames = new Set<string>();
   /** The values that the configuration names, including those that CONFIG REWRITE has written. */
   readonly #givenValues: Map<string, Bytes>;
@@ -112,8 +112,8 @@ export class Settings {
   preferStartValues(names: readonly string[]): boolean {
     const { config, logger } = this.#options;
     const changeable = names.filter((name) => config.isChangeable(name));
-    const own = changeable.filter((name) => this.#nodeSettings.values.has(name));
-    const error = this.#persistNodeValues(own.map((name) => [name, undefined]));
+    const nodeNames = changeable.filter((name) => this.#nodeSettings.values.has(name));
+    const error = this.#persistNodeValues(nodeNames.map((name) => [name, undefined]));
     if (error !== undefined) logger.warn(error.text);
     for (const name of changeable) {
       if (!config.isOfNode(name)) this.#preferredNames.add(name);
@@ -294,9 +294,9 @@ export class Settings {
     const error = this.#persistNodeValues(own);
     if (error !== undefined) return error;
     // Apply the values before the commit, so that later commands of the same transaction see them.
-    const visible = changes.filter(({ parameter }) => parameter.name !== PASSWORD);
-    const formerValues = visible.map(({ parameter }) => config.text(parameter.name));
-    config.apply(visible);
+    const appliedEarly = changes.filter(({ parameter }) => parameter.name !== PASSWORD);
+    const formerValues = appliedEarly.map(({ parameter }) => config.text(parameter.name));
+    config.apply(appliedEarly);
     const reply = await group.runStep(CHANGE_SETTINGS, args);
     if (!(reply instanceof ErrorReply)) {
       const password = shared.find(({ parameter }) => parameter.name === PASSWORD);
@@ -305,7 +305,7 @@ export class Settings {
       return undefined;
     }
     // Restores the values from before, except those that another CONFIG SET has changed since.
-    config.apply(visible.flatMap(({ parameter, value }, i) => {
+    config.apply(appliedEarly.flatMap(({ parameter, value }, i) => {
       if (config.text(parameter.name) !== value) return [];
       return [{ parameter, value: this.#replicatedValue(parameter.name) ?? formerValues[i] }];
     }));
@@ -330,6 +330,7 @@ export class Settings {
       return errQuoting(`Rewriting config file: ${utf8Encode(messageOf(error))}`);
     }
     this.#fileValues = values;
+    // A flag or variable would still override the file at the next start.
     const effective = changed.filter(([name]) => given?.get(name) !== "before file");
     for (const [name, value] of effective) this.#givenValues.set(name, value);
     this.onRewrite(new Map(effective));

@@ -63,7 +63,7 @@ export interface TransactionsOptions {
   readonly fatal: (error: unknown) => void;
   readonly access: Pick<AccessControl, "refusalAtExec" | "asUser">;
   /** Wraps a read so that it records its keys for client-side caching. */
-  readonly noting: Tracking["withReadTracking"];
+  readonly withReadTracking: Tracking["withReadTracking"];
   /** Reports a command to clients that monitor. */
   readonly monitor: Monitors["feed"];
 }
@@ -105,9 +105,9 @@ export class Transactions {
     if (transaction.bytes + bytes > QUEUED_BYTES_MAX) {
       return answers.reject(session, command, TOO_LARGE);
     }
-    const memoryBytes = this.#options.memoryBytes();
-    if (transaction.countedBytes + countedBytes(argv, bytes) > memoryBytes) {
-      return answers.reject(session, command, tooMuchMemory(memoryBytes));
+    const bytesMax = this.#options.memoryBytes();
+    if (transaction.countedBytes + countedBytes(argv, bytes) > bytesMax) {
+      return answers.reject(session, command, tooMuchMemory(bytesMax));
     }
     const queued = command.path === "local" && command.inMulti === "one step"
       ? this.#searchAsRead(session, transaction, command)
@@ -160,7 +160,7 @@ export class Transactions {
    *   answered immediately.
    * - A transaction with only local commands and no watched keys runs as a local command.
    * - A transaction with only reads is submitted as one read.
-   * - Any other transaction is submitted as one write.
+   * - Any other transaction, even of reads and local commands alone, is submitted as one write.
    */
   #exec(session: Session, command: LocalCommand, argv: readonly Bytes[]): boolean {
     const { answers, submit } = this.#options;
@@ -180,9 +180,9 @@ export class Transactions {
       ? transaction.commands
       : this.#resolveQueue(session, transaction.commands);
     const run = new TransactionRun(this.#options, session, argv, watched, queue);
-    const isLocal = watched.length === 0 && queue.every((each) => each.command.path === "local");
-    if (!session.idle && (isLocal || run.needsSession)) return false;
-    if (isLocal) return this.#execLocal(session, command, argv, queue);
+    const isAllLocal = watched.length === 0 && queue.every((each) => each.command.path === "local");
+    if (!session.idle && (isAllLocal || run.needsSession)) return false;
+    if (isAllLocal) return this.#execLocal(session, command, argv, queue);
     const writes = queue.filter((each) => each.command.path === "write");
     const path = writes.length > 0 || run.hasLocal ? "write" : "read";
     const { slot } = transaction;
@@ -198,6 +198,7 @@ export class Transactions {
       run: (context) =>
         (isUnrouted ? queueRefusal(context.ops.shards, queue) : undefined) ?? run.run(context),
     });
+    // The log gets the slot as one more watched key, because it does not get the keys of the reads.
     const conditions = slot === undefined
       ? watched
       : [...watched, { db: SLOT_DB, key: `${slot}`, version: 0 }];
@@ -285,8 +286,8 @@ class TransactionRun {
    * runs later.
    */
   #isHoldingSession = false;
-  /** Size of the replies read so far. */
-  #readBytes = 0;
+  /** The size of the reads' replies so far, which count as unread replies during `run`. */
+  #heldReplyBytes = 0;
   /** When the last data command ended, on the monotonic clock; undefined after any other. */
   #lastEndedMs: number | undefined;
   /** The protocol version of each reply. */
@@ -330,7 +331,7 @@ class TransactionRun {
     const replies: (Reply | Promise<Reply>)[] = [];
     const written = new WrittenReplies();
     this.#protocols = [];
-    this.#readBytes = 0;
+    this.#heldReplyBytes = 0;
     this.#lastEndedMs = undefined;
     const { work } = context.ops;
     try {
@@ -345,7 +346,7 @@ class TransactionRun {
       }
     } finally {
       // Release these bytes, because the code that sends the whole reply counts them again.
-      this.#options.answers.unread.hold(-this.#readBytes);
+      this.#options.answers.unread.hold(-this.#heldReplyBytes);
     }
     return this.#finish(replies, written.all);
   }
@@ -395,8 +396,8 @@ class TransactionRun {
   }
 
   #replyOf(replies: readonly Reply[], written: readonly Reply[]): Reply {
-    const isMixed = this.#protocols.some((protocol) => protocol !== this.#session.protocol);
-    return new TransactionReply(replies, written, isMixed ? this.#protocols : undefined);
+    const hasSwitched = this.#protocols.some((protocol) => protocol !== this.#session.protocol);
+    return new TransactionReply(replies, written, hasSwitched ? this.#protocols : undefined);
   }
 
   #holdSession(): void {
@@ -437,20 +438,20 @@ class TransactionRun {
   ): Reply {
     context.db = db;
     context.deepestFirst = this.#session.deepestFirst;
-    const { isLocal } = context;
+    const { isLocal: wasLocalRead } = context;
     if (command.path === "read") context.isLocal = true;
     this.#options.monitor(this.#session, command, argv, db);
     const isTracked = this.#session.tracking !== undefined;
     const dataCommand = command as DataCommand;
     const startMs = this.#lastEndedMs ?? this.#options.answers.monotonicMs();
     const runnable = isTracked
-      ? this.#options.noting(this.#session, dataCommand, /* isOneOfMany */ true)
+      ? this.#options.withReadTracking(this.#session, dataCommand, /* isOneOfMany */ true)
       : dataCommand;
     const reply = command.path === "read"
       ? this.#runRead(context, runnable, argv)
       : written.run(context, runnable, argv);
     context.callObserver?.release();
-    context.isLocal = isLocal;
+    context.isLocal = wasLocalRead;
     const { answers } = this.#options;
     answers.audit?.recordCommand(this.#session, command, argv, reply, db);
     this.#lastEndedMs = answers.recordExecCommand(this.#session, command, argv, startMs, reply);
@@ -466,12 +467,12 @@ class TransactionRun {
     // The EXEC was sent before the cluster had a second shard.
     if (shardRefusal(context.ops.shards, argv) !== undefined) return CROSS_SLOT;
     const { unread } = this.#options.answers;
-    const reply = readWithin(unread, context, command, argv, this.#readBytes);
+    const reply = readWithin(unread, context, command, argv, this.#heldReplyBytes);
     const bytes = memoryBytes(reply);
-    const refusal = unread.refusalOf(reply, bytes, this.#readBytes);
+    const refusal = unread.refusalOf(reply, bytes, this.#heldReplyBytes);
     if (refusal !== undefined) return refusal;
     unread.hold(bytes);
-    this.#readBytes += bytes;
+    this.#heldReplyBytes += bytes;
     return reply;
   }
 }

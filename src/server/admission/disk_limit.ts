@@ -68,6 +68,7 @@ export class DiskLimit implements Rule {
     const bytes = session.transaction?.bytes ?? request.bytes;
     // Assume that each other voter has as many pending writes as this node.
     if (disk.hasSpaceFor(writes.waitingBytes * disk.votersCount + bytes)) return true;
+    // A small request that adds no data may use the disk's reserve, because it may free space.
     if (bytes > SMALL_ENTRY_BYTES) return false;
     return !isWritingScript(command) && !addsData(request);
   }

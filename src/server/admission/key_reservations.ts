@@ -28,12 +28,12 @@ const LAPSE_MS = UNREACHABLE_MS + 2 * RENEW_MS;
 /** A longer message waits for the link's backlog, so that it delays no heartbeat. */
 const URGENT_BYTES_MAX = 16 * 1024;
 /**
- * An incomplete request keeps its keys while this much of it arrives within `ARRIVING_CHECKS`. It is
- * what a proxy sends at a time. A slower upload delays nobody for longer than those checks.
+ * An incomplete request keeps its keys only while it grows by one such _step_ within every
+ * `ARRIVING_CHECKS` checks. A step is what a proxy sends at a time.
  */
 const ARRIVING_STEP_BYTES = 256 * 1024;
 const ARRIVING_CHECKS = 4;
-/** The checks are counted, and not their time, because a busy node reads no input between them. */
+/** The interval of the checks. They are counted, not timed, because a busy node reads no input. */
 const ARRIVING_CHECK_MS = 50;
 /** The least difference between two arrival times. */
 const ARRIVAL_STEP_MS = 0.001;
@@ -48,7 +48,10 @@ interface Reservation {
   readonly arrivedMs: number;
   /** Whether the client has ended its connection. */
   readonly hasLeft: boolean;
-  /** When its node last listed it. On that node: when one of its writes last made progress. */
+  /**
+   * Its last sign of life. For another node's reservation: that node's last list. For a session's:
+   * the last progress of a write. For an incomplete request's: its creation, or the last check.
+   */
   seenMs: number;
 }
 
@@ -61,7 +64,7 @@ interface OwnReservation extends Reservation {
 
 /** The reservation of a large request that is still being received. */
 interface ArrivingReservation extends Reservation {
-  /** The number of checks since its last step. `seenMs` is the time of the last step or check. */
+  /** The number of checks since its last step. */
   checks: number;
 }
 
@@ -142,11 +145,11 @@ export class KeyReservations implements Rule, PeerListener {
    */
   onPartialRequest(arrival: Arrival): void {
     const { connection, tenant, bytes, beforeBytes, afterBytes } = arrival;
-    const steps = (count: number) => Math.ceil(count / ARRIVING_STEP_BYTES);
-    if (steps(beforeBytes) === steps(afterBytes) || !this.#options.large.isLarge(bytes)) return;
-    const known = this.#arrivingByConnection.get(connection);
-    if (known !== undefined) {
-      known.checks = 0;
+    const stepsOf = (count: number) => Math.ceil(count / ARRIVING_STEP_BYTES);
+    if (stepsOf(beforeBytes) === stepsOf(afterBytes) || !this.#options.large.isLarge(bytes)) return;
+    const existing = this.#arrivingByConnection.get(connection);
+    if (existing !== undefined) {
+      existing.checks = 0;
       return;
     }
     const keys = KeySet.ofIncomplete(arrival.commands(), arrival.mayRun);
@@ -174,9 +177,9 @@ export class KeyReservations implements Rule, PeerListener {
    * that end, and whenever the session has submitted requests afterwards.
    */
   clientLeft(session: Session): void {
-    const earlier = this.#ownBySession.get(session);
+    const replaced = this.#ownBySession.get(session);
     const cold = this.#options.coldWrites.waitingOf(session);
-    const large = earlier?.large;
+    const large = replaced?.large;
     if (large === undefined && cold.length === 0 && session.waitingSinceMs === undefined) return;
     // No more input follows, so one search of its requests is enough.
     if (this.#searchedSessions.has(session)) return;
@@ -190,7 +193,7 @@ export class KeyReservations implements Rule, PeerListener {
     if (keys.isEmpty) return;
     const nowMs = this.#nextArrivalMs();
     const arrivedMs = Math.min(
-      earlier?.arrivedMs ?? nowMs,
+      replaced?.arrivedMs ?? nowMs,
       cold.at(0)?.startMs ?? nowMs,
       session.waitingSinceMs ?? nowMs,
     );
@@ -213,7 +216,8 @@ export class KeyReservations implements Rule, PeerListener {
     if (transaction === undefined && command.name === "exec") return "run";
     const arrivedMs = own?.hasLeft ? own.arrivedMs : this.#arrivedMs(session) ?? Infinity;
     const arriving = this.#arrivingByConnection.get(session.connection);
-    // The large commands of one node keep their order without a wait, because they share a queue.
+    // A large write need not wait for this node's other large writes, because they share a queue.
+    // Only the reservations of this node's sessions have the field `large`.
     const isLarge = this.#options.large.isLarge(bytes);
     const reservations = [...this.#allOwn, ...[...this.#othersByNode.values()].flat()];
     const earlier = reservations.filter((each) =>
@@ -337,7 +341,8 @@ export class KeyReservations implements Rule, PeerListener {
     const numbers = [own.id, ageMs, own.tenant, Number(own.hasLeft)];
     const keys = own.keys.encode();
     const args = [RESERVE_MESSAGE, ...numbers.map(String), ...keys];
-    return keys[0].length > URGENT_BYTES_MAX ? [args] : [args, "urgent"];
+    const [hashes] = keys;
+    return hashes.length > URGENT_BYTES_MAX ? [args] : [args, "urgent"];
   }
 
   #broadcastList(): void {

@@ -44,11 +44,11 @@ export class Pacing implements Rule {
   readonly #options: PacingOptions;
   readonly #estimatesMs = new Map<Bytes, number>();
   /** The duration of the scripts that each session has sent since it was last idle. */
-  readonly #sentMs = new WeakMap<Session, number>();
+  readonly #sentScriptsMs = new WeakMap<Session, number>();
   /** The session whose slow script is in progress. */
   #slowScriptSession: Session | undefined;
   /** How long commands have run in this turn (iteration of the event loop). */
-  #turnMs = 0;
+  #usedInTurnMs = 0;
 
   constructor(options: PacingOptions) {
     this.#options = options;
@@ -63,13 +63,13 @@ export class Pacing implements Rule {
     if (names.length === 0) return "run";
     let durationMs = 0;
     for (const name of names) durationMs += this.#estimatesMs.get(name) ?? UNKNOWN_SCRIPT_MS;
-    const sentMs = durationMs + (session.idle ? 0 : this.#sentMs.get(session) ?? 0);
-    if (sentMs >= SLOW_MS && !session.idle) return OWN_SCRIPTS;
+    const totalMs = durationMs + (session.idle ? 0 : this.#sentScriptsMs.get(session) ?? 0);
+    if (totalMs >= SLOW_MS && !session.idle) return OWN_SCRIPTS;
     if (durationMs >= SLOW_MS) {
       if (this.#hasSlowScript) return waiting.add(SLOW_SCRIPT, session);
       this.#slowScriptSession = session;
     }
-    this.#sentMs.set(session, sentMs);
+    this.#sentScriptsMs.set(session, totalMs);
     for (const name of names) if (!this.#estimatesMs.has(name)) this.#setEstimate(name, SLOW_MS);
     return "run";
   }
@@ -81,8 +81,8 @@ export class Pacing implements Rule {
     argv: readonly Bytes[],
     durationMs: number,
   ): void {
-    this.#turnMs += durationMs;
-    if (this.#turnMs >= TURN_MS) this.#options.waiting.add(NEXT_TURN, session);
+    this.#usedInTurnMs += durationMs;
+    if (this.#usedInTurnMs >= TURN_MS) this.#options.waiting.add(NEXT_TURN, session);
     const name = scriptOf(command, argv);
     if (name === undefined) return;
     this.#setEstimate(name, Math.max(durationMs, (this.#estimatesMs.get(name) ?? 0) * DECAY));
@@ -92,7 +92,7 @@ export class Pacing implements Rule {
   /** Resumes the waiting sessions, ahead of the sessions that were just answered. */
   endTurn(): void {
     const { waiting } = this.#options;
-    this.#turnMs = 0;
+    this.#usedInTurnMs = 0;
     if (waiting.isEmpty) return;
     waiting.release(NEXT_TURN);
     for (const session of waiting.sessions(SLOW_SCRIPT)) {
@@ -110,6 +110,7 @@ export class Pacing implements Rule {
   get #hasSlowScript(): boolean {
     const holder = this.#slowScriptSession;
     return holder !== undefined &&
+      // A deferred read waits for its own client, and must not delay the others.
       holder.pendingLog + holder.pendingReads > holder.deferredReads.length &&
       this.#options.raft.status().leader !== 0;
   }

@@ -85,13 +85,14 @@ export class RequestMemory implements Rule {
   #reserve({ session, bytes }: ClientRequest, loggedBytes: number, replyBytes: number): Verdict {
     bytes += replyBytes;
     const { running, plan } = this.#budget;
+    // A small request needs no reservation, unless unapplied writes are far above their limit.
     const isSmall = bytes < QUEUED_BYTES_MIN && loggedBytes < 2 * plan.limits.writes;
     if (isSmall && !running.hasWaiters) return "run";
     let holder = this.#holders.get(session);
     const heldBytes = holder === undefined ? 0 : running.bytesOf(holder);
+    const forReplies = this.#replyBytes.get(session) ?? 0;
     // A pipeline must drain from time to time, because only then is its reservation released.
-    const reserved = this.#replyBytes.get(session) ?? 0;
-    const mustDrain = heldBytes > (running.hasWaiters ? 0 : SESSION_LOG_BYTES_MAX + reserved);
+    const mustDrain = heldBytes > (running.hasWaiters ? 0 : SESSION_LOG_BYTES_MAX + forReplies);
     if (mustDrain && !session.idle) return REQUESTS_IN_PROGRESS;
     if (isSmall) return "run";
     if (holder === undefined) {
@@ -99,7 +100,7 @@ export class RequestMemory implements Rule {
       this.#holders.set(session, holder);
     }
     const isAdmitted = running.add(holder, bytes);
-    if (replyBytes > 0) this.#replyBytes.set(session, reserved + (isAdmitted ? replyBytes : 0));
+    if (replyBytes > 0) this.#replyBytes.set(session, forReplies + (isAdmitted ? replyBytes : 0));
     return isAdmitted ? "run" : REQUESTS_IN_PROGRESS;
   }
 
@@ -112,7 +113,7 @@ export class RequestMemory implements Rule {
 
   /** Whether memory for a logged read's reply could be reserved now, without risk to others. */
   #mayLogReply({ attempt }: Session, bytes: number): boolean {
-    // Such a read goes to the log in any case, so it gains nothing by waiting for earlier writes.
+    // If the proxy session logs all its reads, waiting for earlier writes gains nothing.
     if (attempt?.logsReads) return true;
     if (bytes === ESTIMATE_BYTES_MAX) return false;
     const { running, plan } = this.#budget;
@@ -129,7 +130,8 @@ export class RequestMemory implements Rule {
     for (const [session, holder] of this.#holders) {
       // Deferred reads do not count, so that a client that reads no replies delays only itself.
       if (session.pendingLog + session.pendingReads > session.deferredReads.length) continue;
-      if (running.isWaiting(holder) && running.bytesOf(holder) === 0 && !session.closed) continue;
+      const awaitsFirstBytes = running.isWaiting(holder) && running.bytesOf(holder) === 0;
+      if (awaitsFirstBytes && !session.closed) continue;
       const hadLongReplies = this.#replyBytes.delete(session);
       if (hadLongReplies && this.#isSending(session) && !running.isWaiting(holder)) {
         this.#sendingHolders.set(holder, session);

@@ -34,6 +34,7 @@ type ReturnState = "returning" | "reported";
 
 export interface AbsenceOptions {
   readonly clock: Clock;
+  /** Has two instants: when the loop last ran, and when it last progressed in a long iteration. */
   readonly loopTime: Pick<LoopTime, "ranMs" | "workedMs" | "recordRunning">;
   readonly logger: Logger;
   /** Called when `isAway`, `isRecent` or a result of `presenceOf` may have changed. */
@@ -68,7 +69,7 @@ export class Absence {
   /** When the last absence began. */
   #leftMs = -Infinity;
   /** When the last absence ended. */
-  #returnedMs = -Infinity;
+  #returnedAtMs = -Infinity;
   /** An absence of at least this duration counts as long. */
   #longAbsenceMs = ISOLATED_MS;
   /**
@@ -124,12 +125,12 @@ export class Absence {
   check(nowMs: number, contactMs: number, baseTimeoutMs: number): void {
     const limitMs = Math.max(UNREACHABLE_MS, baseTimeoutMs);
     // A node cannot hear its leader during a long command.
-    const workedMs = this.#state === "away" ? -Infinity : this.#options.loopTime.workedMs;
-    const lastMs = Math.max(this.#lastPresentMs ?? nowMs, workedMs);
+    const progressAtMs = this.#state === "away" ? -Infinity : this.#options.loopTime.workedMs;
+    const presentAtMs = Math.max(this.#lastPresentMs ?? nowMs, progressAtMs);
     this.#longAbsenceMs = Math.max(ISOLATED_MS, ISOLATED_TIMEOUTS * baseTimeoutMs);
     const hasContact = nowMs - contactMs < limitMs;
-    this.#lastPresentMs = hasContact ? Math.max(lastMs, contactMs) : lastMs;
-    if (hasContact && this.#state === "away") this.#beginReturn(lastMs, nowMs);
+    this.#lastPresentMs = hasContact ? Math.max(presentAtMs, contactMs) : presentAtMs;
+    if (hasContact && this.#state === "away") this.#beginReturn(presentAtMs, nowMs);
     else if (nowMs - this.#lastPresentMs >= limitMs) this.#state = "away";
   }
 
@@ -153,8 +154,8 @@ export class Absence {
     if (verdict === "connected") return verdict;
     // Extend the wait while the accept queue drains. Node.js accepts only one connection per turn.
     const wasInAcceptQueue = this.#acceptedUntilMs === Infinity &&
-      connection.createdAtMs > this.#returnedMs;
-    const isEarly = this.#options.loopTime.ranMs < this.#returnedMs + ACCEPT_MS_MAX;
+      connection.createdAtMs > this.#returnedAtMs;
+    const isEarly = this.#options.loopTime.ranMs < this.#returnedAtMs + ACCEPT_MS_MAX;
     if (verdict === undefined && wasInAcceptQueue && isEarly) {
       this.#acceptDrainedStep = this.#step + ACCEPT_STEPS;
     }
@@ -177,28 +178,29 @@ export class Absence {
 
   /** Whether a command must be withdrawn, because it is so late that its client may have left. */
   mustWithdraw({ session: { connection, hasLeftEarly }, startMs, isAbandoned }: Pending): boolean {
-    const { ranMs, workedMs } = this.#options.loopTime;
+    const { ranMs: nowMs, workedMs: progressAtMs } = this.#options.loopTime;
     // A command can also be late without an absence: it may have waited for a disk, or a leader may
-    // have dropped its batch.
-    const isLate = startMs < this.#returnedMs ||
-      (!hasLeftEarly && ranMs - Math.max(startMs, workedMs) >= UNREACHABLE_MS);
+    // have dropped its batch. With `hasLeftEarly` that does no harm, because the command's keys are
+    // reserved, so no newer write has overtaken it (A5).
+    const isLate = startMs < this.#returnedAtMs ||
+      (!hasLeftEarly && nowMs - Math.max(startMs, progressAtMs) >= UNREACHABLE_MS);
     if (!isLate || connection === undefined || isAbandoned) return false;
     return connection.hasEnded ||
-      (this.wasLong && this.#returnedMs - startMs >= this.#longAbsenceMs);
+      (this.wasLong && this.#returnedAtMs - startMs >= this.#longAbsenceMs);
   }
 
   #beginReturn(leftMs: number, nowMs: number, state: ReturnState = "returning"): void {
     // One absence is often noticed in several ways.
-    const isSameAbsence = leftMs <= this.#returnedMs && this.isAway;
+    const isSameAbsence = leftMs <= this.#returnedAtMs && this.isAway;
     this.#leftMs = isSameAbsence ? Math.min(leftMs, this.#leftMs) : leftMs;
     const awayMs = nowMs - this.#leftMs;
     this.wasLong = awayMs >= this.#longAbsenceMs;
     this.#state = state;
-    this.#returnedMs = nowMs;
+    this.#returnedAtMs = nowMs;
     this.#returnStep = this.#step + CLOSE_STEPS;
     this.#acceptedUntilMs = Math.max(this.#acceptedUntilMs, nowMs);
-    const recentMs = Math.min(2 * awayMs, RETRANSMIT_MS_MAX);
-    this.#recentUntilMs = Math.max(this.#recentUntilMs, nowMs + recentMs);
+    const retransmitMs = Math.min(2 * awayMs, RETRANSMIT_MS_MAX);
+    this.#recentUntilMs = Math.max(this.#recentUntilMs, nowMs + retransmitMs);
     this.#verdicts = new WeakMap();
     this.#undecided = [];
     this.#scheduleStep();
@@ -227,7 +229,7 @@ export class Absence {
     }
     if (step === this.#returnStep && this.isAway && this.#state !== "away") {
       this.#state = "present";
-      logger.debug("this node is back", { awayMs: Math.round(this.#returnedMs - this.#leftMs) });
+      logger.debug("this node is back", { awayMs: Math.round(this.#returnedAtMs - this.#leftMs) });
       onReturn();
     }
     const lastStep = Math.max(this.#returnStep, this.#acceptDrainedStep);

@@ -121,7 +121,7 @@ export class AuditLog {
     // A session without an address is internal. It runs the steps of a command that is audited
     // itself.
     if (audited === undefined || session.remoteAddress === "") return;
-    // Skip the continuations of a download.
+    // Record only the start of a download, and not the calls that return its chunks as strings.
     if (name === "raft.backup" && typeof reply === "string") return;
     const actor = actorOf(session);
     const error = reply instanceof ErrorReply ? reply.text.split(" ", 1)[0] : undefined;
@@ -161,23 +161,29 @@ export class AuditLog {
     this.#summarize();
   }
 
-  /** Writes the first event of its kind from a host, and counts the next ones. */
+  /**
+   * Writes the first event of its kind from a host (an address without its port), and counts the
+   * next ones. `userNameOf` replaces the actor's user name, in that first line only.
+   */
   #recordRepeatable(
     level: Level,
     event: string,
     actor: Actor,
     extra: LogFields = {},
-    nameOf?: () => Bytes,
+    userNameOf?: () => Bytes,
   ): void {
     let fields: LogFields = { ...actor, address: actor.address.replace(/:\d+$/, ""), ...extra };
     const key = () => event + JSON.stringify(fields);
     if (this.#repeats.size >= SOURCES_MAX && !this.#repeats.has(key())) fields = { ...OTHERS };
     const known = this.#repeats.get(key());
-    if (known !== undefined) return void known.times++;
+    if (known !== undefined) {
+      known.times++;
+      return;
+    }
     this.#repeats.set(key(), { level, event, fields, times: 0 });
     writeAuditLine(this.#logger, level, event, {
       ...actor,
-      user: nameOf?.() ?? actor.user,
+      user: userNameOf?.() ?? actor.user,
       ...extra,
     });
     this.#scheduleSummary();

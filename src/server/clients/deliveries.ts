@@ -50,7 +50,10 @@ export class Deliveries {
 
   /** Delivers a message of this size now, or after the tenant's earlier ones. */
   run(tenant: TenantId, bytes: number, deliver: Delivery): void {
-    if (!traitsOf(tenant).isMetered) return void deliver();
+    if (!traitsOf(tenant).isMetered) {
+      deliver();
+      return;
+    }
     let backlog = this.#backlogs.get(tenant);
     if (backlog === undefined) {
       const wait = new Wait("the tenant's earlier messages are not yet delivered");
@@ -92,7 +95,7 @@ function drain(backlog: Backlog, bytesMax: number): void {
   while (backlog.bytes > (backlog.stepsLeft > 0 ? 0 : bytesMax)) {
     const [deliver, bytes] = backlog.deliveries[backlog.first++];
     backlog.bytes -= bytes;
-    // Each kilobyte of a message makes its steps count once more.
+    // `deliver` returns its steps. Each kilobyte of the message makes them count once more.
     backlog.stepsLeft -= 1 + deliver() * (1 + bytes / 1024);
   }
   // Remove the finished deliveries once they are half of the array.

@@ -30,7 +30,10 @@ export function selectedBy(
 /** The size limit of a queue, because EXEC turns the queue into one command. */
 export const QUEUED_BYTES_MAX = COMMAND_BYTES_MAX - 1024;
 
-/** What a queued command counts toward `command-memory-limit`. `SET key value EX 60` is one item. */
+/**
+ * What a queued command counts toward `command-memory-limit`. Its first five arguments count as one
+ * item, so that `SET key value EX 60` does. Each further argument is another item.
+ */
 export function countedBytes(argv: readonly Bytes[], bytes: number): number {
   return bytes + ITEM_BYTES * Math.max(1, argv.length - 4);
 }
@@ -38,12 +41,13 @@ export function countedBytes(argv: readonly Bytes[], bytes: number): number {
 /** The commands that a session has queued since MULTI. */
 export class Transaction {
   readonly commands: QueuedCommand[] = [];
+  /** The encoded size of the commands. */
   bytes = 0;
   /** What the commands count toward `command-memory-limit`. */
   countedBytes = 0;
   /** The commands' memory on this node, including the overhead of each command and argument. */
   memoryBytes = 0;
-  /** Whether a queued command writes. */
+  /** Whether the client has sent a write after MULTI, even one that `push` did not keep. */
   writes = false;
   /** Shared by the queued searches; undefined without one. */
   searchBudget: Budget | undefined;
@@ -51,10 +55,10 @@ export class Transaction {
   isBroken = false;
   /** The database that the queued SELECT commands end in; undefined without one. */
   db: number | undefined;
-
   /** In a sharded cluster, at EXEC: the hash slot of all keys. */
   slot: number | undefined;
 
+  /** Whether `commands` has a write. Unlike `writes`, it ignores those after a refused command. */
   get hasWrites(): boolean {
     return this.commands.some(({ command }) => command.path === "write");
   }

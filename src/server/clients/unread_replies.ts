@@ -142,6 +142,7 @@ export class UnreadReplies {
     throw error;
   }
 
+  /** TRYAGAIN if waiting for other clients could make space for `bytes` (0: any size will do). */
   #noSpaceError(bytes: number, ownBytes: number): ErrorReply {
     const ofOthers = this.#bytes - ownBytes;
     if (bytes <= this.bytesMax && ofOthers >= this.bytesMax * CONTENDED_SHARE) return NO_SPACE_NOW;

@@ -7,7 +7,7 @@ import { LISTED_NAME_BYTES } from "../../constants.ts";
 
 /** A watched key as it was. `version` 0: the key did not exist, or had expired. */
 export interface WatchedKey {
-  /** A database ID, or one of the pseudo-databases of versions.ts, such as USERS. */
+  /** A database ID, or one of the pseudo-databases of versions.ts, such as USERS_DB. */
   readonly db: number;
   readonly key: Bytes;
   readonly version: number;
@@ -20,7 +20,7 @@ export class Watchers implements TouchListener {
   /** The watches that the current command has made dirty. */
   #dirtiedWatches: Watches[] = [];
 
-  /** `onIdleChanged` is called when the first key is watched, and when none is any more. */
+  /** `idleChanged` is called when the first key is watched, and when none is any more. */
   constructor(idleChanged: () => void) {
     this.#idleChanged = idleChanged;
   }
@@ -33,7 +33,7 @@ export class Watchers implements TouchListener {
     return this.#byKey.size;
   }
 
-  /** A key or database has changed. */
+  /** A key or database has changed. For a "swap", `key` is the id of the other database. */
   touched(kind: TouchKind, db: number, key: Bytes): void {
     if (kind === "flush") return this.#databaseTouched(db);
     if (kind === "swap") {

@@ -48,16 +48,16 @@ const DOWNTIME_MS_MAX = 400 * 24 * 3_600_000;
  * This node's estimate of log time: the cluster's clock for expiry, which measures elapsed time,
  * and so is not affected when a wall clock is set (README.md, "Log time").
  *
- * The estimate is the monotonic clock plus an offset, `#aheadMs`. The offset comes from:
- * - the clock record in the log, if only the process has restarted. The record relates log time to
- *   the machine's uptime.
+ * The estimate is the monotonic clock plus `#logMinusMonotonicMs`. That offset comes from:
+ * - the clock record in the log, if only the process has restarted. The record's `aheadMs` is log
+ *   time minus the machine's uptime.
  * - the reports of peers (`onPeerTime`), of which the leader's is authoritative.
  * - the timestamps of applied entries, which are a lower bound.
  * - the leader's wall clock, as a last resort when no node knows log time. The term of this guess
  *   is reported with the time, so that the most recent guess wins.
  *
- * A second offset converts log time to the time of day. The leader takes it from its wall clock,
- * and replicates it in its entries.
+ * A second offset, `offsetMs`, converts log time to the time of day. The leader takes it from its
+ * wall clock, and replicates it in its entries.
  *
  * Invariants:
  * - The returned log time is never before the time of the last applied entry. The estimate itself
@@ -75,8 +75,8 @@ export class LogClock {
   /** By how much the wall clock was last set; negative if it was set back. */
   lastJumpMs = 0;
   readonly #options: LogClockOptions;
-  /** How far log time is ahead of the monotonic clock; -Infinity until that is known. */
-  #aheadMs = -Infinity;
+  /** -Infinity until there is an estimate. */
+  #logMinusMonotonicMs = -Infinity;
   /** Whether this node knows the cluster's log time, rather than only a lower bound. */
   #isKnown = false;
   /** See ReportedTime. The latest guess wins, and a node that was down may have missed it. */
@@ -85,8 +85,8 @@ export class LogClock {
   #isFromFollower = false;
   /** The latest term in which this node has led and applied all earlier entries. */
   #lastLedTerm = 0;
-  /** How far the wall clock is ahead of the monotonic clock. */
-  #wallAheadMs = NaN;
+  /** As of the last `tick`. It changes only when the wall clock is set. */
+  #wallMinusMonotonicMs = NaN;
   /** When `recordRunning` was last called. */
   #tickedMs = Infinity;
   /** When the process last resumed after a pause. */
@@ -113,8 +113,8 @@ export class LogClock {
     this.#isKnown = uptime !== undefined && uptime.boot === record?.boot &&
       uptime.ms + record.aheadMs > logTimeMs - JUMP_MS;
     // Before its first flush, state.db has version 1 although the log and the record are newer.
-    const isElapsed = version >= SINCE.elapsedLogTime;
-    if (!isElapsed && !this.#isKnown) return;
+    const measuresElapsed = version >= SINCE.elapsedLogTime;
+    if (!measuresElapsed && !this.#isKnown) return;
     // If the machine was rebooted since the last entry, at least its uptime has passed. But data
     // that were copied from another machine may be newer than the boot, so the wall clock caps this
     // lower bound.
@@ -124,7 +124,9 @@ export class LogClock {
       : logTimeMs + Math.min(uptime?.ms ?? 0, passedMs);
     this.#setTo(Math.max(nowMs, logTimeMs));
     // This lets `#detectJump` also find a clock that was set while the process was down.
-    if (this.#isKnown && isElapsed) this.#wallAheadMs = this.#aheadMs + ops.applied.wall.offsetMs;
+    if (this.#isKnown && measuresElapsed) {
+      this.#wallMinusMonotonicMs = this.#logMinusMonotonicMs + ops.applied.wall.offsetMs;
+    }
     if (this.#isKnown) this.#guessedInTerm = record!.guessedIn ?? 0;
   }
 
@@ -149,8 +151,8 @@ export class LogClock {
     const { ops, clock } = this.#options;
     const { wall } = ops.applied;
     if (!this.#isKnown) return clock.wallUs();
-    const isInLog = this.offsetMs() === wall.offsetMs;
-    return timeOfDayUs(isInLog ? wall : this.#leaderWallOffsets!, exactNowMs);
+    const isOffsetInLog = this.offsetMs() === wall.offsetMs;
+    return timeOfDayUs(isOffsetInLog ? wall : this.#leaderWallOffsets!, exactNowMs);
   }
 
   /** How far the wall clock is ahead of log time, for the next entry. */
@@ -173,16 +175,16 @@ export class LogClock {
    */
   onPeerTime(time: ReportedTime, isFromLeader: boolean, hasLeader: boolean): void {
     const { logTimeMs, guessedIn } = time;
-    const aheadMs = logTimeMs - this.#estimateMs();
+    const peerLeadMs = logTimeMs - this.#estimateMs();
     const isLessDelayed = this.#isFromFollower && guessedIn === this.#guessedInTerm &&
-      aheadMs > CLOCK_PRECISION_MS;
+      peerLeadMs > CLOCK_PRECISION_MS;
     const isBetter = isFromLeader ||
       (!hasLeader && (guessedIn > this.#guessedInTerm || isLessDelayed));
     if (this.#isKnown && !isBetter) return;
     // Ignore a report that was queued while this node was paused: it would revive expired keys.
-    const isBehind = this.#isKnown && guessedIn === this.#guessedInTerm && aheadMs < -JUMP_MS;
+    const isBehind = this.#isKnown && guessedIn === this.#guessedInTerm && peerLeadMs < -JUMP_MS;
     if (isBehind && this.#hasBacklog()) return;
-    if (!this.#isKnown || isLessDelayed || Math.abs(aheadMs) > JUMP_MS) this.#setTo(logTimeMs);
+    if (!this.#isKnown || isLessDelayed || Math.abs(peerLeadMs) > JUMP_MS) this.#setTo(logTimeMs);
     this.#guessedInTerm = guessedIn;
     this.#isFromFollower = !isFromLeader;
     this.#isKnown = true;
@@ -247,7 +249,7 @@ export class LogClock {
 
   /** Advances the estimate to an applied entry's time. `isOwn`: this leader proposed the entry. */
   #followEntry(appliedMs: number, term: number, isOwn: boolean): void {
-    // Ignore a leader's own timestamps, which rounding may put slightly ahead of its clock.
+    // Tolerate 1 ms in a leader's own timestamps, which rounding may put ahead of its clock.
     if (appliedMs > this.#estimateMs() + (isOwn ? 1 : 0)) this.#setTo(appliedMs);
     // A leader that has applied an entry of its own term has applied all earlier entries. If it
     // still does not know log time, it must guess.
@@ -264,11 +266,11 @@ export class LogClock {
   }
 
   #estimateMs(): number {
-    return this.#options.clock.monotonicMs() + this.#aheadMs;
+    return this.#options.clock.monotonicMs() + this.#logMinusMonotonicMs;
   }
 
   #setTo(logTimeMs: number): void {
-    this.#aheadMs = logTimeMs - this.#options.clock.monotonicMs();
+    this.#logMinusMonotonicMs = logTimeMs - this.#options.clock.monotonicMs();
   }
 
   /** Whether the process was paused so recently that a peer's message may be stale. */
@@ -294,10 +296,10 @@ export class LogClock {
     this.#recordUptime();
   }
 
-  /** Counts and logs a change of the wall clock. `aheadMs`: its lead over the monotonic clock. */
-  #detectJump(aheadMs: number): void {
-    const jumpMs = Math.round(aheadMs - this.#wallAheadMs);
-    this.#wallAheadMs = aheadMs;
+  /** Counts and logs a change of the wall clock. */
+  #detectJump(wallMinusMonotonicMs: number): void {
+    const jumpMs = Math.round(wallMinusMonotonicMs - this.#wallMinusMonotonicMs);
+    this.#wallMinusMonotonicMs = wallMinusMonotonicMs;
     // The negation also covers the first call, in which `jumpMs` may be NaN.
     if (!(Math.abs(jumpMs) > JUMP_MS)) return;
     this.jumps++;

@@ -125,7 +125,7 @@ export class LogPurger {
     };
   }
 
-  /** The last position up to `index` and up to `latest` whose configuration is known, if any. */
+  /** The last position whose configuration is known, and that is after neither argument; if any. */
   positionUpTo(index: number, latest: SnapshotMeta): SnapshotMeta | undefined {
     if (index >= latest.index) return latest;
     const { log } = this.#storage;
@@ -194,10 +194,11 @@ export class LogPurger {
   }
 
   /** Returns the space of purged entries to the file system, a part at each check. */
-  #shrink(nowMs: number, isShort: boolean): void {
+  #shrink(nowMs: number, isDiskShort: boolean): void {
     this.#shrunkAtMs = nowMs;
-    for (let steps = 0; this.#storage.log.reclaim(isShort); steps++) {
+    for (let steps = 0; this.#storage.log.reclaim(isDiskShort); steps++) {
       if (steps < SHRINK_STEPS) continue;
+      // More space can be reclaimed, so let the next check continue without the usual interval.
       this.#shrunkAtMs = -Infinity;
       return;
     }

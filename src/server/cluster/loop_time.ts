@@ -5,7 +5,7 @@ import { PROMPT_CHECK_MS, RAFT_DEFAULTS, STALL_MS, UNREACHABLE_MS } from "../../
  * The first part of a long iteration or pause that still counts as listening. A delay this short is
  * harmless, because the sockets are read right after it.
  */
-const PROMPT_MS = 2 * RAFT_DEFAULTS.heartbeatMs;
+const HARMLESS_MS = 2 * RAFT_DEFAULTS.heartbeatMs;
 /** The number of recent delays that are kept. */
 const DELAYS_MAX = 32;
 
@@ -20,11 +20,12 @@ export type Usage = Readonly<Record<"cpuMs" | "diskMs", number>>;
  * request for time in which the node itself was not running (README.md, "Slow nodes").
  *
  * The loop reports its progress through `recordRunning`, `recordProgress` and `endIteration`. A
- * _delay_ is an iteration, or a late wake-up, that lasts longer than PROMPT_MS. A _stall_ is a
+ * _delay_ is an iteration, or a late wake-up, that lasts longer than HARMLESS_MS. A _stall_ is a
  * delay of STALL_MS or more.
  *
  * Invariants:
- * - All times are on the monotonic clock, and `ranMs` never decreases.
+ * - All times are on the monotonic clock. `ranMs`, `workedMs` and `servedMs` are instants, and not
+ *   durations. `ranMs` never decreases.
  * - Sleeping until the next planned timer is not a delay.
  * - A long iteration is one delay, however often it reports progress.
  * - `listenedMs` never exceeds the elapsed time. Only the last DELAYS_MAX delays are kept, which
@@ -63,7 +64,7 @@ export class LoopTime {
     const dueMs = this.#dueMs;
     this.ranMs = nowMs;
     this.lag.recordPause(Math.max(PROMPT_CHECK_MS, nowMs - dueMs), nowMs);
-    if (nowMs - dueMs > PROMPT_MS) this.#recordDelay(this.#iterationStartMs ?? dueMs, nowMs);
+    if (nowMs - dueMs > HARMLESS_MS) this.#recordDelay(this.#iterationStartMs ?? dueMs, nowMs);
     if (nowMs - dueMs >= UNREACHABLE_MS) this.onPause(ranMs, nowMs);
   }
 
@@ -71,7 +72,7 @@ export class LoopTime {
   recordProgress(nowMs: number): number {
     const startMs = this.#iterationStartMs ??= Math.min(nowMs, this.#dueMs);
     this.recordRunning(nowMs);
-    if (nowMs - startMs <= PROMPT_MS) return nowMs - startMs;
+    if (nowMs - startMs <= HARMLESS_MS) return nowMs - startMs;
     this.workedMs = nowMs;
     this.#recordDelay(startMs, nowMs);
     const usage = this.#baselineUsage === undefined ? this.#usage() : undefined;
@@ -84,7 +85,7 @@ export class LoopTime {
     this.#iterationStartMs = this.#baselineUsage = undefined;
   }
 
-  /** Why the current iteration is long. */
+  /** Why the current iteration is long, by the shares of CPU time and disk time in it. */
   get cause(): SlowCause {
     const baseline = this.#baselineUsage;
     const current = this.#usage();
@@ -96,11 +97,11 @@ export class LoopTime {
 
   /**
    * The time since `sinceMs` in which the loop could have received a message from a peer or another
-   * thread: the elapsed time, with each delay counted as only PROMPT_MS.
+   * thread: the elapsed time, with each delay counted as only HARMLESS_MS.
    */
   listenedMs(sinceMs: number, nowMs: number): number {
     const blockedMs = (fromMs: number, toMs: number) =>
-      Math.max(0, toMs - Math.max(sinceMs, fromMs + PROMPT_MS));
+      Math.max(0, toMs - Math.max(sinceMs, fromMs + HARMLESS_MS));
     let listenedMs = nowMs - sinceMs - blockedMs(this.#dueMs, nowMs);
     for (let at = this.#delays.length - 1; this.#delays[at]?.toMs > sinceMs; at--) {
       listenedMs -= blockedMs(this.#delays[at].fromMs, this.#delays[at].toMs);

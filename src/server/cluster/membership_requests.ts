@@ -223,25 +223,24 @@ export class Cluster implements ClusterView {
     const { group, logger } = this.#options;
     const deadlineMs = group.monotonicMs() + REQUEST_TIMEOUT_MS;
     let answer: ClusterAnswer = { ok: false, error: "no leader" };
-    // If the answer to a removal was lost and the node is not a member, the removal took effect.
-    let isUnanswered = false;
+    let mayHaveRun = false;
     let askedCount = 0;
     const finalAnswer = (given: ClusterAnswer): ClusterAnswer => {
       if (given.ok) return given;
-      if (isUnanswered && request.kind === "remove" && given.error === noMemberText(request.id)) {
+      // If the answer to a removal was lost and the node is not a member, the removal took effect.
+      if (mayHaveRun && request.kind === "remove" && given.error === noMemberText(request.id)) {
         return { ok: true, id: request.id };
       }
       // Another node signals an unknown outcome by this text.
-      return isUnanswered || given.error === UNCONFIRMED ? { ...given, isUnknown: true } : given;
+      return mayHaveRun || given.error === UNCONFIRMED ? { ...given, isUnknown: true } : given;
     };
     while (group.monotonicMs() < deadlineMs) {
       const { isLeader, leader } = group.leadership;
       if (isLeader) {
         answer = await this.#runAsLeader(request, deadlineMs);
-        // Retry an unconfirmed removal, such as the leader's own: the next leader knows the
-        // outcome.
         if (answer.ok) return answer;
-        if (request.kind === "remove" && answer.error === UNCONFIRMED) isUnanswered = true;
+        // Retry an unconfirmed removal, such as the leader's own: its successor knows the outcome.
+        if (request.kind === "remove" && answer.error === UNCONFIRMED) mayHaveRun = true;
         else if (!TRANSIENT_REFUSALS.has(answer.error)) return finalAnswer(answer);
       } else if (leader !== 0 || this.#isRemoved) {
         const { addresses } = group.raft.status().configuration;
@@ -252,7 +251,7 @@ export class Cluster implements ClusterView {
           return finalAnswer(await this.#options.ask(to, addresses[to] ?? "", request));
         } catch (error) {
           logger.debug("leader not reached", { leader, reason: String(error) });
-          isUnanswered = true;
+          mayHaveRun = true;
           answer = { ok: false, error: "the leader could not be reached" };
         }
       }
@@ -412,10 +411,11 @@ export class Cluster implements ClusterView {
     }
     const status = group.raft.status();
     if (request.kind === "holders") {
-      // The count is relative to the asking node. It excludes that node, which has applied the
-      // entry, and includes this leader, but only if the leader has synced the entry.
-      const missing = status.persistedIndex < request.id ? 1 : 0;
-      return { ok: true, id: Math.max(0, countKnownHolders(group, request.id) - missing) };
+      // Here the request's `id` is a log index, and the answer's is a count of nodes. The count
+      // excludes the asking node, which has applied the entry, and includes this leader, but only
+      // if the leader has synced the entry.
+      const unsyncedLeader = status.persistedIndex < request.id ? 1 : 0;
+      return { ok: true, id: Math.max(0, countKnownHolders(group, request.id) - unsyncedLeader) };
     }
     if (request.kind === "prefer") {
       const error = this.#transferRefusal(request.id, status);
@@ -431,21 +431,21 @@ export class Cluster implements ClusterView {
       }
       if (!this.#isAtAddress(id, address)) return { ok: false, error: NOT_CONNECTED };
     }
-    const admission = this.#admissions.find(request, status);
+    const earlierJoin = this.#admissions.find(request, status);
     // Derive the ID from the index of the entry that admits the node, so that IDs are unique.
     const id = request.kind === "join"
-      ? admission?.id ?? JOINED_ID_BASE + status.lastIndex + 1
+      ? earlierJoin?.id ?? JOINED_ID_BASE + status.lastIndex + 1
       : request.id;
     const isForReplica = request.kind === "join" && request.replica === true;
     const change: MembershipChange = request.kind === "join" || request.kind === "add"
       ? { kind: isForReplica ? "add_replica" : "add_learner", id, address: request.address }
       : request;
-    const proposed = admission ?? group.changeMembership(change);
+    const proposed = earlierJoin ?? group.changeMembership(change);
     if (!proposed.ok) {
       return { ok: false, error: refusalText(proposed.reason, request, status.configuration) };
     }
-    if (admission === undefined) this.#admissions.record(request, { ...proposed, id }, status);
-    if (admission === undefined && (request.kind === "join" || request.kind === "set_address")) {
+    if (earlierJoin === undefined) this.#admissions.record(request, { ...proposed, id }, status);
+    if (earlierJoin === undefined && (request.kind === "join" || request.kind === "set_address")) {
       this.#audit(change.kind, id, request.address);
     }
     while (group.monotonicMs() < deadlineMs) {

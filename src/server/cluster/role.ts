@@ -48,9 +48,10 @@ export function roleOf(group: RaftGroup): RoleView {
     return { host: replicaIp || host, port: replicaPort || (reported?.port ?? port) };
   };
   if (isLeader) {
-    const { replicas: { id, offset, online } } = group;
-    const isStreaming = id !== undefined;
-    const offsetAt = (index: number) => isStreaming ? offset - Math.max(0, applied - index) : index;
+    const { id: streamId, offset: streamOffset, online } = group.replicas;
+    // With a stream, a node is shown one byte behind for each entry that it is missing.
+    const offsetAt = (index: number) =>
+      streamId === undefined ? index : streamOffset - Math.max(0, applied - index);
     const silentSeconds = (heardMs: number) =>
       Math.max(0, Math.floor((group.monotonicMs() - heardMs) / 1000));
     // List only the peers that can acknowledge, because a client may WAIT for all listed replicas.

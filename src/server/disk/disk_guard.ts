@@ -181,8 +181,8 @@ export class DiskGuard implements LocalDisk {
       for (let part = 0; part < PARTS_PER_CHECK; part++) if (!reserve.refillPart()) break;
     }
     const freeMargins = free / this.#marginBytes;
-    // An exhausted quota does not show in the free space, only in failed writes, which spend the
-    // reserve. And if a checkpoint does not fit, only deletions can make state.db fit.
+    // An exhausted quota shows only in failed writes, which spend the reserve. `growth` is what the
+    // next checkpoint adds to state.db. If that does not fit, only deletions can help.
     const hasEnoughSpace = freeMargins >= (isShort(this.#diskState) ? RECOVERED_MARGINS : 1) &&
       !reserve.isSpent &&
       growth <= free;

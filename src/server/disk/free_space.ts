@@ -62,12 +62,13 @@ export class ClusterFreeSpace {
       const report = this.#reports.get(voter);
       return report === undefined ? Infinity : this.#bytesLeft(report);
     });
-    // Without a connected majority, commands fail for that reason, and not for lack of space.
+    // Take the least space among the majority with the most space. Without a connected majority,
+    // commands fail for that reason, and not for lack of space.
     const bytes = bytesOfVoters.sort((a, b) => b - a)[Math.floor(voters.length / 2)] ?? Infinity;
     this.#majorityReport = { bytes, loggedBytes: this.#localDisk.loggedBytes };
   }
 
-  /** The free space that this node reports, in `UNIT_BYTES`, plus one. */
+  /** The space to report, in `UNIT_BYTES`, plus one: the majority's on a leader, else its own. */
   get units(): number {
     const majorityBytes = this.#mustFitLocally ? this.#majorityReport?.bytes : undefined;
     const bytes = majorityBytes ?? this.#localDisk.spareBytes;

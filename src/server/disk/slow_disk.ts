@@ -8,7 +8,7 @@ import type { RaftGroup } from "../group.ts";
 const BEHIND_MS = 2000;
 /** The leader must also be behind by this multiple of that voter's own reported lag. */
 const LAG_FACTOR = 3;
-/** The limit for the length of `#goals`. */
+/** The limit for the length of `#unreached`. */
 const POSITIONS_MAX = 64;
 
 type Group = Pick<
@@ -55,7 +55,9 @@ export class SlowDisk {
     const limitMs = Math.max(BEHIND_MS, LAG_FACTOR * (this.peerLagsMs.get(oldest.node) ?? 0));
     const isBehind = (coldEntries.isPaused || driver.isWriting) &&
       loopTime.listenedMs(oldest.atMs, nowMs) >= limitMs;
-    if (isBehind && role === "leader" && this.#group.transferLeader(oldest.node) === undefined) {
+    if (!isBehind || role !== "leader") return nowMs + BACKGROUND_CHECK_MS;
+    const refusal = this.#group.transferLeader(oldest.node);
+    if (refusal === undefined) {
       if (!this.isSlow) this.#logger.warn("the disk is slow: transferring leadership");
       this.isSlow = true;
     }

@@ -78,6 +78,7 @@ const SEGMENTS_MAX = 255;
 const HAS_TICKET = 2 ** 31;
 /** Added to the number of a ticket's `others` if its `notes` follow as another argument list. */
 const HAS_NOTES = 2 ** 31;
+/** The fixed part of a ticket: its id, one u32 and four f64. */
 const TICKET_BYTES = PROXY_SESSION_ID_BYTES + 36;
 /** Short arguments of a large command are encoded together, in parts of about this size. */
 const PART_BYTES = 32 * 1024;
@@ -91,7 +92,8 @@ export type EntrySegment = Segment | Bytes | Uint8Array;
  * Encodes a segment: `node f64, incarnation u32, firstSequence f64, count u32`, then for each
  * command `db u8, argc u32`, and for each argument `length u32, bytes`; all big-endian. For
  * larger ids of databases, see WIDE_DATABASE. A ticket follows its command: `id, attempt u32,
- * number f64, previous f64, confirmed f64, sentMs f64`, and `others` as an argument list.
+ * number f64, previous f64, confirmed f64, sentMs f64`, then `others` and any `notes` as argument
+ * lists (see ticket.ts).
  */
 export function encodeSegment(segment: Segment): Bytes {
   const out = new ByteWriter(segmentBytes(segment));
@@ -340,6 +342,7 @@ class PartsReader {
 
   bytes(length: number): Bytes {
     const size = this.#parts[this.#partIndex]?.length ?? 0;
+    // Copy a string that is less than half of its part: see `#buffer`.
     if (length * 2 < size && this.#at + length <= size) {
       const buffer = this.#buffer ??= toBuffer(this.#parts[this.#partIndex]);
       const start = this.#at;

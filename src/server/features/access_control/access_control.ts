@@ -235,7 +235,7 @@ export class AccessControl implements Rule {
     const { renamedCommands } = this.#options;
     if (renamedCommands === undefined) return undefined;
     const original = withOriginalName(renamedCommands, argv);
-    // The fourth argument is the command that IDEMPOTENT wraps.
+    // Compare the command's name, and `argv[3]`, which names the command that IDEMPOTENT wraps.
     return original?.[0] === argv[0] && original[3] === argv[3] ? undefined : unknownCommand(argv);
   }
 
@@ -363,6 +363,7 @@ export class AccessControl implements Rule {
     const onDenied = (denial: Denial) =>
       this.logRefusal(session, denial, isScript ? "lua" : undefined);
     const script = asUser(session, unwrappedCommand, argv, onDenied);
+    // Restore the wrappers that the request had: `COUNTS_NAME, counts`, and then `FULL_NAME`.
     const hasCounts = request[0] === COUNTS_NAME;
     const marked = request[hasCounts ? 2 : 0] === FULL_NAME ? asAboveMaxmemory(...script) : script;
     return hasCounts ? withCounts(request[1], ...marked) : marked;
@@ -516,6 +517,7 @@ export class AccessControl implements Rule {
       const sender = { user: session.user, restriction: this.restrictionOf(session.user) };
       return this.refusal(sender, resolve(argv) as RunnableCommand, argv, /* db */ 0) === undefined;
     };
+    // A client without the tenant's password has entered by TENANT USE, which its user must permit.
     if (!tenant.isValid || !(tenant.credential ?? mayUse())) this.#disconnect(session);
   }
 

@@ -29,7 +29,7 @@ const WAIT_FOR_CONFIRMATION = new Wait("the session's login is not yet confirmed
 
 /** A login that was checked against user definitions that may have been outdated. */
 interface UnconfirmedLogin {
-  /** The number of the first check of the user definitions that was requested after the login. */
+  /** The first _round_ (a numbered call of `catchUp`) that begins after the login. */
   readonly round: number;
   readonly hasPassword: boolean;
   /** Whether the current user definitions would accept the login. */
@@ -66,7 +66,7 @@ export class Logins implements Rule {
   #retryTimer: Timer | undefined;
   #lastRequestMs = -Infinity;
   /** The node has all changes from before this time, on the monotonic clock. */
-  #currentAtMs = -Infinity;
+  #confirmedAtMs = -Infinity;
 
   constructor(options: LoginsOptions) {
     this.#options = options;
@@ -82,14 +82,14 @@ export class Logins implements Rule {
   }
 
   /**
-   * Whether the users were confirmed within `RECENT_MS`. Renews the confirmation in the background,
-   * so that it never lapses under steady use.
+   * Whether the users were confirmed within `RECENT_MS`. After half of that time, renews the
+   * confirmation in the background, so that it never lapses under steady use.
    */
   areUsersRecent(): boolean {
     const nowMs = this.#options.clock.monotonicMs();
-    if (nowMs - this.#currentAtMs < RECENT_MS / 2) return true;
-    if (this.#options.hasLease()) this.#currentAtMs = nowMs;
-    else if (nowMs - this.#currentAtMs >= RECENT_MS) return false;
+    if (nowMs - this.#confirmedAtMs < RECENT_MS / 2) return true;
+    if (this.#options.hasLease()) this.#confirmedAtMs = nowMs;
+    else if (nowMs - this.#confirmedAtMs >= RECENT_MS) return false;
     else if (nowMs - this.#lastRequestMs >= RECENT_MS / 2) void this.catchUp();
     return true;
   }
@@ -161,7 +161,7 @@ export class Logins implements Rule {
     const requestedMs = this.#lastRequestMs = clock.monotonicMs();
     // Confirm within the read, so that a later change of users cannot revoke these logins.
     const confirm = () => {
-      this.#currentAtMs = Math.max(this.#currentAtMs, requestedMs);
+      this.#confirmedAtMs = Math.max(this.#confirmedAtMs, requestedMs);
       this.#confirm(round);
       return OK;
     };

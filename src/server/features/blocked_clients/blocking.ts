@@ -61,9 +61,9 @@ export interface BlockingOptions {
 /** A blocked client of this node. */
 class BlockedClient {
   readonly pending: Pending;
-  /** The sequence number of the command in the log; for a read, its position in `#readers`. */
+  /** The sequence number of the command in the log; for a read, its position in `#readWaiters`. */
   id: number;
-  /** The keys that must change for the logged command to be served; empty if not known. */
+  /** For `IdleWorkers`: the keys that must change to serve the command. May be left empty. */
   keys: readonly Bytes[] = [];
   timer: Timer | undefined;
   /** The timer for the next retry. Set only if the passing of time may serve the command. */
@@ -72,7 +72,7 @@ class BlockedClient {
   readonly endings: Readonly<{ kind: UnblockReason; settle: (wasBlocked: boolean) => void }>[] = [];
   /** The client was answered, or has disconnected. */
   isOver = false;
-  /** The command was served, and its reply waits for the release of the elements. */
+  /** The command was served, and its reply waits until its elements are released (../pops/). */
   isReleasing = false;
   /** The leader dropped the command, and this node has asked to block it again. */
   isDropped = false;
@@ -118,12 +118,12 @@ export class Blocking implements LocalBlocking {
   /** Starts a command that may block. The session starts no other command until the reply. */
   beginBlockable({ session }: Pending): void {
     session.localBegins();
-    session.onGiveUp = () => this.#releaseSession(session);
+    session.onGiveUp = () => this.#endBlockable(session);
   }
 
   /** Called when a command that might have blocked is answered immediately. */
   onAnswered({ session, command, argv }: Pending): void {
-    if (command.waiting?.mayWait(withoutWrappers(argv))) this.#releaseSession(session);
+    if (command.waiting?.mayWait(withoutWrappers(argv))) this.#endBlockable(session);
   }
 
   // --- in the log ------------------------------------------------------------------------------
@@ -274,10 +274,10 @@ export class Blocking implements LocalBlocking {
     return true;
   }
 
-  #rewaitsInSnapshot(sequence: number, { argv }: Pending): boolean {
+  #rewaitsInSnapshot(sequence: number, { argv: [, , droppedSequence] }: Pending): boolean {
     const isWaiting = this.#isWaiting(sequence);
-    if (isWaiting) this.onBlockedAgain(Number(argv[2]), sequence);
-    else this.#finishLogged(Number(argv[2]), OUTCOME_UNKNOWN);
+    if (isWaiting) this.onBlockedAgain(Number(droppedSequence), sequence);
+    else this.#finishLogged(Number(droppedSequence), OUTCOME_UNKNOWN);
     return isWaiting;
   }
 
@@ -411,10 +411,10 @@ export class Blocking implements LocalBlocking {
     };
     const waitedMs = session.attempt?.onBlocked() || this.idleWorkers.waitedMs(session);
     if (timeoutMs > 0) {
-      const isShared = timeoutMs >= TIMEOUT_INTERVAL_MS &&
+      const sharesEntry = timeoutMs >= TIMEOUT_INTERVAL_MS &&
         this.#loggedClients.get(client.id) === client;
       this.#startTimeout(client, Math.max(1, Math.ceil(timeoutMs - waitedMs)), () => {
-        if (!isShared) return end("timeout");
+        if (!sharesEntry) return end("timeout");
         client.timer = this.idleWorkers.scheduleTimeout(() => end("timeout")) ?? client.timer;
       });
     }
@@ -437,13 +437,13 @@ export class Blocking implements LocalBlocking {
     if (client.isOver) return;
     client.isOver = true;
     session.blocked = undefined;
-    this.#releaseSession(session);
+    this.#endBlockable(session);
     if (reply === STOPPING) session.dismiss(/* now */ false);
     else this.#options.answers.complete(client.pending, reply, /* durationMs */ 0);
   }
 
   /** Lets the session start its next command. */
-  #releaseSession(session: Session): void {
+  #endBlockable(session: Session): void {
     session.localEnds();
     session.onGiveUp = undefined;
     this.idleWorkers.onCommandApplied(session);

@@ -49,6 +49,7 @@ export class IdleWorkers implements TouchListener {
     options.touches.add(this);
   }
 
+  /** Whether this class has nothing to do: it defers no command, and observes no keys. */
   get isIdle(): boolean {
     return this.#interval !== "shared";
   }
@@ -106,6 +107,7 @@ export class IdleWorkers implements TouchListener {
 
   touched(kind: TouchKind, _db: number, key: Bytes): void {
     const isWholeDatabase = kind === "flush" || kind === "swap";
+    // "aside" is a change of a stream's consumer groups, which cannot serve a blocked command.
     if (kind === "aside" || (!isWholeDatabase && !this.#unchangedKeys.has(key))) return;
     this.#clearTimedOut();
     // Sending may look up keys, which must not happen within another command.

@@ -78,7 +78,7 @@ export class Waiters implements TouchListener {
   /** Changed keys that commands wait for, in the order of their first changes. */
   #readyKeys = new Map<KeyId, readonly [db: number, key: Bytes]>();
 
-  /** `onIdleChanged` is called when the first command blocks, and when the last one is removed. */
+  /** `idleChanged` is called when the first command blocks, and when the last one is removed. */
   constructor(idleChanged: () => void, table?: WaitersTable) {
     this.#idleChanged = idleChanged;
     this.#table = table;
@@ -160,7 +160,7 @@ export class Waiters implements TouchListener {
       this.#databaseTouched(db);
       return this.#databaseTouched(Number(key));
     }
-    // This kind of change cannot serve a blocked command.
+    // "aside" is a change of a stream's consumer groups, which cannot serve a blocked command.
     if (kind === "aside") return;
     const id = idOf(db, key);
     if (this.#byKey.has(id)) this.#readyKeys.set(id, [db, key]);
@@ -221,6 +221,7 @@ export class Waiters implements TouchListener {
           stillBlocked += condition.count;
         }
       }
+      // If the caller has removed the command, continue with the one that is now in its place.
       at = queue[at] === waiter ? at + 1 : indexOf(queue, waiter.position);
     }
   }

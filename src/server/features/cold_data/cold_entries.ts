@@ -24,6 +24,7 @@ export class ColdEntries {
   readonly #ops: RedisOperations;
   readonly #node: NodeId;
   readonly #schedule: () => void;
+  /** The loads in progress. Later entries share it while it `isReusable`: it has few loads. */
   #attempt: Attempt | undefined;
 
   /** `schedule` asks for a turn, in which `tryResume` is called. */
@@ -56,8 +57,8 @@ export class ColdEntries {
     for (let left = COST_AHEAD_MAX; left > 0 && ++at < entries.length && !attempt.isAtLoadLimit;) {
       left -= 1 + this.#load(attempt, entries[at]);
     }
-    // Load the expired keys for one entry only. Until they are applied, all entries would find the
-    // same keys.
+    // Load the expired keys only for the entry at which the loop has stopped. Until they are
+    // deleted, all entries would find the same keys.
     this.#loadExpired(attempt, entries[at] ?? entries[at - 1]);
     this.isPaused = true;
     return true;
@@ -101,6 +102,7 @@ export class ColdEntries {
     });
   }
 
+  /** Decodes an entry once, and caches the result in `entry.local`. */
   #batchOf(entry: Entry): Batch {
     if (entry.local === undefined) this.#ops.work.pressure.reportAllocation(entry.data.length);
     return (entry as { local?: Batch }).local ??= decodeBatch(entry.data);

@@ -55,6 +55,7 @@ function loadLogged(round: Round, { db, argv }: BatchCommand, command?: DataComm
     for (const { db, key } of watched) round.loadKey(db, key);
     for (const write of writes) tryLoadLogged(round, write);
   } else if (argv[0] === EVICT_NAME) {
+    // Its arguments are triples of database, key and version.
     for (let at = 1; at < argv.length; at += 3) round.loadKey(+argv[at], argv[at + 1]);
   } else {
     const args = withoutWrappers(argv);
@@ -127,17 +128,21 @@ class Round {
     const finished = this.#finished;
     const at = this.#nextKeyIndex++;
     let hasPages = false;
-    if (at < finished.keys || !this.#run(() => hasPages = this.ops.load(db, key))) return;
-    const isNext = at === finished.keys;
-    let count = 0;
+    if (at < finished.keys) return;
+    const isKeyLoaded = this.#run(() => hasPages = this.ops.load(db, key));
+    if (!isKeyLoaded) return;
+    // `finished` advances only without gaps. Reads after a gap run to start their loads early.
+    const isFirstUnfinished = at === finished.keys;
+    let readCount = 0;
     if (hasPages) {
       elements?.((read) => {
-        const element = count++;
-        if (isNext && element < finished.elements) return;
-        if (this.#run(read) && isNext && element === finished.elements) finished.elements++;
+        const element = readCount++;
+        if (isFirstUnfinished && element < finished.elements) return;
+        const isDone = this.#run(read);
+        if (isDone && isFirstUnfinished && element === finished.elements) finished.elements++;
       });
     }
-    if (!isNext || finished.elements < count) return;
+    if (!isFirstUnfinished || finished.elements < readCount) return;
     finished.keys++;
     finished.elements = 0;
   }

@@ -15,7 +15,7 @@ import type { DefaultLevels } from "../../clients/levels.ts";
 /** The most keys, and bytes of key names, in one eviction entry. */
 const KEYS_PER_ENTRY = 512;
 const NAME_BYTES_PER_ENTRY = 256 * 1024;
-/** The time budget for choosing an entry's keys. It grows with `#freeShare` while writes wait. */
+/** The time budget for choosing an entry's keys. It grows with the square of `#freeShare`. */
 const STEP_MS = 0.25;
 /** The cap on that time budget. */
 const STEP_MS_MAX = 2;
@@ -59,6 +59,7 @@ export class Evictor {
   readonly #victims = new Map<number, Victims>();
   readonly #reads: BackgroundReads;
   #isLeader = false;
+  /** Grows while writes wait for space, and decays to FREE_SHARE afterwards. */
   #freeShare = FREE_SHARE;
   /** The default tenant's limits that `#freeShare` was adapted to. */
   #adaptedLimits: readonly DataLimit[] = [];
@@ -84,8 +85,8 @@ export class Evictor {
   }
 
   /**
-   * The exceeded limits that have evictable keys. Stops watching a metered tenant without such
-   * limits until its next write.
+   * The exceeded limits that have evictable keys. Stops watching a named (`isMetered`) tenant
+   * without such limits until its next write.
    */
   #exceededLimits(): DataLimit[] {
     const limits = this.#limits;
@@ -151,7 +152,7 @@ export class Evictor {
     return this.#limits.usedBytes(limit, pendingBytes - freedBytes) - (limit.maxBytes - keptFree);
   }
 
-  /** Adds keys to `args` until their deletion makes enough space. */
+  /** Adds three arguments for each key to `args`, until their deletion makes enough space. */
   #chooseVictims(limit: DataLimit, args: Bytes[], endMs: number): void {
     const { ops, clock } = this.#options;
     const databases = this.#limits.databasesOf(limit);
@@ -181,8 +182,8 @@ export class Evictor {
   #drawDatabase(databases: readonly number[]): number | undefined {
     let keys = 0;
     for (const db of databases) keys += this.#limits.evictableKeyCount(db);
-    let left = Math.floor(this.#options.prng.next() * keys);
-    return databases.find((db) => (left -= this.#limits.evictableKeyCount(db)) < 0);
+    let keysToSkip = Math.floor(this.#options.prng.next() * keys);
+    return databases.find((db) => (keysToSkip -= this.#limits.evictableKeyCount(db)) < 0);
   }
 
   #victimsOf(db: number): Victims {

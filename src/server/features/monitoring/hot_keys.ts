@@ -22,6 +22,7 @@ type RecordingClock = Pick<Clock, "wallMs" | "monotonicMs">;
 
 interface Recording {
   readonly options: HotKeysOptions;
+  /** The start of the recording: as Unix time for the report, and on the monotonic clock. */
   readonly startedAtMs: number;
   readonly startMs: number;
   readonly cpuBefore: NodeJS.CpuUsage;
@@ -42,6 +43,7 @@ export class HotKeys implements HotKeysView {
     this.#clock = clock;
   }
 
+  /** Whether commands are counted. Also ends a recording whose duration is over. */
   get isActive(): boolean {
     const recording = this.#recording;
     if (recording === undefined || recording.ended !== undefined) return false;
@@ -91,6 +93,7 @@ export class HotKeys implements HotKeysView {
   ): void {
     if (this.#recording === undefined || !this.isActive) return;
     const { options, sums } = this.#recording;
+    // Sample one in `ratio` commands.
     if (options.ratio > 1 && this.#prng.next() * options.ratio >= 1) return;
     const catalogEntry = loadedCatalog()?.get(command.name);
     const keys = catalogEntry === undefined ? [] : findKeys(command, catalogEntry.metadata, argv);

@@ -355,6 +355,7 @@ function leaderLinkLines(group: InfoSources["group"]): [string, number][] {
 function replicationSection({ group, admission, parameters, log, isProxied }: InfoSources): Lines {
   const view = isProxied ? proxiedRoleOf(group) : roleOf(group);
   const { source, replicas: { id, offset, backlog, problem } } = group;
+  // `id` and `offset` describe the stream to Redis replicas. Without one, `id` is undefined.
   const { isFollowing } = source.table;
   const isVoting = isVoter(group.raft.status().configuration, log.identity!.nodeId);
   let lines: [string, string | number][];

@@ -39,14 +39,14 @@ export class CommandLog {
     argv: readonly Bytes[],
     amount: number,
     nowMs: number,
-    { entriesMax, words }: { readonly entriesMax: number; readonly words: KeptArguments },
+    { entriesMax, argvLimits }: { readonly entriesMax: number; readonly argvLimits: KeptArguments },
   ): void {
     if (entriesMax > 0) {
       this.entries.unshift({
         id: this.#nextId++,
         atMs: nowMs,
         amount,
-        argv: truncateArguments(redacted(argv), words, joinedIn(argv)),
+        argv: truncateArguments(redacted(argv), argvLimits, joinedIn(argv)),
         remoteAddress: session.remoteAddress,
         clientName: session.name,
       });
@@ -92,7 +92,7 @@ export class SlowLog extends CommandLog {
     nowMs: number,
     { slowLogMax, slowLogArguments }: Pick<Limits, "slowLogMax" | "slowLogArguments">,
   ): void {
-    const limits = { entriesMax: slowLogMax, words: slowLogArguments };
+    const limits = { entriesMax: slowLogMax, argvLimits: slowLogArguments };
     this.keep(session, argv, Math.round(durationMs * 1000), nowMs, limits);
     if (slowLogMax === 0) return;
     this.counts.add(durationMs);
@@ -156,7 +156,7 @@ export class LargeCommandLogs {
     bytes: number,
   ): void {
     if (bytes < limits.bytes) return;
-    const kept = { entriesMax: limits.entriesMax, words: this.#limits.slowLogArguments };
+    const kept = { entriesMax: limits.entriesMax, argvLimits: this.#limits.slowLogArguments };
     log.keep(session, argv, bytes, this.#clock.wallMs(), kept);
   }
 }

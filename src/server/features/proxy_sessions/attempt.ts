@@ -109,7 +109,8 @@ interface EarlierResults {
  *
  * The proxy numbers the session's requests. It _confirms_ a reply when it has passed the reply on
  * to the client. A reply is _kept_ if the state machine stores it until that confirmation. A
- * _fence_ is a log entry after which no command of an earlier attempt runs.
+ * _fence_ is a log entry after which no command of an earlier attempt runs. A confirmation, or the
+ * end of the session, is _settled_ when a command of its own has recorded it in the log.
  */
 export class ProxySessionAttempt implements AttemptView {
   /** The proxy session's ID in the log; "" until the first request. */
@@ -152,9 +153,9 @@ export class ProxySessionAttempt implements AttemptView {
   #isUnkept = false;
   /** The request numbers of logged reads that have no ticket, because no other node runs them. */
   #numbersWithoutTicket: WeakMap<Pending, number> | undefined;
-  #isWriteHeld = false;
+  #isWriteDelayed = false;
   /** The request whose confirmation must be logged, to release its held elements or long reply. */
-  #toSettle = 0;
+  #numberToSettle = 0;
   /** The last confirmation that was sent to the log. */
   #settledNumber = 0;
   /** The number of confirmations that were sent to the log, but are not applied yet. */
@@ -181,18 +182,19 @@ export class ProxySessionAttempt implements AttemptView {
     this.#caughtUp = start.attempt === 0;
   }
 
+  /** Whether a write that seems to change nothing may be tried as a read. */
   get mayTry(): boolean {
     return !this.isFollowed && !this.#unkept.hasOpen && !this.#isConfirmationMissing;
   }
 
   /** Whether the proxy should confirm replies immediately, and not only with its next request. */
   get awaitsConfirmation(): boolean {
-    return this.#isWriteHeld || this.#toSettle > this.#confirmed;
+    return this.#isWriteDelayed || this.#numberToSettle > this.#confirmed;
   }
 
   /** Whether a confirmation has yet to be logged. If so, the proxy must repeat it after a move. */
   get isUnsettled(): boolean {
-    return this.#toSettle > this.#settledNumber || this.#settlingCount > 0;
+    return this.#numberToSettle > this.#settledNumber || this.#settlingCount > 0;
   }
 
   get isRepeated(): boolean {
@@ -269,9 +271,9 @@ export class ProxySessionAttempt implements AttemptView {
   }
 
   mustDelayWrite(): boolean {
-    this.#isWriteHeld = this.#isConfirmationMissing;
-    if (this.#isWriteHeld) this.#events.changed();
-    return this.#isWriteHeld || this.#unkept.hasOpen;
+    this.#isWriteDelayed = this.#isConfirmationMissing;
+    if (this.#isWriteDelayed) this.#events.changed();
+    return this.#isWriteDelayed || this.#unkept.hasOpen;
   }
 
   onAnswered(reply: Reply, pending?: Pending): void {
@@ -364,7 +366,7 @@ export class ProxySessionAttempt implements AttemptView {
    */
   settleSoon(): void {
     if (this.#lastLogged > this.#confirmed) {
-      this.#toSettle = Math.max(this.#toSettle, this.#lastLogged);
+      this.#numberToSettle = Math.max(this.#numberToSettle, this.#lastLogged);
     }
   }
 
@@ -373,12 +375,12 @@ export class ProxySessionAttempt implements AttemptView {
     if (!(confirmed > this.#confirmed)) return;
     this.#confirmed = confirmed;
     this.#unkept.confirm(confirmed);
-    if (this.#toSettle > this.#settledNumber) {
+    if (this.#numberToSettle > this.#settledNumber) {
       this.#settledNumber = confirmed;
       this.#trackSettlement(this.#settle("confirm"));
     }
-    if (!this.#isWriteHeld) return;
-    this.#isWriteHeld = false;
+    if (!this.#isWriteDelayed) return;
+    this.#isWriteDelayed = false;
     this.#session!.resume();
   }
 
@@ -429,6 +431,7 @@ export class ProxySessionAttempt implements AttemptView {
     return this.#confirmed < Math.min(this.#unkept.toConfirm, this.confirmable);
   }
 
+  /** The confirmation for the log. It stops before a pop whose elements must be put back. */
   get #deliveredNumber(): number {
     return Math.min(this.#confirmed, this.#firstUndone - 1);
   }
@@ -455,7 +458,8 @@ export class ProxySessionAttempt implements AttemptView {
 
   /**
    * Whether the earlier attempts must be fenced before this request runs. A request that writes
-   * nothing needs no fence if it cannot see a later write of its session (S4).
+   * nothing needs no fence if it cannot see a later write of its session (S4). As a side effect,
+   * may set `#readsUnfenced` if the fence is only deferred, or `#earlier` if none is ever needed.
    */
   #needsFence(session: Session, argv: readonly Bytes[], number: number): boolean {
     if (!session.authenticated) return false;
@@ -593,7 +597,7 @@ export class ProxySessionAttempt implements AttemptView {
    * the client has disconnected, so that the elements will be put back.
    */
   #recordHeldPop(session: Session, number: number): boolean {
-    this.#toSettle = Math.max(this.#toSettle, number);
+    this.#numberToSettle = Math.max(this.#numberToSettle, number);
     if (session.connection?.hasEnded) this.#firstUndone = Math.min(this.#firstUndone, number);
     return number < this.#firstUndone;
   }

@@ -19,7 +19,10 @@ export interface CatchUpCheckOptions {
  */
 export class CatchUpCheck {
   readonly #options: CatchUpCheckOptions;
-  /** Since when a check has been due without a read succeeding in time; Infinity: none is due. */
+  /**
+   * Since when a check has been due without a read succeeding in time. Infinity: none is due.
+   * -Infinity: one is due, and the node gets no grace period.
+   */
   #dueSinceMs = -Infinity;
   #checkedMs = -Infinity;
   #reviewedMs = -Infinity;
@@ -42,6 +45,7 @@ export class CatchUpCheck {
       this.#dueSinceMs = Math.min(this.#dueSinceMs, nowMs);
       return current;
     }
+    // A leader needs no check. A follower needs a new one only if it has applied more entries.
     if (current.isLeader) this.#dueSinceMs = Infinity;
     else if (
       nowMs - this.#checkedMs >= CHECK_MS && this.#options.appliedIndex() !== this.#checkedIndex

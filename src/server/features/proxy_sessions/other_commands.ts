@@ -49,7 +49,7 @@ export function omitsOthers({ others }: Ticket): boolean {
   return decodeOthers(others).some(({ argv }) => argv.length === 0);
 }
 
-/** The `others` of the ticket of an EXEC. */
+/** The `others` of an EXEC's ticket: `position, db, argc, argument …` for each non-write. */
 export function encodeOthers(queue: readonly QueuedCommand[]): Bytes[] {
   const args: Bytes[] = [];
   let bytes = 0;
@@ -86,6 +86,7 @@ export function runTransaction(
   const replies: Reply[] = [];
   let next = 0;
   let bytesLeft = context.memoryBytes;
+  // Before the first write and after each, run the reads that come next in the transaction.
   const reply = runWrites(context, args, (written) => {
     if (written.length > 0) replies.push(written[written.length - 1]);
     while (others[next]?.position === replies.length) {
@@ -167,5 +168,6 @@ export function repetitionOf(
 }
 
 export function isLogin({ name }: RunnableCommand, argv: readonly Bytes[]): boolean {
+  // HELLO protover AUTH user password has five arguments.
   return name === "auth" || (name === "hello" && argv.length > 4);
 }

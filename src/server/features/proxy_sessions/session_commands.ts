@@ -95,6 +95,7 @@ export class ProxySessionCommands implements WaitingProxySessions {
    * old command creates no session, because it may be a late copy from an expired session (S7).
    */
   admit(ticket: Ticket, db: number): ProxySessionRecord | ErrorReply {
+    // `record.last` is the number of the last write, and `record.tail` of the last command.
     const { id, attempt, number, previous, confirmed, sentMs } = ticket;
     const record = this.#table.find(id) ??
       (previous === 0 && this.#isRecent(sentMs) ? this.#create(id, tenantOf(db)) : undefined);
@@ -105,6 +106,7 @@ export class ProxySessionCommands implements WaitingProxySessions {
     record.attempt = attempt;
     record.tail = number;
     this.#confirm(record, confirmed);
+    // The notes after the first are earlier replies that the ticket carries.
     if (ticket.notes.length > 1) this.#keepCarried(record, ticket);
     return record;
   }

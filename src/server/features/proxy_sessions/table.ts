@@ -34,9 +34,15 @@ export interface ProxySessionRecord {
   readonly tenant: TenantId;
   /** The latest attempt. Commands of earlier attempts do not run. */
   attempt: number;
-  /** The number of the latest attempt's last command; 0 before its first. */
+  /**
+   * The request number of the latest attempt's last logged command, read or write; 0 before its
+   * first. The next command must name it as its predecessor, unless it is confirmed.
+   */
   tail: number;
-  /** No request up to this number runs again. It never decreases. */
+  /**
+   * The request number of the last write that has run, or may have, in any attempt. No request up
+   * to it runs again. It never decreases.
+   */
   last: number;
   /** Whether an earlier attempt was fenced. Its commands may still arrive, and must be rejected. */
   isFenced: boolean;
@@ -47,11 +53,11 @@ export interface ProxySessionRecord {
   /** The pops that are held until the proxy confirms their replies, in order. */
   pops: NumberedCommand[];
   /**
-   * The unconfirmed replies that this node had memory for. No reply comes after the reply of a
-   * later write.
+   * The unconfirmed replies that this node had memory for. Each reply precedes the replies of all
+   * later writes.
    */
   readonly replies: KeptReply[];
-  /** The record's number in state.db; 0 until a flush has written the record. */
+  /** The record's key in state.db; 0 until a flush has written the record. */
   storedAs: number;
 }
 
@@ -66,7 +72,7 @@ export class ProxySessionTable extends StreamedTable {
   readonly #withPops = new Set<ProxySessionRecord>();
   /** The sessions that the next flush must write. */
   readonly #changed = new Set<ProxySessionRecord>();
-  #generation = 0;
+  #flushCount = 0;
 
   constructor() {
     super("session");
@@ -150,7 +156,7 @@ export class ProxySessionTable extends StreamedTable {
   }
 
   keep(record: ProxySessionRecord, number: number, reply: Reply, commandBytes: number): void {
-    const kept = makeKeptReply(number, reply, this.#generation);
+    const kept = makeKeptReply(number, reply, this.#flushCount);
     if (kept.bytes > this.replyBytesMax(commandBytes)) return;
     this.replyBytes += kept.bytes;
     record.replies.push(kept);
@@ -196,7 +202,7 @@ export class ProxySessionTable extends StreamedTable {
   }
 
   protected *takeChanged(): Generator<readonly [number, Encoder]> {
-    const generation = this.#generation++;
+    const generation = this.#flushCount++;
     for (const record of this.#changed) {
       yield [record.storedAs ||= this.newNumber(), encoderOf(record, generation)];
     }
