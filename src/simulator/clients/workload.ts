@@ -143,7 +143,9 @@ export class Workload {
     }
     const token = this.#newToken();
     if (db === 0) {
-      if (chance < 0.465) return chanceSequence(token).map((argv) => operation(argv, token));
+      // Only the command that writes the token has it, because the others may be refused alone.
+      const inSequence = (argv: Bytes[]) => operation(argv, argv.includes(token) ? token : "");
+      if (chance < 0.465) return chanceSequence(token).map(inSequence);
       if (chance < 0.5) return this.#transaction(token, consistency);
       if (chance < 0.57) return [this.#idempotent(token, consistency)];
     } else if (chance < 0.53) return [operation(briefIdempotentCommand(random, token), token)];
