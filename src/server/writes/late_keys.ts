@@ -122,7 +122,7 @@ export class LateKeys {
   }
 
   /**
-   * Scans one page of keys, and proposes RETIME_NAME for the late ones. Returns false if the
+   * Scans one page of keys, and proposes RETIME_NAME for the late ones. Returns false if a
    * proposal was refused. The same page is then scanned again.
    */
   #scanPage(): boolean {
@@ -131,15 +131,13 @@ export class LateKeys {
     const page = ops.size(db) + ops.sizeWithExpiry(db) === 0
       ? { cursor: 0, keys: [] }
       : ops.scan(db, this.#cursor, KEYS_PER_PAGE);
-    let bytes = 0;
-    const late = page.keys.filter((key) => {
-      const isTaken = bytes + key.length <= BYTES_PER_ENTRY && isLate(ops, db, key);
-      if (isTaken) bytes += key.length;
-      return isTaken;
-    });
-    const isProposed = late.length === 0 ||
-      writes.proposeOwn([RETIME_NAME, String(db), ...late]);
-    if (!isProposed) return false;
+    const late = page.keys.filter((key) => key.length <= BYTES_PER_ENTRY && isLate(ops, db, key));
+    while (late.length > 0) {
+      let bytes = 0;
+      const fitting = late.filter((key) => (bytes += key.length) <= BYTES_PER_ENTRY);
+      if (!writes.proposeOwn([RETIME_NAME, String(db), ...fitting])) return false;
+      late.splice(0, fitting.length);
+    }
     this.#cursor = page.cursor;
     if (page.cursor === 0) this.#databases.pop();
     return true;
