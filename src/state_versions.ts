@@ -293,6 +293,8 @@ export const SINCE = {
   expiredAsDeleted: 14,
   /** A small JSON document is rewritten when data are removed from it, which changes its work. */
   erasedJson: 14,
+  /** A blocked BLMOVE or BRPOPLPUSH is answered even if it moves the element "nothing". */
+  movesAnyElement: 14,
   /** Members without a cluster secret share a key. */
   memberKeys: 14,
   /** RAFT.CLUSTER RESUME, which overrules the stop of a second cluster. */

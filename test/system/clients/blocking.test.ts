@@ -167,6 +167,16 @@ const SCRIPTS: Readonly<Record<string, string>> = {
     p: RPUSH same z
     a< 1
     p: LRANGE same 0 -1`,
+  "an element that reads like an absent one": `
+    p: FLUSHALL
+    a> BLMOVE from to LEFT RIGHT 0
+    a!
+    b> BRPOPLPUSH from to 0
+    b!
+    p: RPUSH from nothing nothing
+    a< 1
+    b< 1
+    p: LRANGE to 0 -1`,
   "keys that come otherwise": `
     p: FLUSHALL
     p: RPUSH k 1

@@ -37,6 +37,10 @@ export interface Waiter {
 /** The table row that stores the last position assigned. */
 const LAST_POSITION_ROW = 0;
 
+/** The result of retrying a blocked command whose key does not exist. */
+export const NO_KEY: unique symbol = Symbol("no key");
+type RetryResult = Reply | Waiting | typeof NO_KEY;
+
 /** Runs a function that may throw. Returns an error reply if it does. */
 export type RunGuarded = <T>(run: () => T) => T | ErrorReply;
 
@@ -190,11 +194,11 @@ export class Waiters implements TouchListener {
         for (
           const waiter of this.#queueOf(id, context.version >= SINCE.sharedWaitConditions)
         ) {
-          const reply: Reply | Waiting = last !== undefined && isSameCommand(last.waiter, waiter)
+          const reply: RetryResult = last !== undefined && isSameCommand(last.waiter, waiter)
             ? last.reply
             : runGuarded(() => tryAgain(context, waiter, db, key));
-          if (reply === "nothing" && !this.#hasStreamWaiters(id, context.version)) break;
-          if (reply === "nothing" || reply instanceof Waiting) continue;
+          if (reply === NO_KEY && !this.#hasStreamWaiters(id, context.version)) break;
+          if (reply === NO_KEY || reply instanceof Waiting) continue;
           if (areReads) last = { waiter, reply };
           this.remove(waiter);
           onServed(waiter, reply);
@@ -328,20 +332,15 @@ export function refusalOf(
 }
 
 /**
- * Retries a blocked command. Returns "nothing" if the key does not exist, in which case the key can
+ * Retries a blocked command. Returns NO_KEY if the key does not exist, in which case the key can
  * only unblock commands that wait for a stream.
  */
-function tryAgain(
-  context: DataContext,
-  waiter: Waiter,
-  db: number,
-  key: Bytes,
-): Reply | Waiting | "nothing" {
+function tryAgain(context: DataContext, waiter: Waiter, db: number, key: Bytes): RetryResult {
   const waiting = waitingOf(waiter);
   context.db = db;
   if (waiting.type !== "stream") {
     const record = context.find(key);
-    if (record === undefined) return "nothing";
+    if (record === undefined) return NO_KEY;
     if (record.type !== waiting.type) return new Waiting([], 0);
   }
   const refusal = refusalOf(context, waiter);
@@ -349,7 +348,7 @@ function tryAgain(
   context.wokenBy = key;
   const reply = waiting.tryServe(context, waiter.argv);
   context.wokenBy = undefined;
-  return reply;
+  return reply === "nothing" && context.version < SINCE.movesAnyElement ? NO_KEY : reply;
 }
 
 function isSameCommand({ db, argv }: Waiter, other: Waiter): boolean {

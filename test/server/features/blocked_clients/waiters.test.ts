@@ -1,5 +1,6 @@
 import { afterAll, expect, test } from "bun:test";
-import { Waiters } from "../../../../src/server/features/blocked_clients/waiters.ts";
+import { RAISE_NAME } from "../../../../src/server/cluster/state_versions.ts";
+import { NO_KEY, Waiters } from "../../../../src/server/features/blocked_clients/waiters.ts";
 import {
   dropCommand,
   REWAIT_NAME,
@@ -30,6 +31,25 @@ test("a command that was dropped and waits again is served before those that cam
   apply(3, 3, read);
   expect(applying.replies.get(3)).toEqual(["element"]);
   await applying.storage.close();
+});
+
+test("a move of the element 'nothing' stays blocked only where an older log is replayed", async () => {
+  const { movesAnyElement } = SINCE;
+  for (const [version, blocked] of [[movesAnyElement - 1, 1], [movesAnyElement, 0]]) {
+    const applying = new ApplyingNode(3);
+    const argvs = [
+      [RAISE_NAME, String(version)],
+      ["BRPOPLPUSH", "from", "to", "0"],
+      ["RPUSH", "from", "nothing"],
+    ];
+    for (const [at, argv] of argvs.entries()) {
+      const commands = [{ db: 0, argv }];
+      applying.apply(1, { node: at, incarnation: 1, firstSequence: 1, commands });
+    }
+    expect([...applying.storage.metadata.waiters.rows].filter(([, row]) => row.includes("from")))
+      .toHaveLength(blocked);
+    await applying.storage.close();
+  }
 });
 
 test("the blocked commands of a snapshot replace those that the node knew", () => {
@@ -74,7 +94,7 @@ test("an empty key tries all its commands only if one of them reads a stream", (
     let count = 0;
     const findsNothing = () => {
       count++;
-      return "nothing" as never;
+      return NO_KEY as never;
     };
     waiters.serve({ version } as DataContext, findsNothing, () => {});
     return count;
