@@ -102,6 +102,7 @@ export class Buffers<T extends MemoryHolder> {
 
   #setMemoryShort(isShort: boolean): void {
     const { holders, limitBytes, onWindow } = this.#options;
+    // The shares of all clients add up to an eighth of the limit, unless they would be too small.
     const shareBytes = Math.max(WINDOW_BYTES.min, Math.floor(limitBytes / 8 / holders.size));
     this.#isMemoryShort = isShort;
     this.windowBytes = Math.min(this.fullWindowBytes, isShort ? shareBytes : Infinity);

@@ -48,7 +48,7 @@ export class BulkPool {
   readonly #options: BulkPoolOptions;
   /** The streams that have had long frames in the current `DEMAND_MS` interval. */
   readonly #activeStreams = new Set<number>();
-  readonly #heardMs = new WeakMap<BulkConnection, number>();
+  readonly #heardAtMs = new WeakMap<BulkConnection, number>();
   /** The sum of the tick intervals. */
   #nowMs = 0;
   #lastUsedMs = -Infinity;
@@ -57,7 +57,7 @@ export class BulkPool {
    * No connection is opened before this time. Undefined: connections may be opened now. Infinity:
    * bulk connections are not wanted.
    */
-  #redialMs: number | undefined;
+  #redialAtMs: number | undefined;
   #lastId = 0;
 
   constructor(options: BulkPoolOptions) {
@@ -76,7 +76,7 @@ export class BulkPool {
         this.#grow();
       },
     });
-    this.#offer(undefined);
+    this.#offer(/* redialAtMs */ undefined);
   }
 
   /**
@@ -84,7 +84,7 @@ export class BulkPool {
    * silent, so the result stays true during a silence that follows long frames.
    */
   get isBusy(): boolean {
-    return this.#redialMs !== Infinity && this.#nowMs - this.#lastUsedMs < DEMAND_MS;
+    return this.#redialAtMs !== Infinity && this.#nowMs - this.#lastUsedMs < DEMAND_MS;
   }
 
   /**
@@ -92,7 +92,7 @@ export class BulkPool {
    * because it was busy.
    */
   setWanted(isWanted: boolean): void {
-    const wasWanted = this.#redialMs !== Infinity;
+    const wasWanted = this.#redialAtMs !== Infinity;
     if (isWanted !== wasWanted) this.#offer(isWanted ? undefined : Infinity);
   }
 
@@ -107,21 +107,22 @@ export class BulkPool {
    */
   tick(intervalMs: number): void {
     const nowMs = this.#nowMs += intervalMs;
-    if (nowMs >= (this.#redialMs ?? Infinity)) this.#offer(undefined);
+    if (nowMs >= (this.#redialAtMs ?? Infinity)) this.#offer(undefined);
     for (const each of this.connections.all.values()) {
       const limitMs = each.phase === "new" ? DIAL_MS : SILENT_MS;
-      if (nowMs - this.#heardMs.get(each)! >= limitMs) this.#onConnectionLost(each);
+      if (nowMs - this.#heardAtMs.get(each)! >= limitMs) this.#onConnectionLost(each);
     }
     // Each of the two remainders is below `intervalMs` at one tick in its period.
     if (nowMs % DEMAND_MS < intervalMs) this.#activeStreams.clear();
     if (nowMs % IDLE_MS >= intervalMs) return;
-    const idle = this.#inPhase("open").slice(this.#redialMs === Infinity ? 0 : this.#peakDemand);
+    const neededCount = this.#redialAtMs === Infinity ? 0 : this.#peakDemand;
+    const idle = this.#inPhase("open").slice(neededCount);
     this.#peakDemand = 0;
     for (const each of idle) this.connections.end(each);
   }
 
   close(): void {
-    this.#redialMs = Infinity;
+    this.#redialAtMs = Infinity;
     this.connections.close();
   }
 
@@ -129,11 +130,11 @@ export class BulkPool {
     return [...this.connections.all.values()].filter((each) => each.phase === phase);
   }
 
-  /** Sets `#redialMs`, and tells the node whether bulk connections are available. */
-  #offer(redialMs: number | undefined): void {
+  /** Sets `#redialAtMs`, and tells the node whether bulk connections are available. */
+  #offer(redialAtMs: number | undefined): void {
     const { shared, token } = this.#options;
-    this.#redialMs = redialMs;
-    const isOffered = this.#redialMs === undefined;
+    this.#redialAtMs = redialAtMs;
+    const isOffered = this.#redialAtMs === undefined;
     const payload = Buffer.from(token);
     shared.writeControl({ type: BULK.offer, flags: Number(isOffered), payload });
     this.connections.offer(isOffered);
@@ -144,7 +145,7 @@ export class BulkPool {
     const wanted = Math.min(this.#peakDemand, BULK_CONNECTIONS_MAX);
     const { all } = this.connections;
     while (
-      all.size < wanted && this.#redialMs === undefined && this.#inPhase("new").length < DIALS_MAX
+      all.size < wanted && this.#redialAtMs === undefined && this.#inPhase("new").length < DIALS_MAX
     ) {
       this.#dial();
     }
@@ -159,7 +160,7 @@ export class BulkPool {
     const connection = new BulkConnection(this.#lastId, socket, output);
     const frames = new FrameInput(Infinity);
     all.set(connection.id, connection);
-    this.#heardMs.set(connection, this.#nowMs);
+    this.#heardAtMs.set(connection, this.#nowMs);
     socket.on("data", (chunk: Buffer) => this.#receive(connection, frames, chunk));
     socket.on("error", () => this.#onConnectionLost(connection));
     socket.on("close", () => this.#onConnectionLost(connection));
@@ -174,7 +175,7 @@ export class BulkPool {
       this.connections.markOpen(connection);
       this.#grow();
     }
-    this.#heardMs.set(connection, this.#nowMs);
+    this.#heardAtMs.set(connection, this.#nowMs);
     frames.push(chunk);
     while (frames.next()) {
       if (frames.type !== BULK.alive) this.connections.receive(connection, frames);
@@ -189,7 +190,7 @@ export class BulkPool {
     connection.socket.destroy();
     const isInUse = connection.phase !== "new" || connection.awaitedSlots.length > 0;
     if (isInUse) return this.#options.onFailed();
-    if (this.#redialMs === undefined) this.#options.onDialFailed();
+    if (this.#redialAtMs === undefined) this.#options.onDialFailed();
     this.#offer(this.#nowMs + REDIAL_MS);
   }
 }

@@ -86,6 +86,8 @@ export class NodeConnection {
     this.#events = events;
     const { defer } = outside;
     this.#output = new FrameOutput(socket, { dataType: TO_NODE.data, defer });
+    // UNANSWERED stands for a close without a reason, which is diagnosed here. `authorized` means
+    // that the TLS handshake has succeeded.
     const onEnd = (failure: Failure): void => {
       if (failure !== UNANSWERED) this.close(failure);
       else if (this.report !== undefined) this.close({ reason: "it has closed the connection" });
@@ -164,8 +166,9 @@ export class NodeConnection {
     if (this.#probeSentMs !== undefined && this.quietMs > this.#allowedQuietMs) {
       this.silentMs += intervalMs;
     }
-    const waitedMs = this.#outside.clock.monotonicMs() - (this.#probeSentMs ?? Infinity);
-    if (waitedMs < ANSWERS_MS) this.#bulk?.tick(intervalMs);
+    const nowMs = this.#outside.clock.monotonicMs();
+    const isAnswering = this.#probeSentMs === undefined || nowMs - this.#probeSentMs < ANSWERS_MS;
+    if (isAnswering) this.#bulk?.tick(intervalMs);
   }
 
   close(failure: Failure): void {

@@ -56,6 +56,7 @@ export class FollowedCluster {
   #shouldFollow(report: Report, nodes: readonly Pick<Node, "report" | "failure">[]): boolean {
     const { clusterId, voters, standing, timeline } = report;
     if (this.id === "") {
+      // At startup, a single node is followed only if no larger cluster answers in time.
       if (voters > 1) return true;
       return !nodes.some(({ report, failure }) =>
         (report?.voters ?? 0) > 1 ||

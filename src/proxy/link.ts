@@ -66,7 +66,10 @@ export class Link implements StreamReader {
   events: LinkEvents | undefined;
   /** The input offset up to which this attempt has sent data. */
   sent: number;
-  /** The input offset up to which the node allows data to be sent. */
+  /**
+   * The input offset up to which the node allows data to be sent. So `window - WINDOW_BYTES` is the
+   * input that the node had received when it last renewed the window.
+   */
   window: number;
   /**
    * The input offset last confirmed to the node: the client has been given the replies up to it.
@@ -187,7 +190,10 @@ export class Link implements StreamReader {
     this.#stream.send(type, 0, more === undefined ? numbers : numbers.concat(more), input);
   }
 
-  /** Asks the node to end a subscriber's attempt after the messages so far. */
+  /**
+   * Asks the node to end a subscriber's attempt after the messages so far. Unless `isComplete`, the
+   * node need not wait for messages that are still in the log or at silent nodes.
+   */
   finish(isComplete: boolean): void {
     this.hasSentEnd = true;
     this.send(TO_NODE.finish, this.confirmed, EMPTY_BUFFER, [isComplete ? 0 : 1]);

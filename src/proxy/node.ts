@@ -131,6 +131,7 @@ export class Node implements ConnectionEvents {
 
   /** The silence timeout: how long the node may be silent before it counts as failed. */
   get silenceTimeoutMs(): number {
+    // An election timeout is random, between one and two times the reported value: take the mean.
     const electionMs = 1.5 * (this.report?.electionTimeoutMs ?? 0);
     const delayMs = DELAY_FACTOR * this.#longestDelayMs;
     return Math.min(
@@ -205,6 +206,7 @@ export class Node implements ConnectionEvents {
     if (connection === this.#trial) {
       this.#trial = this.failure = undefined;
       this.#speaksTls = false;
+      // The trial has succeeded, but is not needed while the current connection works.
       if (former !== undefined && !this.isSilent) return connection.close(SILENT);
       this.connection = connection;
       connection.setWindow(windowBytes());

@@ -117,6 +117,7 @@ export class Nodes {
     if (node.serves) return false;
     if (best === undefined) return node.report?.standing === "unsupported";
     if (node.rank === RANK.unused) return best.serves || this.#options.usesIsolated;
+    // Scale the wait by the factor by which the node's silence timeout exceeds its minimum.
     const settledMs = SETTLED_MS * node.silenceTimeoutMs / PROXY_MOVE_MS;
     return best.serves && nowMs - Math.max(best.rankChangedMs, node.rankChangedMs) >= settledMs;
   }
@@ -167,6 +168,7 @@ export class Nodes {
     if (members === undefined || (node !== this.best && this.best !== undefined)) return;
     if (this.clusterId !== "" && node.report!.clusterId !== this.clusterId) return;
     const given = this.#givenAddresses.map(nameOf);
+    // Learn no second address for a member that already answers at a given one.
     const reachedIds = this.all
       .filter(({ name, report }) =>
         given.includes(name) && report?.clusterId === node.report!.clusterId
@@ -278,7 +280,7 @@ export class Nodes {
 
   /** The node with the highest rank, preferring one that is not full, and then the cheapest. */
   #chooseBest(): Node | undefined {
-    const current = this.best?.rank ? this.best : undefined;
+    const current = this.best?.rank === RANK.unused ? undefined : this.best;
     // The bonus of 2 puts each serving node that is not full above all full ones.
     const scoreOf = ({ rank, serves, report }: Node) => rank + (serves && !report!.isFull ? 2 : 0);
     let best = current;
@@ -308,8 +310,9 @@ export class Nodes {
     const isInUse = (node: Node) =>
       node === this.best || (node.serves && node.connection!.hasStreams);
     const before = this.all;
-    // After this, `wanted` has only the addresses that need a new node.
-    const kept = before.filter((node) => wanted.delete(node.name) || (!isStopped && isInUse(node)));
+    const kept = before.filter((node) => wanted.has(node.name) || (!isStopped && isInUse(node)));
+    // Leave only the addresses that need a new node.
+    for (const { name } of before) wanted.delete(name);
     const onChange = (node: Node, resumes: boolean) => this.#onNodeChanged(node, resumes);
     this.all = kept.concat(
       [...wanted.values()].map((each) => new Node(each, { ...this.#options, onChange })),

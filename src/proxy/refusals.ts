@@ -93,6 +93,7 @@ export function timeoutMsOf(input: Buffer): number {
   try {
     const argv = decoder.next();
     if (argv === undefined || !keepsWaiting(argv, 0) || /subscribe$/i.test(argv[0])) return 0;
+    // XREAD and XREADGROUP give the timeout in milliseconds, after BLOCK.
     if (/^x/i.test(argv[0])) {
       return Number(argv[argv.findIndex((argument) => /^block$/i.test(argument)) + 1]) || 0;
     }

@@ -51,7 +51,10 @@ const UNSENT_BYTES_MAX = 256 * 1024;
  * (protocol.md, S5).
  */
 const PING_MS = PROXY_SESSION_CERTAIN_MS / 6;
-/** The step by which `#patienceMs` grows. A request that has waited this long counts as stuck. */
+/**
+ * Each forced move triples `#patienceMs`, and adds this step. A request that has waited this long
+ * counts as stuck.
+ */
 const PATIENCE_MS = 500;
 /**
  * At this interval during an outage, the relay closes a client whose blocking command is past its
@@ -242,8 +245,11 @@ export class Relay implements LinkEvents, MemoryHolder {
     if (isServed) this.#timedOutInput = undefined;
     if (this.#stalledMs > 0 && !isServed) {
       nodes.isNeeded = true;
-      const isDue = this.#stalledMs >= requestTimeoutMs || nodes.needsOperator ||
-        (this.#hasTimedOut && (this.#timedOutInput!.leftMs -= intervalMs) <= 0);
+      let isDue = this.#stalledMs >= requestTimeoutMs || nodes.needsOperator;
+      if (!isDue && this.#hasTimedOut) {
+        this.#timedOutInput!.leftMs -= intervalMs;
+        isDue = this.#timedOutInput!.leftMs <= 0;
+      }
       if ((isDue || this.#stalledMs % OUTAGE_MS === 0) && this.#isOverdue(nowMs)) this.drop();
       else if (isDue) this.#refuse();
     }
@@ -438,7 +444,8 @@ export class Relay implements LinkEvents, MemoryHolder {
     const { buffers } = this.#options;
     const client = this.#client;
     if (client.isBehind) {
-      // Some clients read only after they have written their whole pipeline.
+      // Some clients read only after they have written their whole pipeline. Allow such a client
+      // more output after a wait, or immediately while the buffers are nearly empty.
       const mayBeStuck = client.isPaused && (client.stalledMs >= WRITES_FIRST_MS ||
         buffers.heldBytes < buffers.limitBytes / 8);
       if (!mayBeStuck) return;
@@ -551,7 +558,10 @@ export class Relay implements LinkEvents, MemoryHolder {
     // At most two attempts begin between two ticks.
     this.#mayReconnect = !this.#hasFailed;
     const link = this.#link = this.#openAttempt(best);
-    if (link === undefined) return void this.closeClient();
+    if (link === undefined) {
+      this.closeClient();
+      return undefined;
+    }
     link.events = this;
     if (isLeaving) link.send(TO_NODE.leave, this.#confirmed);
     return link;
@@ -627,6 +637,7 @@ export class Relay implements LinkEvents, MemoryHolder {
     link.holdsInput = true;
     link.owesHandover ||= link.node.report?.standing === "drains";
     if (link.hasSentEnd || this.#handover?.hasFailed === false || !this.#mayReconnect) return;
+    // The subscriber may move if all sent requests are answered, blocked or incomplete.
     const isSettled = link.sent === this.#answered || this.#flags & FLAG.blocked ||
       (this.#flags & FLAG.waits && link.isMarkCurrent);
     if (!isSettled) return link.askForMark(this.#confirmed);
@@ -722,6 +733,7 @@ export class Relay implements LinkEvents, MemoryHolder {
     const timedOut = this.#hasTimedOut
       ? this.#timedOutInput!
       : { end: this.#input.end, leftMs: STALE_READS_MS };
+    // Refuse only the first request if stale reads behind it may still be served: STALE_READS_MS.
     const isFirstOnly = Boolean(isStale) && nodes.best?.serves === false && timedOut.leftMs > 0;
     const refuse = this.#clientInfo.protocol === "http" ? refuseHttp : refuseResp;
     const { text, count, bytes, next } = refuse(

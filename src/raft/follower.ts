@@ -115,6 +115,7 @@ export function stepAppend(state: RaftState, message: AppendRequest): void {
   const prevIndex = message.prevIndex + skip;
   const prevTerm = skip === 0 ? message.prevTerm : message.entries[skip - 1].term;
   if (!log.matches(prevIndex, prevTerm)) {
+    // With `skip`, the mismatch is at a committed entry, so there is no hint to give.
     if (skip > 0) return;
     const hintIndex = log.lastIndexOfTerm(Math.min(prevIndex, log.lastIndex), prevTerm);
     respondAppend(
@@ -159,6 +160,7 @@ function appendEntries(
   mayDelay = false,
 ): boolean {
   const { log } = state;
+  // `from` is a position in `entries`, and `first` below is the log index of that entry.
   let from = skip;
   while (from < entries.length && log.matches(entries[from].index, entries[from].term)) from++;
   if (from === entries.length) return true;

@@ -358,6 +358,7 @@ export function onSnapshotReport(
 ): void {
   if (peer.state !== "snapshot") return;
   if (ok) {
+    // The peer stays in this state until it answers the installation, or this next round.
     peer.snapshotRound = leading.rounds.last + 1;
     return;
   }

@@ -101,6 +101,7 @@ export function applyChange(
       };
     case "remove": {
       if (configuration.learners.includes(id)) {
+        // Nothing is joint here. `leaveJoint` only drops the learner's address and replica role.
         return leaveJoint({ ...configuration, learners: without(configuration.learners, id) });
       }
       const voters = without(configuration.voters, id);
@@ -185,7 +186,7 @@ export function decodeConfiguration(bytes: Uint8Array): Configuration {
   const learners = decodeIds(reader);
   const learnersNext = decodeIds(reader);
   const replicas = version === FORMAT_VERSION ? [] : decodeIds(reader);
-  const count = reader.count(2);
+  const count = reader.count(/* bytesEachMin: an id and a length */ 2);
   const addresses: Record<number, string> = {};
   let previous = 0;
   for (let at = 0; at < count; at++) {

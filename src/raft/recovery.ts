@@ -64,9 +64,9 @@ export function judgeMajority(state: RaftState): "complete" | "best" | "pending"
   }
   const voters = configuration.voters.concat(configuration.votersOutgoing);
   if (voters.every((id) => votes.get(id) === true)) return "best";
-  const silentMs = state.nowMs - state.majorityMs;
+  // Wait for the missing voters (V5). `majorityMs` is when this point was last reached.
   const hadNoMajority = state.role === "pre_candidate" &&
-    silentMs > NO_MAJORITY_TIMEOUTS * state.baseTimeoutMs;
+    state.nowMs - state.majorityMs > NO_MAJORITY_TIMEOUTS * state.baseTimeoutMs;
   if (hadNoMajority) state.refusedSinceMs.clear();
   if (hadNoMajority || state.waitingSinceMs === undefined) state.waitingSinceMs = state.nowMs;
   state.majorityMs = state.nowMs;

@@ -278,7 +278,7 @@ export class RaftState {
    * Handles the close of the connection to the leader. The leader may still be alive and serve
    * reads, so this node waits until the leader's lease has ended. All voters notice the close at
    * the same time, or within `spreadMs`, so they campaign in the order of their ids to avoid a
-   * split vote.
+   * split vote. Without a promise of a short lease in this term, the usual timeout stays in effect.
    */
   onLeaderLost(spreadMs: number): void {
     const { term, timeoutMs } = this.shortLease;

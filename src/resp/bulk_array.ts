@@ -64,7 +64,12 @@ function scoredInResp3(encoded: Bytes): Bytes {
   let to = 0;
   // After a long member, a chunk begins with the line end of that member, and then has its score.
   let isScore = out[from] === CR;
-  if (isScore) to = copyRange(out, from, from += 2, out, to);
+  if (isScore) {
+    to = copyRange(out, from, from + 2, out, to);
+    from += 2;
+  }
+  // Each item is `$length CR LF text CR LF`. A score's header is replaced by a comma, and a member
+  // gets the prefix `*2 CR LF`.
   for (; from < out.length; isScore = !isScore) {
     let length = 0;
     let start = from + 1;

@@ -161,7 +161,7 @@ export class RequestDecoder {
     return undefined;
   }
 
-  /** Releases decoded input, if it makes up a large part of its chunk. */
+  /** Releases decoded input, if it makes up more than a third of its chunk. */
   compact(): void {
     if (3 * this.#at > (this.#buffer?.length ?? Infinity)) this.#keepRest();
   }

@@ -33,7 +33,8 @@ export function bunHeapOptions(isSmall = isSmallMachine()): Readonly<Record<stri
     // fraction of 2 is never reached, which disables the threshold.
     BUN_JSC_smallHeapRAMFraction: "2",
     BUN_JSC_criticalGCMemoryThreshold: "2",
-    // A concurrent full GC begins when the spare capacity is less than this fraction.
+    // A concurrent full GC begins when the spare capacity is less than this fraction of the heap.
+    // In units of the live data, the spare capacity is 1, and the heap is 2 plus its growth.
     BUN_JSC_minEdenToOldGenerationRatio: (1 / (2 + growth)).toFixed(3),
     // Otherwise a GC drops the type profile of a method that has had few calls. The profile of
     // `this` is not recorded again, so the method and its callers are deoptimized at each call.

@@ -79,8 +79,9 @@ export function privateBytes(): number {
   }
   const length = statusFile < 0 ? 0 : readSync(statusFile, statusBuffer, 0, statusBuffer.length, 0);
   const text = statusBuffer.toString("latin1", 0, length);
-  const kb = /RssAnon:\s*(\d+)(?:.*?VmPTE:\s*(\d+))?/s.exec(text);
-  return kb === null ? process.memoryUsage.rss() : (Number(kb[1]) + Number(kb[2] ?? 0)) * 1024;
+  const [, anonKb, pageTablesKb = 0] = /RssAnon:\s*(\d+)(?:.*?VmPTE:\s*(\d+))?/s.exec(text) ?? [];
+  if (anonKb === undefined) return process.memoryUsage.rss();
+  return (Number(anonKb) + Number(pageTablesKb)) * 1024;
 }
 
 /** `privateBytes` for a worker thread. Closes the status file, which would outlive the thread. */
@@ -112,10 +113,10 @@ interface LimitedGroup {
  * The runtimes read only the process's own cgroup. `read` returns a file's text.
  */
 export function limitedGroups(read: (path: string) => string = readOrEmpty): LimitedGroup[] {
-  const groups = read("/proc/self/cgroup");
+  const ownGroups = read("/proc/self/cgroup");
   // A line for the memory controller of cgroup v1 takes precedence over the line of cgroup v2.
-  const v1Path = /^\d+:(?:[^:]*,)?memory(?:,[^:]*)?:(.*)$/m.exec(groups)?.[1];
-  const ownPath = v1Path ?? /^0::(.*)$/m.exec(groups)?.[1];
+  const v1Path = /^\d+:(?:[^:]*,)?memory(?:,[^:]*)?:(.*)$/m.exec(ownGroups)?.[1];
+  const ownPath = v1Path ?? /^0::(.*)$/m.exec(ownGroups)?.[1];
   if (ownPath === undefined) return [];
   const type = v1Path === undefined ? / - cgroup2 / : / - cgroup \S+ \S*\bmemory\b/;
   const used = UNRECLAIMABLE[v1Path === undefined ? 2 : 1];
@@ -135,6 +136,7 @@ export function limitedGroups(read: (path: string) => string = readOrEmpty): Lim
       );
       const availableBytes = () =>
         [...stat().matchAll(used)].reduce((left, [, bytes]) => left - Number(bytes), limitBytes);
+      // Without a limit, the value is Infinity, or in version 1 a number near 2^63.
       if (limitBytes <= Number.MAX_SAFE_INTEGER) found.push({ limitBytes, availableBytes });
     }
   }

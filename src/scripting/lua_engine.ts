@@ -147,6 +147,7 @@ export class LuaEngine {
    */
   #withInstance(run: (instance: LuaInstance) => ScriptOutcome): ScriptOutcome {
     const instance = this.#instance ??= new LuaInstance(this.#makeSpace.bind(this));
+    // The instance is stored again only after a run that has not thrown.
     this.#instance = undefined;
     let outcome: ScriptOutcome;
     try {
@@ -180,10 +181,10 @@ export class LuaEngine {
     const [major, minor, patch] = version.split(".").map(Number);
     instance.write(version + "\0");
     const status = instance.lua.boot(
-      Number(source.kind === "library"),
-      (major << 16) | (minor << 8) | patch,
-      Number(!hasOldApi),
-      Number(source.legacy === undefined),
+      /* isForFunctions */ Number(source.kind === "library"),
+      /* versionNumber */ (major << 16) | (minor << 8) | patch,
+      /* hasApi8 */ Number(!hasOldApi),
+      /* isWide */ Number(source.legacy === undefined),
     );
     assert(status === 0, "Lua starts");
     const image = imageOf(instance.state.slice(), instance.state);
@@ -194,7 +195,8 @@ export class LuaEngine {
   #useImage(id: string): ScriptImage {
     const image = this.#images.get(id)!;
     if (image === this.#latestImage) return image;
-    // Move the script to the end, as the most recently used one. `#oldest` needs a new value.
+    // Move the script to the end, as the most recently used one. Store a copy, because `#oldest`
+    // recognizes a moved entry by its new value.
     this.#latestImage = { ...image };
     this.#images.delete(id);
     this.#images.set(id, this.#latestImage);

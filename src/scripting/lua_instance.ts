@@ -76,7 +76,7 @@ export class CallError extends Error {
 const NO_MEMORY = "Cannot give a script more memory: the machine is out of memory";
 /** A length that marks an argument as a double: IS_DOUBLE of `wasm/redis_api.c`. */
 const IS_DOUBLE = 0xffff_ffff;
-/** The argument of `set_budget` that selects which kinds of work are counted. */
+/** The `counting` of `set_budget`: 0 as in version 1, 1 for all work, 2 for conversions too. */
 export function countingOf({ countsAll, countsConversions }: ScriptHost): number {
   return countsConversions ? 2 : Number(countsAll);
 }
@@ -205,14 +205,16 @@ export class LuaInstance {
     const memory = this.#memory();
     const argv: Bytes[] = [];
     for (let i = 0, bytes = 0; i < count; i++) {
+      // Each argument is described by its address and its length, of 32 bits each.
       const start = memory.readUInt32LE(at + i * 8);
       const length = memory.readUInt32LE(at + i * 8 + 4);
-      if (length !== IS_DOUBLE && (bytes += length) > PAGE_BYTES) this.#willCopy(bytes);
-      argv.push(
-        length === IS_DOUBLE
-          ? this.host!.numberText(memory.readDoubleLE(start))
-          : sliceWord(memory, start, start + length),
-      );
+      if (length === IS_DOUBLE) {
+        argv.push(this.host!.numberText(memory.readDoubleLE(start)));
+        continue;
+      }
+      bytes += length;
+      if (bytes > PAGE_BYTES) this.#willCopy(bytes);
+      argv.push(sliceWord(memory, start, start + length));
     }
     return argv;
   }
@@ -234,7 +236,7 @@ export class LuaInstance {
         const { credit } = host;
         const reply = this.#call(this.#readArguments(at, count), protocol as 2 | 3);
         if (host.credit !== credit) this.#addBudget(host.credit! - credit!);
-        // If there is no space for the reply, return an error instead.
+        // If there is no space for the reply, return an error: "-", its 32-bit length, its text.
         if (!this.write(reply)) this.write("-\x15\0\0\0ERR not enough memory");
       },
       may_call: (at, count) => {

@@ -150,7 +150,10 @@ class AofLoader {
     if (this.#replay !== undefined) {
       throw new RdbFileError(`${name} has data of its own behind the commands of other files`);
     }
-    if (item.kind === "function") return void this.#libraryCommands.push(libraryCommand(item));
+    if (item.kind === "function") {
+      this.#libraryCommands.push(libraryCommand(item));
+      return;
+    }
     const problem = this.#loader.add(item);
     if (problem !== undefined) this.#options.onRefused(`a key of ${name}`, problem);
   }

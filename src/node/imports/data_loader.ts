@@ -111,6 +111,8 @@ export class DataLoader {
       this.#ops.del(db, key);
     }
     const hasMoreParts = part === "first" || part === "middle";
+    // Within a collection, flush later and keep the cache, because the next parts change the same
+    // pages. After a whole key, empty the cache with `reload`.
     if (this.#ops.memory.dirtyBytes > (hasMoreParts ? this.#cacheBytes / 2 : BATCH_BYTES)) {
       this.#ops.setApplied(this.#applied);
       this.#ops.flushAll();

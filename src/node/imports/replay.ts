@@ -86,6 +86,7 @@ export class Replay {
     return reply instanceof ErrorReply ? reply.text : undefined;
   }
 
+  /** Ends a batch of commands, which the storage treats as one applied log entry. */
   #endEntry(): void {
     const { ops, metadata } = this.#storage;
     // Discard the recorded changes, because the change feed begins with the new cluster.

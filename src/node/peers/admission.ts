@@ -79,6 +79,7 @@ export class PeerAdmission {
     }
     const problem = this.#whyTooOld(remote) ?? forks.compareHistory(remote.nodeId, remote.history);
     if (problem !== undefined) return problem;
+    // The applied state records the incarnation of each node's latest command.
     const origin = ops.applied.origins.find(({ node }) => node === remote.nodeId);
     const reason = memory.refusal(remote, origin?.incarnation ?? 0);
     if (reason === undefined) guard(() => memory.recordRun(remote));
@@ -96,8 +97,8 @@ export class PeerAdmission {
   }
 
   /**
-   * Whether a peer may be a member or a shard of 0.9.0, which proves nothing without a cluster
-   * secret. A node that wants to join never is. Without arguments: whether any peer may be.
+   * Whether a peer may be a member or a shard that runs release 0.9.0, which has no member key to
+   * prove (secrets.ts). False for a joining node. Without arguments: whether any peer may be old.
    */
   mayBeOld(remote?: PeerIdentity, purpose?: Purpose): boolean {
     const { ops, log } = this.#options.storage;

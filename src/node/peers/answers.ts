@@ -68,7 +68,8 @@ export class RequestAnswers {
     }
     const answer = await cluster.request(request);
     if (!answer.ok) {
-      // The error text signals an unknown outcome. A joining node asks again anyway.
+      // The asking node recognizes an unknown outcome by the text UNCONFIRMED. A joining node needs
+      // no such signal, because it asks again after any error.
       const isUnconfirmed = answer.isUnknown && request.kind !== "join";
       return { ok: false, error: isUnconfirmed ? UNCONFIRMED : answer.error };
     }

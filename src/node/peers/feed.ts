@@ -87,6 +87,7 @@ export class Feed {
   #tick(nowMs: number, group: Group): number {
     if (this.#waitingReplicas.size === 0 && this.#options.from === "") return Infinity;
     for (const [id, { after, sinceMs }] of this.#waitingReplicas) {
+      // There is nothing to send if no entry is new, or while the replica receives a snapshot.
       const isIdle = group.durableIndex <= after ||
         (this.#hasPurged(after) && this.#options.snapshots.isSendingTo(id));
       if (isIdle && nowMs - sinceMs < ANSWER_DELAY_MS) continue;
@@ -102,6 +103,7 @@ export class Feed {
   attach(router: PeerRouter, group: Group): void {
     const { deadlines } = this.#options;
     deadlines.add((nowMs) => this.#tick(nowMs, group), PROMPT_CHECK_MS);
+    // A digest begins with the applied index that it belongs to.
     router.onFrame(FRAME.digest, (from, payload) => {
       if (from !== group.leadership.leader) return;
       this.#recordLeaderProgress(payload.readDoubleBE(0), group.monotonicMs(), group);
@@ -249,9 +251,8 @@ export class Feed {
 
   /** Whether this node has just started, and has not met its feeder yet. */
   #isSearching(nowMs: number, { raft }: Group): boolean {
-    const { from } = this.#options;
     const { configuration, id } = raft.status();
-    return from !== "" && this.#feeder === 0 && this.#fallbackUntilMs === 0 &&
+    return this.#options.from !== "" && this.#feeder === 0 && this.#fallbackUntilMs === 0 &&
       nowMs - (this.#searchStartMs ?? nowMs) < FEEDER_TIMEOUT_MS && isReplica(configuration, id);
   }
 
@@ -267,12 +268,12 @@ export class Feed {
    * its client port. Returns 0 if there is none, or if that node is the leader.
    */
   #findFeeder({ clientPorts, leadership }: Group): NodeId {
-    const { from, peers } = this.#options;
+    const { from: feederAddress, peers } = this.#options;
     const found = peers().connectedPeers().find(({ nodeId, address }) => {
       if (nodeId === leadership.leader) return false;
       const port = clientPorts.get(nodeId)?.port;
-      return address === from ||
-        (port !== undefined && hostPort(splitAddress(address).host, port) === from);
+      return address === feederAddress ||
+        (port !== undefined && hostPort(splitAddress(address).host, port) === feederAddress);
     });
     return found?.nodeId ?? 0;
   }

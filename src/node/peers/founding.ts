@@ -121,7 +121,7 @@ export interface FoundingOptions {
  * These rules keep one command line from founding two clusters:
  * - A node stores its random boot id before it sends the id to another node.
  * - A node founds no cluster while a member of a cluster answers at an address of --join.
- * - A node joins a cluster that misses a member at this node's address, and has called it there.
+ * - If a cluster contacts a node at the address of a missing member, the node joins that cluster.
  * - The cluster id and the node ids are derived from the founders' boot ids, so founders that agree
  *   on those ids found the same cluster independently.
  */
@@ -323,7 +323,7 @@ export class Founding {
     return bootstrapExpect === 0 && !replica && answers.some(Boolean) ? EXPECT_HINT : undefined;
   }
 
-  /** Takes the next step towards founding a cluster with the nodes that DNS lists. */
+  /** Takes the next step of the pact with the nodes that DNS lists. Returns true once founded. */
   #foundByPact(locations: readonly string[], answers: readonly (Standing | undefined)[]): boolean {
     const { bootstrapExpect, address, targets, clock } = this.#options;
     if (bootstrapExpect === 0) return false;

@@ -109,7 +109,7 @@ export class Members {
     for (const member of [...voters, ...votersOutgoing, ...learners]) {
       if (member === self || addresses[member] === undefined) continue;
       // If this node has the member's address, the member has moved, or is this node's identity
-      // from before it lost its data.
+      // from before it lost its data. "" stands for an unknown address, which is not dialed.
       const isElsewhere = addresses[member] === ownAddress;
       members.set(member, isElsewhere ? "" : addresses[member]);
     }

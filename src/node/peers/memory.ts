@@ -49,18 +49,19 @@ export class PeerMemory {
 
   /**
    * Returns why a node is refused; undefined if the node still has everything that is recorded
-   * about it. `incarnation` is the node's count of starts in its latest command that was applied
-   * here.
+   * about it. An incarnation counts a node's starts. `appliedIncarnation` is the one in the node's
+   * latest command that was applied here.
    */
-  refusal(remote: PeerIdentity, incarnation: number): string | undefined {
+  refusal(remote: PeerIdentity, appliedIncarnation: number): string | undefined {
     const { nodeId } = remote;
     const staleCopy = `node ${nodeId} has run since this copy of its data directory was made: ` +
       REMEDY;
-    if (remote.incarnation < incarnation) return staleCopy;
+    if (remote.incarnation < appliedIncarnation) return staleCopy;
     const known = this.#loadedRecords().get(nodeId);
     if (known === undefined) return undefined;
     if (remote.incarnation < known.incarnation) return staleCopy;
-    // `runs` omits very old runs. In that case only the term and the log are compared.
+    // `runs` lists one run for each start, latest first. If the recorded run is too old to be
+    // listed, only the term and the log are compared.
     const reportedRun = remote.runs[remote.incarnation - known.incarnation] ?? known.run;
     if (reportedRun !== known.run) return staleCopy;
     // The node is the same process as before. Do not compare its term and log, because its

@@ -63,9 +63,9 @@ export class OneCluster {
   #group: RaftGroup | undefined;
   /** Whether the node has started at another address than its cluster knew. */
   #hasMoved = false;
-  /** The result of the last look at the backup location before the founding. */
+  /** The last result of `#checkBackups`. `lost` is an object if it has found a lost cluster. */
   #lastCheck: Readonly<{ lost: Stop | "unknown" | undefined; atMs: number }> | undefined;
-  /** The backup directory, unless that look has found backups there. It may be a mount point. */
+  /** The backup directory, unless that check has found backups there. It may be a mount point. */
   #emptyPlace: string | undefined;
   /** Whether DNS has listed only this node. The nodes that it lists later are to join this one. */
   #wasListedAlone = false;
@@ -88,10 +88,10 @@ export class OneCluster {
       clock.monotonicMs() - this.#lastCheck.atMs > BACKUP_PAUSE_MS);
     if (isDue) this.#lastCheck = { lost: await this.#checkBackups(), atMs: clock.monotonicMs() };
     const lost = this.#lastCheck?.lost;
-    // Local nodes for development start immediately. They are stopped later if they must be.
+    // Local nodes for development do not wait. The watch stops them if they are a second cluster.
     const isLocalGroup = config.bootstrapExpect > 1 && isLoopback(config.peerHost);
-    const mustListen = typeof lost === "object" ||
-      (config.clusterSecrets[0] !== "" && !isLocalGroup);
+    const hasSecret = config.clusterSecrets[0] !== "";
+    const mustListen = typeof lost === "object" || (hasSecret && !isLocalGroup);
     const leftMs = this.#startedMs + LISTEN_MS - clock.monotonicMs();
     if (mustListen && leftMs > 0) await sleep(clock, leftMs);
     return typeof lost === "object" ? lostClusterText(lost.address, lost.clusterId) : undefined;
@@ -135,6 +135,7 @@ export class OneCluster {
     // A restored node has no address before its first start.
     const isFirstRestored = isRestored && raft.configuration.addresses[nodeId] === "";
     const hasJoined = this.#isNew && nodeId > JOINED_ID_BASE;
+    // A joined node learns the time from the members. 0 marks a cluster of 0.9.0 or earlier.
     let foundedMs: number | undefined;
     if (!hasJoined) foundedMs = this.#isNew || isFirstRestored ? clock.wallMs() : 0;
     return {

@@ -7,9 +7,7 @@ import type { PeerMessages } from "../../server/peer_link.ts";
 
 /** The message that asks a voter for its position. */
 const POSITION_REQUEST = "position?";
-/**
- * The answer to ASK. Its arguments are the voter's durable index, and 1 if it receives a snapshot.
- */
+/** The answer: the voter's durable index, and 1 if the voter is receiving a snapshot, else 0. */
 const POSITION = "position";
 /** A voter without progress for this long is not waited for. */
 const STALLED_MS = 5000;
@@ -85,13 +83,17 @@ export class OtherVoters {
     const { voters } = raft.configuration;
     const others = voters.filter((id) => id !== identity.nodeId);
     const lagging = others.filter((id) => (this.#positions.get(id)?.index ?? -1) < goal);
-    const needed = (voters.length >> 1) + 1 - (others.length - lagging.length);
-    if (needed <= 0 || others.length === voters.length) return { lagging: [], canCatchUp: true };
+    const majority = (voters.length >> 1) + 1;
+    const needed = majority - (others.length - lagging.length);
+    const isVoter = others.length < voters.length;
+    if (needed <= 0 || !isVoter) return { lagging: [], canCatchUp: true };
     const progressing = lagging.filter((id) => {
       const known = this.#positions.get(id);
       // Wait only briefly for a first answer, because a frozen node sends none.
       const untilMs = known === undefined ? startMs + CAUGHT_UP_MS : known.movedMs + STALLED_MS;
-      return nowMs < untilMs && peers.send(id, [POSITION_REQUEST], "urgent");
+      if (nowMs >= untilMs) return false;
+      const isSent = peers.send(id, [POSITION_REQUEST], "urgent");
+      return isSent;
     });
     return { lagging, canCatchUp: progressing.length >= needed && leadership.leader !== 0 };
   }

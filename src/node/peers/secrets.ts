@@ -38,6 +38,8 @@ export interface PeerSecretsOptions {
  *   passwords change, or when clients begin to need one.
  * - Other nodes prove the password of an administrator, or the token.
  * - A node needs no proof only if a local client needs no credential to be an administrator.
+ *
+ * These keys and passwords are the _implied_ secrets.
  */
 export class PeerSecrets {
   readonly #options: PeerSecretsOptions;
@@ -87,6 +89,7 @@ export class PeerSecrets {
     peers.on("keys", (_from, [, ...keys]) => add(keys));
     peers.watch({
       connected: (peer) => {
+        // If there is no key yet, the node with the lower id makes one.
         if (this.#keys.length > 0) peers.send(peer.nodeId, ["keys", ...this.#keys]);
         else if (nodeId() < peer.nodeId) add([randomHex(entropy, KEY_BYTES)]);
       },
@@ -100,9 +103,10 @@ export class PeerSecrets {
     const { token, password, port, tls } = config;
     const administrators = (this.#options.users?.() ?? startupUsers(config)).filter(mayAddNodes);
     const hasToken = token !== "" && token !== password;
+    // Whether a peer could connect as a client: some port needs no client certificate.
     const hasOpenPort = port !== "off" ||
       (tls !== undefined && tls.port !== "off" && tls.authClients !== "yes") ||
-      // Every peer then has a certificate.
+      // Or every peer has a certificate anyway.
       tls?.peers === "required";
     const isOpen = hasOpenPort && !hasToken && administrators.some(({ noPass }) => noPass);
     const hashes = [
@@ -144,6 +148,7 @@ function mayAddNodes(user: User): boolean {
   if (catalog === undefined) return false;
   const add = ["raft.node", "add", "0", ""];
   const scan = ["scan", "0"];
-  return denialOf(catalog, user, resolve(add) as RunnableCommand, add, 0, 1) === undefined &&
-    mayRunOnAllKeys(catalog, user, resolve(scan) as RunnableCommand, scan, 0);
+  const addCommand = resolve(add) as RunnableCommand;
+  return denialOf(catalog, user, addCommand, add, /* db */ 0, /* databases */ 1) === undefined &&
+    mayRunOnAllKeys(catalog, user, resolve(scan) as RunnableCommand, scan, /* db */ 0);
 }

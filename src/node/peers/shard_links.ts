@@ -10,7 +10,7 @@ import {
   encodeArguments,
 } from "../../server/entries/batch.ts";
 import { OVERLOADED } from "../../server/errors.ts";
-import { LinkError, type ShardLinks } from "../../server/features/shards/calls.ts";
+import { ANY_SHARD, LinkError, type ShardLinks } from "../../server/features/shards/calls.ts";
 import { FRAME, type Frame } from "../../transport/frame.ts";
 import type { PeerConnection } from "../../transport/peer_connection.ts";
 import type { FrameHandler, Peers } from "../../transport/peers.ts";
@@ -112,7 +112,7 @@ export class PeerShardLinks implements ShardLinks {
     link.waitingBytes += bytes;
     try {
       const connection = await link.opened;
-      if (shard !== "" && connection.remote.clusterId !== shard) {
+      if (shard !== ANY_SHARD && connection.remote.clusterId !== shard) {
         throw new LinkError("it belongs to another shard", /* isSent */ false);
       }
       this.#options.onPayload(bytes);

@@ -203,15 +203,19 @@ class Repair {
 
   /**
    * Leaves the cluster. The node discards its votes and entries, so its id must never be used
-   * again.
+   * again. Returns the folder that keeps its files; undefined if they were deleted.
    */
   async #leave(): Promise<string | undefined> {
     const { outside: { disk }, directory: { path }, membership } = this.#context;
     const { kind, lost } = this.#damage;
     if (this.#history.pending?.kind !== kind) {
+      // A node that has left already has the id 0: see the end of this method.
       const isMember = membership.nodeId !== 0;
       if (lost !== undefined) await this.#reportAndAwaitSpace(lost);
-      while ((isMember && !await this.#hasMajority()) || !this.#markPending()) {
+      for (;;) {
+        const mayLeave = !isMember || await this.#hasMajority();
+        const isRecorded = mayLeave && this.#markPending();
+        if (isRecorded) break;
         await this.#pauseAndWarn();
       }
     }
@@ -249,7 +253,7 @@ class Repair {
 
   /**
    * Replaces state.db. Term, vote and the entries after the snapshot stay, so all of the node's
-   * votes and acknowledgements remain valid.
+   * votes and acknowledgements remain valid. Returns the folder of the old files, if they are kept.
    */
   async #replaceState(): Promise<string | undefined> {
     const { outside: { disk, clock, logSalt }, directory, driver, logger } = this.#context;
@@ -314,11 +318,13 @@ class Repair {
     return [...all].filter((address) => address !== this.#identity().address);
   }
 
+  /** Returns whether the member has granted the request. Records the reason for a refusal. */
   async #ask(address: string, request: object): Promise<boolean> {
     const onFailure = (reason: string): void => void this.#refusals.set(address, reason);
     const answer = await this.#requests.ask(address, request, { onFailure });
     if (!v.is(AnswerSchema, answer)) return false;
     if (answer.ok) return true;
+    // An older release does not know the request, and answers with its schema's error message.
     onFailure(answer.error.startsWith("Invalid") ? "upgrade it first" : answer.error);
     return false;
   }

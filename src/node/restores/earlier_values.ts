@@ -31,6 +31,7 @@ interface Search {
   readonly request: EarlierValuesRequest;
   readonly db: number;
   state: EarlierValuesState;
+  /** When the page last polled, on the monotonic clock. */
   askedMs: number;
   reader?: ReaderProcess;
 }
@@ -53,10 +54,9 @@ export class EarlierValuesReader implements EarlierValues {
     if (services.isStopped(SERVICE)) return STOPPED;
     const nowMs = SYSTEM_CLOCK.monotonicMs();
     const current = this.#search;
-    if (
-      current?.request.search === request.search && current.request.key === request.key &&
-      current.db === db
-    ) {
+    // `request.search` is a random id, which the page repeats in each poll.
+    const isSameId = current !== undefined && current.request.search === request.search;
+    if (isSameId && current.request.key === request.key && current.db === db) {
       current.askedMs = nowMs;
       if (current.state.phase !== "reading") this.#search = undefined;
       return current.state;

@@ -177,7 +177,8 @@ export class KeyRestorer implements KeyRestores {
         const moment = { index, time: new Date(timeMs).toISOString() };
         const found = { ...state.found ?? NOTHING_FOUND, expired };
         this.#update({ phase: found.keys === 0 ? "done" : "found", moment, found });
-        return void this.#cancelIfUnconfirmed(state.id);
+        void this.#cancelIfUnconfirmed(state.id);
+        return;
       }
       case "values":
       case "part": {

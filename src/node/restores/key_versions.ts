@@ -53,6 +53,7 @@ export class KeyVersions implements ReplayObserver {
   }
 
   touched(kind: TouchKind, db: number, key: Bytes): void {
+    // For "swap", `key` holds the id of the other database.
     const affectsKey = kind === "swap"
       ? db === this.#db || Number(key) === this.#db
       : db === this.#db && (kind === "flush" || (key === this.#key && !isSignalOnly(kind)));
@@ -144,6 +145,7 @@ function describe(
   const run = ([name, ...more]: readonly Bytes[]) => saved.runRead(db, [name, key, ...more]);
   const type = saved.typeOf(db, key);
   if (type === "none") return { type, length: 0, expireAtMs: -1, preview: [] };
+  // Do not dump a large value. The bound is generous, because a dump may be smaller than the value.
   const isSmall = Number(saved.runRead(db, ["MEMORY", "USAGE", key])) <= 4 * PAYLOAD_BYTES_MAX;
   const dump = isSmall ? run(["DUMP"]) : null;
   const payload = typeof dump === "string" && dump.length <= PAYLOAD_BYTES_MAX ? dump : undefined;

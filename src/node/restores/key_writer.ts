@@ -115,7 +115,7 @@ export class KeyWriter {
 
   /**
    * Writes keys. `values`: a database, then each key with its expiry, its RESTORE payload, and its
-   * version from `lookUp`.
+   * `preview`: the version that `lookUp` has read, which is 0 if the key did not exist.
    */
   async write(
     [database, ...values]: readonly Bytes[],
@@ -137,8 +137,8 @@ export class KeyWriter {
       const command = ["RESTORE", key, expiry, payload, "ABSTTL"];
       if (existing === "replace" || version !== undefined) command.push("REPLACE");
       if (this.#mayWrite(access, db, key)) {
-        const wasTaken = existing === "keep" && preview !== "0";
-        allowed.push({ key, position: at / 4, existedAtPreview: wasTaken, command, version });
+        const existedAtPreview = existing === "keep" && preview !== "0";
+        allowed.push({ key, position: at / 4, existedAtPreview, command, version });
       } else refuse(key, "this user may not write it");
     }
     const user = typeof access === "string" ? undefined : access.user;
@@ -146,7 +146,7 @@ export class KeyWriter {
       allowed,
       (remaining) => this.#restore(remaining, db, user),
       isActive,
-      ({ existedAtPreview: wasTaken }) => !wasTaken,
+      /* mayHaveWritten */ ({ existedAtPreview }) => !existedAtPreview,
     );
     let kept = 0;
     const tooLarge: number[] = [];
@@ -164,7 +164,10 @@ export class KeyWriter {
     return { keys, kept, refused, problems, failure, answer: tooLarge };
   }
 
-  /** Carries out a step of a value that is restored in parts: see task.ts. */
+  /**
+   * Carries out a step of a value that is restored in parts (task.ts). "begin" clears a temporary
+   * key, "add" runs a command that fills it, and "end" sets its expiry and renames it to `key`.
+   */
   async writePart(
     [database, key, preview, step, ...args]: readonly Bytes[],
     existing: ExistingKeyPolicy,
@@ -194,6 +197,7 @@ export class KeyWriter {
     } else {
       if (args[0] !== "0") reply = await run(["PEXPIREAT", temporary, args[0]]);
       if (!(reply instanceof ErrorReply)) {
+        // RENAMENX replies 0 if the key exists.
         reply = await run([replaces ? "RENAME" : "RENAMENX", temporary, key], version) || CHANGED;
       }
     }

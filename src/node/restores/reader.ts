@@ -26,7 +26,7 @@ import { restoreShards } from "./shards/restore_shards.ts";
 import { shardsInLocation } from "./shards/sources.ts";
 import { type RestoreOrder, type RestoreTask, temporaryKeyOf } from "./task.ts";
 
-/** The limit on the number of values in one message. */
+/** The limit on the number of keys in one message. */
 const BATCH_KEYS = 500;
 /** A message is also sent once its keys and values have this size. */
 const BATCH_BYTES = 2 ** 20;
@@ -63,12 +63,12 @@ export async function readForNode(): Promise<number> {
 
 async function restore(task: RestoreTask, orders: Orders): Promise<void> {
   const { secrets, path, selection, driver } = task;
-  const keys = secrets.map((secret) => Buffer.from(secret, "hex"));
+  const encryptionKeys = secrets.map((secret) => Buffer.from(secret, "hex"));
   // Copying the snapshot is the first half of the progress, and replaying the log the second.
   let copiedShare = 0;
   const options: RestoreOptions = {
     ...selection,
-    objects: await openBackups({ ...task.place, keys }),
+    objects: await openBackups({ ...task.place, keys: encryptionKeys }),
     path,
     driver,
     cacheBytes: KEYS_CACHE_BYTES,
@@ -159,6 +159,7 @@ async function sendNames(
       continue;
     }
     const versions = await orders.sendAndWait("names", String(unexpired[0].db), ...names);
+    // Store one version for each key of the page. Expired keys were not sent, and get 0.
     let next = 0;
     found.versions.push(page.map((name) => name === unexpired[next] ? versions[next++] : 0));
   }
@@ -185,6 +186,7 @@ async function sendValues(
       await orders.sendAndWait(...head, "end", String(expireAtMs));
     };
     let batch: Bytes[] = [];
+    // For each key of the batch: its position in `page`.
     let positions: number[] = [];
     let bytes = 0;
     const flush = async () => {
@@ -209,7 +211,7 @@ async function sendValues(
       batch.push(key, String(expireAtMs), withFooter(content, version), String(versions[at] ?? 0));
       positions.push(at);
       bytes += key.length + content.length;
-      if (bytes >= BATCH_BYTES || batch.length >= 4 * BATCH_KEYS) await flush();
+      if (bytes >= BATCH_BYTES || positions.length >= BATCH_KEYS) await flush();
     }
     await flush();
   }

@@ -95,6 +95,7 @@ async function salvageInto(
   const { ops } = storage;
   const statePath = join(copies, "state.db");
   const logPath = join(copies, "log.db");
+  // The new directory's state.db serves as the model of an intact file.
   const model = driver.open(storage.directory.statePath, { synchronous: "normal", readOnly: true });
   let defects: CopyDefects;
   try {
@@ -178,6 +179,7 @@ function copyState(
         "the schema of state.db is unreadable, and the log is compacted: restore a backup",
       );
     }
+    // Make the storage read state.db anew, because another connection has filled it.
     ops.goBack();
     directory.mark(ops.applied.version);
     return losses;

@@ -84,8 +84,9 @@ export class SavedKeys {
   }
 
   /**
-   * Whether a key should be restored in parts of `partBytes`. Types that Redis replicas do not
-   * receive in parts are sent whole as long as that may succeed.
+   * Whether a key should be restored in parts of `partBytes`, which is WHOLE_VALUE_SHARE of the
+   * memory limit of a command. A list, set, sorted set or hash is split if it exceeds one part. The
+   * other types, which Redis replicas do not receive in parts, are sent whole up to the full limit.
    */
   isLarge({ db, key, type }: SavedName, partBytes: number): boolean {
     const record = this.#context.findInDatabase(db, key)!;

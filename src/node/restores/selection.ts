@@ -85,7 +85,9 @@ export async function* restorePlans(
       const plan = await planFrom({ archive: archive!, snapshot, log }, until);
       // After the wall clock was set back, the log of an older snapshot may reach a later time.
       if (plan === undefined && until !== "latest" && "timeMs" in until) continue;
+      // With `sinceMs`, later snapshots follow, and one of them may lie after the gap in the log.
       if (plan === undefined && sinceMs !== undefined) continue;
+      // Otherwise only older snapshots follow, whose log has the same gap.
       if (plan === undefined) break;
       if (until === "latest") await checkLatest(objects.store, plan, chains);
       isFound = true;

@@ -48,26 +48,31 @@ type Rule = (a: Profile, b: Profile) => boolean;
 
 /** The first rule that applies decides. docs/internals/failures.md explains them. */
 const RULES: readonly (readonly [Reason, Rule])[] = [
+  // `b` was recovered or restored from `a`, while `a` did not serve, to replace it.
   ["replaced", (a, b) =>
     isDescendant(b, a) && b.replaces !== undefined &&
     ((b.replaces === "address" && a.missing.includes(b.address)) || findEachOther(a, b))],
+  // `a` was recovered from `b`, at the address of one of its members, while `b` still served.
   [
     "copied",
     (a, b) =>
       isDescendant(a, b) && a.origin === "recovery" && a.replaces === undefined && b.hasLeader &&
       b.missing.includes(a.address) && !areShards(a, b),
   ],
+  // `a` is a single node whose --join leads to `b`.
   ["unjoined", (a, b) =>
     a.isUnjoined && finds(a, b) && !areShards(a, b) &&
     // A restored copy at an address of its own is for staging, whatever flags it has inherited.
     (a.origin !== "restore" || [...b.missing, ...a.join].includes(a.address)) &&
     (a.origin === "empty" || (b.hasLeader && (a.replaces === undefined || isDescendant(a, b))))],
+  // `a` was founded at the addresses of missing members of `b`, and is known to be no older.
   [
     "address",
     (a, b) =>
       a.isFounder && (a.foundedMs ?? -1) >= (b.foundedMs ?? Infinity) && !areShards(a, b) &&
       (b.hasLeader || a.isUnused) && isMissedBy(a, b),
   ],
+  // Both have the same `dns:` name in --join, and `a` is the younger.
   ["name", (a, b) => findEachOther(a, b) && isYounger(a, b) && b.hasLeader && !areShards(a, b)],
 ];
 

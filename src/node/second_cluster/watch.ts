@@ -25,7 +25,7 @@ const PAUSE_MS_MAX = 5000;
 const ANSWER_TTL_MS = 3 * PAUSE_MS_MAX;
 /** How long a start waits for addresses that do not answer. */
 const START_WAIT_MS = 2000;
-/** A share that is mounted later than this after the founding does not stop the cluster. */
+/** A network drive that is mounted this long after the founding no longer stops the cluster. */
 const LATE_MOUNT_MS = 24 * 3_600_000;
 /** The message in which members exchange `SharedState`. */
 const MESSAGE = "clusters";
@@ -128,14 +128,15 @@ export class SecondClusterWatch {
   }
 
   /**
-   * The leader finds no snapshot of this cluster at `place`. A share with the backups of a lost
+   * The leader finds no snapshot of this cluster at `place`. A drive with the backups of a lost
    * predecessor may have been mounted over the empty directory with which this cluster began.
    */
   onBackupMissing(place: string): void {
     const { emptyPlace, foundedMs = 0, unrelated } = this.#record.shared;
     const { clock, observe } = this.#options;
     if (place !== emptyPlace || clock.wallMs() - foundedMs > LATE_MOUNT_MS) return;
-    if (unrelated.length > 0 || observe().roster !== "") return;
+    const wasEverResumed = unrelated.length > 0;
+    if (wasEverResumed || /* is a shard */ observe().roster !== "") return;
     this.#record = { ...this.#record, isBackupReplaced: true };
     this.#store();
     void this.#runRound();
@@ -225,12 +226,17 @@ export class SecondClusterWatch {
     await Promise.all(locations.map((location) => this.#askListed(location)));
   }
 
+  /** Asks at an address of --join, and records which cluster is there. */
   async #askListed(location: string): Promise<void> {
     const answer = await this.#ask(location);
     if (!v.is(ProfileSchema, answer)) return;
-    if (answer.clusterId === this.#record.clusterId) return void this.#ownAddresses.add(location);
+    if (answer.clusterId === this.#record.clusterId) {
+      this.#ownAddresses.add(location);
+      return;
+    }
     const isNewCluster = !this.#foundAtMs.has(answer.clusterId);
     this.#foundAtMs.set(answer.clusterId, this.#options.clock.monotonicMs());
+    // Compare again, because the rules use `found`, which lists that cluster only now.
     if (isNewCluster) await this.#ask(location);
   }
 

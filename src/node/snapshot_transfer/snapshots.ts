@@ -74,7 +74,7 @@ const RETRY_MS_MAX = 10_000;
 const RETRY_PAUSE_FACTOR = 4;
 /** An interrupted transfer keeps its snapshot open for this long, so that it can resume. */
 const RESUME_MS = 30_000;
-/** How often that pause checks whether the peer has free space again. */
+/** How often the pause after a failed transfer checks whether the peer has free space again. */
 const PAUSE_STEP_MS = 100;
 const DISK_FULL_RETRY_MS = 250;
 /** Pause between checks whether the log is written, before a snapshot replaces it. */
@@ -84,7 +84,7 @@ const WRITE_WAIT_MS = 5;
  * request.
  */
 const FED_HOLD_MS = 10_000;
-/** How long RAFT.SNAPSHOT then waits until followers and the backup have those entries too. */
+/** How long RAFT.SNAPSHOT waits until followers and the backup have the entries to be purged. */
 const RELEASE_WAIT_MS = 3000;
 
 /**
@@ -234,10 +234,10 @@ export class Snapshots implements SnapshotService {
     return await this.#open(await this.#flush(last), "backup");
   }
 
-  /** Opens a snapshot with the entry at `index`, which state.db has. */
+  /** Opens a snapshot that includes the entry at `index`. That entry must be flushed already. */
   async #open(index: number, use: SnapshotUse): Promise<SnapshotReader> {
     const { storage: { ops }, clock } = this.#options;
-    // The rows of flushed databases and deleted collections are removed in the background.
+    // A backup waits until the rows of emptied databases and deleted collections are removed.
     const isPurging = () => ops.flusher.hasGarbage && !ops.retry.isStuck && !ops.retry.isLocked;
     while (use === "backup" && isPurging()) {
       await sleep(clock, POLL_MS);

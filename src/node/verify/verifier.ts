@@ -78,7 +78,8 @@ export class Verifier {
   #progress: Verification | undefined;
   #timer: Timer | undefined;
   /**
-   * The time until the next request; Infinity once the data found at startup have been verified.
+   * The pause before this node asks the leader for a verification of the data that it started with.
+   * Infinity once no such verification is needed.
    */
   #requestDelayMs: number;
   #isStopped = false;
@@ -159,7 +160,8 @@ export class Verifier {
         return this.#handleStatus(from, message.verification);
       case "request":
         if (!group.leadership.isLeader || this.#coordination !== undefined) return;
-        return void this.start(config.number("verify-rate"));
+        this.start(config.number("verify-rate"));
+        return;
       case "report":
         if (message.index !== this.#coordination?.tally.index) return;
         this.#coordination.tally.add(from, message, clock.monotonicMs());
@@ -288,6 +290,7 @@ export class Verifier {
 
   #startIfDue(intervalMs: number): void {
     const { group, config, clock } = this.#options;
+    // Use the absolute difference, because the wall clock may have been set back.
     const isDue = Math.abs(clock.wallMs() - this.#record.sinceMs) >= intervalMs;
     if (isDue && group.leadership.isLeader) this.start(config.number("verify-rate"));
   }

@@ -28,14 +28,16 @@ export interface Cut extends RestoredShard {
   readonly path: string;
   /** NO_SHARDS if the shard did not belong to the cluster at that point. */
   readonly state: ShardState;
+  /** The shard's copy of the roster, which lists all shards. */
   readonly copy: RosterCopy;
 }
 
-/** A set of cuts that together have the keys of all slots. */
+/** A set of cuts that covers all slots: together, the cuts have the keys of every slot. */
 export interface Cover {
   readonly cuts: readonly Cut[];
+  /** The owner of each range of slots. */
   readonly runs: readonly SlotRun[];
-  /** The latest roster among them. */
+  /** The latest copy of the roster among the cuts. */
   readonly copy: RosterCopy;
 }
 
@@ -69,6 +71,7 @@ export class Cuts {
    * all other cuts. Throws BackupError.
    */
   async restoreCover(): Promise<Cover> {
+    // The roster's id is that of the cluster's first shard. A backup in a file has no such id.
     const { id: founder, shards, stored } = this.#source;
     await this.#restoreUntried(shards);
     for (;;) {
@@ -81,14 +84,18 @@ export class Cuts {
       const runs = highestClaims(states.flatMap((state) => holdings(state, states)));
       const unowned = slotsOf(runs, /* no owner */ "");
       if (unowned.length === 0) return this.#finish(runs);
-      const move = this.#unreceivedMove(states, unowned[0][0]);
-      if (move !== undefined) await this.#rewindSource(move);
-      else if (!await this.#restoreUntried(stored.concat(founder ?? []))) {
-        const [missing] = this.#missing.keys();
-        throw missing !== undefined ? this.#missingError(missing) : new BackupError(
-          `no backup has the slots ${formatRanges(unowned)} at that moment: choose an earlier one`,
-        );
+      const [[firstUnowned]] = unowned;
+      const move = this.#unreceivedMove(states, firstUnowned);
+      if (move !== undefined) {
+        await this.#rewindSource(move);
+        continue;
       }
+      // As a last resort, try every shard that has a backup, including the removed ones.
+      if (await this.#restoreUntried(stored.concat(founder ?? []))) continue;
+      const [missing] = this.#missing.keys();
+      throw missing !== undefined ? this.#missingError(missing) : new BackupError(
+        `no backup has the slots ${formatRanges(unowned)} at that moment: choose an earlier one`,
+      );
     }
   }
 

@@ -36,6 +36,7 @@ export function restoreShards(
     return Promise.resolve({ close() {} });
   };
   return makeDirectory(path, create, async () => {
+    // A cover is a set of restored shards (cuts) that together have all slots.
     const cover = await new Cuts(source, options).restoreCover();
     const { cuts, runs } = cover;
     const cluster = withNewIds(cover);
@@ -44,11 +45,12 @@ export function restoreShards(
         return convertToShard(directory, cut, { ...cluster, self: cut.clusterId });
       });
     }
-    return cuts.map(({ path: cutPath, from, clusterId, index, timeMs }, at) => {
-      const to = cuts.length === 1 ? path : join(path, `shard-${at + 1}`);
-      if (to === path) moveContents(cutPath, to);
-      else renameSync(cutPath, to);
-      return { path: to, from, clusterId, index, timeMs, slots: slotsOf(runs, from) };
+    return cuts.map(({ path: cutPath, from: oldId, clusterId, index, timeMs }, at) => {
+      const shardPath = cuts.length === 1 ? path : join(path, `shard-${at + 1}`);
+      if (shardPath === path) moveContents(cutPath, shardPath);
+      else renameSync(cutPath, shardPath);
+      const slots = slotsOf(runs, oldId);
+      return { path: shardPath, from: oldId, clusterId, index, timeMs, slots };
     });
   });
 }
@@ -57,11 +59,11 @@ export function restoreShards(
  * The roster and slot owners of the new cluster. Each shard gets its new id and no addresses, so
  * that the new cluster has neither in common with the original.
  */
-function withNewIds({ cuts, runs, copy }: Cover): Omit<Place, "self"> {
-  const ids = new Map(cuts.map(({ from, clusterId }) => [from, clusterId]));
+function withNewIds({ cuts, runs, copy: rosterCopy }: Cover): Omit<Place, "self"> {
+  const ids = new Map(cuts.map(({ from: oldId, clusterId: newId }) => [oldId, newId]));
   const shards = [...ids.values()].map((id) => ({ id, addresses: [] }));
   return {
-    ...copy,
+    ...rosterCopy,
     roster: { id: shards[0].id, version: 1, shards },
     nodes: unknownNodes(shards),
     runs: runs.map(([first, last, owner, epoch]): SlotRun => [first, last, ids.get(owner)!, epoch]),

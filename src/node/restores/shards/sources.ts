@@ -63,6 +63,10 @@ export async function shardsInLocation(
   };
 }
 
+/**
+ * The selected sharded cluster (a set); undefined if the selection matches an unsharded cluster (a
+ * single, given by its id) or nothing. Throws if several clusters match.
+ */
 async function selectSet(
   { objects, cluster = "", target }: Pick<RestoreOptions, "objects" | "cluster" | "target">,
 ): Promise<ShardSet | undefined> {
@@ -78,6 +82,7 @@ async function selectSet(
   const targetMatches = cluster === "" && target !== undefined ? matching(target) : [];
   const found = targetMatches.length > 0 ? targetMatches : matching(cluster);
   if (found.length > 1) {
+    // `locked` is the error that no key opens the backups, so that shards could not be grouped.
     throw locked ??
       ambiguousClusterError(found.map((each) => typeof each === "string" ? each : each.shards[0]));
   }
