@@ -13,8 +13,8 @@ export const FRAME = {
   /** `term f64`, then a batch of encoded commands (a segment), which the leader is to propose. */
   forward: 7,
   /**
-   * `id f64`: asks the leader for a read index (Raft's ReadIndex). A second number, 1, allows the
-   * leader to answer from its lease.
+   * `id f64`: asks the leader for a read index (Raft's ReadIndex). If another f64 with the value 1
+   * follows, the leader may answer from its lease.
    */
   readRequest: 8,
   /** `id f64, index f64, term f64`: the read index; index -1 if the sender is not the leader. */
@@ -143,9 +143,7 @@ export class FrameReader {
     if (this.#partialBytes > 0) return this.#finishPartial(chunk);
     const restBytes = chunk.length - this.#at;
     const frameBytes = restBytes >= HEADER_BYTES ? this.#frameBytes(chunk, this.#at) : HEADER_BYTES;
-    if (restBytes < frameBytes || restBytes < HEADER_BYTES) {
-      return this.#bufferPartial(chunk, chunk.length);
-    }
+    if (restBytes < frameBytes) return this.#bufferPartial(chunk, chunk.length);
     const start = this.#at;
     this.#at += frameBytes;
     return toFrame(chunk, start, this.#at, /* ownsPayload */ false);

@@ -110,7 +110,7 @@ export const parseRefusal = (payload: Buffer) => parse(RefusalSchema, payload);
 
 /**
  * Encodes a hello or welcome: JSON, followed by one space for each state machine version after the
- * first that the sender supports. Every release reads it there, so each can name the other's.
+ * first that the sender supports. All releases read it there, so each can tell a peer's version.
  */
 export function encodeIntroduction({ knows, ...fields }: Hello | Welcome): Buffer {
   return Buffer.concat([encodeJson(fields), Buffer.alloc(knows - 1, SPACE)]);

@@ -53,9 +53,7 @@ export class MemberLink {
   #backlogMovedAtMs = -Infinity;
   /** When a report was last sent or received. */
   #lastReportAtMs = -Infinity;
-  /**
-   * `messages.sentBytes` at the last ping. An unchanged value means that the connection is idle.
-   */
+  /** `messages.sentBytes` at the last ping. */
   #bytesAtPing = 0;
 
   /** `onTransfer` is called repeatedly during a large transfer in either direction. */
@@ -119,12 +117,13 @@ export class MemberLink {
   ping(payload: Uint8Array): void {
     const { messages } = this;
     for (const each of [messages, this.#control]) {
-      if (each !== undefined && each.pingsUnheard++ >= PINGS_UNHEARD_MAX) {
-        each.close("it does not respond");
-      }
+      if (each === undefined) continue;
+      each.pingsUnheard++;
+      if (each.pingsUnheard > PINGS_UNHEARD_MAX) each.close("it does not respond");
     }
     (this.control ?? messages).send(FRAME.ping, payload);
-    if (messages.sentBytes === this.#bytesAtPing) messages.send(FRAME.ping, EMPTY_PAYLOAD);
+    const isIdle = messages.sentBytes === this.#bytesAtPing;
+    if (isIdle) messages.send(FRAME.ping, EMPTY_PAYLOAD);
     this.#bytesAtPing = messages.sentBytes;
   }
 

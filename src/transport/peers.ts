@@ -101,6 +101,11 @@ interface Member {
   timer: Timer | undefined;
 }
 
+/** Whether two identities are of the same start of a node. `runs[0]` is that start's random id. */
+function isSameRun(a: PeerIdentity, b: PeerIdentity): boolean {
+  return a.runs[0] === b.runs[0];
+}
+
 /**
  * This node's connections to the other members of its cluster. Keeps at most one link
  * (member_link.ts) to each member, and redials with exponential backoff when a link ends. Frames
@@ -399,12 +404,13 @@ export class Peers {
     const existing = this.#members.get(remote.nodeId)?.link?.messages;
     if (purpose === "control") {
       const isSameProcess = existing?.remote.clusterId === remote.clusterId &&
-        existing.remote.runs[0] === remote.runs[0];
+        isSameRun(existing.remote, remote);
       return isSameProcess ? undefined : NO_LINK;
     }
-    // A different run ID while the current connection still answers pings means two live processes.
+    // Another run while the current connection still answers pings means two live processes. One
+    // unheard ping is normal, because the counter rises when a ping is sent.
     const isAnotherProcess = purpose === "messages" && existing !== undefined &&
-      existing.pingsUnheard < 2 && existing.remote.runs[0] !== remote.runs[0];
+      existing.pingsUnheard < 2 && !isSameRun(existing.remote, remote);
     if (isAnotherProcess) {
       return `node ${remote.nodeId} is connected already, as another process: ` +
         "one of the two runs on a copy of the other's data directory";
@@ -440,11 +446,8 @@ export class Peers {
       if (this.#keepsExisting(existing, connection)) return connection.close("");
       member.link = undefined;
       former.close("");
-      // A different run ID means that the former process is gone. With the same run ID, the process
-      // continues over the new connection.
-      if (existing.remote.runs[0] !== connection.remote.runs[0]) {
-        this.#options.onDisconnected(nodeId);
-      }
+      // The same run continues over the new connection. Otherwise the former process is gone.
+      if (!isSameRun(existing.remote, connection.remote)) this.#options.onDisconnected(nodeId);
     }
     const { clock, transferring } = this.#options;
     const link = member.link = new MemberLink(
@@ -492,8 +495,13 @@ export class Peers {
       return connection.close("");
     }
     this.#handlers.set(connection, {
-      frame: (frame) => link.receive(frame) || this.#onFrame(link.messages, frame),
-      closed: () => link.messages.isEstablished && this.#options.interrupted?.(nodeId),
+      frame: (frame) => {
+        const isHandled = link.receive(frame);
+        if (!isHandled) this.#onFrame(link.messages, frame);
+      },
+      closed: () => {
+        if (link.messages.isEstablished) this.#options.interrupted?.(nodeId);
+      },
     });
     link.attach(connection);
   }
@@ -504,7 +512,7 @@ export class Peers {
    * the existing one, even if this side still sees it as open.
    */
   #keepsExisting(existing: PeerConnection, connection: PeerConnection): boolean {
-    if (existing.remote.runs[0] !== connection.remote.runs[0]) return false;
+    if (!isSameRun(existing.remote, connection.remote)) return false;
     if (existing.ageMs > HANDSHAKE_TIMEOUT_MS) return false;
     const isLocalIdHigher = connection.remote.nodeId < this.#options.local().nodeId;
     return existing.dialed === isLocalIdHigher && connection.dialed !== isLocalIdHigher;

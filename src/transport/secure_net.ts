@@ -100,7 +100,10 @@ class TlsDetector {
   open(socket: Socket, setupsMax: number): void {
     const from = originOf(socket);
     socket.on("error", () => {});
-    if (this.#setupTimers.size >= setupsMax) return void socket.destroy();
+    if (this.#setupTimers.size >= setupsMax) {
+      socket.destroy();
+      return;
+    }
     this.#setupTimers.set(from, closeAfter(socket, SETUP_TIMEOUT_MS));
     socket.once("close", () => this.#cancelSetupTimer(from));
     socket.once("data", (chunk: Buffer) => {
@@ -108,6 +111,7 @@ class TlsDetector {
       else {
         this.#cancelSetupTimer(from);
         this.#accept(socket);
+        // Repeat the first chunk for the listener that `#accept` has just added.
         socket.emit("data", chunk);
       }
     });

@@ -38,7 +38,7 @@ const CHANGE_BYTES = 256;
  */
 const LOADED_SHARE = 1 / 2;
 
-/** Whether a change may remove data other than the former value of a counter. */
+/** Whether a change may remove data. Setting a number does not count: it may be a counter. */
 function mayErase(change: JsonChange): boolean {
   if (change.kind === "set") return typeof change.value !== "number";
   return change.kind === "remove" || (change.kind === "splice" && change.count > 0);
@@ -127,6 +127,7 @@ export class PagedJson extends PagedValue implements JsonOperations {
     const { size, elementBytes, owner } = this.edit();
     const bytes = parsed.heldBytes + ELEMENT_BYTES;
     this.work.memory.keepValue(owner, bytes * (bytes > elementBytes ? 1 : LOADED_SHARE));
+    // A document counts as one element, and `size` is 0 if the key is new.
     this.changed(1 - size, bytes - elementBytes);
     this.#attachToCache(parsed);
   }

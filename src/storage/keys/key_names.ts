@@ -57,9 +57,10 @@ export class KeyNames {
     this.#created = keys.created;
   }
 
-  /** See RedisOperations.names. */
+  /** A page of the stored keys merged with the unflushed ones. See RedisOperations.names. */
   page(request: NamesRequest): NamePage<ScannedKey> {
     const { from, to, part, count } = request;
+    // One name more than the page holds: that name is where the next page begins.
     const limit = Math.min(count, FOUND_MAX) + 1;
     // Each page scans all unflushed keys, so examine as many rows to amortize that cost.
     const unflushed = this.#created.lastId - this.#created.storedLastId;
@@ -104,9 +105,11 @@ export class KeyNames {
   #storedPage({ from, to, part, count }: NamesRequest, limit: number): NamePage<ScannedKey> {
     count = rowLimitFor(from, count);
     limit = Math.min(limit, count + 1);
+    // The page ends before `end`. First lower `end`, so that at most `count` rows of each kind
+    // (text or blob) are examined. Lower it again if the matches fill a read.
     let end = to;
     for (const kind of NAME_KINDS) {
-      const [row] = this.#rows.names(this.#slot, kind, { from, to: end }, 1, count);
+      const [row] = this.#rows.names(this.#slot, kind, { from, to: end }, 1, /* skipped */ count);
       if (row !== undefined) end = row.key;
     }
     const found: ScannedKey[] = [];
@@ -174,7 +177,8 @@ export class KeyNames {
         // Count the whole name, because a substring may keep the whole string in memory.
         bytes += row.key.length;
         if (++foundCount === count) return undefined;
-        if (entry === row.key) continue;
+        const isFolder = entry !== row.key;
+        if (!isFolder) continue;
         const next = nameAfter(entry);
         if (next === undefined) return undefined;
         from = next;
@@ -218,6 +222,7 @@ export class KeyNames {
       const entry = entryOf(name);
       if (entry === undefined || this.#shards.hides(name)) continue;
       found.add(entry);
+      // Sort only after `count` more entries, to amortize the cost.
       if (found.size >= 2 * count) keepFirstEntries();
     }
     return keepFirstEntries();

@@ -23,7 +23,11 @@ function sizeOf(record: CacheRecord): KeySize {
   return { type, size: record.has(TREE) ? record.size : record.valueBytes };
 }
 
-/** The keys of one database's storage slot, by id. Records in memory override the rows in SQL. */
+/**
+ * The keys of one database's storage slot, by id. Keys with ids above `storedLastId` are only in
+ * memory, and the others have rows in SQL. Records in memory override the rows: if the record of a
+ * row's name has another id, the row's key was deleted, and the row is skipped (a _gap_).
+ */
 export class KeyPages {
   readonly #context: KeyspaceContext;
   readonly #tables: StateTables;
@@ -60,8 +64,8 @@ export class KeyPages {
     }
     let gaps = 0;
     let limit = Math.min(count - found.length + 1, ROWS_MAX);
-    for (let from = Math.min(before, storedLastId + 1);;) {
-      const rows = this.#tables.descendingScan.page(this.#slot, from, limit);
+    for (let end = Math.min(before, storedLastId + 1);;) {
+      const rows = this.#tables.descendingScan.page(this.#slot, end, limit);
       for (const row of rows) {
         const record = this.#cachedKeys.peek(row.key);
         if (record !== undefined && record.id !== row.id) {
@@ -75,7 +79,7 @@ export class KeyPages {
         next = row.id;
       }
       if (!isGroupFull(rows, limit)) return { next: 0, found };
-      from = rows[rows.length - 1].id;
+      end = rows[rows.length - 1].id;
       limit = Math.min(Math.max(count - found.length + 1, ROWS_PER_LATER_READ), ROWS_MAX);
     }
   }
@@ -86,12 +90,18 @@ export class KeyPages {
     const { lastId, storedLastId } = created;
     const found: number[] = [];
     for (let id = Math.min(before - 1, lastId); id > storedLastId && id >= from; id--) {
-      if (created.at(id) !== undefined && found.push(id) === count) return found;
+      if (created.at(id) === undefined) continue;
+      found.push(id);
+      if (found.length === count) return found;
     }
     let limit = count - found.length;
     for (let end = Math.min(before, storedLastId + 1); end > from; limit = ROWS_MAX) {
       const stored = this.#tables.ids(this.#slot, { before: end, from, count: limit });
-      for (const id of stored) if (!created.isDeleted(id) && found.push(id) === count) return found;
+      for (const id of stored) {
+        if (created.isDeleted(id)) continue;
+        found.push(id);
+        if (found.length === count) return found;
+      }
       end = stored.length === limit ? stored[limit - 1] : from;
     }
     return found;
@@ -162,19 +172,19 @@ export class KeyPages {
     const { lastId, storedLastId } = this.#created;
     const keys: Bytes[] = [];
     let keysLeft = limit;
-    let from = after;
+    let checkedId = after;
     let bytesLeft = this.#bytesMax;
-    while (from < storedLastId) {
-      const rows = this.#tables.page(this.#slot, from, storedLastId, keysLeft);
-      from = isGroupFull(rows, keysLeft) ? rows[rows.length - 1].id : storedLastId;
+    while (checkedId < storedLastId) {
+      const rows = this.#tables.page(this.#slot, checkedId, storedLastId, keysLeft);
+      checkedId = isGroupFull(rows, keysLeft) ? rows[rows.length - 1].id : storedLastId;
       for (const { id, key } of rows) {
         const record = this.#cachedKeys.peek(key);
         if (record === undefined || record.id === id) keys.push(key);
         if (--keysLeft === 0 || (bytesLeft -= key.length) <= 0) return { cursor: id, keys };
       }
     }
-    const last = Math.min(lastId, from + keysLeft);
-    for (let id = from + 1; id <= last; id++) {
+    const last = Math.min(lastId, checkedId + keysLeft);
+    for (let id = checkedId + 1; id <= last; id++) {
       const key = this.#created.at(id)?.name;
       if (key === undefined) continue;
       keys.push(key);

@@ -164,23 +164,22 @@ export class KeySampler implements NameReader {
     return this.#sampleOf({ key: name, version, expireAtMs, dataBytes, usedAtS, uses });
   }
 
-  #sampleOf(key: SampledKey): KeySample {
+  /** Combines the statistics of the cached record, if there is one, with those in KeyUse. */
+  #sampleOf(sampled: SampledKey): KeySample {
     const { ledger: { use }, cache: { nowS } } = this.#keyspace.context;
-    const lastUse = use.recall(key.key, nowS);
-    const usedAtS = Math.max(Math.abs(key.usedAtS ?? 0), lastUse?.usedAtS ?? 0);
+    const lastUse = use.recall(sampled.key, nowS);
+    const usedAtS = Math.max(Math.abs(sampled.usedAtS ?? 0), lastUse?.usedAtS ?? 0);
     const idleS = nowS - usedAtS;
-    const uses = Math.max(
-      key.uses ?? 0,
-      lastUse?.uses ?? (key.uses === undefined ? USES_OF_NEW_KEY : 0),
-    );
+    const isUnknown = sampled.uses === undefined && lastUse === undefined;
+    const uses = isUnknown ? USES_OF_NEW_KEY : Math.max(sampled.uses ?? 0, lastUse?.uses ?? 0);
     return {
-      key: key.key,
-      version: key.version,
-      expireAtMs: key.expireAtMs,
+      key: sampled.key,
+      version: sampled.version,
+      expireAtMs: sampled.expireAtMs,
       idleS,
       hasKnownUse: usedAtS > 0,
       uses: use.decayed(uses, idleS),
-      bytes: key.dataBytes,
+      bytes: sampled.dataBytes,
     };
   }
 }
@@ -191,6 +190,7 @@ interface SampledKey {
   readonly version: number;
   readonly expireAtMs: number;
   readonly dataBytes: number;
+  /** As in CacheRecord, where the sign is the CLOCK bit. */
   readonly usedAtS?: number;
   readonly uses?: number;
 }

@@ -126,7 +126,7 @@ export class Keyspace implements ValueHost, CachedKeys {
 
   readonly #findById = (hash: number, id: number): CacheRecord | undefined => {
     this.context.work.step();
-    return this.#cache.findById(hash, this.space, id, 0);
+    return this.#cache.findById(hash, this.space, id, /* kind: a key */ 0);
   };
 
   /** The keyspace's row in `database`. */
@@ -167,7 +167,7 @@ export class Keyspace implements ValueHost, CachedKeys {
     return this.recordOf(key);
   }
 
-  /** Like `recordOf`, and counts as a use of the key. */
+  /** Like `recordOf`, and counts as a use of the key. (The sign of `usedAtS` is the CLOCK bit.) */
   use(key: Bytes): CacheRecord | undefined {
     const { ledger } = this.context;
     const { nowS } = this.#cache;
@@ -202,6 +202,7 @@ export class Keyspace implements ValueHost, CachedKeys {
     const isTree = details !== undefined && details.owner !== 0;
     const isInline = isTree || value.length <= INLINE_BYTES_MAX;
     if (!isInline) {
+      // Count the value twice, for SQLite's blob and the string made from it, and a step per KiB.
       this.context.work.pressure.reportAllocation(2 * value.length);
       this.context.work.step(value.length >> 10);
     }
@@ -306,7 +307,8 @@ export class Keyspace implements ValueHost, CachedKeys {
     record.valueLength = 0;
     record.flags &= STORED;
     const bytes = record.length + valueBytes;
-    if (bytes > record.capacity || record.capacity > 4 * bytes) cache.resize(record, bytes);
+    const isMostlyUnused = record.capacity > 4 * bytes;
+    if (bytes > record.capacity || isMostlyUnused) cache.resize(record, bytes);
     record.flags |= flags;
     // Invalidate the cursor, because the new root may have the address of the one it last read.
     if (flags === TREE) this.context.cursor.changes++;
@@ -402,10 +404,11 @@ export class Keyspace implements ValueHost, CachedKeys {
     if (dueAtMs < oldDueAtMs) this.#expiries.push(dueAtMs, record.id, record.hash);
   }
 
-  /** Makes an existing key dirty. */
+  /** Makes an existing key dirty. From then on, `#expiries` tracks its expiry. */
   #markDirty(record: CacheRecord): void {
     this.context.willChange?.(this.db, record, /* isReplaced */ false);
-    if (!this.#cache.markDirty(record) || record.dueAtMs === NO_EXPIRY) return;
+    const wasDirty = !this.#cache.markDirty(record);
+    if (wasDirty || record.dueAtMs === NO_EXPIRY) return;
     this.#expiries.push(record.dueAtMs, record.id, record.hash);
   }
 
@@ -434,6 +437,7 @@ export class Keyspace implements ValueHost, CachedKeys {
     record.elementBytes += bytes;
     this.dataBytes += bytes;
     if (bytes > 0 && elements > 0) ledger.addedBytes += bytes;
+    // As in Redis, a collection is deleted with its last element, but a stream may be empty.
     if (elements < 0 && record.size === 0 && record.type !== "stream") {
       this.context.changed("del", this, key);
       this.remove(key);
@@ -489,6 +493,7 @@ export class Keyspace implements ValueHost, CachedKeys {
   prefetchNextExpiry(): void {
     if (this.due === 0) return;
     const isDirty = (key: Bytes) => this.peek(key)?.generation === this.#cache.generation;
+    // The getter `top` reads the rows. Its result is not needed.
     void this.#storedExpiries.afterFlush(this.#frozenExpiries.lowerBound, isDirty).top;
   }
 

@@ -118,7 +118,10 @@ export class LabelIndex {
   }
 }
 
-/** The prefix of a label's entries in BY_LABEL. An entry's name is the prefix, "0" and a key. */
+/**
+ * The prefix of a label's entries in BY_LABEL. An entry's name is the prefix, "0" and a key, so the
+ * prefix followed by "1" sorts after all of them.
+ */
 function prefixOf([name, value]: Label): Bytes {
   return `${name.length} ${name}${value.length} ${value}`;
 }

@@ -47,7 +47,8 @@ function keyOfPage(
 ): Bytes | undefined {
   const page = { count: KEYS_PER_PAGE, gapsMax: Infinity };
   const isSmall = ops.size(db) <= KEYS_PER_PAGE;
-  // The integer part of `scaled` picks the page, and its fraction picks a key of the page.
+  // The integer part of `scaled` picks the page, and its fraction picks a key of the page. The
+  // `+ 2` is because ids count from 1 and `before` is exclusive.
   let scaled = isSmall ? lastId + random : random * lastId;
   let { found, next } = ops.page(db, { ...page, before: Math.floor(scaled) + 2 });
   // Even a few long names may not fit on one page.

@@ -133,7 +133,7 @@ export class RawKeys {
     record.encoding = encoding;
     keyspace.setExpiry(record, expireAtMs);
     if (record.type === TIME_SERIES) keyspace.labelsChanged(key);
-    // After a TimeShift, another field may be the first to expire.
+    // A move converts the times (time_shift.ts), after which another field may be first to expire.
     const byExpiry = this.#tree(keyspace, key).walkFrom(BY_EXPIRY);
     const hasExpiringField = counters.nextExpiryMs !== NO_EXPIRY && byExpiry.next();
     this.setNextExpiry(db, key, hasExpiringField ? byExpiry.key : NO_EXPIRY);

@@ -186,7 +186,8 @@ export class SqlRedisOperations extends StateStore implements StateStorage {
     this.work.memory.checkNewKey(toKey);
     this.del(toDb, toKey);
     const target = this.#keyspace(toDb);
-    this.work.spend(type === "string" ? size / 4 / 4096 : size / 8);
+    // A unit of work copies 16 KiB of a string or 8 elements. A tenant may also pay for the bytes.
+    this.work.spend(type === "string" ? size / (16 * 1024) : size / 8);
     this.work.charge(bytes / 64);
     this.work.memory.keep(bytes);
     // Set a long string's expiry here, so that it does not use up another version.
@@ -280,7 +281,8 @@ export class SqlRedisOperations extends StateStore implements StateStorage {
     const ids = density < 1 / 2 && this.applied.version >= SINCE.sparseIds
       ? pages.ids({ before, from: 1, count: span })
       : undefined;
-    // If keys are not counted, a tenant could search a dense range at far less than its cost.
+    // Without `ids`, the work is estimated from the average density. If that is very low, search
+    // nothing for a tenant, which could otherwise search a dense range at far less than its cost.
     if (!ids && this.work.isCalibrated && density < 1 / 8) return { next: before, found: [] };
     const from = ids ? (ids[span - 1] ?? 1) : Math.max(1, before - span);
     const { next, found } = pages.search({ ...request, from });

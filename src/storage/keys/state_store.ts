@@ -73,7 +73,8 @@ const TRIM_STEPS_IDLE = 4096;
  *
  * The log is already durable, so changes may wait in memory. The event loop calls `flushStep`
  * between its iterations, which writes the changes in large transactions together with the applied
- * index. After a crash, the log is replayed from that index. See README.md.
+ * index. After a crash, the log is replayed from that index. See README.md. The methods of the
+ * interfaces `StateLifecycle` and `RedisOperations` are documented in ../redis_operations.ts.
  */
 export class StateStore {
   /** All objects that depend on state.db. Replaced as a whole when a state.db is opened. */
@@ -188,6 +189,7 @@ export class StateStore {
   }
 
   flushBeyond(bytes: number): void {
+    // `reserveBytes` is negative when the unflushed changes exceed their limit.
     if (bytes !== Infinity && this.unwritten.reserveBytes < -bytes) this.reload();
   }
 
@@ -290,7 +292,8 @@ export class StateStore {
 
   /** Flushes all applied entries synchronously. If any is after `indexMax`, the flush waits. */
   flushAll(): void {
-    if (!this.flusher.step(Infinity)) return;
+    const isAheadOfLog = !this.flusher.step(Infinity);
+    if (isAheadOfLog) return;
     if (!this.state.isChanged && !this.flusher.hasFailed) return;
     this.state.freeze();
     this.flusher.step(Infinity);

@@ -75,9 +75,10 @@ export class StoredNames {
     if (++this.#missCount < LOOKUPS_PER_PAGE) return;
     // Fall back to a blocking read, because no background read ends during a long script or
     // command.
+    let isRead = true;
     if (this.#blockingMissCount === 2 * LOOKUPS_PER_PAGE) this.#readPage();
-    else if (!this.#reads.run(() => this.#readPage())) return;
-    this.#missCount = this.#blockingMissCount = 0;
+    else isRead = this.#reads.run(() => this.#readPage());
+    if (isRead) this.#missCount = this.#blockingMissCount = 0;
   }
 
   #readPage(): void {

@@ -36,7 +36,7 @@ export class BackgroundAppends {
 
   /**
    * Whether the worker should write the next append. False on a full disk, where the append needs
-   * the disk reserve.
+   * the disk reserve. `inBackground` means that no client waits for the append.
    */
   isWanted(inBackground = false): boolean {
     if (this.#commits.isDiskFull) return false;

@@ -362,29 +362,31 @@ export class RaftLog implements LogReader {
     this.#background?.writer.prepare?.();
   }
 
-  /** Removes entries up to `meta.index`, which a durable state or snapshot contains. */
-  compact(meta: SnapshotMeta): void {
+  /** Removes entries up to `snapshot.index`, which a durable state or snapshot contains. */
+  compact(snapshot: SnapshotMeta): void {
     this.#commits.throwIfFailed();
     this.settle();
-    if (meta.index <= this.#snapshot.index) return;
-    assert(meta.index <= this.#lastIndex, "the log is compacted within its bounds");
-    assert(meta.term === this.term(meta.index), "a snapshot has the term of its entry");
-    const liveRow = meta.index < this.#lastIndex ? this.#readRow(meta.index + 1) : undefined;
-    const history = this.history(meta.index);
+    if (snapshot.index <= this.#snapshot.index) return;
+    assert(snapshot.index <= this.#lastIndex, "the log is compacted within its bounds");
+    assert(snapshot.term === this.term(snapshot.index), "a snapshot has the term of its entry");
+    const liveRow = snapshot.index < this.#lastIndex
+      ? this.#readRow(snapshot.index + 1)
+      : undefined;
+    const history = this.history(snapshot.index);
     this.#commit(() =>
       this.#rotation.active.transaction(() => {
-        this.#meta.write("snapshot", meta);
+        this.#meta.write("snapshot", snapshot);
         this.#meta.write("history", history);
         crashPoint("purge_in_transaction");
       })
     );
     crashPoint("purge_after");
-    this.#snapshot = meta;
-    const commit = Math.max(this.#hardState.commit, meta.index);
+    this.#snapshot = snapshot;
+    const commit = Math.max(this.#hardState.commit, snapshot.index);
     this.#hardState = { ...this.#hardState, commit };
-    this.#rotation.onCompacted(meta.index);
+    this.#rotation.onCompacted(snapshot.index);
     this.#startBytes = liveRow ? liveRow.endBytes - liveRow.dataBytes : this.#endBytes;
-    this.#cache.compact(meta.index);
+    this.#cache.compact(snapshot.index);
     this.#lastReadRow = undefined;
   }
 
@@ -403,24 +405,24 @@ export class RaftLog implements LogReader {
   }
 
   /** Replaces the whole log with the position of an installed snapshot. */
-  reset(meta: SnapshotMeta): void {
+  reset(snapshot: SnapshotMeta): void {
     this.#commits.throwIfFailed();
     this.settle();
-    const term = Math.max(this.#hardState.term, meta.term);
+    const term = Math.max(this.#hardState.term, snapshot.term);
     const votedFor = term === this.#hardState.term ? this.#hardState.votedFor : 0;
-    const state = { term, votedFor, commit: meta.index };
+    const state = { term, votedFor, commit: snapshot.index };
     this.#syncRecordFile?.writeDurably(this.#syncRecord(/* lastIndex */ 0, /* lastTerm */ 0));
     this.#commit(() =>
       this.#rotation.truncate(0, () => {
-        this.#meta.write("snapshot", meta);
+        this.#meta.write("snapshot", snapshot);
         this.#meta.write("hard_state", state);
         crashPoint("install_in_transaction");
       })
     );
     this.#hardState = state;
-    this.#snapshot = meta;
-    this.#lastIndex = meta.index;
-    this.#lastTerm = meta.term;
+    this.#snapshot = snapshot;
+    this.#lastIndex = snapshot.index;
+    this.#lastTerm = snapshot.term;
     this.#startBytes = this.#endBytes;
     this.#cache.clear();
     this.#lastReadRow = undefined;
@@ -560,20 +562,20 @@ export class RaftLog implements LogReader {
       : background.writer.memory;
     const { rows, endBytes } = active.rows.encode(entries, this.#endBytes, commit, memory);
     const rowBytes = endBytes - this.#endBytes;
-    const checkpoints = this.#rotation.countAppend(rowBytes);
+    const needsCheckpoint = this.#rotation.countAppend(rowBytes);
     if (background !== undefined && written !== undefined) {
       const finish = () => {
         this.#onAppended(entries, endBytes);
         this.#hardState = state;
         this.#syncRecordFile?.write(this.#syncRecord());
       };
-      const job = { rows, checkpoints, ...this.#rotation.takePreparation() };
+      const job = { rows, checkpoints: needsCheckpoint, ...this.#rotation.takePreparation() };
       background.begin(active, job, { rowBytes, finish, written });
       return false;
     }
     this.#commits.run(() => active.append(rows), "append", /* bytes */ 0, rowBytes);
     this.#onAppended(entries, endBytes);
-    if (checkpoints) this.#commits.guard(() => active.checkpoint());
+    if (needsCheckpoint) this.#commits.guard(() => active.checkpoint());
     return true;
   }
 
@@ -586,6 +588,7 @@ export class RaftLog implements LogReader {
     const keptEntries = cutRow?.entries.slice(0, first - cutRow.first) ?? [];
     const startBytes = cutRow === undefined ? this.#endBytes : cutRow.endBytes - cutRow.dataBytes;
     const commit = Math.min(state.commit, entries[entries.length - 1].index);
+    // Before the first live entry, the row has only compacted entries, which are not needed.
     const batch = first === this.firstIndex ? entries : [...keptEntries, ...entries];
     const { rows, endBytes } = active.rows.encode(batch, startBytes, commit);
     // Lower the sync record first. Otherwise, after a crash, the shorter log would look as if it
@@ -604,8 +607,8 @@ export class RaftLog implements LogReader {
     if (cutRow !== undefined) this.#cache.truncate(first);
     this.#lastReadRow = undefined;
     this.#onAppended(entries, endBytes);
-    const checkpoints = this.#rotation.countAppend(endBytes - startBytes);
-    if (checkpoints) this.#commits.guard(() => active.checkpoint());
+    const needsCheckpoint = this.#rotation.countAppend(endBytes - startBytes);
+    if (needsCheckpoint) this.#commits.guard(() => active.checkpoint());
   }
 
   /** Notes that the appended entries are durable. */

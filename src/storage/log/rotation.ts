@@ -22,6 +22,8 @@ import type { Preparation } from "./types.ts";
 export const DATABASES_MAX = 16;
 /** A -wal file of small appends gets a checkpoint at this fraction of the database's size. */
 const CHECKPOINT_SHARE = 3 / 4;
+/** The estimated number of pages that a commit writes besides those that its rows fill. */
+const OVERHEAD_PAGES = 2;
 /** A larger database is emptied in steps, because one DELETE would block the event loop. */
 const CLEAR_BYTES_MAX = 32 * 1024 * 1024;
 /** The next database is prepared when the active one reaches this fraction of its size. */
@@ -83,7 +85,7 @@ export class LogRotation {
   /** The unused database that a LogWriter was asked to empty. */
   #prepared: LogDatabase | undefined;
   /** Whether a LogWriter was asked to create the next database. */
-  #isNextCreated = false;
+  #isCreationRequested = false;
   /** The size at which this node switches databases: the configured size, varied by `stagger`. */
   #databaseBytes: number;
   /** The estimated size of the rows in the active database. */
@@ -134,8 +136,8 @@ export class LogRotation {
   }
 
   /**
-   * Varies the size of the databases by node. All nodes append the same entries, and if they all
-   * switched or ran a checkpoint at the same time, every write would stall.
+   * Varies the size of the databases by node, by up to ±1/8. All nodes append the same entries, and
+   * if they all switched or ran a checkpoint at the same time, every write would stall.
    */
   stagger(nodeId: number): void {
     const share = 7 / 8 + ((nodeId * GOLDEN_RATIO) % 1) / 4;
@@ -175,9 +177,11 @@ export class LogRotation {
     const isOverdue = this.#isActiveFull;
     this.#usedBytes += rowBytes;
     this.#walRowBytes += rowBytes;
-    this.#walBytes += (2 + Math.ceil(rowBytes / pageBytes)) * pageBytes;
-    if (this.#walBytes < this.#databaseBytes * CHECKPOINT_SHARE) return false;
-    if (!isOverdue && this.#walRowBytes * 2 >= this.#walBytes) return false;
+    this.#walBytes += (OVERHEAD_PAGES + Math.ceil(rowBytes / pageBytes)) * pageBytes;
+    const isWalLong = this.#walBytes >= this.#databaseBytes * CHECKPOINT_SHARE;
+    const isMostlyOldPages = this.#walRowBytes < this.#walBytes / 2;
+    const isCheckpointDue = isWalLong && (isMostlyOldPages || isOverdue);
+    if (!isCheckpointDue) return false;
     if (this.#options.reserve?.hasSpaceToGrow(path, this.active.fileBytes) === false) return false;
     this.#walBytes = this.#walRowBytes = 0;
     return true;
@@ -189,14 +193,14 @@ export class LogRotation {
    */
   takePreparation(): Preparation | undefined {
     if (this.#prepared !== undefined || this.#fillRatio < PREPARED_SHARE) return undefined;
-    let step: Preparation | undefined;
-    ignoringFullDisk(() => step = this.#options.commits.guard(() => this.#prepare()));
-    return step;
+    let preparation: Preparation | undefined;
+    ignoringFullDisk(() => preparation = this.#options.commits.guard(() => this.#prepare()));
+    return preparation;
   }
 
   #prepare(): Preparation | undefined {
     const next = this.#databases.find((each) => this.#isUnused(each)) ??
-      (this.#isNextCreated ? this.#addDatabase() : undefined);
+      (this.#isCreationRequested ? this.#addDatabase() : undefined);
     if (next !== undefined) {
       next.share();
       this.#prepared = next;
@@ -204,7 +208,7 @@ export class LogRotation {
     }
     const path = this.#clearNextPath();
     if (path === undefined) return undefined;
-    this.#isNextCreated = true;
+    this.#isCreationRequested = true;
     return { creates: { path, salt: this.active.meta.format.salt } };
   }
 
@@ -218,7 +222,9 @@ export class LogRotation {
       this.#options.commits.guard(() => {
         const next = this.#prepared ?? this.#databases.find((each) => this.#isUnused(each)) ??
           this.#addDatabase();
-        if (next !== undefined && this.#empty(next)) this.#switchTo(next, lastIndex);
+        if (next === undefined) return;
+        const isEmptied = this.#empty(next);
+        if (isEmptied) this.#switchTo(next, lastIndex);
       })
     );
   }
@@ -254,14 +260,16 @@ export class LogRotation {
     return this.#databases.filter(hasLongWal).flatMap((database) =>
       commits.guard(() => {
         const { path, fileBytes } = database;
-        // One large append makes the database as long as its -wal file.
         const bytesBefore = database.wal.bytes;
-        if (bytesBefore <= fileBytes + 1.5 * usualBytes) return [];
+        // Allow for `fileBytes`, because one large append makes both files long.
+        const explainedBytes = fileBytes + 1.5 * usualBytes;
+        if (bytesBefore <= explainedBytes) return [];
         if (reserve?.hasSpaceToGrow(path, fileBytes) === false) return [];
         database.checkpoint();
         // The LogWriter may have appended meanwhile, or restarted the file.
         const { bytes, copiedBytes } = database.wal;
-        return copiedBytes < bytesBefore && bytes >= bytesBefore ? [{ path, walBytes: bytes }] : [];
+        const isBlocked = copiedBytes < bytesBefore && bytes >= bytesBefore;
+        return isBlocked ? [{ path, walBytes: bytes }] : [];
       })
     );
   }
@@ -348,10 +356,10 @@ export class LogRotation {
   #addDatabase(): LogDatabase | undefined {
     const { disk } = this.#options;
     const number = this.#databases.length;
-    const path = this.#isNextCreated
+    const path = this.#isCreationRequested
       ? databasePath(this.#options.path, number)
       : this.#clearNextPath();
-    this.#isNextCreated = false;
+    this.#isCreationRequested = false;
     if (path === undefined) return undefined;
     const { meta } = this.#databases[0];
     const { salt } = meta.format;

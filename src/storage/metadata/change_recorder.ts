@@ -73,6 +73,7 @@ export class ChangeRecorder {
   /** Reports the allocations for changes that are recorded or read. */
   onAllocate: (bytes: number) => void = () => {};
 
+  /** Records a change of the running command. Only `listener` can tell a signal from a "set". */
   touch(touchKind: TouchKind, db: number, key: Bytes): void {
     this.touchCount++;
     if (this.listener !== undefined) this.listener(touchKind, db, key);
@@ -102,6 +103,7 @@ export class ChangeRecorder {
     this.#dbs = this.#dbs.filter(isLast);
     this.#keys = this.#keys.filter(isLast);
     this.#count = this.#keys.length;
+    // Allow more bytes for each change that stays, so that the passes over them are amortized.
     this.#bytesLeft = this.#keys.reduce(
       (sum, { length }) => sum + TOUCH_BYTES + length / 2,
       TOUCHED_BYTES_MAX,
@@ -129,7 +131,8 @@ export class ChangeRecorder {
       data.reserve(bytes);
     }
     for (let at = 0; at < count; at++) {
-      if (isLastChange === undefined ? this.#isSuperseded(at) : isLastChange[at] === 0) continue;
+      const isSuperseded = isLastChange ? isLastChange[at] === 0 : this.#isSuperseded(at);
+      if (isSuperseded) continue;
       data.uint8(KINDS.indexOf(this.#kinds[at]));
       const db = this.#dbs[at];
       data.uint8(Math.min(db, WIDE_DATABASE));

@@ -81,7 +81,7 @@ export class ChangesTable implements SideTable {
   #lastIndex = 0;
   /** The `endBytes` of the newest row. */
   #endBytes = 0;
-  /** Changes of entries up to this index are deleted. */
+  /** Readers get no changes up to this index. Their rows may still await deletion from SQL. */
   #trimmedIndex = 0;
   /** The value of `#trimmedIndex` to restore if the open transaction fails. */
   #rollbackTrimmedIndex = 0;
@@ -232,8 +232,9 @@ export class ChangesTable implements SideTable {
     const start = this.#frozen.findLastIndex(({ endBytes }) => endBytes <= this.#trimToBytes) + 1;
     if (start === 0) return;
     this.#trimmedIndex = this.#rollbackTrimmedIndex = this.#frozen[start - 1].index;
-    const kept = this.#frozen.at(start)?.chunk;
-    for (const { chunk } of this.#frozen.splice(0, start)) if (chunk !== kept) freeMemory(chunk);
+    const chunkInUse = this.#frozen.at(start)?.chunk;
+    const droppedRows = this.#frozen.splice(0, start);
+    for (const { chunk } of droppedRows) if (chunk !== chunkInUse) freeMemory(chunk);
   }
 
   writeSome(): boolean {

@@ -146,9 +146,10 @@ export class PiecesTable implements SideTable {
   }
 
   freeze(): void {
-    // Deletions come first, as a new command of the node may have rows with the same keys.
+    // Of a failed flush, repeat the deletions and the chunks of commands that are still unfinished.
     const isPartial = ({ node, of }: RowChange) => this.#commandsByNode.get(node) === of;
     const uncommitted = this.#frozen.filter((each) => each.data === undefined || isPartial(each));
+    // Deletions precede new chunks, as a new command of the node may have rows with the same keys.
     this.#frozen = [...uncommitted, ...this.#deletions];
     this.#deletions = [];
     this.#writtenCount = 0;

@@ -95,15 +95,17 @@ export class ScriptsTable extends RowsTable {
       const largest = [...pool.tenants.values()]
         .reduce((a, b) => (b.bytes - a.bytes || a.tenant - b.tenant) > 0 ? b : a);
       const oldest = largest.oldest.first()!;
-      if (oldest === sha1 && largest.tenant === tenant) break;
+      const isJustAdded = oldest === sha1 && largest.tenant === tenant;
+      if (isJustAdded) break;
       this.#remove(pool, largest, oldest);
       this.evictedCount++;
     }
   }
 
   /**
-   * Call this when a cached script is loaded again or has run. A script that came from EVAL becomes
-   * the newest script of `origin`. A run changes no row while half of the space is free.
+   * Call this when a cached script is loaded again (`origin` is "loaded") or has run ("evaluated").
+   * If the script is in the evaluated pool, it becomes the newest script of the pool of `origin`.
+   * After a run, that is skipped while half of the pool is free, so that no row changes.
    */
   renew(tenant: TenantId, sha1: Bytes, origin: ScriptOrigin): void {
     const pool = this.#pools.evaluated;

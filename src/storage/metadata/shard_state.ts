@@ -103,9 +103,9 @@ export interface ShardState {
   /** The log entry with which the last other shard has left; 0 if none has. */
   readonly aloneSince: number;
   /**
-   * The owners of all slots. This shard's own runs hold until a later claim, and the others are
-   * hints. Invariant: each slot is in exactly one run, in ascending order, unless there are no
-   * runs.
+   * The owners of all slots. This shard's own runs hold until another shard claims their slots with
+   * a higher epoch. The runs of other shards are only hints. Invariant: each slot is in exactly one
+   * run, in ascending order, unless there are no runs.
    */
   readonly runs: readonly SlotRun[];
   readonly nodes: Readonly<Record<ShardId, ShardNodes>>;
@@ -234,8 +234,10 @@ export function withClaims(
 function mergeAdjacentRuns(runs: readonly SlotRun[]): SlotRun[] {
   const result: SlotRun[] = [];
   for (const [first, last, owner, epoch] of runs) {
-    const isSame = result.at(-1)?.[2] === owner && result.at(-1)?.[3] === epoch;
-    result.push([isSame ? result.pop()![0] : first, last, owner, epoch]);
+    const [previousFirst = first, , previousOwner, previousEpoch] = result.at(-1) ?? [];
+    const extendsPrevious = previousOwner === owner && previousEpoch === epoch;
+    if (extendsPrevious) result.pop();
+    result.push([extendsPrevious ? previousFirst : first, last, owner, epoch]);
   }
   return result;
 }

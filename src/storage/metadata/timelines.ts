@@ -71,7 +71,9 @@ export class Timelines {
     const { starts } = this.#stored;
     let at = starts.length - 1;
     while (at >= 0 && starts[at][0] > index) at--;
-    return at < 0 ? 0 : starts[at][1] + index - starts[at][0];
+    if (at < 0) return 0;
+    const [firstIndex, firstPosition] = starts[at];
+    return firstPosition + index - firstIndex;
   }
 
   /**
@@ -82,8 +84,10 @@ export class Timelines {
     const { starts } = this.#stored;
     const at = starts.findLastIndex(([, first]) => first - 1 <= position);
     if (at < 0) return 0;
-    const index = starts[at][0] + position - starts[at][1];
-    return index < (starts[at + 1]?.[0] ?? Infinity) ? index : undefined;
+    const [firstIndex, firstPosition] = starts[at];
+    const nextTimelineIndex = starts[at + 1]?.[0] ?? Infinity;
+    const index = firstIndex + position - firstPosition;
+    return index < nextTimelineIndex ? index : undefined;
   }
 
   /**

@@ -39,6 +39,9 @@ export class NameTooLong extends TooMuchMemory {}
  * WorkMeter, a write must be charged the same amount on every node, regardless of what the node has
  * cached. Changes stay in memory at least until the end of their log entry, so a changed value is
  * charged once per entry.
+ *
+ * `keep…` methods charge changed data, `hold` charges temporary bytes, and `need…` methods only
+ * check that bytes would fit.
  */
 export class MemoryMeter {
   /** Called when a logged write has been charged several megabytes. It must not access the data. */

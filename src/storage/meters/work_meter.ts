@@ -153,8 +153,10 @@ export class WorkMeter {
   /** `spendOfTenant`, but once for each key that a write changes. */
   spendOnce(db: number, key: string, units: number): void {
     if (!traitsOfDatabase(db).isMetered || this.unitsLeft === Infinity) return;
-    const { size } = this.#chargedKeys;
-    if (this.#chargedKeys.add(`${db} ${key}`).size > size) this.spend(units);
+    const id = `${db} ${key}`;
+    if (this.#chargedKeys.has(id)) return;
+    this.#chargedKeys.add(id);
+    this.spend(units);
   }
 
   /**

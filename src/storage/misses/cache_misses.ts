@@ -111,7 +111,7 @@ export class CacheMisses {
 export class Attempt {
   /** The number of rounds that have waited for loads. */
   rounds = 0;
-  /** How far earlier rounds have progressed in each long list of reads. */
+  /** For the attempt's owner: how many reads of each long list earlier rounds have finished. */
   endedReads: WeakMap<object, { keys: number; elements: number }> | undefined;
   readonly #misses: CacheMisses;
   readonly #isUrgent: boolean;
@@ -171,7 +171,8 @@ export class Attempt {
     const id = idOf(seek);
     const loads = this.#loads ??= new Map();
     const isLoaded = loads.get(id);
-    if (isLoaded !== undefined || this.isAtLoadLimit) return isLoaded === true;
+    if (isLoaded !== undefined) return isLoaded;
+    if (this.isAtLoadLimit) return false;
     const isStarted = this.#misses.start(id, seek, this.#isUrgent, () => {
       loads.set(id, true);
       if (--this.#pendingLoads > 0) return;

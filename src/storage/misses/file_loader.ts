@@ -44,9 +44,10 @@ export class FileLoader implements PageLoader {
       done();
     };
     const trees = this.#refreshTrees();
-    if (trees === undefined || walk(trees, seek, isUrgent, onLoadEnded)) return true;
-    this.#pendingLoads++;
-    return false;
+    if (trees === undefined) return true;
+    const wasCached = walk(trees, seek, isUrgent, onLoadEnded);
+    if (!wasCached) this.#pendingLoads++;
+    return wasCached;
   }
 
   /** Undefined if the files cannot be read: the statement will block, and report an error. */

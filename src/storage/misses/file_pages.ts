@@ -198,6 +198,10 @@ class WalIndex {
   readonly #header = new Uint32Array(HEADER_WORDS);
   #change = -1;
   #salt = -1;
+  /**
+   * Two views of the copy. Each block has the page number of each of its frames (32 bits), followed
+   * by a hash table of 16-bit slots that finds a page's frames in the block.
+   */
   #pages = new Uint32Array(0);
   #slots = new Uint16Array(0);
   #blocks = 0;
@@ -216,7 +220,8 @@ class WalIndex {
     this.#salt = header[SALT];
     this.#blocks = 1 + Math.ceil((header[LAST_FRAME] - FIRST_BLOCK_FRAMES) / BLOCK_FRAMES);
     const bytes = this.#blocks * BLOCK_BYTES;
-    if (bytes > this.#pages.byteLength || 4 * bytes < this.#pages.byteLength) {
+    const isMostlyUnused = 4 * bytes < this.#pages.byteLength;
+    if (bytes > this.#pages.byteLength || isMostlyUnused) {
       this.#pages = new Uint32Array(bytes / 4);
       this.#slots = new Uint16Array(this.#pages.buffer);
     }

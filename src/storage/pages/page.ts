@@ -120,7 +120,8 @@ export function isWholePage({ segment: { view }, valueAt, valueLength }: CacheRe
 
 /**
  * Reads and changes the page in the value of a record. The caller ensures that the record is dirty
- * and has the capacity, and calls `open` again after the record has moved.
+ * and has the capacity, and calls `open` again after the record has moved. Each `| 0` keeps a
+ * number an int32, for speed: see `#offsetOf`.
  */
 export class PackedPage {
   record!: CacheRecord;

@@ -133,6 +133,7 @@ export class TreeCursor {
           rank -= count;
         }
       } else {
+        // Counted from the end, the rank is negative until the child with the entry is added.
         rank -= total;
         for (child = page.count - 1; (rank += page.number(child)) < 0 && child > 0;) child--;
       }
@@ -342,6 +343,7 @@ export class TreeCursor {
     }
     const root = this.root;
     const total = parent.number(child);
+    // Reserve 8 more bytes, because the existing entry may get a longer page id below.
     this.#reserve(parent, size + 8);
     if (at === 0) {
       // Put the new, empty page on the left, so that no entries are copied.
@@ -368,15 +370,15 @@ export class TreeCursor {
     if (page.level > 0) return [page.section(at), page.key(at), page.name(at)];
     // At either end of the leaf, the entry to insert stands in for the missing neighbour.
     const isSought = (index: number) => index < 0 || index === page.count;
-    const [before, [section, key]] = [at - 1, at].map((index) =>
+    const [[lowerSection, lowerKey], [section, key]] = [at - 1, at].map((index) =>
       isSought(index) ? [this.#seekSection, this.#seekKey] : [page.section(index), page.key(index)]
     );
-    if (before[0] !== section || before[1] !== key) return [section, key, ""];
+    if (lowerSection !== section || lowerKey !== key) return [section, key, ""];
     // Names may be megabytes long, so copy them only when section and key are equal.
-    const [lower, name] = [at - 1, at].map((index) =>
+    const [lowerName, name] = [at - 1, at].map((index) =>
       isSought(index) ? this.#seekName : page.name(index)
     );
-    return [section, key, separatorBetween(lower, name)];
+    return [section, key, separatorBetween(lowerName, name)];
   }
 
   /** Moves the entries of the root to its new, only child. */

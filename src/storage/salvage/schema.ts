@@ -55,19 +55,21 @@ export function rebuildSchema(driver: SqliteDriver, path: string, model: SqlData
   const foundTables: StoredTable[] = [];
   const emptyTableDefinitions = [definitionOf(model, "backfill")];
   for (const name of tablesIn(model)) {
-    const sql = definitionOf(model, name);
+    const definition = definitionOf(model, name);
     // Try each page as the table's root, until rows with the table's checksums are found.
-    const table = range(2, ROOT_MAX).map((root) => ({ name, root, sql })).find((table) =>
-      withTables([table], (sql) => {
+    const candidates = range(2, ROOT_MAX).map((root) => ({ name, root, sql: definition }));
+    const table = candidates.find((candidate) =>
+      withTables([candidate], (sql) => {
         const rows = new CheckedTable(sql, name);
         return sql.prepare(`SELECT ${rows.columns} FROM ${name} LIMIT 4`).all()
           .some((row) => row.checksum === rows.checksumOf(rows.valuesOf(row)));
       })
     );
-    if (table === undefined) emptyTableDefinitions.push(sql);
+    if (table === undefined) emptyTableDefinitions.push(definition);
     else foundTables.push(table);
   }
   const lastRoot = Number(model.prepare("SELECT max(rootpage) AS n FROM sqlite_schema").get()?.n);
+  // The roots follow the first page and the pointer map, which is page 2.
   const areRootsIntact = range(3, lastRoot).every((root) => isTreePage(path, root, page.pageBytes));
   writeFirstPage(path, { ...page, tables: foundTables });
   unlessDamaged(() => {

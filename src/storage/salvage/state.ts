@@ -85,6 +85,7 @@ class StateCopy {
     const databaseRows = [...this.#intactRows(new CheckedTable(this.#source, "database"))];
     const usedSlots = new Set(databaseRows.map((row) => row?.slot));
     const rowsByDb = new Map(databaseRows.flatMap((row) => row ? [[Number(row.db), row]] : []));
+    // Without tenants, a damaged row is taken to be that of a missing permanent database, if any.
     const mayHaveOtherDatabases = this.#tenants.size > 0 ||
       PERMANENT_DATABASES.every((db) => rowsByDb.has(db));
     if (databaseRows.includes(undefined) && mayHaveOtherDatabases) {
@@ -92,6 +93,7 @@ class StateCopy {
     }
     for (const db of new Set([...PERMANENT_DATABASES, ...rowsByDb.keys()])) {
       const row = rowsByDb.get(db);
+      // If the row is lost, guess the storage slot: the initial one, or else the next unused one.
       let slot = Number(row?.slot ?? PERMANENT_DATABASES.indexOf(db));
       while (row === undefined && usedSlots.has(slot)) slot++;
       usedSlots.add(slot);

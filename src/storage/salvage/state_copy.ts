@@ -39,18 +39,18 @@ export function mendStateCopy(
         const sql = files.openState();
         return sql && use(sql);
       }));
-  const isMixed = (): boolean => {
+  const mixesCommits = (): boolean => {
     const moments = Inspection.run(driver, SYSTEM_DISK, copies, (files) => new StateMoments(files));
     return moments.whyMixed(inspect(appliedIndexIn) ?? 0) !== undefined;
   };
   let isAhead = false;
-  if (isMixed()) {
+  if (mixesCommits()) {
     // After a complete checkpoint, the main file alone is consistent, and the log has the rest.
     if (readStateWitness(SYSTEM_DISK, statePath)?.isComplete !== false) {
       rmSync(wal, { force: true });
     } else {
       if (SYSTEM_DISK.size(wal)) acceptAllFrames(statePath);
-      isAhead = isMixed();
+      isAhead = mixesCommits();
       losses.push(
         "a part of state.db-wal that an incomplete checkpoint needs: recently changed keys may " +
           "have an earlier value",

@@ -63,8 +63,10 @@ export class Scrubber {
       const page = this.#readPage(number);
       for (const child of childrenOf(page)) pending.push(this.#freePage(child));
       for (const { firstPage } of overflowsOf(page)) {
-        let next = firstPage;
-        for (; next !== 0; next = this.#readPage(this.#freePage(next)).readUInt32BE()) yield;
+        for (let next = firstPage; next !== 0; next = this.#readPage(next).readUInt32BE()) {
+          yield;
+          this.#freePage(next);
+        }
       }
       yield;
     }
@@ -94,20 +96,27 @@ export class Scrubber {
     if (number === this.#emptiedRoot) {
       page.fill(0);
       page[0] = PAGE_KIND.leafTable;
-      return void page.writeUInt16BE(page.length, TREE_HEADER.cellsStart);
+      page.writeUInt16BE(page.length, TREE_HEADER.cellsStart);
+      return;
     }
     const nextTrunk = this.#freedPages.get(number);
-    if (nextTrunk !== undefined) return void page.fill(0).writeUInt32BE(nextTrunk);
+    if (nextTrunk !== undefined) {
+      page.fill(0).writeUInt32BE(nextTrunk);
+      return;
+    }
     switch (this.#mapEntryOf(number).use) {
       case PAGE_USE.root:
       case PAGE_USE.branch:
         return clearFreeSpace(page, 0);
       case PAGE_USE.free: {
+        // A trunk keeps its pointer to the next trunk, its count, and that many page numbers.
         const pointers = this.#trunks.has(number) ? 2 + page.readUInt32BE(POINTER_BYTES) : 0;
-        return void page.fill(0, pointers * POINTER_BYTES);
+        page.fill(0, pointers * POINTER_BYTES);
+        return;
       }
       case PAGE_USE.firstOverflow:
       case PAGE_USE.laterOverflow:
+        // Only the last page of a chain, which points to no next one, has unused bytes.
         if (page.readUInt32BE() === 0) page.fill(0, POINTER_BYTES + this.#lastPayloadBytes(number));
     }
   }
@@ -141,6 +150,7 @@ export class Scrubber {
     return (cell.bytes - 1) % (this.#pageBytes - POINTER_BYTES) + 1;
   }
 
+  /** The pointer map begins at page 2. Each of its pages is followed by the pages it describes. */
   #mapPageOf(number: number): number {
     return number - (number - 2) % (Math.floor(this.#pageBytes / MAP_ENTRY_BYTES) + 1);
   }

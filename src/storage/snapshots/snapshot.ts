@@ -81,11 +81,14 @@ export async function hashInBackground(
 ): Promise<number> {
   const slice = new Uint8Array(HASH_CHUNK_BYTES);
   let offset = 0;
-  for (let file; offset < bytes && (file = currentFd()) !== undefined; await sleep(clock, 0)) {
-    const bytesRead = disk.read(file, slice, 0, Math.min(slice.length, bytes - offset), offset);
+  while (offset < bytes) {
+    const fd = currentFd();
+    if (fd === undefined) break;
+    const bytesRead = disk.read(fd, slice, 0, Math.min(slice.length, bytes - offset), offset);
     if (bytesRead === 0) break;
     hash.update(slice.subarray(0, bytesRead));
     offset += bytesRead;
+    await sleep(clock, 0);
   }
   return offset;
 }

@@ -148,8 +148,9 @@ class WalImage implements StateImage {
   #fillAsStored(chunk: Uint8Array, offset: number): void {
     const end = offset + chunk.length;
     assert(!this.#isClosed && end <= this.bytes, "an open image is read within its size");
+    const bytesRead = readAll(this.#options.disk, this.#stateFd, chunk, offset);
     // state.db may be shorter: its last pages may be in the -wal file, or free and never written.
-    chunk.fill(0, readAll(this.#options.disk, this.#stateFd, chunk, offset));
+    chunk.fill(0, bytesRead);
     const pageBytes = this.#pageBytes;
     for (let page = Math.floor(offset / pageBytes); page * pageBytes < end; page++) {
       const position = this.#walOffsets.get(page);

@@ -17,7 +17,7 @@ const STEP_FRAMES = 16;
 
 /** The offsets of fields in the file's header, and in the header of a frame. */
 const HEADER = { pageBytes: 8, salt: 16, checksum: 24 } as const;
-const FRAME = { commitSize: 4, salt: 8, checksum: 16 } as const;
+const FRAME = { pageNumber: 0, commitSize: 4, salt: 8, checksum: 16 } as const;
 
 type Checksum = readonly [number, number];
 
@@ -116,8 +116,9 @@ export function sampleWal(
     let checksum: Checksum = [0, 0];
     for (let at = to - 1; at >= from; at--) {
       if (!fill(frame, WAL_HEADER_BYTES + at * frame.byteLength)) return undefined;
-      if (numbers.includes(frame.getUint32(0))) continue;
-      numbers.push(frame.getUint32(0));
+      const number = frame.getUint32(FRAME.pageNumber);
+      if (numbers.includes(number)) continue;
+      numbers.push(number);
       checksum = sampleChecksum(frame, FRAME_HEADER_BYTES, checksum);
     }
     return { pageBytes, numbers, checksum };
@@ -156,25 +157,27 @@ function rewriteFrames(file: Uint8Array): void {
   const view = new DataView(file.buffer, file.byteOffset, file.length);
   if (file.length < WAL_HEADER_BYTES) return;
   for (const { pageBytes, isLittleEndian, salt: headerSalt } of headersOf(view)) {
-    const frames: number[] = [];
+    const frameOffsets: number[] = [];
     const frameBytes = FRAME_HEADER_BYTES + pageBytes;
     for (let at = WAL_HEADER_BYTES; at + frameBytes <= file.length; at += frameBytes) {
-      frames.push(at);
+      frameOffsets.push(at);
     }
-    const salts = frames.map((at) => view.getBigUint64(at + FRAME.salt));
-    const salt = headerSalt ?? salts.find((each, at) => each !== 0n && each === salts[at + 1]);
+    const salts = frameOffsets.map((at) => view.getBigUint64(at + FRAME.salt));
+    // If the header is damaged, take the first salt that two consecutive frames share.
+    const salt = headerSalt ?? salts.find((each, i) => each !== 0n && each === salts[i + 1]);
     if (salt === undefined) continue;
     const store = (at: number, checksum: Checksum): void => {
       checksum.forEach((word, half) => view.setInt32(at + 4 * half, word));
     };
     [isLittleEndian ? MAGIC : MAGIC + 1, WAL_VERSION, pageBytes]
-      .forEach((word, at) => view.setUint32(4 * at, word));
+      .forEach((word, i) => view.setUint32(4 * i, word));
     view.setBigUint64(HEADER.salt, salt);
     let checksum = walChecksum(view, 0, HEADER.checksum, [0, 0], isLittleEndian);
     store(HEADER.checksum, checksum);
-    const kept = frames.filter((from, at) => salts[at] === salt && view.getUint32(from) !== 0);
+    const hasPage = (at: number) => view.getUint32(at + FRAME.pageNumber) !== 0;
+    const kept = frameOffsets.filter((at, i) => salts[i] === salt && hasPage(at));
     for (const [number, from] of kept.entries()) {
-      const at = frames[number];
+      const at = frameOffsets[number];
       file.copyWithin(at, from, from + frameBytes);
       checksum = walChecksum(view, at, at + FRAME.salt, checksum, isLittleEndian);
       const pageAt = at + FRAME_HEADER_BYTES;
@@ -253,12 +256,13 @@ class FrameReader {
     const frame = this.#frame;
     if (!fill(frame, this.#position)) return false;
     const stored = storedChecksumAt(frame, FRAME.checksum);
-    const isCurrent = frame.getUint32(0) !== 0 &&
+    const isCurrent = frame.getUint32(FRAME.pageNumber) !== 0 &&
       (salt === undefined || frame.getBigUint64(FRAME.salt) === salt);
-    const start = walChecksum(frame, 0, FRAME.salt, this.#previousChecksum, isLittleEndian);
+    // The checksum covers the frame's header before the salt, and then its page.
+    const ofHeader = walChecksum(frame, 0, FRAME.salt, this.#previousChecksum, isLittleEndian);
     const end = frame.byteLength;
     const isValid = isCurrent &&
-      isSameChecksum(stored, walChecksum(frame, FRAME_HEADER_BYTES, end, start, isLittleEndian));
+      isSameChecksum(stored, walChecksum(frame, FRAME_HEADER_BYTES, end, ofHeader, isLittleEndian));
     this.isContinued ||= isValid && this.#isAfterCommit && this.brokenAt !== undefined;
     if (!isValid) this.brokenAt ??= this.#position;
     this.#isAfterCommit = isCurrent && frame.getUint32(FRAME.commitSize) !== 0;

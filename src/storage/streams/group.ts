@@ -38,7 +38,11 @@ const PENDING_UNITS = 10;
 /** What maxmemory counts for a group, a consumer or a pending entry, in addition to its name. */
 export const GROUP_ITEM_BYTES = 2 * ELEMENT_BYTES;
 
-/** A consumer group. Like its stream, it is a handle without data of its own. */
+/**
+ * A consumer group. Like its stream, it is a handle without data of its own. Each group and each
+ * consumer has a number, drawn from the key's `lastInsertion` and stored as its entry's tag. That
+ * number is the key of the entries that belong to it: see layout.ts.
+ */
 export class PagedGroup implements StreamGroup {
   readonly name: Bytes;
   readonly #stream: PagedValue;
@@ -183,6 +187,7 @@ export class PagedGroup implements StreamGroup {
     const number = this.#seekConsumer(consumer);
     if (number === undefined) return;
     for (const { name } of this.#entries(CONSUMER_PENDING, number, idName(id))) {
+      // Twice, because the entry is then looked up in PENDING.
       this.#stream.work.charge(2 * PENDING_UNITS);
       yield this.pending(idOfName(name)) as PendingEntry;
     }
@@ -201,6 +206,7 @@ export class PagedGroup implements StreamGroup {
   }
 
   release(id: StreamId, deliveries: Uint64): void {
+    // Released entries sort after delivered ones, so the group's last entry is the latest release.
     const walk = this.#stream.walkBefore(DELIVERIES, this.#groupNumber + 1);
     const hasReleased = walk.next() && walk.key === this.#groupNumber && walk.name[0] === RELEASED;
     const deliveredAtMs = hasReleased

@@ -8,7 +8,8 @@ import type { EntryInPlace, PendingEntry, StreamCounters } from "./types.ts";
 
 /*
  * The sections of a stream. Groups and consumers have numbers, which are the keys of what belongs
- * to them. Numbers in values are packed by `packNumbers`.
+ * to them. Numbers in values are packed by `packNumbers`. An iid is an idempotent id of XADD, and
+ * `number` and `newest` are insertion numbers of iids: see produced.ts.
  *
  *   section           key       name              tag       value
  *   COUNTERS          0                                     last id, greatest deleted id, added
@@ -102,7 +103,9 @@ export function deliveryName(entry: PendingEntry): Bytes {
 /** The `deliveryName` of the same entry, if it had been delivered `byMs` later. */
 export function shiftDeliveryName(name: Bytes, byMs: number): Bytes {
   if (name[0] !== DELIVERED) return name;
-  const time = flipForSorting(name.slice(1, DELIVERY_BYTES), name.charCodeAt(1) < 0x80);
+  // The stored sign bit is flipped, and flipping again restores the f64.
+  const isNegative = name.charCodeAt(1) < 0x80;
+  const time = flipForSorting(name.slice(1, DELIVERY_BYTES), isNegative);
   const deliveredAtMs = unpackNumbers(time, 1).numbers[0] as number;
   return DELIVERED + orderedTime(deliveredAtMs + byMs) + name.slice(DELIVERY_BYTES);
 }

@@ -77,7 +77,8 @@ export function hasNodeFields(node: StreamNode, words: readonly Bytes[]): boolea
 function entryBytes(node: StreamNode, id: StreamId, words: readonly Bytes[]): number {
   const sharesFields = hasNodeFields(node, words);
   const count = words.length / 2;
-  // The flags, both parts of the id, and the number of elements at the end.
+  // The flags, both parts of the id, and at the end the number of elements: these first three and
+  // the values, and unless the fields are shared, also the fields and their count.
   let bytes = listpackIntegerBytes(0) + differenceBytes(id.ms, node.ms) +
     differenceBytes(id.seq, node.seq) +
     listpackIntegerBytes(sharesFields ? count + 3 : count * 2 + 4);
@@ -110,7 +111,10 @@ export function countRadixNodes(ids: Iterable<StreamId>): number {
   return countBranch(keys, 0, keys.length, 0);
 }
 
-/** The number of nodes for the keys [from, to), whose first `depth` bytes are equal. */
+/**
+ * The number of radix tree nodes for the keys [from, to), whose first `depth` bytes are equal.
+ * There is a node where a key ends or keys diverge, and another for any bytes that lead there.
+ */
 function countBranch(
   keys: readonly string[],
   from: number,

@@ -119,8 +119,9 @@ export class PagedProducedIds implements ProducedIds {
     const { sizeMax, added } = this.#totals;
     let count = this.#count(producer);
     for (const id of this.#idsOf(producer)) {
-      if (count-- < sizeMax && !this.#isExpired(id, wallMs)) break;
+      if (count < sizeMax && !this.#isExpired(id, wallMs)) break;
       this.#remove(id);
+      count--;
     }
     const newest = this.#stream.walkBefore(PRODUCERS);
     this.#insert({ producer, iid, ms, seq, place: newest.next() ? newest.key + 1 : 0 });
@@ -221,7 +222,8 @@ export class PagedProducedIds implements ProducedIds {
     const stream = this.#stream;
     stream.delete(PRODUCED, 0, prefixOf(producer) + iid);
     stream.delete(PRODUCED_IN_ORDER, 0, prefixOf(producer) + packNumbers([place]));
-    if (!stream.delete(PRODUCERS, place, producer)) return;
+    const wasNewest = stream.delete(PRODUCERS, place, producer);
+    if (!wasNewest) return;
     const newest = this.#newestOf(producer);
     if (newest !== undefined) stream.put(PRODUCERS, newest.place, producer, 0, "");
   }

@@ -51,9 +51,9 @@ interface DecodedStream {
   readonly nodeHint: SeekHint;
 }
 
-/** The approximate memory of Decoded without the fields of its node, in bytes. */
+/** The approximate memory of a DecodedStream without the fields of its node, in bytes. */
 const DECODED_BYTES = 400;
-/** A larger node is not cached in Decoded, because its fields may be long. */
+/** A larger node is not cached in a DecodedStream, because its fields may be long. */
 const DECODED_NODE_BYTES_MAX = 8192;
 
 /** From this size on, an entry's stored size is checked before it is converted to JSON. */
@@ -208,7 +208,7 @@ export class PagedStream extends PagedValue implements StreamOperations {
   }
 
   append(entry: StreamEntry, limits: NodeLimits): void {
-    const words = this.#pack(entry);
+    const packed = this.#pack(entry);
     const { maxDeletedId, entriesAdded: added } = this.#counters;
     const node = withEntry(this.#lastNode, entry, limits);
     const counters = { lastId: node.lastId, maxDeletedId, entriesAdded: addUint64(added, 1) };
@@ -221,7 +221,7 @@ export class PagedStream extends PagedValue implements StreamOperations {
     decoded.lastNode = node.bytes <= DECODED_NODE_BYTES_MAX ? node : undefined;
     // The first node has changed only if it holds all entries.
     if (node.live > root.size) decoded.firstLive = undefined;
-    this.changed(1, this.#putEntry(entry, words));
+    this.changed(1, this.#putEntry(entry, packed));
   }
 
   /** Returns an entry as JSON, which takes up to six times its size. Throws TooMuchMemory. */
@@ -232,7 +232,7 @@ export class PagedStream extends PagedValue implements StreamOperations {
     for (let at = 0; at < words.length; at++) bytes += words[at].length;
     if (bytes >= MEASURED_BYTES_MIN) {
       pressure.reportAllocation(bytes);
-      // A node stores the names of the fields once more.
+      // Count the fields (at even indexes) twice, because a node stores their names once more.
       const storedBytes = (word: Bytes, at: number) =>
         (word.length + escapeBytes(word)) * (2 - at % 2);
       memory.need(words.reduce((sum, word, at) => sum + storedBytes(word, at), bytes));
@@ -244,11 +244,11 @@ export class PagedStream extends PagedValue implements StreamOperations {
   }
 
   /** Returns the size of the entry, as maxmemory counts it. */
-  #putEntry(entry: StreamId, words: Bytes): number {
+  #putEntry(entry: StreamId, packed: Bytes): number {
     // After XSETID, an ID may be used again.
     sharedEntry = undefined;
-    this.put(ENTRIES, idKey(entry), idRest(entry), 0, words);
-    return ELEMENT_BYTES + words.length;
+    this.put(ENTRIES, idKey(entry), idRest(entry), 0, packed);
+    return ELEMENT_BYTES + packed.length;
   }
 
   remove(id: StreamId): boolean {

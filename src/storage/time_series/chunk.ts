@@ -136,7 +136,8 @@ export function decodeChunk(start: number, bytes: Bytes): Samples {
   while (reader.at < bytes.length) {
     const head = reader.varint();
     const change = Math.floor(head / 2);
-    if (head !== change * 2) step += reader.signed();
+    const hasStep = head !== change * 2;
+    if (hasStep) step += reader.signed();
     time += step;
     if (change > UNCHANGED) {
       const half = Math.floor(change / 2);

@@ -153,6 +153,7 @@ export class PagedSeries extends PagedValue {
     const oldLabels = this.labels();
     const labelByte = estimate("seriesLabelByte", this.context.stateVersion);
     this.work.memory.need(labelByte * jsonLength(labels));
+    // A label is stored here, and twice in the label index (../keys/label_index.ts).
     this.work.memory.keep(3 * bytesOf(labels));
     this.work.spend(labels.length * ENTRY_UNITS);
     this.deleteRanks(0, oldLabels.length);
@@ -340,6 +341,7 @@ export class PagedSeries extends PagedValue {
 
   #push(time: number, value: number): void {
     const head = this.#head;
+    // The sample continues the last chunk, unless there is none or it is full.
     let bytes = head.count === 0 ? undefined : encodeSample(head, time, value);
     if (bytes === undefined || head.tail.length + bytes.length > CHUNK_BYTES_MAX) {
       if (bytes !== undefined) {
@@ -439,7 +441,8 @@ export class PagedSeries extends PagedValue {
       const samples = decodeChunk(last.key, this.#takeChunk(last.key));
       this.#write(samples, 0, samples.times.length, /* isTail */ true);
     }
-    head.secondStart = this.chunkAfter(this.chunkAfter(-1) ?? Infinity) ?? Infinity;
+    const firstStart = this.chunkAfter(-1) ?? Infinity;
+    head.secondStart = this.chunkAfter(firstStart) ?? Infinity;
   }
 
   #putChunk(start: number, count: number, bytes: Bytes): void {
@@ -481,7 +484,8 @@ export class PagedSeries extends PagedValue {
     head.tailStart = view.getFloat64(at + 72);
     head.tailCount = view.getFloat64(at + 80);
     head.time = view.getFloat64(at + 88);
-    head.value = view.getFloat64(at + 96) === 1 ? NaN : view.getFloat64(at + 104);
+    const isNan = view.getFloat64(at + 96) === 1;
+    head.value = isNan ? NaN : view.getFloat64(at + 104);
     head.step = view.getFloat64(at + 112);
     head.scale = view.getFloat64(at + 120);
     head.units = view.getFloat64(at + 128);
@@ -489,6 +493,7 @@ export class PagedSeries extends PagedValue {
     return head;
   }
 
+  /** Writes the head and reports the change. During a batch, it only notes that this is due. */
   #save(elements = 0): void {
     this.#isUnsaved = this.#isBatching;
     if (this.#isBatching) return this.work.spend(2);

@@ -17,6 +17,10 @@ type Kernel = (a: number, b: number, count: number) => number;
 export interface Kernels {
   readonly dot: Kernel;
   readonly squaredDistance: Kernel;
+  /**
+   * Finds the codes of a block whose bound on the distance is at most `limit`, and returns their
+   * number. For each, it writes two numbers at `foundAt`: the offset of its id, and the bound.
+   */
   readonly bounds: (
     queryAt: number,
     blockAt: number,
@@ -56,6 +60,7 @@ function compileKernels(): WebAssembly.Module {
 function load(): Kernels {
   const { exports } = new WebAssembly.Instance(compileKernels());
   const memory = exports.memory as WebAssembly.Memory;
+  // `grow` returns the former number of pages, which is where the new area begins.
   const foundAt = memory.grow(1) * WASM_PAGE_BYTES;
   const queryAt = memory.grow(Math.ceil(2 * AREA_BYTES / WASM_PAGE_BYTES)) * WASM_PAGE_BYTES;
   return {

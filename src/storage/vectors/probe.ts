@@ -84,6 +84,8 @@ export class Probe {
   #codeQuery(): Bytes {
     const norm = this.#norm;
     const bits = codeBits(this.#vector.length);
+    // With the factors [a, b, c, d], a stored vector of norm n has the bound
+    // a + b·n² - (c·n + d)·cosine.
     const factors = {
       L2: [norm * norm, 1, 2 * norm, 0],
       IP: [1, 0, norm, 0],

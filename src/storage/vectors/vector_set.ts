@@ -58,7 +58,7 @@ export class PagedVectorSet extends PagedValue {
     return { dimensions, quantization, links, inputDimensions, attributes };
   }
 
-  /** Writes the header of a new key. An element must follow. */
+  /** Writes or replaces the header. In a new key, an element must follow. */
   create(header: VectorSetHeader, attributes = 0): void {
     const { dimensions, quantization, links, inputDimensions } = header;
     const numbers = [dimensions, quantization, links, inputDimensions, attributes];
@@ -82,6 +82,7 @@ export class PagedVectorSet extends PagedValue {
 
   /** The name at a rank in the order of names. */
   nameAt(rank: number): Bytes {
+    // The header has the rank 0.
     assertStored(this.seekRank(1 + rank), "a vector set has as many elements as it counts");
     return this.cursor.leaf.name(this.cursor.index);
   }
@@ -174,6 +175,7 @@ export class PagedVectorSet extends PagedValue {
   }
 }
 
+/** What maxmemory counts for an element: three entries, two with its name, and f32 components. */
 function sizeOf(name: Bytes, dimensions: number): number {
   return 3 * ELEMENT_BYTES + 2 * name.length + 4 * dimensions;
 }

@@ -48,6 +48,7 @@ export class Inspection {
       return use(files);
     } catch (error) {
       if (error instanceof Error) {
+        // Name the files in the message, not their links.
         const prefixed = join(directory.path, LINK_PREFIX);
         error.message = error.message.replaceAll(prefixed, prefixed.slice(0, -LINK_PREFIX.length));
       }
@@ -61,10 +62,9 @@ export class Inspection {
   openLog(): RaftLog | undefined {
     const { logPath } = this.directory;
     if (!this.disk.size(logPath)) return undefined;
-    const [path] = Array.from(
-      { length: DATABASES_MAX },
-      (_, number) => this.#link(databasePath(logPath, number)),
-    );
+    // Link all databases, because the log finds the others by the path of the first.
+    const path = this.#link(databasePath(logPath, 0));
+    for (let i = 1; i < DATABASES_MAX; i++) this.#link(databasePath(logPath, i));
     const table = withCorruptionErrors(
       path,
       () => this.#connect(path).prepare("SELECT 1 AS one FROM sqlite_schema LIMIT 1").get(),

@@ -93,6 +93,7 @@ class StateScan {
       // Each node builds its search indexes at its own pace.
       const isCompared = this.#options.withDigest && db !== INDEX_DATABASE;
       let count = 0;
+      // Each ROW_ID takes a storage slot and an id within it.
       for (const row of rows.iterate(slot, 0, slot + 1, 0)) {
         table.verify(row);
         assertStored(row.slot === slot && row.is_indexed, "the indexes have each key");
@@ -153,10 +154,10 @@ class ValueDigest {
         (section === JSON_TEXT ? this.#text : this.#changes).push(value);
         continue;
       }
-      const isNumbered = type === "stream" && section < NODES;
+      const mayHaveGroupOrConsumerKey = type === "stream" && section < NODES;
       let key = 0;
       if (type === "list") key = this.#rank;
-      else if (!isNumbered) key = leaf.key(at);
+      else if (!mayHaveGroupOrConsumerKey) key = leaf.key(at);
       this.#sum = (this.#sum + mix(mix(mix(section, key), leaf.name(at)), value)) | 0;
     }
   }

@@ -46,7 +46,7 @@ export class StateScans {
   /** Verifies the last commit, even if memory is short: another node may wait for its snapshot. */
   async check(): Promise<void> {
     const { task, run, admitsThread } = this.#options;
-    admitsThread();
+    admitsThread(); // Only reports the memory: a refusal is ignored.
     const control = new ScanControl();
     await this.#track(control, run({ ...task, withDigest: false, control: control.memory }));
   }

@@ -89,6 +89,7 @@ export class WorkerLogWriter implements LogWriter {
     const { buffer, byteOffset: offset, length } = value;
     if (buffer === this.#memory?.buffer) return { offset, length };
     if (length === buffer.byteLength) return buffer as ArrayBuffer;
+    // A Buffer's own `slice` would not copy.
     return Uint8Array.prototype.slice.call(value).buffer;
   }
 

@@ -92,6 +92,7 @@ export class WorkerOutcome {
       progress = Atomics.load(this.#words, PROGRESS);
       if (progress !== lastProgress) waitedMs = 0;
       if (waitedMs >= WAIT_MS_MAX) return false;
+      // If the worker has finished meanwhile, expect another value, so that `wait` returns.
       const expected = this.doneCount === count ? count - 1 : this.doneCount;
       Atomics.wait(this.#words, DONE, expected, POLL_MS);
     }
