@@ -203,6 +203,7 @@ export class HttpApp {
   /** Whether the node has applied the entry that Balsa-Min-Index or the sync token names. */
   #hasApplied(minIndex: number): boolean {
     const { executor } = this.#parts;
+    // `indexOf` maps a client's position to a log index. It is undefined if that entry was lost.
     return minIndex <= 0 ||
       (executor.timelines.indexOf(minIndex) ?? Infinity) <= executor.state().index;
   }

@@ -156,6 +156,7 @@ export class OutputQueue implements Outflow {
     this.#scheduler.add(this);
   }
 
+  /** Called by the scheduler. Returns whether the queue stays scheduled. */
   writeSlice(): boolean {
     this.#write(this.#nextSlice());
     const hasSpace = !this.#socket.writableNeedDrain;

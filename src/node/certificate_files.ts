@@ -112,13 +112,14 @@ export class CertificateFiles {
     const nowMs = SYSTEM_CLOCK.wallMs();
     const previousReason = textOf(this.#defects);
     const isDue = nowMs >= this.#reviewDueMs;
-    if (!isDue && previousReason === "" && nowMs < this.#expiry.atMs) return;
+    const isStillValid = previousReason === "" && nowMs < this.#expiry.atMs;
+    if (!isDue && isStillValid) return;
     this.#expiries = expiriesOf(this.#material, nowMs);
     this.#defects = this.#defectsOf(this.#material);
     const reason = textOf(this.#defects);
     if (!isDue && reason === previousReason) return;
-    const noticesMs = this.#expiries.map(({ atMs, noticeMs }) => atMs - noticeMs);
-    this.#reviewDueMs = minOf([nowMs + DAY_MS, ...noticesMs.filter((ms) => ms > nowMs)]);
+    const warningTimesMs = this.#expiries.map(({ atMs, noticeMs }) => atMs - noticeMs);
+    this.#reviewDueMs = minOf([nowMs + DAY_MS, ...warningTimesMs.filter((ms) => ms > nowMs)]);
     const { atMs, authority } = this.#expiry;
     if (reason !== "") this.#logger.error("the TLS certificate in use is invalid", { reason });
     else if (isExpiring(this.#expiry, nowMs)) {

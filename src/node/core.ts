@@ -184,6 +184,7 @@ export class NodeCore {
   /** Adds the memory that the storage uses to the budget. */
   #openAccounts(): void {
     const { storage } = this.#options;
+    // Data derived from values, such as parsed documents, has the account "documents" below.
     this.budget.open("cache", {
       bytes: () => {
         const { heldBytes, derivedBytes, copiedBytes } = storage.ops.cache;
@@ -207,6 +208,7 @@ export class NodeCore {
   /** Starts the loop of a node that has an identity. */
   run(options: RunOptions): void {
     this.#diskGuard.tick(this.#options.outside.clock.monotonicMs());
+    // The loop and the view need each other, so the loop gets the view lazily.
     const loop = this.#makeLoop(options, () => view);
     const view: NodeView = options.view(loop);
     this.#loop = loop;
@@ -305,10 +307,12 @@ export class NodeCore {
     const { storage: { disk, directory }, outside } = this.#options;
     const { unreported, ...history } = DAMAGE_HISTORY.read(disk, directory.path) ?? { repairs: [] };
     if (unreported === undefined) return;
-    do {
+    for (;;) {
       await sleep(outside.clock, BACKGROUND_CHECK_MS);
       if (this.#isStopped) return;
-    } while (await group.lostWrites.add({ node: group.identity.nodeId, ...unreported }));
+      const error = await group.lostWrites.add({ node: group.identity.nodeId, ...unreported });
+      if (!error) break;
+    }
     DAMAGE_HISTORY.write(disk, directory.path, history);
   }
 
@@ -374,6 +378,7 @@ export class NodeCore {
       ...RAFT_DEFAULTS,
       unappliedBytesMax: config.memory.commandBytes / 2,
       mayHaveForgotten: log.hasUnsynced,
+      // No-ops carry the random number that identifies this run of the process.
       noopData: encodeNumbers(log.identity.runs[0] ?? 0),
       random: () => randomFraction(entropy),
       ...this.#options.raft,

@@ -42,6 +42,7 @@ export interface DeclarationsOptions {
  */
 export class Declarations {
   readonly #options: DeclarationsOptions;
+  /** What the configuration declared at this node's last start. It is kept in a file. */
   #record: DeclarationRecord;
   /**
    * True from startup until the declared users are in the log. ACL LOAD and SAVE fail meanwhile.
@@ -105,6 +106,7 @@ export class Declarations {
       return value === undefined ? name !== PASSWORD : recorded.get(name) !== hashPassword(value);
     });
     const hasNewPassword = changed.includes(PASSWORD);
+    // The log that stores the recorded password may not have been replayed yet.
     const isBehind = given.has(PASSWORD) &&
       storage.ops.applied.index < (this.#record.passwordIndex ?? 0);
     const hasClusterWideChanges = settings.preferStartValues(changed);
@@ -126,12 +128,12 @@ export class Declarations {
     const { clock, logger, isStopping } = this.#options;
     // Wait until the caller has finished constructing the server.
     await Promise.resolve();
-    for (let reason = ""; !isStopping(); await sleep(clock, RETRY_MS)) {
+    for (let loggedReason = ""; !isStopping(); await sleep(clock, RETRY_MS)) {
       const reply = await change();
       if (!(reply instanceof ErrorReply)) return true;
-      if (reply.text === reason) continue;
-      reason = reply.text;
-      logger.warn(`the configured ${what} apply only to this node so far`, { reason });
+      if (reply.text === loggedReason) continue;
+      loggedReason = reply.text;
+      logger.warn(`the configured ${what} apply only to this node so far`, { reason: reply.text });
     }
     return false;
   }

@@ -41,6 +41,7 @@ export class DescriptorBudget {
   #isOutOfMemory = (): boolean => false;
 
   constructor(limit = descriptorLimit(), open = openDescriptors() ?? OPEN_DEFAULT) {
+    // Each reserve is `limit / divisor`, clamped to the range from `min` to `max`.
     const fractionOfLimit = (divisor: number, min: number, max: number) =>
       Math.min(Math.max(Math.floor(limit / divisor), min), max);
     // Deno 2.9.6 takes a descriptor for each connection that waits at a port.
@@ -91,7 +92,7 @@ export class DescriptorBudget {
     return { served: new ConnectionLimit(max, this.#clients), refused: this.#refused };
   }
 
-  /** The limits for HTTP and HTTPS together. */
+  /** The limits for HTTP and HTTPS together. They work as those for RESP, with their own count. */
   forHttp(): ConnectionLimits {
     return this.forResp(() => Math.min(this.maxclients, HTTP_CONNECTIONS_MAX));
   }

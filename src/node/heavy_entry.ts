@@ -26,6 +26,7 @@ export class HeavyEntry {
     state.work.memory.onLarge = () => this.#recordCurrentEntry();
     this.#path = join(directory, FILE);
     try {
+      // An empty or damaged file counts as index 1, so that it is removed later.
       this.#index = Number(readFileSync(this.#path, "latin1")) || 1;
     } catch {
       return;

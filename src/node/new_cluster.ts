@@ -111,6 +111,6 @@ function setClock(
 ): void {
   const up = uptime();
   if (up === undefined) return;
-  const nowMs = Math.max(logTimeMs, SYSTEM_CLOCK.wallMs() - wall.offsetMs);
-  log.setClockRecord({ boot: up.boot, aheadMs: Math.round(nowMs - up.ms) });
+  const logNowMs = Math.max(logTimeMs, SYSTEM_CLOCK.wallMs() - wall.offsetMs);
+  log.setClockRecord({ boot: up.boot, aheadMs: Math.round(logNowMs - up.ms) });
 }

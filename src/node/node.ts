@@ -145,7 +145,7 @@ export class Node implements RunningServer {
   #opening: Promise<void> | undefined;
   #isListening = false;
   #hasFailed = false;
-  /** SHUTDOWN's choice whether to write a dump. Undefined after a signal. */
+  /** Set by SHUTDOWN, not by a signal. `saves`: its SAVE or NOSAVE option, if it has one. */
   #shutdown: { readonly saves: boolean | undefined } | undefined;
   #sentinel: SentinelNames | undefined;
   #settleReady!: { resolve: () => void; reject: (error: unknown) => void };
@@ -469,11 +469,13 @@ export class Node implements RunningServer {
   #run(): void {
     if (this.#stopping !== undefined) return;
     this.#programBytes = runtimeBytes();
+    // The TLS files for a REPLICAOF source, or the reason why there are none.
     const tls = () => {
       const { tls, sourceTls, whyNoSourceTls } = this.#config;
       const { ca, cert, key } = this.#certificates?.material ?? this.#sourceTls;
       const policy = (tls ?? sourceTls)?.policy;
-      return (policy === undefined && whyNoSourceTls) || { ca, cert, key, policy };
+      if (policy === undefined && whyNoSourceTls) return whyNoSourceTls;
+      return { ca, cert, key, policy };
     };
     this.#core.run({
       config: this.#parameters,
@@ -542,6 +544,7 @@ export class Node implements RunningServer {
     if (connections.channels.hubs.size > 0) {
       await connections.channels.exchanged({ waitMsMax: EXCHANGE_MS });
     }
+    // Wait until no popped element is held, no write is pending, and the applied log is durable.
     deadlineMs = Math.max(deadlineMs, clock.monotonicMs() + RELEASE_MS);
     await waitUntil(() =>
       connections.pops.isEmpty && !group.writes.hasClients &&
@@ -584,6 +587,7 @@ export class Node implements RunningServer {
       return Promise.resolve(undefined);
     }
     const flags = this.#parameters.text("shutdown-on-sigterm").toLowerCase().split(" ");
+    // Undefined leaves the choice to the save points.
     const savesAtSignal = flags.includes("save") || (flags.includes("nosave") ? false : undefined);
     return this.#dumps.finish(this.#shutdown === undefined ? savesAtSignal : this.#shutdown.saves);
   }
@@ -614,19 +618,19 @@ export class Node implements RunningServer {
       services.run(HISTORY_SERVICE, () => this.#recordHistory(server, group, nowMs));
       return Infinity;
     });
-    let isStarted = false;
+    let isReady = false;
     deadlines.add((nowMs) => {
       const { leader } = group.leadership;
       const isAnnounced = services.run(
         "Sentinel events",
         () => this.#sentinel?.follow(leader, nowMs),
       );
-      if (!isStarted) {
+      if (!isReady) {
         const { applied, commit } = group.raft.status();
-        isStarted = applied >= commit && hasStarted(group.readiness());
+        isReady = applied >= commit && hasStarted(group.readiness());
       }
-      if (isStarted) this.#settleReady.resolve();
-      return isStarted && isAnnounced !== false ? Infinity : nowMs + PROMPT_CHECK_MS;
+      if (isReady) this.#settleReady.resolve();
+      return isReady && isAnnounced !== false ? Infinity : nowMs + PROMPT_CHECK_MS;
     });
   }
 

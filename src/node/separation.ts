@@ -31,7 +31,8 @@ export function watchSeparation(
   };
   const separationOf = (isIsolated: boolean): Separation | undefined => {
     if (cluster.isRemoved) return "node_removed";
-    if (cluster.watch?.stop !== undefined) return "second_cluster";
+    const isSecondCluster = cluster.watch?.stop !== undefined;
+    if (isSecondCluster) return "second_cluster";
     if (table.isOutside) return "shard_removed";
     if (group.diskStall.isStalled) return "disk_stalled";
     return isIsolated ? "isolated" : undefined;

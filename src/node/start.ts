@@ -65,14 +65,15 @@ export async function startServer(
       return await start(config, logger, driver);
     } catch (error) {
       if (damageOf(error) === undefined) throw error;
-      if (damage !== undefined) await sleep(SYSTEM.clock, REPAIR_PAUSE_MS);
+      const wasJustRepaired = damage !== undefined;
+      if (wasJustRepaired) await sleep(SYSTEM.clock, REPAIR_PAUSE_MS);
       signal?.throwIfAborted();
       damage = damageOf(error);
     }
   }
 }
 
-/** Checks that --hold-upgrade can keep the way back open for a data directory. */
+/** Checks that --hold-upgrade can keep a data directory usable by the previous release. */
 function checkHoldUpgrade(path: string, logger: Logger): void {
   const version = markedVersion(path) ?? STATE_VERSION_PREVIOUS;
   if (version > STATE_VERSION_PREVIOUS) {

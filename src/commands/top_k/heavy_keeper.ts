@@ -31,6 +31,7 @@ export class HeavyKeeper {
   readonly width: number;
   readonly depth: number;
   readonly decay: number;
+  /** The growth of the heap's items. Each is stored twice: by position and by name. */
   #addedBytes = 0;
 
   constructor(sketch: PagedTopK) {
@@ -66,23 +67,25 @@ export class HeavyKeeper {
     const itemFingerprint = fingerprintOf(item);
     let estimate = 0;
     for (let [offset, fingerprint, count] of this.#buckets(item)) {
-      let unitsLeft = amount;
+      let amountLeft = amount;
       if (fingerprint !== itemFingerprint && count > 0) {
         // Each unit of the amount may decay the count of the bucket's other item by one.
-        for (let chance = powerOf(this.decay, count); unitsLeft > 0; unitsLeft--) {
+        for (let chance = powerOf(this.decay, count); amountLeft > 0; amountLeft--) {
           if (prng.next() >= chance) continue;
           if (--count === 0) break;
           chance = powerOf(this.decay, count);
         }
-        sketch.work.spend((amount - unitsLeft) / 8);
+        // Eight random draws count as one unit of work.
+        sketch.work.spend((amount - amountLeft) / 8);
       }
       if (fingerprint === itemFingerprint || count === 0) {
         fingerprint = itemFingerprint;
-        count = Math.min(UINT32_MAX, count + unitsLeft);
+        count = Math.min(UINT32_MAX, count + amountLeft);
         estimate = Math.max(estimate, count);
       }
       sketch.write(offset, uint32Bytes(fingerprint) + uint32Bytes(count));
     }
+    // Position 0 is the heap's root, which has the lowest count of the top k.
     if (estimate < this.#countAt(0)) return undefined;
     const position = sketch.positionOf(item);
     const expelled = position === undefined ? sketch.itemAt(0)?.item : undefined;

@@ -38,6 +38,8 @@ const TYPE = "TopK-TYPE";
 /** A position of the heap in a dump: fingerprint, length, a pointer, the count, and padding. */
 const POSITION_BYTES = 24;
 const COUNT_OFFSET = 16;
+/** Each item is stored by its position and by its name. */
+const ITEM_COPIES = 2;
 const AMOUNT_MAX = 100_000;
 const BAD_AMOUNT = new ErrorReply(
   `TopK: increment must be an integer greater or equal to 0${" ".repeat(28)}` +
@@ -178,7 +180,8 @@ function read(reader: Reader, version: number): Contents {
     const count = uint32At(heap, position * POSITION_BYTES + COUNT_OFFSET);
     return item === "" && count === 0 ? undefined : { item, count };
   });
-  // Redis saves an item only up to its first zero byte, so several may have the same name.
+  // Redis saves an item only up to its first zero byte, so several may have the same name. Only
+  // earlier state versions reject such duplicates.
   const names = reader.readsAllModuleForms ? [] : items.flatMap((ranked) => ranked?.item ?? []);
   if (new Set(names).size < names.length) throw new BadDump();
   return {
@@ -189,7 +192,10 @@ function read(reader: Reader, version: number): Contents {
   };
 }
 
-/** A part has some bytes of the buckets, and then items with their positions and counts. */
+/**
+ * Recreates a large sketch in steps. Each part has an offset and a chunk of the buckets, and then
+ * any number of items with their positions and counts.
+ */
 function* rebuild(
   key: Bytes,
   { header, buckets, items }: Contents,
@@ -199,7 +205,8 @@ function* rebuild(
   for (const [offset, chunk] of usedChunks(buckets(), bytesMax)) {
     yield { part: unsignedField(offset) + stringField(chunk) };
   }
-  for (const run of runsOf(items(), bytesMax, ([, { item }]) => 3 * item.length + 128)) {
+  const estimateMemory = ([, { item }]: readonly [number, RankedItem]) => 3 * item.length + 128;
+  for (const run of runsOf(items(), bytesMax, estimateMemory)) {
     const fields = run.map(([position, { item, count }]) =>
       unsignedField(position) + unsignedField(count) + stringField(item)
     );
@@ -226,7 +233,7 @@ function addPart(sketch: PagedTopK, reader: Reader): void {
   let itemBytes = 0;
   for (const [position, ranked] of items) {
     sketch.place(position, ranked);
-    itemBytes += 2 * ranked.item.length;
+    itemBytes += ITEM_COPIES * ranked.item.length;
   }
   sketch.save(header, itemBytes);
 }
@@ -272,7 +279,7 @@ export const topKType: ModuleType<typeof TYPE, Contents> = {
     let itemBytes = 0;
     for (let position = 0; position < header[FIELD.k]; position++) {
       sketch.place(position, itemAt(position));
-      itemBytes += 2 * (itemAt(position)?.item.length ?? 0);
+      itemBytes += ITEM_COPIES * (itemAt(position)?.item.length ?? 0);
     }
     sketch.save(header, itemBytes);
   },

@@ -64,12 +64,13 @@ function run(resolve: Resolve, context: DataContext, argv: readonly Bytes[]): Re
   if (refusal !== undefined) return refusal;
   const { db, logTimeMs, tenantId } = context;
   const commandFingerprint = fingerprint(db, inner);
-  const kept = findReply(context, key);
-  if (kept !== undefined) {
-    if (!kept.fingerprint.startsWith(commandFingerprint)) return OTHER_COMMAND;
-    const wasTooLong = kept.reply === NOT_KEPT && context.version >= SINCE.forgottenReplyUnknown;
-    context.ops.work.pressure.reportAllocation(kept.reply.length);
-    return wasTooLong ? unknownOutcome(NOT_KEPT_TEXT) : unpackReply(kept.reply);
+  const earlier = findReply(context, key);
+  if (earlier !== undefined) {
+    // A stored fingerprint may end with the command's slot.
+    if (!earlier.fingerprint.startsWith(commandFingerprint)) return OTHER_COMMAND;
+    const wasTooLong = earlier.reply === NOT_KEPT && context.version >= SINCE.forgottenReplyUnknown;
+    context.ops.work.pressure.reportAllocation(earlier.reply.length);
+    return wasTooLong ? unknownOutcome(NOT_KEPT_TEXT) : unpackReply(earlier.reply);
   }
   if (context.version >= SINCE.repliesAsData) {
     const bytesMax = IDEMPOTENCY_BYTES_MAX * traitsOf(tenantId).spaceShare;
@@ -111,6 +112,7 @@ function packForStorage({ ops }: DataContext, reply: Reply): Bytes {
   return packed.length > REMEMBERED_REPLY_BYTES_MAX ? NOT_KEPT : packed;
 }
 
+/** Replies are in `ops.replies` from SINCE.repliesAsData on. Older ones are in `idempotency`. */
 function findReply(context: DataContext, key: Bytes): FingerprintedReply | undefined {
   const { ops, idempotency, version, logTimeMs, tenantId } = context;
   const stored = version >= SINCE.repliesAsData ? ops.replies.find(tenantId, key) : undefined;

@@ -48,6 +48,7 @@ function vadd(context: DataContext, argv: readonly Bytes[]): Reply {
   let attribute: Bytes | undefined;
   while (!args.isEnd) {
     const option = args.keyword("");
+    // EF and CAS tune Redis's graph, so they are accepted and have no effect.
     if (QUANTIZATION_OPTIONS.includes(option)) quantization = QUANTIZATION_OPTIONS.indexOf(option);
     else if (option === "EF" && !args.isEnd) parseIntegerArg(args, "invalid EF", 1, 1_000_000);
     else if (option === "M" && !args.isEnd) links = parseIntegerArg(args, "invalid M", 4, 4096);
@@ -56,12 +57,14 @@ function vadd(context: DataContext, argv: readonly Bytes[]): Reply {
   }
   const set = context.edit(argv[1], VECTOR_SET);
   if (set instanceof ErrorReply) return set;
+  // REDUCE projects vectors from `inputDimensions` to `dimensions`. 0 means no projection.
   const inputDimensions = reduceTo === 0 ? 0 : vector.length;
   const dimensions = reduceTo || vector.length;
   const wanted = { dimensions, quantization, links, inputDimensions };
   const header = set.size === 0 ? wanted : set.header();
   checkHeader(header, wanted);
   if (reduceTo === 0 && header.inputDimensions !== 0) throw lengthMismatch(vector, header);
+  // Eight multiplications of the projection count as one unit of work.
   context.ops.work.spend(header.dimensions * header.inputDimensions / 8);
   const stored = quantize(fitToSet(vector, header), quantization);
   if (set.size === 0) set.create(header);

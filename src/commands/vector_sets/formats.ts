@@ -33,7 +33,10 @@ export const RDB_VERSION = 1000;
 const HAS_PROJECTION = 1;
 const HAS_ATTRIBUTES = 2;
 
-/** The last number of an element in the format packs its norm and its range as two floats. */
+/**
+ * An element ends with a count and that many numbers. The last packs the norm and the range as two
+ * floats. The others describe Redis's graph, and are skipped.
+ */
 const NORM_AND_RANGE = new Float32Array(2);
 const NORM_AND_RANGE_BITS = new BigUint64Array(NORM_AND_RANGE.buffer);
 
@@ -69,9 +72,10 @@ export function readRdb(reader: Reader, version: number): VectorSetContents {
     const name = readStringField(reader);
     const attribute = flags & HAS_ATTRIBUTES ? readStringField(reader) : "";
     const raw = readStringField(reader);
-    let count = readUnsignedField(reader);
-    if (count === 0 || raw.length !== rawBytes(header) || stored.has(name)) throw new BadDump();
-    for (; count > 0; count--) NORM_AND_RANGE_BITS[0] = BigInt(readWideField(reader));
+    let numbersLeft = readUnsignedField(reader);
+    const isValidElement = numbersLeft > 0 && raw.length === rawBytes(header) && !stored.has(name);
+    if (!isValidElement) throw new BadDump();
+    for (; numbersLeft > 0; numbersLeft--) NORM_AND_RANGE_BITS[0] = BigInt(readWideField(reader));
     const [norm, range] = NORM_AND_RANGE;
     if (!Number.isFinite(norm + range + normOf(fromRaw(raw, range, header)))) throw new BadDump();
     stored.set(name, { raw, norm, range, attribute });
@@ -87,6 +91,7 @@ export function readRdb(reader: Reader, version: number): VectorSetContents {
   };
 }
 
+/** Balsa computes its projection and stores no matrix, so a dump must have that same matrix. */
 function checkProjection(
   matrix: Bytes,
   { dimensions, inputDimensions: columns }: VectorSetHeader,

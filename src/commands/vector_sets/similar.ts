@@ -67,6 +67,7 @@ function* findNearest(
     if (accepts?.(name, attribute) === false) return undefined;
     return { id, distance: Math.max(0, distance), name, attribute };
   };
+  // Once `top` is full, its bound is the farthest neighbor that it keeps.
   const distanceBound = () => top.bound?.distance ?? distanceMax;
   const scanner: Scanner = {
     tree: set,
@@ -91,13 +92,14 @@ function* findNearest(
   });
   if (set.record!.version !== version) {
     const candidates = top.topItems()!;
-    const mayHaveOthers = top.bound !== undefined;
+    const hasDroppedOthers = top.bound !== undefined;
     top = new TopItems(count, 0, byDistance);
     yield* takeAll(scanner, candidates.map(({ id }) => id), /* isStale */ true);
     const lostCount = candidates.length - top.topItems()!.length;
-    if (mayHaveOthers && top.topItems()!.length < count) {
-      context.hold(4 * lostCount * NEIGHBOR_BYTES);
-      return yield* findNearest(context, key, set, request, 4 * lostCount);
+    if (hasDroppedOthers && top.topItems()!.length < count) {
+      const largerSpare = 4 * lostCount;
+      context.hold(largerSpare * NEIGHBOR_BYTES);
+      return yield* findNearest(context, key, set, request, largerSpare);
     }
   }
   const found = top.topItems()!.slice(0, count);
@@ -127,6 +129,7 @@ function readSet(
   });
 }
 
+/** Maps a cosine distance, from 0 to 2, to a score from 1 to 0. */
 function scoreOf({ distance }: Neighbor): Reply {
   return shortDoubleReply(1 - distance / 2);
 }
@@ -165,6 +168,7 @@ function vsim(local: LocalContext, argv: readonly Bytes[]): Reply | Promise<Repl
     else if (option === "FILTER-EF") parseIntegerArg(args, "invalid FILTER-EF", 0);
     else if (option === "FILTER") filter = parseFilter(args.text(""));
     else if (option === "EPSILON") {
+      // EPSILON is a difference of scores, whose range is half that of distances.
       distanceMax = 2 * (parseDouble(args.text("")) ?? 0);
       if (!(distanceMax > 0)) fail("invalid EPSILON");
     } else fail("syntax error in VSIM command");

@@ -89,12 +89,12 @@ export async function edit(
     const refused = refusal(aclCommand(argv));
     if (refused !== undefined) return refused;
   }
-  // EXEC compares the versions, and the script everything else.
+  // EXEC compares the versions, whose canonical form is `:N;`. The script compares everything else.
   const watched = conditions.filter(isVersionCondition)
     .map(({ read: [, key], reply }) => ({ db, key, version: Number(reply.slice(1, -1)) }));
   const script = scriptOf(conditions.filter((each) => !isVersionCondition(each)), writes);
-  // Reads in a transaction run only on this node. So their replies, such as DUMP's, may differ
-  // between nodes. The replies inside a script may not.
+  // `before` and `after` stay outside the script. There they run only on this node, so they may
+  // include commands such as DUMP, whose replies can differ between nodes.
   const steps = [...before, script, ...after];
   const refusals = steps.map((argv) => argv === script ? undefined : refusal(aclCommand(argv)));
   const allowed = steps.filter((_, i) => refusals[i] === undefined)

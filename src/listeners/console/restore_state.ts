@@ -61,12 +61,14 @@ export interface RestoreState {
     /** Keys that the user may not write. */
     readonly forbidden: number;
     readonly expired: number;
+    /** The first of the matching keys, as a preview. */
     readonly first: readonly FoundKey[];
   };
   /** What happens to existing keys. */
   readonly existing?: ExistingKeyPolicy;
   readonly written?: {
     readonly keys: number;
+    /** Existing keys that were not replaced. */
     readonly kept: number;
     readonly refused: number;
   };

@@ -6,7 +6,7 @@ import { type ChangeSource, HttpProblem, notWithShards } from "../http/types.ts"
 
 /** The position of a reader, which has received all changes before the entry `index`. */
 export interface ChangeCursor {
-  /** A position as clients see it, which includes the timeline's offset. */
+  /** The entry's position as clients see it. `timelines` converts it to and from a log index. */
   readonly index: number;
   /** How many changes of the entry `index` the reader has received; Infinity: all of them. */
   readonly seen: number;
@@ -37,10 +37,8 @@ export const NO_FEED: HttpProblem = notWithShards(
 export function parseCursor(text: string): ChangeCursor | undefined {
   const match = /^(\d{1,15})(?:-(\d{1,9}))?$/.exec(text);
   if (match === null) return undefined;
-  return {
-    index: Number(match[1]),
-    seen: match[2] === undefined ? Infinity : Number(match[2]) + 1,
-  };
+  const [, index, change] = match;
+  return { index: Number(index), seen: change === undefined ? Infinity : Number(change) + 1 };
 }
 
 /**
@@ -103,7 +101,8 @@ export class ChangeStream implements EventSource {
         const cause = index === undefined ? "" : "too slow: ";
         return text + droppedEvent(cause + gone.text.slice("ERR ".length), gone.members);
       }
-      const entries = this.#changes.read(this.#cursor.seen === Infinity ? index! : index! - 1);
+      const lastCompleteIndex = this.#cursor.seen === Infinity ? index! : index! - 1;
+      const entries = this.#changes.read(lastCompleteIndex);
       if (entries.length === 0) return text;
       for (const entry of entries) {
         text += this.#eventsOf(entry);
@@ -134,10 +133,10 @@ export class ChangeStream implements EventSource {
   /** The next events of an entry, up to about `CHUNK_CHARS`. */
   #eventsOf(entry: EntryChanges): string {
     const { changes } = entry;
-    const index = this.#changes.timelines.positionOf(entry.index);
-    const shared = sharedEvents(entry, index);
+    const position = this.#changes.timelines.positionOf(entry.index);
+    const shared = sharedEvents(entry, position);
     let text = "";
-    let at = index === this.#cursor.index ? this.#cursor.seen : 0;
+    let at = position === this.#cursor.index ? this.#cursor.seen : 0;
     for (; at < changes.length && text.length < CHUNK_CHARS; at++) {
       if (!passesFilter(changes[at], this.#filter)) continue;
       const { key } = changes[at];
@@ -147,10 +146,10 @@ export class ChangeStream implements EventSource {
         break;
       }
       const isShared = at < SHARED_MAX.events && key.length <= SHARED_MAX.keyBytes;
-      if (isShared) shared[at] ??= eventOf(entry, index, at);
-      text += isShared ? shared[at] : eventOf(entry, index, at);
+      if (isShared) shared[at] ??= eventOf(entry, position, at);
+      text += isShared ? shared[at] : eventOf(entry, position, at);
     }
-    this.#cursor = { index, seen: at < changes.length ? at : Infinity };
+    this.#cursor = { index: position, seen: at < changes.length ? at : Infinity };
     return text;
   }
 }
@@ -183,12 +182,12 @@ function sharedEvents(entry: EntryChanges, index: number): string[] {
   return EVENT_CACHE.get(entry)!.events;
 }
 
-function eventOf({ timeMs, changes }: EntryChanges, index: number, at: number): string {
-  const id = at === changes.length - 1 ? `${index}` : `${index}-${at}`;
-  return `id: ${id}\ndata: ${changeJson(index, timeMs, changes[at])}\n\n`;
+function eventOf({ timeMs, changes }: EntryChanges, position: number, at: number): string {
+  const id = at === changes.length - 1 ? `${position}` : `${position}-${at}`;
+  return `id: ${id}\ndata: ${changeJson(position, timeMs, changes[at])}\n\n`;
 }
 
-/** Whether a change passes the filter. A change of a whole database concerns every prefix. */
+/** A change of a whole database concerns every prefix. A swap's `key` is the other database. */
 function passesFilter({ db, kind, key }: Change, { prefix, sees }: ChangeFilter): boolean {
   if (kind === "swap") return sees(db) || sees(Number(key));
   return sees(db) && (kind === "flush" || key.startsWith(prefix));

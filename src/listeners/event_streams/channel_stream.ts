@@ -17,6 +17,7 @@ const ITEM_BYTES = 100;
 /** The temporary memory for formatting any line, mostly from a failed `JSON.parse`. */
 const LINE_BYTES = 1024;
 
+/** The arguments of `sendLine`: the payload, and the text before it, as in `message,CHANNEL,`. */
 type Line = readonly [data: string, head: string];
 
 /** The line of each message, which all its subscribers share; null if it is too large. */
@@ -39,7 +40,7 @@ export function channelStream(
   return new LineStream(options, (stream) => {
     const subscription = pubsub.open({
       receive(message) {
-        if (options.hides?.(message.items.at(-2) as Bytes)) return;
+        if (options.hides?.(/* channel */ message.items.at(-2) as Bytes)) return;
         const formatted = messageLine(message, options.messages);
         if (formatted !== null) stream.sendLine(...formatted);
         else if (!stream.isOver) stream.drop(TOO_LARGE);
@@ -65,11 +66,14 @@ function messageLine(message: PushReply, messages: SharedMessages): Line | null 
   if (cached !== undefined) return cached;
   const [kind, ...names] = message.items as readonly Bytes[];
   const payload = names.pop() as Bytes;
-  const bytes = conversionBytes(payload, kind === "pmessage") +
-    conversionBytes(names.at(-1)!, /* isParsed */ false);
+  const isPattern = kind === "pmessage";
+  const channel = names.at(-1)!;
+  const bytes = conversionBytes(payload, isPattern) +
+    conversionBytes(channel, /* isParsed */ false);
+  // Every line is announced to the memory budget, but only a large conversion is refused.
   const fits = messages.onAllocate(LINE_BYTES + bytes) || bytes === 0;
   const formatted: Line | null = !fits ? null : [
-    payloadText(payload, kind === "pmessage"),
+    payloadText(payload, isPattern),
     [kind, ...names.map(nameText), ""].join(","),
   ];
   LINE_CACHE.set(message, formatted);

@@ -12,7 +12,7 @@ const BLOCK_EVENTS = 512;
 export class EventQueue {
   chars = 0;
   readonly #messages: SharedMessages;
-  /** The waiting events, long ones in three parts. No block is empty. */
+  /** The waiting events. A long one is three items: head, payload and end. No block is empty. */
   readonly #blocks: SharedMessage[][] = [];
   /** The number of characters of the first event that have been sent. */
   #firstEventOffset = 0;
@@ -67,6 +67,7 @@ export class EventQueue {
       // A surrogate pair stays together.
       if (event.text.codePointAt(end - 1)! > 0xffff) end++;
       text += event.text.slice(this.#firstEventOffset, end);
+      // The offset wraps to 0 when the whole item is taken.
       this.#firstEventOffset = end % event.text.length;
       this.#isInEvent = this.#firstEventOffset > 0 || !event.text.endsWith(EVENT_END);
       if (this.#firstEventOffset > 0) break;

@@ -9,6 +9,9 @@ const SLICE_CHARS = 16 * 1024;
 /** Sources return their text in chunks of about this size. */
 export const CHUNK_CHARS = 128 * 1024;
 
+/** The most memory of one character in a string. */
+const CHAR_BYTES = 2;
+
 /** The event with which a stream ends. After "dropped", its client has missed events. */
 export function lastEvent(type: "end" | "dropped", data: string): string {
   return `event: ${type}\ndata: ${data}\n\n`;
@@ -161,7 +164,7 @@ export class EventStream implements BodyStream, MessageReader {
   #nextChunk(): Bytes | undefined {
     if (this.#queue.chars === 0 && !this.#isClosed) {
       this.#queue.push(this.#source.next());
-      this.#messages.onAllocate(2 * this.#queue.chars);
+      this.#messages.onAllocate(CHAR_BYTES * this.#queue.chars);
       if (this.#source.isOver) this.#close();
     }
     if (this.#queue.chars > 0) return this.#encodeAndCount(this.#queue.take(SLICE_CHARS));
@@ -172,7 +175,7 @@ export class EventStream implements BodyStream, MessageReader {
 
   #encodeAndCount(text: string): Bytes {
     this.#silentBeats = 0;
-    this.#messages.onAllocate(2 * text.length);
+    this.#messages.onAllocate(CHAR_BYTES * text.length);
     const bytes = utf8Encode(text);
     this.#owner.onSent(bytes.length);
     return bytes;

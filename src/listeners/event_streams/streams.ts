@@ -81,7 +81,7 @@ export class EventStreams {
 
   /**
    * Why the client may not open a stream. A metered tenant gets at most half of the streams that
-   * other clients leave free.
+   * other clients leave free, because its own streams count twice.
    */
   #admissionProblem(client: StreamClient): HttpProblem | undefined {
     if (this.#isClosed) return STOPPING;

@@ -22,7 +22,7 @@ export type Access = "all" | "read" | "none" | UserAccess;
 /** Who has sent a request. Shards send this to each other. */
 export interface HttpClient {
   readonly origin: HttpOrigin;
-  /** An ACL user, or in parentheses the flag of a token. */
+  /** An ACL user, or for a token from the command line its flag, such as "(readonly-token)". */
   readonly user: Bytes;
   readonly hasReadOnlyToken: boolean;
 }
@@ -116,6 +116,7 @@ export class Authorizer {
       ? this.#loginOfHeader(header, origin)
       : this.#loginOfToken(queryToken, origin);
     if (login && (login.access !== "none" || hasTenantToken(header, queryToken))) return login;
+    // The token is missing or unknown. Fall back to the default user, or else report the failure.
     const access = this.anonymousAccess(origin);
     return login && access === "none" ? login : { access, user: DEFAULT_USER_NAME, token: "none" };
   }

@@ -21,12 +21,13 @@ export function backupRoutes({ executor, senders, responses, counts }: HttpParts
       const format = orRefuse(formatOf(c.get("target").query));
       if (executor.state().isSharded) throw new Refused(NOT_WITH_SHARDS);
       if (c.req.method === "HEAD") return c.body(null, 200, { "Content-Type": BINARY_TYPE });
-      // This read waits for earlier writes. Only the request's own header accepts a stale copy.
-      const level = c.req.header("balsa-consistency") && c.get("sender").requestOptions.consistency;
+      // A dummy read waits for earlier writes. Only the request's own header can weaken its level.
+      const { consistency } = c.get("sender").requestOptions;
+      const chosenLevel = c.req.header("balsa-consistency") ? consistency : undefined;
       const { replies: [read] } = await executor.execute([["EXISTS", ""]], {
-        consistency: level || "linearizable",
+        consistency: chosenLevel ?? "linearizable",
       });
-      if (read instanceof ErrorReply && level !== "stale") {
+      if (read instanceof ErrorReply && chosenLevel !== "stale") {
         throw new Refused(staleCopyProblem(read));
       }
       const sender = orRefuse(senders.renew(c.get("sender")));

@@ -80,6 +80,8 @@ export class BatchSession extends Session {
     this.#readsVersions = options.readsVersions ?? false;
     this.#takesRedirects = options.takesRedirects ?? false;
     this.connection = options.connection;
+    // After a move to another node, a repeated read must not see a later write of the same batch.
+    // So the log keeps the replies of reads if a batch has a write among several commands.
     this.#executeProxied = options.connection?.adopt?.(
       this,
       commands.length > 1 && commands.some((argv) => server.commandOf(argv)?.path === "write"),
@@ -103,7 +105,9 @@ export class BatchSession extends Session {
       this.#server.access.listeners.add(this.#onUsersChanged);
       this.#submitCommands();
       const { connection } = this;
-      if (connection === undefined || this.#resolve === undefined) return;
+      const isBatchDone = this.#resolve === undefined;
+      if (connection === undefined || isBatchDone) return;
+      // If the client disconnects while its writes are delayed, they must reserve their keys.
       connection.onEnd = () => this.#server.admission.reservations.clientLeft(this);
       if (connection.hasEnded) connection.onEnd();
     });

@@ -31,7 +31,7 @@ export interface BodyLimits {
  * How many times its size a body needs in memory while it is parsed. Decoded text may need two
  * bytes per input byte.
  */
-const COPIES = { value: 2, commands: 2, json: 4, utf16: 7 } as const;
+const MEMORY_FACTORS = { value: 2, commands: 2, json: 4, utf16: 7 } as const;
 
 /** What a body is: a plain value, commands in JSON, or any other JSON. */
 export type BodyKind = "value" | "commands" | "json";
@@ -83,6 +83,7 @@ export class BodyReader {
     const { budget, timeoutMs } = this.#limits;
     // The body's place in the memory budget's queue of arriving requests.
     const holder: Holder = { timeoutMs };
+    // Waits until the queue admits the bytes, then checks that the process has the memory.
     const reserve = async (bytes: number) =>
       await budget.arriving.grow(holder, bytes) && budget.receives(bytes, LEVEL.ceiling);
     // Stop waiting if the socket closes. The request would retain the socket's buffers, which no
@@ -148,6 +149,7 @@ export class BodyReader {
         buffer.set(chunk, used);
         onProgress?.(buffer.subarray(0, bytes), used);
         if (Math.max(bytes, declared) < QUEUED_INPUT_BYTES) return;
+        // Only a chunked body exceeds `declared`. Its buffer is copied whenever it grows.
         if (bytes > declared && !budget.receives(2 * chunk.length, LEVEL.last)) finish(NO_MEMORY);
         else if (!arriving.hold(holder, bytes, Math.max(bytes, declared))) body.pause?.();
       },
@@ -162,9 +164,9 @@ export class BodyReader {
 
 /** Estimates the memory that parsing a body needs. */
 function parsedBytes(body: Buffer, kind: BodyKind): number {
-  if (kind === "value") return COPIES.value * body.length;
-  const copies = COPIES[encodingOf(body) === "utf-8" ? kind : "utf16"];
-  return copies * body.length + estimateItems(body) * ITEM_BYTES;
+  if (kind === "value") return MEMORY_FACTORS.value * body.length;
+  const factor = MEMORY_FACTORS[encodingOf(body) === "utf-8" ? kind : "utf16"];
+  return factor * body.length + estimateItems(body) * ITEM_BYTES;
 }
 
 /** Estimates the number of items in a JSON text. An array or an object counts as four more. */
@@ -183,7 +185,8 @@ function closingQuote(body: Buffer, start: number): number {
   for (let at = start; (at = body.indexOf(QUOTE, at + 1)) >= 0;) {
     let before = at - 1;
     while (body[before] === BACKSLASH) before--;
-    if ((at - before) % 2 === 1) return at;
+    const backslashCount = at - before - 1;
+    if (backslashCount % 2 === 0) return at;
   }
   return body.length;
 }

@@ -115,6 +115,7 @@ export class CommandRequests {
     if (body !== undefined) return run(body, sender);
     const { connection, access, client } = sender;
     const declared = request.body.length === "chunked" ? 0 : request.body.length;
+    // A large write reserves its keys while it arrives, so that later writes do not overtake it.
     const onProgress: BodyProgress = (received, beforeBytes) => {
       if (connection === undefined || client.hasReadOnlyToken) return;
       executor.reservations?.onPartialRequest({
@@ -162,8 +163,8 @@ function emptyBodyProblem(
 }
 
 /**
- * Returns an error for a path that ends in "//" if this may mean one or two empty arguments:
- * `/lpush/list/x//`. It means one if the command accepts no second one: `/set/key//`.
+ * Returns an error if a trailing "//" may mean one or two empty arguments, as in `/lpush/list/x//`.
+ * It is unambiguous if the command accepts no second empty argument, as in `/set/key//`.
  */
 function trailingSlashesProblem(argv: readonly Bytes[]): HttpProblem | undefined {
   const isPlainSet = argv[0].toLowerCase() === "set" && argv.length === 3;

@@ -83,7 +83,7 @@ export class HttpConnection implements ClientConnection {
   #isClosed = false;
   /**
    * Tracks the responses with popped elements, which the cluster holds until they are delivered.
-   * Undefined until the first such pop.
+   * Its output positions count responses, not bytes. Undefined until the first such pop.
    */
   #pops: UnconfirmedPops | undefined;
   /** The number of responses that have been fully written to the socket. */
@@ -107,6 +107,7 @@ export class HttpConnection implements ClientConnection {
     this.#proxied = new ProxiedRequests(socket);
     this.attempt = socket.attempt;
     this.adopt = this.#proxied.adopt;
+    // A stopping node has the proxy move the client, unless the response announced a close.
     socket.onEnding = () => socket.movesAtEnd = shared.isStopping() && !this.#isLastResponse;
     socket.onFinish = () => this.#isProxyStopping = true;
   }
@@ -240,6 +241,7 @@ export class HttpConnection implements ClientConnection {
     const { method, isHttp10, keepsAlive } = request;
     // HTTP/1.0 has no chunked encoding, so the end of the connection marks the end of the body.
     const isUnframed = isHttp10 && typeof response.body === "object";
+    // A stopping or isolated node need not close a proxy's client, because the proxy moves it.
     const mustClose = this.#proxied === undefined
       ? this.#shared.isStopping() || this.#shared.shouldCloseAfter?.(request)
       : this.#isProxyStopping || this.#reader.isInBody;
@@ -303,7 +305,7 @@ export class HttpConnection implements ClientConnection {
 /**
  * The requests of an HTTP client behind `balsa proxy`. After each response, this class sends the
  * proxy a mark: the input offset up to which requests are answered. The proxy can then move the
- * connection to another node between two requests.
+ * connection to another node between two requests, unless the mark has FLAG.pinned.
  */
 class ProxiedRequests {
   readonly #tunnel: Tunnel;
@@ -340,7 +342,9 @@ class ProxiedRequests {
 
   /** A response begins. The proxy buffers it until it is complete, except for events and files. */
   onResponseStart({ body }: HttpResponse, unreadBytes: number): void {
-    if (typeof body !== "object" || (this.#begunCommands > 0 && !body.isEndless)) return;
+    const isEventsOrFile = typeof body === "object" &&
+      (body.isEndless || this.#begunCommands === 0);
+    if (!isEventsOrFile) return;
     this.#tunnel.isStreaming = true;
     this.#mark(this.#tunnel.received - unreadBytes, FLAG.pinned);
   }

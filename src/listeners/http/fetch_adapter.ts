@@ -25,7 +25,8 @@ const sources = new WeakMap<ReadableStream, BodyStream>();
 export function toRequest({ method, target, headers }: HttpRequest): Request {
   const fetchHeaders = new Headers();
   headers.forEach((value, name) => fetchHeaders.append(name, value));
-  // Request throws for TRACE and accepts "get". All methods without a route get the same answer.
+  // `Request` would throw for TRACE, and would turn "get" into GET. So every other method becomes
+  // PURGE, which has no route either.
   const fetchMethod = METHODS.has(method) ? method : "PURGE";
   const path = target === "*" ? "/*" : target;
   return new Request(`http://localhost${path}`, { method: fetchMethod, headers: fetchHeaders });

@@ -75,7 +75,7 @@ function* numbersIn(text: string): Generator<string> {
   const token = /"|[-\d][-+.\deE]*/g;
   for (let found; (found = token.exec(text)) !== null;) {
     if (found[0] === '"') token.lastIndex = closingQuote(text, found.index) + 1;
-    // A slice would keep the whole text in memory.
+    // `headOf` copies the number, because a slice would keep the whole text in memory.
     else yield headOf(found[0], Infinity);
   }
 }
@@ -223,12 +223,14 @@ function withoutWideEscapes(json: Buffer): Bytes {
   for (let at = 0; at < json.length;) {
     let code = escapeAt(json, at);
     if (code < 0x80) {
+      // Copy a backslash with its next byte, so that an escaped backslash starts no escape.
       if (json[at] === BACKSLASH && at + 1 < json.length) out[length++] = json[at++];
       out[length++] = json[at++];
       continue;
     }
     at += ESCAPE_BYTES;
-    if (code >= 0xd800 && code <= 0xdfff) {
+    const isSurrogate = code >= 0xd800 && code <= 0xdfff;
+    if (isSurrogate) {
       const low = escapeAt(json, at);
       const isPair = code < 0xdc00 && low >= 0xdc00 && low <= 0xdfff;
       code = isPair ? 0x10000 + (code - 0xd800 << 10) + low - 0xdc00 : REPLACEMENT_CHARACTER;

@@ -46,20 +46,23 @@ export class HttpResponses {
     this.#scheduler = scheduler;
   }
 
-  /** Returns the header lines of a response, with the position given or the node's current one. */
+  /**
+   * Returns the header lines for `position`, or else for the node's last applied entry. A position
+   * is an entry's index and a command's number within it. Clients see the index on its timeline.
+   */
   #headerLines(position?: Position, contentType = JSON_TYPE): Bytes {
     const state = this.#executor.state();
     const { node, role, clusterId } = state;
     const index = this.#executor.timelines.positionOf(position?.index ?? state.index);
-    const at = position?.position ?? 0;
+    const commandNumber = position?.position ?? 0;
     const cached = this.#cachedLines;
-    const isCached = index === cached.index && at === cached.position &&
+    const isCached = index === cached.index && commandNumber === cached.position &&
       contentType === JSON_TYPE && node === cached.node && role === cached.role &&
       clusterId === cached.clusterId;
     if (isCached) return cached.lines;
-    const lines = replyLines(state, { index, position: at }, contentType);
+    const lines = replyLines(state, { index, position: commandNumber }, contentType);
     if (contentType === JSON_TYPE) {
-      this.#cachedLines = { lines, index, position: at, node, role, clusterId };
+      this.#cachedLines = { lines, index, position: commandNumber, node, role, clusterId };
     }
     return lines;
   }

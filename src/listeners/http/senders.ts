@@ -85,21 +85,21 @@ export class Senders {
     const { clusterId, isSharded } = this.#executor.state();
     const parsed = this.#parseHeaders(request, clusterId);
     const origin = this.#originOf(request);
-    const logIn = () => this.#authorizer.loginOf(parsed.authorization, queryToken(query), origin);
-    let accessNow = () => logIn().access;
-    const { access, user, token } = logIn();
+    const currentLogin = () =>
+      this.#authorizer.loginOf(parsed.authorization, queryToken(query), origin);
+    let accessNow = () => currentLogin().access;
+    const { access, user, token } = currentLogin();
     if (token === "metrics" && !/^\/metrics\/?(\?|$)/.test(request.target)) return ONLY_METRICS;
     if (access === "none") {
       return hasTenantToken(parsed.authorization, queryToken(query)) ? NO_TENANT : UNAUTHORIZED;
     }
     const tenant = senderTenant(access);
     if (!tenant.traits.hasUsers) {
-      // After TENANT REPLACE the token is still valid, but for other databases.
+      // A tenant's token. After TENANT REPLACE it would log in again, but to other databases.
       accessNow = () => tenant.isValid ? access : "none";
-    } else if (
-      parsed.foreignProblem !== undefined && this.#authorizer.anonymousAccess(origin) !== "none"
-    ) {
-      return parsed.foreignProblem;
+    } else if (parsed.foreignProblem !== undefined) {
+      const needsNoToken = this.#authorizer.anonymousAccess(origin) !== "none";
+      if (needsNoToken) return parsed.foreignProblem;
     }
     let { requestOptions } = parsed;
     if (requestOptions instanceof HttpProblem) return requestOptions;
@@ -127,6 +127,7 @@ export class Senders {
       origin,
     );
     if (token !== "none") {
+      // Catch up with the cluster's tenants or users, and try the token again.
       const error =
         await (sender === NO_TENANT ? tenants.catchUp() : users.logins?.beforeRefusal());
       sender = error ?? this.identify(request, query);
@@ -143,7 +144,8 @@ export class Senders {
 
   /**
    * Runs a sender's commands. If this node's users may be out of date, a write first waits until
-   * they are current. For other commands, the token is checked again afterwards.
+   * they are current, unless it has no token and changes only data. Reads run immediately, and
+   * their token is checked again afterwards.
    */
   execute(
     sender: Sender,

@@ -84,6 +84,7 @@ export class HttpServer {
     this.#checkMs = minOf(Object.values(this.#timeouts).map((ms) => ms / 4), CHECK_MS_MAX);
     this.#connections = new OpenConnections(this.#checkMs, (each) => this.#checkTimeouts(each));
     options.budget?.open("clients", {
+      // Without a limit, `#shrink` closes nothing and only returns the size.
       bytes: () => this.#shrink(Infinity),
       shrink: (bytes) => this.#shrink(bytes),
     });
@@ -128,6 +129,7 @@ export class HttpServer {
       else if (this.#connections.size > 0) this.#onEmpty = resolve;
       else resolve();
     });
+    // Close quiet connections now. Recently active ones get a moment to send a last request.
     for (const connection of this.#connections) {
       if (connection.idleChecks > 1) connection.endIfIdle();
     }

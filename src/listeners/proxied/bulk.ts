@@ -109,6 +109,7 @@ export class BulkConnections implements BulkOutput {
 
   canWrite(stream: StreamOutput): boolean {
     const connection = this.#connectionOf(stream.stream);
+    // Without an open bulk connection, the shared connection carries a limited amount.
     const isFull = connection?.socket.writableNeedDrain ??
       (this.#isOffered && this.#sharedBytes >= SHARED_BYTES_MAX);
     if (isFull) this.#blockedStreams.add(stream);
@@ -130,7 +131,10 @@ export class BulkConnections implements BulkOutput {
     connection.output.flush();
   }
 
-  /** Offers a frame of the shared connection. Returns false if the caller should handle it now. */
+  /**
+   * Takes a frame of the shared connection if it is a reference or an `end`, or must wait behind a
+   * missing frame of its stream. Returns false if the caller should handle the frame now.
+   */
   intercepts(frame: FrameInput): boolean {
     const { type, stream } = frame;
     if (type !== BULK.reference && type !== BULK.end) {
@@ -140,7 +144,7 @@ export class BulkConnections implements BulkOutput {
       this.#fill(this.#addSlot(stream), Buffer.from(frame.encoded));
       return true;
     }
-    const connection = this.all.get(frame.flags);
+    const connection = this.all.get(/* id */ frame.flags);
     if (connection === undefined) this.#events.onFailed();
     else if (type === BULK.reference) this.#onReference(connection, stream);
     else {
@@ -181,6 +185,7 @@ export class BulkConnections implements BulkOutput {
   #resumeBlockedStreams(): void {
     const blocked = [...this.#blockedStreams];
     this.#blockedStreams.clear();
+    // Acknowledging nothing only makes a stream try to write again.
     for (const stream of blocked) stream.onAcknowledged(0);
   }
 
@@ -188,7 +193,10 @@ export class BulkConnections implements BulkOutput {
     const slot = this.#addSlot(stream);
     const bytes = connection.earlyFrames.shift();
     this.#events.onLongFrame?.(stream);
-    if (bytes === undefined) return void connection.awaitedSlots.push(slot);
+    if (bytes === undefined) {
+      connection.awaitedSlots.push(slot);
+      return;
+    }
     const wasPaused = connection.earlyBytes > EARLY_BYTES_MAX;
     connection.earlyBytes -= bytes.length;
     this.#fill(slot, bytes);
@@ -204,6 +212,7 @@ export class BulkConnections implements BulkOutput {
     return slot;
   }
 
+  /** Stores a frame in its slot, and handles the frames of the stream that are now in order. */
   #fill(slot: Slot, bytes: Buffer): void {
     slot.bytes = bytes;
     this.heldBytes += bytes.length;

@@ -69,6 +69,7 @@ export class ProxyConnection {
   #lastKeepaliveMs = -Infinity;
   /** Set if this is itself a bulk connection. */
   #asBulk: { readonly shared: ProxyConnection; readonly own: BulkConnection } | undefined;
+  /** "unused" until the first client is accepted. */
   #phase: "unused" | "used" | "closed" = "unused";
 
   constructor(socket: StreamSocket, options: ProxyConnectionOptions) {
@@ -124,7 +125,7 @@ export class ProxyConnection {
     this.#output.writeControl({ type: TO_PROXY.report, flags, numbers: [logTimeMs], payload });
   }
 
-  /** Sends a keepalive during a long command. The flag says that the node cannot send another. */
+  /** Sends a keepalive during a long command. For its fields, see TO_PROXY.busy. */
   sendBusy(reader: AttemptView | undefined, stalledMs: number): void {
     if (this.name === undefined || this.#socket.writableLength > 0) return;
     let stream = 0;
@@ -147,6 +148,7 @@ export class ProxyConnection {
     this.#output.flush();
     this.#socket.destroy();
     this.#bulk?.close();
+    // If a bulk connection closes while in use, frames may be lost, so close the shared one too.
     const { shared, own } = this.#asBulk ?? {};
     if (shared !== undefined && shared.#bulk!.all.get(own!.id) === own) shared.destroy();
   }
@@ -168,7 +170,7 @@ export class ProxyConnection {
       onFinished: (connection) => this.#bulk!.end(connection),
       onFailed: () => this.destroy(),
     });
-    this.#bulk.offer(flags === 1);
+    this.#bulk.offer(/* isOffered */ flags === 1);
   }
 
   #onBulkJoin({ flags: id, payload }: FrameInput): void {
@@ -192,7 +194,8 @@ export class ProxyConnection {
   #onProbe({ flags, payload }: FrameInput): void {
     const { proxies, viewpoint, server } = this.#options;
     this.name ??= payload.toString("latin1", 0, NAME_BYTES_MAX);
-    if (flags === 1) this.#members = proxies.node.members(viewpoint);
+    const asksForMembers = flags === 1;
+    if (asksForMembers) this.#members = proxies.node.members(viewpoint);
     this.report(proxies.node.standing(), /* isAnswer */ true);
     const nowMs = server.monotonicMs();
     if (nowMs - this.#lastKeepaliveMs < KEEPALIVE_MS) return;
@@ -225,7 +228,8 @@ export class ProxyConnection {
     const isDown = hello.clusterId !== status.clusterId || status.standing === "down" ||
       status.standing === "unsupported" || proxies.isClosing;
     if (this.#phase === "unused") proxies.closeEarlierConnections(this);
-    const isFull = limit.reaches(hello.sent > 0 ? MOVED_CLIENTS_FACTOR : 1);
+    const isMovedClient = hello.sent > 0;
+    const isFull = limit.reaches(isMovedClient ? MOVED_CLIENTS_FACTOR : 1);
     if (!isDown && !isFull) {
       server.metrics.connectionsReceived++;
       return this.#accept(stream, hello);
@@ -259,6 +263,7 @@ export class ProxyConnection {
     });
     this.#phase = "used";
     this.tunnels.set(stream, tunnel);
+    // The limit counts sockets. Give it one whose `close` event is the tunnel's release.
     const on = (_close: string, listener: () => void) => onRelease.push(listener);
     limit.add({ on, destroy: () => tunnel.destroy() }, CONNECTION_BYTES.plain);
     if (hello.protocol === "resp") acceptResp(tunnel);

@@ -92,7 +92,7 @@ export class FrameOutput {
     this.write({ stream, type, flags, numbers, payload });
   }
 
-  /** The payload may change afterwards. */
+  /** Adds a frame to the batch. It copies the payload, so the caller may reuse that buffer. */
   write(frame: Frame): void {
     const { payload } = frame;
     const { defer } = this.options;
@@ -101,7 +101,8 @@ export class FrameOutput {
     this.#batchBytes = encodeHeader(view, this.#batchBytes, frame);
     if (this.#batchBytes + payload.length > BATCH_BYTES) {
       this.flush();
-      return void this.#socket.write(Buffer.from(payload));
+      this.#socket.write(Buffer.from(payload));
+      return;
     }
     buffer.set(payload, this.#batchBytes);
     this.#batchBytes += payload.length;
@@ -165,7 +166,7 @@ export class StreamOutput {
     this.stream = stream;
   }
 
-  /** The payload may change afterwards. */
+  /** Writes as much of a frame as is allowed now, and queues a copy of the rest. */
   send(
     type: number,
     flags: number = 0,
@@ -175,7 +176,7 @@ export class StreamOutput {
     let frame: Frame | undefined = { stream: this.stream, type, flags, numbers, payload };
     while (
       this.#queue === undefined && this.#connection.canWrite(payload.length) &&
-      this.#mayWrite(frame)
+      this.#hasSpaceFor(frame)
     ) {
       frame = this.#writeSlice(frame);
       if (frame === undefined) return;
@@ -183,7 +184,7 @@ export class StreamOutput {
     const copy = Buffer.from(frame.payload);
     (this.#queue ??= []).push({ ...frame, payload: copy, copy });
     this.queuedBytes += FRAME_BYTES + frame.payload.length;
-    if (this.#mayWrite(this.#queue[0])) this.#connection.waitingStreams.add(this);
+    if (this.#hasSpaceFor(this.#queue[0])) this.#connection.waitingStreams.add(this);
   }
 
   /** Drops the queued frames, and sends a frame of this type instead. */
@@ -212,7 +213,7 @@ export class StreamOutput {
     assert(queue !== undefined, "only a stream with frames waits");
     const end = this.#sentBytes + SLICE_BYTES;
     let count = 0;
-    while (count < queue.length && this.#sentBytes < end && this.#mayWrite(queue[count])) {
+    while (count < queue.length && this.#sentBytes < end && this.#hasSpaceFor(queue[count])) {
       const rest = this.#writeSlice(queue[count]);
       // A failed write has closed the connection.
       if (this.#queue !== queue) return;
@@ -223,7 +224,7 @@ export class StreamOutput {
     }
     queue.splice(0, count);
     if (queue.length > 0) {
-      if (this.#mayWrite(queue[0])) this.#connection.waitingStreams.add(this);
+      if (this.#hasSpaceFor(queue[0])) this.#connection.waitingStreams.add(this);
       return;
     }
     assert(this.queuedBytes === 0, "frames are uncounted as they were counted");
@@ -235,7 +236,8 @@ export class StreamOutput {
     return this.#acknowledgedBytes + this.#connection.windowBytes - this.#sentBytes;
   }
 
-  #mayWrite({ payload }: Frame): boolean {
+  /** Whether the stream's window, and for a long frame the bulk connections, have space. */
+  #hasSpaceFor({ payload }: Frame): boolean {
     const { bulk } = this.#connection;
     return this.#windowLeftBytes > 0 &&
       (bulk === undefined || payload.length <= SHORT_BYTES || bulk.canWrite(this));

@@ -83,6 +83,7 @@ export class Tunnel implements StreamSocket {
   #progress: MarkedProgress;
   /** The last mark that was sent. Undefined makes `flush` send a mark in any case. */
   #sentMark: Pick<Mark, "flags" | "output" | "answered" | "window"> | undefined;
+  /** The ID of the proxy session, as the proxy knows it. */
   #sentId: Bytes;
   /** The input offset up to which the proxy may send. */
   #windowEnd: number;
@@ -137,7 +138,7 @@ export class Tunnel implements StreamSocket {
     const { type, payload } = frame;
     if (type === TO_NODE.reset) return this.release();
     if (type === TO_NODE.leave) return this.#leave(frame.number(0));
-    this.output.onAcknowledged(/* taken */ frame.number(2));
+    this.output.onAcknowledged(/* acknowledgedBytes */ frame.number(2));
     if (this.isClosed) return;
     if (type === TO_NODE.end) return this.#emit("end");
     if (type === TO_NODE.finish) return this.onFinish(/* isComplete */ frame.number(3) !== 1);
@@ -151,6 +152,7 @@ export class Tunnel implements StreamSocket {
     this.attempt.confirm(confirmed);
     this.received += payload.length;
     if (payload.length > 0 && !this.isClosed) this.#emit("data", payload);
+    // A ping asks for a mark. A mark also renews a window that is more than half used.
     if (type === TO_NODE.ping) this.#sentMark = undefined;
     if (type === TO_NODE.ping || this.#windowEnd - this.received < WINDOW_BYTES / 2) {
       this.onChange();
@@ -273,6 +275,7 @@ export class Tunnel implements StreamSocket {
     this.output.send(type, flags, mark, payload);
   }
 
+  /** Waits for the proxy to take the remaining output, and releases the stream at a timeout. */
   #linger(phase: "moving" | "closing"): void {
     this.#enterPhase(phase);
     this.#timer = this.#options.clock.after(LEAVE_MS, () => {
@@ -281,6 +284,7 @@ export class Tunnel implements StreamSocket {
     });
   }
 
+  /** The client has left. Records that in the log, and then tells the proxy. */
   #leave(confirmed: number): void {
     if (this.#phase === "leaving") return;
     this.#enterPhase("leaving");

@@ -16,10 +16,16 @@ export const WINDOW_BYTES = 256 * 1024;
 /** The overhead that each frame counts against the output window. */
 export const FRAME_BYTES = 64;
 
+/**
+ * The types of a proxy's frames. Each comment lists the frame's numbers and payload:
+ * - `confirmed`: the client has received the replies to its input up to this offset.
+ * - `sentMs`: the log time at which the proxy sent the frame, as far as the proxy knows.
+ * - `acknowledgedBytes`: the amount of the stream's output from which its window is counted.
+ */
 export const TO_NODE = {
   /** JSON: a Hello. It opens a stream. */
   hello: 1,
-  /** `confirmed, sentMs, taken`, and the client's next bytes. */
+  /** `confirmed, sentMs, acknowledgedBytes`, and the client's next bytes. */
   data: 2,
   /** The client has ended its side. */
   end: 3,
@@ -30,18 +36,19 @@ export const TO_NODE = {
   /** Asks for a report, with the members if the flags are 1. The first probe names the proxy. */
   probe: 6,
   /**
-   * As `data`: the stream should end between two commands, and after the messages published so far.
-   * A fourth number of 1 says that the node need not wait for the log or for silent nodes.
+   * As `data`, plus `isPartial`. Asks the node to end the stream between two commands, after the
+   * messages published so far. If `isPartial` is 1, it need not wait for the log or silent nodes.
    */
   finish: 7,
   /** Ends the attempt. The client may still be connected. */
   reset: 8,
-  /** `bytes`: the output window, by which each stream may run ahead of its `taken`. */
+  /** `bytes`: the output window, by which each stream may exceed its `acknowledgedBytes`. */
   window: 9,
   /** As `data`, and a LogPlace: the former attempt has ended after the messages up to there. */
   takeOver: 10,
 } as const;
 
+/** The types of a node's frames. */
 export const TO_PROXY = {
   /** A Mark, and the next bytes for the client. */
   data: 1,

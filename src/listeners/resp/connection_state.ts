@@ -39,10 +39,10 @@ export class ConnectionState {
     this.#session = session;
   }
 
-  /** FLAG.stays, FLAG.pinned, FLAG.caches, FLAG.subscribed and FLAG.silent. */
+  /** The flags of a mark that follow from the state. wire.ts defines each of them. */
   get flags(): number {
     const { type, tracking, monitor, fieldsets, replyMode, protocol } = this.#session;
-    // A client's ID means nothing on another node.
+    // CLIENT TRACKING REDIRECT names a client's ID, which means nothing on another node.
     const redirects = usesRedirect(this.#session);
     const caches = redirects || (tracking !== undefined && protocol === 3);
     const isPinned = this.#isPinned || type === "slave" || fieldsets.size > 0 ||
@@ -53,9 +53,13 @@ export class ConnectionState {
       (type === "pubsub" ? FLAG.subscribed : 0) | (replyMode === "on" ? 0 : FLAG.silent);
   }
 
-  /** Whether a command that begins now may change the state. */
+  /**
+   * Whether a command that begins now may change the state. Also records if the command makes a
+   * move noticeable or impossible.
+   */
   isChangedBy(command: RunnableCommand | undefined): boolean {
     const { transaction, replyMode, tracking } = this.#session;
+    // Any command ends the effect of CLIENT REPLY SKIP and CLIENT CACHING.
     if (transaction === undefined && (replyMode === "skip" || tracking?.isCaching)) return true;
     if (command?.path !== "local") return false;
     const { name } = command;
@@ -78,16 +82,15 @@ export class ConnectionState {
       before: this.settingsRequests(this.#session.dbNumber),
       after: after.map(encodeRequest).join(""),
     };
-    const isSubscribing = name.endsWith("subscribe");
-    if (isSubscribing && argv.length > 1) {
-      const subscriptions = hasFailed
-        ? []
-        : argv.slice(1).map((each) =>
-          [name.replace("un", ""), each, !name.includes("un")] as const
-        );
-      return { ...change, subscriptions };
+    const isSubscriptionCommand = name.endsWith("subscribe");
+    if (isSubscriptionCommand && argv.length > 1) {
+      const subscribeCommand = name.replace("un", "");
+      const isOn = name === subscribeCommand;
+      const names = hasFailed ? [] : argv.slice(1);
+      return { ...change, subscriptions: names.map((each) => [subscribeCommand, each, isOn]) };
     }
-    if (!isSubscribing && subscription !== undefined && name !== "exec") return change;
+    if (!isSubscriptionCommand && subscription !== undefined && name !== "exec") return change;
+    // EXEC, RESET or an UNSUBSCRIBE without names may have changed any subscription: list them all.
     const subscriptions = SPACES.flatMap((space) =>
       [...subscription?.names(space) ?? []].map((each) => [SUBSCRIBE[space], each, true] as const)
     );
@@ -98,6 +101,7 @@ export class ConnectionState {
   noteEnded(name: string, argv: readonly Bytes[], hasFailed: boolean): void {
     if (name === "script|debug") this.#scriptName = argv[0];
     if (hasFailed) return;
+    // The shortest HELLO that logs in is `HELLO protocol AUTH user password`.
     const logsIn = name === "auth" || (name === "hello" && argv.length > 4);
     // Without a reply, it is unknown whether the login succeeded.
     this.#isPinned ||= logsIn && this.#session.replyMode !== "on";
@@ -106,7 +110,10 @@ export class ConnectionState {
     else if (name === "tenant|use") this.#loginRequests.push(argv);
   }
 
-  /** The requests before the subscriptions. A later SELECT may have run already. */
+  /**
+   * The requests that are replayed before the subscriptions. The caller passes `dbNumber`, because
+   * the session may already have run a later SELECT.
+   */
   settingsRequests(dbNumber: number): Bytes {
     const session = this.#session;
     const { name, protocol, libName, libVersion, tracking, chosenLevels: levels } = session;

@@ -44,7 +44,7 @@ export class Input {
     return this.#queueEntry === undefined ? this.#bytes : 0;
   }
 
-  /** Keeps a request that cannot begin yet. */
+  /** Keeps a request that cannot begin yet. A large one is charged to the memory queue. */
   hold(argv: readonly Bytes[]): void {
     this.heldRequest = argv;
     if (this.#queueEntry === undefined && !this.#awaitsMemory) return;
@@ -128,6 +128,7 @@ export class Input {
     };
     const { arriving } = this.#server.budget;
     const { readableLength } = this.#socket;
+    // Only a Node.js stream has a `readableLength`. If its buffer is empty, it will still fill it.
     const bytes = this.#bytes + (readableLength === 0 ? READ_AHEAD_BYTES : 0);
     if (this.heldRequest !== undefined) return arriving.hold(this.#queueEntry, bytes);
     // The next requests may arrive with the end of this one.

@@ -174,10 +174,12 @@ function accept(
   let proxy: ProxyConnection | undefined;
   socket.on("data", (chunk: Buffer) => {
     if (proxy !== undefined) return proxy.receive(chunk);
-    if (session.traffic.reads > 0 || options.proxies === undefined) return session.receive(chunk);
+    const isFirstChunk = session.traffic.reads === 0;
+    if (!isFirstChunk || options.proxies === undefined) return session.receive(chunk);
     if (beginsWith(chunk, MAGIC_TOO_OLD)) {
       options.proxies.node.onProxyTooOld?.(socket.remoteAddress ?? "this machine");
-      return void socket.destroy();
+      socket.destroy();
+      return;
     }
     if (!beginsWith(chunk, MAGIC)) return session.receive(chunk);
     unregister();

@@ -19,9 +19,12 @@ const MEMORY_WRITES = "@memory-writes";
 
 /** A request that has begun, with the state of its connection after it. */
 interface BegunRequest {
+  /** The input offset at which the request ends. */
   readonly end: number;
+  /** The input offset from which another node would need the input: see `Mark.kept`. */
   readonly kept: number;
   readonly flags: number;
+  /** The log time that the proxy had last sent. */
   readonly sentMs: number;
   readonly dbNumber: number;
   /** The number of setting changes so far that ran without waiting for earlier requests. */
@@ -57,8 +60,8 @@ export class ProxiedSession extends RespSession {
   #pipelinedChangeCount = 0;
   /** The `memoryTimeline` that was last sent to the proxy. */
   #sentTimeline: number | undefined;
-  /** Whether the request that is starting may block. */
-  #mayWait = false;
+  /** Whether the latest request may block, and was already sent to an earlier node. */
+  #isResentBlocking = false;
   /** Whether some of the requests in progress get no reply, so that replies cannot be counted. */
   #hasSilentRequests = false;
   /** Whether a request waits to begin. */
@@ -135,9 +138,10 @@ export class ProxiedSession extends RespSession {
     }
     this.#hasSilentRequests ||= this.replyMode !== "on";
     attempt.isFollowed = end !== received;
-    this.#mayWait = end <= hello.sent && command?.path !== "local" &&
+    this.#isResentBlocking = end <= hello.sent && command?.path !== "local" &&
       command?.waiting?.mayWait(argv) === true;
     const resumedArgv = hello.blocked?.end === end ? hello.blocked.argv : argv;
+    // The input up to `hello.kept` only restores the state, so only local commands may run there.
     const isTaken = end <= hello.kept
       ? this.#restoreTimeline(argv) || (command?.path === "local" && super.execute(argv))
       : attempt.execute(this, resumedArgv, end, /* takesNewNames */ true);
@@ -166,8 +170,9 @@ export class ProxiedSession extends RespSession {
   }
 
   override deliver(reply: Reply, onNoSpace?: OnNoSpace): boolean {
-    // Queue workers recover from a closed connection, but not from an unknown error.
-    if (reply === NOT_KEPT && this.#mayWait) this.close(/* now */ true);
+    // NOT_KEPT: the request has run before, but its reply is lost. Close the client of a blocking
+    // command instead, because job queue workers recover from that, but not from an unknown error.
+    if (reply === NOT_KEPT && this.#isResentBlocking) this.close(/* now */ true);
     if (reply instanceof ErrorReply && this.#changingRequest !== undefined) {
       this.#changingRequest.hasFailed = true;
       // An error during a restore means that the client's password or permissions have changed.
@@ -299,10 +304,10 @@ export class ProxiedSession extends RespSession {
   #mark(change?: StateChange): void {
     if (this.#isRestoring || this.#hasSilentRequests) return;
     const { attempt, hello, received } = this.#tunnel;
-    const count = this.#begunRequests.length - this.unanswered;
-    if (count > 0) {
+    const answeredCount = this.#begunRequests.length - this.unanswered;
+    if (answeredCount > 0) {
       const { changes } = this.#lastAnswered;
-      this.#lastAnswered = this.#begunRequests.splice(0, count)[count - 1];
+      this.#lastAnswered = this.#begunRequests.splice(0, answeredCount)[answeredCount - 1];
       if (changes !== this.#lastAnswered.changes || this.#sentTimeline !== attempt.memoryTimeline) {
         change ??= { before: this.#state.settingsRequests(this.#lastAnswered.dbNumber) };
       }
@@ -310,8 +315,8 @@ export class ProxiedSession extends RespSession {
     const { end: answered, kept, flags } = this.#lastAnswered;
     // While resent input is unanswered, a reply kept from an earlier attempt may still follow.
     const isRepeating = answered < hello.sent && this.blocked === undefined;
-    const isIncomplete = this.idle && !this.#hasHeldRequest && received >= hello.sent;
-    const waits = this.blocked !== undefined || isIncomplete;
+    const awaitsInput = this.idle && !this.#hasHeldRequest && received >= hello.sent;
+    const waits = this.blocked !== undefined || awaitsInput;
     const sentMs = this.pendingLog > 0 ? this.#begunRequests[0]?.sentMs ?? 0 : attempt.sentMs;
     const sinceMs = isRepeating ? 0 : sentMs;
     const staleFlags = FLAG.stale | (attempt.awaitsFence ? FLAG.needsMajority : 0);

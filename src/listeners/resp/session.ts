@@ -53,7 +53,7 @@ const PIPELINE_TOO_LONG = "too long pipeline for the memory of this node: " +
 
 /**
  * A subscriber gets its own copy of a Pub/Sub message only while it has little unsent output. This
- * is the minimum of that threshold: see `#share`.
+ * is the minimum of that threshold: see `#queueSharedMessage`.
  */
 const COPIED_BYTES_MIN = 4096;
 
@@ -137,6 +137,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     return this.#turnOutput.bytes + this.#queue.bytes + this.#socket.writableLength;
   }
 
+  /** Excludes long replies and shared messages, which have their own memory accounts. */
   override get ownBufferBytes(): number {
     const { bytes, replyBytes, messageBytes } = this.#queue;
     return this.#input.ownBytes + this.outputBufferBytes -
@@ -274,8 +275,9 @@ export class RespSession extends Session implements ClientConnection, MessageRea
   #queueSharedMessage(push: Message): boolean {
     const size = messageBytes(push, OUTPUT_CHUNK_BYTES / 2);
     const { budget, sessions, metrics } = this.#server;
-    const shareBytes = budget.plan.limits.messages / 2 / sessions.size;
-    const copiedBytesMax = Math.max(COPIED_BYTES_MIN, shareBytes);
+    // The own copies of all clients together may use half of the memory for messages.
+    const bytesPerClient = budget.plan.limits.messages / 2 / sessions.size;
+    const copiedBytesMax = Math.max(COPIED_BYTES_MIN, bytesPerClient);
     const isShort = size < OUTPUT_CHUNK_BYTES / 2;
     const hasLittleOutput = this.#queue.bytes === 0 &&
       this.outputBufferBytes + size <= copiedBytesMax;
@@ -290,7 +292,8 @@ export class RespSession extends Session implements ClientConnection, MessageRea
       const message = budget.messages.hold(part);
       this.#queue.pushMessage(budget.messages, message);
       bytes += part.length;
-      if (message.holders === 1) allocatedBytes += part.length;
+      const isFirstHolder = message.holders === 1;
+      if (isFirstHolder) allocatedBytes += part.length;
     }
     metrics.bytesOut += bytes;
     this.traffic.bytesOut += bytes;
@@ -518,6 +521,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     const progress = isStuck || hindersOthers ? sentBytes : undefined;
     const stalledMs = this.#stallTimer.read(progress, nowMs);
     if (stalledMs < STALL.closeMs) return;
+    // Reset the timer.
     this.#stallTimer.read(undefined, nowMs);
     if (isStuck) this.#endPipeline();
     else this.#closeForUnreadOutput();

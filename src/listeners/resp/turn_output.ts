@@ -43,7 +43,11 @@ export class TurnOutput {
     const { memory, used } = shared;
     const endMax = Math.min(SHARED_BYTES, used + OUTPUT_CHUNK_BYTES);
     const end = writeReply(memory, used, endMax, reply, protocol);
-    if (end === NO_SPACE) return endMax === SHARED_BYTES && this.#addUnencoded(reply, protocol);
+    if (end === NO_SPACE) {
+      const isBufferFull = endMax === SHARED_BYTES;
+      return isBufferFull ? this.#addUnencoded(reply, protocol) : false;
+    }
+    // A client's range must be contiguous, but another client may have written after it.
     if (this.#end !== used) this.#copyOutOfShared();
     if (this.#end === 0) {
       this.#start = used;

@@ -98,7 +98,8 @@ export class Archive {
   async ranges(log: StoredLog): Promise<Range[]> {
     const ranges: Range[] = [];
     for (const { index, timeMs } of this.snapshots) {
-      if (index <= (ranges.at(-1)?.to.index ?? -1)) continue;
+      const isInLastRange = index <= (ranges.at(-1)?.to.index ?? -1);
+      if (isInLastRange) continue;
       const from = { index, timeMs };
       ranges.push({ from, to: await this.end(log, from) });
     }
@@ -143,6 +144,7 @@ export class Archive {
   ): AsyncGenerator<R> {
     const size = ({ bytes }: StoredObject) => bytes;
     const fetched = prefetchInOrder(items, ({ name }) => this.#objects.fetch(name), size);
+    // The opened size is unknown. Counting each object as the whole limit opens only one ahead.
     return prefetchInOrder(fetched, open, () => AHEAD_BYTES_MAX);
   }
 }

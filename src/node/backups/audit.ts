@@ -81,6 +81,7 @@ export async function findContinuation(
   }
   const segments = await log.segments({ first: last - COMPARED_ENTRIES + 1, last });
   try {
+    // Reading the descriptor throws if it is damaged or needs another key.
     await objects.snapshot(snapshot.descriptor!);
     for (const { name, last } of segments.toReversed()) {
       const sealed = await objects.fetch(name);

@@ -91,7 +91,8 @@ async function* plainChunks(
   sealer: Sealer,
 ): AsyncGenerator<Uint8Array> {
   const head = await input.read(MAGIC.length);
-  if (head.toString("latin1") !== MAGIC) {
+  const isEncrypted = head.toString("latin1") === MAGIC;
+  if (!isEncrypted) {
     if (start === 0) yield head;
     else input.position = start;
     for (;;) {
@@ -100,6 +101,7 @@ async function* plainChunks(
       yield chunk;
     }
   }
+  // `at` is the chunk's offset in the plain bytes.
   for (let at = 0;; at += CHUNK_BYTES) {
     const prefix = await input.read(LENGTH_BYTES);
     if (prefix.length < LENGTH_BYTES) return;

@@ -20,11 +20,11 @@ import type { Shipper } from "./shipper.ts";
 import type { BackupSource, SourceSnapshot } from "./source.ts";
 
 /**
- * An audit lists the backup location to detect lost objects. It is due after this multiple of
- * `logEveryMs`.
+ * An audit lists the backup location to detect lost objects. The base pause between audits is this
+ * multiple of `logEveryMs`.
  */
 const AUDIT_INTERVALS = 15;
-/** The upper limit of that pause, and the lower limit of the pause between idle audits. */
+/** The longest pause between audits, and the shortest between the idle audits of `isAuditDue`. */
 const AUDIT_MS_MAX = 600_000;
 /** The pause between audits grows by its base length for every this many objects in the listing. */
 const AUDIT_OBJECTS = 2000;
@@ -139,11 +139,11 @@ export class ChainWriter {
    * location.
    */
   get sample(): string | undefined {
-    const first = this.shipper.firstSegment;
-    if (this.snapshot === undefined || (first === undefined && !this.#hasPublished)) {
-      return undefined;
-    }
-    return this.#hasPublished || first!.bytes > SAMPLE_BYTES_MAX ? this.#descriptor : first!.name;
+    if (this.snapshot === undefined) return undefined;
+    if (this.#hasPublished) return this.#descriptor;
+    const segment = this.shipper.firstSegment;
+    if (segment === undefined) return undefined;
+    return segment.bytes > SAMPLE_BYTES_MAX ? this.#descriptor : segment.name;
   }
 
   /** Starts a snapshot, if one is due. The result never rejects. */

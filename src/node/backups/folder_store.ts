@@ -12,7 +12,7 @@ import type { BackupStore, StoredObject, StoreSpace } from "./store.ts";
 const TEMPORARY = /^\.tmp-/;
 /** How many files of a listing are passed to `stat` concurrently. */
 const STAT_BATCH = 64;
-/** The limit on the size of `#directories`. */
+/** The limit on the size of `#knownDirectories`. */
 const DIRECTORIES_MAX = 16;
 
 /** Backups in a directory, such as a mounted disk or share. */
@@ -51,7 +51,7 @@ export class FolderStore implements BackupStore {
       await this.#removeEmptyParents(name);
       throw error;
     });
-    // Sync the parent of each new directory, which holds its entry.
+    // Sync the parent of each new directory. `top` is the highest one that `mkdir` has created.
     for (let at = directory; top !== undefined && at.length >= top.length; at = dirname(at)) {
       await syncDirectory(dirname(at));
     }
@@ -98,6 +98,7 @@ export class FolderStore implements BackupStore {
     return found;
   }
 
+  /** Yields the files below a directory whose names sort after `after`, in order. */
   async *#listBelow(directory: string, after: string): AsyncGenerator<StoredObject> {
     const first = after.startsWith(directory) ? after.slice(directory.length).split("/")[0] : "";
     const names = await unlessMissing(sortedNames(join(this.#path, directory), first));

@@ -52,8 +52,12 @@ export interface SnapshotRef {
 const CHAIN = /^([0-9a-f]{32})(?:-([1-9]\d*))?$/;
 const SEGMENT = /\/log\/\d+\/(\d+)-(\d+)-(\d+)-([0-9a-f]+)-(\d+)-[0-9a-f]+$/;
 const SEGMENT_OF_CHAIN_0 = /\/log\/\d+-\d\d-\d\d\/(\d+)-(\d+)-(\d+)-[0-9a-f]+$/;
-/** Groups: directory, term, index, time, log time, "s" for a descriptor, part number or count. */
-const SNAPSHOT = /^(.*\/(\d+)-(\d+)-(\d+)(?:-(\d+)-[0-9a-f]+)?\/)part(s?)(?:-(\d+))?-[0-9a-f]+$/;
+/**
+ * The first groups are the directory, and within it the term, index, time and log time. The file is
+ * `part-NUMBER`, or for the descriptor `parts-NUMBER` with the number of parts.
+ */
+const SNAPSHOT =
+  /^(.*\/(\d+)-(\d+)-(\d+)(?:-(\d+)-[0-9a-f]+)?\/)(?<file>parts?)(?:-(?<number>\d+))?-[0-9a-f]+$/;
 const INDEX_DIGITS = 16;
 /**
  * A segment's directory is named by this many leading digits of its last index, so that a directory
@@ -110,7 +114,8 @@ function parseSegment(object: StoredObject): SegmentRef | undefined {
   const match = SEGMENT.exec(object.name);
   if (match !== null) {
     const [, last, first, term, , endMs] = match.map(Number);
-    return { ...object, first, last, author: { term, id: match[4] }, endMs };
+    const id = match[4];
+    return { ...object, first, last, author: { term, id }, endMs };
   }
   const [, term, first, last] = SEGMENT_OF_CHAIN_0.exec(object.name)?.map(Number) ?? [];
   if (last === undefined) return undefined;
@@ -143,15 +148,16 @@ export async function listSnapshots(store: BackupStore, chain: Chain): Promise<S
   for await (const object of store.list(`${chainDirectory(chain)}snapshots/`)) {
     const match = SNAPSHOT.exec(object.name);
     if (match === null) continue;
-    if (!directories.has(match[1])) directories.set(match[1], []);
-    directories.get(match[1])!.push({ object, match });
+    const [, directory] = match;
+    if (!directories.has(directory)) directories.set(directory, []);
+    directories.get(directory)!.push({ object, match });
   }
   return [...directories.values()].map((found): SnapshotRef => {
     const [, directory, term, index, timeMs, logTimeMs] = found[0].match;
-    const descriptor = found.find(({ match }) => match[6] === "s");
-    const parts = found.filter(({ match }) => match[6] === "");
+    const descriptor = found.find(({ match }) => match.groups!.file === "parts");
+    const parts = found.filter(({ match }) => match.groups!.file === "part");
     // Descriptors of chain 0 do not name the number of parts.
-    const count = Number(descriptor?.match[7] ?? parts.at(-1)?.match[7]);
+    const count = Number(descriptor?.match.groups!.number ?? parts.at(-1)?.match.groups!.number);
     return {
       directory,
       term: Number(term),

@@ -94,6 +94,7 @@ export class Mount {
    */
   async #isMountedOver(identity: string): Promise<boolean> {
     const device = Number.parseInt(identity.slice(this.#path.length + 1));
+    // Walk up to the recorded device. A directory on the way there belongs to another file system.
     let isCovered = false;
     for (let at = this.#path;; at = dirname(at)) {
       const stats = await unlessMissing(stat(at));
@@ -116,6 +117,7 @@ export class Mount {
 /** The mount points in a table with the format of fstab; none if it cannot be read. */
 async function mountPoints(table: string): Promise<string[]> {
   const text = await readFile(table, "utf8").catch(() => "");
+  // The mount point is the second field of a line that is no comment. \040 stands for a space.
   return Array.from(
     text.matchAll(/^[ \t]*[^#\s]\S*[ \t]+(\/\S*)/gm),
     ([, point]) => point.replaceAll("\\040", " ").replace(/(?<=.)\/+$/, ""),

@@ -80,6 +80,7 @@ export async function prune(options: PruneOptions): Promise<SnapshotRef | undefi
     for (const { name } of each.parts) await remove(name);
     absences.finishedSnapshots.delete(each.directory);
   }
+  // The index from which a chain's log is kept: 0 keeps all of the log, and Infinity none.
   const firstKeptIndex = (chain: Chain): number => {
     if (chain === base?.chain) return base.index;
     if (chain.number < (base?.chain.number ?? 0)) return Infinity;
@@ -95,10 +96,11 @@ export async function prune(options: PruneOptions): Promise<SnapshotRef | undefi
     if (endIndex <= 0) continue;
     for await (const { name, last } of listSegments(store, chain)) {
       if (last < endIndex) await remove(name);
+      // The segments are listed in order, except in chain 0.
       else if (chain.number > 0) break;
     }
     if (chain.number > 0 || chain === base?.chain) continue;
-    // Chain 0 has the layout of earlier releases. Delete its catalog too.
+    // Chain 0, with the layout of earlier releases, is now empty. Delete its catalog too.
     for await (const { name } of store.list(`${chainDirectory(chain)}pages/`)) await remove(name);
     for await (const { name } of store.list("manifests/")) {
       if (name.startsWith(`manifests/${chain.cluster}-`)) await remove(name);
@@ -148,7 +150,7 @@ export function snapshotsToKeep<T extends { readonly logTimeMs: number }>(
     let lastPeriod = -Infinity;
     for (const snapshot of snapshots) {
       const period = Math.floor(snapshot.logTimeMs / periodMs);
-      if (period > lastPeriod && period > currentPeriod - count - 1) firstOfPeriod.add(snapshot);
+      if (period > lastPeriod && period >= currentPeriod - count) firstOfPeriod.add(snapshot);
       lastPeriod = Math.max(lastPeriod, period);
     }
   }

@@ -73,10 +73,12 @@ export class CredentialCache {
     try {
       this.#current = await this.#load();
     } catch (error) {
+      // Keep using the current credentials if they have an expiry that is still ahead.
       if ((this.#current?.expiresMs ?? 0) <= this.#clock.wallMs()) throw error;
     }
     const current = this.#current!;
     const nowMs = this.#clock.wallMs();
+    // NaN: the credentials have no expiry.
     const leftMs = (current.expiresMs ?? NaN) - nowMs;
     const usableMs = Math.max(RENEW_PAUSE_MS_MIN, leftMs / 2, leftMs - RENEW_BEFORE_MS);
     this.#renewMs = nowMs + (Number.isNaN(leftMs) ? REREAD_MS : usableMs);

@@ -206,7 +206,7 @@ export class S3Store implements BackupStore {
     this.#retryAfter = { endMs, reason: `${reason}; retry after ${Math.ceil(pauseMs / 1000)} s` };
   }
 
-  /** Throws S3Error if another attempt is useless. */
+  /** Throws S3Error if another attempt is useless. After any other error, `#send` retries. */
   async #attempt<T>(request: S3Request<T>, attempt: number): Promise<T> {
     const { method, url, body } = request;
     const { region } = this.#options.location;
@@ -239,10 +239,13 @@ export class S3Store implements BackupStore {
     const xml = errorDocument(answer);
     const reason = errorReason(status, xml);
     this.#recordRetryAfter(response.headers, reason);
-    const actual = response.headers.get("x-amz-bucket-region") ?? childText(xml, "Region") ??
+    // A request for the wrong region is answered with the right one, in one of three places.
+    const bucketRegion = response.headers.get("x-amz-bucket-region") ?? childText(xml, "Region") ??
       /\bs3[.-]([a-z]{2}(?:-[a-z]+)+-\d+)\./.exec(childText(xml, "Endpoint") ?? "")?.[1] ?? region;
-    if (actual !== region && /^[\w-]{1,40}$/.test(actual) && [301, 307, 400].includes(status)) {
-      const remedy = `the bucket is in ${actual}, not in ${region}: set --backup-region ${actual}`;
+    const isOtherRegion = bucketRegion !== region && /^[\w-]{1,40}$/.test(bucketRegion);
+    if (isOtherRegion && [301, 307, 400].includes(status)) {
+      const remedy =
+        `the bucket is in ${bucketRegion}, not in ${region}: set --backup-region ${bucketRegion}`;
       throw new S3Error(`${remedy} (${reason})`, status);
     }
     const isExpired = /\b(ExpiredToken|InvalidToken|TokenRefreshRequired):/.test(reason);

@@ -71,29 +71,29 @@ export function makeSealer(secrets: readonly Uint8Array[] = []): Sealer {
   const keys = secrets.map((secret) =>
     crypto.subtle.importKey("raw", new Uint8Array(secret), "AES-GCM", false, ["encrypt", "decrypt"])
   );
-  const isEncrypted = keys.length > 0;
+  const hasKeys = keys.length > 0;
   return {
     async seal(content) {
       const packing = HAS_ZSTD ? "zstd" : "gzip";
       const packed = await pack(content);
-      const { text } = HEADS.find((h) => h.packing === packing && h.isEncrypted === isEncrypted)!;
+      const { text } = HEADS.find((h) => h.packing === packing && h.isEncrypted === hasKeys)!;
       const head = Buffer.from(text);
-      if (!isEncrypted) return joinAndFree([head, packed]);
+      if (!hasKeys) return joinAndFree([head, packed]);
       const iv = crypto.getRandomValues(new Uint8Array(NONCE_BYTES));
       const sealed = await crypto.subtle.encrypt({ name: "AES-GCM", iv }, await keys[0], packed);
       freeMemory(packed);
       return joinAndFree([head, iv, new Uint8Array(sealed)]);
     },
     async isCurrent(bytes) {
-      if (headOf(bytes)?.isEncrypted !== isEncrypted) return false;
-      return !isEncrypted || await decrypt(keys.slice(0, 1), bytes) !== undefined;
+      if (headOf(bytes)?.isEncrypted !== hasKeys) return false;
+      return !hasKeys || await decrypt(keys.slice(0, 1), bytes) !== undefined;
     },
     async open(bytes) {
       const head = headOf(bytes);
       if (head === undefined) {
         throw new BackupError("an object is not Balsa's, or of a newer release");
       }
-      if (head.isEncrypted && !isEncrypted) {
+      if (head.isEncrypted && !hasKeys) {
         throw new KeyError("it is encrypted: name its key with --backup-key-file");
       }
       const packed = head.isEncrypted ? await decrypt(keys, bytes) : bytes.subarray(HEAD_BYTES);
@@ -122,8 +122,8 @@ function joinAndFree(parts: readonly Uint8Array[]): Uint8Array {
 /** Compresses with zstd, or with gzip if the runtime has no zstd. */
 async function pack(content: Uint8Array): ReturnType<typeof compress.gzip> {
   // Large output chunks mean few calls to the compression thread.
-  const output = Math.min(OUTPUT_BYTES_MAX, Math.max(OUTPUT_BYTES_MIN, content.length / 4));
-  const chunkSize = Math.ceil(output);
+  const expectedBytes = Math.ceil(content.length / 4);
+  const chunkSize = Math.min(OUTPUT_BYTES_MAX, Math.max(OUTPUT_BYTES_MIN, expectedBytes));
   return compress.zstd === undefined
     ? await compress.gzip(content, { ...GZIP, chunkSize })
     : await compress.zstd(content, { params: ZSTD, chunkSize });

@@ -36,12 +36,13 @@ export async function groupClusters(location: BackupObjects): Promise<LocatedClu
     });
     rosters.set(chain.cluster, roster);
   }
-  const sorted = [...rosters.values()].filter((each) => each !== undefined)
+  const byVersion = [...rosters.values()].filter((each) => each !== undefined)
     .sort((a, b) => a.version - b.version);
+  // A cluster without a roster of its own belongs to the set of the latest roster that lists it.
   const setOf = (cluster: string) =>
-    (rosters.get(cluster) ?? sorted.findLast(({ shards }) => shards.includes(cluster)))?.id;
+    (rosters.get(cluster) ?? byVersion.findLast(({ shards }) => shards.includes(cluster)))?.id;
   const idsIn = (id?: string) => [...rosters.keys()].filter((each) => setOf(each) === id).sort();
-  const latest = new Map(sorted.map((roster) => [roster.id, roster]));
+  const latest = new Map(byVersion.map((roster) => [roster.id, roster]));
   return {
     sets: [...latest.values()].map((roster) => ({ ...roster, stored: idsIn(roster.id) })),
     singles: idsIn(undefined),

@@ -98,8 +98,11 @@ export class StoredLog {
         each.first <= segment.first && segment.first <= each.last &&
         compareAuthors(each.author, segment.author) === 0
       );
-      if (run === undefined || segment.first > Math.min(last, segment.last)) continue;
-      if (run.last < first) continue;
+      // A segment outside every run was superseded by a later author.
+      if (run === undefined) continue;
+      const isIdleMarker = segment.first > segment.last;
+      const isOutsideSpan = segment.first > last || run.last < first;
+      if (isIdleMarker || isOutsideSpan) continue;
       found.push({ ...segment, last: Math.min(segment.last, run.last) });
       missingEntries -= Math.min(segment.last, run.last, last) - Math.max(segment.first, first) + 1;
       if (missingEntries === 0) break;
@@ -124,7 +127,8 @@ class Listing {
     const { author, first, last, endMs = 0 } = segment;
     this.bytes += segment.bytes;
     this.objectCount++;
-    if (first > last) {
+    const isIdleMarker = first > last;
+    if (isIdleMarker) {
       this.idleMs.set(last, Math.max(endMs, this.idleMs.get(last) ?? 0));
       return;
     }
@@ -145,6 +149,7 @@ class Listing {
  * change both wrote the same entries, but a copy of a node may have written different ones.
  */
 function resolveOverlaps(runs: readonly Run[]): Run[] {
+  // Work backwards from the last run of the latest author.
   const history: Run[] = [];
   let rest = runs.toSorted((a, b) => compareAuthors(b.author, a.author) || b.last - a.last);
   let next: Run | undefined = rest[0];

@@ -136,6 +136,7 @@ export class TermWriter implements ChainOwner {
   /** Whether the last attempt has failed, or the chain that is needed cannot be started now. */
   get isStuck(): boolean {
     const { clock, source } = this.#options;
+    // A new chain must wait for its backoff, and for a majority to confirm this leader.
     const mustWait = clock.monotonicMs() < this.#newChains.nextMs ||
       source.confirmedMs() === -Infinity;
     return this.failures > 0 || this.#isBackupElsewhere ||
@@ -176,6 +177,7 @@ export class TermWriter implements ChainOwner {
     this.pruner.end();
   }
 
+  /** Counts a failure, and returns when to try again. The pause doubles with each failure. */
   recordFailure(): number {
     const { clock, logEveryMs } = this.#options;
     const waitMs = Math.min(logEveryMs, 1000) * 2 ** Math.min(++this.failures, 10);
@@ -289,7 +291,8 @@ export class TermWriter implements ChainOwner {
     if (found.kind === "unusable") return this.#enterState(found);
     const end = await findContinuation(objects, found, source.log);
     this.#throwIfEnded();
-    if ("kind" in end) return this.#enterState(end);
+    const isUnusable = "kind" in end;
+    if (isUnusable) return this.#enterState(end);
     const { chain, snapshot, log: { objectCount } } = found;
     const shipper = new Shipper(objects, source, { chain, author: this.author, end });
     this.pruner.onSnapshotFinished(snapshot.directory);
@@ -328,16 +331,16 @@ export class TermWriter implements ChainOwner {
     const { index } = source.applied();
     // Entries applied meanwhile wait for the next round, because each segment costs a write.
     if (shipper.position >= this.#round.untilIndex) this.#round.untilIndex = index;
-    const idleMarkMs = nowMs + Math.max(IDLE_MARK_MS, logEveryMs);
+    const nextIdleMarkMs = nowMs + Math.max(IDLE_MARK_MS, logEveryMs);
     if (shipper.position < index) {
-      this.#idleMarkDueMs = idleMarkMs;
+      this.#idleMarkDueMs = nextIdleMarkMs;
       if (!await shipper.ship()) return this.#abandon(chain, COMPACTED);
     } else if (nowMs >= this.#idleMarkDueMs && source.log.lastIndex === shipper.position) {
       // Date the marker at the last confirmation of this node's leadership, because another leader
       // may have committed entries since.
       const unconfirmedMs = nowMs - source.confirmedMs();
       if (unconfirmedMs < IDLE_MARK_MS) await shipper.markIdle(timeOfDayMs(source) - unconfirmedMs);
-      this.#idleMarkDueMs = idleMarkMs;
+      this.#idleMarkDueMs = nextIdleMarkMs;
     }
     await chain.probe(nowMs);
     this.#throwIfEnded();

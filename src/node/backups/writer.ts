@@ -86,6 +86,7 @@ export class BackupWriter {
     const foundMargin = this.#location.countVotersWith("found") -
       this.#location.countVotersWith("missing");
     const problem = writer.problem ?? (foundMargin < 0 ? NOT_SHARED : undefined);
+    // The voters that have not checked the location yet could still outvote those that found it.
     const isUnconfirmed = problem === undefined &&
       foundMargin < this.#location.countVotersWith("unchecked");
     if (isNew && (writer.isTakingOver || isUnconfirmed)) {
@@ -94,6 +95,7 @@ export class BackupWriter {
     let error = isUnconfirmed ? UNCONFIRMED : problem;
     error ??= this.#isLate ? "the backup lacks recent writes" : "";
     const { lowSpace } = writer;
+    const isSlow = error !== "" && error !== NOT_SHARED && writer.isWorking;
     return {
       place,
       intervalMs,
@@ -105,7 +107,7 @@ export class BackupWriter {
       },
       failures: error === "" ? 0 : Math.max(1, writer.failures),
       error,
-      ...error !== "" && error !== NOT_SHARED && writer.isWorking && { isSlow: true },
+      ...isSlow && { isSlow: true },
       ...lowSpace && { lowSpace },
     };
   }
@@ -142,6 +144,7 @@ export class BackupWriter {
 
   tick(nowMs: number, { isLeader, term }: Leadership): void {
     const { source, objects } = this.#options;
+    // A new leader writes only once it has applied an entry of its own term.
     const mayWrite = isLeader && source.applied().term === term && this.#phase !== "stopped";
     if (mayWrite && this.#termWriter?.author.term !== term) {
       this.#termWriter?.end();

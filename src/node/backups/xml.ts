@@ -27,6 +27,7 @@ export async function rootInSlices(xml: string, repeated: string): Promise<XmlEl
   const start = xml.indexOf(tag);
   const end = xml.lastIndexOf(tag);
   if (end - start < SLICE_CHARS) return rootOf(xml);
+  // Parse the document with a placeholder for all but the last of those children.
   const root = rootOf(`${xml.slice(0, start)}<${PLACEHOLDER}/>${xml.slice(end)}`);
   const [placeholder] = childrenNamed(root, PLACEHOLDER);
   // A cut may fall within a comment or a nested element. In that case, parse the whole text.

@@ -146,6 +146,7 @@ export class HttpGateway {
    * that does not read the rest of its stream is disconnected.
    */
   stop(): Promise<void> {
+    // The first call ends the streams now. A later call waits for the requests then in progress.
     void this.app.stop();
     const responsesSent = () => this.app.stop().then(() => sleep(SYSTEM_CLOCK, ANSWER_SENT_MS));
     const readersStopped = this.#backupReaders.map((reader) => reader?.stop());

@@ -30,13 +30,13 @@ export function makeHttpUsers(
   core: Pick<NodeCore, "connections" | "tenants">,
   nodePassword: Bytes,
 ): HttpUsers {
-  const access = () => core.connections?.access;
+  const accessControl = () => core.connections?.access;
   // There may be thousands of databases, so they are listed once for each version of a user.
   const databasesByUser = new WeakMap<User, Readonly<{ count: number; all: readonly number[] }>>();
   const accessOf = (name: Bytes): Access => {
-    const rules = access()?.restrictionOf(name);
+    const rules = accessControl()?.restrictionOf(name);
     if (rules === undefined) return "all";
-    const count = access()!.databaseCount;
+    const count = accessControl()!.databaseCount;
     let cached = databasesByUser.get(rules);
     if (cached?.count !== count) {
       cached = { count, all: databasesOf(rules, count) };
@@ -56,17 +56,17 @@ export function makeHttpUsers(
       if (calls.some(changesUsers)) return "users";
       return calls.some((call) => core.connections?.logins.changesCluster(call)) ? "data" : "none";
     },
-    disabledCommandError: (argv) => access()?.refusalIfDisabled(argv),
+    disabledCommandError: (argv) => accessControl()?.refusalIfDisabled(argv),
     whyProtected(origin) {
-      const error = access()?.unauthenticatedError(origin);
+      const error = accessControl()?.unauthenticatedError(origin);
       return error === NOT_AUTHENTICATED ? undefined : error;
     },
     anonymousAccess(origin) {
-      const isRequired = access()?.needsPassword(origin) ?? nodePassword !== "";
+      const isRequired = accessControl()?.needsPassword(origin) ?? nodePassword !== "";
       return isRequired ? "none" : accessOf(DEFAULT_USER_NAME);
     },
     accessOfToken(token, origin) {
-      const control = access();
+      const control = accessControl();
       if (isTenantPassword(token)) {
         const tenant = core.tenants?.withPassword(token);
         return tenant === undefined ? "none" : { tenant, databases: TENANT_DATABASES };
@@ -82,9 +82,9 @@ export function makeHttpUsers(
         control.checkPassword(DEFAULT_USER_NAME, token, origin);
       return isPassword ? accessOf(DEFAULT_USER_NAME) : "none";
     },
-    refusal: (sender, argv, db) => senderRefusal(access(), sender, argv, db),
+    refusal: (sender, argv, db) => senderRefusal(accessControl(), sender, argv, db),
     readableDatabases({ user }) {
-      const control = access();
+      const control = accessControl();
       if (user === undefined || control?.readsAllKeys(user, UNNAMED_DATABASE)) return "all";
       const named = control?.user(user)?.selectors.flatMap(({ databases }) => databases ?? []);
       return new Set(named?.filter((db) => control?.readsAllKeys(user, db)));

@@ -112,10 +112,10 @@ export class HealthMonitor {
       const reported = this.#reports.get(member.id)?.facts;
       const facts = isSelf ? this.#releaseAndPorts() : reported;
       const applied = isSelf ? bareStatus.applied : reported?.applied ?? member.match ?? 0;
-      const isEmpty = member.isConnected && !member.isLeader && isLoading(member.id, applied);
+      const awaitsData = member.isConnected && !member.isLeader && isLoading(member.id, applied);
       return {
         ...member,
-        ...isEmpty && { isLoading: true as const },
+        ...awaitsData && { isLoading: true as const },
         release: facts?.release,
         consolePorts: facts?.consolePorts,
       };
@@ -175,8 +175,10 @@ export class HealthMonitor {
   #sendReportIfDue(nowMs: number): void {
     const { loop: { group }, core } = this.#options;
     const isDue = nowMs - this.#lastSent.atMs >= REPORT_REPEAT_MS;
-    if (isDue) this.#checkDisk();
-    if (isDue) group.commandLimit.review();
+    if (isDue) {
+      this.#checkDisk();
+      group.commandLimit.review();
+    }
     if (memberIds(group.raft.configuration).length === 1) return;
     const status = core.cluster.view(group).status();
     const { term, leader, nodeId, commit, members, backup, problems = [] } = status;
@@ -254,6 +256,7 @@ export class HealthMonitor {
       if (isBackupIndexKnown) backup?.onLeaderReport(index);
       backup?.onLeaderSample(report.verdict.term, report.verdict.backupSample);
     }
+    // Other parts of the node use the reports too.
     const { applied, digest, commandMemoryBytes, isDiskStalled } = report.facts;
     group.diskStall.recordPeerIndex(from, applied);
     group.slowDisk.recordPeerIndex(from, applied, group.monotonicMs());

@@ -417,15 +417,15 @@ function* versionProblems(input: HealthInput): Problems {
  */
 function* limitProblems(input: HealthInput): Problems {
   const reporting = recentReports(input);
-  const byMessage = new Map<string, { problem: Problem; at: MemberView[] }>();
+  const byMessage = new Map<string, { problem: Problem; members: MemberView[] }>();
   for (const [member, own] of reporting) {
     for (const each of limitProblemsOfNode(own)) {
-      const at = [...byMessage.get(each.message)?.at ?? [], member];
-      byMessage.set(each.message, { problem: each, at });
+      const members = [...byMessage.get(each.message)?.members ?? [], member];
+      byMessage.set(each.message, { problem: each, members });
     }
   }
-  for (const { problem, at } of byMessage.values()) {
-    const where = at.length === reporting.length ? "" : ` on ${listOf(at)}`;
+  for (const { problem, members } of byMessage.values()) {
+    const where = members.length === reporting.length ? "" : ` on ${listOf(members)}`;
     yield { ...problem, message: problem.message + where };
   }
 }
@@ -520,6 +520,7 @@ function snapshotRemedy(input: HealthInput, blocked: MemberView): string {
 /** The voters and shards that have the leader's `--backup-to`, but not its location. */
 function* backupLocationProblems(input: HealthInput): Problems {
   const { leader, backup } = input.status;
+  // These checks apply only while the leader's own backup works.
   if (backup?.failures !== 0) return;
   for (const [member, { backupPlace, backupFinding = "found" }] of recentReports(input)) {
     const { id, role } = member;

@@ -198,22 +198,24 @@ class HeadParser {
 
   /** Parses a head, which ends with the CRLF of its last line. Throws HttpSyntaxError. */
   parse(text: Bytes): RequestHead {
+    // The first line is `METHOD TARGET HTTP/1.x`.
     const end = text.indexOf("\r\n");
     const methodEnd = text.indexOf(" ");
     const targetEnd = end - VERSION_PREFIX.length - 1;
     const method = text.slice(0, methodEnd);
     const target = text.slice(methodEnd + 1, targetEnd);
-    const version = text.charCodeAt(end - 1);
+    const minorVersion = text.charCodeAt(end - 1);
     const isValid = methodEnd < targetEnd && text.startsWith(VERSION_PREFIX, targetEnd) &&
-      version >= ZERO && version <= NINE && METHOD.test(method) && TARGET.test(target);
+      minorVersion >= ZERO && minorVersion <= NINE && METHOD.test(method) && TARGET.test(target);
     if (!isValid) throw notHttp(text.slice(0, end));
-    if (text.length - end - 2 !== this.#cachedBlock.length || !text.endsWith(this.#cachedBlock)) {
-      const block = text.slice(end + 2);
+    const blockAt = end + "\r\n".length;
+    if (text.length - blockAt !== this.#cachedBlock.length || !text.endsWith(this.#cachedBlock)) {
+      const block = text.slice(blockAt);
       this.#cachedHeaders = parseHeaders(block);
       this.#cachedBlock = block;
     }
     const headers = this.#cachedHeaders;
-    const isHttp10 = version === ZERO;
+    const isHttp10 = minorVersion === ZERO;
     if (isHttp10 && headers.bodyLength === "chunked") {
       throw new HttpSyntaxError("a body in chunks with HTTP/1.0");
     }

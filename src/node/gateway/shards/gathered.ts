@@ -64,13 +64,16 @@ export async function flush(request: ShardedRequest, { argv, wrap }: Unwrapped):
   if (probeError !== undefined) return probeError;
   const outcomes: Reply[] = [];
   return await request.retryDuringMoves(async (round) => {
+    // Each round needs its own idempotency key, or it would only get the last round's reply.
     const suffix = round === 0 ? "" : `\0r${round}`;
     const { replies, isWhole } = await askAll(request, wrap(argv, suffix));
-    const finals = replies.filter((each) =>
+    // A shard that is taking over slots is asked again in the next round.
+    const definiteReplies = replies.filter((each) =>
       !(each instanceof ErrorReply && each.text === TAKING_OVER.text)
     );
-    pushAll(outcomes, finals);
-    return writeError(outcomes) ?? (isWhole && finals.length === replies.length ? OK : undefined);
+    pushAll(outcomes, definiteReplies);
+    return writeError(outcomes) ??
+      (isWhole && definiteReplies.length === replies.length ? OK : undefined);
   }) ?? writeError([...outcomes, STILL_MOVING])!;
 }
 

@@ -19,6 +19,7 @@ export function firstError(replies: readonly Reply[]): ErrorReply | undefined {
 /** The error of a write in several parts. It is UNKNOWN if any part may have had an effect. */
 export function writeError(replies: readonly Reply[]): ErrorReply | undefined {
   const error = firstError(replies);
+  // 0 is the reply of a DEL that found none of its keys.
   const hasNoEffect = (reply: Reply) =>
     reply === 0 || (reply instanceof ErrorReply && !reply.text.startsWith("UNKNOWN "));
   if (error === undefined || replies.every(hasNoEffect)) return error;
@@ -73,17 +74,20 @@ export function joinTenants(
   });
 }
 
-/** Its groups make a row: 0 database, 1 keys, 2 keys with a TTL, 3 average TTL, 4 subexpiry. */
 const KEYSPACE_LINE = /^db(\d+):keys=(\d+),expires=(\d+),avg_ttl=(\d+),subexpiry=(\d+)\r\n/gm;
 
 /** INFO: the text of the first reply, with the keyspace section summed over all shards. */
 export function joinKeyspaces(replies: readonly Reply[]): Reply {
   const texts = (replies as readonly VerbatimReply[]).map(({ text }) => text);
   const rows = texts.flatMap((text) => [...text.matchAll(KEYSPACE_LINE)])
-    .map((match) => match.slice(1).map(Number)).sort(([a], [b]) => a - b);
-  const lines = [...Map.groupBy(rows, ([db]) => db)].map(([db, dbRows]) => {
-    const [keys, expires, hashes] = [1, 2, 4].map((at) => sum(dbRows.map((row) => row[at])));
-    const ttl = Math.round(sum(dbRows.map((row) => row[2] * row[3])) / (expires || 1));
+    .map((match) => match.map(Number))
+    .map(([, db, keys, expires, averageTtl, hashes]) => ({ db, keys, expires, averageTtl, hashes }))
+    .sort((a, b) => a.db - b.db);
+  const lines = [...Map.groupBy(rows, ({ db }) => db)].map(([db, dbRows]) => {
+    const keys = sum(dbRows.map((row) => row.keys));
+    const expires = sum(dbRows.map((row) => row.expires));
+    const hashes = sum(dbRows.map((row) => row.hashes));
+    const ttl = Math.round(sum(dbRows.map((row) => row.expires * row.averageTtl)) / (expires || 1));
     return `db${db}:keys=${keys},expires=${expires},avg_ttl=${ttl},subexpiry=${hashes}\r\n`;
   });
   const text = texts[0].replace(KEYSPACE_LINE, "").replace("# Keyspace\r\n", `$&${lines.join("")}`);

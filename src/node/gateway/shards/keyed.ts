@@ -65,7 +65,8 @@ export async function runKeyed(
         store(request, parts, replies);
       }));
       pendingParts = pendingParts.filter(({ reply }) => reply === undefined);
-      return pendingParts.length === 0 || undefined;
+      // Undefined asks for another attempt.
+      return pendingParts.length === 0 ? true : undefined;
     });
     if (!isDone) break;
   }

@@ -66,7 +66,8 @@ export class ShardedRequest {
    */
   get options(): SenderOptions {
     const user = this.#options.user === undefined ? this.#options.userNow?.() : undefined;
-    return user === undefined ? this.#options : this.#options = { ...this.#options, user };
+    if (user !== undefined) this.#options = { ...this.#options, user };
+    return this.#options;
   }
 
   /** The shards that own slots, ordered by their first slot. */
@@ -75,7 +76,8 @@ export class ShardedRequest {
   }
 
   ownerOf(slot: number): ShardId {
-    return this.runs[runIndexOf(this.runs, slot)][2];
+    const [, , owner] = this.runs[runIndexOf(this.runs, slot)];
+    return owner;
   }
 
   /** Why a command is invalid, or the sender may not run it. */
@@ -154,6 +156,7 @@ export class ShardedRequest {
       const { runs } = this;
       const result = await attempt(round);
       if (result !== undefined) return result;
+      // Retry immediately if the attempt has brought a newer slot table.
       if (this.runs === runs) await sleep(SYSTEM_CLOCK, Math.min(2 ** round, PAUSE_MS_MAX));
     }
     return undefined;
@@ -195,6 +198,7 @@ export interface Unwrapped {
   wrap(part: Argv, suffix: Bytes): Argv;
 }
 
+/** Takes the command out of `IDEMPOTENT key ttl-ms command …`, if it is wrapped. */
 export function unwrap(argv: Argv): Unwrapped {
   const command = resolve(argv);
   const name = command instanceof ErrorReply ? "" : command.name;

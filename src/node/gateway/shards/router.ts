@@ -69,6 +69,7 @@ export class ShardRouter {
   readonly execute: HttpExecutor["execute"] = (commands, options) => {
     const table = this.#core.shards?.table;
     if (table?.isSharded) return this.#route(commands, options ?? {});
+    // A cluster with a shard id may have had other shards, whose SCAN cursors clients still hold.
     return this.#executeHere(table?.state.self ? commands.map(withOwnCursor) : commands, options);
   };
 
@@ -114,7 +115,8 @@ export class ShardRouter {
       const plans: Plan[] = [first];
       while (start + plans.length < commands.length) {
         const next = this.#plan(request, commands[start + plans.length]);
-        if (typeof next !== typeof first) break;
+        const isSameKind = typeof next === typeof first;
+        if (!isSameKind) break;
         plans.push(next);
       }
       if (first !== "here") pushAll(replies, await runKeyed(request, plans as KeyedCommand[]));
@@ -129,9 +131,8 @@ export class ShardRouter {
     if (request.refusal(argv) !== undefined) return async () => (await request.runHere([argv]))[0];
     const route = routeOfRequest(request.table, argv);
     if (typeof route === "number") return inOneSlot(argv, route);
-    return (route === CROSS_SLOT
-      ? inSeveralSlots(unwrap(argv))
-      : this.#forAllShards(request, argv)) ?? "here";
+    if (route === CROSS_SLOT) return inSeveralSlots(unwrap(argv)) ?? "here";
+    return this.#forAllShards(request, argv) ?? "here";
   }
 
   /** Undefined unless the command concerns all shards. */
@@ -162,7 +163,8 @@ export class ShardRouter {
   ): Promise<readonly Reply[]> {
     const { watched = [] } = request.options;
     if (watched.some(({ db }) => db === USERS_DB)) {
-      // The console changes one user, if this shard has the expected version of it.
+      // The console changes one user, if this shard has the expected version of it. The other
+      // shards then run only the command after MULTI.
       const reply = await changeAllShards(request, commands[1], async () => {
         const replies = await request.runHere(commands);
         return replies.find((each) => each instanceof ErrorReply) ?? replies.at(-1)!;

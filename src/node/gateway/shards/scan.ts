@@ -14,6 +14,8 @@ import { type ShardedRequest, STILL_MOVING } from "./request.ts";
  *
  *   2^47 + ((position * shards + shard) * 8 + restarts) * 65521 + the table's version
  *
+ * Below, `high` is `position * shards + shard`, and `low` is `restarts * 65521 + version`.
+ *
  * The encoding skips the range of single-shard cursors (commands/keys/scan_cursor.ts). So a cursor
  * is exact as a double only while position * shards is below 4 billion.
  */
@@ -76,8 +78,10 @@ async function readPage(
     if (!answer.isSteady || claims(answer.runs) !== claims(runs)) return undefined;
     const [next, keys] = reply as readonly [Bytes, Bytes[]];
     pushAll(found, keys);
-    place = { ...place, shard: place.shard + Number(next === "0"), before: beforeOf(Number(next)) };
+    const shard = next === "0" ? place.shard + 1 : place.shard;
+    place = { ...place, shard, before: beforeOf(Number(next)) };
     if (place.shard === owners.length) return ["0", found];
+    // Continue only at the start of the next shard, and only while the page has space.
   } while (place.before === 0 && found.length < count);
   return [cursorAt(place, runs, owners.length), found];
 }
