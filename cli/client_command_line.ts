@@ -31,7 +31,8 @@ export async function parseClientCommandLine<const T extends FlagTable>(
   const { args, mixed, takesAnyValue, environment } = sources;
   const { values: given, help } = parseTokens(table, args, mixed, takesAnyValue);
   const { BALSA_HOST = "", BALSA_PORT, ...others } = environment;
-  // With TLS, port 0 or several hosts, a client cannot use the variables as they are.
+  // With TLS, port 0 or several hosts, a client cannot use those two variables as they are. They
+  // are then hidden from the parser, and the address is derived from the node's settings.
   const isUnusable = environment.BALSA_TLS_PORT || BALSA_PORT === "0" || /[, ]/.test(BALSA_HOST);
   if (help || !(isUnusable || given.has("config"))) return parseCommandLine(table, sources);
   const node = await nodeSettings(given.get("config"), environment);
@@ -77,9 +78,9 @@ function usesSocket(node: NodeSettings, given: GivenFlags): boolean {
 
 function usesTlsPort(node: NodeSettings, given: GivenFlags): boolean {
   if (!node["tls-port"] || given.has("uri") || given.has("socket")) return false;
+  // An explicit --addr, or --host with --port, may name an unrelated server: do not assume TLS.
   if (given.has("addr") && !given.has("config")) return false;
   if (!given.has("port")) return node.port === 0 || given.has("tls");
-  // An explicit host and port may name an unrelated server, so do not assume TLS for them.
   const isLocalNode = given.has("config") || !given.has("host");
   return isLocalNode && Number(given.get("port")) === node["tls-port"];
 }

@@ -11,8 +11,8 @@ import { checkedValue } from "./value_kinds.ts";
 
 /**
  * Reads a configuration file: a JSON object with the names of `table`, or a redis.conf, in any
- * common text encoding. `report` gets each ineffective setting, with "" as the name for an ignored
- * line. Throws a UsageError that names the position and the correction.
+ * common text encoding. `report` gets a warning for each setting that works differently than in
+ * Redis (name "": the line is ignored). Throws a UsageError that names the position and correction.
  */
 export function readConfigFile(
   table: FlagTable,
@@ -77,12 +77,12 @@ function readDirectives(
   const given = settingsOf(directives, (warning) => report("", warning));
   // If a parameter is set under several of its names, the last line wins.
   const lastNameOfFlag = new Map(directives.map(({ name }) => [table[name], name]));
-  const isEffective = (name: string) => {
+  const isLastName = (name: string) => {
     const last = lastNameOfFlag.get(table[name]);
     return !isSetting(table, name) || last === undefined || last === name || !given.has(last);
   };
   return Object.fromEntries(
-    [...given].filter(([name]) => isEffective(name)).map(([name, { value, where, difference }]) => {
+    [...given].filter(([name]) => isLastName(name)).map(([name, { value, where, difference }]) => {
       if (!isSetting(table, name)) {
         throw unknownNameError(table, name, `${where}: unknown directive`);
       }

@@ -46,7 +46,7 @@ export function isDirectives(text: string): boolean {
   return first === undefined ? text.includes("#") : /^\s*[a-z][\w.-]*([\s=]|$)/i.test(first);
 }
 
-/** Splits the text of a redis.conf into its directives. `include` reads another file. */
+/** Splits the text of a redis.conf into its directives. `readText` reads the included files. */
 export function directivesOf(
   path: string,
   text: string,
@@ -62,10 +62,10 @@ export function directivesOf(
     if (/\s#/.test(line) && args.slice(2).some((arg) => /^#(?![0-9a-f]{64}$)/.test(arg))) {
       throw new UsageError(`${where}: a comment needs a line of its own`);
     }
-    // The error for an unknown name would show the value, which may be a secret.
-    const unspaced = /^\s*([\w.-]+)[^\w. \t-]/.exec(line.trimEnd())?.[1];
-    if (unspaced !== undefined) {
-      throw new UsageError(`${where}: write "${unspaced} VALUE", with only a space between them`);
+    // Catch "name=value" here: the error for an unknown name would show the value, maybe a secret.
+    const name = /^\s*([\w.-]+)[^\w. \t-]/.exec(line.trimEnd())?.[1];
+    if (name !== undefined) {
+      throw new UsageError(`${where}: write "${name} VALUE", with only a space between them`);
     }
     const directive = { name: args[0].toLowerCase(), args: args.slice(1), where };
     if (directive.name !== "include") return [directive];

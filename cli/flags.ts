@@ -77,6 +77,7 @@ export interface ParsedCommandLine<T extends FlagTable> {
   readonly help: boolean;
   /** A warning for each setting in the file that has no effect. */
   readonly differences: readonly string[];
+  /** The settings that are not defaults, each with the rank of its source. */
   readonly given: GivenSettings;
 }
 
@@ -126,10 +127,10 @@ export function parseCommandLine<const T extends FlagTable>(
     ),
   );
   if (typeof settings.config === "string" && sources.readFile !== undefined) {
-    const warnings = new Map<string, string>();
+    const differenceByKey = new Map<string, string>();
     const file = readConfigFile(flagsByName, settings.config, sources.readFile, (name, text) => {
       if (name === "") differences.push(text);
-      else warnings.set(name, text);
+      else differenceByKey.set(name, text);
     });
     for (const [name, flag] of Object.entries(table)) {
       const key = namesOf(name, flag).find((each) => file[each] !== undefined);
@@ -138,7 +139,7 @@ export function parseCommandLine<const T extends FlagTable>(
       if (isOverridden && flag.isCumulative) settings[name] = `${file[key]}\n${settings[name]}`;
       if (isOverridden) continue;
       settings[name] = flag.isFile ? locate(String(file[key]), String(settings.config)) : file[key];
-      if (warnings.has(key)) differences.push(warnings.get(key)!);
+      if (differenceByKey.has(key)) differences.push(differenceByKey.get(key)!);
     }
   }
   for (const [name, flag] of Object.entries(table)) {
@@ -157,19 +158,21 @@ function fromFlagOrVariable(
   { environment = {}, variablePrefix = "", warn = warnOnce }: SettingSources,
 ): unknown {
   const names = namesOf(name, flag);
-  const [given, ...otherFlags] = names.filter((each) => values.has(each));
+  const [flagName, ...otherFlags] = names.filter((each) => values.has(each));
   const [variable, ...otherVariables] = names
     .map((each) => environmentName(variablePrefix + each))
-    .filter((each) => isSetting(each, environment[each]));
+    .filter((each) => isVariableSet(each, environment[each]));
   for (const other of otherFlags) {
-    if (values.get(other) === values.get(given)) continue;
-    warn(`--${other} is ignored: --${given} is the same setting`);
+    if (values.get(other) === values.get(flagName)) continue;
+    warn(`--${other} is ignored: --${flagName} is the same setting`);
   }
   for (const other of otherVariables) {
     if (environment[other] === environment[variable]) continue;
     warn(`${other} is ignored: ${variable} is the same setting`);
   }
-  if (given !== undefined) return checkedValue(flag, values.get(given) ?? "true", `--${given}`);
+  if (flagName !== undefined) {
+    return checkedValue(flag, values.get(flagName) ?? "true", `--${flagName}`);
+  }
   if (variable !== undefined && !flag.notInEnvironment) {
     return checkedValue(flag, environment[variable], variable);
   }
@@ -200,7 +203,7 @@ export function variablesOf(table: FlagTable): string[] {
   ]);
 }
 
-function isSetting(name: string, value = ""): boolean {
+function isVariableSet(name: string, value = ""): boolean {
   return value !== "" && !isServiceVariable(name, value);
 }
 

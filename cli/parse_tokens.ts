@@ -52,7 +52,8 @@ export function parseTokens(
     }
     const flag = table[token.name];
     if (!Object.hasOwn(table, token.name)) throw flagError(token.rawName, table);
-    if (flag.kind.placeholder === "") {
+    const isSwitch = flag.kind.placeholder === "";
+    if (isSwitch) {
       if (token.value !== undefined && !token.inlineValue) throw flagError(token.rawName, table);
     } else if (token.value === undefined) {
       throw new UsageError(

@@ -70,6 +70,7 @@ export async function sim(args: readonly string[]): Promise<number> {
   if (positionals.length > 0) throw new UsageError(`sim takes flags only: ${positionals[0]}`);
   const { ticks, nodes, shards, jobs } = settings;
   const isSeedGiven = settings.seed !== undefined;
+  // A random seed is in the lower half, so that the seeds after it are valid for --seed too.
   const firstSeed = settings.seed ?? Math.floor(Math.random() * SEED_MAX / 2);
   const seeds = settings.seeds ?? (isSeedGiven ? 1 : 20);
   if (settings.trace) return await printTrace({ seed: firstSeed, ticks, nodes, shards });

@@ -72,13 +72,13 @@ async function fetchStatus(address: ServerAddress): Promise<ClusterStatus> {
 
 /** Returns the status of other nodes of the same cluster. Nodes that do not answer are left out. */
 async function fetchOtherStatuses(
-  settings: ServerAddress,
+  node: ServerAddress,
   firstStatus: ClusterStatus,
   namedAddresses: readonly ServerAddress[],
   shards: readonly ShardStatus[],
 ): Promise<ClusterStatus[]> {
   // The password is only sent to nodes that the user has named.
-  const guessed = settings.password ? [] : guessAddresses(settings, firstStatus);
+  const guessed = node.password ? [] : guessAddresses(node, firstStatus);
   const answers = await Promise.all([
     ...namedAddresses.map((address) =>
       fetchStatus(address).catch((error) => {
@@ -100,14 +100,14 @@ async function fetchOtherStatuses(
 }
 
 /** The addresses of the other members, from their reported ports or else the default offset. */
-function guessAddresses(settings: ServerAddress, status: ClusterStatus): ServerAddress[] {
+function guessAddresses(node: ServerAddress, status: ClusterStatus): ServerAddress[] {
   const { members, nodeId } = status;
   return members.flatMap(({ id, address, clientPort, clientTlsPort }) => {
     const peer = parseAddress(address);
     if (peer === undefined || id === nodeId) return [];
     // A node with a Unix socket may have no RESP port, and another server may use the usual one.
-    const usualPort = settings.socket === undefined ? peer.port - PEER_PORT_OFFSET : 0;
-    const port = (settings.tls ? clientTlsPort : clientPort) || usualPort;
-    return port > 0 ? [{ ...settings, host: peer.host, port, socket: undefined }] : [];
+    const usualPort = node.socket === undefined ? peer.port - PEER_PORT_OFFSET : 0;
+    const port = (node.tls ? clientTlsPort : clientPort) || usualPort;
+    return port > 0 ? [{ ...node, host: peer.host, port, socket: undefined }] : [];
   });
 }

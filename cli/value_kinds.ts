@@ -199,9 +199,8 @@ function nameInDns(text: string): string | undefined {
 
 function normalAddress(text: string, isPortOptional: boolean): string | undefined {
   const address = parseAddress(text, isPortOptional);
-  if (address === undefined || address.port !== 0) {
-    return address && hostPort(address.host, address.port);
-  }
+  if (address === undefined) return undefined;
+  if (address.port !== 0) return hostPort(address.host, address.port);
   return address.host.includes(":") ? `[${address.host}]` : address.host;
 }
 

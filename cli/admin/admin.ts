@@ -123,6 +123,7 @@ async function add(client: ClusterClient, [address]: readonly string[]): Promise
   if (parseAddress(address) === undefined) {
     throw new UsageError(`${JSON.stringify(address)} is not a HOST:PEERPORT`);
   }
+  // With the ID 0, the leader chooses one.
   const reply = await client.call("RAFT.NODE", "ADD", "0", utf8Encode(address));
   const id = Array.isArray(reply) ? Number(reply[0]) : 0;
   const { members } = await awaitStatus(

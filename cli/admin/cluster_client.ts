@@ -32,9 +32,9 @@ export function isNodeError(error: unknown): error is Error {
 }
 
 /** Prints why a command has failed, and returns its exit code. */
-export function reportFailure(textField: string, { json }: { readonly json: boolean }): number {
-  if (json) console.log(JSON.stringify({ ok: false, error: textField }));
-  else console.error(textField);
+export function reportFailure(message: string, { json }: { readonly json: boolean }): number {
+  if (json) console.log(JSON.stringify({ ok: false, error: message }));
+  else console.error(message);
   return 1;
 }
 

@@ -36,6 +36,7 @@ export function backup(args: readonly string[]): Promise<number> {
 }
 
 interface SavedCopy {
+  /** Completes the sentence "data … saved to FILE". */
   readonly what: string;
   readonly bytes: number;
 }

@@ -32,6 +32,7 @@ export async function backups(args: readonly string[]): Promise<number> {
   const { groupClusters, noBackupText } = await import("../../src/node/backups/shard_sets.ts");
   try {
     const objects = await openBackups(source);
+    // `locked` has the chains that no given key decrypts, and each of `sets` is a sharded cluster.
     const { backups, locked } = await listBackups(objects);
     const { sets } = await groupClusters(objects);
     for (const { cluster, number, reason } of locked) {
@@ -56,9 +57,9 @@ export async function backups(args: readonly string[]): Promise<number> {
   return 1;
 }
 
-function shardsText({ id, shards, stored }: ShardSet, backups: readonly ListedChain[]): string {
+function shardsText({ id, shards, stored }: ShardSet, chains: readonly ListedChain[]): string {
   const rows = [...new Set([...shards, ...stored])].map((shard) => {
-    const last = backups.findLast(({ cluster }) => cluster === shard);
+    const last = chains.findLast(({ cluster }) => cluster === shard);
     const range = last ? [timeText(last.from.time), timeText(last.to.time)] : ["no backup", ""];
     return [shards.includes(shard) ? shard : `${shard} (former)`, ...range];
   });

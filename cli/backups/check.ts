@@ -89,7 +89,7 @@ async function checkLocation(
   return isIntact;
 }
 
-/** A cluster to check, and its shards with and without backups. */
+/** A cluster to check, and the IDs of its shards with backups (`stored`) and without. */
 interface ClusterToCheck {
   readonly cluster: string | undefined;
   readonly stored: readonly string[];
@@ -121,7 +121,8 @@ async function tryRestore(source: BackupSource, choice: RestoreChoice): Promise<
   const { countKeys } = await import("../../src/node/restores/saved_keys.ts");
   let contents = "";
   let keys = 0;
-  const count = ({ storage }: NewDirectory) => {
+  /** Adds up the keys of each restored shard, and checks its rows. */
+  const look = ({ storage }: NewDirectory) => {
     const { size } = storage.metadata.tenants;
     keys += countKeys(storage);
     contents = keyCount(keys) + (size === 0 ? "" : ` and ${tenantCount(size)}`);
@@ -129,7 +130,7 @@ async function tryRestore(source: BackupSource, choice: RestoreChoice): Promise<
   };
   try {
     const path = join(directory, "data");
-    const { index, timeMs, shards } = await restoreSource(source, path, choice, progress, count);
+    const { index, timeMs, shards } = await restoreSource(source, path, choice, progress, look);
     const where = shards === undefined ? `index ${index}` : `in ${shards.length} shards`;
     return `${contents} as of ${timeText(timeMs)}, ${where} (${progress.seconds} s)`;
   } finally {

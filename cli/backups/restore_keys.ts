@@ -44,23 +44,24 @@ export async function restoreKeys(
   let pipeline: Pipeline | undefined;
   try {
     const pattern = rawValue("key", settings.key!);
-    const target = (await readInfo(client, "raft")).raft_cluster_id;
+    const targetId = (await readInfo(client, "raft")).raft_cluster_id;
     const tenant = await enterTenant(client, address.password, settings.tenant);
     pipeline = await routedPipeline(client, address, settings.tenant);
     const restorer = await Restorer.open(pipeline, tally, settings.yes);
     const sender = new KeySender({ pattern, db: settings.db, tenant }, restorer, tally);
 
-    const { timeMs, from } = await restoreSource(
+    const { timeMs, from: sourceId } = await restoreSource(
       source,
       join(directory, "data"),
-      { ...settings, target },
+      { ...settings, target: targetId },
       progress,
       ({ storage }) => sender.send(storage),
     );
     const indexes = await restoreIndexes(client, sender.indexes, sender.matchesAllKeys);
 
     progress.clear();
-    const origin = from === target ? "" : ` from cluster ${from}`;
+    const isOwnBackup = sourceId === targetId;
+    const origin = isOwnBackup ? "" : ` from cluster ${sourceId}`;
     const summary = `${keyCount(tally.keys)} of ${timeText(timeMs)} restored${origin}`;
     const headline = `${summary} (${progress.seconds} s)`;
     console.log([headline, ...tally.lines(), ...indexes.lines].join("\n"));
@@ -68,7 +69,7 @@ export async function restoreKeys(
     if (tenantsLeftOut > 0) {
       console.error(`This leaves out ${tenantCount(tenantsLeftOut)}: --tenant NAME selects one.`);
     }
-    if (tally.keys === 0 && tally.isComplete && from === target && settings.cluster === undefined) {
+    if (tally.keys === 0 && tally.isComplete && isOwnBackup && settings.cluster === undefined) {
       console.error("This is the backup of the target cluster: --cluster ID selects another one.");
     }
     return tally.keys === 0 || !tally.isComplete || indexes.isRefused ? 1 : 0;

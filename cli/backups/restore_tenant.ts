@@ -47,6 +47,7 @@ export class TenantRestore {
   readonly #temporaryPrefix: string;
   /** The temporary tenant's name. It is unique, so a restore never switches to another's data. */
   readonly #temporaryName: string;
+  /** The connections that send the keys to the temporary tenant. */
   #loader: Pipeline | undefined;
   /** Set once the temporary tenant may exist. */
   #savedTenant: SavedTenant | undefined;
@@ -70,6 +71,7 @@ export class TenantRestore {
     process.once("exit", removeDirectory);
     try {
       const data = join(directory, "data");
+      // `from` and `target` are cluster IDs. `shard` is set if only one of several was restored.
       const { timeMs, from, shard, shards } = await restoreSource(
         source,
         data,
@@ -148,11 +150,11 @@ export class TenantRestore {
   /** Loads the tenant's keys on one restored shard into the temporary tenant. */
   async #loadShard(storage: NodeStorage): Promise<void> {
     const saved = savedTenant(storage, this.#options.name);
-    const isFirst = this.#savedTenant === undefined;
+    const isFirstShard = this.#savedTenant === undefined;
     this.#savedTenant = saved;
-    if (isFirst) process.once("SIGINT", this.#onInterrupt).once("SIGTERM", this.#onInterrupt);
+    if (isFirstShard) process.once("SIGINT", this.#onInterrupt).once("SIGTERM", this.#onInterrupt);
     try {
-      await this.#withConnection((client) => this.#load(client, storage, saved, isFirst));
+      await this.#withConnection((client) => this.#load(client, storage, saved, isFirstShard));
     } catch (cause) {
       const hint = cause instanceof ConnectionError
         ? " (a second restore of the same tenant also ends the first)"
@@ -168,9 +170,9 @@ export class TenantRestore {
     client: RespClient,
     storage: NodeStorage,
     { id, indexes, libraries }: SavedTenant,
-    isFirst: boolean,
+    isFirstShard: boolean,
   ): Promise<void> {
-    if (isFirst) {
+    if (isFirstShard) {
       await this.#removeTenantsWithPrefix(client, this.#temporaryPrefix);
       const limits = ["max-indexes", indexes.length, "max-work", COMMAND_UNITS_MAX / UNITS_PER_MS];
       await callTenant(client, ["ADD", this.#temporaryName, ...limits.map(String)]);
@@ -181,7 +183,7 @@ export class TenantRestore {
     if (this.#isInterrupted) loader.close();
     const restorer = await Restorer.open(loader, this.#tally, /* replaces */ true);
     await enterTenant(client, this.#options.address.password, this.#temporaryName);
-    if (isFirst) {
+    if (isFirstShard) {
       // Create the indexes first, so that they are complete as soon as the last key is loaded.
       const { lines, isRefused } = await restoreIndexes(client, indexes, /* creates */ true);
       if (isRefused) throw new Error(lines.join("; "));
@@ -193,7 +195,7 @@ export class TenantRestore {
         await restorer.put({ kind: "function", content });
       }
     }
-    for (const item of savedKeys(storage, "*", undefined, id, restorer.wholeBytesMax)) {
+    for (const item of savedKeys(storage, "*", /* db */ undefined, id, restorer.wholeBytesMax)) {
       if ((item.expireAtMs ?? Infinity) <= Date.now()) this.#tally.expired++;
       else await restorer.put(item);
       this.#progress.update(undefined, keyCount(this.#tally.keys));

@@ -50,7 +50,7 @@ export interface RestoreResult extends RestoredMoment {
   readonly shards?: readonly ShardDirectory[];
 }
 
-/** Restores a source into a new directory. `look` is called for each shard. */
+/** Restores a source into a new directory. `look` may read the restored data of each shard. */
 export async function restoreSource(
   source: BackupSource,
   path: string,
@@ -109,6 +109,7 @@ async function restoreEachShard(
     for (const { path } of shards) await NewDirectory.reopen({ ...options, path }, look);
   }
   const [latest] = shards.toSorted((a, b) => b.timeMs - a.timeMs);
+  // Callers compare `from` with `target`, to tell whether this is the target cluster's own backup.
   const from = source.shards.find((id) => id === target) ?? source.shards[0];
   return { ...latest, from, ...shards.length > 1 && { shards } };
 }

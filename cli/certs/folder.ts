@@ -57,13 +57,14 @@ export class CertificateFolder {
 
   /** The owners of all certificates, except the authority. */
   owners(): Owner[] {
-    const names = existsSync(this.#path) ? readdirSync(this.#path) : [];
-    return names.filter((name) => name.endsWith(".pem") && name !== `${AUTHORITY}.pem`).sort()
-      .filter((name) => existsSync(this.pathOf(name.slice(0, -4), "key")))
+    const files = existsSync(this.#path) ? readdirSync(this.#path) : [];
+    return files.filter((file) => file.endsWith(".pem") && file !== `${AUTHORITY}.pem`).sort()
+      .map((file) => file.slice(0, -".pem".length))
+      .filter((name) => existsSync(this.pathOf(name, "key")))
       .map((name) => {
-        const { subjectAltName = "" } = new X509Certificate(readPemFile(join(this.#path, name)));
+        const { subjectAltName = "" } = new X509Certificate(readPemFile(this.pathOf(name)));
         const hosts = [...subjectAltName.matchAll(/(?:DNS|IP Address):([^,\s]+)/g)];
-        return { name: name.slice(0, -4), hosts: hosts.map(([, host]) => canonicalHost(host)) };
+        return { name, hosts: hosts.map(([, host]) => canonicalHost(host)) };
       });
   }
 
@@ -141,7 +142,7 @@ export class CertificateFolder {
   #validFor(days: number): { readonly from: Date; readonly until: Date } {
     const nowMs = this.#nowMs;
     const fromMs = nowMs - BACKDATE_MS;
-    // The last second counts as part of the validity.
+    // Stay within Apple's limit unless more days are requested. The last second counts as valid.
     const latestMs = days <= DAYS_DEFAULT ? fromMs + DAYS_DEFAULT * DAY_MS - 1000 : Infinity;
     return { from: new Date(fromMs), until: new Date(Math.min(nowMs + days * DAY_MS, latestMs)) };
   }

@@ -111,9 +111,11 @@ export async function check(args: readonly string[]): Promise<number> {
 
 function endpointsOf(settings: Settings<typeof CHECK_FLAGS>): Endpoint[] {
   const { addr, socket, uri, durability } = settings;
+  // With --socket or --uri, `nodeAddress` overrides this placeholder. Otherwise it refuses port 0.
+  const placeholder = { host: CLI_FLAGS.host.default, port: 0 };
   const addresses = addr.length > 0 && (socket ?? uri) === undefined
     ? addr.map((text) => parseAddress(text)!)
-    : [{ host: CLI_FLAGS.host.default, port: 0 }];
+    : [placeholder];
   return addresses.map((each) =>
     new Endpoint({ ...nodeAddress({ ...settings, ...each }), durability })
   );

@@ -30,6 +30,7 @@ export interface CheckClientsOptions {
   readonly seed: number;
   /** The prefix of all keys. */
   readonly prefix: string;
+  /** Whether the store has list commands. */
   readonly lists: boolean;
   /** If no reply comes within this time, the outcome counts as unknown. */
   readonly timeoutMs: number;
@@ -167,6 +168,7 @@ export class CheckClients {
       if (isDone && !request.isRead && this.#random.below(READ_BACK_ONE_IN) === 0) {
         await this.#perform(connections, readOf(request));
       }
+      // A read without concurrent commands lets the recorder check and shorten the key's history.
       const { key } = request.operation;
       if (!this.#workload.isInUse(key) && this.recorder.canSettle(key)) {
         await this.#perform(connections, readOf(request));
@@ -226,7 +228,8 @@ export class CheckClients {
     const call = this.recorder.call(request, endpoint.name);
     const reply = await callWithin(client, request.argv, timeoutMs);
     const redirect = redirectOf(reply ?? null);
-    if (redirect?.isAsk === false) {
+    const isMoved = redirect !== undefined && !redirect.isAsk;
+    if (isMoved) {
       call.discard();
       endpoint.markAnswered();
       return this.#endpointAt(redirect, endpoint);

@@ -15,7 +15,7 @@ export function scanKeys(session: CliSession, pattern: Bytes, count: number): Pr
   });
 }
 
-/** Passes each page of SCAN to `onPage`. If either fails, prints the error and returns false. */
+/** Passes each page of SCAN to `onPage`, which may return an error. False after any error. */
 function scanPages(
   session: CliSession,
   { pattern, count }: { readonly pattern: Bytes; readonly count: number },
@@ -86,8 +86,8 @@ export async function bigKeys(session: CliSession, options: BigKeysOptions): Pro
     const typeReplies = await client.callAll(keys.map((key) => ["TYPE", key]));
     const types = typeReplies.map((reply) => reply instanceof Status ? reply.text : "none");
     const sizes = await client.callAll(keys.map((key, i) => {
-      const size = sizeCommandOf(types[i]);
-      return size === undefined ? ["MEMORY", "USAGE", key] : [size[0], key];
+      const command = sizeCommandOf(types[i])?.[0];
+      return command === undefined ? ["MEMORY", "USAGE", key] : [command, key];
     }));
     const denial = [...typeReplies, ...sizes].find((reply) =>
       reply instanceof ErrorReply && !reply.text.startsWith("WRONGTYPE")

@@ -68,8 +68,8 @@ export class CliSession {
   }
 
   /**
-   * Connects if there is no connection. With `isLogin`, the next command chooses the tenant. Throws
-   * ConnectionError.
+   * Connects if there is no connection. With `isLogin`, the next command chooses the tenant, so a
+   * failure to enter the former tenant is only a warning. Throws ConnectionError.
    */
   async connect(isLogin = false): Promise<RespClient> {
     if (this.#client?.isOpen) return this.#client;
@@ -133,7 +133,9 @@ export class CliSession {
     const shards = await this.#shardClients(client);
     if (shards === undefined) return await read(client);
     let succeeded = true;
-    await readEachShard(shards, async (shard) => void (succeeded &&= await read(shard)));
+    await readEachShard(shards, async (shard) => {
+      if (succeeded) succeeded = await read(shard);
+    });
     return succeeded;
   }
 
@@ -194,9 +196,9 @@ export class CliSession {
     if (userChange && shards && !(reply instanceof ErrorReply)) {
       reply = await broadcast(shards, userChange) ?? reply;
       // Remember the new password, because the next redirection must log in again.
-      if (userChange[0] === "CONFIG" && /^(default)?$/.test(this.#options.user)) {
-        this.#rememberLogin("", userChange[3]);
-      }
+      const [command, , , password] = userChange; // As in CONFIG SET requirepass PASSWORD.
+      const isDefaultUser = /^(default)?$/.test(this.#options.user);
+      if (command === "CONFIG" && isDefaultUser) this.#rememberLogin("", password);
     }
     this.#recordStateChange(args, reply);
     this.write(this.#format(reply, hasTextReply(args)));
@@ -241,7 +243,8 @@ export class CliSession {
   /** Stores the connection state that the command changed. */
   #recordStateChange(args: readonly Bytes[], reply: Reply): void {
     const name = args[0].toUpperCase();
-    if (name === "RESET" || (this.#inTransaction ? /^(EXEC|DISCARD)$/ : /^UNWATCH$/).test(name)) {
+    const unpinningCommands = this.#inTransaction ? /^(RESET|EXEC|DISCARD)$/ : /^(RESET|UNWATCH)$/;
+    if (unpinningCommands.test(name)) {
       this.#isPinned = false;
     } else if (this.#inTransaction || (name === "WATCH" && reply instanceof Status)) {
       this.#isPinned = true;
@@ -249,6 +252,7 @@ export class CliSession {
     if (name === "TENANT" && isLogin(args) && !this.#inTransaction) this.#tenant = args[2];
     if (reply instanceof ErrorReply) {
       if (name === "EXEC") this.#inTransaction = false;
+      // After a failed login, the next command must not run in the connection's former tenant.
       if (isLogin(args) && this.#isTenant && !this.#inTransaction) this.close();
       return;
     }

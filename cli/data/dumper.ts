@@ -27,22 +27,22 @@ const TRANSACTION_KEYS = 50;
 
 /** Returns the number of keys in each non-empty database. Throws RefusedError. */
 export async function keyCountsByDatabase(client: RespClient): Promise<Map<number, number>> {
-  const info = textOf(await retryIfBusy(client, [["INFO", "keyspace"]]), "INFO");
+  const info = textOrThrow(await retryIfBusy(client, [["INFO", "keyspace"]]), "INFO");
   const found = info.matchAll(/^db(\d+):keys=(\d+)/gm);
   return new Map(Array.from(found, ([, db, keys]) => [Number(db), Number(keys)]));
 }
 
 /** All libraries of functions in one payload. Throws RefusedError. */
 export async function dumpFunctions(client: RespClient): Promise<Bytes> {
-  return textOf(await retryIfBusy(client, [["FUNCTION", "DUMP"]]), "FUNCTION DUMP");
+  return textOrThrow(await retryIfBusy(client, [["FUNCTION", "DUMP"]]), "FUNCTION DUMP");
 }
 
 /** Yields each key of a database once, in batches. Throws RefusedError. */
 export async function* dumpDatabase(client: RespClient, db: number): AsyncGenerator<DumpedKey[]> {
-  textOf(await client.call("SELECT", String(db)), "SELECT");
+  textOrThrow(await client.call("SELECT", String(db)), "SELECT");
   // SCAN may return a key twice, and Redis refuses to load such a file.
   const seenKeys = new Set<Bytes>();
-  let batchKeys = BATCH_KEYS_FIRST;
+  let keysPerBatch = BATCH_KEYS_FIRST;
   let cursor = "0";
   // The server works on one batch while the caller writes the one before.
   let pendingBatch = Promise.resolve<DumpedKey[]>([]);
@@ -53,16 +53,17 @@ export async function* dumpDatabase(client: RespClient, db: number): AsyncGenera
     const keys = (page[1] as Bytes[]).filter((key) => !seenKeys.has(key));
     for (const key of keys) seenKeys.add(key);
     for (let at = 0; at < keys.length;) {
-      const nextBatch = dumpKeys(client, db, keys.slice(at, at + batchKeys));
+      const nextBatch = dumpKeys(client, db, keys.slice(at, at + keysPerBatch));
       nextBatch.catch(() => {}); // It is awaited later.
-      at += batchKeys;
+      at += keysPerBatch;
       const dumped = await pendingBatch;
       pendingBatch = nextBatch;
       yield dumped;
+      // The sum starts at 1, to avoid a division by zero.
       const bytes = dumped.reduce((sum, { payload }) => sum + payload.length, 1);
       const keysThatFit = Math.floor(BATCH_BYTES * dumped.length / bytes);
       if (dumped.length > 0) {
-        batchKeys = Math.max(1, Math.min(keysThatFit, 2 * batchKeys, BATCH_KEYS_MAX));
+        keysPerBatch = Math.max(1, Math.min(keysThatFit, 2 * keysPerBatch, BATCH_KEYS_MAX));
       }
     }
   } while (cursor !== "0");
@@ -121,10 +122,10 @@ async function dumpKeys(
 function keyOf(db: number, key: Bytes, payload: Reply, expireAtMs: Reply): DumpedKey {
   if (typeof expireAtMs !== "number") throw refusal("PEXPIRETIME", expireAtMs);
   const expiry = expireAtMs < 0 ? undefined : expireAtMs;
-  return { db, key, payload: textOf(payload, "DUMP"), expireAtMs: expiry };
+  return { db, key, payload: textOrThrow(payload, "DUMP"), expireAtMs: expiry };
 }
 
-function textOf(reply: Reply, command: string): Bytes {
+function textOrThrow(reply: Reply, command: string): Bytes {
   if (typeof reply === "string") return reply;
   if (typeof reply === "object" && reply !== null && "text" in reply) {
     if (!(reply instanceof ErrorReply)) return String(reply.text);

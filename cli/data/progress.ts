@@ -31,7 +31,8 @@ export class Progress {
     if (!process.stderr.isTTY) {
       if (!this.#isLogged || nowMs - this.#loggedAtMs < LOG_INTERVAL_MS) return;
       this.#loggedAtMs = nowMs;
-      return void process.stderr.write(`${line()}\n`);
+      process.stderr.write(`${line()}\n`);
+      return;
     }
     if (nowMs - this.#shownAtMs < INTERVAL_MS) return;
     this.#shownAtMs = nowMs;

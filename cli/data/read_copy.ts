@@ -45,11 +45,12 @@ export async function awaitWrites(
   client: RespClient,
   settings: { readonly "allow-stale": boolean },
 ): Promise<void> {
-  // A node without a majority would close the connection after a linearizable read.
+  // Use a read that is at most 1 ms stale, because a node without a majority would close the
+  // connection after a linearizable read.
   await client.call("CLIENT", "CONSISTENCY", "stale", "1ms");
   for (let attemptsLeft = STALE_ATTEMPTS;; attemptsLeft--) {
     let reply = await client.call("EXISTS", "");
-    // Each shard answers a read without a key.
+    // If the key belongs to another shard, use a read without a key, which every shard answers.
     if (redirectOf(reply) !== undefined) reply = await client.call("DBSIZE");
     if (!(reply instanceof ErrorReply)) return;
     if (attemptsLeft > 1 && reply.text.startsWith("STALE ")) continue;
@@ -67,13 +68,13 @@ export async function* copyChunks(
   bytes: number,
 ): AsyncGenerator<Bytes> {
   let roundTripMs = Infinity;
-  const read = async (offset: number, length?: number): Promise<Bytes> => {
+  const read = async (offset: number, expectedBytes?: number): Promise<Bytes> => {
     const startMs = performance.now();
     const chunk = await client.call("RAFT.BACKUP", id, String(offset));
     roundTripMs = Math.min(roundTripMs, performance.now() - startMs);
     if (typeof chunk !== "string") throw copyRefusal(chunk);
     const fits = chunk !== "" && offset + chunk.length <= bytes;
-    if (length === undefined ? fits : chunk.length === length) return chunk;
+    if (expectedBytes === undefined ? fits : chunk.length === expectedBytes) return chunk;
     throw new CopyError("the node sent an incomplete copy");
   };
   // The first chunk may be a header. The second has the size of all others except the last.

@@ -59,13 +59,14 @@ interface Task {
   /** A description of the item, for messages. */
   readonly name: string;
   readonly type: string;
-  /** The key that is sent in parts if it is too large. */
+  /** The item, kept so that it can be sent again in parts if the server finds it too large. */
   readonly whole?: RdbKey;
 }
 
 /** Sends RESTORE and FUNCTION RESTORE in pipelines. */
 export class Restorer implements Destination {
   readonly wholeBytesMax: number;
+  /** The server's memory limit for one command. */
   readonly #limitBytes: number;
   /** The temporary key of the collection whose parts are being sent. */
   #temporaryKey: Bytes | undefined;
@@ -193,6 +194,7 @@ export class Restorer implements Destination {
     if (!(reply instanceof ErrorReply)) {
       reply = await this.#call([this.#replaces ? "RENAME" : "RENAMENX", temporary, key]);
     }
+    // If the temporary key has expired, the rename fails. RENAMENX returns 0 for an existing key.
     const isExpired = reply instanceof ErrorReply && (expireAtMs ?? Infinity) <= Date.now();
     const outcome = reply === 0 ? EXISTS : reply;
     if (isExpired) this.#tally.expired++;
@@ -240,18 +242,21 @@ export class Restorer implements Destination {
   /** Sends requests, and retries those with transient errors until all are answered. */
   async #sendUntilAnswered(tasks: readonly Task[]): Promise<void> {
     let pending = tasks;
-    let { keys } = this.#tally;
+    let storedKeys = this.#tally.keys;
     for (let retry = 0; pending.length > 0; retry++) {
       if (retry > 0) await sleep(RETRY_MS);
       const replies = await this.#client.callAll(pending.map(({ request }) => request));
-      pending = pending.filter((task, i) => !this.#record(task, replies[i], retry < RETRIES_MAX));
-      // Reset the retries after progress, because under max-rate each attempt stores only some
-      // keys.
-      if (this.#tally.keys > keys) [retry, keys] = [0, this.#tally.keys];
+      const mayRetry = retry < RETRIES_MAX;
+      pending = pending.filter((task, i) => !this.#record(task, replies[i], mayRetry));
+      // Progress resets the retries, because under max-rate each attempt stores only some keys.
+      if (this.#tally.keys > storedKeys) {
+        retry = 0;
+        storedKeys = this.#tally.keys;
+      }
     }
   }
 
-  /** Counts an answer; false when the request is to be sent again. */
+  /** Counts a reply in the tally. Returns false, and counts nothing, if it calls for a retry. */
   #record({ name, type, whole }: Omit<Task, "request">, reply: Reply, mayRetry: boolean): boolean {
     if (!(reply instanceof ErrorReply)) {
       this.#tally.add(type);

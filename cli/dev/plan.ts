@@ -50,7 +50,7 @@ export interface DevNodePlan {
 
 export interface DevPlan {
   readonly clusterSecret: string;
-  /** Whether the directory already has a cluster from an earlier start. */
+  /** Whether the directory has a cluster from an earlier start, and no shard is to be added. */
   readonly isResumed: boolean;
   readonly nodes: readonly DevNodePlan[];
   /** The same nodes by shard. */
@@ -69,14 +69,16 @@ export function planDev(settings: Settings<typeof DEV_FLAGS>): DevPlan {
   const { data } = settings;
   makeDirectory(data);
   const storedRecord = readRecord(join(data, RECORD_FILE));
-  const stored = storedRecord === undefined ? [] : shardsOf(storedRecord);
-  const count = settings.nodes ?? stored[0]?.length ?? NODES_DEFAULT;
-  const shardCount = settings.shards ?? Math.max(1, stored.length);
-  if (count < stored[0]?.length) {
-    throw new UsageError(`--nodes ${count}: ${data} holds a cluster of ${stored[0].length} nodes`);
+  const storedShards = storedRecord === undefined ? [] : shardsOf(storedRecord);
+  const count = settings.nodes ?? storedShards[0]?.length ?? NODES_DEFAULT;
+  const shardCount = settings.shards ?? Math.max(1, storedShards.length);
+  if (count < (storedShards[0]?.length ?? 0)) {
+    throw new UsageError(
+      `--nodes ${count}: ${data} holds a cluster of ${storedShards[0].length} nodes`,
+    );
   }
-  if (shardCount < stored.length) {
-    throw new UsageError(`--shards ${shardCount}: ${data} holds ${stored.length} shards`);
+  if (shardCount < storedShards.length) {
+    throw new UsageError(`--shards ${shardCount}: ${data} holds ${storedShards.length} shards`);
   }
   if (shardCount > 1 && (settings["proxy-port"] ?? settings["proxy-http-port"]) !== undefined) {
     throw new UsageError("a proxy cannot serve several shards: use a cluster client");
@@ -123,11 +125,11 @@ function planNode(
   addFlag("http-port", httpPort);
   addFlag("peer-port", peerPort);
   addFlag("log-level", settings["log-level"]);
-  const founders = members.slice(0, record.founders).map((at) => record.peerPorts[at]);
-  if (record.founders > 1 || rank >= record.founders) {
-    addFlag("join", founders.map((each) => `${HOST}:${each}`).join(","));
-  }
-  if (record.founders > 1 && rank < record.founders) addFlag("bootstrap-expect", record.founders);
+  const founderPorts = members.slice(0, record.founders).map((at) => record.peerPorts[at]);
+  const isFounder = rank < record.founders;
+  const startsAlone = isFounder && record.founders === 1;
+  if (!startsAlone) addFlag("join", founderPorts.map((each) => `${HOST}:${each}`).join(","));
+  if (isFounder && !startsAlone) addFlag("bootstrap-expect", record.founders);
   const configPath = join(settings.data, `${name}.json`);
   return { name, respPort, httpPort, peerPort, args, configPath };
 }
@@ -135,6 +137,7 @@ function planNode(
 /** Converts the arguments of a node to a configuration file. */
 function configOf({ args }: DevNodePlan, clusterSecret: string): Record<string, string | number> {
   const config: Record<string, string | number> = {};
+  // The arguments are "serve", followed by pairs of --NAME and value.
   for (let i = 1; i < args.length; i += 2) {
     const value = args[i + 1];
     config[args[i].slice(2)] = /^\d+$/.test(value) ? Number(value) : value;

@@ -73,10 +73,9 @@ export class LeaderWatch {
     const previous = this.#leader;
     if (leader === undefined) {
       if (previous === undefined || this.#leaderlessRounds < LEADERLESS_ROUNDS_MAX) return;
-    } else if (previous?.node === leader.node && previous.term === leader.term) {
-      return;
-    } else if (previous !== undefined && leader.term < previous.term) {
-      return;
+    } else if (previous !== undefined) {
+      const isUnchanged = leader.node === previous.node && leader.term === previous.term;
+      if (isUnchanged || leader.term < previous.term) return;
     }
     this.#leader = leader;
     this.#onChange(leader);

@@ -268,9 +268,12 @@ function countPayload(counts: WrittenCounts, payload: Bytes): void {
   if (value?.type === "stream" && isAmbiguous(value.contents)) counts.ambiguous++;
 }
 
-/** The servers that load a file, as a sentence. */
+/**
+ * The servers that load a file, as a sentence. `ambiguous` counts the streams with an element that
+ * servers encode in two forms, depending on their version: see commands/rdb/back_length.ts.
+ */
 function loadedBy(counts: WrittenCounts, target: RdbTarget): string {
-  const { newer, modules, streams86, streams88, ambiguous } = counts;
+  const { newer: expiringHashes, modules, streams86, streams88, ambiguous } = counts;
   const servers = ["Balsa"];
   const types = MODULE_TYPES.filter(({ name }) => modules[name] > 0);
   const names = types.filter(({ rdbType }) => rdbType === undefined)
@@ -278,24 +281,24 @@ function loadedBy(counts: WrittenCounts, target: RdbTarget): string {
   const labels = [...new Set(names)].map((name) => `the ${name} module`).join(" and ");
   const note = labels && ` (with ${labels})`;
   const isForValkey = target.startsWith("valkey");
-  let coreRedisMin = newer > 0 ? "7.4" : "7.0";
+  let coreRedisMin = expiringHashes > 0 ? "7.4" : "7.0";
   if (streams86 > 0) coreRedisMin = "8.6";
   if (streams88 > 0) coreRedisMin = "8.8";
   const redisMin = [coreRedisMin, ...types.map(({ exported }) => exported.redisMin ?? coreRedisMin)]
     .sort().at(-1);
-  // Later servers crash on the long form of a stream element: see commands/rdb/back_length.ts.
+  // These targets get the long form, on which later servers crash.
   const isLongForm = ambiguous > 0 && (target === "redis-7.0" || target === "valkey-9.0");
   if (!isForValkey && !isLongForm) servers.push(`Redis ${redisMin} and newer${note}`);
   else if (!isForValkey && redisMin !== "8.8") servers.push(`Redis ${redisMin} to 8.6${note}`);
-  if (streams86 + streams88 === 0 && (isForValkey || newer === 0)) {
+  if (streams86 + streams88 === 0 && (isForValkey || expiringHashes === 0)) {
     let valkeyMin = "7.2";
     if (isForValkey) valkeyMin = ambiguous > 0 && !isLongForm ? "9.1" : "9.0";
     let versions = `${valkeyMin} and newer`;
     if (isLongForm) versions = isForValkey ? valkeyMin : `${valkeyMin} to 9.0`;
     servers.push(`Valkey ${versions}${note}`);
   }
-  const compatibleServers = servers.filter((server, at) =>
-    at === 0 ||
+  const compatibleServers = servers.filter((server) =>
+    server === "Balsa" ||
     types.every(({ exported }) => exported.loadedBy.some((name) => server.startsWith(name)))
   );
   return `The file can be loaded by: ${compatibleServers.join(", ")}`;
@@ -303,12 +306,12 @@ function loadedBy(counts: WrittenCounts, target: RdbTarget): string {
 
 /** Why other servers do not load a file, a line for each reason. */
 function incompatibilities(counts: WrittenCounts, target: RdbTarget): readonly string[] {
-  const { newer, modules, streams86, streams88, ambiguous } = counts;
+  const { newer: expiringHashes, modules, streams86, streams88, ambiguous } = counts;
   const isForRedis88 = target === "redis-8.8";
   const reasons: readonly (readonly [what: string, count: number, text: string])[] = [
     [
       "Hashes whose fields expire",
-      target.startsWith("valkey") ? 0 : newer,
+      target.startsWith("valkey") ? 0 : expiringHashes,
       "Only Balsa and Redis 7.4 or newer load such a file. For Valkey, add --for valkey-9.1",
     ],
     ...MODULE_TYPES.map(({ name, exported }) =>

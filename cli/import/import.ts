@@ -80,6 +80,7 @@ export class Import {
   isComplete = false;
   /** Why the files cannot be read. A starting node reports that itself. */
   failure: string | undefined;
+  /** Set only if a starting node imports, and not the command `balsa import`. */
   readonly #startupScratchDir: string | undefined;
   readonly #settings: ImportSettings;
   readonly #address: ServerAddress | undefined;
@@ -95,7 +96,7 @@ export class Import {
     this.#address = address;
   }
 
-  /** Imports RDB files. */
+  /** Imports RDB files. Returns the exit code, as `importAof` does. */
   async importRdb(source: Source, driver: Driver): Promise<number> {
     const { data, "dry-run": isDryRun } = this.#settings;
     if (data !== undefined && !isDryRun) return await this.#readIntoDirectory(source, data, driver);

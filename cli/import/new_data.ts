@@ -28,6 +28,7 @@ class DirectoryDestination implements Destination {
       return;
     }
     const problem = this.#loader.add(item);
+    // A key that comes in parts is counted once, at its last part.
     if (item.part === "first" || item.part === "middle") return;
     if (problem === undefined) this.#tally.add(item.type);
     else this.#tally.omit("refused", keyName(item.key, item.db), problem);
@@ -49,7 +50,8 @@ class DirectoryDestination implements Destination {
     await storage.close();
   }
 
-  abandon(): void {
+  /** Closes the loader's file. It has no effect after `finish`. */
+  close(): void {
     this.#loader.close();
   }
 }
@@ -76,7 +78,7 @@ export async function createDataDirectory(
         const failure = await fill(destination);
         if (failure !== undefined) throw new RdbFileError(failure);
       } finally {
-        destination.abandon();
+        destination.close();
       }
     });
     return undefined;

@@ -14,6 +14,7 @@ import { basename, dirname, join } from "node:path";
 import process from "node:process";
 import { Readable, type Transform } from "node:stream";
 import { setImmediate } from "node:timers/promises";
+// A named import of zstd would keep Node.js before 22.15 from starting.
 import * as zlib from "node:zlib";
 import { maxOf, pushAll } from "../../src/base/arrays.ts";
 import { fromUint8Array, utf8Decode } from "../../src/base/bytes.ts";
@@ -72,6 +73,7 @@ export function sourceOfFiles(paths: readonly string[], isLog: boolean, note?: s
 
 /** The RDB files of several sources as one source. */
 export function joinSources(sources: readonly Source[]): Source {
+  // NaN stands for an unknown size, and spreads to the sum.
   const bytes = sources.reduce((sum, { bytes = NaN }) => sum + bytes, 0);
   const files = sources.flatMap(({ files }) => files);
   return { files, isAof: false, bytes: Number.isNaN(bytes) ? undefined : bytes };
@@ -214,7 +216,7 @@ interface ManifestLine {
   readonly type: string;
 }
 
-/** The base and what was written after it, in order: `file NAME seq 1 type b` in each line. */
+/** The base file (type b) and its increments (i), in order. A line is `file NAME seq 1 type b`. */
 function manifestFiles(manifest: string): string[] {
   const lines = fromUint8Array(readFileSync(manifest)).split(/\r\n?|\n/)
     .filter((line) => line.trim() !== "" && !line.startsWith("#"))
@@ -255,9 +257,6 @@ function statsOf(path: string): Stats {
     throw new UsageError(`cannot read ${path}: ${messageOf(error)}`);
   }
 }
-
-// zlib is imported as a namespace, because Node.js has zstd since 22.15, and a named import would
-// keep earlier versions from starting.
 
 /** Compression formats, with their magic bytes in hex. */
 const COMPRESSION_FORMATS = [

@@ -77,7 +77,7 @@ export class Selection {
   #admitKey({ db, key, expireAtMs, part = "last" }: RdbKey): boolean {
     const isExpired = expireAtMs !== undefined && expireAtMs <= Date.now();
     if (!isExpired && db < this.databaseCount) return true;
-    if (part !== "last") return false;
+    if (part !== "last") return false; // A key that comes in parts is counted only once.
     if (isExpired) this.#tally.expired++;
     else this.#tally.omit("refused", keyName(key, db), missingDatabaseText(db, this.#isTenant));
     return false;
@@ -106,7 +106,8 @@ export async function transfer(
     for (const item of items) {
       if (!selection.admit(item)) continue;
       if (item.kind === "function") {
-        if ((firstFileByLibrary.get(item.content) ?? file) !== file) continue;
+        const firstFile = firstFileByLibrary.get(item.content) ?? file;
+        if (firstFile !== file) continue;
         firstFileByLibrary.set(item.content, file);
       }
       const pending = destination.put(item);

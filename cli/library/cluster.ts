@@ -35,7 +35,7 @@ export const startCluster: StartCluster = async (options = {}) => {
   const secret = randomToken();
   const processes = Array.from({ length: count }, (_, i) => {
     const [port, httpPort, peerPort] = ports.slice(i * 3);
-    const peers = ports.filter((_, at) => at % 3 === 2).map((each) => `127.0.0.1:${each}`);
+    const peerAddresses = ports.filter((_, at) => at % 3 === 2).map((each) => `127.0.0.1:${each}`);
     const invocation = invocationOf({
       "cluster-secret": secret,
       ...flagTexts,
@@ -44,7 +44,7 @@ export const startCluster: StartCluster = async (options = {}) => {
       port: `${port}`,
       "http-port": `${httpPort}`,
       "peer-port": `${peerPort}`,
-      ...count > 1 && { join: peers.join(","), "bootstrap-expect": `${count}` },
+      ...count > 1 && { join: peerAddresses.join(","), "bootstrap-expect": `${count}` },
     });
     return new ClusterProcess(invocation, log);
   });
@@ -77,7 +77,8 @@ export const startCluster: StartCluster = async (options = {}) => {
       if (isClosed) throw new Error("The cluster is closed");
       const ready = child.start().then(() => true);
       while (!await Promise.race([ready, waitWithoutTimers(POLL_MS)])) {
-        if (child.isListening && !(child.isRunning && hasMajority())) return;
+        const canBecomeReady = child.isRunning && hasMajority();
+        if (child.isListening && !canBecomeReady) return;
       }
     },
     pause: async (node) => await processAt(processes, node).pause(),
@@ -107,9 +108,9 @@ async function leaderOf(
 ): Promise<number> {
   for (let waitedMs = 0; waitedMs < LEADER_WAIT_MS; waitedMs += POLL_MS) {
     const terms = await Promise.all(
-      nodes.map((_, i) => processes[i].isRunning && leaderTerm(nodes[i])),
+      nodes.map((_, i) => processes[i].isRunning ? leaderTerm(nodes[i]) : 0),
     );
-    const latestTerm = maxOf(terms.map(Number));
+    const latestTerm = maxOf(terms);
     if (latestTerm > 0) return terms.indexOf(latestTerm);
     await waitWithoutTimers(POLL_MS);
   }

@@ -31,6 +31,7 @@ export const startBalsa: StartBalsa = async (options = {}) => {
   const worker = new Worker(new URL(WORKER, import.meta.url), { workerData, execArgv: [] });
   const ready = Promise.withResolvers<NodeAccess>();
   const ended = Promise.withResolvers<void>();
+  /** While the node is paused, its thread waits on `lock`. `begun` resolves when it confirms. */
   let paused: { readonly lock: Int32Array; readonly begun: PromiseWithResolvers<void> } | undefined;
   const onEnd = (error: Error) => {
     ready.reject(error);

@@ -192,6 +192,7 @@ function configOf(settings: Settings<typeof PROXY_FLAGS>): Omit<ProxyConfig, "ho
     nodes,
     route: settings.route,
     consistency: parseConsistency(settings.consistency ?? ""),
+    // In the config, port 0 means any free port, and undefined means none.
     port: path === undefined ? port ?? 6379 : port || undefined,
     httpPort: httpPort === "auto" ? 0 : httpPort || undefined,
     unixSocket: path === undefined ? undefined : { path, mode: settings.unixsocketperm },

@@ -35,19 +35,15 @@ export function boundAddresses(text: string): BoundAddresses {
   if (has(ANY_IPV6) && has(ANY_IPV4)) return { main: "*", others: [] };
   if (bareHost(text) === ANY_IPV6) return { main: ANY_IPV6, others: [] };
   // A wildcard covers the other addresses of its family, so those are dropped, as are duplicates.
+  const unique = all.filter(({ host }, at) => all.findIndex((each) => each.host === host) === at);
+  const isIpv6 = (host: string) => host.includes(":");
   if (has(ANY_IPV6)) {
-    const kept = all.filter(({ host }, at) =>
-      (host === ANY_IPV6 || !host.includes(":")) &&
-      all.findIndex((each) => each.host === host) === at
-    );
+    const kept = unique.filter(({ host }) => host === ANY_IPV6 || !isIpv6(host));
     const first = kept.find((each) => !each.isOptional) ?? kept[0];
     return { main: first.host, others: kept.filter((each) => each !== first), isIpv6Only: true };
   }
   const main = has(ANY_IPV4) ? ANY_IPV4 : (all.find((each) => !each.isOptional) ?? all[0]).host;
-  const others = all.filter(({ host }, at) =>
-    host !== main && (main !== ANY_IPV4 || host.includes(":")) &&
-    all.findIndex((each) => each.host === host) === at
-  );
+  const others = unique.filter(({ host }) => host !== main && (main !== ANY_IPV4 || isIpv6(host)));
   return { main, others };
 }
 

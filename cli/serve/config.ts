@@ -26,9 +26,11 @@ export function serveConfig(given: ServeSettings, isLibrary = false): ServeConfi
   const tls = tlsConfig(settings);
   const policy = tls || hasTlsSource(settings) ? tlsPolicy(givenParameters(settings)) : undefined;
   const port = isPlainRespOff(settings, isLibrary) ? "off" : settings.port;
-  const hasHttpPort = settings["http-port"] !== undefined &&
+  const isHttpPortChosen = settings["http-port"] !== undefined &&
     !(isLibrary && settings["http-port"] === "auto");
-  const plainHttp = settings["plain-http"] ?? (port !== "off" || hasHttpPort ? "all" : "probes");
+  // A node without plaintext RESP serves only probes over plaintext HTTP, unless the user asks.
+  const plainHttp = settings["plain-http"] ??
+    (port !== "off" || isHttpPortChosen ? "all" : "probes");
   const totalBytes = Math.min(memoryBytes(), (settings["memory-mb"] ?? Infinity) * MIB);
   const memory = planMemory(totalBytes, heapLimitBytes(), {
     cacheMb: settings["cache-mb"],
@@ -214,9 +216,9 @@ function feedFrom(settings: ServeSettings): string {
 }
 
 function refuseInvalidClusterSettings(config: ServeConfig): void {
-  const named = config.dnsServers?.find((server) => isIP(hostOf(server)) === 0);
-  if (named !== undefined) {
-    throw new UsageError(`--dns-server: ${hostOf(named)} is a name: give the server's address`);
+  const byName = config.dnsServers?.find((server) => isIP(hostOf(server)) === 0);
+  if (byName !== undefined) {
+    throw new UsageError(`--dns-server: ${hostOf(byName)} is a name: give the server's address`);
   }
   const { host, join, bootstrapExpect, clusterSecrets: [clusterSecret] } = config;
   const isMember = join.length > 0 || bootstrapExpect > 0;
@@ -330,6 +332,7 @@ function refuseSamePort(config: ServeConfig): void {
   ] as const;
   for (const [name, port] of ports) {
     for (const [other, otherPort] of ports) {
+      // Comparing the names visits each pair once. Port 0 means any free port.
       if (name < other && port === otherPort && port !== 0 && port !== "off") {
         throw new UsageError(`${name} and ${other} are both ${port}`);
       }

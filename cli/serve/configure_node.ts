@@ -68,6 +68,7 @@ export async function configureNode(
   if (!isLibrary && !settings.replica) requireRailwayVolume(volume, environment);
   const isSocketOnly = isRedisServer && settings.port === 0 && !settings["tls-port"] &&
     Boolean(parameters.unixsocket);
+  // If the user has asked for no TCP port, ignore `bind`, and keep the node on loopback.
   const hasPorts = !isSocketOnly || settings["http-port"] || settings["https-port"];
   const { main, others, isIpv6Only } = boundAddresses(
     hasPorts ? settings.host : SERVE_FLAGS.host.default,
@@ -80,6 +81,7 @@ export async function configureNode(
       parameters,
       directory: volume.path,
       password,
+      // Without a password, the node does not listen on remote `others`: see `otherHosts` below.
       needsPassword: !insecure &&
         (!isLoopback(host) || (Boolean(password) && others.some(isRemote))),
     })
@@ -93,7 +95,8 @@ export async function configureNode(
   for (const { host } of others.filter((each) => !otherHosts.includes(each))) {
     warnings.push(`bind ${host} has no effect without a password or protected-mode no`);
   }
-  // If "::" is among the later addresses, the advertised address may differ from the first.
+  // With "::" among the other hosts, the node may advertise an address that is not `host`. The peer
+  // port must then listen on all addresses.
   const advertisesOtherHost = settings["cluster-secret"] && settings.advertise &&
     otherHosts.some((each) => each.host === "::") && hostOf(settings.advertise) !== host;
   const renames = [
@@ -176,6 +179,7 @@ export function givenPassword(
   const warnings = hasDirectives ? equalsSignWarnings(settings) : [];
   const imagePassword = password === undefined ? redisPassword(environment) : undefined;
   if (imagePassword === undefined) {
+    // The line `password = x` sets the password "= x". Accept "x" too.
     const alias = hasDirectives && password
       ? aliasOf(password, password.replace(/^= /, ""))
       : undefined;
@@ -218,8 +222,9 @@ function renamedCommands(
   lines: readonly string[],
   warn: (warning: string) => void,
 ): RenamedCommands | undefined {
-  const renamed = new Map<string, string>();
-  const originalOf = (name: string) => renamed.get(name) ?? findCommand(name)?.name ?? "";
+  // For each changed name, the command that it runs now, or "" for none.
+  const originalByName = new Map<string, string>();
+  const originalOf = (name: string) => originalByName.get(name) ?? findCommand(name)?.name ?? "";
   for (const line of lines.map((each) => each.trim()).filter((each) => each !== "")) {
     const [, name, newName] = /^(\S+)\s*(.*)$/s.exec(utf8Encode(line).toLowerCase())!;
     const original = originalOf(name);
@@ -230,16 +235,16 @@ function renamedCommands(
       warn(`rename-command ${name} has no effect: there is no such command`);
       continue;
     }
-    renamed.set(name, "");
+    originalByName.set(name, "");
     if (newName === "") continue;
     if (originalOf(newName) !== "") {
       throw new UsageError(`rename-command ${name}: another command has the new name`);
     }
-    renamed.set(newName, original);
+    originalByName.set(newName, original);
   }
   for (const [name, others] of Object.entries(EQUIVALENT_COMMANDS)) {
     const areAllRenamed = others.every((other) => originalOf(other) !== other);
-    if (areAllRenamed && !renamed.has(name)) renamed.set(name, "");
+    if (areAllRenamed && !originalByName.has(name)) originalByName.set(name, "");
   }
-  return renamed.size > 0 ? renamed : undefined;
+  return originalByName.size > 0 ? originalByName : undefined;
 }

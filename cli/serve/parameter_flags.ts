@@ -73,6 +73,7 @@ export function givenParameters(
   );
 }
 
+/** Whether not even a flag at the start can change the parameter. */
 function isFixed({ immutable = false }: ConfigParameter): boolean {
   return immutable !== false && immutable !== "after start";
 }
@@ -86,9 +87,9 @@ function isGiven(settings: Readonly<Record<string, unknown>>, { name }: ConfigPa
  */
 function valueKindOf(parameter: ConfigParameter): Omit<ValueKind<Bytes>, "placeholder"> {
   const { type, value } = parameter;
-  const { parse } = isFixed(parameter) && !ACCEPTED_PARAMETERS.includes(parameter)
-    ? fixed(value, type)
-    : type;
+  // The ACCEPTED_PARAMETERS have no effect, so they take any valid value.
+  const takesOneValue = isFixed(parameter) && !ACCEPTED_PARAMETERS.includes(parameter);
+  const { parse } = takesOneValue ? fixed(value, type) : type;
   return {
     fromText: (text) => text,
     schema: v.pipe(

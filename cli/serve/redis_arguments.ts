@@ -43,7 +43,9 @@ export function redisArguments(given: readonly string[], isRedisServer: boolean)
     let end = at + 1;
     while (end < tokens.length && !tokens[end].startsWith("--")) end++;
     const values = tokens.slice(at + 1, end);
-    const hasItsValues = values.length > 0 || name === "save";
+    const hasItsValues = values.length > 0 || name === "save"; // A bare --save means `save ""`.
+    // An included file overrides the flags before it, so those flags become directives too.
+    const isUpToInclude = isFlag && at <= lastInclude;
     if ((MULTI_VALUE_PARAMETERS.has(name) && hasItsValues) || isSpecialDirective(name)) {
       // The password of a user may have blanks.
       const parts = values.flatMap((value) => /^>/.test(value) ? value : value.trim().split(/\s+/))
@@ -53,10 +55,7 @@ export function redisArguments(given: readonly string[], isRedisServer: boolean)
       at = end - 1;
     } else if (name === "include" && values.length !== 1) {
       throw new UsageError("--include takes one file: repeat it for several");
-    } else if (
-      (FREE_TEXT_PARAMETERS.has(name) || (isFlag && at <= lastInclude)) && values.length > 0
-    ) {
-      // An included file overrides the flags before it.
+    } else if ((FREE_TEXT_PARAMETERS.has(name) || isUpToInclude) && values.length > 0) {
       directives.push({ name, args: [tokens[++at]], where: "the command line" });
     } else args.push(isFlag ? `--${name}` : tokens[at]);
   }
@@ -77,5 +76,7 @@ export function redisArguments(given: readonly string[], isRedisServer: boolean)
 /** Splits "--requirepass x", which is a common item in the command of a Compose file. */
 function splitFlag(token: string): string[] {
   const match = /^(--[\w-]+)\s+(.*)$/s.exec(token) ?? /^(--include)=(.*)$/s.exec(token);
-  return match === null ? [token] : [match[1], match[2].replace(/^(["'])(.*)\1$/s, "$2")];
+  if (match === null) return [token];
+  const [, flag, value] = match;
+  return [flag, value.replace(/^(["'])(.*)\1$/s, "$2")];
 }

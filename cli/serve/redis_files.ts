@@ -20,6 +20,7 @@ const FINGERPRINT_SCHEMA = v.object({ content: v.string(), modifiedS: v.number()
 const RECORD_SCHEMA = v.object({
   log: v.optional(FINGERPRINT_SCHEMA),
   dump: v.optional(FINGERPRINT_SCHEMA),
+  /** Whether this node wrote the dump, and did not import it. */
   isDumpOwn: v.optional(v.boolean()),
   /** The log index whose data these files have; "first" before the node's first start. */
   index: v.optional(v.union([v.number(), v.literal("first")])),
@@ -44,9 +45,10 @@ export function reportUnloaded({ dataDirectory, files }: Volume, logger: Logger)
     if (path === undefined) continue;
     const remedy =
       "To replace the data with it, move it away, send FLUSHALL, and run balsa import on it";
-    const now = fingerprintOf(path);
-    const old = record[kind];
-    if (old === undefined || now?.content !== old.content || now.modifiedS !== old.modifiedS) {
+    const present = fingerprintOf(path);
+    const recorded = record[kind];
+    const hasSameContent = recorded !== undefined && present?.content === recorded.content;
+    if (!hasSameContent || present?.modifiedS !== recorded?.modifiedS) {
       logger.warn(
         `${path} is NOT loaded: it is not the file that this node last wrote or imported, and ` +
           `the node keeps its own data. ${remedy}`,
@@ -71,7 +73,7 @@ export function dumpPlace({ path: directory, dataDirectory, files }: Volume): Du
       }
       const dump = fingerprintOf(path);
       if (dump === undefined) return record.isDumpOwn ? undefined : record.index;
-      // A dump that somebody has put here keeps its name until the data change.
+      // A foreign dump counts as up to date, so that it is not replaced until the data change.
       return dump.content === record.dump?.content ? record.index : current;
     },
     findForeignFiles(path) {

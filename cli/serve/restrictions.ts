@@ -57,7 +57,7 @@ export function tlsPolicy(parameters: Readonly<Record<string, Bytes>>): TlsPolic
     throw notEnforceable("tls-protocols", "name TLSv1.2, TLSv1.3 or both");
   }
   const versions = namedVersions.length > 0 ? namedVersions : VERSIONS;
-  /** Returns a parameter's list of ciphers. Throws if `why` gives a reason against it. */
+  /** Returns a parameter's list of ciphers. Throws if `whyUnusable` returns a reason. */
   const checkedList = (name: string, whyUnusable: (list: string) => string | undefined) => {
     const reason = parameters[name] ? whyUnusable(parameters[name]) : undefined;
     if (reason === undefined) return parameters[name];

@@ -131,7 +131,7 @@ function withMembers(text: string, last: JsonMember | undefined, added: readonly
   const newline = text.includes("\r\n") ? "\r\n" : "\n";
   if (last === undefined) {
     const open = skipBlanks(text, 0) + 1;
-    const lines = added.map((line) => `${newline}  ${line}`).join();
+    const lines = added.map((line) => `${newline}  ${line}`).join(",");
     return text.slice(0, open) + lines + newline + text.slice(open).trimStart();
   }
   const indent = text.slice(text.lastIndexOf("\n", last.nameAt) + 1, last.nameAt);
@@ -140,14 +140,14 @@ function withMembers(text: string, last: JsonMember | undefined, added: readonly
     return text.slice(0, last.end) + added.map((each) => `, ${each}`).join("") +
       text.slice(last.end);
   }
-  const comma = skipBlanks(text, last.end);
-  const hasComma = text[comma] === ",";
+  const commaAt = skipBlanks(text, last.end);
+  const hasComma = text[commaAt] === ",";
   // A comment after the last value stays with it.
-  const afterLast = hasComma ? comma + 1 : last.end;
-  const at = afterLast + REST_OF_LINE.exec(text.slice(afterLast))![0].length;
-  const lines = added.map((each) => `${newline}${indent}${each}`).join();
-  return text.slice(0, last.end) + (hasComma ? "" : ",") + text.slice(last.end, at) + lines +
-    (hasComma ? "," : "") + text.slice(at);
+  const afterLast = hasComma ? commaAt + 1 : last.end;
+  const lineEnd = afterLast + REST_OF_LINE.exec(text.slice(afterLast))![0].length;
+  const lines = added.map((each) => `${newline}${indent}${each}`).join(",");
+  return text.slice(0, last.end) + (hasComma ? "" : ",") + text.slice(last.end, lineEnd) + lines +
+    (hasComma ? "," : "") + text.slice(lineEnd);
 }
 
 function objectMembers(text: string): readonly JsonMember[] {

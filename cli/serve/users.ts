@@ -48,11 +48,12 @@ export async function configuredUsers(settings: UserSettings): Promise<Configure
   if (lines && aclfile) throw new UsageError("user and aclfile exclude each other, as in Redis");
   await loadCatalog(commands);
   const file = aclfile ? aclFile(pathOf(utf8Decode(aclfile), directory), channels) : undefined;
+  // With "user " before each, the lines have the form of an ACL file.
   const users = file?.read() ??
     parseUsers(utf8Encode(lines).replace(/^(?=.)/gm, "user "), channels);
-  const user = users.get("default");
-  if (user === undefined) return { users, file, password, warnings: [] };
-  const isOpen = user.isOn && user.noPass;
+  const declaredDefault = users.get("default");
+  if (declaredDefault === undefined) return { users, file, password, warnings: [] };
+  const isOpen = declaredDefault.isOn && declaredDefault.noPass;
   if (isOpen && needsPassword) {
     throw new UsageError(
       "the node is reachable from other machines and the default user has the rule nopass: give " +
@@ -61,7 +62,7 @@ export async function configuredUsers(settings: UserSettings): Promise<Configure
   }
   if (password || isOpen) {
     const { passwords } = defaultUser(utf8Encode(password ?? ""));
-    const isIgnored = passwords.some((hash) => !user.passwords.includes(hash));
+    const isIgnored = passwords.some((hash) => !declaredDefault.passwords.includes(hash));
     const warning = "the password has no effect: the rules of the default user override it";
     return { users, file, password, warnings: isIgnored ? [warning] : [] };
   }
@@ -103,6 +104,7 @@ function requireDefaultUser(file: AclFile): AclFile {
   return { ...file, read };
 }
 
+/** `channels` is the value of acl-pubsub-default, which is the first rule of each user. */
 function parseUsers(text: Bytes, channels: Bytes, path?: string): ReadonlyMap<Bytes, User> {
   const users = new Map<Bytes, User>();
   for (const [i, line] of text.split("\n").entries()) {

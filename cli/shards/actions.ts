@@ -46,7 +46,8 @@ export async function remove(
   const { self, shards } = await admin.status();
   const { id, members, slots, status } = await findShard(shards, operand, admin.address);
   if (shards.length === 1) throw new AnswerError("ERR The only shard cannot be removed");
-  if (!shards.some((shard) => shard.id === self)) admin.leaveNode();
+  const isConnectedShardRemoved = !shards.some((shard) => shard.id === self);
+  if (isConnectedShardRemoved) admin.leaveNode();
   // The cluster checks that a shard which is down has no slots.
   const isLostAndEmpty = !status?.leader && slots.length === 0;
   const moves = isLostAndEmpty

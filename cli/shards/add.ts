@@ -53,7 +53,7 @@ export async function addShard(admin: ShardAdmin, address: string): Promise<Shar
     if (!(error instanceof AnswerError && /belongs to (this )?shard/.test(error.message))) {
       throw error;
     }
-    // The connected node may be one of the shard that was added.
+    // The connected node may belong to the added shard. Skip the first shard: it was never added.
     const added = (await admin.status()).shards.slice(1).find((shard) =>
       hasAddress(shard, parseAddress(address)!)
     );

@@ -45,12 +45,12 @@ interface ShardLoad {
 export function planRebalance(shards: readonly OwnedSlots[], bytes: Float64Array): PlannedMove[] {
   const hasData = sum(bytes) >= DATA_BYTES_MIN;
   const weights = hasData ? bytes : new Float64Array(SLOTS);
-  const shares = sharesOf(shards, weights);
-  const fair = fairLoad(weights, shares.length);
+  const loads = loadsOf(shards, weights);
+  const fair = fairLoad(weights, loads.length);
   let gap = START_GAP;
-  while (shiftData(shares, weights, { fair, gap })) gap = TARGET_GAP;
-  while (spreadEmptySlots(shares, weights, hasData ? EMPTY_RUN_MIN : 1));
-  return movesTo(shares, shards, bytes);
+  while (shiftData(loads, weights, { fair, gap })) gap = TARGET_GAP;
+  while (spreadEmptySlots(loads, weights, hasData ? EMPTY_RUN_MIN : 1));
+  return movesTo(loads, shards, bytes);
 }
 
 /** The moves that give all slots of `leaving` to the other shards, the smallest ones first. */
@@ -60,45 +60,48 @@ export function planRemoval(
   leaving: ShardId,
 ): PlannedMove[] {
   const hasData = sum(bytes) >= DATA_BYTES_MIN;
+  // Each slot weighs at least 1, so that empty slots are spread too.
   const weights = bytes.map((size) => hasData ? size + 1 : 1);
-  const all = sharesOf(shards, weights);
-  const shares = all.filter(({ id }) => id !== leaving);
+  const all = loadsOf(shards, weights);
+  const loads = all.filter(({ id }) => id !== leaving);
   const { slots } = all.find(({ id }) => id === leaving)!;
   const fair = fairLoad(
-    Float64Array.from([...shares.map(({ load }) => load), ...slots.map((slot) => weights[slot])]),
-    shares.length,
+    Float64Array.from([...loads.map(({ load }) => load), ...slots.map((slot) => weights[slot])]),
+    loads.length,
   );
   let target: ShardLoad | undefined;
   for (const slot of slots) {
-    if (!target || target.load + weights[slot] / 2 > fair) target = sortedByLoad(shares).at(-1)!;
+    // To keep ranges whole, change the target only if half of the slot would exceed its fair share.
+    if (!target || target.load + weights[slot] / 2 > fair) target = sortedByLoad(loads).at(-1)!;
     target.slots.push(slot);
     target.load += weights[slot];
   }
-  return movesTo(shares, shards, bytes);
+  return movesTo(loads, shards, bytes);
 }
 
 /** The mean load, ignoring indivisible parts that exceed the mean and so fill a shard alone. */
-function fairLoad(parts: Float64Array, shards: number): number {
+function fairLoad(parts: Float64Array, shardCount: number): number {
   let total = sum(parts);
   for (const part of parts.toSorted().reverse()) {
-    if (part <= total / shards) break;
+    if (part <= total / shardCount) break;
     total -= part;
-    shards--;
+    shardCount--;
   }
-  return total / shards;
+  return total / shardCount;
 }
 
 /** Gives the smallest shard some data of a larger one. Returns false if that would not help. */
 function shiftData(
-  shares: readonly ShardLoad[],
+  loads: readonly ShardLoad[],
   weights: Float64Array,
   { fair, gap }: { readonly fair: number; readonly gap: number },
 ): boolean {
-  const sources = sortedByLoad(shares);
+  const sources = sortedByLoad(loads);
   const target = sources.pop()!;
   for (const source of sources) {
     const difference = source.load - target.load;
     if (difference <= gap * fair) break;
+    // A load too small to be worth moving: well within the gap that is aimed at.
     const slack = fair * TARGET_GAP / 8;
     const toFair = Math.min(source.load - fair, fair - target.load);
     // The load to move: until one of the two has its fair share, or else until both are equal.
@@ -127,11 +130,12 @@ function shiftData(
 
 /** Gives runs of empty slots to the shards with too few slots. Returns whether there were any. */
 function spreadEmptySlots(
-  shares: readonly ShardLoad[],
+  loads: readonly ShardLoad[],
   weights: Float64Array,
   runMin: number,
 ): boolean {
-  const ranked = shares.toSorted((a, b) => b.slots.length - a.slots.length);
+  const ranked = loads.toSorted((a, b) => b.slots.length - a.slots.length);
+  // The slots above an even split, in which the first ranks get the remainder. It may be negative.
   const surplus = (rank: number): number =>
     ranked[rank].slots.length - Math.ceil((SLOTS - rank) / ranked.length);
   let isChanged = false;
@@ -202,7 +206,7 @@ function splitIntoMoves(
   return parts.map((each) => ({ ...each, slots: rangesFrom(each.slots) }));
 }
 
-function sharesOf(shards: readonly OwnedSlots[], weights: Float64Array): ShardLoad[] {
+function loadsOf(shards: readonly OwnedSlots[], weights: Float64Array): ShardLoad[] {
   return shards.map(({ id, slots: ranges }) => {
     const slots = slotsIn(ranges).reverse();
     return { id, slots, load: sum(slots.map((slot) => weights[slot])) };
@@ -210,8 +214,8 @@ function sharesOf(shards: readonly OwnedSlots[], weights: Float64Array): ShardLo
 }
 
 /** The largest first. */
-function sortedByLoad(shares: readonly ShardLoad[]): ShardLoad[] {
-  return shares.toSorted((a, b) => b.load - a.load);
+function sortedByLoad(loads: readonly ShardLoad[]): ShardLoad[] {
+  return loads.toSorted((a, b) => b.load - a.load);
 }
 
 function slotsIn(ranges: readonly SlotRange[]): number[] {

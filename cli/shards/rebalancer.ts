@@ -41,7 +41,7 @@ export class Rebalancer {
   ): Promise<PlannedMove[]> {
     try {
       const moves = await this.#plan(leaving);
-      const total = moves.reduce((sum, { bytes }) => sum + bytes, 1);
+      const total = moves.reduce((sum, { bytes }) => sum + bytes, 1); // Never 0: it is a divisor.
       let movedBytes = 0;
       this.#progress.beginPhase();
       for (const [at, move] of moves.entries()) {
@@ -111,7 +111,7 @@ export class Rebalancer {
 
   /** The bytes of each slot, in all databases and tenants. */
   async #measureSlots(shards: readonly ShardStatus[]): Promise<Float64Array> {
-    const total = shards.reduce((sum, { keys = 0 }) => sum + keys, 1);
+    const total = shards.reduce((sum, { keys = 0 }) => sum + keys, 1); // Never 0: it is a divisor.
     const bytes = new Float64Array(SLOTS);
     let keys = 0;
     await Promise.all(shards.map(async ({ id }) => {
@@ -137,6 +137,7 @@ export class Rebalancer {
     const earlier = await retryTransient(() =>
       this.#healthyShards().then(() => this.#migrationsOf(move))
     );
+    // The source also lists ended migrations of the same slots. Do not mistake one for this move.
     const ended = earlier.filter((each) => each.phase === "success" || hasFailed(each));
     const findMigration = async (): Promise<Migration | undefined> =>
       (await this.#migrationsOf(move)).find(({ name }) => !ended.some((old) => old.name === name));

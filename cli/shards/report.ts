@@ -32,6 +32,8 @@ export interface ShardedReport extends StatusReport, Omit<ShardsStatus, "problem
 
 export function shardedReport(own: StatusReport, all: ShardsStatus): ShardedReport {
   const { self, shards } = all;
+  // Each message gets the name of the reporting shard, except "shard_down": it names the shard that
+  // is down, and equal messages from several shards are merged below.
   const shardProblems = shards.flatMap(({ id, status }) =>
     ((id === self ? own : status)?.problems ?? [])
       .filter(({ code }) => !CROSS_SHARD_PROBLEM.test(code))

@@ -101,6 +101,7 @@ export class ShardAdmin {
   /** Waits until all reachable nodes, except those of `removed`, serve and list the same shards. */
   awaitAgreement(removed: ShardId = ""): Promise<void> {
     const unreachableNodes = new Set<string>();
+    /** The node's list of shards as one text; no text if the node cannot be reached. */
     const viewOf = async (node: ListedNode): Promise<string[]> => {
       let client: RespClient | undefined;
       try {
@@ -138,6 +139,7 @@ export class ShardAdmin {
 
   async #openClient(): Promise<RespClient> {
     if (this.#client.isOpen) return this.#client;
+    // The shard of the former connection is listed first. Try it last.
     const nodes = this.#clients.shards.toReversed().flatMap(({ nodes }) => nodes);
     return this.#client = await dialAny(dialAs(this.address), [...nodes, this.address]);
   }

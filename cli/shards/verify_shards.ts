@@ -34,7 +34,7 @@ export async function verifyShards(
       ],
     };
   }));
-  // Shards answer at different moments, so a whole move may lie between two answers.
+  // Check twice, because shards answer at different moments, and a whole move may lie in between.
   const isMisowned = hasWrongOwners(shards) && hasWrongOwners((await admin.status()).shards);
   const results = verified.map(({ fields }) => fields.result);
   const intactCount = results.filter((each) => each === "ok").length;

@@ -55,6 +55,7 @@ export async function listTenantsOfShards(
   const clients = await ShardClients.of(client, dialAs(address));
   if (clients === undefined) return own;
   const missingShards: string[] = [];
+  // The first shard is that of `client`, whose tenants are in `own`.
   const others = await Promise.all(
     clients.shards.slice(1).map(async (shard) => {
       try {

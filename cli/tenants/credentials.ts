@@ -27,15 +27,16 @@ export async function issueCredentials(
 ): Promise<Credentials> {
   // The password is returned only once, so nothing may fail after it.
   const info = await readInfo(client, "server");
-  const isLocalOnly = isLoopback(/bind=([^,]*)/.exec(info.listener0 ?? "")?.[1] ?? "localhost");
+  const boundHost = /bind=([^,]*)/.exec(info.listener0 ?? "")?.[1] ?? "localhost";
   const isProxied = info.proxied === "1";
   // A forwarded port, or the name in a certificate, is only known to work with the given host.
   const isDirect = !isProxied && address.tls === undefined &&
     Number(info.tcp_port) === address.port;
-  const host = isLoopback(address.host) && isDirect && !isLocalOnly
+  // The application may run on another machine, so replace a loopback address where possible.
+  const host = isLoopback(address.host) && isDirect && !isLoopback(boundHost)
     ? await advertisedHost(client) ?? address.host
     : address.host;
-  const scheme = (address.tls ? ["https", "http"] : ["http", "https"])
+  const restScheme = (address.tls ? ["https", "http"] : ["http", "https"])
     .find((each) => !isProxied && Number(info[`${each}_port`]) > 0);
   const fields = fieldsOf(await callTenant(client, args));
   const password = String(fields.get("password"));
@@ -45,7 +46,7 @@ export async function issueCredentials(
     url: address.socket === undefined
       ? `${address.tls ? "rediss" : "redis"}://:${password}@${hostPort(host, address.port)}`
       : `unix://:${password}@${pathToFileURL(address.socket).pathname}`,
-    restUrl: scheme && `${scheme}://${hostPort(host, Number(info[`${scheme}_port`]))}`,
+    restUrl: restScheme && `${restScheme}://${hostPort(host, Number(info[`${restScheme}_port`]))}`,
     token: String(fields.get("token")),
   };
 }

@@ -26,6 +26,7 @@ export interface ListedShard {
 export async function isSharded(client: Pipeline): Promise<boolean> {
   if (fieldsOf(await retryIfBusy(client, [["HELLO"]])).get("mode") !== "cluster") return false;
   const info = await retryIfBusy(client, [["INFO", "server"]]);
+  // A Redis Cluster has that mode too. If INFO is refused, assume Balsa.
   return info instanceof ErrorReply || rawReply(info).includes("balsa_version:");
 }
 
@@ -46,6 +47,7 @@ export async function listShards(client: Pipeline): Promise<ListedShard[]> {
       port: Number(node.get("port")),
       isOnline: node.get("health") === "online",
     }));
+    // The bounds are pairs in a flat list: first slot, last slot.
     const slots = bounds.flatMap((first, i): SlotRange[] => i % 2 ? [] : [[first, bounds[i + 1]]]);
     return { name: shortShardId(nodes[0].id), slots, nodes };
   });
@@ -54,7 +56,9 @@ export async function listShards(client: Pipeline): Promise<ListedShard[]> {
 /** Where a MOVED or ASK error sends the client; undefined for other replies. */
 export function redirectOf(reply: Reply): PeerAddress & { readonly isAsk: boolean } | undefined {
   const match = reply instanceof ErrorReply && /^(MOVED|ASK) \d+ (.*):(\d+)$/.exec(reply.text);
-  return match ? { host: match[2], port: Number(match[3]), isAsk: match[1] === "ASK" } : undefined;
+  if (!match) return undefined;
+  const [, code, host, port] = match;
+  return { host, port: Number(port), isAsk: code === "ASK" };
 }
 
 export function hasEachSlotOnce(ranges: readonly SlotRange[]): boolean {
