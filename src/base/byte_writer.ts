@@ -95,7 +95,7 @@ export class ByteWriter {
 
   /** Grows in one step for this many more bytes. */
   reserve(count: number): void {
-    this.length = this.#advance(count);
+    this.length = this.#advance(count); // Restores the length.
   }
 
   /** Makes space for more bytes. Returns where they begin. */

@@ -1,9 +1,7 @@
 import { Buffer, isUtf8 as isUtf8Buffer } from "node:buffer";
 
-/*
- * Faster ways to write a latin1 string on Deno. Deno converts a string to latin1 in JavaScript, at
- * 1.5 to 3.5 ns per byte. Its UTF-8 and base64 conversions are native, at 0.02 and 0.3 ns.
- */
+// First come faster ways to write a latin1 string (see `Bytes`) on Deno. Deno converts to latin1 in
+// JavaScript, at 1.5 to 3.5 ns per byte. Its native UTF-8 and base64 take 0.02 and 0.3 ns.
 
 /** Up to this length, a loop copies an ASCII string faster than the UTF-8 conversion. */
 const LOOPED_ASCII_MAX = 128;
@@ -28,7 +26,10 @@ function writeByLoop(buffer: Uint8Array, text: string, at: number): void {
 export function writeByDetour(buffer: Buffer, text: string, at: number): void {
   const { length } = text;
   const out = buffer as DetourBuffer;
-  if (Buffer.byteLength(text) === length) return void out.utf8Write(text, at, length);
+  if (Buffer.byteLength(text) === length) {
+    out.utf8Write(text, at, length); // The text is ASCII, which is the same in UTF-8.
+    return;
+  }
   if (length <= LOOPED_BINARY_MAX) return writeByLoop(out, text, at);
   for (let from = 0; from < length; from += BASE64_CHUNK_BYTES) {
     const chunk = text.slice(from, from + BASE64_CHUNK_BYTES);

@@ -105,10 +105,12 @@ export class Deadlines {
   reschedule(task: Task, dueMs: number): void {
     const isLater = dueMs > task.dueMs;
     task.dueMs = dueMs;
+    // After activity, the timer fires soon in any case, so a later deadline need not postpone it.
     const mayMoveTimer = isLater ? !this.#isActivityScheduled : dueMs < this.#timerDueMs;
     if (mayMoveTimer) this.#setTimer();
   }
 
+  /** Sets the timer to the earliest deadline. `wokeAtMs` is the start of the last wake-up. */
   #setTimer(wokeAtMs?: number): void {
     if (this.#state !== "sleeping") return;
     let dueMs = this.#nextRunAllMs;

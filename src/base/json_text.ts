@@ -186,6 +186,7 @@ class JsonTextReader {
     try {
       return JSON.parse(quoted) as string;
     } catch {
+      // Find an invalid escape. Blanks replace the escaped backslashes, so that positions stay.
       const escape = /\\(?!["\\/bfnrt]|u[0-9a-fA-F]{4})/.exec(quoted.replaceAll("\\\\", "  "));
       this.#at = start + (escape?.index ?? 0);
       throw this.#error(

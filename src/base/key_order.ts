@@ -77,6 +77,8 @@ class KeySorter {
     const scale = lastBucket / (high - low);
     if (!(scale > 0 && scale < Infinity)) return undefined;
     const scratch = this.#copyToScratch(from, to);
+    // A counting sort. The three loops turn `offsets` into the buckets' sizes (shifted by one),
+    // their starts, and their ends, counted from `from`.
     const offsets = new Int32Array(lastBucket + 2);
     for (let i = from; i < to; i++) {
       offsets[bucketOf((keys[scratch[i]] - low) * scale, lastBucket) + 1]++;

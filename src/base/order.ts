@@ -42,31 +42,31 @@ export function itemsAt<T>(items: readonly T[], order: Uint32Array): T[] {
  * recursive call, the texts share their first `depth` bytes, and `level` counts the recursions.
  */
 export function orderTexts(
-  texts: TextOrder,
+  job: TextOrder,
   from: number,
   to: number,
   depth = 0,
   level = 0,
 ): void {
-  if (to - from < RADIX_SORT_MIN) return orderByInsertion(texts, from, to);
-  if (level === LEVELS_MAX) return orderBySort(texts, from, to);
-  const { order, descending, step } = texts;
+  if (to - from < RADIX_SORT_MIN) return orderByInsertion(job, from, to);
+  if (level === LEVELS_MAX) return orderBySort(job, from, to);
+  const { order, descending, step } = job;
   // A prefix and an index must fit into one number.
   const prefixLimit = Number.MAX_SAFE_INTEGER / (to - from);
   const length = BASE ** PREFIX_BYTES_MAX < prefixLimit ? PREFIX_BYTES_MAX : PREFIX_BYTES_MAX - 1;
-  const largest = BASE ** length - 1;
-  const start = depth + commonBytes(texts, from, to, depth);
+  const largest = BASE ** length - 1; // The largest prefix of `length` bytes.
+  const start = depth + commonBytes(job, from, to, depth);
   const keys = new Float64Array(to - from);
   for (let i = 0; i < keys.length; i++) {
     if (i % STEPS_PER_REPORT === STEPS_PER_REPORT - 1) step(STEPS_PER_REPORT);
-    const prefix = prefixAt(texts.texts[order[from + i]], start, length);
+    const prefix = prefixAt(job.texts[order[from + i]], start, length);
     keys[i] = descending ? largest - prefix : prefix;
   }
   step(keys.length % STEPS_PER_REPORT);
   orderNumbers(order, keys, from, (key, begin, end) => {
     // Texts that end within this prefix are equal.
     const endsInPrefix = (descending ? largest - key : key) % BASE === 0;
-    if (!endsInPrefix) orderTexts(texts, begin, end, start + length, level + 1);
+    if (!endsInPrefix) orderTexts(job, begin, end, start + length, level + 1);
   });
 }
 
@@ -89,13 +89,13 @@ export function orderNumbers(
   let runStart = 0;
   let key = -1;
   for (let i = 0; i <= count; i++) {
-    const next = i < count ? quotient(keys[i], count) : -1;
-    if (next !== key) {
+    const nextKey = i < count ? quotient(keys[i], count) : -1;
+    if (nextKey !== key) {
       if (i - runStart > 1) onEqualKeys(key, from + runStart, from + i);
       runStart = i;
-      key = next;
+      key = nextKey;
     }
-    if (i < count) order[from + i] = unsorted[keys[i] - next * count];
+    if (i < count) order[from + i] = unsorted[keys[i] - nextKey * count];
   }
 }
 

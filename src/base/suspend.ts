@@ -37,7 +37,7 @@ class SuspendAwareClock implements Clock {
   readonly #bootTime: () => BootTime | undefined;
   readonly #timers = new Set<PendingTimer>();
   #suspendedMs = 0;
-  /** The offset of the wall clock from the system's monotonic clock. */
+  /** The wall clock's offset from the system's monotonic clock. NaN before the first reading. */
   #wallAheadMs = NaN;
   /**
    * The offset of the boot time from the system's monotonic clock. It grows with each suspension.
@@ -95,6 +95,7 @@ class SuspendAwareClock implements Clock {
       this.#bootAheadMs = bootAheadMs;
       this.#lastReadDurationMs = systemMs - startMs;
     }
+    // The step is NaN without two readings of the boot time. That counts as no suspension too.
     if (!(bootStepMs > errorMs)) return systemMs + this.#suspendedMs;
     // Prefer the wall clock's step, which is more precise, unless the wall clock was also set.
     this.#suspendedMs += Math.abs(wallStepMs - bootStepMs) <= errorMs

@@ -193,9 +193,10 @@ class Lanes {
     for (let half = 0; half < 16; half += 2) {
       const low = input.getUint32(at + half * 4, true);
       const high = input.getUint32(at + half * 4 + 4, true);
-      this.#add(half ^ 2, low, high);
+      this.#add(half ^ 2, low, high); // The input goes to the neighbouring lane.
       const a = (low ^ SECRET.getUint32(secretAt + half * 4, true)) >>> 0;
       const b = (high ^ SECRET.getUint32(secretAt + half * 4 + 4, true)) >>> 0;
+      // Multiply by 16 bits of `b` at a time, because a double has too few bits for `a * b`.
       const lower = a * (b & 0xffff);
       const upper = a * (b >>> 16) + Math.floor(lower / 65536);
       this.#add(half, ((upper << 16) | (lower & 0xffff)) >>> 0, Math.floor(upper / 65536));

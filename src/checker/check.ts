@@ -93,6 +93,7 @@ function smallestViolation(
     if (size === 1) break;
   }
   const essential = part.filter(({ result }) => result !== undefined);
+  // A reply may show several values, separated by commas. That of a SET is only "OK".
   const seenText = essential.map(({ name, result }) => name === "set" ? "" : `,${result}`).join("");
   const seenValues = new Set(seenText.split(","));
   return part.filter(({ result, value }) =>
@@ -127,7 +128,7 @@ function knownAt(operations: readonly Operation[], at: number): Operation[] {
   );
 }
 
-/** Weakens the operations from `from` to before `to`. Reads stay, with unknown results. */
+/** Makes the outcomes in [from, to) unknown. Reads keep their place, but `search` skips them. */
 function weaken(part: readonly Operation[], from: number, to: number): Operation[] {
   return part.map((operation, i) =>
     i < from || i >= to ? operation : { ...operation, result: undefined }

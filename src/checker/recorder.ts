@@ -52,7 +52,7 @@ export class Recorder {
   call(request: Request, at?: string): Call {
     const history = this.#historyOf(request);
     const call = ++this.#time;
-    const isAlone = history.pendingCalls.size === 0;
+    const startsAlone = history.pendingCalls.size === 0;
     const callNumber = ++history.calls;
     history.lastIsolatedRead = undefined;
     const pending = { ...request.operation, call, end: call, at };
@@ -73,9 +73,8 @@ export class Recorder {
       this.counts[request.isRead ? "reads" : "writes"]++;
       const done = { ...operation, result: outcome.result };
       history.operations.push(done);
-      if (request.isRead && isAlone && history.calls === callNumber) {
-        history.lastIsolatedRead = done;
-      }
+      const isLatestCall = history.calls === callNumber;
+      if (request.isRead && startsAlone && isLatestCall) history.lastIsolatedRead = done;
     };
     return { end, discard: () => void history.pendingCalls.delete(pending) };
   }

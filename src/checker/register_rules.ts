@@ -34,15 +34,15 @@ interface Placeable {
  * for different values.
  */
 export class RegisterRules {
+  /** The operations. A `number` in this class is an index into them. */
   readonly #nodes: readonly Placeable[];
   /** The values that were written only once, or were the initial value. */
   readonly #spans = new Map<State, Span>();
   /** By value: how many operations that saw it are not linearized yet. */
   readonly #pendingReaders = new Map<State, number>();
-  /**
-   * SETs whose values no operation saw, in the order of their ends, and DELs that may take effect.
-   */
+  /** The SETs whose values no operation saw, in the order of their ends. */
   readonly #unseenSets: number[];
+  /** The DELs that may take effect. */
   readonly #deletions: number[];
   readonly #isLinearized: boolean[];
 
@@ -115,29 +115,29 @@ export class RegisterRules {
 
   /**
    * Whether linearizing this operation now, which changes the value `from` into `to`, would make
-   * another operation impossible, or should wait for an unseen SET. `firstEnd`: the earliest end of
+   * another operation impossible, or should wait for an unseen SET. `nextEnd`: the earliest end of
    * the operations that are not linearized yet.
    */
-  forbids(number: number, from: State, to: State, firstEnd: number): boolean {
+  forbids(number: number, from: State, to: State, nextEnd: number): boolean {
     const { operation } = this.#nodes[number];
     if (from !== to && this.#spans.has(from)) {
       const ownReads = seenBy(operation) === from ? 1 : 0;
       if ((this.#pendingReaders.get(from) ?? 0) > ownReads) return true;
     }
-    if (operation.name === "set" && this.#shouldWait(number, firstEnd)) return true;
+    if (operation.name === "set" && this.#shouldWait(number, nextEnd)) return true;
     const lastSeen = from === to ? undefined : this.#spans.get(to)?.lastSeenCall;
-    if (lastSeen === undefined || lastSeen <= firstEnd) return false;
+    if (lastSeen === undefined || lastSeen <= nextEnd) return false;
     return this.#nodes.some((other, at) =>
       at !== number && !this.#isLinearized[at] && other.end < lastSeen && !fits(other.operation, to)
     );
   }
 
   /** Whether an unseen SET should be linearized before this SET: the third rule above. */
-  #shouldWait(number: number, firstEnd: number): boolean {
+  #shouldWait(number: number, nextEnd: number): boolean {
     for (const other of this.#unseenSets) {
       const { call, end } = this.#nodes[other];
       if (other === number) return false;
-      if (this.#isLinearized[other] || call > firstEnd) continue;
+      if (this.#isLinearized[other] || call > nextEnd) continue;
       const mayBeMissed = this.#deletions.some((deletion) =>
         !this.#isLinearized[deletion] && this.#nodes[deletion].call <= end
       );

@@ -46,8 +46,8 @@ export type SearchResult = "linearizable" | "violation" | "undecided";
  * - A write that no operation can have noticed is left out.
  * - Of several writes with the same effect, the earliest goes first.
  * - An unknown write is never placed directly before an operation that overwrites it unseen.
- * - A growing value never repeats, so all operations that saw a value are linearized before it
- *   changes.
+ * - A growing value (any model but the register) never repeats, so all operations that saw a value
+ *   are linearized before it changes.
  * - If an order failed, so does any order that needs more unknown writes to reach the same point.
  */
 export function search(
@@ -133,13 +133,13 @@ class Search {
     if (twin >= 0 && !this.#isOptionalLinearized(twin)) return false;
     const { state, result } = this.#model(this.#state, operation);
     if (!isUnknown && operation.result !== result) return false;
+    // An optional write that changes nothing may as well be left out.
     if (end === Infinity && state === this.#state) return false;
     if (!isNeutral && this.#pendingByReply && this.#isTooEarly(node, result)) return false;
     if (this.#rules?.forbids(event.number, this.#state, state, this.#firstEnd())) return false;
     const lastChoice = this.#stack.at(-1);
-    if (lastChoice && this.#isOptional(lastChoice.event.number) && overwrites(operation)) {
-      return false;
-    }
+    const followsOptional = lastChoice !== undefined && this.#isOptional(lastChoice.event.number);
+    if (followsOptional && overwrites(operation)) return false;
     this.#toggleLinearized(event.number);
     if (!isNeutral && this.#checkAndRecordTried(state)) {
       this.#toggleLinearized(event.number);

@@ -110,9 +110,9 @@ export class Automaton {
         const { reads, assertion, next } = this.#steps[index];
         if (reads !== undefined) {
           if (char !== undefined && reads(char)) nextPending.push(next[0]);
-        } else if (assertion?.(previousChar, char) !== false) pushAll(pending, next);
+        } else if (assertion === undefined || assertion(previousChar, char)) pushAll(pending, next);
       }
-      work?.spend(visitedCount / 4);
+      work?.spend(visitedCount / 4); // Four visited steps count as one unit of work.
       pending = nextPending;
       previousChar = char;
     }

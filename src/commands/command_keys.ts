@@ -23,6 +23,7 @@ export function findKeys(
 ): readonly FoundKey[] {
   const specs = keySpecs(metadata);
   const flagsVary = specs.some((spec) => statusesOf(spec.flags).includes("variable_flags"));
+  // The command's own function decides if the flags vary, or if the specifications do not apply.
   const found = flagsVary && keysAndFlags !== undefined ? undefined : findBySpecs(specs, argv);
   return found ?? keysAndFlags?.(argv) ?? [];
 }
@@ -52,6 +53,7 @@ function beginOf({ begin_search }: KeySpec, argv: readonly Bytes[]): number | un
   if (begin_search.type === "index") return begin_search.spec.index;
   if (begin_search.type === "unknown") return undefined;
   const { keyword, startfrom } = begin_search.spec;
+  // A negative `startfrom` counts from the end, and the search then goes backwards.
   const start = startfrom > 0 ? startfrom : argv.length + startfrom;
   const end = startfrom > 0 ? argv.length - 1 : 1;
   const step = startfrom > 0 ? 1 : -1;
@@ -70,6 +72,7 @@ function rangeOf(
   if (find_keys.type === "range") {
     const { lastkey, keystep, limit } = find_keys.spec;
     if (lastkey >= 0) return { first: begin, last: begin + lastkey, step: keystep };
+    // With a `limit` of N, only the first 1/N of the remaining arguments are keys, as in XREAD.
     const last = limit === 0
       ? argv.length + lastkey
       : begin + Math.trunc((argv.length - begin) / limit) + lastkey;

@@ -578,6 +578,7 @@ export class DataContext {
     return this.#unlessExpired(this.db, key, this.ops.findWithoutUse(this.db, key));
   }
 
+  /** Applies the rule of `isLiving` to a key, and to a hash whose fields have all expired. */
   #unlessExpired(db: number, key: Bytes, record: KeyRecord | undefined): KeyRecord | undefined {
     if (record === undefined || !this.isLiving(record)) return undefined;
     if (record.type !== "hash" || !this.isEmptied(db, key, record, this.nowMs)) return record;
