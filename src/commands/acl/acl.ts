@@ -173,7 +173,7 @@ export function aclCommand(table: () => Table, resolve: Resolve): Command {
 
 function redact(argv: readonly Bytes[]): readonly Bytes[] {
   const subcommand = argv[1]?.toLowerCase();
-  // In the log, SETUSER has an extra argument after the user's name.
+  // Drop argv[3], which `prepareSetUser` inserts for the log and the client did not send.
   if (subcommand === "setuser") return redactRange(argv.toSpliced(3, 1), 2);
   return ["getuser", "deluser", "resttoken"].includes(subcommand) ? redactRange(argv, 2) : argv;
 }

@@ -40,7 +40,7 @@ export async function loadCatalog(table: ReadonlyMap<string, Command>): Promise<
     for (const each of [command, ...subcommands]) {
       const commandMetadata = metadata[each.name];
       const aclCategories = statusesOf(commandMetadata.info[5]);
-      const categories = new Set(aclCategories.map((category) => category.slice(1)));
+      const categories = new Set(aclCategories.map((category) => category.slice("@".length)));
       const names = each === command ? subcommands.map(({ name }) => name) : [];
       byName.set(each.name, {
         name: each.name,
@@ -68,8 +68,8 @@ const SUBCOMMANDS_SINCE: ReadonlyMap<Bytes, number> = new Map([
 ]);
 
 /**
- * Whether a subcommand is unknown to scripts at this version. Subcommands from version 7 or earlier
- * are known to scripts at every version.
+ * Whether a subcommand is unknown to scripts at this version. Subcommands up to version 7
+ * (`SINCE.shards`) are known to scripts at every version.
  */
 export function isLaterSubcommand(name: Bytes, version: number): boolean {
   return (SUBCOMMANDS_SINCE.get(name) ?? 0) > Math.max(version, SINCE.shards);
@@ -126,6 +126,7 @@ class CommandSet {
     }
     const command = this.#catalog.get(name);
     if (command !== undefined) return this.#setCommand(command, allows);
+    // Any other rule allows a command with one first argument, as in `+select|0`.
     const bar = name.lastIndexOf("|");
     if (bar < 0) return;
     const commandName = name.slice(0, bar);

@@ -81,9 +81,10 @@ function applySetUser(
   const isDefault = name === DEFAULT_USER_NAME;
   const existing = users.find(name);
   if (existing === undefined && users.size >= USERS_MAX) return err("there are too many users");
+  const nodeSetting = argv[3]; // Inserted by `prepareSetUser`.
   let user: User = isDefault
-    ? defaultUserAt(existing, argv[3])
-    : existing ?? withRule(NEW_USER, argv[3], vocabulary);
+    ? defaultUserAt(existing, nodeSetting)
+    : existing ?? withRule(NEW_USER, nodeSetting, vocabulary);
   const ruleArgs = argv.slice(4);
   const rules = mergeSelectors(ruleArgs, context.version);
   if (typeof rules === "number") {
@@ -91,6 +92,7 @@ function applySetUser(
     return errQuoting(`Unmatched parenthesis in acl selector starting at '${start}'.`);
   }
   for (const rule of rules) {
+    // Spaces separate the rules of a selector, and commas the numbers of `db=`.
     context.hold(estimate("aclRulePart", context.version) * countChars(rule, " ,"));
     try {
       user = withRule(user, rule, vocabulary);
@@ -102,7 +104,7 @@ function applySetUser(
   const hasNodePassword = isDefault && context.version >= SINCE.keptNodePassword &&
     (existing === undefined || existing.hasNodePassword) && !rules.some(changesPasswords);
   const growth = users.growth(name, user);
-  // A small change to an existing user may revoke a permission, so it may exceed the limit.
+  // A small change to an existing user may revoke a permission, so it gets about twice the limit.
   const usedBytes = existing && growth <= SMALL_VALUE_BYTES ? users.bytes / 2 : users.bytes;
   const refusal = context.growthError("users", usedBytes, growth);
   if (refusal !== undefined) return refusal;

@@ -82,7 +82,8 @@ export function mayWritePrefix(
   { command, argv, db }: { command: RunnableCommand; argv: readonly Bytes[]; db: number },
   prefix: Bytes,
 ): boolean {
-  // Mask escapes and character classes, because a `*` in them is not a wildcard.
+  // A pattern that matches the prefix and ends in a wildcard matches every key with the prefix.
+  // Escapes and character classes are masked first, because a `*` in them is not a wildcard.
   const isOpenEnded = (pattern: Bytes) =>
     pattern.replace(/\\.|\[(\\.|[^\]])*\]?/gs, "?").endsWith("*");
   const covers = (pattern: Bytes) =>

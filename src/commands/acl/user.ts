@@ -95,7 +95,10 @@ export function withOnlyPassword({ hasNodePassword: _, ...user }: User, hash: By
   return { ...user, noPass: hash === "", passwords: hash === "" ? [] : [hash] };
 }
 
-/** The default user on a node whose own password has this hash; "" if it has none. */
+/**
+ * The default user on a node whose own password has this hash ("" if it has none). Passwords that a
+ * command has set take precedence over the node's; without either, a stored hash stays.
+ */
 export function defaultUserAt(stored: User | undefined, hash: Bytes): User {
   if (stored !== undefined && !stored.hasNodePassword) return stored;
   return withOnlyPassword(stored ?? defaultUser(""), hash || (stored?.passwords[0] ?? ""));
@@ -294,6 +297,7 @@ function checkCommandRule(rule: Bytes, { kindOf, categories }: Vocabulary): Byte
     throw new RuleError(UNKNOWN_NAME);
   }
   if (kindOf(name) !== undefined) return rule;
+  // Only `+name|first-argument` remains, and `name` must be a command without subcommands.
   const bar = name.lastIndexOf("|");
   const kind = bar < 0 ? undefined : kindOf(name.slice(0, bar));
   if (kind === undefined || rule[0] === "-") throw new RuleError(UNKNOWN_NAME);

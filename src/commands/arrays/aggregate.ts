@@ -72,15 +72,17 @@ function format(value: Value): Bytes {
   if (isInfinite(value)) return `${sign}inf`;
   const { mantissa, exponent } = value;
   if (mantissa === 0n) return `${sign}0`;
+  // m / 2^n has the digits of m * 5^n, with the decimal point n places from the right.
   const exactDigits = String(
     exponent < 0 ? mantissa * 5n ** BigInt(-exponent) : mantissa << BigInt(exponent),
   );
-  let kept = BigInt(exactDigits.slice(0, DIGITS).padEnd(DIGITS, "0"));
-  const rest = exactDigits.slice(DIGITS);
+  let rounded = BigInt(exactDigits.slice(0, DIGITS).padEnd(DIGITS, "0"));
+  const droppedDigits = exactDigits.slice(DIGITS);
   // Round half to even.
-  if (/^50*$/.test(rest) ? kept % 2n === 1n : rest >= "5") kept++;
-  const power = exactDigits.length - 1 + Math.min(0, exponent) + String(kept).length - DIGITS;
-  const digits = String(kept).replace(/0+$/, "");
+  if (/^50*$/.test(droppedDigits) ? rounded % 2n === 1n : droppedDigits >= "5") rounded++;
+  const carry = String(rounded).length - DIGITS; // 1 if 99…9 was rounded up.
+  const power = exactDigits.length - 1 + Math.min(0, exponent) + carry;
+  const digits = String(rounded).replace(/0+$/, "");
   const withPoint = (text: string, at: number) =>
     text.length > at ? `${text.slice(0, at)}.${text.slice(at)}` : text.padEnd(at, "0");
   if (power < -4 || power >= DIGITS) {
@@ -109,9 +111,8 @@ export function arop(context: DataContext, argv: readonly Bytes[]): Reply {
   let bits: bigint | undefined;
   for (const [, text] of elements) {
     const value = parseValue(text);
-    if (typeof value !== "number" || typeof result === "object") {
-      context.ops.work.spend(LONG_DOUBLE_WORK);
-    }
+    const usesLongDoubles = typeof value !== "number" || typeof result === "object";
+    if (usesLongDoubles) context.ops.work.spend(LONG_DOUBLE_WORK);
     if (value === undefined) continue;
     if (name in BITWISE) {
       const integer = truncated(value);

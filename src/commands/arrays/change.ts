@@ -116,6 +116,7 @@ export function arring(context: DataContext, argv: readonly Bytes[]): Reply {
   const { length } = array;
   let next = nextIndex(array);
   const isWrapped = next !== 0 && next < length;
+  // A ring that shrinks, or grows after it has wrapped, is rewritten in order from index 0.
   const isResized = size < length || (size > length && isWrapped);
   if (isResized) {
     const kept = newestOf(context, array, size);
@@ -123,15 +124,15 @@ export function arring(context: DataContext, argv: readonly Bytes[]): Reply {
     next = kept.length;
   }
   let last: Uint64 = 0;
-  let end = next;
+  let writtenEnd = next;
   for (const value of argv.slice(3)) {
     last = remainder(next, size);
     array.set(last, value);
     next = addUint64(last, 1);
-    if (next > end) end = next;
+    if (next > writtenEnd) writtenEnd = next;
   }
   // Remove the old elements last, because emptying the array would delete the key.
-  if (isResized) array.deleteRange(end, INDEX_MAX);
+  if (isResized) array.deleteRange(writtenEnd, INDEX_MAX);
   array.setInsertedAt(last);
   context.notify("array", "arring", argv[1]);
   return indexReply(context, last);

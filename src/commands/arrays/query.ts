@@ -32,6 +32,8 @@ import {
 import { Regex } from "./regex.ts";
 
 const RANGE_ITEMS_MAX = 1_000_000;
+/** The memory that is charged for a pair `[index, value]` in a reply, besides the value. */
+const PAIR_BYTES = 32;
 
 function valueAt(context: DataContext, array: PagedArray | undefined, index: Uint64): Reply {
   const value = array?.get(index) ?? null;
@@ -66,6 +68,7 @@ export function argetrange(context: DataContext, argv: readonly Bytes[]): Reply 
     typeof index === "number" ? index - Number(low) : Number(index - BigInt(low));
   const count = offsetOf(high) + 1;
   if (count > RANGE_ITEMS_MAX) fail(`range exceeds maximum of ${RANGE_ITEMS_MAX} items`);
+  // Gaps cost too: each takes a slot of 8 bytes in `values`, and a little work to fill it.
   context.chargeReply(count * 8);
   context.ops.work.spend(count / 8);
   const values = new Array<Reply>(count).fill(null);
@@ -90,7 +93,7 @@ export function arscan(context: DataContext, argv: readonly Bytes[]): Reply {
   const limit = argv.length === 6 ? parseLimit(argv[5]) : Infinity;
   const found: Reply[] = [];
   for (const [index, value] of arrayAt(context, argv[1])?.elements(start, end) ?? []) {
-    context.chargeReply(value.length + 32);
+    context.chargeReply(value.length + PAIR_BYTES);
     found.push([indexReply(context, index), value]);
     if (found.length === limit) break;
   }
@@ -121,7 +124,7 @@ export function arlastitems(context: DataContext, argv: readonly Bytes[]): Reply
   return argv.length === 4 ? values : values.reverse();
 }
 
-/** The slices of a directory block in Redis. */
+/** Redis stores an array in slices of consecutive indexes. A directory block has this many. */
 const BLOCK_SLICES = 2048n;
 
 /** Rounds `value` up to a power of two that is not below `least`, itself a power of two. */
@@ -139,14 +142,15 @@ export function arinfo(context: DataContext, argv: readonly Bytes[]): Reply {
   const sliceSize = context.setting("array-slice-size", 4096);
   const sparseMax = context.setting("array-sparse-kmax", 10);
   const sums = { dense: 0, denseSize: 0, denseCount: 0, sparse: 0, sparseSize: 0, blocks: 0 };
-  let slice = -BLOCK_SLICES;
+  // Start in block -1, so that the first slice opens a block. Each iteration visits one slice.
+  let lastSlice = -BLOCK_SLICES;
   for (let from: Uint64 = 0; from <= INDEX_MAX;) {
     const [element] = array.elements(from, INDEX_MAX);
     if (element === undefined) break;
     const [first] = element;
-    const nextSlice = BigInt(first) / BigInt(sliceSize);
-    if (nextSlice / BLOCK_SLICES !== slice / BLOCK_SLICES) sums.blocks++;
-    slice = nextSlice;
+    const slice = BigInt(first) / BigInt(sliceSize);
+    if (slice / BLOCK_SLICES !== lastSlice / BLOCK_SLICES) sums.blocks++;
+    lastSlice = slice;
     const end = toUint64((slice + 1n) * BigInt(sliceSize) - 1n);
     const count = array.countIn(first, end);
     context.ops.work.spend(32);
@@ -162,7 +166,7 @@ export function arinfo(context: DataContext, argv: readonly Bytes[]): Reply {
     if (end > INDEX_MAX) break;
     from = addUint64(end, 1);
   }
-  const isFlat = slice < BLOCK_SLICES;
+  const isFlat = lastSlice < BLOCK_SLICES;
   const next = nextIndex(array);
   const ratio = (sum: number, count: number) => shortDoubleReply(sum / (count || 1));
   return new MapReply(Object.entries<Reply>({
@@ -171,7 +175,7 @@ export function arinfo(context: DataContext, argv: readonly Bytes[]): Reply {
     "next-insert-index": next > INDEX_MAX ? 0 : indexReply(context, next),
     "slices": sums.dense + sums.sparse,
     "directory-size": isFlat
-      ? ceilPowerOfTwo(Number(slice) + 1, 1)
+      ? ceilPowerOfTwo(Number(lastSlice) + 1, 1)
       : ceilPowerOfTwo(sums.blocks, 4),
     "super-dir-entries": isFlat ? 0 : sums.blocks,
     "slice-size": sliceSize,
@@ -252,7 +256,7 @@ export function argrep(context: DataContext, argv: readonly Bytes[]): Reply {
     const folded = ignoresCase ? lowerAscii(value) : value;
     const passes = (test: Test) => test(value, folded);
     if (!(needsAll ? tests.every(passes) : tests.some(passes))) continue;
-    context.chargeReply(withValues ? value.length + 32 : 0);
+    context.chargeReply(withValues ? value.length + PAIR_BYTES : 0);
     const position = indexReply(context, index);
     found.push(withValues ? [position, value] : position);
     if (found.length === limit) break;

@@ -142,6 +142,7 @@ export class Regex {
   #atom(): Part {
     const assertion = ASSERTIONS[this.#take(/^(?:[$^]|\\[bB<>])/)?.[0] ?? ""];
     if (assertion !== undefined) return this.#automaton.asserting(assertion);
+    // A repetition without an operand repeats an empty part.
     if (/[*+?{]/.test(this.#source[this.#at])) return (next) => next;
     const char = this.#source[this.#at++];
     if (char === "(") return this.#group();
@@ -150,6 +151,7 @@ export class Regex {
     return this.#bytePart((byte) => char === "." || byte === char);
   }
 
+  /** Parses what follows `(`: a group, `?on-off:group)` or `?on-off)`. Only the flag `i` counts. */
   #group(): Part {
     const inherited = this.#ignoresCase;
     const [, on, off = "", end] = this.#take(/^\?([inrU]*)(?:-([inrU]*))?([:)])/) ?? [];
@@ -168,12 +170,13 @@ export class Regex {
     const char = this.#source[this.#at++] ?? failInvalid("Trailing backslash");
     if (/\d/.test(char)) fail("regular expression backreferences are not supported");
     const pattern = ESCAPED_CLASSES[char.toLowerCase()];
-    const isUpperCase = char < "a";
-    if (pattern !== undefined) return this.#bytePart((byte) => pattern.test(byte), isUpperCase);
+    const isNegated = char < "a"; // \D, \S or \W
+    if (pattern !== undefined) return this.#bytePart((byte) => pattern.test(byte), isNegated);
     let literal = CONTROLS[char] ?? char;
     if (char === "x") {
       const [, bracedHex, bareHex] = this.#take(/^(?:\{([\da-f]*)\}|(?!\{)([\da-f]{0,2}))/i) ??
         failInvalid("Missing '}'");
+      // A code above 255 becomes 256, which matches no byte.
       literal = String.fromCharCode(Math.min(256, parseInt(`0${bracedHex ?? bareHex}`, 16)));
     }
     return this.#bytePart((byte) => byte === literal);

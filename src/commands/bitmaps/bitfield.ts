@@ -46,26 +46,27 @@ function bitfield(context: DataContext, argv: readonly Bytes[]): Reply {
   if (operations instanceof ErrorReply) return operations;
   const record = context.find(argv[1]);
   if (record !== undefined && record.type !== "string") return WRONG_TYPE;
-  let lengthBytes = 0;
+  let writtenEndBytes = 0;
   for (const { name, offset, bits } of operations) {
-    if (name !== "get") lengthBytes = Math.max(lengthBytes, Math.ceil((offset + bits) / 8));
+    if (name !== "get") writtenEndBytes = Math.max(writtenEndBytes, Math.ceil((offset + bits) / 8));
   }
-  if (lengthBytes > STRING_BYTES_MAX) return TOO_LONG;
+  if (writtenEndBytes > STRING_BYTES_MAX) return TOO_LONG;
   if (record?.long !== undefined) return runOnLongString(context, argv[1], record, operations);
   const value = record?.value ?? "";
-  const becomesLong = lengthBytes >= LONG_STRING_BYTES_MIN && lengthBytes > value.length;
-  // Before version 6, the whole string is built first, with all its zeros.
+  const becomesLong = writtenEndBytes >= LONG_STRING_BYTES_MIN && writtenEndBytes > value.length;
+  // Write the last byte and start again, so that `runOnLongString` runs and no zeros are built.
+  // Before version 6, the whole string is built.
   if (becomesLong && context.version >= SINCE.sparseBitfield) {
-    writePart(context, argv[1], record, lengthBytes - 1, "\0");
+    writePart(context, argv[1], record, writtenEndBytes - 1, "\0");
     return bitfield(context, argv);
   }
-  context.ops.work.copyBytes(Math.max(value.length, lengthBytes));
-  context.ops.work.memory.need(lengthBytes);
-  const bytes = toBuffer(value.padEnd(lengthBytes, "\0"));
+  context.ops.work.copyBytes(Math.max(value.length, writtenEndBytes));
+  context.ops.work.memory.need(writtenEndBytes);
+  const bytes = toBuffer(value.padEnd(writtenEndBytes, "\0"));
   const replies = operations.map((operation) => runOperation(bytes, operation));
   const after = fromUint8Array(bytes);
   // State machine version 1 writes the value even if it is unchanged.
-  if (lengthBytes > 0 && (after !== value || context.version < SINCE.noopWrites)) {
+  if (writtenEndBytes > 0 && (after !== value || context.version < SINCE.noopWrites)) {
     context.ops.set(context.db, argv[1], after, record?.expireAtMs ?? NO_EXPIRY, "raw");
     context.notify("string", "setbit", argv[1]);
   }

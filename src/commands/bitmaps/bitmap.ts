@@ -358,9 +358,10 @@ export function countBits(value: Bytes, first: number, last: number): number {
 export function firstBit(value: Bytes, bit: 0 | 1, first: number, last: number): number {
   const byteToSkip = bit === 1 ? 0 : 0xff;
   const lastByte = Math.floor(last / 8);
+  // `words` is a shared buffer of signed 32-bit words, so four bytes are skipped per comparison.
   for (let start = Math.floor(first / 8); start <= lastByte; start += words.byteLength) {
-    const length = loadWords(value, start, lastByte + 1, byteToSkip);
-    for (let at = 0; at < length; at++) {
+    const wordCount = loadWords(value, start, lastByte + 1, byteToSkip);
+    for (let at = 0; at < wordCount; at++) {
       if (words[at] === (byteToSkip === 0 ? 0 : -1)) continue;
       for (let byte = start + 4 * at; byte < start + 4 * at + 4; byte++) {
         const found = firstBitOfByte(value, bit, byte, first, last);

@@ -128,10 +128,11 @@ function insert(context: DataContext, argv: readonly Bytes[]): Reply {
   const options = { ...DEFAULTS };
   let mayCreate = true;
   let at = 2;
-  for (; at < argv.length && !/^i/i.test(argv[at]); at++) {
+  const isItemsKeyword = (arg: Bytes) => /^i/i.test(arg);
+  for (; at < argv.length && !isItemsKeyword(argv[at]); at++) {
     const arg = argv[at].slice(0, 3).toLowerCase();
     if (arg[0] === "n") {
-      if (arg[2] === "c") mayCreate = false;
+      if (arg[2] === "c") mayCreate = false; // NOCREATE
       else options.isNonScaling = true;
     } else if (arg[0] !== "c" && arg[0] !== "e") {
       return new ErrorReply("Unknown argument received");

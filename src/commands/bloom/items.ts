@@ -45,6 +45,7 @@ export class BloomItems {
     const filter = { ...header.filters[index], items: header.filters[index].items + 1 };
     const start = totalOf(header, "bytes") - filter.bytes;
     const positions: number[] = [];
+    // The callback is always true, so it collects all positions.
     everyPosition(hash, filter, start, (position) => positions.push(position) > 0);
     this.#stored.setBits(positions, index, filter);
     this.#header = { ...header, filters: header.filters.with(index, filter) };
@@ -77,7 +78,8 @@ function everyPosition(
   const bits = filter.log2Bits > 0 ? 2 ** filter.log2Bits : filter.bytes * 8;
   let { high, low } = first;
   for (let i = 0; i < filter.hashes; i++) {
-    // A filter has at most 2^37 bits, so a remainder with 16 more bits is exact.
+    // Reduce the 64-bit hash modulo `bits` in steps of 16 bits. A filter has at most 2^37 bits, so
+    // each step is exact in a double.
     const upper = (high % bits * 0x10000 + (low >>> 16)) % bits;
     if (!test(start * 8 + (upper * 0x10000 + (low & 0xffff)) % bits)) return false;
     const sum = low + step.low;

@@ -16,7 +16,7 @@ export type Syntax = string | readonly (string | ReplyDataObject)[];
 /** The type of an argument by its suffix. */
 const TYPES: Readonly<Record<string, string>> = { "#": "integer", "%": "double", "@": "key" };
 
-/** Marks an argument as optional. */
+/** Marks an argument as optional. "~+" denotes a set of statuses: see `ReplyData`. */
 export const OPTIONAL = { flags: { "~+": ["optional"] } };
 /** Marks an argument as repeatable. */
 export const MULTIPLE = { flags: { "~+": ["multiple"] } };

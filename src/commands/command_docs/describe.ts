@@ -26,7 +26,7 @@ export interface Description {
 /** By full name, as "client|setinfo". */
 export type Descriptions = Readonly<Record<string, Description>>;
 
-/** Combines a command's entry and its description. */
+/** Combines a command's entry and its description. "~" and "~+" denote sets: see `ReplyData`. */
 export function describe(command: Command, description: Description): CommandMetadata {
   const { summary, since, group, complexity, flags = [], tips = [], movableKeys } = description;
   const isWrite = command.path === "write";
@@ -41,15 +41,12 @@ export function describe(command: Command, description: Description): CommandMet
   const { first, last, step } = command.keys ?? { first: 0, last: 0, step: 0 };
   const search = movableKeys ?? fixedKeys(command);
   const { sourceKeys } = description;
+  const keyFlags = movableKeys !== undefined || sourceKeys !== undefined ? ["movablekeys"] : [];
   const sources = sourceKeys ? [{ flags: statuses(["RO", "access"]), ...sourceKeys }] : [];
   return {
     info: [
       command.arity,
-      statuses([
-        ...flagsOf(command),
-        ...flags,
-        ...movableKeys ?? sourceKeys ? ["movablekeys"] : [],
-      ]),
+      statuses([...flagsOf(command), ...flags, ...keyFlags]),
       first,
       last,
       step,

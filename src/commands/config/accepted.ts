@@ -16,8 +16,9 @@ import {
 const SLICE_SIZE: ConfigType = {
   parse(text) {
     const parsed = integer(256n, 65536n).parse(text);
-    const isValid = "error" in parsed || (Number(parsed.value) & (Number(parsed.value) - 1)) === 0;
-    return isValid ? parsed : { error: "array-slice-size must be a power of two" };
+    if ("error" in parsed) return parsed;
+    const isPowerOfTwo = (Number(parsed.value) & (Number(parsed.value) - 1)) === 0;
+    return isPowerOfTwo ? parsed : { error: "array-slice-size must be a power of two" };
   },
 };
 

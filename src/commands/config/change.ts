@@ -58,9 +58,12 @@ function recordLoss(
   settings.set(name, json);
   if (version < SINCE.timelines) return;
   const { from, to, folder } = JSON.parse(json) as LostWrites;
-  // Several nodes may report the same loss.
+  // Several nodes may report the same loss. Reports with and without a `folder` count separately.
   const isKnown = knownLosses.some((lost) => lost.from === from && !lost.folder === !folder);
-  if (isKnown || from > ops.applied.index + 1) return;
+  const isBeyondLog = from > ops.applied.index + 1;
+  if (isKnown || isBeyondLog) return;
+  // With `folder`, a node has kept lost entries, which may be any number: skip by the time of day.
+  // Without `to`, entries from `from` on may have been lost.
   if (folder !== undefined) settings.timelines.start(ops, from, wallMs);
   else if (to === undefined) settings.timelines.start(ops, from);
 }

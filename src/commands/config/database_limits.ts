@@ -31,8 +31,8 @@ export function parseDatabaseLimits(text: Bytes): ReadonlyMap<number, DatabaseLi
  * `N:maxmemory=BYTES,policy=NAME …`: a limit and a policy for single databases. Databases that the
  * new value omits keep theirs; `N:maxmemory=0` removes both.
  */
-export function databaseLimits(sizeType: ConfigType, policy: ConfigType): ConfigType {
-  const types = new Map([["maxmemory", sizeType], ["policy", policy]]);
+export function databaseLimits(sizeType: ConfigType, policyType: ConfigType): ConfigType {
+  const types = new Map([["maxmemory", sizeType], ["policy", policyType]]);
   return {
     parse(text, previous = "") {
       const limits = new Map(parseDatabaseLimits(previous));

@@ -53,7 +53,8 @@ const ANNOUNCED_PORT = { value: "0", type: integer(0n, 65535n), isOfNode: true }
  * All configuration parameters, with Redis's names, types, ranges and defaults.
  *
  * Those listed here have an effect, except for the values that `whyNoEffect` names. Those without
- * any effect are in ACCEPTED_PARAMETERS.
+ * any effect are in ACCEPTED_PARAMETERS. `isOfNode` marks a value that is not cluster-wide, and
+ * `immutable` says what CONFIG SET refuses: see `ConfigParameter`.
  */
 export const CONFIG_PARAMETERS: readonly ConfigParameter[] = [
   {

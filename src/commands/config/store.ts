@@ -33,9 +33,9 @@ export class ConfigStore {
   #withoutEffect: readonly IneffectiveSetting[];
 
   /**
-   * Both arguments map names to values that replace the defaults, also of immutable parameters.
-   * `given` holds the values that were given at the start by these names. Throws on an invalid
-   * value. `clientsMax` is the highest `maxclients` that the system allows.
+   * `initial` and `given` replace defaults, also of immutable parameters. `given` has the values
+   * that the operator set by their Redis names, and takes precedence. `clientsMax` is the highest
+   * `maxclients` that the system allows. Throws on an invalid value.
    */
   constructor(
     initial: Readonly<Record<string, Bytes>> = {},
@@ -94,8 +94,8 @@ export class ConfigStore {
           `Unknown option or number of arguments for CONFIG SET - '${quoted(name)}'`,
         );
       }
-      const isSame = parameter.immutable === "another value" && value === this.#valueOf(parameter);
-      if (parameter.immutable && !isSame) return setError(name, "can't set immutable config");
+      const isNoop = parameter.immutable === "another value" && value === this.#valueOf(parameter);
+      if (parameter.immutable && !isNoop) return setError(name, "can't set immutable config");
       // An alias counts as a separate parameter, so one command may set both names.
       if (requested.has(lower)) return setError(name, "duplicate parameter");
       requested.set(lower, [parameter, value]);

@@ -24,8 +24,8 @@ export interface ConfigParameter {
   readonly value: string;
   readonly type: ConfigType;
   /**
-   * Whether the value is fixed while the node runs. With "another value", CONFIG SET accepts only
-   * the current value. With "after start", only a flag at the start can set the value.
+   * Whether the value is fixed while the node runs. "another value": CONFIG SET refuses any value
+   * but the current one. "after start": only a flag at the start can set the value.
    */
   readonly immutable?: boolean | "another value" | "after start";
   /** The value is node-local. All other values that CONFIG SET can change are cluster-wide. */

@@ -123,6 +123,7 @@ function durability({ client }: LocalContext, argv: readonly Bytes[]): Reply {
 function reply({ client }: LocalContext, argv: readonly Bytes[]): Reply {
   const mode = optionName(argv[2]);
   if (mode !== "on" && mode !== "off" && mode !== "skip") return SYNTAX_ERROR;
+  // SKIP must not replace OFF, because replies would resume after the skipped one.
   if (mode !== "skip" || client.replyMode === "on") client.replyMode = mode;
   return OK;
 }

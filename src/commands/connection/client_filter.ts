@@ -102,7 +102,8 @@ export function parseClientFilter(
     }
     if (filter instanceof ErrorReply) return filter;
     const matches = filter;
-    filters.set(option, name === option ? matches : (client) => !matches(client));
+    const isNegated = name !== option;
+    filters.set(option, isNegated ? (client) => !matches(client) : matches);
   }
   const all = [...filters.values()];
   return (client) => all.every((filter) => filter(client));

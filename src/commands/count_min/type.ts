@@ -151,12 +151,13 @@ function merge(context: DataContext, argv: readonly Bytes[]): Reply {
   const keyCount = parseOffset(argv[2]) ?? refuse("CMS: invalid numkeys");
   if (keyCount <= 0) refuse("CMS: Number of keys must be positive");
   const weightsAt = argv.findIndex((arg, at) => at > 2 && optionName(arg) === "weights");
-  if (weightsAt < 0 && keyCount !== argv.length - 3) refuse("CMS: wrong number of keys");
-  if (weightsAt >= 0 && (weightsAt !== 3 + keyCount || argv.length !== 4 + 2 * keyCount)) {
+  const keysEnd = 3 + keyCount;
+  if (weightsAt < 0 && keysEnd !== argv.length) refuse("CMS: wrong number of keys");
+  if (weightsAt >= 0 && (weightsAt !== keysEnd || argv.length !== weightsAt + 1 + keyCount)) {
     refuse("CMS: wrong number of keys/weights");
   }
   const [width, depth] = target.header;
-  const sources = argv.slice(3, 3 + keyCount).map((key, at) => {
+  const sources = argv.slice(3, keysEnd).map((key, at) => {
     const weight = weightsAt < 0
       ? 1
       : parseOffset(argv[weightsAt + 1 + at]) ?? refuse("CMS: invalid weight value");
@@ -168,6 +169,7 @@ function merge(context: DataContext, argv: readonly Bytes[]): Reply {
     return { sketch, weight, total: header[FIELD.total] };
   });
   // Use BigInt for large weights, because they may cancel each other, and doubles would round.
+  // While the weights total at most 2^20, a weighted sum of 32-bit counters is exact.
   const needsBigInt = context.version >= SINCE.moduleArguments && weightsAt >= 0 &&
     sources.some(({ weight }) => Math.abs(weight) * keyCount > 2 ** 20);
   const bigWeights = needsBigInt ? argv.slice(weightsAt + 1).map(BigInt) : undefined;
@@ -257,6 +259,7 @@ export const countMinType: ModuleType<typeof TYPE, Contents> = {
     yield { command: ["CMS.INITBYDIM", key, String(width), String(depth)] };
     const part = (offset: number, chunk: Bytes) =>
       unsignedField(total) + unsignedField(offset) + stringField(chunk);
+    // An empty part sets the total even if all counters are 0.
     yield { part: part(0, "") };
     for (const chunk of usedChunks(counters(), bytesMax)) yield { part: part(...chunk) };
   },

@@ -140,7 +140,8 @@ export class CuckooFilter {
   add(item: Bytes): boolean {
     const { shape } = this;
     const entry = this.#entryOf(item);
-    if (!this.#replaceNewest(entry, EMPTY, entry.fingerprint) && !this.#displace(entry)) {
+    const isStored = this.#replaceNewest(entry, EMPTY, entry.fingerprint) || this.#displace(entry);
+    if (!isStored) {
       const grown = { ...shape, filters: shape.filters + 1 };
       if (!isValidShape(grown)) return false;
       this.offsets = offsetsOf(grown);
@@ -157,8 +158,9 @@ export class CuckooFilter {
     if (!this.#replaceNewest(entry, entry.fingerprint, EMPTY)) return false;
     shape.items = Math.max(0, shape.items - 1);
     shape.deletions++;
-    const isDue = shape.filters > 1 && shape.deletions > shape.items * 0.1;
-    if (isDue && this.bytes <= COMPACTED_BYTES_MAX) this.compact(/* isThorough */ false, version);
+    const needsCompaction = shape.filters > 1 && shape.deletions > shape.items * 0.1;
+    const isSmall = this.bytes <= COMPACTED_BYTES_MAX;
+    if (needsCompaction && isSmall) this.compact(/* isThorough */ false, version);
     return true;
   }
 

@@ -211,8 +211,9 @@ function compact(context: DataContext, argv: readonly Bytes[]): Reply {
 /** CF.INFO key */
 function info(context: DataContext, argv: readonly Bytes[]): Reply {
   const { shape, bytes } = existingFilter(context, argv[1]);
+  const structBytes = 40 + 16 * shape.filters; // As RedisBloom counts its structures in memory.
   return namedValues({
-    "Size": 40 + 16 * shape.filters + bytes,
+    "Size": structBytes + bytes,
     "Number of buckets": shape.buckets,
     "Number of filters": shape.filters,
     "Number of items inserted": shape.items,
@@ -285,7 +286,7 @@ function read(reader: Reader, version: number): Contents {
   const isOldFormat = version < RDB_VERSION && reader.readsAllModuleForms;
   const numbers = Array.from({ length: isOldFormat ? 3 : 7 }, () => readUnsignedField(reader));
   const { bucketSize, iterations, expansion } = DEFAULTS;
-  // The defaults count only where `numbers` ends early.
+  // The appended values fill the four fields that the old format omits, and are otherwise ignored.
   const shape = shapeOf([...numbers, /* deletions */ 0, bucketSize, iterations, expansion]);
   if ((version !== RDB_VERSION && !isOldFormat) || !isValidShape(shape)) throw new BadDump();
   const filters = offsetsOf(shape).slice(1).map((end, at, ends) => {

@@ -30,24 +30,26 @@ import { hostnameOf, type ListedShard, listShards, ownEpoch, preferredHost } fro
 /** CLUSTER MIGRATESLOTS SLOTSRANGE start end [start end ...] NODE id [SLOTSRANGE ...] */
 function migrateSlots(context: LocalContext, argv: readonly Bytes[]): Reply | Promise<Reply> {
   const shards = listShards(context);
+  const [ownShard] = shards;
   const requests: MoveRequest[] = [];
   for (let at = 2; at < argv.length;) {
-    const end = argv.findIndex((arg, i) => i > at && optionName(arg) === "node");
-    if (optionName(argv[at]) !== "slotsrange" || end < 0 || end + 1 === argv.length) {
+    const nodeAt = argv.findIndex((arg, i) => i > at && optionName(arg) === "node");
+    if (optionName(argv[at]) !== "slotsrange" || nodeAt < 0 || nodeAt + 1 === argv.length) {
       return SYNTAX_ERROR;
     }
-    const args = argv.slice(at + 1, end);
+    const args = argv.slice(at + 1, nodeAt);
     if (args.length === 0) return err("No slot ranges specified");
     if (args.length % 2 !== 0) return err("No end slot for final slot range");
     const ranges = parseRanges(args);
     if (ranges instanceof ErrorReply) return ranges;
-    const slots = rangesOf(slotMask(ranges));
+    const slots = rangesOf(slotMask(ranges)); // The same ranges, merged.
     if (countSlots(slots) !== countSlots(ranges)) return err("Slot ranges in migrations overlap");
-    const target = shards.find(({ endpoints }) => endpoints.some(({ id }) => id === argv[end + 1]));
-    if (target === undefined) return errQuoting(`Unknown node name: ${quoted(argv[end + 1], 128)}`);
-    if (target === shards[0]) return err("Target node can not be this node, or one of its shard");
+    const targetId = argv[nodeAt + 1];
+    const target = shards.find(({ endpoints }) => endpoints.some(({ id }) => id === targetId));
+    if (target === undefined) return errQuoting(`Unknown node name: ${quoted(targetId, 128)}`);
+    if (target === ownShard) return err("Target node can not be this node, or one of its shard");
     requests.push({ target: target.id, slots });
-    at = end + 2;
+    at = nodeAt + 2;
   }
   return context.node.shards.migrate(requests);
 }
@@ -164,6 +166,8 @@ function nodeLines({ endpoints, slots, epoch }: ListedShard): string[] {
 
 /** CLUSTER NODES: one line per node. */
 function nodes(context: LocalContext): Reply {
+  // A client that probes the server's mode would take a reply for Redis Cluster, and then refuse
+  // commands on several keys.
   if (context.client.isProbingMode && !context.node.shards.table.isSharded) return NO_CLUSTER;
   const lines = listShards(context).flatMap(nodeLines);
   return new VerbatimReply("txt", lines.map((line) => `${line}\n`).join(""));
@@ -408,7 +412,7 @@ function slotStats(context: DataContext, argv: readonly Bytes[]): Reply {
   const { ops, tenantId } = context;
   const counts = new Uint32Array(SLOTS);
   for (const db of ops.databases(tenantId)) {
-    ops.work.listedKeys = 0;
+    ops.work.listedKeys = 0; // So that each database gets the lower charge of a first listing.
     for (const key of ops.keys(db)) counts[keySlot(key)]++;
   }
   const owned = [...counts.keys()].filter((slot) => ops.shards.owns(slot));

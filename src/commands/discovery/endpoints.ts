@@ -88,11 +88,11 @@ function portOf(member: MemberView, protocol: Protocol, isSecure: boolean): numb
   const announced = protocol === "sentinel"
     ? replicaPort || clusterPort
     : clusterPort || replicaPort;
-  if (!isSecure) return clientPort && (announced || clientPort);
+  if (!isSecure) return clientPort === 0 ? 0 : announced || clientPort;
   // A TLS-only node reports its TLS port as both ports.
   const ifTlsOnly = clientPort === clientTlsPort ? announced : undefined;
   const tls = protocol === "sentinel" ? ifTlsOnly || clusterTlsPort : clusterTlsPort || ifTlsOnly;
-  return clientTlsPort && (tls || clientTlsPort);
+  return clientTlsPort === 0 ? 0 : tls || clientTlsPort;
 }
 
 /** Splits "host:port". The host has no brackets, and a missing port is 0. */

@@ -23,9 +23,9 @@ export interface ListedShard {
 }
 
 /**
- * The sum of the epochs of all slots. A shard's epoch is this sum plus its term, so it grows with
- * each election and each move. It must grow, because clients treat an unchanged epoch as proof that
- * a node still has the same slots.
+ * The sum of the epochs of all slots; a run is a range of slots with one owner and epoch. A shard's
+ * epoch is this sum plus its term, so it grows with each election and each move. It must grow,
+ * because clients treat an unchanged epoch as proof that a node still has the same slots.
  */
 function slotEpochs({ runs }: ShardState): number {
   return runs.reduce((sum, [first, last, , epoch]) => sum + (last - first + 1) * epoch, 0);

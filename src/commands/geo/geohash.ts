@@ -198,7 +198,8 @@ function spansAround(cell: Cell, bounds: Area): ScoreSpan[] {
   let last: Cell | undefined;
   for (const [i, near] of cellsAround(cell, bounds).entries()) {
     if (near === undefined) continue;
-    // For huge shapes, several neighbours are the same cell.
+    // For huge shapes, several neighbours are the same cell. As in Redis, a neighbour is compared
+    // only with the previous one, and not with the center (i = 0).
     if (last !== undefined && near.x === last.x && near.y === last.y) continue;
     const size = 2 ** (2 * (STEP_MAX - near.step));
     const number = interleave(near);
@@ -253,6 +254,7 @@ function neighbour({ x, y, step }: Cell, right: number, up: number): Cell {
 function cellsAround(cell: Cell, bounds: Area): (Cell | undefined)[] {
   const area = areaOf(cell);
   const wantsAll = cell.step < 2;
+  // A neighbour is useless on a side where the cell itself already reaches beyond the bounds.
   const isWanted = (right: number, up: number) =>
     wantsAll || !((up < 0 && area.minLatitude < bounds.minLatitude) ||
       (up > 0 && area.maxLatitude > bounds.maxLatitude) ||

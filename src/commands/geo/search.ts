@@ -198,6 +198,7 @@ function parseOptions(
   request: Request,
   version: number,
 ): ErrorReply | undefined {
+  // The options follow the fixed arguments, or else the one or two keys.
   let optionsAt = form.stores ? 3 : 2;
   if (form.fixed !== undefined) optionsAt = form.fixed === "position" ? 6 : 5;
   for (const parser = new OptionParser(argv, optionsAt); !parser.isDone;) {
@@ -265,7 +266,8 @@ function parseShapeOption(
   const isBox = name === "bybox";
   if (name !== "byradius" && !isBox) return 0;
   if (remainingArgs < (isBox ? 3 : 2)) return 0;
-  if (size !== undefined && (size.radius === undefined) !== isBox) return 0;
+  const hasOtherShape = size !== undefined && (size.radius === undefined) !== isBox;
+  if (hasOtherShape) return 0;
   const parsed = isBox ? parseBox(argv, at + 1) : parseRadius(argv, at + 1);
   if (parsed instanceof ErrorReply) return parsed;
   request.size = parsed;
@@ -316,7 +318,7 @@ function pointsInside(
   const { polygon, any, count } = request;
   const truncatesEarly = version >= SINCE.countedCopies;
   const pointsMax = truncatesEarly && count > 0 ? Math.max(POINTS_MAX, 2 * count) : Infinity;
-  const limit = any ? count : 0;
+  const anyCount = any ? count : 0;
   const pointBytes = estimate("geoPoint", version);
   const center: Position = { longitude: shape.longitude, latitude: shape.latitude };
   const test = new ShapeTest(shape);
@@ -339,7 +341,7 @@ function pointsInside(
           const distance = new Distance(center, position);
           points.push({ name: context.chargeLongText(run.name(at)), score, position, distance });
         }
-        if (limit > 0 && points.length >= limit) return points;
+        if (anyCount > 0 && points.length >= anyCount) return points;
         ops.work.memory.need(points.length * pointBytes);
         if (points.length === pointsMax) points = sortAndLimit(points, request);
       }

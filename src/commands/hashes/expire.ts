@@ -146,7 +146,7 @@ function isMet(condition: string, currentMs: number, nextMs: number): boolean {
     case "gt":
       return currentMs !== NO_EXPIRY && nextMs > currentMs;
     default:
-      return nextMs < currentMs;
+      return nextMs < currentMs; // LT. NO_EXPIRY is later than any time.
   }
 }
 

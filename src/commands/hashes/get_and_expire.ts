@@ -62,7 +62,7 @@ function hgetdelNoop(context: DataContext, argv: readonly Bytes[]): Reply | unde
 interface Options {
   /** Undefined without such an option. */
   expireAtMs: number | undefined;
-  /** PERSIST for HGETEX, KEEPTTL for HSETEX. */
+  /** Whether the option without a time was given: PERSIST for HGETEX, KEEPTTL for HSETEX. */
   keep: boolean;
   condition: "fnx" | "fxx" | undefined;
   /** Valkey's condition on whether the key exists. */
@@ -136,7 +136,8 @@ function hgetex(context: DataContext, argv: readonly Bytes[]): Reply {
     const field = findField(context, hash, name);
     if (field === undefined) return null;
     const value = context.chargeLongText(field.value);
-    if (expireAtMs === undefined && (!persists || field.expireAtMs === NO_EXPIRY)) return value;
+    const losesExpiry = persists && field.expireAtMs !== NO_EXPIRY;
+    if (expireAtMs === undefined && !losesExpiry) return value;
     if (isPast) hash.remove(name);
     else hash.set(name, value, expireAtMs ?? NO_EXPIRY);
     changed.push(name);

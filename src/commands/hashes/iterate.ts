@@ -37,8 +37,9 @@ function hrandfield(context: DataContext, argv: readonly Bytes[]): Reply {
   const allNames = () => [...bulkStrings(livingFields(context, hash, "names"))];
   const size = context.livingSize(hash);
   // If most fields have expired, draw from a list of the others.
-  const living = size * 2 < hash.size ? allNames() : undefined;
-  const drawOne = () => living?.[context.prng.below(living.length)] ?? randomField(context, hash);
+  const livingNames = size * 2 < hash.size ? allNames() : undefined;
+  const drawOne = () =>
+    livingNames?.[context.prng.below(livingNames.length)] ?? randomField(context, hash);
   if (count === undefined) return drawOne();
   const draw = (length: number) => Array.from({ length }, () => context.chargeLongText(drawOne()));
   context.chargeSample(count, size);

@@ -18,8 +18,8 @@ export function findField(
 }
 
 /**
- * A test for the unexpired fields in the runs of a hash, which must be detached. Undefined if no
- * field has an expiry.
+ * Returns a test of whether a field in a run (the elements of one page) is unexpired; undefined if
+ * no field has an expiry. Call `run.detach` first, because the test reads other pages.
  */
 export function livingTest(
   context: DataContext,

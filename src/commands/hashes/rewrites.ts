@@ -62,6 +62,10 @@ function namedFields(argv: readonly Bytes[], width: number): readonly Bytes[] {
   return Array.from({ length: Number(argv[at + 1]) }, (_, i) => argv[at + 2 + i * width]);
 }
 
+/**
+ * The named fields that exist, and an HDEL of the others. It stops early if the values are too
+ * large to replicate; replicas then need a full sync.
+ */
 function currentFields(
   context: DataContext,
   key: Bytes,

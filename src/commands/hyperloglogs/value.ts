@@ -48,7 +48,7 @@ export function cardinalityOf(registers: Uint8Array): number {
   return estimate(histogram);
 }
 
-/** The register of an element, and the minimum value of that register once the element is added. */
+/** An element's register, and the least `count` (a register's value) once the element is added. */
 function registerOf(element: Bytes): { readonly index: number; readonly count: number } {
   const { high, low } = murmurHash64(element, HASH_SEED);
   const rest = low >>> INDEX_BITS;
@@ -103,7 +103,9 @@ function runOf(byte: number, next: number): Run {
 interface Run {
   /** The size of the encoded run. */
   readonly bytes: number;
+  /** The value of each register. */
   readonly count: number;
+  /** The number of registers. */
   readonly length: number;
 }
 
@@ -259,7 +261,8 @@ export class HyperLogLog {
     const at = HEADER_BYTES + (bit >> 3);
     const shift = bit & 7;
     this.#bytes[at] = (this.#bytes[at] & ~(REGISTER_MASK << shift)) | (count << shift);
-    if (shift > 2) {
+    const spansTwoBytes = shift + REGISTER_BITS > 8;
+    if (spansTwoBytes) {
       const next = this.#bytes[at + 1] & ~(REGISTER_MASK >> (8 - shift));
       this.#bytes[at + 1] = next | (count >> (8 - shift));
     }

@@ -128,6 +128,7 @@ export function parseValueArg(context: DataContext, text: Bytes): JsonValue {
 export function parsePathArg({ ops, version }: DataContext, text: Bytes = "."): JsonPath {
   if (!isUtf8(text)) fail(NOT_UTF8);
   if (text.length > SMALL_VALUE_BYTES) {
+    // Each of these characters may begin a segment, a selector, a condition or an escape.
     ops.work.memory.hold(estimate("jsonPathPart", version) * countChars(text, ".,[&|\\"));
   }
   return parsePath(text, version);

@@ -26,9 +26,9 @@ function del(context: DataContext, argv: readonly Bytes[]): Reply {
   if (root === undefined) return 0;
   const locations = outermostLocations(selectIn(context, root, path));
   if (locations.length === 0) return 0;
-  if (locations[0].length === 0 || removeAndCheckEmpty(context, argv[1], locations)) {
-    context.ops.del(context.db, argv[1]);
-  }
+  const isRoot = locations[0].length === 0;
+  const deletesKey = isRoot || removeAndCheckEmpty(context, argv[1], locations);
+  if (deletesKey) context.ops.del(context.db, argv[1]);
   notifyChange(context, "json.del", argv[1]);
   return locations.length;
 }

@@ -50,6 +50,7 @@ const POWER: Operation = {
   ofIntegers(a, b) {
     // RedisJSON accepts 32-bit exponents. Above 64, every base except -1, 0 and 1 overflows.
     if (b < 0n || b >= 2n ** 32n || (b > 64n && a * a > 1n)) fail(OVERFLOW);
+    // For those three bases, only the parity of the exponent matters.
     return a ** (b > 64n ? 2n + b % 2n : b);
   },
   ofDoubles: power,
@@ -90,12 +91,12 @@ function unsignedArraysOf(
   operation: Operation,
 ): ReadonlySet<JsonValue | undefined> {
   if (version < SINCE.redis88Json || !isInteger(operand)) return new Set();
-  const isLarge = (value: JsonValue) =>
+  const exceedsSigned = (value: JsonValue) =>
     isInteger(value) &&
     !(isSigned(value) && isSigned(operand) &&
       isSigned(operation.ofIntegers(BigInt(value), BigInt(operand))));
   const parents = new Set(
-    matches.filter(({ value }) => isLarge(value)).map(({ parent }) => parent?.value),
+    matches.filter(({ value }) => exceedsSigned(value)).map(({ parent }) => parent?.value),
   );
   return new Set([...parents].filter((parent) => {
     if (!Array.isArray(parent)) return false;

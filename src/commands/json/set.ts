@@ -118,7 +118,8 @@ function set(context: DataContext, argv: readonly Bytes[]): Reply {
   const { key, path, value } = assignment;
   const root = rootToReplaceIn(context, key, path);
   if (path.segments.length === 0) {
-    if (condition === (root === undefined ? "xx" : "nx")) return null;
+    const failingCondition = root === undefined ? "xx" : "nx";
+    if (condition === failingCondition) return null;
     assignRoot(context, assignment);
   } else {
     if (root === undefined) return condition === "xx" ? null : NOT_AT_ROOT;
@@ -152,7 +153,7 @@ function mset(context: DataContext, argv: readonly Bytes[]): Reply {
       assignedRoots.add(key);
     } else if (!assignedRoots.has(key)) {
       if (root === undefined) return NOT_AT_ROOT;
-      targetsOf(context, root, path);
+      targetsOf(context, root, path); // Called only for its errors.
       checkDepth(path.segments.length, value);
       checkSize(context, heldBytesOf(root) + heldBytesOf(value));
     }

@@ -175,6 +175,7 @@ function dbsize(context: DataContext, _argv: readonly Bytes[]): Reply {
 function flushdb(context: DataContext, argv: readonly Bytes[]): Reply {
   if (!isFlushSyntax(argv)) return SYNTAX_ERROR;
   context.ops.deleteAll(context.db);
+  // `held` has the popped elements that await their delivery (`pop-delivery`).
   context.held?.flush((db) => db === context.db);
   context.onFlush();
   return OK;

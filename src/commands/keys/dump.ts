@@ -69,6 +69,8 @@ function lazyValueToWrite(
   if (stream === undefined) return undefined;
   const outline = shiftTimes(stream.outline(), wall.offsetMs);
   const whole = () => ({ ...outline, entries: stream.range(ID_ZERO, ID_MAX) });
+  // Servers encode elements of certain sizes differently (rdb/back_length.ts), so a stream that has
+  // one is written for a specific server. `whole` is called twice because entries can be read once.
   const target = version >= SINCE.exactDumps && isAmbiguous(whole()) ? DEFAULT_TARGET : undefined;
   return { type: "stream", contents: { ...whole(), target } };
 }

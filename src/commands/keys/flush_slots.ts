@@ -27,13 +27,14 @@ function sflush(context: DataContext, argv: readonly Bytes[]): Reply {
   } else {
     const keys: Bytes[] = [];
     for (const key of context.ops.keys(context.db)) {
-      // Count the names, because those of deleted keys stay in memory until the next flush.
+      // Count the names, because those of deleted keys stay in memory until state.db is written.
       if (flushMask[keySlot(key)] === 1) keys.push(context.chargeLongText(key));
     }
     const remove = () => keys.forEach((key) => context.ops.del(context.db, key));
     if (context.version < SINCE.chargedForWhatItHolds) remove();
     else context.ops.work.memory.withoutLimit(remove);
   }
+  // `held` has the popped elements that await their delivery (`pop-delivery`).
   context.held?.flush((db, key) => db === context.db && flushMask[keySlot(key)] === 1);
   return rangesOf(flushMask);
 }

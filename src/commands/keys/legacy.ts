@@ -41,7 +41,7 @@ function translateScan(argv: readonly Bytes[], cursorAt: number): readonly Bytes
   for (let at = cursorAt + 1; at < args.length; at++) {
     const name = optionName(args[at]);
     if (name === "novalues" || name === "noscores") args[at] = INVALID_ARGUMENT;
-    if (name !== "withtype") at++;
+    if (name !== "withtype") at++; // Skip the option's value.
   }
   return args;
 }
@@ -139,7 +139,7 @@ export function legacyHasRightFooter(context: DataContext, payload: Bytes): bool
   return !isLater && hasRightChecksum(context, payload);
 }
 
-/** `restored` of the first release, which knew fewer types of values. */
+/** `decodePayload` of the first release, which knew fewer types of values. */
 export function legacyDecodePayload(payload: Bytes, version: number): DumpedValue | undefined {
   if (LATER_TYPES.has(payload.charCodeAt(0))) return undefined;
   return readValue(payload.slice(0, -FOOTER_BYTES), "redis", /* work */ undefined, version);

@@ -48,8 +48,8 @@ export function migratedKeys(argv: readonly Bytes[]): readonly Bytes[] {
 /** Hides the arguments of AUTH and AUTH2. */
 function redact(argv: readonly Bytes[]): readonly Bytes[] {
   const auths = [...optionsOf(argv)].filter(({ name }) => ARGUMENT_COUNTS.has(name));
-  const last = auths.at(-1);
-  return last === undefined ? argv : redactRange(argv, auths[0].at + 1, last.last);
+  const lastAuth = auths.at(-1);
+  return lastAuth === undefined ? argv : redactRange(argv, auths[0].at + 1, lastAuth.last);
 }
 
 function parseRequest(argv: readonly Bytes[]): MigrateRequest | ErrorReply {

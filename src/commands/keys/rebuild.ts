@@ -155,7 +155,7 @@ function* streamSteps(stream: StreamSource, bytesMax: number): Generator<Rebuild
     yield part({ nodes: run.map(({ node }) => node), entries: run.flatMap((one) => one.entries) });
   }
   for (const group of groups) {
-    // Released entries keep their order.
+    // Entries that XNACK has released keep their order, which `deliveredAtMs` encodes.
     const ordered = group.pending.toSorted((a, b) => a.deliveredAtMs - b.deliveredAtMs);
     for (const run of runsOf(ordered, bytesMax, () => 4 * ITEM_BYTES)) {
       const names = new Set(run.map(({ consumer }) => consumer));
@@ -211,8 +211,10 @@ function addElements(context: DataContext, key: Bytes, data: Bytes): Reply {
   if (stream instanceof ErrorReply) return stream;
   const { groups, ...part } = shiftTimes(value.contents, -context.wall.offsetMs);
   const { last, lastId, maxDeletedId, entriesAdded, length } = stream;
-  const end = last && stream.nodeOf(last)!.lastId;
-  const fits = part.nodes.every((node) => end === undefined || compareIds(node, end) > 0) &&
+  const storedEndId = last && stream.nodeOf(last)!.lastId;
+  // The nodes must follow the stored ones and stay within the stream's counters, and the groups and
+  // their consumers must exist.
+  const fits = part.nodes.every((node) => !storedEndId || compareIds(node, storedEndId) > 0) &&
     part.nodes.every((node) => node.live > 0 && compareIds(node.lastId, lastId) <= 0) &&
     length + part.entries.length <= entriesAdded &&
     groups.every(({ name, consumers }) =>

@@ -42,6 +42,7 @@ function keys(context: DataContext, argv: readonly Bytes[]): Reply {
     return keysByName(context, argv[1], from, shortPart);
   }
   const pattern = matchesAll(argv[1]) ? undefined : argv[1];
+  // A command `isCalibrated` if a tenant's `max-work` counts it in detail: see `WorkMeter`.
   const hasPages = isLocal || ops.work.isCalibrated || version >= SINCE.searchingScans;
   return hasPages ? keysById(context, pattern) : legacyKeys(context, pattern, MATCH_UNITS);
 }
@@ -54,6 +55,7 @@ function keysByName(context: DataContext, pattern: Bytes, prefix: Bytes, part: B
   const size = ops.size(db);
   for (const group of ops.allNames(db, { from: prefix, to, part, count: NAMES_PER_PAGE })) {
     ops.work.countListedKeys(db, Math.min(NAMES_PER_PAGE, size), size);
+    // A full page was just charged. Charge any further names of the group one by one.
     let count = 0;
     for (const key of group) {
       if (++count > NAMES_PER_PAGE) ops.work.countListedKeys(db, 1, size);
@@ -124,7 +126,8 @@ function pageOfKeys(
   const literals = literalsOf(pattern);
   const part = literals.part.length > literals.prefix.length ? literals.part : literals.prefix;
   const found = page.found.filter(({ key }) => key.includes(part));
-  if (part === "" || found.length * 2 > request.count) return page;
+  const isOverHalfFull = found.length * 2 > request.count;
+  if (part === "" || isOverHalfFull) return page;
   const span = Math.min(request.count * SEARCH_SPAN_FACTOR, SEARCH_SPAN_MAX);
   const more = ops.search(db, {
     before: page.next,
@@ -240,9 +243,10 @@ export function parseCursor(text: Bytes): number | ErrorReply {
   const [line] = text.split("\0", 1);
   const match = /^[ \t-\r]*([+-]?)(\d+)$/.exec(line);
   if (match === null || (parseInt64(line) ?? 0) < 0) return INVALID_CURSOR;
-  const value = BigInt(match[2]);
+  const [, sign, digits] = match;
+  const value = BigInt(digits);
   if (value > UINT64_MAX) return INVALID_CURSOR;
-  return Number(match[1] === "-" ? BigInt.asUintN(64, -value) : value);
+  return Number(sign === "-" ? BigInt.asUintN(64, -value) : value);
 }
 
 /** The commands that iterate over keys. */

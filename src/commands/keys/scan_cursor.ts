@@ -22,6 +22,7 @@ interface Format {
   readonly lineages: number;
 }
 
+/** The only formats before version 8. */
 const LONG_FORMATS: readonly Format[] = [
   { first: 2 ** 51, positions: 2 ** 32, lineages: 2 ** 16 },
   { first: 2 ** 52, positions: 2 ** 44, lineages: 2 ** 5 },
@@ -58,8 +59,8 @@ export interface ScanPosition {
 }
 
 /**
- * The start of the page for a cursor; undefined for an invalid cursor. `isLong`: only the
- * formats from before version 8 are known.
+ * The start of the page for a cursor; undefined for an invalid cursor. `isLong`: accept only
+ * LONG_FORMATS.
  */
 export function positionOf(
   cursor: number,
@@ -71,9 +72,9 @@ export function positionOf(
     return cursor < LEGACY_CURSORS_END ? { before: Infinity, restarts: 0 } : undefined;
   }
   const { first, positions, lineages } = format;
-  const high = Math.floor((cursor - first) / positions);
-  const restarts = Math.floor(high / lineages) % RESTARTS;
-  const isSameLineage = high % lineages === lineage % lineages;
+  const restartsAndLineage = Math.floor((cursor - first) / positions);
+  const restarts = Math.floor(restartsAndLineage / lineages) % RESTARTS;
+  const isSameLineage = restartsAndLineage % lineages === lineage % lineages;
   if (isSameLineage || restarts === RESTARTS - 1) return { before: cursor % positions, restarts };
   return { before: Infinity, restarts: restarts + 1 };
 }

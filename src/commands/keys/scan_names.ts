@@ -39,17 +39,18 @@ function scanNames(context: DataContext, argv: readonly Bytes[]): Reply {
   if (withTypes) return SYNTAX_ERROR;
   // SQLite makes several copies of the pattern's literals.
   context.hold(4 * pattern.length);
-  const { prefix, part, isWhole } = literalsOf(pattern);
+  const { prefix, part, isWhole: isExactName } = literalsOf(pattern);
   const from = cursor === "0" ? "" : cursor.slice(1);
   const range: NameRange = {
     from: from > prefix ? from : prefix,
-    to: isWhole ? `${prefix}\0` : nameAfter(prefix),
+    to: isExactName ? `${prefix}\0` : nameAfter(prefix),
   };
   const { ops, db } = context;
   if (range.to !== undefined && range.from >= range.to) return ["0", []];
   if (delimiter !== undefined) {
     if (type !== undefined) return SYNTAX_ERROR;
-    if (isWhole || !/^(?:[^*?[\\]|\\[^])*\*$/.test(pattern)) return NOT_PREFIX_PATTERN;
+    const isLiteralThenStar = !isExactName && /^(?:[^*?[\\]|\\[^])*\*$/.test(pattern);
+    if (!isLiteralThenStar) return NOT_PREFIX_PATTERN;
     const count = Math.min(options.count, FOLDERS_MAX);
     const { next, found } = ops.folders(db, { ...range, prefix, delimiter, count });
     return [cursorOf(next), found.slice()];

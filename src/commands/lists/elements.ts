@@ -184,9 +184,8 @@ function ltrim(context: DataContext, argv: readonly Bytes[]): Reply {
   const { start, stop } = clip(range, list.length);
   const keptCount = Math.max(0, stop - start + 1);
   const droppedCount = list.length - keptCount;
-  const values = keptCount > 0 && droppedCount > TRIM_REBUILD_MIN && droppedCount > keptCount * 2
-    ? valuesToRebuild(context, list, start, keptCount)
-    : undefined;
+  const keepsFew = keptCount > 0 && droppedCount > TRIM_REBUILD_MIN && droppedCount > keptCount * 2;
+  const values = keepsFew ? valuesToRebuild(context, list, start, keptCount) : undefined;
   if (keptCount === 0) context.ops.del(context.db, argv[1]);
   else if (values !== undefined) replaceList(context, argv[1], values);
   else {

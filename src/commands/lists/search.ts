@@ -61,7 +61,7 @@ function indexesOf(
   let matchesToSkip = Math.abs(rank) - 1;
   for (const offset of list.offsetsOf(value, reverse, maxLength || Infinity)) {
     if (matchesToSkip-- > 0) continue;
-    context.chargeRow(0);
+    context.chargeRow(/* items */ 0); // Charges only the overhead of one element of the reply.
     found.push(reverse ? last - offset : offset);
     if (found.length === count) break;
   }

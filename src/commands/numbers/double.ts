@@ -86,6 +86,7 @@ function timesPowerOfTwo(integer: bigint, exponent: number): number {
   // Subnormal numbers have fewer bits: round only once, to the bits that they hold.
   const lostBits = -1074 - power;
   if (lostBits <= 0) {
+    // Scale in two steps, so that neither factor is subnormal.
     return Number(value) * 2 ** Math.max(power, -1000) * 2 ** Math.min(0, power + 1000);
   }
   if (lostBits > 65) return 0;
@@ -168,6 +169,7 @@ function shortText(value: number): Bytes {
   if (Math.abs(value) === Infinity) return `${sign}inf`;
   const { digits, scale } = grisu(Math.abs(value));
   const exponent = scale + digits.length - 1;
+  // These are Redis's thresholds for writing a number without an exponent.
   if (scale >= 0 && exponent < digits.length + 7) return sign + digits + "0".repeat(scale);
   if (scale < 0 && (scale > -7 || Math.abs(exponent) < 4)) {
     if (exponent < 0) return `${sign}0.${"0".repeat(-exponent - 1)}${digits}`;

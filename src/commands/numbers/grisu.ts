@@ -82,11 +82,11 @@ function digitsBelow(
   distance: number,
   fractionBits: number,
 ): Decimal {
-  const one = 2 ** (fractionBits - 32);
-  const whole = Math.floor(high / one);
+  const oneHigh = 2 ** (fractionBits - 32); // The high word of 1.
+  const whole = Math.floor(high / oneHigh);
   let digits = String(whole);
   // The remainder after the digits so far, as two 32-bit words. Width and distance are split alike.
-  let restHigh = high - whole * one;
+  let restHigh = high - whole * oneHigh;
   let restLow = low;
   if (restHigh === 0 && restLow <= width) {
     const digitCount = digits.length;
@@ -108,8 +108,8 @@ function digitsBelow(
     carry = Math.floor(distanceLow * 10 / TWO_POW_32);
     distanceLow = distanceLow * 10 - carry * TWO_POW_32;
     distanceHigh = distanceHigh * 10 + carry;
-    let digit = Math.floor(restHigh / one);
-    restHigh -= digit * one;
+    let digit = Math.floor(restHigh / oneHigh);
+    restHigh -= digit * oneHigh;
     if (!isPositive(widthHigh - restHigh, widthLow - restLow)) {
       digits += digit;
       continue;
@@ -117,11 +117,11 @@ function digitsBelow(
     // Decrement the last digit while that brings the result closer to the value.
     while (
       isPositive(distanceHigh - restHigh, distanceLow - restLow) &&
-      !isPositive(restHigh + one - widthHigh, restLow - widthLow) &&
-      isPositive(2 * (distanceHigh - restHigh) - one, 2 * (distanceLow - restLow))
+      !isPositive(restHigh + oneHigh - widthHigh, restLow - widthLow) &&
+      isPositive(2 * (distanceHigh - restHigh) - oneHigh, 2 * (distanceLow - restLow))
     ) {
       digit--;
-      restHigh += one;
+      restHigh += oneHigh;
     }
     return { digits: digits + digit, scale };
   }
@@ -160,6 +160,7 @@ function powerFor(exponent: number): Power {
   for (let i = POWERS.length; i < POWER_COUNT; i++) {
     POWERS.push(powerOf(DECIMAL_EXPONENT_MIN + DECIMAL_EXPONENT_STEP * i));
   }
+  // Estimate the decimal exponent, then walk to the nearest power that fits.
   const estimate = Math.trunc(-(exponent + POWERS.length) * Math.log10(2));
   let at = Math.trunc((estimate - DECIMAL_EXPONENT_MIN) / DECIMAL_EXPONENT_STEP);
   while (-(exponent + POWERS[at].exponent + 64) > FRACTION_BITS_MAX) at++;

@@ -179,7 +179,7 @@ export class RdbFileReader {
     let neededBytes = 0;
     const text = sliceBytes(bytes, 0, bytes.length);
     while (!this.#isEnded) {
-      // The end record updates the checksum itself, as the stored checksum is excluded.
+      // `#readEnd` compares the checksum, so add all bytes before the end opcode now.
       if (bytes[at] === OPCODE.end) checksumUpTo(at);
       const reader = new Reader(text, at);
       reader.skippedBytesMax = this.#valueBytesMax;
@@ -233,6 +233,7 @@ export class RdbFileReader {
     // Copy a single chunk, because it is still the caller's buffer.
     this.#chunks = [this.#chunks.length === 1 ? joinBuffers([rest]) : rest];
     this.#bufferedBytes = rest.length;
+    // Do not wait for much more than the largest value that is accepted.
     const usefulBytes = Math.max(this.#valueBytesMax, rest.length + JOIN_BUFFER_BYTES);
     const retryBytes = Math.min(2 * rest.length, usefulBytes, VALUE_BYTES_MAX);
     this.#neededBytes = Math.max(neededBytes, retryBytes);
@@ -262,11 +263,12 @@ export class RdbFileReader {
     if (match === null) {
       throw new RdbFileError("this is not an RDB file: it does not begin with REDIS");
     }
-    const version = Number(match[1] ?? match[2]);
+    const [, redisVersion, valkeyVersion] = match;
+    const version = Number(redisVersion ?? valkeyVersion);
     if (version === 0) {
       throw new RdbFileError(`the file has version ${version} of the format, which is not known`);
     }
-    const latest = match[1] === undefined ? VALKEY_VERSION_MAX : VERSION_MAX;
+    const latest = redisVersion === undefined ? VALKEY_VERSION_MAX : VERSION_MAX;
     if (!isKnownVersion(version)) this.#laterVersion = version;
     this.#version = isKnownVersion(version) ? version : latest;
     this.#maker = this.#version >= VALKEY_VERSION_MIN ? "valkey" : "redis";
@@ -285,7 +287,7 @@ export class RdbFileReader {
       case OPCODE.function: {
         const start = reader.position;
         reader.skipString();
-        return { kind: "function", content: "\xf5" + reader.since(start) };
+        return { kind: "function", content: String.fromCharCode(opcode) + reader.since(start) };
       }
       case OPCODE.functionOfCandidate:
         throw new BadDump("functions of a release candidate of Redis 7.0 cannot be read");

@@ -32,6 +32,7 @@ export function readListpack(packed: Bytes, readsShortForm = true): Bytes[] {
     const start = reader.position;
     items.push(readListpackElement(reader, first));
     const size = reader.position - start + 1;
+    // Skip the size that follows the element. For an ambiguous size, its long form begins with 0.
     const isShort = readsShortForm && isAmbiguousSize(size) && packed[reader.position] !== "\0";
     reader.skip(backLengthBytes(size) - (isShort ? 1 : 0));
   }

@@ -26,7 +26,8 @@ const LZF_RATIO_MAX = 88;
 /** The assumed memory of unpacked items, as a multiple of their packed size. */
 const UNPACKED_FACTOR = 4;
 
-/** Special string encodings, which replace the length. */
+/** In the top two bits of a length, this says that the other six are one of the encodings below. */
+const SPECIAL = 3;
 const INT8 = 0;
 const INT16 = 1;
 const INT32 = 2;
@@ -46,7 +47,10 @@ export class Reader {
   #at: number;
   readonly #work: WorkMeter | undefined;
 
-  /** The strings and packed items that were read. A field and its value are two. */
+  /**
+   * The strings and packed items that were read. A field and its value are two, so each
+   * counts as half of ITEM_BYTES.
+   */
   #itemCount = 0;
 
   /** `work` counts each string. */
@@ -133,7 +137,7 @@ export class Reader {
   /** Reads a length or a number of elements. */
   length(): number {
     const first = this.byte();
-    if (first >> 6 === 3) throw new BadDump();
+    if (first >> 6 === SPECIAL) throw new BadDump();
     return this.#lengthFrom(first);
   }
 
@@ -154,7 +158,7 @@ export class Reader {
     this.need(++this.#itemCount * ITEM_BYTES / 2);
     this.#work?.step();
     const first = this.byte();
-    if (first >> 6 !== 3) return this.take(this.#lengthFrom(first));
+    if (first >> 6 !== SPECIAL) return this.take(this.#lengthFrom(first));
     switch (first & 0x3f) {
       case INT8:
         return String(this.littleEndian(1) << 24 >> 24);
@@ -178,7 +182,7 @@ export class Reader {
   /** Skips a string in any encoding. */
   skipString(): void {
     const first = this.byte();
-    if (first >> 6 !== 3) return this.#skipStored(this.#lengthFrom(first));
+    if (first >> 6 !== SPECIAL) return this.#skipStored(this.#lengthFrom(first));
     const form = first & 0x3f;
     if (form > COMPRESSED) throw new BadDump();
     // An integer has 1, 2 or 4 bytes.
@@ -198,6 +202,7 @@ export class Reader {
     if (this.skippedBytes > this.skippedBytesMax) throw new TooMuchMemory("The value is too large");
   }
 
+  /** A length has 6 or 14 bits from its first byte on, or 32 bits after 0x80, or 64 after 0x81. */
   #lengthFrom(first: number): number {
     if (first < 0x40) return first;
     if (first < 0x80) return (first & 0x3f) * 256 + this.byte();

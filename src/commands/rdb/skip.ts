@@ -107,12 +107,15 @@ function repeat(reader: Reader, skip: () => void): void {
   for (let left = reader.length(); left > 0; left--) skip();
 }
 
+/** Skips what `readStream` reads. An id takes two lengths. */
 function skipStream(reader: Reader, type: number): void {
   const isFirstFormat = type === RDB_TYPE.streamListpacks;
+  // The nodes, each an id and a listpack; then the number of entries.
   repeat(reader, () => skipPair(reader, 0));
   reader.countSkipped(Number(reader.wideLength()) * ITEM_BYTES);
   // The last id; then the first one, the greatest deleted one, and a counter.
   skipLengths(reader, isFirstFormat ? 2 : 7);
+  // Each group: its name, last id and read count; pending entries; consumers; released entries.
   repeat(reader, () => {
     reader.skipString();
     skipLengths(reader, isFirstFormat ? 2 : 3);

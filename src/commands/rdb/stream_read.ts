@@ -101,7 +101,7 @@ function readNode(id: StreamId, reader: Reader, entries: StreamEntry[]): StreamN
   const deleted = parseCount(next());
   const fields: Bytes[] = [];
   for (let left = parseCount(next()); left > 0; left--) fields.push(next());
-  if (next() !== "0") throw new BadDump();
+  if (next() !== "0") throw new BadDump(); // The terminator of the node's header.
   const firstAt = entries.length;
   let lastId = id;
   for (let left = live + deleted; left > 0; left--) {
@@ -112,7 +112,9 @@ function readNode(id: StreamId, reader: Reader, entries: StreamEntry[]): StreamN
     const size = hasSameFields ? fields.length : parseCount(next());
     const words: Bytes[] = [];
     for (let i = 0; i < size; i++) words.push(hasSameFields ? fields[i] : next(), next());
-    if (parseCount(next()) !== at - start - 1) throw new BadDump();
+    // An entry ends with the number of its other listpack items.
+    const itemCount = at - start;
+    if (parseCount(next()) !== itemCount) throw new BadDump();
     if ((flags & DELETED) === 0) entries.push({ ...lastId, words });
   }
   if (at !== items.length || entries.length - firstAt !== live) throw new BadDump();

@@ -158,16 +158,19 @@ function writeNode(node: StreamNode, entries: readonly StreamEntry[], form: Back
   const out = beginListpack(form);
   for (const number of [entries.length, /* deleted */ 0, fields.length]) out.integer(number);
   for (const field of fields) out.string(field);
-  out.integer(0);
+  out.integer(0); // The terminator of the node's header.
   for (const { ms, seq, words } of entries) {
-    const isSame = hasNodeFields(node, words);
-    out.integer(isSame ? SAME_FIELDS : 0);
+    const hasSameFields = hasNodeFields(node, words);
+    out.integer(hasSameFields ? SAME_FIELDS : 0);
     out.integer(difference(ms, node.ms));
     out.integer(difference(seq, node.seq));
-    if (!isSame) out.integer(words.length / 2);
-    for (let i = isSame ? 1 : 0; i < words.length; i += isSame ? 2 : 1) out.string(words[i]);
-    // The number of listpack elements of this entry, so that Redis can iterate backwards.
-    out.integer(isSame ? words.length / 2 + 3 : words.length + 4);
+    if (!hasSameFields) out.integer(words.length / 2);
+    // `words` alternates fields and values. With the node's fields, only the values are written.
+    const stride = hasSameFields ? 2 : 1;
+    for (let i = stride - 1; i < words.length; i += stride) out.string(words[i]);
+    // The number of listpack elements of this entry, so that Redis can iterate backwards. It
+    // includes the three or four integers above.
+    out.integer(hasSameFields ? words.length / 2 + 3 : words.length + 4);
   }
   return out.finish();
 }
@@ -185,6 +188,7 @@ function countOf(items: Iterable<unknown>): number {
 
 function writtenGroup({ consumers, pending, ...position }: DumpedGroup): WrittenGroup {
   const byConsumer = Map.groupBy(pending, ({ consumer }) => consumer);
+  // Entries without a consumer are those that XNACK has released.
   const pendingOf = (consumer?: Bytes): PendingEntry[] => byConsumer.get(consumer) ?? [];
   return {
     ...position,

@@ -126,6 +126,7 @@ export class ScriptCalls implements ScriptHost {
   readonly #slots: ScriptSlots | undefined;
   /** The state machine version. */
   readonly version: number;
+  // `ScriptHost` documents these limits and flags.
   readonly unitsMax: number;
   readonly countsAll: boolean;
   readonly countsHost: boolean;
@@ -177,22 +178,23 @@ export class ScriptCalls implements ScriptHost {
   call(request: readonly Bytes[], protocol: 2 | 3): Bytes {
     const argv = this.#undoRename(request);
     const memory = this.#memory;
-    const { held, kept } = memory;
+    // `held` is temporary memory, which ends with the call. `kept` stays until the next flush.
+    const { held: heldBefore, kept: keptBefore } = memory;
     const { work } = this.#context.ops;
     const { changes, listedKeys } = work;
     const reply = encodeForScript(this.#run(argv), protocol);
     if (work.isCalibrated) this.#addCredit(argv, work.changes - changes, listedKeys);
-    memory.held = held;
-    // Count the arguments of a write as retained memory, because the change keeps them and they are
+    memory.held = heldBefore;
+    // A write keeps at least the size of its arguments, because the change stores them and they are
     // not part of the log entry.
-    if (this.#mayStore) memory.keep(Math.max(0, kept + totalBytesOf(argv) - memory.kept));
+    if (this.#mayStore) memory.keep(Math.max(0, keptBefore + totalBytesOf(argv) - memory.kept));
     this.#mayStore = false;
     return reply;
   }
 
   /**
    * Grants extra work units, so that a script that lists its keys once and removes them is not
-   * charged for its loop.
+   * charged for its loop. Only for a command that a tenant's `max-work` counts (`isCalibrated`).
    */
   #addCredit(argv: readonly Bytes[], changes: number, listedBefore: number): void {
     const { ops, db } = this.#context;
@@ -231,7 +233,7 @@ export class ScriptCalls implements ScriptHost {
   numberText(value: number): Bytes {
     if (Number.isNaN(value)) return "-nan";
     return this.version >= SINCE.shortScriptNumbers
-      ? formatShortDouble(value === 0 ? 0 : value)
+      ? formatShortDouble(value === 0 ? 0 : value) // Turns -0 into 0.
       : formatDouble(value);
   }
 

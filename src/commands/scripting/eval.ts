@@ -84,6 +84,7 @@ function replyOf(
     const { text } = decodeFromScript(bytes) as ErrorReply;
     return errQuoting(`Error running script ${name}, ${text}`);
   }
+  // The script has failed or was stopped, and `bytes` has the error and its position.
   const [, message, source, line] = decodeStrings(bytes);
   const where = source && line ? ` script: ${name}, on ${source}:${line}.` : "";
   if (kind === "exhausted") {

@@ -209,6 +209,7 @@ export class Libraries {
 
   /** The size of all code. */
   get bytes(): number {
+    // `#libraries` is read first, because loading them sets `#bytes`.
     return this.#libraries.functionCount === 0 ? 0 : this.#bytes;
   }
 
@@ -314,6 +315,7 @@ export class Libraries {
         `OOM the function libraries of a tenant may have ${tenantBytesMax} bytes: delete one first`,
       );
     }
+    // Earlier versions have no meter, and no limit on registered functions.
     const registered = charges?.meter === undefined ? 0 : growth((each) => each.registeredBytes);
     const registeredMax = Math.min(tenantBytesMax, LIBRARIES_BYTES_MAX);
     if (registered > 0 && this.registeredBytes + registered > registeredMax) {

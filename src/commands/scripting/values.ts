@@ -82,7 +82,7 @@ function encodeBulkArray(reply: BulkArray, protocol: 2 | 3): Bytes {
     // The input is at the end of the buffer, so the output never overtakes it.
     let from = out.length - encoded.length;
     writeBytes(out, encoded, from);
-    if (out[from] === CR) from += 2;
+    if (out[from] === CR) from += 2; // The line end of the previous chunk's `long` string.
     let to = 0;
     while (from < out.length) {
       const tag = out[to++] = out[from++];
@@ -90,6 +90,7 @@ function encodeBulkArray(reply: BulkArray, protocol: 2 | 3): Bytes {
       for (; out[from] !== CR; from++) number = number * 10 + out[from] - ZERO;
       from += 2;
       for (let shift = 0; shift < 32; shift += 8) out[to++] = number >>> shift;
+      // An array's header has no bytes to copy, and a last header belongs to `long`.
       if (tag !== DOLLAR || from === out.length) continue;
       to = copyRange(out, from, from + number, out, to);
       from += number + 2;
@@ -227,7 +228,7 @@ class Decoder {
 
   #verbatim(): Reply {
     const format = this.#take(3);
-    this.#at++;
+    this.#at++; // The tag of the string.
     return new VerbatimReply(format as VerbatimReply["format"], this.#sizedString());
   }
 

@@ -56,7 +56,7 @@ function valuesOf(operand: Operand, value: JsonValue, finder: ValueFinder): read
   return finder.from(from, operand.segments).map((match) => match.value);
 }
 
-/** The work of `compareLists`. A pattern is tried at each character. */
+/** A tenant's estimated units of work for `compareLists`. A pattern is tried at each character. */
 function unitsOf(
   left: readonly JsonValue[],
   comparison: Comparison,

@@ -54,7 +54,10 @@ function indexOf(name: Bytes): number | undefined {
 export function outermostLocations(matches: readonly Match[]): JsonLocation[] {
   const locations: JsonLocation[] = [];
   const visit = (branch: Branch, location: JsonLocation) => {
-    if (branch.match !== undefined) return void locations.push(location);
+    if (branch.match !== undefined) {
+      locations.push(location);
+      return;
+    }
     for (const step of stepsInRemovalOrder(branch)) {
       visit(branch.children!.get(step)!, location.concat(step));
     }

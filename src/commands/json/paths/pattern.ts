@@ -90,7 +90,10 @@ export class Pattern {
     return this.#automaton.matches(text);
   }
 
-  /** Counts a step. The count decides which patterns a write accepts, so it must never change. */
+  /**
+   * Counts a step, twice if it tests something and does not continue at the step that was added
+   * just before. The count decides which patterns a write accepts, so it must never change.
+   */
   #countStep({ reads, assertion, next }: Step, index: number): void {
     const jumps = (reads ?? assertion) !== undefined && next[0] !== index - 1;
     this.#steps += jumps ? 2 : 1;
@@ -190,8 +193,9 @@ export class Pattern {
   #escapedChar(char: string): string {
     if (char === "x" || char === "u") {
       let digits = "";
-      if (this.#accept("{")) { while (!this.#accept("}")) digits += this.#next(); }
-      else while (digits.length < (char === "x" ? 2 : 4)) digits += this.#next();
+      const isBraced = this.#accept("{");
+      const bareLength = char === "x" ? 2 : 4;
+      while (isBraced ? !this.#accept("}") : digits.length < bareLength) digits += this.#next();
       const code = /^[0-9a-f]+$/i.test(digits) ? parseInt(digits, 16) : Infinity;
       if (code > 0x10ffff) throw new BadPattern();
       return String.fromCodePoint(code);
@@ -256,9 +260,10 @@ export class Pattern {
     const match = /^\{(\d+)(,(\d*))?\}/.exec(ahead);
     if (match === null) throw new BadPattern();
     this.#at += match[0].length;
-    const least = Number(match[1]);
+    const [, leastText, comma, mostText] = match;
+    const least = Number(leastText);
     let most = least;
-    if (match[2] !== undefined) most = match[3] === "" ? Infinity : Number(match[3]);
+    if (comma !== undefined) most = mostText === "" ? Infinity : Number(mostText);
     const isTooMany = least > PATTERN_STEPS_MAX || (most !== Infinity && most > PATTERN_STEPS_MAX);
     if (most < least || isTooMany) throw new BadPattern();
     return [least, most];
