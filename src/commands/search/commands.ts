@@ -40,6 +40,7 @@ function indexRefusal(
   argv: readonly Bytes[],
 ): ErrorReply | undefined {
   if (scriptUser === undefined || version < SINCE.indexPermissions) return undefined;
+  // An alias command may name two indexes: the alias's current index, and its new one.
   const forbiddenPrefix = argv.slice(1, command.name.includes("alias") ? 3 : 2)
     .flatMap((name) => search?.find(db, name)?.definition.prefixes ?? [])
     .find((prefix) => !scriptUser.writesPrefix({ command, argv, db }, prefix));

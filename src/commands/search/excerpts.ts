@@ -12,14 +12,14 @@ import { partsOf, type Query, type WordQuery } from "./query/query.ts";
 /** The maximum length of a tag of HIGHLIGHT, and of the separator of SUMMARIZE. */
 const TAG_BYTES_MAX = 256;
 
-/** A word of a text, from `start` up to `end`. */
+/** A word of a text, from the byte offset `start` up to `end`. */
 interface Word {
   readonly start: number;
   readonly end: number;
   readonly isMatch: boolean;
 }
 
-/** The words from `first` up to `end`, and the number of matches among them. */
+/** A run of words, and the number of matches among them. `first` and `end` count words. */
 interface Fragment {
   first: number;
   end: number;
@@ -83,8 +83,8 @@ export class Excerpts {
     const queries = [...partsOf(query)].filter((part) => part.kind === "word");
     return (candidate, property, text) => {
       const field = index.findField(property);
-      const [highlights, summarizes] = [this.#highlighted, this.#summarized]
-        .map((names) => names !== undefined && (names.length === 0 || names.includes(property)));
+      const highlights = appliesTo(this.#highlighted, property);
+      const summarizes = appliesTo(this.#summarized, property);
       if (field?.type !== "TEXT" || !(highlights || summarizes)) return text;
       // A text above the index's size limit was not indexed, even though it has the field's name.
       // So it is returned unchanged.
@@ -138,6 +138,10 @@ export class Excerpts {
     }
     return best;
   }
+}
+
+function appliesTo(optionFields: readonly Bytes[] | undefined, property: Bytes): boolean {
+  return optionFields?.length === 0 || optionFields?.includes(property) === true;
 }
 
 function shortText(args: Arguments, option: string): Bytes {

@@ -25,6 +25,9 @@ import { COST, type Task, type TaskContext } from "./task.ts";
 const ROWS_DEFAULT = 10;
 /** The approximate memory of a ranked match. */
 const MATCH_BYTES = 300;
+// The positions of the two searches in `weights`, `scoreNames` and `rankings`.
+const TEXT = 0;
+const VECTOR = 1;
 
 /** A match of one of the two searches. A higher score is better. */
 type Ranked = readonly [id: number, score: number];
@@ -57,7 +60,7 @@ class HybridClauses {
     this.text = args.text("SEARCH");
     while (!args.accept("VSIM")) {
       if (args.accept("SCORER")) this.scorer = args.oneOf("SCORER", SCORERS);
-      else if (args.accept("YIELD_SCORE_AS")) this.scoreNames[0] = args.text("YIELD_SCORE_AS");
+      else if (args.accept("YIELD_SCORE_AS")) this.scoreNames[TEXT] = args.text("YIELD_SCORE_AS");
       else if (args.isEnd) fail("FT.HYBRID needs VSIM after SEARCH");
       else throw args.unknownArgumentError();
     }
@@ -66,20 +69,22 @@ class HybridClauses {
     if (args.accept("KNN")) this.#parseMethod(new Arguments(args.list("KNN")), "K");
     else if (args.accept("RANGE")) this.#parseMethod(new Arguments(args.list("RANGE")), "RADIUS");
     for (;;) {
-      if (args.accept("YIELD_SCORE_AS")) this.scoreNames[1] = args.text("YIELD_SCORE_AS");
+      if (args.accept("YIELD_SCORE_AS")) this.scoreNames[VECTOR] = args.text("YIELD_SCORE_AS");
       else if (this.filter === undefined && args.accept("FILTER")) this.#parseFilter(args);
       else break;
     }
     if (args.accept("COMBINE")) this.#parseCombine(args);
   }
 
+  /** Parses the options of KNN, which requires K, or of RANGE, which requires RADIUS. */
   #parseMethod(args: Arguments, required: "K" | "RADIUS"): void {
     let value: number | undefined;
     while (!args.isEnd) {
       if (args.accept(required)) {
         value = required === "K" ? args.integer("K", 1) : args.number("RADIUS", 0);
-      } else if (args.accept("YIELD_SCORE_AS")) this.scoreNames[1] = args.text("YIELD_SCORE_AS");
-      else if (["EF_RUNTIME", "EPSILON", "SHARD_K_RATIO"].includes(args.peek())) {
+      } else if (args.accept("YIELD_SCORE_AS")) {
+        this.scoreNames[VECTOR] = args.text("YIELD_SCORE_AS");
+      } else if (["EF_RUNTIME", "EPSILON", "SHARD_K_RATIO"].includes(args.peek())) {
         // These tuning options of RediSearch are checked and ignored.
         args.number(args.keyword(""), 0);
       } else throw args.unknownArgumentError();
@@ -107,8 +112,8 @@ class HybridClauses {
       else if (args.accept("YIELD_SCORE_AS")) this.combinedName = args.text("YIELD_SCORE_AS");
       else if (!this.isLinear && args.accept("CONSTANT")) {
         this.constant = args.number("CONSTANT", 0);
-      } else if (this.isLinear && args.accept("ALPHA")) this.weights[0] = args.number("ALPHA");
-      else if (this.isLinear && args.accept("BETA")) this.weights[1] = args.number("BETA");
+      } else if (this.isLinear && args.accept("ALPHA")) this.weights[TEXT] = args.number("ALPHA");
+      else if (this.isLinear && args.accept("BETA")) this.weights[VECTOR] = args.number("BETA");
       else throw args.unknownArgumentError();
     }
     if (outer.accept("YIELD_SCORE_AS")) this.combinedName = outer.text("YIELD_SCORE_AS");
@@ -220,6 +225,7 @@ class FusedMatches implements Matches {
       : joinQueries("and", [{ kind: "near", radius, ...term }, this.#filter]);
     const load = (candidate: Candidate): Ranked => {
       const distance = candidate.distance(term);
+      // Turn the distance into a score, which is 1 at distance 0 and falls from there.
       return [candidate.id, term.field.metric === "L2" ? 1 / (1 + distance) : 1 - distance / 2];
     };
     const request = { query, nearest: { ...term, count }, offset: 0, count, load };

@@ -49,8 +49,9 @@ function infoOf(index: SearchIndex, context: TaskContext): Reply {
   const { definition, progress, tree, isScanning } = index;
   const { scoreField, stopWords } = definition;
   const scannedFraction = progress.scannedKeys / Math.max(1, index.ops.size(definition.db));
-  const last = progress.lastFailure;
-  const [failedKey, failure] = last && context.isVisible(last[0]) ? last : ["N/A", "N/A"];
+  const { lastFailure } = progress;
+  const maySeeFailedKey = lastFailure !== undefined && context.isVisible(lastFailure[0]);
+  const [failedKey, failure] = maySeeFailedKey ? lastFailure : ["N/A", "N/A"];
   return namedValues({
     index_name: definition.name,
     index_options: definition.flags,
@@ -64,6 +65,7 @@ function infoOf(index: SearchIndex, context: TaskContext): Reply {
     attributes: definition.fields.map(fieldReply),
     num_docs: progress.documents,
     ...zeroFields("max_doc_id num_terms"),
+    // The entries of the adjacent sections POSTINGS and VECTORS.
     num_records: tree.rankOf(VECTORS + 1) - tree.rankOf(POSTINGS),
     ...zeroFields(
       "inverted_sz_mb vector_index_sz_mb total_inverted_index_blocks offset_vectors_sz_mb " +

@@ -34,7 +34,7 @@ export function readIndex(
   { client, node: { search } }: LocalContext,
   name: Bytes,
   read: IndexRead,
-  { timeoutMs, waitsForOwnFields: waitsForOwnFields = false }: ReadOptions = {},
+  { timeoutMs, waitsForOwnFields = false }: ReadOptions = {},
 ): Reply | Promise<Reply> {
   const { db } = client;
   return search.run(client, {

@@ -69,11 +69,13 @@ export function sortKeyOf(candidate: Candidate, name: Bytes): SortKey {
   const [value] = valuesOf(index, index.source(document.key)!, name).flat();
   if (typeof value === "boolean") return String(value);
   if (typeof value !== "string") return null;
-  // Cut at a character boundary, because invalid UTF-8 would prevent case folding.
+  // Cut at a character boundary, because invalid UTF-8 would prevent case folding. A character has
+  // at most 3 continuation bytes.
   let end = SORTED_BYTES_MAX;
   while (end > SORTED_BYTES_MAX - 3 && (value.charCodeAt(end) & 0xc0) === 0x80) end--;
   const text = value.slice(0, end);
   const { flags } = field;
+  // UNF is RediSearch's "un-normalized form".
   const keepsCase = !flags.includes("SORTABLE") || flags.includes("UNF") ||
     flags.includes("CASESENSITIVE");
   return keepsCase ? text : foldCase(text);

@@ -143,9 +143,9 @@ function requestOf(
 ): SearchRequest<Row> {
   const { offset, count, sortBy } = options;
   const { resultsMax } = context;
-  if (
-    offset + count > resultsMax && index.progress.documents > resultsMax && !selection.nearest
-  ) {
+  const sortedCount = Math.min(offset + count, index.progress.documents);
+  // A KNN query sorts only its nearest matches, whose number the parser has limited.
+  if (sortedCount > resultsMax && !selection.nearest) {
     fail(
       `LIMIT exceeds maximum of ${resultsMax}: use FT.AGGREGATE WITHCURSOR, or raise ` +
         "'search-max-search-results'",
@@ -201,6 +201,7 @@ function contentOf(
     const term = distances.get(property);
     if (term === undefined) {
       const values = valuesOf(index, source, property);
+      // Before dialect 3, a JSON null counts as a missing property.
       return values[0] === null && dialect < 3 ? undefined : propertyText(index, values, dialect);
     }
     const distance = candidate.distance(term);
@@ -231,6 +232,7 @@ function partsOf({ key, score, sortKey, content }: Row, options: SearchOptions):
   // No index has a PAYLOAD_FIELD.
   if (options.withPayloads) parts.push([PAYLOAD, null]);
   if (options.withSortKeys) {
+    // The first character tells the client the type: "#" for a number, "$" for a string.
     const text = typeof sortKey === "number" ? `#${numberText(sortKey)}` : `$${sortKey}`;
     parts.push([SORT_KEY, sortKey === null ? null : text]);
   }

@@ -64,6 +64,7 @@ export function matchesOf(
  * passes through the steps, so they may be newer.
  */
 export class Aggregation implements StepContext {
+  /** The number of rows that the last sorting or grouping step has seen or produced. */
   total: number | undefined;
   /** The memory that the steps keep, in bytes. */
   heldBytes = 0;
@@ -122,6 +123,7 @@ export class Aggregation implements StepContext {
         rows.push(row);
         continue;
       }
+      // A step has yielded undefined, because the time slice has ended.
       yield;
       if (this.index.isClosed) throw new Outdated();
     }
@@ -156,6 +158,7 @@ export class Aggregation implements StepContext {
           continue;
         }
         const values = property === "__key" ? undefined : valuesOf(index, source!, property);
+        // Before dialect 3, a JSON null becomes a missing value, and not the text "null".
         if (values?.[0] === null && dialect < 3 && !row.has(name)) row.set(name, null);
         add(name, property, values === undefined ? key : propertyText(index, values, dialect));
       }

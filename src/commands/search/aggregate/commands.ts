@@ -21,6 +21,7 @@ export function ftAggregate(local: LocalContext, argv: readonly Bytes[]): Reply 
       return yield* readRows(local, context, aggregation, Infinity);
     }
     // Derive the id from the clock, so that it differs from ids of other nodes and earlier runs.
+    // The id 0 is reserved for the end of the rows.
     const id = 1 + local.node.nowUs() % 2 ** 46;
     return yield* readCursorBatch(local, context, aggregation, id, pipeline.cursor.count);
   }, { timeoutMs: pipeline.timeoutMs, waitsForOwnFields: true });
@@ -67,6 +68,7 @@ function* readCursorBatch(
   count: number,
 ): Task<Reply> {
   const { node } = local;
+  // The memory of the node's other open cursors counts toward the limit of this request.
   context.hold(node.search.cursors.heldBytes(node.monotonicMs()));
   const reply = yield* readRows(local, context, aggregation, count);
   if (aggregation.isDone) return [reply, 0];

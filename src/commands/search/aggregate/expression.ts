@@ -62,6 +62,7 @@ const PRECEDENCE_LEVELS: readonly (readonly (readonly [RegExp, Operation])[])[] 
     [/\//y, arithmetic((a, b) => b === 0 ? NaN : a / b)],
     [/%/y, arithmetic((a, b) => a % b)],
   ],
+  // As in C's `pow`, ±1 to an infinite power is 1. JavaScript returns NaN.
   [[/\^/y, arithmetic((a, b) => Math.abs(a) === 1 && Math.abs(b) === Infinity ? 1 : a ** b)]],
 ];
 

@@ -53,7 +53,7 @@ export class Pipeline extends CommonOptions {
   #isGrouped = false;
   readonly #sortedRows: number;
 
-  /** `sortedRows`: how many rows SORTBY keeps without MAX or LIMIT. */
+  /** SORTBY keeps `sortedRows` without MAX or LIMIT. `takesNoSort` allows the option NOSORT. */
   constructor(
     args: Arguments,
     { dialect = 1, sortedRows = SORTED_DEFAULT, takesNoSort = false } = {},

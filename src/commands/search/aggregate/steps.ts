@@ -57,6 +57,7 @@ export function filterStep(expression: Expression): Step {
   };
 }
 
+/** LIMIT. Even with a count of 0 it requests one row, so that the earlier steps set `total`. */
 export function limitStep(offset: number, count: number): Step {
   return function* (rows) {
     let at = 0;
@@ -144,6 +145,7 @@ export function sortStep(keys: readonly (readonly [Bytes, number])[], count: num
       total++;
       context.hold(rowBytes(row));
       keptRows.push(row);
+      // Let the buffer double between sorts, so that each sort discards at least half of it.
       if (keptRows.length >= 2 * count + SORTED_ROWS_MIN) yield* sortAndTruncate();
     }
     yield* sortAndTruncate();

@@ -123,6 +123,7 @@ export class SearchCatalog implements KeyObserver {
     const adoptedAliases = this.takeDanglingAliases(db, ({ target }) => target === name);
     definition = { ...definition, aliases: [...aliases, ...adoptedAliases] };
     const tree = this.#ops!.indexes.create(treeName(definition));
+    // A scan starts at the cursor 0. A null cursor means that there is nothing to scan.
     const progress = { cursor: scans && this.#ops!.size(definition.db) > 0 ? 0 : null };
     this.#setIndexes([...all, SearchIndex.define(this.#ops!, tree, definition, progress)]);
     this.#byPrefix.delete(db);
@@ -193,6 +194,7 @@ export class SearchCatalog implements KeyObserver {
     if (indexes.length === 0) return;
     for (const index of indexes) {
       addKey(this.#changedKeys, index, key);
+      // A write is calibrated if its tenant has `max-work`. Only such a write pays for indexing.
       if (this.#ops!.work.isCalibrated && this.#ops!.work.addedBytes > 0) {
         addKey(this.#unchargedKeys, index, key);
       }
@@ -211,8 +213,8 @@ export class SearchCatalog implements KeyObserver {
     const uncharged = [...this.#unchargedKeys];
     this.#unchargedKeys.clear();
     for (const [index, keys] of uncharged) {
-      // Limit the new terms by the bytes that the write has added. Existing terms are only
-      // compared.
+      // Count at most one new term for each two bytes that the write has added. The key's other
+      // terms exist already, and are only compared.
       let newTermsMax = work.addedBytes / 2;
       for (const key of keys) {
         const { bytes, values, terms } = work.memory.uncounted(() => index.measure(key));

@@ -56,7 +56,10 @@ export function readDocumentKey(tree: IndexTree, id: number): Bytes {
  * written, so its page stays clean.
  */
 export function writeDocument(tree: IndexTree, id: number, document: Document | undefined): void {
-  if (document === undefined) return void tree.delete(DOCUMENTS, UNUSED.key, idName(id));
+  if (document === undefined) {
+    tree.delete(DOCUMENTS, UNUSED.key, idName(id));
+    return;
+  }
   const { key, score, length, values } = document;
   // `readDocumentKey` depends on this order.
   const json = JSON.stringify({ key, score, length, values } satisfies Document);

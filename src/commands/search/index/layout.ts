@@ -7,15 +7,17 @@ import type { Document } from "./document.ts";
 import type { Field } from "./schema.ts";
 
 /*
- * The sections of an index's tree. The id of a document is that of its key.
+ * The sections of an index's tree. The entries of a section are sorted by a numeric key, and then
+ * by name. A tag is a number that is stored with an entry. A document's id is the SCAN position of
+ * its Redis key.
  *
  *   section    key               name                 tag  value
  *   HEAD       DEFINITION        -                    -    JSON
  *              PROGRESS          -                    -    JSON
  *              ALIASES           -                    -    JSON, in a tree of its own
- *   IDS        hash of the key   key                  id   -
+ *   IDS        hash of the name  Redis key            id   -
  *   DOCUMENTS  0                 id                   id   JSON
- *   POSTINGS   list              term, 0, id          id   -
+ *   POSTINGS   number of list    term, 0, id          id   -
  *   VECTORS    number of field   id, ordinal          id   see storage/vectors
  *   CODES      number of field   id, ordinal          id   see storage/vectors
  */
@@ -91,7 +93,7 @@ export function termOfPosting(name: Bytes): Bytes {
   );
 }
 
-/** The postings of the terms from `first` to `last`. */
+/** The postings of the terms from `first` to `last`. "\x01" sorts after the 0 that ends a term. */
 export function postings(list: number, first: Bytes, last = first): EntryRange {
   return { section: POSTINGS, key: list, from: escape(first), to: escape(last) + "\x01" };
 }
@@ -112,9 +114,7 @@ export function numberTerm(number: number): Bytes {
   return sliceBytes(NUMBER_BUFFER, 0, NUMBER_BUFFER.length);
 }
 
-/**
- * The postings of a document. Each item is the list's number in four bytes, followed by the term.
- */
+/** The postings of a document. Each is the list's number in four bytes (`word`), then the term. */
 export function termsOf(
   fields: readonly Field[],
   stem: Stemmer,

@@ -123,7 +123,7 @@ function parseField(args: Arguments, number: number, on: Definition["on"], versi
       if (separator.length !== 1) fail("Tag separator must be a single character");
     } else break;
   }
-  // As in RediSearch, only the texts of hashes are sorted in lower case.
+  // As in RediSearch, only the texts of hashes are sorted in lower case. UNF: un-normalized form.
   const isUnnormalized = flags.includes("SORTABLE") && (on === "JSON" || type === "NUMERIC");
   if (isUnnormalized && !flags.includes("UNF")) flags.push("UNF");
   const base = { identifier, name, number, flags };
@@ -133,14 +133,15 @@ function parseField(args: Arguments, number: number, on: Definition["on"], versi
   return type === "GEO" ? { ...base, type } : { ...base, type: "NUMERIC" };
 }
 
+/** `isExtended` allows what `SINCE.searchExtended` added: more types, SVS-VAMANA and RERANK. */
 function parseVector(
   outer: Arguments,
-  hasAllTypes: boolean,
+  isExtended: boolean,
 ): Pick<VectorField, "algorithm" | "components" | "dimensions" | "metric"> {
   const algorithms: VectorField["algorithm"][] = ["FLAT", "HNSW"];
-  if (hasAllTypes) algorithms.push("SVS-VAMANA");
+  if (isExtended) algorithms.push("SVS-VAMANA");
   const algorithm = outer.oneOf("VECTOR", algorithms);
-  const types = (hasAllTypes ? Object.keys(COMPONENT_TYPES) : ["FLOAT32"]) as ComponentName[];
+  const types = (isExtended ? Object.keys(COMPONENT_TYPES) : ["FLOAT32"]) as ComponentName[];
   const isVamana = algorithm === "SVS-VAMANA";
   const tuning = isVamana ? [...VECTOR_TUNING, ...VAMANA_TUNING] : VECTOR_TUNING;
   const args = new Arguments(outer.list("VECTOR"));
@@ -156,7 +157,7 @@ function parseVector(
       metric = args.oneOf("DISTANCE_METRIC", ["L2", "IP", "COSINE"] as const);
     } else if (tuning.includes(args.peek())) args.number(args.keyword(""), 0);
     else if (isVamana && args.accept("COMPRESSION")) args.oneOf("COMPRESSION", COMPRESSIONS);
-    else if (hasAllTypes && args.accept("RERANK")) args.oneOf("RERANK", ["TRUE", "FALSE"]);
+    else if (isExtended && args.accept("RERANK")) args.oneOf("RERANK", ["TRUE", "FALSE"]);
     else throw args.unknownArgumentError();
   }
   if (type === undefined || dimensions === undefined || metric === undefined) {

@@ -121,7 +121,7 @@ export class SearchIndex {
     this.stem = stemmerOf(this.definition.language);
   }
 
-  /** Writes a definition into a tree, and opens it. Without `progress` the tree must be empty. */
+  /** Writes a definition into a tree, and opens it. `progress` defaults to an empty index's. */
   static define(
     ops: IndexedOperations,
     tree: IndexTree,
@@ -278,6 +278,7 @@ export class SearchIndex {
       let count = document?.values[number]?.length ?? 0;
       if (field.type === "VECTOR") {
         const vectors = extracted?.vectors.get(field) ?? [];
+        // For a vector field, a document stores only the number of vectors.
         const [oldCount = 0] = old?.values[number] ?? [];
         this.#replaceVectors(field, id, Number(oldCount), vectors);
         count = vectors.length;

@@ -117,6 +117,7 @@ export function* scorerOf(
   { query }: Selection,
   name: ScorerName,
 ): Task<Scorer | undefined> {
+  // Check the default scorer too, because a search without a scorer falls back to it.
   if (!isScored(query, name) && !isScored(query)) return undefined;
   // Wait for the scan first, because a scorer captures the totals of the index.
   yield* untilIndexed(index, fieldsOf(query));
@@ -201,7 +202,8 @@ class SearchRun<Row> implements Scanner {
     // A changed document is examined at the end.
     if (isStale && this.#changedIds.has(id)) return;
     const isRanked = sort !== undefined || nearest !== undefined || this.#scorer !== undefined;
-    if (isRanked || !this.#isExact || !context.seesAllKeys) this.#unreportedSteps += DOCUMENT_STEPS;
+    const readsDocument = isRanked || !this.#isExact || !context.seesAllKeys;
+    if (readsDocument) this.#unreportedSteps += DOCUMENT_STEPS;
     if (!this.#isExact && !candidate.exists) return;
     // Check visibility first, because an error from matching would reveal the key.
     if (!context.seesAllKeys && !context.isVisible(candidate.key)) return;
@@ -220,6 +222,7 @@ class SearchRun<Row> implements Scanner {
     const { sort } = this.#request;
     if (sort === undefined) return a.distance - b.distance || b.score - a.score || a.id - b.id;
     const order = compareKeys(a.sortKey, b.sortKey) || a.id - b.id;
+    // A match without a sort key comes last in both directions.
     return sort.isDescending && (a.sortKey === null) === (b.sortKey === null) ? -order : order;
   };
 
@@ -259,9 +262,10 @@ class SearchRun<Row> implements Scanner {
       reordered.add(hit);
       if (this.shouldYield(COST.small)) yield* this.pause();
     }
-    const last = nearest.at(-1);
-    if (last === undefined) return [];
-    return reordered.topItems()!.filter((hit) => byDistance(hit, last) <= 0);
+    const farthest = nearest.at(-1);
+    if (farthest === undefined) return [];
+    // Omit the matches of earlier calls that are no longer among the nearest.
+    return reordered.topItems()!.filter((hit) => byDistance(hit, farthest) <= 0);
   }
 
   /** Answers in logarithmic time if the matches are many entries of one range and need no order. */

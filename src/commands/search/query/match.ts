@@ -153,7 +153,7 @@ export class Candidate {
     const numbers = values as number[];
     if (query.kind === "range") return numbers.some((n) => n >= query.min && n <= query.max);
     const test = new ShapeTest(query.shape);
-    return numbers.some((score) => test.contains(positionOf(score)));
+    return numbers.some((geohash) => test.contains(positionOf(geohash)));
   }
 
   /**
@@ -186,6 +186,7 @@ export class Candidate {
     return this.someWord((field, word, at, textStart) => {
       if (!searchedFields.has(field)) return false;
       let mayEndPhrase = false;
+      // Go backwards, so that `latest[part - 1]` does not include this word yet.
       for (let part = parts.length - 1; part >= 0; part--) {
         if (!fits(parts[part], field, word)) continue;
         latest[part] = inOrder && part > 0 ? latest[part - 1] : at;
@@ -193,7 +194,9 @@ export class Candidate {
       }
       if (!mayEndPhrase) return false;
       const start = inOrder ? latest[parts.length - 1] : latest.reduce((a, b) => Math.min(a, b));
-      return start >= (isInOneText ? textStart : 0) && at - start + 1 - parts.length <= slop;
+      const wordsBetween = at - start + 1 - parts.length;
+      // `start` is -1 while a part has not been found.
+      return start >= (isInOneText ? textStart : 0) && wordsBetween <= slop;
     });
   }
 }

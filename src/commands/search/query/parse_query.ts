@@ -184,7 +184,8 @@ class QueryParser {
       const token = this.#reader.peekToken();
       if (token === "" || token === ")" || token === "=") break;
       const next = token === "|" ? "or" : "and";
-      if ((next === "or" ? precedence.or : precedence.ofOperand(token)) <= weakest) break;
+      const nextPrecedence = next === "or" ? precedence.or : precedence.ofOperand(token);
+      if (nextPrecedence <= weakest) break;
       if (next !== kind) parts = [joinedParts(kind, parts)];
       kind = next;
       if (next === "or") this.#reader.expect("|");
@@ -196,7 +197,7 @@ class QueryParser {
   #unary(fields: readonly TextField[], depth: number): Query | undefined {
     const reader = this.#reader;
     if (depth > DEPTH_MAX) fail(`The query is nested more than ${DEPTH_MAX} deep`);
-    reader.peekToken();
+    reader.peekToken(); // Skips separators.
     let kind: "not" | "optional" | undefined;
     if (reader.accept("-")) kind = "not";
     else if (reader.accept("~")) kind = "optional";
@@ -358,6 +359,7 @@ class QueryParser {
       const parts = wordsOf(quoted, stopWords).map((word) => spellingsOf(word).map(exactly));
       parts.forEach(() => this.#countTerm());
       const stop = this.#options.isDialectOne ? firstStopWord(quoted, stopWords) : undefined;
+      // The reader is now after the closing quote, which the 1 counts.
       if (stop !== undefined) throw reader.unexpected(stop[0], quoted.length + 1 - stop.index);
       if (parts.length <= 1) return parts[0] && joinQueries("or", parts[0]);
       return { kind: "phrase", parts, slop: 0, inOrder: true };

@@ -89,6 +89,7 @@ export function fuzzyPattern(
   { transposes = false, isPrefix = false }: FuzzyOptions = {},
 ): TermPattern {
   const a = charactersOf(word);
+  // Each edit adds at most one character, of up to 4 bytes.
   const bytesMax = word.length + 4 * distanceMax;
   /** Whether `a` from index `i` is within `max` edits of `b` from index `j`. */
   function isWithin(b: ArrayLike<string>, max: number, i: number, j: number): boolean {

@@ -5,9 +5,9 @@ import { postings, termOfPosting } from "../index/layout.ts";
 import type { Task } from "../task.ts";
 
 /** The number of leaves that are read between two checks of the time. */
-const LEAVES_PER_STEP = 16;
-/** The cost of reading LEAVES_PER_STEP leaves from disk, in steps of about 1 µs. */
-const LEAF_STEPS = 16 * LEAVES_PER_STEP;
+const BATCH_LEAVES = 16;
+/** The cost of reading BATCH_LEAVES leaves from disk, in steps of about 1 µs. */
+const BATCH_STEPS = 16 * BATCH_LEAVES;
 
 /** Lets a long read of a tree yield at the end of each time slice. */
 export interface Pacer {
@@ -37,8 +37,8 @@ export function* scanRange(
   const tags: number[] = [];
   const visit = visitorOf((tag) => tags.push(tag));
   for (let from: Bytes | undefined = range.from; from !== undefined; tags.length = 0) {
-    if (scanner.shouldYield(LEAF_STEPS)) yield* scanner.pause();
-    from = scanner.tree.visitLeaves({ ...range, from }, LEAVES_PER_STEP, visit);
+    if (scanner.shouldYield(BATCH_STEPS)) yield* scanner.pause();
+    from = scanner.tree.visitLeaves({ ...range, from }, BATCH_LEAVES, visit);
     yield* takeAll(scanner, tags, /* isStale */ false);
   }
 }
@@ -97,16 +97,17 @@ export function* scanNearest(scanner: Scanner, scan: NearestScan): Task<void> {
       }));
   }
   let bounds = new CandidateBounds(2 * scan.count + PROMISING_MIN);
-  let dueSize = BLOCK_PAIRS;
+  // Take candidates only when their number has doubled, because each time visits all of them.
+  let sizeToTakeAt = BLOCK_PAIRS;
   const visit = probe.bounds(distanceMax, (tag, bound) => bounds.add(tag, bound));
   for (let from: Bytes | undefined = codes.from; from !== undefined;) {
-    if (scanner.shouldYield(LEAF_STEPS)) yield* scanner.pause();
-    from = scanner.tree.visitLeaves({ ...codes, from }, LEAVES_PER_STEP, visit);
-    if (from !== undefined && bounds.size < dueSize) continue;
+    if (scanner.shouldYield(BATCH_STEPS)) yield* scanner.pause();
+    from = scanner.tree.visitLeaves({ ...codes, from }, BATCH_LEAVES, visit);
+    if (from !== undefined && bounds.size < sizeToTakeAt) continue;
     // Take the vectors with the lowest bounds early, because they lower `distanceMax`, so that few
     // later codes are kept.
-    bounds = yield* takeUpTo(scanner, bounds, bounds.promising, distanceMax);
-    dueSize = Math.max(dueSize, 2 * bounds.size);
+    bounds = yield* takeUpTo(scanner, bounds, bounds.highestPromising(), distanceMax);
+    sizeToTakeAt = Math.max(sizeToTakeAt, 2 * bounds.size);
   }
   yield* takeUpTo(scanner, bounds, Infinity, distanceMax);
 }
@@ -130,7 +131,7 @@ function* takeUpTo(
       scanner.take(block[at], /* isStale */ true);
       if (scanner.shouldYield()) yield* scanner.pause();
     }
-    if (scanner.shouldYield(LEAF_STEPS)) yield* scanner.pause();
+    if (scanner.shouldYield(BATCH_STEPS)) yield* scanner.pause();
   }
   return remaining;
 }
@@ -180,7 +181,7 @@ class CandidateBounds {
   }
 
   /** The `count`-th lowest bound; Infinity if there are fewer codes. */
-  get promising(): number {
+  highestPromising(): number {
     this.#trimLowestBounds();
     return this.#threshold;
   }

@@ -43,6 +43,7 @@ export function parseFilter(index: SearchIndex, regexes: Regexes, text: Bytes): 
     fail(`The filter has more than ${TERMS_MAX} terms`);
   };
   const query = filterOf({ index, regexes, countTerms }, parseArgument("The filter", text));
+  // A part with words must stay inside "constant", because the search would score the words.
   const isConstant = query.kind === "constant" &&
     ![...partsOf(query)].some(({ kind }) => kind === "word");
   return isConstant ? { query: query.part, score: query.weight } : { query, score: undefined };
@@ -186,6 +187,7 @@ function tagIn(field: TagField, value: JsonValue): Bytes {
 export function numberIn(field: Field, value: JsonValue): number {
   const type = typeOf(field) as ValueType;
   const isInteger = type === "U64" || type === "I64";
+  // Accept any number for an integer field, as in `$gt: 1.5`.
   const number = typedNumber(isInteger ? "F64" : type, value, /* readsText */ true);
   if (number === undefined) {
     if (type === "DATE") throw invalidValue(field, "a date such as 2025-01-31T12:00:00Z");

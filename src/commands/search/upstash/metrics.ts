@@ -36,7 +36,7 @@ const REDUCERS = {
 type Reduced<Name extends keyof typeof REDUCERS> = Readonly<Record<Name, number>>;
 type Results = { readonly [name: string]: number | Results };
 
-/** Passes each value of a field to some reducers, and computes the results from theirs. */
+/** Passes each value of a field to the named REDUCERS. `resultsOf` combines their outputs. */
 function reducing<Name extends keyof typeof REDUCERS>(
   operand: Operand,
   names: readonly Name[],
@@ -44,6 +44,7 @@ function reducing<Name extends keyof typeof REDUCERS>(
 ): Aggregator {
   const { context } = operand;
   const valuesOf = operand.valuesWithMissing();
+  // Reducers read rows, so each value is put in one, under the properties that REDUCERS names.
   const row: Row = new Map();
   const rowOf = (value: Scalar) =>
     names[0] === "distinct"

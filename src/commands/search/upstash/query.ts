@@ -47,6 +47,7 @@ class QueryOptions {
       else if (args.accept("HIGHLIGHT")) this.highlight = new Highlight(args);
       else if (this.orderBy === undefined && args.accept("ORDERBY")) {
         const name = args.text("ORDERBY");
+        // The default direction is DESC.
         this.orderBy = { name, isDescending: args.accept("DESC") || !args.accept("ASC") };
       } else {
         const hint = this.orderBy === undefined ? "" : "; ORDERBY takes one field";
@@ -111,6 +112,7 @@ function rankingOf(index: SearchIndex, filter: Filter, options: QueryOptions): R
   const scoreOf: Ranking["scoreOf"] = ({ document }, score) =>
     rescore(document, relevanceOf(score));
   return {
+    // Negate the score, because `isDescending` would also reverse the order of ties.
     sort: { isDescending: false, keyOf: (match, score) => -scoreOf(match, score) },
     scoreOf,
   };
@@ -206,6 +208,7 @@ class ScoreFunction {
   forIndex(index: SearchIndex): (document: Document, relevance: number) => number {
     const parts = this.#fieldValues.map(({ name, modify, factor, missing }) => {
       const { number } = fieldFor("SCOREFUNC", index, name, NUMBER_TYPES);
+      // The value for a document without the field, or whose modified value is not finite.
       const fallback = Number.isFinite(modify(missing)) ? modify(missing) : missing;
       return ({ values }: Document) => {
         const modified = modify(values[number]?.[0] as number ?? NaN);

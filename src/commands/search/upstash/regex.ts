@@ -50,6 +50,7 @@ export class Regexes {
           "lookaround, backreferences and \\p are not supported",
       );
     }
+    // The estimated cost of one byte of a term: a fixed part, and a part for each state.
     const stepsPerByte = 0.25 + statesOf(source) / 50;
     const resultCache = new Map<Bytes, boolean>();
     return (term) => {
@@ -73,6 +74,7 @@ export class Regexes {
 /** An upper estimate of the states of a pattern. `+` and `{n,m}` copy what they repeat. */
 function statesOf(source: Bytes): number {
   let states = source.length + (source.match(/\+/g)?.length ?? 0);
+  // Multiply for the last count of each `{…}`. A `+` after a group or a repetition doubles.
   for (const [, count] of source.matchAll(/(\d+),?\}|[)+*?}]\+/g)) states *= 1 + Number(count ?? 1);
   return Math.min(states, PATTERN_STEPS_MAX);
 }

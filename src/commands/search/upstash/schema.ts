@@ -8,7 +8,7 @@ import type { SearchIndex } from "../index/search_index.ts";
 import { parseLanguage } from "../index/text.ts";
 
 export const NUMBER_TYPES: readonly ValueType[] = ["U64", "I64", "F64"];
-/** The types that are stored as numbers. */
+/** The types that are stored in a NUMERIC field: the numbers, and also dates and booleans. */
 export const NUMERIC_TYPES: readonly ValueType[] = [...NUMBER_TYPES, "DATE", "BOOL"];
 /** The types whose values can be sorted and grouped. */
 export const SCALAR_TYPES: readonly ValueType[] = [...NUMERIC_TYPES, "KEYWORD"];
@@ -68,12 +68,12 @@ function parseFields(schema: readonly Bytes[], on: Definition["on"]): Field[] {
     let from: Bytes | undefined;
     while (isOption(schema, at)) {
       const option = schema[at++].toUpperCase();
+      const fitsType = option === "FAST" ? SCALAR_TYPES.includes(valueType) : valueType === "TEXT";
       if (option === "FROM") {
         from = schema[at++];
         if (from === undefined) fail("FROM needs the name of a field");
-      } else if (option === "FAST" ? SCALAR_TYPES.includes(valueType) : valueType === "TEXT") {
-        flags.add(option);
-      } else fail(`${option} is not an option of a ${valueType} field`);
+      } else if (fitsType) flags.add(option);
+      else fail(`${option} is not an option of a ${valueType} field`);
     }
     const identifier = identifierOf(on, from ?? name);
     const base = { identifier, name, number: fields.length, valueType, from };
