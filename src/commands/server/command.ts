@@ -133,7 +133,8 @@ function keysReply(
 ): Reply {
   const command = findRunnable(table, request);
   if (command === undefined) return err("Invalid command specified");
-  // Cluster clients ask this to find the node for a command that they do not know.
+  // For `IDEMPOTENT key ttl-ms command …`, return the keys of the wrapped command, because cluster
+  // clients ask this to find the node for a command that they do not know.
   if (command.name === "idempotent" && request.length > 3 && !/^idempotent$/i.test(request[3])) {
     return keysReply(table, metadata, request.slice(3), withFlags);
   }

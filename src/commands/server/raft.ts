@@ -68,7 +68,10 @@ function clusterClear({ node }: LocalContext): Promise<Reply> {
   return node.cluster.clearLostWrites();
 }
 
-/** RAFT.CLUSTER RESUME: overrules the stop of a second cluster. Returns the other cluster's ID. */
+/**
+ * RAFT.CLUSTER RESUME: lets this cluster serve again after it has stopped because it met another
+ * one (docs/cluster.md, "A second cluster"). Returns the other cluster's ID.
+ */
 function clusterResume({ node }: LocalContext): Reply {
   return node.cluster.resume() ?? err("this cluster has not stopped as a second cluster");
 }
@@ -235,8 +238,9 @@ function parseId(text: Bytes, min: number): number | undefined {
 /** Whether the text is "host:port" with a host that other nodes can connect to. */
 function isAddress(text: Bytes): boolean {
   const match = /^(?:\[([0-9A-Za-z:.%_-]+)\]|([!-9;-Z^-~]+)):(\d{1,5})$/.exec(text);
-  if (match === null || text.length > 300 || isWildcard(match[1] ?? match[2])) return false;
-  return Number(match[3]) >= 1 && Number(match[3]) <= 65_535;
+  if (match === null || text.length > 300) return false;
+  const [, hostInBrackets, host, port] = match;
+  return !isWildcard(hostInBrackets ?? host) && Number(port) >= 1 && Number(port) <= 65_535;
 }
 
 const CLUSTER_HELP = [

@@ -153,7 +153,7 @@ function smembers(context: DataContext, argv: readonly Bytes[]): Reply {
   if (set === undefined) return EMPTY_SET;
   if (set instanceof ErrorReply) return set;
   const writer = new BulkWriter();
-  for (const run of set.runs(1)) {
+  for (const run of set.runs(/* units */ 1)) {
     context.chargeRun(run, "names");
     writer.addAll(run.bytes, run.nameStarts, run.nameEnds, run.count);
   }

@@ -46,6 +46,7 @@ export function storeCombination(
   const { combination, inputs, score, destinationInput, rescores } = request;
   const mayEdit = destinationInput !== undefined && context.version >= SINCE.combinedInPlace &&
     context.find(destination.key)?.type === destination.type;
+  // First try to find the changes without computing the whole result.
   const lookedUp = mayEdit && !rescores
     ? changesByLookups(destinationInput, inputs, request)
     : undefined;
@@ -94,6 +95,7 @@ function storeChanges(
   ops.setExpiry(db, key, NO_EXPIRY);
   const target = ops.edit(db, key, type);
   const { lastInsertion } = target;
+  // Insertion numbers record the order in which members were added. Continue after the last one.
   const added = new MemberBatch();
   for (const { name, score } of written.toSorted((a, b) => a.insertion - b.insertion)) {
     added.addText(name, lastInsertion + added.length + 1, score);

@@ -100,7 +100,8 @@ function makeRouter(command: RunnableCommand): Router {
   if (metadata === undefined || !mayHaveKeys(metadata)) {
     return (argv) => routeOfKeys(command.findKeys?.(argv) ?? []);
   }
-  const hasFixedKeyPositions = !statusesOf(metadata.info[1]).includes("movablekeys");
+  const [, flags] = metadata.info;
+  const hasFixedKeyPositions = !statusesOf(flags).includes("movablekeys");
   if (hasFixedKeyPositions && keys !== undefined && keys.first === keys.last) {
     return (argv) => keys.first < argv.length ? keySlot(argv[keys.first]) : undefined;
   }
@@ -115,9 +116,10 @@ function patternRefusal(argv: readonly Bytes[]): ErrorReply | undefined {
     const option = optionName(argv[at]);
     if (option === "store") at++;
     if (option !== "by" && option !== "get") continue;
-    const [beforeStar, afterStar] = argv[++at].split("*", 2);
+    const pattern = argv[++at];
+    const [beforeStar] = pattern.split("*", 1);
     const isTagged = /^[^{]*\{[^}]+\}/.test(beforeStar) && keySlot(beforeStar) === keySlot(argv[1]);
-    if (afterStar === undefined || isTagged) continue;
+    if (!pattern.includes("*") || isTagged) continue;
     return err(
       `${option.toUpperCase()} option of SORT denied in Cluster mode when keys formed by the ` +
         "pattern may be in different slots.",
@@ -130,7 +132,7 @@ function routeOfKeys(keys: readonly Bytes[]): Route {
   return keys.reduce((route: Route, key) => joinRoutes(route, keySlot(key)), undefined);
 }
 
-/** The route of two requests that run as one. */
+/** The route of two requests that run as one: the first error, their one slot, or CROSS_SLOT. */
 export function joinRoutes(a: Route, b: Route): Route {
   if (b === undefined || a === b || a instanceof ErrorReply) return a;
   return a === undefined || b instanceof ErrorReply ? b : CROSS_SLOT;
@@ -138,7 +140,8 @@ export function joinRoutes(a: Route, b: Route): Route {
 
 /**
  * Like `routeOf`, but also rejects a flush that would delete the keys of an incoming move, which
- * the source shard may already have released.
+ * the source shard may already have released. Such keys are hidden until this shard owns their
+ * slots, and their phase is "complete" once all have arrived.
  */
 export function routeIn(
   shards: ShardTable,

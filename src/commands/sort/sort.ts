@@ -60,6 +60,7 @@ function fieldOf(context: DataContext, key: Bytes, field: Bytes): Bytes | null {
 /** Parses the number to sort an element by. Undefined when it is not a number. */
 function weightOf({ version, isFromSource }: DataContext, text: Bytes): number | undefined {
   if (version < SINCE.redis88Arguments) return weightOfRedis7(text);
+  // A replication source may be Redis 7, which accepts more forms.
   return parseDouble(text) ?? (isFromSource ? weightOfRedis7(text) : undefined);
 }
 
@@ -155,6 +156,7 @@ function sourceAt(context: DataContext, key: Bytes): Source | ErrorReply {
   if (type === "set") {
     const set = ops.collection(db, key, "set")!;
     const all = () => {
+      // Estimate the copy of all members as twice the stored size.
       context.hold(2 * dataBytes);
       return membersOf(set);
     };
@@ -223,6 +225,7 @@ function ranksOf(weights: Float64Array, descending: boolean): Float64Array {
     high = Math.max(high, weights[at]);
     areIntegers &&= Number.isInteger(weights[at]);
   }
+  // `orderNumbers` needs the largest rank times the number of ranks to be a safe integer.
   if (areIntegers && (high - low + 1) * weights.length < Number.MAX_SAFE_INTEGER) {
     for (let at = 0; at < weights.length; at++) {
       weights[at] = descending ? high - weights[at] : weights[at] - low;
@@ -248,7 +251,7 @@ function sortByText(
 ): readonly Bytes[] {
   const missing: Bytes[] = [];
   const presentIndexes: number[] = [];
-  const copies = by === undefined ? 0 : estimate("sortedByte", context.version);
+  const heldPerByte = by === undefined ? 0 : estimate("sortedByte", context.version);
   const texts = elements.map((element, at) => {
     const text = by === undefined ? element : lookUp(context, by, element);
     if (text === null) {
@@ -256,7 +259,7 @@ function sortByText(
       return "";
     }
     presentIndexes.push(at);
-    context.hold(copies * text.length);
+    context.hold(heldPerByte * text.length);
     return store === undefined ? cString(text) : text;
   });
   const order = Uint32Array.from(presentIndexes);

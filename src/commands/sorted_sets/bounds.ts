@@ -62,6 +62,7 @@ function parseStringBound(text: Bytes): StringBound | undefined {
   if (kind === "[" || kind === "(") {
     return { text: text.slice(1), infinite: 0, exclusive: kind === "(" };
   }
+  // Redis reads "-" and "+" as C strings, which end at a zero byte.
   const isSingleCharacter = text.length === 1 || text[1] === "\0";
   if (!isSingleCharacter || (kind !== "-" && kind !== "+")) return undefined;
   return { text: "", infinite: kind === "-" ? -1 : 1, exclusive: true };
@@ -112,8 +113,11 @@ export function* membersByString(
     for (; inside < count && remaining !== 0 && !isOutside(run, inside); remaining--) inside++;
     run.count = inside;
     if (inside > 0) yield run;
-    // The member that ends the search counts too.
-    if (inside < count) return run.meter(work, inside);
+    // The caller meters the yielded members. The member that ends the search is work too.
+    if (inside < count) {
+      run.meter(work, inside);
+      return;
+    }
   }
 }
 
@@ -178,6 +182,7 @@ function isAboveMax(order: number, max: StringBound): boolean {
   return max.exclusive ? order >= 0 : order > 0;
 }
 
+/** The number of members before a bound, and with `inclusive` also equal to it. */
 function countBefore(zset: SortedSetOperations, bound: StringBound, inclusive: boolean): number {
   if (bound.infinite !== 0) return bound.infinite < 0 ? 0 : zset.size;
   return zset.countBefore(bound.text, inclusive);

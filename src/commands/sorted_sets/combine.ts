@@ -137,12 +137,12 @@ function planOf(
   { aggregate, ignoresScores }: Options,
 ): { readonly inputs: readonly CombinedInput[]; readonly score: ScoreRule } {
   const sorted = operation === "diff" ? sources : sortedBySize(sources);
-  const weighted = (input: number, score: number) =>
-    sorted[input].weight * (ignoresScores ? 1 : score);
+  const weighted = (at: number, score: number) => sorted[at].weight * (ignoresScores ? 1 : score);
+  // Infinity times 0 is NaN. It counts as 0, except in the later inputs of an intersection.
   const score: ScoreRule = {
-    first: (input, score) => numberOrZero(weighted(input, score)),
-    next: (total, input, score) => {
-      const weightedScore = weighted(input, score);
+    first: (at, score) => numberOrZero(weighted(at, score)),
+    next: (total, at, score) => {
+      const weightedScore = weighted(at, score);
       return aggregate(total, operation === "union" ? numberOrZero(weightedScore) : weightedScore);
     },
   };

@@ -37,12 +37,9 @@ const NX_AND_XX = err("XX and NX options at the same time are not compatible");
 const GT_LT_NX = err("GT, LT, and/or NX options at the same time are not compatible");
 const ONE_INCREMENT = err("INCR option supports a single increment-element pair");
 const NOT_A_NUMBER = err("resulting score is not a number (NaN)");
-/**
- * Redis's default for the most members in a listpack. ZSCAN returns a sorted set within this limit
- * and the next in one reply, in order.
- */
+// Redis's defaults for the most members, and the longest member, in a listpack. ZSCAN returns a
+// sorted set within both limits in one reply, in order.
 const COMPACT_ENTRIES_MAX = 128;
-/** Redis's default for the longest member in a listpack. */
 const COMPACT_BYTES_MAX = 64;
 
 const DIGIT_9 = 0x39;

@@ -61,6 +61,7 @@ type RangeSelector = (zset: SortedSetOperations, work: WorkMeter) => Iterable<Ru
  * for one of its variants.
  */
 function range(form: RangeForm): DataRun {
+  const stores = form.keyAt === 2;
   return (context, argv) => {
     const options = parseRangeOptions(argv, form);
     if (options instanceof ErrorReply) return options;
@@ -68,10 +69,10 @@ function range(form: RangeForm): DataRun {
     if (select instanceof ErrorReply) return select;
     const zset = context.read(argv[form.keyAt ?? 1], "zset");
     if (zset instanceof ErrorReply) return zset;
-    if (zset === undefined && form.keyAt !== 2) return [];
+    if (zset === undefined && !stores) return [];
     const { work } = context.ops;
     const runs = zset === undefined ? [] : select(zset, work);
-    if (form.keyAt !== 2) return membersReply(context, runs, options.withScores);
+    if (!stores) return membersReply(context, runs, options.withScores);
     const destination = { key: argv[1], type: "zset", event: "zrangestore" } as const;
     return storeMembers(context, destination, batchOf(runs, work));
   };
@@ -163,10 +164,11 @@ function parseSelector(
     return (zset) => {
       const { start, stop } = ranksOfScores(zset, scores);
       if (offset < 0) return [];
-      const last = limit < 0 ? Infinity : limit - 1;
+      // The distance in ranks from the first returned member to the last.
+      const span = limit < 0 ? Infinity : limit - 1;
       return reverse
-        ? zset.rangeRuns(Math.max(start, stop - offset - last), stop - offset, /* reverse */ true)
-        : zset.rangeRuns(start + offset, Math.min(stop, start + offset + last));
+        ? zset.rangeRuns(Math.max(start, stop - offset - span), stop - offset, /* reverse */ true)
+        : zset.rangeRuns(start + offset, Math.min(stop, start + offset + span));
     };
   }
   const strings = parseStringRange(min, max);

@@ -152,6 +152,7 @@ function parseClaimOptions(
     else if (parser.accept("idle", 1) || parser.accept("time", 1)) {
       const timeMs = parseOffset(parser.take());
       if (timeMs === undefined) return invalidOption(name);
+      // Delivery times are in log time. IDLE gives a duration, and TIME a time of day.
       deliveredAtMs = name === "idle" ? nowMs - timeMs : timeMs - wall.offsetMs;
     } else if (parser.accept("retrycount", 1)) {
       const count = parseInt64(parser.take());
@@ -233,7 +234,7 @@ function xautoclaim(context: DataContext, argv: readonly Bytes[]): Reply {
   const request = parseAutoClaim(argv);
   if (request instanceof ErrorReply) return request;
   const { minIdleMs, start, justId } = request;
-  let { count } = request;
+  let countLeft = request.count;
   const found = findGroup(context, argv, "edit");
   if (found instanceof ErrorReply) return found;
   recordAttempt(context, argv[1], argv[2], argv[3]);
@@ -243,20 +244,20 @@ function xautoclaim(context: DataContext, argv: readonly Bytes[]): Reply {
   const claim = { context, key, ...found, consumer, minIdleMs, ...options, hasSeenConsumer: false };
   const claimed: Reply[] = [];
   const deleted: Reply[] = [];
-  let attemptsLeft = count * ATTEMPTS_PER_ENTRY;
+  let attemptsLeft = request.count * ATTEMPTS_PER_ENTRY;
   let next = nextPending(group, start);
-  for (; next !== undefined && attemptsLeft > 0 && count > 0; attemptsLeft--) {
+  for (; next !== undefined && attemptsLeft > 0 && countLeft > 0; attemptsLeft--) {
     const after = idAfter(next);
     if (stream.has(next)) {
       const reply = claimEntry(claim, /* id */ next, /* pending */ next);
       if (reply !== undefined) {
         claimed.push(reply);
-        count--;
+        countLeft--;
       }
     } else {
       group.acknowledge(next);
       deleted.push(idText(next));
-      count--;
+      countLeft--;
     }
     next = after && nextPending(group, after);
   }

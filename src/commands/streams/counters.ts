@@ -50,6 +50,7 @@ export function estimatedReadCount(stream: StreamState, id: StreamId): Int64 {
   if (first === undefined && orderToLast <= 0) return added;
   if (orderToLast === 0) return added;
   if (orderToLast > 0 || first === undefined) return READ_UNKNOWN;
+  // The length tells how many entries came before the first, unless XDEL has left a gap after it.
   if (!isZeroId(maxDeletedId) && compareIds(maxDeletedId, first) >= 0) return READ_UNKNOWN;
   const orderToFirst = compareIds(id, first);
   if (orderToFirst > 0) return READ_UNKNOWN;
@@ -69,9 +70,9 @@ export function advanceReadCount(
 ): Int64 {
   if (version < SINCE.redis88Streams) return legacyCountRead(stream, id, oldCount);
   // Entries that were trimmed or deleted before the group read them count as read.
-  const isNext = compareIds(position, stream.firstEntryId ?? id) >= 0 &&
+  const skipsNothing = compareIds(position, stream.firstEntryId ?? id) >= 0 &&
     !hasDeletedAfter(stream, position);
-  if (oldCount !== READ_UNKNOWN && isNext) return addInt64(oldCount, 1) ?? READ_UNKNOWN;
+  if (oldCount !== READ_UNKNOWN && skipsNothing) return addInt64(oldCount, 1) ?? READ_UNKNOWN;
   return stream.entriesAdded === 0 ? oldCount : readCountAt(stream, id);
 }
 
@@ -86,6 +87,7 @@ export function lagOf(
   if (version < SINCE.redis88Streams) return legacyLagOf(stream, lastId, entriesRead);
   const { firstEntryId: first, maxDeletedId } = stream;
   if (first === undefined) return 0;
+  // The group has read none of the existing entries, and there is no gap among them.
   if (compareIds(lastId, first) < 0 && compareIds(maxDeletedId, first) < 0) return stream.length;
   const isKnown = entriesRead !== READ_UNKNOWN && !hasDeletedAfter(stream, lastId);
   const readCount = isKnown ? entriesRead : readCountAt(stream, lastId);

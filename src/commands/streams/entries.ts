@@ -78,8 +78,9 @@ function xadd(context: DataContext, argv: readonly Bytes[]): Reply {
   if (options.noMakeStream && context.find(key) === undefined) return null;
   const stream = context.edit(key, "stream");
   if (stream instanceof ErrorReply) return stream;
-  const produced = options.produced && requestIdOf(options.produced, words, context.version);
-  if (produced !== undefined && context.isFromSource && context.version >= SINCE.exactReplication) {
+  // The idempotency key from IDMP or IDMPAUTO. `stream.produced` has those of earlier requests.
+  const idmp = options.produced && requestIdOf(options.produced, words, context.version);
+  if (idmp !== undefined && context.isFromSource && context.version >= SINCE.exactReplication) {
     // The replication source has already deduplicated: it sends a new entry with a new ID, and a
     // duplicate request without one.
     const isNew = requestedId?.seq !== undefined &&
@@ -89,7 +90,7 @@ function xadd(context: DataContext, argv: readonly Bytes[]): Reply {
       return null;
     }
   } else {
-    const duplicateId = produced && findAndCountDuplicate(stream, produced, context.wallMs);
+    const duplicateId = idmp && findAndCountDuplicate(stream, idmp, context.wallMs);
     if (duplicateId !== undefined) return idText(duplicateId);
   }
   const { lastId } = stream;
@@ -99,9 +100,7 @@ function xadd(context: DataContext, argv: readonly Bytes[]): Reply {
   const isCreated = stream.length === 0 && context.findSilently(key) === undefined;
   stream.append({ ms: id.ms, seq: id.seq, words }, options.limits);
   if (isCreated) setInitialLimits(context, stream);
-  if (produced !== undefined) {
-    stream.produced.add(produced.producer, produced.iid, id, context.wallMs);
-  }
+  if (idmp !== undefined) stream.produced.add(idmp.producer, idmp.iid, id, context.wallMs);
   context.notify("stream", "xadd", key);
   if (applyTrim(context, stream, options) > 0) context.notify("stream", "xtrim", key);
   return idText(id);
@@ -222,7 +221,8 @@ function xtrimNoop(context: DataContext, argv: readonly Bytes[]): Reply | undefi
   const first = stream?.first;
   const { trim, references = "keepref" } = options;
   if (stream === undefined || first === undefined || trim === undefined) return 0;
-  // An approximate trim removes only whole nodes, except with DELREF and ACKED.
+  // An approximate trim removes only whole nodes, except with DELREF and ACKED. `live` is the
+  // number of a node's entries that are not deleted.
   const node = trim.isApproximate && references === "keepref" ? stream.nodeOf(first) : undefined;
   const removes = "lengthMax" in trim
     ? stream.length - (node?.live ?? 1) >= trim.lengthMax
@@ -274,7 +274,7 @@ function rewriteAdd(
   context: DataContext,
   { isOfGroups, trimmed }: Changes,
 ): Commands | undefined {
-  // An earlier request with the same IDMP has added the entry.
+  // Only metadata has changed, because an earlier request with the same IDMP has added the entry.
   if (isOfGroups) return [];
   const options = parseAddOrTrim(argv, /* isAdd */ true, context.version, context.isFromSource);
   if (options instanceof ErrorReply || typeof reply !== "string") return undefined;
@@ -311,6 +311,7 @@ function trimCommands(
   // ACKED leaves the entries that are still needed, and continues after them.
   const idsAfterFirst = trimmed.filter((id) => first !== undefined && compareIds(id, first) > 0);
   const groups = references === "delref" ? stream.groups() : [];
+  // If the commands would be too large, replicas get a full sync instead.
   if (context.effects?.admits(groups.length * trimmed.length * ITEM_BYTES) === false) return [];
   return [
     trimToFirst(context, key),

@@ -11,7 +11,7 @@ import {
 } from "../../storage/streams/id.ts";
 import type { StreamEntry } from "../../storage/streams/types.ts";
 import type { DataContext } from "../data_context.ts";
-import { quoted } from "../help.ts";
+import { cString } from "../parse.ts";
 
 const INVALID_ID = err("Invalid stream ID specified as stream command argument");
 const INVALID_START = err("invalid start ID for the interval");
@@ -37,7 +37,7 @@ export function parseId(text: Bytes, missingSeq: Uint64 = 0): StreamId | ErrorRe
 /** `parseId` that also accepts "-" and "+" for the lowest and the highest ID. */
 export function parseIdOrEnd(text: Bytes, missingSeq: Uint64 = 0): StreamId | ErrorReply {
   if (text.length <= ID_BYTES_MAX) {
-    const textToNul = quoted(text);
+    const textToNul = cString(text);
     if (textToNul === "-") return ID_ZERO;
     if (textToNul === "+") return ID_MAX;
   }
@@ -96,9 +96,10 @@ function isExclusive(text: Bytes): boolean {
   return text.length > 1 && text[0] === "(";
 }
 
+/** `seq` is undefined for "ms-*" with `takesStar`, and for a bare "ms" without `takesStar`. */
 function parseParts(text: Bytes, takesStar: boolean): NewId | undefined {
   if (text.length > ID_BYTES_MAX) return undefined;
-  const textToNul = quoted(text);
+  const textToNul = cString(text);
   const dash = textToNul.indexOf("-");
   const ms = parseUint64(dash < 0 ? textToNul : textToNul.slice(0, dash));
   if (ms === undefined) return undefined;
@@ -117,7 +118,8 @@ function parseUint64(text: Bytes): Uint64 | undefined {
   if (signed !== undefined) return signed < 0 ? undefined : signed;
   const match = /^[\t-\r ]*([+-]?)(\d+)$/.exec(text);
   if (match === null) return undefined;
-  const value = BigInt(match[2]);
+  const [, sign, digits] = match;
+  const value = BigInt(digits);
   if (value > UINT64_MAX) return undefined;
-  return toUint64(match[1] === "-" ? -value : value);
+  return toUint64(sign === "-" ? -value : value);
 }

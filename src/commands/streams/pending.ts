@@ -103,9 +103,11 @@ function listPending(context: DataContext, group: StreamGroup, range: PendingRan
     if (compareIds(entry, end) > 0) break;
     ops.work.spend();
     const elapsedMs = nowMs - entry.deliveredAtMs;
-    if (idleMs !== 0 && elapsedMs < idleMs && entry.consumer !== undefined) continue;
-    const idle = entry.consumer === undefined ? -1 : Math.max(0, elapsedMs);
-    context.chargeRow(4);
+    // An entry that XNACK has released has no idle time, and passes every IDLE filter.
+    const isReleased = entry.consumer === undefined;
+    if (!isReleased && idleMs !== 0 && elapsedMs < idleMs) continue;
+    const idle = isReleased ? -1 : Math.max(0, elapsedMs);
+    context.chargeRow(/* items */ 4);
     rows.push([
       idText(entry),
       context.chargeLongText(entry.consumer ?? ""),

@@ -107,6 +107,7 @@ function xcfgset(context: DataContext, argv: readonly Bytes[]): Reply {
   const limits: { durationS?: number; sizeMax?: number } = {};
   for (const parser = new OptionParser(argv, 2); !parser.isDone;) {
     const name = parser.takeName();
+    // Earlier versions also accept inherited names, such as "constructor".
     const isKnown = context.version < SINCE.streamParameterNames
       ? name in PARAMETERS
       : Object.hasOwn(PARAMETERS, name);

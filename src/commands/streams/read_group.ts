@@ -72,8 +72,9 @@ function xreadgroup(context: DataContext, argv: readonly Bytes[]): Reply | Waiti
   }
   if (found.length > 0) return new KeyedReply(found);
   if (blockMs === undefined) return NIL_ARRAY;
+  // The client stays blocked with its original timeout.
   if (wokenBy !== undefined) return new Waiting(keys, 0);
-  return new Waiting(keys, blockMs, undefined, msUntilClaimable(context, argv));
+  return new Waiting(keys, blockMs, /* argv */ undefined, msUntilClaimable(context, argv));
 }
 
 /**
@@ -168,13 +169,16 @@ export function readSource(
 ): Reply[] | undefined {
   if (bounds.isReached) return undefined;
   const readsNew = isMaxId(id);
-  const read = context.read(key, "stream");
-  const position = read instanceof ErrorReply ? undefined : read?.group(groupName)?.lastId;
-  if (position === undefined || read === undefined || read instanceof ErrorReply) return undefined;
+  // Open the stream for editing only below, because a read that finds nothing changes nothing.
+  const existing = context.read(key, "stream");
+  if (existing === undefined || existing instanceof ErrorReply) return undefined;
+  const lastDeliveredId = existing.group(groupName)?.lastId;
+  if (lastDeliveredId === undefined) return undefined;
   const idle = readsNew && claimMs !== undefined
-    ? idleEntries(context, read, groupName, claimMs, count)
+    ? idleEntries(context, existing, groupName, claimMs, count)
     : [];
-  const hasNew = read.lastEntryId !== undefined && compareIds(read.lastEntryId, position) > 0;
+  const { lastEntryId } = existing;
+  const hasNew = lastEntryId !== undefined && compareIds(lastEntryId, lastDeliveredId) > 0;
   if (readsNew && !hasNew && idle.length === 0) return undefined;
   bounds.beginStream(key);
   if (bounds.isReached) return undefined;
@@ -206,8 +210,8 @@ export function readSource(
     });
   bounds.endStream(claimed.length + entries.length);
   if (!noAck && entries.length > 0) {
-    const charged = context.version < SINCE.chargedForWhatItHolds ? group.pendingCount : 0;
-    context.ops.work.memory.need((charged + entries.length) * ITEM_BYTES);
+    const legacyCount = context.version < SINCE.chargedForWhatItHolds ? group.pendingCount : 0;
+    context.ops.work.memory.need((legacyCount + entries.length) * ITEM_BYTES);
     for (const { ms, seq } of entries) {
       group.setPending({ ms, seq, consumer, deliveredAtMs: context.nowMs, deliveries: 1 });
     }
@@ -238,7 +242,7 @@ function idleEntries(
     // Drop the consumer's name, because each entry has its own copy, which may be long, and a claim
     // does not need it.
     if (stream.has(entry)) idle.push({ ...entry, consumer: entry.consumer && "" });
-    return idle.length === 0 || idle.length !== count;
+    return count === 0 || idle.length !== count;
   };
   if (wallMs >= idleMs) {
     for (const entry of group.released()) if (!add(entry)) return idle;

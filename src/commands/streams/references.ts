@@ -161,6 +161,7 @@ export function trimWithReferences(
       ? stream.length <= request.lengthMax
       : compareIds(next, request.minId) >= 0;
   let count = 0;
+  // A node has the id of its first entry. `live` counts its entries that are not deleted.
   for (let node = nodeFrom(stream, ID_ZERO); node !== undefined && !isDone(node);) {
     if (request.limit > 0 && count + node.live > request.limit) break;
     const trimsNode = "lengthMax" in request
@@ -206,6 +207,7 @@ function rewriteDeletion(
   const groups = stream.groups().filter(({ name }) =>
     options.references === "delref" || name === ackedGroupName
   );
+  // If the commands would be too large, replicas get a full sync instead.
   if (effects?.admits(groups.length * ids.length * ITEM_BYTES) === false) return [];
   return [
     ...groups.flatMap((group) =>

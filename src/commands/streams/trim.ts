@@ -73,12 +73,13 @@ export function parseAddOrTrim(
   let references: References | undefined;
   let strategy: Strategy | undefined;
   let isApproximate = false;
+  /** LIMIT: the most entries that a trim removes; 0 for any number. */
   let limit: number | undefined;
   let noMakeStream = false;
   let id: NewId | undefined;
-  const limits = parseNodeLimits(argv);
+  const nodeLimits = parseNodeLimits(argv);
   const isRedis8 = version >= SINCE.redis8Commands;
-  const parser = new OptionParser(argv, limits === undefined ? 2 : 5);
+  const parser = new OptionParser(argv, nodeLimits === undefined ? 2 : 5);
   while (!parser.isDone) {
     const { name } = parser;
     if (isAdd && name === "*") break;
@@ -114,7 +115,7 @@ export function parseAddOrTrim(
   // Redis replaces "~" by "=" for its replicas, and leaves LIMIT in the command.
   if (isFromSource && version >= SINCE.redis88Replication && !isApproximate) limit = undefined;
   if (limit !== undefined && !isApproximate) return LIMIT_EXACT;
-  limit ??= isApproximate ? defaultLimit((limits ?? NODE_LIMITS).entries) : 0;
+  limit ??= isApproximate ? defaultLimit((nodeLimits ?? NODE_LIMITS).entries) : 0;
   const trim = strategy &&
     ("minId" in strategy
       ? { minId: strategy.minId, isApproximate, limit }
@@ -122,7 +123,7 @@ export function parseAddOrTrim(
   return {
     trim,
     references,
-    limits: limits ?? NODE_LIMITS,
+    limits: nodeLimits ?? NODE_LIMITS,
     noMakeStream,
     produced,
     id,

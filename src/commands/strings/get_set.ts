@@ -192,7 +192,8 @@ export function parseOptions(
       if (name !== "persist" || options.unit !== undefined) return SYNTAX_ERROR;
       options.persist = true;
     } else if (comparisonOf(name) !== undefined) {
-      if ((options.condition ?? name) !== name || parser.isDone) return SYNTAX_ERROR;
+      const hasOtherCondition = options.condition !== undefined && options.condition !== name;
+      if (hasOtherCondition || parser.isDone) return SYNTAX_ERROR;
       options.condition = comparisonOf(name);
       options.operand = parser.take();
     } else if (!parseSetFlag(name, options)) return SYNTAX_ERROR;
@@ -306,6 +307,7 @@ function getex(context: DataContext, argv: readonly Bytes[]): Reply {
   const record = context.find(argv[1]);
   if (record === undefined) return null;
   if (record.type !== "string") return WRONG_TYPE;
+  // Read the value before any change, because assembling a long string may exceed the memory limit.
   const value = context.version >= SINCE.refusalBeforeChanges ? record.value : undefined;
   if (options.unit !== undefined) {
     const expireAtMs = parseExpiry(options.expiry, options.unit, context, "getex");
@@ -369,6 +371,7 @@ function setPairs(context: DataContext, argv: readonly Bytes[]): void {
   for (const [key] of pairs) {
     context.notifyOverwritten(key, types.get(key));
     context.notify("string", "set", key);
+    // If the key is repeated, its next pair overwrites a string.
     types.set(key, "string");
   }
 }

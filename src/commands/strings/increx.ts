@@ -233,6 +233,7 @@ function store(
     return;
   }
   const remainingExpiry = persists ? NO_EXPIRY : oldExpireAtMs;
+  // As with INCRBYFLOAT, the result of BYFLOAT never has the encoding "int".
   const encoding = event === "incrbyfloat" ? "embstr" : undefined;
   context.ops.set(context.db, key, value, setsExpiry ? expireAtMs : remainingExpiry, encoding);
   context.notify("string", event, key);

@@ -24,6 +24,9 @@ const NO_MEMORY = err(
   "Insufficient memory, failed allocating transient memory for LCS",
 );
 
+/** The number of table cells that one unit of work computes. */
+const CELLS_PER_UNIT = 8;
+
 interface LcsOptions {
   len: boolean;
   idx: boolean;
@@ -43,7 +46,7 @@ function lcs(context: DataContext, argv: readonly Bytes[]): Reply {
   const b = recordB?.value ?? "";
   const cellCount = (a.length + 1) * (b.length + 1);
   if (cellCount * Uint32Array.BYTES_PER_ELEMENT > BULK_BYTES_MAX) return TOO_LARGE;
-  context.ops.work.spend(cellCount / 8);
+  context.ops.work.spend(cellCount / CELLS_PER_UNIT);
   context.hold(cellCount);
   const table = LcsTable.tryMake(a, b);
   if (table === undefined) return NO_MEMORY;

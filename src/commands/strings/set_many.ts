@@ -28,8 +28,11 @@ function msetex(context: DataContext, argv: readonly Bytes[]): Reply {
     ? NO_EXPIRY
     : parseExpiry(options.expiry, unit, context, "msetex");
   if (expireAtMs instanceof ErrorReply) return expireAtMs;
-  for (let i = 2; condition !== undefined && i < optionsAt; i += 2) {
-    if ((context.find(argv[i]) === undefined) !== (condition === "nx")) return 0;
+  if (condition !== undefined) {
+    for (let i = 2; i < optionsAt; i += 2) {
+      const exists = context.find(argv[i]) !== undefined;
+      if (condition === "nx" ? exists : !exists) return 0;
+    }
   }
   for (let i = 2; i < optionsAt; i += 2) {
     const keptExpireAtMs = keepTtl ? context.find(argv[i])?.expireAtMs : undefined;

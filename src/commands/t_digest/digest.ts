@@ -3,9 +3,7 @@ import type { PagedTDigest } from "../../storage/sketches/sketch.ts";
 import { type Centroid, compressCentroids, type Distribution, totalWeight } from "./estimates.ts";
 
 export const CENTROID_BYTES = 16;
-/**
- * The highest compression that is accepted. Above it, Redis's count of centroids would overflow.
- */
+/** The highest accepted compression. Above it, `redisCapacityOf` overflows a 32-bit integer. */
 export const COMPRESSION_MAX: number = Math.floor((2 ** 31 - 11) / 6);
 /**
  * The cap on the compression that is actually used, because a query holds all centroids in memory.
@@ -13,7 +11,10 @@ export const COMPRESSION_MAX: number = Math.floor((2 ** 31 - 11) / 6);
 export const EFFECTIVE_COMPRESSION_MAX = 100_000;
 /** About the memory of a centroid as an object. */
 const CENTROID_OBJECT_BYTES = 64;
+/** The work units to read and merge one centroid. */
+const CENTROID_UNITS = 4;
 
+/** The number of centroids for which Redis allocates space. */
 export function redisCapacityOf(compression: number): number {
   return 6 * compression + 10;
 }
@@ -139,7 +140,7 @@ export class Digest {
     const { work } = this.#sketch;
     const count = this.mergedCount + this.unmergedCount;
     work.memory.need(count * CENTROID_OBJECT_BYTES);
-    work.spend(count * 4);
+    work.spend(count * CENTROID_UNITS);
     const all = this.#read(0, count);
     if (this.unmergedCount === 0) return all;
     const compression = Math.min(this.compression, EFFECTIVE_COMPRESSION_MAX);

@@ -60,25 +60,26 @@ function average(low: number, lowWeight: number, high: number, highWeight: numbe
 
 /** The value below which a fraction of the observations lie. */
 export function quantile({ centroids, total, min, max }: Distribution, fraction: number): number {
-  const index = fraction * total;
+  const rank = fraction * total;
   const first = centroids[0];
   const last = centroids.at(-1)!;
-  if (index < 1) return min;
-  if (index < first.weight / 2) {
-    return min + (index - 1) / (first.weight / 2 - 1) * (first.mean - min);
+  if (rank < 1) return min;
+  if (rank < first.weight / 2) {
+    return min + (rank - 1) / (first.weight / 2 - 1) * (first.mean - min);
   }
-  if (index > total - 1) return max;
-  if (last.weight > 2 && total - index <= last.weight / 2) {
-    return max - (total - index - 1) / (last.weight / 2 - 1) * (max - last.mean);
+  if (rank > total - 1) return max;
+  if (last.weight > 2 && total - rank <= last.weight / 2) {
+    return max - (total - rank - 1) / (last.weight / 2 - 1) * (max - last.mean);
   }
   let weightSoFar = first.weight / 2;
   for (let at = 1; at < centroids.length; at++) {
     const left = centroids[at - 1];
     const right = centroids[at];
     const span = (left.weight + right.weight) / 2;
-    if (weightSoFar + span > index) {
-      const fromLeft = index - weightSoFar - (left.weight === 1 ? 0.5 : 0);
-      const toRight = weightSoFar + span - index - (right.weight === 1 ? 0.5 : 0);
+    if (weightSoFar + span > rank) {
+      // An exact observation covers half a unit of weight on each side, without interpolation.
+      const fromLeft = rank - weightSoFar - (left.weight === 1 ? 0.5 : 0);
+      const toRight = weightSoFar + span - rank - (right.weight === 1 ? 0.5 : 0);
       if (fromLeft < 0) return left.mean;
       return toRight <= 0 ? right.mean : average(left.mean, toRight, right.mean, fromLeft);
     }
@@ -95,6 +96,7 @@ export function cumulativeFraction(distribution: Distribution, value: number): n
   if (value < min) return 0;
   if (value > max) return 1;
   if (centroids.length === 1) return min === max ? 0.5 : (value - min) / (max - min);
+  /** The fraction beyond a value that lies `share` of the way from min or max to its centroid. */
   const tail = (share: number, { weight }: Centroid) =>
     (share === 0 ? 0.5 : 1 + share * (weight / 2 - 1)) / total;
   if (value < first.mean) return tail((value - min) / (first.mean - min), first);

@@ -34,6 +34,8 @@ import {
 
 const TYPE = "TDIS-TYPE";
 const DEFAULT_COMPRESSION = 100;
+/** The number of centroids that an estimate passes for one unit of work. */
+const CENTROIDS_PER_UNIT = 8;
 
 interface Contents {
   readonly compression: number;
@@ -129,6 +131,7 @@ function merge(context: DataContext, argv: readonly Bytes[]): Reply {
     sources.reduce((most, source) => Math.max(most, source.compression), 0);
   const parts = [...keptDestination, ...sources].flatMap((source) => {
     const distribution = source.distribution();
+    // As an object, a centroid takes about four times its stored size.
     context.hold((distribution?.centroids.length ?? 0) * 4 * CENTROID_BYTES);
     return distribution ?? [];
   });
@@ -158,7 +161,7 @@ function estimateHandler(
     const numbers = argv.slice(2).map(parse);
     const distribution = digest.distribution();
     if (distribution === undefined) return numbers.map(() => ifEmpty);
-    context.ops.work.spend(numbers.length * distribution.centroids.length / 8);
+    context.ops.work.spend(numbers.length * distribution.centroids.length / CENTROIDS_PER_UNIT);
     return numbers.map((number) => estimate(distribution, number));
   };
 }
@@ -179,7 +182,7 @@ function rankHandler(isReverse: boolean): DataRun {
     if (value < min) return isReverse ? total : -1;
     if (value > max) return isReverse ? -1 : total;
     const below = cumulativeFraction(distribution, value) * total;
-    // Adding 0 turns -0 into 0.
+    // `ceil(below - 0.5)` rounds halves down. Adding 0 turns -0 into 0.
     return isReverse ? total - Math.round(below) : Math.ceil(below - 0.5) + 0;
   }, /* ifEmpty */ -2);
 }
@@ -243,6 +246,7 @@ function read(reader: Reader, version: number): Contents {
   const [, count, unmergedCount, compressions] = [0, 1, 2, 3].map(unsigned);
   // The weights follow from the centroids.
   for (let field = 0; field < 2; field++) double();
+  // False in earlier versions of the state machine, which reject some dumps that Redis loads.
   const { readsAllModuleForms: readsAll } = reader;
   const isValid = version === 0 && Number.isInteger(compression) && compression > 0 &&
     compression <= (readsAll ? COMPRESSION_MAX : EFFECTIVE_COMPRESSION_MAX) &&

@@ -90,7 +90,10 @@ function rotate(
   return store(context, { ...tenant, credentials: [...keptCredentials, { hash, isReadOnly }] });
 }
 
-/** `revoke tenant old|readonly`. Returns the number of revoked passwords. */
+/**
+ * `revoke tenant old|readonly`. "old" keeps only the newest password and the newest read-only one.
+ * Returns the number of revoked passwords.
+ */
 function revoke(context: DataContext, tenant: TenantDefinition, [which]: readonly Bytes[]): Reply {
   const credentials = tenant.credentials.filter(({ isReadOnly }, at, all) =>
     which === "old"

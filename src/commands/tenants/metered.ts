@@ -1,6 +1,7 @@
 /**
  * Meters the commands of tenants against `max-work`. Besides the work that a command reports
  * itself, it pays a base cost for its arguments and its reply. Removing data is mostly free.
+ * `work.owedUnits` is reported work that is deducted from `work.unitsLeft` when the command ends.
  */
 
 import type { Bytes } from "../../base/bytes.ts";
@@ -65,6 +66,7 @@ export function runMetered(
   if (onlyFrees(command)) return runFreeing(context, command, argv);
   let bytes = 0;
   for (let at = 0; at < argv.length; at++) bytes += argv[at].length;
+  // An upper bound on the added data, which limits the charge for updating search indexes.
   work.addedBytes += movesValues(command) ? Infinity : bytes;
   const { listedKeys } = work;
   const reply = command.run(context, argv);
@@ -87,6 +89,7 @@ function runFreeing(context: DataContext, command: DataCommand, argv: readonly B
   work.owedUnitsMax = unitsMax;
   const reply = command.run(context, argv);
   const units = unitsMax - work.unitsLeft + work.owedUnits + argv.length * ARGUMENT_UNITS;
+  // One change may remove many items, so also use an integer reply as their number.
   const removedCount = Math.max(work.changes - changes, typeof reply === "number" ? reply : 0);
   work.unitsLeft = unitsLeft;
   work.owedUnitsMax = owedUnitsMax;

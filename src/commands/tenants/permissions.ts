@@ -77,11 +77,12 @@ for (const [permission, lines] of Object.entries(PERMISSIONS)) {
 export function tenantPermission(command: RunnableCommand): TenantPermission | undefined {
   const { name, path, keys, findKeys, needsAllKeys } = command;
   if (path === "local" && command.slicesOf !== undefined) return "read";
-  // DEBUG OBJECT and DEBUG DIGEST are reads.
+  // A data command with keys needs the permission that its path names. DEBUG OBJECT and DEBUG
+  // DIGEST count as such reads.
   if (path !== "local" && (keys !== undefined || findKeys !== undefined || name === "debug")) {
     return path;
   }
-  // Such a read finds its keys in the selected database.
+  // A read that may use any key, such as TS.MRANGE, is allowed, as it sees only the tenant's keys.
   if (path === "read" && needsAllKeys !== undefined) return BY_NAME.get(name) ?? path;
   return BY_NAME.get(name) ?? (name.endsWith("|help") ? "read" : undefined);
 }

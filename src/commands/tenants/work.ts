@@ -49,6 +49,7 @@ export class TenantWork {
     const refusal = this.refusal(tenant);
     if (refusal !== undefined) return refusal;
     const { unitsLeft, isCalibrated } = work;
+    // Calibrating makes the meter count the further kinds of work that only `max-work` limits.
     work.calibrate(workLimitOf(tenant));
     work.unitsLeft = workLimitOf(tenant);
     try {

@@ -85,8 +85,12 @@ export class Bucket {
 
   /** Adds a sample, which must be later than all others or earlier than all others. */
   add(time: number, value: number): void {
-    if (Number.isNaN(value)) return void this.nanCount++;
-    if (this.count++ === 0) {
+    if (Number.isNaN(value)) {
+      this.nanCount++;
+      return;
+    }
+    this.count++;
+    if (this.count === 1) {
       this.firstTime = this.lastTime = time;
       this.first = this.last = this.origin = value;
     } else if (time >= this.lastTime) {

@@ -87,6 +87,8 @@ function addSample(
 ): number | ErrorReply {
   const { lastTime, isEmpty, settings } = series;
   if (time < series.oldestKeptTime) return TOO_OLD;
+  // IGNORE drops a sample that is close to the last one in time and in value. It applies only with
+  // the policy LAST, and not to the destination of a compaction, which has a `source`.
   const mayIgnore = policy === LAST_POLICY &&
     (settings.policy === LAST_POLICY || context.version >= SINCE.moduleArguments);
   const isIgnored = mayIgnore && !isEmpty && time >= lastTime &&

@@ -62,6 +62,7 @@ function parseCondition(arg: Bytes): Condition {
   const isNegated = arg[at - 1] === "!";
   const name = arg.slice(0, isNegated ? at - 1 : at);
   const text = arg.slice(at + 1);
+  // `name=` selects the series without the label, and `name!=` those with it.
   if (text === "" || name === "") return { name, values: undefined, isWanted: isNegated };
   if (text[0] !== "(") return { name, values: [text], isWanted: !isNegated };
   const values = text === "()" ? [] : text.slice(1, -1).split(",");
@@ -86,7 +87,9 @@ export function* forEachMatch(
 ): Task<void> {
   const conditions = filter(context);
   const { renameQueues } = context.ops.labels;
+  /** While it is in `renameQueues`, this receives the new name of each renamed series. */
   const renamedKeys: Bytes[] = [];
+  /** The keys and the identities of the visited series. */
   const visited = new Set<Bytes | number>();
   function* visitAll(keys: readonly Bytes[]): Task<void> {
     for (const key of keys) {
@@ -133,6 +136,7 @@ function* candidates(context: QueryContext, conditions: readonly Condition[]): T
         keys.add(key);
         page.push(key);
       }
+      // Appending a zero byte gives the lowest name after the last key.
       from = page.length < KEYS_PER_STEP ? undefined : `${page.at(-1)}\0`;
       if (context.shouldYield(page.length)) yield;
     }

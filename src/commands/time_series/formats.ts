@@ -183,6 +183,7 @@ function writeRule({ destination, durationMs, alignment, aggregator, open }: Rul
     case "std.s":
     case "var.p":
     case "var.s":
+      // Redis stores the sum of the squared values, and `squares` is of deviations from `origin`.
       return doubles([sum, squares + origin * (2 * deviations + count * origin)]) +
         unsignedField(count);
     case "twa": {
@@ -208,12 +209,14 @@ function readRuleFields(reader: Reader, version: number, position: number): Rule
   const isOpen = start <= TIME_MAX;
   const bucket = new Bucket(isOpen ? bucketStart(grid, start) : 0);
   const hasSamples = version >= VERSION.nan ? unsigned() !== 0 : isOpen;
-  // Whether the format has a flag for an empty bucket. Release 0.4.0 expected it in later formats.
+  // Whether an empty-bucket flag follows, which Redis writes in the format versions [from, to).
+  // Without `readsAllModuleForms`, expect it in all versions before 9, as release 0.4.0 did.
   const hasFlag = (from: number, to: number) =>
     reader.readsAllModuleForms ? version >= from && version < to : version < VERSION.nan;
   const skipFlag = () => {
     if (hasFlag(VERSION.policies, VERSION.withoutResets)) unsigned();
   };
+  // Most aggregators store no count. 1 marks the bucket as not empty.
   bucket.count = 1;
   switch (aggregator) {
     case "min":
@@ -295,6 +298,7 @@ function checkTimes(times: readonly number[], previousTime: number): void {
 
 /** Throws BadDump, also for a time beyond TIME_MAX. */
 export function readRdb(reader: Reader, version: number): SeriesContents {
+  // False in earlier versions of the state machine, which reject some dumps that Redis loads.
   const { readsAllModuleForms: readsAll } = reader;
   if (version > RDB_VERSION || (version < VERSION.withoutResets && !readsAll)) throw new BadDump();
   const unsigned = () => readUnsignedField(reader);

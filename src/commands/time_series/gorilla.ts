@@ -110,16 +110,17 @@ export function writeCompressed({ times, values }: Samples, sizeMin: number): By
     out.writeWide(Math.floor(deltaOfDelta / WORD), deltaOfDelta % WORD, 0, TIME_BITS[ones]);
 
     setDouble(DOUBLE, 0, values[at]);
-    const highBits = high ^ DOUBLE.getInt32(0);
-    const lowBits = low ^ DOUBLE.getInt32(4);
-    high ^= highBits;
-    low ^= lowBits;
-    if ((highBits | lowBits) === 0) {
+    const highXor = high ^ DOUBLE.getInt32(0);
+    const lowXor = low ^ DOUBLE.getInt32(4);
+    high ^= highXor;
+    low ^= lowXor;
+    if ((highXor | lowXor) === 0) {
       out.write(0, 1);
       continue;
     }
-    const zerosBefore = Math.min(31, Math.clz32(highBits));
-    const zerosAfter = lowBits === 0 ? 32 + trailingZeros(highBits) : trailingZeros(lowBits);
+    const zerosBefore = Math.min(31, Math.clz32(highXor));
+    const zerosAfter = lowXor === 0 ? 32 + trailingZeros(highXor) : trailingZeros(lowXor);
+    // Keep the old window unless its needless zero bits cost more than describing a new one.
     const waste = zerosBefore - leading + zerosAfter - trailing;
     const fitsWindow = zerosBefore >= leading && zerosAfter >= trailing &&
       waste <= LEADING_BITS + LENGTH_BITS;
@@ -130,8 +131,9 @@ export function writeCompressed({ times, values }: Samples, sizeMin: number): By
       out.write(leading, LEADING_BITS);
       out.write(63 - leading - trailing, LENGTH_BITS);
     }
-    out.writeWide(highBits, lowBits, trailing, 64 - leading);
+    out.writeWide(highXor, lowXor, trailing, 64 - leading);
   }
+  // `out.at` counts bits. The buffer has whole 64-bit words, with at least one bit to spare.
   const size = Math.max(sizeMin, (Math.floor(out.at / 64) + 1) * 8);
   const lastValueBits = bitsOf(values.at(-1) ?? 0);
   const lastTime = times.at(-1) ?? 0;
@@ -153,7 +155,7 @@ export function readCompressed(reader: Reader): () => Samples {
   // Each sample after the first takes at least two bits.
   if (count > 1 + bytes.length * 4) throw new BadDump();
   return () => {
-    reader.need(count * 16);
+    reader.need(count * 16); // A time and a value of 8 bytes each.
     return decode(new BitReader(bytes), count, start, firstValueBits);
   };
 }

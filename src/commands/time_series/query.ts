@@ -23,6 +23,7 @@ const CHUNK_REPLY_BYTES = 600;
 export function parseRange(options: Options, at: number, isReverse: boolean): Range {
   const { argv } = options;
   const [from, to] = parseBounds(argv[at], argv[at + 1]);
+  // This call only checks, because a missing count has another error than an invalid one.
   options.argumentsAfter("count", 1, "COUNT argument is missing");
   const count = options.integer("count", "Couldn't parse COUNT") ?? Infinity;
   if (count <= 0) refuse("Invalid COUNT value");
@@ -77,7 +78,7 @@ function parseAlignment(options: Options, boundsAt: number, durationMs: number):
     if (text === "+") refuse("end alignment can only be used with explicit end timestamp");
   }
   if (parseBound(text) === undefined) refuse("unknown ALIGN parameter");
-  // It may be too large for a double.
+  // Reduce the alignment as a BigInt, because it may be too large for an exact double.
   return Number(BigInt(text) % BigInt(durationMs));
 }
 

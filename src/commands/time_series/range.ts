@@ -44,8 +44,8 @@ export interface Rows extends Samples {
   readonly width: number;
 }
 
-/** Receives the samples [from, to) of a chunk. Returns false to end the scan. */
-type Visit = (samples: Samples, from: number, to: number) => boolean;
+/** Receives a copy of a chunk, and the indexes [begin, end) to use. False ends the scan. */
+type Visit = (samples: Samples, begin: number, end: number) => boolean;
 
 /**
  * Reads one series for a query, in time slices. It ignores samples later than the one that was last
@@ -103,9 +103,9 @@ export class Scanner {
   *nearest(time: number, isBefore: boolean): Task<Sample | undefined> {
     let found: Sample | undefined;
     const [from, to] = isBefore ? [0, time] : [time, TIME_MAX];
-    yield* this.scan(from, to, isBefore, ({ times, values }, from, to) => {
-      for (let step = 0; step < to - from && found === undefined; step++) {
-        const at = isBefore ? to - 1 - step : from + step;
+    yield* this.scan(from, to, isBefore, ({ times, values }, begin, end) => {
+      for (let step = 0; step < end - begin && found === undefined; step++) {
+        const at = isBefore ? end - 1 - step : begin + step;
         if (!Number.isNaN(values[at])) found = { time: times[at], value: values[at] };
       }
       return found === undefined;
@@ -115,19 +115,24 @@ export class Scanner {
 
   /** Visits the samples of a range that pass its filters. */
   *#scanFiltered({ from, to, isReverse, times, values }: Range, visit: Visit): Task<void> {
-    const onMatch: Visit = values === undefined ? visit : (samples, from, to) => {
-      let end = from;
-      for (let at = from; at < to; at++) {
+    const onMatch: Visit = values === undefined ? visit : (samples, begin, end) => {
+      let keptEnd = begin;
+      for (let at = begin; at < end; at++) {
         const value = samples.values[at];
         if (!(value >= values[0] && value <= values[1])) continue;
-        samples.times[end] = samples.times[at];
-        samples.values[end++] = value;
+        samples.times[keptEnd] = samples.times[at];
+        samples.values[keptEnd++] = value;
       }
-      return visit(samples, from, end);
+      return visit(samples, begin, keptEnd);
     };
-    if (times === undefined) return void (yield* this.scan(from, to, isReverse, onMatch));
+    if (times === undefined) {
+      yield* this.scan(from, to, isReverse, onMatch);
+      return;
+    }
     for (const time of isReverse ? times.toReversed() : times) {
-      if (time >= from && time <= to && !(yield* this.scan(time, time, isReverse, onMatch))) return;
+      if (time < from || time > to) continue;
+      const continues = yield* this.scan(time, time, isReverse, onMatch);
+      if (!continues) return;
     }
   }
 
@@ -136,11 +141,11 @@ export class Scanner {
     const { aggregation, isReverse, count } = range;
     if (aggregation !== undefined) return yield* this.#aggregatedRows(range, aggregation);
     const rows: Rows = { times: [], values: [], width: 1 };
-    yield* this.#scanFiltered(range, ({ times, values }, from, to) => {
-      const rowCount = Math.min(to - from, count - rows.times.length);
+    yield* this.#scanFiltered(range, ({ times, values }, begin, end) => {
+      const rowCount = Math.min(end - begin, count - rows.times.length);
       this.#context.hold(rowCount * 2 * VALUE_BYTES);
       for (let step = 0; step < rowCount; step++) {
-        const at = isReverse ? to - 1 - step : from + step;
+        const at = isReverse ? end - 1 - step : begin + step;
         rows.times.push(times[at]);
         rows.values.push(values[at]);
       }
@@ -155,9 +160,9 @@ export class Scanner {
     const buckets: Bucket[] = [];
     const step = range.isReverse ? -1 : 1;
     let rowsLeft = range.count;
-    yield* this.#scanFiltered(range, ({ times, values }, from, to) => {
+    yield* this.#scanFiltered(range, ({ times, values }, begin, end) => {
       let bucket = buckets.at(-1);
-      for (let at = step > 0 ? from : to - 1; at >= from && at < to; at += step) {
+      for (let at = step > 0 ? begin : end - 1; at >= begin && at < end; at += step) {
         const time = times[at];
         if (bucket === undefined || time < bucket.start || time - bucket.start >= durationMs) {
           const isRow = bucket !== undefined && (reportsEmpty || hasRow(bucket, aggregators));
@@ -183,6 +188,7 @@ export class Scanner {
     const needsNeighbours = isWeighted || (reportsEmpty && aggregators.includes("last"));
     const neighbours = needsNeighbours ? yield* this.#neighbours(range, buckets, durationMs) : [];
     const step = isReverse ? -durationMs : durationMs;
+    // The starts of the first and the last bucket to report. See `Gap` for "near" and "far".
     let start = buckets[0]?.start;
     let end = buckets.at(-1)?.start;
     if (reportsEmpty && isWeighted) {

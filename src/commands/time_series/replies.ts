@@ -17,6 +17,7 @@ function valueReply(value: number, protocol: Protocol): Reply {
   if (abs === 0) return new Status(Object.is(value, -0) ? "-0" : "0");
   if (!Number.isFinite(value) || (abs >= 1 && abs < 2 ** 52)) return new Status(String(value));
   const [digits, power] = abs.toExponential().split("e");
+  // No exponent is needed if the digits, without the first one and the point, fill all places.
   const isWhole = abs > 1 && digits.length - 2 === Number(power);
   return new Status(isWhole ? String(value) : value.toExponential().replace(/e\+?/, "E"));
 }

@@ -47,13 +47,14 @@ export interface Rule extends Grid {
 
 export function readRule({ position, destination, numbers }: StoredRule): Rule {
   const [aggregator, durationMs, alignment, time, value] = numbers;
+  const openNumbers = numbers.slice(5);
   return {
     position,
     destination,
     aggregator: AGGREGATORS[aggregator] as Aggregator,
     durationMs,
     alignment,
-    open: numbers.length > 5 ? Bucket.fromNumbers(numbers.slice(5)) : undefined,
+    open: openNumbers.length > 0 ? Bucket.fromNumbers(openNumbers) : undefined,
     before: time < 0 ? undefined : { time, value },
   };
 }
@@ -123,18 +124,18 @@ function writeTo(context: DataContext, destination: PagedSeries, { time, value }
 export function compactAppended(context: DataContext, series: PagedSeries, sample: Sample): void {
   const isNumber = !Number.isNaN(sample.value);
   updateRules(context, series, (rule, destination) => {
-    const { open: closed, aggregator, durationMs } = rule;
+    const { open: previous, aggregator, durationMs } = rule;
     const start = bucketStart(rule, sample.time);
-    if (closed !== undefined && closed.start !== start) {
-      if (closed.hasSamplesFor(aggregator)) {
+    if (previous !== undefined && previous.start !== start) {
+      if (previous.hasSamplesFor(aggregator)) {
         const value = aggregator === "twa"
-          ? closed.timeWeightedAverage(isNumber ? sample : undefined, closed.start + durationMs)
-          : closed.valueOf(aggregator);
-        writeTo(context, destination, { time: Math.max(0, closed.start), value });
+          ? previous.timeWeightedAverage(isNumber ? sample : undefined, previous.start + durationMs)
+          : previous.valueOf(aggregator);
+        writeTo(context, destination, { time: Math.max(0, previous.start), value });
       }
-      if (closed.count > 0) rule.before = { time: closed.lastTime, value: closed.last };
+      if (previous.count > 0) rule.before = { time: previous.lastTime, value: previous.last };
     }
-    const open = closed?.start === start ? closed : new Bucket(start);
+    const open = previous?.start === start ? previous : new Bucket(start);
     rule.open = open;
     open.add(sample.time, sample.value);
     if (isNumber && open.count === 1) extendOpenBucket(rule);
@@ -194,9 +195,11 @@ export function recompact(
     const rows = runToCompletion(scanner.rows({ ...range, from, to: to + 1, aggregation: grid }));
     const closedTimes = rows.times.filter((time) => time <= to && time < Math.max(0, newestStart));
     const deleteUpTo = Math.min(to, oldOpenStart - 1);
-    const isGap = closedTimes.length !== 1 || from + durationMs <= deleteUpTo;
-    if (isGap && deleteUpTo >= 0 && destination.deleteRange(Math.max(0, from), deleteUpTo) > 0) {
-      context.notify("module", "ts.del:dest", destination.name);
+    // A single bucket that still has a row is only overwritten. Otherwise some may be empty now.
+    const mayBeEmptied = closedTimes.length !== 1 || from + durationMs <= deleteUpTo;
+    if (mayBeEmptied && deleteUpTo >= 0) {
+      const deletedCount = destination.deleteRange(Math.max(0, from), deleteUpTo);
+      if (deletedCount > 0) context.notify("module", "ts.del:dest", destination.name);
     }
     for (const [at, time] of closedTimes.entries()) {
       writeTo(context, destination, { time, value: rows.values[at] });
@@ -216,18 +219,18 @@ export function dropRules({ ops, version }: DataContext, db: number, key: Bytes)
 export function renameInRules(context: DataContext, from: Bytes, to: Bytes): void {
   const series = seriesAt(context, to)!;
   // A series that was restored in parts has the rules of its new name.
-  const dropsUnused = context.version >= SINCE.copiesWithoutRules && !from.includes(PARTS_SUFFIX);
+  const dropsInactive = context.version >= SINCE.copiesWithoutRules && !from.includes(PARTS_SUFFIX);
   for (const { position, destination } of series.rules()) {
     const other = destination === to ? undefined : seriesAt(context, destination);
     if (other?.source === from) other.setSource(to);
-    else if (dropsUnused) series.deleteRule(position, destination);
+    else if (dropsInactive) series.deleteRule(position, destination);
   }
   const key = series.source;
   const source = key === undefined || key === to ? undefined : seriesAt(context, key);
   const rules = source?.rules() ?? [];
   const rule = rules.find(({ destination }) => destination === from);
   if (source === undefined || rule === undefined) {
-    if (dropsUnused && key !== undefined) series.setSource(undefined);
+    if (dropsInactive && key !== undefined) series.setSource(undefined);
     return;
   }
   for (const { position, destination } of rules) {
