@@ -85,6 +85,8 @@ export class LogClock {
   #isFromFollower = false;
   /** The latest term in which this node has led and applied all earlier entries. */
   #lastLedTerm = 0;
+  /** The term in which this node took log time from its wall clock, until the log has log time. */
+  #startedInTerm: number | undefined;
   /** As of the last `tick`. It changes only when the wall clock is set. */
   #wallMinusMonotonicMs = NaN;
   /** When `recordRunning` was last called. */
@@ -199,6 +201,7 @@ export class LogClock {
     const isOwn = isLeader && term === ownTerm;
     if (!isLeader && leader !== 0) this.#isOffsetInherited = false;
     if (version >= SINCE.elapsedLogTime) {
+      if (this.#startedInTerm !== undefined) this.#confirmStart(term);
       this.#followEntry(Math.max(logTimeMs, exactMs), term, isOwn);
     } else if (isOwn) this.#startFromWallClock();
     if (!isOwn) return false;
@@ -258,11 +261,22 @@ export class LogClock {
 
   /** Sets log time to the wall clock, unless the data are already ahead of that clock. */
   #startFromWallClock(): void {
-    const { logTimeMs, wall } = this.#options.ops.applied;
+    const { logTimeMs, wall, term } = this.#options.ops.applied;
+    this.#startedInTerm = term;
     const wallMs = this.#options.clock.wallMs();
     const nowMs = Math.max(logTimeMs, wallMs);
     this.#setTo(nowMs);
     this.#leaderWallOffsets = withNewOffset(wall, wallMs - nowMs, nowMs);
+  }
+
+  /** Discards the time from this node's wall clock if a later leader has started log time. */
+  #confirmStart(appliedTerm: number): void {
+    if (appliedTerm !== this.#startedInTerm) {
+      this.#isKnown = false;
+      this.#logMinusMonotonicMs = -Infinity;
+      this.#leaderWallOffsets = undefined;
+    }
+    this.#startedInTerm = undefined;
   }
 
   #estimateMs(): number {

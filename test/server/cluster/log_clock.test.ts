@@ -238,3 +238,16 @@ test("a process that was killed before its first flush continues by the uptime",
   time.onApplied({ isLeader: true, term: 1, leader: 1 });
   expect(time.nowMs()).toBe(beforeMs + 500);
 });
+
+test("a first leader that is deposed gives up its wall clock for its successor's log time", () => {
+  const { applied } = machine;
+  Object.assign(applied, { version: 1, logTimeMs: 0, wall: NO_OFFSETS });
+  machine.wallAheadMs = START_MS + HOUR_MS;
+  const time = machine.start();
+  expect(time.nowMs()).toBe(machine.wallMs());
+  Object.assign(applied, { term: 2, version: 2, logTimeMs: START_MS });
+  time.onApplied({ isLeader: false, term: 2, leader: 2 });
+  expect([time.isKnown, time.nowMs()]).toEqual([false, START_MS]);
+  time.onPeerTime({ logTimeMs: START_MS + 100, guessedIn: 0 }, true, true);
+  expect([time.isKnown, time.nowMs()]).toEqual([true, START_MS + 100]);
+});
