@@ -94,6 +94,7 @@ export function watchNode(
       noteGuessedTime();
       world.time.checkTimestamp(group.leadership.term, logTimeMs, node.process!.sendMs);
     },
+    timestamps: world.time.timestamps,
     newestVersionOf: (other) => world.newestVersions.get(other) ?? 0,
   });
   /** Reports whose guess this leader's log time rests on, after a restart of all machines. */

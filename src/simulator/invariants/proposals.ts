@@ -19,6 +19,8 @@ export interface ProposalInvariantsOptions extends InvariantOptions {
   readonly group: RaftGroup;
   /** Called with the log time of each entry from version 2 of the state machine on. */
   readonly onTimestamp: (logTimeMs: number) => void;
+  /** The timestamps of all nodes' entries, by `keyOf`. */
+  readonly timestamps: Map<number, number>;
   /** The newest state machine version that a node has supported. */
   readonly newestVersionOf: (id: NodeId) => number;
 }
@@ -59,7 +61,7 @@ export class ProposalInvariants {
     around(raft, "propose", (propose, data, local, inMemory) => {
       this.#enterTerm(raft.status().term);
       const proposed = propose(data, local, inMemory);
-      if (proposed.ok) this.#checkEntry(data);
+      if (proposed.ok) this.#checkEntry(proposed, data);
       if (proposed.ok && local !== undefined) this.#pendingProposals.add(keyOf(proposed));
       return proposed;
     });
@@ -119,8 +121,8 @@ export class ProposalInvariants {
   }
 
   /** Checks the format, version and time of a proposed entry, and then its segments. */
-  #checkEntry(data: Uint8Array): void {
-    const { id, group, onTimestamp, violate } = this.#options;
+  #checkEntry(entry: Pick<Entry, "index" | "term">, data: Uint8Array): void {
+    const { id, group, onTimestamp, timestamps, violate } = this.#options;
     let batch: Batch;
     try {
       batch = decodeBatch(data);
@@ -134,7 +136,8 @@ export class ProposalInvariants {
       violate("a leader raises outdated data first", `node ${id} proposes another entry`);
     }
     if (group.ops.applied.version >= SINCE.elapsedLogTime) {
-      onTimestamp(timeMs);
+      timestamps.set(keyOf(entry), timeMs);
+      if (timeMs >= this.#inheritedTimeMs(entry)) onTimestamp(timeMs);
       // Reads use the leader's clock, so they would see keys expire before writes do.
       const behindMs = group.time.nowMs() - timeMs;
       if (behindMs > ENCODING_MS_MAX) {
@@ -145,6 +148,20 @@ export class ProposalInvariants {
       if (argv[0] === RAISE_NAME) this.#checkRaise(Number(argv[1]));
     }
     this.#checkSegments(segments);
+  }
+
+  /**
+   * The latest timestamp of the earlier leaders' entries that a new leader has yet to apply. Log
+   * time never goes back, so an earlier timestamp has no effect. It may have missed a later guess.
+   */
+  #inheritedTimeMs({ index, term }: Pick<Entry, "index" | "term">): number {
+    const { group: { ops: { applied } }, termAt, timestamps } = this.#options;
+    let latestMs = 0;
+    for (let at = applied.index + 1; at < index && applied.term !== term; at++) {
+      const key = keyOf({ index: at, term: termAt(at) ?? term });
+      latestMs = Math.max(latestMs, timestamps.get(key) ?? 0);
+    }
+    return latestMs;
   }
 
   /** An entry has only segments that were received in this term, and all that are due. */

@@ -25,6 +25,8 @@ export class TimeInvariants {
   drift = 0;
   /** The delay between regions. A node learns log time this much later, and may then lead. */
   distanceMs = 0;
+  /** The timestamps of all proposed entries, which proposals.ts records. */
+  readonly timestamps: Map<number, number> = new Map();
   readonly #violate: Violate;
   #start: { readonly logTimeMs: number; readonly atMs: number } | undefined;
   /** Leaders of earlier terms have another log time. */
