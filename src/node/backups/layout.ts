@@ -157,7 +157,7 @@ export async function listSnapshots(store: BackupStore, chain: Chain): Promise<S
     const descriptor = found.find(({ match }) => match.groups!.file === "parts");
     const parts = found.filter(({ match }) => match.groups!.file === "part");
     // Descriptors of chain 0 do not name the number of parts.
-    const count = Number(descriptor?.match.groups!.number ?? parts.at(-1)?.match.groups!.number);
+    const count = Number(descriptor?.match.groups?.number ?? parts.at(-1)?.match.groups?.number);
     return {
       directory,
       term: Number(term),

@@ -163,7 +163,7 @@ export class NamedTenant implements ClientTenant {
     const { clock, limits } = this.#options;
     slowLog.keep(session, argv, Math.round(durationMs * 1000), clock.wallMs(), {
       entriesMax: slowLogLength(tenant),
-      words: limits.slowLogArguments,
+      argvLimits: limits.slowLogArguments,
     });
   }
 
