@@ -4,7 +4,7 @@ import { sleep } from "../../base/clock.ts";
 import { errnoOf } from "../../base/errors.ts";
 import type { Logger } from "../../base/log.ts";
 import { decodeConfiguration, isReplica } from "../../raft/membership.ts";
-import type { Configuration } from "../../raft/types.ts";
+import type { Configuration, NodeId } from "../../raft/types.ts";
 import type { ServeConfig } from "../../server/config.ts";
 import type { NodeStorage, StorageOutside } from "../../server/node_storage.ts";
 import { STATE_VERSION_NEWEST } from "../../state_versions.ts";
@@ -143,6 +143,8 @@ class Repair {
   readonly #targets: JoinTargets;
   /** For each address: why that member has not helped. */
   readonly #refusals = new Map<string, string>();
+  /** The address of each member that has dialed this node. It may have moved since the damage. */
+  readonly #callers = new Map<NodeId, string>();
   #peers: Peers;
   #log: RaftLog | undefined;
   #intake: SnapshotIntake | undefined;
@@ -202,6 +204,20 @@ class Repair {
   }
 
   /**
+   * Records in members.json the addresses at which this node will ask to join again. Returns false
+   * if the disk is full.
+   */
+  #recordMembership(nodeId: NodeId): boolean {
+    const { outside: { disk }, directory, membership } = this.#context;
+    return MEMBERSHIP.write(disk, directory.path, { ...membership, nodeId, others: this.#others });
+  }
+
+  /** The known addresses of the other members, without those of --join. */
+  get #others(): string[] {
+    return [...new Set([...this.#context.membership.others, ...this.#callers.values()])];
+  }
+
+  /**
    * Leaves the cluster. The node discards its votes and entries, so its id must never be used
    * again. Returns the folder that keeps its files; undefined if they were deleted.
    */
@@ -214,7 +230,8 @@ class Repair {
       if (lost !== undefined) await this.#reportAndAwaitSpace(lost);
       for (;;) {
         const mayLeave = !isMember || await this.#hasMajority();
-        const isRecorded = mayLeave && this.#markPending();
+        const isRecorded = mayLeave && this.#recordMembership(membership.nodeId) &&
+          this.#markPending();
         if (isRecorded) break;
         await this.#pauseAndWarn();
       }
@@ -224,7 +241,7 @@ class Repair {
     if (folder !== undefined) keepFiles(disk, path, folder);
     const keptIn = folder ?? moveToDamagedFolder(disk, path, MEMBER_FILES);
     crashPoint("repair_set_aside");
-    while (!MEMBERSHIP.write(disk, path, { ...membership, nodeId: 0 })) await this.#pauseAndWarn();
+    while (!this.#recordMembership(/* nodeId */ 0)) await this.#pauseAndWarn();
     return keptIn;
   }
 
@@ -314,7 +331,7 @@ class Repair {
 
   async #addresses(): Promise<string[]> {
     await this.#targets.refresh();
-    const all = new Set([...this.#context.membership.others, ...this.#targets.known]);
+    const all = new Set([...this.#others, ...this.#targets.known]);
     return [...all].filter((address) => address !== this.#identity().address);
   }
 
@@ -331,9 +348,10 @@ class Repair {
 
   /**
    * Pauses before a retry, and logs `reason` from time to time. The default reason is that no
-   * member has helped.
+   * member has helped. From the first notice on, the node listens in any case, because members that
+   * have moved can only be found when they dial it.
    */
-  #pauseAndWarn(reason?: string): Promise<void> {
+  async #pauseAndWarn(reason?: string): Promise<void> {
     const { outside: { clock }, config, logger } = this.#context;
     if (clock.monotonicMs() >= this.#noticeAtMs) {
       this.#noticeAtMs = clock.monotonicMs() + NOTICE_MS;
@@ -343,8 +361,9 @@ class Repair {
         `${this.#damage.message}. ${reason}`,
         { members: [...this.#refusals].map((each) => each.join(": ")).join("; ") },
       );
+      if (this.#peers.port === 0) await this.#listen();
     }
-    return this.#pause();
+    await this.#pause();
   }
 
   async #pause(): Promise<void> {
@@ -397,9 +416,12 @@ class Repair {
       payloadBytesMax: FRAME_PAYLOAD_BYTES_MAX,
       logger,
       local: () => this.#identity(),
-      refuse: ({ clusterId }, purpose) => {
+      refuse: ({ clusterId, nodeId, address }, purpose) => {
         if (clusterId !== membership.clusterId) return OTHER_CLUSTER;
-        return purpose === "messages" ? REPAIRING : undefined;
+        if (purpose === "messages") this.#callers.set(nodeId, address);
+        const isWanted = purpose === "request" ||
+          (purpose === "snapshot" && this.#intake !== undefined);
+        return isWanted ? undefined : REPAIRING;
       },
       onAccepted: (connection) =>
         connection.purpose === "snapshot"

@@ -153,6 +153,29 @@ test("a node with a damaged log needs only a follower's address", async () => {
   await repaired(cluster, node);
 });
 
+/** Leaves a node without the address of any other member, as if they had all moved. */
+function forgetAddresses({ data, address }: ClusterNode): void {
+  const known = MEMBERSHIP.read(SYSTEM_DISK, data)!;
+  MEMBERSHIP.write(SYSTEM_DISK, data, { ...known, others: [address] });
+}
+
+test("a repair finds members that have all moved, because they dial the node", async () => {
+  const { cluster, followers: [node] } = await start();
+  await node.stop();
+  DAMAGE.log(node);
+  forgetAddresses(node);
+  node.args = [];
+  node.start();
+  await repaired(cluster, node);
+
+  await node.command("DEBUG", "RELOAD");
+  DAMAGE.state(node);
+  forgetAddresses(node);
+  await expect(node.command("GET", "counter")).rejects.toThrow();
+  await repaired(cluster, node, 2);
+  expect(await node.command("GET", "counter")).toBe("1000");
+});
+
 test("a replica repairs what a stale read meets, and never answers from an empty state", async () => {
   const { cluster } = await start();
   const replica = await cluster.add(["--replica"]);
