@@ -166,7 +166,7 @@ function watchTimeline(node: SimNode, { raft, ops }: RaftGroup, oracle: Oracle):
     const timeline = oracle.timelines.follow(ops.applied, entries);
     if (entries.length > 0) node.applyingTimeline = timeline;
     const durable = Math.min(raft.status().durableCommit, ops.applied.index + entries.length);
-    if (timeline.has(ops.applied)) timeline.durable = Math.max(timeline.durable, durable);
+    timeline.recordDurable(ops.applied, durable);
     return result;
   });
 }

@@ -221,6 +221,11 @@ export class World {
       if (group !== undefined) {
         const status = group.raft.status();
         this.oracle.checkStatus(status);
+        // A node may answer WAITAOF as soon as it knows of a commit, before its next `ready`.
+        if (this.oracle.hasLost) {
+          const { applied } = group.ops;
+          node.timeline.recordDurable(applied, Math.min(status.durableCommit, applied.index));
+        }
         const { version } = group.ops.applied;
         if (version > node.newestVersion) {
           this.oracle.violate("nodes know the version of the log", `${node.name}: ${version}`);

@@ -37,6 +37,11 @@ export class Timeline {
     return this.entries[index - 1]?.term === term && (this.digests[index] ?? digest) === digest;
   }
 
+  /** After a loss: a node in `state` knows that disks have committed the entries up to `index`. */
+  recordDurable(state: Readonly<AppliedState>, index: number): void {
+    if (this.has(state)) this.durable = Math.max(this.durable, index);
+  }
+
   /** The last entry that this timeline shares with another; Infinity with itself. */
   lastSharedIndex(other: Timeline): number {
     if (other === this) return Infinity;
