@@ -150,13 +150,14 @@ export class RequestDeadlines {
     const { node, operations: [ownOperation] } = session;
     if (ownOperation.isTaken || ownOperation.arrival === undefined) return false;
     const { nowMs } = this.#world.scheduler;
-    const ownArrivalMs = ownOperation.arrival.atMs;
+    // Ages are compared, so that rounding treats two requests that arrived together alike.
+    const ownAgeMs = nowMs - ownOperation.arrival.atMs;
     return largeSessions.some((other) =>
       other.operations.some((write) => {
         if (!write.isTaken) return false;
         // Nodes exchange the age of a reservation, which a faster clock overstates.
         const skew = Math.max(1, other.node.clockRules.rate / node.clockRules.rate);
-        const isEarlier = nowMs - (nowMs - write.arrival!.atMs) * skew <= ownArrivalMs;
+        const isEarlier = (nowMs - write.arrival!.atMs) * skew >= ownAgeMs;
         return isEarlier && this.#keysOf(ownOperation).overlaps(this.#keysOf(write));
       })
     );
