@@ -512,10 +512,11 @@ class Simulation {
   async #answerAll(): Promise<boolean> {
     await this.#within(1, () => false);
     const blocked = () =>
-      this.#openSessions.filter((each) => each.blocked).map((each) => each.operations[0]);
-    while (this.#invariantsHold && this.#openSessions.length > 0) {
+      [...this.#world.unanswered].filter((each) => each.blocked && this.#isOpen(each))
+        .map((each) => each.operations[0]);
+    while (this.#invariantsHold && this.#hasOpenSession) {
       const blockedBefore = blocked();
-      await this.#within(CONVERGE_MS, () => this.#openSessions.length === 0);
+      await this.#within(CONVERGE_MS, () => !this.#hasOpenSession);
       const stuck = blocked().find((operation) => blockedBefore.includes(operation));
       if (stuck !== undefined && this.#invariantsHold) {
         this.#reportStuck("blocked clients are served", stuck.argv.join(" "));
@@ -542,7 +543,7 @@ class Simulation {
     const isServed = () => reference.waiting.length === 0 && !this.#clients.some(mayBeServed);
     const push = () => {
       // More blocked commands may follow on the same connection.
-      if (isServed() && this.#openSessions.length === 0) return;
+      if (isServed() && !this.#hasOpenSession) return;
       const leader = this.#world.leader;
       // Push only for a blocked client. A slow cluster would never catch up with constant pushes.
       if (leader !== undefined && !isServed()) {
@@ -556,11 +557,15 @@ class Simulation {
     return false;
   }
 
-  /** The connections that wait for an answer that may still come. */
-  get #openSessions(): OpenSession[] {
-    return [...this.#world.unanswered].filter(({ isLive, node, blocked }) =>
-      isLive && (blocked === undefined || this.#isMember(node))
-    );
+  /** Whether a connection waits for an answer that may still come. */
+  #isOpen({ isLive, node, blocked }: OpenSession): boolean {
+    return isLive && (blocked === undefined || this.#isMember(node));
+  }
+
+  /** Stops at the first, because it is asked after each event, and there may be thousands. */
+  get #hasOpenSession(): boolean {
+    for (const session of this.#world.unanswered) if (this.#isOpen(session)) return true;
+    return false;
   }
 
   /** Whether the client is blocked on a node that is no longer a member: no data comes there. */
