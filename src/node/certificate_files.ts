@@ -112,8 +112,8 @@ export class CertificateFiles {
     const nowMs = SYSTEM_CLOCK.wallMs();
     const previousReason = textOf(this.#defects);
     const isDue = nowMs >= this.#reviewDueMs;
-    const isStillValid = previousReason === "" && nowMs < this.#expiry.atMs;
-    if (!isDue && isStillValid) return;
+    // The first review is always due, and there is no expiry before it.
+    if (!isDue && previousReason === "" && nowMs < this.#expiry.atMs) return;
     this.#expiries = expiriesOf(this.#material, nowMs);
     this.#defects = this.#defectsOf(this.#material);
     const reason = textOf(this.#defects);
