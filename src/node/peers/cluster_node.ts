@@ -130,7 +130,8 @@ export class ClusterNode {
     this.snapshots = new Snapshots({ ...options, clock, open });
     const { snapshots } = this;
     const from = config.feedFrom ?? "";
-    this.#feed = new Feed({ from, log: storage.log, snapshots, deadlines, peers, logger });
+    const forks = this.#forks;
+    this.#feed = new Feed({ from, log: storage.log, snapshots, forks, deadlines, peers, logger });
     const openFreshSnapshot = () => snapshots.openSynced();
     this.#copies = new Copies({ storage, logger, openFreshSnapshot, clock });
     this.router = new PeerRouter(peers, this.#repeatedLines);

@@ -13,6 +13,7 @@ import { splitAddress } from "../../transport/address.ts";
 import { FRAME } from "../../transport/frame.ts";
 import type { Peers } from "../../transport/peers.ts";
 import type { Snapshots } from "../snapshot_transfer/snapshots.ts";
+import type { Forks } from "./forks.ts";
 import { encodeNumbers, NUMBER_BYTES } from "./link.ts";
 import type { PeerRouter } from "./router.ts";
 
@@ -45,6 +46,7 @@ export interface FeedOptions {
     Snapshots,
     "catchUps" | "feed" | "holds" | "isSendingTo" | "isReceiving" | "isInstalling"
   >;
+  readonly forks: Pick<Forks, "isDisputed">;
   readonly peers: () => Peers;
   readonly deadlines: Pick<Deadlines, "add" | "noteActivity">;
   readonly logger: Logger;
@@ -139,7 +141,7 @@ export class Feed {
       this.#options.snapshots.catchUps.recordProgress(from, after, nowMs);
       return;
     }
-    if (from !== this.#feeder) return;
+    if (from !== this.#feeder || this.#options.forks.isDisputed(from)) return;
     try {
       const message = decodeMessage(new Uint8Array(payload));
       this.#heardMs = nowMs;
@@ -265,12 +267,13 @@ export class Feed {
 
   /**
    * Returns the connected node at the configured feeder address, which may name its peer port or
-   * its client port. Returns 0 if there is none, or if that node is the leader.
+   * its client port. Returns 0 if there is none, if that node is the leader, or if it may have
+   * entries that the cluster has lost.
    */
   #findFeeder({ clientPorts, leadership }: Group): NodeId {
-    const { from: feederAddress, peers } = this.#options;
+    const { from: feederAddress, forks, peers } = this.#options;
     const found = peers().connectedPeers().find(({ nodeId, address }) => {
-      if (nodeId === leadership.leader) return false;
+      if (nodeId === leadership.leader || forks.isDisputed(nodeId)) return false;
       const port = clientPorts.get(nodeId)?.port;
       return address === feederAddress ||
         (port !== undefined && hostPort(splitAddress(address).host, port) === feederAddress);

@@ -23,6 +23,10 @@ export class Forks {
   readonly #fatal: (error: unknown) => void;
   /** For each node: the first index at which its committed entry differs from this node's. */
   readonly #forkIndexes = new Map<NodeId, number>();
+  /** The latest history that each connected member has sent. */
+  readonly #peerHistories = new Map<NodeId, History>();
+  /** The connected members whose history conflicts with that of another one. */
+  #disputed: ReadonlySet<NodeId> = new Set();
   #group: Pick<RaftGroup, "raft" | "durableIndex"> | undefined;
   #peers: PeerMessages | undefined;
   #history: History | undefined;
@@ -50,15 +54,35 @@ export class Forks {
     const send = (to: NodeId) => peers.send(to, [MESSAGE, JSON.stringify(this.history)]);
     peers.on(MESSAGE, (from, [, json]) => {
       const wasKnown = this.#forkIndexes.has(from);
+      const history = parseJson(HistorySchema, json ?? "");
+      this.#recordPeerHistory(from, history);
       // Answer a new conflict, because the sender's entries may be newer than its last comparison.
-      const conflict = this.compareHistory(from, parseJson(HistorySchema, json ?? ""));
+      const conflict = this.compareHistory(from, history);
       if (conflict !== undefined && !wasKnown) send(from);
     });
     // The history in the handshake may be older than the connection.
     peers.watch({
       connected: ({ nodeId }) => send(nodeId),
-      disconnected: () => {},
+      disconnected: (node) => this.#recordPeerHistory(node, undefined),
     });
+  }
+
+  /**
+   * Whether a connected member's history conflicts with that of another one. A node whose log ends
+   * before the fork agrees with both, and cannot tell by its own history which entries were lost.
+   */
+  isDisputed(node: NodeId): boolean {
+    return this.#disputed.has(node);
+  }
+
+  #recordPeerHistory(node: NodeId, history: History | undefined): void {
+    if (history === undefined) this.#peerHistories.delete(node);
+    else this.#peerHistories.set(node, history);
+    const histories = [...this.#peerHistories];
+    const disputed = histories.filter(([, own]) =>
+      histories.some(([, other]) => forkOf(own, other) !== undefined)
+    );
+    this.#disputed = new Set(disputed.map(([id]) => id));
   }
 
   /** Sends the history to the connected members, if its last term has not been announced yet. */
