@@ -62,13 +62,13 @@ test("a member stops if it receives lost entries after it has compared histories
 });
 
 test("an empty member distrusts the members that conflict with each other", () => {
-  const histories = [KEPT, KEPT, KEPT, EMPTY];
+  const histories = [KEPT, KEPT, EMPTY, EMPTY];
   const { members, deliver } = connect(histories);
   const disputed = () => [1, 2, 3].filter((id) => members[3].isDisputed(id));
   for (const forks of members) forks.announce();
   deliver();
   expect(disputed()).toEqual([]);
-  histories[2] = { ...LOST, lastIndex: 21 };
+  histories[2] = LOST;
   members[2].announce();
   deliver();
   expect(disputed()).toEqual([1, 2, 3]);
