@@ -154,6 +154,7 @@ export const listMoveManyCommands: readonly Command[] = [
     type: "list",
     nil: NIL_ARRAY,
     timeoutMs: (argv) => timeoutAt(argv, 5),
+    noHttp: true,
     denyOom: true,
     rewrite: rewriteMoveMany,
   }),

@@ -214,6 +214,7 @@ const REFUSED: readonly RequestRow[] = [
     "Select/1",
     "client/reply/off",
     "blpop/a/0",
+    "blmovem/a/b/left/right/0",
     "xread/block/5/streams/s/0",
     "shutdown",
     "quit",
