@@ -45,6 +45,7 @@ function lcs(context: DataContext, argv: readonly Bytes[]): Reply {
   const a = recordA?.value ?? "";
   const b = recordB?.value ?? "";
   const cellCount = (a.length + 1) * (b.length + 1);
+  // Redis's limit applies to its table of four bytes for each cell.
   if (cellCount * Uint32Array.BYTES_PER_ELEMENT > BULK_BYTES_MAX) return TOO_LARGE;
   context.ops.work.spend(cellCount / CELLS_PER_UNIT);
   context.hold(cellCount);
@@ -86,21 +87,30 @@ interface Match {
   readonly length: number;
 }
 
+/** Adds one to a length in the table. */
+function nextLength(length: number): number {
+  return (length + 1) % 256;
+}
+
 /** Computes the longest common subsequence of two strings by dynamic programming in O(a * b). */
 class LcsTable {
   readonly #a: Bytes;
   readonly #b: Bytes;
   /**
-   * Row i, column j: the length of the subsequence for the first i bytes of a and the first j of b.
+   * Row i, column j: the length of the subsequence for the first i bytes of a and the first j of b,
+   * modulo 256. One byte is enough, because neighboring cells differ by one at most.
    */
-  readonly #cells: Uint32Array;
+  readonly #cells: Uint8Array;
+  /** The length of the subsequence. */
+  readonly length: number;
 
-  private constructor(a: Bytes, b: Bytes, cells: Uint32Array) {
+  private constructor(a: Bytes, b: Bytes, cells: Uint8Array) {
     this.#a = a;
     this.#b = b;
     this.#cells = cells;
     const width = b.length + 1;
     const bytesB = toBuffer(b);
+    let length = 0;
     for (let i = 1; i <= a.length; i++) {
       const byte = a.charCodeAt(i - 1);
       const row = i * width;
@@ -108,28 +118,27 @@ class LcsTable {
       let diagonal = 0;
       for (let j = 1; j < width; j++) {
         const above = cells[row - width + j];
-        if (bytesB[j - 1] === byte) left = diagonal + 1;
-        else if (above > left) left = above;
+        // This cell exceeds the diagonal one if the bytes match, or if one of its neighbors does.
+        if (bytesB[j - 1] === byte) left = nextLength(diagonal);
+        else if (above !== diagonal) left = above;
         cells[row + j] = left;
         diagonal = above;
       }
+      if (left !== diagonal) length++;
     }
+    this.length = length;
   }
 
   /** Creates the table; undefined when there is not enough memory. */
   static tryMake(a: Bytes, b: Bytes): LcsTable | undefined {
-    let cells: Uint32Array;
+    let cells: Uint8Array;
     try {
-      cells = new Uint32Array((a.length + 1) * (b.length + 1));
+      cells = new Uint8Array((a.length + 1) * (b.length + 1));
     } catch (error) {
       if (error instanceof RangeError) return undefined;
       throw error;
     }
     return new LcsTable(a, b, cells);
-  }
-
-  get length(): number {
-    return this.#cells[this.#cells.length - 1];
   }
 
   /** The subsequence itself. */
@@ -157,7 +166,7 @@ class LcsTable {
       if (length > 0) matches.push({ startA: i, startB: j, length });
       length = 0;
       if (i === 0 || j === 0) break;
-      if (this.#cells[(i - 1) * width + j] > this.#cells[i * width + j - 1]) i--;
+      if (this.#cells[(i - 1) * width + j] === nextLength(this.#cells[i * width + j - 1])) i--;
       else j--;
     }
     return matches;
