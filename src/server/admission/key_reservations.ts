@@ -219,16 +219,15 @@ export class KeyReservations implements Rule, PeerListener {
     // A large write need not wait for this node's other large writes, because they share a queue.
     // Only the reservations of this node's sessions have the field `large`.
     const isLarge = this.#options.large.isLarge(bytes);
-    const reservations = [...this.#allOwn, ...[...this.#othersByNode.values()].flat()];
-    const earlier = reservations.filter((each) =>
-      each !== own && each !== arriving && each.tenant === session.tenantId &&
-      each.arrivedMs < arrivedMs &&
-      !(isLarge && "large" in each && !each.hasLeft)
-    );
-    if (earlier.length === 0) return "run";
-    const keys = KeySet.of(transaction?.commands.map((each) => each.argv) ?? [argv]);
-    const mustWait = earlier.some((reservation) => conflicts(keys, reservation));
-    return mustWait ? this.#options.waiting.add(this.wait, session) : "run";
+    let keys: KeySet | undefined;
+    // Stop at the first conflict, because each waiting write is checked again at each release.
+    for (const each of this.#allReservations()) {
+      if (each === own || each === arriving || each.tenant !== session.tenantId) continue;
+      if (each.arrivedMs >= arrivedMs || (isLarge && "large" in each && !each.hasLeft)) continue;
+      keys ??= KeySet.of(transaction?.commands.map((queued) => queued.argv) ?? [argv]);
+      if (conflicts(keys, each)) return this.#options.waiting.add(this.wait, session);
+    }
+    return "run";
   }
 
   /** Call when a request of the session has begun. */
@@ -291,6 +290,13 @@ export class KeyReservations implements Rule, PeerListener {
   get #allOwn(): Reservation[] {
     const own = [...this.#ownBySession.values()].filter(({ isOverdue }) => !isOverdue);
     return [...own, ...this.#arrivingByConnection.values()];
+  }
+
+  /** The reservations of all nodes that delay other writes. */
+  *#allReservations(): Generator<Reservation> {
+    for (const own of this.#ownBySession.values()) if (!own.isOverdue) yield own;
+    yield* this.#arrivingByConnection.values();
+    for (const ofNode of this.#othersByNode.values()) yield* ofNode;
   }
 
   /** When the session's next request began to arrive, if it has waited or was received in parts. */
