@@ -23,6 +23,10 @@ export class MemoryOracle {
   /** Records that a node's log now has this entry, of any durability. */
   onReceived(id: NodeId, entry: Entry): void {
     const held = getOrCreate(this.#entriesByNode, id, () => new Map());
+    // Terms never decrease within a log, so later entries of an earlier term have been truncated.
+    for (const [index, later] of held) {
+      if (index > entry.index && later.entry.term < entry.term) held.delete(index);
+    }
     const proposed = this.#entries.get(keyOf(entry));
     proposed?.received.add(id);
     if (proposed === undefined) held.delete(entry.index);
