@@ -299,4 +299,6 @@ export const SINCE = {
   memberKeys: 14,
   /** RAFT.CLUSTER RESUME, which overrules the stop of a second cluster. */
   secondClusters: 14,
+  /** A proxy keeps the watched keys of its clients, and any node can restore them. */
+  movedWatches: 14,
 } as const;

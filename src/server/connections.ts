@@ -27,7 +27,7 @@ import {
 import type { Touches } from "./clients/touches.ts";
 import { Tracking } from "./features/tracking/tracking.ts";
 import type { LoopOptions } from "./options.ts";
-import { Transactions } from "./transactions.ts";
+import { Transactions, type TransactionsOptions } from "./transactions.ts";
 import { Migrations } from "./features/migrate/migrations.ts";
 import { MOVED_NAME } from "./writes/moved_key.ts";
 import { EXEC_NAME } from "./writes/transaction_entry.ts";
@@ -65,6 +65,7 @@ export interface ConnectionsOptions extends Omit<LoopOptions, "node" | "schedule
   readonly hasLease: LoginsOptions["hasLease"];
   /** The position of the entry that is being applied. */
   readonly position: () => number;
+  readonly whenReached: TransactionsOptions["whenReached"];
   readonly touches: Touches;
   readonly replay: ReplayState;
   readonly waiters: Waiters;
@@ -217,6 +218,7 @@ export class Connections {
       answers: this.answers,
       access: this.access,
       settings: options.metadata.settings,
+      changes: options.metadata.changes,
       monitor: (...command) => this.monitors.feed(...command),
       withReadTracking: (...read) => this.tracking.withReadTracking(...read),
     });
@@ -271,11 +273,11 @@ export class Connections {
     return this.sessions.totals(this.answers.nowMs);
   }
 
-  /** A snapshot has replaced the state, so any key may have changed. */
-  snapshotInstalled(): void {
+  /** A snapshot has replaced the state, so any key may have changed after this position. */
+  snapshotInstalled(appliedPosition: number): void {
     this.blocking.snapshotInstalled();
     this.pops.snapshotInstalled();
-    this.transactions.watchers.markAllDirty();
+    this.transactions.snapshotInstalled(appliedPosition);
     this.tracking.onFlushed();
     this.channels.onEntriesSkipped();
   }

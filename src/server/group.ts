@@ -546,7 +546,8 @@ export class RaftGroup {
   snapshotInstalled(index: number): void {
     this.#scheduler.guard(() => {
       this.#digests.recordOwn(this.ops.applied);
-      this.#options.clients.snapshotInstalled();
+      const { timelines } = this.#options.metadata.settings;
+      this.#options.clients.snapshotInstalled(timelines.positionOf(this.position.index));
       this.writes.onSnapshotInstalled();
       this.#machine.onSnapshotInstalled();
       this.driver.snapshotInstalled(index);

@@ -134,11 +134,11 @@ export class GroupClients {
     this.#loop.maxmemory.retry();
   }
 
-  /** A snapshot has replaced the state, so any key may have changed. */
-  snapshotInstalled(): void {
+  /** A snapshot has replaced the state, so any key may have changed after this position. */
+  snapshotInstalled(appliedPosition: number): void {
     this.#loop.shards.onApplied();
     this.#loop.server.admission.rules.review();
-    this.#loop.connections.snapshotInstalled();
+    this.#loop.connections.snapshotInstalled(appliedPosition);
   }
 
   /**

@@ -64,6 +64,7 @@ export class Loop {
       rulesChanged,
       hasLease: () => this.group.reads.hasLease(),
       position: () => this.group.seenPosition,
+      whenReached: (position) => this.group.whenReached(position),
       submit,
       runStep,
       memoryBytes,

@@ -8,6 +8,7 @@ import { unknownCommand } from "../commands/help.ts";
 import { resolve } from "../commands/table.ts";
 import { isReplica } from "../raft/membership.ts";
 import { ErrorReply, type Reply } from "../resp/reply.ts";
+import { SINCE } from "../state_versions.ts";
 import { damageOf } from "../storage/errors.ts";
 import { Admission, type AdmissionOptions } from "./admission/admission.ts";
 import type { Rules } from "./admission/rule.ts";
@@ -15,7 +16,6 @@ import { Wait } from "./clients/wait_queue.ts";
 import type { MaxmemoryRule } from "./features/eviction/maxmemory_rule.ts";
 import { InnerSession, type Submit } from "./clients/inner_session.ts";
 import { makePending, type Pending, type Session } from "./clients/session.ts";
-import type { Watchers } from "./clients/watches.ts";
 import type { Connections } from "./connections.ts";
 import { runsScript, withoutWrappers, withUser } from "./entries/run_as.ts";
 import type { RaftGroup } from "./group.ts";
@@ -54,7 +54,7 @@ export class Server {
   readonly answers: Connections["answers"];
   readonly metrics: Metrics;
   readonly access: Connections["access"];
-  readonly watchers: Watchers;
+  readonly transactions: Pick<Connections["transactions"], "watchers" | "resumeWatches">;
   readonly budget: Connections["budget"];
   readonly clientMemory: Connections["clientMemory"];
   readonly admission: Admission;
@@ -74,7 +74,7 @@ export class Server {
     this.answers = connections.answers;
     this.metrics = this.answers.metrics;
     this.access = connections.access;
-    this.watchers = connections.transactions.watchers;
+    this.transactions = connections.transactions;
     this.budget = connections.budget;
     this.clientMemory = connections.clientMemory;
     const features = { ...options.features, proxyRetry: this.#proxyRetry };
@@ -95,6 +95,11 @@ export class Server {
 
   get seenPosition(): number {
     return this.#group.seenPosition;
+  }
+
+  /** Whether all members can restore the watched keys of a proxy's client. */
+  get canMoveWatches(): boolean {
+    return this.#group.ops.applied.version >= SINCE.movedWatches;
   }
 
   whenReached(position: number): Promise<boolean> {

@@ -5,6 +5,7 @@ import type { Tracking } from "./features/tracking/tracking.ts";
 import type { Bytes } from "../base/bytes.ts";
 import { tooMuchMemory } from "../commands/memory_limit.ts";
 import { CROSS_SLOT } from "../commands/sharding/rules.ts";
+import { resolve } from "../commands/table.ts";
 import { isTenantPassword } from "../commands/tenants/passwords.ts";
 import type { SettingsTable } from "../storage/metadata/settings.ts";
 import {
@@ -41,6 +42,13 @@ import {
 } from "./clients/transaction.ts";
 import { queueRefusal, shardRefusal } from "./features/shards/request_route.ts";
 import { areUnchanged, type WatchedKey, watchedKey, Watchers, Watches } from "./clients/watches.ts";
+import {
+  type WatchedSince,
+  WatchHistory,
+  type WatchHistoryOptions,
+} from "./clients/watch_history.ts";
+import { databaseNumber } from "../storage/databases.ts";
+import { siblingDatabase } from "../storage/tenant_traits.ts";
 import type { ClientRequest } from "./clients/request.ts";
 import { encodeTransaction, EXEC_NAME, WrittenReplies } from "./writes/transaction_entry.ts";
 
@@ -51,17 +59,20 @@ const SEARCH_AND_WRITE = err(
 );
 /** EXEC, as MONITOR reports it. */
 const EXEC: LocalCommand = { name: "exec", arity: 1, path: "local", run: () => null };
+/** WATCH, as ACL rules see it. */
+const WATCH = resolve(["WATCH", "key"]) as RunnableCommand;
 
-export interface TransactionsOptions {
+export interface TransactionsOptions extends WatchHistoryOptions {
+  /** The position of the entry that is being applied, or was applied last. */
+  readonly position: () => number;
   /** The limit for the memory of a command, in bytes. */
   readonly memoryBytes: () => number;
   readonly touches: Touches;
   readonly answers: Answers;
   readonly node: (session: Session) => NodeView;
-  readonly settings: Pick<SettingsTable, "databaseCount">;
+  readonly settings: Pick<SettingsTable, "databaseCount" | "timelines">;
   readonly submit: Submit;
-  readonly fatal: (error: unknown) => void;
-  readonly access: Pick<AccessControl, "refusalAtExec" | "asUser">;
+  readonly access: Pick<AccessControl, "refusal" | "refusalAtExec" | "asUser">;
   /** Wraps a read so that it records its keys for client-side caching. */
   readonly withReadTracking: Tracking["withReadTracking"];
   /** Reports a command to clients that monitor. */
@@ -79,12 +90,14 @@ export interface TransactionsOptions {
  */
 export class Transactions {
   readonly watchers: Watchers;
+  readonly #history: WatchHistory;
   readonly #options: TransactionsOptions;
 
   constructor(options: TransactionsOptions) {
     this.#options = options;
     this.watchers = new Watchers(() => options.touches.update());
     options.touches.add(this.watchers);
+    this.#history = new WatchHistory(options);
   }
 
   /**
@@ -140,24 +153,45 @@ export class Transactions {
 
   /** WATCH key [key …]: a read that notes the versions of the keys. */
   watch(session: Session, argv: readonly Bytes[]): boolean {
+    const watches = session.watches ??= new Watches(this.watchers);
     const run = (context: DataContext) => {
       const keys = argv.slice(1).map((key) => watchedKey(context, context.db, key));
       if (!hasUndecidedExpiry(context, session) && !session.closed) {
-        session.watches ??= new Watches(this.watchers);
-        session.watches.add(keys);
+        watches.add(keys);
+        watches.position = Math.max(watches.position, this.#options.position());
       }
       return OK;
     };
     const watch: DataCommand = { name: "watch", arity: -2, path: "read", run };
-    if (!this.#options.submit(session, watch, argv)) return false;
-    session.mayWatch = true;
-    return true;
+    return this.#options.submit(session, watch, argv);
+  }
+
+  /** Lets a proxy's client watch the keys that it has watched at another node. */
+  resumeWatches(session: Session, keys: readonly WatchedSince[]): Watches {
+    const watches = session.watches = new Watches(this.watchers);
+    // Check the permissions again, because a node trusts no proxy.
+    const permitted = keys.filter(({ db, key }) =>
+      siblingDatabase(session.db, databaseNumber(db), this.#options.settings.databaseCount) ===
+        db &&
+      this.#options.access.refusal(session, WATCH, ["WATCH", key], db) === undefined
+    );
+    watches.isUncertain = permitted.length < keys.length;
+    this.#history.resume(watches, permitted);
+    return watches;
+  }
+
+  /** A snapshot has replaced the entries after this position, so their changes were not observed. */
+  snapshotInstalled(appliedPosition: number): void {
+    for (const watches of this.watchers.all) {
+      const position = Math.max(watches.position, appliedPosition);
+      this.#history.check(watches, watches.keys.map((each) => ({ ...each, position })));
+    }
   }
 
   /**
    * Handles EXEC. Returns false if it must wait for the session's commands in progress.
    * - A transaction with a refused command, or with a watched key that is known to have changed, is
-   *   answered immediately.
+   *   answered immediately. If it cannot be known whether a key has changed, the connection closes.
    * - A transaction with only local commands and no watched keys runs as a local command.
    * - A transaction with only reads is submitted as one read.
    * - Any other transaction, even of reads and local commands alone, is submitted as one write.
@@ -175,6 +209,14 @@ export class Transactions {
     };
     if (transaction.isBroken) return answer(EXEC_ABORTED);
     if (watches?.isDirty) return answer(NIL_ARRAY);
+    if (watches?.isChecking) {
+      watches.onChecked = () => answers.touch(session);
+      return false;
+    }
+    if (watches?.isUncertain) {
+      session.close();
+      return false;
+    }
     const watched = watches?.keys ?? [];
     const queue = session.restriction === undefined && transaction.db === undefined
       ? transaction.commands
@@ -497,8 +539,8 @@ function mayChangeTenant(
 }
 
 /** Whether the outcome of EXEC may depend on commands of the client that are in progress. */
-function dependsOnEarlierCommands({ transaction, mayWatch }: Session): boolean {
-  return transaction === undefined || transaction.isBroken || mayWatch;
+function dependsOnEarlierCommands({ transaction, watches }: Session): boolean {
+  return transaction === undefined || transaction.isBroken || watches !== undefined;
 }
 
 function hasNoPromise(replies: readonly (Reply | Promise<Reply>)[]): replies is readonly Reply[] {

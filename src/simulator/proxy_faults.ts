@@ -26,6 +26,7 @@ export async function failBehindProxy(
   const { core, progress } = proxy;
   for (const key of ["counter:a", "counter:b"]) proxy.addClient(counting(key));
   for (const key of ["page:a", "page:b"]) proxy.addClient(copying(key));
+  proxy.addWatchingClient();
   proxy.addClient(producing("jobs"));
   proxy.addClient(consuming("jobs"));
   const limitMs = LIMIT_MS + Math.floor(COPIED_BYTES / voters[0].rules.pieceBytes) * PIECE_MS;

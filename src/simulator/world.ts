@@ -186,7 +186,6 @@ export class World {
   onLogLine(node: SimNode, message: string): void {
     if (!COUNTED_LOG_LINES.has(message)) return;
     this.count(message);
-    if (message === "snapshot installed") node.snapshotsInstalled++;
     if (message === TIME_UNKNOWN) this.time.onTimeGuessed(node.group!.leadership.term);
     this.onEvent(node, message);
   }

@@ -87,7 +87,7 @@ export class BatchSession extends Session {
       commands.length > 1 && commands.some((argv) => server.commandOf(argv)?.path === "write"),
     );
     if (options.watched !== undefined && options.watched.length > 0) {
-      this.watches = new Watches(server.watchers);
+      this.watches = new Watches(server.transactions.watchers);
       this.watches.add(options.watched);
     }
   }
@@ -207,7 +207,7 @@ export class BatchSession extends Session {
   }
 
   #end(): void {
-    this.watches?.clear();
+    this.unwatch();
     if (this.connection) this.connection.onEnd = undefined;
     this.#server.access.listeners.delete(this.#onUsersChanged);
     // Release the replies now. The response that contains them charges their memory again before

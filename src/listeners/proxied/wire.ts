@@ -102,9 +102,7 @@ export const FLAG = {
   stays: 8,
   /** The connection cannot move. */
   pinned: 16,
-  /**
-   * The client may have keys under WATCH. After a move, its next EXEC fails as if one had changed.
-   */
+  /** The client has keys under WATCH. The connection's state names them. */
   watches: 32,
   /** A command of the open transaction was refused. */
   broken: 64,
@@ -161,6 +159,7 @@ export interface StateChange {
   readonly after?: Bytes;
   /** Whether `subscriptions` replaces all earlier ones. */
   readonly isComplete?: boolean;
+  /** The names to add or remove, by the request that restores them. Watched keys are such names. */
   readonly subscriptions?: readonly (readonly [command: Bytes, name: Bytes, isOn: boolean])[];
   /** The argv that resumes the blocked request which ends at offset `end`. */
   readonly blocked?: { readonly end: number; readonly argv: readonly Bytes[] };

@@ -8,7 +8,8 @@ import { encodeRequest } from "../../resp/encoder.ts";
 import { NOT_KEPT } from "../../server/features/proxy_sessions/other_commands.ts";
 import { endOfEntry, laterOf, LOG_START, type LogPlace } from "../../base/log_place.ts";
 import { MovedSubscriber } from "../../server/features/pubsub/moved_subscriber.ts";
-import { Watches } from "../../server/clients/watches.ts";
+import type { Watches } from "../../server/clients/watches.ts";
+import { ProxiedWatches } from "./proxied_watches.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { isStale } from "../../commands/levels.ts";
 import { FLAG, type StateChange } from "../proxied/wire.ts";
@@ -27,6 +28,7 @@ interface BegunRequest {
   /** The log time that the proxy had last sent. */
   readonly sentMs: number;
   readonly dbNumber: number;
+  readonly watches: Watches | undefined;
   /** The number of setting changes so far that ran without waiting for earlier requests. */
   readonly changes: number;
 }
@@ -43,6 +45,7 @@ export class ProxiedSession extends RespSession {
   readonly #server: Server;
   readonly #tunnel: Tunnel;
   readonly #state = new ConnectionState(this);
+  readonly #proxiedWatches: ProxiedWatches;
   /** The requests that have begun after the last mark, in order. */
   readonly #begunRequests: BegunRequest[] = [];
   /** The last request that a mark covers. */
@@ -82,15 +85,17 @@ export class ProxiedSession extends RespSession {
     const { start, answered, kept, flags, sinceMs } = tunnel.hello;
     this.#server = server;
     this.#tunnel = tunnel;
+    this.#proxiedWatches = new ProxiedWatches(server);
     this.attempt = tunnel.attempt;
     this.#tunnel.attempt.isRestoring = true;
     this.#begunEndOffset = this.#keptOffset = start;
     this.#lastAnswered = {
       end: answered,
       kept,
-      flags: flags & (FLAG.watches | FLAG.broken),
+      flags: flags & FLAG.broken,
       sentMs: sinceMs,
       dbNumber: 0,
+      watches: undefined,
       changes: 0,
     };
     this.#settleIfIdle();
@@ -143,7 +148,8 @@ export class ProxiedSession extends RespSession {
     const resumedArgv = hello.blocked?.end === end ? hello.blocked.argv : argv;
     // The input up to `hello.kept` only restores the state, so only local commands may run there.
     const isTaken = end <= hello.kept
-      ? this.#restoreTimeline(argv) || (command?.path === "local" && super.execute(argv))
+      ? this.#restoreTimeline(argv) || this.#restoreWatches(argv) ||
+        (command?.path === "local" && super.execute(argv))
       : attempt.execute(this, resumedArgv, end, /* takesNewNames */ true);
     if (!isTaken) {
       if (startsChange) this.#changingRequest = undefined;
@@ -153,8 +159,7 @@ export class ProxiedSession extends RespSession {
     this.#hasHeldRequest = false;
     this.#begunEndOffset = end;
     if (this.transaction === undefined) this.#keptOffset = end;
-    const flags = (this.mayWatch ? FLAG.watches : 0) |
-      (this.transaction?.isBroken ? FLAG.broken : 0);
+    const flags = this.transaction?.isBroken ? FLAG.broken : 0;
     if (!this.#isRestoring) {
       if (isPipelined) this.#pipelinedChangeCount++;
       this.#begunRequests.push({
@@ -163,6 +168,7 @@ export class ProxiedSession extends RespSession {
         flags,
         sentMs: attempt.sentMs,
         dbNumber: this.dbNumber,
+        watches: this.watches,
         changes: this.#pipelinedChangeCount,
       });
     }
@@ -255,6 +261,13 @@ export class ProxiedSession extends RespSession {
     return true;
   }
 
+  /** Runs the pseudo-request that names watched keys. Returns false for any other request. */
+  #restoreWatches(argv: readonly Bytes[]): boolean {
+    if (!this.#proxiedWatches.receive(argv)) return false;
+    this.#server.answers.touch(this);
+    return true;
+  }
+
   #withTimeline(change: StateChange): StateChange {
     const timeline = this.#sentTimeline = this.#tunnel.attempt.memoryTimeline;
     if (timeline === undefined) return change;
@@ -293,8 +306,7 @@ export class ProxiedSession extends RespSession {
     this.#tunnel.attempt.isRestoring = false;
     if (flags & FLAG.broken && this.transaction !== undefined) this.transaction.isBroken = true;
     if (flags & FLAG.watches) {
-      this.watches = new Watches(this.#server.watchers);
-      this.watches.isDirty = this.mayWatch = true;
+      this.#lastAnswered = { ...this.#lastAnswered, watches: this.#proxiedWatches.restore(this) };
     }
     this.#tunnel.attempt.invalidate(this);
     if (this.type === "pubsub") this.#resumeMessages();
@@ -312,22 +324,24 @@ export class ProxiedSession extends RespSession {
         change ??= { before: this.#state.settingsRequests(this.#lastAnswered.dbNumber) };
       }
     }
-    const { end: answered, kept, flags } = this.#lastAnswered;
+    const { end: answered, kept, flags, watches } = this.#lastAnswered;
     // While resent input is unanswered, a reply kept from an earlier attempt may still follow.
     const isRepeating = answered < hello.sent && this.blocked === undefined;
     const awaitsInput = this.idle && !this.#hasHeldRequest && received >= hello.sent;
     const waits = this.blocked !== undefined || awaitsInput;
     const sentMs = this.pendingLog > 0 ? this.#begunRequests[0]?.sentMs ?? 0 : attempt.sentMs;
     const sinceMs = isRepeating ? 0 : sentMs;
+    const isWatching = watches !== undefined && (!watches.isEmpty || watches.isUncertain);
     const staleFlags = FLAG.stale | (attempt.awaitsFence ? FLAG.needsMajority : 0);
     this.#tunnel.mark({
       flags: flags | this.#state.flags | (waits ? FLAG.waits : 0) |
+        (isWatching ? FLAG.watches : 0) |
         (this.#mustClose ? FLAG.pinned : 0) | (isStale(this.consistency) ? staleFlags : 0),
       output: this.outputBytes,
       answered,
       kept,
       sinceMs,
       delivered: this.#deliveredPlace(),
-    }, change && this.#withTimeline(change));
+    }, this.#proxiedWatches.describe(watches, change && this.#withTimeline(change)));
   }
 }

@@ -174,10 +174,8 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   // --- transactions (../transactions.ts) ---------------------------------------------------------
   /** The commands queued since MULTI; undefined outside of a transaction. */
   transaction: Transaction | undefined;
-  /** The watched keys; undefined until the first. */
+  /** The watched keys; undefined unless a WATCH has begun since the last EXEC. */
   watches: Watches | undefined;
-  /** Whether a WATCH has begun since the last EXEC. */
-  mayWatch = false;
 
   // --- messages (features: pubsub, tracking, monitoring, replication) ----------------------------
   /** The channels that the client is subscribed to; undefined until the first. */
@@ -367,8 +365,8 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   }
 
   unwatch(): void {
-    this.watches?.clear();
-    this.mayWatch = false;
+    this.watches?.end();
+    this.watches = undefined;
   }
 
   /** Releases what the client has on this node besides its connection, which ends or is reset. */

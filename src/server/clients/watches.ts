@@ -62,11 +62,13 @@ export class Watchers implements TouchListener {
     this.#dirtiedWatches.push(watches);
   }
 
-  /**
-   * Dirties the watches on keys that may change unobserved: all keys after a snapshot, or the keys
-   * that have left the shard.
-   */
-  markAllDirty(isAffected: (key: Bytes) => boolean = () => true): void {
+  /** The watches of all sessions. */
+  get all(): Set<Watches> {
+    return new Set([...this.#byKey.values()].flatMap((watchesOfKey) => [...watchesOfKey]));
+  }
+
+  /** Dirties the watches on keys that may change unobserved, because they have left the shard. */
+  markAllDirty(isAffected: (key: Bytes) => boolean): void {
     for (const [name, watchesOfKey] of this.#byKey) {
       if (!isAffected(name.slice(name.indexOf(":") + 1))) continue;
       for (const watches of watchesOfKey) watches.isDirty = true;
@@ -106,54 +108,86 @@ export class Watchers implements TouchListener {
  * The keys that a session watches, with their versions. The deciding check is in the log, where
  * EXEC compares them with the current versions. If this node sees a change earlier (`isDirty`),
  * EXEC fails sooner. That check also detects a key that was created and deleted again, which
- * versions do not show.
+ * versions do not show. An object serves one transaction.
  */
 export class Watches {
   /** The memory of the keys. */
   bytes = 0;
   /** Whether this node has seen a watched key change, so that EXEC must fail. */
   isDirty = false;
+  /** Whether a key may have changed unobserved, so that EXEC has no right reply. */
+  isUncertain = false;
+  /** Whether the keys are no longer watched. They stay in `keys`. */
+  hasEnded = false;
+  /** A position of the log up to which this node has observed all changes of the keys. */
+  position = 0;
+  /** Called when `isChecking` becomes false. */
+  onChecked: (() => void) | undefined;
+  /** In the order in which they were watched. */
+  readonly keys: WatchedKey[] = [];
   readonly #watchers: Watchers;
-  readonly #keys = new Map<string, WatchedKey>();
+  readonly #keysByName = new Map<string, WatchedKey>();
+  #checkCount = 0;
 
   constructor(watchers: Watchers) {
     this.#watchers = watchers;
   }
 
   get isEmpty(): boolean {
-    return this.#keys.size === 0;
+    return this.keys.length === 0;
   }
 
-  get keys(): readonly WatchedKey[] {
-    return [...this.#keys.values()];
+  /** Whether `WatchHistory` may still set `isDirty` or `isUncertain`. */
+  get isChecking(): boolean {
+    return this.#checkCount > 0;
   }
 
   /** Watches keys as they are now. If a key is watched already, its earlier version counts. */
   add(keys: readonly WatchedKey[]): void {
+    const count = this.keys.length;
+    this.addUnobserved(keys);
+    this.observe(count);
+  }
+
+  /** Like `add`, but changes of the keys are ignored until `observe`. */
+  addUnobserved(keys: readonly WatchedKey[]): void {
+    if (this.hasEnded) return;
     for (const watched of keys) {
       const name = qualifiedName(watched.db, watched.key);
-      if (this.#keys.has(name)) continue;
-      this.#keys.set(name, watched);
+      if (this.#keysByName.has(name)) continue;
+      this.#keysByName.set(name, watched);
+      this.keys.push(watched);
       this.bytes += LISTED_NAME_BYTES + 3 * name.length;
-      this.#watchers.register(watched.db, watched.key, this);
     }
   }
 
-  clear(): void {
-    for (const { db, key } of this.#keys.values()) this.#watchers.unregister(db, key, this);
-    this.#keys.clear();
-    this.bytes = 0;
-    this.isDirty = false;
+  /** Begins to observe the changes of `keys`, from the index `start` on. */
+  observe(start = 0): void {
+    if (this.hasEnded) return;
+    for (const { db, key } of this.keys.slice(start)) this.#watchers.register(db, key, this);
+  }
+
+  beginCheck(): void {
+    this.#checkCount++;
+  }
+
+  endCheck(): void {
+    if (--this.#checkCount === 0) this.onChecked?.();
+  }
+
+  end(): void {
+    this.hasEnded = true;
+    for (const { db, key } of this.keys) this.#watchers.unregister(db, key, this);
   }
 
   touched(db: number, key: Bytes, isGone: boolean): void {
     // The deletion of a key that had expired is not a change.
-    if (isGone && this.#keys.get(qualifiedName(db, key))?.version === 0) return;
+    if (isGone && this.#keysByName.get(qualifiedName(db, key))?.version === 0) return;
     this.#markDirty();
   }
 
   databaseTouched(db: number): void {
-    for (const watched of this.#keys.values()) {
+    for (const watched of this.keys) {
       if (watched.db === db && watched.version !== 0) this.#markDirty();
     }
   }
@@ -174,6 +208,7 @@ export function areUnchanged(context: DataContext, keys: readonly WatchedKey[]):
   return keys.every(({ db, key, version }) => watchedKey(context, db, key).version === version);
 }
 
-function qualifiedName(db: number, key: Bytes): string {
+/** Names a key among those of all databases. */
+export function qualifiedName(db: number, key: Bytes): string {
   return `${db}:${key}`;
 }

@@ -2,7 +2,7 @@ import { register } from "../../listeners/resp/listener.ts";
 import { MAGIC } from "../../listeners/proxied/wire.ts";
 import type { Buffer } from "node:buffer";
 import { FREE_DBS } from "../oracle/free_databases.ts";
-import type { Conversation, Exchange } from "../workload/exchanges.ts";
+import { type Conversation, type Exchange, watching } from "../workload/exchanges.ts";
 import { ProxyCore } from "../../proxy/proxy.ts";
 import type { World } from "../world.ts";
 import { ConfigStore } from "../../commands/config/store.ts";
@@ -18,6 +18,7 @@ import { serveProxies } from "../../node/proxies.ts";
 import { SimStream } from "../nodes/stream.ts";
 import { ProxiedSession } from "../../listeners/resp/proxied_session.ts";
 import { Limits } from "../../server/limits.ts";
+import { SINCE } from "../../state_versions.ts";
 import { NO_LOG } from "../observe.ts";
 
 const REQUEST_TIMEOUT_MS = 60_000;
@@ -33,6 +34,7 @@ export class SimProxy {
   readonly progress: number[] = [];
   readonly #world: World;
   readonly #random: Prng;
+  readonly #nodes: readonly SimNode[];
   readonly #listener = { limits: new Limits(new ConfigStore()), scheduler: new OutputScheduler() };
   readonly #clients: SimStream[] = [];
   /** The proxy's ends of the connections that carry a client. */
@@ -49,6 +51,7 @@ export class SimProxy {
     const { scheduler } = world;
     this.#world = world;
     this.#random = random;
+    this.#nodes = nodes;
     this.core = new ProxyCore({
       clock: {
         monotonicMs: () => scheduler.nowMs,
@@ -72,9 +75,44 @@ export class SimProxy {
 
   /** Adds a client for which any error, unexpected reply or disconnection is a violation. */
   addClient(conversation: Conversation): void {
+    this.#converse(this.progress.push(0) - 1, conversation, () => false);
+  }
+
+  /**
+   * Adds a client with optimistic transactions. It may be closed only at an EXEC whose WATCH no
+   * node has described, or that is older than a node's change feed (protocol.md, W3).
+   */
+  addWatchingClient(clientIndex: number = this.progress.push(0) - 1): void {
+    const storages = () => this.#nodes.flatMap(({ storage }) => storage ?? []);
+    const exchanges = watching(`watched:${this.#world.nextSessionId()}`);
+    /** No node has seen the latest WATCH before this entry. */
+    let watchedAt = -1;
+    let isInExec = false;
+    function* conversation(): Conversation {
+      for (;;) {
+        const exchange = exchanges.next().value;
+        isInExec = exchange[0].at(-1)![0] === "EXEC";
+        if (!isInExec) {
+          const indexes = storages().map(({ ops: { applied } }) =>
+            applied.version < SINCE.movedWatches ? -1 : applied.index
+          );
+          watchedAt = indexes.length === 0 ? -1 : Math.min(...indexes);
+        }
+        yield exchange;
+      }
+    }
+    this.#converse(clientIndex, conversation(), () => {
+      const mayClose = isInExec &&
+        storages().some(({ metadata }) => metadata.changes.trimmedIndex > watchedAt);
+      if (mayClose) this.addWatchingClient(clientIndex);
+      return mayClose;
+    });
+  }
+
+  /** `onClose` returns whether the connection was allowed to close. */
+  #converse(clientIndex: number, conversation: Conversation, onClose: () => boolean): void {
     const { scheduler, oracle } = this.#world;
     const socket = SimStream.open(scheduler, this.#random);
-    const clientIndex = this.progress.push(0) - 1;
     const violate = (what: string) =>
       oracle.violate("behind a proxy, each command runs once", what);
     let awaited = "";
@@ -92,7 +130,10 @@ export class SimProxy {
       this.progress[clientIndex]++;
       scheduler.after(this.#random.next() * THINK_MS_MAX, () => send(conversation.next().value));
     });
-    socket.on("close", () => this.#isClosingClients || violate(`closed after ${sent}`));
+    socket.on(
+      "close",
+      () => this.#isClosingClients || onClose() || violate(`closed after ${sent}`),
+    );
     this.#clients.push(socket);
     this.core.accept(socket.peer, { protocol: "resp" });
     const setup = [

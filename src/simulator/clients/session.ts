@@ -60,8 +60,6 @@ export class SimSession extends Session implements ClientConnection {
   readonly #checkedWatches = new Set<string>();
   /** For the check of the next EXEC: the position since which each key is watched. */
   #watchedSince = new Map<Bytes, Position>();
-  /** The node's `snapshotsInstalled` at the first WATCH of the transaction. */
-  #snapshotsAtWatch = 0;
   /** By key: the text that the client read last. */
   readonly #cache = new Map<Bytes, CachedValue>();
   #invalidations = 0;
@@ -330,8 +328,6 @@ export class SimSession extends Session implements ClientConnection {
 
   /** An EXEC must be aborted if, and only if, a watched key has changed. */
   #checkWatches(exec: Operation, text: string, watchedSince: ReadonlyMap<Bytes, Position>): void {
-    // A node that installed a snapshot has not seen what has changed.
-    if (this.node.snapshotsInstalled !== this.#snapshotsAtWatch) return;
     if (text === "nil") this.#workload.checkAbortedExec(exec, watchedSince);
     if (text.startsWith("[")) this.#workload.checkCompletedExec(exec, watchedSince);
   }
@@ -343,7 +339,6 @@ export class SimSession extends Session implements ClientConnection {
     const { index } = storage.ops.applied;
     const { index: applyingIndex, position: commandNumber } = server.position;
     const at = applyingIndex > index ? applyingIndex + commandNumber / COMMANDS_MAX : endOf(index);
-    if (this.#watchedSince.size === 0) this.#snapshotsAtWatch = this.node.snapshotsInstalled;
     for (const key of operation.argv.slice(1)) {
       if (!this.#watchedSince.has(key)) this.#watchedSince.set(key, at);
     }

@@ -80,8 +80,6 @@ export class SimNode {
   isRetired = false;
   /** When each node was last heard from. */
   readonly heardMs = new Map<number, number>();
-  /** How often a snapshot has replaced its state. */
-  snapshotsInstalled = 0;
   /** After a loss: the timeline of the entries that it has last been given to apply. */
   applyingTimeline: Timeline | undefined;
   join: readonly string[];

@@ -35,6 +35,25 @@ export function* counting(key: Bytes): Conversation {
   }
 }
 
+/**
+ * Runs optimistic transactions on an existing and a missing key. Each must fail if, and only if, a
+ * key has changed since its WATCH. `key` must be new.
+ */
+export function* watching(key: Bytes): Conversation {
+  const missing = `${key}:missing`;
+  const watch = ["WATCH", key, missing];
+  const transaction = [["MULTI"], ["INCR", key], ["EXEC"]];
+  const failed = `${OK}${QUEUED}*-1\r\n`;
+  for (let n = 0;;) {
+    yield [[["SET", missing, "1"], ["DEL", missing], watch], `${OK}:1\r\n${OK}`];
+    yield [transaction, `${OK}${QUEUED}*1\r\n:${++n}\r\n`];
+    yield [[watch, ["SET", missing, "1"], ["DEL", missing]], `${OK}${OK}:1\r\n`];
+    yield [transaction, failed];
+    yield [[watch, ["INCR", key]], `${OK}:${++n}\r\n`];
+    yield [transaction, failed];
+  }
+}
+
 /** Writes and reads a value of some kilobytes. */
 export function* copying(key: Bytes): Conversation {
   for (let n = 0;; n++) {

@@ -29,11 +29,11 @@ test("a stale WATCH watches a key that has expired only by the clock", () => {
   const submit = (_session: unknown, command: DataCommand) =>
     command.run(context as DataContext, []) === OK;
   const touches = new Touches(new ChangeRecorder());
-  const options: Partial<TransactionsOptions> = { touches, submit };
+  const options: Partial<TransactionsOptions> = { touches, submit, position: () => 1 };
   const transactions = new Transactions(options as TransactionsOptions);
   const session = new FakeSession();
   expect(transactions.watch(session, ["WATCH", "k"])).toBe(true);
-  expect(session.watches).toBeUndefined();
+  expect(session.watches?.keys).toEqual([]);
   session.consistency = "stale";
   expect(transactions.watch(session, ["WATCH", "k"])).toBe(true);
   expect(session.watches?.keys).toEqual([{ db: 0, key: "k", version: 7 }]);

@@ -21,14 +21,14 @@ const untilReply = (text: string, reply: unknown) =>
 async function startAgain() {
   node = await startBalsa({
     data: node.data,
-    args: ["--port", `${node.port}`, "--pop-delivery", "at-least-once"],
+    args: ["--port", `${node.port}`, "--pop-delivery", "at-least-once", "--changes-mb", "1"],
   });
   direct = await RespClient.open(node.port);
 }
 
 beforeAll(async () => {
   node = await startBalsa({
-    args: ["--port", `${await freePort()}`, "--pop-delivery", "at-least-once"],
+    args: ["--port", `${await freePort()}`, "--pop-delivery", "at-least-once", "--changes-mb", "1"],
   });
   network = await Network.to(node.port);
   proxy = await startProxy([network.port], ["--request-timeout=60s"]);
@@ -91,16 +91,54 @@ test("the login, the settings and an open transaction move", async () => {
   expect(await client.command("GET", "app:n").catch(() => "closed")).toBe("closed");
 });
 
-test("a WATCH fails after a move, and a refused command still discards its transaction", async () => {
-  expect(await run(client, "WATCH n; MULTI; INCR n; EXEC; WATCH n")).toEqual([
-    "OK",
-    "OK",
-    "QUEUED",
-    [1],
-    "OK",
-  ]);
+test("a WATCH survives moves, and its EXEC fails only if a key has changed", async () => {
+  const cases: [change: string, reply: number[] | null][] = [
+    ["SET other 1", [1]],
+    ["SET old 2", null],
+    ["DEL old", null],
+    ["SET new 1", null],
+    ["SET new 1; DEL new", null],
+    ["MULTI; SET new 1; DEL new; EXEC", null],
+    ["SELECT 1; SET new 1; DEL new; SELECT 0", [1]],
+    ["FLUSHALL", null],
+  ];
+  for (const [change, reply] of cases) {
+    for (const isBeforeMove of [true, false]) {
+      // The changes before a WATCH do not count, even in its own entry.
+      await run(client, "FLUSHALL; SET old 1; SET new 1; DEL new; WATCH new");
+      await run(client, "WATCH old; SELECT 2; CLIENT NO-TOUCH ON");
+      if (isBeforeMove) await run(direct, change);
+      network.break();
+      await run(client, "PING");
+      if (!isBeforeMove) await run(direct, change);
+      await run(client, "WATCH old; MULTI; INCR n");
+      network.break();
+      expect([change, await run(client, "EXEC; SELECT 0")]).toEqual([change, [reply, "OK"]]);
+    }
+  }
+  // A WATCH that has ended does not return.
+  await run(client, "WATCH a; MULTI; EXEC; WATCH b; UNWATCH; WATCH c");
+  await run(direct, "MSET a 1 b 1");
+  await node.kill9();
+  await startAgain();
+  expect(await run(client, "MULTI; INCR n; EXEC")).toEqual(["OK", "QUEUED", [1]]);
+}, 60_000);
+
+test("an EXEC closes its connection if the change feed has lost a missing key's history", async () => {
+  const other = await RespClient.open(proxy.port);
+  await run(client, "WATCH missing");
+  await run(other, "SET old 1; WATCH old");
+  for (let at = 0; at < 20; at++) await direct.command("SET", `${at}`.padEnd(100_000), "");
+  await run(direct, "RAFT.SNAPSHOT");
   network.break();
-  expect(await run(client, "MULTI; INCR n; EXEC")).toEqual(["OK", "QUEUED", null]);
+  expect(await run(other, "MULTI; INCR n; EXEC")).toEqual(["OK", "QUEUED", [1]]);
+  expect(await run(client, "MULTI; INCR n; EXEC").catch(() => "closed")).toBe("closed");
+  expect(await run(direct, "GET n")).toEqual(["1"]);
+  other.close();
+});
+
+test("a refused command still discards its transaction after a move", async () => {
+  await run(client, "SET n 1");
   await run(client, "MULTI; INCR n; NOSUCH");
   network.break();
   expect(await run(client, "EXEC; GET n")).toEqual([expect.stringMatching(/^EXECABORT/), "1"]);
