@@ -87,6 +87,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     "resp",
     "transport",
     "listeners",
+    "node",
   ],
   checker: ["base", "resp"],
   simulator: [

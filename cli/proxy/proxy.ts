@@ -4,6 +4,7 @@ import { messageOf } from "../../src/base/errors.ts";
 import type { Logger } from "../../src/base/log.ts";
 import { parseConsistency } from "../../src/commands/levels.ts";
 import { MAXCLIENTS_DEFAULT } from "../../src/constants.ts";
+import { CertificateError } from "../../src/node/certificate_files.ts";
 import {
   PROXY_DEFAULTS,
   type ProxyConfig,
@@ -11,7 +12,7 @@ import {
   startProxy,
 } from "../../src/proxy/start.ts";
 import { ProxyCertificates } from "../../src/proxy/tls.ts";
-import { hostPort } from "../../src/runtime/addresses.ts";
+import { hostPort, isLoopback } from "../../src/runtime/addresses.ts";
 import { limitGarbage } from "../../src/runtime/garbage.ts";
 import { ListenError } from "../../src/runtime/listen_error.ts";
 import { createLogger } from "../../src/server/log.ts";
@@ -28,6 +29,7 @@ import { allAddresses, boundAddresses } from "../serve/bind.ts";
 import { SERVE_FLAGS } from "../serve/flags.ts";
 import { stopRequested } from "../serve/stop_signals.ts";
 import { isServiceVariable } from "../service_variables.ts";
+import { listenerFiles, TLS_FILES } from "../tls_files.ts";
 import { UsageError } from "../usage_error.ts";
 import * as kinds from "../value_kinds.ts";
 
@@ -59,8 +61,8 @@ export const PROXY_FLAGS = {
   host: SERVE_FLAGS.host,
   port: {
     kind: kinds.port(),
-    defaultText: "6379, or none with --unixsocket",
-    help: "RESP port; 0 = any free port, or none with --unixsocket",
+    defaultText: "6379, or none with --unixsocket or a TLS port",
+    help: "RESP port; 0 = any free port, or none with --unixsocket or a TLS port",
   },
   unixsocket: { kind: kinds.name("PATH"), help: "Unix socket for RESP clients" },
   unixsocketperm: {
@@ -75,7 +77,26 @@ export const PROXY_FLAGS = {
   "http-port": {
     kind: kinds.portOrAuto(),
     default: 0,
-    help: "port for HTTP clients, /health and /metrics; 0 = off, auto = any free port",
+    help: "port for HTTP clients; 0 = off, auto = any free port",
+  },
+  "tls-port": SERVE_FLAGS["tls-port"],
+  "https-port": SERVE_FLAGS["https-port"],
+  "tls-cert-file": SERVE_FLAGS["tls-cert-file"],
+  "tls-key-file": SERVE_FLAGS["tls-key-file"],
+  "tls-ca-cert-file": {
+    ...SERVE_FLAGS["tls-ca-cert-file"],
+    help: "CA certificates to verify clients (PEM)",
+  },
+  "tls-auth-clients": SERVE_FLAGS["tls-auth-clients"],
+  "metrics-port": {
+    kind: kinds.portOrAuto(),
+    default: 0,
+    help: "port for /metrics, /health and /ready alone; 0 = off, auto = any free port",
+  },
+  "metrics-host": {
+    kind: SERVE_FLAGS.host.kind,
+    defaultText: "--host",
+    help: "addresses of --metrics-port",
   },
   "request-timeout": {
     kind: kinds.duration(100),
@@ -117,8 +138,8 @@ const REQUEST_TIMEOUT_MS_MAX = 60_000;
 
 const HELP = `Usage: balsa proxy --nodes HOST:PORT[,…] [FLAGS]
 
-Gives the applications on this machine one address for a cluster. When a node fails, their
-connections stay open, and each command takes effect once. Clients log in as at a node.`;
+Gives applications one address for a cluster. When a node fails, their connections stay open, and
+each command takes effect once. Clients log in as at a node.`;
 const HELP_FOOTER =
   "Each flag is also an environment variable: --http-port is BALSA_PROXY_HTTP_PORT.";
 
@@ -136,7 +157,14 @@ export async function proxy(args: readonly string[]): Promise<number> {
   if (positionals.length > 0) throw new UsageError(`proxy takes flags only: ${positionals[0]}`);
   const logger = createLogger({ level: settings["log-level"], format: settings["log-format"] });
   for (const text of warnings) logger.warn(text);
-  const config = { ...configOf(settings), ...await hostsOf(settings.host, logger) };
+  const config: ProxyConfig = {
+    ...configOf(settings),
+    ...await hostsOf(settings.host, logger),
+    metrics: await metricsAddressOf(settings, logger),
+  };
+  if (exposesPlaintext(config)) {
+    logger.warn("other machines can connect without TLS: use --tls-port and --https-port");
+  }
   const stopped = stopRequested();
   // Ignore a closed terminal or log reader, because clients must not lose their connections.
   process.on("SIGHUP", () => {});
@@ -145,18 +173,20 @@ export async function proxy(args: readonly string[]): Promise<number> {
   try {
     running = await startProxy(config, logger);
   } catch (error) {
+    if (error instanceof CertificateError) throw new UsageError(error.message);
     if (!(error instanceof ListenError)) throw error;
     console.error(`balsa: ${error.message}`);
     return 1;
   }
   console.log(`Balsa proxy for ${config.nodes.join(", ")}`);
-  if (running.port !== undefined) {
-    console.log(`RESP   redis://${hostPort(config.host, running.port)}`);
-  }
+  const print = (prefix: string, port: number | undefined, host = config.host, path = "") =>
+    port !== undefined && console.log(`${prefix}${hostPort(host, port)}${path}`);
+  print("RESP   redis://", running.port);
+  print("RESP   rediss://", running.tlsPort);
   if (config.unixSocket !== undefined) console.log(`RESP   unix://${config.unixSocket.path}`);
-  if (running.httpPort !== undefined) {
-    console.log(`HTTP   http://${hostPort(config.host, running.httpPort)}`);
-  }
+  print("HTTP   http://", running.httpPort);
+  print("HTTP   https://", running.httpsPort);
+  print("HTTP   http://", running.metricsPort, config.metrics?.host, "/metrics");
   console.log(READY_TEXT);
   limitGarbage();
   logger.info("stopping", { reason: await stopped });
@@ -188,13 +218,15 @@ function configOf(settings: Settings<typeof PROXY_FLAGS>): Omit<ProxyConfig, "ho
   if (!settings.tls && (settings.cacert ?? settings.cert ?? settings.key) !== undefined) {
     throw new UsageError("--cacert, --cert and --key need --tls");
   }
+  const listenerTls = listenerTlsOf(settings);
   return {
     nodes,
     route: settings.route,
     consistency: parseConsistency(settings.consistency ?? ""),
     // In the config, port 0 means any free port, and undefined means none.
-    port: path === undefined ? port ?? 6379 : port || undefined,
-    httpPort: httpPort === "auto" ? 0 : httpPort || undefined,
+    port: path === undefined && listenerTls === undefined ? port ?? 6379 : port || undefined,
+    httpPort: optionalPort(httpPort),
+    listenerTls,
     unixSocket: path === undefined ? undefined : { path, mode: settings.unixsocketperm },
     requestTimeoutMs: settings["request-timeout"],
     closesSubscribers: settings["close-subscribers"],
@@ -202,6 +234,36 @@ function configOf(settings: Settings<typeof PROXY_FLAGS>): Omit<ProxyConfig, "ho
     bufferBytes: bufferMb === undefined ? PROXY_DEFAULTS.bufferBytes : bufferMb * 2 ** 20,
     tls: settings.tls ? certificatesOf(settings) : undefined,
   };
+}
+
+/** Converts a flag for which 0 means none, and "auto" any free port. */
+function optionalPort(port: number | "auto"): number | undefined {
+  return port === "auto" ? 0 : port || undefined;
+}
+
+function listenerTlsOf(settings: Settings<typeof PROXY_FLAGS>): ProxyConfig["listenerTls"] {
+  const port = settings["tls-port"] || "off";
+  const httpPort = settings["https-port"] || "off";
+  if (port !== "off" || httpPort !== "off") return { port, httpPort, ...listenerFiles(settings) };
+  const given = [...TLS_FILES, "tls-auth-clients" as const].find((flag) => settings[flag]);
+  if (given !== undefined) throw new UsageError(`--${given} needs --tls-port or --https-port`);
+  return undefined;
+}
+
+async function metricsAddressOf(
+  settings: Settings<typeof PROXY_FLAGS>,
+  logger: Logger,
+): Promise<ProxyConfig["metrics"]> {
+  const [host, port] = [settings["metrics-host"], optionalPort(settings["metrics-port"])];
+  if (port !== undefined) return { port, ...await hostsOf(host ?? settings.host, logger) };
+  if (host !== undefined) throw new UsageError("--metrics-host needs --metrics-port");
+  return undefined;
+}
+
+/** Whether the nodes are reached with TLS, while other machines reach the proxy without it. */
+function exposesPlaintext({ tls, port, httpPort, host, otherHosts }: ProxyConfig): boolean {
+  return tls !== undefined && (port ?? httpPort) !== undefined &&
+    ![host, ...otherHosts?.hosts ?? []].every(isLoopback);
 }
 
 async function hostsOf(

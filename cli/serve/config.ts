@@ -6,6 +6,7 @@ import { heapLimitBytes, memoryBytes } from "../../src/runtime/memory.ts";
 import { hostOf, isLoopback, parseAddress, PEER_PORT_OFFSET, PORT_MAX } from "../peer_address.ts";
 import { HTTP_PORT_DEFAULT, type ServeSettings } from "./flags.ts";
 import { givenParameters } from "./parameter_flags.ts";
+import { listenerFiles, TLS_FILES, tlsFiles } from "../tls_files.ts";
 import { UsageError } from "../usage_error.ts";
 import { backupConfig } from "./backup_config.ts";
 import { boundAddresses } from "./bind.ts";
@@ -107,8 +108,6 @@ function isPlainRespOff(settings: ServeSettings, isLibrary: boolean): boolean {
   return !isLibrary && Boolean(settings["https-port"] || givenParameters(settings).unixsocket);
 }
 
-const TLS_FILES = ["tls-cert-file", "tls-key-file", "tls-ca-cert-file"] as const;
-
 /** Returns overrides that unset unused TLS files, because Redis starts despite such settings. */
 export function unusedTlsFiles(
   settings: ServeSettings,
@@ -126,7 +125,6 @@ function tlsConfig(settings: ServeSettings): TlsConfig | undefined {
   const port = settings["tls-port"] || "off";
   const httpPort = settings["https-port"] || "off";
   const peers = settings["tls-peers"];
-  const { certFile, keyFile, caFile } = tlsFiles(settings);
   const isForClients = port !== "off" || httpPort !== "off";
   if (!isForClients && peers === "off") {
     const givenFile = TLS_FILES.find((name) => settings[name] !== undefined);
@@ -136,21 +134,14 @@ function tlsConfig(settings: ServeSettings): TlsConfig | undefined {
         "--tls-replication yes",
     );
   }
-  if (certFile === "" || keyFile === "") {
-    throw new UsageError("TLS needs a certificate: set --tls-cert-file and --tls-key-file");
-  }
-  if (peers !== "off" && caFile === "") {
+  const files = listenerFiles(settings, "tls-ca-cert-dir" in givenParameters(settings));
+  if (peers !== "off" && files.caFile === "") {
     throw new UsageError(
       `--tls-peers ${peers} needs --tls-ca-cert-file: the CA that signs the certificates ` +
         "of all nodes",
     );
   }
-  const hasAuthorities = caFile !== "" || "tls-ca-cert-dir" in givenParameters(settings);
-  const authClients = settings["tls-auth-clients"] ?? (hasAuthorities ? "yes" : "no");
-  if (authClients !== "no" && caFile === "") {
-    throw new UsageError(`--tls-auth-clients ${authClients} needs --tls-ca-cert-file`);
-  }
-  return { port, httpPort, certFile, keyFile, caFile, authClients, peers };
+  return { port, httpPort, peers, ...files };
 }
 
 /** Whether replication from a Redis server uses TLS at startup. */
@@ -164,16 +155,6 @@ function sourceTls(settings: ServeSettings): SourceTls {
     throw new UsageError("--tls-cert-file and --tls-key-file must be given together");
   }
   return { certFile, keyFile, caFile };
-}
-
-/** Absolute paths, as the files are read again when the working directory may be gone. */
-function tlsFiles(settings: ServeSettings): SourceTls {
-  const absolute = (file: string | undefined) => file ? resolve(file) : "";
-  return {
-    certFile: absolute(settings["tls-cert-file"]),
-    keyFile: absolute(settings["tls-key-file"]),
-    caFile: absolute(settings["tls-ca-cert-file"]),
-  };
 }
 
 /**

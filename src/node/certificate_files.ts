@@ -23,7 +23,7 @@ import type { CertificateHealth } from "./health/report.ts";
 const RELOAD_MS = 2000;
 
 /** Thrown if the TLS files cannot be used at startup. The message says why. */
-class CertificateError extends Error {
+export class CertificateError extends Error {
   override name = "CertificateError";
 }
 

@@ -1,11 +1,14 @@
 // The HTTP pages that a proxy serves itself instead of relaying them: /health, /ready and /metrics.
 
 import type { Buffer } from "node:buffer";
+import { minOf } from "../base/arrays.ts";
 import { type Bytes, utf8Encode } from "../base/bytes.ts";
 import type { Nodes } from "./nodes.ts";
 import { errorResponse, httpResponse } from "./refusals.ts";
 
 const OWN_REQUEST = /^(GET|HEAD) \/(health|ready|metrics)\/?[ ?]/;
+/** The start of a request that is enough to match `OWN_REQUEST`. */
+export const OWN_REQUEST_BYTES = 16;
 /** A request for /health tries a new connection to each node, if the last try is this old. */
 const VERIFIED_MS = 5000;
 
@@ -18,6 +21,13 @@ export class ProxyCounts {
   dropped = 0;
 }
 
+/** The state of a set of TLS files. */
+export interface CertificateStatus {
+  readonly problems: readonly string[];
+  /** The Unix time of the first expiry, or Infinity. */
+  readonly expiresMs: number;
+}
+
 export interface PageSources {
   readonly nodes: Nodes;
   readonly counts: ProxyCounts;
@@ -26,16 +36,18 @@ export interface PageSources {
   /** Whether a new client would be served. */
   readonly isReady: boolean;
   readonly isDraining: boolean;
-  /** Only with TLS. `expiresMs` is Unix time, or Infinity. */
-  readonly certificates:
-    | { readonly problems: readonly string[]; readonly expiresMs: number }
-    | undefined;
+  /** Those for the nodes and those for the clients, where TLS is used. */
+  readonly certificates: readonly CertificateStatus[];
 }
 
-/** The response if a request is for the proxy's own /health, /ready or /metrics. */
-export function ownResponse(request: Buffer, sources: PageSources): Bytes | undefined {
-  const [, method, page] = OWN_REQUEST.exec(request.toString("latin1", 0, 16)) ?? [];
-  if (page === undefined) return undefined;
+/** The response if a request is for the proxy's own /health, /ready or, if served, /metrics. */
+export function ownResponse(
+  request: Buffer,
+  sources: PageSources,
+  servesMetrics: boolean,
+): Bytes | undefined {
+  const [, method, page] = OWN_REQUEST.exec(request.toString("latin1", 0, OWN_REQUEST_BYTES)) ?? [];
+  if (page === undefined || (page === "metrics" && !servesMetrics)) return undefined;
   const response = responseOf(page, sources);
   return method === "HEAD" ? response.slice(0, response.indexOf("\r\n\r\n") + 4) : response;
 }
@@ -67,7 +79,7 @@ export function problemsOf({ nodes, certificates }: PageSources): string[] {
   return [
     ...tooFew ? [`only ${serving} of ${voters} voters could serve this proxy in a failover`] : [],
     ...relevantNodes.flatMap((node) => nodes.problemOf(node) ?? []),
-    ...certificates?.problems ?? [],
+    ...certificates.flatMap(({ problems }) => problems),
   ];
 }
 
@@ -78,7 +90,7 @@ function countOf(nodes: Nodes["all"]): number {
 
 function metricsOf(sources: PageSources): string {
   const { nodes, counts, clients, heldBytes, certificates } = sources;
-  const expiresMs = certificates?.expiresMs ?? Infinity;
+  const expiresMs = minOf(certificates.map((each) => each.expiresMs), Infinity);
   const bulk = nodes.all.reduce(
     (sum, { connection }) => sum + (connection?.bulkConnections ?? 0),
     0,
@@ -89,7 +101,11 @@ function metricsOf(sources: PageSources): string {
     ["serving_nodes", countOf(nodes.all.filter(({ serves }) => serves)), "Nodes that can serve"],
     ["bulk_connections", bulk, "Further connections to distant nodes, for large values"],
     ["problems", problemsOf(sources).length, "Problems that /health lists"],
-    ["certificate_expiry_timestamp_seconds", expiresMs / 1000, "When --cert or --cacert expires"],
+    [
+      "certificate_expiry_timestamp_seconds",
+      expiresMs / 1000,
+      "When the first certificate expires",
+    ],
     ["connections_total", counts.connections, "Accepted connections"],
     ["moves_total", counts.moves, "Connections that lost their node"],
     [

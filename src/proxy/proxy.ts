@@ -27,7 +27,8 @@ export class ProxyCore implements PageSources {
   readonly nodes: Nodes;
   readonly counts: ProxyCounts = new ProxyCounts();
   isDraining = false;
-  certificates: PageSources["certificates"];
+  hasMetricsPort = false;
+  certificates: PageSources["certificates"] = [];
   readonly #relays = new Set<Relay>();
   readonly #options: RelayOptions & ProxySettings;
   #timer: Timer | undefined;
@@ -59,7 +60,7 @@ export class ProxyCore implements PageSources {
       counts: this.counts,
       handovers: new Handovers(),
       ownResponse: (request) => {
-        const response = ownResponse(request, this);
+        const response = ownResponse(request, this, /* servesMetrics */ !this.hasMetricsPort);
         this.#hasServedHttp ||= response === undefined;
         return response;
       },

@@ -8,8 +8,10 @@ import {
   openClientPort,
   type OtherHosts,
 } from "../listeners/client_port.ts";
+import { CertificateFiles } from "../node/certificate_files.ts";
+import { type MetricsAddress, openMetricsPort } from "./metrics_port.ts";
 import { errorResponse } from "./refusals.ts";
-import { type ProxyCertificates, speaksTls } from "./tls.ts";
+import { listenerStatus, type ProxyCertificates, speaksTls } from "./tls.ts";
 import { nextTurn } from "../runtime/next_turn.ts";
 import { MAXCLIENTS_REACHED } from "../resp/errors.ts";
 import { ConnectionLimit } from "../listeners/connection_limit.ts";
@@ -35,8 +37,11 @@ const UNUSED_MS = 3000;
 const DRAIN_STEP_MS = 100;
 /** How many connections beyond the client limit may be open to receive their error reply. */
 const REFUSED_MAX = 8;
-/** File descriptors reserved for listeners, connections to nodes and refused clients. */
+/** File descriptors reserved for listeners, connections to nodes, probes and refused clients. */
 const SPARE_DESCRIPTORS = 64;
+
+/** The ports with TLS, and their certificate. */
+type ListenerTls = Omit<ConstructorParameters<typeof CertificateFiles>[0], "peers">;
 
 export interface ProxyConfig extends ProxySettings {
   /** Each as HOST:PORT, or as dns:NAME:PORT for all addresses of a name. */
@@ -47,6 +52,8 @@ export interface ProxyConfig extends ProxySettings {
   readonly port?: number;
   readonly httpPort?: number;
   readonly unixSocket?: { readonly path: string; readonly mode: string };
+  readonly listenerTls?: ListenerTls;
+  readonly metrics?: MetricsAddress;
   /** Default: as many as the file descriptors allow. */
   readonly clientsMax?: number;
   /** For the connections to the nodes. */
@@ -64,6 +71,9 @@ export const PROXY_DEFAULTS = {
 export interface RunningProxy {
   readonly port: number | undefined;
   readonly httpPort: number | undefined;
+  readonly tlsPort: number | undefined;
+  readonly httpsPort: number | undefined;
+  readonly metricsPort: number | undefined;
   /**
    * Fails /ready but keeps serving for up to `drainMs`. Then closes each connection between two
    * commands.
@@ -72,10 +82,17 @@ export interface RunningProxy {
 }
 
 /**
- * Starts a proxy. It listens immediately, and requests wait for a node. Rejects with a ListenError.
+ * Starts a proxy. It listens immediately, and requests wait for a node. Rejects with a ListenError
+ * or a CertificateError.
  */
 export async function startProxy(config: ProxyConfig, logger: Logger): Promise<RunningProxy> {
-  const { host, otherHosts, port, httpPort, unixSocket, tls } = config;
+  const { host, otherHosts, port, httpPort, unixSocket, tls, listenerTls, metrics } = config;
+  const ports: ClientPort[] = [];
+  const listenerFiles = listenerTls && new CertificateFiles(
+    { ...listenerTls, peers: "off" },
+    logger,
+    (material) => ports.forEach((each) => each.renew?.(material)),
+  );
   const core = new ProxyCore({
     clock: SYSTEM_CLOCK,
     logger,
@@ -88,7 +105,10 @@ export async function startProxy(config: ProxyConfig, logger: Logger): Promise<R
         KEEP_ALIVE_MS,
       ),
   }, config);
-  core.certificates = tls;
+  core.certificates = [tls, listenerFiles && listenerStatus(listenerFiles)].flatMap((each) =>
+    each ?? []
+  );
+  core.hasMetricsPort = metrics !== undefined;
   const reconnect = () => core.nodes.all.forEach((node) => node.tryNewConnection(/* ageMs */ 0));
   const stopWatching = tls?.watch(logger, reconnect);
   const { names, stop: stopResolving } = resolveNodes(config.nodes, core.nodes, logger);
@@ -97,17 +117,22 @@ export async function startProxy(config: ProxyConfig, logger: Logger): Promise<R
     served: new ConnectionLimit(() => clientsMax),
     refused: new ConnectionLimit(() => REFUSED_MAX),
   };
-  const ports: ClientPort[] = [];
+  const failed = ({ message }: Error) => logger.error("a listener failed", { error: message });
+  const register = (opened: ClientPort): number => {
+    ports.push(opened);
+    return opened.port;
+  };
   const listen = async (
     protocol: "resp" | "http",
-    at: Pick<ClientPortOptions, "port" | "path">,
+    port: number | "off" | undefined,
+    more?: Pick<ClientPortOptions, "path" | "tls">,
   ) => {
-    const failed = ({ message }: Error) => logger.error("a listener failed", { error: message });
-    const opened = await openClientPort({ host, otherHosts, failed, ...at }, {
+    if (port === undefined || port === "off") return undefined;
+    const opened = await openClientPort({ host, otherHosts, port, failed, logger, ...more }, {
       limits,
       accept(socket) {
         const { remoteAddress = "unknown", remotePort = 0 } = socket;
-        const isLocal = at.path !== undefined || isLoopback(remoteAddress);
+        const isLocal = more?.path !== undefined || isLoopback(remoteAddress);
         core.accept(
           socket,
           isLocal
@@ -117,8 +142,7 @@ export async function startProxy(config: ProxyConfig, logger: Logger): Promise<R
       },
       refusal: () => errorResponse(protocol, MAXCLIENTS_REACHED),
     });
-    ports.push(opened);
-    return opened.port;
+    return register(opened);
   };
   const stop = async (drainMs = 0): Promise<void> => {
     core.isDraining = true;
@@ -128,6 +152,7 @@ export async function startProxy(config: ProxyConfig, logger: Logger): Promise<R
       unusedMs = core.mayHaveWorkers ? 0 : unusedMs + DRAIN_STEP_MS;
     }
     stopWatching?.();
+    listenerFiles?.stop();
     stopResolving();
     for (const each of ports.splice(0)) each.close();
     const endMs = SYSTEM_CLOCK.monotonicMs() + STOP_MS;
@@ -138,12 +163,15 @@ export async function startProxy(config: ProxyConfig, logger: Logger): Promise<R
   try {
     if (unixSocket !== undefined) {
       await removeUnusedSocket(unixSocket.path);
-      await listen("resp", { port: 0, path: unixSocket.path });
+      await listen("resp", /* port */ 0, { path: unixSocket.path });
       setSocketMode(unixSocket.path, unixSocket.mode);
     }
     return {
-      port: port === undefined ? undefined : await listen("resp", { port }),
-      httpPort: httpPort === undefined ? undefined : await listen("http", { port: httpPort }),
+      port: await listen("resp", port),
+      httpPort: await listen("http", httpPort),
+      tlsPort: await listen("resp", listenerTls?.port, { tls: listenerFiles?.material }),
+      httpsPort: await listen("http", listenerTls?.httpPort, { tls: listenerFiles?.material }),
+      metricsPort: metrics && register(await openMetricsPort({ ...metrics, failed }, core)),
       stop,
     };
   } catch (error) {

@@ -2,6 +2,7 @@ import { minOf } from "../base/arrays.ts";
 import { SYSTEM_CLOCK } from "../base/clock.ts";
 import { messageOf } from "../base/errors.ts";
 import type { Logger } from "../base/log.ts";
+import type { CertificateFiles } from "../node/certificate_files.ts";
 import { closeAfter } from "../sockets/tcp.ts";
 import {
   certificatesIn,
@@ -14,12 +15,13 @@ import { checkContext, connectTls } from "../sockets/tls.ts";
 import type { TlsClientOptions } from "../sockets/types.ts";
 import type { HostPort } from "../transport/address.ts";
 import { failureOfError } from "./failures.ts";
+import type { CertificateStatus } from "./pages.ts";
 
 const RELOAD_MS = 2000;
 const HANDSHAKE_MS = 5000;
 
-/** The files for a proxy's TLS connections. New contents replace those in use if they load. */
-export class ProxyCertificates {
+/** The files for a proxy's connections to nodes. New contents replace those in use if they load. */
+export class ProxyCertificates implements CertificateStatus {
   options: TlsClientOptions = {};
   readonly #read: () => TlsClientOptions;
   /** The expiry times that apply to the file of each flag. */
@@ -39,12 +41,9 @@ export class ProxyCertificates {
 
   get problems(): readonly string[] {
     const nowMs = SYSTEM_CLOCK.wallMs();
-    return Object.entries(this.#expiries).flatMap(([flag, expiries]) => {
-      const expiry = mostUrgent(expiries, nowMs);
-      if (expiry === undefined || !isExpiring(expiry, nowMs)) return [];
-      const verb = expiry.atMs < nowMs ? "expired" : "expires";
-      return `the certificate of ${flag} ${verb} at ${new Date(expiry.atMs).toISOString()}`;
-    }).concat(this.#rejection ?? []);
+    return Object.entries(this.#expiries).flatMap(([flag, expiries]) =>
+      expiryProblems(flag, mostUrgent(expiries, nowMs))
+    ).concat(this.#rejection ?? []);
   }
 
   /** Reloads the files every few seconds. Returns a function that stops the reloading. */
@@ -56,9 +55,7 @@ export class ProxyCertificates {
         if (contentOf(options) === contentOf(this.options)) return;
         this.#load(options);
       } catch (error) {
-        this.#rejection = `the changed TLS files do not load, and the previous ones stay in use: ${
-          messageOf(error)
-        }`;
+        this.#rejection = rejectionProblem(messageOf(error));
         return;
       }
       logger.info("new TLS certificates loaded");
@@ -75,6 +72,37 @@ export class ProxyCertificates {
     this.#expiries = { "--cert": own, "--cacert": latestAuthority };
     this.options = options;
   }
+}
+
+/** The current state of the files of the proxy's TLS ports. */
+export function listenerStatus(files: CertificateFiles): CertificateStatus {
+  return {
+    get expiresMs() {
+      return files.health.certificateExpiresMs!;
+    },
+    get problems() {
+      const { certificateNoticeMs, certificateAuthority, certificateDefect, certificateRejection } =
+        files.health;
+      const flag = certificateAuthority === undefined ? "--tls-cert-file" : "--tls-ca-cert-file";
+      return [
+        ...expiryProblems(flag, { atMs: this.expiresMs, noticeMs: certificateNoticeMs! }),
+        ...certificateDefect ? [`--tls-cert-file is invalid: ${certificateDefect}`] : [],
+        ...certificateRejection ? [rejectionProblem(certificateRejection)] : [],
+      ];
+    },
+  };
+}
+
+/** One problem if the certificate of a flag has expired or soon will, and otherwise none. */
+function expiryProblems(flag: string, expiry: Expiry | undefined): string[] {
+  const nowMs = SYSTEM_CLOCK.wallMs();
+  if (expiry === undefined || !isExpiring(expiry, nowMs)) return [];
+  const verb = expiry.atMs < nowMs ? "expired" : "expires";
+  return [`the certificate of ${flag} ${verb} at ${new Date(expiry.atMs).toISOString()}`];
+}
+
+function rejectionProblem(reason: string): string {
+  return `the changed TLS files do not load, and the previous ones stay in use: ${reason}`;
 }
 
 function contentOf({ ca, cert, key }: TlsClientOptions): string {

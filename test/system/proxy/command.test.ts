@@ -30,6 +30,8 @@ test.each([
   ["--nodes a:b", "must be HOST:PORT"],
   ["--nodes localhost --request-timeout 5m", "at most 60s"],
   ["--nodes localhost --cacert ca.crt", "need --tls"],
+  ["--nodes localhost --tls-cert-file a.crt", "needs --tls-port"],
+  ["--nodes localhost --tls-port 1 --tls-cert-file none --tls-key-file none", "Cannot use the TLS"],
 ])("balsa proxy %s is refused", async (flags, text) => {
   expect(await balsa("proxy", ...flags.split(" "))).toMatchObject({
     code: 2,

@@ -1,5 +1,6 @@
 import { afterEach, expect, test } from "bun:test";
-import { copyFileSync, writeFileSync } from "node:fs";
+import { randomBytes } from "node:crypto";
+import { copyFileSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { TURNS } from "../../machine.ts";
 import { TestCertificates } from "../cluster/certificates.ts";
@@ -77,6 +78,72 @@ for (const { runtime, title, isMissing } of TURNS) {
     copyFileSync(other.pathOf("ca"), ca);
     await untilHealth(proxy, /"warning".*fails on a certificate/);
     expect(await replyAt(proxy, "INCR", "n")).toBe(1);
+  });
+
+  test.skipIf(isMissing)(`it serves TLS, and its metrics apart: ${title}`, async () => {
+    const { folder } = await TestCertificates.make("127.0.0.1", "localhost");
+    const [cert, key] = ["cert", "key"].map((name) => join(scratchDirectory(), name));
+    const install = (name: string) => {
+      copyFileSync(folder.pathOf(name), cert);
+      copyFileSync(folder.pathOf(name, "key"), key);
+    };
+    install("127.0.0.1");
+    const node = await startBalsa({ args: ["--password=secret"] });
+    const [tlsPort, httpsPort, metricsPort] = [
+      await freePort(),
+      await freePort(),
+      await freePort(),
+    ];
+    const proxy = await startProxy([node.port], [
+      ...[`--tls-port=${tlsPort}`, `--https-port=${httpsPort}`, "--maxclients=4"],
+      ...[`--tls-cert-file=${cert}`, `--tls-key-file=${key}`],
+      ...[`--tls-ca-cert-file=${folder.pathOf("ca")}`],
+      ...[`--metrics-port=${metricsPort}`, "--metrics-host=127.0.0.2"],
+    ], runtime);
+    const own = [folder.pathOf("127.0.0.1"), folder.pathOf("127.0.0.1", "key")];
+    const cli = (...args: string[]) =>
+      balsa(
+        "cli",
+        `--port=${tlsPort}`,
+        "--password=secret",
+        "--tls",
+        "--cacert",
+        folder.pathOf("ca"),
+        ...args,
+      );
+    const certified = [`--cert=${own[0]}`, `--key=${own[1]}`];
+    expect(await cli("INCR", "n")).toMatchObject({ code: 1 });
+    expect((await cli(...certified, "INCR", "n")).output).toMatch(/^(\(integer\) )?1$/m);
+
+    const [ownCert, ownKey, ca] = [...own, folder.pathOf("ca")].map((path) => readFileSync(path));
+    const https = (path: string, body?: string) =>
+      fetch(`https://127.0.0.1:${httpsPort}${path}`, {
+        method: body === undefined ? "GET" : "POST",
+        headers: { Authorization: "Bearer secret", Connection: "close" },
+        body,
+        tls: { cert: ownCert, key: ownKey, ca },
+      } as RequestInit).then((response) => response.text());
+    const large = randomBytes(2_000_000).toString("hex");
+    await https("/set/large", large);
+    expect(await https("/get/large") === `{"result":"${large}"}`).toBe(true);
+    // The clients' ports now lead to the node's metrics, which need a token.
+    expect(await https("/metrics")).toContain("balsa_raft_term");
+    expect((await fetch(`http://127.0.0.1:${proxy.httpPort}/metrics`)).status).toBe(401);
+
+    const page = async (path: string) =>
+      (await fetch(`http://127.0.0.2:${metricsPort}${path}`)).text();
+    expect(await page("/get/n")).toContain("serves only /metrics");
+    await expect(RespClient.open(metricsPort)).rejects.toThrow("ECONNREFUSED");
+    writeFileSync(key, "");
+    await until(async () => /"warning".*do not load/.test(await page("/health")), "the warning");
+    install("localhost");
+    await until(async () => !/do not load/.test(await page("/health")), "the new certificate");
+    expect((await cli("--host=localhost", ...certified, "INCR", "n")).output).toMatch(
+      /^(\(integer\) )?2$/m,
+    );
+    await Promise.all(Array.from({ length: 4 }, () => RespClient.open(proxy.port)));
+    expect(await replyAt(proxy, "PING")).toContain("max number of clients");
+    expect(await page("/metrics")).toMatch(/^balsa_proxy_certificate_expiry_timestamp_seconds \d/m);
   });
 }
 
