@@ -1,4 +1,4 @@
-# Three nodes. First: kubectl create secret generic balsa \
+# Three nodes and two proxies. First: kubectl create secret generic balsa \
 #   --from-literal=password=… --from-literal=cluster-secret=…
 apiVersion: v1
 kind: Service
@@ -117,3 +117,95 @@ spec:
         accessModes: [ReadWriteOnce]
         resources:
           requests: { storage: 10Gi }
+---
+# Applications connect here, and notice no failover.
+apiVersion: v1
+kind: Service
+metadata:
+  name: balsa-proxy
+  labels: { app: balsa-proxy }
+spec:
+  selector: { app: balsa-proxy }
+  ports:
+    - { name: redis, port: 6379 }
+    - { name: http, port: 8080 }
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: balsa-proxy
+spec:
+  maxUnavailable: 1
+  # No proxy is ready while the nodes are down, which must not block the repair of a machine.
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  selector:
+    matchLabels: { app: balsa-proxy }
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: balsa-proxy
+spec:
+  replicas: 2
+  strategy:
+    rollingUpdate: { maxUnavailable: 0, maxSurge: 1 }
+  selector:
+    matchLabels: { app: balsa-proxy }
+  template:
+    metadata:
+      labels: { app: balsa-proxy }
+    spec:
+      enableServiceLinks: false
+      terminationGracePeriodSeconds: 30
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 10001
+        seccompProfile: { type: RuntimeDefault }
+      # A proxy cannot hide the loss of its own machine, so it avoids the machines of nodes and of
+      # other proxies.
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels: { app: balsa-proxy }
+            - weight: 50
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels: { app: balsa }
+      containers:
+        - name: proxy
+          image: balsa
+          command: [balsa]
+          args:
+            - proxy
+            - --nodes=dns:balsa-nodes
+            - --host=*
+            - --http-port=8080
+            - --metrics-port=9121
+            - --drain=20
+          ports:
+            - { name: redis, containerPort: 6379 }
+            - { name: http, containerPort: 8080 }
+            - { name: metrics, containerPort: 9121 }
+          # A failover is shorter than three failures, so new connections wait instead of failing.
+          readinessProbe:
+            httpGet: { path: /ready, port: metrics }
+            periodSeconds: 5
+            timeoutSeconds: 3
+          # Unlike /health, this page does not depend on the nodes.
+          livenessProbe:
+            httpGet: { path: /metrics, port: metrics }
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 6
+          resources:
+            requests: { cpu: 50m, memory: 96Mi }
+            limits: { memory: 512Mi }
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }

@@ -18,6 +18,21 @@ replicas: 3
 # The number of read replicas, behind the Service NAME-read.
 readReplicas: 0
 
+# The proxies behind the Service NAME-proxy, which hide failovers from applications. With several
+# shards there are none.
+proxy:
+  replicas: 2
+  # A stopping proxy serves its clients for up to this long, and then closes their connections.
+  drainSeconds: 20
+  # Flags of balsa proxy, such as { maxclients: 20000 }.
+  config: {}
+  resources:
+    requests: { cpu: 50m, memory: 96Mi }
+    limits: { memory: 512Mi }
+  service:
+    type: ClusterIP
+    annotations: {}
+
 auth:
   # A Secret with both keys below. Without it, the chart creates one.
   existingSecret: ""
@@ -42,7 +57,8 @@ tls:
   # RESP on port 6379 then uses TLS, and HTTPS on 8443 replaces HTTP.
   enabled: false
   # A Secret with tls.crt, tls.key and ca.crt, as cert-manager creates it. The certificate is for
-  # servers and clients, and names the Services and *.NAME-nodes.NAMESPACE.svc.CLUSTERDOMAIN.
+  # servers and clients, and names the Services, including NAME-proxy, and
+  # *.NAME-nodes.NAMESPACE.svc.CLUSTERDOMAIN.
   existingSecret: ""
   # Requires client certificates.
   authClients: false
@@ -89,6 +105,7 @@ jobResources:
   requests: { cpu: 10m, memory: 64Mi }
   limits: { memory: 256Mi }
 
+# The Services that lead directly to the nodes.
 service:
   type: ClusterIP
   annotations: {}
@@ -126,7 +143,7 @@ affinity: {}
 priorityClassName: ""
 
 networkPolicy:
-  # Restricts the peer port to the nodes, and the other ports to these clients.
+  # Restricts the peer port to the nodes, and the other ports of nodes and proxies to these clients.
   enabled: false
   # NetworkPolicy peers, including Prometheus. By default, all pods of the namespace.
   clients:

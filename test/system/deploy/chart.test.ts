@@ -17,6 +17,7 @@ import {
   sleep,
   until,
 } from "../harness.ts";
+import { metricOf, startProxy } from "../proxy/harness.ts";
 import {
   addMachine,
   defineMonitoringKind,
@@ -36,6 +37,7 @@ const EVERYTHING = [
   "backup.to=file:///backups/a,backup.existingClaim=shared,backup.encryptionSecret=key",
   "backup.keep=3d,backup.existingSecret=aws,podLabels.team=a,podAnnotations.note=b",
   "metrics.serviceMonitor.enabled=true,metrics.prometheusRule.enabled=true",
+  "proxy.config.maxclients=20000,proxy.service.type=NodePort",
   "metrics.dashboard.enabled=true,config.maxmemory=2000000000,config.latency-tracking=false",
 ].flatMap((values) => ["--set", values]);
 const SHARDED = [...EVERYTHING, "--set", "shards=3,sentinel.enabled=false"];
@@ -103,7 +105,8 @@ testWithServer("HELM")("the hook's timeout can be set, and has a default for old
 test("the alerts and the dashboard use metrics that exist", () => {
   const names = FAMILIES.map(({ name }) => name);
   for (const file of ["templates/prometheusrule.yaml", "files/dashboard.json"]) {
-    const used = readFileSync(join(CHART, file), "utf8").match(/\bbalsa_\w+/g)!;
+    // The test of the alerts uses the metrics of a real proxy.
+    const used = readFileSync(join(CHART, file), "utf8").match(/\bbalsa_(?!proxy_)\w+/g)!;
     expect(used.filter((name) => !names.includes(name.replace(/_(bucket|count)$/, "")))).toEqual(
       [],
     );
@@ -343,20 +346,21 @@ testWithServer("HELM", "KUBE_APISERVER", "ETCD")(
 );
 
 testWithServer("HELM", "PROMTOOL")(
-  "an alert fires without a cluster, and without pods",
+  "an alert fires without a cluster, without pods, and for a proxy that no node serves",
   async () => {
     const rule = helm(["template", "balsa", CHART, "--set", "metrics.prometheusRule.enabled=true"]);
     const folder = scratchDirectory();
     const { spec } = manifestsOf(rule.output).find(({ kind }) => kind === "PrometheusRule")!;
     writeFileSync(join(folder, "rules"), JSON.stringify(spec));
-    const firing = (page: string, values: string) => {
-      const own = 'namespace="default",job="balsa-nodes"';
-      const samples = [...`up 1\n${page}`.matchAll(/^(\w+)(?:\{(.*)\})? (\S+)$/gm)];
-      const input_series = samples.map(([, name, labels = "", value]) => ({
-        series: `${name}{${own},${labels}}`,
-        values: value + values,
-      }));
-      const promql_expr_test = [{ expr: 'ALERTS{alertstate="firing"}', eval_time: "10m" }];
+    const firing = (pages: Readonly<Record<string, string>>, values: string) => {
+      const input_series = Object.entries(pages).flatMap(([job, page]) =>
+        [...`up 1\n${page}`.matchAll(/^(\w+)(?:\{(.*)\})? (\S+)$/gm)]
+          .map(([, name, labels = "", value]) => ({
+            series: `${name}{namespace="default",job="balsa-${job}",${labels}}`,
+            values: value + values,
+          }))
+      );
+      const promql_expr_test = [{ expr: 'ALERTS{alertstate="firing"}', eval_time: "20m" }];
       const tests = [{ interval: "1m", input_series, promql_expr_test }];
       writeFileSync(join(folder, "test"), JSON.stringify({ rule_files: ["rules"], tests }));
       const { stdout, stderr } = spawnSync(serverPath("PROMTOOL"), [
@@ -364,15 +368,16 @@ testWithServer("HELM", "PROMTOOL")(
         "rules",
         `${folder}/test`,
       ]);
-      return `${stdout}${stderr}`.match(/(?<=alertname=")\w+/g) ?? [];
+      return (`${stdout}${stderr}`.match(/(?<=alertname=")\w+/g) ?? []).sort();
     };
-    const pageOf = async (...flags: string[]) => {
-      const port = await freePort();
+    const pagesOf = async (...flags: string[]) => {
+      const [port, respPort] = [await freePort(), await freePort()];
       const own = [
         `--data=${scratchDirectory()}`,
         `--http-port=${port}`,
-        `--port=${await freePort()}`,
+        `--port=${respPort}`,
       ];
+      const proxy = await startProxy([respPort]);
       const node = launch(
         [...BALSA, "serve", ...own, `--peer-port=${await freePort()}`, ...flags],
         "",
@@ -381,15 +386,22 @@ testWithServer("HELM", "PROMTOOL")(
       const get = (path: string) => fetch(`http://127.0.0.1:${port}${path}`);
       const probe = flags.length === 0 ? "/ready" : "/health";
       await until(() => get(probe).then(({ ok }) => ok, () => false), "the node");
-      const page = await (await get("/metrics")).text();
-      await node.server.kill9();
-      return page;
+      const serving = flags.length === 0 ? 1 : 0;
+      await until(async () => await metricOf(proxy, "serving_nodes") === serving, "the proxy");
+      const pages = {
+        "nodes": await (await get("/metrics")).text(),
+        "proxy-metrics": await (await fetch(`http://127.0.0.1:${proxy.httpPort}/metrics`)).text(),
+      };
+      await Promise.all([node.server.kill9(), proxy.kill9()]);
+      return pages;
     };
-    const healthy = await pageOf();
-    expect(firing(healthy, "x10")).toEqual([]);
-    expect(firing(healthy, "x2 stale")).toEqual(["BalsaNoNodes"]);
-    const waiting = await pageOf(`--join=127.0.0.1:${await freePort()}`);
-    expect(firing(waiting, "x10")).toEqual(["BalsaCriticalProblem"]);
+    const healthy = await pagesOf();
+    expect(firing(healthy, "x20")).toEqual([]);
+    expect(firing(healthy, "x2 stale")).toEqual(["BalsaNoNodes", "BalsaProxyDown"]);
+    const atRisk = healthy["proxy-metrics"].replace(/(?<=^balsa_proxy_problems )0/m, "1");
+    expect(firing({ ...healthy, "proxy-metrics": atRisk }, "x20")).toEqual(["BalsaProxyWarning"]);
+    const waiting = await pagesOf(`--join=127.0.0.1:${await freePort()}`);
+    expect(firing(waiting, "x20")).toEqual(["BalsaCriticalProblem", "BalsaProxyCannotServe"]);
   },
 );
 

@@ -65,6 +65,7 @@ testOnMachines("the manual leads to a cluster with backups, a proxy and an alert
   expect(output).toMatch(/^world$/m);
   expect(output).toContain('{"result":"world"}');
   expect(output).toMatch(/^alert: .*10\.0\.0\.3.*member_down/m);
+  expect(output).toMatch(/^alert: "balsa-proxy on .*only 2 of 3 voters/m);
 }, TIMEOUT_MS + 60_000);
 
 testOnMachines(

@@ -91,3 +91,40 @@ securityContext: {{ toJson .Values.podSecurityContext }}
 nodeSelector: {{ toJson .Values.nodeSelector }}
 tolerations: {{ toJson .Values.tolerations }}
 {{- end -}}
+
+{{/* The number of proxies. They serve only a cluster of one shard. */}}
+{{- define "balsa.proxies" -}}
+{{ ternary 0 (dig "replicas" 2 (.Values.proxy | default dict)) (gt (int .Values.shards) 1) }}
+{{- end -}}
+
+{{/* The Services of the nodes do not select these. */}}
+{{- define "balsa.proxySelector" -}}
+app.kubernetes.io/name: balsa-proxy
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end -}}
+
+{{/* The certificate of the TLS ports of a node or a proxy. */}}
+{{- define "balsa.certificateFlags" -}}
+- --tls-cert-file=/tls/tls.crt
+- --tls-key-file=/tls/tls.key
+- --tls-ca-cert-file=/tls/ca.crt
+- --tls-auth-clients={{ ternary "yes" "no" .Values.tls.authClients }}
+{{- end -}}
+
+{{/* The flags with which a Job or a proxy connects to nodes with TLS. */}}
+{{- define "balsa.clientTlsFlags" -}}
+- --tls
+- --cacert=/tls/ca.crt
+- --cert=/tls/tls.crt
+- --key=/tls/tls.key
+{{- end -}}
+
+{{/* A map of flags as a list of arguments. */}}
+{{- define "balsa.flags" -}}
+{{- range $flag, $value := . }}
+{{- /* JSON has no exponent for large numbers, and YAML reads yes and no as booleans. */}}
+{{- $text := ternary $value (toJson $value) (kindIs "string" $value) }}
+{{- if kindIs "bool" $value }}{{ $text = ternary "yes" "no" $value }}{{ end }}
+- {{ printf "--%s=%s" $flag $text | quote }}
+{{- end }}
+{{- end -}}

@@ -21,10 +21,7 @@ spec: {{- include "balsa.pod" . | nindent 2 }}
         - add-shards
         - --host={{ include "balsa.name" . }}-0.{{ $domain }}
         {{- if .Values.tls.enabled }}
-        - --tls
-        - --cacert=/tls/ca.crt
-        - --cert=/tls/tls.crt
-        - --key=/tls/tls.key
+        {{- include "balsa.clientTlsFlags" . | nindent 8 }}
         {{- end }}
       env:
         - name: BALSA_PASSWORD

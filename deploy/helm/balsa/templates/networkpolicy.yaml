@@ -24,4 +24,23 @@ spec:
         {{- range include "balsa.ports" . | fromYaml }}
         - port: {{ . }}
         {{- end }}
+{{- if include "balsa.proxies" . | int }}
+    - from:
+        - podSelector:
+            matchLabels: {{- include "balsa.proxySelector" . | nindent 14 }}
+      ports: [{ port: 6379 }]
+---
+# Without it, any pod could reach the nodes through a proxy.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ include "balsa.name" . }}-proxy
+  labels: {{- include "balsa.labels" . | nindent 4 }}
+spec:
+  podSelector:
+    matchLabels: {{- include "balsa.proxySelector" . | nindent 6 }}
+  policyTypes: [Ingress]
+  ingress:
+    - from: {{ toJson .Values.networkPolicy.clients }}
+{{- end }}
 {{- end }}

@@ -36,6 +36,27 @@ spec:
           labels: { severity: warning }
           annotations:
             summary: The cluster has a problem. balsa status has the remedy.
+        {{- if include "balsa.proxies" . | int }}
+        {{- $proxies := printf "{namespace=%q,job=\"%s-proxy-metrics\"}" .Release.Namespace (include "balsa.name" .) }}
+        - alert: BalsaProxyDown
+          expr: up{{ $proxies }} == 0 or absent(up{{ $proxies }})
+          for: 1m
+          labels: { severity: critical }
+          annotations:
+            summary: A proxy does not answer, or none is running. Check the proxies' pods.
+        - alert: BalsaProxyCannotServe
+          expr: balsa_proxy_serving_nodes{{ $proxies }} == 0
+          for: 1m
+          labels: { severity: critical }
+          annotations:
+            summary: No node serves a proxy. The proxy's /health has each node's reason.
+        - alert: BalsaProxyWarning
+          expr: balsa_proxy_problems{{ $proxies }} > 0
+          for: 15m
+          labels: { severity: warning }
+          annotations:
+            summary: A proxy may fail later, as in a failover. Its /health has the problem.
+        {{- end }}
         {{- if gt (int .Values.shards) 1 }}
         - alert: BalsaShardDown
           expr: min by (namespace, job, shard) (balsa_shard_up{{ $nodes }}) == 0

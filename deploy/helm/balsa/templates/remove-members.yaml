@@ -30,10 +30,7 @@ spec:
               {{- .Files.Get "files/remove-members.sh" | trim | nindent 14 }}
             - remove-members
             {{- if .Values.tls.enabled }}
-            - --tls
-            - --cacert=/tls/ca.crt
-            - --cert=/tls/tls.crt
-            - --key=/tls/tls.key
+            {{- include "balsa.clientTlsFlags" . | nindent 12 }}
             {{- end }}
           env:
             - { name: NAME, value: {{ $shard.name }} }

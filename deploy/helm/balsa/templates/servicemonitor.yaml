@@ -26,4 +26,19 @@ spec:
         keySecret: { name: {{ $tls.existingSecret }}, key: tls.key }
         {{- end }}
       {{- end }}
+{{- if include "balsa.proxies" . | int }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+metadata:
+  name: {{ include "balsa.name" . }}-proxy
+  labels: {{- include "balsa.labels" . | nindent 4 }}
+    {{- with .Values.metrics.serviceMonitor.labels }}{{ toYaml . | nindent 4 }}{{ end }}
+spec:
+  selector:
+    matchLabels: {{- include "balsa.selector" . | nindent 6 }}
+      app.kubernetes.io/component: proxy-metrics
+  endpoints:
+    - { port: metrics, path: /metrics, interval: {{ .Values.metrics.serviceMonitor.interval }} }
+{{- end }}
 {{- end }}

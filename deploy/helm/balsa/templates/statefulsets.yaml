@@ -102,10 +102,7 @@ spec:
             {{- if $tls.authClients }}
             - --plain-http=probes
             {{- end }}
-            - --tls-cert-file=/tls/tls.crt
-            - --tls-key-file=/tls/tls.key
-            - --tls-ca-cert-file=/tls/ca.crt
-            - --tls-auth-clients={{ ternary "yes" "no" $tls.authClients }}
+            {{- include "balsa.certificateFlags" . | nindent 12 }}
             - --tls-peers={{ $tls.peers }}
             {{- end }}
             {{- if $backup.to }}
@@ -118,12 +115,7 @@ spec:
             - --backup-key-file=/backup-key/key
             {{- end }}
             {{- end }}
-            {{- range $flag, $value := .Values.config }}
-            {{- /* JSON has no exponent for large numbers, and YAML reads yes and no as booleans. */}}
-            {{- $text := ternary $value (toJson $value) (kindIs "string" $value) }}
-            {{- if kindIs "bool" $value }}{{ $text = ternary "yes" "no" $value }}{{ end }}
-            - {{ printf "--%s=%s" $flag $text | quote }}
-            {{- end }}
+            {{- include "balsa.flags" .Values.config | nindent 12 }}
           env:
             - name: POD
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
