@@ -5,9 +5,12 @@ import { descriptorLimit, listenBacklog, openDescriptors } from "../runtime/desc
 import { RUNTIME_NAME } from "../runtime/runtime.ts";
 import type { MemoryBudget } from "../server/memory/budget.ts";
 import type { RepeatedLines } from "../base/repeated_lines.ts";
+import { LOG_DESCRIPTORS_MAX } from "../storage/log/rotation.ts";
 
 /** The assumed number of open descriptors, if the system does not report it. */
 const OPEN_DEFAULT = 40;
+/** The least that a node reserves: for its log, and for its other files, threads and peers. */
+const RESERVED_MIN = LOG_DESCRIPTORS_MAX + 48;
 /** The share of all clients that one protocol may take, so that the other remains usable. */
 const PROTOCOL_SHARE = 3 / 4;
 /** A node serves this many clients even if the reserves do not fit. */
@@ -45,7 +48,7 @@ export class DescriptorBudget {
     const fractionOfLimit = (divisor: number, min: number, max: number) =>
       Math.min(Math.max(Math.floor(limit / divisor), min), max);
     // Deno 2.9.6 takes a descriptor for each connection that waits at a port.
-    const reservedForNode = open + fractionOfLimit(8, 56, 256) +
+    const reservedForNode = open + fractionOfLimit(8, RESERVED_MIN, 256) +
       (RUNTIME_NAME === "deno" ? listenBacklog() : 0);
     const refused = fractionOfLimit(64, 4, 128);
     this.#limit = limit;

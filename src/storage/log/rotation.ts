@@ -20,6 +20,12 @@ import type { Preparation } from "./types.ts";
 
 /** With this many databases in use, the active one grows beyond its target size. */
 export const DATABASES_MAX = 16;
+/**
+ * The most file descriptors that a log keeps. A database has those of its three files. The
+ * LogWriter's connection adds two, which can outlast the connection: SQLite closes no descriptor of
+ * a file on which the process has a lock, and keeps it for the next connection.
+ */
+export const LOG_DESCRIPTORS_MAX: number = 5 * DATABASES_MAX;
 /** A -wal file of small appends gets a checkpoint at this fraction of the database's size. */
 const CHECKPOINT_SHARE = 3 / 4;
 /** The estimated number of pages that a commit writes besides those that its rows fill. */

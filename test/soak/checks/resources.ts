@@ -1,5 +1,8 @@
 // Memory and descriptors of the servers.
 import { readdirSync, readFileSync } from "node:fs";
+import { basename } from "node:path";
+import { DATABASES_MAX, LOG_DESCRIPTORS_MAX } from "../../../src/storage/log/rotation.ts";
+import { descriptorTargets } from "../../descriptors.ts";
 import { sleep } from "../../system/harness.ts";
 import type { Machine } from "../machine.ts";
 import { lastingProblem, type Run } from "../run.ts";
@@ -10,8 +13,10 @@ const SETTLE_MS = 30_000;
 const WINDOW_MS = 45_000;
 /** Garbage alone can grow for minutes. */
 const WINDOWS_MAX = 7;
-/** Threads and connections that start on demand keep some. */
-const MORE_DESCRIPTORS_MAX = 40;
+/** Threads and connections that start on demand keep up to this many of a kind. */
+const MORE_DESCRIPTORS_MAX = 24;
+/** A proxy closes its bulk connections a minute after their last use, by a clock that may lag. */
+const RELEASE_MS = 90_000;
 
 /** `stepMax`: by how much the lowest value of a window may exceed that of the one before. */
 const RESOURCES = [
@@ -63,15 +68,30 @@ export async function expectLevel(run: Run): Promise<void> {
   }
 }
 
+/** The log's files are counted apart, because their number follows the size of the log. */
+function kindOf(target: string): string {
+  if (target.startsWith("socket:")) return "sockets";
+  return /\/log(-\d+)?\.db(-wal|-shm)?$/.test(target) ? "files of the log" : "other descriptors";
+}
+
 /** Counts the descriptors before any load, and returns the check for when all clients have left. */
 export function watchDescriptors({ cluster, journal }: Run): () => Promise<void> {
-  const counts = cluster.machines.map((machine) => ({ machine, before: descriptorsOf(machine) }));
+  const byKind = ({ pid }: Machine) => Object.groupBy(descriptorTargets(pid), kindOf);
+  const machines = cluster.machines.map((machine) => ({ machine, before: byKind(machine) }));
   return async () => {
-    for (const { machine, before } of counts) {
-      const problem = await lastingProblem(60_000, () => {
-        const count = descriptorsOf(machine);
-        if (count <= before + MORE_DESCRIPTORS_MAX) return undefined;
-        return `${machine.name} has ${count} descriptors without clients, and began with ${before}`;
+    for (const { machine, before } of machines) {
+      const problem = await lastingProblem(RELEASE_MS, () => {
+        for (const [kind, targets = []] of Object.entries(byKind(machine))) {
+          const first = before[kind]?.length ?? 0;
+          const databases = new Set(targets.filter((each) => each.endsWith(".db"))).size;
+          const max = kind === "files of the log"
+            ? databases * LOG_DESCRIPTORS_MAX / DATABASES_MAX
+            : first + MORE_DESCRIPTORS_MAX;
+          if (targets.length <= max) continue;
+          const names = targets.map((each) => basename(each)).sort().join(" ");
+          return `${machine.name} has ${targets.length} ${kind} without clients, and began with ${first}: ${names}`;
+        }
+        return undefined;
       });
       if (problem !== undefined) journal.fail("resources", problem);
     }

@@ -3,12 +3,13 @@ import { afterAll, expect, test } from "bun:test";
 import { readdirSync, readFileSync } from "node:fs";
 import { connect, type Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
+import { LOG_DESCRIPTORS_MAX } from "../../../src/storage/log/rotation.ts";
 import { TURNS } from "../../machine.ts";
 import { TestCertificates } from "../cluster/certificates.ts";
 import { cleanupAll, freePort, startBalsa, until } from "../harness.ts";
 import { RespClient, textOf } from "../resp_client.ts";
 
-const LIMIT = 200;
+const LIMIT = 256;
 const FULL = "-ERR max number of clients reached\r\n";
 
 afterAll(cleanupAll);
@@ -84,7 +85,9 @@ for (const { runtime, isMissing, title } of TURNS) {
     expect(await client.command("SET", "k", "v")).toBe("OK");
     expect(await client.command("SAVE")).toBe("OK");
     expect(await client.command("RAFT.BACKUP")).toBeArray();
-    expect(readdirSync(`/proc/${server.pid}/fd`).length).toBeLessThan(LIMIT - 20);
+    expect(readdirSync(`/proc/${server.pid}/fd`).length).toBeLessThan(
+      LIMIT - 20 - LOG_DESCRIPTORS_MAX,
+    );
     await until(() => silent.every((each) => each.readableEnded || each.destroyed), "the timeout");
 
     for (const socket of [...held, ...silent]) socket.destroy();
