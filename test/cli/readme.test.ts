@@ -58,7 +58,9 @@ describe("the documentation", () => {
   });
 
   test("its alerts use only metrics that exist", () => {
-    const names = new Set(FAMILIES.map(({ name }) => name));
+    const ofProxy = page("docs/proxy.md").split("`balsa_proxy_…`")[1].split("\n\n")[0]
+      .match(/(?<=`)\w+(?=`)/g)!.map((suffix) => `balsa_proxy_${suffix}`);
+    const names = new Set([...FAMILIES.map(({ name }) => name), ...ofProxy]);
     const used = page("docs/metrics.md").match(/\bbalsa_\w+/g) ?? [];
     expect(used.filter((name) => !names.has(name.replace(/_(bucket|count|sum)$/, "")))).toEqual([]);
   });

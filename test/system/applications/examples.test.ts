@@ -4,7 +4,7 @@ import { spawnSync } from "node:child_process";
 import { readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { testWhere, testWith } from "../../machine.ts";
-import { cleanupAll, ROOT, scratchDirectory } from "../harness.ts";
+import { cleanupAll, freePort, ROOT, scratchDirectory } from "../harness.ts";
 import { ManualCluster } from "../manual_cluster.ts";
 import { startProxy } from "../proxy/harness.ts";
 import {
@@ -52,7 +52,14 @@ test.each(["clients", "proxy", "jobs"])("the proxy commands of %s.md", async (na
   const commands = [...page.matchAll(/^balsa proxy --nodes \S+(.*)/gm)];
   expect(commands).not.toBeEmpty();
   for (const [, rest] of commands) {
-    const flags = rest.replace("ca.pem", cluster.caFile).match(/\S+/g) ?? [];
+    const flags = rest.replace("ca.pem", cluster.caFile)
+      .replaceAll(
+        /proxy\.(pem|key)/g,
+        join(cluster.directory, `certs/127.0.0.1-${cluster.nodes[0].port}.$1`),
+      )
+      .replace("'*'", "127.0.0.1")
+      .replace("6379", `${await freePort()}`).replace("8443", `${await freePort()}`)
+      .match(/\S+/g) ?? [];
     const proxy = await startProxy(cluster.nodes.map(({ port }) => port), flags);
     const client = await cluster.connect(proxy);
     expect(await client.command("SET", "page", name)).toBe("OK");
