@@ -301,4 +301,6 @@ export const SINCE = {
   secondClusters: 14,
   /** A proxy keeps the watched keys of its clients, and any node can restore them. */
   movedWatches: 14,
+  /** Announced pops are released before their node is dropped. Releases may name ranges. */
+  deliveryNotices: 14,
 } as const;

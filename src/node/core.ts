@@ -401,6 +401,7 @@ export class NodeCore {
       snapshots,
       node,
       peers: router,
+      deliveredFile: storage.deliveredFile,
       shardLinks: this.cluster.shardLinks,
       flags: config,
       peerAddress: this.cluster.address,

@@ -66,6 +66,8 @@ export interface ConnectionsOptions extends Omit<LoopOptions, "node" | "schedule
   /** The position of the entry that is being applied. */
   readonly position: () => number;
   readonly whenReached: TransactionsOptions["whenReached"];
+  readonly isAway: OwnPopsOptions["isAway"];
+  readonly notices: OwnPopsOptions["notices"];
   readonly touches: Touches;
   readonly replay: ReplayState;
   readonly waiters: Waiters;
@@ -114,7 +116,7 @@ export class Connections {
 
   /** Builds each part after its dependencies. A callback may refer to a later part. */
   constructor(options: ConnectionsOptions) {
-    const { identity, clock, peers, schedule, submit, runStep, metadata } = options;
+    const { clock, peers, schedule, submit, runStep, metadata } = options;
     const { sessions } = this;
     this.limits = options.limits;
     this.#rulesChanged = options.rulesChanged;
@@ -147,7 +149,7 @@ export class Connections {
       this.#sendWithoutAdmission(options, argv, durability);
     this.migrations = new Migrations({ clock, submit });
     this.transactions = this.#makeTransactions(options);
-    this.pops = new OwnPops({ clock, identity, held: metadata.held, send });
+    this.pops = new OwnPops({ ...options, held: metadata.held, send });
     const table = metadata.proxySessions;
     this.ownProxySessions = new OwnProxySessions({ clock, runStep, table, settings, send });
     this.blocking = new Blocking({

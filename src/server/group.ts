@@ -54,6 +54,8 @@ import { GroupPeers } from "./group_peers.ts";
 import { LeaderWork } from "./leader_work.ts";
 import { type KeyMetrics, keyMetricsOf } from "./metrics/key_metrics.ts";
 import type { GroupOptions } from "./options.ts";
+import { isSoleVoter } from "../raft/quorum.ts";
+import type { DeliveryNotices } from "./features/pops/delivery_notices.ts";
 import type { HeldPops } from "./features/pops/held_pops.ts";
 import { popDeliveryOf } from "./features/pops/mode.ts";
 import { AppliedWaiters } from "./reads/applied_waiters.ts";
@@ -79,6 +81,7 @@ export interface RaftGroupOptions extends GroupOptions {
   /** Reports each change of a key to its listeners. */
   readonly touches: Touches;
   readonly waiters: Waiters;
+  readonly notices: DeliveryNotices;
   readonly clients: GroupClients;
 }
 
@@ -192,7 +195,10 @@ export class RaftGroup {
     this.levels = new DefaultLevels(config, metadata);
     this.memoryDurability = buildMemoryDurability(this, options);
     this.absence = buildAbsence(this, options);
-    loopTime.onPause = (fromMs, nowMs) => this.absence.recordPause(fromMs, nowMs);
+    loopTime.onPause = (fromMs, nowMs) => {
+      this.absence.recordPause(fromMs, nowMs);
+      if (this.mayBeDropped) options.clients.pops.onPause(nowMs);
+    };
     this.quarantines = new Quarantines(
       options.peers,
       () => this.absence.recordReportedAbsence(clock.monotonicMs()),
@@ -210,7 +216,7 @@ export class RaftGroup {
     const ownBytes = options.commandMemoryBytes;
     const { settings, held } = metadata;
     this.commandLimit = new CommandLimit({ raft, config, settings, self, ownBytes });
-    this.waiterDrops = new WaiterDrops({ raft, writes, identity, schedule }, waiters, held);
+    this.waiterDrops = new WaiterDrops({ ...options, writes, schedule }, waiters, held);
     this.dataLimits = new DataLimits(ops, config, metadata);
     this.useReports = new UseReports({ ops, link });
     const leaderWork = this.#leaderWork = new LeaderWork(this, options, prng);
@@ -308,6 +314,11 @@ export class RaftGroup {
   /** Whether the cluster has another member, or another shard. */
   get hasOtherNodes(): boolean {
     return memberIds(this.raft.configuration).length > 1 || this.ops.shards.isSharded;
+  }
+
+  /** Whether another node can lead, and so drop this node's blocked commands and held elements. */
+  get mayBeDropped(): boolean {
+    return !isSoleVoter(this.raft.configuration, this.identity.nodeId);
   }
 
   /** This node's role in the Raft group. */

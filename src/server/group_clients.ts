@@ -11,6 +11,7 @@ import type { UnreadReplies } from "./clients/unread_replies.ts";
 import { NO_LEADER_IN_TIME, NO_MEMORY_IN_TIME, NOT_APPLIED_IN_TIME, OVERLOADED } from "./errors.ts";
 import type { Loop } from "./loop.ts";
 import { INPUT_FACTOR } from "./memory/budget.ts";
+import type { OwnPops } from "./features/pops/own_pops.ts";
 import type { LocalPops } from "./features/pops/pop_commands.ts";
 import type { Notifications } from "./features/pubsub/notifications.ts";
 
@@ -19,8 +20,8 @@ import type { Notifications } from "./features/pubsub/notifications.ts";
  * Members that the parts of the group take as callbacks are arrow functions.
  */
 export class GroupClients {
-  readonly blocking: LocalBlocking & Pick<Blocking, "waitsInSnapshot">;
-  readonly pops: LocalPops;
+  readonly blocking: LocalBlocking & Pick<Blocking, "waitsInSnapshot" | "count">;
+  readonly pops: LocalPops & Pick<OwnPops, "onPause" | "onReturn">;
   readonly notifications: Notifications;
   readonly ownMessages: OwnMessages;
   readonly unread: UnreadReplies;

@@ -47,6 +47,7 @@ export function buildAbsence(group: RaftGroup, options: RaftGroupOptions): Absen
     onReturn: () => {
       const commands = group.writes.withdraw();
       if (commands > 0) logger.warn("withdrew commands of clients that have left", { commands });
+      if (!group.writes.isIdle || clients.blocking.count > 0) clients.pops.onReturn();
       if (group.quarantines.confirm()) group.writes.outbox.resend();
       scheduler.schedule();
     },

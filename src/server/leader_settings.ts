@@ -4,7 +4,7 @@ import type { ConfigStore } from "../commands/config/store.ts";
 import { COMMAND_MEMORY_IN_EFFECT } from "../commands/memory_limit.ts";
 import { RENAMED_IN_EFFECT, type RenamedCommands, renamedText } from "../commands/renamed.ts";
 import { DATABASES_IN_EFFECT, type SettingsTable } from "../storage/metadata/settings.ts";
-import { POP_DELIVERY_DEFAULT, POP_DELIVERY_OF_LEADER } from "./features/pops/mode.ts";
+import { POP_DELIVERY_OF_LEADER, POP_DELIVERY_UNLOGGED } from "./features/pops/mode.ts";
 import type { CommandLimit } from "./writes/command_limit.ts";
 import type { Writes } from "./writes/writes.ts";
 
@@ -58,10 +58,13 @@ export class LeaderSettings {
   /** Proposes the values that the log does not have. Returns false if the call must be repeated. */
   propose(): boolean {
     if (!this.#isDue) return true;
-    for (const [name, value] of this.#changes()) {
-      if (!this.#options.writes.proposeOwn([SETTINGS_NAME, name, value])) return false;
-      this.#proposed.set(name, value);
+    const changes = this.#changes();
+    if (
+      changes.length > 0 && !this.#options.writes.proposeOwn([SETTINGS_NAME, ...changes.flat()])
+    ) {
+      return false;
     }
+    for (const [name, value] of changes) this.#proposed.set(name, value);
     // An unapplied entry of an earlier leader may still change a value, so compare again later.
     this.#isDue = this.#options.isBehind();
     return true;
@@ -85,7 +88,7 @@ export class LeaderSettings {
       (count) => Math.max(+count, databases),
     );
     compare(RENAMED_IN_EFFECT, "", () => renamedText(renamedCommands));
-    compare(POP_DELIVERY_OF_LEADER, POP_DELIVERY_DEFAULT, () => config.text("pop-delivery"));
+    compare(POP_DELIVERY_OF_LEADER, POP_DELIVERY_UNLOGGED, () => config.text("pop-delivery"));
     return changes;
   }
 }

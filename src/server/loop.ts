@@ -6,6 +6,7 @@ import type { Session } from "./clients/session.ts";
 import { Touches } from "./clients/touches.ts";
 import { Connections } from "./connections.ts";
 import { MaxmemoryRule } from "./features/eviction/maxmemory_rule.ts";
+import { DeliveryNotices } from "./features/pops/delivery_notices.ts";
 import { RaftGroup } from "./group.ts";
 import { GroupClients } from "./group_clients.ts";
 import type { LoopOptions } from "./options.ts";
@@ -52,6 +53,8 @@ export class Loop {
     const runStep: RunStep = (command, argv) => this.server.runStep(command, argv);
     const memoryBytes = () => this.group.commandLimit.bytes;
     const node = (session: Session) => session.tenant.viewOf(options.node());
+    const leadership = () => this.group.leadership;
+    const notices = new DeliveryNotices({ ...options, identity, leadership });
 
     const connections = this.connections = new Connections({
       ...options,
@@ -64,6 +67,8 @@ export class Loop {
       rulesChanged,
       hasLease: () => this.group.reads.hasLease(),
       position: () => this.group.seenPosition,
+      isAway: () => this.group.absence.isAway && this.group.mayBeDropped,
+      notices,
       whenReached: (position) => this.group.whenReached(position),
       submit,
       runStep,
@@ -83,6 +88,7 @@ export class Loop {
       scheduler,
       touches,
       waiters,
+      notices,
       clients,
     });
     const shards = this.shards = new Shards({ ...options, rulesChanged, connections, group });
@@ -135,7 +141,7 @@ export class Loop {
 
   /** Sends the output of a turn, and resumes the clients that have waited for it. */
   #serveClients(): void {
-    const { answers, tracking } = this.connections;
+    const { answers, tracking, pops } = this.connections;
     const startMs = this.#turnStartMs ?? this.#clock.monotonicMs();
     this.#turnStartMs = undefined;
     tracking.flush();
@@ -143,7 +149,10 @@ export class Loop {
     this.server.admission.pacing.endTurn();
     this.server.admission.requestMemory.update();
     this.tenants.endTurn();
+    const hasPops = !pops.isEmpty;
+    if (hasPops) pops.beforeOutput();
     answers.flush();
+    if (hasPops) pops.afterOutput();
     this.connections.budget.relieve();
     answers.metrics.countTurn(this.#clock.monotonicMs() - startMs);
     this.group.loopTime.endIteration();

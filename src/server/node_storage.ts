@@ -20,6 +20,7 @@ import type { WorkLimits } from "../storage/keys/state_store.ts";
 import { openRaftLog, type RaftLog } from "../storage/log/raft_log.ts";
 import { type LogWriterMode, RUNS_KEPT } from "../storage/log/types.ts";
 import type { LogWriter } from "../storage/log/types.ts";
+import { DeliveredFile } from "../storage/delivered_file.ts";
 import { logWitnessFile } from "../storage/log/witness.ts";
 import { FileLoader } from "../storage/misses/file_loader.ts";
 import type { PageLoader } from "../storage/misses/types.ts";
@@ -67,6 +68,7 @@ export interface NodeStorage {
   /** Makes snapshots of this node's own state. */
   readonly maker: SnapshotMaker;
   readonly reserve: DiskReserve;
+  readonly deliveredFile: DeliveredFile;
   /** Resolves once everything committed in state.db survives a power loss, not only a crash. */
   syncState(): Promise<void>;
   readonly faults: StorageFaults;
@@ -316,8 +318,10 @@ function assemble(
     file.close();
     loader?.close();
   };
+  const deliveredFile = new DeliveredFile(disk, directory.path);
   return {
     ...parts,
+    deliveredFile,
     rdb,
     maker,
     directory,
@@ -344,6 +348,7 @@ function assemble(
     },
     stateBytes: () => (disk.size(statePath) ?? 0) + (disk.size(`${statePath}-wal`) ?? 0),
     async close() {
+      deliveredFile.close();
       maker.stop();
       await stopReaders();
       await ops.close();
@@ -353,6 +358,7 @@ function assemble(
       directory.close();
     },
     async abandon() {
+      deliveredFile.close();
       maker.stop();
       await stopReaders();
       // The threads may report the same damage again.

@@ -1,4 +1,5 @@
 import type { Deadlines } from "../base/deadlines.ts";
+import type { DeliveredFile } from "../storage/delivered_file.ts";
 import type { RaftLog } from "../storage/log/raft_log.ts";
 import type { PasswordAlias } from "./features/access_control/access_control.ts";
 import type { RenamedCommands } from "../commands/renamed.ts";
@@ -72,6 +73,7 @@ export interface GroupOptions {
 export interface LoopOptions extends GroupOptions {
   /** Follows `config`. */
   readonly limits: Limits;
+  readonly deliveredFile: Pick<DeliveredFile, "read" | "write">;
   readonly shardLinks: ShardLinks;
   readonly flags: ShardFlags;
   /** Where other nodes reach this one. After an address change, the Raft configuration lags. */

@@ -9,6 +9,7 @@ import type { Workload } from "./clients/workload.ts";
 import { outvoteLostWrite } from "./verification.ts";
 import type { World } from "./world.ts";
 import { type AbsenceKind, ABSENCES, failOverFromNode } from "./absences.ts";
+import { failAmidJobs } from "./workers.ts";
 import { failBehindProxy } from "./proxy_faults.ts";
 
 /** What the checks at the end of a run need of the simulation. */
@@ -81,7 +82,9 @@ export class Acceptance {
     if (this.#selects("outvoted write", 0.3) && !await this.#loseWrite()) return;
     if (!await this.#handOver()) return;
     if (!await this.#handOverAmidWrites()) return;
-    if (this.#selects("waiting clients", 0.5) && !await this.#stayBlocked()) return;
+    if (this.#selects("waiting clients", 0.5)) {
+      if (!await this.#failAmidJobs() || !await this.#stayBlocked()) return;
+    }
     if (this.#selects("lost leader", 0.5) && !await this.#loseLeader()) return;
     for (const kind of ABSENCES) {
       if (this.#selects(kind, 0.15) && !await this.#failOverFromVoter(kind)) return;
@@ -122,6 +125,16 @@ export class Acceptance {
     if (voters.length < 3) return true;
     const nodes = [...new Set([this.#anyVoter()!, ...voters])];
     return await failOverFromNode(this.#options, kind, nodes) && await this.#awaitStableVoters();
+  }
+
+  async #failAmidJobs(): Promise<boolean> {
+    // Skip this with eviction, which deletes jobs.
+    if (this.#options.world.evicts) return true;
+    await this.#converge();
+    const voters = this.#runningVoters;
+    if (voters.length < 3) return true;
+    const nodes = [...new Set([this.#anyVoter()!, ...voters])];
+    return await failAmidJobs(this.#options, nodes) && await this.#awaitStableVoters();
   }
 
   async #failBehindProxy(): Promise<boolean> {

@@ -62,7 +62,7 @@ export interface DataDirectory {
 /** The files that a node writes, in a safe order for deletion. */
 const NODE_FILES = [
   /^(members|verify)\.json$/,
-  /^witness$/,
+  /^(witness|delivered)$/,
   /^state\.db/,
   /^snapshots$/,
   /^restored-keys/,
@@ -75,7 +75,7 @@ const NODE_FILES = [
 const BALSA_FILES = [
   /^(state|log(-\d+)?|lock)\.db/,
   /^(founding|settings|declared_users|members|verify|damage|keys|clusters)\.json/,
-  /^(snapshots|backups|damaged|reserve|format|witness)$/,
+  /^(snapshots|backups|damaged|reserve|format|witness|delivered)$/,
 ];
 
 /** Deletes all files that a node wrote, so the directory is like new. No process may use it. */

@@ -84,6 +84,7 @@ beforeEach(() => {
   deadlines = new Deadlines({ clock, fatal });
   loop = new Loop({
     peerAddress: "",
+    deliveredFile: { read: () => undefined, write() {} },
     flags: {},
     shardLinks: {
       serve() {},

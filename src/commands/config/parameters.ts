@@ -108,7 +108,7 @@ export const CONFIG_PARAMETERS: readonly ConfigParameter[] = [
   { name: "search-max-search-results", value: "10000", type: integer(0n, 1_000_000n) },
   { name: "durability", value: "disk", type: choice("disk", "memory") },
   { name: "consistency", value: "linearizable", type: choice("linearizable", "lease") },
-  { name: "pop-delivery", value: "at-most-once", type: choice("at-most-once", "at-least-once") },
+  { name: "pop-delivery", value: "at-least-once", type: choice("at-most-once", "at-least-once") },
   { name: "verify-interval", value: "86400", type: integer(0n, 2n ** 31n - 1n) },
   { name: "verify-rate", value: "4mb", type: memory(64n * 1024n, LONG_MAX) },
   { name: "latency-monitor-threshold", value: "0", type: integer(0n, LONG_MAX) },

@@ -259,14 +259,15 @@ export class HttpConnection implements ClientConnection {
   }
 
   popReceiver(): PopReceiver {
-    return this.#pops ??= new UnconfirmedPops(
-      SYSTEM_CLOCK,
-      () => this.#socket.writableLength === 0 ? this.#responseCount : 0,
-    );
+    return this.#pops ??= new UnconfirmedPops(SYSTEM_CLOCK, {
+      written: () => this.#socket.writableLength === 0 ? this.#responseCount : 0,
+      abort: () => this.#socket.destroy(),
+    });
   }
 
   #onResponseSent(): void {
     this.#responseCount++;
+    this.#pops?.onWritten();
     this.#receivedBytes = 0;
     this.#proxied?.onResponseEnd(this.#reader.heldBytes, this.#isLastResponse);
     this.#request = undefined;

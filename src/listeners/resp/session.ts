@@ -336,6 +336,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
 
   override flush(): void {
     this.#sendTurnOutput();
+    this.#pops?.onWritten();
     if (this.#queue.messageBytes > 0) this.#queue.writeMessages();
     if (this.#input.isPaused) this.#input.throttle();
     this.#endIfDone();
@@ -345,10 +346,10 @@ export class RespSession extends Session implements ClientConnection, MessageRea
   }
 
   popReceiver(): PopReceiver {
-    return this.#pops ??= new UnconfirmedPops(
-      SYSTEM_CLOCK,
-      () => this.traffic.bytesOut - this.#queue.bytes - this.#socket.writableLength,
-    );
+    return this.#pops ??= new UnconfirmedPops(SYSTEM_CLOCK, {
+      written: () => this.traffic.bytesOut - this.#queue.bytes - this.#socket.writableLength,
+      abort: () => this.close(/* now */ true),
+    });
   }
 
   override reset(): void {

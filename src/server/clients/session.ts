@@ -91,6 +91,8 @@ export interface PopReceiver {
   add(settle: SettlePop): void;
   /** Call when that reply was replaced by an error. Its elements are put back. */
   replyLost(): void;
+  /** Puts back the elements of all unwritten replies, and closes the connection. */
+  abort(): void;
 }
 
 /** The connection on which a client waits. Over HTTP, it carries a series of sessions. */

@@ -1,7 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { Prng } from "../../base/prng.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
-import { type ClientConnection, Session } from "../../server/clients/session.ts";
+import { type ClientConnection, type PopReceiver, Session } from "../../server/clients/session.ts";
 import type { SimNode } from "../nodes/node.ts";
 import type { World } from "../world.ts";
 import { FREE_DBS } from "../oracle/free_databases.ts";
@@ -32,7 +32,7 @@ export class ImpatientClient {
   readonly #options: ImpatientOptions;
   readonly #key: Bytes;
   #failedAttempts = 0;
-  #connection: Connection | undefined;
+  #connection: SimpleConnection | undefined;
 
   constructor(options: ImpatientOptions) {
     this.#options = options;
@@ -54,7 +54,7 @@ export class ImpatientClient {
       world.scheduler.after(1 + random.next() * THINK_MS_MAX, () => this.#send());
     };
     if (this.#connection === undefined && (!node.server || node.group?.isDraining)) return end();
-    this.#connection ??= new Connection(world, node);
+    this.#connection ??= new SimpleConnection(world, node);
     this.#connection.send(["SET", this.#key, `${this.acknowledged + 1}`, "GET"], end);
     world.scheduler.after(timeoutMs, () => end());
   }
@@ -78,7 +78,7 @@ export class ImpatientClient {
 }
 
 /** A connection with one request at a time. */
-class Connection extends Session implements ClientConnection {
+export class SimpleConnection extends Session implements ClientConnection {
   readonly queryBufferBytes = 0;
   readonly outputBufferBytes = 0;
   readonly outputBlocked = false;
@@ -107,7 +107,9 @@ class Connection extends Session implements ClientConnection {
     return this.inputEnded || this.closed;
   }
 
-  popReceiver(): undefined {}
+  popReceiver(): PopReceiver | undefined {
+    return undefined;
+  }
 
   send(argv: readonly Bytes[], onEnd: (reply?: Reply) => void): void {
     if (this.closed) return onEnd();
@@ -126,6 +128,11 @@ class Connection extends Session implements ClientConnection {
         this.flush();
       })
     );
+  }
+
+  /** The client resets the connection. */
+  abort(): void {
+    this.#process.enter(() => this.close());
   }
 
   deliver(reply: Reply): void {

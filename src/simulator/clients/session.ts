@@ -167,7 +167,10 @@ export class SimSession extends Session implements ClientConnection {
   }
 
   popReceiver(): PopReceiver {
-    this.#pops ??= new UnconfirmedPops(this.process.clock, () => this.#repliesWritten);
+    this.#pops ??= new UnconfirmedPops(this.process.clock, {
+      written: () => this.#repliesWritten,
+      abort: () => this.close(),
+    });
     return this.#pops;
   }
 
@@ -359,6 +362,7 @@ export class SimSession extends Session implements ClientConnection {
     if (this.closed) return;
     this.#repliesWritten = this.#repliesQueued;
     for (const recordReceipt of this.#unwrittenPops.splice(0)) recordReceipt();
+    this.#pops?.onWritten();
   }
 
   close(): void {

@@ -295,6 +295,11 @@ export class Reference {
     const argv = unwrapScriptCall(logged[0] === "\0as" ? logged.slice(2) : logged);
     this.#currentCommand = { ...origin, isRewait: argv[0] === "\0rewait" };
     this.pops.trackSettings(argv);
+    if (argv[0] === "\0delivered") {
+      const [, node, incarnation, ...sequences] = argv;
+      const owner = { ...origin, node: Number(node), incarnation: Number(incarnation) };
+      return this.#putBack(this.pops.endHolds(owner, ["\0release", ...sequences]));
+    }
     if (argv[0] === "\0release" || argv[0] === "\0putback") {
       return this.#putBack(this.pops.endHolds(origin, argv));
     }

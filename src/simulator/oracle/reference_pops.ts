@@ -65,8 +65,11 @@ export class ReferencePops {
 
   /** Runs a command that ends holds. Returns the pops to undo, latest first. */
   endHolds(origin: Origin, [name, ...args]: readonly Bytes[]): HeldPop[] {
+    // An argument is a sequence number, or a range `first:last`.
+    const ranges = args.map((range) => range.split(":").map(Number));
     const ended = this.#remove((held) =>
-      runOf(held) === runOf(origin) && args.includes(String(held.sequence))
+      runOf(held) === runOf(origin) &&
+      ranges.some(([first, last = first]) => first <= held.sequence && held.sequence <= last)
     );
     if (name === "\0putback") return this.#recordUndone(ended);
     for (const held of ended) {

@@ -6,7 +6,7 @@ import { cleanupAll, sleep, startBalsa, until } from "../harness.ts";
 import { RespClient, RespError } from "../resp_client.ts";
 import { HAS_PROXIES, Listeners, type WayIn, WAYS_IN } from "../ways_in.ts";
 import { type ClusterNode, orThrow, TestCluster } from "./cluster.ts";
-import { ask, AT_LEAST_ONCE, untilField } from "./pops.ts";
+import { ask, untilField } from "./pops.ts";
 
 afterAll(cleanupAll);
 
@@ -35,7 +35,7 @@ describeWhere(...HAS_PROXIES)("on each way in", () => {
   };
 
   beforeAll(async () => {
-    cluster = await TestCluster.start({ args: AT_LEAST_ONCE });
+    cluster = await TestCluster.start();
     [node, other] = cluster.nodes;
     listeners = await Listeners.make(node.port);
     node.args = [...node.args, ...listeners.args];

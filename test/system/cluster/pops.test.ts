@@ -6,7 +6,7 @@ import { cleanupAll, DEFAULT_RUNTIME, freePort, scratchDirectory, until } from "
 import { RespClient } from "../resp_client.ts";
 import { TestShards } from "../shards/sharded.ts";
 import { ClusterNode, orThrow, TestCluster } from "./cluster.ts";
-import { ask, AT_LEAST_ONCE, field, hold, untilField } from "./pops.ts";
+import { ask, AT_MOST_ONCE, field, hold, untilField } from "./pops.ts";
 
 let running: { kill(): Promise<void> } | undefined;
 afterEach(() => running?.kill());
@@ -46,11 +46,51 @@ test("by default, jobs that are pushed while their workers' node is frozen are k
   }
 });
 
+test("a kill or a freeze repeats no job, and another node's clients get each command once", async () => {
+  const cluster = running = await TestCluster.start();
+  for (const role of ["leader", "follower"]) {
+    for (const signal of ["SIGKILL", "SIGSTOP"] as const) {
+      await cluster.converged();
+      const [other, follower] = await cluster.followers();
+      const node = role === "leader" ? await cluster.leader() : follower;
+      const key = `${role} ${signal}`;
+      let isCounting = true;
+      const counter = await RespClient.open(other.port);
+      const incr = ["INCR", `${key} count`];
+      const counted = (async () => {
+        for (let count = 0; isCounting;) {
+          expect(await counter.pipeline([incr, incr])).toEqual([++count, ++count]);
+        }
+      })();
+      orThrow(await node.command("RPUSH", key, ..."abcde"));
+      await hold(node.port, ["RPOP", key]);
+      const worker = await RespClient.open(node.port);
+      const jobs = await worker.pipeline([["LPOP", key], ["BLPOP", key, "0"]]);
+      expect(jobs).toEqual(["a", [key, "b"]]);
+      // The fault comes before the releases, which are batched.
+      await worker.command("PING");
+      if (signal === "SIGKILL") await node.kill9();
+      else node.signal(signal);
+      await until(async () => await served(other, "LINDEX", key, "-1") === "e", "the held job");
+      expect(await other.command("LRANGE", key, "0", "-1")).toEqual([..."cde"]);
+      isCounting = false;
+      await counted;
+      if (signal === "SIGKILL") node.start();
+      else {
+        // The node closes the connection whose unsent reply has the job that was put back.
+        node.signal("SIGCONT");
+        const isSending = async () => /cmd=rpop /.test(`${await node.command("CLIENT", "LIST")}`);
+        await until(async () => !await isSending(), "the closed connection");
+      }
+    }
+  }
+});
+
 test.each(["disk", "memory"])(
   "at-least-once survives each fault with %s durability",
   async (level) => {
     const cluster = running = await TestCluster.start({
-      args: [...AT_LEAST_ONCE, "--durability", level],
+      args: ["--durability", level],
     });
     const faults: Record<string, (node: ClusterNode, other: ClusterNode) => Promise<unknown>> = {
       "a killed leader": (node) => node.kill9(),
@@ -101,7 +141,7 @@ test("a node that is cut off loses neither held elements nor its workers' jobs",
     });
   }
   const peers = options.map(({ peerPort }, n) => places[n].address(peerPort)).join();
-  const flags = ["--bootstrap-expect", "3", "--join", peers, ...AT_LEAST_ONCE];
+  const flags = ["--bootstrap-expect", "3", "--join", peers];
   const nodes = options.map((each) => new ClusterNode({ ...each, args: [...each.args, ...flags] }));
   const cluster = running = new TestCluster(nodes);
   for (const node of nodes) node.start();
@@ -134,17 +174,17 @@ test("a node that is cut off loses neither held elements nor its workers' jobs",
 
 test("a node whose --pop-delivery is not the leader's says so", async () => {
   const cluster = running = await TestCluster.start({ nodes: 1 });
-  const added = await cluster.add(["--replica", ...AT_LEAST_ONCE]);
+  const added = await cluster.add(["--replica", ...AT_MOST_ONCE]);
   await added.ready();
   const info = await added.info("everything");
-  expect(info).toMatchObject({ pop_delivery: "at-most-once" });
-  expect(info!.no_effect_pop_delivery).toContain("the leader has at-most-once");
-  orThrow(await added.command("CONFIG", "SET", "pop-delivery", "at-least-once"));
+  expect(info).toMatchObject({ pop_delivery: "at-least-once" });
+  expect(info!.no_effect_pop_delivery).toContain("the leader has at-least-once");
+  orThrow(await added.command("CONFIG", "SET", "pop-delivery", "at-most-once"));
   expect(await added.info("everything")).not.toHaveProperty("no_effect_pop_delivery");
 });
 
 test("held elements move with their slot, and return from another shard's HTTP client", async () => {
-  const shards = running = await TestShards.start(2, { args: AT_LEAST_ONCE });
+  const shards = running = await TestShards.start(2);
   const key = shards.keyOn(0);
   const [queue, slot] = [`{${key}}q`, keySlot(key)];
   const [source, target] = [shards.node(0), shards.node(1)];

@@ -3,7 +3,7 @@ import { connect } from "node:net";
 import { until } from "../harness.ts";
 import { type Decoded, encodeCommand, RespClient } from "../resp_client.ts";
 
-export const AT_LEAST_ONCE = ["--pop-delivery", "at-least-once"];
+export const AT_MOST_ONCE = ["--pop-delivery", "at-most-once"];
 
 /** Runs a command on a connection of its own. */
 export async function ask(port: number, ...argv: string[]): Promise<Decoded> {

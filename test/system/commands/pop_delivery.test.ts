@@ -2,7 +2,7 @@ import { afterAll, beforeAll, expect, test } from "bun:test";
 import { connect } from "node:net";
 import { join } from "node:path";
 import { TURNS } from "../../machine.ts";
-import { ask, AT_LEAST_ONCE, field, hold, popUnread, untilField } from "../cluster/pops.ts";
+import { ask, AT_MOST_ONCE, field, hold, popUnread, untilField } from "../cluster/pops.ts";
 import {
   balsaCommand,
   cleanupAll,
@@ -20,7 +20,7 @@ const run = (line: string) => ask(server.port, ...line.split(" "));
 const settled = (port = server.port) => untilField(port, "held_elements", 0);
 
 beforeAll(async () => {
-  server = await startBalsa({ args: AT_LEAST_ONCE });
+  server = await startBalsa();
 });
 afterAll(cleanupAll);
 
@@ -71,7 +71,7 @@ for (const { runtime, title, isMissing } of TURNS) {
   test.skipIf(isMissing)(
     `an element returns unless its client has read it, on ${title}`,
     async () => {
-      const own = await startBalsa({ runtime, args: AT_LEAST_ONCE });
+      const own = await startBalsa({ runtime });
       const { port, httpPort } = own;
       await ask(port, "RPUSH", "q", ..."abcdefg");
       await sendAndLeave(own, port, "LPOP q\r\n");
@@ -166,7 +166,7 @@ test("pops in transactions and scripts are not held", async () => {
 });
 
 test("held elements are bounded, and count as data", async () => {
-  const { port } = await startBalsa({ args: [...AT_LEAST_ONCE, "--command-memory-limit", "32mb"] });
+  const { port } = await startBalsa({ args: ["--command-memory-limit", "32mb"] });
   const element = "x".repeat(9 << 20);
   for (let i = 0; i < 3; i++) await ask(port, "RPUSH", "q", element);
   const resets = [await popUnread(port, ["LPOP", "q"]), await popUnread(port, ["LPOP", "q"])];
@@ -181,7 +181,7 @@ test("held elements are bounded, and count as data", async () => {
 });
 
 test("CONFIG SET and a tenant's setting choose the mode, also for blocked clients", async () => {
-  const own = await startBalsa();
+  const own = await startBalsa({ args: AT_MOST_ONCE });
   const { port } = own;
   expect(await ask(port, "INFO", "clients")).toContain("pop_delivery:at-most-once");
   const added = await ask(port, "TENANT", "ADD", "jobs", "pop-delivery", "at-least-once");
@@ -202,8 +202,8 @@ test("CONFIG SET and a tenant's setting choose the mode, also for blocked client
   await untilField(port, "put_back_elements", 2);
 });
 
-test("held elements survive kill -9 and are in backups, and a clean stop repeats none", async () => {
-  const first = await startBalsa({ args: AT_LEAST_ONCE });
+test("held elements survive kill -9 and are in backups, and no stop repeats a delivered one", async () => {
+  const first = await startBalsa();
   await ask(first.port, "RPUSH", "q", ..."abcd");
   await hold(first.port, ["LPOP", "q"], ["LPOP", "q"]);
   const [file, restored] = ["backup", "data"].map((name) => join(scratchDirectory(), name));
@@ -214,12 +214,23 @@ test("held elements survive kill -9 and are in backups, and a clean stop repeats
   const copy = await startBalsa({ data: restored });
   expect(await ask(copy.port, "LRANGE", "q", "0", "-1")).toEqual([..."abcd"]);
 
-  const second = await startBalsa({ data: first.data, args: AT_LEAST_ONCE });
+  const second = await startBalsa({ data: first.data });
   const client = await RespClient.open(second.port);
   expect(await client.command("LPOP", "q")).toBe("a");
   expect(await second.stop()).toMatchObject({ code: 0 });
   const third = await startBalsa({ data: first.data });
   await settled(third.port);
   expect(await ask(third.port, "LRANGE", "q", "0", "-1")).toEqual([..."bcd"]);
-  expect(await ask(third.port, "INFO", "clients")).toContain("pop_delivery:at-most-once");
+  // The kill comes before the releases, which are batched.
+  const worker = await RespClient.open(third.port);
+  expect(await worker.pipeline([["LPOP", "q"], ["BRPOP", "q", "0"]])).toEqual(["b", ["q", "d"]]);
+  await worker.command("PING");
+  await third.kill9();
+  const fourth = await startBalsa({ data: first.data });
+  await settled(fourth.port);
+  expect(await ask(fourth.port, "LRANGE", "q", "0", "-1")).toEqual(["c"]);
+  expect(await ask(fourth.port, "CONFIG", "SET", "pop-delivery", "at-most-once")).toBe("OK");
+  await fourth.stop();
+  const fifth = await startBalsa({ data: first.data });
+  expect(await ask(fifth.port, "INFO", "clients")).toContain("pop_delivery:at-most-once");
 });

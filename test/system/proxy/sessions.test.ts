@@ -21,14 +21,14 @@ const untilReply = (text: string, reply: unknown) =>
 async function startAgain() {
   node = await startBalsa({
     data: node.data,
-    args: ["--port", `${node.port}`, "--pop-delivery", "at-least-once", "--changes-mb", "1"],
+    args: ["--port", `${node.port}`, "--changes-mb", "1"],
   });
   direct = await RespClient.open(node.port);
 }
 
 beforeAll(async () => {
   node = await startBalsa({
-    args: ["--port", `${await freePort()}`, "--pop-delivery", "at-least-once", "--changes-mb", "1"],
+    args: ["--port", `${await freePort()}`, "--changes-mb", "1"],
   });
   network = await Network.to(node.port);
   proxy = await startProxy([network.port], ["--request-timeout=60s"]);

@@ -23,6 +23,9 @@ export class BatchPops implements PopReceiver {
   replyLost(): void {
     for (const settle of this.pops.splice(0)) settle(/* isDelivered */ false);
   }
+
+  /** Does nothing, because the node with the client's connection reports the delivery. */
+  abort(): void {}
 }
 
 /**

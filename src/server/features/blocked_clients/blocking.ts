@@ -22,7 +22,8 @@ import {
   REWAIT_NAME,
 } from "./waiting_commands.ts";
 import { withArguments } from "../../clients/request.ts";
-import type { OwnPops } from "../pops/own_pops.ts";
+import type { PopDelivery } from "../../../commands/config/pop_delivery.ts";
+import type { OnOutcome, OwnPops } from "../pops/own_pops.ts";
 import { IdleWorkers, TIMEOUT_INTERVAL_MS } from "./idle_workers.ts";
 
 export const UNBLOCKED: ErrorReply = new ErrorReply(
@@ -48,7 +49,7 @@ export interface BlockingOptions {
   readonly identity: Identity;
   /** The blocked commands of all nodes. */
   readonly waiters: () => Waiters;
-  readonly pops: Pick<OwnPops, "beforeReply" | "release">;
+  readonly pops: Pick<OwnPops, "track" | "release" | "isInDoubt" | "verify">;
   readonly requestTimeoutMs: number;
   /** Returns the error for a command that its user may no longer run. */
   readonly revoked: (pending: Pending) => ErrorReply | undefined;
@@ -72,8 +73,8 @@ class BlockedClient {
   readonly endings: Readonly<{ kind: UnblockReason; settle: (wasBlocked: boolean) => void }>[] = [];
   /** The client was answered, or has disconnected. */
   isOver = false;
-  /** The command was served, and its reply waits until its elements are released (../pops/). */
-  isReleasing = false;
+  /** The command was served, and its reply waits for the log to confirm its hold (../pops/). */
+  isConfirming = false;
   /** The leader dropped the command, and this node has asked to block it again. */
   isDropped = false;
 
@@ -146,26 +147,35 @@ export class Blocking implements LocalBlocking {
   }
 
   onServed(waiter: Waiter, reply: Reply, heldAs?: HeldAs): void {
-    if (heldAs === "at-most-once") return this.#releaseFirst(waiter, reply);
-    const serve = () => this.#serve(waiter, reply, heldAs);
+    if (heldAs === "at-most-once") return this.#confirmFirst(waiter, reply, heldAs);
+    const serve = () =>
+      heldAs === "at-least-once" && this.#options.pops.isInDoubt
+        ? this.#confirmFirst(waiter, reply, heldAs)
+        : this.#serve(waiter, reply, heldAs);
     // A write with `memory` durability may serve a client that requires `disk` durability. That
     // client's reply must wait until the entry is synced.
     if (this.#loggedClients.get(waiter.sequence)?.pending.inMemory !== false) serve();
     else this.#options.whenDurable(serve);
   }
 
-  /** Releases the elements, then replies. If they were put back first, the client stays blocked. */
-  #releaseFirst(waiter: Waiter, reply: Reply): void {
+  /**
+   * Replies once the log shows that the elements were not put back. If they were, the client stays
+   * blocked. With `at-most-once`, that entry also releases the elements.
+   */
+  #confirmFirst(waiter: Waiter, reply: Reply, heldAs: PopDelivery): void {
     const { sequence } = waiter;
     const client = this.#loggedClients.get(sequence);
-    if (client === undefined || client.isOver) return this.#serve(waiter, reply, "at-most-once");
-    client.isReleasing = true;
-    this.#options.pops.release(sequence, client.pending, (isReleased) => {
-      client.isReleasing = false;
-      if (isReleased === undefined) this.#finishLogged(sequence, OUTCOME_UNKNOWN);
-      else if (isReleased) this.onServed(waiter, reply);
+    if (client === undefined || client.isOver) return this.#serve(waiter, reply, heldAs);
+    const releases = heldAs === "at-most-once";
+    const onOutcome: OnOutcome = (wasHeld) => {
+      client.isConfirming = false;
+      if (wasHeld === undefined) this.#finishLogged(sequence, OUTCOME_UNKNOWN);
+      else if (wasHeld) this.onServed(waiter, reply, releases ? undefined : heldAs);
       else this.onDropped(waiter);
-    });
+    };
+    client.isConfirming = true;
+    if (releases) this.#options.pops.release(sequence, client.pending, onOutcome);
+    else this.#options.pops.verify(sequence, onOutcome);
   }
 
   /** Replies to the client, or puts the popped elements back if the client cannot get them. */
@@ -184,7 +194,7 @@ export class Blocking implements LocalBlocking {
     const mayMove = session?.attempt !== undefined && !session.inputEnded;
     if (heldAs === "session") session?.attempt?.onElementsHeld(client!.pending);
     else if (heldAs !== undefined) {
-      pops.beforeReply(sequence, isDelivered ? client.pending : undefined);
+      pops.track(sequence, isDelivered ? client.pending : undefined);
     } else if (!isDelivered && client !== undefined && !mayMove) {
       const args = commandOf(waiter).putBack?.(argv, reply);
       if (args !== undefined) this.#send(client, args, db);
@@ -196,8 +206,8 @@ export class Blocking implements LocalBlocking {
 
   onCancelled(sequence: number, wasBlocked: boolean): void {
     const client = this.#loggedClients.get(sequence);
-    // Ignore a cancellation during a release, because the release decides the outcome.
-    const ending = client?.isReleasing ? undefined : client?.endings.shift();
+    // Ignore a cancellation meanwhile, because the confirmation decides the outcome.
+    const ending = client?.isConfirming ? undefined : client?.endings.shift();
     if (client === undefined || ending === undefined) return;
     if (wasBlocked && ending.kind === "timeout") {
       this.idleWorkers.recordTimeout(client.pending, client.keys);
@@ -254,8 +264,8 @@ export class Blocking implements LocalBlocking {
    * the snapshot is unknown.
    */
   snapshotInstalled(): void {
-    for (const [sequence, { isDropped, isReleasing }] of [...this.#loggedClients]) {
-      if (isDropped || isReleasing || this.#isWaiting(sequence)) continue;
+    for (const [sequence, { isDropped, isConfirming }] of [...this.#loggedClients]) {
+      if (isDropped || isConfirming || this.#isWaiting(sequence)) continue;
       this.#finishLogged(sequence, OUTCOME_UNKNOWN);
     }
     this.#readWaiters.markAllReady();

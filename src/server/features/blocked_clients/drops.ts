@@ -1,9 +1,10 @@
 import { memberIds } from "../../../raft/membership.ts";
 import type { NodeId, PeerStatus, RaftCore } from "../../../raft/types.ts";
 import type { Identity } from "../../../storage/log/types.ts";
-import { dropCommand, OTHER_NODES } from "./waiting_commands.ts";
+import { dropCommand, isDroppedBy, OTHER_NODES } from "./waiting_commands.ts";
 import type { Waiters } from "./waiters.ts";
 import type { Writes } from "../../writes/writes.ts";
+import type { DeliveryNotices } from "../pops/delivery_notices.ts";
 import type { HeldPops } from "../pops/held_pops.ts";
 import { UNREACHABLE_MS } from "../../../constants.ts";
 
@@ -11,6 +12,7 @@ export interface WaiterDropsOptions {
   readonly raft: RaftCore;
   readonly writes: Writes;
   readonly identity: Identity;
+  readonly notices: Pick<DeliveryNotices, "release">;
   /** Schedules an iteration of the event loop, in which `propose` is called. */
   readonly schedule: () => void;
 }
@@ -133,7 +135,12 @@ export class WaiterDrops {
    */
   propose(): boolean {
     if (this.#dueDrops.size === 0) return true;
-    if (!this.#options.writes.proposeOwn(dropCommand(this.#dueDrops))) return false;
+    const { notices, writes } = this.#options;
+    const isReleased = notices.release(
+      (run) => isDroppedBy(this.#dueDrops, run),
+      (argv) => writes.proposeOwn(argv),
+    );
+    if (!isReleased || !writes.proposeOwn(dropCommand(this.#dueDrops))) return false;
     this.#dueDrops = new Map();
     this.#proposedIndex = this.#options.raft.status().lastIndex;
     return true;

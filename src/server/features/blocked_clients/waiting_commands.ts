@@ -16,7 +16,12 @@ import {
   waitingOf,
 } from "./waiters.ts";
 import type { PopDelivery } from "../../../commands/config/pop_delivery.ts";
-import { type PopCommands, PUT_BACK_NAME, RELEASE_NAME } from "../pops/pop_commands.ts";
+import {
+  DELIVERED_NAME,
+  type PopCommands,
+  PUT_BACK_NAME,
+  RELEASE_NAME,
+} from "../pops/pop_commands.ts";
 import type { ReplayState } from "../../replay_state.ts";
 import { commandAt } from "../../../commands/since.ts";
 import { SINCE } from "../../../state_versions.ts";
@@ -131,6 +136,7 @@ export class WaitingCommands {
     if (argv[0] === PROXY_SESSION_NAME) return this.proxySessions!.run(argv);
     if (argv[0] === RETRY_NAME) return this.#retry(origin, argv);
     if (argv[0] === RELEASE_NAME || argv[0] === PUT_BACK_NAME) return this.#pops.run(origin, argv);
+    if (argv[0] === DELIVERED_NAME) return this.#pops.releaseDelivered(argv);
     if (this.#context.isReplica && argv[0] !== REWAIT_NAME) return READ_ONLY;
     if (argv[0] === REWAIT_NAME) return this.#rewait(origin, db, argv);
     const request = splitUser(argv);
@@ -213,8 +219,7 @@ export class WaitingCommands {
   #drop(argv: readonly Bytes[]): Reply {
     const below = new Map<number, number>();
     for (let at = 1; at < argv.length; at += 2) below.set(Number(argv[at]), Number(argv[at + 1]));
-    const others = below.get(OTHER_NODES) ?? 0;
-    const isDropped = ({ node, incarnation }: Run) => incarnation < (below.get(node) ?? others);
+    const isDropped = (run: Run) => isDroppedBy(below, run);
     const dropped = [...this.#waiters.all()].filter(isDropped);
     for (const waiter of dropped) this.#waiters.remove(waiter);
     this.#pops.drop(isDropped);
@@ -257,12 +262,21 @@ const INTERNAL_NAMES: readonly Bytes[] = [
   RETRY_NAME,
   RELEASE_NAME,
   PUT_BACK_NAME,
+  DELIVERED_NAME,
   PROXY_SESSION_NAME,
 ];
 
 /** Returns `WAITING` for the name of an internal command; undefined for any other name. */
 export function resolveWaiting(name: Bytes): DataCommand | undefined {
   return INTERNAL_NAMES.includes(name) ? WAITING : undefined;
+}
+
+/** Whether a drop applies to a node incarnation. `below`: as for `dropCommand`. */
+export function isDroppedBy(
+  below: ReadonlyMap<number, number>,
+  { node, incarnation }: Run,
+): boolean {
+  return incarnation < (below.get(node) ?? below.get(OTHER_NODES) ?? 0);
 }
 
 /** Builds a DROP_NAME command. `below`: by node, the incarnation below which to drop. */

@@ -3,13 +3,7 @@ import { type Bytes, toBuffer } from "../../../base/bytes.ts";
 import type { HeldView } from "../../../commands/put_back.ts";
 import { type TenantId, tenantOf } from "../../../storage/databases.ts";
 import { RowsTable } from "../../../storage/metadata/rows_table.ts";
-import {
-  decodeArguments,
-  encodeArguments,
-  type Origin,
-  type Run,
-  runId,
-} from "../../entries/batch.ts";
+import { decodeArguments, encodeArguments, type Origin, type Run } from "../../entries/batch.ts";
 
 /** The elements that one pop has removed. The origin is the command whose reply contains them. */
 export interface Hold extends Origin {
@@ -20,11 +14,18 @@ export interface Hold extends Origin {
   readonly putBackArgv: readonly Bytes[];
 }
 
-/** A hold in the table. Later pops have higher positions, which may differ between nodes. */
+/** A hold in memory. Later pops have higher positions, which may differ between nodes. */
 interface Row {
   readonly hold: Hold;
   readonly position: number;
   readonly bytes: number;
+  /** Whether `HeldPops.table` has it. */
+  isStored: boolean;
+}
+
+/** The holds of one node incarnation, by sequence. */
+interface RunRows extends Run {
+  readonly rows: Map<number, Row>;
 }
 
 /** The memory overhead of a hold, besides its arguments. */
@@ -32,38 +33,60 @@ const HOLD_BYTES = 256;
 /** The memory overhead of an argument, besides its characters. */
 const ARGUMENT_BYTES = 32;
 
+/** Gets its rows only when they are needed, because most holds end before the next flush. */
+class HeldTable extends RowsTable {
+  readonly #addRows: () => void;
+
+  constructor(addRows: () => void) {
+    super("held");
+    this.#addRows = addRows;
+  }
+
+  override get rows(): RowsTable["rows"] {
+    this.#addRows();
+    return super.rows;
+  }
+
+  override freeze(): void {
+    this.#addRows();
+    super.freeze();
+  }
+}
+
 /**
  * The _held_ elements: those that were popped, but are not yet known to have reached their client.
  * A hold ends when its elements are released (dropped for good) or put back into their key. Part of
  * the replicated state.
  */
 export class HeldPops implements HeldView {
-  readonly table: RowsTable = new RowsTable("held");
+  readonly table: RowsTable = new HeldTable(() => this.#store());
   /** The number of held elements. */
   elements = 0;
   /** The memory of all holds. */
   bytes = 0;
-  /** By `runId`, and then by sequence. No inner map is empty, and each row is also in `table`. */
-  readonly #rowsByRun = new Map<string, Map<number, Row>>();
+  /** None is empty. There are at most a few for each node. */
+  #runs: RunRows[] = [];
   readonly #bytesByDatabase = new Map<number, number>();
+  #lastPosition = 0;
 
   constructor() {
     this.table.onLoaded = () => {
-      this.#rowsByRun.clear();
+      this.#runs = [];
       this.#bytesByDatabase.clear();
-      this.elements = this.bytes = 0;
-      for (const [position, data] of this.table.rows) this.#addRow(decodeHold(data), position);
+      this.elements = this.bytes = this.#lastPosition = 0;
+      for (const [position, data] of this.table.rows) {
+        this.#addRow(decodeHold(data), position, /* isStored */ true);
+      }
     };
   }
 
   get isEmpty(): boolean {
-    return this.#rowsByRun.size === 0;
+    return this.#runs.length === 0;
   }
 
   /** The node incarnations that hold elements. */
   get owners(): Run[] {
-    const runs = [...this.#rowsByRun.values()].map((rows) => rows.values().next().value!.hold);
-    return runs.filter((run) => !isOfProxySession(run));
+    return this.#runs.filter((run) => !isOfProxySession(run));
   }
 
   bytesIn(db: number): number {
@@ -78,36 +101,42 @@ export class HeldPops implements HeldView {
 
   /** The holds for which `matches` is true, in the order of their pops. */
   where(matches: (hold: Hold) => boolean): Hold[] {
-    const rows = [...this.#rowsByRun.values()].flatMap((rows) => [...rows.values()]);
+    const rows = this.#runs.flatMap(({ rows }) => [...rows.values()]);
     return inOrder(rows.filter(({ hold }) => matches(hold)));
   }
 
   /** The holds of one node incarnation's commands with these sequence numbers, in pop order. */
   of(run: Run, sequences: readonly number[]): Hold[] {
-    const rows = this.#rowsByRun.get(runId(run));
+    const rows = this.#rowsOf(run);
     return inOrder(sequences.flatMap((sequence) => rows?.get(sequence) ?? []));
   }
 
   /** Like `of`, for commands of any node incarnations. */
   at(origins: readonly Origin[]): Hold[] {
     return inOrder(
-      origins.flatMap((each) => this.#rowsByRun.get(runId(each))?.get(each.sequence) ?? []),
+      origins.flatMap((each) => this.#rowsOf(each)?.get(each.sequence) ?? []),
     );
   }
 
   add(hold: Hold): void {
-    this.#addRow(hold, this.table.append(encodeHold(hold), tenantOf(hold.db)));
+    this.#addRow(hold, this.#lastPosition + 1, /* isStored */ false);
   }
 
   remove(hold: Hold): void {
-    const id = runId(hold);
-    const rows = this.#rowsByRun.get(id);
-    const row = rows?.get(hold.sequence);
-    assert(rows !== undefined && row !== undefined, "a hold ends once");
-    rows.delete(hold.sequence);
-    if (rows.size === 0) this.#rowsByRun.delete(id);
-    this.table.delete(row.position);
+    const wasHeld = this.release(hold, hold.sequence);
+    assert(wasHeld, "a hold ends once");
+  }
+
+  /** Ends the hold of a node incarnation's command. Returns false if there is none. */
+  release(run: Run, sequence: number): boolean {
+    const rows = this.#rowsOf(run);
+    const row = rows?.get(sequence);
+    if (rows === undefined || row === undefined) return false;
+    rows.delete(sequence);
+    if (rows.size === 0) this.#runs = this.#runs.filter((each) => each.rows !== rows);
+    if (row.isStored) this.table.delete(row.position);
     this.#count(row, -1);
+    return true;
   }
 
   some(matches: (db: number, key: Bytes) => boolean): boolean {
@@ -126,14 +155,37 @@ export class HeldPops implements HeldView {
     }
   }
 
-  #addRow(hold: Hold, position: number): void {
-    const rows = this.#rowsByRun.get(runId(hold)) ?? new Map<number, Row>();
-    this.#rowsByRun.set(runId(hold), rows);
-    assert(!rows.has(hold.sequence), "a command pops once");
-    const bytes = hold.putBackArgv.reduce((n, arg) => n + ARGUMENT_BYTES + arg.length, HOLD_BYTES);
-    const row = { hold, position, bytes };
-    rows.set(hold.sequence, row);
+  #rowsOf({ node, incarnation }: Run): Map<number, Row> | undefined {
+    for (const run of this.#runs) {
+      if (run.node === node && run.incarnation === incarnation) return run.rows;
+    }
+    return undefined;
+  }
+
+  #addRow(hold: Hold, position: number, isStored: boolean): void {
+    const { node, incarnation, sequence, putBackArgv } = hold;
+    let rows = this.#rowsOf(hold);
+    if (rows === undefined) this.#runs.push({ node, incarnation, rows: rows = new Map() });
+    let bytes = HOLD_BYTES;
+    for (const { length } of putBackArgv) bytes += ARGUMENT_BYTES + length;
+    const row = { hold, position, bytes, isStored };
+    const { size } = rows;
+    rows.set(sequence, row);
+    assert(rows.size > size, "a command pops once");
+    this.#lastPosition = position;
     this.#count(row, 1);
+  }
+
+  /** Adds the holds to `table` that it does not have yet. */
+  #store(): void {
+    for (const { rows } of this.#runs) {
+      for (const row of rows.values()) {
+        if (!row.isStored) {
+          this.table.set(row.position, encodeHold(row.hold), tenantOf(row.hold.db));
+        }
+        row.isStored = true;
+      }
+    }
   }
 
   #count({ hold, bytes }: Row, sign: 1 | -1): void {

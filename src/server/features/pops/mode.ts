@@ -8,8 +8,8 @@ import type { TenantsTable } from "../../../storage/metadata/tenants.ts";
 
 /** The setting with the `pop-delivery` that the latest leader was started with. */
 export const POP_DELIVERY_OF_LEADER = "\0pop-delivery";
-/** The value of that setting until a leader logs another. */
-export const POP_DELIVERY_DEFAULT: PopDelivery = "at-most-once";
+/** The value of that setting until a leader logs another. Old logs depend on it. */
+export const POP_DELIVERY_UNLOGGED: PopDelivery = "at-most-once";
 
 interface Tables {
   readonly settings: SettingsTable;
@@ -39,5 +39,5 @@ export function whyNotInForce(
 
 /** The mode that the latest leader was started with. */
 function ofLeader(settings: SettingsTable): Bytes {
-  return settings.find(POP_DELIVERY_OF_LEADER) ?? POP_DELIVERY_DEFAULT;
+  return settings.find(POP_DELIVERY_OF_LEADER) ?? POP_DELIVERY_UNLOGGED;
 }

@@ -25,13 +25,18 @@ import {
   ofProxySession,
 } from "./held_pops.ts";
 import { popDeliveryOf } from "./mode.ts";
+import { decodeRanges } from "./sequence_ranges.ts";
 
 // The names of internal log commands, which clients cannot send. The sequence numbers refer to pops
-// of the node incarnation that sends the command.
+// of the node incarnation that sends the command. From `SINCE.deliveryNotices` on, they may be ranges.
 /** `RELEASE_NAME, sequence …`: ends the holds of these pops, whose clients get the elements. */
 export const RELEASE_NAME = "\0release";
 /** `PUT_BACK_NAME, sequence …`: returns the elements of these pops to their keys. */
 export const PUT_BACK_NAME = "\0putback";
+/** `DELIVERED_NAME, node, incarnation, sequence …`: a leader's RELEASE_NAME for another node. */
+export const DELIVERED_NAME = "\0delivered";
+/** The most pops in one of these commands, so that it is never split into chunks. */
+export const SEQUENCES_MAX = 10_000;
 
 const TOO_MUCH_HELD = new ErrorReply(
   "OOM Too many popped elements await their delivery: retry, or raise 'command-memory-limit'",
@@ -39,7 +44,7 @@ const TOO_MUCH_HELD = new ErrorReply(
 
 /** Receives what happens to the pops of this node's clients. */
 export interface LocalPops extends Run {
-  /** Called just before the reply to a pop whose elements are held until their delivery. */
+  /** Called just before the reply to a pop that did not block, if its elements are held. */
   beforeReply(sequence: number, client: Pending | undefined): void;
   /** A release or put-back of this pop was applied. `wasHeld`: the hold still existed. */
   onHoldEnded(sequence: number, wasHeld: boolean): void;
@@ -125,15 +130,30 @@ export class PopCommands {
 
   /** Runs RELEASE_NAME or PUT_BACK_NAME. Returns the number of pops that were held. */
   run(origin: Origin, argv: readonly Bytes[]): Reply {
-    const sequences = argv.slice(1).map(Number);
+    const sequences = decodeRanges(argv.slice(1));
+    const local = this.#isLocal(origin) ? this.#local : undefined;
+    if (argv[0] === RELEASE_NAME) return this.#release(origin, sequences, local);
     const holds = this.#held.of(origin, sequences);
-    if (argv[0] === PUT_BACK_NAME) this.#putBack(holds);
-    else for (const hold of holds) this.#held.remove(hold);
-    if (this.#isLocal(origin)) {
-      const held = new Set(holds.map(({ sequence }) => sequence));
-      for (const sequence of sequences) this.#local.onHoldEnded(sequence, held.has(sequence));
-    }
+    this.#putBack(holds);
+    const held = new Set(holds.map(({ sequence }) => sequence));
+    for (const sequence of sequences) local?.onHoldEnded(sequence, held.has(sequence));
     return holds.length;
+  }
+
+  /** Runs DELIVERED_NAME. Returns the number of pops that were held. */
+  releaseDelivered(argv: readonly Bytes[]): Reply {
+    const run = { node: Number(argv[1]), incarnation: Number(argv[2]) };
+    return this.#release(run, decodeRanges(argv.slice(3)), /* local */ undefined);
+  }
+
+  #release(run: Run, sequences: readonly number[], local: LocalPops | undefined): number {
+    let count = 0;
+    for (const sequence of sequences) {
+      const wasHeld = this.#held.release(run, sequence);
+      if (wasHeld) count++;
+      local?.onHoldEnded(sequence, wasHeld);
+    }
+    return count;
   }
 
   /** Puts back all elements that the dropped node incarnations hold. */

@@ -32,7 +32,9 @@ function prepare(): void {
   blocking = new Blocking({
     revoked: () => revoked,
     pops: {
-      beforeReply: (sequence, client) => pops.push(`${client ? "reply" : "put back"} ${sequence}`),
+      isInDoubt: false,
+      verify() {},
+      track: (sequence, client) => pops.push(`${client ? "reply" : "put back"} ${sequence}`),
       release(sequence, _client, then) {
         pops.push(`release ${sequence}`);
         onRelease = then;

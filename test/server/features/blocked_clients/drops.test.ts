@@ -25,6 +25,7 @@ test("a new leader drops all nodes except connected members, also for unapplied 
         },
         onPeerGone() {},
       } as Partial<Writes> as Writes,
+      notices: { release: () => true },
       identity: { clusterId: "", nodeId: 1, incarnation: 7, runs: [] },
       schedule() {},
     },
@@ -51,6 +52,7 @@ test("a leader drops a node that holds elements once two checks have found it si
     {
       raft: { status: () => status } as unknown as RaftCore,
       writes: { proposeOwn: (words) => dropped.push(words) > 0 } as Partial<Writes> as Writes,
+      notices: { release: () => true },
       identity: { clusterId: "", nodeId: 1, incarnation: 7, runs: [] },
       schedule: () => drops.propose(),
     },

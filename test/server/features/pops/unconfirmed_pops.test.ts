@@ -5,7 +5,7 @@ function connection() {
   const timers: (() => void)[] = [];
   const state = { written: 0, settled: {} as Record<string, boolean> };
   const after = (_: number, run: () => void) => (timers.push(run), { cancel() {} });
-  const pops = new UnconfirmedPops({ after }, () => state.written);
+  const pops = new UnconfirmedPops({ after }, { written: () => state.written, abort() {} });
   const pop = (name: string, end?: number) => {
     pops.add((isDelivered) => state.settled[name] = isDelivered);
     if (end !== undefined) pops.onQueued(end);
@@ -14,30 +14,26 @@ function connection() {
   return { pops, state, timers, pop, wait };
 }
 
-test("a reply is delivered a whole interval after it was written, whatever follows it", () => {
-  const { state, timers, pop, wait } = connection();
+test("a reply is delivered as soon as it is written, whatever follows it", () => {
+  const { pops, state, timers, pop, wait } = connection();
   pop("a", 10);
   pop("b", 20);
   state.written = 15;
+  pops.onWritten();
+  expect(state.settled).toEqual({ a: true });
   wait();
-  expect(state.settled).toEqual({});
-  for (let i = 0; i < 5; i++) wait();
   expect(state.settled).toEqual({ a: true });
   state.written = 20;
-  wait();
   wait();
   expect([state.settled, timers]).toEqual([{ a: true, b: true }, []]);
 });
 
 test("the end of a connection undoes only the pops whose replies were not written in full", () => {
-  const { pops, state, pop, wait } = connection();
+  const { pops, state, pop } = connection();
   pop("a", 10);
   pop("b", 20);
   pop("c");
   pops.onClosed(19);
-  expect(state.settled).toEqual({ b: false, c: false });
-  wait();
-  wait();
   expect(state.settled).toEqual({ a: true, b: false, c: false });
 });
 
