@@ -147,12 +147,14 @@ export class Reference {
     }
     if (entry.kind !== "normal") return;
     const { timeMs, wallAheadMs, defersExpiry, segments } = decodeBatch(entry.data);
+    const previousTimeMs = this.#logTimeMs;
     if (!this.#hasWallOffsets || wallAheadMs !== undefined) {
       this.#logTimeMs = Math.max(this.#logTimeMs, Math.floor(timeMs));
     }
     // The entry that raises the version is the first of its format.
     this.#hasWallOffsets ||= wallAheadMs !== undefined;
-    this.#expire(defersExpiry === true);
+    // An entry's quota of deletions follows the elapsed time, so one without any may leave keys.
+    this.#expire(defersExpiry === true || this.#logTimeMs === previousTimeMs);
     for (const segment of segments) this.#applySegment(entry.index, segment);
   }
 
