@@ -3,6 +3,7 @@ import { sleep } from "../system/harness.ts";
 import { Watcher } from "./checks/watcher.ts";
 import type { SoakCluster } from "./cluster.ts";
 import type { Journal } from "./journal.ts";
+import type { Machine } from "./machine.ts";
 import type { Setup } from "./setup.ts";
 
 /** The limit for what must happen even on a slow host. */
@@ -18,6 +19,8 @@ export class Run {
   readonly connections = new Set<{ close(): void }>();
   /** Each says which clients of a load have not been served since a time. */
   readonly unserved: ((sinceMs: number) => string | undefined)[] = [];
+  /** The nodes whose direct clients must not notice the current event, although it is a failover. */
+  survivors: readonly Machine[] = [];
   /** While set, clients stay connected and send nothing. */
   isIdle = false;
   readonly #loops: Promise<void>[] = [];

@@ -20,6 +20,8 @@ import { lastingProblem, PATIENCE_MS, type Run } from "./run.ts";
 
 /** A shorter burst has too few reads beside it for a median. */
 const MEASURED_MS_MIN = 2000;
+/** The events after which the other nodes have a leader within a second or two. */
+const BRIEF_EVENTS: readonly EventName[] = ["stop", "kill", "freeze", "transfer"];
 /** A fault takes effect with the next request, and the watcher polls for its result. */
 const NOTICE_MS = 1000;
 /** A pre-vote, a vote, and one repetition of both after a split vote. */
@@ -147,7 +149,9 @@ export class Schedule {
     const victim = this.#machineAt(place);
     const isFailover = event.victim !== undefined && victim === watcher.leader;
     journal.begin(event.victim === undefined ? name : `${name} of the ${place} (${victim.name})`);
-    // Only the proxy hides a failover.
+    // A node gives up sooner than a proxy, and small nodes may take that long for a failover.
+    const isBrief = BRIEF_EVENTS.includes(name) && this.#run.setup.memoryMb === undefined;
+    this.#run.survivors = isBrief ? cluster.voters.filter((node) => node !== victim) : [];
     const failing = event.takesMajority ? cluster.machines : isFailover ? cluster.nodes : [];
     const errors = failing.map((machine): Effect => `errors at ${machine.name}`);
     const endFailover = journal.permit(failing.length > 0 ? errors.concat("election") : []);
@@ -169,6 +173,7 @@ export class Schedule {
     await awaitRoutes(this.#run, this.#bystanders);
     await awaitListeners(this.#run);
     watcher.victim = undefined;
+    this.#run.survivors = [];
     endFailover();
     endEvent();
   }

@@ -8,7 +8,7 @@ afterAll(cleanupAll);
 
 /** It draws one room, the default route and no memory limit, so the test needs no cgroup. */
 const SEED = 9;
-const LOADS = "history,counters,sessions,http,queue,pages";
+const LOADS = "history,counters,sessions,http,queue,pages,transactions,direct";
 const EVENTS = "stop,kill,freeze,cut-incoming,cut-outgoing,transfer";
 
 testWhere(canRelayPackets(), RELAY_NEEDS)(

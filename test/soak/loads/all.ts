@@ -3,6 +3,7 @@ import type { Run } from "../run.ts";
 import { startArchive } from "./archive.ts";
 import { startCaches } from "./caches.ts";
 import { startCounters, startHttp } from "./counters.ts";
+import { startDirect } from "./direct.ts";
 import { startHistory } from "./history.ts";
 import type { Load } from "./load.ts";
 import { startImport, startOperator } from "./operator.ts";
@@ -10,6 +11,7 @@ import { startPages } from "./pages.ts";
 import { startQueue } from "./queue.ts";
 import { startSessions } from "./sessions.ts";
 import { startSubscribers } from "./subscribers.ts";
+import { startTransactions } from "./transactions.ts";
 
 /** Each load, with the share of the seeds that draw it. */
 export const LOADS = {
@@ -24,6 +26,8 @@ export const LOADS = {
   import: { share: 0.4, start: startImport },
   operator: { share: 0.6, start: startOperator },
   archive: { share: 0.4, start: startArchive },
+  transactions: { share: 0.5, start: startTransactions },
+  direct: { share: 0.5, start: startDirect },
 } satisfies Record<LoadName, { share: number; start(run: Run, dice: Dice): Load }>;
 
 export type LoadName =
@@ -37,4 +41,6 @@ export type LoadName =
   | "caches"
   | "import"
   | "operator"
-  | "archive";
+  | "archive"
+  | "transactions"
+  | "direct";
