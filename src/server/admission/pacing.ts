@@ -83,10 +83,14 @@ export class Pacing implements Rule {
   ): void {
     this.#usedInTurnMs += durationMs;
     if (this.#usedInTurnMs >= TURN_MS) this.#options.waiting.add(NEXT_TURN, session);
+    // A slow script is its session's first request in progress. So it is over when any data command
+    // has run, even if the script itself was rejected or its transaction was aborted.
+    if (session === this.#slowScriptSession && command.path !== "local") {
+      this.#slowScriptSession = undefined;
+    }
     const name = scriptOf(command, argv);
     if (name === undefined) return;
     this.#setEstimate(name, Math.max(durationMs, (this.#estimatesMs.get(name) ?? 0) * DECAY));
-    if (session === this.#slowScriptSession) this.#slowScriptSession = undefined;
   }
 
   /** Resumes the waiting sessions, ahead of the sessions that were just answered. */
