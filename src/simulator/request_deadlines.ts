@@ -34,8 +34,8 @@ interface PhaseStart {
  *
  * A request's time starts when the previous request of its connection is answered. Only causes that
  * affect this request extend its deadline: the stops of its node, its own blocking timeout, the
- * progress of a queue that it is in (of large commands, or for memory), and an earlier large write
- * of one of its keys.
+ * progress of a queue that it is in (of large commands, or for memory), an earlier large write of
+ * one of its keys, and a large script ahead of its own script.
  */
 export class RequestDeadlines {
   readonly #world: World;
@@ -71,7 +71,8 @@ export class RequestDeadlines {
     const restartsDeadline = start?.operation !== operation || start.phase !== phase ||
       this.#hasAdvancedInQueue(session, start.appliedIndex, appliedIndex) ||
       (appliedIndex > start.appliedIndex && this.#awaitsMemory(session)) ||
-      this.#awaitsEarlierWrite(session, largeSessions);
+      this.#awaitsEarlierWrite(session, largeSessions) ||
+      this.#awaitsLargeScript(session, largeSessions);
     if (restartsDeadline) {
       const limitMs = this.#limitMs(session, phase) + MARGIN_MS;
       this.#starts.set(session, {
@@ -160,6 +161,19 @@ export class RequestDeadlines {
         const isEarlier = (nowMs - write.arrival!.atMs) * skew >= ownAgeMs;
         return isEarlier && this.#keysOf(ownOperation).overlaps(this.#keysOf(write));
       })
+    );
+  }
+
+  /**
+   * Whether the oldest request is a script that has not begun, while its node sends a large script.
+   * A node has only one slow script in progress (pacing.ts). That one has a deadline of its own.
+   */
+  #awaitsLargeScript(session: OpenSession, largeSessions: readonly OpenSession[]): boolean {
+    const { node, operations: [own] } = session;
+    if (own.isTaken || own.arrival === undefined || !this.#keysOf(own).hasScript) return false;
+    return largeSessions.some((other) =>
+      other.node === node &&
+      other.operations.some((write) => write.isTaken && this.#keysOf(write).hasScript)
     );
   }
 
