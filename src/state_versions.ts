@@ -299,6 +299,10 @@ export const SINCE = {
   memberKeys: 14,
   /** RAFT.CLUSTER RESUME, which overrules the stop of a second cluster. */
   secondClusters: 14,
+  /** Nodes number the messages of PUBLISH, and copy them to each other. The log is unaffected. */
+  keptMessages: 14,
+  /** In a logged script, PUBLISH and OBJECT IDLETIME return a logged number, or else no number. */
+  noInventedNumbers: 14,
   /** A proxy keeps the watched keys of its clients, and any node can restore them. */
   movedWatches: 14,
   /** Announced pops are released before their node is dropped. Releases may name ranges. */

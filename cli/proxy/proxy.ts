@@ -108,11 +108,6 @@ export const PROXY_FLAGS = {
     ...SERVE_FLAGS.drain,
     help: "after SIGTERM, fail /ready but serve clients for up to this long",
   },
-  "close-subscribers": {
-    kind: kinds.toggle(),
-    default: false,
-    help: "close a subscriber that may have missed messages, instead of moving it",
-  },
   maxclients: {
     kind: kinds.integer("N", 1, 1_000_000),
     default: MAXCLIENTS_DEFAULT,
@@ -229,7 +224,6 @@ function configOf(settings: Settings<typeof PROXY_FLAGS>): Omit<ProxyConfig, "ho
     listenerTls,
     unixSocket: path === undefined ? undefined : { path, mode: settings.unixsocketperm },
     requestTimeoutMs: settings["request-timeout"],
-    closesSubscribers: settings["close-subscribers"],
     clientsMax: settings.maxclients,
     bufferBytes: bufferMb === undefined ? PROXY_DEFAULTS.bufferBytes : bufferMb * 2 ** 20,
     tls: settings.tls ? certificatesOf(settings) : undefined,

@@ -27,3 +27,18 @@ export function isAfter(a: LogPlace, b: LogPlace): boolean {
 export function laterOf(a: LogPlace, b: LogPlace): LogPlace {
   return isAfter(a, b) ? a : b;
 }
+
+/**
+ * Says up to where a subscriber has received its messages, so that another node can continue. The
+ * place covers the messages of the log.
+ */
+export interface MessageCursor extends LogPlace {
+  /**
+   * Covers the messages of PUBLISH, by three numbers for each node: its ID, its incarnation, and
+   * the number of its last message. Undefined while a member runs 0.9.0, which numbers no messages.
+   */
+  readonly published?: readonly number[];
+}
+
+/** The most numbers in `MessageCursor.published`. They must fit into the header of a frame. */
+export const PUBLISHED_NUMBERS_MAX = 240;

@@ -4,7 +4,7 @@ import { isTemporary, type Separation } from "../server/admission/separation.ts"
 import type { HttpCounts } from "../server/metrics/metrics.ts";
 import { consoleApiRoutes } from "./console/api.ts";
 import { restoreRoutes } from "./console/restore_routes.ts";
-import { eventRoutes, streamRouteOf } from "./event_streams/routes.ts";
+import { eventRoutes, keepEventSourceRetrying, streamRouteOf } from "./event_streams/routes.ts";
 import { splitTarget, withoutTrailingSlash } from "./http/arguments.ts";
 import { backupRoutes } from "./http/backup_routes.ts";
 import type { ClusterWatch } from "./http/cluster_watch.ts";
@@ -170,7 +170,9 @@ export class HttpApp {
   }
 
   async #throughHono(incoming: HttpRequest): Promise<HttpResponse> {
-    return await fromResponse(await this.hono.fetch(toRequest(incoming), { incoming }));
+    const response = await fromResponse(await this.hono.fetch(toRequest(incoming), { incoming }));
+    const isFeed = routePathOf(incoming.target) === "/changes";
+    return isFeed ? keepEventSourceRetrying(incoming, response) : response;
   }
 
   /**

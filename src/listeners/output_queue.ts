@@ -46,6 +46,8 @@ export class OutputQueue implements Outflow {
   messageBytes = 0;
   /** The slice size for shared messages. A full socket holds a copy of one slice. */
   messageSliceBytes: number = OUTPUT_CHUNK_BYTES;
+  /** Whether nothing may be written for now. Call `pump` after clearing it. */
+  isHeld = false;
   readonly #socket: StreamSocket;
   readonly #scheduler: OutputScheduler;
   readonly #onSpace: () => void;
@@ -111,6 +113,7 @@ export class OutputQueue implements Outflow {
   /** Writes short messages without the scheduler, so that subscribers keep up with publishers. */
   writeMessages(): void {
     const socket = this.#socket;
+    if (this.isHeld) return;
     while (!socket.writableNeedDrain || socket.writableLength < this.messageSliceBytes / 2) {
       const run = this.#parts[0];
       if (!isRun(run) || run.messages[run.first]!.text.length > OUTPUT_CHUNK_BYTES) return;
@@ -151,6 +154,7 @@ export class OutputQueue implements Outflow {
 
   /** Joins the scheduler's queue if the socket accepts data. Call it again after a drain. */
   pump(): void {
+    if (this.isHeld) return;
     if (this.#isScheduled || this.#parts.length === 0 || this.#socket.writableNeedDrain) return;
     this.#isScheduled = true;
     this.#scheduler.add(this);
@@ -158,6 +162,7 @@ export class OutputQueue implements Outflow {
 
   /** Called by the scheduler. Returns whether the queue stays scheduled. */
   writeSlice(): boolean {
+    if (this.isHeld) return this.#isScheduled = false;
     this.#write(this.#nextSlice());
     const hasSpace = !this.#socket.writableNeedDrain;
     const hasMore = hasSpace && this.#parts.length > 0;

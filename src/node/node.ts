@@ -536,6 +536,7 @@ export class Node implements RunningServer {
     await finish(/* withSubscribers */ false);
     await httpStopped;
     // Subscribers are closed last, so that they get the messages of the last commands.
+    await connections?.channels.kept.seal();
     await finish(/* withSubscribers */ true);
     await sleep(clock, group?.ops.shards.isSharded ? OTHER_SHARDS_MS : 5);
     for (const listener of listeners) listener.closeAll();

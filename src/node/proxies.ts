@@ -18,9 +18,6 @@ export function serveProxies(
   });
   const proxies = new Proxies({
     standing: () => {
-      // From now on, keep recent pub/sub messages for subscribers that a proxy may move here. A
-      // proxy asks every node for its status, including the nodes that it does not use yet.
-      core.connections!.channels.recent.hasHadProxy = true;
       const { separation } = core.server!.admission.separation;
       const { idleTimeoutMs } = core.connections!.limits;
       return catchUp.review({ ...standingOf(core.group!, metadata, separation), idleTimeoutMs });

@@ -48,6 +48,7 @@ export function watchSeparation(
       rule.separation = separation;
       group.isIsolated = isTemporary(separation) || separation === "second_cluster";
       rules.review();
+      connections.channels.kept.onSeparationChanged(separation !== undefined);
       onChange(separation);
     }
     if (separation === undefined) return nowMs + leftMs;

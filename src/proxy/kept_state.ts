@@ -14,6 +14,8 @@ export class ConnectionState {
   id: Bytes = "";
   /** The command that resumes the client's last blocked request on another node. */
   blocked: StateChange["blocked"];
+  /** The output that ends the client's event stream. */
+  streamEnd: Bytes = "";
   /** The encoded requests to replay before the subscriptions. */
   #before: Bytes = "";
   /** The encoded requests to replay after the subscriptions. */
@@ -35,6 +37,7 @@ export class ConnectionState {
   apply(change: StateChange): void {
     this.id = change.id ?? this.id;
     this.blocked = change.blocked ?? this.blocked;
+    this.streamEnd = change.streamEnd ?? this.streamEnd;
     this.#before = change.before ?? this.#before;
     this.#after = change.after ?? this.#after;
     if (change.isComplete) this.#subscriptions = undefined;

@@ -1,6 +1,6 @@
 import type { Buffer } from "node:buffer";
 import { assert } from "../base/assert.ts";
-import { EMPTY_BUFFER, type FrameInput } from "../listeners/proxied/frames.ts";
+import { EMPTY_BUFFER, type FrameInput, pushCursor } from "../listeners/proxied/frames.ts";
 import type { StreamOutput } from "../listeners/proxied/output.ts";
 import {
   FLAG,
@@ -12,7 +12,7 @@ import {
   TO_PROXY,
   WINDOW_BYTES,
 } from "../listeners/proxied/wire.ts";
-import type { LogPlace } from "../base/log_place.ts";
+import type { MessageCursor } from "../base/log_place.ts";
 import { detached, StreamBuffer } from "./stream_buffer.ts";
 import type { NodeConnection, StreamReader } from "./connection.ts";
 import type { Node } from "./node.ts";
@@ -199,9 +199,11 @@ export class Link implements StreamReader {
     this.send(TO_NODE.finish, this.confirmed, EMPTY_BUFFER, [isComplete ? 0 : 1]);
   }
 
-  /** Tells the node up to which place in the log the former attempt has delivered messages. */
-  takeOver({ position, ordinal }: LogPlace): void {
-    this.send(TO_NODE.takeOver, this.confirmed, EMPTY_BUFFER, [position, ordinal]);
+  /** Tells the node up to where the former attempt has delivered messages. */
+  takeOver(delivered: MessageCursor): void {
+    const numbers: number[] = [];
+    pushCursor(numbers, delivered);
+    this.send(TO_NODE.takeOver, this.confirmed, EMPTY_BUFFER, numbers);
   }
 
   /** Acknowledges the received output, and lets the node send `moreBytes` beyond its window. */

@@ -111,7 +111,7 @@ function metricsOf(sources: PageSources): string {
     [
       "moved_subscribers_total",
       counts.movedSubscribers,
-      "Subscribers that may have missed messages",
+      "Subscribers that have lost their node",
     ],
     ["refused_requests_total", counts.refusals, "Requests that no node answered in time"],
     ["dropped_clients_total", counts.dropped, "Clients closed at --buffer-mb"],

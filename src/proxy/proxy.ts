@@ -13,8 +13,7 @@ const REPORT_MS = 3000;
 /** The interval at which a lasting problem is logged again. */
 const REPEAT_MS = 60_000;
 
-export interface ProxySettings
-  extends Pick<RelayOptions, "requestTimeoutMs" | "closesSubscribers" | "consistency"> {
+export interface ProxySettings extends Pick<RelayOptions, "requestTimeoutMs" | "consistency"> {
   readonly route: Route;
   /** The memory for the requests and replies of all clients. */
   readonly bufferBytes: number;
@@ -132,18 +131,12 @@ export class ProxyCore implements PageSources {
   }
 
   #logChanges(): void {
-    const { outside: { logger }, closesSubscribers } = this.#options;
+    const { outside: { logger } } = this.#options;
     const connections = this.counts.moves - this.#loggedCounts.moves;
-    const subscribers = this.counts.movedSubscribers - this.#loggedCounts.movedSubscribers;
     this.#loggedCounts = { ...this.counts };
     if (connections > 0) {
       const reasons = this.nodes.all.flatMap((node) => this.nodes.problemOf(node) ?? []).join("; ");
       logger.info("node unreachable: moving connections to another node", { connections, reasons });
-    }
-    if (subscribers > 0) {
-      logger.warn(`subscribers may miss messages${closesSubscribers ? ", and are closed" : ""}`, {
-        subscribers,
-      });
     }
     const { isServing } = this.nodes;
     const problems = problemsOf(this);

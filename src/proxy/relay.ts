@@ -29,7 +29,7 @@ import {
   WINDOW_BYTES,
 } from "../listeners/proxied/wire.ts";
 import { MAXCLIENTS_REACHED } from "../resp/errors.ts";
-import { laterOf, LOG_START } from "../base/log_place.ts";
+import { LOG_START, type MessageCursor } from "../base/log_place.ts";
 import type { StreamSocket } from "../sockets/types.ts";
 import type { Buffers, MemoryHolder } from "./buffers.ts";
 import { StreamBuffer } from "./stream_buffer.ts";
@@ -41,7 +41,7 @@ import { type Node, PATIENCE_MS_MAX, RANK } from "./node.ts";
 import type { Nodes } from "./nodes.ts";
 import type { ProxyOutside } from "./outside.ts";
 import type { ProxyCounts } from "./pages.ts";
-import { errorResponse, refuseHttp, refuseResp, timeoutMsOf } from "./refusals.ts";
+import { asksForEvents, errorResponse, refuseHttp, refuseResp, timeoutMsOf } from "./refusals.ts";
 
 /** Reading from a client pauses while this much of its input waits to be sent. */
 const UNSENT_BYTES_MAX = 256 * 1024;
@@ -89,6 +89,8 @@ const STALE_READS_MS = 2000;
  * about as long.
  */
 const UNTRACKED_MS = 2000;
+/** How much of an HTTP request is searched for its headers. */
+const HEAD_BYTES_MAX = 16 * 1024;
 const INVALIDATE_ALL = ">2\r\n$10\r\ninvalidate\r\n_\r\n";
 
 export type ClientInfo = Pick<Hello, "protocol" | "client" | "port">;
@@ -102,8 +104,6 @@ export interface RelayOptions {
   readonly handovers: Handovers;
   /** How long requests wait while no node serves them. */
   readonly requestTimeoutMs: number;
-  /** Whether a subscriber is closed instead of moved. */
-  readonly closesSubscribers: boolean;
   /** The consistency level for clients that choose none. Default: the tenant's or the cluster's. */
   readonly consistency?: Hello["consistency"];
   /** The response if the start of an HTTP request is for the proxy itself. */
@@ -160,8 +160,8 @@ export class Relay implements LinkEvents, MemoryHolder {
   #flags = 0;
   /** The latest log position that the client's replies may reflect. */
   #position = 0;
-  /** The place in the log up to which a subscriber has received messages. */
-  #delivered = LOG_START;
+  /** Up to where a subscriber has received messages. */
+  #delivered: MessageCursor = LOG_START;
   /** When the oldest unanswered request began to wait, on the monotonic clock. */
   #waitingSinceMs = 0;
   /**
@@ -218,6 +218,26 @@ export class Relay implements LinkEvents, MemoryHolder {
 
   get #isSubscribed(): boolean {
     return (this.#flags & FLAG.subscribed) !== 0;
+  }
+
+  /** Whether the client is in the middle of an HTTP response that is an event stream. */
+  get #isInEventStream(): boolean {
+    return this.#clientInfo.protocol === "http" && this.#isSubscribed;
+  }
+
+  /** Whether the client reads an event stream, or has asked for one. */
+  get #wantsEvents(): boolean {
+    if (this.#clientInfo.protocol !== "http") return false;
+    const headEnd = Math.min(this.#input.end, this.#answered + HEAD_BYTES_MAX);
+    return this.#isSubscribed || asksForEvents(this.#input.slice(this.#answered, headEnd));
+  }
+
+  /**
+   * Whether a node would either continue the subscriber without a gap, or close it. Nodes of 0.9.0
+   * do not check that, and give no cursor for it.
+   */
+  #mayResumeAt({ report }: Node): boolean {
+    return this.#delivered.published !== undefined && report?.takesCursors === true;
   }
 
   /**
@@ -305,7 +325,10 @@ export class Relay implements LinkEvents, MemoryHolder {
   /** Closes the client and drops its buffers. A client that is still reading gets `error` first. */
   drop(error?: Bytes): void {
     const isReading = error !== undefined && !this.#client.isBehind && !this.#link?.hasPartialReply;
-    if (isReading) this.#client.write(toBuffer(errorResponse(this.#clientInfo.protocol, error)));
+    if (isReading && !this.#isClosed && !this.#wantsEvents) {
+      this.#client.write(toBuffer(errorResponse(this.#clientInfo.protocol, error)));
+    }
+    if (this.#link?.hasPartialReply) this.#state.streamEnd = "";
     this.#closeAttempts();
     this.closeClient();
     if (!isReading) this.#client.socket.destroy();
@@ -334,7 +357,7 @@ export class Relay implements LinkEvents, MemoryHolder {
     if (output.length > 0) this.#untrackedMs = 0;
     this.#earliestRunMs = Math.max(this.#earliestRunMs, mark.sinceMs);
     if (output.length > 0) this.#position = Math.max(this.#position, mark.position);
-    if (mark.delivered !== undefined) this.#delivered = laterOf(mark.delivered, this.#delivered);
+    this.#delivered = mark.delivered ?? this.#delivered;
     for (const bytes of output) this.#client.write(bytes);
   }
 
@@ -356,6 +379,10 @@ export class Relay implements LinkEvents, MemoryHolder {
     this.#stalledMs = 0;
     this.#handover?.next.close();
     this.#input.take(this.#input.end);
+    // `@upstash/redis` would not notice a stream that is merely cut.
+    if (this.#isInEventStream && !this.#link?.hasPartialReply) {
+      this.#client.write(toBuffer(this.#state.streamEnd));
+    }
     // A leaked connection never closes its own side, and would count against --maxclients while it
     // lingers.
     const isLeaked = this.#idleShare >= LEAKED_SHARE && this.#client.unreadBytes === 0;
@@ -375,12 +402,12 @@ export class Relay implements LinkEvents, MemoryHolder {
   }
 
   onAttemptEnded(ending: Ending): void {
-    const { nodes, counts, closesSubscribers, requestTimeoutMs } = this.#options;
+    const { nodes, counts, requestTimeoutMs } = this.#options;
     const link = this.#link;
     assert(link !== undefined, "only the present attempt can be lost");
     if (this.#completeHandover(link, ending)) return;
-    // A planned stop must not lose messages silently, so such a subscriber is closed.
-    const hasGap = this.#isSubscribed && (closesSubscribers || link.owesHandover);
+    const hasGap = this.#isSubscribed && this.#delivered.published === undefined;
+    if (link.hasPartialReply) this.#state.streamEnd = "";
     const isRefused = ending === "refused" || ending === "full";
     this.#closeAttempts();
     if (isRefused) this.#sent = link.sentBefore;
@@ -557,7 +584,8 @@ export class Relay implements LinkEvents, MemoryHolder {
     if (this.#clusterId !== clusterId) return undefined;
     // At most two attempts begin between two ticks.
     this.#mayReconnect = !this.#hasFailed;
-    const link = this.#link = this.#openAttempt(best);
+    const hasGap = this.#isSubscribed && !isLeaving && !this.#mayResumeAt(best);
+    const link = this.#link = hasGap ? undefined : this.#openAttempt(best);
     if (link === undefined) {
       this.closeClient();
       return undefined;
@@ -595,6 +623,7 @@ export class Relay implements LinkEvents, MemoryHolder {
       position: this.#position,
       hasGap: (this.#isSubscribed && !this.#link?.owesHandover) || undefined,
       delivered: this.#isSubscribed ? this.#delivered : undefined,
+      keepsCursors: true,
       overlaps: this.#link !== undefined || undefined,
       consistency,
     };
@@ -633,7 +662,9 @@ export class Relay implements LinkEvents, MemoryHolder {
 
   /** Starts to move a subscriber to the best node (handover.ts), once no request is in progress. */
   #handOver(link: Link): void {
-    const { nodes, handovers, closesSubscribers } = this.#options;
+    const { nodes, handovers } = this.#options;
+    // An event stream needs no overlap, because its request is all that the next node must run.
+    if (this.#isInEventStream) return link.hasPartialReply ? undefined : this.#closeAttempts();
     link.holdsInput = true;
     link.owesHandover ||= link.node.report?.standing === "drains";
     if (link.hasSentEnd || this.#handover?.hasFailed === false || !this.#mayReconnect) return;
@@ -641,7 +672,6 @@ export class Relay implements LinkEvents, MemoryHolder {
     const isSettled = link.sent === this.#answered || this.#flags & FLAG.blocked ||
       (this.#flags & FLAG.waits && link.isMarkCurrent);
     if (!isSettled) return link.askForMark(this.#confirmed);
-    if (closesSubscribers) return this.onAttemptEnded("failed");
     // Subscribers must not queue at a node that may be cut off, because they would miss messages.
     if (link.owesHandover && handovers.isFull) return;
     this.#mayReconnect = false;
@@ -670,8 +700,8 @@ export class Relay implements LinkEvents, MemoryHolder {
   }
 
   /**
-   * Whether the client is an idle subscriber at a lagging node. It stays, because a move would drop
-   * the messages in flight.
+   * Whether the client is an idle subscriber at a lagging node. It stays, because that node still
+   * gets all messages.
    */
   #staysAtLaggingNode({ node }: Link): boolean {
     return (this.#flags & (FLAG.subscribed | FLAG.caches)) === FLAG.subscribed && this.isIdle &&
@@ -685,10 +715,12 @@ export class Relay implements LinkEvents, MemoryHolder {
   #completeHandover(former: Link, ending: Ending): boolean {
     const handover = this.#handover;
     if (handover?.hasFailed !== false || !handover.next.isSubscribed) return false;
-    const hasAllOutput = ending === "reset" && former.heldBytes === 0;
-    if (former.hasPartialReply || (former.owesHandover && !hasAllOutput)) return false;
+    const hasAllMessages = former.owesHandover && ending === "reset" && former.heldBytes === 0;
+    const isSafe = this.#delivered.published === undefined
+      ? hasAllMessages
+      : this.#mayResumeAt(handover.next.node);
+    if (former.hasPartialReply || !isSafe) return false;
     if (!former.owesHandover) {
-      // The former node may have been cut off from the publishers.
       this.#options.counts.moves++;
       this.#options.counts.movedSubscribers++;
     }
@@ -711,6 +743,7 @@ export class Relay implements LinkEvents, MemoryHolder {
       this.#flags & (FLAG.stays | FLAG.pinned | FLAG.watches);
     this.#closeAttempts();
     this.#clusterId = this.#state.id = "";
+    if (this.#isInEventStream) this.closeClient();
     this.#position = this.#flags = 0;
     this.#delivered = LOG_START;
     if (this.#phase === "leaving") this.onLeaveRecorded();
@@ -726,8 +759,9 @@ export class Relay implements LinkEvents, MemoryHolder {
 
   /** Answers the waiting requests with errors, up to the first blocking command or subscription. */
   #refuse(): void {
-    const { nodes, counts, closesSubscribers, consistency } = this.#options;
+    const { nodes, counts, consistency } = this.#options;
     if (this.#phase === "leaving") return this.onLeaveRecorded();
+    if (this.#wantsEvents) return;
     const isInTransaction = this.#input.start < this.#answered;
     const isStale = this.#flags & FLAG.stale || consistency?.startsWith("stale");
     const timedOut = this.#hasTimedOut
@@ -750,7 +784,7 @@ export class Relay implements LinkEvents, MemoryHolder {
     // connection cannot move.
     const isUnmatchable = this.#flags & (FLAG.silent | FLAG.pinned) || this.#link?.hasPartialReply;
     const mustClose = next === "close" || this.#phase === "ended" || isInTransaction ||
-      isUnmatchable || (closesSubscribers && this.#isSubscribed);
+      isUnmatchable;
     this.#stalledMs = 0;
     this.#timedOutInput = isFirstOnly && count > 0 ? timedOut : undefined;
     if (count === 0 && next === "wait" && !mustClose) return;

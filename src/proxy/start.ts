@@ -64,7 +64,6 @@ export const PROXY_DEFAULTS = {
   host: "127.0.0.1",
   requestTimeoutMs: REQUEST_TIMEOUT_MS,
   route: "leader",
-  closesSubscribers: false,
   bufferBytes: Math.min(2 ** 30, totalmem() / 4, (process.constrainedMemory() || Infinity) / 4),
 } as const;
 

@@ -10,7 +10,7 @@ import type { Waiters } from "./features/blocked_clients/waiters.ts";
 import { AccessControl } from "./features/access_control/access_control.ts";
 import { Answers, type AnswersOptions } from "./clients/answers.ts";
 import { Monitors, ObservedCalls } from "./features/monitoring/monitors.ts";
-import { Channels } from "./features/pubsub/channels.ts";
+import { Channels, type ChannelsOptions } from "./features/pubsub/channels.ts";
 import { RepeatedLines } from "../base/repeated_lines.ts";
 import { ClientMemory } from "./clients/client_memory.ts";
 import { ClientTable, type ClientTotals } from "./clients/client_table.ts";
@@ -65,6 +65,7 @@ export interface ConnectionsOptions extends Omit<LoopOptions, "node" | "schedule
   readonly hasLease: LoginsOptions["hasLease"];
   /** The position of the entry that is being applied. */
   readonly position: () => number;
+  readonly configuration: ChannelsOptions["configuration"];
   readonly whenReached: TransactionsOptions["whenReached"];
   readonly isAway: OwnPopsOptions["isAway"];
   readonly notices: OwnPopsOptions["notices"];
@@ -226,11 +227,15 @@ export class Connections {
     });
   }
 
-  #makeChannels({ peers, clock, logger, rulesChanged }: ConnectionsOptions): Channels {
+  #makeChannels(options: ConnectionsOptions): Channels {
+    const { logger, rulesChanged, identity, ops, metadata, budget } = options;
     const { answers, deliveries, waiting } = this;
     return new Channels({
-      peers,
-      clock,
+      ...options,
+      self: identity,
+      startPosition: metadata.settings.timelines.positionOf(ops.applied.index),
+      generationBytes: budget.plan.limits.messages / 8,
+      wake: (publisher) => answers.touch(publisher as Session),
       deliveries,
       flow: new PublishFlow({
         waiting,
@@ -300,7 +305,6 @@ export class Connections {
       this.subscriberMode.isActive = true;
       this.#rulesChanged();
     }
-    this.channels.recent.tenants.add(session.tenantId);
     session.subscription ??= this.channels.of(session.tenantId).open({
       isSecure: session.isSecure,
       localAddress: session.localAddress,
@@ -309,6 +313,8 @@ export class Connections {
         this.answers.ownMessages.deliver(session, message);
       },
       missed: () => session.missedMessages(),
+      onCursor: session.attempt && (() => this.answers.touch(session)),
+      hasMoved: session.attempt?.isRestoring,
     }, (total) => session.type = total > 0 ? "pubsub" : "normal");
     return session.subscription;
   }

@@ -67,6 +67,7 @@ export class Loop {
       rulesChanged,
       hasLease: () => this.group.reads.hasLease(),
       position: () => this.group.seenPosition,
+      configuration: () => this.group.raft.configuration,
       isAway: () => this.group.absence.isAway && this.group.mayBeDropped,
       notices,
       whenReached: (position) => this.group.whenReached(position),
@@ -145,6 +146,7 @@ export class Loop {
     const startMs = this.#turnStartMs ?? this.#clock.monotonicMs();
     this.#turnStartMs = undefined;
     tracking.flush();
+    this.connections.channels.kept.endTurn();
     this.connections.deliveries.endTurn();
     this.server.admission.pacing.endTurn();
     this.server.admission.requestMemory.update();

@@ -91,9 +91,9 @@ export class ServerNodeView implements NodeView {
     const pubsub = connections.channels.of(DEFAULT_TENANT);
     this.pubsub = {
       subscription: (client) => connections.subscriptionOf(client as Session),
-      publish: (...message) => {
-        group.replicas.publish(...message);
-        return pubsub.publish(...message);
+      publish: (space, channel, payload, client) => {
+        group.replicas.publish(space, channel, payload);
+        return pubsub.publish(space, channel, payload, client as Session);
       },
       here: pubsub.here,
       names: (space) => pubsub.names(space),

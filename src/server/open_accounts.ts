@@ -71,7 +71,7 @@ export function openAccounts(
       search.definitionBytes,
   });
   budget.open("cursors", { bytes: () => longReads.cursors.heldBytes(clock.monotonicMs()) });
-  budget.open("peers", { bytes: () => pieces.bytes + channels.remoteBytes });
+  budget.open("peers", { bytes: () => pieces.bytes + channels.remoteBytes + channels.kept.bytes });
   deadlines.add(() => {
     budget.check();
     return Infinity;

@@ -1,7 +1,7 @@
 import type { TenantId } from "../storage/databases.ts";
 import type { Bytes } from "../base/bytes.ts";
 import type { Consistency } from "../commands/client_view.ts";
-import type { DataCommand, RunnableCommand } from "../commands/command.ts";
+import type { DataCommand, LocalCommand, RunnableCommand } from "../commands/command.ts";
 import type { NodeView } from "../commands/local_context.ts";
 import { type RenamedCommands, withOriginalName } from "../commands/renamed.ts";
 import { unknownCommand } from "../commands/help.ts";
@@ -107,17 +107,16 @@ export class Server {
   }
 
   /**
-   * Resolves when a tenant's subscribers on this node have received all messages published so far
-   * on other nodes. With `isComplete`, it also waits for silent nodes, and for the messages of all
-   * committed entries.
+   * Resolves when a tenant's subscribers on this node have received the messages that this node
+   * has. With `isComplete`, it first waits for all messages that were published so far, on other
+   * nodes and in committed entries.
    */
   async whenMessagesArrived(tenant: TenantId, isComplete: boolean): Promise<void> {
     const { channels, logins } = this.#connections;
-    await Promise.all([
-      channels.exchanged({ outwaitsSilence: isComplete }),
-      isComplete && logins.catchUp(),
-    ]);
-    await channels.delivered(tenant);
+    if (isComplete) {
+      await Promise.all([channels.exchanged({ outwaitsSilence: true }), logins.catchUp()]);
+    }
+    await channels.kept.whenDelivered(tenant);
   }
 
   /** A read replica answers from its own data, unless a client chooses another level. */
@@ -177,8 +176,8 @@ export class Server {
 
   /** Begins to serve a proxy's client on this node: see features/proxy_sessions/attempt.ts. */
   beginAttempt(start: AttemptStart, events: AttemptEvents): ProxySessionAttempt {
-    const { ownProxySessions, transactions, tracking, channels: { recent } } = this.#connections;
-    const parts = { server: this, ownProxySessions, transactions, tracking, recent };
+    const { ownProxySessions, transactions, tracking, channels: { kept } } = this.#connections;
+    const parts = { server: this, ownProxySessions, transactions, tracking, kept };
     this.#proxyRetry.isActive = true;
     this.#rules.review();
     return new ProxySessionAttempt(parts, start, events);
@@ -246,7 +245,10 @@ export class Server {
     // Read the tenant first, because the command may move the session to another one.
     const { tenant } = session;
     let request = sent;
-    if (command.path !== "local") {
+    if (command.path === "local") {
+      const numbered = session.attempt?.withMessageNumber(command);
+      if (numbered !== undefined) request = { ...sent, command: numbered };
+    } else {
       if (command.runsScript || command.name === "idempotent") request = this.#asScript(sent);
       else if (command.onlyReads) request = { ...sent, command: asReader(command, argv) };
     }
@@ -254,7 +256,7 @@ export class Server {
     if (session.transaction !== undefined) isTaken = transactions.handleInMulti(request);
     else if (command.path !== "local") isTaken = this.submit(request as ClientRequest<DataCommand>);
     else if (command.name === "watch") isTaken = transactions.watch(session, argv);
-    else isTaken = this.answers.runLocal(session, command, argv);
+    else isTaken = this.answers.runLocal(session, request.command as LocalCommand, argv);
     if (isTaken) tenant.admitted(sent);
     return isTaken;
   }

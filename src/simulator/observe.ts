@@ -130,7 +130,8 @@ export function watchNode(
     shards: { publish() {}, table: storage.ops.shards } as Partial<NodeView["shards"]>,
     pubsub: {
       subscription: (client) => connections.subscriptionOf(client as Session),
-      publish: (...message) => connections.channels.of(DEFAULT_TENANT).publish(...message),
+      publish: (space, channel, payload, client) =>
+        connections.channels.of(DEFAULT_TENANT).publish(space, channel, payload, client as Session),
     } as Partial<NodeView["pubsub"]>,
   } as NodeView;
 }

@@ -2,6 +2,7 @@ import { ABSENCES, beginAbsence } from "./absences.ts";
 import type { AcceptanceOptions } from "./acceptance.ts";
 import { consuming, copying, counting, producing } from "./workload/exchanges.ts";
 import { SimProxy } from "./clients/proxied.ts";
+import { ProxiedMessages } from "./clients/proxied_messages.ts";
 import { PIECE_MS } from "./invariants/node_rules.ts";
 import type { SimNode } from "./nodes/node.ts";
 
@@ -15,7 +16,7 @@ const BREAKS = 12;
 /**
  * Runs clients through a proxy, and twice makes the proxy's preferred node fail while breaking
  * connections between the proxy and the nodes. Every client must keep making progress, with exactly
- * the expected replies. Returns false after a violation.
+ * the expected replies and messages. Returns false after a violation.
  */
 export async function failBehindProxy(
   options: AcceptanceOptions,
@@ -29,14 +30,16 @@ export async function failBehindProxy(
   proxy.addWatchingClient();
   proxy.addClient(producing("jobs"));
   proxy.addClient(consuming("jobs"));
+  const messages = new ProxiedMessages(world, random, () => proxy.open());
   const limitMs = LIMIT_MS + Math.floor(COPIED_BYTES / voters[0].rules.pieceBytes) * PIECE_MS;
   // Waits until each client has completed two more exchanges, or else reports a violation.
   const expectProgress = async (when: string): Promise<void> => {
-    const before = [...progress];
-    if (await within(limitMs, () => progress.every((count, at) => count > before[at] + 1))) return;
+    const counts = () => [...progress, messages.progress];
+    const before = counts();
+    if (await within(limitMs, () => counts().every((count, at) => count > before[at] + 1))) return;
     reportStuck(
       "clients of a proxy go on",
-      `${when}: from ${before} to ${progress}; ${core.nodes.reasons}`,
+      `${when}: from ${before} to ${counts()}; ${core.nodes.reasons}`,
     );
   };
   await expectProgress("at the start");
@@ -48,6 +51,9 @@ export async function failBehindProxy(
     // and leave their outcome unknown.
     const restart = world.memoryShare > 0 ? "planned stop" : "crash";
     const kind = voters.length < 3 ? restart : random.pick(FAULTS);
+    // A restarted node has no earlier messages, so it may matter if it returns during the moves.
+    const { process } = node;
+    messages.mayClose = () => voters.length < 3 || (node.process ?? process) !== process;
     if (kind === "crash") node.crash(/* isPowerLost */ false, "behind a proxy");
     const endAbsence = kind === "crash" ? undefined : beginAbsence(options, kind, node);
     for (let breaks = 0; breaks < BREAKS; breaks++) {
@@ -60,6 +66,7 @@ export async function failBehindProxy(
     await expectProgress(`after ${kind}`);
   }
   if (core.counts.moves > 0) world.count("connections moved by a proxy");
+  messages.stop();
   proxy.closeClients();
   if (!await within(LIMIT_MS, () => core.clients === 0)) {
     reportStuck("the sessions of a proxy end", `${core.clients} are left`);

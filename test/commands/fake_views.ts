@@ -190,7 +190,7 @@ export class FakeNode implements NodeView {
       fake.subscription ??= this.hub.open({ receive: (message) => fake.messages.push(message) });
       return fake.subscription;
     },
-    publish: (...message) => this.hub.publish(...message),
+    publish: (space, channel, payload) => this.hub.publish(space, channel, payload),
     names: (space) => this.hub.names(space),
     nameCount: (space) => this.hub.nameCount(space),
     count: (...name) => this.hub.count(...name),

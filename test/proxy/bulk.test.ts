@@ -77,7 +77,7 @@ function start(seed: number, distanceMs = 40) {
   };
   const core = new ProxyCore(
     { clock, logger: NO_LOG, randomName: () => `${random.next()}`, connect, defer },
-    { route: "leader", requestTimeoutMs: 60_000, closesSubscribers: false, bufferBytes: 2 ** 30 },
+    { route: "leader", requestTimeoutMs: 60_000, bufferBytes: 2 ** 30 },
   );
   core.nodes.setGiven([{ host: "node", port: 1 }]);
   const run = (durationMs: number) => {

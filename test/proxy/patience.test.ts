@@ -40,6 +40,7 @@ function start(ports = [1]) {
       Buffer.from(JSON.stringify({
         ...REPORT,
         isLeader: port === node.leader,
+        takesCursors: true,
         idleTimeoutMs: node.idleTimeoutMs,
         ...port === node.waiting && { standing: "waits" },
       }));
@@ -78,7 +79,7 @@ function start(ports = [1]) {
       connect,
       defer,
     },
-    { route: "leader", requestTimeoutMs: 60_000, closesSubscribers: false, bufferBytes: 2 ** 30 },
+    { route: "leader", requestTimeoutMs: 60_000, bufferBytes: 2 ** 30 },
   );
   core.nodes.setGiven(ports.map((port) => ({ host: "node", port })));
   const open = (protocol: "resp" | "http" = "resp") => {
@@ -224,7 +225,9 @@ test("the node's timeout closes idle clients that are attached to no node", () =
     Object.entries({ unused, idle, subscriber, blocked, http })
       .flatMap(([name, { isClosed }]) => isClosed ? [name] : []);
   const mark = (stream: number, flags: number, answered: number) => {
-    const numbers = [0, answered, answered];
+    // A subscriber without a cursor would be closed when it loses its node.
+    const cursor = flags & FLAG.subscribed ? [0, 0, 0] : [];
+    const numbers = [0, answered, answered, 0, 0, 0, ...cursor];
     node.outputs[0].writeControl({ stream, type: TO_PROXY.data, flags, numbers });
   };
   for (const each of [idle, subscriber, blocked]) {

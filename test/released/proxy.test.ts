@@ -54,17 +54,21 @@ testWithRelease(
       await allServe();
     }
     await messages.flow();
-    const before = messages.received.map(({ length }) => length);
-    const infos = await Promise.all(cluster.nodes.map((each) => each.info("clients")));
-    await cluster.nodes[infos.findIndex((each) => each!.pubsub_clients !== "0")].kill9();
-    await messages.flow();
     const all = await messages.stop();
-    for (const [i, numbers] of messages.received.entries()) {
-      expect([...new Set(numbers)]).toEqual(all);
-      // The new nodes repeat nothing in a crash, whichever proxy asks.
-      const later = numbers.slice(before[i] - 1);
-      expect(later).toEqual(all.slice(later[0] - 1));
-    }
+    for (const numbers of messages.received) expect([...new Set(numbers)]).toEqual(all);
+
+    // The last proxy keeps no cursor for PUBLISH, so a crash closes its subscriber.
+    const [behindOld, behindNew] = await Promise.all(
+      [port, current.port].map((each) => RespClient.open(each)),
+    );
+    for (const each of subscribers) each.close();
+    await behindOld.command("SUBSCRIBE", "later");
+    const later = await NumberedMessages.start(publisher, [behindNew], { channel: "later" });
+    await later.flow();
+    await (await cluster.leader()).kill9();
+    await later.flow();
+    await later.expectEachOnce();
+    await behindOld.whenClosed();
   },
   300_000,
 );

@@ -69,7 +69,7 @@ function publish(space: "channel" | "shard"): LocalRun {
   return ({ client, node }, [, channel, message]) => {
     if (channel.length + message.length > PUBLISH_BYTES_MAX) return MESSAGE_TOO_LONG;
     if (space === "channel") node.shards.publish(tenantOf(client.db), channel, message);
-    return node.pubsub.publish(space, channel, message);
+    return node.pubsub.publish(space, channel, message, client);
   };
 }
 

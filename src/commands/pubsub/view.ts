@@ -36,5 +36,5 @@ export interface PubSubView extends SubscriberCounts {
   readonly here: SubscriberCounts;
   subscription(client: ClientView): SubscriptionView;
   /** Sends a message and returns the number of its receivers. */
-  publish(space: "channel" | "shard", channel: Bytes, payload: Bytes): number;
+  publish(space: "channel" | "shard", channel: Bytes, payload: Bytes, by: ClientView): number;
 }

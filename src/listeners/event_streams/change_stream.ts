@@ -1,4 +1,5 @@
 import { type Bytes, toBuffer, utf8Decode, utf8Encode } from "../../base/bytes.ts";
+import type { MessageCursor } from "../../base/log_place.ts";
 import type { Change, EntryChanges } from "../../server/features/monitoring/change_feed.ts";
 import { databaseNumber } from "../../server/features/tenants/ids.ts";
 import { CHUNK_CHARS, type EventSource, lastEvent } from "./event_stream.ts";
@@ -23,6 +24,8 @@ export interface ChangeStreamOwner {
   readonly onClose: () => void;
   /** Announces an allocation. Returns whether the process has enough memory for it. */
   readonly hasSpace: (bytes: number) => boolean;
+  /** Whether a proxy may move the stream to another node. */
+  readonly isMovable?: boolean;
 }
 
 export const NO_FEED: HttpProblem = notWithShards(
@@ -39,6 +42,11 @@ export function parseCursor(text: string): ChangeCursor | undefined {
   if (match === null) return undefined;
   const [, index, change] = match;
   return { index: Number(index), seen: change === undefined ? Infinity : Number(change) + 1 };
+}
+
+/** The position of a reader that a proxy has moved here: the inverse of `ChangeStream.cursor`. */
+export function movedCursor({ position, ordinal }: MessageCursor): ChangeCursor {
+  return { index: position, seen: ordinal === Number.MAX_SAFE_INTEGER ? Infinity : ordinal };
 }
 
 /**
@@ -66,6 +74,7 @@ export function goneProblem(
 export class ChangeStream implements EventSource {
   isOver = false;
   isDropped = false;
+  readonly cursor: EventSource["cursor"];
   readonly #changes: ChangeSource;
   readonly #filter: ChangeFilter;
   readonly #owner: ChangeStreamOwner;
@@ -82,11 +91,16 @@ export class ChangeStream implements EventSource {
     this.#cursor = cursor;
     this.#filter = filter;
     this.#owner = owner;
+    if (!owner.isMovable) return;
+    this.cursor = () => {
+      const { index, seen } = this.#cursor;
+      return { position: index, ordinal: Math.min(seen, Number.MAX_SAFE_INTEGER), published: [] };
+    };
   }
 
   next(): string {
-    // Some runtimes send the headers only with the first bytes.
-    let text = this.#hasSentOpening ? "" : ": changes\n\n";
+    // The ID lets a reader resume that has received no event yet.
+    let text = this.#hasSentOpening ? "" : this.#commentWithId("changes");
     this.#hasSentOpening = true;
     if (this.#changes.isSharded) {
       this.isOver = true;
@@ -112,9 +126,13 @@ export class ChangeStream implements EventSource {
   }
 
   heartbeat(): string {
-    // An ID without data moves the position of a reader that waits for a rare key.
+    return this.#commentWithId("heartbeat");
+  }
+
+  /** An ID without data moves the position of a reader that waits for a rare key. */
+  #commentWithId(comment: string): string {
     const { index, seen } = this.#cursor;
-    return seen === Infinity ? `: heartbeat\nid: ${index}\n\n` : ": heartbeat\n\n";
+    return seen === Infinity ? `: ${comment}\nid: ${index}\n\n` : `: ${comment}\n\n`;
   }
 
   dropAsTooSlow(): string {
@@ -122,8 +140,8 @@ export class ChangeStream implements EventSource {
     return droppedEvent("too slow: nothing was read for a while");
   }
 
-  finalEvents(reason: string): string {
-    return this.next() + lastEvent("end", reason);
+  lastEvents(reason: string): string {
+    return lastEvent("end", reason);
   }
 
   close(): void {

@@ -1,6 +1,8 @@
 import { type Bytes, countChars, isAscii, utf8Decode } from "../../base/bytes.ts";
 import type { PushReply } from "../../resp/reply.ts";
-import type { PubSub } from "../../server/features/pubsub/pubsub.ts";
+import { MovedSubscriber } from "../../server/features/pubsub/moved_subscriber.ts";
+import type { StreamMove } from "../http/types.ts";
+import type { PubSub, Subscription } from "../../server/features/pubsub/pubsub.ts";
 import { LineStream, type LineStreamOptions } from "./line_stream.ts";
 import type { SharedMessages } from "../../server/memory/shared_messages.ts";
 
@@ -23,35 +25,61 @@ type Line = readonly [data: string, head: string];
 /** The line of each message, which all its subscribers share; null if it is too large. */
 const LINE_CACHE = new WeakMap<PushReply, Line | null>();
 
+export interface ChannelStreamOptions extends LineStreamOptions {
+  /** Selects the channels to omit. */
+  readonly hides?: (channel: Bytes) => boolean;
+  readonly move?: StreamMove;
+}
+
 /**
  * Streams the messages of channels or patterns, each in one line as `@upstash/redis` expects it:
- * `data: message,CHANNEL,PAYLOAD`. Omits the channels that `hides` selects.
+ * `data: message,CHANNEL,PAYLOAD`.
  */
 export function channelStream(
   pubsub: PubSub,
   space: "channel" | "pattern",
   names: readonly Bytes[],
-  options: LineStreamOptions & { readonly hides?: (channel: Bytes) => boolean },
+  options: ChannelStreamOptions,
 ): LineStream {
   // `@upstash/redis` ignores event types and the end of a stream. It dispatches on the first word
   // of the data, so the error is sent as data too.
   const errorEvent = (reason: string) =>
     `event: error\ndata: error,${nameText(names[0])},${reason}\n\n`;
   return new LineStream(options, (stream) => {
-    const subscription = pubsub.open({
-      receive(message) {
-        if (options.hides?.(/* channel */ message.items.at(-2) as Bytes)) return;
-        const formatted = messageLine(message, options.messages);
-        if (formatted !== null) stream.sendLine(...formatted);
-        else if (!stream.isOver) stream.drop(TOO_LARGE);
-      },
-      missed: () => stream.drop(MISSED),
+    const { move } = options;
+    const sendCursor = () => stream.sendCursor();
+    const cursor = move?.cursor;
+    const receive = (message: PushReply) => {
+      if (options.hides?.(/* channel */ message.items.at(-2) as Bytes)) return;
+      const formatted = messageLine(message, options.messages);
+      if (formatted !== null) stream.sendLine(...formatted);
+      else if (!stream.isOver) stream.drop(TOO_LARGE);
+    };
+    const missed = () => stream.isOver || stream.drop(MISSED);
+    const subscription: Subscription = pubsub.open({
+      receive: (message) => moved === undefined ? receive(message) : moved.receive(message),
+      missed,
+      onCursor: move && sendCursor,
+      hasMoved: cursor !== undefined,
     });
+    const moved = cursor && new MovedSubscriber({
+      subscription,
+      cursor,
+      isHandedOver: false,
+      receive,
+      missed,
+      onResumed: sendCursor,
+    });
+    if (move !== undefined) {
+      stream.cursor = () => subscription.isNew ? undefined : (moved ?? subscription).delivered;
+    }
     for (const name of names) subscription.add(space, name);
     const kind = space === "channel" ? "subscribe" : "psubscribe";
     const confirm = () => {
       if (stream.isOver) return;
-      names.forEach((name, at) => stream.sendLine(`${kind},${nameText(name)},${at + 1}`));
+      // The client of a moved stream has its confirmations already.
+      if (moved !== undefined) void moved.takeOver(cursor!);
+      else names.forEach((name, at) => stream.sendLine(`${kind},${nameText(name)},${at + 1}`));
       subscription.confirmed();
     };
     const announced = subscription.whenAnnounced();

@@ -11,6 +11,8 @@ const BLOCK_EVENTS = 512;
 /** The unsent text of an event stream, charged to the memory account `messages`. */
 export class EventQueue {
   chars = 0;
+  /** The characters that `take` has returned so far. */
+  takenChars = 0;
   readonly #messages: SharedMessages;
   /** The waiting events. A long one is three items: head, payload and end. No block is empty. */
   readonly #blocks: SharedMessage[][] = [];
@@ -76,6 +78,7 @@ export class EventQueue {
       this.#messages.release(event);
     }
     this.chars -= text.length;
+    this.takenChars += text.length;
     return text;
   }
 }

@@ -1,5 +1,7 @@
 import { type Bytes, utf8Encode } from "../../base/bytes.ts";
-import type { BodyStream } from "../http/protocol/response.ts";
+import type { MessageCursor } from "../../base/log_place.ts";
+import type { BodyStream, MovableBody } from "../http/protocol/response.ts";
+import { Checkpoints } from "./checkpoints.ts";
 import type { MessageReader, SharedMessages } from "../../server/memory/shared_messages.ts";
 import { EventQueue } from "./event_queue.ts";
 
@@ -11,6 +13,11 @@ export const CHUNK_CHARS = 128 * 1024;
 
 /** The most memory of one character in a string. */
 const CHAR_BYTES = 2;
+
+/** A comment, which clients ignore. It carries a new cursor to the proxy. */
+export const NO_EVENT = ":\n\n";
+
+const NOT_MOVED = "the stream cannot continue on another node: events may have been lost";
 
 /** The event with which a stream ends. After "dropped", its client has missed events. */
 export function lastEvent(type: "end" | "dropped", data: string): string {
@@ -32,8 +39,13 @@ export interface EventSource {
   heartbeat(): string;
   /** Returns the last event for a client that did not read for too long. */
   dropAsTooSlow(): string;
-  /** Returns the available events, and the last one, for a stream that the server ends. */
-  finalEvents(reason: string): string;
+  /** Returns the last events, for a stream that the server ends after the available ones. */
+  lastEvents(reason: string): string;
+  /**
+   * Only for a stream that a proxy may move: the cursor after the events that the source has
+   * returned or queued. Undefined while the stream has not begun.
+   */
+  readonly cursor?: () => MessageCursor | undefined;
   /** The stream has ended, on either side. */
   close(): void;
 }
@@ -53,6 +65,10 @@ interface StreamOwner {
  */
 export class EventStream implements BodyStream, MessageReader {
   readonly isEndless = true;
+  readonly movable: MovableBody | undefined;
+  /** Only if the stream is movable. */
+  readonly #checkpoints: Checkpoints | undefined;
+  #isCheckpointDue = false;
   readonly #source: EventSource;
   readonly #owner: StreamOwner;
   readonly #messages: SharedMessages;
@@ -76,6 +92,11 @@ export class EventStream implements BodyStream, MessageReader {
     this.#queue = new EventQueue(messages);
     this.#source = makeSource(() => this.wake(), this.#queue);
     messages.readers.add(this);
+    if (this.#source.cursor === undefined) return;
+    const checkpoints = this.#checkpoints = new Checkpoints();
+    const lastChunk = utf8Encode(this.#source.lastEvents(NOT_MOVED));
+    this.movable = { cursor: () => checkpoints.cursor, lastChunk };
+    this.wake();
   }
 
   next(): Bytes | undefined | Promise<Bytes | undefined> {
@@ -114,9 +135,32 @@ export class EventStream implements BodyStream, MessageReader {
 
   /** Called by the source when there are new events. */
   wake(): void {
+    if (this.#checkpoints === undefined) this.#wakeClient();
+    else if (!this.#isCheckpointDue) {
+      // The cursor covers a message only after the message's delivery to all subscribers.
+      this.#isCheckpointDue = true;
+      queueMicrotask(() => {
+        this.#isCheckpointDue = false;
+        // The proxy passes the events on only when a checkpoint follows, also if they are sent.
+        const isUnmarked = this.#queue.takenChars > 0 && this.#checkpoints!.cursor === undefined;
+        if (isUnmarked && this.#queue.chars === 0 && !this.#isClosed) this.#queue.push(NO_EVENT);
+        this.#addCheckpoint();
+        this.#wakeClient();
+      });
+    }
+    this.#messages.onQueued();
+  }
+
+  #wakeClient(): void {
     if (this.#resolveNext === undefined) this.#isBehind = true;
     else this.#send("");
-    this.#messages.onQueued();
+  }
+
+  /** Lets a proxy move the stream after the events that are queued now. */
+  #addCheckpoint(): void {
+    const cursor = this.#source.cursor?.();
+    if (cursor === undefined || this.#queue.chars === 0) return;
+    this.#checkpoints!.add(this.#queue.takenChars + this.#queue.chars, cursor);
   }
 
   /**
@@ -127,7 +171,10 @@ export class EventStream implements BodyStream, MessageReader {
     if (this.#isClosed) return;
     if (this.#resolveNext !== undefined) {
       this.#stalledBeats = 0;
-      if (++this.#silentBeats >= silentBeatsMax) this.#send(this.#source.heartbeat());
+      if (++this.#silentBeats >= silentBeatsMax) {
+        this.#queue.push(this.#source.heartbeat());
+        this.wake();
+      }
       return;
     }
     this.#stalledBeats = this.#isBehind ? this.#stalledBeats + 1 : 0;
@@ -136,7 +183,10 @@ export class EventStream implements BodyStream, MessageReader {
 
   /** Ends the stream with the available events and one that gives the reason. */
   finish(reason: string): void {
-    if (!this.#isClosed) this.#end(this.#source.finalEvents(reason));
+    if (!this.#isClosed) {
+      const text = this.#source.next();
+      this.#end(this.#source.isOver ? text : text + this.#source.lastEvents(reason));
+    }
   }
 
   #dropAsTooSlow(): void {
@@ -162,15 +212,28 @@ export class EventStream implements BodyStream, MessageReader {
 
   /** Returns "" without events, and undefined at the end. */
   #nextChunk(): Bytes | undefined {
-    if (this.#queue.chars === 0 && !this.#isClosed) {
-      this.#queue.push(this.#source.next());
-      this.#messages.onAllocate(CHAR_BYTES * this.#queue.chars);
-      if (this.#source.isOver) this.#close();
-    }
-    if (this.#queue.chars > 0) return this.#encodeAndCount(this.#queue.take(SLICE_CHARS));
+    if (this.#queue.chars === 0 && !this.#isClosed) this.#pull();
+    if (this.#queue.chars > 0) return this.#encodeAndCount(this.#takeSlice());
     if (!this.#isClosed) return "";
     this.cancel();
     return undefined;
+  }
+
+  /** Queues the source's next events. */
+  #pull(): void {
+    this.#queue.push(this.#source.next());
+    this.#messages.onAllocate(CHAR_BYTES * this.#queue.chars);
+    if (this.#source.isOver) this.#close();
+    else this.#addCheckpoint();
+  }
+
+  #takeSlice(): string {
+    const queue = this.#queue;
+    const checkpoints = this.#checkpoints;
+    if (this.#isClosed || this.#source.isOver) checkpoints?.clear();
+    const text = queue.take(checkpoints?.chunkChars(queue.takenChars, SLICE_CHARS) ?? SLICE_CHARS);
+    checkpoints?.advance(queue.takenChars);
+    return text;
   }
 
   #encodeAndCount(text: string): Bytes {

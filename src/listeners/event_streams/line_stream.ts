@@ -1,4 +1,4 @@
-import { type EventSource, lastEvent } from "./event_stream.ts";
+import { type EventSource, lastEvent, NO_EVENT } from "./event_stream.ts";
 import {
   SEPARATE_PAYLOAD_BYTES_MIN,
   type SharedMessages,
@@ -19,6 +19,7 @@ export interface LineStreamOptions {
 export class LineStream implements EventSource {
   isOver = false;
   isDropped = false;
+  cursor: EventSource["cursor"];
   readonly #options: LineStreamOptions;
   readonly #errorEvent: (reason: string) => string;
   #stopSource: () => void = () => {};
@@ -53,6 +54,14 @@ export class LineStream implements EventSource {
     wake();
   }
 
+  /** Makes a proxy learn the new cursor of a stream that may have no events. */
+  sendCursor(): void {
+    const { queue, wake } = this.#options;
+    if (this.isOver) return;
+    if (queue.chars === 0) queue.push(NO_EVENT);
+    wake();
+  }
+
   /** Ends the stream after the queued events, because the client has missed some events. */
   drop(reason: string): void {
     this.#lastText += this.#closeAsDropped(reason);
@@ -71,9 +80,8 @@ export class LineStream implements EventSource {
     return this.#lastText || this.#closeAsDropped(TOO_SLOW);
   }
 
-  finalEvents(reason: string): string {
-    return this.#lastText + this.#errorEvent(reason) +
-      lastEvent("end", reason);
+  lastEvents(reason: string): string {
+    return this.#errorEvent(reason) + lastEvent("end", reason);
   }
 
   close(): void {

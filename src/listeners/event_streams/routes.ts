@@ -1,4 +1,5 @@
 import { Hono } from "hono";
+import { utf8Decode, utf8Encode } from "../../base/bytes.ts";
 import { ErrorReply } from "../../resp/reply.ts";
 import type { SharedMessages } from "../../server/memory/shared_messages.ts";
 import type { Monitors } from "../../server/features/monitoring/monitors.ts";
@@ -15,15 +16,21 @@ import { type HttpContext, type HttpEnv, orRefuse, Refused, send } from "../http
 import { EVENT_STREAM_TYPE } from "../http/fetch_adapter.ts";
 import { noPermission } from "../http/permissions.ts";
 import type { HttpRequest } from "../http/protocol/request_body.ts";
-import type { BodyStream } from "../http/protocol/response.ts";
+import { type BodyStream, HttpResponse } from "../http/protocol/response.ts";
 import { asksForStale } from "../http/request_options.ts";
 import { ROUTE_ACCESS } from "../http/route_access.ts";
 import { UNAUTHORIZED } from "../http/senders.ts";
-import { type ChangeSource, HttpProblem, NOT_STARTED } from "../http/types.ts";
+import {
+  type ChangeSource,
+  type ConnectedRequest,
+  HttpProblem,
+  NOT_STARTED,
+  type StreamMove,
+} from "../http/types.ts";
 import type { HttpParts } from "../http_parts.ts";
-import { ChangeStream, goneProblem, NO_FEED, parseCursor } from "./change_stream.ts";
+import { ChangeStream, goneProblem, movedCursor, NO_FEED, parseCursor } from "./change_stream.ts";
 import { channelStream } from "./channel_stream.ts";
-import type { SourceMaker } from "./event_stream.ts";
+import { lastEvent, type SourceMaker } from "./event_stream.ts";
 import { LineStream, type LineStreamOptions } from "./line_stream.ts";
 
 export interface EventRoutesOptions extends HttpParts {
@@ -74,7 +81,8 @@ function streamChanges(c: HttpContext, options: EventRoutesOptions): Response {
     tenantOf(db) === tenant && !isInternal(db) &&
     (readable === "all" || readable.has(databaseNumber(db)));
   const appliedIndex = executor.state().index;
-  const reader = { appliedIndex, replacedAt, sees, hasSpace: options.messages.onAllocate };
+  const hasSpace = options.messages.onAllocate;
+  const reader = { appliedIndex, replacedAt, sees, hasSpace, move: moveOf(c) };
   const makeSource = orRefuse(changesSource(executor.changes, query, headers, reader));
   return streamResponse(c, options, makeSource, () => {
     const readableNow = readableBy(sender.accessNow());
@@ -103,9 +111,32 @@ function subscribe(c: HttpContext, options: EventRoutesOptions): Response {
   // Keyspace events name keys. A pattern may match them among other channels, so they are filtered.
   const hides = hasReadOnlyAccess(access) ? isKeyspaceChannel : undefined;
   if (hides !== undefined && argv.slice(1).some(hides)) throw new Refused(NO_KEYSPACE_EVENTS);
+  const settings = { waitingCharsMax, messages, hides, move: moveOf(c) };
   const makeSource: SourceMaker = (wake, queue) =>
-    channelStream(pubsub, space, argv.slice(1), { wake, queue, waitingCharsMax, messages, hides });
+    channelStream(pubsub, space, argv.slice(1), { ...settings, wake, queue });
   return streamResponse(c, options, makeSource, isAllowed);
+}
+
+function moveOf(c: HttpContext): StreamMove | undefined {
+  return (c.get("incoming") as ConnectedRequest).move;
+}
+
+/**
+ * Replaces a temporary refusal of `GET /changes` by a stream that ends immediately, if the client is
+ * an EventSource. An EventSource reconnects after the end of a stream, but never after an error
+ * status (HTML Standard, 9.2.3).
+ */
+export function keepEventSourceRetrying(
+  { method, headers }: HttpRequest,
+  response: HttpResponse,
+): HttpResponse {
+  const { status, body } = response;
+  const isTemporary = (status === 429 || status >= 500) && status !== 501;
+  const isEventSource = method === "GET" && headers.get("accept")?.includes(EVENT_STREAM_TYPE);
+  if (!isTemporary || !isEventSource || typeof body !== "string") return response;
+  const reason = utf8Encode(JSON.parse(utf8Decode(body)).error);
+  const streamHeaders = { ...response.headers, "Content-Type": EVENT_STREAM_TYPE };
+  return new HttpResponse(200, streamHeaders, lastEvent("end", reason));
 }
 
 function streamResponse(
@@ -139,6 +170,7 @@ interface ChangesReader {
   readonly replacedAt: number;
   readonly sees: (db: number) => boolean;
   readonly hasSpace: (bytes: number) => boolean;
+  readonly move: StreamMove | undefined;
 }
 
 /**
@@ -150,7 +182,7 @@ function changesSource(
   changes: ChangeSource | undefined,
   query: string,
   headers: HttpRequest["headers"],
-  { appliedIndex, replacedAt, sees, hasSpace }: ChangesReader,
+  { appliedIndex, replacedAt, sees, hasSpace, move }: ChangesReader,
 ): SourceMaker | HttpProblem {
   if (changes === undefined) return NOT_STARTED;
   if (changes.isSharded) return NO_FEED;
@@ -158,9 +190,10 @@ function changesSource(
   if (given instanceof HttpProblem) return given;
   const from = headers.get("last-event-id") ?? given.get("since");
   const newest = changes.timelines.positionOf(Math.min(appliedIndex, changes.durableIndex()));
-  const cursor = from === undefined || from === ""
+  const asked = from === undefined || from === ""
     ? { index: newest, seen: Infinity }
     : parseCursor(from);
+  const cursor = move?.cursor === undefined ? asked : movedCursor(move.cursor);
   if (cursor === undefined) {
     return new HttpProblem(400, "ERR since, or Last-Event-ID, must be an index or a former id");
   }
@@ -171,6 +204,7 @@ function changesSource(
     new ChangeStream(changes, cursor, { prefix, sees }, {
       onClose: changes.follow(wake),
       hasSpace,
+      isMovable: move !== undefined,
     });
 }
 

@@ -7,6 +7,7 @@ import { Session, type SessionOptions } from "../../server/clients/session.ts";
 import { HeldReplies, NO_SPACE_NOW, type OnNoSpace } from "../../server/clients/unread_replies.ts";
 import { READ_VERSION, VERSION_NAME } from "../../server/clients/versions.ts";
 import { Watches } from "../../server/clients/watches.ts";
+import { OUTCOME_UNKNOWN } from "../../server/errors.ts";
 import { SHARD_ADDED } from "../../server/features/shards/request_route.ts";
 import type { ExecuteOptions, Outcome, Position } from "./types.ts";
 import type { Server } from "../../server/server.ts";
@@ -60,6 +61,8 @@ export class BatchSession extends Session {
   #heldBytes = 0;
   /** Bytes read since the last pause, including refused replies. */
   #bytesSincePause = 0;
+  /** Whether other nodes may be missing the messages that the batch has published. */
+  #hasUnconfirmedMessages = false;
   #position: Position = START_POSITION;
   #resolve: ((outcome: Outcome) => void) | undefined;
 
@@ -167,7 +170,20 @@ export class BatchSession extends Session {
   }
 
   override flush(): void {
-    if (this.#replies.length === this.#commands.length) this.#end();
+    if (this.#replies.length < this.#commands.length || this.isOutputHeld) return;
+    if (this.#hasUnconfirmedMessages) {
+      this.#replies = this.#replies.map((reply, at) =>
+        /^(s?publish|exec)$/i.test(this.#commands[at][0]) ? OUTCOME_UNKNOWN : reply
+      );
+    }
+    this.#end();
+  }
+
+  override abandonOutput(): void {
+    this.attempt?.endIfUnavailable(OUTCOME_UNKNOWN);
+    this.#hasUnconfirmedMessages = true;
+    this.releaseOutput();
+    this.#server.answers.touch(this);
   }
 
   override close(): void {

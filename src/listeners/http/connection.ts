@@ -1,6 +1,7 @@
 import type { Buffer } from "node:buffer";
 import { type Bytes, utf8Encode } from "../../base/bytes.ts";
 import { SYSTEM_CLOCK } from "../../base/clock.ts";
+import { LOG_START } from "../../base/log_place.ts";
 import {
   HTTP_BODY_BYTES_MAX,
   INPUT_HIGH_WATER_BYTES,
@@ -11,15 +12,15 @@ import { UnconfirmedPops } from "../../server/features/pops/unconfirmed_pops.ts"
 import type { StreamSocket } from "../../sockets/types.ts";
 import type { OutputScheduler } from "../output_scheduler.ts";
 import { Tunnel } from "../proxied/tunnel.ts";
-import { FLAG } from "../proxied/wire.ts";
+import { FLAG, type StateChange } from "../proxied/wire.ts";
 import { type HttpOrigin, originOf } from "./origins.ts";
-import { HttpOutput } from "./output.ts";
+import { HttpOutput, lastChunks, type ResponseForm } from "./output.ts";
 import type { HttpRequest } from "./protocol/request_body.ts";
 import { HttpSyntaxError } from "./protocol/request_headers.ts";
 import { type IncomingRequest, RequestReader } from "./protocol/request_reader.ts";
-import { HttpResponse } from "./protocol/response.ts";
+import { HttpResponse, type MovableBody } from "./protocol/response.ts";
 import { errorJson } from "./reply.ts";
-import type { ConnectedRequest } from "./types.ts";
+import type { ConnectedRequest, StreamMove } from "./types.ts";
 
 /** Answers a request. It neither throws nor rejects. */
 export type HttpHandler = (request: HttpRequest) => HttpResponse | Promise<HttpResponse>;
@@ -96,7 +97,7 @@ export class HttpConnection implements ClientConnection {
     this.#origin = originOf(socket);
     this.#shared = shared;
     this.#reader = new RequestReader((awaitsContinue) => {
-      if (awaitsContinue) {
+      if (awaitsContinue && !this.#proxied?.continuesStream) {
         socket.write("HTTP/1.1 100 Continue\r\n\r\n");
         this.#proxied?.onContinueSent();
       }
@@ -201,6 +202,7 @@ export class HttpConnection implements ClientConnection {
       this.idleChecks = 0;
       request.origin = this.#origin;
       request.connection = this;
+      if (!request.isHttp10) request.move = this.#proxied?.streamMove;
       const answer = this.#shared.answer(request);
       if (answer instanceof Promise) answer.then(this.#onSettled);
       else this.#sendResponse(request, answer);
@@ -239,12 +241,15 @@ export class HttpConnection implements ClientConnection {
       return;
     }
     const { method, isHttp10, keepsAlive } = request;
+    const movable = typeof response.body === "object" ? response.body.movable : undefined;
+    // The client is in the middle of a response, and cannot be given a refusal. The proxy ends it.
+    if (this.#proxied?.continuesStream && movable === undefined) return void this.#socket.destroy();
     // HTTP/1.0 has no chunked encoding, so the end of the connection marks the end of the body.
     const isUnframed = isHttp10 && typeof response.body === "object";
     // A stopping or isolated node need not close a proxy's client, because the proxy moves it.
     const mustClose = this.#proxied === undefined
       ? this.#shared.isStopping() || this.#shared.shouldCloseAfter?.(request)
-      : this.#isProxyStopping || this.#reader.isInBody;
+      : this.#isProxyStopping || this.#reader.isInBody || movable !== undefined;
     const staysOpen = keepsAlive && !isUnframed && !mustClose && this.#reader.skipBody();
     this.#isLastResponse = !staysOpen;
     // Keep reading even past an unread body, because an event stream must notice a disconnect.
@@ -253,7 +258,8 @@ export class HttpConnection implements ClientConnection {
     const form = { isHead: method === "HEAD", isHttp10, staysOpen };
     if (form.isHead || response.status !== 200) this.#pops?.replyLost();
     else this.#pops?.onQueued(this.#responseCount + 1);
-    this.#proxied?.onResponseStart(response, this.#reader.heldBytes);
+    if (movable === undefined) this.#proxied?.onResponseStart(response, this.#reader.heldBytes);
+    else Object.assign(form, this.#proxied!.onMovableStart(movable));
     this.#output.send(response, this.#shared.date(), form, this.#onSent);
     if (this.#isPaused) this.throttle();
   }
@@ -307,6 +313,9 @@ export class HttpConnection implements ClientConnection {
  * The requests of an HTTP client behind `balsa proxy`. After each response, this class sends the
  * proxy a mark: the input offset up to which requests are answered. The proxy can then move the
  * connection to another node between two requests, unless the mark has FLAG.pinned.
+ *
+ * An event stream has marks between its events, each with a cursor. The proxy keeps the stream's
+ * request, and the next node runs that request again to continue the response from the cursor.
  */
 class ProxiedRequests {
   readonly #tunnel: Tunnel;
@@ -318,6 +327,39 @@ class ProxiedRequests {
   constructor(tunnel: Tunnel) {
     this.#tunnel = tunnel;
     this.#requestOffset = tunnel.attempt.confirmable = tunnel.hello.start;
+  }
+
+  /** Whether the request continues an event stream that another node has begun. */
+  get continuesStream(): boolean {
+    return (this.#tunnel.hello.flags & FLAG.subscribed) !== 0;
+  }
+
+  /** Undefined if the proxy cannot move event streams. */
+  get streamMove(): StreamMove | undefined {
+    const { keepsCursors, delivered = LOG_START } = this.#tunnel.hello;
+    return keepsCursors ? { cursor: this.continuesStream ? delivered : undefined } : undefined;
+  }
+
+  /** An event stream begins that the proxy may move. It is the connection's last response. */
+  onMovableStart(body: MovableBody): Pick<ResponseForm, "isContinued" | "onChunk"> {
+    const tunnel = this.#tunnel;
+    let change: StateChange | undefined = { streamEnd: lastChunks(body.lastChunk) };
+    const onChunk = (queuedBytes: number, isLast: boolean): void => {
+      const delivered = body.cursor();
+      if (delivered === undefined || isLast) return;
+      const canMove = delivered.published !== undefined;
+      tunnel.mark({
+        flags: FLAG.subscribed | FLAG.stays | FLAG.waits | (canMove ? 0 : FLAG.pinned),
+        output: tunnel.written + queuedBytes,
+        answered: Math.max(tunnel.received, tunnel.progress.answered),
+        kept: this.#requestOffset,
+        sinceMs: 0,
+        delivered,
+      }, change);
+      change = undefined;
+      tunnel.flush();
+    };
+    return { isContinued: this.continuesStream, onChunk };
   }
 
   /**
@@ -354,7 +396,8 @@ class ProxiedRequests {
   onResponseEnd(unreadBytes: number, isLast: boolean): void {
     const tunnel = this.#tunnel;
     tunnel.isStreaming = false;
-    this.#requestOffset = tunnel.attempt.confirmable = tunnel.received - unreadBytes;
+    const end = Math.max(tunnel.received - unreadBytes, tunnel.progress.answered);
+    this.#requestOffset = tunnel.attempt.confirmable = end;
     this.#begunCommands = 0;
     this.#mark(this.#requestOffset, isLast ? FLAG.pinned : 0);
   }

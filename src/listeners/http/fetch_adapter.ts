@@ -88,6 +88,7 @@ export async function fromResponse(response: Response): Promise<HttpResponse> {
   const stream: BodyStream = {
     bytes: length === undefined ? undefined : Number(length),
     isEndless: headers["Content-Type"] === EVENT_STREAM_TYPE,
+    movable: source?.movable,
     next: source === undefined
       ? () => reader.read().then(({ value }) => value && fromUint8Array(value))
       : async () => await source.next(),

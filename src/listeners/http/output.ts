@@ -14,6 +14,15 @@ export interface ResponseForm {
   readonly isHttp10: boolean;
   /** Whether the connection stays open for another request. */
   readonly staysOpen: boolean;
+  /** Whether to leave out the head, because the response continues that of another node. */
+  readonly isContinued?: boolean;
+  /** Called after each chunk of a stream, with the size of the output that the socket has yet to get. */
+  readonly onChunk?: (queuedBytes: number, isLast: boolean) => void;
+}
+
+/** Encodes a chunk, followed by the end of a chunked body. */
+export function lastChunks(chunk: Bytes): Bytes {
+  return `${chunk.length.toString(16)}\r\n${chunk}\r\n0\r\n\r\n`;
 }
 
 /** Writes the responses of a connection, as fast as the client reads. */
@@ -28,6 +37,7 @@ export class HttpOutput {
   #isAwaitingChunk = false;
   /** Called when the current response has been sent. */
   #onSent: (() => void) | undefined;
+  #onChunkWritten: ResponseForm["onChunk"];
 
   constructor(socket: StreamSocket, scheduler: OutputScheduler) {
     this.#socket = socket;
@@ -56,13 +66,14 @@ export class HttpOutput {
   send(response: HttpResponse, date: string, form: ResponseForm, onSent: () => void): void {
     const { body } = response;
     this.#onSent = onSent;
+    this.#onChunkWritten = form.onChunk;
     let framing = `Date: ${date}\r\n`;
     if (typeof body === "string") framing += `Content-Length: ${body.length}\r\n`;
     else if (body?.bytes !== undefined) framing += `Content-Length: ${body.bytes}\r\n`;
     else if (body !== undefined && !form.isHttp10) framing += "Transfer-Encoding: chunked\r\n";
     if (!form.staysOpen) framing += "Connection: close\r\n";
     else if (form.isHttp10) framing += "Connection: keep-alive\r\n";
-    const head = encodeHead(response, framing);
+    const head = form.isContinued ? "" : encodeHead(response, framing);
     if (typeof body !== "string" || form.isHead) writeShort(this.#socket, head);
     else if (head.length + body.length < LONG_OUTPUT_BYTES) writeShort(this.#socket, head + body);
     else this.#write([head, body]);
@@ -127,6 +138,7 @@ export class HttpOutput {
     if (!this.#isChunked) this.#write([chunk ?? ""]);
     else if (chunk === undefined) this.#write(["0\r\n\r\n"]);
     else if (chunk !== "") this.#write([`${chunk.length.toString(16)}\r\n`, chunk, "\r\n"]);
+    this.#onChunkWritten?.(this.#queue.bytes, /* isLast */ chunk === undefined);
   }
 
   /** Writes short output immediately, and long output through the scheduler. */

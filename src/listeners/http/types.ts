@@ -17,12 +17,20 @@ import type { TenantReport } from "./tenant_types.ts";
 import type { HttpRequest } from "./protocol/request_body.ts";
 import type { ClientConnection } from "../../server/clients/session.ts";
 import type { HttpOrigin } from "./origins.ts";
+import type { MessageCursor } from "../../base/log_place.ts";
 import type { LogFields } from "../../base/log.ts";
 
 /** A request, with its connection if it has one. */
 export interface ConnectedRequest extends HttpRequest {
   origin?: HttpOrigin;
   connection?: ClientConnection;
+  /** Only behind a proxy that moves event streams. */
+  move?: StreamMove;
+}
+
+export interface StreamMove {
+  /** Only if the request continues a stream of another node: up to where the client has events. */
+  readonly cursor?: MessageCursor;
 }
 
 /** How the commands of a request are run. */

@@ -2,6 +2,7 @@ import { Buffer } from "node:buffer";
 import * as v from "valibot";
 import { assert } from "../../base/assert.ts";
 import type { Clock } from "../../base/clock.ts";
+import { PUBLISHED_NUMBERS_MAX } from "../../base/log_place.ts";
 import type { Viewpoint } from "../../commands/discovery/endpoints.ts";
 import { parseConsistency } from "../../commands/levels.ts";
 import { MOVED_CLIENTS_FACTOR } from "../../constants.ts";
@@ -115,6 +116,7 @@ export class ProxyConnection {
       ...standing,
       isFull: this.#options.limit.isFull,
       acceptsBulk: true,
+      takesCursors: true,
       members: this.#members,
     };
     const json = JSON.stringify(report);
@@ -297,7 +299,12 @@ const HelloSchema = v.object({
   waitedMs: v.optional(v.pipe(OffsetSchema, v.minValue(0))),
   position: v.optional(OffsetSchema),
   hasGap: v.optional(v.boolean()),
-  delivered: v.optional(v.object({ position: OffsetSchema, ordinal: OffsetSchema })),
+  delivered: v.optional(v.object({
+    position: OffsetSchema,
+    ordinal: OffsetSchema,
+    published: v.optional(v.pipe(v.array(OffsetSchema), v.maxLength(PUBLISHED_NUMBERS_MAX))),
+  })),
+  keepsCursors: v.optional(v.boolean()),
   overlaps: v.optional(v.boolean()),
   consistency: v.optional(v.pipe(v.string(), v.transform(parseConsistency))),
 });

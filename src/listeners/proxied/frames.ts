@@ -6,13 +6,13 @@
 
 import { Buffer } from "node:buffer";
 import { viewOf } from "../../base/bytes.ts";
-import type { LogPlace } from "../../base/log_place.ts";
+import type { MessageCursor } from "../../base/log_place.ts";
 import type { Mark } from "./wire.ts";
 
 /** The size of the header, and so the offset of the numbers. */
 const NUMBERS_AT = 12;
-/** The size of the header and the numbers of a subscriber's mark, which has the most numbers. */
-export const HEADER_BYTES_MAX: number = NUMBERS_AT + 8 * 8;
+/** The size of the header and the most numbers that a frame can have. */
+export const HEADER_BYTES_MAX: number = NUMBERS_AT + 8 * 255;
 /** The estimated memory overhead of a chunk. */
 const CHUNK_OVERHEAD_BYTES = 256;
 export const EMPTY_BUFFER: Buffer = Buffer.alloc(0);
@@ -37,6 +37,17 @@ export function encodeHeader(view: DataView, at: number, frame: Frame): number {
   at += NUMBERS_AT;
   for (let i = 0; i < numbers.length; i++) view.setFloat64(at + 8 * i, numbers[i]);
   return at + 8 * numbers.length;
+}
+
+/** Appends a cursor to the numbers of a frame. `FrameInput.cursor` is the inverse. */
+export function pushCursor(
+  numbers: number[],
+  { position, ordinal, published }: MessageCursor,
+): void {
+  numbers.push(position, ordinal);
+  if (published === undefined) return;
+  numbers.push(published.length);
+  for (const each of published) numbers.push(each);
 }
 
 /**
@@ -136,14 +147,18 @@ export class FrameInput {
       window: this.number(3),
       sinceMs: this.number(4),
       position: this.number(5),
-      delivered: this.place(6),
+      delivered: this.cursor(6),
     };
   }
 
-  /** The LogPlace in two numbers from this index on; undefined if the frame has fewer numbers. */
-  place(index: number): LogPlace | undefined {
-    if (this.#frameAt + NUMBERS_AT + 8 * (index + 1) >= this.#payloadAt) return undefined;
-    return { position: this.number(index), ordinal: this.number(index + 1) };
+  /** The cursor in the numbers from this index on; undefined if the frame has fewer numbers. */
+  cursor(index: number): MessageCursor | undefined {
+    const count = this.#buffer[this.#frameAt + 1];
+    if (count < index + 2) return undefined;
+    // A third number, the length of `published`, tells an empty list from a missing one.
+    const published: number[] | undefined = count > index + 2 ? [] : undefined;
+    for (let at = index + 3; at < count; at++) published!.push(this.number(at));
+    return { position: this.number(index), ordinal: this.number(index + 1), published };
   }
 
   /** 0 if the frame has fewer numbers. */

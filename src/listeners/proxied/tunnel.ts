@@ -12,10 +12,10 @@ import {
   WINDOW_BYTES,
 } from "./wire.ts";
 import { asBuffer, type Bytes, toBuffer } from "../../base/bytes.ts";
-import type { FrameInput } from "./frames.ts";
+import { type FrameInput, pushCursor } from "./frames.ts";
 import type { StreamOutput } from "./output.ts";
 import type { StreamSocket } from "../../sockets/types.ts";
-import { LOG_START, type LogPlace } from "../../base/log_place.ts";
+import { LOG_START, type MessageCursor } from "../../base/log_place.ts";
 import type { Server } from "../../server/server.ts";
 import type { ProxySessionAttempt } from "../../server/features/proxy_sessions/attempt.ts";
 
@@ -76,13 +76,13 @@ export class Tunnel implements StreamSocket {
   /** Asks to end this side between two commands. `isComplete`: see TO_NODE.finish. */
   onFinish: (isComplete: boolean) => void = () => {};
   /** Called when the former attempt of a subscriber has ended. */
-  onTakeOver: (delivered: LogPlace) => void = () => {};
+  onTakeOver: (delivered: MessageCursor) => void = () => {};
   readonly output: StreamOutput;
   readonly #options: TunnelOptions;
   readonly #listeners: Record<string, ((chunk: Buffer) => void)[] | undefined> = {};
   #progress: MarkedProgress;
   /** The last mark that was sent. Undefined makes `flush` send a mark in any case. */
-  #sentMark: Pick<Mark, "flags" | "output" | "answered" | "window"> | undefined;
+  #sentMark: Pick<Mark, "flags" | "output" | "answered" | "window" | "delivered"> | undefined;
   /** The ID of the proxy session, as the proxy knows it. */
   #sentId: Bytes;
   /** The input offset up to which the proxy may send. */
@@ -142,7 +142,7 @@ export class Tunnel implements StreamSocket {
     if (this.isClosed) return;
     if (type === TO_NODE.end) return this.#emit("end");
     if (type === TO_NODE.finish) return this.onFinish(/* isComplete */ frame.number(3) !== 1);
-    if (type === TO_NODE.takeOver) this.onTakeOver(frame.place(3) ?? LOG_START);
+    if (type === TO_NODE.takeOver) this.onTakeOver(frame.cursor(3) ?? LOG_START);
     const confirmed = frame.number(0);
     const sentMs = frame.number(1);
     const isValid = this.received + payload.length <= this.#windowEnd &&
@@ -175,9 +175,9 @@ export class Tunnel implements StreamSocket {
   /** Sends the mark, unless the proxy has it. */
   flush(): void {
     const sent = this.#sentMark;
-    const { output, answered } = this.#progress;
+    const { output, answered, delivered } = this.#progress;
     const proxyHasMark = sent?.output === output && sent.answered === answered &&
-      sent.flags === this.#flags &&
+      sent.delivered === delivered && sent.flags === this.#flags &&
       (this.#isPaused || sent.window - this.received >= WINDOW_BYTES / 2) && !this.#hasNewId;
     if (!proxyHasMark) this.#send(TO_PROXY.data);
   }
@@ -265,9 +265,9 @@ export class Tunnel implements StreamSocket {
     const flags = this.#flags;
     const window = this.#windowEnd;
     assert(this.received <= window, "input stays within its window");
-    this.#sentMark = { flags, output, answered, window };
+    this.#sentMark = { flags, output, answered, window, delivered };
     const mark = [output, answered, kept, window, sinceMs, this.#options.server.seenPosition];
-    if (delivered !== undefined) mark.push(delivered.position, delivered.ordinal);
+    if (delivered !== undefined) pushCursor(mark, delivered);
     if (type === TO_PROXY.data && this.#hasNewId) {
       const id = this.#sentId = this.attempt.id;
       this.output.send(TO_PROXY.state, flags, mark, jsonPayload({ id }));

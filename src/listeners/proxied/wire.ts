@@ -3,7 +3,7 @@
 import { Buffer } from "node:buffer";
 import type { Bytes } from "../../base/bytes.ts";
 import type { AttemptStart } from "../../server/features/proxy_sessions/attempt.ts";
-import type { LogPlace } from "../../base/log_place.ts";
+import type { MessageCursor } from "../../base/log_place.ts";
 import type { NodeStanding } from "../../server/features/proxy_sessions/standing.ts";
 
 /** The first bytes of a proxy's connection. Frames follow. Stream 0 is the connection itself. */
@@ -44,7 +44,7 @@ export const TO_NODE = {
   reset: 8,
   /** `bytes`: the output window, by which each stream may exceed its `acknowledgedBytes`. */
   window: 9,
-  /** As `data`, and a LogPlace: the former attempt has ended after the messages up to there. */
+  /** As `data`, and a MessageCursor: the former attempt has ended after the messages up to there. */
   takeOver: 10,
 } as const;
 
@@ -110,7 +110,7 @@ export const FLAG = {
   silent: 128,
   /** The oldest unanswered command is blocked. */
   blocked: 256,
-  /** The client is a Pub/Sub subscriber. */
+  /** The client is a Pub/Sub subscriber, or reads an event stream. */
   subscribed: 512,
   /**
    * The log entry that stops earlier attempts (the fence) is pending, so the proxy must confirm no
@@ -145,8 +145,8 @@ export interface Mark {
   readonly sinceMs: number;
   /** The client has seen nothing after this position of the log. */
   readonly position: number;
-  /** Only for a subscriber: the output has its messages of the log up to here. */
-  readonly delivered?: LogPlace;
+  /** Only for a subscriber: the output has its messages up to here. */
+  readonly delivered?: MessageCursor;
 }
 
 /** The connection state that must be restored at the next node. */
@@ -161,6 +161,8 @@ export interface StateChange {
   readonly isComplete?: boolean;
   /** The names to add or remove, by the request that restores them. Watched keys are such names. */
   readonly subscriptions?: readonly (readonly [command: Bytes, name: Bytes, isOn: boolean])[];
+  /** The output that ends an event stream in an orderly way, if the proxy must close its client. */
+  readonly streamEnd?: Bytes;
   /** The argv that resumes the blocked request which ends at offset `end`. */
   readonly blocked?: { readonly end: number; readonly argv: readonly Bytes[] };
 }
@@ -183,8 +185,10 @@ export interface Hello extends AttemptStart {
   readonly port?: number;
   /** Whether it is a subscriber whose former node may not deliver all messages. */
   readonly hasGap?: boolean;
-  /** The place in the log up to which a subscriber has received messages. */
-  readonly delivered?: LogPlace;
+  /** Up to where a subscriber has received messages. */
+  readonly delivered?: MessageCursor;
+  /** Whether the proxy keeps whole cursors, and moves event streams. One of 0.9.0 does neither. */
+  readonly keepsCursors?: boolean;
   /** Whether the former attempt still delivers messages, until `takeOver`. */
   readonly overlaps?: boolean;
 }
@@ -194,6 +198,8 @@ export interface Report extends Omit<NodeStanding, "logTimeMs"> {
   readonly isFull: boolean;
   /** A proxy of 0.9.0 opens bulk connections only if it sees this. */
   readonly acceptsBulk?: true;
+  /** Whether the node continues a subscriber from its cursor, or else closes it. Not in 0.9.0. */
+  readonly takesCursors?: true;
   readonly members?: readonly {
     readonly id: number;
     readonly host: string;

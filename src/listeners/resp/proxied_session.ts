@@ -6,7 +6,7 @@ import { type ListenerOptions, RespSession } from "./session.ts";
 import { ConnectionState } from "./connection_state.ts";
 import { encodeRequest } from "../../resp/encoder.ts";
 import { NOT_KEPT } from "../../server/features/proxy_sessions/other_commands.ts";
-import { endOfEntry, laterOf, LOG_START, type LogPlace } from "../../base/log_place.ts";
+import { LOG_START, type MessageCursor } from "../../base/log_place.ts";
 import { MovedSubscriber } from "../../server/features/pubsub/moved_subscriber.ts";
 import type { Watches } from "../../server/clients/watches.ts";
 import { ProxiedWatches } from "./proxied_watches.ts";
@@ -72,11 +72,6 @@ export class ProxiedSession extends RespSession {
   #mustClose = false;
   /** Set if the client was a subscriber when it moved here. */
   #movedSubscriber: MovedSubscriber | undefined;
-  /**
-   * The place in the log of the first subscription on this node, unless the client moved here as a
-   * subscriber.
-   */
-  #subscribedAt = LOG_START;
   /** Whether a handover waits for messages that only this node would get. */
   #awaitsMessages = false;
 
@@ -101,10 +96,7 @@ export class ProxiedSession extends RespSession {
     this.#settleIfIdle();
     tunnel.onChange = () => server.answers.touch(this);
     tunnel.onFinish = (isComplete) => void this.#finishAfterMessages(isComplete);
-    tunnel.onTakeOver = (delivered) => {
-      this.#movedSubscriber?.takeOver(delivered);
-      server.answers.touch(this);
-    };
+    tunnel.onTakeOver = (delivered) => void this.#movedSubscriber?.takeOver(delivered);
     tunnel.onEnding = () => {
       // If a stop times out while messages are awaited, close the client. A move would hide the
       // loss of those messages.
@@ -122,6 +114,9 @@ export class ProxiedSession extends RespSession {
   protected override execute(argv: readonly Bytes[]): boolean {
     this.#hasHeldRequest = true;
     this.#settleIfIdle();
+    // A request could change the subscriptions for which messages are about to be replayed.
+    if (this.#movedSubscriber?.isResumed === false) return false;
+    if (this.type !== "pubsub") this.#movedSubscriber = undefined;
     const { hello, attempt, received } = this.#tunnel;
     // Input that comes after a close is not counted.
     const end = hello.start + this.traffic.bytesIn - this.queryBufferBytes;
@@ -138,7 +133,6 @@ export class ProxiedSession extends RespSession {
     if (runsAlone && !joinsChange && !this.idle) return false;
     if (startsChange) {
       this.#mark();
-      if (this.type !== "pubsub") this.#subscribedAt = endOfEntry(this.#server.seenPosition);
       this.#changingRequest = { name: command?.name ?? "", argv, hasFailed: false };
     }
     this.#hasSilentRequests ||= this.replyMode !== "on";
@@ -197,6 +191,7 @@ export class ProxiedSession extends RespSession {
 
   override flush(): void {
     this.#settleIfIdle();
+    if (this.isOutputHeld) return;
     this.#mark();
     super.flush();
     this.#tunnel.flush();
@@ -218,8 +213,12 @@ export class ProxiedSession extends RespSession {
 
   async #finishAfterMessages(isComplete: boolean): Promise<void> {
     if (this.type === "pubsub") {
-      this.#awaitsMessages = true;
-      await this.#server.whenMessagesArrived(this.tenantId, isComplete);
+      // With a whole cursor, the next node supplies the messages that have not arrived here.
+      const hasCursor = () =>
+        this.#tunnel.hello.keepsCursors === true && this.#cursor()?.published !== undefined;
+      await this.#server.whenMessagesArrived(this.tenantId, /* isComplete */ false);
+      this.#awaitsMessages = isComplete && !hasCursor();
+      if (this.#awaitsMessages) await this.#server.whenMessagesArrived(this.tenantId, isComplete);
       this.#awaitsMessages = false;
     }
     this.finish();
@@ -227,30 +226,23 @@ export class ProxiedSession extends RespSession {
 
   /** Resumes the messages of a restored subscriber after the last one from its former node. */
   #resumeMessages(): void {
-    const { attempt, hello: { delivered, position, hasGap, overlaps } } = this.#tunnel;
-    // Without a place from the former node, continue after the client's last output.
-    const start = delivered ?? endOfEntry(position || this.#server.seenPosition);
-    const moved = this.#movedSubscriber = new MovedSubscriber(start, {
+    const { delivered: cursor = LOG_START, hasGap, overlaps } = this.#tunnel.hello;
+    const moved = this.#movedSubscriber = new MovedSubscriber({
+      subscription: this.subscription!,
+      cursor,
+      isHandedOver: overlaps === true && !hasGap,
       receive: (message) => super.deliver(message),
       missed: () => this.missedMessages(),
+      onResumed: () => this.#server.answers.touch(this),
     });
-    if (!overlaps) moved.takeOver(start);
-    if (hasGap || overlaps) {
-      for (const message of attempt.messagesAfter(start, this)) moved.receive(message);
-    }
-    this.#server.answers.touch(this);
+    if (!overlaps) void moved.takeOver(cursor);
     this.#tunnel.sendSubscribed();
   }
 
-  /**
-   * The place in the log up to which the output has all messages; undefined unless the client is a
-   * subscriber.
-   */
-  #deliveredPlace(): LogPlace | undefined {
+  /** Up to where the output has all messages; undefined if the proxy's cursor is to stay. */
+  #cursor(): MessageCursor | undefined {
     if (this.type !== "pubsub") return undefined;
-    const { delivered } = this.subscription!;
-    if (this.#movedSubscriber !== undefined) return this.#movedSubscriber.deliveredUpTo(delivered);
-    return laterOf(delivered, this.#subscribedAt);
+    return (this.#movedSubscriber ?? this.subscription!).delivered;
   }
 
   /** Runs the pseudo-request MEMORY_WRITES. Returns false for any other request. */
@@ -341,7 +333,7 @@ export class ProxiedSession extends RespSession {
       answered,
       kept,
       sinceMs,
-      delivered: this.#deliveredPlace(),
+      delivered: this.#cursor(),
     }, this.#proxiedWatches.describe(watches, change && this.#withTimeline(change)));
   }
 }

@@ -334,7 +334,17 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     if (this.#turnOutput.bytes > OUTPUT_CHUNK_BYTES) this.#sendTurnOutput();
   }
 
+  override holdOutput(): void {
+    this.isOutputHeld = this.#queue.isHeld = true;
+  }
+
+  override releaseOutput(): void {
+    this.isOutputHeld = this.#queue.isHeld = false;
+    this.#queue.pump();
+  }
+
   override flush(): void {
+    if (this.isOutputHeld) return;
     this.#sendTurnOutput();
     this.#pops?.onWritten();
     if (this.#queue.messageBytes > 0) this.#queue.writeMessages();
@@ -395,7 +405,10 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     const input = this.#input;
     this.onActivity?.();
     input.decoder.authenticated = this.authenticated;
-    while (!input.isClosing && !this.outputBlocked) {
+    // Requests that arrive while the output is held must wait. Otherwise a steady publisher would
+    // extend the hold forever.
+    const wasHeld = this.isOutputHeld;
+    while (!wasHeld && !input.isClosing && !this.outputBlocked) {
       // The limits for the next request depend on an AUTH that is in progress.
       if (!this.authenticated && this.localRunning) break;
       const argv = input.heldRequest ?? this.#decodeNext();
@@ -429,7 +442,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     if (this.closed || !this.idle || (input.heldRequest !== undefined && !input.isClosing)) return;
     const isLastInput = this.inputEnded || this.isFinishing;
     input.isClosing ||= isLastInput && input.isExhausted && this.#protocolError === undefined;
-    if (!input.isClosing) return;
+    if (!input.isClosing || this.isOutputHeld) return;
     this.#sendTurnOutput();
     if (this.#queue.bytes > 0) return;
     this.#socket.end();
@@ -473,7 +486,8 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     this.traffic.bytesOut += bytes;
     metrics.socketWrites++;
     if (this.type === "slave") metrics.replicaBytesOut += bytes;
-    const isBehind = this.#queue.bytes > 0 || this.#socket.writableLength > OUTPUT_HIGH_WATER_BYTES;
+    const isBehind = this.isOutputHeld || this.#queue.bytes > 0 ||
+      this.#socket.writableLength > OUTPUT_HIGH_WATER_BYTES;
     if (isBehind || bytes > 2 * OUTPUT_CHUNK_BYTES) {
       this.#queue.pushAll(this.#turnOutput.take());
     } else this.#turnOutput.writeTo(this.#socket);

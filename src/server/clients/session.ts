@@ -6,11 +6,11 @@ import {
   type Durability,
   type TrackingState,
 } from "../../commands/client_view.ts";
-import type { DataCommand, RunnableCommand } from "../../commands/command.ts";
+import type { DataCommand, LocalCommand, RunnableCommand } from "../../commands/command.ts";
 import type { Fieldsets } from "../../commands/hashes/import.ts";
 import { isStale } from "../../commands/levels.ts";
 import { DATABASE_COUNT } from "../../constants.ts";
-import type { ErrorReply, Reply } from "../../resp/reply.ts";
+import type { ErrorReply, PushReply, Reply } from "../../resp/reply.ts";
 import { databaseId, databaseNumber, type TenantId, tenantOf } from "../../storage/databases.ts";
 import { type ClientTenant, DEFAULT_CLIENT_TENANT } from "./client_tenant.ts";
 import { InProgress } from "./in_progress.ts";
@@ -22,7 +22,7 @@ import type { OnNoSpace } from "./unread_replies.ts";
 import type { Watches } from "./watches.ts";
 import type { DefaultLevels } from "./levels.ts";
 import type { ClientRequest } from "./request.ts";
-import type { LogPlace } from "../../base/log_place.ts";
+import type { MessageCursor } from "../../base/log_place.ts";
 import type { Ticket } from "../entries/ticket.ts";
 
 const SUBSCRIPTION_COMMAND = /^[ps]?(un)?subscribe$/;
@@ -32,7 +32,9 @@ const NO_FIELDSETS: Fieldsets = new Map();
 export interface SessionSubscription extends SubscriptionView {
   readonly bytes: number;
   readonly isJoinable: boolean;
-  readonly delivered: LogPlace;
+  readonly delivered: MessageCursor;
+  prepareReplay(cursor: MessageCursor): Promise<void>;
+  replay(cursor: MessageCursor): readonly PushReply[] | undefined;
   has(space: ChannelSpace, name: Bytes): boolean;
   join(change: () => void): void;
   afterHeld(run: () => void): void;
@@ -47,6 +49,10 @@ export interface SessionSubscription extends SubscriptionView {
  * ../features/proxy_sessions/attempt.ts.
  */
 export interface AttemptView {
+  /** The proxy session's ID. */
+  readonly id: Bytes;
+  /** The request number of the running PUBLISH, by which nodes recognize its retry. */
+  readonly messageNumber: number;
   /** Whether the attempt has ended. Its requests that have not begun never run on this node. */
   readonly isOver: boolean;
   /** Whether the proxy replays requests only to restore their state. The client has the replies. */
@@ -57,6 +63,11 @@ export interface AttemptView {
   readonly mayTry: boolean;
   /** Whether an earlier attempt has sent the current request. */
   readonly isRepeated: boolean;
+  /**
+   * Sets `messageNumber` for a PUBLISH. If the command runs later or in an EXEC, returns a variant
+   * that sets the number again then. Otherwise returns undefined.
+   */
+  withMessageNumber(command: LocalCommand): LocalCommand | undefined;
   /** Whether a write must wait, because an earlier request could see it if the proxy repeats it. */
   mustDelayWrite(): boolean;
   /** A request has its reply. Without `pending`, it is the latest request. */
@@ -182,6 +193,8 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   // --- messages (features: pubsub, tracking, monitoring, replication) ----------------------------
   /** The channels that the client is subscribed to; undefined until the first. */
   subscription: SessionSubscription | undefined;
+  /** Whether no output may be sent, because other nodes have yet to confirm the client's messages. */
+  isOutputHeld = false;
   /** CLIENT TRACKING; undefined when it is off. */
   tracking: (TrackingState & { close(): void }) | undefined;
   /** MONITOR; undefined when it is off. */
@@ -288,6 +301,21 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   mayJoin({ name }: RunnableCommand): boolean {
     return this.localRunning && this.subscription?.isJoinable === true &&
       SUBSCRIPTION_COMMAND.test(name) && SUBSCRIPTION_COMMAND.test(this.lastCommand);
+  }
+
+  /** The client has published a message that a majority has yet to confirm. */
+  holdOutput(): void {
+    this.isOutputHeld = true;
+  }
+
+  /** The messages are confirmed. The next `flush` sends the output. */
+  releaseOutput(): void {
+    this.isOutputHeld = false;
+  }
+
+  /** The messages may be lost, so the client must not get the replies to its PUBLISH commands. */
+  abandonOutput(): void {
+    this.dismiss(/* now */ true);
   }
 
   /** The client may have missed messages, and must subscribe again. */

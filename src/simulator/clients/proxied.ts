@@ -66,7 +66,6 @@ export class SimProxy {
       connect: ({ host }) => this.#connect(nodes.find(({ name }) => name === host)!),
     }, {
       requestTimeoutMs: REQUEST_TIMEOUT_MS,
-      closesSubscribers: false,
       bufferBytes,
       route: random.next() < 0.5 ? "leader" : "nearest",
     });
@@ -109,10 +108,18 @@ export class SimProxy {
     });
   }
 
+  /** Connects a client to the proxy. `closeClients` closes it. */
+  open(): SimStream {
+    const socket = SimStream.open(this.#world.scheduler, this.#random);
+    this.#clients.push(socket);
+    this.core.accept(socket.peer, { protocol: "resp" });
+    return socket;
+  }
+
   /** `onClose` returns whether the connection was allowed to close. */
   #converse(clientIndex: number, conversation: Conversation, onClose: () => boolean): void {
     const { scheduler, oracle } = this.#world;
-    const socket = SimStream.open(scheduler, this.#random);
+    const socket = this.open();
     const violate = (what: string) =>
       oracle.violate("behind a proxy, each command runs once", what);
     let awaited = "";
@@ -134,8 +141,6 @@ export class SimProxy {
       "close",
       () => this.#isClosingClients || onClose() || violate(`closed after ${sent}`),
     );
-    this.#clients.push(socket);
-    this.core.accept(socket.peer, { protocol: "resp" });
     const setup = [
       ["SELECT", `${FREE_DBS[0]}`],
       ["CLIENT", "DURABILITY", "disk"],

@@ -93,41 +93,29 @@ test("a node that lags does not repeat the messages that a moved subscriber has"
   subscriber.close();
 });
 
-test("a subscriber loses no PUBLISH when it leaves a node that hears no leader", async () => {
-  // The manual permits a loss if a node is silent, which a host that stalls can cause.
-  await until(leaveLeaderlessNode, "a move from a node that is not silent");
-});
-
-/** Expects that each message arrives. Returns false instead if the proxy found a node silent. */
-async function leaveLeaderlessNode(): Promise<boolean> {
+test("a subscriber gets each PUBLISH once when it leaves a node that hears no leader", async () => {
   await cluster.converged();
   const [leader, leaderless, other] = await cluster.leaderFirst();
   await reach([leaderless]);
   const subscriber = await RespClient.open(proxy.port);
   await subscriber.command("SUBSCRIBE", "news");
   await reach(cluster.nodes);
-  const logged = proxy.output().length;
   peers.cut(cluster.nodes.indexOf(leader), cluster.nodes.indexOf(leaderless));
   let [published, isPublishing] = [0, true];
   const publishing = (async () => {
-    for (; isPublishing; await sleep(10)) await other.command("PUBLISH", "news", `${++published}`);
-    await other.command("PUBLISH", "news", "end");
+    // The leader's messages cannot reach the subscriber's node.
+    for (; isPublishing; await sleep(10)) await leader.command("PUBLISH", "news", `${++published}`);
+    await leader.command("PUBLISH", "news", "end");
   })();
   const hasMoved = async () =>
     !await hasSubscriber(leaderless) && (await hasSubscriber(leader) || await hasSubscriber(other));
   await until(hasMoved, "the move");
-  await until(() => proxy.output().includes("may miss messages", logged), "the proxy's warning");
-  await subscriber.send("PING\r\n");
-  const seen = new Set<string>();
-  for (let reply: string[] = []; reply[2] !== "end";) {
-    reply = await subscriber.read() as string[];
-    if (reply[0] === "pong") isPublishing = false;
-    else seen.add(reply[2]);
-  }
+  isPublishing = false;
   await publishing;
+  for (let number = 1; number <= published; number++) {
+    expect(await subscriber.read()).toEqual(["message", "news", `${number}`]);
+  }
+  expect(await subscriber.read()).toEqual(["message", "news", "end"]);
   subscriber.close();
   peers.heal();
-  if (proxy.output().includes("it is silent", logged)) return false;
-  expect(seen.size).toBe(published + 1);
-  return true;
-}
+});

@@ -144,16 +144,12 @@ test("a refused command still discards its transaction after a move", async () =
   expect(await run(client, "EXEC; GET n")).toEqual([expect.stringMatching(/^EXECABORT/), "1"]);
 });
 
-test("subscriptions move and are counted, or close by a flag; a cache is invalidated", async () => {
-  const closing = await startProxy([network.port], ["--close-subscribers"]);
-  const other = await RespClient.open(closing.port);
-  await run(other, "SUBSCRIBE a");
+test("subscriptions move and are counted; a cache is invalidated", async () => {
   await run(
     client,
     "HELLO 3; CLIENT TRACKING ON; GET k; SUBSCRIBE a; SUBSCRIBE b; PSUBSCRIBE c*; UNSUBSCRIBE b",
   );
   network.break();
-  await other.whenClosed();
   expect(await client.read()).toEqual(["invalidate", null]);
   expect(await run(direct, "PUBLISH b 1; PUBLISH a 2; PUBLISH cd 3")).toEqual([0, 1, 1]);
   expect([await client.read(), await client.read()]).toEqual([["message", "a", "2"], [
@@ -163,8 +159,6 @@ test("subscriptions move and are counted, or close by a flag; a cache is invalid
     "3",
   ]]);
   expect(await metricOf(proxy, "moved_subscribers_total")).toBe(1);
-  await until(() => proxy.output().includes("may miss messages"), "the warning");
-  await closing.stop();
 });
 
 test("blocked commands wait on through a planned restart", async () => {
@@ -279,7 +273,7 @@ test("without a node, commands get UNKNOWN or CLUSTERDOWN, and the connection go
   await hasty.stop();
 });
 
-test("an HTTP request runs once, and an event stream passes until its node is lost", async () => {
+test("an HTTP request runs once, and an event stream continues", async () => {
   const events = (await fetch(url("/subscribe/news"))).body!.getReader();
   expect(new TextDecoder().decode((await events.read()).value)).toContain("subscribe,news,1");
   await (await fetch(url("/ping"))).text();
@@ -291,7 +285,11 @@ test("an HTTP request runs once, and an event stream passes until its node is lo
   await untilReply("GET n", 2);
   network.break();
   expect(await (await response).json()).toEqual([null, 1, "1", 2].map((result) => ({ result })));
-  expect(await events.read().catch(() => "closed")).toBe("closed");
+  await run(direct, "PUBLISH news later");
+  let text = "";
+  while (!text.includes("data")) text += new TextDecoder().decode((await events.read()).value);
+  expect(text).toContain("data: message,news,later");
+  await events.cancel();
 });
 
 test("a connection that only reads writes nothing to the log", async () => {

@@ -1,4 +1,13 @@
 import type { Bytes } from "../../../base/bytes.ts";
+import type { MessageCursor } from "../../../base/log_place.ts";
+
+/** What lets a proxy move an event stream to another node. */
+export interface MovableBody {
+  /** The cursor after the last chunk; undefined if the stream cannot move at that point. */
+  cursor(): MessageCursor | undefined;
+  /** The last chunk, which the proxy sends if it cannot move the stream. */
+  readonly lastChunk: Bytes;
+}
 
 /** A body that is sent in chunks, as fast as the client reads. */
 export interface BodyStream {
@@ -14,6 +23,7 @@ export interface BodyStream {
   readonly isEndless?: boolean;
   /** The length of the body, if known. Over HTTP/1.0, nothing else reveals a truncated body. */
   readonly bytes?: number;
+  readonly movable?: MovableBody;
   /** The client has disconnected: `next` will not be called again. */
   cancel(): void;
 }

@@ -31,11 +31,9 @@ import {
   TransactionReply,
   unknownOutcome,
 } from "../../../resp/reply.ts";
-import type { LogPlace } from "../../../base/log_place.ts";
-import type { LoggedPush } from "../pubsub/logged_push.ts";
-import type { RecentMessages } from "../pubsub/recent_messages.ts";
+import type { KeptMessages } from "../pubsub/kept_messages.ts";
 import type { Tracking } from "../tracking/tracking.ts";
-import type { RunnableCommand } from "../../../commands/command.ts";
+import type { LocalCommand, RunnableCommand } from "../../../commands/command.ts";
 import { PROXY_SESSION_CERTAIN_MS } from "../../../constants.ts";
 import { withoutWrappers } from "../../entries/run_as.ts";
 import { encodeNotes, type ReaderSettings } from "./ticket_notes.ts";
@@ -87,7 +85,7 @@ interface Parts {
   readonly ownProxySessions: OwnProxySessions;
   readonly transactions: Pick<Transactions, "answerRepeatedExec">;
   readonly tracking: Pick<Tracking, "invalidateAll">;
-  readonly recent: Pick<RecentMessages, "after">;
+  readonly kept: Pick<KeptMessages, "beforeFirstPublish">;
 }
 
 /** The results of the earlier attempts: the last write, the kept replies and the held pops. */
@@ -126,6 +124,7 @@ export class ProxySessionAttempt implements AttemptView {
   sentMs = 0;
   /** The highest request number that the proxy can confirm before the current request ends. */
   confirmable = Infinity;
+  messageNumber = 0;
   readonly #parts: Parts;
   readonly #start: AttemptStart;
   readonly #events: AttemptEvents;
@@ -138,6 +137,8 @@ export class ProxySessionAttempt implements AttemptView {
   #earlier: EarlierResults | "none" | "unknown" | "asked" = "none";
   /** Whether this node has applied the writes of the earlier attempts; "asked" while it waits. */
   #caughtUp: boolean | "asked";
+  /** Whether this node has the messages that the client has published; "asked" while it waits. */
+  #hasMessages: boolean | "asked" = false;
   #hasRepeatedLogin = false;
   /** Whether a stale read has started without a fence, although a later request may have run. */
   #readsUnfenced = false;
@@ -251,6 +252,9 @@ export class ProxySessionAttempt implements AttemptView {
     if (this.#earlier === "asked") return false;
     const command = server.commandOf(argv);
     if (command !== undefined) {
+      if (this.#hasMessages !== true && isPublish(command) && !this.#mayPublish(session)) {
+        return false;
+      }
       const isTaken = this.#handleAfterMove(session, command, argv, number);
       if (isTaken !== undefined) return isTaken;
     }
@@ -268,6 +272,18 @@ export class ProxySessionAttempt implements AttemptView {
     else if (this.#isUnkept) this.#unkept.expect(number);
     this.#isUnkept = false;
     return isTaken;
+  }
+
+  withMessageNumber(command: LocalCommand): LocalCommand | undefined {
+    if (!isPublish(command)) return undefined;
+    const number = this.messageNumber = this.#requestNumber;
+    const runsNow = this.#session?.idle && this.#session.transaction === undefined;
+    if (runsNow) return undefined;
+    const run: LocalCommand["run"] = (context, argv) => {
+      this.messageNumber = number;
+      return command.run(context, argv);
+    };
+    return { ...command, run };
   }
 
   mustDelayWrite(): boolean {
@@ -413,13 +429,6 @@ export class ProxySessionAttempt implements AttemptView {
     if (session.tracking !== undefined) this.#parts.tracking.invalidateAll(session);
   }
 
-  /** The kept messages that a subscriber that has moved here has missed since `place`. */
-  messagesAfter(place: LogPlace, { subscription, tenantId }: Session): LoggedPush[] {
-    return subscription === undefined
-      ? []
-      : this.#parts.recent.after(place, tenantId, subscription);
-  }
-
   /**
    * Whether this node has applied a write of the session whose reply the client has not received.
    */
@@ -495,6 +504,23 @@ export class ProxySessionAttempt implements AttemptView {
     if (!await server.whenReached(this.#start.position!)) return this.#fail();
     this.#hasPosition = true;
     server.answers.touch(session);
+  }
+
+  /** Whether the first PUBLISH may run. If not, starts to fetch the client's earlier messages (N3). */
+  #mayPublish(session: Session): boolean {
+    if (!session.authenticated) return true;
+    if (this.#hasMessages === "asked") return false;
+    const { kept, server } = this.#parts;
+    const fetched = kept.beforeFirstPublish(
+      session.tenantId,
+      /* hasMoved */ this.#start.attempt > 0,
+    );
+    this.#hasMessages = fetched === undefined || "asked";
+    void fetched?.then(() => {
+      this.#hasMessages = true;
+      server.answers.touch(session);
+    });
+    return fetched === undefined;
   }
 
   /** Fences the earlier attempts through the log, and puts their results in `#earlier`. */
@@ -639,6 +665,10 @@ export class ProxyRetryRule implements Rule {
     const mustDelay = command.path === "write" && session.attempt?.mustDelayWrite();
     return mustDelay ? UNCONFIRMED_REPLY : "run";
   }
+}
+
+function isPublish({ path, name }: RunnableCommand): boolean {
+  return path === "local" && (name === "publish" || name === "spublish");
 }
 
 /** The settings that a session's reads depend on; undefined if they are the defaults. */

@@ -3,14 +3,14 @@ import type { Clock } from "../../../base/clock.ts";
 import type { ChannelSpace } from "../../../commands/pubsub/view.ts";
 import type { NodeId } from "../../../raft/types.ts";
 import { DEFAULT_TENANT, type TenantId } from "../../../storage/databases.ts";
-import type { PeerMessages, PeerRun } from "../../peer_link.ts";
+import type { PeerMessages, PeerRun, Transfer } from "../../peer_link.ts";
 import { Announcements } from "./announcements.ts";
 import { CHANNEL_SPACES, PubSub, type PubSubRelay, type Subscriber } from "./pubsub.ts";
-import type { Deliveries } from "../../clients/deliveries.ts";
 import { type ExchangeLimits, Exchanges } from "./exchanges.ts";
 import { ALL_SPACES } from "./missed_messages.ts";
 import type { PublishFlow } from "./publish_flow.ts";
-import { type LoggedMessage, RecentMessages } from "./recent_messages.ts";
+import { KeptMessages, type KeptMessagesOptions, type Message } from "./kept_messages.ts";
+import type { Publisher } from "./receipt_queue.ts";
 import { RemoteNames } from "./remote_names.ts";
 import { SentMessages } from "./sent_messages.ts";
 import { ITEM_BYTES } from "../../../storage/meters/memory_meter.ts";
@@ -19,21 +19,18 @@ import { INDEXED_PATTERN_BYTES, PUBLISH_BYTES_MAX } from "../../../constants.ts"
 /** Names per frame when all subscriptions are sent over a new connection. */
 const NAMES_PER_FRAME = 10_000;
 
-export interface ChannelsOptions {
-  readonly peers: PeerMessages;
-  readonly clock: Clock;
-  readonly deliveries: Deliveries;
-  readonly flow: PublishFlow;
-  /** Counts subscribers that were disconnected because they have missed messages. */
-  readonly onMissed: (subscribers: number) => void;
-}
+export type ChannelsOptions = Omit<
+  KeptMessagesOptions,
+  "hubs" | "disconnect" | "disconnectSubscribersOf"
+>;
 
 /**
  * The channels of all tenants. Messages travel over the connections between nodes and not through
  * the log, so they are neither durable nor ordered with the writes of other clients.
  *
  * Each node knows the subscriptions on the other nodes. So PUBLISH can count all receivers
- * immediately, and a message goes only to nodes with subscribers.
+ * immediately, and a message goes only to nodes with subscribers. While a tenant has subscribers
+ * behind a proxy, `kept` carries its messages instead, to all nodes.
  *
  * The messages between nodes:
  * - `reset`: starts a new connection. The receiver forgets the sender's subscriptions.
@@ -50,13 +47,12 @@ export class Channels {
   /** The `PubSub`, or _hub_, of each tenant that has used pub/sub on this node. */
   readonly hubs: Map<TenantId, PubSub> = new Map();
   readonly flow: PublishFlow;
-  readonly recent: RecentMessages;
+  readonly kept: KeptMessages;
   readonly #onMissed: (subscribers: number) => void;
   /** The messages sent to each member that has ever been connected. */
   readonly #sentByNode = new Map<NodeId, SentMessages>();
   readonly #peers: PeerMessages;
   readonly #clock: Clock;
-  readonly #deliveries: Deliveries;
   readonly #connectedNodes = new Set<NodeId>();
   /** The subscriptions on the other members, by `scopedSpaceOf`. */
   readonly #remoteNames = new Map<string, RemoteNames>();
@@ -76,10 +72,15 @@ export class Channels {
   #lastId = 0;
   #remoteBytes = 0;
 
-  constructor({ peers, clock, deliveries, flow, onMissed }: ChannelsOptions) {
-    this.#deliveries = deliveries;
+  constructor(options: ChannelsOptions) {
+    const { peers, clock, flow, onMissed } = options;
     this.flow = flow;
-    this.recent = new RecentMessages(clock);
+    this.kept = new KeptMessages({
+      ...options,
+      hubs: this.hubs,
+      disconnect: (subscribers) => this.#disconnect(subscribers),
+      disconnectSubscribersOf: (tenants) => this.disconnectSubscribersOf(tenants),
+    });
     this.#onMissed = onMissed;
     this.#peers = peers;
     this.#clock = clock;
@@ -122,6 +123,7 @@ export class Channels {
     if (id === "") return;
     this.#countedIds.set(from, Number(id));
     if (Number(id) >= (this.#expectedIds.get(from) ?? 0)) this.#expectedIds.delete(from);
+    this.kept.flushTo(from);
     this.#peers.send(from, ["known", id].concat(this.#skippedAgo(from)));
   }
 
@@ -161,6 +163,7 @@ export class Channels {
 
   /** This node has skipped entries, whose scripts and keyspace events may have sent messages. */
   onEntriesSkipped(): void {
+    this.kept.onEntriesSkipped();
     this.disconnectSubscribersOf([...this.hubs.keys()]);
   }
 
@@ -208,16 +211,6 @@ export class Channels {
     await Promise.all([...this.#connectedNodes].map(exchange));
   }
 
-  /** Resolves when a tenant's messages queued so far were delivered to this node's subscribers. */
-  delivered(tenant: TenantId): Promise<void> {
-    return new Promise((resolve) =>
-      this.#deliveries.run(tenant, /* bytes */ 0, () => {
-        resolve();
-        return 0;
-      })
-    );
-  }
-
   /** The channels of a tenant. */
   of(tenant: TenantId): PubSub {
     let hub = this.hubs.get(tenant);
@@ -232,19 +225,12 @@ export class Channels {
     const hub = this.hubs.get(tenant);
     if (hub === undefined) return;
     const bytes = channel.length + payload.length;
-    this.#deliveries.run(tenant, bytes, () => hub.deliver(space, channel, payload));
+    this.kept.inOrder(tenant, bytes, () => hub.deliver(space, channel, payload));
   }
 
-  /**
-   * Like `deliver`, and also keeps the message in `recent`. Both happen in one step, so a
-   * subscriber that moves here gets the message either live or from `recent`, never both.
-   */
-  deliverAndKeep(message: LoggedMessage): void {
-    const { tenant, space, channel, payload, place } = message;
-    this.#deliveries.run(tenant, channel.length + payload.length, () => {
-      this.recent.add(message);
-      return this.hubs.get(tenant)?.deliver(space, channel, payload, place) ?? 0;
-    });
+  /** Sends a message that another shard has published to the subscribers on the other nodes. */
+  forward(tenant: TenantId, channel: Bytes, payload: Bytes): void {
+    this.#forward({ tenant, space: "channel", channel, payload });
   }
 
   #relayOf(tenant: TenantId): PubSubRelay {
@@ -252,7 +238,15 @@ export class Channels {
     return {
       announce: (space, names) => this.#announce(tenant, space, names, /* isNew */ true),
       withdraw: (space, names) => void this.#announce(tenant, space, names, /* isNew */ false),
-      publish: (space, channel, payload) => this.#publish(tenant, space, channel, payload),
+      publish: (space, channel, payload, by) =>
+        this.#publish({ tenant, space, channel, payload }, by),
+      receivers: (space, channel) =>
+        [...this.#connectedNodes].map(this.#receiversOf({ tenant, space, channel }))
+          .reduce((sum, count) => sum + count, 0),
+      onMovable: () => this.kept.onMovableSubscriber(tenant),
+      onMovableLeft: () => this.kept.onSubscriberLeft(),
+      prepareReplay: (cursor) => this.kept.prepareReplay(tenant, cursor),
+      replay: (subscription, cursor) => this.kept.replay(tenant, subscription, cursor),
       count: (space, name) => remote(space)?.count(name) ?? 0,
       names: (space) => remote(space)?.names() ?? [],
       nameCount: (space) => remote(space)?.size ?? 0,
@@ -265,7 +259,6 @@ export class Channels {
       const [kind, tenant = DEFAULT_TENANT] = scopedSpace.split(" ");
       const space = CHANNEL_SPACES.find((each) => each === kind);
       if (space === undefined) return;
-      this.recent.tenants.add(Number(tenant));
       const indexBytes = space === "pattern" ? INDEXED_PATTERN_BYTES : 0;
       names = new RemoteNames(space, (name, change) => {
         this.#remoteBytes += change * (2 * ITEM_BYTES + name.length + indexBytes);
@@ -286,7 +279,9 @@ export class Channels {
   }
 
   /** Called when a connection to a node is up. Sends all subscriptions, since it may know none. */
-  connected({ nodeId: node }: PeerRun): void {
+  connected(peer: PeerRun): void {
+    const { nodeId: node } = peer;
+    this.kept.connected(peer);
     this.#recordConnectionLoss(node);
     this.#expectedIds.delete(node);
     this.#connectedNodes.add(node);
@@ -306,6 +301,7 @@ export class Channels {
 
   /** Asks a node to confirm all messages sent to it so far. Returns the ID of the request. */
   #askToConfirm(node: NodeId): string {
+    this.kept.flushTo(node);
     this.#peers.send(node, ["counts", String(++this.#lastId)]);
     return String(this.#lastId);
   }
@@ -326,7 +322,12 @@ export class Channels {
     this.#connectionLostAtMs.set(node, this.#clock.monotonicMs());
   }
 
+  transferring(_node: NodeId, { isInbound }: Transfer): void {
+    if (!isInbound) this.kept.onTransferring();
+  }
+
   disconnected(node: NodeId): void {
+    this.kept.disconnected(node);
     this.#recordConnectionLoss(node);
     this.#sentByNode.get(node)?.onDisconnected();
     this.#connectedNodes.delete(node);
@@ -356,23 +357,52 @@ export class Channels {
     return this.#announcements.add(id, { hub, space, names: newNames, overtake }, nodes);
   }
 
+  /** Sends a message to all subscribers in the cluster. Returns their number. */
+  #publish(message: Message, publisher: Publisher | undefined): number {
+    const { tenant, space, channel, payload } = message;
+    const hub = this.of(tenant);
+    if (!this.kept.copies(tenant) || isTooLong(message)) {
+      if (!isTooLong(message)) this.kept.skip(tenant);
+      return hub.publishHere(space, channel, payload) + this.#forward(message);
+    }
+    let receivers = hub.receiversHere(space, channel);
+    if (this.#remoteNames.size > 0) {
+      const receiversAt = this.#receiversOf(message);
+      for (const node of this.#connectedNodes) {
+        const receiversThere = receiversAt(node);
+        if (receiversThere > 0) this.kept.expectAt(node);
+        receivers += receiversThere;
+      }
+    }
+    return this.kept.publish(message, receivers, publisher);
+  }
+
+  /** Returns a function that counts the receivers of a message on another node. */
+  #receiversOf({ tenant, space, channel }: Omit<Message, "payload">): (node: NodeId) => number {
+    const remote = this.#remoteNames;
+    const channels = remote.get(scopedSpaceOf(tenant, space));
+    const patterns = space === "shard" ? undefined : remote.get(scopedSpaceOf(tenant, "pattern"));
+    const matching = patterns?.patterns?.matching(channel) ?? [];
+    return (node) => {
+      let receivers = channels?.countAt(node, channel) ?? 0;
+      for (const pattern of matching) receivers += patterns!.countAt(node, pattern);
+      return receivers;
+    };
+  }
+
   /**
    * Forwards a message to the nodes that have a subscriber, or whose subscriptions are not known
    * yet. Records the message as missed for unreachable nodes. Returns the number of receivers on
    * other nodes.
    */
-  #publish(tenant: TenantId, space: "channel" | "shard", channel: Bytes, payload: Bytes): number {
-    // Only a script can send such a large message, because PUBLISH rejects it.
-    if (channel.length + payload.length > PUBLISH_BYTES_MAX) return 0;
-    const remote = this.#remoteNames;
-    const channels = remote.get(scopedSpaceOf(tenant, space));
-    const patterns = space === "shard" ? undefined : remote.get(scopedSpaceOf(tenant, "pattern"));
-    const matching = patterns?.patterns?.matching(channel) ?? [];
+  #forward(message: Message): number {
+    if (this.#sentByNode.size === 0 || isTooLong(message)) return 0;
+    const { tenant, space, channel, payload } = message;
+    const receiversAt = this.#receiversOf(message);
     let receivers = 0;
     for (const [node, sent] of this.#sentByNode) {
       const isConnected = this.#connectedNodes.has(node);
-      let receiversThere = channels?.countAt(node, channel) ?? 0;
-      for (const pattern of matching) receiversThere += patterns!.countAt(node, pattern);
+      const receiversThere = receiversAt(node);
       // Skip a node without receivers, unless some of its subscriptions are still on their way.
       if (
         isConnected && receiversThere === 0 && !this.#unsyncedNodes.has(node) &&
@@ -382,6 +412,7 @@ export class Channels {
         continue;
       }
       const args = ["publish", scopedSpaceOf(tenant, space), channel, payload];
+      this.kept.flushTo(node);
       if (isConnected && this.#peers.send(node, args)) {
         receivers += receiversThere;
         sent.recordSent(tenant, space, channel, payload);
@@ -404,6 +435,11 @@ export class Channels {
     }
     return this.#peers.send(node, args);
   }
+}
+
+/** Only a script or a key miss can cause such a large message, because PUBLISH rejects it. */
+function isTooLong({ channel, payload }: Message): boolean {
+  return channel.length + payload.length > PUBLISH_BYTES_MAX;
 }
 
 /** Names a tenant's kind of subscriptions between nodes: "pattern", or "pattern 7" for tenant 7. */

@@ -124,7 +124,7 @@ export class KeyspaceEvents implements TouchListener {
       eventClass === "miss"
         ? pubsub.publish("channel", channel, payload)
         : notifications.publish(tenant, "channel", channel, payload);
-    if (eventClass !== "miss" && !pubsub.hasSubscribers && !channels.recent.keeps(tenant)) return;
+    if (eventClass !== "miss" && !pubsub.hasSubscribers && !channels.kept.keeps(tenant)) return;
     if (eventClass === "miss") {
       ops.work.pressure.reportCopy(channels.peerCount * MISS_COPIES * (MESSAGE_BYTES + key.length));
     }

@@ -1,52 +1,79 @@
+import { isAfter, type MessageCursor } from "../../../base/log_place.ts";
 import type { PushReply } from "../../../resp/reply.ts";
 import { memoryBytes } from "../../../resp/reply_slices.ts";
-import { isAfter, laterOf, type LogPlace } from "../../../base/log_place.ts";
-import { LoggedPush } from "./logged_push.ts";
-import { HELD_BYTES_MAX, type Subscriber } from "./pubsub.ts";
+import { LOG, PlacedPush } from "./places.ts";
+import { HELD_BYTES_MAX, type Subscriber, type Subscription } from "./pubsub.ts";
+
+export interface MovedSubscriberOptions extends Required<Pick<Subscriber, "receive" | "missed">> {
+  readonly subscription: Pick<Subscription, "delivered" | "prepareReplay" | "replay">;
+  /** The subscriber's cursor when its move began. */
+  readonly cursor: MessageCursor;
+  /** Whether the former node delivers all messages up to the subscription on this node. */
+  readonly isHandedOver: boolean;
+  /** Called when the subscriber has the messages that it has missed. */
+  readonly onResumed: () => void;
+}
 
 /**
- * Filters the messages of a subscriber that a proxy has moved to this node, so that the subscriber
- * gets no message of the log that its former node has delivered.
+ * Continues the messages of a subscriber that a proxy has moved to this node: each once and in
+ * order, or else the subscriber is closed (protocol.md, N5).
  *
- * The filter holds all messages until `takeOver`, because the former node may still be delivering.
- * It stays in place afterwards, because this node may be applying older entries.
+ * Until `takeOver`, the former node may still be delivering. The filter drops kept messages
+ * meanwhile, and then replays those after the subscriber's cursor. It stays in place afterwards,
+ * because this node may be applying older entries.
+ *
+ * With a node or a proxy of 0.9.0, the cursor does not cover PUBLISH. Only a planned handover is
+ * then free of gaps. The filter holds the messages during it, and may repeat those of PUBLISH.
  */
 export class MovedSubscriber {
-  /** The former nodes have delivered the messages of the log up to here. */
-  #deliveredUpTo: LogPlace;
-  readonly #subscriber: Required<Pick<Subscriber, "receive" | "missed">>;
-  /** Undefined after `takeOver`. */
-  #heldMessages: PushReply[] | undefined = [];
+  /** Whether the subscriber has caught up, and gets messages as they come. */
+  isResumed = false;
+  readonly #options: MovedSubscriberOptions;
+  #cursor: MessageCursor;
+  /** Only in a handover without a complete cursor. */
+  #heldMessages: PushReply[] | undefined;
   #heldBytes = 0;
 
-  constructor(delivered: LogPlace, subscriber: Required<Pick<Subscriber, "receive" | "missed">>) {
-    this.#deliveredUpTo = delivered;
-    this.#subscriber = subscriber;
+  constructor(options: MovedSubscriberOptions) {
+    const { cursor, isHandedOver } = this.#options = options;
+    this.#cursor = cursor;
+    if (isHandedOver && cursor.published === undefined) this.#heldMessages = [];
   }
 
-  /** Forwards a message, buffers it, or drops it as a duplicate. */
+  /** Up to where the subscriber has its messages; undefined until it has caught up. */
+  get delivered(): MessageCursor | undefined {
+    if (!this.isResumed) return undefined;
+    const here = this.#options.subscription.delivered;
+    return isAfter(this.#cursor, here) ? { ...this.#cursor, published: here.published } : here;
+  }
+
+  /** Forwards a push, holds it, or drops it. */
   receive(message: PushReply): void {
-    if (message instanceof LoggedPush && !isAfter(message.place, this.#deliveredUpTo)) return;
-    if (this.#heldMessages === undefined) return this.#subscriber.receive(message);
-    if (this.#heldBytes > HELD_BYTES_MAX) return this.#subscriber.missed();
-    this.#heldMessages.push(message);
-    this.#heldBytes += memoryBytes(message);
+    const { receive, missed } = this.#options;
+    const isKept = message instanceof PlacedPush;
+    if (isKept && message.source === LOG && !isAfter(message.place, this.#cursor)) return;
+    if (this.#heldMessages === undefined) {
+      if (this.isResumed || !isKept) receive(message);
+    } else if (this.#heldBytes > HELD_BYTES_MAX) missed();
+    else {
+      this.#heldMessages.push(message);
+      this.#heldBytes += memoryBytes(message);
+    }
   }
 
-  /**
-   * Called when the former node has stopped delivering, at `delivered`. Forwards the buffered
-   * messages after that place.
-   */
-  takeOver(delivered: LogPlace): void {
-    const held = this.#heldMessages ?? [];
+  /** Called when the former node has stopped delivering, at `cursor`. */
+  async takeOver(cursor: MessageCursor): Promise<void> {
+    const { subscription, missed, onResumed } = this.#options;
+    this.#cursor = cursor;
+    if (cursor.published !== undefined) {
+      this.#heldMessages = undefined;
+      await subscription.prepareReplay(cursor);
+    }
+    const messages = this.#heldMessages ?? subscription.replay(cursor);
+    if (messages === undefined) return missed();
     this.#heldMessages = undefined;
-    this.#deliveredUpTo = laterOf(delivered, this.#deliveredUpTo);
-    for (const message of held) this.receive(message);
-  }
-
-  /** The place up to which the subscriber has its messages, given that this node is at `here`. */
-  deliveredUpTo(here: LogPlace): LogPlace {
-    if (this.#heldMessages !== undefined) return this.#deliveredUpTo;
-    return laterOf(here, this.#deliveredUpTo);
+    this.isResumed = true;
+    for (const message of messages) this.receive(message);
+    onResumed();
   }
 }

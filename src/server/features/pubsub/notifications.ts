@@ -112,8 +112,8 @@ export class ClientNotifications implements Notifications {
     message: Bytes,
     isForAllShards = false,
   ): void {
-    const { hubs, recent } = this.#options.channels;
-    const isWanted = isForAllShards || hubs.has(tenant) || recent.keeps(tenant);
+    const { hubs, kept } = this.#options.channels;
+    const isWanted = isForAllShards || hubs.has(tenant) || kept.keeps(tenant);
     if (this.replay.isActive || !isWanted) return;
     const held = { tenant, space, channel, message, isForAllShards };
     if (!this.isHolding) return this.#send(held);
@@ -147,9 +147,9 @@ export class ClientNotifications implements Notifications {
 
   #send({ tenant, space, channel, message, isForAllShards }: Message): void {
     const { channels } = this.#options;
-    if (this.isHolding && channels.recent.keeps(tenant)) {
+    if (this.isHolding && channels.kept.keeps(tenant)) {
       const place = this.#nextPlace(tenant);
-      channels.deliverAndKeep({ tenant, space, channel, payload: message, place });
+      channels.kept.deliverLogged({ tenant, space, channel, payload: message }, place);
     } else channels.deliver(tenant, space, channel, message);
     if (isForAllShards) this.#options.publishToShards(tenant, channel, message);
   }
@@ -172,6 +172,7 @@ export class ClientNotifications implements Notifications {
     const held = this.#heldMessages.reverse();
     const overflowed = this.#overflowedTenants;
     [this.#heldMessages, this.#overflowedTenants] = [[], []];
+    for (const tenant of overflowed) this.#options.channels.kept.onLoggedMessagesLost(tenant);
     if (overflowed.length > 0) this.#options.channels.disconnectSubscribersOf(overflowed);
     // Remove each message from the array as it is sent, so that it can be garbage-collected.
     while (held.length > 0) this.#send(held.pop()!);

@@ -4,7 +4,7 @@ import { Wait, type WaitQueue } from "../../clients/wait_queue.ts";
 import type { Rule, Verdict } from "../../admission/rule.ts";
 
 /** Publishers wait while a node or shard has not confirmed this many bytes of messages. */
-const UNCONFIRMED_BYTES_MAX = 4 * 1024 * 1024;
+export const UNCONFIRMED_BYTES_MAX: number = 4 * 1024 * 1024;
 /** The overhead of a message besides its channel and payload. */
 export const MESSAGE_BYTES = 64;
 

@@ -10,8 +10,9 @@ import type {
   SubscriptionView,
 } from "../../../commands/pubsub/view.ts";
 import { PushReply } from "../../../resp/reply.ts";
-import { LOG_START, type LogPlace } from "../../../base/log_place.ts";
-import { LoggedPush } from "./logged_push.ts";
+import { LOG_START, type MessageCursor } from "../../../base/log_place.ts";
+import { type Placed, PlacedPush, Places } from "./places.ts";
+import type { Publisher } from "./receipt_queue.ts";
 import { Patterns } from "./patterns.ts";
 import { memoryBytes } from "../../../resp/reply_slices.ts";
 
@@ -28,6 +29,13 @@ export interface Subscriber {
   receive(message: PushReply): void;
   /** Called when the subscriber has missed a message. Ends its connection or stream to tell it. */
   missed?(): void;
+  /**
+   * Only for a _movable_ subscriber, which is behind a proxy: its cursor has advanced without a
+   * message, and must be sent to the proxy.
+   */
+  readonly onCursor?: () => void;
+  /** Whether the subscriber has come from another node, and so is older than its subscription. */
+  readonly hasMoved?: boolean;
 }
 
 /** A subscriber as `PubSub` stores it. */
@@ -45,8 +53,17 @@ export interface PubSubRelay {
   announce(space: ChannelSpace, names: readonly Bytes[]): Promise<void> | undefined;
   /** Tells the other nodes that these names have lost a subscriber. */
   withdraw(space: ChannelSpace, names: readonly Bytes[]): void;
-  /** Sends a message to the other nodes with subscribers. Returns the number of subscribers. */
-  publish(space: "channel" | "shard", channel: Bytes, payload: Bytes): number;
+  /** Sends a message to the subscribers on all nodes. Returns their number. */
+  publish(space: "channel" | "shard", channel: Bytes, payload: Bytes, by?: Publisher): number;
+  /** The number of receivers on other nodes that a message would have. */
+  receivers(space: "channel" | "shard", channel: Bytes): number;
+  /** Called when this node gets its first movable subscriber, before that is announced. */
+  onMovable(): void;
+  /** Called when a movable subscriber ends without unsubscribing, as it does in a move. */
+  onMovableLeft(): void;
+  /** As the methods of `KeptMessages` with these names. */
+  prepareReplay(cursor: MessageCursor): Promise<void>;
+  replay(subscription: Subscription, cursor: MessageCursor): readonly PushReply[] | undefined;
   /** The number of subscribers of a name on other nodes. */
   count(space: ChannelSpace, name: Bytes): number;
   /** The names with subscribers on other nodes. */
@@ -60,26 +77,39 @@ export const CHANNEL_SPACES: readonly ChannelSpace[] = ["channel", "pattern", "s
 /** The channels of Sentinel's events and of CLIENT TRACKING, to which only the node publishes. */
 const NODE_OWN_CHANNEL = /^([+-][a-z-]+|__redis__:invalidate)$/;
 
-const NO_RELAY: PubSubRelay = {
-  announce: () => undefined,
-  withdraw: () => {},
-  publish: () => 0,
-  count: () => 0,
-  names: () => [],
-  nameCount: () => 0,
-};
+/** The relay of a hub without a cluster. */
+function localRelayOf(hub: PubSub): PubSubRelay {
+  return {
+    announce: () => undefined,
+    withdraw: () => {},
+    publish: (space, channel, payload) => hub.publishHere(space, channel, payload),
+    receivers: () => 0,
+    onMovable: () => {},
+    onMovableLeft: () => {},
+    prepareReplay: () => Promise.resolve(),
+    replay: () => undefined,
+    count: () => 0,
+    names: () => [],
+    nameCount: () => 0,
+  };
+}
 
 /**
  * A tenant's subscriptions on this node and, through the relay, on other nodes.
  *
  * To subscribe, call `pubsub.open(subscriber)`, then `add` and `whenAnnounced` on the result, and
- * finally `close`. Messages are not kept: a client that is not connected misses them.
+ * finally `close`. A client that is not connected misses messages.
  */
 export class PubSub {
   /** The connection to other nodes. */
   readonly relay: PubSubRelay;
-  /** The `LogPlace` of the last delivered message that a log entry caused. */
-  delivered: LogPlace = LOG_START;
+  /** The subscriptions of the movable subscribers. */
+  readonly movable: Set<Subscription> = new Set();
+  /** The kept messages up to these places were delivered. */
+  places: Places = new Places();
+  #coversPublished = false;
+  /** `places` as a cursor; undefined after a change. */
+  #cursor: MessageCursor | undefined;
   readonly #spaces: Readonly<Record<ChannelSpace, Map<Bytes, Set<Listener>>>> = {
     channel: new Map(),
     pattern: new Map(),
@@ -98,8 +128,8 @@ export class PubSub {
   /** Reads the monotonic clock. */
   readonly nowMs: () => number;
 
-  constructor(relay: PubSubRelay = NO_RELAY, nowMs: () => number = () => 0) {
-    this.relay = relay;
+  constructor(relay?: PubSubRelay, nowMs: () => number = () => 0) {
+    this.relay = relay ?? localRelayOf(this);
     this.nowMs = nowMs;
   }
 
@@ -131,9 +161,23 @@ export class PubSub {
   }
 
   /** Sends a message to all subscribers in the cluster. Returns their number. */
-  publish(space: "channel" | "shard", channel: Bytes, payload: Bytes): number {
-    return this.publishHere(space, channel, payload) +
-      this.relay.publish(space, channel, payload);
+  publish(space: "channel" | "shard", channel: Bytes, payload: Bytes, by?: Publisher): number {
+    return this.relay.publish(space, channel, payload, by);
+  }
+
+  /** What `publish` would return. */
+  receivers(space: "channel" | "shard", channel: Bytes): number {
+    return this.receiversHere(space, channel) + this.relay.receivers(space, channel);
+  }
+
+  /** What `publishHere` would return. */
+  receiversHere(space: "channel" | "shard", channel: Bytes): number {
+    let receivers = this.countHere(space, channel);
+    if (space === "shard") return receivers;
+    for (const pattern of this.#patterns.matching(channel)) {
+      receivers += this.countHere("pattern", pattern);
+    }
+    return receivers;
   }
 
   /** Sends a message to the subscribers on this node, or to some. Returns their number. */
@@ -142,7 +186,7 @@ export class PubSub {
     channel: Bytes,
     payload: Bytes,
     isFor: (subscriber: Subscriber) => boolean = isForAll,
-    place?: LogPlace,
+    place?: Placed,
   ): number {
     let receivers = 0;
     const listeners = this.#spaces[space].get(channel);
@@ -164,11 +208,47 @@ export class PubSub {
    * Like `publishHere`, but returns the cost for `Deliveries`: one for each receiver, and an eighth
    * for each pattern tried.
    */
-  deliver(space: "channel" | "shard", channel: Bytes, payload: Bytes, place?: LogPlace): number {
+  deliver(space: "channel" | "shard", channel: Bytes, payload: Bytes, place?: Placed): number {
     const triesBefore = this.#patterns.tries;
     const receivers = this.publishHere(space, channel, payload, isForAll, place);
-    if (place !== undefined) this.delivered = place;
+    if (place !== undefined) this.pass(place);
     return receivers + (this.#patterns.tries - triesBefore) / 8;
+  }
+
+  /** Advances the cursor past a kept message. Returns the cost for `Deliveries`. */
+  pass({ source, place }: Placed): number {
+    this.places.raise(source, place);
+    this.#cursor = undefined;
+    return 0;
+  }
+
+  /**
+   * Advances the cursor to these places, up to which no message remains to be delivered.
+   * `coversPublished`: see `Places.toCursor`.
+   */
+  advanceTo(places: Places, coversPublished: boolean): void {
+    const before = JSON.stringify(this.cursor);
+    this.places = places;
+    this.#coversPublished = coversPublished;
+    const cursor = places.toCursor(coversPublished);
+    // An unchanged cursor keeps its identity, and so is not sent to the proxies again.
+    if (JSON.stringify(cursor) !== before) this.#cursor = cursor;
+  }
+
+  /** Up to where the subscribers on this node have their messages. */
+  get cursor(): MessageCursor {
+    return this.#cursor ??= this.places.toCursor(this.#coversPublished);
+  }
+
+  /** Makes the movable subscribers send their cursors. */
+  reportCursor(): void {
+    for (const { subscriber } of this.movable) subscriber.onCursor!();
+  }
+
+  /** The movable subscribers, except those that await the confirmation of their first channel. */
+  confirmedMovable(): Set<Subscriber> {
+    const confirmed = [...this.movable].filter(({ isNew }) => !isNew);
+    return new Set(confirmed.map(({ subscriber }) => subscriber));
   }
 
   /** Whether this node has subscribers to anything but shard channels. */
@@ -235,8 +315,8 @@ export class PubSub {
 
 const isForAll = () => true;
 
-function pushOf(items: readonly Bytes[], place: LogPlace | undefined): PushReply {
-  return place === undefined ? new PushReply(items) : new LoggedPush(items, place);
+function pushOf(items: readonly Bytes[], place: Placed | undefined): PushReply {
+  return place === undefined ? new PushReply(items) : new PlacedPush(items, place);
 }
 
 function send(
@@ -264,6 +344,7 @@ export const HELD_BYTES_MAX = 32 * 1024 * 1024;
 export class Subscription implements SubscriptionView {
   /** The memory of the names. */
   bytes = 0;
+  readonly subscriber: Subscriber;
   readonly #hub: PubSub;
   readonly #subscriber: Listener;
   readonly #onCountChanged: (total: number) => void;
@@ -284,16 +365,18 @@ export class Subscription implements SubscriptionView {
   #isJoining = false;
   #held: (PushReply | (() => void))[] = [];
   #heldBytes = 0;
-  /** The hub's `delivered` when the wait began. */
-  #deliveredBeforeWait = LOG_START;
+  /** The hub's cursor when the wait began. */
+  #deliveredBeforeWait: MessageCursor = LOG_START;
+  #wasConfirmed = false;
 
   constructor(hub: PubSub, subscriber: Subscriber, onCountChanged: (total: number) => void) {
     this.#hub = hub;
+    this.subscriber = subscriber;
     this.#onCountChanged = onCountChanged;
     this.#subscriber = {
       isSecure: subscriber.isSecure,
       localAddress: subscriber.localAddress,
-      sinceMs: hub.nowMs(),
+      sinceMs: subscriber.hasMoved ? -Infinity : hub.nowMs(),
       missed: subscriber.missed,
       receive: (message) => {
         if (this.#isWaiting) this.#hold(message);
@@ -314,9 +397,24 @@ export class Subscription implements SubscriptionView {
     return this.#names[space].has(name);
   }
 
-  /** The subscriber has received its messages of the log up to this place. */
-  get delivered(): LogPlace {
-    return this.#isWaiting ? this.#deliveredBeforeWait : this.#hub.delivered;
+  /** Up to where the subscriber has received its messages. */
+  get delivered(): MessageCursor {
+    return this.#isWaiting ? this.#deliveredBeforeWait : this.#hub.cursor;
+  }
+
+  /** Resolves when `replay` can be called for a subscriber that has moved here with this cursor. */
+  prepareReplay(cursor: MessageCursor): Promise<void> {
+    return this.#hub.relay.prepareReplay(cursor);
+  }
+
+  /** The messages that the subscriber has missed since `cursor`; undefined if they are unknown. */
+  replay(cursor: MessageCursor): readonly PushReply[] | undefined {
+    return this.#hub.relay.replay(this, cursor);
+  }
+
+  /** Whether the subscriber awaits its first confirmation. */
+  get isNew(): boolean {
+    return this.#isWaiting && !this.#wasConfirmed;
   }
 
   get #total(): number {
@@ -330,6 +428,9 @@ export class Subscription implements SubscriptionView {
     this.bytes += bytesOf(space, name);
     this.#hub.addListener(space, name, this.#subscriber);
     this.#unannounced.push([space, name]);
+    if (this.subscriber.onCursor !== undefined && this.#total === 1) {
+      if (this.#hub.movable.add(this).size === 1) this.#hub.relay.onMovable();
+    }
     this.#onCountChanged(this.#total);
   }
 
@@ -337,6 +438,7 @@ export class Subscription implements SubscriptionView {
     if (!this.#names[space].delete(name)) return;
     this.bytes -= bytesOf(space, name);
     this.#hub.removeListener(space, [name], this.#subscriber);
+    if (this.#total === 0) this.#hub.movable.delete(this);
     this.#onCountChanged(this.#total);
   }
 
@@ -353,6 +455,7 @@ export class Subscription implements SubscriptionView {
       if (wait !== undefined) waits.push(wait);
     }
     this.#unannounced = [];
+    this.#wasConfirmed ||= waits.length === 0 && !this.#isWaiting;
     if (waits.length === 0) return undefined;
     if (this.#isJoining) {
       this.#joinedWaits!.push(Promise.all(waits).then(() => {}));
@@ -394,6 +497,7 @@ export class Subscription implements SubscriptionView {
   confirmed(): void {
     if (!this.#isWaiting) return;
     this.#isWaiting = false;
+    this.#wasConfirmed = true;
     const held = this.#held;
     this.#held = [];
     this.#heldBytes = 0;
@@ -418,6 +522,7 @@ export class Subscription implements SubscriptionView {
       this.#names[space].clear();
       this.#hub.removeListener(space, names, this.#subscriber);
     }
+    if (this.#hub.movable.delete(this)) this.#hub.relay.onMovableLeft();
     this.#held = [];
     this.bytes = 0;
     this.#onCountChanged(0);

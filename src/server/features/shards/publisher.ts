@@ -103,7 +103,7 @@ export class ShardPublisher {
     for (let at = 1; at + 2 < args.length; at += 3) {
       const tenant = Number(args[at]);
       if (!tenants.of(tenant).exists) continue;
-      channels.of(tenant).relay.publish("channel", args[at + 1], args[at + 2]);
+      channels.forward(tenant, args[at + 1], args[at + 2]);
       channels.deliver(tenant, "channel", args[at + 1], args[at + 2]);
     }
     const drained = channels.flow.drained();

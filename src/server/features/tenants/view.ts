@@ -10,6 +10,7 @@ import { maySet, shownValue } from "../../../commands/tenant_admin/parameters.ts
 import { DATABASE_COUNT } from "../../../constants.ts";
 import { ErrorReply } from "../../../resp/reply.ts";
 import { tenantOf } from "../../../storage/databases.ts";
+import type { Session } from "../../clients/session.ts";
 import { type TenantActivity, TenantStatistics } from "./activity.ts";
 import { formatTenantInfo, type TenantInfoSources } from "./info.ts";
 
@@ -129,7 +130,7 @@ function pubsubOf(
   const hub = connections.channels.of(tenant.id);
   return {
     subscription: node.pubsub.subscription,
-    publish: (...message) => hub.publish(...message),
+    publish: (space, channel, payload, by) => hub.publish(space, channel, payload, by as Session),
     here: hub.here,
     names: (space) => hub.names(space),
     nameCount: (space) => hub.nameCount(space),

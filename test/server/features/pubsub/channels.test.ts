@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import type { ChannelSpace } from "../../../../src/commands/pubsub/view.ts";
 import { Channels, type ChannelsOptions } from "../../../../src/server/features/pubsub/channels.ts";
+import { EMPTY_CONFIGURATION } from "../../../../src/raft/types.ts";
 import type { MessageHandler } from "../../../../src/server/peer_link.ts";
 import { FakeClock } from "../../fakes.ts";
 
@@ -39,6 +40,13 @@ function withPeer() {
     deliveries: {} as ChannelsOptions["deliveries"],
     flow: { report() {} } as Partial<ChannelsOptions["flow"]> as ChannelsOptions["flow"],
     onMissed() {},
+    self: { nodeId: 1, incarnation: 1 },
+    configuration: () => ({ ...EMPTY_CONFIGURATION, voters: [1, 2] }),
+    position: () => 0,
+    startPosition: 0,
+    generationBytes: 1024,
+    scheduleOutput() {},
+    wake() {},
   });
   /** The names of the messages to the peer that an action causes. */
   const sends = (action: () => void) => {

@@ -1,0 +1,432 @@
+import type { Bytes } from "../../../base/bytes.ts";
+import type { Clock } from "../../../base/clock.ts";
+import { endOfEntry, type LogPlace, type MessageCursor } from "../../../base/log_place.ts";
+import { memberIds } from "../../../raft/membership.ts";
+import { isSoleVoter } from "../../../raft/quorum.ts";
+import type { Configuration, NodeId } from "../../../raft/types.ts";
+import { SINCE } from "../../../state_versions.ts";
+import { DEFAULT_TENANT, type TenantId } from "../../../storage/databases.ts";
+import type { Deliveries } from "../../clients/deliveries.ts";
+import type { PeerMessages, PeerRun } from "../../peer_link.ts";
+import { MessageCopies } from "./message_copies.ts";
+import { copyOf } from "./message_encoding.ts";
+import { bytesOf, type KeptMessage, MessageHistory } from "./message_history.ts";
+import { LOG, type PlacedPush, Places, type Source } from "./places.ts";
+import type { PublishFlow } from "./publish_flow.ts";
+import type { PubSub, Subscriber, Subscription } from "./pubsub.ts";
+import { type Publisher, ReceiptQueue } from "./receipt_queue.ts";
+import { RecentPublishers } from "./recent_publishers.ts";
+import { TenantLeases } from "./tenant_leases.ts";
+
+/**
+ * Cursors advance again this long after a lease has begun, because another node may have applied
+ * further entries before it began to keep their messages.
+ */
+const SETTLE_MS = 200;
+/** A node that has published nothing for this long may have taken over from another node. */
+const QUIET_MS = 500;
+/** A move takes at most this many ticks of the leases, unless a member stays unreachable. */
+const AWAY_TICKS = 3;
+
+export interface KeptMessagesOptions {
+  readonly peers: PeerMessages;
+  readonly clock: Clock;
+  readonly flow: PublishFlow;
+  readonly deliveries: Deliveries;
+  readonly hubs: ReadonlyMap<TenantId, PubSub>;
+  readonly self: Pick<PeerRun, "nodeId" | "incarnation">;
+  readonly configuration: () => Configuration;
+  /** The position of the last applied entry. */
+  readonly position: () => number;
+  /** That position at the start of this node. */
+  readonly startPosition: number;
+  /** See `MessageHistory`. */
+  readonly generationBytes: number;
+  /** Asks for a call of `endTurn`. */
+  readonly scheduleOutput: () => void;
+  /** Makes the loop send a publisher's output, and resume its requests. */
+  readonly wake: (publisher: Publisher) => void;
+  /** Closes all subscribers of these tenants on this node. */
+  readonly disconnectSubscribersOf: (tenants: readonly TenantId[]) => void;
+  readonly disconnect: (subscribers: ReadonlySet<Subscriber>) => void;
+  /** Counts subscribers that were disconnected because they may have missed messages. */
+  readonly onMissed: (subscribers: number) => void;
+}
+
+/** A message as its publisher has sent it. */
+export interface Message {
+  readonly tenant: TenantId;
+  readonly space: "channel" | "shard";
+  readonly channel: Bytes;
+  readonly payload: Bytes;
+}
+
+/**
+ * Keeps the recent messages of the tenants that have subscribers behind a proxy, so that such a
+ * subscriber can continue on any node without a gap or a duplicate (protocol.md, N1 to N6).
+ *
+ * Every message for this node's subscribers passes through `#queue`, and then advances the cursor
+ * of its tenant's hub. A proxy holds each subscriber's cursor, and presents it to the next node.
+ */
+export class KeptMessages {
+  readonly #options: KeptMessagesOptions;
+  readonly #history: MessageHistory;
+  readonly #copies: MessageCopies;
+  readonly #leases: TenantLeases;
+  readonly #queue: ReceiptQueue;
+  readonly #publishers = new RecentPublishers();
+  /** The members that ran 0.9.0 when they were last connected. That release takes no copies. */
+  readonly #olderNodes = new Set<NodeId>();
+  /** The tenants for which this node has sent a `skip` notice, and has kept no message since. */
+  readonly #skippedTenants = new Set<TenantId>();
+  /**
+   * - `starting`: the node keeps all messages, because it does not know the leases yet. That ends
+   *   when it meets its peers, or when the history is full for the first time.
+   * - `sealed`: the only member is stopping, and has promised that it publishes nothing more.
+   */
+  #phase: "starting" | "running" | "sealed" = "starting";
+  #isSeparated = false;
+  /** For how many more ticks of the leases a subscriber may be on its way to another node. */
+  #awayTicks = 0;
+  #hasUnsent = false;
+  #lastSentMs = -Infinity;
+  /** The moved subscribers of this iteration of the event loop that cannot continue. */
+  #refusedCount = 0;
+  #areCursorsDue = false;
+  /** The size of the messages that were kept since the cursors of idle subscribers advanced. */
+  #bytesSinceCursors = 0;
+
+  constructor(options: KeptMessagesOptions) {
+    const { self: { nodeId, incarnation }, hubs } = this.#options = options;
+    const history = this.#history = new MessageHistory(options.generationBytes);
+    this.#queue = new ReceiptQueue(options);
+    this.#leases = new TenantLeases({
+      ...options,
+      isNeeded: (tenant) => (hubs.get(tenant)?.movable.size ?? 0) > 0,
+      onBegun: (tenant) => {
+        if (!this.keeps(tenant)) this.onLoggedMessagesLost(tenant);
+      },
+      onTick: () => {
+        this.#awayTicks--;
+        if (this.#leases.isEmpty) history.clear();
+        this.#advanceCursorsSoon();
+      },
+    });
+    this.#copies = new MessageCopies({
+      ...options,
+      history,
+      self: nodeId,
+      onMessage: (message) => this.#keep(message),
+      onGap: () => options.disconnectSubscribersOf(this.#leases.tenants),
+      onNewSource: () => this.#advanceCursorsSoon(),
+      onReported: (isUnasked) => {
+        if (isUnasked) this.#advanceCursorsSoon();
+        if (this.#phase === "starting" && this.#copies.hasMetPeers) this.#phase = "running";
+      },
+      onConfirmed: (ordinal) => this.#queue.release(ordinal),
+    });
+    history.markMissing(LOG, endOfEntry(options.startPosition));
+    history.markMissing(nodeId, { position: incarnation, ordinal: 0 });
+    const place = { position: incarnation, ordinal: 1 };
+    this.#copies.last.set(nodeId, place);
+    history.add(keptMessage(nodeId, place, "start", NO_MESSAGE));
+  }
+
+  get bytes(): number {
+    return this.#history.bytes;
+  }
+
+  /** Whether all members number and copy their messages, so that cursors cover PUBLISH. */
+  get coversPublished(): boolean {
+    if (this.#olderNodes.size === 0) return true;
+    return !memberIds(this.#options.configuration()).some((id) => this.#olderNodes.has(id));
+  }
+
+  /** Whether the tenant's script messages and keyspace events must go to `deliverLogged`. */
+  keeps(tenant: TenantId): boolean {
+    return this.#phase === "starting" || this.#leases.has(tenant);
+  }
+
+  /** Whether the tenant's messages of PUBLISH must go to `publish`, and not to `skip`. */
+  copies(tenant: TenantId): boolean {
+    return this.keeps(tenant) && this.coversPublished;
+  }
+
+  connected({ nodeId, knows }: PeerRun): void {
+    if (knows < SINCE.keptMessages) {
+      this.#olderNodes.add(nodeId);
+      if (this.#phase === "starting") this.#phase = "running";
+    } else {
+      this.#olderNodes.delete(nodeId);
+      this.#leases.sendTo(nodeId);
+      this.#copies.connected(nodeId);
+    }
+    this.#advanceCursorsSoon();
+  }
+
+  disconnected(node: NodeId): void {
+    this.#copies.disconnected(node);
+    this.onSubscriberLeft();
+  }
+
+  /** Called repeatedly during a large transfer to another node, which may delay its receipts. */
+  onTransferring(): void {
+    this.#queue.noteProgress();
+  }
+
+  /** A node that is cut off waits for no receipts. It serves only clients that accept stale data. */
+  onSeparationChanged(isSeparated: boolean): void {
+    this.#isSeparated = isSeparated;
+    if (isSeparated) this.#queue.fail();
+  }
+
+  /** A tenant has got its first subscriber behind a proxy on this node. */
+  onMovableSubscriber(tenant: TenantId): void {
+    if (!this.#leases.has(tenant)) {
+      this.#options.clock.after(SETTLE_MS, () => this.#advanceCursorsSoon());
+    }
+    this.#leases.renew(tenant);
+    this.#advanceCursorsSoon();
+  }
+
+  /** A subscriber behind a proxy may have left its node without unsubscribing. */
+  onSubscriberLeft(): void {
+    this.#awayTicks = AWAY_TICKS;
+  }
+
+  /** Whether a message without receivers may still be owed to a subscriber that this node misses. */
+  get #maySubscribersBeAway(): boolean {
+    return this.#awayTicks > 0 || !this.#copies.reachesAll;
+  }
+
+  /** Records that the messages of the entries so far are missing, for a tenant or for all. */
+  onLoggedMessagesLost(tenant?: TenantId): void {
+    this.#history.markMissing(LOG, endOfEntry(this.#options.position()), tenant);
+  }
+
+  /** A snapshot has replaced entries. The other nodes then advance their subscribers' cursors. */
+  onEntriesSkipped(): void {
+    this.onLoggedMessagesLost();
+    if (!this.#leases.isEmpty) this.#copies.report();
+  }
+
+  /** Notes that a node has a subscriber for the message of the next `publish`. */
+  expectAt(node: NodeId): void {
+    this.#copies.expectAt(node);
+  }
+
+  /** Sends a node the copies that it is owed, so that the next frame to that node follows them. */
+  flushTo(node: NodeId): void {
+    this.#copies.flushTo(node);
+  }
+
+  /**
+   * Numbers a message, and delivers it on all nodes, unless it is a proxy's retry. Holds the
+   * publisher's output until a majority has the message. Returns the reply of the PUBLISH.
+   */
+  publish(message: Message, receivers: number, publisher?: Publisher): number {
+    const { self: { nodeId }, configuration } = this.#options;
+    if (this.#phase === "sealed") {
+      publisher?.abandonOutput();
+      return receivers;
+    }
+    const id = publisher?.attempt?.id ?? "";
+    const request = publisher?.attempt?.messageNumber ?? 0;
+    const earlier = id === "" ? undefined : this.#publishers.find(id, request);
+    const mayBeHeard = receivers > 0 || earlier !== undefined || this.#maySubscribersBeAway;
+    const needsReceipts = mayBeHeard && this.#leases.has(message.tenant) && !this.#isSeparated &&
+      !isSoleVoter(configuration(), nodeId);
+    if (earlier === undefined) {
+      if (this.#skippedTenants.size > 0) this.#skippedTenants.delete(message.tenant);
+      const place = this.#nextPlace();
+      const kept = keptMessage(nodeId, place, message.space, message, id, request, receivers);
+      this.#keep(kept, needsReceipts);
+    }
+    // The first copy of a retry may be waiting for its receipts too.
+    if (needsReceipts && publisher !== undefined) this.#queue.hold(publisher);
+    return earlier?.request === request ? earlier.receivers : receivers;
+  }
+
+  /** Records that a message of PUBLISH is not kept, so that no subscriber moves across the gap. */
+  skip(tenant: TenantId): void {
+    if (this.#skippedTenants.has(tenant) || !this.coversPublished) return;
+    this.#skippedTenants.add(tenant);
+    const { nodeId } = this.#options.self;
+    this.#keep(keptMessage(nodeId, this.#nextPlace(), "skip", { ...NO_MESSAGE, tenant }));
+    this.#copies.sendToAll();
+  }
+
+  /** Keeps and delivers a script's message or a keyspace event. */
+  deliverLogged({ tenant, space, channel, payload }: Message, place: LogPlace): void {
+    // Copy the strings, because a slice would keep its whole log entry in memory.
+    const copy = { tenant, channel: copyOf(channel), payload: copyOf(payload) };
+    this.#keep(keptMessage(LOG, place, space, copy));
+  }
+
+  /** Runs a delivery to a tenant's subscribers after all earlier ones. See `Deliveries.run`. */
+  inOrder(tenant: TenantId, bytes: number, deliver: () => number, ordinal = 0): void {
+    this.#queue.add(() => this.#options.deliveries.run(tenant, bytes, deliver), bytes, ordinal);
+  }
+
+  /**
+   * Call it before the first PUBLISH of a proxy's client on this node. Resolves when this node has
+   * the messages that the client's application has published at other nodes, so that the next one
+   * neither repeats nor overtakes them. Returns undefined if there is nothing to wait for.
+   */
+  beforeFirstPublish(tenant: TenantId, hasMoved: boolean): Promise<void> | undefined {
+    if (!this.#leases.has(tenant) || !this.coversPublished || this.#isSeparated) return undefined;
+    const isQuiet = this.#options.clock.monotonicMs() - this.#lastSentMs >= QUIET_MS;
+    return hasMoved || isQuiet ? this.#copies.rounds.run() : undefined;
+  }
+
+  /**
+   * Resolves when a tenant's messages so far were delivered to this node's subscribers, and its
+   * cursor covers them. Must not be called while an entry is applied.
+   */
+  whenDelivered(tenant: TenantId): Promise<void> {
+    const { self: { nodeId, incarnation }, position, hubs } = this.#options;
+    const places = this.#copies.lastOfMembers().set(LOG, endOfEntry(position()));
+    if (this.#phase === "sealed") places.set(nodeId, { position: incarnation + 1, ordinal: 0 });
+    const { coversPublished } = this;
+    return new Promise((resolve) =>
+      this.inOrder(tenant, /* bytes */ 0, () => {
+        hubs.get(tenant)?.advanceTo(places, coversPublished);
+        resolve();
+        return 0;
+      })
+    );
+  }
+
+  /** Resolves when `replay` can be called for a subscriber that has moved here with this cursor. */
+  async prepareReplay(tenant: TenantId, cursor: MessageCursor): Promise<void> {
+    await this.#copies.rounds.run(this.#copies.ofMembers(Places.fromCursor(cursor)));
+    await this.whenDelivered(tenant);
+  }
+
+  /**
+   * The delivered messages that a subscriber with this cursor has missed. Undefined if a gap or a
+   * duplicate cannot be ruled out.
+   */
+  replay(
+    tenant: TenantId,
+    subscription: Pick<Subscription, "names" | "has">,
+    cursor: MessageCursor,
+  ): PlacedPush[] | undefined {
+    const start = Places.fromCursor(cursor);
+    const end = this.#options.hubs.get(tenant)!.places;
+    // If the subscriber has a message that this node has not, it could get that message's retry.
+    const isKnown = cursor.published !== undefined && this.coversPublished &&
+      [...this.#copies.ofMembers(start)].every(([source, place]) => end.covers({ source, place }));
+    const pushes = isKnown ? this.#history.replay(tenant, subscription, start, end) : undefined;
+    if (pushes !== undefined) return pushes;
+    this.#refusedCount++;
+    this.#options.scheduleOutput();
+    return undefined;
+  }
+
+  /**
+   * Call it before a stopping node ends its subscribers. If the node is the only member, their
+   * cursors then cover all its messages, so that they can continue after the restart.
+   */
+  async seal(): Promise<void> {
+    if (memberIds(this.#options.configuration()).length > 1 || this.#leases.isEmpty) return;
+    this.#phase = "sealed";
+    await Promise.all(this.#leases.tenants.map((tenant) => this.whenDelivered(tenant)));
+  }
+
+  /** Sends the messages of this iteration of the event loop, and advances the cursors if due. */
+  endTurn(): void {
+    if (this.#hasUnsent) {
+      this.#hasUnsent = false;
+      this.#lastSentMs = this.#options.clock.monotonicMs();
+      this.#copies.sendOwn(/* needsReceipts */ !this.#queue.isEmpty);
+    }
+    if (this.#refusedCount > 0) this.#options.onMissed(this.#refusedCount);
+    this.#refusedCount = 0;
+    if (!this.#areCursorsDue) return;
+    this.#areCursorsDue = false;
+    this.#bytesSinceCursors = 0;
+    for (const tenant of this.#leases.tenants) {
+      const hub = this.#options.hubs.get(tenant);
+      if (hub === undefined || hub.movable.size === 0) continue;
+      void this.whenDelivered(tenant).then(() => hub.reportCursor());
+    }
+  }
+
+  /**
+   * A cursor reaches the proxy with its subscriber's output. An idle subscriber has no output, so
+   * its cursor must be sent before it falls behind what the other nodes keep.
+   */
+  #advanceCursorsSoon(): void {
+    if (this.#leases.isEmpty) return;
+    this.#areCursorsDue = true;
+    this.#options.scheduleOutput();
+  }
+
+  #nextPlace(): LogPlace {
+    const { self: { nodeId }, scheduleOutput } = this.#options;
+    const { position, ordinal } = this.#copies.last.of(nodeId);
+    const place = { position, ordinal: ordinal + 1 };
+    this.#copies.last.set(nodeId, place);
+    if (!this.#hasUnsent) scheduleOutput();
+    this.#hasUnsent = true;
+    return place;
+  }
+
+  /** Adds a message or notice of any source to the history, and delivers it. */
+  #keep(message: KeptMessage, needsReceipts = false): void {
+    const { kind, source, place, tenant, publisher } = message;
+    const history = this.#history;
+    const hub = this.#options.hubs.get(tenant);
+    message.isDuplicate = publisher !== "" && !this.#publishers.record(message);
+    history.add(message);
+    if (kind === "start") this.#advanceCursorsSoon();
+    else if (kind === "skip") {
+      history.markMissing(source, place, tenant);
+      if (hub !== undefined) this.#options.disconnect(hub.confirmedMovable());
+      this.#advanceCursorsSoon();
+    } else if (hub !== undefined) {
+      const { channel, payload } = message;
+      const deliver = () =>
+        message.isDuplicate ? hub.pass(message) : hub.deliver(kind, channel, payload, message);
+      const ordinal = needsReceipts ? place.ordinal : 0;
+      this.inOrder(tenant, channel.length + payload.length, deliver, ordinal);
+    }
+    this.#bytesSinceCursors += bytesOf(message);
+    if (this.#bytesSinceCursors > history.generationBytes / 4) this.#advanceCursorsSoon();
+    if (history.isFull) this.#trim();
+  }
+
+  #trim(): void {
+    this.#copies.sendToAll();
+    if (this.#phase === "starting") this.#phase = "running";
+    if (this.#leases.isEmpty) this.#history.clear();
+    else this.#history.trim();
+  }
+}
+
+const NO_MESSAGE = { tenant: DEFAULT_TENANT, channel: "", payload: "" };
+
+function keptMessage(
+  source: Source,
+  place: LogPlace,
+  kind: KeptMessage["kind"],
+  { tenant, channel, payload }: Omit<Message, "space">,
+  publisher: Bytes = "",
+  request = 0,
+  receivers = 0,
+): KeptMessage {
+  return {
+    source,
+    place,
+    kind,
+    tenant,
+    channel,
+    payload,
+    publisher,
+    request,
+    receivers,
+    isDuplicate: false,
+    arrival: 0,
+  };
+}

@@ -1,0 +1,43 @@
+import type { Bytes } from "../../../base/bytes.ts";
+import { copyOf } from "./message_encoding.ts";
+import type { KeptMessage } from "./message_history.ts";
+
+/** Two generations are kept, so at least this many of the latest publishers are known. */
+const GENERATION_PUBLISHERS = 8192;
+
+interface LastPublish {
+  request: number;
+  receivers: number;
+}
+
+/**
+ * The last PUBLISH of each proxy session that has published recently, on any node. A proxy sends a
+ * PUBLISH again if its reply was lost, and that retry must not become a second message.
+ */
+export class RecentPublishers {
+  #newer = new Map<Bytes, LastPublish>();
+  #older = new Map<Bytes, LastPublish>();
+
+  /** The session's last PUBLISH, if that is this request or a later one; otherwise undefined. */
+  find(publisher: Bytes, request: number): Readonly<LastPublish> | undefined {
+    const last = this.#newer.get(publisher) ?? this.#older.get(publisher);
+    return last !== undefined && request <= last.request ? last : undefined;
+  }
+
+  /** Records a message of a proxy session. Returns false if it is the copy of an earlier one. */
+  record({ publisher, request, receivers }: KeptMessage): boolean {
+    const last = this.#newer.get(publisher);
+    if (request <= ((last ?? this.#older.get(publisher))?.request ?? -Infinity)) return false;
+    if (last !== undefined) {
+      last.request = request;
+      last.receivers = receivers;
+      return true;
+    }
+    if (this.#newer.size === GENERATION_PUBLISHERS) {
+      this.#older = this.#newer;
+      this.#newer = new Map();
+    }
+    this.#newer.set(copyOf(publisher), { request, receivers });
+    return true;
+  }
+}
